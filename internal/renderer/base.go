@@ -33,6 +33,7 @@ func Base(a App, _ app.Identity) Spec {
 		spec.Config["environment."+name] = value
 	}
 	maps.Copy(spec.InPlace.Config, a.Limits)
+	maps.Copy(spec.InPlace.Config, a.Lifecycle.Config())
 	if spec.Profiles == nil {
 		spec.Profiles = []string{"default"}
 	}

@@ -77,7 +77,7 @@ func sentence(err error) string { return strings.TrimSuffix(err.Error(), ".") + 
 // and health.
 func CheckApp(a App) []Problem {
 	return slices.Concat(checkEnvironment(a.Environment), checkConfig(a.Config), checkLimits(a.Limits), checkFiles(a.Files),
-		checkProfiles(a.Profiles), checkHealth(a.Health))
+		checkProfiles(a.Profiles), checkHealth(a.Health), checkLifecycle(a))
 }
 
 var environmentName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)

@@ -136,6 +136,7 @@ type App struct {
 	Network     string                       // network of eth0; if empty, the profiles decide
 	StoragePool string                       // pool of the root disk; if empty, the profiles decide
 	Container   Container                    // the user's settings for a container image
+	Lifecycle   Lifecycle                    // the user's settings for restarts and stops
 	Health      *Health                      // the user's health check; nil for the type's default
 	Floating    *Floating                    // VRRP address; nil for none
 	Upstreams   map[string]Upstream          // same keys as in the resource's upstreams argument

@@ -28,7 +28,7 @@ type Draft struct {
 var renderArguments = []string{
 	"name", "type", "description", "image", "version", "replicas", "nodes", "node", "cluster_group", "params", "overrides", "environment", "files", "limits",
 	"config", "profiles", "command", "user", "working_dir", "stop_signal", "volumes", "devices", "network", "static_ip", "mac", "security", "storage_pool", "upstreams", "health", "rollout",
-	"secrets_wo_version", "secrets_uid",
+	"secrets_wo_version", "secrets_uid", "restart", "stop_timeout",
 	"vrrp", // field of endpoint
 }
 
@@ -54,6 +54,7 @@ func (d *Draft) Read(ctx context.Context, c *Common, taken map[string]string) {
 		Command: d.List("command", c.Command), User: d.Text("user", c.User),
 		WorkingDir: d.Text("working_dir", c.WorkingDir), StopSignal: d.Text("stop_signal", c.StopSignal),
 	}
+	a.Lifecycle = d.Lifecycle(c.Restart, c.StopTimeout)
 	a.Limits = d.Limits(a.VM, c.Limits)
 	a.Files = d.Files(ctx, c.Files)
 	a.Volumes = d.Volumes(ctx, c.Volumes)

@@ -37,6 +37,8 @@ type Common struct {
 	User         types.String   `tfsdk:"user"`
 	WorkingDir   types.String   `tfsdk:"working_dir"`
 	StopSignal   types.String   `tfsdk:"stop_signal"`
+	Restart      types.Bool     `tfsdk:"restart"`
+	StopTimeout  types.String   `tfsdk:"stop_timeout"`
 	Volumes      types.Map      `tfsdk:"volumes"`
 	Devices      types.Map      `tfsdk:"devices"`
 	Network      types.String   `tfsdk:"network"`

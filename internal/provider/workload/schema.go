@@ -37,7 +37,7 @@ func (r *Resource) Attributes(ctx context.Context, own map[string]schema.Attribu
 		},
 		"config": schema.MapAttribute{
 			Optional: true, ElementType: types.StringType,
-			MarkdownDescription: "Additional Incus configuration, such as `security.nesting`. Only `user.*` keys are updated in place.",
+			MarkdownDescription: "Additional Incus configuration, such as `security.nesting`. Only `user.*` and `boot.*` keys are updated in place.",
 		},
 		"profiles": schema.ListAttribute{
 			Optional: true, ElementType: types.StringType,
@@ -79,6 +79,8 @@ func (r *Resource) Attributes(ctx context.Context, own map[string]schema.Attribu
 			MarkdownDescription: "If creation fails: `undo` deletes the instances (default), `keep` leaves them for debugging.",
 			Validators:          []validator.String{stringvalidator.OneOf(string(plan.Undo), string(plan.Keep))},
 		},
+		"restart":           argument.RestartAttribute(),
+		"stop_timeout":      argument.StopTimeoutAttribute(),
 		"timeouts":          timeoutsAttribute(ctx),
 		"id":                schema.StringAttribute{Computed: true, MarkdownDescription: "`<project>/<name>`."},
 		"image_fingerprint": schema.StringAttribute{Computed: true, MarkdownDescription: "Image fingerprint."},
