@@ -18,11 +18,11 @@ const (
 // Classify classifies a version change according to the App type's policy, and returns an explanation. The result is Unknown if either
 // version can't be parsed. The default policy is semantic versioning.
 func Classify(appType, from, to string) (Change, string) {
-	f, err := Parse(from)
+	f, err := ParseFor(appType, from)
 	if err != nil {
 		return Unknown, notKnown("current", from, err)
 	}
-	t, err := Parse(to)
+	t, err := ParseFor(appType, to)
 	if err != nil {
 		return Unknown, notKnown("new", to, err)
 	}
@@ -47,6 +47,10 @@ type scheme struct {
 	oneWay bool
 	// step decides whether a version change is supported. If it is nil, all changes are.
 	step func(from, to Version) Verdict
+	// parse replaces Parse, unless it is nil.
+	parse func(text string) (Version, error)
+	// images returns a caution about a change from one image to another, or "". It may be nil.
+	images func(from, to string) string
 }
 
 // Classify implements Policy.

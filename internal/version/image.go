@@ -73,7 +73,7 @@ func ParseImage(ref string) (Image, error) {
 		return Image{}, err
 	}
 	img.Alias = rest
-	img.Version = versionIn(img)
+	img.Version = img.VersionFor("")
 	return img, nil
 }
 
@@ -93,13 +93,13 @@ func (i Image) String() string {
 	return b.String()
 }
 
-// versionIn returns the version in an image's tag. If the image has no tag, it returns the version in the last part of the alias.
-func versionIn(i Image) string {
+// VersionFor returns the image's tag if it is a version for the App type. If the image has no tag, it uses the last part of the alias.
+func (i Image) VersionFor(appType string) string {
 	text := i.Tag
 	if text == "" {
 		text = i.Alias[strings.LastIndex(i.Alias, "/")+1:]
 	}
-	if _, err := Parse(text); err != nil {
+	if _, err := ParseFor(appType, text); err != nil {
 		return ""
 	}
 	return text

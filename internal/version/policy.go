@@ -30,3 +30,11 @@ func PolicyOf(appType string) Policy {
 
 // leading returns a scheme.major function for software whose first n numbers always identify the major release.
 func leading(n int) func(Version) int { return func(Version) int { return n } }
+
+// ParseFor is like Parse, but also knows how the images of an App type name their versions.
+func ParseFor(appType, text string) (Version, error) {
+	if s, _ := PolicyOf(appType).(scheme); s.parse != nil {
+		return s.parse(text)
+	}
+	return Parse(text)
+}

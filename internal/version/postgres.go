@@ -1,8 +1,30 @@
 package version
 
+import (
+	"regexp"
+	"strings"
+)
+
 // postgres is the policy of PostgreSQL. The major version is the first number (16), or the first two before version 10 (9.6). The rest is
 // the minor version (postgresql.org, "Versioning Policy"). Beta versions may have incompatible data formats.
-var postgres = scheme{major: postgresMajor, minor: 99, noun: "major version", strictPre: true, step: postgresStep}
+var postgres = scheme{
+	major: postgresMajor, minor: 99, noun: "major version", strictPre: true, step: postgresStep, parse: parsePostgres, images: collationCaution,
+}
+
+// namedPostgres matches PostgreSQL's version in the tag of an image with an extension: "0.8.1-pg17", "pg17.6-ts2.22", "release_PG16_1.5.0".
+var namedPostgres = regexp.MustCompile(`(?i)(?:^|[-_.+])(?:pg|postgres(?:ql)?)[-_]?(\d{1,2}(?:\.\d{1,2}){0,2}(?:(?:beta|rc)\d+)?)(?:$|[-_+])`)
+
+// parsePostgres parses a version of PostgreSQL. If the text names it, as in "0.8.1-pg17", the other numbers belong to an extension, and
+// count as the build.
+func parsePostgres(text string) (Version, error) {
+	m := namedPostgres.FindStringSubmatch(text)
+	if m == nil || len(text) > maxText {
+		return Parse(text)
+	}
+	v, err := Parse(m[1])
+	v.text, v.build, v.anyMinor = text, "with "+text, !strings.Contains(m[1], ".") // a build that begins with a letter is not ordered
+	return v, err
+}
 
 func postgresMajor(v Version) int {
 	if v.Number(0) >= 10 {

@@ -25,11 +25,11 @@ func (v Verdict) Refusal() string {
 // CheckStep checks whether an App type supports a version change. It allows versions that can't be compared, leaving that decision to
 // package plan.
 func CheckStep(appType, from, to string) Verdict {
-	f, err := Parse(from)
+	f, err := ParseFor(appType, from)
 	if err != nil {
 		return allowed
 	}
-	t, err := Parse(to)
+	t, err := ParseFor(appType, to)
 	if err != nil {
 		return allowed
 	}

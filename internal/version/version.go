@@ -19,6 +19,7 @@ type Version struct {
 	epoch    int
 	upstream *goversion.Version // numbers and pre-release
 	build    string             // added by a packager: "1+deb12u2", "alpine3.20"; may be empty
+	anyMinor bool               // only the first number is known, as in "pg17"
 }
 
 var (
@@ -143,6 +144,9 @@ func (v Version) compareUpstream(w Version) int {
 // compareSoftware compares numbers and pre-release only, since builds don't affect the data.
 func (v Version) compareSoftware(w Version) int {
 	if v.upstream == nil || w.upstream == nil {
+		return 0
+	}
+	if (v.anyMinor || w.anyMinor) && v.Number(0) == w.Number(0) && !v.Prerelease() && !w.Prerelease() {
 		return 0
 	}
 	return v.upstream.Compare(w.upstream)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
 // readType reads the parameters and checks the App against its type.
@@ -19,6 +20,10 @@ func (r *Resource) readType(d *draft, m *model) {
 		return
 	}
 	d.Renderer = found
+	if image, err := version.ParseImage(a.Image); err == nil && a.Version == "" && d.Known("version") {
+		a.Version = image.VersionFor(a.Type)
+		d.Want.VersionImplied = a.Version != ""
+	}
 
 	given := map[string]any{}
 	switch value := native(m.Params).(type) {

@@ -25,10 +25,14 @@ func (*CheckChange) Metadata(_ context.Context, _ function.MetadataRequest, resp
 // Definition implements function.Function.
 func (f *CheckChange) Definition(_ context.Context, _ function.DefinitionRequest, resp *function.DefinitionResponse) {
 	resp.Definition = function.Definition{
-		Summary:             "Check whether a version change is supported",
-		MarkdownDescription: "Checks whether an App type supports a version change. Returns an object: `change` is the result of `classify_change`, and `allowed` is true if the change is supported. If not, `reason` says why and `way_out` says what to do instead. `caution` is a warning about a supported change. Attributes that do not apply are null. If the versions can't be compared, `allowed` is true, but the plan still fails for `etcd` Apps and multi-replica `postgres` Apps.",
-		Parameters:          stepParameters(f.types),
-		Return:              function.ObjectReturn{AttributeTypes: verdictAttributes()},
+		Summary: "Check whether a version change is supported",
+		MarkdownDescription: "Checks whether an App type supports a version change. Returns an object: `change` is the result of `classify_change`, " +
+			"and `allowed` is true if the change is supported. If not, `reason` says why and `way_out` says what to do instead. " +
+			"`caution` is a warning about a supported change. Attributes that do not apply are null.\n\n" +
+			"If the versions can't be compared, `change` is `unknown` and `allowed` is true. " +
+			"The plan still [refuses unknown versions](../guides/updates.md#version-rules) for the strategies `switchover` and `quorum`.",
+		Parameters: stepParameters(f.types),
+		Return:     function.ObjectReturn{AttributeTypes: verdictAttributes()},
 	}
 }
 
@@ -54,7 +58,7 @@ func (f *CheckChange) Run(ctx context.Context, req function.RunRequest, resp *fu
 		return
 	}
 	change, _ := version.Classify(appType, from, to)
-	v := version.CheckStep(appType, from, to)
+	v := version.CheckStep(appType, from, to).WithImages(appType, from, to)
 	resp.Error = resp.Result.Set(ctx, verdict{
 		Change: string(change), Allowed: v.Allowed, Reason: part(v.Reason), WayOut: part(v.WayOut), Caution: part(v.Caution),
 	})

@@ -13,5 +13,9 @@ func Caution(noun string, p plan.Plan) diag.Diagnostics {
 	if p.Caution == "" {
 		return nil
 	}
-	return diag.Diagnostics{diag.NewWarningDiagnostic("Version change", fmt.Sprintf("%s %q: %s → %s: %s.", noun, p.App, p.From, p.To, p.Caution))}
+	versions := ""
+	if p.From != "" && p.To != "" && p.From != p.To {
+		versions = p.From + " → " + p.To + ": "
+	}
+	return diag.Diagnostics{diag.NewWarningDiagnostic("Version change", fmt.Sprintf("%s %q: %s%s.", noun, p.App, versions, p.Caution))}
 }

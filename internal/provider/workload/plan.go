@@ -142,10 +142,7 @@ func (p *Planning) fill(next Model) {
 	if class, ok := d.Class(); ok {
 		c.Class = types.StringValue(class.String())
 	}
-	c.Version = types.StringUnknown()
-	if d.Known("version") && (d.Known("image") || w.App.Version != "") {
-		c.Version = outcome.Text(w.App.Version)
-	}
+	c.Version = p.version()
 	c.ImageFingerprint = types.StringUnknown()
 	c.RolloutPlan = types.ObjectUnknown(outcome.PlanType.AttrTypes)
 	next.SetReplicas(nil)
@@ -166,6 +163,18 @@ func (p *Planning) fill(next Model) {
 	if !p.New() {
 		c.RolloutPlan = p.State.Shared().RolloutPlan
 	}
+}
+
+// version returns the planned value of the attribute "version".
+func (p *Planning) version() types.String {
+	d, state := p.Draft, p.State.Shared()
+	switch {
+	case !d.Known("version"), d.Want.App.Version == "" && !d.Known("image", "type"):
+		return types.StringUnknown()
+	case d.Want.VersionImplied && state.Version.IsNull() && state.Image.ValueString() == d.Want.App.Image:
+		return types.StringNull() // as an earlier release stored it
+	}
+	return outcome.Text(d.Want.App.Version)
 }
 
 // decide plans the rollout, given the workload as it was read from the server.

@@ -1,11 +1,13 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/version"
@@ -91,10 +93,11 @@ func (p *Plan) classify(f Facts, want DesiredState, rendered map[string]Rendered
 	}
 	switch {
 	case p.Has(Replace):
-		p.From = p.from(p.From)
+		before := cmp.Or(want.Previous, &DesiredState{App: renderer.App{Image: want.App.Image}}).App
+		p.From = p.from(cmp.Or(p.From, before.Version))
 		p.Change, _ = version.Classify(p.Type, p.From, p.To)
 		p.Strategy, p.Reason = strategyOf(p.Class, p.Type, p.From, p.To)
-		p.Caution = version.CheckStep(p.Type, p.From, p.To).Caution
+		p.Caution = version.CheckStep(p.Type, p.From, p.To).WithImages(p.Type, before.Image, want.App.Image).Caution
 		if why := p.twoChanges(want, rendered); why != "" && p.Strategy != Refused && p.Strategy != MajorUpgrade { // a major upgrade is exempt: it may need new settings
 			p.Strategy, p.Reason = Refused, why
 		}

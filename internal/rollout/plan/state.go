@@ -33,6 +33,11 @@ type DesiredState struct {
 	OfflineNodes OfflineNodes
 	// PlannedVersions are the versions of other Apps in the same Terraform plan, by App. It is nil during an apply.
 	PlannedVersions map[string]string
+	// PlannedUpstreams are the Apps that each App in the same Terraform plan will use. It is nil during an apply.
+	PlannedUpstreams map[string][]string
+	// VersionImplied is set if App.Version is a tag that only this App type understands, such as "pg17". Instances that earlier releases
+	// created from such an image have no version, and need no update for that.
+	VersionImplied bool
 	// Overrides are the per-replica overrides, keyed by ordinal or node name.
 	Overrides map[string]Override
 	// Upstreams holds the desired state of each upstream App, if known, keyed by App name. It is used to run their health checks.

@@ -74,7 +74,7 @@ func strategyOf(class app.Class, appType, from, to string) (Strategy, string) {
 	}
 	if change, why := version.Classify(appType, from, to); change == version.Unknown && class.Peers() {
 		instead := "Set the version argument to the version in the new image"
-		if _, err := version.Parse(from); err != nil {
+		if _, err := version.ParseFor(appType, from); err != nil {
 			instead = "First set the version argument to the running version and apply. Then change image and version together"
 		}
 		return Refused, fmt.Sprintf("this App type can only be updated between known versions, and %s. %s", why, instead)
@@ -149,11 +149,11 @@ func (p *Plan) oldest(last string) string {
 			continue
 		}
 		text := cmp.Or(t.Current.Tags.Version, last)
-		v, err := version.Parse(text)
+		v, err := version.ParseFor(p.Type, text)
 		if err != nil {
 			return text
 		}
-		if o, err := version.Parse(oldest); err != nil || v.Compare(o) < 0 {
+		if o, err := version.ParseFor(p.Type, oldest); err != nil || v.Compare(o) < 0 {
 			oldest = text
 		}
 	}

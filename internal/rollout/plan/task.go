@@ -143,7 +143,7 @@ func keep(s DesiredState, want Rendered, class app.Class, r *inventory.Replica, 
 		t.InPlace = !want.loaded(now)
 		because(Update, "description, limits or reloadable configuration changed")
 	}
-	if s.App.Version != "" && now.Tags.Version != s.App.Version {
+	if s.App.Version != "" && !s.VersionImplied && now.Tags.Version != s.App.Version {
 		because(Update, "version changed")
 	}
 	if now.Tags.Upgrade != "" {
