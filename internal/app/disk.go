@@ -26,6 +26,16 @@ func writableDisk(device map[string]string) string {
 	return "disk " + source
 }
 
+// HasDataDisk reports whether the devices include a writable disk that outlives the instance.
+func HasDataDisk(devices map[string]map[string]string) bool {
+	for _, device := range devices {
+		if device["type"] == "disk" && writableDisk(device) != "" {
+			return true
+		}
+	}
+	return false
+}
+
 // OfItsHost reports whether a device mounts a host path. Such a path can have different content on each node.
 func OfItsHost(device map[string]string) bool {
 	return device["type"] == "disk" && device["pool"] == "" && strings.HasPrefix(device["source"], "/")

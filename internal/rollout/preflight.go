@@ -67,7 +67,7 @@ func (r *run) problems(ctx context.Context) ([]inventory.Problem, error) {
 	}
 	all := slices.Concat(r.planProblems(), r.nodeProblems(), r.containerImageProblems(), r.skewProblems(ctx))
 	if len(r.want.App.Upstreams) > 0 && !r.plan.Empty() {
-		found, err := r.announcer.Upstreams.Check(ctx, r.want.App)
+		found, err := r.announcer.Upstreams.Check(ctx, r.want.App, r.want.PlannedUpstreams)
 		if err != nil {
 			return nil, err
 		}

@@ -41,6 +41,7 @@ func (r *Resource) Fill(next workload.Model, p *workload.Planning) {
 func (r *Resource) Check(p *workload.Planning) diag.Diagnostics {
 	if a := p.Draft.Want.App; r.Connection.Known() && p.Draft.Known("name") {
 		r.Connection.Claims.PlanVersion(a.Name, cmp.Or(a.Version, "unknown"))
+		r.Connection.Claims.PlanUpstreams(a.Name, a.Named())
 	}
 	return r.claim(p.Draft)
 }

@@ -12,7 +12,8 @@ import (
 type Claims struct {
 	mu       sync.Mutex
 	apps     map[string]claim
-	versions map[string]string // planned version of each App
+	versions map[string]string   // planned version of each App
+	uses     map[string][]string // planned upstreams of each App
 }
 
 // claim lists an App's planned nodes. It is empty if the App is being deleted, isn't per-node or hasn't been planned yet.
@@ -83,4 +84,21 @@ func (c *Claims) PlannedVersions() map[string]string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return maps.Collect(maps.All(c.versions))
+}
+
+// PlanUpstreams records the Apps that an App will use after the apply. The App that closes a cycle then gets an error.
+func (c *Claims) PlanUpstreams(app string, upstreams []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.uses == nil {
+		c.uses = map[string][]string{}
+	}
+	c.uses[app] = upstreams
+}
+
+// PlannedUpstreams returns the recorded upstreams by App.
+func (c *Claims) PlannedUpstreams() map[string][]string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return maps.Clone(c.uses)
 }

@@ -71,6 +71,7 @@ func (p *Planning) findProblems(ctx context.Context, name string) ([]inventory.P
 	}
 	want := p.Draft.Want
 	want.Remotes, want.PlannedVersions = p.Connection.Remotes, p.Connection.Claims.PlannedVersions()
+	want.PlannedUpstreams = p.Connection.Claims.PlannedUpstreams()
 	if !p.Draft.Known("endpoint") {
 		want.Endpoint = nil
 	}

@@ -25,6 +25,7 @@ type summary struct {
 	kind    string            // App type
 	stable  bool              // its instances keep their names through updates
 	network string            // managed network; empty for none
+	writes  bool              // it has a writable volume or folder of the host
 	uses    map[string]string // Apps that it depends on, keyed by upstream name
 }
 
@@ -101,7 +102,8 @@ func (d dependencies) add(raw *incus.Instance, tags app.Tags) {
 	before, uses := d.apps[tags.App], app.Uses(raw.Config)
 	maps.Copy(uses, before.uses)
 	stable := before.stable || !strings.HasSuffix(raw.Name, app.WithGeneration("", tags.Generation))
-	d.apps[tags.App] = summary{kind: tags.Type, stable: stable, network: inventory.ManagedNetwork(raw.ExpandedDevices), uses: uses}
+	writes := before.writes || app.HasDataDisk(raw.ExpandedDevices)
+	d.apps[tags.App] = summary{kind: tags.Type, stable: stable, network: inventory.ManagedNetwork(raw.ExpandedDevices), writes: writes, uses: uses}
 }
 
 // users returns the Apps that depend on the named App. If "web" lists it in `upstreams` under the key "db", the result is {"web": "db"}.
@@ -146,34 +148,6 @@ func (d dependencies) of(name string) map[string][]user {
 	return all
 }
 
-// findCycle returns the cycle of Apps that these upstreams would create, nil if there is none.
-func (d dependencies) findCycle(name string, upstreams []string) []string {
-	from := map[string]string{}
-	next := slices.Clone(upstreams)
-	for _, other := range next {
-		from[other] = name
-	}
-	for len(next) > 0 {
-		at := next[0]
-		next = next[1:]
-		if at == name {
-			path := []string{name}
-			for step := from[name]; step != name; step = from[step] {
-				path = append(path, step)
-			}
-			slices.Reverse(path)
-			return append([]string{name}, path...)
-		}
-		for _, upstream := range d.apps[at].uses {
-			if _, been := from[upstream]; !been {
-				from[upstream] = at
-				next = append(next, upstream)
-			}
-		}
-	}
-	return nil
-}
-
 // mayHide reports whether the named App may have an instance on an offline node.
 func (d dependencies) mayHide(name string) bool {
 	for hidden, node := range d.hidden {
@@ -184,8 +158,8 @@ func (d dependencies) mayHide(name string) bool {
 	return false
 }
 
-// Check returns the problems with an App's upstreams.
-func (u *Upstreams) Check(ctx context.Context, a renderer.App) ([]inventory.Problem, error) {
+// Check returns the problems with an App's upstreams. planned has the Apps that other Apps will use after the same apply.
+func (u *Upstreams) Check(ctx context.Context, a renderer.App, planned map[string][]string) ([]inventory.Problem, error) {
 	d, err := u.dependencies(ctx)
 	if err != nil {
 		return nil, err
@@ -209,8 +183,5 @@ func (u *Upstreams) Check(ctx context.Context, a renderer.App) ([]inventory.Prob
 			}
 		}
 	}
-	if cycle := d.findCycle(a.Name, a.Named()); cycle != nil {
-		all = append(all, inventory.Problem{Err: fmt.Errorf("%w: its upstreams form a cycle: %s", inventory.ErrRefused, strings.Join(cycle, " → "))})
-	}
-	return all, nil
+	return append(all, d.cycleProblems(a, planned)...), nil
 }
