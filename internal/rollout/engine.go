@@ -28,6 +28,8 @@ type Engine struct {
 	// Leases locks Apps against other processes during a run. If it is nil, only the in-process Locks apply.
 	Leases *lease.Leases
 	States inventory.States
+	// TokenExpiry is the time at which the server stops accepting the client's token; zero for never.
+	TokenExpiry time.Time
 	// RunID returns a unique ID for a run. The default is a random ID.
 	RunID func() string
 	Log   func(ctx context.Context, message string, fields map[string]any)
@@ -114,7 +116,7 @@ func (e *Engine) apply(ctx context.Context, want plan.DesiredState, f plan.Facts
 		return result, err
 	}
 	r.logStart(ctx)
-	err = r.run(ctx)
+	err = noteUpstreamData(ctx, r, runBeforeExpiry(ctx, r))
 	result.Served = f.New && !r.createsApp()
 	result.Begun, result.Fingerprint, result.Version, result.Downtime = r.begun, r.image.fingerprint, r.image.version, r.downtime
 	unused := downloaded(seen)

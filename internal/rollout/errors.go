@@ -24,6 +24,8 @@ var (
 	ErrRollbackFailed = errors.New("rollback failed")
 	// ErrUpstream means that an upstream did not become healthy. The run has changed nothing.
 	ErrUpstream = errors.New("upstream not healthy")
+	// ErrToken means that the client's token expires before a rollout could finish or roll back. The run has changed nothing.
+	ErrToken = errors.New("token expires too soon")
 	// ErrImage means that the server can't get the image, or can't use it.
 	ErrImage = errors.New("image not available")
 )

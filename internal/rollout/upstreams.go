@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
@@ -25,7 +26,42 @@ func (r *run) upstreamNotices(ctx context.Context) (all []inventory.Problem, err
 		return all, err
 	}
 	names, err := r.announcer.Upstreams.NameNotices(ctx, r.Incus, r.want.App, r.endpoint.Network)
-	return append(all, names...), err
+	all = append(all, names...)
+	if err != nil || !r.plan.Has(plan.Replace) || r.want.Previous != nil && r.want.Previous.App.Image == r.want.App.Image {
+		return all, err
+	}
+	stores, err := r.announcer.Upstreams.WithData(ctx, r.want.App)
+	if len(stores) > 0 {
+		all = append(all, inventory.Problem{Notice: "Upstream data is not rolled back", Err: fmt.Errorf("a rollback of this update does not restore the %s. "+
+			"If the new version migrates that data and then fails, the old version may no longer work. Back up the data before you apply", dataOf(stores))})
+	}
+	return all, err
+}
+
+// noteUpstreamData adds to the error of an update that was rolled back that the new instances may have changed the data of upstreams.
+func noteUpstreamData(ctx context.Context, r *run, err error) error {
+	ran := slices.ContainsFunc(r.replicas, func(rep *replica) bool { return rep.Action == plan.Replace && rep.next.Started })
+	var failure *Failure
+	if !ran || !r.connectsByName() || !errors.As(err, &failure) || !errors.Is(err, ErrRolledBack) && !errors.Is(err, ErrRollbackFailed) {
+		return err
+	}
+	ctx, stop := retry.Detached(ctx, retry.CheckLimit)
+	defer stop()
+	stores, unread := r.announcer.Upstreams.WithData(ctx, r.want.App)
+	if unread != nil {
+		stores = r.want.App.Named()
+	}
+	if len(stores) > 0 {
+		failure.Now = append(failure.Now, fmt.Sprintf("The %s was not rolled back. If the new version has migrated it, restore it from a backup.", dataOf(stores)))
+	}
+	return err
+}
+
+func dataOf(upstreams []string) string {
+	if len(upstreams) == 1 {
+		return "data of upstream App " + upstreams[0]
+	}
+	return "data of upstream Apps " + inventory.Joined(upstreams)
 }
 
 // waitForUpstreams waits until the upstreams are healthy, because new instances would fail without them. Proxies don't wait: a single

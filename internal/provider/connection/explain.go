@@ -67,7 +67,7 @@ func Answer(err error) string {
 // Explain returns a title and advice for an error with a known cause, such as an unreachable server or a missing project. ok is false for
 // any other error.
 func (c *Connection) Explain(ctx context.Context, err error) (summary, advice string, ok bool) {
-	address := c.Client.Address()
+	address, expiry := c.Client.Address(), c.Client.TokenExpiry()
 	var wrong *incus.CertificateError
 	switch {
 	case errors.As(err, &wrong):
@@ -76,6 +76,8 @@ func (c *Connection) Explain(ctx context.Context, err error) (summary, advice st
 	case unverified(err):
 		return "Server certificate can't be verified", fmt.Sprintf("This client can't verify the certificate of the server at %s. This is normal for Incus, which creates a self-signed certificate. "+
 			"Set server_certificate to the certificate or to its SHA-256 fingerprint, which `incus info` shows.", address), true
+	case errors.Is(err, incus.ErrForbidden) && !expiry.IsZero() && c.Engine.Clock.Now().After(expiry):
+		return "Token has expired", fmt.Sprintf("The OIDC token expired at %s. Get a new oidc_token and try again.", expiry.UTC().Format(time.RFC3339)), true
 	case errors.Is(err, incus.ErrForbidden):
 		return "Not permitted", fmt.Sprintf("The server at %s does not trust this client or does not permit this action. Check client_certificate and client_key (or oidc_token). "+
 			"`incus config trust list` must show the certificate, with access to project %q.", address, c.Project), true

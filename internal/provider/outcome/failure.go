@@ -18,7 +18,7 @@ import (
 // titled lists the errors whose message becomes the title of the diagnostic. The first match wins.
 var titled = []error{
 	rollout.ErrRollbackFailed, rollout.ErrRolledBack, rollout.ErrGate, rollout.ErrSettle, lease.ErrHeld, inventory.ErrExists,
-	rollout.ErrStale, rollout.ErrImage, rollout.ErrUpstream, inventory.ErrRefused, inventory.ErrOffline,
+	rollout.ErrStale, rollout.ErrImage, rollout.ErrUpstream, inventory.ErrRefused, inventory.ErrOffline, rollout.ErrToken,
 }
 
 // advices holds the default advice for each error, used if rollout.Failure.Advice is empty.
