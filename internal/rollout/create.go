@@ -203,28 +203,12 @@ func devices(rep *replica) map[string]map[string]string {
 
 // copyUserKeys copies user.* keys that were added to an instance outside Terraform.
 func (r *run) copyUserKeys(rep *replica, from, to map[string]string) {
-	own := r.previousConfig(rep)
+	own := r.rendered[rep.Replica.Key].Previous.Config()
 	for key, value := range from {
 		if _, ours := own[key]; !ours && strings.HasPrefix(key, "user.") && !app.OurKey(key) {
 			to[key] = value
 		}
 	}
-}
-
-// previousConfig returns the instance config that the previous apply set for a replica, or nil if it is unknown.
-func (r *run) previousConfig(rep *replica) map[string]string {
-	if r.want.Previous == nil {
-		return nil
-	}
-	previous, err := plan.Render(r.kind, *r.want.Previous)
-	if err != nil {
-		return nil // harmless: at worst, a removed key stays on the instance
-	}
-	spec := previous[rep.Replica.Key].Spec
-	all := map[string]string{}
-	maps.Copy(all, spec.Config)
-	maps.Copy(all, spec.InPlace.Config)
-	return all
 }
 
 func (r *run) start(ctx context.Context, rep *replica) error {

@@ -85,6 +85,9 @@ func (r *run) undoReload(ctx context.Context, failed *replica, cause error) erro
 	if err == nil {
 		err = r.reloadPrevious(ctx, failed, previous)
 	}
+	if err != nil && r.lostLock(ctx) != nil {
+		return r.lost(failure, cause)
+	}
 	if err != nil {
 		failure.Kind = ErrRollbackFailed
 		failure.Now = []string{fmt.Sprintf("Could not restore the previous configuration: %s.", err)}

@@ -228,7 +228,7 @@ func (r *run) announceRemaining(ctx context.Context) error {
 }
 
 // noteArguments stores the resource's arguments in the tags of the first replica, for a later import. It does nothing if that replica gets a
-// new instance, which is created with these tags.
+// new instance, which is created with these tags. Arguments that are too long to store are empty, and remove the outdated tag.
 func (r *run) noteArguments(ctx context.Context) error {
 	for _, rep := range r.replicas {
 		if rep.creates() {
@@ -237,7 +237,7 @@ func (r *run) noteArguments(ctx context.Context) error {
 		if rep.Action == plan.Remove || rep.Action == plan.Skip || rep.Current == nil {
 			continue
 		}
-		if r.want.Arguments == "" || rep.Current.Config[app.KeyArguments] == r.want.Arguments {
+		if rep.Current.Config[app.KeyArguments] == r.want.Arguments {
 			return nil
 		}
 		return r.instances.Tag(ctx, rep.Instance, rep.want.Spec.InPlace.Description, map[string]string{app.KeyArguments: r.want.Arguments})

@@ -34,7 +34,7 @@ type run struct {
 	kind     renderer.Renderer // the App type
 	rendered map[string]plan.Rendered
 	plan     plan.Plan
-	seen     inventory.App // the App as it was on the server before this apply
+	seen     inventory.App // the App as it was before this apply; updated if the run starts stopped instances or plans again
 	server   server
 	image    image
 	profiles []incus.Profile
@@ -43,6 +43,7 @@ type run struct {
 	nicsWithoutIPv6 map[string]map[string]string
 	forming         bool // there is no cluster yet: the new instances form it
 	recovering      bool // members of the cluster were down before the run
+	upgradeUndone   bool // the run has rolled back an interrupted major upgrade
 	begun           bool // instances may have been created or deleted
 	replicas        []*replica
 

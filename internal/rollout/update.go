@@ -11,6 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
@@ -21,12 +22,18 @@ func (r *run) update(ctx context.Context) error {
 			continue
 		}
 		err := r.updateOne(ctx, rep)
+		if err == nil {
+			continue
+		}
+		failure := r.stopped("update "+rep.next.Name+" in place", rep.next.Name, err)
 		switch {
+		case errors.Is(errors.Join(err, context.Cause(ctx)), lease.ErrLost):
+			failure.Now = nil
+			return r.lost(failure, err)
 		case errors.As(err, new(unhealthyReload)), cancelled(ctx, err) && r.mustUndoReload(rep):
 			return r.undoReload(ctx, rep, err)
-		case err != nil:
-			return r.stopped("update "+rep.next.Name+" in place", rep.next.Name, err)
 		}
+		return failure
 	}
 	return nil
 }
@@ -130,7 +137,7 @@ func (r *run) tryConfigure(ctx context.Context, rep *replica, want plan.Rendered
 		_, wanted := spec.InPlace.Config[key]
 		return !wanted && (app.IsLimit(key) || key == app.KeyUses)
 	})
-	for key := range r.previousConfig(rep) { // user.* keys that the App no longer sets
+	for key := range r.rendered[rep.Replica.Key].Previous.Config() { // user.* keys that the App no longer sets
 		_, cold := spec.Config[key]
 		if _, wanted := spec.InPlace.Config[key]; !wanted && !cold && strings.HasPrefix(key, "user.") {
 			delete(put.Config, key)

@@ -30,7 +30,11 @@ func (r *run) upgrade(ctx context.Context) error {
 	}
 	rep, err := r.writerReplica(ctx)
 	if err != nil {
-		return withOutput(r.unchanged(inventory.ErrRefused, "begin the major upgrade", err))
+		failure := withOutput(r.unchanged(inventory.ErrRefused, "begin the major upgrade", err))
+		if r.upgradeUndone {
+			failure.Now = []string{"An interrupted major upgrade was rolled back. The old version runs with all its data."}
+		}
+		return failure
 	}
 	if err := r.stepsBefore(plan.AcceptClients)(ctx, rep); err != nil {
 		return r.rollBackUpgrade(ctx, rep, err)

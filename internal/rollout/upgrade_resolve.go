@@ -24,6 +24,7 @@ func (r *run) resolveUpgrade(ctx context.Context) error {
 	if r.seen.Upgraded() != nil {
 		doing, resolve = "delete the instances of the old major version", r.retireOldVersion
 	}
+	r.upgradeUndone = r.seen.Upgraded() == nil
 	err := r.checkReachable()
 	if err == nil {
 		err = resolve(ctx)

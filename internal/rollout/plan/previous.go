@@ -60,6 +60,14 @@ func (p *Previous) Devices() []string {
 	return slices.Sorted(maps.Keys(p.spec.Devices))
 }
 
+// Config returns the instance configuration that the previous apply set; nil if it is unknown.
+func (p *Previous) Config() map[string]string {
+	if p == nil {
+		return nil
+	}
+	return merged(p.spec.Config, p.spec.InPlace.Config)
+}
+
 // runs reports whether an instance already runs this spec and so needs no replacement. A device change is ignored if the instance already has
 // the desired device, for example from a profile.
 func (r Rendered) runs(i *inventory.Instance) bool {

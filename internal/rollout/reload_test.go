@@ -1,0 +1,47 @@
+package rollout_test
+
+import (
+	"errors"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
+)
+
+// The run's computer sleeps while a reloaded instance is checked. When it wakes up, another run has the lock.
+func TestLockLostDuringAReloadIsNotAFailedRollback(t *testing.T) {
+	for name, result := range map[string]error{"healthy": nil, "unhealthy": errors.New("502 Bad Gateway")} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, 2, func(t *testing.T, s *sim) {
+				s.desired.App.Type, s.desired.App.Params = "reloadable", map[string]any{"config": "one"}
+				s.mustCreate()
+				previous := s.desired
+				s.desired.Previous, s.desired.App.Params = &previous, map[string]any{"config": "two"}
+
+				var asleep atomic.Bool
+				var taken *lease.Lease
+				s.Leases = s.leases("ann@desk")
+				own := s.Leases.Profiles
+				s.Leases.Profiles = func(project string) lease.Profiles { return asleepProfiles{own(project), &asleep} }
+				s.health = func(string, string, time.Duration) error {
+					if taken == nil {
+						asleep.Store(true)
+						time.Sleep(3 * time.Minute)
+						taken = acquired(t, s.leases("bob@laptop"), "2")
+						asleep.Store(false)
+					}
+					return result
+				}
+				failure := s.fails(s.upgrade("1.0.0"))
+				failure.as(lease.ErrLost, "Wait until the other apply ends")
+				if errors.Is(failure.err, rollout.ErrRollbackFailed) || strings.Contains(failure.err.Error(), "Fix the cause") {
+					t.Errorf("the error blames the rollback: %v", failure.err)
+				}
+				must(t, taken.Release(t.Context()))
+			})
+		})
+	}
+}

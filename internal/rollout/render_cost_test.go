@@ -1,0 +1,40 @@
+package rollout_test
+
+import (
+	"sync/atomic"
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+)
+
+// countingType counts how often it renders a replica.
+type countingType struct {
+	fakeType
+	renders *atomic.Int64
+}
+
+func (c countingType) Desired(a renderer.App, id app.Identity) (renderer.Spec, error) {
+	c.renders.Add(1)
+	return c.fakeType.Desired(a, id)
+}
+
+func TestRenderingGrowsInProportionToTheReplicas(t *testing.T) {
+	renders := func(replicas int) int64 {
+		counting := countingType{renders: &atomic.Int64{}}
+		bubble(t, replicas, func(t *testing.T, s *sim) {
+			types, err := renderer.NewRegistry(counting)
+			must(t, err)
+			s.Types = types
+			s.mustCreate()
+			previous := s.desired
+			s.desired.Previous, s.desired.App.Description = &previous, "updated in place"
+			s.must(s.upgrade("1.0.0"))
+			s.must(s.upgrade("1.1.0"))
+		})
+		return counting.renders.Load()
+	}
+	if few, many := renders(2), renders(20); many > 10*few {
+		t.Errorf("2 replicas are rendered %d times, and 20 replicas %d times", few, many)
+	}
+}
