@@ -13,20 +13,20 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// singlePostgres has the name and class of a single PostgreSQL server. It can't upgrade data.
-type singlePostgres struct{ follower }
+// plainPostgres has the name and class of a single PostgreSQL server. It can't upgrade data.
+type plainPostgres struct{ follower }
 
-func (singlePostgres) Type() renderer.Type {
+func (plainPostgres) Type() renderer.Type {
 	return renderer.Type{Name: "postgres", Class: app.ExclusiveHolder}
 }
 
-func (singlePostgres) Desired(a renderer.App, id app.Identity) (renderer.Spec, error) {
+func (plainPostgres) Desired(a renderer.App, id app.Identity) (renderer.Spec, error) {
 	return renderer.Base(a, id), nil
 }
 
 func newPostgresWorld(t *testing.T, tags ...string) *world {
 	t.Helper()
-	types, err := renderer.NewRegistry(singlePostgres{})
+	types, err := renderer.NewRegistry(plainPostgres{})
 	if err != nil {
 		t.Fatal(err)
 	}
