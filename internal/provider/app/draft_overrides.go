@@ -186,12 +186,13 @@ func (d *draft) checkAccord(argument string) {
 // checkKeys refuses keys that match no replica. In a per-node App, such a key may name an offline node, so checkKeys leaves the decision to
 // checkUnknownKeys, which asks the server.
 func (d *draft) checkKeys(argument string, keys []string) {
-	if !d.Known("replicas", "nodes") || len(d.replicas()) == 0 {
+	replicas := d.replicas()
+	if !d.Known("replicas", "nodes") || len(replicas) == 0 {
 		return
 	}
 	for _, key := range keys {
 		switch {
-		case slices.Contains(d.replicas(), key):
+		case slices.Contains(replicas, key):
 		case d.Want.Replicas.PerNode:
 			d.unknownKeys = append(d.unknownKeys, unknownKey{argument, key})
 		default:
