@@ -36,19 +36,39 @@ type rolloutModel struct {
 
 // RolloutAttribute returns the schema of the argument "rollout". max_parallel, drain_timeout and keep_old_for exist only for resources with replicas.
 func RolloutAttribute(replicas bool) schema.Attribute {
+	// The defaults are stated on one page.
+	description, defaults := "Rollout settings.", func(value string) string { return " Defaults to `" + value + "`." }
+	if !replicas {
+		description, defaults = "Rollout settings, with the [defaults of an App](app.md#nestedatt--rollout).", func(string) string { return "" }
+	}
 	attributes := map[string]schema.Attribute{
-		"min_healthy_time": schema.StringAttribute{Optional: true, MarkdownDescription: "How long health checks must pass before traffic switches. Defaults to `10s`.", Validators: []validator.String{durationText{}}},
-		"healthy_deadline": schema.StringAttribute{Optional: true, MarkdownDescription: "Timeout for a new instance to become healthy. Defaults to `5m`.", Validators: []validator.String{durationText{above: true}}},
-		"settle_time":      schema.StringAttribute{Optional: true, MarkdownDescription: "How long to monitor a new instance after traffic switches. A failure causes a rollback. Defaults to `5s`.", Validators: []validator.String{durationText{}}},
-		"allow_downtime":   schema.BoolAttribute{Optional: true, MarkdownDescription: "Allow updates that cause [downtime](../guides/updates.md#downtime). Defaults to `false`."},
-		"keep_snapshots":   schema.Int64Attribute{Optional: true, MarkdownDescription: "Number of pre-update [volume snapshots](../guides/volumes.md#return-to-an-earlier-version) to keep. Defaults to `1`.", Validators: []validator.Int64{int64validator.AtLeast(0)}},
+		"min_healthy_time": schema.StringAttribute{
+			Optional: true, Validators: []validator.String{durationText{}},
+			MarkdownDescription: "How long health checks must pass before traffic switches." + defaults("10s"),
+		},
+		"healthy_deadline": schema.StringAttribute{
+			Optional: true, Validators: []validator.String{durationText{above: true}},
+			MarkdownDescription: "Timeout for a new instance to become healthy." + defaults("5m"),
+		},
+		"settle_time": schema.StringAttribute{
+			Optional: true, Validators: []validator.String{durationText{}},
+			MarkdownDescription: "How long to monitor a new instance after traffic switches. A failure causes a rollback." + defaults("5s"),
+		},
+		"allow_downtime": schema.BoolAttribute{
+			Optional:            true,
+			MarkdownDescription: "Allow updates that cause [downtime](../guides/updates.md#downtime)." + defaults("false"),
+		},
+		"keep_snapshots": schema.Int64Attribute{
+			Optional: true, Validators: []validator.Int64{int64validator.AtLeast(0)},
+			MarkdownDescription: "Number of pre-update [volume snapshots](../guides/volumes.md#return-to-an-earlier-version) to keep." + defaults("1"),
+		},
 	}
 	if replicas {
 		attributes["keep_old_for"] = schema.StringAttribute{Optional: true, MarkdownDescription: "Retention of old data after a [PostgreSQL major upgrade](../guides/postgres-major-upgrade.md). Defaults to `168h`.", Validators: []validator.String{durationText{}}}
 		attributes["drain_timeout"] = schema.StringAttribute{Optional: true, MarkdownDescription: "Time for open connections to finish. Defaults to `30s`.", Validators: []validator.String{durationText{}}}
 		attributes["max_parallel"] = schema.Int64Attribute{Optional: true, MarkdownDescription: "Replicas to update at once. Defaults to `1`, or to all for per-node Apps.", Validators: []validator.Int64{int64validator.AtLeast(1)}}
 	}
-	return schema.SingleNestedAttribute{Optional: true, MarkdownDescription: "Rollout settings.", Attributes: attributes}
+	return schema.SingleNestedAttribute{Optional: true, MarkdownDescription: description, Attributes: attributes}
 }
 
 // Rollout reads the argument "rollout".
