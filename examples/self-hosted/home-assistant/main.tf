@@ -21,6 +21,9 @@ resource "homelabops_app" "home_assistant" {
   replicas = 1
   config   = { "boot.autorestart" = "true" }
 
+  # The image's init, s6-overlay, takes the default signal SIGINT for a reboot.
+  stop_signal = "SIGTERM"
+
   volumes = { config = { path = "/config", size = "20GiB" } }
   health  = { http = { port = 8123, path = "/manifest.json" } }
 

@@ -24,15 +24,21 @@ type application struct {
 	config            Config
 	user              User
 	directories       []Directory
+	volumes           []string          // the image's VOLUMEs
+	files, links      map[string]string // as in Recipe
 	// scripts replace the programs of the real image, by path. They fail if a requirement of the real program is not met.
 	scripts map[string]string
 }
 
 func (a application) recipe() Recipe {
 	a.config.Env = append(a.config.Env, defaultPath, "RELEASE="+a.tag)
+	a.config.Volumes = map[string]struct{}{}
+	for _, volume := range a.volumes {
+		a.config.Volumes[volume] = struct{}{}
+	}
 	recipe := Recipe{
 		Name: "application-" + path.Base(a.repository), Version: a.tag, Description: "An application like the image " + a.repository,
-		Application: true, Directories: a.directories,
+		Application: true, Directories: a.directories, Files: a.files, Links: a.links,
 		Official: &Official{
 			Repository: a.repository, Tag: a.tag, Config: a.config, Busybox: true, Programs: map[string]string{},
 			Releases: map[string][]string{a.next: {"RELEASE=" + a.next}, a.broken: {"RELEASE=" + a.broken, "BROKEN=1"}},
@@ -61,3 +67,18 @@ database() { reach "$1" 5432; secret "$4"; echo "host=$1 dbname=$2 user=$3 passw
 
 // curlScript supports only "curl OPTIONS URL".
 const curlScript = `exec wget -q -O - "$2"`
+
+// s6Overlay returns an init that runs a service and handles signals as s6-overlay 3 does: SIGINT means reboot. When it has stopped
+// the service, it appends what it does next to /config/shutdowns.
+func s6Overlay(service string) string {
+	return `
+[ $$ = 1 ] || fail "s6-overlay must be process 1"
+cp /bin/busybox /run/true && /run/true || fail "s6-overlay must run programs in /run"
+volume /config
+shutdown() { kill $!; wait $! || true; sleep 3; echo "$1" >>/config/shutdowns; exec "$1" -f -n; }
+trap 'shutdown reboot' INT
+trap 'shutdown halt' TERM USR2
+trap 'shutdown poweroff' PWR USR1
+` + service + ` &
+wait $!`
+}

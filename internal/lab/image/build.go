@@ -152,6 +152,9 @@ func (b Builder) build(ctx context.Context, recipe Recipe, directory string) (Im
 		if err := unpack(ctx, files, root); err != nil {
 			return Image{}, err
 		}
+		if err := addLocale(ctx, root, recipe.LocaleArchive); err != nil {
+			return Image{}, err
+		}
 		if err := removeMatches(root, recipe.Remove); err != nil {
 			return Image{}, err
 		}

@@ -20,6 +20,7 @@ func officialMariaDB(tag, suite string) Recipe {
 	recipe := galera(suite)
 	recipe.Name, recipe.Version, recipe.Description = "official-mariadb", tag, "MariaDB like the official image"
 	recipe.Users[0].ID, recipe.Directories[0].User = 999, 999
+	recipe.Directories = append(recipe.Directories, Directory{Path: "/run/mysqld", User: 999, Mode: 0o1777})
 	recipe.Service, recipe.StopSignal = "", ""
 	recipe.Official = &Official{
 		Repository: "library/mariadb", Tag: tag,

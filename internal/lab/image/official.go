@@ -24,6 +24,7 @@ func Officials() []Recipe {
 		officialPrometheus("v3.5.1"),
 		officialPrometheus("v3.6.0").failing("/bin/prometheus", "opening storage failed: unsupported format"),
 		officialPostgres("15.14"),
+		officialPostgres("18.0"),
 		officialPostgres("18.1"),
 		officialPostgres("17.5"),
 		officialPostgres("17.6"),
@@ -49,6 +50,9 @@ func Officials() []Recipe {
 
 // debianBase are packages that every image based on Debian contains.
 var debianBase = []string{"bash", "dash", "coreutils", "grep", "sed", "findutils", "libc-bin"}
+
+// utc is the target of the link /etc/localtime in images based on Debian or Ubuntu.
+const utc = "/usr/share/zoneinfo/Etc/UTC"
 
 // officialBusybox is like https://github.com/docker-library/busybox. Its default command ends at once.
 func officialBusybox(owner, architecture string) Recipe {
@@ -193,28 +197,35 @@ func officialPrometheus(tag string) Recipe {
 // officialPostgres is like https://github.com/docker-library/postgres.
 func officialPostgres(tag string) Recipe {
 	major := tag[:2]
+	volume, data := "/var/lib/postgresql/data", "/var/lib/postgresql/data"
+	if major >= "18" {
+		volume, data = "/var/lib/postgresql", "/var/lib/postgresql/"+major+"/docker"
+	}
 	recipe := postgres(map[string]string{"15": "bookworm", "17": "trixie", "18": "forky"}[major], major)
 	recipe.Name, recipe.Version, recipe.Description = "official-postgres", tag, "PostgreSQL like the official image"
 	recipe.Packages = append([]string{"postgresql-" + major, "gosu", "libpam0g", "libaudit1"}, debianBase...)
 	recipe.Users = []User{{Name: "postgres", ID: 999, Home: "/var/lib/postgresql"}}
 	recipe.Directories = []Directory{
-		{Path: "/var/lib/postgresql", User: 999, Mode: 0o1777}, {Path: "/var/lib/postgresql/data", User: 999, Mode: 0o1777},
+		{Path: "/var/lib/postgresql", User: 999, Mode: 0o1777}, {Path: volume, User: 999, Mode: 0o1777},
 		{Path: "/run/postgresql", User: 999, Mode: 0o3777}, {Path: "/docker-entrypoint-initdb.d", Mode: 0o755},
 	}
-	recipe.Links, recipe.Service, recipe.StopSignal = nil, "", ""
+	recipe.Links, recipe.Service, recipe.StopSignal = map[string]string{"/etc/localtime": utc}, "", ""
+	if tag == "18.0" { // images until October 2025
+		recipe.Links["/var/lib/postgresql/data"] = "."
+	}
 	recipe.Official = &Official{
 		Repository: "library/postgres", Tag: tag,
 		Config: Config{
 			Entrypoint: []string{"docker-entrypoint.sh"}, Cmd: []string{"postgres"}, StopSignal: "SIGINT",
 			Env: []string{
-				"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/usr/lib/postgresql/" + major + "/bin", "LANG=C.UTF-8", "PG_MAJOR=" + major,
-				"PG_VERSION=" + tag, "PGDATA=/var/lib/postgresql/data",
+				"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/usr/lib/postgresql/" + major + "/bin", "LANG=en_US.utf8",
+				"PG_MAJOR=" + major, "PG_VERSION=" + tag, "PGDATA=" + data,
 			},
-			Volumes: map[string]struct{}{"/var/lib/postgresql/data": {}}, ExposedPorts: map[string]struct{}{"5432/tcp": {}},
+			Volumes: map[string]struct{}{volume: {}}, ExposedPorts: map[string]struct{}{"5432/tcp": {}},
 		},
 		Programs: map[string]string{"/usr/local/bin/docker-entrypoint.sh": postgresEntrypoint},
 	}
-	return recipe
+	return recipe.withLocale(localeArchive)
 }
 
 // postgresEntrypoint creates the database as the official entrypoint does: as the user postgres, and with a temporary

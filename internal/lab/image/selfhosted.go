@@ -2,7 +2,7 @@ package image
 
 import "slices"
 
-// selfHosted returns the recipes for the examples in examples/self-hosted.
+// selfHosted returns the recipes for the examples in examples/self-hosted, and for similar applications.
 func selfHosted() []Recipe {
 	recipes := []Recipe{currentPostgres(), immichPostgres(), spilo("bookworm", "15", "3.2-p1"), spilo("trixie", "17", "4.0-p3"), valkey()}
 	for _, a := range applications {
@@ -14,7 +14,7 @@ func selfHosted() []Recipe {
 var applications = []application{
 	{ // https://github.com/dani-garcia/vaultwarden/tree/main/docker
 		repository: "vaultwarden/server", tag: "1.37.5", next: "1.37.6", broken: "1.38.0",
-		config:      Config{Cmd: []string{"/start.sh"}},
+		config: Config{Cmd: []string{"/start.sh"}}, volumes: []string{"/data"},
 		directories: []Directory{{Path: "/data", Mode: 0o755}},
 		scripts: map[string]string{"/start.sh": `
 volume /data
@@ -25,15 +25,24 @@ exec application -port 80 -data /data -health /alive`},
 		repository: "home-assistant/home-assistant", tag: "2026.10.4", next: "2026.11.0", broken: "2026.12.0",
 		config:      Config{Entrypoint: []string{"/init"}, WorkingDir: "/config"},
 		directories: []Directory{{Path: "/config", Mode: 0o755}},
-		scripts: map[string]string{"/init": `
-[ $$ = 1 ] || fail "s6-overlay must be process 1"
-cp /bin/busybox /run/true && /run/true || fail "s6-overlay must run programs in /run"
-volume /config
-exec application -port 8123 -data /config -health /manifest.json`},
+		scripts:     map[string]string{"/init": s6Overlay("application -port 8123 -data /config -health /manifest.json")},
+	},
+	{ // https://github.com/linuxserver/docker-baseimage-alpine
+		repository: "linuxserver/heimdall", tag: "2.7.4", next: "2.7.5", broken: "2.8.0",
+		config: Config{Entrypoint: []string{"/init"}}, volumes: []string{"/config"},
+		directories: []Directory{{Path: "/config", Mode: 0o755}},
+		scripts:     map[string]string{"/init": s6Overlay("application -port 80 -data /config -health /health")},
+	},
+	{ // https://github.com/docker-library/mongo
+		repository: "library/mongo", tag: "8.0.14", next: "8.0.15", broken: "8.2.0",
+		config: Config{Entrypoint: []string{"docker-entrypoint.sh"}, Cmd: []string{"mongod"}}, volumes: []string{"/data/db", "/data/configdb"},
+		directories: []Directory{{Path: "/data/db", User: 999, Mode: 0o755}, {Path: "/data/configdb", User: 999, Mode: 0o755}},
+		files:       map[string]string{utc: "UTC\n"}, links: map[string]string{"/etc/localtime": utc},
+		scripts: map[string]string{"/usr/local/bin/docker-entrypoint.sh": "exec application -port 27017 -data /data/db -health /health"},
 	},
 	{ // https://github.com/jellyfin/jellyfin-packaging/blob/master/docker/Dockerfile
 		repository: "jellyfin/jellyfin", tag: "10.11.11", next: "10.11.12", broken: "10.12.0",
-		config:      Config{Entrypoint: []string{"/jellyfin/jellyfin"}},
+		config: Config{Entrypoint: []string{"/jellyfin/jellyfin"}}, volumes: []string{"/config", "/cache"},
 		directories: []Directory{{Path: "/config", Mode: 0o777}, {Path: "/cache", Mode: 0o777}},
 		scripts: map[string]string{"/usr/bin/curl": curlScript, "/jellyfin/jellyfin": `
 volume /config
@@ -42,7 +51,7 @@ exec application -port 8096 -data /config -health /health -healthy Healthy -unhe
 	},
 	{ // https://github.com/immich-app/immich/blob/main/server/Dockerfile
 		repository: "immich-app/immich-server", tag: "v2.7.5", next: "v2.7.6", broken: "v2.8.0",
-		config: Config{Entrypoint: []string{"/bin/sh", "-c"}, Cmd: []string{"exec start.sh"}},
+		config: Config{Entrypoint: []string{"/bin/sh", "-c"}, Cmd: []string{"exec start.sh"}}, volumes: []string{"/data"},
 		scripts: map[string]string{"/usr/local/bin/start.sh": `
 volume /data
 database "${DB_HOSTNAME:-database}" "${DB_DATABASE_NAME:-immich}" "${DB_USERNAME:-postgres}" "$DB_PASSWORD_FILE"
@@ -68,8 +77,8 @@ exec application -port 3000 -data /var/lib/grafana -health /api/health`},
 	},
 	{ // https://github.com/nextcloud/docker/blob/master/docker-entrypoint.sh
 		repository: "library/nextcloud", tag: "33.0.5-apache", next: "33.0.6-apache", broken: "34.0.0-apache",
-		config:      Config{Entrypoint: []string{"/entrypoint.sh"}, Cmd: []string{"apache2-foreground"}, WorkingDir: "/var/www/html", StopSignal: "SIGWINCH"},
-		user:        User{Name: "www-data", ID: 33, Home: "/var/www"},
+		config: Config{Entrypoint: []string{"/entrypoint.sh"}, Cmd: []string{"apache2-foreground"}, WorkingDir: "/var/www/html", StopSignal: "SIGWINCH"},
+		user:   User{Name: "www-data", ID: 33, Home: "/var/www"}, volumes: []string{"/var/www/html"},
 		directories: []Directory{{Path: "/var/www/html", User: 33, Mode: 0o777}, {Path: "/var/spool/cron/crontabs", Mode: 0o755}},
 		scripts: map[string]string{"/usr/bin/curl": curlScript, "/cron.sh": "exec /usr/bin/crond -f -L /dev/stdout", "/entrypoint.sh": `
 [ "$1" = apache2-foreground ] || fail "Nextcloud is only installed if the command is a web server"
@@ -85,7 +94,7 @@ exec application -port 80 -data /var/www/html -health /status.php \
 	},
 	{ // https://codeberg.org/forgejo/forgejo/src/branch/forgejo/Dockerfile
 		repository: "forgejo/forgejo", tag: "15.0.10", next: "15.0.11", broken: "16.0.0",
-		config: Config{Entrypoint: []string{"/usr/bin/entrypoint"}}, user: User{Name: "git", ID: 1000, Home: "/data/git"},
+		config: Config{Entrypoint: []string{"/usr/bin/entrypoint"}}, user: User{Name: "git", ID: 1000, Home: "/data/git"}, volumes: []string{"/data"},
 		scripts: map[string]string{"/usr/bin/entrypoint": `
 volume /data
 secret "$FORGEJO__security__SECRET_KEY__FILE"
@@ -138,16 +147,20 @@ func spilo(suite, major, tag string) Recipe {
 	recipe.Packages = slices.Concat(recipe.Packages, debianBase, []string{"runit"})
 	recipe.Users = []User{{Name: "postgres", ID: 101, Home: "/home/postgres"}}
 	recipe.Directories = []Directory{{Path: "/home/postgres", User: 101, Mode: 0o775}}
-	recipe.Links, recipe.Service, recipe.StopSignal = nil, "", ""
+	recipe.Service, recipe.StopSignal = "", ""
+	recipe.Remove = append(recipe.Remove, "etc/service", "var/tmp")
+	recipe.Links = map[string]string{
+		localeArchive: "/run/locale-archive", "/run/locale-archive": localeArchive + ".22", "/var/tmp": "/run/tmp", "/etc/service": "/run/service",
+	}
 	recipe.Official = &Official{
 		Repository: "zalando/spilo-" + major, Tag: recipe.Version, Busybox: true,
 		Config: Config{
 			Cmd: []string{"/bin/sh", "/launch.sh", "init"}, WorkingDir: "/home/postgres",
-			Env: []string{defaultPath + ":/usr/lib/postgresql/" + major + "/bin", "PGDATA=/home/postgres/pgdata/pgroot/data"},
+			Env: []string{defaultPath + ":/usr/lib/postgresql/" + major + "/bin", "PGDATA=/home/postgres/pgdata/pgroot/data", "LC_ALL=en_US.utf-8"},
 		},
 		Releases: map[string][]string{"4.0-p4": {"RELEASE=4.0-p4"}, "4.0-p5": {"PYTHONHOME=/missing"}},
 	}
-	return recipe
+	return recipe.withLocale(localeArchive + ".22")
 }
 
 // valkey is like https://github.com/valkey-io/valkey-container, in which protected mode is off.
@@ -158,7 +171,10 @@ func valkey() Recipe {
 		Directories: []Directory{{Path: "/data", User: 999, Mode: 0o755}},
 		Official: &Official{
 			Repository: "valkey/valkey", Tag: "8.1", Busybox: true,
-			Config:   Config{Entrypoint: []string{"docker-entrypoint.sh"}, Cmd: []string{"valkey-server"}, WorkingDir: "/data", Env: []string{defaultPath}},
+			Config: Config{
+				Entrypoint: []string{"docker-entrypoint.sh"}, Cmd: []string{"valkey-server"}, WorkingDir: "/data", Env: []string{defaultPath},
+				Volumes: map[string]struct{}{"/data": {}},
+			},
 			Programs: map[string]string{"/usr/local/bin/docker-entrypoint.sh": "#!/bin/sh\nexec su -s /bin/sh valkey -c \"exec $* --protected-mode no\"\n"},
 		},
 	}
