@@ -32,6 +32,7 @@ type call struct {
 	noTimeout bool   // may take hours, so only the caller's context limits it
 	stream    bool   // the response is the content of a file
 	limit     int64  // maximum size of the response if stream is set
+	head      bool   // only the first limit bytes of a successful response are read, whatever its type
 	shared    bool   // concurrent callers share one request, see sharedRead
 	skipTrust bool   // sent without calling ensureTrust first
 }
@@ -225,12 +226,15 @@ func (c *Client) exchange(req *http.Request, k call, location string) (*answer, 
 	c.link.answered.Store(true)
 
 	limit := int64(maxAnswer)
-	if k.stream && k.limit > 0 {
+	if (k.stream || k.head) && k.limit > 0 {
 		limit = k.limit
 	}
 	content, err := io.ReadAll(io.LimitReader(resp.Body, limit+1))
 	if err != nil {
 		return nil, lost(req.Context(), k, location, err)
+	}
+	if k.head && resp.StatusCode == http.StatusOK {
+		return &answer{code: resp.StatusCode, header: resp.Header, raw: content}, nil
 	}
 	if int64(len(content)) > limit {
 		return nil, &Error{Kind: ErrInvalid, Method: k.method, Path: withoutSecrets(location), Status: resp.StatusCode, Message: fmt.Sprintf("the response is larger than %d bytes", limit)}

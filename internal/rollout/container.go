@@ -13,19 +13,23 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
 // prepareContainer adds the settings for an OCI container to a new instance's config and devices.
 func (r *run) prepareContainer(spec renderer.Spec, config map[string]string, devices map[string]map[string]string) {
 	settings := spec.Container.Config()
-	if settings[renderer.SignalKey] == "" {
-		settings[renderer.SignalKey] = renderer.SignalConfig(renderer.DefaultStopSignal)
-	}
-	if _, given := config[renderer.SignalKey]; given || !r.lowLevel { // the user has set raw.lxc, or the project forbids it
-		delete(settings, renderer.SignalKey)
-	}
+	delete(settings, renderer.SignalKey)
 	maps.Copy(config, settings)
+	if r.lowLevel {
+		fromProfiles := ""
+		for _, profile := range r.profiles { // later profiles override earlier ones
+			fromProfiles = cmp.Or(profile.Config[renderer.SignalKey], fromProfiles)
+		}
+		chosen := r.want.App.Container.StopSignal != ""
+		config[renderer.SignalKey] = renderer.RawLXC(spec.Container.StopSignal, chosen, fromProfiles, config[renderer.SignalKey])
+	}
 	// On networks without IPv6, Incus 7.0 waits 5 seconds for DHCPv6 at each start, unless the device has ipv6.address = none.
 	var copies []string
 	for name, nic := range r.nicsWithoutIPv6 {
@@ -41,6 +45,18 @@ func (r *run) prepareContainer(spec renderer.Spec, config map[string]string, dev
 		slices.Sort(copies)
 		config[app.KeyNICs] = strings.Join(copies, ",")
 	}
+}
+
+// createInstance creates an instance. If the server refuses the ipv6.address = none that prepareContainer has added, as releases before
+// 7.0.2 do, it tries again without. No API extension tells the releases apart.
+func createInstance(ctx context.Context, c *instance.Client, node string, post incus.InstancesPost, rep *replica) (*instance.Creation, error) {
+	creation, err := c.Create(ctx, node, post, rep.deadline)
+	if err == nil || !strings.Contains(err.Error(), `Cannot specify "ipv6.address"`) {
+		return creation, err
+	}
+	post.Devices, post.Config = devices(rep), maps.Clone(post.Config)
+	delete(post.Config, app.KeyNICs)
+	return c.Create(ctx, node, post, rep.deadline)
 }
 
 // giveSecretsToUser makes the container's user the owner of the secret files, unless secrets_uid is set.

@@ -21,6 +21,8 @@ func (r *run) imageFailure(source incus.ImageSource, remote string, err error) *
 		return f
 	case errors.Is(err, incus.ErrNotFound):
 		f.Advice = fmt.Sprintf("%s has no such image. Check the name and the tag in `image`.", source.Server)
+	case errors.Is(err, incus.ErrImageAccess) && loginProblem(source.Username, source.Password) != nil:
+		f.Advice = fmt.Sprintf("%s denies access. Probably %s.", source.Server, loginProblem(source.Username, source.Password))
 	case errors.Is(err, incus.ErrImageAccess):
 		f.Advice = fmt.Sprintf("%s denies access. Check the name in `image`. If the image is private or the pull limit is reached, set a valid `username` and `password` for %q in `image_remotes` of the provider.", source.Server, remote)
 	case errors.Is(err, incus.ErrImageServer):
@@ -46,7 +48,8 @@ func (r *run) containerImageProblems() []inventory.Problem {
 	}
 	var all []inventory.Problem
 	if !r.server.runsContainerImages {
-		all = append(all, inventory.Problem{Err: fmt.Errorf("image %q is a container image, which requires Incus 6.3 or later, and this server has %s: upgrade Incus (7.0 is the long-term release), or use a system image such as \"images:debian/13/cloud\"", r.want.App.Image, r.server.version)})
+		all = append(all, inventory.Problem{Err: fmt.Errorf("image %q is a container image, which requires Incus 6.3 or later, and this server has %s: "+
+			"upgrade Incus to %s, or use a system image such as \"images:debian/13/cloud\"", r.want.App.Image, r.server.version, recommendedIncus)})
 	}
 	if r.want.App.Floating != nil {
 		all = append(all, inventory.Problem{Err: fmt.Errorf("%w: endpoint.vrrp requires keepalived, which container images such as %q don't run: use a system image with haproxy and keepalived", inventory.ErrRefused, r.want.App.Image)})

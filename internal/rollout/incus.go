@@ -21,12 +21,12 @@ type Incus interface {
 	traffic.Files
 	// Guard returns a client that calls check before each write, and doesn't write if check returns an error.
 	Guard(check func(context.Context) error) *incus.Client
-	GetInstanceConsole(ctx context.Context, name string) (string, error)
 	CopyInstanceFiles(ctx context.Context, source, target string, paths map[string]string) error
 	DialExec(ctx context.Context, name string, post incus.ExecPost, ready func(said string) bool) (net.Conn, error)
 	GetProject(ctx context.Context, name string) (*incus.Project, error)
 	GetProfile(ctx context.Context, name string) (*incus.Profile, string, error)
 	GetImage(ctx context.Context, fingerprint string) (*incus.Image, error)
+	GetImageContainerConfig(ctx context.Context, fingerprint string) (map[string]string, error)
 	GetUsedImages(ctx context.Context) (map[string]bool, error)
 	DeleteImage(ctx context.Context, fingerprint string) error
 	EnsureImage(ctx context.Context, source incus.ImageSource, instanceType string) (string, error)

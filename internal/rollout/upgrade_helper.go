@@ -179,5 +179,7 @@ func (r *run) startOnClones(ctx context.Context, rep *replica) error {
 	if err := r.instances.Start(ctx, name); err != nil {
 		return fmt.Errorf("could not start %s: %w", name, err)
 	}
-	return nil
+	// If the mounts can't be read, a hidden volume still fails the upgrade, but with a less helpful error.
+	hidden, _ := r.findHidden(ctx, &inventory.Instance{Name: name, Config: raw.Config, Devices: put.Devices, OwnDevices: put.Devices}, nil)
+	return joinHidden(hidden)
 }

@@ -131,6 +131,9 @@ func (s *Server) create(project, location string, post incus.InstancesPost) erro
 	if err == nil {
 		err = s.checkChanged(i, nil, true)
 	}
+	if err == nil {
+		err = s.createOldContainer(i)
+	}
 	if err != nil {
 		f := asFailure(err)
 		return record(fail(f.code, "Failed initializing instance: "+f.text))

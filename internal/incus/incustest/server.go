@@ -40,6 +40,8 @@ type Server struct {
 	// OnRead replaces the content of a file that a client reads over SFTP. If it returns nil, the client gets the stored
 	// content.
 	OnRead func(instance, path string) []byte
+	// OnMount returns the tmpfs mounts that a running instance has besides its disks.
+	OnMount func(instance incus.Instance) []Tmpfs
 	// OnConsole returns the console output of an instance. If the hook is nil, the output is empty.
 	OnConsole func(instance string) string
 	// OnConnect connects to a port in an instance. If it is set, the server has the API extension
@@ -51,6 +53,9 @@ type Server struct {
 	extensions  []string
 	directories []string
 	trustToken  string
+
+	oldContainers bool     // see WithOldContainers
+	missing       []string // API extensions that WithOldContainers has removed
 
 	mu         sync.Mutex
 	trusted    bool
@@ -153,6 +158,7 @@ func New(options ...Option) *Server {
 		operations:  map[string]*operation{},
 		stopped:     make(chan struct{}),
 	}
+	s.extensions = append(s.extensions, "storage_initial_owner")
 	s.projects["default"] = &incus.Project{Name: "default", Description: "Default Incus project", Config: map[string]string{
 		"features.images": "true", "features.networks": "true", "features.profiles": "true", "features.storage.buckets": "true", "features.storage.volumes": "true",
 	}}
@@ -261,7 +267,7 @@ func (s *Server) getServer(r *http.Request) (reply, error) {
 	if s.clustered {
 		name = s.members[0].ServerName
 	}
-	extensions := slices.Clone(s.extensions)
+	extensions := s.allExtensions()
 	if s.OnConnect != nil {
 		extensions = append(extensions, "instance_port_forward")
 	}

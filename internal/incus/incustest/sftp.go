@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/pkg/sftp"
 
@@ -59,6 +60,13 @@ func (u sftpReply) write(w http.ResponseWriter) {
 
 // Fileread implements sftp.FileReader.
 func (u sftpReply) Fileread(request *sftp.Request) (io.ReaderAt, error) {
+	table, points := u.s.mountsOf(u.i)
+	if request.Filepath == mountTable && table != "" {
+		return strings.NewReader(table), nil
+	}
+	if slices.ContainsFunc(points, func(point string) bool { return below(request.Filepath, point) }) {
+		return nil, fs.ErrNotExist // the files are on the root disk
+	}
 	if u.s.OnRead != nil {
 		if content := u.s.OnRead(u.i.Name, request.Filepath); content != nil {
 			return bytes.NewReader(content), nil
@@ -85,3 +93,13 @@ func (sftpReply) Filecmd(*sftp.Request) error { return errReadOnly }
 
 // Filelist implements sftp.FileLister.
 func (sftpReply) Filelist(*sftp.Request) (sftp.ListerAt, error) { return nil, errReadOnly }
+
+// Readlink implements sftp.ReadlinkFileLister.
+func (u sftpReply) Readlink(name string) (string, error) {
+	u.s.mu.Lock()
+	defer u.s.mu.Unlock()
+	if found := u.i.files[name]; found != nil && found.kind == "symlink" {
+		return string(found.content), nil
+	}
+	return "", fs.ErrInvalid
+}

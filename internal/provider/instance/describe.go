@@ -71,6 +71,18 @@ func (d *description) readConfig(raw *incus.Instance, notes bool) {
 	d.Environment, d.Limits, d.Config = textMap(environment), textMap(limits), textMap(config)
 }
 
+// readContainer sets command, user and working_dir if they differ from those of the container image. See renderer.ContainerOf.
+func (d *description) readContainer(config, image map[string]string) {
+	c, err := renderer.ContainerOf(config, image)
+	if err != nil {
+		d.refuse("%s", err)
+	}
+	if len(c.Command) > 0 && !slices.Contains(c.Command, "") { // command can't have an empty element; a plan that would lose it warns
+		d.Command = outcome.Texts(c.Command)
+	}
+	d.User, d.WorkingDir = outcome.Text(c.User), outcome.Text(c.WorkingDir)
+}
+
 func (d *description) secure(change func(fields map[string]attr.Value)) {
 	fields := map[string]attr.Value{"tpm": types.BoolNull(), "secure_boot": types.BoolNull()}
 	if !d.Security.IsNull() {

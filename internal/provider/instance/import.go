@@ -70,6 +70,10 @@ func (r *Resource) importUnmanaged(ctx context.Context, name string, observed in
 		resp.Diagnostics.Append(r.Connection.Diagnose(ctx, fmt.Sprintf("read the image of instance %q", name), err))
 		return
 	}
+	if raw.Config["image.type"] == "oci" {
+		defaults, _ := r.Connection.Client.GetImageContainerConfig(ctx, made.Fingerprint) // if that fails, all values are imported
+		d.readContainer(raw.Config, defaults)
+	}
 	if made.Fingerprint == "" {
 		d.refuse("its image is unknown (volatile.base_image is not set)")
 	} else {

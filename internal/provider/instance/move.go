@@ -37,6 +37,7 @@ func (r *Resource) moveFromIncus(ctx context.Context, req resource.MoveStateRequ
 		return
 	}
 	d := describe(from.instance(), nothing, true)
+	d.readContainer(from.instance().Config, nil) // the state has only the keys that the user has set
 	d.Image = types.StringValue(from.Image)
 	d.Files = from.files(ctx, d.Files)
 	if from.Project != "" {

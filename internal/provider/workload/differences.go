@@ -5,7 +5,9 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strconv"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
@@ -28,10 +30,24 @@ func differences(is, want plan.Rendered, isImage, wantImage string) []string {
 	if !slices.Equal(is.Spec.Profiles, want.Spec.Profiles) {
 		all = append(all, fmt.Sprintf("profiles (instance: %q, configuration: %q)", is.Spec.Profiles, want.Spec.Profiles))
 	}
+	for _, name := range is.Spec.Container.Differences(want.Spec.Container) {
+		all = append(all, fmt.Sprintf("%s (instance: %s, configuration: %s)", name, shown(is.Spec.Container, name), shown(want.Spec.Container, name)))
+	}
 	if !reflect.DeepEqual(is.Spec.Files, want.Spec.Files) {
 		all = append(all, "files")
 	}
 	return all
+}
+
+// shown returns the value of one of a container's arguments.
+func shown(c renderer.Container, argument string) string {
+	if argument == "command" && len(c.Command) > 0 {
+		return fmt.Sprintf("%q", c.Command)
+	}
+	if value := map[string]string{"user": c.User, "working_dir": c.WorkingDir, "stop_signal": c.StopSignal}[argument]; value != "" {
+		return strconv.Quote(value)
+	}
+	return "not set"
 }
 
 func keys[V any](a, b map[string]V) []string {

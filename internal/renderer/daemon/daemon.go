@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -16,6 +18,7 @@ type Daemon struct {
 	Check   func(path string) []string // returns a command that exits with 0 if the configuration at path is valid
 	Signal  string                     // signal for a reload, such as "HUP"
 	Log     string                     // path of the error log; empty if there is none
+	Failure string                     // part of each line that the program logs if a reload fails, such as "[emerg]"
 	// Settle is how many consecutive checks must find a new worker before the reload succeeds. It is at least 2. Once an old
 	// worker has exited, 2 checks always suffice. Set it higher if workers can start and then fail to bind their ports.
 	Settle int
@@ -99,11 +102,26 @@ func (r reload) awaitNewWorkers(ctx context.Context, before processes) error {
 	return fmt.Errorf("%w: master process %d started no new workers%s", ErrNotTaken, before.master, r.logTail(ctx))
 }
 
+// Console is a renderer.Machine that can read an instance's console.
+type Console interface {
+	Console(ctx context.Context, instance string) (string, error)
+}
+
+// logTail returns the end of the error log, to append to an error. In a container image, the program logs to the console instead.
 func (r reload) logTail(ctx context.Context) string {
+	const lines = 5
+	if console, ok := r.machine.(Console); ok && r.Failure != "" {
+		text, _ := console.Console(ctx, r.instance) // best effort
+		all := strings.Split(strings.ReplaceAll(text, "\r", ""), "\n")
+		failures := slices.DeleteFunc(all, func(line string) bool { return !strings.Contains(line, r.Failure) })
+		if len(failures) > 0 {
+			return "; its last errors: " + output(incus.ExecResult{Stderr: []byte(strings.Join(failures[max(0, len(failures)-lines):], "\n"))})
+		}
+	}
 	if r.Log == "" {
 		return ""
 	}
-	result, err := r.exec(ctx, []string{"tail", "-n", "5", r.Log})
+	result, err := r.exec(ctx, []string{"tail", "-n", fmt.Sprint(lines), r.Log})
 	if err != nil || result.ExitCode != 0 || len(result.Stdout) == 0 {
 		return "" // best effort
 	}

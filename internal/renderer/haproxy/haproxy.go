@@ -141,7 +141,7 @@ func check(path string) []string { return []string{"haproxy", "-c", "-f", path} 
 func (Renderer) Reload(ctx context.Context, machine renderer.Machine, a renderer.App, instance string, spec renderer.Spec) error {
 	// Since haproxy 3.1, a worker that can't bind a port takes 2 seconds to exit. To detect that, watch new workers for 15
 	// checks (about 3 seconds).
-	d := daemon.Daemon{Program: "haproxy", Check: check, Signal: "USR2", Settle: 15}
+	d := daemon.Daemon{Program: "haproxy", Check: check, Signal: "USR2", Failure: "[ALERT]", Settle: 15}
 	for _, f := range spec.InPlace.Files {
 		if err := d.Reload(ctx, machine, instance, f); err != nil {
 			return err

@@ -28,6 +28,7 @@ func Daemon() daemon.Daemon {
 		Check:   func(path string) []string { return CheckCommand("-c", path) },
 		Signal:  "HUP",
 		Log:     "/var/log/nginx/error.log",
+		Failure: "[emerg]",
 	}
 }
 

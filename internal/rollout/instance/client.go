@@ -26,6 +26,9 @@ type Incus interface {
 	UpdateInstanceState(ctx context.Context, name string, put incus.InstanceStatePut) (incus.Operation, error)
 	ExecInstance(ctx context.Context, name string, post incus.ExecPost) (incus.ExecResult, error)
 	GetInstanceFile(ctx context.Context, instance, path string) ([]byte, incus.FileInfo, error)
+	OpenInstanceFiles(ctx context.Context, instance string) (*incus.InstanceFiles, error)
+	GetInstanceConsole(ctx context.Context, name string) (string, error)
+	GetInstanceStartErrors(ctx context.Context, name string) ([]string, error)
 	CreateInstanceFile(ctx context.Context, instance, path string, file incus.File) error
 	DeleteInstanceFile(ctx context.Context, instance, path string) error
 	CreateInstanceDirectory(ctx context.Context, instance, path string, mode, uid, gid int) error

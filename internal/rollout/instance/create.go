@@ -59,7 +59,7 @@ func (c *Client) create(ctx context.Context, node string, post incus.InstancesPo
 		creation.unfinished = op
 	}
 	if !errors.Is(err, incus.ErrForgotten) {
-		return err // even if the instance exists, Incus may not have finished creating it
+		return c.explainStart(ctx, post.Name, err) // even if the instance exists, Incus may not have finished creating it
 	}
 	made, _, look := c.Incus.GetInstance(ctx, post.Name)
 	if look != nil || made.Config[app.KeyRun] != post.Config[app.KeyRun] || made.Running() != post.Start {

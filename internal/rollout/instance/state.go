@@ -48,7 +48,7 @@ func (c *Client) Start(ctx context.Context, name string) error {
 	if ctx.Err() != nil {
 		return err
 	}
-	return c.setState(ctx, name, "start", 0, false)
+	return c.explainStart(ctx, name, c.setState(ctx, name, "start", 0, false))
 }
 
 // soon reports whether a condition becomes true within retry.StateLimit.

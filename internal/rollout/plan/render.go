@@ -90,6 +90,9 @@ func drift(i *inventory.Instance, want renderer.Spec) []string {
 	var keys []string
 	for _, config := range []map[string]string{want.Config, want.InPlace.Config} {
 		for key, value := range config {
+			if key == renderer.SignalKey {
+				value = renderer.WithConfiguredLXC(i.Config[key], value)
+			}
 			if i.Config[key] != value {
 				keys = append(keys, key)
 			}
@@ -147,6 +150,9 @@ func added(i *inventory.Instance, want Rendered) []string {
 			continue
 		}
 		prefix, _, _ := strings.Cut(key, ".")
+		if prefix == "environment" && i.HasImageVariables() {
+			continue
+		}
 		if _, identity := want.identity[key]; !identity && !slices.Contains([]string{"user", "limits", "volatile", "image", "oci"}, prefix) {
 			names = append(names, key)
 		}

@@ -1,0 +1,114 @@
+package incustest
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+)
+
+// containerExtensions are API extensions that Incus 7.0.2 has besides instance_oci. A server with instance_oci has them too, unless
+// WithOldContainers removes them.
+var containerExtensions = []string{"instance_oci_entrypoint", "disk_attached", "container_disk_tmpfs", "oci_network_config", "network_allocations_network"}
+
+// WithOldContainers makes the server run container images as Incus did before 7.0.2. It copies an image's variables to the instance,
+// and refuses ipv6.address = none on a bridge without IPv6. The server reports this version, and lacks these API extensions.
+func WithOldContainers(version string, missing ...string) Option {
+	return func(s *Server) {
+		s.version, s.oldContainers, s.missing = version, true, missing
+		s.extensions = append(s.extensions, "instance_oci")
+	}
+}
+
+// allExtensions returns the API extensions that the server reports.
+func (s *Server) allExtensions() []string {
+	all := slices.Clone(s.extensions)
+	if slices.Contains(all, "instance_oci") {
+		all = append(all, containerExtensions...)
+	}
+	return slices.DeleteFunc(all, func(name string) bool { return slices.Contains(s.missing, name) })
+}
+
+// createOldContainer applies the behaviour of WithOldContainers to a new instance. The caller holds the lock.
+func (s *Server) createOldContainer(i *instance) error {
+	if !s.oldContainers || i.Config["image.type"] != "oci" {
+		return nil
+	}
+	config, devices := s.expand(i)
+	for name, device := range devices {
+		if device["ipv6.address"] == "none" && device["security.ipv6_filtering"] != "true" {
+			return fail(http.StatusInternalServerError, fmt.Sprintf(`Invalid devices: Device validation failed for %q: Cannot specify "ipv6.address" `+
+				`when DHCP or "ipv6.dhcp.stateful" are disabled (unless using security.ipv6_filtering) on network %q`, name, device["network"]))
+		}
+	}
+	for name, value := range map[string]string{"PATH": "/usr/bin:/bin", "TERM": "xterm", "HOME": "/root"} {
+		if _, set := config["environment."+name]; !set {
+			i.Config["environment."+name] = value
+		}
+	}
+	return nil
+}
+
+// Tmpfs is a mount that an instance gets after its disks, from its image or its software.
+type Tmpfs struct {
+	Path   string
+	Source string // "none" for the VOLUME of an image
+}
+
+// mountTable is the file in which an instance lists its mounts.
+const mountTable = "/proc/1/mountinfo"
+
+// mounts returns the content of mountTable, and the mount points other than the root.
+func mounts(i incus.Instance, more []Tmpfs) (table string, points []string) {
+	var b strings.Builder
+	b.WriteString("1 0 0:1 /rootfs / rw - btrfs /dev/loop0 rw\n")
+	ids := []int{} // of the mounts that are not hidden
+	add := func(point, root, kind, source string) {
+		parent, longest := 1, 0
+		for _, id := range ids {
+			if above := points[id-2]; below(point, above) && len(above) >= longest {
+				parent, longest = id, len(above)
+			}
+		}
+		ids = slices.DeleteFunc(ids, func(id int) bool { return below(points[id-2], point) })
+		points = append(points, point)
+		ids = append(ids, len(points)+1)
+		fmt.Fprintf(&b, "%d %d 0:2 %s %s rw - %s %s rw\n", len(points)+1, parent, root, strings.ReplaceAll(point, " ", `\040`), kind, source)
+	}
+	byPath := func(a, b map[string]string) int { return strings.Compare(a["path"], b["path"]) }
+	for _, device := range slices.SortedFunc(maps.Values(i.ExpandedDevices), byPath) {
+		switch at := path.Join("/", device["path"]); {
+		case device["type"] != "disk" || at == "/":
+		case device["source"] == "tmpfs:":
+			add(at, "/", "tmpfs", "none")
+		default:
+			add(at, "/disk", "btrfs", "/dev/loop0")
+		}
+	}
+	for _, t := range more {
+		if t.Source != "none" || !slices.Contains(points, t.Path) { // Incus skips a VOLUME that has a disk
+			add(t.Path, "/", "tmpfs", t.Source)
+		}
+	}
+	return b.String(), points
+}
+
+func below(name, folder string) bool { return name == folder || strings.HasPrefix(name, folder+"/") }
+
+// mountsOf is like mounts. A stopped instance has no mounts.
+func (s *Server) mountsOf(i *instance) (table string, points []string) {
+	s.mu.Lock()
+	shown := s.show(i, false)
+	s.mu.Unlock()
+	if shown.Status == incus.StatusStopped {
+		return "", nil
+	}
+	if s.OnMount == nil {
+		return mounts(shown, nil)
+	}
+	return mounts(shown, s.OnMount(shown))
+}

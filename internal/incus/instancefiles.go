@@ -1,0 +1,70 @@
+package incus
+
+import (
+	"context"
+	"io"
+	"path"
+	"strings"
+
+	"github.com/pkg/sftp"
+)
+
+// maxLinks is the number of symbolic links that Linux follows in one path.
+const maxLinks = 40
+
+// InstanceFiles reads the files of an instance over one SFTP connection. For a running container, it sees the same mounts as the
+// container's processes. For a stopped container, it sees only the root disk. It is not safe for concurrent use.
+type InstanceFiles struct {
+	Close func() // closes the connection
+
+	client *sftp.Client
+	links  map[string]string // target of each path that was looked up; empty if the path is not a link
+}
+
+// OpenInstanceFiles connects to the files of an instance. It runs no command, so the image needs no shell.
+func (c *Client) OpenInstanceFiles(ctx context.Context, instance string) (*InstanceFiles, error) {
+	client, closeClient, err := c.connectFiles(ctx, call{path: apiPath("instances", instance, "sftp")})
+	if err != nil {
+		return nil, err
+	}
+	return &InstanceFiles{Close: closeClient, client: client, links: map[string]string{}}, nil
+}
+
+// Read returns the content of a file. The error is fs.ErrNotExist if the file doesn't exist.
+func (f *InstanceFiles) Read(name string) (string, error) {
+	file, err := f.client.Open(name)
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = file.Close() }()
+	content, err := io.ReadAll(io.LimitReader(file, maxFile))
+	return string(content), err
+}
+
+// Resolve returns an absolute path with all symbolic links replaced by their targets. It keeps parts that don't exist or can't be read.
+func (f *InstanceFiles) Resolve(name string) string {
+	resolved, rest := "/", strings.Split(name, "/")
+	for followed := 0; len(rest) > 0; {
+		next := path.Join(resolved, rest[0])
+		rest = rest[1:]
+		target := f.link(next)
+		if target == "" || followed == maxLinks {
+			resolved = next
+			continue
+		}
+		if followed++; path.IsAbs(target) {
+			resolved = "/"
+		}
+		rest = append(strings.Split(target, "/"), rest...)
+	}
+	return resolved
+}
+
+func (f *InstanceFiles) link(name string) string {
+	target, known := f.links[name]
+	if !known && name != "/" {
+		target, _ = f.client.ReadLink(name) // fails unless name is a link
+		f.links[name] = target
+	}
+	return target
+}

@@ -1,0 +1,25 @@
+package incus
+
+import (
+	"context"
+	"net/http"
+	"regexp"
+	"strings"
+)
+
+// lxcError matches an error in lxc.log, such as "lxc web 20260102030405.678 ERROR    utils - ../src/lxc/utils.c:safe_mount:1220 - MESSAGE".
+var lxcError = regexp.MustCompile(`(?m)^lxc \S+ \S+ ERROR .*?:\d+ - (.*)$`)
+
+// GetInstanceStartErrors returns the errors that LXC has logged since the latest attempt to start a container. The error of a
+// failed start doesn't include them.
+func (c *Client) GetInstanceStartErrors(ctx context.Context, name string) ([]string, error) {
+	got, err := c.do(ctx, call{method: http.MethodGet, path: apiPath("instances", name, "logs", "lxc.log"), stream: true, limit: maxConsole})
+	if err != nil {
+		return nil, err
+	}
+	var messages []string
+	for _, match := range lxcError.FindAllStringSubmatch(strings.ToValidUTF8(string(got.raw), "�"), -1) {
+		messages = append(messages, match[1])
+	}
+	return messages, nil
+}

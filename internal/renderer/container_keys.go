@@ -1,0 +1,43 @@
+package renderer
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/kballard/go-shellquote"
+)
+
+// ContainerOf returns the command, user and working directory in an instance's configuration. Incus copies these keys from the image to
+// each instance, so ContainerOf leaves out values that equal those in image. If the image is unknown, image is nil.
+func ContainerOf(config, image map[string]string) (Container, error) {
+	var c Container
+	command, err := shellquote.Split(config[CommandKey])
+	if err != nil {
+		return c, fmt.Errorf("%s = %q: %w", CommandKey, config[CommandKey], err)
+	}
+	if original, _ := shellquote.Split(image[CommandKey]); !slices.Equal(command, original) {
+		c.Command = command
+	}
+	uid, gid := cmp.Or(config["oci.uid"], image["oci.uid"]), cmp.Or(config["oci.gid"], image["oci.gid"])
+	if uid != image["oci.uid"] || gid != image["oci.gid"] {
+		c.User = strings.TrimSuffix(cmp.Or(uid, "0")+":"+cmp.Or(gid, "0"), ":0")
+	}
+	if config["oci.cwd"] != image["oci.cwd"] {
+		c.WorkingDir = config["oci.cwd"]
+	}
+	return c, nil
+}
+
+// Differences returns the names of the arguments in which two containers differ.
+func (c Container) Differences(other Container) []string {
+	var names []string
+	a, b := c.Config(), other.Config()
+	for _, argument := range [][]string{{"command", CommandKey}, {"user", "oci.uid", "oci.gid"}, {"working_dir", "oci.cwd"}, {"stop_signal", SignalKey}} {
+		if slices.ContainsFunc(argument[1:], func(key string) bool { return a[key] != b[key] }) {
+			names = append(names, argument[0])
+		}
+	}
+	return names
+}

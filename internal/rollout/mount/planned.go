@@ -1,0 +1,63 @@
+package mount
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+)
+
+// ownedByIncus has the files that Incus mounts in each container of a container image, after all devices. The values are advice.
+var ownedByIncus = map[string]string{
+	"/etc/hosts":       "Remove it, and add the names to the DNS server of the network",
+	"/etc/hostname":    "Remove it: the host name is the name of the instance",
+	"/etc/resolv.conf": `Remove it, and set "oci.dns.nameservers" and "oci.dns.search" in config`,
+}
+
+// Predict returns the files and disks of a spec that are certain to be hidden. Mounts of the image or of its init are not known before
+// the start: Find reports them.
+func Predict(spec renderer.Spec, profiles []incus.Profile, containerImage bool) []Hidden {
+	var all []Hidden
+	checkOwned := func(what, at string) {
+		if advice, owned := ownedByIncus[at]; owned && containerImage {
+			all = append(all, Hidden{Problem: "in a container image, Incus mounts its own file over " + what, Advice: advice})
+		}
+	}
+	for _, d := range disks(spec.Devices) {
+		checkOwned(d.String(), d.path)
+	}
+	devices := map[string]map[string]string{}
+	for _, profile := range profiles { // later profiles override earlier ones
+		maps.Copy(devices, profile.Devices)
+	}
+	maps.Copy(devices, spec.Devices)
+	covers := append(disks(devices), deviceFiles(devices)...)
+	for _, f := range slices.Concat(spec.Files, spec.InPlace.Files) {
+		checkOwned("the file "+f.Path, f.Path)
+		if n := slices.IndexFunc(covers, func(d disk) bool { return within(f.Path, d.path) }); n >= 0 {
+			what := covers[n].String()
+			if spec.Devices[covers[n].name] == nil {
+				what += ", from a profile,"
+			}
+			all = append(all, Hidden{Problem: fmt.Sprintf("%s would hide the file %s", what, f.Path), Advice: "Change one of the two paths"})
+		}
+	}
+	return all
+}
+
+// deviceFiles returns the character and block devices that must exist. Incus mounts each on its path.
+func deviceFiles(devices map[string]map[string]string) []disk {
+	var all []disk
+	for _, name := range slices.Sorted(maps.Keys(devices)) {
+		device := devices[name]
+		at := path.Join("/", cmp.Or(device["path"], device["source"]))
+		if (device["type"] == "unix-char" || device["type"] == "unix-block") && at != "/" && !isFalse(device["required"]) {
+			all = append(all, disk{name: name, path: at})
+		}
+	}
+	return all
+}

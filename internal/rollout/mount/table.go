@@ -1,0 +1,81 @@
+package mount
+
+import (
+	"errors"
+	"slices"
+	"strings"
+)
+
+// tablePath lists the mounts of a container's first process, see proc_pid_mountinfo(5).
+const tablePath = "/proc/1/mountinfo"
+
+// entry is one mount.
+type entry struct {
+	id, parent string
+	root       string // the mounted folder, relative to its file system
+	point      string // where it is mounted
+	kind       string // type of the file system
+	source     string
+}
+
+// inMemory reports whether the mount is a whole tmpfs, rather than a folder that is stored on one.
+func (e entry) inMemory() bool { return e.kind == "tmpfs" && e.root == "/" }
+
+// table has the mounts of a container, oldest first.
+type table struct {
+	root    entry
+	entries []entry
+}
+
+var unescape = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
+
+func parseTable(text string) (table, error) {
+	var t table
+	for line := range strings.Lines(text) {
+		mount, filesystem, _ := strings.Cut(line, " - ")
+		m, f := strings.Split(mount, " "), strings.Split(filesystem, " ")
+		if len(m) >= 5 && len(f) >= 2 {
+			t.entries = append(t.entries, entry{id: m[0], parent: m[1], root: m[3], point: unescape.Replace(m[4]), kind: f[0], source: f[1]})
+		}
+	}
+	n := slices.IndexFunc(t.entries, func(e entry) bool { return e.point == "/" })
+	if n < 0 {
+		return t, errors.New(tablePath + " lists no root file system")
+	}
+	t.root = t.entries[n]
+	return t, nil
+}
+
+// at returns the mount in which a process finds a path. As in the kernel, a mount on a parent folder hides older mounts below it.
+func (t table) at(path string) entry {
+	current := t.root
+	for range t.entries {
+		next := current
+		for _, e := range t.on(current) {
+			if within(path, e.point) && (next == current || len(e.point) <= len(next.point)) {
+				next = e
+			}
+		}
+		if next == current {
+			break
+		}
+		current = next
+	}
+	return current
+}
+
+// on returns the mounts whose mount points are in the file system of parent.
+func (t table) on(parent entry) []entry {
+	var all []entry
+	for _, e := range t.entries {
+		if e.parent == parent.id && e.id != parent.id {
+			all = append(all, e)
+		}
+	}
+	return all
+}
+
+// within reports whether path is folder or below it. Both must be clean and absolute.
+func within(path, folder string) bool {
+	return path == folder || strings.HasPrefix(path, strings.TrimSuffix(folder, "/")+"/")
+}
