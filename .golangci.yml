@@ -23,6 +23,9 @@ linters:
         - fmt.Fprint
         - fmt.Fprintf
         - fmt.Fprintln
+    lll: # only for new code: tools/lint-new enables it
+      line-length: 160
+      tab-width: 4
     revive:
       rules:
         - name: exported # exported names need a comment

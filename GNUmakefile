@@ -68,8 +68,13 @@ vet: ## run go vet, also on the tests that need a real Incus
 lint: ## check wording, formatting, common mistakes, workflows and known vulnerabilities (the first run takes some minutes)
 	go run ./tools/prose
 	"$$(tools/get golangci-lint)" run
+	tools/lint-new
 	"$$(tools/get actionlint)"
 	tools/vulncheck
+
+.PHONY: lint-new
+lint-new: ## run golangci-lint on new code only, with a line limit of 160 columns
+	tools/lint-new
 
 .PHONY: docs
 docs: ## generate docs/ from the schema, templates/ and examples/
