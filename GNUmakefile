@@ -4,6 +4,8 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 MAKEFLAGS += --no-print-directory
 .NOTPARALLEL:
+# As in a release. All targets then share one build of the dependencies, apart from that for the race detector.
+export CGO_ENABLED ?= 0
 
 # test-unit and test-lab run the tests whose names match RUN, in the packages that match PKG.
 PKG ?= ./...
@@ -26,25 +28,19 @@ install: ## build the provider and install it for terraform init and tofu init (
 	@tools/install
 
 .PHONY: test
-test: setup vet docs-check ## run what CI runs: unit tests, and one test of each App type and strategy on a real Incus (about 16 minutes)
-	tools/test unit
-	tools/with-lab --cluster tools/test smoke
-	tools/incus7 tools/with-lab tools/test smoke7
+test: setup ## run what CI runs: unit tests, and one test of each App type and strategy on a real Incus
+	tools/suite checks,quick-images,unit smoke-provider,smoke-rest,smoke7
 
 .PHONY: test-all
-test-all: setup vet docs-check ## run all tests except torture (much longer than make test)
-	go run ./internal/lab/cmd/lab image official
-	tools/test unit
-	tools/with-lab --cluster tools/test lab
-	tools/incus7 tools/with-lab tools/test lab7
-	$(MAKE) test-tofu
+test-all: setup ## run all tests except torture
+	tools/suite checks,all-images,unit lab-provider,lab-rollout,lab-renderers,lab-rest,lab7,tofu
 
 .PHONY: test-tofu
 test-tofu: setup ## run a selection of the acceptance tests with OpenTofu
-	tofu=$$(tools/get tofu); TF_ACC_TERRAFORM_PATH=$$tofu tools/with-lab tools/test tofu
+	tools/suite tofu
 
 .PHONY: test-unit
-test-unit: ## run the tests that need no Incus, without the race detector (1 minute)
+test-unit: ## run the tests that need no Incus, without the race detector
 	go test -parallel 8 $(if $(RUN),-run '$(RUN)') $(PKG)
 
 .PHONY: test-lab
@@ -53,7 +49,7 @@ test-lab: setup ## run selected tests on a real Incus and show their logs: make 
 	$(on_incus7) tools/with-lab $(if $(on_incus7),,--cluster) go test -tags lab -count=1 -timeout 60m -v -run '$(or $(RUN),^Test(Smoke|Lab))' $(PKG)
 
 .PHONY: torture
-torture: setup ## run the long fault tests: kills, server errors, signals, random configurations (more than an hour)
+torture: setup ## run the long fault tests: kills, server errors, signals, random configurations
 	tools/torture
 
 .PHONY: bench

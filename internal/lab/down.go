@@ -54,7 +54,7 @@ func down(ctx context.Context, dir string) error {
 	var failures []error
 	failures = append(failures, unmountBelow(dir))
 	for _, loop := range loops {
-		failures = append(failures, detach(ctx, loop))
+		failures = append(failures, detach(ctx, loop, dir))
 	}
 	removeControlGroups(groups)
 	failures = append(failures, removeBridge(ctx, bridgeName(dir)))
@@ -170,11 +170,10 @@ func loopDevices(dir string) []string {
 	return devices
 }
 
-// detach frees the loop device and waits until it is free.
-func detach(ctx context.Context, device string) error {
-	backing := filepath.Join("/sys/block", filepath.Base(device), "loop/backing_file")
-	for range 100 {
-		if _, err := os.Stat(backing); err != nil {
+// detach frees a loop device whose file is below dir, and waits until it is free. Another lab may reuse the device at once.
+func detach(ctx context.Context, device, dir string) error {
+	for range 500 {
+		if !slices.Contains(loopDevices(dir), device) {
 			return nil
 		}
 		_ = tool.Command(ctx, "losetup", "--detach", device).Run()

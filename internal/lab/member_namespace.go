@@ -125,7 +125,7 @@ func (m Member) remove(ctx context.Context) error {
 		}
 	}
 	for _, loop := range loops {
-		failures = append(failures, detach(ctx, loop))
+		failures = append(failures, detach(ctx, loop, m.directory()))
 	}
 	if err := errors.Join(failures...); err != nil {
 		return fmt.Errorf("remove %s: %w", m.Name, err)

@@ -39,8 +39,9 @@ func New(ctx context.Context, root, dir string, flags ...string) (*Workspace, er
 	arguments := slices.Concat([]string{"build"}, flags, []string{"-o", filepath.Join(dir, "terraform-provider-homelabops"), "."})
 	build := exec.CommandContext(ctx, "go", arguments...)
 	build.Dir = root
-	if len(flags) == 0 {
-		build.Env = append(os.Environ(), "CGO_ENABLED=0") // as in a release
+	build.Env = append(os.Environ(), "CGO_ENABLED=0") // as in a release
+	if slices.Contains(flags, "-race") {
+		build.Env = append(build.Env, "CGO_ENABLED=1")
 	}
 	if out, err := build.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("build the provider: %w\n%s", err, out)

@@ -17,6 +17,9 @@ import (
 // images runs `lab image`.
 func images(ctx context.Context, dir string, names []string) error {
 	if slices.Equal(names, []string{"build"}) {
+		if pattern := os.Getenv("HOMELABOPS_IMAGES"); pattern != "" {
+			return image.Builder{Log: os.Stderr}.BuildMatching(ctx, pattern)
+		}
 		return image.Builder{Log: os.Stderr}.BuildAll(ctx)
 	}
 	if slices.Equal(names, []string{"official"}) {

@@ -17,7 +17,7 @@ const usage = `usage: lab up        start the server, or restart it after a cras
        lab down      stop and delete it (-force: even if tests are using it)
        lab status    show its status; fail if it isn't running
        lab env       print environment variables for the incus CLI and the provider
-       lab image     list images; "lab image NAME ..." imports images, "lab image build" builds those for make test
+       lab image     list images; "lab image NAME ..." imports images, "lab image build" builds most, or those that match $HOMELABOPS_IMAGES
        lab image official  build all container images, including those that take minutes
        lab registry ADDRESS [USER:PASSWORD]  serve test images as a container registry, under their official names
        lab cluster ...  manage the cluster; "lab cluster" lists its commands

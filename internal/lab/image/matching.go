@@ -1,0 +1,25 @@
+package image
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+)
+
+// BuildMatching builds the images that aren't cached and whose aliases match a regular expression.
+func (b Builder) BuildMatching(ctx context.Context, pattern string) error {
+	selected, err := regexp.Compile(pattern)
+	if err != nil {
+		return fmt.Errorf("select images: %w", err)
+	}
+	for _, recipe := range slices.Concat(Recipes(), Officials()) {
+		if !selected.MatchString(recipe.Alias()) {
+			continue
+		}
+		if _, err := b.Build(ctx, recipe); err != nil {
+			return err
+		}
+	}
+	return nil
+}
