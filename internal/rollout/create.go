@@ -76,11 +76,11 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 		node = rep.node
 	}
 	var err error
-	rep.creation, err = r.instances.Create(ctx, node, post, rep.deadline)
+	rep.creation, err = createInstance(ctx, r.instances, node, post, rep)
 	if errors.Is(err, incus.ErrNotFound) && r.image.downloaded() {
 		// Another App's rollout may have deleted the image as unused. Download it again.
 		if again, failed := r.Incus.EnsureImage(ctx, r.image.source, r.instanceType()); failed == nil && again == r.image.fingerprint {
-			rep.creation, err = r.instances.Create(ctx, node, post, rep.deadline)
+			rep.creation, err = createInstance(ctx, r.instances, node, post, rep)
 		}
 	}
 	rep.foreign = rep.creation.Foreign
@@ -231,7 +231,7 @@ func (r *run) getHealthy(ctx context.Context, rep *replica) error {
 		return explainCancel(err)
 	}
 	since, err := r.waitHealthy(ctx, &rep.next, r.want.Rollout.MinHealthyTime, r.want.Rollout.HealthyDeadline, rep.deadline)
-	if err != nil {
+	if err := r.checkMounts(ctx, rep, err); err != nil {
 		return err
 	}
 	rep.stage, rep.healthySince = healthy, since

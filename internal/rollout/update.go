@@ -10,6 +10,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -144,6 +145,9 @@ func (r *run) tryConfigure(ctx context.Context, rep *replica, want plan.Rendered
 		}
 	}
 	maps.Copy(put.Config, spec.Config)
+	if given, set := spec.Config[renderer.SignalKey]; set {
+		put.Config[renderer.SignalKey] = renderer.WithConfiguredLXC(raw.Config[renderer.SignalKey], given)
+	}
 	maps.Copy(put.Config, spec.InPlace.Config)
 	delete(put.Config, app.KeyHeld) // the instance is no longer suspended
 	put.Config[app.KeySpec], put.Config[app.KeyInPlace] = want.Cold, want.InPlace

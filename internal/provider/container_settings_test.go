@@ -1,0 +1,157 @@
+package provider_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+)
+
+func TestRawLXCOfProfileAndConfigAndStopSignalAllApply(t *testing.T) {
+	t.Parallel()
+	const a, b, halt = "lxc.environment = A=1", "lxc.environment = B=2", "lxc.signal.halt = "
+	for name, tc := range map[string]struct {
+		profile, config, signal string
+		want                    []string // LXC uses the last signal
+	}{
+		"profile":               {a, "", "", []string{halt + "SIGINT", a}},
+		"config":                {"", b, "SIGQUIT", []string{halt + "SIGQUIT", b}},
+		"all":                   {a, b, "SIGQUIT", []string{halt + "SIGQUIT", a, b}},
+		"line in both":          {a, a + "\n" + b, "", []string{halt + "SIGINT", a, b}},
+		"signal of the profile": {halt + "SIGHUP", "", "", []string{halt + "SIGINT", halt + "SIGHUP"}},
+		"two signals":           {halt + "SIGHUP", "", "SIGQUIT", []string{halt + "SIGQUIT", halt + "SIGHUP", halt + "SIGQUIT"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newContainerWorld(t, currentIncus)
+			w.must(w.incus.Client(t).CreateProfile(t.Context(), incus.Profile{Name: "raw", Config: map[string]string{"raw.lxc": tc.profile}}))
+			r, config := w.app(), containerApp(values{"profiles": []any{"default", "raw"}})
+			if tc.config != "" {
+				config["config"] = values{"raw.lxc": tc.config}
+			}
+			if tc.signal != "" {
+				config["stop_signal"] = tc.signal
+			}
+			for _, description := range []string{"created", "updated in place"} {
+				config["description"] = description
+				r.mustApply(config)
+				r.mustBeSettled(config)
+				i, _ := w.incus.Instance("web-g0")
+				if got := strings.Replace(i.Config["raw.lxc"], "# From the argument config:\n", "", 1); got != strings.Join(tc.want, "\n") {
+					t.Errorf("%s: raw.lxc = %q, want %q", description, got, tc.want)
+				}
+			}
+			if said := texts(r.plan(with(config, "image", "work:web:2")).diagnostics); strings.Contains(said, "raw.lxc") {
+				t.Errorf("the plan says %s", said)
+			}
+		})
+	}
+}
+
+func TestRawLXCWithoutTheProvidersLinesIsNoDrift(t *testing.T) {
+	t.Parallel()
+	w := newContainerWorld(t, currentIncus)
+	r, config := w.app(), containerApp(values{"stop_signal": "SIGQUIT", "config": values{"raw.lxc": "lxc.environment = B=2"}})
+	r.mustApply(config)
+	w.edit("web-g0", func(i *incus.Instance) { i.Config["raw.lxc"] = "lxc.environment = B=2" }) // as earlier releases have set it
+	r.mustBeSettled(config)
+	w.edit("web-g0", func(i *incus.Instance) { i.Config["raw.lxc"] = "lxc.environment = B=3" })
+	w.mustNot("refresh", r.refresh())
+	warns(t, r.plan(config).diagnostics, "will be reset: raw.lxc")
+}
+
+func TestPlanChecksTheFeaturesThatAreUsed(t *testing.T) {
+	t.Parallel()
+	const quoting = "network_allocations_network"
+	for _, tc := range []struct {
+		missing, since string
+		uses           values
+	}{
+		{"storage_initial_owner", "6.8", storing("/data")},
+		{"instance_oci_entrypoint", "6.11", values{"user": "1000"}},
+		{"instance_oci_entrypoint", "6.11", values{"type": "alloy", "params": values{"config": "logging {}"}}},
+		{"container_disk_tmpfs", "6.16", values{"devices": values{"shm": values{"type": "disk", "source": "tmpfs:", "path": "/dev/shm"}}}},
+		{"oci_network_config", "7.0.1", values{"config": values{"oci.dns.nameservers": "192.0.2.53"}}},
+		{quoting, "7.0.2", values{"command": []any{"web", "--origin=*"}}},
+		{quoting, "7.0.2", values{"command": []any{"web", "$HOME"}}},
+		{quoting, "7.0.2", values{"command": []any{"sh", "-c", "echo 'a b'"}}},
+	} {
+		w := newContainerWorld(t, incustest.WithOldContainers("6.7", tc.missing))
+		says(t, w.app().plan(containerApp(tc.uses)).diagnostics, "Change refused", "requires Incus "+tc.since, "this server has 6.7", "upgrade Incus to 7.0.2, or ")
+		w.mustNot("plan without the feature", w.app().plan(containerApp()).diagnostics)
+		w.mustNot("plan on a current server", newContainerWorld(t, currentIncus).app().plan(containerApp(tc.uses)).diagnostics)
+	}
+	w := newContainerWorld(t, incustest.WithOldContainers("6.12", quoting, "disk_attached"))
+	w.mustNot("plan", w.app().plan(containerApp(values{"command": []any{"sh", "-c", `exec web "$(cat /key)" *`, "f(x)"}})).diagnostics)
+	warns(t, w.app().plan(containerApp(storing("/data"))).diagnostics, "copying the files of the image", "6.13")
+	w = newContainerWorld(t, incustest.WithOldContainers("6.12", "disk_attached"), "ci", "token")
+	says(t, w.app().plan(containerApp()).diagnostics, "Change refused", "logging in", "6.15", "skopeo login")
+}
+
+func TestContainerRunsOnOlderIncus(t *testing.T) {
+	t.Parallel()
+	w := newContainerWorld(t, incustest.WithOldContainers("7.0.1"))
+	digest := "@sha256:" + strings.Repeat("a", 64)
+	w.incus.AddRemoteImage(workRegistry, "oci", "web"+digest, "2")
+	for _, r := range []*testResource{w.app(), w.machine()} {
+		config := containerApp()
+		if r.kind == machineType {
+			config = nas(probed, values{"image": "work:web:1", "network": incustest.DefaultNetwork})
+		}
+		r.mustApply(config)
+		r.mustBeSettled(config)
+		config["image"] = "work:web:2" + digest
+		if said := texts(r.plan(config).diagnostics); strings.Contains(said, "outside Terraform") {
+			t.Errorf("the plan says %s", said)
+		}
+		r.mustApply(config)
+		r.mustBeSettled(config)
+	}
+}
+
+func TestLoginWithSpecialCharactersIsExplained(t *testing.T) {
+	t.Parallel()
+	for password, special := range map[string]bool{"s3-cr_e.t~$&+,;=": false, "p@ss": true, "a/b": true, "a:b": true, "50%": true, "wow!": true, "pä ss": true} {
+		w := newContainerWorld(t, currentIncus, "ci", password)
+		w.incus.RefuseRemote(workRegistry, "oci", "web:1", "reading manifest: unauthorized")
+		r := w.app()
+		for _, said := range []string{texts(r.plan(containerApp()).diagnostics), texts(r.apply(containerApp()))} {
+			if strings.Contains(said, "sends incorrectly") != special || strings.Contains(said, password) {
+				t.Errorf("%q: got %s", password, said)
+			}
+		}
+	}
+}
+
+// importContainer imports a container that was launched from work:web:1 with a command, a user and a working directory.
+func importContainer(t *testing.T, command string) *testResource {
+	t.Helper()
+	w := newContainerWorld(t, currentIncus)
+	fingerprint, err := w.incus.Client(t).EnsureImage(t.Context(), incus.ImageSource{Server: workRegistry, Protocol: "oci", Alias: "web:1"}, "container")
+	w.must(err)
+	post := unmanaged(incus.InstancePut{Config: map[string]string{"oci.entrypoint": command, "oci.uid": "1000", "oci.gid": "2000", "oci.cwd": "/srv"}})
+	post.Source = incus.InstanceSource{Type: "image", Fingerprint: fingerprint}
+	w.createUnmanaged(post)
+	r := w.machine()
+	w.mustNot("import", r.importBy("nas", nil))
+	return r
+}
+
+func TestImportKeepsCommandUserAndWorkingDirectory(t *testing.T) {
+	t.Parallel()
+	r := importContainer(t, `web --title "My web" \*`)
+	config := nas(values{"image": "work:web:1", "command": []any{"web", "--title", "My web", "*"}, "user": "1000:2000", "working_dir": "/srv"})
+	if c := r.plan(config); hasError(c.diagnostics) || !c.empty(r) {
+		t.Errorf("the plan is not empty: %s", texts(c.diagnostics))
+	}
+	says(t, r.plan(nas(values{"image": "work:web:1", "user": "7", "working_dir": "/srv", "stop_signal": "SIGQUIT"})).diagnostics, "Change refused",
+		`command (instance: ["web" "--title" "My web" "*"], configuration: not set)`, `user (instance: "1000:2000", configuration: "7")`, "stop_signal")
+}
+
+func TestReplacementWarnsIfAnImportedCommandIsLost(t *testing.T) {
+	t.Parallel()
+	r := importContainer(t, `web --save ""`) // the argument command can't express this
+	config := nas(values{"image": "work:web:1", "user": "1000:2000", "working_dir": "/srv", "description": "managed"})
+	r.mustApply(config)
+	warns(t, r.plan(with(config, "image", "work:web:2")).diagnostics, "doesn't set command, so the new instance gets the defaults")
+}
