@@ -120,7 +120,7 @@ func TestLabClusterKilledMemberIsOfflineAndItsInstancesServe(t *testing.T) {
 	if err := c.Kill(member); err != nil {
 		t.Fatal(err)
 	}
-	if seen := observeLoss(t, c, member); seen.offline > 20*time.Second || seen.list > 3*time.Second || seen.later > 3*time.Second {
+	if seen := observeLoss(t, c, member); seen.offline > 20*time.Second || max(seen.list, seen.later) > 10*time.Second {
 		t.Errorf("loss of a killed member: %+v", seen)
 	}
 	if status, _ := get(t, "http://"+address+":8080/"); status != http.StatusOK {

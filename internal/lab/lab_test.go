@@ -36,7 +36,7 @@ func run(t *testing.T, l *Lab, arguments ...string) string {
 
 func awaitAddress(t *testing.T, l *Lab, project, name string) string {
 	t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
 		var instances []struct {
 			State struct {
 				Network map[string]struct {
@@ -56,16 +56,16 @@ func awaitAddress(t *testing.T, l *Lab, project, name string) string {
 			}
 		}
 	}
-	t.Fatalf("%s has no address after 10 s", name)
+	t.Fatalf("%s has no address after a minute", name)
 	return ""
 }
 
-// get sends a GET request and returns the response. It retries for 5 s if the connection fails.
+// get sends a GET request and returns the response. It retries for 30 s if the connection fails.
 func get(t *testing.T, url string) (status int, body string) {
 	t.Helper()
 	client := &http.Client{Timeout: 2 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
 	var failure error
-	for deadline := time.Now().Add(5 * time.Second); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
 		response, err := client.Get(url)
 		if err != nil {
 			failure = err

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/load"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/terraform"
 )
@@ -77,7 +78,7 @@ var interruptions = []interruption{
 
 // TestLabInterruptedCLI presses Ctrl-C in the terminal of the CLI, so that both the CLI and the provider get the signal. After one Ctrl-C,
 // the provider cancels its change; after two, the CLI exits immediately. In both cases the state is saved, no request fails, and the next
-// apply continues. With TORTURE=1, it tests all interruptions.
+// apply continues. With TORTURE, it tests all interruptions with one Ctrl-C, and a sample with two.
 func TestLabInterruptedCLI(t *testing.T) {
 	s := newStage(t, "web/1.0.0", "web/1.1.0")
 	built, err := builtProvider()
@@ -86,9 +87,10 @@ func TestLabInterruptedCLI(t *testing.T) {
 	}
 	d := &terminal{configuration: s.configuration(built)}
 	torture := os.Getenv("TORTURE") != ""
-	for _, i := range interruptions {
+	for n, i := range interruptions {
 		for presses := 1; presses <= 2; presses++ {
-			if torture || i.presses == presses {
+			// After two Ctrl-C, the next apply may wait a minute for the lock.
+			if i.presses == presses || torture && (presses == 1 || lab.InSample(n, 3)) {
 				d.interrupt(i, presses, torture)
 			}
 		}
@@ -97,15 +99,17 @@ func TestLabInterruptedCLI(t *testing.T) {
 }
 
 // write changes the version of the App. It sets lock_timeout, so that an apply can wait until the lock of a killed run expires.
-func (d *terminal) write(version string) {
+// gate is its min_healthy_time and its settle_time.
+func (d *terminal) write(version, gate string) {
 	d.t.Helper()
 	text := strings.Replace(d.web("web/"+version, 2), "provider \"homelabops\" {\n", "provider \"homelabops\" {\n  lock_timeout = \"90s\"\n", 1)
-	d.must(d.w.Write("main.tf", text))
+	d.must(d.w.Write("main.tf", strings.ReplaceAll(text, `_time = "1s"`, fmt.Sprintf("_time = %q", gate))))
 	d.wished = version
 }
 
 func (d *terminal) interrupt(i interruption, presses int, torture bool) {
 	d.t.Helper()
+	const longGate = "10s" // the run must still be at the same moment when the signal arrives, even on a busy machine
 	verb := "apply"
 	switch i.verb {
 	case "create":
@@ -113,12 +117,12 @@ func (d *terminal) interrupt(i interruption, presses int, torture bool) {
 			d.mustRun("destroyed", d.w.Destroy)
 			d.is = ""
 		}
-		d.write("1.0.0")
+		d.write("1.0.0", longGate)
 	case "upgrade":
 		if d.visitors == nil {
 			d.visitors = load.Start(context.Background(), "http://"+d.listen+"/", 2)
 		}
-		d.write(map[string]string{"1.0.0": "1.1.0", "1.1.0": "1.0.0"}[d.is])
+		d.write(map[string]string{"1.0.0": "1.1.0", "1.1.0": "1.0.0"}[d.is], longGate)
 	case "destroy":
 		if d.is == "" {
 			d.mustRun("created again", d.w.Apply)
@@ -144,6 +148,7 @@ func (d *terminal) interrupt(i interruption, presses int, torture bool) {
 	if !torture && !i.applyAgain {
 		return
 	}
+	d.write(d.wished, "1s")
 	again := d.w.Apply
 	if i.verb == "destroy" {
 		again = d.w.Destroy
@@ -244,10 +249,12 @@ func (d *terminal) interruptCLI(i interruption, presses int, arguments ...string
 		<-ended
 		d.t.Fatalf("%s %s: %s\n%s", i.verb, i.when, why, text.String())
 	}
-	for until := time.Now().Add(2 * time.Minute); !i.reached(d, d.instances()); time.Sleep(50 * time.Millisecond) {
+	for until := time.Now().Add(2 * time.Minute); !i.reached(d, d.instances()); time.Sleep(100 * time.Millisecond) {
 		select {
 		case <-ended:
-			d.t.Fatalf("%s %s: the CLI exited (%v) before this moment\n%s", i.verb, i.when, how, text.String())
+			if i.verb != "destroy" || how != nil { // a destroy has no gate, and may end between two looks
+				d.t.Fatalf("%s %s: the CLI exited (%v) before this moment\n%s", i.verb, i.when, how, text.String())
+			}
 		default:
 		}
 		if time.Now().After(until) {
@@ -275,7 +282,9 @@ func (d *terminal) instances() map[string]tagged {
 		Name, Status string
 		Config       map[string]string
 	}
-	d.must(json.Unmarshal([]byte(d.incus("list", "--format", "json", "^web-")), &all))
+	list, err := d.Incus(d.t.Context(), "query", "/1.0/instances?recursion=1&project="+d.project) // `incus list` also reads all states, which is slow
+	d.must(err)
+	d.must(json.Unmarshal([]byte(list), &all))
 	instances := map[string]tagged{}
 	for _, i := range all {
 		instances[i.Name] = tagged{i.Config[app.KeyReplica], i.Config[app.KeyPhase], i.Config[app.KeyVersion], i.Status}

@@ -91,7 +91,7 @@ resource "homelabops_app" %[1]q {
   replicas = "per-node"
   nodes    = data.homelabops_nodes.all.names
   health   = { interval = "500ms" }
-  rollout  = { min_healthy_time = "1s", healthy_deadline = "40s", settle_time = "1s", drain_timeout = "1s" }
+  rollout  = { min_healthy_time = "1s", healthy_deadline = "3m", settle_time = "1s", drain_timeout = "1s" }
   %[3]s
 }
 `, name, image, strings.Join(more, "\n  "))
@@ -106,7 +106,7 @@ resource "homelabops_app" %[1]q {
   image    = "web/1.0.0"
   replicas = %[2]d
   health   = { http = { port = 8080 }, interval = "500ms" }
-  rollout  = { min_healthy_time = "1s", healthy_deadline = "40s", settle_time = "1s", drain_timeout = "1s" }
+  rollout  = { min_healthy_time = "1s", healthy_deadline = "3m", settle_time = "1s", drain_timeout = "1s" }
   %[3]s
 }
 `, name, replicas, strings.Join(more, "\n  "))

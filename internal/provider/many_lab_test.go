@@ -99,7 +99,7 @@ resource "homelabops_app" "proxy%[1]d" {
   replicas  = 1
   upstreams = { web = { app = homelabops_app.web.id } }
   params    = { frontends = [{ name = "web", port = 80, upstream = "web", upstream_port = 8080 }] }
-  rollout   = { min_healthy_time = "1s", healthy_deadline = "60s", settle_time = "1s" }
+  rollout   = { min_healthy_time = "1s", healthy_deadline = "3m", settle_time = "1s" }
 }
 `, n)
 		}

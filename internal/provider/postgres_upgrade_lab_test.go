@@ -272,12 +272,12 @@ func TestLabMajorUpgradeOfABusyServerInADirPool(t *testing.T) {
 	w.check(t, "after the upgrade")
 }
 
-// measureUpgrade adds 1 GB of data, and applies the configuration of a workspace while clients write and read.
-func measureUpgrade(t *testing.T, w *terraform.Workspace, writes, reads string) {
+// measureUpgrade adds data up to a size in bytes, and applies the configuration of a workspace while clients write and read.
+func measureUpgrade(t *testing.T, w *terraform.Workspace, size, writes, reads string) {
 	t.Helper()
 	writer := startWriter(t, writes)
 	mustQuery(t, writes, "create table filler (n bigserial primary key, content text)")
-	for mustQuery(t, writes, "select pg_total_relation_size('filler') < 1e9") == "t" {
+	for mustQuery(t, writes, "select pg_total_relation_size('filler') < "+size) == "t" {
 		mustQuery(t, writes, "insert into filler (content) select repeat('x', 1900) from generate_series(1, 5000)")
 	}
 	rows := mustQuery(t, writes, "select max(n) from filler")
@@ -294,7 +294,8 @@ func measureUpgrade(t *testing.T, w *terraform.Workspace, writes, reads string) 
 	if figures == nil {
 		t.Fatalf("the output lacks the expected or the real downtime:\n%s", output)
 	}
-	t.Logf("torture: %s: downtime %s, expected %s, pg_upgrade alone %s; %d of %d reads failed", t.Name(), figures[3], figures[1], figures[2], len(reader.failed), reader.reads)
+	t.Logf("torture: %s: %s bytes, downtime %s, expected %s, pg_upgrade alone %s; %d of %d reads failed",
+		t.Name(), size, figures[3], figures[1], figures[2], len(reader.failed), reader.reads)
 	writer.check(t, "after the upgrade")
 	hasMajor(t, reads, "17")
 	if now := mustQuery(t, reads, "select max(n) from filler"); now != rows {
@@ -307,7 +308,7 @@ func TestTortureMajorUpgradeOfOneGigabyte(t *testing.T) {
 		p := newSinglePostgres(t, "etcd/trixie", "postgres/bookworm", "postgres/trixie")
 		p.apply(p.debian("postgres/bookworm"))
 		p.write(p.debian("postgres/trixie"))
-		measureUpgrade(t, p.w, p.dsn, p.dsn)
+		measureUpgrade(t, p.w, "1e9", p.dsn, p.dsn)
 	})
 	t.Run("cluster", func(t *testing.T) {
 		d := newDatabase(t, "postgres/trixie")
@@ -315,7 +316,11 @@ func TestTortureMajorUpgradeOfOneGigabyte(t *testing.T) {
 		d.write("etcd/trixie", "postgres/bookworm", "haproxy/trixie")
 		d.mustApply("created")
 		d.write("etcd/trixie", "postgres/trixie", "haproxy/trixie")
-		measureUpgrade(t, d.w, d.writer(), d.readers())
+		size := "1e8" // each replica writes it several times
+		if lab.AllCases() {
+			size = "1e9"
+		}
+		measureUpgrade(t, d.w, size, d.writer(), d.readers())
 		d.settled("after the upgrade")
 	})
 }

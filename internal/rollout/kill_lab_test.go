@@ -15,6 +15,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/load"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
@@ -22,10 +23,10 @@ import (
 )
 
 // killTable kills a run's process at each API call that changes something, either before the server receives the call or after
-// the server has responded. The next run must repair the App.
+// the server has responded. The next run must repair the App. Unless TORTURE is "all", a third of the points for TORTURE is tested.
 type killTable struct {
 	strategy string
-	lanes    int   // number of Apps tested in parallel with TORTURE; the kill points are split among them
+	lanes    int   // number of Apps tested in parallel with TORTURE=all; the kill points are split among them
 	usual    []int // kill points without TORTURE: 2n is before call n, 2n+1 is after it; nil for the same points as with TORTURE
 	torture  []int // kill points with TORTURE; nil for every third point
 	eachCall bool  // with TORTURE, test the point before each call instead of every third point
@@ -152,9 +153,12 @@ func (a *tally) log(t *testing.T) {
 func (k killTable) run(t *testing.T) {
 	t.Helper()
 	t.Parallel()
-	points, lanes := k.usual, 1
+	points, lanes, every := k.usual, 1, 1
 	if os.Getenv("TORTURE") != "" || points == nil {
-		points, lanes = k.torture, k.lanes
+		points, every = k.torture, min(3, cmp.Or(len(k.torture), 3))
+	}
+	if lab.AllCases() {
+		lanes = k.lanes
 	}
 	all := tally{strategy: k.strategy}
 	t.Run("kills", func(t *testing.T) {
@@ -163,6 +167,9 @@ func (k killTable) run(t *testing.T) {
 				t.Parallel()
 				p := k.open(t, lane)
 				for n := lane; points == nil || n < len(points); n += lanes {
+					if !lab.InSample(n, every) {
+						continue
+					}
 					point := 2 + 3*n // an odd stride alternates between kills before and after a call; the in-memory tests cover every point
 					if k.eachCall {
 						point = 2 + 2*n

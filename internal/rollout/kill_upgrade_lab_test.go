@@ -152,7 +152,8 @@ func (u *killedUpgrade) destroy(t *testing.T) {
 	}
 }
 
-// killUntilPromoted kills an apply in each step up to the first step that can't be rolled back.
+// killUntilPromoted kills an apply in each step up to the first step that can't be rolled back. With several replicas, it uses a sample
+// of the steps.
 func (u *killedUpgrade) killUntilPromoted(t *testing.T) {
 	t.Helper()
 	promoted := slices.Index(u.steps, plan.Promote) + 1
@@ -161,6 +162,9 @@ func (u *killedUpgrade) killUntilPromoted(t *testing.T) {
 	}
 	for n, step := range u.steps[:promoted] {
 		u.upgraded.Skips = skippedConversions{Rehearsal: n > slices.Index(u.steps, plan.Rehearse), Upgrade: n < slices.Index(u.steps, plan.GetHealthy)}
+		if u.replicas > 1 && step != plan.StopWriter && !lab.InSample(n, 3) {
+			continue
+		}
 		u.killSteps(t, step)
 		if step == plan.StopWriter {
 			u.expectSuspendedStandbys(t)

@@ -322,7 +322,7 @@ func (l *load) put(ctx context.Context) {
 		l.acked++
 		l.longest = max(l.longest, time.Since(last))
 		last = time.Now()
-		time.Sleep(time.Millisecond)
+		time.Sleep(10 * time.Millisecond) // leaves CPU time for the members
 	}
 }
 
