@@ -170,6 +170,7 @@ func (s *stage) has(names ...string) error {
 }
 
 func TestLabFailedUpgradeKeepsTheOldVersionAndTheNextPlan(t *testing.T) {
+	t.Parallel()
 	for version, last := range map[string]string{"2.0.0-bad": "500", "2.0.1-dead": "connection refused"} {
 		t.Run(version, func(t *testing.T) {
 			s := newStage(t, "web/1.0.0", "web/"+version)

@@ -386,6 +386,7 @@ func TestLabClusterPerNodeAppIsRenamed(t *testing.T) {
 }
 
 func TestLabClusterSecondPlanOfEveryExampleIsEmpty(t *testing.T) {
+	t.Parallel()
 	for _, pattern := range []string{"cluster/*/main.tf", "apps/agent-per-node/main.tf"} {
 		examples, err := filepath.Glob("../../examples/" + pattern)
 		if err != nil || len(examples) == 0 {

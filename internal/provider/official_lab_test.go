@@ -165,6 +165,7 @@ var officials = map[string]official{
 // TestOfficialImages deploys official container images as they are: create, change, update, and an update to a broken release. It needs Incus 7,
 // see tools/incus7.
 func TestOfficialImages(t *testing.T) {
+	t.Parallel()
 	for _, name := range slices.Sorted(maps.Keys(officials)) {
 		t.Run(name, func(t *testing.T) {
 			o := officials[name]

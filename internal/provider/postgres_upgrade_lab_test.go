@@ -304,6 +304,7 @@ func measureUpgrade(t *testing.T, w *terraform.Workspace, size, writes, reads st
 }
 
 func TestTortureMajorUpgradeOfOneGigabyte(t *testing.T) {
+	t.Parallel()
 	t.Run("single", func(t *testing.T) {
 		p := newSinglePostgres(t, "etcd/trixie", "postgres/bookworm", "postgres/trixie")
 		p.apply(p.debian("postgres/bookworm"))

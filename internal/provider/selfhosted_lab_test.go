@@ -103,6 +103,7 @@ func TestOfficialSelfHostedQuick(t *testing.T) {
 
 // TestOfficialSelfHosted runs the examples that are not in quickExamples. Like all tests of official images, it needs Incus 7.
 func TestOfficialSelfHosted(t *testing.T) {
+	t.Parallel()
 	folders, err := os.ReadDir("../../examples/self-hosted")
 	if err != nil {
 		t.Fatal(err)

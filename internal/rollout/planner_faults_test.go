@@ -14,6 +14,7 @@ import (
 // TestTorturePlannerFaultsAreFound adds one fault at a time to the planner and checks that its property test fails. It needs no
 // Incus server. The build tag excludes it from the usual tests because it is slow.
 func TestTorturePlannerFaultsAreFound(t *testing.T) {
+	t.Parallel()
 	source, err := filepath.Abs("plan/task.go")
 	if err != nil {
 		t.Fatal(err)

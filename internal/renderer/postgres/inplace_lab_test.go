@@ -79,6 +79,7 @@ func (s *stage) reload(p renderer.Peer) error {
 }
 
 func TestLabReloadDoesNotRestartPostgreSQL(t *testing.T) {
+	t.Parallel()
 	for _, image := range []string{"postgres/trixie", "postgres/bookworm"} {
 		t.Run(strings.ReplaceAll(image, "/", " "), func(t *testing.T) {
 			t.Parallel()

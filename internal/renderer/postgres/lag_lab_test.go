@@ -12,6 +12,7 @@ import (
 )
 
 func TestLabDisconnectedStandbyIsNeverPromoted(t *testing.T) {
+	t.Parallel()
 	for _, image := range []string{"postgres/trixie", "postgres/bookworm"} {
 		t.Run(strings.ReplaceAll(image, "/", " "), func(t *testing.T) {
 			t.Parallel()

@@ -361,6 +361,7 @@ func (w *writer) check() {
 }
 
 func TestLabUpdateOfThreeServersLosesNoRow(t *testing.T) {
+	t.Parallel()
 	for from, to := range map[string]string{"postgres/trixie": "postgres/trixie", "postgres/bookworm": "postgres/bookworm-security"} {
 		t.Run(strings.ReplaceAll(from, "/", " "), func(t *testing.T) {
 			t.Parallel()
