@@ -57,3 +57,26 @@ func TestExistingCycleBlocksNoChange(t *testing.T) {
 	}
 	w.has()
 }
+
+// Proxies get each other's addresses with each rollout.
+func TestCycleOfProxiesCanBeUpdatedAndRemoved(t *testing.T) {
+	t.Parallel()
+	w := newFollowedWorld(t)
+	w.app().mustApply(web())
+	using := func(name, other, version string) values {
+		return proxy(values{"name": name, "image": "web/" + version, "upstreams": values{"backend": values{"app": "web"}, "cache": values{"app": other}}})
+	}
+	a, b := w.app(), w.app()
+	b.mustApply(proxy(values{"name": "b"}))
+	a.mustApply(using("a", "b", "1.0.0"))
+	w.edit("b-g0", func(i *incus.Instance) { i.Config[app.KeyUses] = app.UsesTag(map[string]string{"cache": "a"}) })
+	b.mustApply(using("b", "a", "1.0.0"))
+
+	a.mustApply(using("a", "b", "1.1.0"))
+	a.mustBeSettled(using("a", "b", "1.1.0"))
+	b.mustBeSettled(using("b", "a", "1.0.0"))
+	b.mustApply(proxy(values{"name": "b", "image": "web/1.1.0"}))
+	a.mustBeSettled(using("a", "b", "1.1.0"))
+	w.mustNot("destroy", b.destroy())
+	w.mustNot("destroy", a.destroy())
+}

@@ -24,9 +24,9 @@ func runBeforeExpiry(ctx context.Context, r *run) error {
 	if left <= 0 || !r.plan.Has(plan.Create, plan.Replace) {
 		return r.run(ctx)
 	}
-	if least := shortestRollout(r.want, r.plan); left <= least+rollbackReserve {
-		failure := r.unchanged(ErrToken, "start the rollout", fmt.Errorf("the OIDC token expires in %s, but the rollout takes more than %s, "+
-			"and a rollback may need another %s", retry.Text(left.Round(time.Second)), retry.Text(least), retry.Text(rollbackReserve)))
+	if least := shortestRollout(r.want, r.plan) + rollbackReserve; left <= least {
+		failure := r.unchanged(ErrToken, "start the rollout", fmt.Errorf("the OIDC token expires in %s, but the rollout needs more than %s, "+
+			"including the time for a rollback", retry.Text(left.Round(time.Second)), retry.Text(least)))
 		failure.Advice = renewToken
 		return failure
 	}

@@ -52,7 +52,7 @@ func noteUpstreamData(ctx context.Context, r *run, err error) error {
 		stores = r.want.App.Named()
 	}
 	if len(stores) > 0 {
-		failure.Now = append(failure.Now, fmt.Sprintf("The %s was not rolled back. If the new version has migrated it, restore it from a backup.", dataOf(stores)))
+		failure.Now = append(failure.Now, "The "+dataOf(stores)+" was not rolled back. If the new version has migrated it, restore it from a backup.")
 	}
 	return err
 }
