@@ -14,7 +14,7 @@ var ownSources = []string{"agent:config", "cloud-init:config", "tmpfs:", "tmpfs-
 func writableDisk(device map[string]string) string {
 	source := device["source"]
 	switch {
-	case source == "", device["path"] == "/", slices.Contains(ownSources, source), isTrue(device["readonly"]):
+	case source == "", device["path"] == "/", slices.Contains(ownSources, source), IsTrue(device["readonly"]):
 		return ""
 	case device["pool"] != "":
 		return "volume " + source
@@ -41,7 +41,7 @@ func OfItsHost(device map[string]string) bool {
 	return device["type"] == "disk" && device["pool"] == "" && strings.HasPrefix(device["source"], "/")
 }
 
-// isTrue parses a boolean as Incus does.
-func isTrue(text string) bool {
+// IsTrue parses a boolean as Incus does.
+func IsTrue(text string) bool {
 	return slices.Contains([]string{"true", "1", "yes", "on"}, strings.ToLower(text))
 }

@@ -23,6 +23,19 @@ type Pool struct {
 	Name   string
 	Driver string
 	Reach  Reach
+	Config map[string]string // may be empty for a restricted client
+	// OneNodeAtATime reports whether all nodes can use a volume, but only while no instance on another node has it, not even a stopped one.
+	OneNodeAtATime bool
+}
+
+// OnBlockDevices reports whether each volume is a file system on a block device.
+func (p Pool) OnBlockDevices() bool {
+	return slices.Contains([]string{"ceph", "linstor", "lvm", "lvmcluster", "truenas"}, p.Driver)
+}
+
+// RestoresOnlyLatest reports whether a volume can be restored only from its latest snapshot.
+func (p Pool) RestoresOnlyLatest() bool {
+	return slices.Contains([]string{"linstor", "truenas", "zfs"}, p.Driver)
 }
 
 // PoolLister is the part of the Incus client that Pools needs.
@@ -59,7 +72,9 @@ func Pools(ctx context.Context, server PoolLister, known ...string) ([]Pool, err
 		if remote[p.Driver] || !info.Environment.ServerClustered {
 			reach = EveryNode
 		}
-		pools = append(pools, Pool{Name: p.Name, Driver: p.Driver, Reach: reach})
+		pool := Pool{Name: p.Name, Driver: p.Driver, Reach: reach, Config: p.Config}
+		pool.OneNodeAtATime = info.Environment.ServerClustered && remote[p.Driver] && pool.OnBlockDevices()
+		pools = append(pools, pool)
 	}
 	return pools, nil
 }
@@ -95,11 +110,14 @@ func named(ctx context.Context, server PoolLister, names []string) ([]incus.Stor
 }
 
 // ReachOf returns which nodes can use a pool, or "" if the pool doesn't exist.
-func ReachOf(pools []Pool, name string) Reach {
+func ReachOf(pools []Pool, name string) Reach { return Find(pools, name).Reach }
+
+// Find returns the pool with a name, or the zero Pool.
+func Find(pools []Pool, name string) Pool {
 	for _, p := range pools {
 		if p.Name == name {
-			return p.Reach
+			return p
 		}
 	}
-	return ""
+	return Pool{}
 }

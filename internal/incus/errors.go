@@ -15,6 +15,10 @@ var (
 	ErrPrecondition = errors.New("changed since it was read")
 	// ErrForbidden means that the client is not trusted or lacks permission (401, 403).
 	ErrForbidden = errors.New("not permitted")
+	// ErrRestricted means that a restriction or a limit of the project forbids the request.
+	ErrRestricted = errors.New("forbidden by the project")
+	// ErrLaterSnapshot means that a pool can't restore a snapshot, because the volume has a later one. Incus may not list that snapshot.
+	ErrLaterSnapshot = errors.New("volume has a later snapshot")
 	// ErrInvalid means that the server rejects the request (400).
 	ErrInvalid = errors.New("invalid request")
 	// ErrInUse means that an object can't be deleted or restored because an instance uses it.

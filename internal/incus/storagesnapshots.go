@@ -14,6 +14,7 @@ type StorageVolumeSnapshot struct {
 	Description string            `json:"description"`
 	Config      map[string]string `json:"config"` // the volume's configuration at that time
 	CreatedAt   time.Time         `json:"created_at"`
+	ExpiresAt   time.Time         `json:"expires_at"` // zero for never
 }
 
 // GetStoragePoolVolumeSnapshots lists the snapshots of a custom volume. In a cluster, the list is empty if the member selected with
@@ -28,9 +29,16 @@ func (c *Client) GetStoragePoolVolumeSnapshots(ctx context.Context, pool, volume
 }
 
 // CreateStoragePoolVolumeSnapshot creates a snapshot of a custom volume, even while instances write to it. It returns
-// ErrAlreadyExists if the name is taken.
+// ErrAlreadyExists if the name is taken. The snapshot never expires, even if the volume has snapshots.expiry.
 func (c *Client) CreateStoragePoolVolumeSnapshot(ctx context.Context, pool, volume, name string) (Operation, error) {
-	return c.begin(ctx, call{method: http.MethodPost, path: volumesPath(pool, volume, "snapshots"), body: map[string]string{"name": name}, target: true})
+	body := map[string]any{"name": name, "expires_at": time.Time{}}
+	return c.begin(ctx, call{method: http.MethodPost, path: volumesPath(pool, volume, "snapshots"), body: body, target: true})
+}
+
+// KeepStoragePoolVolumeSnapshot removes the expiry date of a snapshot.
+func (c *Client) KeepStoragePoolVolumeSnapshot(ctx context.Context, pool, volume, name string) error {
+	body := map[string]any{"expires_at": time.Time{}}
+	return c.write(ctx, call{method: http.MethodPatch, path: volumesPath(pool, volume, "snapshots", name), body: body, target: true})
 }
 
 // RestoreStoragePoolVolumeSnapshot restores the content of a custom volume and waits until the restore is complete.

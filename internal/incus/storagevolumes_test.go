@@ -79,7 +79,7 @@ func TestVolumeOnLostMemberIsNotGone(t *testing.T) {
 }
 
 func TestVolumeInSharedPoolHasNoLocation(t *testing.T) {
-	server := incustest.New(incustest.WithMembers("n1", "n2"), incustest.WithPool("shared", "ceph"))
+	server := incustest.New(incustest.WithMembers("n1", "n2"), incustest.WithPool("shared", "cephfs"))
 	client := server.Client(t)
 	must(t, client.UseTarget("n1").CreateStoragePoolVolume(t.Context(), "shared", incus.StorageVolume{Name: "data"}))
 	if err := client.UseTarget("n2").CreateStoragePoolVolume(t.Context(), "shared", incus.StorageVolume{Name: "data"}); !errors.Is(err, incus.ErrAlreadyExists) {

@@ -171,7 +171,7 @@ func TestBadVolumesAndDevices(t *testing.T) {
 // downtime anyway.
 func TestDevicesOfStatefulApp(t *testing.T) {
 	t.Parallel()
-	r := newWorld(t).app()
+	r := newWorld(t, incustest.WithNetwork("enp3s0", "physical", "")).app()
 	c := r.plan(values{
 		"name": "jellyfin", "type": "generic-stateful", "image": "web/1.0.0", "replicas": 1,
 		"volumes": values{"config": values{"path": "/config"}}, "health": values{"http": values{"port": 8096, "path": "/health"}},

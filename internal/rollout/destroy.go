@@ -138,6 +138,9 @@ func (d *destruction) run(ctx context.Context) error {
 // restoreData rolls back any writes by the candidate of an interrupted run, so that volumes that outlive the App hold the data from
 // before that run.
 func (d *destruction) restoreData(ctx context.Context) error {
+	if err := d.volumes.FinishExchanges(ctx, d.app); err != nil {
+		return err
+	}
 	kill := func(i *inventory.Instance) error {
 		if err := d.newInstances().Kill(ctx, i.Name); err != nil {
 			return fmt.Errorf("could not stop %s: %w", i.Name, err)

@@ -24,6 +24,7 @@ type Incus interface {
 	CopyInstanceFiles(ctx context.Context, source, target string, paths map[string]string) error
 	DialExec(ctx context.Context, name string, post incus.ExecPost, ready func(said string) bool) (net.Conn, error)
 	GetProject(ctx context.Context, name string) (*incus.Project, error)
+	GetProjectState(ctx context.Context, name string) (*incus.ProjectState, error)
 	GetProfile(ctx context.Context, name string) (*incus.Profile, string, error)
 	GetImage(ctx context.Context, fingerprint string) (*incus.Image, error)
 	GetImageContainerConfig(ctx context.Context, fingerprint string) (map[string]string, error)

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
@@ -95,7 +96,8 @@ func (r *run) copyOld(ctx context.Context, rep *replica) error { return rep.volu
 func (r *run) suspendOld(ctx context.Context, rep *replica) error {
 	ctx, stop := retry.Detached(ctx, retry.SwitchLimit)
 	defer stop()
-	if err := r.instances.Suspend(ctx, rep.Current.Name, r.server.protectsStart); err != nil {
+	volumes := instance.Volumes{Untouched: rep.volumes.Untouched(rep.Current), Detach: rep.travellingVolumes()}
+	if err := r.instances.Suspend(ctx, rep.Current.Name, r.server.protectsStart, volumes); err != nil {
 		return err
 	}
 	rep.deadline = r.Clock.Now().Add(r.want.Rollout.HealthyDeadline)

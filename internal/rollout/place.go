@@ -16,10 +16,7 @@ func (r *run) place(ctx context.Context) error {
 	if r.server.Mode != fleet.Cluster {
 		return nil
 	}
-	nodes := r.server.Nodes
-	if r.want.Group != "" {
-		nodes = r.server.Group(r.want.Group)
-	}
+	nodes := r.server.candidates(r.want.Group)
 	usable := func(node string) bool {
 		return slices.ContainsFunc(nodes, func(n fleet.Node) bool { return n.Name == node && n.Online() })
 	}
@@ -58,7 +55,24 @@ func (r *run) place(ctx context.Context) error {
 		}
 		taken[rep.node]++
 	}
+	for _, rep := range r.replicas {
+		if r.plan.Strategy == plan.Recreate && rep.Action == plan.Replace && len(rep.travellingVolumes()) > 0 {
+			rep.todo = plan.RecreateLate()
+		}
+	}
 	return nil
+}
+
+// travellingVolumes returns the devices of the old instance whose volumes the new instance attaches on another node. Pools such as Ceph RBD
+// allow that only after the old instance has released them.
+func (rep *replica) travellingVolumes() []string {
+	var devices []string
+	for device, mounted := range rep.Current.Mounts {
+		if !mounted.Local && rep.node != rep.Current.Node {
+			devices = append(devices, device)
+		}
+	}
+	return devices
 }
 
 // dataNode returns the node that has the replica's local volumes; empty if there are none. It returns an error if several nodes have such

@@ -84,6 +84,7 @@ func (r *run) problems(ctx context.Context) ([]inventory.Problem, error) {
 	for _, check := range []func(context.Context) ([]inventory.Problem, error){
 		r.volumeProblems,
 		r.writerProblems,
+		r.newcomerProblems,
 		func(ctx context.Context) ([]inventory.Problem, error) {
 			if r.want.App.Floating == nil {
 				return nil, nil

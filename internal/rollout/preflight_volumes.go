@@ -43,6 +43,11 @@ func (r *run) volumeProblems(ctx context.Context) ([]inventory.Problem, error) {
 			all = append(all, found...)
 		}
 		notices = append(notices, r.moveNotices(ctx, t)...)
+		found, err := r.fitProblems(ctx, t)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, found...)
 	}
 	for _, planned := range r.plan.Tasks {
 		if planned.Action != plan.Create && planned.Action != plan.Replace {
@@ -56,6 +61,38 @@ func (r *run) volumeProblems(ctx context.Context) ([]inventory.Problem, error) {
 		all = append(all, found...)
 	}
 	return slices.Concat(all, notices, r.removalNotices()), nil
+}
+
+// fitProblems returns problems with the names and sizes of a replica's volumes, and with the space for their copies.
+func (r *run) fitProblems(ctx context.Context, t plan.Task) ([]inventory.Problem, error) {
+	volumes := r.volumesOf(t, t.Replica.Node)
+	var all []inventory.Problem
+	if t.Action == plan.Create || t.Action == plan.Replace {
+		tooLong, err := volumes.CheckNames(ctx, func(v volume.Volume) string {
+			if r.plan.Strategy == plan.MajorUpgrade && !v.Want.Shared {
+				return app.VolumeOfGeneration(r.want.VolumeName(t.Replica.Key, v.Want), t.Generation)
+			}
+			return v.Name
+		})
+		if err != nil {
+			return nil, err
+		}
+		notice := ""
+		if !r.server.atLeast(6, 16) {
+			notice = "Volume name too long"
+		}
+		for _, err := range tooLong {
+			all = append(all, inventory.Problem{Notice: notice, Err: err})
+		}
+	}
+	if volumes.Current == nil || t.Action != plan.Replace && t.Action != plan.Update && t.Action != plan.Start {
+		return all, nil
+	}
+	if t.Action == plan.Replace && r.plan.Strategy == plan.Recreate {
+		all = append(all, volumes.CheckSpace(ctx, t.MovesData)...)
+	}
+	sizes, err := volumes.CheckSizes(ctx)
+	return append(all, sizes...), err
 }
 
 // poolProblems checks that each volume's pool exists, and that replicas with a node-local pool can't move between nodes.

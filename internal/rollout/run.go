@@ -17,6 +17,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/project"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
@@ -46,6 +47,7 @@ type run struct {
 	upgradeUndone   bool // the run has rolled back an interrupted major upgrade
 	begun           bool // instances may have been created or deleted
 	replicas        []*replica
+	unlock          []func(deleted bool) // releases the locks of existing volumes
 
 	instances *instance.Client
 	volumes   *volume.Store
@@ -66,6 +68,7 @@ type server struct {
 	startsOnCreate bool   // the server can create and start an instance in one request
 	version        string // Incus version
 	architectures  []string
+	rules          project.Rules // only read if the run creates instances
 
 	runsContainerImages bool
 	protectsStart       bool // the server supports security.protection.start
@@ -93,6 +96,11 @@ func (e *Engine) newRun(want plan.DesiredState, f plan.Facts, kind renderer.Rend
 
 // run changes the App as planned. After an interrupted run, each stage does only what is still missing.
 func (r *run) run(ctx context.Context) error {
+	defer func() {
+		for _, release := range r.unlock {
+			release(true)
+		}
+	}()
 	for _, stage := range []func(context.Context) error{
 		r.waitForUpstreams,
 		r.prepare,
@@ -125,6 +133,9 @@ func (r *run) prepare(ctx context.Context) error {
 	for _, w := range r.plan.Warnings() {
 		r.warn(w.Title, "%s", w.Text)
 	}
+	if err := r.volumes.FinishExchanges(ctx, r.seen); err != nil {
+		return r.stopped("finish the rollback of an earlier apply", "", err)
+	}
 	if r.forming {
 		if err := r.volumes.Adopt(ctx); err != nil {
 			return r.unchanged(nil, "start the rollout", err)
@@ -132,6 +143,12 @@ func (r *run) prepare(ctx context.Context) error {
 	}
 	if err := r.place(ctx); err != nil {
 		return r.unchanged(inventory.ErrRefused, "choose nodes for its replicas", err)
+	}
+	if err := r.lockExisting(ctx); err != nil {
+		return err
+	}
+	if err := r.checkHostPaths(ctx); err != nil {
+		return err
 	}
 	r.continuePromoted()
 	if err := r.repairEndpoint(ctx); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
@@ -97,7 +98,7 @@ func (r *run) stopStandbys(ctx context.Context, rep *replica) error {
 				if err := r.instances.Stop(ctx, other.Current.Name, r.want.App.VM); err != nil {
 					return err
 				}
-				return r.instances.Suspend(ctx, other.Current.Name, r.server.protectsStart)
+				return r.instances.Suspend(ctx, other.Current.Name, r.server.protectsStart, instance.Volumes{})
 			})
 		}
 	}
@@ -139,7 +140,7 @@ func (r *run) suspendCluster(ctx context.Context, rep *replica) error {
 			return fmt.Errorf("standby %s was started outside this apply, so it may have data that the upgraded instance lacks", raw.Name)
 		}
 	}
-	return r.instances.Suspend(ctx, rep.Current.Name, r.server.protectsStart)
+	return r.instances.Suspend(ctx, rep.Current.Name, r.server.protectsStart, instance.Volumes{})
 }
 
 // checkStillWriter returns an error if rep is no longer the writer or can no longer be upgraded. Either can change during a long rehearsal.

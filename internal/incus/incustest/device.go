@@ -16,6 +16,9 @@ import (
 // caller holds the lock.
 func (s *Server) checkChanged(i *instance, before map[string]map[string]string, creating bool) error {
 	_, devices := s.expand(i)
+	if err := s.host.checkDisks(devices, before); err != nil {
+		return err
+	}
 	for _, name := range slices.Sorted(maps.Keys(devices)) {
 		device, old := devices[name], before[name]
 		if maps.Equal(device, old) {
@@ -54,6 +57,8 @@ func (s *Server) checkVolumeDevice(i *instance, device map[string]string) *failu
 	switch {
 	case v == nil:
 		return fail(http.StatusNotFound, "Failed loading custom volume: Storage volume not found")
+	case s.attachedElsewhere(v, i):
+		return fail(http.StatusInternalServerError, "Custom volume is already attached to an instance on a different node")
 	case v.ContentType == incus.ContentFilesystem && device["path"] == "":
 		return fail(http.StatusInternalServerError, "Custom filesystem volumes require a path to be defined")
 	case v.ContentType == incus.ContentBlock && i.Type == "container":
@@ -82,6 +87,9 @@ func (s *Server) attachVolumes(i *instance) error {
 	_, devices := s.expand(i)
 	for _, name := range slices.Sorted(maps.Keys(devices)) {
 		device := devices[name]
+		if err := s.host.checkStart(name, device); err != nil {
+			return err
+		}
 		if !isVolumeDevice(device) {
 			continue
 		}

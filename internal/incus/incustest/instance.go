@@ -141,6 +141,9 @@ func (s *Server) putInstance(r *http.Request) (reply, error) {
 	if err == nil {
 		err = matches(r, i.etag())
 	}
+	if err == nil {
+		err = s.checkVolatile(i, put.Config)
+	}
 	s.mu.Unlock()
 	if err != nil {
 		return nil, err
@@ -223,6 +226,9 @@ func (s *Server) patchInstance(r *http.Request) (reply, error) {
 	put := incus.InstancePut{Config: maps.Clone(i.Config), Devices: cloneDevices(i.Devices), Profiles: patch.Profiles, Description: patch.Description, Ephemeral: i.Ephemeral}
 	maps.Copy(put.Config, patch.Config)
 	maps.Copy(put.Devices, patch.Devices)
+	if err := s.checkVolatile(i, put.Config); err != nil {
+		return nil, err
+	}
 	if err := s.change(i, put); err != nil {
 		return nil, err
 	}

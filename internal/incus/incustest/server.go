@@ -67,6 +67,7 @@ type Server struct {
 	remotes    map[remoteKey]*remoteImage
 	networks   []*network
 	pools      []incus.StoragePool
+	host       host
 	volumes    []*volume
 	profiles   map[key]*incus.Profile
 	projects   map[string]*incus.Project
@@ -228,6 +229,8 @@ func (s *Server) routes() *http.ServeMux {
 		"GET /1.0/projects":                                   s.listProjects,
 		"POST /1.0/projects":                                  s.postProject,
 		"GET /1.0/projects/{name}":                            s.getProject,
+		"GET /1.0/projects/{name}/state":                      s.getProjectState,
+		"GET /1.0/resources":                                  s.getResources,
 		"DELETE /1.0/projects/{name}":                         s.deleteProject,
 		"GET /1.0/instances/{name}/snapshots":                 s.listInstanceSnapshots,
 		"POST /1.0/instances/{name}/snapshots":                s.postInstanceSnapshot,
@@ -245,6 +248,7 @@ func (s *Server) routes() *http.ServeMux {
 		"GET " + volumePattern + "/snapshots":                 s.listVolumeSnapshots,
 		"POST " + volumePattern + "/snapshots":                s.postVolumeSnapshot,
 		"GET " + volumePattern + "/snapshots/{snapshot}":      s.getVolumeSnapshot,
+		"PATCH " + volumePattern + "/snapshots/{snapshot}":    s.patchVolumeSnapshot,
 		"DELETE " + volumePattern + "/snapshots/{snapshot}":   s.deleteVolumeSnapshot,
 		"GET /1.0/cluster/members":                            s.listMembers,
 		"GET /1.0/cluster/members/{name}":                     s.getMember,

@@ -20,15 +20,17 @@ type volume struct {
 	pool      string
 	content   string // stands in for the volume's files, see VolumeContent
 	snapshots []volumeSnapshot
+	foreign   bool // it has a snapshot that Incus doesn't know, see TakeForeignSnapshot
 }
 
 type volumeSnapshot struct {
 	incus.StorageVolumeSnapshot
-	content string
+	content       string
+	beforeForeign bool // a snapshot that Incus doesn't know was taken later
 }
 
 // remoteDrivers are the storage drivers whose volumes are available on all cluster members.
-var remoteDrivers = []string{"ceph", "cephfs", "lvmcluster"}
+var remoteDrivers = []string{"ceph", "cephfs", "linstor", "lvmcluster", "truenas"}
 
 func storageDrivers() []incus.StorageDriver {
 	var drivers []incus.StorageDriver
@@ -276,7 +278,7 @@ func (s *Server) newVolume(r *http.Request, post incus.StorageVolume) (*volume, 
 	if err != nil {
 		return nil, at, err
 	}
-	if err := checkVolumeName(post.Name); err != nil {
+	if err := cmp.Or(checkVolumeName(post.Name), s.checkNameLength(post.Name)); err != nil {
 		return nil, at, err
 	}
 	v := &volume{StorageVolume: post, pool: at.pool.Name}
@@ -295,7 +297,11 @@ func (s *Server) newVolume(r *http.Request, post incus.StorageVolume) (*volume, 
 	if v.ContentType != incus.ContentFilesystem && v.ContentType != incus.ContentBlock {
 		return nil, at, fail(http.StatusBadRequest, "Invalid volume content type name")
 	}
-	return v, at, v.setConfig(post.Config)
+	err = v.setConfig(post.Config)
+	if err == nil && slices.Contains(blockDrivers, at.pool.Driver) && v.ContentType == incus.ContentFilesystem && len(post.Config) > 0 {
+		v.Config["block.filesystem"] = "ext4"
+	}
+	return v, at, err
 }
 
 func checkVolumeName(name string) error {
@@ -398,7 +404,7 @@ func (s *Server) postNamedVolume(r *http.Request) (reply, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := checkVolumeName(post.Name); err != nil {
+	if err := cmp.Or(checkVolumeName(post.Name), s.checkNameLength(post.Name)); err != nil {
 		return nil, err
 	}
 	if post.Migration {

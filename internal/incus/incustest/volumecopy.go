@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
@@ -89,7 +90,15 @@ func (s *Server) sourceOf(v *volume, at volumePlace, source volumeSource) (*volu
 		}
 		where.target = source.Location
 	}
-	from, err := s.volumeAt(where, source.Name)
+	name, snapshot, ofSnapshot := strings.Cut(source.Name, "/")
+	from, err := s.volumeAt(where, name)
+	if err == nil && ofSnapshot {
+		if from.snapshot(snapshot) < 0 {
+			err = fail(http.StatusNotFound, "Storage volume not found")
+		} else {
+			from = &volume{StorageVolume: from.StorageVolume, content: from.snapshots[from.snapshot(snapshot)].content}
+		}
+	}
 	if err != nil {
 		return nil, nil, fail(http.StatusNotFound, "Failed generating volume copy config: "+err.Error())
 	}

@@ -1,6 +1,7 @@
 package incustest
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/http"
@@ -70,13 +71,17 @@ func (s *Server) getVolumeSnapshot(r *http.Request) (reply, error) {
 
 func (s *Server) postVolumeSnapshot(r *http.Request) (reply, error) {
 	var post struct {
-		Name string `json:"name"`
+		Name      string     `json:"name"`
+		ExpiresAt *time.Time `json:"expires_at"`
 	}
 	if err := read(r, &post); err != nil {
 		return nil, err
 	}
 	s.mu.Lock()
 	v, err := s.volumeOf(r)
+	if err == nil {
+		err = cmp.Or(s.checkSnapshots(v.Project), s.checkNameLength(post.Name))
+	}
 	switch {
 	case err != nil:
 	case strings.Contains(post.Name, "/"):
@@ -102,8 +107,10 @@ func (s *Server) postVolumeSnapshot(r *http.Request) (reply, error) {
 			}
 		}
 		v.snapshots = append(v.snapshots, volumeSnapshot{
-			StorageVolumeSnapshot: incus.StorageVolumeSnapshot{Name: name, Config: maps.Clone(v.Config), CreatedAt: time.Now()},
-			content:               v.content,
+			StorageVolumeSnapshot: incus.StorageVolumeSnapshot{
+				Name: name, Config: maps.Clone(v.Config), CreatedAt: time.Now(), ExpiresAt: v.expiry(post.ExpiresAt),
+			},
+			content: v.content,
 		})
 		return nil, nil
 	}), nil
@@ -137,9 +144,11 @@ func (s *Server) restoreVolume(v *volume, name string) error {
 	if at < 0 {
 		return refuse("Failed to run: btrfs subvolume snapshot /%s/%s /%s: exit status 1 (ERROR: Could not statfs: No such file or directory)", v.Name, name, v.Name)
 	}
-	zfs := slices.ContainsFunc(s.pools, func(p incus.StoragePool) bool { return p.Name == v.pool && p.Driver == "zfs" })
-	if zfs && at < len(v.snapshots)-1 {
-		return refuse("Snapshot %q cannot be restored due to subsequent snapshot(s). Set zfs.remove_snapshots to override", name)
+	if v.snapshots[at].beforeForeign {
+		return refuse("Snapshot %q cannot be restored due to subsequent internal snapshot(s) (from a copy)", name)
+	}
+	if driver := s.driverOf(v); slices.Contains(latestOnlyDrivers, driver) && at < len(v.snapshots)-1 {
+		return refuse("Snapshot %q cannot be restored due to subsequent snapshot(s). Set %s.remove_snapshots to override", name, driver)
 	}
 	v.content = v.snapshots[at].content
 	return nil

@@ -24,6 +24,9 @@ func Downtime(noun string, p plan.Plan) diag.Diagnostics {
 	if p.Reason != "" {
 		reason = " because " + p.Reason
 	}
+	if slices.ContainsFunc(p.Steps(), func(step string) bool { return strings.Contains(step, " the volumes of ") }) {
+		reason += ". This time excludes snapshots of volumes, which in some pools take longer with more data"
+	}
 	return diag.Diagnostics{diag.NewWarningDiagnostic(fmt.Sprintf("%s %q will be down for %s", noun, p.App, p.Downtime),
 		fmt.Sprintf("The update causes downtime%s. Steps:\n- %s", reason, strings.Join(p.Steps(), "\n- ")))}
 }

@@ -82,14 +82,10 @@ func (c *Client) hasConfiguration(ctx context.Context, name string, put incus.In
 	return same, nil
 }
 
-// cloudInitKey is the instance ID that cloud-init sees. If it changes, cloud-init sets up the instance again.
-const cloudInitKey = "volatile.cloud-init.instance-id"
-
 // Rename renames a stopped instance and overwrites its generated MAC addresses with the given ones. It succeeds if the instance is
 // already renamed. Even on error, it returns the instance's current name.
 //
-// When Incus renames an instance, it changes the instance ID that cloud-init sees. Rename restores the ID, since cloud-init would otherwise
-// run its commands again on existing data.
+// When Incus renames an instance, it changes the instance ID that cloud-init sees. Rename restores the ID if the project allows that.
 func (c *Client) Rename(ctx context.Context, from, to string, addresses map[string]string) (string, error) {
 	limited, stop := context.WithTimeout(ctx, retry.OperationLimit)
 	defer stop()
@@ -111,7 +107,7 @@ func (c *Client) Rename(ctx context.Context, from, to string, addresses map[stri
 	if before == nil {
 		return to, nil
 	}
-	return to, c.replaceKeys(limited, to, before, map[string]string{cloudInitKey: before.Config[cloudInitKey]})
+	return to, c.restoreCloudInitID(limited, to, before, before.Config[inventory.CloudInitKey])
 }
 
 // replaceKeys applies config to an instance. It skips keys that are not set in before.Config.

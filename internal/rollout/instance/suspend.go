@@ -13,31 +13,51 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
+// Volumes says what a suspension does with the volumes of an instance. Both fields list devices.
+type Volumes struct {
+	Untouched []string // see inventory.Suspension
+	Detach    []string // for a replacement on another node
+}
+
 // Suspend frees a stopped instance's volumes and addresses for its replacement. It removes the addresses, disables autostart, and saves the
 // previous settings in a tag; see inventory.Suspension. If noStart is set, Incus also refuses a manual start.
-func (c *Client) Suspend(ctx context.Context, name string, noStart bool) error {
+func (c *Client) Suspend(ctx context.Context, name string, noStart bool, volumes Volumes) error {
 	raw, etag, err := c.Incus.GetInstance(ctx, name)
 	if err != nil {
 		return err
 	}
-	if inventory.IsSuspended(raw) { // randomize the MAC addresses again: an interrupted rollback may have restored them
-		return c.replaceKeys(ctx, name, raw, inventory.HardwareAddresses(withNewHardwareAddresses(raw.Config)))
+	s, _, _ := inventory.SuspensionOf(raw)
+	if !inventory.IsSuspended(raw) { // otherwise an interrupted apply has already saved the settings
+		before := inventory.Given(raw)
+		s = inventory.Suspension{Devices: raw.Devices, LastUsed: raw.LastUsedAt, Config: inventory.HardwareAddresses(before)}
+		s.Config[inventory.BootKey], s.Config[inventory.CloudInitKey] = before[inventory.BootKey], before[inventory.CloudInitKey]
 	}
-	before := inventory.Given(raw)
-	config := inventory.HardwareAddresses(before)
-	config[inventory.BootKey], config[cloudInitKey] = before[inventory.BootKey], before[cloudInitKey]
-	text, err := json.Marshal(inventory.Suspension{Devices: raw.Devices, LastUsed: raw.LastUsedAt, Config: config})
+	s.Untouched = volumes.Untouched
+	text, err := json.Marshal(s)
 	if err != nil {
 		return err
 	}
 	put := raw.Put()
 	put.Devices, _ = app.WithoutAddresses(raw.Devices)
+	for _, device := range volumes.Detach {
+		delete(put.Devices, device)
+	}
 	put.Config = withNewHardwareAddresses(inventory.WithBoot(put.Config, inventory.NoBoot))
 	put.Config[app.KeyHeld] = string(text)
 	if noStart {
 		put.Config[inventory.NoStartKey] = "true"
 	}
 	return c.Update(ctx, name, put, etag)
+}
+
+// restoreCloudInitID gives an instance its previous cloud-init ID, so that cloud-init doesn't run its commands again on existing data. A
+// project with a restriction or a limit forbids that. This is not an error: the instance works without it, and the plan has warned.
+func (c *Client) restoreCloudInitID(ctx context.Context, name string, raw *incus.Instance, id string) error {
+	err := c.replaceKeys(ctx, name, raw, map[string]string{inventory.CloudInitKey: id})
+	if errors.Is(err, incus.ErrRestricted) {
+		return nil
+	}
+	return err
 }
 
 // withNewHardwareAddresses returns a copy of config with random MAC addresses. Deleting the keys is not enough: Incus 6.0 and 7.0 keep a
@@ -61,6 +81,14 @@ func (c *Client) EndSuspension(ctx context.Context, name string) error {
 	s, there, err := inventory.SuspensionOf(raw)
 	if err != nil || !there {
 		return err
+	}
+	if id := s.Config[inventory.CloudInitKey]; id != "" && id != raw.Config[inventory.CloudInitKey] {
+		if err := c.restoreCloudInitID(ctx, name, raw, id); err != nil {
+			return err
+		}
+		if raw, etag, err = c.Incus.GetInstance(ctx, name); err != nil {
+			return err
+		}
 	}
 	put := raw.Put()
 	put.Config = maps.Clone(inventory.Given(raw))
@@ -103,7 +131,11 @@ func (c *Client) Detach(ctx context.Context, i *inventory.Instance, devices []st
 		if err := c.Stop(ctx, i.Name, i.VM); err != nil {
 			return err
 		}
-		etag = "" // stopping the instance changes its ETag
+		// A stop changes volatile keys. A project with a restriction or a limit refuses their old values.
+		if raw, etag, err = c.Incus.GetInstance(ctx, i.Name); err != nil {
+			return err
+		}
+		put.Config = raw.Config
 	}
 	return c.Update(ctx, i.Name, put, etag)
 }

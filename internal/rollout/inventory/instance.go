@@ -54,9 +54,12 @@ type Instance struct {
 func newInstance(raw *incus.Instance, tags app.Tags, server *incus.Server) *Instance {
 	i := &Instance{
 		Name: raw.Name, Node: raw.Location, Tags: tags, Running: raw.Running(), Frozen: raw.Status == incus.StatusFrozen,
-		Suspended: IsSuspended(raw), Mounts: MountsOf(raw.Devices), Devices: raw.ExpandedDevices,
+		Suspended: IsSuspended(raw), Mounts: MountsOf(withDetachedVolumes(raw, raw.Devices)), Devices: raw.ExpandedDevices,
 		Config: Given(raw), Description: raw.Description, OwnDevices: ownDevices(raw), Profiles: raw.Profiles, Status: raw.Status,
 		VM: raw.Type == "virtual-machine", CloudInit: HasCloudInit(raw.ExpandedConfig),
+	}
+	if i.Suspended {
+		i.OwnDevices = withDetachedVolumes(raw, i.OwnDevices)
 	}
 	if i.Node == "none" || i.Node == "" {
 		i.Node = server.Environment.ServerName

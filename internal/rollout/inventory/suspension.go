@@ -21,6 +21,25 @@ type Suspension struct {
 	// Config contains the previous value of each key that the suspension or a later rename changes. An empty value means that the key was not
 	// set.
 	Config map[string]string `json:"config"`
+	// Untouched lists the devices whose volumes a rollback needs no snapshot of, because no new instance has written to them.
+	Untouched []string `json:"untouched,omitempty"`
+}
+
+// CloudInitKey is the instance ID that cloud-init sees. If it changes, cloud-init sets up the instance again.
+const CloudInitKey = "volatile.cloud-init.instance-id"
+
+// withDetachedVolumes returns the devices of an instance, including volumes that were detached since its suspension.
+func withDetachedVolumes(raw *incus.Instance, devices map[string]map[string]string) map[string]map[string]string {
+	s, there, err := SuspensionOf(raw)
+	if !there || err != nil {
+		return devices
+	}
+	all := map[string]map[string]string{}
+	for name := range MountsOf(s.Devices) {
+		all[name] = s.Devices[name]
+	}
+	maps.Copy(all, devices)
+	return all
 }
 
 // SuspensionOf returns the Suspension saved in an instance's tags, and whether there is one.
@@ -69,7 +88,7 @@ func HardwareAddresses(config map[string]string) map[string]string {
 }
 
 // Given returns an instance's configuration as it was before its suspension. If BootKey was changed after the suspension, the new value is
-// kept.
+// kept. So is CloudInitKey, which a project may forbid to change.
 func Given(raw *incus.Instance) map[string]string {
 	s, there, err := SuspensionOf(raw)
 	if !there || err != nil {
@@ -78,7 +97,7 @@ func Given(raw *incus.Instance) map[string]string {
 	config := maps.Clone(raw.Config)
 	delete(config, NoStartKey)
 	for key, value := range s.Config {
-		if key == BootKey && raw.Config[key] != NoBoot {
+		if key == CloudInitKey || key == BootKey && raw.Config[key] != NoBoot {
 			continue
 		}
 		if config[key] = value; value == "" {

@@ -98,6 +98,9 @@ var (
 	}
 )
 
+// RecreateLate returns the steps of a recreate update in which the old and the new instance can't both have their devices.
+func RecreateLate() []Step { return slices.Clone(recreateLate) }
+
 func (p Plan) stepsOf(t Task, want Rendered, forming bool) []Step {
 	switch {
 	case t.Action == Create && p.Class.Rolls() && !forming:

@@ -134,7 +134,7 @@ func (s *Set) copy(ctx context.Context, c *dataCopy) error {
 	if err != nil {
 		return err
 	}
-	c.under = fmt.Sprintf("%s-copy-%s", c.Name, strings.ToLower(s.store.Run[:min(len(s.store.Run), 8)]))
+	c.under = s.store.copyName(c.Name)
 	s.store.Log(ctx, "copy volume "+c.Name, map[string]any{"from": c.from.String(), "to": c.to.String(), "under": c.under})
 	op, err := s.copier(c).CopyStoragePoolVolume(ctx, c.Pool, incus.StorageVolumeSource{Pool: c.from.Pool, Name: c.Name, Location: c.from.Node, Project: s.store.Project},
 		incus.StorageVolume{Name: c.under, Description: source.Description, Config: config})
@@ -195,6 +195,7 @@ func (s *Set) copyConfig(c *dataCopy, source *incus.StorageVolume) (map[string]s
 	if size, sized := source.Config["size"]; !grows && sized {
 		config["size"] = size
 	}
+	s.store.excludeSnapshotsFromSize(config, c.Pool)
 	config[app.KeyRun], config[app.KeyCopyOf], config[app.KeyPhase] = s.store.Run, tag(c.from), string(app.Copying)
 	return config, nil
 }

@@ -43,6 +43,7 @@ type Set struct {
 	store   *Store
 	created []Volume // volumes that this apply created
 	unused  []Volume // volumes that no instance has used yet
+	found   []Volume // volumes of which this apply has taken the snapshot Found, until they are restored
 	copies  []*dataCopy
 }
 
@@ -155,17 +156,18 @@ func (s *Set) provide(ctx context.Context, v Volume) error {
 		put, _ = withoutCopyTags(have) // a copy from an interrupted move becomes the replica's normal volume
 	}
 	maps.Copy(put.Config, s.tags(v))
-	grows, err := v.Want.Grows(have.Config["size"])
+	larger, err := grows(v.Want, have)
 	if err != nil {
 		return fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 	}
-	if !grows {
+	if !larger {
 		if size, ok := have.Config["size"]; ok {
 			put.Config["size"] = size
 		} else {
 			delete(put.Config, "size")
 		}
 	}
+	s.store.excludeSnapshotsFromSize(put.Config, v.Pool)
 	if maps.Equal(put.Config, have.Config) {
 		return nil
 	}
@@ -178,6 +180,7 @@ func (s *Set) create(ctx context.Context, v Volume) error {
 	s.store.Log(ctx, "create volume "+v.Name, map[string]any{"pool": v.Pool})
 	config := s.tags(v)
 	config[app.KeyRun] = s.store.Run
+	s.store.excludeSnapshotsFromSize(config, v.Pool)
 	if uid, gid, _ := strings.Cut(cmp.Or(v.Want.Owner, s.Owner), ":"); uid != "" {
 		config["initial.uid"], config["initial.gid"] = uid, cmp.Or(gid, "0")
 	} else if s.Open {

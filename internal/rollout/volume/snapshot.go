@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,7 +17,7 @@ import (
 )
 
 // UpdateSnapshot returns the name of the snapshots taken before an instance is replaced, such as "vaultwarden-g3-1.34.2" (App, generation,
-// version).
+// version). A name that is too long is stored in a shorter form; see snapshotName.
 func UpdateSnapshot(old app.Tags) string {
 	name := app.WithGeneration(old.App, old.Generation)
 	if old.Version != "" {
@@ -38,13 +39,16 @@ func (s *Set) Snapshot(ctx context.Context, name string) error {
 			continue
 		}
 		at, pool := s.source(v)
-		if there, err := hasSnapshot(ctx, at, pool, v.Name, name); err != nil || there {
-			if err != nil {
-				return err
-			}
-			continue
+		stored, err := storedName(ctx, at, pool, v.Name, name)
+		if err != nil {
+			return err
 		}
-		if err := takeSnapshot(ctx, at, pool, v.Name, name); err != nil {
+		if stored != "" {
+			err = removeExpiry(ctx, at, pool, v.Name, []string{stored})
+		} else {
+			err = takeSnapshot(ctx, at, pool, v.Name, name)
+		}
+		if err != nil {
 			return fmt.Errorf("could not take a snapshot of volume %s: %w", v.Name, err)
 		}
 	}
@@ -59,18 +63,29 @@ func (s *Set) SnapshotFound(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	name := s.store.foundPrefix() + s.store.Run
+	name := snapshotName(s.store.foundPrefix() + s.store.Run)
 	if err := s.Snapshot(ctx, name); err != nil {
 		return err
 	}
-	s.Found = name
+	s.Found, s.found = name, slices.DeleteFunc(s.Own(), s.isNew)
 	return nil
 }
 
 // RestoreFound restores the volumes from the snapshots taken by SnapshotFound.
 func (s *Set) RestoreFound(ctx context.Context) error {
 	for _, v := range s.Own() {
-		if err := s.store.restoreAndDelete(ctx, s.here(), v.Pool, v.Name, s.Found); err != nil {
+		stored, err := s.store.restore(ctx, s.here(), v.Pool, v.Name, s.Found)
+		if err != nil {
+			return err
+		}
+		if stored == "" && slices.Contains(s.found, v) {
+			return errors.New(missingText(v.Name, s.Found))
+		}
+		s.found = slices.DeleteFunc(s.found, func(other Volume) bool { return other == v })
+		if stored == "" {
+			continue
+		}
+		if err := deleteSnapshot(ctx, s.here(), v.Pool, v.Name, stored); err != nil {
 			return err
 		}
 	}
@@ -85,6 +100,7 @@ func (s *Set) HasOldData() bool {
 // takeSnapshot takes a snapshot of a volume. It retries once if the server has no record of the operation, because a server crash may have
 // left the snapshot incomplete.
 func takeSnapshot(ctx context.Context, at Incus, pool, volume, name string) error {
+	name = snapshotName(name)
 	for again := true; ; again = false {
 		op, err := at.CreateStoragePoolVolumeSnapshot(ctx, pool, volume, name)
 		if err == nil {
@@ -114,8 +130,8 @@ func (s *Set) source(v Volume) (at Incus, pool string) {
 	return s.here(), v.Pool
 }
 
-// Restore restores a suspended instance's volumes from their pre-update snapshots, even volumes that are no longer configured. It skips
-// volumes without a snapshot: they are new, or were only the source of a copy.
+// Restore restores a suspended instance's volumes from their pre-update snapshots, even volumes that are no longer configured. It returns
+// an error if a snapshot is missing, unless the volume is new or was only the source of a copy.
 func (s *Set) Restore(ctx context.Context, old *inventory.Instance) error {
 	snapshot := UpdateSnapshot(old.Tags)
 	for _, v := range s.Own() {
@@ -123,8 +139,15 @@ func (s *Set) Restore(ctx context.Context, old *inventory.Instance) error {
 			continue
 		}
 		at, pool := s.source(v)
-		if _, err := s.store.restore(ctx, at, pool, v.Name, snapshot); err != nil {
+		stored, err := s.store.restore(ctx, at, pool, v.Name, snapshot)
+		if err != nil {
 			return err
+		}
+		if mounted := old.Mounts[v.Want.Name]; stored != "" || mounted.Volume != v.Name || s.copyOf(v) != nil {
+			continue
+		}
+		if changed, err := s.store.mayHaveChanged(ctx, old.Name, v.Want.Name); err != nil || changed {
+			return cmp.Or(err, s.store.missingSnapshot(pool, v.Name, snapshot))
 		}
 	}
 	return s.store.RestoreMounts(ctx, s.unwanted(old), snapshot)
@@ -140,37 +163,53 @@ func (s *Set) unwanted(i *inventory.Instance) *inventory.Instance {
 	return &only
 }
 
-// restore restores a volume from a snapshot. It reports whether the snapshot exists.
-func (s *Store) restore(ctx context.Context, at Incus, pool, volume, name string) (there bool, err error) {
+// restore restores a volume from a snapshot. It returns the stored name of the snapshot, or "" if the snapshot doesn't exist.
+func (s *Store) restore(ctx context.Context, at Incus, pool, volume, name string) (stored string, err error) {
 	all, err := snapshotNames(ctx, at, pool, volume)
-	n := slices.Index(all, name)
+	n := findSnapshot(all, name)
 	if err != nil || n < 0 {
-		return false, err
+		return "", err
 	}
-	if err := s.moveLaterSnapshots(ctx, at, pool, volume, all[n+1:]); err != nil {
-		return true, fmt.Errorf("could not restore volume %s from snapshot %s: %w", volume, name, err)
+	name = all[n]
+	if err = s.moveLaterSnapshots(ctx, at, pool, volume, all[n+1:]); err == nil {
+		s.Log(ctx, "restore volume "+volume+" from snapshot "+name, nil)
+		err = at.RestoreStoragePoolVolumeSnapshot(ctx, pool, volume, name)
 	}
-	s.Log(ctx, "restore volume "+volume+" from snapshot "+name, nil)
-	if err := at.RestoreStoragePoolVolumeSnapshot(ctx, pool, volume, name); err != nil {
-		return true, fmt.Errorf("could not restore volume %s from snapshot %s: %w", volume, name, err)
+	if errors.Is(err, incus.ErrLaterSnapshot) {
+		err = s.restoreByExchange(ctx, at, pool, volume, name)
 	}
-	return true, nil
+	if err != nil {
+		return name, fmt.Errorf("could not restore volume %s from snapshot %s: %w", volume, name, err)
+	}
+	return name, nil
 }
 
-func (s *Store) restoreAndDelete(ctx context.Context, at Incus, pool, volume, name string) error {
-	if there, err := s.restore(ctx, at, pool, volume, name); err != nil || !there {
-		return err
-	}
-	return deleteSnapshot(ctx, at, pool, volume, name)
-}
-
-// RestoreMounts restores a stopped instance's unshared volumes from the named snapshot, and then deletes the snapshot.
+// RestoreMounts restores a stopped instance's unshared volumes from the named snapshot, and then deletes the snapshot. A missing snapshot
+// is only a warning, so that it doesn't prevent a destroy.
 func (s *Store) RestoreMounts(ctx context.Context, i *inventory.Instance, snapshot string) error {
-	return s.eachMount(ctx, i, func(at Incus, pool, volume string) error { return s.restoreAndDelete(ctx, at, pool, volume, snapshot) })
+	return s.eachMount(ctx, i, func(at Incus, device string, mounted inventory.Mount) error {
+		stored, err := s.restore(ctx, at, mounted.Pool, mounted.Volume, snapshot)
+		if err != nil {
+			return err
+		}
+		changed, err := s.mayHaveChanged(ctx, i.Name, device)
+		switch {
+		case err != nil, stored == "" && !changed:
+			return err
+		case stored == "":
+			s.Warn("Data not restored", "%s.", missingText(mounted.Volume, snapshot))
+			return nil
+		case changed:
+			if err := s.markUntouched(ctx, i.Name, device); err != nil {
+				return fmt.Errorf("could not update the provider's metadata on %s: %w", i.Name, err)
+			}
+		}
+		return deleteSnapshot(ctx, at, mounted.Pool, mounted.Volume, stored)
+	})
 }
 
 // eachMount calls do for each mounted volume that the App may restore: the replica's own volumes, and volumes that belong to no App.
-func (s *Store) eachMount(ctx context.Context, i *inventory.Instance, do func(at Incus, pool, volume string) error) error {
+func (s *Store) eachMount(ctx context.Context, i *inventory.Instance, do func(at Incus, device string, mounted inventory.Mount) error) error {
 	for device, mounted := range i.Mounts {
 		at := s.at(i.PlaceOf(device))
 		have, _, err := at.GetStoragePoolVolume(ctx, mounted.Pool, mounted.Volume)
@@ -182,7 +221,7 @@ func (s *Store) eachMount(ctx context.Context, i *inventory.Instance, do func(at
 		case have.Config[app.KeyApp] != "" && (have.Config[app.KeyApp] != i.Tags.App || have.Config[app.KeyReplica] != i.Tags.Replica):
 			continue // the volume belongs to another App, or all replicas share it
 		}
-		if err := do(at, mounted.Pool, mounted.Volume); err != nil {
+		if err := do(at, device, mounted); err != nil {
 			return err
 		}
 	}
@@ -192,6 +231,32 @@ func (s *Store) eachMount(ctx context.Context, i *inventory.Instance, do func(at
 func hasSnapshot(ctx context.Context, at Incus, pool, volume, name string) (bool, error) {
 	all, err := snapshotNames(ctx, at, pool, volume)
 	return slices.Contains(all, name), err
+}
+
+// storedName returns the name under which a volume has a snapshot, or "" if the snapshot doesn't exist.
+func storedName(ctx context.Context, at Incus, pool, volume, name string) (string, error) {
+	all, err := snapshotNames(ctx, at, pool, volume)
+	if n := findSnapshot(all, name); n >= 0 {
+		return all[n], nil
+	}
+	return "", err
+}
+
+// removeExpiry keeps the named snapshots from expiring. Snapshots of earlier releases have inherited the volume's snapshots.expiry.
+func removeExpiry(ctx context.Context, at Incus, pool, volume string, names []string) error {
+	if len(names) == 0 {
+		return nil
+	}
+	all, err := at.GetStoragePoolVolumeSnapshots(ctx, pool, volume)
+	for _, one := range all {
+		if err == nil && one.ExpiresAt.Unix() > 0 && slices.Contains(names, one.Name) {
+			err = at.KeepStoragePoolVolumeSnapshot(ctx, pool, volume, one.Name)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("could not remove the expiry date from the snapshots of volume %s: %w", volume, err)
+	}
+	return nil
 }
 
 // snapshotNames lists the snapshots of a volume, oldest first. A missing volume has none.
@@ -211,33 +276,40 @@ func snapshotNames(ctx context.Context, at Incus, pool, volume string) ([]string
 // DeleteUpdateSnapshots deletes the pre-update snapshots of an old instance's volumes, even if a volume is no longer configured.
 func (s *Set) DeleteUpdateSnapshots(ctx context.Context, old *inventory.Instance) error {
 	name := UpdateSnapshot(old.Tags)
-	err := s.store.eachMount(ctx, s.unwanted(old), func(at Incus, pool, volume string) error {
-		if there, err := hasSnapshot(ctx, at, pool, volume, name); err != nil || !there {
+	err := s.store.eachMount(ctx, s.unwanted(old), func(at Incus, _ string, mounted inventory.Mount) error {
+		stored, err := storedName(ctx, at, mounted.Pool, mounted.Volume, name)
+		if stored == "" {
 			return err
 		}
-		return deleteSnapshot(ctx, at, pool, volume, name)
+		return deleteSnapshot(ctx, at, mounted.Pool, mounted.Volume, stored)
 	})
 	if err != nil {
 		return err
 	}
-	return s.deleteSnapshots(ctx, func(_, snapshot string) bool { return snapshot == name })
+	return s.deleteSnapshots(ctx, func(_, snapshot string) bool { return snapshot == name || snapshot == snapshotName(name) })
 }
 
 // PruneSnapshots deletes the provider's snapshots after a successful apply, except for the newest `keep` pre-update snapshots of each volume.
 // Snapshots of the running generation are always deleted, because they are left over from a rollback or a destroyed App.
 func (s *Set) PruneSnapshots(ctx context.Context, keep, generation int) error {
 	updates := regexp.MustCompile("^" + regexp.QuoteMeta(s.store.App) + "-g[0-9]+(-.*)?$")
-	kept := map[string]int{} // number of snapshots kept for each volume
-	return s.deleteSnapshots(ctx, func(volume, snapshot string) bool {
+	kept := map[string][]string{} // by volume
+	err := s.deleteSnapshots(ctx, func(volume, snapshot string) bool {
 		switch {
 		case !updates.MatchString(snapshot):
 			return strings.HasPrefix(snapshot, s.store.foundPrefix())
-		case strings.HasPrefix(snapshot+"-", app.WithGeneration(s.store.App, generation)+"-"):
+		case strings.HasPrefix(snapshot+"-", app.WithGeneration(s.store.App, generation)+"-"), len(kept[volume]) >= keep:
 			return true
 		}
-		kept[volume]++
-		return kept[volume] > keep
+		kept[volume] = append(kept[volume], snapshot)
+		return false
 	})
+	for _, v := range s.Own() {
+		if at, pool := s.source(v); err == nil {
+			err = removeExpiry(ctx, at, pool, v.Name, kept[v.Name])
+		}
+	}
+	return err
 }
 
 // deleteSnapshots visits the snapshots of each unshared volume, newest first, and deletes those for which unneeded returns true.

@@ -19,6 +19,7 @@ type Incus interface {
 	fleet.PoolLister
 	UseTarget(member string) *incus.Client
 	GetInstance(ctx context.Context, name string) (*incus.Instance, string, error)
+	UpdateInstance(ctx context.Context, name string, put incus.InstancePut, etag string) (incus.Operation, error)
 	GetOperations(ctx context.Context) ([]incus.OperationInfo, error)
 	GetStoragePoolFreeSpace(ctx context.Context, name string) (uint64, error)
 	GetStoragePoolVolumes(ctx context.Context, pool string, filter incus.StorageVolumesFilter) ([]incus.StorageVolume, error)
@@ -33,6 +34,7 @@ type Incus interface {
 	StatStoragePoolVolume(ctx context.Context, pool, volume string) (incus.FileInfo, error)
 	GetStoragePoolVolumeSnapshots(ctx context.Context, pool, volume string) ([]incus.StorageVolumeSnapshot, error)
 	CreateStoragePoolVolumeSnapshot(ctx context.Context, pool, volume, name string) (incus.Operation, error)
+	KeepStoragePoolVolumeSnapshot(ctx context.Context, pool, volume, name string) error
 	RestoreStoragePoolVolumeSnapshot(ctx context.Context, pool, volume, snapshot string) error
 	DeleteStoragePoolVolumeSnapshot(ctx context.Context, pool, volume, snapshot string) (incus.Operation, error)
 }

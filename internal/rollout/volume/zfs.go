@@ -8,16 +8,17 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// moveLaterSnapshots prepares a restore on ZFS, which can restore only the latest snapshot of a volume. If there are later snapshots, such as
-// scheduled ones, it copies the volume with all snapshots to a new volume. It then deletes the later snapshots from the original.
+// moveLaterSnapshots prepares a restore in a pool that can restore only the latest snapshot of a volume, such as ZFS. If there are later
+// snapshots, it copies the volume with all snapshots to a new volume. It then deletes the later snapshots from the original.
 func (s *Store) moveLaterSnapshots(ctx context.Context, at Incus, pool, volume string, later []string) error {
 	if len(later) == 0 {
 		return nil
 	}
-	if p, err := s.Incus.GetStoragePool(ctx, pool); err != nil || p.Driver != "zfs" {
+	if p, err := s.Incus.GetStoragePool(ctx, pool); err != nil || !(fleet.Pool{Driver: p.Driver}).RestoresOnlyLatest() {
 		return err
 	}
 	have, _, err := at.GetStoragePoolVolume(ctx, pool, volume)
@@ -25,7 +26,8 @@ func (s *Store) moveLaterSnapshots(ctx context.Context, at Incus, pool, volume s
 		return err
 	}
 	names := strings.Join(later, ", ")
-	blocked := fmt.Sprintf("ZFS restores only the latest snapshot, but the volume has later ones: %s. Run `incus storage volume snapshot delete %s %s NAME` for each of them", names, pool, volume)
+	blocked := fmt.Sprintf("the pool restores only the latest snapshot, but the volume has later ones: %s. "+
+		"Run `incus storage volume snapshot delete %s %s NAME` for each of them", names, pool, volume)
 	if have.Config[app.KeyApp] != s.App {
 		return fmt.Errorf("%s. The provider doesn't delete these snapshots, because this App doesn't manage the volume", blocked)
 	}
@@ -33,7 +35,8 @@ func (s *Store) moveLaterSnapshots(ctx context.Context, at Incus, pool, volume s
 	if err != nil {
 		return fmt.Errorf("%s. The provider could not move them to a new volume: %w", blocked, err)
 	}
-	s.Warn("Snapshots moved", "ZFS restores only the latest snapshot, so the later snapshots of volume %s (%s) were moved to the new volume %s. Delete that volume if you don't need them.", volume, names, name)
+	s.Warn("Snapshots moved", "the pool restores only the latest snapshot, so the later snapshots of volume %s (%s) were moved to the new volume %s. "+
+		"Delete that volume if you don't need them.", volume, names, name)
 	for _, snapshot := range slices.Backward(later) {
 		if err := deleteSnapshot(ctx, at, pool, volume, snapshot); err != nil {
 			return err
@@ -42,17 +45,21 @@ func (s *Store) moveLaterSnapshots(ctx context.Context, at Incus, pool, volume s
 	return nil
 }
 
-// backUp copies a volume and its snapshots to a new volume outside the App, and returns the new name. The name includes a timestamp, so
-// that a retry never reuses an incomplete copy.
+// backUp copies a volume and its snapshots to a new volume outside the App, and returns the new name.
 func (s *Store) backUp(ctx context.Context, at Incus, pool string, have *incus.StorageVolume) (string, error) {
-	config := maps.Clone(have.Config)
-	maps.DeleteFunc(config, func(key, _ string) bool { return app.OurKey(key) || key == "snapshots.schedule" })
-	config["user.copy-of"] = have.Name // if config were empty, Incus would copy the source's, including the App's tags
-	name := have.Name + "-" + s.Clock.Now().UTC().Format("20060102-150405")
+	name, spare := s.spareName(have.Name), spareOf(have.Name, have.Config)
 	op, err := at.CopyStoragePoolVolume(ctx, pool, incus.StorageVolumeSource{Pool: pool, Name: have.Name},
-		incus.StorageVolume{Name: name, Description: "volume " + have.Name + " before a rollback", Config: config})
+		incus.StorageVolume{Name: name, Description: spare.Description, Config: spare.Config})
 	if err != nil {
 		return "", err
 	}
 	return name, op.Wait(ctx)
+}
+
+// spareOf returns the settings of a volume outside the App that keeps the snapshots of another volume.
+func spareOf(volume string, config map[string]string) incus.StorageVolumePut {
+	config = maps.Clone(config)
+	maps.DeleteFunc(config, func(key, _ string) bool { return app.OurKey(key) || key == "snapshots.schedule" })
+	config["user.copy-of"] = volume // if config were empty, a copy would get the source's, including the App's tags
+	return incus.StorageVolumePut{Description: "volume " + volume + " before a rollback", Config: config}
 }

@@ -1,0 +1,99 @@
+package incustest
+
+import (
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+)
+
+var (
+	// blockDrivers keep each volume on a block device. Only one cluster member at a time can attach it.
+	blockDrivers = []string{"ceph", "linstor", "lvm", "lvmcluster", "truenas"}
+	// latestOnlyDrivers restore only the latest snapshot of a volume.
+	latestOnlyDrivers = []string{"linstor", "truenas", "zfs"}
+)
+
+// driverOf returns the driver of a volume's pool. The caller holds the lock.
+func (s *Server) driverOf(v *volume) string {
+	return s.pools[slices.IndexFunc(s.pools, func(p incus.StoragePool) bool { return p.Name == v.pool })].Driver
+}
+
+// attachedElsewhere reports whether an instance on another member has a volume that only one member can attach. A stopped instance counts
+// too. The caller holds the lock.
+func (s *Server) attachedElsewhere(v *volume, i *instance) bool {
+	return slices.Contains(blockDrivers, s.driverOf(v)) && slices.ContainsFunc(s.usersOf(v), func(user *instance) bool { return user.Location != i.Location })
+}
+
+// checkNameLength refuses the names of volumes and snapshots that Incus 6.16 and later refuse. The caller holds the lock.
+func (s *Server) checkNameLength(name string) error {
+	if len(name) > 64 && s.version != "6.0.4" {
+		return fail(http.StatusBadRequest, "Invalid storage volume name: Maximum name length is 64 characters")
+	}
+	return nil
+}
+
+// SetVersion changes the release of Incus that the server reports, as an upgrade does.
+func (s *Server) SetVersion(version string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.version = version
+}
+
+// TakeForeignSnapshot takes a ZFS snapshot of a volume without Incus, as sanoid and zrepl do. The API doesn't show it.
+func (s *Server) TakeForeignSnapshot(pool, name string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, v := range s.volumes {
+		if v.pool == pool && v.Name == name {
+			v.foreign = true
+			for n := range v.snapshots {
+				v.snapshots[n].beforeForeign = true
+			}
+		}
+	}
+}
+
+// WithForeignSnapshot returns the names of the volumes that have a snapshot taken by TakeForeignSnapshot.
+func (s *Server) WithForeignSnapshot() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var names []string
+	for _, v := range s.volumes {
+		if v.foreign {
+			names = append(names, v.Name)
+		}
+	}
+	return names
+}
+
+// ExpireSnapshots deletes all volume snapshots that have an expiry date, as Incus does when the date has passed.
+func (s *Server) ExpireSnapshots() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, v := range s.volumes {
+		v.snapshots = slices.DeleteFunc(v.snapshots, func(one volumeSnapshot) bool { return !one.ExpiresAt.IsZero() })
+	}
+}
+
+// expiry returns when a new snapshot expires. Any snapshots.expiry counts as one day.
+func (v *volume) expiry(requested *time.Time) time.Time {
+	switch {
+	case requested != nil:
+		return *requested
+	case v.Config["snapshots.expiry"] != "":
+		return time.Now().Add(24 * time.Hour)
+	}
+	return time.Time{}
+}
+
+func (s *Server) patchVolumeSnapshot(r *http.Request) (reply, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	v, at, err := s.volumeSnapshotOf(r)
+	if err != nil {
+		return nil, err
+	}
+	return empty(), read(r, &v.snapshots[at].StorageVolumeSnapshot)
+}

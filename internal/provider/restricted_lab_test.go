@@ -1,0 +1,106 @@
+//go:build lab
+
+package provider_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestLabRestrictedProject(t *testing.T) {
+	images := []string{"notes/1.0.0", "notes/1.1.0", "notes/2.0.0-corrupt"}
+	restrictedProject(newStage(t, images...), images)
+}
+
+// TestOfficialRestrictedProject is TestLabRestrictedProject on Incus 7, with container images.
+func TestOfficialRestrictedProject(t *testing.T) {
+	const image = "docker:vaultwarden/server:"
+	restrictedProject(newStage(t), []string{image + "1.34.3", image + "1.35.0", image + "1.36.0"})
+}
+
+// restrictedProject takes a stateful App through its life in a project with restrictions and limits. The third image damages the data.
+func restrictedProject(s *stage, images []string) {
+	t, run := s.t, s.cli()
+	config := func(image int, devices string) string {
+		return s.provider() + fmt.Sprintf(`
+resource "homelabops_app" "notes" {
+  name        = "notes"
+  type        = "generic-stateful"
+  image       = %q
+  replicas    = 1
+  environment = { STORE_PATH = "/data", PORT = "8080" }
+  volumes     = { data = { path = "/data", retain = false } }
+  devices     = { %s }
+  health      = { http = { port = 8080 }, interval = "500ms" }
+  rollout     = { min_healthy_time = "1s", settle_time = "1s", healthy_deadline = "15s" }
+}
+`, images[image], devices)
+	}
+	project := func(settings ...string) { s.incus(append([]string{"project", "set", s.project}, settings...)...) }
+	in := func(command string) string {
+		return strings.TrimSpace(s.incus("exec", "notes", "--", "sh", "-c", command))
+	}
+	pid := func() string { return s.incus("list", "--format", "csv", "--columns", "np") }
+	fails := func(config, text string) {
+		t.Helper()
+		if out := run.fails(config); !words(text).MatchString(out) {
+			t.Fatalf("the error does not contain %q:\n%s", text, out)
+		}
+		if got := in(`sqlite3 /data/notes.db 'select number from rows'`); got != "42" {
+			t.Fatalf("after %q, the data is %q", text, got)
+		}
+	}
+	refused := func(config, text string) {
+		t.Helper()
+		before := pid()
+		if fails(config, text); pid() != before {
+			t.Fatalf("after %q, the instances changed from %q to %q", text, before, pid())
+		}
+	}
+
+	project("restricted=true", "limits.instances=1")
+	run.apply(config(0, ""))
+	in(`sqlite3 /data/notes.db 'insert into rows (number) values (42)'`)
+	s.incus("storage", "volume", "set", s.Pool(), "notes-0-data", "snapshots.expiry=1d")
+	refused(config(1, ""), "restricted.snapshots=allow")
+	project("restricted.snapshots=allow")
+	refused(config(1, ""), "limits.instances = 1")
+	project("limits.instances=2")
+	if strings.HasPrefix(images[0], "docker:") { // Incus 6.0.4 doesn't have the key
+		project("restricted.images.servers=docker.io")
+		refused(config(1, ""), "restricted.images.servers")
+		image := strings.TrimSpace(s.incus("config", "get", "notes", "volatile.base_image"))
+		if _, err := s.Incus(t.Context(), "init", "--project", s.project, image, "other"); !strings.Contains(fmt.Sprint(err), "isn't allowed") {
+			t.Fatalf("the plan's refusal is wrong: for a downloaded image, Incus returns %v", err)
+		}
+		s.incus("project", "unset", s.project, "restricted.images.servers")
+	}
+	run.apply(config(1, ""))
+	if kept := s.incus("storage", "volume", "snapshot", "list", s.Pool(), "notes-0-data", "--format", "json"); !strings.Contains(kept, `"expires_at":"0001-`) {
+		t.Errorf("the kept snapshot expires: %s", kept)
+	}
+	fails(config(2, ""), "Rolled back")
+
+	project("restricted=false") // only the limit remains
+	stick := filepath.Join(t.TempDir(), "stick")
+	if err := os.Symlink("/dev/null", stick); err != nil {
+		t.Fatal(err)
+	}
+	device := fmt.Sprintf(`stick = { type = "unix-char", source = %q, path = "/dev/ttyUSB0" }`, stick)
+	fails(config(2, device), "Rolled back")
+	if err := os.Remove(stick); err != nil {
+		t.Fatal(err)
+	}
+	refused(config(2, device), `device "stick" needs`)
+
+	project("restricted=true")
+	run.write(config(1, ""))
+	run.settled()
+	run.destroy()
+	if err := s.has(); err != nil {
+		t.Error(err)
+	}
+}

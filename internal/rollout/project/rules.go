@@ -1,0 +1,121 @@
+// Package project predicts what the restrictions and limits of an Incus project refuse. It sends no requests. It knows only the rules that
+// Incus 6.0 and 7.0 have in common, so Incus may still refuse more.
+package project
+
+import (
+	"cmp"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+)
+
+// Rules are the settings of a project. The zero value allows everything.
+type Rules incus.Project
+
+// Restricted reports whether the project's restricted.* keys apply.
+func (r Rules) Restricted() bool { return app.IsTrue(r.Config["restricted"]) }
+
+// Limited reports whether the project has a limits.* key.
+func (r Rules) Limited() bool {
+	for key := range r.Config {
+		if app.IsLimit(key) {
+			return true
+		}
+	}
+	return false
+}
+
+// blocks reports whether a restriction that blocks by default is in force.
+func (r Rules) blocks(key string) bool { return r.Restricted() && r.Config[key] != "allow" }
+
+// list returns the entries of a comma-separated restriction; nil if it doesn't apply.
+func (r Rules) list(key string) []string {
+	if !r.Restricted() || r.Config[key] == "" {
+		return nil
+	}
+	entries := strings.Split(r.Config[key], ",")
+	for n := range entries {
+		entries[n] = strings.TrimSpace(entries[n])
+	}
+	return entries
+}
+
+// lists reports whether a comma-separated restriction allows a value.
+func (r Rules) lists(key, value string) bool {
+	entries := r.list(key)
+	return entries == nil || slices.Contains(entries, value)
+}
+
+// forbid returns the error for something that a key of the project forbids.
+func (r Rules) forbid(what, key string) error {
+	return fmt.Errorf("project %q forbids %s. To allow this, change %s on the project", r.Name, what, key)
+}
+
+// CheckSnapshots returns an error if the project's volumes can't have snapshots.
+func (r Rules) CheckSnapshots() error {
+	// Without features.storage.volumes, the volumes belong to the default project.
+	if !r.blocks("restricted.snapshots") || !app.IsTrue(r.Config["features.storage.volumes"]) {
+		return nil
+	}
+	return fmt.Errorf("project %q forbids snapshots. To allow them, run `incus project set %[1]s restricted.snapshots=allow`", r.Name)
+}
+
+// LowLevelKey returns the restriction of low-level settings for an instance type.
+func LowLevelKey(vm bool) string {
+	if vm {
+		return "restricted.virtual-machines.lowlevel"
+	}
+	return "restricted.containers.lowlevel"
+}
+
+// ProtectsVolatileKeys reports whether Incus refuses changes to volatile.* keys. A limit is enough for that, even without `restricted`.
+func (r Rules) ProtectsVolatileKeys(vm bool) bool {
+	return (r.Restricted() || r.Limited()) && r.Config[LowLevelKey(vm)] != "allow"
+}
+
+// CheckImageServers returns an error if the project limits image servers. The provider creates instances from the fingerprint of a
+// downloaded image, and Incus 7.0 treats that as an image of a server with an empty name.
+func (r Rules) CheckImageServers(server string) error {
+	const key = "restricted.images.servers"
+	if u, err := url.Parse(server); err == nil && server != "" && !r.lists(key, u.Host) {
+		return r.forbid("images from "+u.Host, key)
+	}
+	if !r.lists(key, "") {
+		return fmt.Errorf("project %q has %s, so Incus refuses to create instances from images that it has already downloaded. "+
+			"The provider needs that to give all replicas the same image. Unset the key on the project", r.Name, key)
+	}
+	return nil
+}
+
+// CheckTargeting returns an error if only administrators may choose the node of an instance.
+func (r Rules) CheckTargeting() error {
+	if !r.blocks("restricted.cluster.target") {
+		return nil
+	}
+	return r.forbid("this client to choose the node of an instance", "restricted.cluster.target")
+}
+
+// CheckNode returns an error if the project may not use a node, which is in the given cluster groups.
+func (r Rules) CheckNode(name string, groups []string) error {
+	const key = "restricted.cluster.groups"
+	if r.list(key) == nil || slices.ContainsFunc(groups, func(group string) bool { return r.lists(key, group) }) {
+		return nil
+	}
+	return r.forbid("node "+name, key)
+}
+
+// CheckPool returns an error if the project may not use a storage pool.
+func (r Rules) CheckPool(pool string) error {
+	const key = "restricted.storage-pools.access"
+	if r.lists(key, pool) {
+		return nil
+	}
+	return r.forbid(fmt.Sprintf("storage pool %q", pool), key)
+}
+
+// value returns the value of a restriction, or its default.
+func (r Rules) value(key, byDefault string) string { return cmp.Or(r.Config[key], byDefault) }
