@@ -112,13 +112,30 @@ func TestContainerRunsOnOlderIncus(t *testing.T) {
 func TestLoginWithSpecialCharactersIsExplained(t *testing.T) {
 	t.Parallel()
 	for password, special := range map[string]bool{"s3-cr_e.t~$&+,;=": false, "p@ss": true, "a/b": true, "a:b": true, "50%": true, "wow!": true, "pä ss": true} {
-		w := newContainerWorld(t, currentIncus, "ci", password)
+		w := newContainerWorld(t, incustest.WithOldContainers("7.0.1"), "ci", password)
 		w.incus.RefuseRemote(workRegistry, "oci", "web:1", "reading manifest: unauthorized")
 		r := w.app()
 		for _, said := range []string{texts(r.plan(containerApp()).diagnostics), texts(r.apply(containerApp()))} {
-			if strings.Contains(said, "sends incorrectly") != special || strings.Contains(said, password) {
+			if strings.Contains(said, "characters such as @") != special || strings.Contains(said, password) {
 				t.Errorf("%q: got %s", password, said)
 			}
+		}
+	}
+	if said := texts(newContainerWorld(t, currentIncus, "ci", "p@ss").app().plan(containerApp()).diagnostics); strings.Contains(said, "characters") {
+		t.Errorf("with a current server, the plan says %s", said)
+	}
+}
+
+func TestImageThatOlderIncusMayHaveReusedIsAWarning(t *testing.T) {
+	t.Parallel()
+	for warned, server := range map[bool]incustest.Option{true: incustest.WithOldContainers("7.0.1"), false: currentIncus} {
+		w := newContainerWorld(t, func(s *incustest.Server) { server(s); incustest.WithExtensions("storage_volume_full")(s) })
+		w.incus.AddRemoteTag(workRegistry, "web:1", "web:3")
+		r := w.app()
+		r.mustApply(containerApp())
+		said := texts(r.apply(containerApp(values{"image": "work:web:3"})))
+		if strings.Contains(said, `downloaded as "web:1" for "web:3"`) != warned || strings.Contains(said, "ERROR") {
+			t.Errorf("want a warning: %t, got %s", warned, said)
 		}
 	}
 }

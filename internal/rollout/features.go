@@ -18,6 +18,9 @@ import (
 // recommendedIncus is the release of Incus on which all features work.
 const recommendedIncus = "7.0.2"
 
+// recommendedExtension is the newest API extension of recommendedIncus. It stands for the fixes of that release that have no extension.
+const recommendedExtension = "network_allocations_project"
+
 // usage is what a new instance needs of the server.
 type usage struct {
 	spec      renderer.Spec
@@ -96,6 +99,13 @@ var features = []feature{
 			return when(u.container && n >= 0, fmt.Sprintf("passing the special characters in element %d of the command unchanged", n+1))
 		},
 	},
+	{
+		extension: recommendedExtension, since: recommendedIncus, notice: "Login may fail",
+		instead: "use an access token with only letters, digits and the characters -_.~$&+,;= in `image_remotes`",
+		use: func(u usage) string {
+			return when(needsEncoding(u.login.Username, u.login.Password), "logging in to "+u.login.Server+" with characters such as @ / : # % !")
+		},
+	},
 }
 
 func when(condition bool, text string) string {
@@ -127,12 +137,8 @@ func missingFeatures(server *incus.Server, u usage) []inventory.Problem {
 	return all
 }
 
-// loginProblem returns an error if a login has characters that must be encoded in a URL. Incus accepts a login only as part of the
-// registry's URL, and 7.0.2 sends it to the registry without decoding it.
-func loginProblem(username, password string) error {
-	if username == "" || url.UserPassword(username, password).String() == username+":"+password {
-		return nil
-	}
-	return fmt.Errorf("the `username` or `password` of the registry has characters that Incus %s sends incorrectly. Use an access token with only "+
-		"letters, digits and - _ . ~ $ & + , ; = or run `skopeo login` on the server instead", recommendedIncus)
+// needsEncoding reports whether a login has characters that must be encoded in a URL. Incus accepts a login only as part of the
+// registry's URL, and before 7.0.2 sends it to the registry without decoding it.
+func needsEncoding(username, password string) bool {
+	return username != "" && url.UserPassword(username, password).String() != username+":"+password
 }

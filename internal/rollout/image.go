@@ -85,13 +85,19 @@ func (r *run) findImage(ctx context.Context) error {
 		err := fmt.Errorf("%w: it is for %s, not %s", incus.ErrArchitecture, found.Architecture, strings.Join(r.server.architectures, " or "))
 		return r.imageFailure(source, ref.Remote, err)
 	}
-	if first := found.Properties["id"]; source.Protocol == "oci" && first != "" && first != source.Alias && !r.server.protectsStart {
-		// Incus 6.19 to 7.0.1, and 7.1 to 7.3, identify an image by its layers only. Later releases also protect instances from starting.
+	if first := found.Properties["id"]; source.Protocol == "oci" && first != "" && first != source.Alias && identifiesByLayers(ctx, r.Incus) {
 		r.warn("Image may be outdated", "Incus %s uses the image that it downloaded as %q for %q, because both have the same files. "+
 			"If they differ in their command or variables, the instances get the old ones. In that case, upgrade Incus to %s and replace the instances.",
 			r.server.version, first, source.Alias, recommendedIncus)
 	}
 	return use(found)
+}
+
+// identifiesByLayers reports whether the server may give the same fingerprint to container images that differ only in their configuration,
+// as Incus 6.19 to 7.0.1, and 7.1 to 7.3, do.
+func identifiesByLayers(ctx context.Context, server Incus) bool {
+	info, err := server.GetServer(ctx)
+	return err == nil && info.HasExtension("storage_volume_full") && !info.HasExtension(recommendedExtension) // the former came with 6.19
 }
 
 // downloaded reports whether the server got the image from a remote.

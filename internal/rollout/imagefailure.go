@@ -21,10 +21,11 @@ func (r *run) imageFailure(source incus.ImageSource, remote string, err error) *
 		return f
 	case errors.Is(err, incus.ErrNotFound):
 		f.Advice = fmt.Sprintf("%s has no such image. Check the name and the tag in `image`.", source.Server)
-	case errors.Is(err, incus.ErrImageAccess) && loginProblem(source.Username, source.Password) != nil:
-		f.Advice = fmt.Sprintf("%s denies access. Probably %s.", source.Server, loginProblem(source.Username, source.Password))
 	case errors.Is(err, incus.ErrImageAccess):
 		f.Advice = fmt.Sprintf("%s denies access. Check the name in `image`. If the image is private or the pull limit is reached, set a valid `username` and `password` for %q in `image_remotes` of the provider.", source.Server, remote)
+		if needsEncoding(source.Username, source.Password) {
+			f.Advice += fmt.Sprintf(" This login has characters such as @ / : # %% !, which work only since Incus %s.", recommendedIncus)
+		}
 	case errors.Is(err, incus.ErrImageServer):
 		f.Advice = fmt.Sprintf("The Incus server can't connect to %s. Check the network, DNS and proxy settings of the Incus server. If %q is in `image_remotes`, check its address too.", source.Server, remote)
 	case errors.Is(err, incus.ErrForbidden): // Incus 7.0 returns this if the project shares the default project's images

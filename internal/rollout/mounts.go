@@ -21,8 +21,11 @@ const (
 // checkMounts completes the health gate of a new instance: it returns an error if the instance doesn't see its volumes or files.
 // gate is the result of the health checks. If they have failed, a hidden volume or file may be the cause.
 func (r *run) checkMounts(ctx context.Context, rep *replica, gate error) error {
-	if gate != nil && (!errors.As(gate, new(gateError)) || rep.next.Seen == nil || !rep.next.Seen.Running) {
+	if gate != nil && (!errors.As(gate, new(gateError)) || rep.next.Seen == nil) {
 		return gate
+	}
+	if gate != nil && !rep.next.Seen.Running {
+		return r.instances.ExplainExit(ctx, rep.next.Name, gate)
 	}
 	spec := rep.want.Spec
 	hidden, err := r.findHidden(ctx, rep.next.Seen, slices.Concat(spec.Files, spec.InPlace.Files))

@@ -43,9 +43,6 @@ func (r *run) newInstanceProblems(ctx context.Context, container bool, registry 
 			all = append(all, inventory.Problem{Err: joinHidden(hidden)})
 		}
 	}
-	if err := loginProblem(registry.Username, registry.Password); err != nil {
-		all = append(all, inventory.Problem{Notice: "Login may fail", Err: fmt.Errorf("%s: %w", registry.Server, err)})
-	}
 	said := map[string]bool{} // most replicas have the same problems
 	all = slices.DeleteFunc(all, func(p inventory.Problem) bool {
 		repeated := said[p.Err.Error()]

@@ -13,13 +13,15 @@ import (
 
 // containerExtensions are API extensions that Incus 7.0.2 has besides instance_oci. A server with instance_oci has them too, unless
 // WithOldContainers removes them.
-var containerExtensions = []string{"instance_oci_entrypoint", "disk_attached", "container_disk_tmpfs", "oci_network_config", "network_allocations_network"}
+var containerExtensions = []string{
+	"instance_oci_entrypoint", "disk_attached", "container_disk_tmpfs", "oci_network_config", "network_allocations_network", "network_allocations_project",
+}
 
 // WithOldContainers makes the server run container images as Incus did before 7.0.2. It copies an image's variables to the instance,
 // and refuses ipv6.address = none on a bridge without IPv6. The server reports this version, and lacks these API extensions.
 func WithOldContainers(version string, missing ...string) Option {
 	return func(s *Server) {
-		s.version, s.oldContainers, s.missing = version, true, missing
+		s.version, s.oldContainers, s.missing = version, true, append(missing, "network_allocations_project")
 		s.extensions = append(s.extensions, "instance_oci")
 	}
 }
@@ -111,4 +113,11 @@ func (s *Server) mountsOf(i *instance) (table string, points []string) {
 		return mounts(shown, nil)
 	}
 	return mounts(shown, s.OnMount(shown))
+}
+
+// AddRemoteTag gives an image of a registry a second name. Both have the same fingerprint.
+func (s *Server) AddRemoteTag(server, alias, second string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.remotes[remoteKey{server, "oci", second}] = s.remotes[remoteKey{server, "oci", alias}]
 }

@@ -246,7 +246,7 @@ func (s *Server) postImage(r *http.Request) (reply, error) {
 			pulled := s.images[key{home, remote.fingerprint}]
 			pulled.UpdateSource = &incus.ImageUpdateSource{Server: source.Server, Protocol: source.Protocol, Alias: source.Alias}
 			if source.Protocol == "oci" {
-				pulled.Properties["type"] = "oci"
+				pulled.Properties["type"], pulled.Properties["id"] = "oci", source.Alias
 			}
 			s.pulled++
 		}

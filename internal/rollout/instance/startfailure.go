@@ -13,17 +13,22 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
-// explainStart adds the cause to the error of a container that LXC could not start. Incus reports only the exit status of LXC.
-// It returns other errors unchanged.
+// explainStart is ExplainExit for the error of a start, in which Incus reports only the exit status of LXC. It returns other errors unchanged.
 func (c *Client) explainStart(ctx context.Context, name string, err error) error {
 	var failed *incus.Error
 	if !errors.As(err, &failed) || !strings.Contains(failed.Message, "forkstart") && !strings.Contains(failed.Message, "forklxc") {
 		return err
 	}
+	return c.ExplainExit(ctx, name, err)
+}
+
+// ExplainExit adds the cause to err if LXC could not set up a container. For a container image, Incus 7.0.2 reports that the start has
+// succeeded, and the container just stops.
+func (c *Client) ExplainExit(ctx context.Context, name string, err error) error {
 	ctx, stop := context.WithTimeout(ctx, retry.ConnectionsLimit)
 	defer stop()
 	logged, _ := c.Incus.GetInstanceStartErrors(ctx, name) // without the log, the error stays as it is
-	if len(logged) == 0 {
+	if !slices.ContainsFunc(logged, func(message string) bool { return strings.Contains(message, "Failed to spawn container") }) {
 		return err
 	}
 	const shown = 2 // later errors are consequences of the first
