@@ -77,7 +77,8 @@ func TestPlanChecksTheFeaturesThatAreUsed(t *testing.T) {
 		{quoting, "7.0.2", values{"command": []any{"sh", "-c", "echo 'a b'"}}},
 	} {
 		w := newContainerWorld(t, incustest.WithOldContainers("6.7", tc.missing))
-		says(t, w.app().plan(containerApp(tc.uses)).diagnostics, "Change refused", "requires Incus "+tc.since, "this server has 6.7", "upgrade Incus to 7.0.2, or ")
+		says(t, w.app().plan(containerApp(tc.uses)).diagnostics, "Change refused",
+			"requires Incus "+tc.since, "this server has 6.7", "upgrade Incus to 7.0.2, or ")
 		w.mustNot("plan without the feature", w.app().plan(containerApp()).diagnostics)
 		w.mustNot("plan on a current server", newContainerWorld(t, currentIncus).app().plan(containerApp(tc.uses)).diagnostics)
 	}
@@ -111,7 +112,8 @@ func TestContainerRunsOnOlderIncus(t *testing.T) {
 
 func TestLoginWithSpecialCharactersIsExplained(t *testing.T) {
 	t.Parallel()
-	for password, special := range map[string]bool{"s3-cr_e.t~$&+,;=": false, "p@ss": true, "a/b": true, "a:b": true, "50%": true, "wow!": true, "pä ss": true} {
+	passwords := map[string]bool{"s3-cr_e.t~$&+,;=": false, "p@ss": true, "a/b": true, "a:b": true, "50%": true, "wow!": true, "pä ss": true}
+	for password, special := range passwords {
 		w := newContainerWorld(t, incustest.WithOldContainers("7.0.1"), "ci", password)
 		w.incus.RefuseRemote(workRegistry, "oci", "web:1", "reading manifest: unauthorized")
 		r := w.app()

@@ -130,8 +130,8 @@ func missingFeatures(server *incus.Server, u usage) []inventory.Problem {
 			continue
 		}
 		if use := f.use(u); use != "" {
-			all = append(all, inventory.Problem{Notice: f.notice, Err: fmt.Errorf("%s requires Incus %s or later, and this server has %s: upgrade Incus to %s, or %s",
-				use, f.since, server.Environment.ServerVersion, recommendedIncus, f.instead)})
+			all = append(all, inventory.Problem{Notice: f.notice, Err: fmt.Errorf("%s requires Incus %s or later, and this server has %s: "+
+				"upgrade Incus to %s, or %s", use, f.since, server.Environment.ServerVersion, recommendedIncus, f.instead)})
 		}
 	}
 	return all

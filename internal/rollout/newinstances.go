@@ -71,6 +71,7 @@ func lostOverrides(ctx context.Context, server Incus, replica *inventory.Replica
 	if len(lost) == 0 {
 		return nil
 	}
-	return []inventory.Problem{{Notice: "Manual changes", Err: fmt.Errorf("the configuration doesn't set %s, so the new instance gets the defaults of its image. "+
-		"To keep the values of the imported instance, copy them from the oci.* keys in `incus config show %s`", strings.Join(lost, ", "), old.Name)}}
+	err := fmt.Errorf("the configuration doesn't set %s, so the new instance gets the defaults of its image. "+
+		"To keep the values of the imported instance, copy them from the oci.* keys in `incus config show %s`", strings.Join(lost, ", "), old.Name)
+	return []inventory.Problem{{Notice: "Manual changes", Err: err}}
 }

@@ -67,7 +67,8 @@ func Find(ctx context.Context, server Incus, i *inventory.Instance, files []rend
 		}
 		if err != nil || content != f.Content {
 			all = append(all, Hidden{
-				Problem: fmt.Sprintf("a mount of type %s at %s hides the file %s", over.kind, over.point, f.Path), Advice: "Choose a path outside " + over.point,
+				Problem: fmt.Sprintf("a mount of type %s at %s hides the file %s", over.kind, over.point, f.Path),
+				Advice:  "Choose a path outside " + over.point,
 			})
 		}
 	}
