@@ -28,6 +28,7 @@ var mayImport = map[string][]string{
 	"rollout/retry":         {"incus"},
 	"rollout/lease":         {"app", "incus", "rollout/retry"},
 	"rollout/inventory":     {"app", "incus", "renderer", "fleet", "rollout/retry"},
+	"rollout/boot":          {"app", "incus", "renderer", "rollout/inventory"},
 	"rollout/health":        {"app", "incus", "renderer", "rollout/inventory", "rollout/retry"},
 	"rollout/plan":          {"app", "version", "renderer", "fleet", "rollout/inventory", "rollout/retry"},
 	"rollout/instance":      {"app", "incus", "renderer", "rollout/inventory", "rollout/retry"},

@@ -137,10 +137,12 @@ func (r *run) pushFiles(ctx context.Context, rep *replica) error {
 // post returns the request that creates the new instance.
 func (r *run) post(rep *replica) incus.InstancesPost {
 	spec := rep.want.Spec
-	config := map[string]string{}
+	config, was := map[string]string{}, map[string]string{}
 	if rep.Current != nil {
+		was = rep.Current.Config
 		r.copyUserKeys(rep, rep.Current.Config, config)
 	}
+	config = inventory.Patched(config, r.boot.Keys(spec, was))
 	maps.Copy(config, spec.Config)
 	maps.Copy(config, spec.InPlace.Config)
 	maps.Copy(config, plan.IdentityConfig(r.kind, r.identity(rep)))
@@ -149,7 +151,7 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 		Image: r.image.fingerprint, Version: r.image.version, Spec: rep.want.Cold, InPlace: rep.want.InPlace, Phase: app.Candidate, Term: r.term,
 	}
 	maps.Copy(config, tags.Config())
-	maps.Copy(config, rep.phaseConfig(app.Candidate))
+	maps.Copy(config, rep.phaseConfig(app.Candidate, r.boot))
 	config[app.KeyRun] = r.id
 	if r.image.downloaded() {
 		config[app.KeyDownloaded] = "true"
@@ -162,6 +164,9 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 	}
 	if r.plan.Class == app.ExclusiveHolder && rep.Action == plan.Replace && rep.stopped.IsZero() {
 		config[inventory.BootKey] = inventory.NoBoot // no autostart while the old instance uses the volumes; suspendOld undoes this
+	}
+	if rep.Action == plan.Replace && r.plan.Class.Atomic() && !r.plan.StableNames {
+		config[inventory.BootKey] = inventory.NoBoot // after a reboot, the old instance serves; promote undoes this
 	}
 	maps.Copy(config, traffic.UpstreamTags(spec.InPlace.Binding, rep.upstreams))
 	all := devices(rep)
@@ -230,9 +235,14 @@ func (r *run) getHealthy(ctx context.Context, rep *replica) error {
 	if err := r.Clock.Sleep(ctx, retry.FirstCheckPause); err != nil {
 		return explainCancel(err)
 	}
+	rep.next.NeedsAgent = rep.Current != nil && (rep.Current.Agent || !rep.Current.Running) // unless the old instance shows that it has none
 	since, err := r.waitHealthy(ctx, &rep.next, r.want.Rollout.MinHealthyTime, r.want.Rollout.HealthyDeadline, rep.deadline)
 	if err := r.checkMounts(ctx, rep, err); err != nil {
 		return err
+	}
+	if rep.next.Agentless {
+		r.warn("Boot not confirmed", "virtual machine %s is running, but no Incus agent responded, so the provider can't tell whether its image "+
+			"has booted. Set the argument health to check this.", rep.Instance)
 	}
 	rep.stage, rep.healthySince = healthy, since
 	return nil

@@ -71,6 +71,9 @@ func (e *Engine) destroy(ctx context.Context, name string, prior inventory.App) 
 	announcer.Withdraw(ctx, seen.Instances())
 	err = d.run(ctx)
 	if err == nil {
+		if slices.ContainsFunc(seen.Instances(), func(i *inventory.Instance) bool { return i.Config[app.KeyUses] != "" }) {
+			e.arrangeBoot(ctx, seen, d.warn)
+		}
 		e.deleteUnusedImages(ctx, downloaded(seen))
 		return Result{App: inventory.App{Name: name, Replicas: map[string]*inventory.Replica{}}, Warnings: d.warnings}, nil
 	}
@@ -126,7 +129,9 @@ func (d *destruction) run(ctx context.Context) error {
 			if err := context.Cause(all); err != nil {
 				return explainCancel(err)
 			}
-			return d.newInstances().Delete(deleting, i)
+			instances := d.newInstances()
+			instances.Warn = d.warn
+			return instances.Delete(deleting, i)
 		})
 	}
 	if err := group.Wait(); err != nil {

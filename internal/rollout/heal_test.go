@@ -170,7 +170,7 @@ func TestFailureAfterRenameDoesNotKeepInstanceStopped(t *testing.T) {
 				bubble(t, 1, func(t *testing.T, s *sim) {
 					s.exclusive()
 					s.mustCreate()
-					s.server.FailNth(n, incustest.To(http.MethodPatch, "/1.0/instances/*"), status, "no")
+					s.server.FailNth(1+n, incustest.To(http.MethodPatch, "/1.0/instances/*"), status, "no") // the first one pauses restarts
 					_, _ = s.upgrade("1.1.0")
 					s.expect("afterwards", want)
 				})

@@ -112,14 +112,14 @@ func (r *run) stopNew(ctx context.Context, rep *replica) error {
 	if rep.next.Name == rep.Instance {
 		return nil
 	}
-	ctx, stop := retry.Detached(ctx, retry.SwitchLimit)
+	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
 	defer stop()
 	return r.instances.Stop(ctx, rep.next.Name, r.want.App.VM)
 }
 
 // renameNew transfers the old instance's name and MAC addresses, and thus its IP addresses, to the new instance. Both must be stopped.
 func (r *run) renameNew(ctx context.Context, rep *replica) error {
-	ctx, stop := retry.Detached(ctx, retry.SwitchLimit)
+	ctx, stop := retry.Detached(ctx, retry.SwitchLimit+r.instances.StopTimeout)
 	defer stop()
 	var addresses map[string]string
 	if r.plan.Class == app.ExclusiveHolder {

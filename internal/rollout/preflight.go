@@ -66,6 +66,11 @@ func (r *run) problems(ctx context.Context) ([]inventory.Problem, error) {
 		return nil, err
 	}
 	all := slices.Concat(r.planProblems(), r.nodeProblems(), r.containerImageProblems(), r.skewProblems(ctx))
+	defaults, found, err := r.readBootDefaults(ctx, r.want, r.plan)
+	if err != nil {
+		return nil, err
+	}
+	r.boot, all = defaults, append(all, found...)
 	if len(r.want.App.Upstreams) > 0 && !r.plan.Empty() {
 		found, err := r.announcer.Upstreams.Check(ctx, r.want.App, r.want.PlannedUpstreams)
 		if err != nil {

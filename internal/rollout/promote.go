@@ -3,10 +3,12 @@ package rollout
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/boot"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
@@ -43,7 +45,7 @@ func (r *run) promote(ctx context.Context, rep *replica) error {
 		return err
 	}
 	rep.stage = promoted // set first, because Tag can take effect even if it returns an error
-	if err := r.instances.Tag(ctx, rep.next.Name, rep.want.Spec.InPlace.Description, rep.phaseConfig(app.Active)); err != nil {
+	if err := r.instances.Tag(ctx, rep.next.Name, rep.want.Spec.InPlace.Description, rep.phaseConfig(app.Active, r.boot)); err != nil {
 		return err
 	}
 	r.announcer.ByTags(rep.next.Name) // undo any Exclude of the old instance, which may have had the same name
@@ -61,18 +63,18 @@ func (r *run) reread(ctx context.Context, rep *replica) error {
 	return r.checker.See(ctx, &rep.next)
 }
 
-// restartKey makes Incus restart an instance whose software has exited.
-const restartKey = "boot.autorestart"
-
-// phaseConfig returns the configuration keys to set when the new instance enters a phase. Automatic restarts are off for a candidate: they
-// would hide a crash, and Incus 7.0 can't delete an instance that keeps restarting.
-func (rep *replica) phaseConfig(phase app.Phase) map[string]string {
+// phaseConfig returns the configuration keys to set when the new instance enters a phase. An empty value removes its key. Automatic restarts
+// are off for a candidate, whatever the user or a profile has set: they would run a failing version again.
+func (rep *replica) phaseConfig(phase app.Phase, defaults boot.Defaults) map[string]string {
 	config := map[string]string{app.KeyPhase: string(phase)}
-	if restart, set := rep.want.Spec.Config[restartKey]; set {
-		if phase == app.Candidate {
-			restart = "false"
-		}
-		config[restartKey] = restart
+	if restart := defaults.Restart(rep.want.Spec); defaults.Restarts && phase == app.Candidate {
+		config[renderer.RestartKey] = "false"
+	} else if defaults.Restarts {
+		config[renderer.RestartKey] = restart
+	}
+	if phase == app.Active {
+		config[inventory.BootKey] = rep.want.Spec.Config[inventory.BootKey]
+		config[app.KeyStartup] = strconv.Itoa(int(rep.next.Startup().Seconds()))
 	}
 	return config
 }

@@ -13,11 +13,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/boot"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/project"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
@@ -39,6 +41,7 @@ type run struct {
 	server   server
 	image    image
 	profiles []incus.Profile
+	boot     boot.Defaults
 	lowLevel bool // the project allows low-level settings; only read if the image is a container image
 	// nicsWithoutIPv6 are the network devices that connect to a bridge without IPv6; only read for container images.
 	nicsWithoutIPv6 map[string]map[string]string
@@ -91,6 +94,9 @@ func (e *Engine) newRun(want plan.DesiredState, f plan.Facts, kind renderer.Rend
 	r.drainer = &traffic.Drainer{Endpoint: r.endpoint, Files: e.Incus, Clock: e.Clock, Ports: r.ports(), OnlyRemote: clustered, Timeout: want.Rollout.DrainTimeout, Warn: r.warn}
 	r.announcer = &traffic.Announcer{Upstreams: e.newUpstreams(), App: want.App.Name, Warn: r.warn}
 	r.checker = &health.Checker{Reader: e.reader(), App: want.App.Name, Type: kind, Look: e.Look, Timeout: want.Health.Timeout, Listen: listen, ReadFile: r.instances.ReadFile}
+	r.checker.Instances, r.checker.AgentWait = e.Incus, min(retry.AgentLimit, (want.Rollout.HealthyDeadline-want.Rollout.MinHealthyTime)/2)
+	r.checker.Traffic = health.Traffic{EndpointPorts: r.targetPorts(), ProxyPorts: r.typePorts(), Proxied: r.announcer.Proxied}
+	r.instances.StopTimeout, r.instances.Warn = want.App.Lifecycle.StopTimeout, r.warn
 	return r
 }
 
@@ -122,6 +128,7 @@ func (r *run) run(ctx context.Context) error {
 			return err
 		}
 	}
+	r.arrangeBoot(ctx, r.seen, r.warn)
 	return nil
 }
 

@@ -138,12 +138,16 @@ func (r *run) tryConfigure(ctx context.Context, rep *replica, want plan.Rendered
 		_, wanted := spec.InPlace.Config[key]
 		return !wanted && (app.IsLimit(key) || key == app.KeyUses)
 	})
-	for key := range r.rendered[rep.Replica.Key].Previous.Config() { // user.* keys that the App no longer sets
+	for key := range r.rendered[rep.Replica.Key].Previous.Config() { // user.* and boot.* keys that the App no longer sets
 		_, cold := spec.Config[key]
-		if _, wanted := spec.InPlace.Config[key]; !wanted && !cold && strings.HasPrefix(key, "user.") {
+		if _, wanted := spec.InPlace.Config[key]; !wanted && !cold && key != app.KeyStopTimeout && (strings.HasPrefix(key, "user.") || renderer.IsBootKey(key)) {
 			delete(put.Config, key)
 		}
 	}
+	if _, set := rep.want.Spec.InPlace.Config[renderer.RestartKey]; set {
+		delete(put.Config, renderer.RestartKey) // a rollback returns to the default
+	}
+	put.Config = inventory.Patched(put.Config, r.boot.Keys(spec, put.Config))
 	maps.Copy(put.Config, spec.Config)
 	if given, set := spec.Config[renderer.SignalKey]; set {
 		put.Config[renderer.SignalKey] = renderer.WithConfiguredLXC(raw.Config[renderer.SignalKey], given)

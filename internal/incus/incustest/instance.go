@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
@@ -23,6 +24,9 @@ type instance struct {
 	pid       int64
 	died      chan struct{} // closed when the running instance stops
 	rootless  bool          // has no root disk, see HalfMakeNth
+
+	restarts   []time.Time // recent automatic restarts
+	restarting bool
 }
 
 var nameRule = regexp.MustCompile(`^[A-Za-z]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?$`)
@@ -290,6 +294,9 @@ func (s *Server) deleteInstance(r *http.Request) (reply, error) {
 		if err != nil {
 			return nil, err
 		}
+		if i.restarting {
+			return nil, fail(http.StatusInternalServerError, `Instance is busy running a "restart" operation`)
+		}
 		if i.rootless {
 			return nil, fail(http.StatusInternalServerError, fmt.Sprintf("Failed deleting instance %q in project %q: Error deleting storage volume: Failed deleting subvolume: Not a Btrfs subvolume: Invalid argument", name, project))
 		}
@@ -312,6 +319,8 @@ func (s *Server) checkConfig(kind string, config map[string]string) error {
 		value := config[key]
 		switch {
 		case !configRule.MatchString(key), !knows(kind, key), key == startProtection && !slices.Contains(s.extensions, "instance_protection_start"):
+			return refuse("Unknown configuration key: %s", key)
+		case key == autoRestart && !slices.Contains(s.extensions, "instance_auto_restart"):
 			return refuse("Unknown configuration key: %s", key)
 		case key == "limits.cpu" && !regexp.MustCompile(`^\d[\d,-]*$`).MatchString(value):
 			return refuse("Invalid CPU limit syntax")

@@ -31,6 +31,8 @@ type Server struct {
 	OnStart func(instance incus.Instance) error
 	// OnStop is called when an instance stops. An error makes the stop fail.
 	OnStop func(instance incus.Instance, how incus.InstanceStatePut) error
+	// OnState can change the state that the server reports for a running instance. It must not call methods of the Server.
+	OnState func(instance incus.Instance, state *incus.InstanceState)
 	// OnExec runs a command in an instance. It returns incus.ErrCommandNotFound if the command doesn't exist. The
 	// context ends when the command is killed or the instance stops. If the hook is nil, all commands succeed without
 	// output.
@@ -144,8 +146,11 @@ func WithTrustToken(token string) Option {
 // New returns a standalone server with a default project, profile, pool and network, and without images.
 func New(options ...Option) *Server {
 	s := &Server{
-		version:     "6.0.4",
-		extensions:  []string{"instance_create_start", "network_forward", "etag", "projects", "api_filtering", "instances_rebuild", "storage_volume_api_filtering"},
+		version: "6.0.4",
+		extensions: []string{
+			"instance_create_start", "instance_auto_restart", "network_forward", "etag", "projects", "api_filtering", "instances_rebuild",
+			"storage_volume_api_filtering",
+		},
 		directories: []string{"/bin", "/dev", "/etc", "/opt", "/proc", "/root", "/run", "/sbin", "/srv", "/sys", "/tmp", "/usr", "/usr/bin", "/usr/local", "/usr/local/bin", "/usr/sbin", "/var", "/var/lib", "/var/log", "/var/www"},
 		trusted:     true,
 		instances:   map[key]*instance{},

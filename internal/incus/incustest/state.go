@@ -52,6 +52,9 @@ func (s *Server) stateOf(i *instance) *incus.InstanceState {
 		}
 		state.Network[orDefault(device["name"], name)] = card
 	}
+	if s.OnState != nil {
+		s.OnState(i.Instance, state)
+	}
 	return state
 }
 

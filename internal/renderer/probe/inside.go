@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"net/netip"
 	"net/url"
 	"regexp"
 	"slices"
@@ -107,63 +106,6 @@ func (q request) netcat(program ...string) func(context.Context, Server, string)
 		}
 		return 0, fmt.Errorf("%s: exit code %d%s", name, result.ExitCode, output(result))
 	}
-}
-
-// listens returns an error unless the port is open on an address other than loopback.
-func listens(ctx context.Context, server Server, t renderer.Target, port int) error {
-	tables, err := server.ReadInstanceFiles(ctx, t.Instance, "/proc/1/net/tcp", "/proc/1/net/tcp6")
-	if err != nil {
-		return &routeError{err}
-	}
-	return listening(string(tables), port)
-}
-
-// stateListen is TCP_LISTEN in the kernel's tables (include/net/tcp_states.h).
-const stateListen = "0A"
-
-// errLoopbackOnly means that only processes in the instance can connect to the port.
-var errLoopbackOnly = fmt.Errorf("the port is only open on the loopback address (configure the software to listen on all addresses): %w", errRefused)
-
-// listening returns an error unless the port is open on an address other than loopback. tables is the content of
-// /proc/net/tcp and tcp6 (proc_net_tcp.rst in the kernel's documentation).
-func listening(tables string, port int) error {
-	onLoopback := false
-	for line := range strings.Lines(tables) {
-		fields := strings.Fields(line)
-		if len(fields) < 4 || fields[3] != stateListen {
-			continue
-		}
-		address, portText, ok := strings.Cut(fields[1], ":")
-		n, err := strconv.ParseUint(portText, 16, 16)
-		if !ok || err != nil || int(n) != port {
-			continue
-		}
-		if !loopback(address) {
-			return nil
-		}
-		onLoopback = true
-	}
-	if onLoopback {
-		return errLoopbackOnly
-	}
-	return fmt.Errorf("nothing listens: %w", errRefused)
-}
-
-// loopback reports whether a hex address from /proc/net/tcp, such as "0100007F", is a loopback address. The kernel prints 32-bit
-// words in host byte order, which is little-endian on all architectures with common Incus images.
-func loopback(hex string) bool {
-	var raw []byte
-	for word := 0; word+8 <= len(hex); word += 8 {
-		for i := 6; i >= 0; i -= 2 {
-			b, err := strconv.ParseUint(hex[word+i:word+i+2], 16, 8)
-			if err != nil {
-				return false
-			}
-			raw = append(raw, byte(b))
-		}
-	}
-	address, ok := netip.AddrFromSlice(raw)
-	return ok && address.Unmap().IsLoopback()
 }
 
 // unusable lists the exit codes of a tool that can't start (126), is missing (127) or has crashed (128 + SIGILL, SIGABRT, SIGBUS,

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,10 @@ type Checker struct {
 	Look    renderer.Look
 	Timeout time.Duration // timeout of one health check
 	Listen  string        // listen address of the App's endpoint, if any; instances need an address in the same IP family
+	Traffic Traffic
+
+	Instances Instances
+	AgentWait time.Duration // how long to wait for the agent of a virtual machine without a health check
 	// ReadFile returns a file's content or a directory's entries. If the path doesn't exist, both results are empty.
 	ReadFile func(ctx context.Context, instance, path string) (string, []string, error)
 }
@@ -40,13 +45,18 @@ type Subject struct {
 	History History
 	// Previous is the App before an update. It is set for an old instance, which is healthy if it passes the old or the new check.
 	Previous *renderer.App
+	// NeedsAgent means that a virtual machine without a health check is healthy only if its agent responds.
+	NeedsAgent bool
+	// Agentless reports whether a virtual machine was accepted although its agent never responded.
+	Agentless bool
 
+	process      process
 	stoppedSince time.Time
 	setup        setup
 }
 
 // Reset clears the observed state of an instance after it has been stopped.
-func (s *Subject) Reset() { s.Seen, s.Started, s.setup = nil, false, setup{} }
+func (s *Subject) Reset() { s.Seen, s.Started, s.setup, s.process = nil, false, setup{}, process{} }
 
 // Target returns the instance's name and addresses, for the health check of its App type.
 func (s *Subject) Target() renderer.Target {
@@ -77,6 +87,9 @@ func (c *Checker) See(ctx context.Context, s *Subject) error {
 	}
 	s.Seen = i
 	now := c.Reader.Clock.Now()
+	if i.Running && s.process.firstSeen.IsZero() {
+		s.process.firstSeen = now
+	}
 	if i.Running || !s.Started {
 		s.stoppedSince = time.Time{}
 		return nil
@@ -100,6 +113,9 @@ func (c *Checker) Check(ctx context.Context, s *Subject) error {
 	if unhealthy != nil && s.Previous != nil {
 		unhealthy = c.check(ctx, s, *s.Previous)
 	}
+	if !IsTerminal(unhealthy) {
+		unhealthy = cmp.Or(c.sameProcess(ctx, s, unhealthy == nil), unhealthy)
+	}
 	s.History.Add(c.Reader.Clock.Now(), unhealthy)
 	return unhealthy
 }
@@ -122,6 +138,12 @@ func (c *Checker) check(ctx context.Context, s *Subject, a renderer.App) error {
 	}
 	if unhealthy == nil && c.Listen != "" && s.Seen.AddressFor(c.Listen) == "" {
 		unhealthy = fmt.Errorf("the instance needs an address of the same IP version as the endpoint %s, but has none yet", c.Listen)
+	}
+	if unhealthy == nil && onlyRuns {
+		unhealthy = c.booted(s)
+	}
+	if unhealthy == nil {
+		unhealthy = c.reachable(ctx, s)
 	}
 	if unhealthy == nil || ctx.Err() != nil {
 		return unhealthy

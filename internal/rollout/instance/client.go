@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -39,6 +40,9 @@ type Client struct {
 	Incus Incus
 	Clock retry.Clock
 	Log   func(ctx context.Context, message string, fields map[string]any)
+
+	StopTimeout time.Duration                           // time for a clean stop; if 0, each instance's own setting or the default
+	Warn        func(title, format string, args ...any) // optional
 }
 
 // Exec runs a command inside an instance. It is part of renderer.Machine, which App types use.

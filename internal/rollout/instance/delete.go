@@ -30,10 +30,14 @@ func (c *Client) Delete(ctx context.Context, i *inventory.Instance) error {
 	whileBusy := func(do func() error) error {
 		return retry.WhileBusy(ctx, c.Clock, c.Clock.Now().Add(retry.DeleteLimit), do)
 	}
-	if i.Running || i.Frozen {
-		if err := whileBusy(func() error { return c.Stop(ctx, i.Name, i.VM) }); err != nil {
-			return fmt.Errorf("could not stop %s: %w", i.Name, err)
+	if !i.Running && !i.Frozen {
+		// The server answers ErrInvalid ("Instance is running") if the instance was only between two automatic restarts.
+		if err := whileBusy(func() error { return c.deleteStopped(ctx, i.Name) }); !errors.Is(err, incus.ErrInvalid) {
+			return err
 		}
+	}
+	if err := whileBusy(func() error { return c.Stop(ctx, i.Name, i.VM) }); err != nil {
+		return fmt.Errorf("could not stop %s: %w", i.Name, err)
 	}
 	return whileBusy(func() error { return c.deleteStopped(ctx, i.Name) })
 }

@@ -3,7 +3,6 @@ package instance
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -13,7 +12,7 @@ import (
 
 // setState starts, stops or unfreezes an instance, and waits until this is done.
 func (c *Client) setState(ctx context.Context, name, action string, timeout time.Duration, force bool) error {
-	ctx, stop := context.WithTimeout(ctx, retry.OperationLimit)
+	ctx, stop := context.WithTimeout(ctx, retry.OperationLimit+timeout)
 	defer stop()
 	op, err := c.Incus.UpdateInstanceState(ctx, name, incus.InstanceStatePut{Action: action, Timeout: int(timeout.Seconds()), Force: force})
 	if err != nil {
@@ -34,6 +33,9 @@ func (c *Client) setState(ctx context.Context, name, action string, timeout time
 // Start starts an instance. The request can fail because an earlier apply is already starting it, so after a failure Start waits
 // briefly for the instance to come up, then retries once.
 func (c *Client) Start(ctx context.Context, name string) error {
+	if err := c.resumeRestarts(ctx, name); err != nil {
+		return err
+	}
 	err := c.setState(ctx, name, "start", 0, false)
 	if err == nil || errors.Is(err, incus.ErrNotFound) || errors.Is(err, incus.ErrBusy) || ctx.Err() != nil {
 		return err
@@ -64,53 +66,6 @@ func (c *Client) soon(ctx context.Context, condition func() bool) bool {
 // Unfreeze resumes a frozen instance.
 func (c *Client) Unfreeze(ctx context.Context, name string) error {
 	return c.setState(ctx, name, "unfreeze", 0, false)
-}
-
-// Stop stops an instance, by force if it doesn't stop in time. It succeeds if the instance is already stopped or gone.
-func (c *Client) Stop(ctx context.Context, name string, vm bool) error {
-	limit := retry.StopLimit
-	if vm {
-		limit = retry.VMStopLimit
-	}
-	err := c.setState(ctx, name, "stop", limit, false)
-	if err == nil || errors.Is(err, incus.ErrNotFound) || errors.Is(err, incus.ErrNoChange) {
-		return nil
-	}
-	if ctx.Err() != nil {
-		return err
-	}
-	stopped := func() bool { return c.isStopped(ctx, name) }
-	if stopped() {
-		return nil
-	}
-	// Incus 6.0.4 refuses a forced stop if the instance is just finishing its graceful stop.
-	if force := c.setState(ctx, name, "stop", 0, true); force != nil && !errors.Is(force, incus.ErrNotFound) && !c.soon(ctx, stopped) {
-		return fmt.Errorf("the forced stop failed: %w. Before that, the graceful stop failed: %w", force, err)
-	}
-	return nil
-}
-
-// StopCleanly stops an instance, but never by force. It succeeds if the instance is already stopped.
-func (c *Client) StopCleanly(ctx context.Context, name string) error {
-	if err := c.setState(ctx, name, "stop", retry.CleanStopLimit, false); err != nil && !c.isStopped(ctx, name) {
-		return err
-	}
-	return nil
-}
-
-// isStopped reports whether an instance is stopped or gone.
-func (c *Client) isStopped(ctx context.Context, name string) bool {
-	now, _, err := c.Incus.GetInstance(ctx, name)
-	return errors.Is(err, incus.ErrNotFound) || err == nil && now.Status == incus.StatusStopped
-}
-
-// Kill stops an instance by force, at once.
-func (c *Client) Kill(ctx context.Context, name string) error {
-	err := c.setState(ctx, name, "stop", 0, true)
-	if errors.Is(err, incus.ErrNotFound) || errors.Is(err, incus.ErrNoChange) {
-		return nil
-	}
-	return err
 }
 
 // SetCommand changes the command of an OCI container and restarts it. It does nothing if the command is unchanged, or if the instance runs a

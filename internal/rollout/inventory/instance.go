@@ -48,6 +48,10 @@ type Instance struct {
 	VM         bool                                  `json:"-"`
 	// CloudInit reports whether the instance or its profiles have configuration for cloud-init.
 	CloudInit bool `json:"-"`
+	// Agent reports whether the agent of a virtual machine responds. It is also true if security.agent.metrics keeps Incus from asking.
+	Agent bool `json:"-"`
+	// RestartsPaused reports whether the provider has turned off automatic restarts to stop the instance. Config doesn't show this.
+	RestartsPaused bool `json:"-"`
 }
 
 // newInstance converts an Incus instance to an Instance. On a standalone server, Node is the server's name.
@@ -64,6 +68,9 @@ func newInstance(raw *incus.Instance, tags app.Tags, server *incus.Server) *Inst
 	if i.Node == "none" || i.Node == "" {
 		i.Node = server.Environment.ServerName
 	}
+	metrics := raw.ExpandedConfig["security.agent.metrics"]
+	i.Agent = raw.State != nil && raw.State.Processes > 0 || metrics != "" && !app.IsTrue(metrics) // without the agent, Incus reports -1 processes
+	i.RestartsPaused = raw.Config[app.KeyPaused] != ""
 	i.readAddresses(raw.State)
 	return i
 }

@@ -87,14 +87,14 @@ func HardwareAddresses(config map[string]string) map[string]string {
 	return all
 }
 
-// Given returns an instance's configuration as it was before its suspension. If BootKey was changed after the suspension, the new value is
-// kept. So is CloudInitKey, which a project may forbid to change.
+// Given returns an instance's configuration as it was before the provider stopped and suspended it. If BootKey was changed after the
+// suspension, the new value is kept. So is CloudInitKey, which a project may forbid to change.
 func Given(raw *incus.Instance) map[string]string {
+	config := Patched(raw.Config, ResumeRestarts(raw.Config))
 	s, there, err := SuspensionOf(raw)
 	if !there || err != nil {
-		return raw.Config
+		return config
 	}
-	config := maps.Clone(raw.Config)
 	delete(config, NoStartKey)
 	for key, value := range s.Config {
 		if key == CloudInitKey || key == BootKey && raw.Config[key] != NoBoot {

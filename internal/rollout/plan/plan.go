@@ -29,6 +29,7 @@ type Plan struct {
 
 	policy  Policy
 	volumes bool // whether the App has volumes
+	udp     bool // whether the App's endpoint forwards UDP
 }
 
 // Facts are the inputs of a plan besides the desired and the observed state.
@@ -42,6 +43,7 @@ type Facts struct {
 // Of returns the plan for an App.
 func Of(seen inventory.App, want DesiredState, rendered map[string]Rendered, f Facts) Plan {
 	p := Plan{App: want.App.Name, Type: want.App.Type, Class: f.Class, To: want.App.Version, From: f.FromVersion, Strategy: None, policy: want.Rollout, StableNames: want.stableNames(f.Class), volumes: len(want.App.Volumes) > 0}
+	p.udp = want.Endpoint != nil && slices.ContainsFunc(want.Endpoint.Ports, func(port app.Port) bool { return port.Protocol == "udp" })
 	wanted := map[string]bool{}
 	for _, r := range want.ReplicaList() {
 		wanted[r.Key] = true

@@ -69,16 +69,22 @@ func (p *Previous) Config() map[string]string {
 }
 
 // runs reports whether an instance already runs this spec and so needs no replacement. A device change is ignored if the instance already has
-// the desired device, for example from a profile.
+// the desired device, for example from a profile. Changes of boot.* keys are ignored too, because Incus reads them only when it needs them.
 func (r Rendered) runs(i *inventory.Instance) bool {
 	was := r.Previous
 	if i.Tags.Spec == r.Cold || was == nil || i.Tags.Spec != was.Cold {
 		return i.Tags.Spec == r.Cold
 	}
 	spec := was.spec
-	spec.Devices = r.Spec.Devices
+	spec.Devices, spec.Config = r.Spec.Devices, maps.Clone(spec.Config)
+	maps.DeleteFunc(spec.Config, func(key, _ string) bool { return renderer.IsBootKey(key) })
+	for key, value := range r.Spec.Config {
+		if renderer.IsBootKey(key) {
+			spec.Config[key] = value
+		}
+	}
 	if spec.ColdHash(was.Image, "") != r.Cold {
-		return false // more than devices changed
+		return false // more than devices and boot.* keys changed
 	}
 	for _, name := range keysOf(was.spec.Devices, r.Spec.Devices) {
 		device, named := r.Spec.Devices[name]

@@ -93,7 +93,8 @@ func drift(i *inventory.Instance, want renderer.Spec) []string {
 			if key == renderer.SignalKey {
 				value = renderer.WithConfiguredLXC(i.Config[key], value)
 			}
-			if i.Config[key] != value {
+			held := i.Tags.Phase == app.Candidate && (key == renderer.RestartKey || key == inventory.BootKey) // off until the promotion
+			if i.Config[key] != value && !held {
 				keys = append(keys, key)
 			}
 		}
@@ -113,6 +114,9 @@ func drift(i *inventory.Instance, want renderer.Spec) []string {
 	}
 	if i.WasSuspended() {
 		keys = append(keys, app.KeyHeld)
+	}
+	if i.RestartsPaused && i.Running { // an apply was interrupted before the stop, or a user has started the instance since
+		keys = append(keys, renderer.RestartKey)
 	}
 	if i.Description != want.InPlace.Description {
 		keys = append(keys, "description")
@@ -147,6 +151,9 @@ func added(i *inventory.Instance, want Rendered) []string {
 	}
 	for key := range i.Config {
 		if key == renderer.SignalKey && strings.HasPrefix(i.Config[key], renderer.SignalConfig("")) {
+			continue
+		}
+		if _, set := want.Spec.InPlace.Config[key]; set || inventory.IsBootDefault(i.Config, key) {
 			continue
 		}
 		prefix, _, _ := strings.Cut(key, ".")

@@ -137,7 +137,7 @@ func keep(s DesiredState, want Rendered, class app.Class, r *inventory.Replica, 
 		t.Action, t.Reasons = action, append(t.Reasons, reason)
 	}
 	if now.Tags.Spec != want.Cold {
-		because(Update, "devices changed, but the instance already has them")
+		because(Update, "boot settings changed, or devices that the instance already has")
 	}
 	if now.Tags.InPlace != want.InPlace {
 		t.InPlace = !want.loaded(now)

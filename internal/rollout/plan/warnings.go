@@ -13,10 +13,21 @@ type Warning struct {
 
 func (w Warning) String() string { return w.Title + ": " + w.Text }
 
-// Warnings returns warnings about replicas that are skipped because their node is offline, and about candidates that keep the secrets of an
-// earlier apply.
+// udpAdvice is keyed by whether a volume would change the App's strategy to Recreate.
+var udpAdvice = map[bool]string{
+	true:  "To keep such clients, add a volume and set rollout.allow_downtime = true. The strategy is then recreate, which keeps the address.",
+	false: "Restart such clients after the update.",
+}
+
+// Warnings returns warnings about replicas that are skipped because their node is offline, about candidates that keep the secrets of an
+// earlier apply, and about UDP clients that the update cuts off.
 func (p Plan) Warnings() []Warning {
 	var all []Warning
+	// The kernel keeps sending a client's packets to the address that it first chose, and Incus 7.0 has no way to reset that.
+	if p.udp && p.Has(Replace) && !p.StableNames {
+		all = append(all, Warning{"UDP clients are cut off", "the new instances get new addresses. A UDP client of the endpoint that keeps its socket " +
+			"gets no more answers, until it opens a new socket or is silent for two minutes. " + udpAdvice[p.Class.Atomic()]})
+	}
 	for _, t := range p.Tasks {
 		if t.Kept {
 			all = append(all, Warning{"Secrets kept", fmt.Sprintf("instance %s was created by an earlier apply that did not finish, and still has the secrets from that apply. If the secrets have changed since, increase secrets_wo_version.", t.Candidate.Name)})

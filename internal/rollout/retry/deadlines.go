@@ -29,7 +29,7 @@ const (
 const (
 	// OperationLimit is the timeout for any instance operation except creation.
 	OperationLimit = 5 * time.Minute
-	// StopLimit is how long to wait for a clean stop before forcing it. A container without a proper init never stops cleanly.
+	// StopLimit is the default of stop_timeout: how long to wait for a clean stop before forcing it.
 	StopLimit = 10 * time.Second
 	// CleanStopLimit is the timeout for a stop that must not be forced. It gives a database time to flush its cache.
 	CleanStopLimit = 4 * time.Minute
@@ -43,6 +43,10 @@ const (
 	StateLimit = 3 * time.Second
 	// RestartGrace is how long a health check tolerates a stopped instance, which may just be restarting.
 	RestartGrace = 2 * time.Second
+	// RestartLimit is how long Incus may show an instance as stopped while it restarts the instance after a crash.
+	RestartLimit = 5 * time.Second
+	// AgentLimit is how long to wait for the agent of a virtual machine that may have none.
+	AgentLimit = 90 * time.Second
 	// SetupGrace is how long the software may take to start if cloud-init could not install all packages.
 	SetupGrace = 30 * time.Second
 	// CheckLimit is the timeout for one health check after upstream addresses change, and for reading a failed instance's output.

@@ -1,0 +1,45 @@
+package incustest
+
+import (
+	"slices"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+)
+
+const autoRestart = "boot.autorestart"
+
+// RestartTime is how long an instance is shown as stopped during an automatic restart.
+const RestartTime = time.Second
+
+// WithoutExtensions removes API extensions.
+func WithoutExtensions(names ...string) Option {
+	return func(s *Server) {
+		s.extensions = slices.DeleteFunc(s.extensions, func(name string) bool { return slices.Contains(names, name) })
+	}
+}
+
+// Crash ends the main process of a running instance in the default project. If boot.autorestart is true at this moment, the instance starts
+// again after RestartTime, whatever changes meanwhile. Like Incus, the server does this at most ten times a minute.
+func (s *Server) Crash(name string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	i, ok := s.instances[key{"default", name}]
+	if !ok || !i.Running() {
+		return
+	}
+	i.Status, i.StatusCode = incus.StatusStopped, 102
+	i.die()
+	i.Config["volatile.last_state.power"] = "STOPPED"
+	i.restarts = slices.DeleteFunc(i.restarts, func(at time.Time) bool { return time.Since(at) > time.Minute })
+	if config, _ := s.expand(i); config[autoRestart] != "true" || len(i.restarts) == 10 {
+		return
+	}
+	i.restarts, i.restarting = append(i.restarts, time.Now()), true
+	time.AfterFunc(RestartTime, func() {
+		_ = s.startInstance("default", name) // as in Incus, the instance stays stopped if the start fails
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		i.restarting = false
+	})
+}

@@ -1,0 +1,147 @@
+package boot
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+)
+
+// Incus doesn't wait until an instance is ready, and restarts a failing instance only ten times, without a pause. So an upstream gets a
+// delay, which Incus waits out before it starts the next instance. All values are seconds.
+const (
+	shortestDelay = 10
+	longestDelay  = 120
+	// delayBudget is shared by the upstreams of a project. Incus isn't ready until the last delay has passed, and its systemd unit allows 600 s.
+	delayBudget = 240
+)
+
+// graph holds the Apps of a project.
+type graph map[string]*node
+
+// node is an App.
+type node struct {
+	instances  []*incus.Instance // in service, sorted by name
+	upstreams  []string
+	dependents []string
+	awaited    bool // a dependent App connects by name, and may exit if this App isn't ready
+	changing   bool // a rollout is in progress or was interrupted
+
+	ranked      bool
+	start, stop int // the priorities that follow from its upstreams; 0 if it has none
+}
+
+func byName(a, b *incus.Instance) int { return cmp.Compare(a.Name, b.Name) }
+
+func newGraph(list []incus.Instance) graph {
+	g := graph{}
+	serving := map[[2]string]*incus.Instance{}
+	generations := map[*incus.Instance]int{}
+	for n := range list {
+		raw := &list[n]
+		tags, ours, err := app.ParseTags(raw.Config)
+		if !ours || err != nil {
+			continue
+		}
+		if g[tags.App] == nil {
+			g[tags.App] = &node{}
+		}
+		replica := [2]string{tags.App, tags.Replica}
+		other := serving[replica]
+		g[tags.App].changing = g[tags.App].changing || tags.Phase != app.Active || other != nil
+		if tags.Phase == app.Active && (other == nil || generations[other] < tags.Generation) {
+			serving[replica], generations[raw] = raw, tags.Generation
+		}
+	}
+	for _, raw := range slices.SortedFunc(maps.Values(serving), byName) {
+		name := raw.Config[app.KeyApp]
+		g[name].instances = append(g[name].instances, raw)
+		for _, other := range slices.Sorted(maps.Values(app.Uses(raw.Config))) {
+			if g[other] == nil || other == name || slices.Contains(g[name].upstreams, other) {
+				continue
+			}
+			g[name].upstreams, g[other].dependents = append(g[name].upstreams, other), append(g[other].dependents, name)
+			g[other].awaited = g[other].awaited || raw.Config[app.KeyBinding] == "" // types with a binding, such as proxies, keep trying
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(g)) {
+		g.rank(g[name])
+	}
+	return g
+}
+
+// rank sets the priorities of an App: it starts after, and stops before, each instance of its upstreams. A cycle ends at the App that is
+// already being ranked.
+func (g graph) rank(a *node) {
+	if a.ranked {
+		return
+	}
+	a.ranked = true
+	for _, name := range a.upstreams {
+		upstream := g[name]
+		g.rank(upstream)
+		for _, raw := range upstream.instances {
+			a.start = min(a.start, -1, priority(raw, inventory.StartPriorityKey, upstream.start)-1)
+			a.stop = max(a.stop, 1, priority(raw, inventory.StopPriorityKey, upstream.stop)+1)
+		}
+	}
+}
+
+// priority returns the user's value of a key, or else the derived one.
+func priority(raw *incus.Instance, key string, derived int) int {
+	if n, err := strconv.Atoi(raw.ExpandedConfig[key]); err == nil && setByUser(raw, key) {
+		return n
+	}
+	return derived
+}
+
+// setByUser reports whether a key comes from the App's configuration or a profile, or was set by hand.
+func setByUser(raw *incus.Instance, key string) bool {
+	return raw.ExpandedConfig[key] != "" && inventory.OrderOf(raw.Config)[key] == ""
+}
+
+// related returns the given Apps, and all Apps that upstreams connect them with in either direction.
+func (g graph) related(names []string) []string {
+	found := map[string]bool{}
+	for next := slices.Clone(names); len(next) > 0; next = next[1:] {
+		if a := g[next[0]]; a != nil && !found[next[0]] {
+			found[next[0]] = true
+			next = append(append(next, a.upstreams...), a.dependents...)
+		}
+	}
+	return slices.Sorted(maps.Keys(found))
+}
+
+// keys returns the order of an App's instance as Incus keys, without those that the user has set.
+func (g graph) keys(a *node, raw *incus.Instance) map[string]string {
+	keys := map[string]string{}
+	for key, value := range map[string]int{inventory.StartPriorityKey: a.start, inventory.StopPriorityKey: a.stop, inventory.StartDelayKey: g.delay(a, raw)} {
+		if value != 0 && !setByUser(raw, key) {
+			keys[key] = strconv.Itoa(value)
+		}
+	}
+	return keys
+}
+
+// delay returns the pause after the start of an instance: twice the time that the App needed to become healthy, because a boot is slower.
+// Only the App's last instance on each node has a pause. Incus starts instances of the same priority by name.
+func (g graph) delay(a *node, raw *incus.Instance) int {
+	if !a.awaited || slices.ContainsFunc(a.instances, func(other *incus.Instance) bool { return other.Location == raw.Location && other.Name > raw.Name }) {
+		return 0
+	}
+	delay, awaited := shortestDelay, 0
+	for _, one := range a.instances {
+		startup, _ := strconv.Atoi(one.Config[app.KeyStartup])
+		delay = max(delay, 2*min(startup, longestDelay/2))
+	}
+	for _, other := range g {
+		if other.awaited {
+			awaited++
+		}
+	}
+	return min(delay, max(delayBudget/awaited, 1))
+}

@@ -1,0 +1,75 @@
+package health
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+)
+
+// Instances reads an instance without its runtime state, which is four times faster on Incus 6.0.4.
+type Instances interface {
+	GetInstance(ctx context.Context, name string) (*incus.Instance, string, error)
+}
+
+// process is what the health checks know about one start of an instance.
+type process struct {
+	firstSeen time.Time     // when the instance was first seen running
+	startup   time.Duration // from firstSeen to the first check that passed
+	started   time.Time     // when Incus started the process that passed that check, by the server's clock; zero until then
+}
+
+// Startup returns how long the instance took to pass its first health check. It returns 0 if that includes an installation by cloud-init.
+func (s *Subject) Startup() time.Duration {
+	if s.UsesCloudInit() {
+		return 0
+	}
+	return s.process.startup
+}
+
+// sameProcess returns an error if the instance was restarted since it first passed a check. Software that comes back between two checks
+// would otherwise look healthy.
+func (c *Checker) sameProcess(ctx context.Context, s *Subject, passed bool) error {
+	p := &s.process
+	if !passed && p.started.IsZero() {
+		return nil
+	}
+	raw, _, err := c.Instances.GetInstance(ctx, s.Name)
+	if err != nil || s.Run != "" && raw.Config[app.KeyRun] != s.Run {
+		return nil // the next check compares again, and See reports an instance that is gone or taken
+	}
+	switch {
+	case p.started.IsZero():
+		if p.started = raw.LastUsedAt; !p.firstSeen.IsZero() {
+			p.startup = c.Reader.Clock.Now().Sub(p.firstSeen)
+		}
+		return nil
+	case p.started.Equal(raw.LastUsedAt):
+		return nil
+	}
+	err = fmt.Errorf("instance %s was restarted after it had become healthy: its main process exited, or it was rebooted", s.Name)
+	if s.UsesCloudInit() { // cloud-init may reboot as its last step
+		p.started = time.Time{}
+		return err
+	}
+	return Finally(err)
+}
+
+var errNoAgent = errors.New("the Incus agent in the virtual machine does not respond, so the image may not have booted. " +
+	"If the image has no agent, set the argument health")
+
+// booted returns an error while a virtual machine may not have booted. QEMU also runs if the image can't boot; only the agent proves that it
+// did. Some images have no agent, so booted gives up after c.AgentWait, unless s.NeedsAgent is set.
+func (c *Checker) booted(s *Subject) error {
+	switch i := s.Seen; {
+	case !i.VM || i.Agent || s.Agentless || !s.process.started.IsZero():
+		return nil
+	case s.NeedsAgent || c.Reader.Clock.Now().Sub(s.process.firstSeen) < c.AgentWait:
+		return errNoAgent
+	}
+	s.Agentless = true
+	return nil
+}
