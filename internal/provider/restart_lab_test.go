@@ -164,10 +164,12 @@ func TestLabGateChecksTheAddressOfTheEndpoint(t *testing.T) {
 	config := func(start string) string {
 		return s.provider() + scripted("a", start, "", `network = "lab-dual"`,
 			`endpoint = { listen_address = "198.18.79.1", ports = [{ listen = 80, target = 8080 }] }`,
-			`rollout = { min_healthy_time = "1s", healthy_deadline = "20s", settle_time = "0s" }`)
+			`rollout = { min_healthy_time = "1s", healthy_deadline = "25s", settle_time = "0s" }`)
 	}
 	run.apply(config(""))
-	out := run.fails(config(`exec /usr/local/bin/webserver -listen "[$(ip -6 addr show eth0 | sed -n 's/.*inet6 \(fd42[^/]*\).*/\1/p')]:8080"`))
+	out := run.fails(config(`address=$(ip -6 addr show eth0 | sed -n 's/.*inet6 \(fd42[^/]*\).*/\1/p')
+		[ -n "$address" ] || exit # init tries again
+		exec /usr/local/bin/webserver -listen "[$address]:8080"`))
 	if !words("port 8080 accepts connections at fd42").MatchString(out) || !strings.Contains(out, "Rolled back") {
 		t.Errorf("want a rollback that names the address:\n%s", out)
 	}

@@ -20,7 +20,7 @@ resource "homelabops_app" "database" {
   type     = "postgres"
   image    = var.database_image
   replicas = 1
-  config   = { "boot.autorestart" = "true", "boot.autostart.priority" = "10" } # starts first when the server boots
+  config   = { "boot.autorestart" = "true", "boot.autostart.priority" = "10" }
 
   environment = { POSTGRES_USER = var.name, POSTGRES_DB = var.name }
   volumes     = { data = { path = "/var/lib/postgresql/data", size = var.database_size } }

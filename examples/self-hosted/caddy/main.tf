@@ -19,7 +19,6 @@ resource "homelabops_app" "proxy" {
   type     = "caddy"
   image    = "docker:caddy:2.10"
   replicas = 1
-  config   = { "boot.autorestart" = "true" }
 
   upstreams = {
     vaultwarden = { app = homelabops_app.vaultwarden.id }
@@ -51,7 +50,6 @@ resource "homelabops_app" "vaultwarden" {
   type     = "generic-stateful"
   image    = "docker:vaultwarden/server:1.37.5"
   replicas = 1
-  config   = { "boot.autorestart" = "true" }
 
   environment = {
     DOMAIN          = "https://vault.${local.domain}"
@@ -67,7 +65,6 @@ resource "homelabops_app" "website" {
   type     = "static-site"
   image    = "docker:nginx:1.28.0"
   replicas = 2
-  config   = { "boot.autorestart" = "true" }
 
   params = { content = { "index.html" = "<h1>Hello</h1>" }, ipv6 = false }
 }

@@ -30,7 +30,6 @@ resource "homelabops_app" "forgejo" {
   type     = "generic-stateful"
   image    = "codeberg:forgejo/forgejo:15.0.10"
   replicas = 1
-  config   = { "boot.autorestart" = "true" }
 
   environment = {
     FORGEJO__server__DOMAIN                = local.domain
@@ -57,7 +56,6 @@ resource "homelabops_app" "proxy" {
   type     = "caddy"
   image    = "docker:caddy:2.10"
   replicas = 1
-  config   = { "boot.autorestart" = "true" }
 
   upstreams = { forgejo = { app = homelabops_app.forgejo.id } }
   volumes   = { data = { path = "/data", shared = true, share_safe = "Caddy locks its storage" } }

@@ -19,7 +19,6 @@ resource "homelabops_app" "home_assistant" {
   type     = "generic-stateful"
   image    = "ghcr:home-assistant/home-assistant:2026.10.4"
   replicas = 1
-  config   = { "boot.autorestart" = "true" }
 
   # The image's init, s6-overlay, takes the default signal SIGINT for a reboot.
   stop_signal = "SIGTERM"

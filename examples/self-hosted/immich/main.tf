@@ -28,7 +28,6 @@ resource "homelabops_app" "immich" {
   type     = "generic-stateful"
   image    = "ghcr:immich-app/immich-server:v2.7.5"
   replicas = 1
-  config   = { "boot.autorestart" = "true" }
 
   upstreams = {
     database = { app = homelabops_app.database.id }
@@ -56,7 +55,6 @@ resource "homelabops_app" "machine_learning" {
   type     = "generic-stateful"
   image    = "ghcr:immich-app/immich-machine-learning:v2.7.5"
   replicas = 1
-  config   = { "boot.autorestart" = "true" }
 
   volumes = { models = { path = "/cache", size = "20GiB", retain = false } }
   health  = { http = { port = 3003, path = "/ping" } }
@@ -71,7 +69,6 @@ resource "homelabops_app" "database" {
   type     = "generic-stateful"
   image    = "ghcr:immich-app/postgres:17-vectorchord0.5.3"
   replicas = 1
-  config   = { "boot.autorestart" = "true", "boot.autostart.priority" = "10" } # starts first when the server boots
 
   environment = {
     PGDATA                 = "/var/lib/postgresql/data/pgdata"
@@ -92,7 +89,6 @@ resource "homelabops_app" "cache" {
   type     = "generic-stateful"
   image    = "docker:valkey/valkey:8.1"
   replicas = 1
-  config   = { "boot.autorestart" = "true", "boot.autostart.priority" = "10" } # starts first when the server boots
 
   volumes = { data = { path = "/data", size = "2GiB", retain = false } }
   health  = { exec = { command = ["valkey-cli", "-e", "ping"] } }

@@ -19,7 +19,6 @@ resource "homelabops_app" "jellyfin" {
   type     = "generic-stateful"
   image    = "docker:jellyfin/jellyfin:10.11.11"
   replicas = 1
-  config   = { "boot.autorestart" = "true" }
   user     = "1000:1000"
 
   volumes = {

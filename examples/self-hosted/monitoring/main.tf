@@ -28,7 +28,6 @@ resource "homelabops_app" "grafana" {
   type     = "generic-stateful"
   image    = "docker:grafana/grafana:12.4.15"
   replicas = 1
-  config   = { "boot.autorestart" = "true" }
 
   # On a cluster, this selects the node in the cluster group "manager".
   deployment_mode = "standalone"
@@ -57,7 +56,6 @@ resource "homelabops_app" "prometheus" {
   type     = "prometheus"
   image    = "docker:prom/prometheus:v3.5.1"
   replicas = 1
-  config   = { "boot.autorestart" = "true" }
 
   deployment_mode = "standalone"
 
@@ -72,7 +70,6 @@ resource "homelabops_app" "alloy" {
   type     = "alloy"
   image    = "docker:grafana/alloy:v1.10.1"
   replicas = "per-node"
-  config   = { "boot.autorestart" = "true" }
   nodes    = data.homelabops_nodes.all.names
 
   params    = { config = file("${path.module}/config.alloy") }

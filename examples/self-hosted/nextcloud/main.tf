@@ -35,7 +35,6 @@ resource "homelabops_app" "nextcloud" {
   type     = "generic-stateful"
   image    = "docker:nextcloud:33.0.5-apache"
   replicas = 1
-  config   = { "boot.autorestart" = "true" }
 
   # /cron.sh runs the background jobs. In the same instance, it stops during updates.
   command     = ["sh", "-c", "/cron.sh & exec /entrypoint.sh apache2-foreground"]
@@ -75,7 +74,6 @@ resource "homelabops_app" "database" {
   type     = "postgres"
   image    = "docker:postgres:17.10"
   replicas = 1
-  config   = { "boot.autorestart" = "true", "boot.autostart.priority" = "10" } # starts first when the server boots
 
   environment = { POSTGRES_USER = "nextcloud", POSTGRES_DB = "nextcloud" }
   volumes     = { data = { path = "/var/lib/postgresql/data", size = "20GiB" } }
@@ -90,7 +88,6 @@ resource "homelabops_app" "proxy" {
   type     = "caddy"
   image    = "docker:caddy:2.10"
   replicas = 1
-  config   = { "boot.autorestart" = "true" }
 
   upstreams = { nextcloud = { app = homelabops_app.nextcloud.id } }
   volumes   = { data = { path = "/data", shared = true, share_safe = "Caddy locks its storage" } }

@@ -33,7 +33,6 @@ locals {
   command = ["sh", "-c", "FTLCONF_webserver_api_password=$(cat /etc/homelab-ops/secrets/admin) exec start.sh"]
 
   config = {
-    "boot.autorestart"    = "true"
     "oci.dns.nameservers" = "9.9.9.9" # Pi-hole downloads its block lists before it answers queries
   }
 

@@ -36,7 +36,6 @@ resource "homelabops_app" "postgres" {
   type     = "postgres"
   image    = "ghcr:zalando/spilo-17:4.0-p3"
   replicas = 2
-  config   = { "boot.autorestart" = "true" }
   version  = "17" # the tag is the version of Spilo
 
   command   = ["sh", "/start-patroni.sh"]
@@ -55,7 +54,6 @@ resource "homelabops_app" "etcd" {
   type     = "etcd"
   image    = "quay:coreos/etcd:v3.5.17"
   replicas = 3
-  config   = { "boot.autorestart" = "true" }
 
   params = { auto_compaction = "1h" }
 }
@@ -66,7 +64,6 @@ resource "homelabops_app" "proxy" {
   type     = "haproxy"
   image    = "docker:haproxy:3.0.12"
   replicas = 1
-  config   = { "boot.autorestart" = "true" }
 
   upstreams = { db = { app = homelabops_app.postgres.id } }
   endpoint  = { listen_address = local.server_address, ports = [{ listen = 5432 }, { listen = 5433 }] }

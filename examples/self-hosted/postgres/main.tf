@@ -28,7 +28,6 @@ resource "homelabops_app" "postgres" {
   type     = "postgres"
   image    = "docker:postgres:17.10"
   replicas = 1
-  config   = { "boot.autorestart" = "true", "boot.autostart.priority" = "10" } # starts first when the server boots
 
   environment = { POSTGRES_DB = local.database }
   params      = { postgresql = { shared_buffers = "256MB" } }

@@ -19,7 +19,6 @@ resource "homelabops_app" "vaultwarden" {
   type     = "generic-stateful"
   image    = "docker:vaultwarden/server:1.37.5"
   replicas = 1
-  config   = { "boot.autorestart" = "true" }
 
   environment = {
     DOMAIN          = "https://${local.domain}"
@@ -36,7 +35,6 @@ resource "homelabops_app" "proxy" {
   type     = "caddy"
   image    = "docker:caddy:2.10"
   replicas = 1
-  config   = { "boot.autorestart" = "true" }
 
   upstreams = { vaultwarden = { app = homelabops_app.vaultwarden.id } }
   volumes   = { data = { path = "/data", shared = true, share_safe = "Caddy locks its storage" } }
