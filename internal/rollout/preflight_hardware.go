@@ -99,7 +99,8 @@ func (r *run) checkHostPaths(ctx context.Context) error {
 			node = ""
 		}
 		if name, path := r.instances.MissingHostPath(ctx, node, n.Config, n.Devices); name != "" {
-			f := r.unchanged(inventory.ErrRefused, "start the rollout", fmt.Errorf("device %q needs %s, which does not exist on %s", name, path, hostText(node)))
+			f := r.unchanged(inventory.ErrRefused, "start the rollout",
+				fmt.Errorf("device %q needs %s, which does not exist on %s", name, path, hostText(node)))
 			f.Advice = "Plug in the device or create the folder, and apply again. To start without it, set required = \"false\" on the device."
 			return f
 		}

@@ -140,7 +140,8 @@ func (r *run) tryConfigure(ctx context.Context, rep *replica, want plan.Rendered
 	})
 	for key := range r.rendered[rep.Replica.Key].Previous.Config() { // user.* and boot.* keys that the App no longer sets
 		_, cold := spec.Config[key]
-		if _, wanted := spec.InPlace.Config[key]; !wanted && !cold && key != app.KeyStopTimeout && (strings.HasPrefix(key, "user.") || renderer.IsBootKey(key)) {
+		if _, wanted := spec.InPlace.Config[key]; !wanted && !cold && key != app.KeyStopTimeout &&
+			(strings.HasPrefix(key, "user.") || renderer.IsBootKey(key)) {
 			delete(put.Config, key)
 		}
 	}
