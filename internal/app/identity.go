@@ -19,5 +19,7 @@ func (id Identity) Environment() map[string]string {
 		"HOMELABOPS_NODE":       id.Node,
 		"HOMELABOPS_INSTANCE":   id.Instance,
 		"HOMELABOPS_GENERATION": strconv.Itoa(id.Generation),
+
+		DeprecatedReplicaVariable: id.Replica,
 	}
 }

@@ -1,7 +1,6 @@
 package app
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -33,7 +32,7 @@ const (
 	KeyFloating   = TagPrefix + "floating"  // VRRP address with prefix length, and router ID
 	KeyRun        = TagPrefix + "run"       // ID of the apply that created the new instance, or resumed its rollout
 	KeyNICs       = TagPrefix + "nics"      // comma-separated names of the NICs that the provider copied from profiles
-	KeyArguments  = TagPrefix + "arguments" // the user's configuration, for imports; only the provider reads it
+	KeyArguments  = TagPrefix + "arguments" // the user's configuration, for imports, the data source and the health checks of upstreams
 	KeyVolume     = TagPrefix + "volume"    // for custom volumes: key in the resource's volumes argument
 	KeyRetain     = TagPrefix + "retain"    // for custom volumes: "false" if the volume is deleted with the App
 	KeyCopyOf     = TagPrefix + "copy-of"   // for custom volumes that were copied from another pool or node: location of the original
@@ -73,12 +72,13 @@ type Tags struct {
 	Phase      Phase
 	Term       int64 // sequence number of the App's lock when the instance was created; 0 for none
 
-	Upgrade UpgradeRole `json:",omitempty"` // role in a major upgrade; not included in the result of Tags.Config
+	Upgrade UpgradeRole // role in a major upgrade; not included in the result of Tags.Config
 }
 
 // Config returns the tags as configuration keys.
 func (t Tags) Config() map[string]string {
 	config := map[string]string{
+		KeyFormat:     FormatTag,
 		KeyApp:        t.App,
 		KeyType:       t.Type,
 		KeyReplica:    t.Replica,
@@ -95,34 +95,27 @@ func (t Tags) Config() map[string]string {
 	return config
 }
 
-// ParseTags reads the tags from an instance's configuration. ok is false if the instance doesn't belong to the
-// provider. It returns an error if a tag is invalid.
+// ParseTags reads the tags from an instance's configuration, in any format. ok is false if the instance doesn't belong to the provider. Invalid
+// tags count as repaired; see InvalidTags. The only error is ErrNewerFormat.
 func ParseTags(config map[string]string) (tags Tags, ok bool, err error) {
+	if config[KeyApp] == "" {
+		return Tags{}, false, nil
+	}
+	config = Current(config)
+	if invalid := InvalidTags(config); len(invalid) > 0 {
+		config = maps.Clone(config)
+		for _, tag := range invalid {
+			config[tag.Key] = tag.Right
+		}
+	}
 	tags = Tags{
 		App: config[KeyApp], Type: config[KeyType], Replica: config[KeyReplica], Image: config[KeyImage],
 		Version: config[KeyVersion], Spec: config[KeySpec], InPlace: config[KeyInPlace], Phase: Phase(config[KeyPhase]),
 		Upgrade: UpgradeRole(config[KeyUpgrade]),
 	}
-	if tags.App == "" {
-		return Tags{}, false, nil
-	}
-	if tags.Generation, err = strconv.Atoi(config[KeyGeneration]); err != nil || tags.Generation < 0 {
-		return tags, true, fmt.Errorf("%s must be a whole number of 0 or more, not %q", KeyGeneration, config[KeyGeneration])
-	}
-	if tags.Replica == "" {
-		return tags, true, fmt.Errorf("%s is empty", KeyReplica)
-	}
-	switch tags.Phase {
-	case Candidate, Active:
-	default:
-		return tags, true, fmt.Errorf("%s must be %q or %q, not %q", KeyPhase, Candidate, Active, tags.Phase)
-	}
-	if text := config[KeyTerm]; text != "" {
-		if tags.Term, err = strconv.ParseInt(text, 10, 64); err != nil {
-			return tags, true, fmt.Errorf("%s must be a whole number, not %q", KeyTerm, text)
-		}
-	}
-	return tags, true, nil
+	tags.Generation, _ = strconv.Atoi(config[KeyGeneration])
+	tags.Term, _ = strconv.ParseInt(config[KeyTerm], 10, 64) // 0 if there is none
+	return tags, true, CheckFormatTag("App "+strconv.Quote(tags.App), config)
 }
 
 // OurKey reports whether a configuration key is reserved for the provider, so that users can't set it.
@@ -143,7 +136,7 @@ func UsesTag(apps map[string]string) string {
 // Uses returns the Apps that an instance depends on, keyed by upstream name.
 func Uses(config map[string]string) map[string]string {
 	apps := map[string]string{}
-	for pair := range strings.SplitSeq(config[KeyUses], ",") {
+	for pair := range strings.SplitSeq(Current(config)[KeyUses], ",") {
 		if name, other, ok := strings.Cut(pair, "="); ok {
 			apps[name] = other
 		}

@@ -32,8 +32,8 @@ func TestParseTags(t *testing.T) {
 			broken[k] = v
 		}
 		broken[key] = value
-		if _, ours, err := ParseTags(broken); !ours || err == nil || !strings.Contains(err.Error(), key) {
-			t.Errorf("%s = %q: got %v, %v", key, value, ours, err)
+		if invalid := InvalidTags(broken); len(invalid) != 1 || !strings.Contains(invalid[0].Explain("default", "web"), key) {
+			t.Errorf("%s = %q: got %v", key, value, invalid)
 		}
 	}
 }

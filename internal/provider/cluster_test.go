@@ -49,7 +49,7 @@ func (c change) changed(r *testResource) []string {
 	var all []string
 	before, after := fields(r.state), fields(c.planned)
 	for name := range after {
-		if name != "instances" && !after[name].Equal(before[name]) {
+		if name != "instances" && name != "members" && !after[name].Equal(before[name]) {
 			all = append(all, name)
 		}
 	}
@@ -131,7 +131,7 @@ func TestOfflineNodeIsSkippedWithAWarning(t *testing.T) {
 			w.incus.OnlineMember("m3")
 			w.mustNot("refresh", r.refresh())
 			c = r.plan(to)
-			c.expectChanged(r, "~m3")
+			c.expectChanged(r, "rollout_plan", "~m3")
 			c.expect(t, "rollout_plan.from", "1.0.0")
 			c.expect(t, "rollout_plan.to", "1.1.0")
 			c.expect(t, "rollout_plan.change", "minor")

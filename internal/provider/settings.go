@@ -41,7 +41,7 @@ type settings struct {
 
 func newSettings(m model) (settings, diag.Diagnostics) {
 	var s settings
-	var diags diag.Diagnostics
+	diags := m.readDeprecated()
 	for _, one := range []struct {
 		to   *string
 		from types.String

@@ -96,6 +96,9 @@ func (w *world) encode(ty tftypes.Type, v any) tftypes.Value {
 	if _, unknown := v.(later); unknown {
 		return tftypes.NewValue(ty, tftypes.UnknownValue)
 	}
+	if encoded, ok := v.(tftypes.Value); ok {
+		return encoded
+	}
 	if v == nil {
 		return tftypes.NewValue(ty, nil)
 	}

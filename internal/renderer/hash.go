@@ -13,10 +13,12 @@ import (
 // hashBytes is the length to which SHA-256 hashes are cut. 128 bits rule out collisions and keep the instance's tags short.
 const hashBytes = 16
 
-// ColdHash hashes everything that can't be updated in place: the image, the version and all fields of s except InPlace. If
-// the hash changes, the engine replaces the instance, so the hash must be stable across provider releases. The caller must
-// render s from an app.Identity without node, instance name or generation.
-func (s Spec) ColdHash(image, version string) string {
+// ColdHash hashes everything that can't be updated in place: the image and all fields of s except InPlace. If the hash
+// changes, the engine replaces the instance, so the hash must be stable across provider releases. The caller must render s
+// from an app.Identity without node, instance name or generation. The engine passes no version, which may be unknown.
+func (s Spec) ColdHash(image, version string) string { return hash(s.coldParts(image, version)) }
+
+func (s Spec) coldParts(image, version string) map[string]any {
 	parts := map[string]any{
 		"image":    image,
 		"version":  version,
@@ -31,7 +33,7 @@ func (s Spec) ColdHash(image, version string) string {
 	if settings := s.Container.Config(); len(settings) > 0 {
 		parts["container"] = settings
 	}
-	return hash(parts)
+	return parts
 }
 
 // InPlaceHash returns a hash of everything that can change without replacing the instance: description, limits,

@@ -21,11 +21,18 @@ func (s *Spec) AddSecrets(t Type, a App) error {
 		if t.takes(name) {
 			continue
 		}
-		if err := s.AddFiles(File{Path: SecretsPath + name, Content: a.Secrets[name], Mode: 0o400, UID: a.SecretsUID, Secret: true}); err != nil {
+		file := File{Path: SecretsPath + name, Content: a.Secrets[name], Mode: 0o400, UID: a.SecretsUID, Secret: true}
+		if err := s.AddFiles(file); err != nil {
 			return err
 		}
+		s.addDeprecatedSecret(name, file)
 	}
 	return nil
+}
+
+// IsUserSecret reports whether a file is in a folder of user-defined secrets.
+func IsUserSecret(f File) bool {
+	return strings.HasPrefix(f.Path, SecretsPath) || f.Secret && strings.HasPrefix(f.Path, DeprecatedSecretsPath)
 }
 
 // takes reports whether Type.Secrets contains a secret with this name.

@@ -21,6 +21,7 @@ import (
 func (r *run) prepareContainer(spec renderer.Spec, config map[string]string, devices map[string]map[string]string) {
 	settings := spec.Container.Config()
 	delete(settings, renderer.SignalKey)
+	maps.DeleteFunc(settings, func(key, _ string) bool { return renderer.IsContainerKey(key) && spec.Config[key] != "" }) // set in config
 	maps.Copy(config, settings)
 	if r.lowLevel {
 		fromProfiles := ""
@@ -61,7 +62,7 @@ func createInstance(ctx context.Context, c *instance.Client, node string, post i
 
 // giveSecretsToUser makes the container's user the owner of the secret files, unless secrets_uid is set.
 func (r *run) giveSecretsToUser(ctx context.Context, instance string, files []renderer.File) error {
-	isSecret := func(f renderer.File) bool { return strings.HasPrefix(f.Path, renderer.SecretsPath) }
+	isSecret := renderer.IsUserSecret
 	if !r.image.container || r.want.App.SecretsUID != 0 || !slices.ContainsFunc(files, isSecret) {
 		return nil
 	}

@@ -105,13 +105,16 @@ func (d *destruction) warn(title, format string, args ...any) {
 }
 
 func (d *destruction) run(ctx context.Context) error {
+	if err := d.volumes.SettleCopies(ctx, d.app); err != nil { // comes first, because it refuses volumes in a newer format
+		return err
+	}
+	if err := d.volumes.RenameFormat0Snapshots(ctx, d.app); err != nil {
+		return err
+	}
 	for _, f := range d.app.Forwards {
 		if err := d.Incus.DeleteNetworkForward(ctx, f.Network, f.ListenAddress); err != nil && !errors.Is(err, incus.ErrNotFound) {
 			return fmt.Errorf("could not remove the endpoint %s: %w", f.ListenAddress, err)
 		}
-	}
-	if err := d.volumes.SettleCopies(ctx, d.app); err != nil {
-		return err
 	}
 	if err := d.resolveUpgrade(ctx); err != nil {
 		return err

@@ -95,6 +95,9 @@ func (e *Engine) apply(ctx context.Context, want plan.DesiredState, f plan.Facts
 		return Result{}, unchanged(nil, name, "read its instances", err)
 	}
 	result := Result{App: seen}
+	if err := seen.CheckTags(e.reader().Project()); err != nil {
+		return result, unchanged(inventory.ErrInvalidTag, name, "start the rollout", err)
+	}
 	if len(seen.Others) > 0 {
 		return result, unchanged(inventory.ErrExists, name, "start the rollout", fmt.Errorf("%s belongs to another resource that is also named %q. Rename or delete that resource, or choose another name", inventory.Joined(seen.Others), name))
 	}
@@ -116,6 +119,9 @@ func (e *Engine) apply(ctx context.Context, want plan.DesiredState, f plan.Facts
 		return result, err
 	}
 	r.logStart(ctx)
+	if err := e.migrate(ctx, seen, r.volumes); err != nil {
+		return result, r.stopped("convert what an earlier provider has stored", "", err)
+	}
 	err = noteUpstreamData(ctx, r, runBeforeExpiry(ctx, r))
 	result.Served = f.New && !r.createsApp()
 	result.Begun, result.Fingerprint, result.Version, result.Downtime = r.begun, r.image.fingerprint, r.image.version, r.downtime

@@ -57,7 +57,9 @@ func (c *contract) volumeSnapshots() {
 	remove := func(volume, snapshot string) error {
 		return c.done(c.Client.DeleteStoragePoolVolumeSnapshot(c.ctx, c.Pool, volume, snapshot))
 	}
-	c.must(remove(name, "first"))
+	c.must(c.done(c.Client.RenameStoragePoolVolumeSnapshot(c.ctx, c.Pool, name, "first", "renamed")))
+	equal(c, "snapshots after the rename", c.volumeSnapshotNames(name), []string{"renamed", "second"})
+	c.must(remove(name, "renamed"))
 	c.wants(remove(name, "first"), incus.ErrNotFound)
 	c.wants(restore(name, "first"), incus.ErrNotFound)
 	equal(c, "snapshots at the end", c.volumeSnapshotNames(name), []string{"second"})

@@ -252,6 +252,7 @@ func (s *Server) routes() *http.ServeMux {
 		"GET " + volumePattern + "/state":                     s.getVolumeState,
 		"GET " + volumePattern + "/snapshots":                 s.listVolumeSnapshots,
 		"POST " + volumePattern + "/snapshots":                s.postVolumeSnapshot,
+		"POST " + volumePattern + "/snapshots/{snapshot}":     s.renameVolumeSnapshot,
 		"GET " + volumePattern + "/snapshots/{snapshot}":      s.getVolumeSnapshot,
 		"PATCH " + volumePattern + "/snapshots/{snapshot}":    s.patchVolumeSnapshot,
 		"DELETE " + volumePattern + "/snapshots/{snapshot}":   s.deleteVolumeSnapshot,

@@ -64,4 +64,5 @@ func (d *DataSource) Schema(_ context.Context, _ datasource.SchemaRequest, resp 
 			},
 		},
 	}
+	addDeprecatedData(resp.Schema.Attributes)
 }

@@ -10,6 +10,7 @@ import (
 
 type model struct {
 	workload.Common
+	deprecatedModel
 
 	// Arguments that only the user sets.
 	Count        types.String  `tfsdk:"replicas"`
@@ -43,6 +44,7 @@ func (m *model) SetReplicas(all map[string]replica.Model) {
 	if m.Instances = types.MapUnknown(replica.Type); all != nil {
 		m.Instances = replica.Value(all)
 	}
+	m.Members = m.Instances
 }
 
 // Settle implements workload.Model.

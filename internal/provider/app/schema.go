@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/schema/validator"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
+	domain "github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
@@ -110,7 +111,9 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			NestedObject:        schema.NestedAttributeObject{Attributes: replica.Attributes()},
 		},
 	})
+	addDeprecated(attributes)
 	resp.Schema = schema.Schema{
+		Version:             domain.Format,
 		MarkdownDescription: "Manages an App: a long-lived workload on Incus instances. Failed updates are rolled back.",
 		Attributes:          attributes,
 	}

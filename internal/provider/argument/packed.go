@@ -11,17 +11,20 @@ import (
 	"io"
 	"math/big"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/hashicorp/terraform-plugin-framework/tfsdk"
 	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
 	"github.com/hashicorp/terraform-plugin-go/tftypes"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
 // The configuration is stored on the instances, so that an import can restore it. The attributes that are set are encoded with their
 // types, in the JSON format of Terraform's protocol, and then compressed.
 
-// packedFormat is the prefix of packed arguments. It names the version of the format.
+// packedFormat is the prefix of packed arguments. It names the app.Format that last changed them; format 0 has the same prefix.
 const packedFormat = "1:"
 
 // packedLimit is the maximum length of packed arguments. They are part of the instance's configuration, which Incus sends with every list
@@ -119,6 +122,9 @@ func plain(v tftypes.Value) (any, error) {
 // Unpack decodes the result of Pack into resource attributes. It returns an error if they don't match the schema, for example because
 // another version of the provider wrote them.
 func Unpack(text string, resource tftypes.Object) (map[string]tftypes.Value, error) {
+	if err := CheckPacked(text); err != nil {
+		return nil, err
+	}
 	encoded, ok := strings.CutPrefix(text, packedFormat)
 	if !ok {
 		return nil, fmt.Errorf("unknown format %.2q", text)
@@ -148,6 +154,13 @@ func Unpack(text string, resource tftypes.Object) (map[string]tftypes.Value, err
 	}
 	all := map[string]tftypes.Value{}
 	return all, fitted.As(&all)
+}
+
+// CheckPacked returns app.ErrNewerFormat if a newer provider has packed the arguments.
+func CheckPacked(text string) error {
+	prefix, _, _ := strings.Cut(text, ":")
+	format, _ := strconv.Atoi(prefix) // Unpack refuses other texts
+	return app.CheckFormat("the arguments", format)
 }
 
 // Restore sets state to the arguments that Pack stored in text. It returns false if text is empty or can't be read.

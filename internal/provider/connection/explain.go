@@ -9,10 +9,12 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
@@ -26,6 +28,9 @@ func (c *Connection) Diagnose(ctx context.Context, attempted string, err error) 
 	if errors.Is(err, inventory.ErrOffline) {
 		return offline(attempted, err)
 	}
+	if errors.Is(err, app.ErrNewerFormat) {
+		return TooOld(attempted, err)
+	}
 	summary, explained, ok := c.Explain(ctx, err)
 	if !ok {
 		text := fmt.Sprintf("Could not %s: %s.", attempted, err)
@@ -35,6 +40,12 @@ func (c *Connection) Diagnose(ctx context.Context, attempted string, err error) 
 		return diag.NewErrorDiagnostic("Incus request failed", text)
 	}
 	return diag.NewErrorDiagnostic(summary, fmt.Sprintf("Could not %s: %s.\n\n%s", attempted, Answer(err), explained))
+}
+
+// TooOld returns the diagnostic for app.ErrNewerFormat.
+func TooOld(attempted string, err error) diag.Diagnostic {
+	cause := strings.Replace(err.Error(), app.ErrNewerFormat.Error()+": ", "", 1)
+	return diag.NewErrorDiagnostic("Provider is too old", fmt.Sprintf("Could not %s: %s.", attempted, cause))
 }
 
 func offline(attempted string, err error) diag.Diagnostic {

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/schema/validator"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 )
@@ -85,6 +86,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 		"status":     schema.StringAttribute{Computed: true, MarkdownDescription: "`running`, or a [problem](../guides/updates.md#drift) such as `stopped`."},
 	})
 	resp.Schema = schema.Schema{
+		Version:             app.Format,
 		MarkdownDescription: "Manages an Incus instance (container or virtual machine) that keeps its name across updates. Failed updates are rolled back.",
 		Attributes:          attributes,
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
@@ -17,8 +18,10 @@ import (
 
 // titled lists the errors whose message becomes the title of the diagnostic. The first match wins.
 var titled = []error{
+	app.ErrNewerFormat,
 	rollout.ErrRollbackFailed, rollout.ErrRolledBack, rollout.ErrGate, rollout.ErrSettle, lease.ErrHeld, inventory.ErrExists,
-	rollout.ErrStale, rollout.ErrImage, rollout.ErrUpstream, inventory.ErrRefused, inventory.ErrOffline, rollout.ErrToken,
+	rollout.ErrStale, rollout.ErrImage, rollout.ErrUpstream, inventory.ErrRefused, inventory.ErrOffline,
+	inventory.ErrInvalidTag, rollout.ErrToken,
 }
 
 // advices holds the default advice for each error, used if rollout.Failure.Advice is empty.
@@ -86,7 +89,9 @@ func headline(f *rollout.Failure) string {
 	return "could not " + f.Doing
 }
 
-var titlePrefixes = strings.NewReplacer(inventory.ErrRefused.Error()+": ", "", inventory.ErrExists.Error()+": ", "")
+var titlePrefixes = strings.NewReplacer(
+	inventory.ErrRefused.Error()+": ", "", inventory.ErrExists.Error()+": ", "", inventory.ErrInvalidTag.Error()+": ", "", app.ErrNewerFormat.Error()+": ", "",
+)
 
 // Cause returns the text of an error for a diagnostic. It omits prefixes that only repeat the title, such as "change refused: ".
 func Cause(err error) string { return sentence.End(titlePrefixes.Replace(err.Error())) }

@@ -22,6 +22,7 @@ func PlanAttribute() schema.Attribute {
 			"to":       schema.StringAttribute{Computed: true, MarkdownDescription: "Version after the change. Null if unknown."},
 			"strategy": schema.StringAttribute{Computed: true, MarkdownDescription: "[Update strategy](../guides/updates.md), such as `blue-green`."},
 			"downtime": schema.StringAttribute{Computed: true, MarkdownDescription: "Expected downtime, such as `up to 5m`. Null if none."},
+			"steps":    stepsAttribute,
 		},
 	}
 }
@@ -32,12 +33,13 @@ type planModel struct {
 	To       types.String `tfsdk:"to"`
 	Strategy types.String `tfsdk:"strategy"`
 	Downtime types.String `tfsdk:"downtime"`
+	Steps    types.List   `tfsdk:"steps"`
 }
 
 // PlanType is the type of rollout_plan.
 var PlanType = types.ObjectType{AttrTypes: map[string]attr.Type{
 	"change": types.StringType, "from": types.StringType, "to": types.StringType, "strategy": types.StringType,
-	"downtime": types.StringType,
+	"downtime": types.StringType, "steps": types.ListType{ElemType: types.StringType},
 }}
 
 // Plan converts p to the Terraform value of rollout_plan. Set fresh if the plan creates the workload.
@@ -48,7 +50,7 @@ func Plan(p plan.Plan, fresh bool) types.Object {
 	}
 	value, diags := types.ObjectValueFrom(context.Background(), PlanType.AttrTypes, planModel{
 		Change: types.StringValue(change), From: Text(p.From), To: Text(p.To),
-		Strategy: types.StringValue(strategy), Downtime: Text(p.Downtime),
+		Strategy: types.StringValue(strategy), Downtime: Text(p.Downtime), Steps: steps(p),
 	})
 	if diags.HasError() {
 		return types.ObjectUnknown(PlanType.AttrTypes)

@@ -6,6 +6,8 @@ import (
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
@@ -25,19 +27,45 @@ type PrivateSetter interface {
 }
 
 // Remember saves the observed App in private state.
-func Remember(ctx context.Context, to PrivateSetter, o inventory.App) diag.Diagnostics {
-	text, err := json.Marshal(o)
+func Remember(ctx context.Context, to PrivateSetter, a inventory.App) diag.Diagnostics {
+	return Save(ctx, to, observationKey, observationOf(a))
+}
+
+// Recall loads the App that Remember saved, and reports whether there was one. One that can't be decoded is a warning, because the next
+// refresh replaces it.
+func Recall(ctx context.Context, from Private) (a inventory.App, kept bool, diags diag.Diagnostics) {
+	var o anyObservation
+	if kept, diags = Load(ctx, from, observationKey, &o); !kept {
+		return inventory.App{}, false, diags
+	}
+	return o.current().app(), true, diags
+}
+
+// Save writes a value to private state. Its JSON must have app.Format in the field "format".
+func Save(ctx context.Context, to PrivateSetter, key string, value any) diag.Diagnostics {
+	text, err := json.Marshal(value)
 	if err != nil {
 		return diag.Diagnostics{diag.NewErrorDiagnostic("Could not write private state", err.Error()+". Please report this as a bug.")}
 	}
-	return to.SetKey(ctx, observationKey, text)
+	return to.SetKey(ctx, key, text)
 }
 
-// Recall loads the App that Remember saved, and reports whether there was one.
-func Recall(ctx context.Context, from Private) (o inventory.App, kept bool, diags diag.Diagnostics) {
-	text, diags := from.GetKey(ctx, observationKey)
+// Load reads what Save has written, and reports whether it could. It refuses a newer format.
+func Load(ctx context.Context, from Private, key string, into any) (bool, diag.Diagnostics) {
+	text, diags := from.GetKey(ctx, key)
 	if diags.HasError() || len(text) == 0 {
-		return inventory.App{}, false, diags
+		return false, diags
 	}
-	return o, json.Unmarshal(text, &o) == nil, diags
+	var header struct{ Format int }
+	err := json.Unmarshal(text, &header)
+	if newer := app.CheckFormat("the private state of this resource", header.Format); newer != nil {
+		return false, append(diags, connection.TooOld("read the state", newer))
+	}
+	if err == nil {
+		err = json.Unmarshal(text, into)
+	}
+	if err != nil {
+		diags.AddWarning("Could not read private state", "The provider ignores a part of the state that it can't decode: "+err.Error()+".")
+	}
+	return err == nil, diags
 }

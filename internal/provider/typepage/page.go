@@ -79,6 +79,9 @@ func Page(t renderer.Type, reloads bool, example string) string {
 func writeTable(b *strings.Builder, params []renderer.Param) {
 	b.WriteString("| name | type | default | description |\n| --- | --- | --- | --- |\n")
 	for _, p := range params {
+		if p.Deprecated != "" {
+			p.Description += " **Deprecated.** " + p.Deprecated
+		}
 		fmt.Fprintf(b, "| `%s` | %s | %s | %s |\n", p.Name, kindWord(p), defaultWord(p), strings.ReplaceAll(p.Description, "|", "\\|"))
 	}
 }

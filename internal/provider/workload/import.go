@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/identity"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
@@ -25,6 +26,9 @@ func (r *Resource) FindImport(ctx context.Context, req resource.ImportStateReque
 		return now, false
 	}
 	now, err := r.Connection.Engine.Observe(ctx, name, inventory.App{})
+	if err == nil {
+		err = argument.CheckPacked(now.Arguments())
+	}
 	if err != nil {
 		r.ImportFailed(ctx, name, err, resp)
 	}

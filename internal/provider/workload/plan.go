@@ -153,6 +153,7 @@ func (p *Planning) fill(next Model) {
 	if p.rendered = d.Render(); p.rendered == nil {
 		return
 	}
+	plan.Recognize(p.seen, p.rendered)
 	if w.Fingerprint = p.pinned(); w.Fingerprint != "" {
 		c.ImageFingerprint = types.StringValue(w.Fingerprint)
 	}

@@ -48,11 +48,18 @@ func (r *Resource) Read(ctx context.Context, req resource.ReadRequest, resp *res
 	before, diags := r.recall(ctx, req.Private, state, d)
 	resp.Diagnostics.Append(diags...)
 	takeover, diags := recallTakeover(ctx, req.Private)
-	resp.Diagnostics.Append(diags...)
+	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
+		return
+	}
 	now, err := r.observe(ctx, name, d, takeover, before)
 	if err != nil {
 		resp.Diagnostics.Append(r.Connection.Diagnose(ctx, fmt.Sprintf("refresh %s %q", r.noun, name), err))
 		return
+	}
+	if err := now.CheckTags(r.Connection.Project); err != nil {
+		// An error would also stop `terraform destroy`, which refreshes and plans first.
+		resp.Diagnostics.AddWarning("Invalid tag", fmt.Sprintf("%s %q: %s\n\nUntil then, the %s can be destroyed, but an apply that updates it fails.",
+			r.Noun, name, outcome.Cause(err), r.noun))
 	}
 	if now.Empty() && len(now.Hidden) == 0 {
 		if takeover.Moved {

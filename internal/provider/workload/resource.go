@@ -63,6 +63,8 @@ func (r *Resource) IdentitySchema(_ context.Context, _ resource.IdentitySchemaRe
 func (r *Resource) ValidateConfig(ctx context.Context, req resource.ValidateConfigRequest, resp *resource.ValidateConfigResponse) {
 	config := r.kind.NewModel()
 	if resp.Diagnostics.Append(req.Config.Get(ctx, config)...); !resp.Diagnostics.HasError() {
-		resp.Diagnostics.Append(r.kind.Written(ctx, config).Diagnostics()...)
+		d := r.kind.Written(ctx, config)
+		resp.Diagnostics.Append(d.Diagnostics()...)
+		resp.Diagnostics.Append(warnOfDeprecated(req.Config, d)...)
 	}
 }

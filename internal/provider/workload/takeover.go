@@ -2,12 +2,12 @@ package workload
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 	"strings"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
@@ -23,24 +23,23 @@ type Takeover struct {
 
 const takeoverKey = "takeover"
 
+// storedTakeover is a Takeover in private state.
+type storedTakeover struct {
+	Format int `json:"format"`
+	Takeover
+}
+
 func recallTakeover(ctx context.Context, from outcome.Private) (Takeover, diag.Diagnostics) {
-	text, diags := from.GetKey(ctx, takeoverKey)
-	var t Takeover
-	if len(text) > 0 {
-		if err := json.Unmarshal(text, &t); err != nil {
-			diags.AddError("Could not read private state", err.Error()+". Please report this as a bug.")
-		}
+	var t storedTakeover
+	if kept, diags := outcome.Load(ctx, from, takeoverKey, &t); kept || len(diags) > 0 {
+		return t.Takeover, diags
 	}
-	return t, diags
+	return recallFormat0Takeover(ctx, from)
 }
 
 // Remember stores t in private state.
 func (t Takeover) Remember(ctx context.Context, to outcome.PrivateSetter) diag.Diagnostics {
-	text, err := json.Marshal(t)
-	if err != nil {
-		return diag.Diagnostics{diag.NewErrorDiagnostic("Could not store the import", err.Error()+". Please report this as a bug.")}
-	}
-	return to.SetKey(ctx, takeoverKey, text)
+	return outcome.Save(ctx, to, takeoverKey, storedTakeover{app.Format, t})
 }
 
 // madeFrom reports whether an image reference may refer to the instance's image. If the image was deleted, it accepts any reference.

@@ -47,6 +47,7 @@ func (Renderer) Type() renderer.Type {
 				"`bind` lines, except for loopback addresses, sockets and UDP. Set `health` if a `bind` address exists only on some instances, because the default check fails on the others."},
 			{Name: "stats_port", Kind: renderer.Port, Description: "Port of HAProxy's statistics page. Disabled by default."},
 			{Name: "ipv6", Kind: renderer.Bool, Default: true, Description: "Whether `frontends` and `stats_port` also listen on IPv6. Set it to `false` if the server's kernel has IPv6 disabled."},
+			configPathParam,
 		},
 	}
 }
@@ -54,8 +55,8 @@ func (Renderer) Type() renderer.Type {
 // Desired implements renderer.Renderer.
 func (Renderer) Desired(a renderer.App, id app.Identity) (renderer.Spec, error) {
 	spec := renderer.Base(a, id)
-	spec.Container = a.Container.Or(renderer.Container{Command: []string{"haproxy", "-W", "-db", "-f", configPath}, StopSignal: "SIGUSR1"})
-	if err := spec.AddInPlaceFiles(renderer.File{Path: configPath, Content: configuration(a)}); err != nil {
+	spec.Container = a.Container.Or(renderer.Container{Command: []string{"haproxy", "-W", "-db", "-f", pathOf(a)}, StopSignal: "SIGUSR1"})
+	if err := spec.AddInPlaceFiles(renderer.File{Path: pathOf(a), Content: configuration(a)}); err != nil {
 		return renderer.Spec{}, err
 	}
 	if a.Floating != nil {
@@ -100,7 +101,7 @@ func (Renderer) Healthy(ctx context.Context, look renderer.Look, a renderer.App,
 	if err == nil {
 		return nil
 	}
-	return explain(ctx, look, t, err)
+	return explain(ctx, look, t, pathOf(a), err)
 }
 
 func probe(ctx context.Context, look renderer.Look, a renderer.App, t renderer.Target) error {
@@ -120,8 +121,8 @@ func probe(ctx context.Context, look renderer.Look, a renderer.App, t renderer.T
 }
 
 // explain adds haproxy's error to a failed health check if haproxy rejects its configuration.
-func explain(ctx context.Context, look renderer.Look, t renderer.Target, probed error) error {
-	err := look.Exec(ctx, t, renderer.ExecProbe{Command: check(configPath)})
+func explain(ctx context.Context, look renderer.Look, t renderer.Target, path string, probed error) error {
+	err := look.Exec(ctx, t, renderer.ExecProbe{Command: check(path)})
 	switch {
 	case err == nil:
 		return probed

@@ -76,6 +76,9 @@ func blocks(name string, names []string) bool {
 
 func (s site) readInventory(ctx context.Context) ([]string, error) {
 	result, err := s.exec(ctx, []string{"cat", inventoryPath})
+	if err == nil && result.ExitCode != 0 {
+		result, err = s.exec(ctx, []string{"cat", format0InventoryPath})
+	}
 	if err != nil {
 		return nil, fmt.Errorf("could not read %s: %w", inventoryPath, err)
 	}

@@ -9,31 +9,31 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 )
 
-// App describes one App as it is on the server. The fields with JSON names are also kept in Terraform's state.
+// App describes one App as it is on the server. Package outcome keeps a part of it in Terraform's private state.
 type App struct {
-	Name string `json:"app"`
+	Name string
 	// Type is the App type that the instances must have. If it is empty, any type matches.
-	Type     string              `json:"type,omitempty"`
-	Replicas map[string]*Replica `json:"replicas"`
+	Type     string
+	Replicas map[string]*Replica
 	// Nodes maps each cluster node to its status. It is empty on a standalone server.
-	Nodes map[string]string `json:"nodes,omitempty"`
+	Nodes map[string]string
 	// Groups are the cluster groups of each node; nil if unknown.
-	Groups map[string][]string `json:"groups,omitempty"`
+	Groups map[string][]string
 	// Forwards are the App's endpoints.
-	Forwards []Forward `json:"forwards,omitempty"`
+	Forwards []Forward
 	// Pools are the storage pools of the App's volumes. They are set only if no instances are left.
-	Pools []string `json:"pools,omitempty"`
+	Pools []string
 	// Hidden contains the names of instances that may belong to the App. Their nodes are offline, so the server doesn't show their tags.
-	Hidden []string `json:"hidden,omitempty"`
+	Hidden []string
 
 	// Presumed reports whether the data comes from Terraform's state instead of the server.
-	Presumed bool `json:"-"`
+	Presumed bool
 	// Taken contains names that fit this App's naming scheme, but are in use by unrelated instances.
-	Taken map[string]bool `json:"-"`
+	Taken map[string]bool
 	// Others lists the instances that have this App's name in their tags, but a different App type.
-	Others []string `json:"-"`
+	Others []string
 	// Network is the managed network of the App's instances; empty if unknown.
-	Network string `json:"-"`
+	Network string
 
 	emptyProject bool     // the server listed no instances at all
 	hiddenOn     []string // nodes of the hidden instances

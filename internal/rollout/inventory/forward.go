@@ -13,10 +13,10 @@ import (
 
 // Forward is an endpoint on the server: a network forward from an address to an instance.
 type Forward struct {
-	Network       string     `json:"network"`
-	ListenAddress string     `json:"listen_address"`
-	Ports         []app.Port `json:"ports"`
-	Target        string     `json:"target"` // address; empty if the ports have different targets
+	Network       string
+	ListenAddress string
+	Ports         []app.Port
+	Target        string // address; empty if the ports have different targets
 }
 
 // Forwards lists the endpoints of an App on a network.
@@ -38,7 +38,13 @@ func (r Reader) RawForwards(ctx context.Context, network, name string) ([]incus.
 	if err != nil {
 		return nil, fmt.Errorf("could not list the forwards of network %q: %w", network, err)
 	}
-	return slices.DeleteFunc(list, func(raw incus.NetworkForward) bool { return !r.Owns(raw, name) }), nil
+	list = slices.DeleteFunc(list, func(raw incus.NetworkForward) bool { return !r.Owns(raw, name) })
+	for _, raw := range list {
+		if err := app.CheckFormatTag("the endpoint "+raw.ListenAddress, raw.Config); err != nil {
+			return nil, err
+		}
+	}
+	return list, nil
 }
 
 // Owns reports whether a forward is an endpoint of an App. It also compares the project, because Apps of different projects may have the

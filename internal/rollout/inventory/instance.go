@@ -12,46 +12,50 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// Instance is one instance of an App. The fields with JSON names are also kept in Terraform's state.
+// Instance is one instance of an App. Package outcome keeps a part of it in Terraform's private state.
 type Instance struct {
-	Name        string   `json:"name"`
-	Node        string   `json:"node"`
-	Tags        app.Tags `json:"tags"`
-	Running     bool     `json:"running"`
-	Frozen      bool     `json:"frozen,omitempty"`
-	Unreachable bool     `json:"unreachable,omitempty"`
-	IPv4        string   `json:"ipv4,omitempty"`
-	IPv6        string   `json:"ipv6,omitempty"`
+	Name        string
+	Node        string
+	Tags        app.Tags
+	Running     bool
+	Frozen      bool
+	Unreachable bool
+	IPv4        string
+	IPv6        string
 	// Suspended reports whether the instance was stopped by a recreate update and hasn't run since; see Suspension.
-	Suspended bool `json:"suspended,omitempty"`
+	Suspended bool
 	// Mounts are the instance's custom volumes, by device.
-	Mounts map[string]Mount `json:"mounts,omitempty"`
+	Mounts map[string]Mount
 	// Devices are the instance's expanded devices: its own and those from its profiles.
-	Devices map[string]map[string]string `json:"devices,omitempty"`
+	Devices map[string]map[string]string
 	// Defaults are the devices that the instance's profiles define. They are read only if OwnDevices contains more than volumes.
-	Defaults map[string]map[string]string `json:"defaults,omitempty"`
+	Defaults map[string]map[string]string
 	// Drift contains the names of settings that were changed outside Terraform.
-	Drift []string `json:"drift,omitempty"`
+	Drift []string
 	// Added contains the names of devices and configuration keys that were added outside Terraform. A new instance doesn't get them.
-	Added []string `json:"added,omitempty"`
+	Added []string
 	// Stale contains the names of upstreams whose replicas have changed since the instance was last updated.
-	Stale []string `json:"stale,omitempty"`
+	Stale []string
 
+	// Invalid contains the tags that were changed outside Terraform. Tags has the values that repair them.
+	Invalid []app.InvalidTag
+	// Format0 reports whether the server still has the instance's tags in format 0. All other fields have the present format.
+	Format0 bool
 	// Config is the instance's own configuration, without keys from profiles. Changes made by a suspension are left out; see Given.
-	Config      map[string]string `json:"-"`
-	Description string            `json:"-"`
+	Config      map[string]string
+	Description string
 	// OwnDevices are the instance's devices that don't come from profiles.
-	OwnDevices map[string]map[string]string          `json:"-"`
-	Profiles   []string                              `json:"-"`
-	NICs       map[string]incus.InstanceStateNetwork `json:"-"`
-	Status     string                                `json:"-"`
-	VM         bool                                  `json:"-"`
+	OwnDevices map[string]map[string]string
+	Profiles   []string
+	NICs       map[string]incus.InstanceStateNetwork
+	Status     string
+	VM         bool
 	// CloudInit reports whether the instance or its profiles have configuration for cloud-init.
-	CloudInit bool `json:"-"`
+	CloudInit bool
 	// Agent reports whether the agent of a virtual machine responds. It is also true if security.agent.metrics keeps Incus from asking.
-	Agent bool `json:"-"`
+	Agent bool
 	// RestartsPaused reports whether the provider has turned off automatic restarts to stop the instance. Config doesn't show this.
-	RestartsPaused bool `json:"-"`
+	RestartsPaused bool
 }
 
 // newInstance converts an Incus instance to an Instance. On a standalone server, Node is the server's name.
@@ -65,6 +69,7 @@ func newInstance(raw *incus.Instance, tags app.Tags, server *incus.Server) *Inst
 	if i.Suspended {
 		i.OwnDevices = withDetachedVolumes(raw, i.OwnDevices)
 	}
+	i.Invalid, i.Format0 = invalidTags(raw), app.IsFormat0(raw.Config)
 	if i.Node == "none" || i.Node == "" {
 		i.Node = server.Environment.ServerName
 	}
@@ -164,10 +169,10 @@ func (i *Instance) Describe() string {
 // Replica groups a replica's instances by role: active, candidate, and retired (replaced, but not yet deleted).
 type Replica struct {
 	// Offline says why the replica can't be changed, such as "node n1 is offline". It is empty if the node is available.
-	Offline   string      `json:"offline,omitempty"`
-	Active    *Instance   `json:"active,omitempty"`
-	Candidate *Instance   `json:"candidate,omitempty"`
-	Retired   []*Instance `json:"retired,omitempty"`
+	Offline   string
+	Active    *Instance
+	Candidate *Instance
+	Retired   []*Instance
 }
 
 // Instances returns all of a replica's instances, sorted by generation.

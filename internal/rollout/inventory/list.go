@@ -97,7 +97,7 @@ func (r Reader) list(ctx context.Context, filter incus.InstancesFilter) (List, e
 func (l List) App(name string) (App, error) {
 	a := App{Name: name, Replicas: map[string]*Replica{}, Taken: map[string]bool{}, emptyProject: len(l.instances) == 0}
 	prefix := name + "-"
-	byReplica := map[string][]*Instance{}
+	var instances []*Instance
 	for n := range l.instances {
 		raw := &l.instances[n]
 		if raw.Name != name && !strings.HasPrefix(raw.Name, prefix) {
@@ -113,16 +113,14 @@ func (l List) App(name string) (App, error) {
 			continue
 		}
 		if err != nil {
-			return a, fmt.Errorf("could not read the provider's metadata on instance %q: %w. Correct this key with `incus config set`", raw.Name, err)
+			return a, err
 		}
 		if a.Network == "" {
 			a.Network = ManagedNetwork(raw.ExpandedDevices)
 		}
-		byReplica[tags.Replica] = append(byReplica[tags.Replica], newInstance(raw, tags, l.server))
+		instances = append(instances, newInstance(raw, tags, l.server))
 	}
-	for key, instances := range byReplica {
-		a.Replicas[key] = Arrange(instances)
-	}
+	a.arrange(instances)
 	return a, nil
 }
 

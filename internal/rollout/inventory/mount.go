@@ -8,9 +8,9 @@ import (
 
 // Mount is a custom volume of an instance.
 type Mount struct {
-	Volume string `json:"volume"` // name of the Incus volume
-	Pool   string `json:"pool"`
-	Local  bool   `json:"local,omitempty"` // the pool is local to the instance's node
+	Volume string // name of the Incus volume
+	Pool   string
+	Local  bool // the pool is local to the instance's node
 }
 
 // Place is the location of a volume. Volumes with the same name in different places are different volumes.

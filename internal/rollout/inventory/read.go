@@ -55,6 +55,7 @@ func (r Reader) Read(ctx context.Context, name string, prior App) (App, error) {
 	if err != nil {
 		return a, err
 	}
+	a.recallTags(prior)
 	a.Keep(prior.Type)
 	if a.emptyProject {
 		// Check that the project exists: Incus also returns an empty instance list for a missing project.

@@ -44,7 +44,7 @@ func withDetachedVolumes(raw *incus.Instance, devices map[string]map[string]stri
 
 // SuspensionOf returns the Suspension saved in an instance's tags, and whether there is one.
 func SuspensionOf(raw *incus.Instance) (s Suspension, there bool, err error) {
-	text, there := raw.Config[app.KeyHeld]
+	text, there := app.Current(raw.Config)[app.KeyHeld]
 	if !there {
 		return Suspension{}, false, nil
 	}
@@ -90,7 +90,7 @@ func HardwareAddresses(config map[string]string) map[string]string {
 // Given returns an instance's configuration as it was before the provider stopped and suspended it. If BootKey was changed after the
 // suspension, the new value is kept. So is CloudInitKey, which a project may forbid to change.
 func Given(raw *incus.Instance) map[string]string {
-	config := Patched(raw.Config, ResumeRestarts(raw.Config))
+	config := Patched(app.Current(raw.Config), ResumeRestarts(raw.Config))
 	s, there, err := SuspensionOf(raw)
 	if !there || err != nil {
 		return config

@@ -83,6 +83,7 @@ func (c chain) profile(t term) incus.Profile {
 		Name: c.name(t.Number), Description: "homelabops: lock of an App",
 		Config: map[string]string{
 			keyHolder: t.Holder, keyAcquired: stamp(t.Acquired), keyExpires: stamp(t.Expires), keyReleased: strconv.FormatBool(t.Released),
+			app.KeyFormat: app.FormatTag,
 		},
 	}
 }
@@ -109,6 +110,9 @@ func (c chain) read(ctx context.Context) (terms, time.Time, error) {
 		number, err := strconv.ParseInt(digits, 10, 64)
 		if !ours || err != nil || number < 1 || c.name(number) != p.Name { // skips names like lease-web-07, which no run creates
 			continue
+		}
+		if err := app.CheckFormatTag("the lock "+p.Name, p.Config); err != nil {
+			return nil, now, err
 		}
 		t := term{Number: number, Holder: p.Config[keyHolder], Released: p.Config[keyReleased] == "true"}
 		t.Acquired, _ = time.Parse(time.RFC3339, p.Config[keyAcquired])

@@ -19,7 +19,8 @@ type Previous struct {
 	Image        string   // previous image reference
 	Parts        []string // changed settings that need a new instance
 
-	spec renderer.Spec
+	spec     renderer.Spec
+	variants [3]Rendered // the replica with the hashes Cold, Upgraded and Reconfigured
 }
 
 // addPrevious sets Previous on each replica. It does nothing if the previous App can't be rendered any more.
@@ -46,7 +47,7 @@ func addPrevious(r renderer.Renderer, s DesiredState, rendered map[string]Render
 		now.Previous = &Previous{
 			Cold: was.Cold, Upgraded: all[1][key].Cold, Reconfigured: all[2][key].Cold,
 			Image: before.App.Image, Parts: changedParts(all[1][key].Spec, now.Spec),
-			spec: was.Spec,
+			spec: was.Spec, variants: [3]Rendered{was, all[1][key], all[2][key]},
 		}
 		rendered[key] = now
 	}

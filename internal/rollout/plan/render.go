@@ -20,6 +20,8 @@ type Rendered struct {
 	Previous *Previous
 
 	identity map[string]string // see IdentityConfig
+	kind     renderer.Renderer
+	app      renderer.App // with the overrides of the replica
 }
 
 // Render renders all replicas. The hashes don't depend on an instance's name, node or generation.
@@ -46,7 +48,10 @@ func Render(r renderer.Renderer, s DesiredState) (map[string]Rendered, error) {
 			spec.InPlace.Binding = renderer.BindingOf(a)
 		}
 		// The hash leaves out the version, which may be unknown until the image has been read.
-		all[replica.Key] = Rendered{Replica: replica, Spec: spec, Cold: spec.ColdHash(s.App.Image, ""), InPlace: spec.InPlaceHash(), identity: IdentityConfig(r, app.Identity{})}
+		all[replica.Key] = Rendered{
+			Replica: replica, Spec: spec, Cold: spec.ColdHash(s.App.Image, ""), InPlace: spec.InPlaceHash(),
+			identity: IdentityConfig(r, app.Identity{}), kind: r, app: a,
+		}
 	}
 	addPrevious(r, s, all)
 	return all, nil
@@ -68,6 +73,7 @@ func IdentityConfig(r renderer.Renderer, id app.Identity) map[string]string {
 
 // FindDrift records changes made outside Terraform in the Drift and Added fields of each active or candidate instance.
 func FindDrift(a inventory.App, rendered map[string]Rendered) {
+	Recognize(a, rendered)
 	for key, replica := range a.Replicas {
 		want, wanted := rendered[key]
 		if !wanted {
@@ -80,6 +86,9 @@ func FindDrift(a inventory.App, rendered map[string]Rendered) {
 			i.Drift, i.Added = nil, nil
 			if i.Tags.Spec == want.Cold {
 				i.Drift, i.Added = drift(i, want.Spec), added(i, want)
+			}
+			for _, tag := range i.Invalid {
+				i.Drift = append(i.Drift, tag.Key)
 			}
 		}
 	}

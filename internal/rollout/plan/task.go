@@ -161,7 +161,10 @@ func keep(s DesiredState, want Rendered, class app.Class, r *inventory.Replica, 
 		t.InPlace = t.InPlace || len(now.Drift) > 0
 		because(Start, "not running")
 	}
-	if name := s.instanceName(class, t.Replica.Key, t.Generation, now); s.stableNames(class) && now.Name != name && (s.FixedName || !now.Running) {
+	// Names had a generation in format 0. A running instance keeps such a name, unless the plan has promised another to a new App.
+	name := s.instanceName(class, t.Replica.Key, t.Generation, now)
+	promised := len(s.Known) == 0 && s.Expect[t.Replica.Key] == name
+	if s.stableNames(class) && now.Name != name && (s.FixedName || !now.Running || promised) {
 		t.Instance = name
 		because(Start, "the instance is still named "+now.Name)
 	}

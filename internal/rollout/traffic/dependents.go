@@ -65,12 +65,12 @@ func (u *Upstreams) dependencies(ctx context.Context) (dependencies, error) {
 	latest := map[string]int{} // generation of the active instance, by App and replica
 	for n := range list {
 		raw := &list[n]
-		tags, ours, err := app.ParseTags(raw.Config)
+		tags, ours, _ := app.ParseTags(raw.Config) // Configure refuses a newer format
 		switch {
 		case raw.Unreachable():
 			d.hidden[raw.Name] = raw.Location
 			continue
-		case !ours || err != nil:
+		case !ours:
 			continue
 		}
 		d.add(raw, tags)

@@ -131,7 +131,7 @@ func (e *Endpoint) forward(address string, ports []app.Port) incus.NetworkForwar
 	f := incus.NetworkForward{
 		ListenAddress: app.CanonicalAddress(e.Want.ListenAddress),
 		Description:   fmt.Sprintf("endpoint of App %s", e.Before.Name),
-		Config:        map[string]string{app.KeyApp: e.Before.Name, app.KeyProject: e.Reader.Project()},
+		Config:        map[string]string{app.KeyApp: e.Before.Name, app.KeyProject: e.Reader.Project(), app.KeyFormat: app.FormatTag},
 	}
 	for _, port := range ports {
 		f.Ports = append(f.Ports, incus.NetworkForwardPort{

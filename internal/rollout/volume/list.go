@@ -49,6 +49,10 @@ func (s *Store) List(ctx context.Context) ([]Stored, error) {
 			if v.Config[app.KeyApp] != s.App {
 				continue
 			}
+			if err := app.CheckFormatTag("volume "+v.Name, v.Config); err != nil {
+				return nil, err
+			}
+			v.Config = app.Current(v.Config)
 			all = append(all, Stored{v, placeOf(pool.Name, v.Location)})
 		}
 	}

@@ -142,6 +142,9 @@ func (s *Set) provide(ctx context.Context, v Volume) error {
 	if !s.store.owns(have, v) {
 		return s.store.foreign()
 	}
+	if err := app.CheckFormatTag("it", have.Config); err != nil {
+		return err
+	}
 	if deleted, err := s.deleteLeftover(ctx, have, v); err != nil {
 		return err
 	} else if deleted {
@@ -155,6 +158,7 @@ func (s *Set) provide(ctx context.Context, v Volume) error {
 	if s.Current == nil && !s.store.perGeneration(v.Want) {
 		put, _ = withoutCopyTags(have) // a copy from an interrupted move becomes the replica's normal volume
 	}
+	put.Config = app.Current(put.Config)
 	maps.Copy(put.Config, s.tags(v))
 	larger, err := grows(v.Want, have)
 	if err != nil {
@@ -219,7 +223,7 @@ func (s *Set) Fill(ctx context.Context, instance string) error {
 
 // tags returns the configuration of a volume: its tags and its size.
 func (s *Set) tags(v Volume) map[string]string {
-	config := map[string]string{app.KeyApp: s.store.App, app.KeyVolume: v.Want.Name, app.KeyRetain: fmt.Sprint(!v.Want.Discard)}
+	config := map[string]string{app.KeyFormat: app.FormatTag, app.KeyApp: s.store.App, app.KeyVolume: v.Want.Name, app.KeyRetain: fmt.Sprint(!v.Want.Discard)}
 	if !v.Want.Shared {
 		config[app.KeyReplica] = s.Key
 	}
@@ -276,6 +280,8 @@ func (s *Set) Check(ctx context.Context, moves func(volume string) bool, leftove
 			continue
 		case err != nil:
 			return nil, fmt.Errorf("could not read volume %s in pool %s: %w", v.Name, v.Pool, err)
+		case app.CheckFormatTag(v.Name, have.Config) != nil:
+			return nil, app.CheckFormatTag("volume "+v.Name, have.Config)
 		case moves(v.Want.Name) && !leftovers:
 			err = s.store.occupied(have, v)
 		case !s.store.owns(have, v):

@@ -218,7 +218,7 @@ func (s *Store) eachMount(ctx context.Context, i *inventory.Instance, do func(at
 			continue
 		case err != nil:
 			return fmt.Errorf("could not read volume %s of %s: %w", mounted.Volume, i.Name, err)
-		case have.Config[app.KeyApp] != "" && (have.Config[app.KeyApp] != i.Tags.App || have.Config[app.KeyReplica] != i.Tags.Replica):
+		case have.Config[app.KeyApp] != "" && (have.Config[app.KeyApp] != i.Tags.App || app.Current(have.Config)[app.KeyReplica] != i.Tags.Replica):
 			continue // the volume belongs to another App, or all replicas share it
 		}
 		if err := do(at, device, mounted); err != nil {
@@ -297,7 +297,7 @@ func (s *Set) PruneSnapshots(ctx context.Context, keep, generation int) error {
 	err := s.deleteSnapshots(ctx, func(volume, snapshot string) bool {
 		switch {
 		case !updates.MatchString(snapshot):
-			return strings.HasPrefix(snapshot, s.store.foundPrefix())
+			return strings.HasPrefix(snapshot, s.store.foundPrefix()) || isFormat0(snapshot)
 		case strings.HasPrefix(snapshot+"-", app.WithGeneration(s.store.App, generation)+"-"), len(kept[volume]) >= keep:
 			return true
 		}

@@ -35,6 +35,7 @@ type Incus interface {
 	GetStoragePoolVolumeSnapshots(ctx context.Context, pool, volume string) ([]incus.StorageVolumeSnapshot, error)
 	CreateStoragePoolVolumeSnapshot(ctx context.Context, pool, volume, name string) (incus.Operation, error)
 	KeepStoragePoolVolumeSnapshot(ctx context.Context, pool, volume, name string) error
+	RenameStoragePoolVolumeSnapshot(ctx context.Context, pool, volume, snapshot, name string) (incus.Operation, error)
 	RestoreStoragePoolVolumeSnapshot(ctx context.Context, pool, volume, snapshot string) error
 	DeleteStoragePoolVolumeSnapshot(ctx context.Context, pool, volume, snapshot string) (incus.Operation, error)
 }

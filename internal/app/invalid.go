@@ -1,0 +1,54 @@
+package app
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+)
+
+// InvalidTag is a tag of an instance that was changed outside Terraform.
+type InvalidTag struct {
+	Key, Value string
+	Right      string // the value that repairs the tag; empty if the tag must be removed
+}
+
+// Explain names the tag, its value, and the command that repairs it.
+func (t InvalidTag) Explain(project, instance string) string {
+	command := fmt.Sprintf("incus config unset %s %s", instance, t.Key)
+	if t.Right != "" {
+		command = fmt.Sprintf("incus config set %s %s=%s", instance, t.Key, t.Right)
+	}
+	return fmt.Sprintf("%s of instance %s is %q, which the provider did not write. To repair it, run `%s --project %s`",
+		t.Key, instance, t.Value, command, project)
+}
+
+// InvalidTags returns the tags of an instance that can't be parsed.
+func InvalidTags(config map[string]string) []InvalidTag {
+	config = Current(config)
+	var all []InvalidTag
+	check := func(key string, valid bool, right string) {
+		if !valid {
+			all = append(all, InvalidTag{key, config[key], right})
+		}
+	}
+	born := IdentityOf(config)
+	check(KeyFormat, config[KeyFormat] == "" || isCount(config[KeyFormat]), "")
+	check(KeyReplica, config[KeyReplica] != "", cmp.Or(born.Replica, "0"))
+	check(KeyGeneration, isCount(config[KeyGeneration]), strconv.Itoa(born.Generation))
+	// A candidate would be deleted, and its data restored. Active is the choice that loses nothing.
+	check(KeyPhase, config[KeyPhase] == string(Candidate) || config[KeyPhase] == string(Active), string(Active))
+	check(KeyTerm, config[KeyTerm] == "" || isCount(config[KeyTerm]), "")
+	return all
+}
+
+func isCount(text string) bool {
+	n, err := strconv.Atoi(text)
+	return err == nil && n >= 0
+}
+
+// IdentityOf returns the replica and the generation from an instance's environment. They are empty for an imported instance.
+func IdentityOf(config map[string]string) Identity {
+	generation, _ := strconv.Atoi(config["environment.HOMELABOPS_GENERATION"])
+	replica := cmp.Or(config["environment.HOMELABOPS_REPLICA"], config["environment."+DeprecatedReplicaVariable])
+	return Identity{Replica: replica, Generation: max(generation, 0)}
+}

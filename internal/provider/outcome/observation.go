@@ -1,0 +1,144 @@
+package outcome
+
+import (
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+)
+
+// observation is an inventory.App as private state stores it. Its JSON names are part of app.Format.
+type observation struct {
+	Format   int                      `json:"format"`
+	App      string                   `json:"app"`
+	Type     string                   `json:"type,omitempty"`
+	Replicas map[string]storedReplica `json:"replicas"`
+	Nodes    map[string]string        `json:"nodes,omitempty"`
+	Groups   map[string][]string      `json:"groups,omitempty"`
+	Forwards []storedForward          `json:"forwards,omitempty"`
+	Pools    []string                 `json:"pools,omitempty"`
+	Hidden   []string                 `json:"hidden,omitempty"`
+}
+
+type storedReplica struct {
+	Offline   string            `json:"offline,omitempty"`
+	Active    *storedInstance   `json:"active,omitempty"`
+	Candidate *storedInstance   `json:"candidate,omitempty"`
+	Retired   []*storedInstance `json:"retired,omitempty"`
+}
+
+type storedInstance struct {
+	Name        string                       `json:"name"`
+	Node        string                       `json:"node"`
+	Tags        storedTags                   `json:"tags"`
+	Running     bool                         `json:"running"`
+	Frozen      bool                         `json:"frozen,omitempty"`
+	Unreachable bool                         `json:"unreachable,omitempty"`
+	IPv4        string                       `json:"ipv4,omitempty"`
+	IPv6        string                       `json:"ipv6,omitempty"`
+	Suspended   bool                         `json:"suspended,omitempty"`
+	Mounts      map[string]storedMount       `json:"mounts,omitempty"`
+	Devices     map[string]map[string]string `json:"devices,omitempty"`
+	Defaults    map[string]map[string]string `json:"defaults,omitempty"`
+	Drift       []string                     `json:"drift,omitempty"`
+	Added       []string                     `json:"added,omitempty"`
+	Stale       []string                     `json:"stale,omitempty"`
+}
+
+// storedTags, storedMount and storedPort have the fields of the types that they store, so the compiler reports a change of those.
+type storedTags struct {
+	App        string          `json:"App"`
+	Type       string          `json:"Type"`
+	Replica    string          `json:"Replica"`
+	Generation int             `json:"Generation"`
+	Image      string          `json:"Image"`
+	Version    string          `json:"Version"`
+	Spec       string          `json:"Spec"`
+	InPlace    string          `json:"InPlace"`
+	Phase      app.Phase       `json:"Phase"`
+	Term       int64           `json:"Term"`
+	Upgrade    app.UpgradeRole `json:"Upgrade,omitempty"`
+}
+
+type storedMount struct {
+	Volume string `json:"volume"`
+	Pool   string `json:"pool"`
+	Local  bool   `json:"local,omitempty"`
+}
+
+type storedPort struct {
+	Protocol string `json:"Protocol"`
+	Listen   int    `json:"Listen"`
+	Target   int    `json:"Target"`
+}
+
+type storedForward struct {
+	Network       string       `json:"network"`
+	ListenAddress string       `json:"listen_address"`
+	Ports         []storedPort `json:"ports"`
+	Target        string       `json:"target"`
+}
+
+func observationOf(a inventory.App) observation {
+	return observation{
+		Format: app.Format, App: a.Name, Type: a.Type, Nodes: a.Nodes, Groups: a.Groups, Pools: a.Pools, Hidden: a.Hidden,
+		Replicas: convertMap(a.Replicas, func(r *inventory.Replica) storedReplica {
+			return storedReplica{r.Offline, store(r.Active), store(r.Candidate), convertList(r.Retired, store)}
+		}),
+		Forwards: convertList(a.Forwards, func(f inventory.Forward) storedForward {
+			return storedForward{f.Network, f.ListenAddress, convertList(f.Ports, func(p app.Port) storedPort { return storedPort(p) }), f.Target}
+		}),
+	}
+}
+
+func (o observation) app() inventory.App {
+	return inventory.App{
+		Name: o.App, Type: o.Type, Nodes: o.Nodes, Groups: o.Groups, Pools: o.Pools, Hidden: o.Hidden,
+		Replicas: convertMap(o.Replicas, func(r storedReplica) *inventory.Replica {
+			return &inventory.Replica{Offline: r.Offline, Active: load(r.Active), Candidate: load(r.Candidate), Retired: convertList(r.Retired, load)}
+		}),
+		Forwards: convertList(o.Forwards, func(f storedForward) inventory.Forward {
+			ports := convertList(f.Ports, func(p storedPort) app.Port { return app.Port(p) })
+			return inventory.Forward{Network: f.Network, ListenAddress: f.ListenAddress, Ports: ports, Target: f.Target}
+		}),
+	}
+}
+
+func store(i *inventory.Instance) *storedInstance {
+	if i == nil {
+		return nil
+	}
+	return &storedInstance{
+		Name: i.Name, Node: i.Node, Tags: storedTags(i.Tags), Running: i.Running, Frozen: i.Frozen, Unreachable: i.Unreachable, IPv4: i.IPv4, IPv6: i.IPv6,
+		Suspended: i.Suspended, Devices: i.Devices, Defaults: i.Defaults, Drift: i.Drift, Added: i.Added, Stale: i.Stale,
+		Mounts: convertMap(i.Mounts, func(m inventory.Mount) storedMount { return storedMount(m) }),
+	}
+}
+
+func load(i *storedInstance) *inventory.Instance {
+	if i == nil {
+		return nil
+	}
+	return &inventory.Instance{
+		Name: i.Name, Node: i.Node, Tags: app.Tags(i.Tags), Running: i.Running, Frozen: i.Frozen, Unreachable: i.Unreachable, IPv4: i.IPv4, IPv6: i.IPv6,
+		Suspended: i.Suspended, Devices: i.Devices, Defaults: i.Defaults, Drift: i.Drift, Added: i.Added, Stale: i.Stale,
+		Mounts: convertMap(i.Mounts, func(m storedMount) inventory.Mount { return inventory.Mount(m) }),
+	}
+}
+
+func convertList[A, B any](list []A, convert func(A) B) []B {
+	var all []B
+	for _, one := range list {
+		all = append(all, convert(one))
+	}
+	return all
+}
+
+func convertMap[A, B any](m map[string]A, convert func(A) B) map[string]B {
+	if m == nil {
+		return nil
+	}
+	all := make(map[string]B, len(m))
+	for key, one := range m {
+		all[key] = convert(one)
+	}
+	return all
+}

@@ -1,0 +1,118 @@
+package workload
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"github.com/hashicorp/terraform-plugin-framework/diag"
+	"github.com/hashicorp/terraform-plugin-framework/path"
+	"github.com/hashicorp/terraform-plugin-framework/tfsdk"
+	"github.com/hashicorp/terraform-plugin-go/tftypes"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+)
+
+// This file has the names and the state of format 0.
+
+// Deprecated is the title of warnings about names that have a successor.
+const Deprecated = "Deprecated name"
+
+// deprecatedTexts maps names that exist inside instances to the advice for a configuration that mentions them.
+var deprecatedTexts = [][2]string{
+	{app.DeprecatedReplicaVariable, "Use HOMELABOPS_REPLICA instead."},
+	{
+		strings.TrimSuffix(renderer.DeprecatedSecretsPath, "/"),
+		"Use " + strings.TrimSuffix(renderer.SecretsPath, "/") + " instead, and increase secrets_wo_version in the same apply.",
+	},
+}
+
+// warnOfDeprecated warns about the deprecated parameters, keys and texts in a configuration. The schema marks deprecated arguments.
+func warnOfDeprecated(config tfsdk.Config, d *Draft) diag.Diagnostics {
+	var diags diag.Diagnostics
+	warn := func(argument, name, advice string) {
+		diags.AddAttributeWarning(path.Root(argument), Deprecated, fmt.Sprintf("%s is deprecated, but keeps working. %s", name, advice))
+	}
+	if d.Renderer != nil {
+		for _, p := range d.Renderer.Type().Params {
+			if p.Deprecated != "" && d.Want.App.Params.Has(p.Name) {
+				warn("params", "params."+p.Name, p.Deprecated)
+			}
+		}
+	}
+	for key := range d.Want.App.Config {
+		if renderer.IsContainerKey(key) {
+			warn("config", key+" in config", "Use command, user or working_dir instead.")
+		}
+	}
+	_ = tftypes.Walk(config.Raw, func(at *tftypes.AttributePath, value tftypes.Value) (bool, error) {
+		argument, _ := at.NextStep().(tftypes.AttributeName)
+		var text string
+		if value.IsKnown() && value.Type().Is(tftypes.String) && value.As(&text) == nil {
+			for _, old := range deprecatedTexts {
+				if strings.Contains(text, old[0]) {
+					warn(string(argument), old[0], old[1])
+				}
+			}
+		}
+		return argument != "secrets_wo", nil
+	})
+	return diags
+}
+
+// fields are the attributes of a state, or of an object in it.
+type fields map[string]json.RawMessage
+
+func (f fields) text(name string) (text string) {
+	_ = json.Unmarshal(f[name], &text) // empty if null
+	return text
+}
+
+func (f fields) set(name string, value any) {
+	f[name], _ = json.Marshal(value) // only strings and JSON
+}
+
+// upgradeUnversioned converts a state with the schema version 0, which formats 0 and 1 have both used.
+func upgradeUnversioned(state fields) error {
+	var rollout fields
+	if text := state["rollout_plan"]; text != nil {
+		if err := json.Unmarshal(text, &rollout); err != nil {
+			return err
+		}
+	}
+	if _, format0 := rollout["steps"]; format0 {
+		renamed := map[string]string{"hot": "in-place", "in-place": "recreate"}
+		if strategy, ok := renamed[rollout.text("strategy")]; ok {
+			rollout.set("strategy", strategy)
+		}
+		if rollout.text("change") == "create" {
+			rollout.set("strategy", "create")
+		}
+	} else if rollout != nil {
+		rollout.set("steps", []string{})
+	}
+	state.set("rollout_plan", rollout)
+	if class := state.text("class"); class != "" {
+		state.set("class", strings.TrimLeft(class, "123456 ")) // format 0 has "6 exclusive"
+	}
+	if members, format0 := state["members"]; format0 {
+		state["instances"] = members
+	} else if instances, there := state["instances"]; there {
+		state["members"] = instances
+	}
+	return nil
+}
+
+// recallFormat0Takeover reads a Takeover from the key that format 0 used.
+func recallFormat0Takeover(ctx context.Context, from outcome.Private) (Takeover, diag.Diagnostics) {
+	var found struct {
+		Takeover
+		Unclaimed bool `json:"unclaimed"`
+	}
+	_, diags := outcome.Load(ctx, from, "found", &found)
+	found.Pending = found.Unclaimed
+	return found.Takeover, diags
+}

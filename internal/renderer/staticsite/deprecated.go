@@ -1,0 +1,15 @@
+package staticsite
+
+import "github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+
+// format0InventoryPath is the inventoryPath of instances that were created in format 0, until their first reload.
+const format0InventoryPath = "/var/lib/homelab-ops/static-site"
+
+// Format0 implements renderer.Format0Renderer.
+func (Renderer) Format0(_ renderer.App, spec *renderer.Spec) {
+	for n, f := range spec.InPlace.Files {
+		if f.Path == inventoryPath {
+			spec.InPlace.Files[n].Path = format0InventoryPath
+		}
+	}
+}
