@@ -27,6 +27,14 @@ func (c *Client) GetNetwork(ctx context.Context, name string) (*Network, error) 
 	return &network, nil
 }
 
+// CheckNetworkInterface returns ErrNotFound if the host has no interface or network with this name. Unlike GetNetwork, it also finds veth
+// interfaces.
+func (c *Client) CheckNetworkInterface(ctx context.Context, name string) error {
+	var state struct{}
+	_, err := c.get(ctx, call{path: apiPath("networks", name, "state")}, &state)
+	return err
+}
+
 type forwardPut struct {
 	Description string               `json:"description"`
 	Config      map[string]string    `json:"config"`

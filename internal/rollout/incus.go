@@ -23,6 +23,7 @@ type Incus interface {
 	Guard(check func(context.Context) error) *incus.Client
 	CopyInstanceFiles(ctx context.Context, source, target string, paths map[string]string) error
 	DialExec(ctx context.Context, name string, post incus.ExecPost, ready func(said string) bool) (net.Conn, error)
+	CheckNetworkInterface(ctx context.Context, name string) error
 	GetProject(ctx context.Context, name string) (*incus.Project, error)
 	GetProjectState(ctx context.Context, name string) (*incus.ProjectState, error)
 	GetProfile(ctx context.Context, name string) (*incus.Profile, string, error)

@@ -34,7 +34,7 @@ func hardwareProblems(ctx context.Context, server Incus, rules project.Rules, ne
 			// those of the node that answers. A physical card is not on the host while the old instance has it.
 			if parent := device["parent"]; device["type"] == "nic" && parent != "" && device["nictype"] != "physical" && n.node == "" &&
 				!rules.Restricted() && (rules.Name == "default" || !app.IsTrue(rules.Config["features.networks"])) {
-				if _, err := server.GetNetwork(ctx, parent); errors.Is(err, incus.ErrNotFound) {
+				if err := server.CheckNetworkInterface(ctx, parent); errors.Is(err, incus.ErrNotFound) {
 					err = fmt.Errorf("network interface %q of device %q does not exist on the host", parent, name)
 					all = append(all, inventory.Problem{Missing: true, Err: err})
 				}

@@ -64,6 +64,8 @@ func (c *contract) networks() {
 	c.must(err)
 	same(c, "network is listed", slices.ContainsFunc(networks, func(n incus.Network) bool { return n.Name == c.Network }), true)
 	same(c, "an unmanaged network is listed", slices.ContainsFunc(networks, func(n incus.Network) bool { return !n.Managed }), true)
+	c.must(c.Client.CheckNetworkInterface(c.ctx, c.Network))
+	c.wants(c.Client.CheckNetworkInterface(c.ctx, "nosuch"), incus.ErrNotFound)
 	_, err = c.Client.GetNetwork(c.ctx, "nosuch")
 	c.wants(err, incus.ErrNotFound)
 
