@@ -70,17 +70,19 @@ resource "homelabops_app" "notes" {
 	refused(config(1, ""), "limits.instances = 1")
 	project("limits.instances=2")
 	if strings.HasPrefix(images[0], "docker:") { // Incus 6.0.4 doesn't have the key
-		project("restricted.images.servers=docker.io")
+		project("restricted.images.servers=127.0.0.1:5001")
 		refused(config(1, ""), "restricted.images.servers")
-		image := strings.TrimSpace(s.incus("config", "get", "notes", "volatile.base_image"))
-		if _, err := s.Incus(t.Context(), "init", "--project", s.project, image, "other"); !strings.Contains(fmt.Sprint(err), "isn't allowed") {
-			t.Fatalf("the plan's refusal is wrong: for a downloaded image, Incus returns %v", err)
+		pull := `{"source": {"type": "image", "mode": "pull", "server": "https://127.0.0.1:5000", "protocol": "oci", "alias": "library/busybox:1.37"}}`
+		out, err := s.Incus(t.Context(), "query", "--wait", "-X", "POST", "/1.0/images?project="+s.project, "-d", pull)
+		if !strings.Contains(fmt.Sprint(out, err), "allowed") {
+			t.Errorf("the plan's refusal is wrong: Incus answers a download with %s %v", out, err)
 		}
-		s.incus("project", "unset", s.project, "restricted.images.servers")
+		project("restricted.images.servers=docker.io")
 	}
 	run.apply(config(1, ""))
-	if kept := s.incus("storage", "volume", "snapshot", "list", s.Pool(), "notes-0-data", "--format", "json"); !strings.Contains(kept, `"expires_at":"0001-`) {
-		t.Errorf("the kept snapshot expires: %s", kept)
+	kept := s.incus("storage", "volume", "snapshot", "list", s.Pool(), "notes-0-data", "--format", "json")
+	if !strings.Contains(kept, "notes-g0") || strings.Contains(kept, `"expires_at":"2`) {
+		t.Errorf("want a kept snapshot that doesn't expire, got %s", kept)
 	}
 	fails(config(2, ""), "Rolled back")
 

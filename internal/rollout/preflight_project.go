@@ -109,10 +109,16 @@ func (c *projectCheck) add(notice string, errs ...error) {
 }
 
 func (c *projectCheck) instances(newcomers []newcomer) {
+	const imageNotice = "Project may refuse the image"
 	r := c.run
 	if ref, err := version.ParseImage(r.want.App.Image); err == nil {
-		c.add("", c.rules.CheckImageServers(r.want.Remotes[ref.Remote].Server))
+		notice := ""
+		if r.want.Fingerprint != "" || ref.Fingerprint != "" { // the server may have the image already
+			notice = imageNotice
+		}
+		c.add(notice, c.rules.CheckImageServer(r.want.Remotes[ref.Remote].Server))
 	}
+	c.add(imageNotice, c.rules.CheckDownloadedImages(r.server.version))
 	for _, n := range newcomers {
 		c.add("", c.rules.CheckInstance(n.Instance)...)
 		c.add("", c.rules.CheckDeclared(n.Instance)...)

@@ -92,7 +92,6 @@ func TestPlanNamesTheRuleOfTheProjectThatForbidsAnUpdate(t *testing.T) {
 		change  func(*sim)
 	}{
 		"restricted.snapshots":            {project: map[string]string{"restricted.snapshots": "block"}},
-		"restricted.images.servers":       {project: map[string]string{"restricted.images.servers": "registry.example"}},
 		"restricted.storage-pools.access": {project: map[string]string{"restricted.storage-pools.access": "other"}},
 		"restricted.networks.access":      {project: map[string]string{"restricted.networks.access": "other"}},
 		"limits.instances = 1":            {project: map[string]string{"limits.instances": "1"}},
@@ -123,6 +122,22 @@ func TestPlanNamesTheRuleOfTheProjectThatForbidsAnUpdate(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestPlanNamesTheImageServersOfTheProject(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, s *sim) {
+		s.server.ConfigureProject("default", map[string]string{"restricted": "true", "restricted.images.servers": "good.example"})
+		s.server.SetVersion("7.0.1")
+		s.expectFinding("1.0.0", "Project may refuse the image", "restricted.images.servers")
+		s.server.SetVersion("7.0.2")
+		s.Incus = s.server.Client(t) // a client remembers the version
+		if found := s.findings("1.0.0"); found != "" {
+			t.Errorf("the plan reports %s", found)
+		}
+		s.desired.App.Image = "other:web"
+		s.desired.Remotes = map[string]plan.ImageRemote{"other": {Server: "https://other.example", Protocol: "simplestreams"}}
+		s.fails(s.create()).as(inventory.ErrRefused, "forbids images from other.example")
+	})
 }
 
 func TestProjectWithoutSnapshotsAllowsANewAppButWarns(t *testing.T) {

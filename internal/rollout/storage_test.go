@@ -270,6 +270,7 @@ func TestLongNamesOfEarlierReleasesAreRestored(t *testing.T) {
 		if got, _ := s.server.VolumeContent("default", volume); got != "precious" || len(all) != 0 || err != nil {
 			t.Errorf("the volume contains %q and has the snapshots %v (%v)", got, all, err)
 		}
+		s.Incus = s.server.Client(t) // a client remembers the version
 		s.must(s.upgrade("1.1.0"))
 	})
 }

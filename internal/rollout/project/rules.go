@@ -77,18 +77,24 @@ func (r Rules) ProtectsVolatileKeys(vm bool) bool {
 	return (r.Restricted() || r.Limited()) && r.Config[LowLevelKey(vm)] != "allow"
 }
 
-// CheckImageServers returns an error if the project limits image servers. The provider creates instances from the fingerprint of a
-// downloaded image, and Incus 7.0 treats that as an image of a server with an empty name.
-func (r Rules) CheckImageServers(server string) error {
-	const key = "restricted.images.servers"
-	if u, err := url.Parse(server); err == nil && server != "" && !r.lists(key, u.Host) {
-		return r.forbid("images from "+u.Host, key)
-	}
-	if !r.lists(key, "") {
-		return fmt.Errorf("project %q has %s, so Incus refuses to create instances from images that it has already downloaded. "+
-			"The provider needs that to give all replicas the same image. Unset the key on the project", r.Name, key)
+const imageServersKey = "restricted.images.servers"
+
+// CheckImageServer returns an error if the project may not download images from the server at a URL.
+func (r Rules) CheckImageServer(server string) error {
+	if u, err := url.Parse(server); err == nil && server != "" && !r.lists(imageServersKey, u.Host) {
+		return r.forbid("images from "+u.Host, imageServersKey)
 	}
 	return nil
+}
+
+// CheckDownloadedImages returns an error if a release of Incus may refuse to create instances from an image that it already has. Incus 7.0.1
+// and 7.3 compare the empty server name of such an image with the allowed servers. Incus 7.0.2 doesn't.
+func (r Rules) CheckDownloadedImages(release string) error {
+	if r.lists(imageServersKey, "") || strings.HasPrefix(release, "7.0.") && release != "7.0.0" && release != "7.0.1" {
+		return nil
+	}
+	return fmt.Errorf("project %q has %s, so Incus %s may refuse to create instances from images that it has already downloaded. "+
+		"If it does, unset the key or use Incus 7.0.2", r.Name, imageServersKey, release)
 }
 
 // CheckTargeting returns an error if only administrators may choose the node of an instance.

@@ -46,11 +46,19 @@ func TestLabAttachedVolumeIsExchangedForItsSnapshot(t *testing.T) {
 	}
 	defer client.Close()
 	server := refusingRestores{client.UseProject(project)}
+	expires := func() bool {
+		all, err := server.GetStoragePoolVolumeSnapshots(t.Context(), pool, "web-0-data")
+		if err != nil {
+			t.Fatal(err)
+		}
+		return !all[0].ExpiresAt.IsZero()
+	}
+	inherited := expires()
 	if err := removeExpiry(t.Context(), server, pool, "web-0-data", []string{"web-g0"}); err != nil {
 		t.Fatal(err)
 	}
-	if all, err := server.GetStoragePoolVolumeSnapshots(t.Context(), pool, "web-0-data"); err != nil || !all[0].ExpiresAt.IsZero() {
-		t.Errorf("the snapshot still expires: %v (%v)", all, err)
+	if !inherited || expires() {
+		t.Errorf("the snapshot had an expiry date: %t; it has one now: %t", inherited, expires())
 	}
 	store := &Store{Incus: server, Clock: retry.SystemClock{}, App: "web", Project: project, Run: "RUN"}
 	store.Log, store.Warn = func(context.Context, string, map[string]any) {}, func(_, format string, args ...any) { t.Logf(format, args...) }
