@@ -32,7 +32,7 @@ var mayImport = map[string][]string{
 	"rollout/health":        {"app", "incus", "renderer", "rollout/inventory", "rollout/retry"},
 	"rollout/plan":          {"app", "version", "renderer", "fleet", "rollout/inventory", "rollout/retry"},
 	"rollout/instance":      {"app", "incus", "renderer", "rollout/inventory", "rollout/retry"},
-	"rollout/mount":         {"incus", "renderer", "rollout/inventory"},
+	"rollout/mount":         {"app", "incus", "renderer", "rollout/inventory"},
 	"rollout/volume":        {"app", "incus", "renderer", "fleet", "rollout/inventory", "rollout/retry"},
 	"rollout/traffic":       {"app", "incus", "renderer", "rollout/inventory", "rollout/health", "rollout/retry"},
 	"provider":              {"provider", "app", "version", "incus", "renderer", "renderer/", "fleet", "rollout", "rollout/", "provider/"},

@@ -46,9 +46,9 @@ func isCount(text string) bool {
 	return err == nil && n >= 0
 }
 
-// IdentityOf returns the replica and the generation from an instance's environment. They are empty for an imported instance.
+// IdentityOf returns the App, the replica and the generation from an instance's environment. They are empty for an imported instance.
 func IdentityOf(config map[string]string) Identity {
 	generation, _ := strconv.Atoi(config["environment.HOMELABOPS_GENERATION"])
 	replica := cmp.Or(config["environment.HOMELABOPS_REPLICA"], config["environment."+DeprecatedReplicaVariable])
-	return Identity{Replica: replica, Generation: max(generation, 0)}
+	return Identity{App: config["environment.HOMELABOPS_APP"], Replica: replica, Generation: max(generation, 0)}
 }

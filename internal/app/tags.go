@@ -38,6 +38,7 @@ const (
 	KeyCopyOf     = TagPrefix + "copy-of"   // for custom volumes that were copied from another pool or node: location of the original
 	KeyHeld       = TagPrefix + "held"      // for suspended instances: their previous settings, as JSON; see inventory.Suspension
 	KeyFound      = TagPrefix + "found"     // for a replica's first instance: name of the volume snapshot taken before the instance first started
+	KeyDemoted    = TagPrefix + "demoted"   // "true" if the provider has turned an active instance back into a candidate
 	KeyCreating   = TagPrefix + "creating"  // for the App's first instance: "true" until the whole App has been created
 )
 

@@ -85,6 +85,14 @@ func TestDeprecatedNamesInValuesAreWarnedAbout(t *testing.T) {
 	}
 }
 
+func TestVolumeMayCoverTheFormerFolderOfSecrets(t *testing.T) {
+	t.Parallel()
+	config := withAllStored()
+	config["volumes"] = values{"data": values{"path": "/etc/homelabops"}}
+	config["secrets_wo"], config["secrets_wo_version"] = values{"token": "secret"}, 1
+	newWorld(t).app().mustApply(config)
+}
+
 func TestHAProxyUsesItsDeprecatedConfigPath(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

@@ -121,6 +121,7 @@ func TestEditedTagIsExplainedAndTheAppCanBeDestroyed(t *testing.T) {
 	for _, c := range []struct{ key, value string }{
 		{app.KeyGeneration, "first"}, {app.KeyGeneration, "7"}, {app.KeyGeneration, ""}, {app.KeyReplica, ""}, {app.KeyReplica, "3"},
 		{app.KeyPhase, "done"}, {app.KeyTerm, "x"}, {app.KeyFormat, "one"}, {app.KeyHeld, "{"}, {app.KeySpec, "x"}, {app.KeyType, "nginx"},
+		{app.KeyPhase, "candidate"}, {app.KeyApp, "shop"},
 	} {
 		t.Run(c.key+"="+c.value, func(t *testing.T) {
 			t.Parallel()

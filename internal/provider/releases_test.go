@@ -226,3 +226,18 @@ func TestVolumeOfFormat0IsUsedAndRestoredByANewApp(t *testing.T) {
 		t.Errorf("the volume has %q", got)
 	}
 }
+
+func TestEditedTagsOfFormat0AreExplained(t *testing.T) {
+	t.Parallel()
+	w, resources := replay(t, deployedBy("f085d6d"))
+	for name, key := range map[string]string{"nginx": app.KeyType, "site": app.KeyApp, "notes": app.KeySpec, "agent": app.KeyGeneration} {
+		r := resources[name]
+		r.mustNot("refresh", r.refresh())
+		w.setTag(name+"-g0", key, "edited")
+		diagnostics := r.refresh()
+		warnsOf(t, diagnostics, "Invalid tag", key, `"edited"`)
+		_, right, _ := strings.Cut(texts(diagnostics), key+"=")
+		w.setTag(name+"-g0", key, strings.Fields(right + " none")[0])
+		r.mustBeSettled(r.arguments())
+	}
+}

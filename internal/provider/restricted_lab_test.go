@@ -92,11 +92,13 @@ resource "homelabops_app" "notes" {
 		t.Fatal(err)
 	}
 	device := fmt.Sprintf(`stick = { type = "unix-char", source = %q, path = "/dev/ttyUSB0" }`, stick)
-	fails(config(2, device), "Rolled back")
+	run.apply(config(1, device))
 	if err := os.Remove(stick); err != nil {
 		t.Fatal(err)
 	}
 	refused(config(2, device), `device "stick" needs`)
+	fails(config(2, ""), "Rolled back") // the old instance starts without its stick
+	run.apply(config(1, ""))
 
 	project("restricted=true")
 	run.write(config(1, ""))

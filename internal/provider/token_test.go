@@ -58,6 +58,12 @@ func TestRolloutEndsBeforeItsTokenExpires(t *testing.T) {
 		if n := w.incus.Count(changesObjects); n > 0 {
 			t.Errorf("the apply sent %d changes", n)
 		}
+		w.logIn(5 * time.Minute)
+		slow := stateful("db", "1.1.0")
+		slow["stop_timeout"] = "4m"
+		says(t, r.apply(slow), "Token expires too soon", "Nothing was changed")
+
+		w.logIn(90 * time.Second)
 		described := stateful("db", "1.0.0")
 		described["description"] = "needs no rollout"
 		r.mustApply(described)

@@ -3,6 +3,7 @@ package renderer
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
@@ -16,6 +17,15 @@ const DeprecatedSecretsPath = "/etc/homelabops/secrets/"
 func (s *Spec) addDeprecatedSecret(name string, f File) {
 	f.Path = DeprecatedSecretsPath + name
 	_ = s.AddFiles(f) // fails only if the path is taken
+}
+
+// NeededFiles returns the files that an instance must see. It leaves out the copies of secrets, which a user's disk may cover.
+func (s Spec) NeededFiles() []File {
+	return slices.DeleteFunc(slices.Concat(s.Files, s.InPlace.Files), isDeprecatedSecret)
+}
+
+func isDeprecatedSecret(f File) bool {
+	return f.Secret && strings.HasPrefix(f.Path, DeprecatedSecretsPath)
 }
 
 // Format0Renderer is a Renderer that generated other files or settings in format 0.

@@ -32,7 +32,7 @@ func (s *Spec) AddSecrets(t Type, a App) error {
 
 // IsUserSecret reports whether a file is in a folder of user-defined secrets.
 func IsUserSecret(f File) bool {
-	return strings.HasPrefix(f.Path, SecretsPath) || f.Secret && strings.HasPrefix(f.Path, DeprecatedSecretsPath)
+	return strings.HasPrefix(f.Path, SecretsPath) || isDeprecatedSecret(f)
 }
 
 // takes reports whether Type.Secrets contains a secret with this name.

@@ -89,7 +89,8 @@ func (r *run) readLowLevel(ctx context.Context) error {
 	}
 	r.lowLevel = project.Config["restricted"] != "true" || project.Config["restricted.containers.lowlevel"] == "allow"
 	if !r.lowLevel {
-		r.warn("Short stop timeout", "project %s does not allow low-level settings, so Incus kills instances one second after it has asked them to stop. Software that needs more time to save its data can lose data. "+
+		r.warn("Short stop timeout", "project %s does not allow low-level settings, so Incus kills instances one second after it has asked them to stop, "+
+			"regardless of stop_signal and stop_timeout. Software that needs more time to save its data can lose data. "+
 			"To avoid this, set restricted.containers.lowlevel = allow on the project.", name)
 	}
 	return nil

@@ -24,7 +24,8 @@ func runBeforeExpiry(ctx context.Context, r *run) error {
 	if left <= 0 || !r.plan.Has(plan.Create, plan.Replace) {
 		return r.run(ctx)
 	}
-	if least := shortestRollout(r.want, r.plan) + rollbackReserve; left <= least {
+	reserve := rollbackReserve + r.want.App.Lifecycle.StopTimeout // a cancellation doesn't interrupt a stop
+	if least := shortestRollout(r.want, r.plan) + reserve; left <= least {
 		failure := r.unchanged(ErrToken, "start the rollout", fmt.Errorf("the OIDC token expires in %s, but the rollout needs more than %s, "+
 			"including the time for a rollback", retry.Text(left.Round(time.Second)), retry.Text(least)))
 		failure.Advice = renewToken
@@ -32,7 +33,7 @@ func runBeforeExpiry(ctx context.Context, r *run) error {
 	}
 	expires := fmt.Errorf("the OIDC token expires at %s, and the time until then is kept for a rollback: %w",
 		r.TokenExpiry.UTC().Format(time.RFC3339), context.DeadlineExceeded)
-	ctx, stop := context.WithTimeoutCause(ctx, left-rollbackReserve, expires)
+	ctx, stop := context.WithTimeoutCause(ctx, left-reserve, expires)
 	defer stop()
 	err := r.run(ctx)
 	var failure *Failure

@@ -51,8 +51,8 @@ func (e *Engine) readBootDefaults(ctx context.Context, want plan.DesiredState, p
 	}
 	if d.ShutdownTimeout = !project.Rules(*read).Restricted() || read.Config[key] == "allow"; !d.ShutdownTimeout {
 		problems = append(problems, inventory.Problem{Notice: "Short stop timeout", Err: fmt.Errorf("project %s does not allow low-level settings, "+
-			"so stop_timeout applies only to stops by the provider. When the server shuts down, Incus waits 30s. To change this, set %s = allow on the project",
-			name, key)})
+			"so stop_timeout has no effect on a container image: Incus kills it one second after asking it to stop. Other instances get their "+
+			"stop_timeout from the provider, but only 30s when the server shuts down. To change this, set %s = allow on the project", name, key)})
 	}
 	return d, problems, nil
 }

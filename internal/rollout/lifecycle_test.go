@@ -460,3 +460,32 @@ func TestRestrictedProjectGetsNoShutdownTimeoutButAWarning(t *testing.T) {
 		}
 	})
 }
+
+func TestCrashOfAnEarlierReplicaRollsAllBack(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, s *sim) {
+		s.desired.Replicas.Count, s.desired.App.Replicas = 3, 3
+		s.mustCreate()
+		before, starts := s.has(), s.server.OnStart
+		s.server.OnStart = func(i incus.Instance) error {
+			if i.Name == "web-2-g1" {
+				s.server.Crash("web-0-g1")
+			}
+			return starts(i)
+		}
+		s.fails(s.upgrade("1.1.0")).as(rollout.ErrSettle, "web-0-g1 has stopped or restarted")
+		s.expect("after the rollback", before)
+	})
+}
+
+func TestRollbackStartsTheOldInstanceWithoutItsMissingDevice(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, s *sim) {
+		s.exclusive()
+		s.desired.App.Devices["stick"] = map[string]string{"type": "unix-char", "source": "/dev/gone", "path": "/dev/ttyUSB0"}
+		s.mustCreate()
+		before := s.has()
+		s.server.RemoveHostPaths("/dev/gone")
+		delete(s.desired.App.Devices, "stick")
+		s.fails(s.upgrade("2.0.0")).as(rollout.ErrRolledBack, "")
+		s.expect("after the rollback", before)
+	})
+}

@@ -27,8 +27,7 @@ func (r *run) checkMounts(ctx context.Context, rep *replica, gate error) error {
 	if gate != nil && !rep.next.Seen.Running {
 		return r.instances.ExplainExit(ctx, rep.next.Name, gate)
 	}
-	spec := rep.want.Spec
-	hidden, err := r.findHidden(ctx, rep.next.Seen, slices.Concat(spec.Files, spec.InPlace.Files))
+	hidden, err := r.findHidden(ctx, rep.next.Seen, rep.want.Spec.NeededFiles())
 	switch {
 	case len(hidden) > 0:
 		return errors.Join(refusedError{joinHidden(hidden)}, gate)

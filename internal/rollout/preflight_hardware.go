@@ -104,6 +104,14 @@ func (r *run) checkHostPaths(ctx context.Context) error {
 			f.Advice = "Plug in the device or create the folder, and apply again. To start without it, set required = \"false\" on the device."
 			return f
 		}
+		optional, err := r.instances.ExcuseMissingPaths(ctx, node, n.task.Current, n.Config, n.Devices)
+		if err != nil {
+			return r.stopped("prepare "+n.task.Current.Name+" for a rollback", n.task.Current.Name, err)
+		}
+		for _, name := range optional {
+			r.warn("Device is missing", "the path of device %q does not exist on %s. The provider has made the device optional in the old instance %s, "+
+				"so that a rollback can start it.", name, hostText(node), n.task.Current.Name)
+		}
 	}
 	return nil
 }

@@ -89,7 +89,7 @@ func (r *run) fitProblems(ctx context.Context, t plan.Task) ([]inventory.Problem
 		return all, nil
 	}
 	if t.Action == plan.Replace && r.plan.Strategy == plan.Recreate {
-		all = append(all, volumes.CheckSpace(ctx, t.MovesData)...)
+		all = slices.Concat(all, volumes.CheckSpace(ctx, t.MovesData), volumes.CheckExisting())
 	}
 	sizes, err := volumes.CheckSizes(ctx)
 	return append(all, sizes...), err

@@ -157,7 +157,8 @@ func (r *run) retireReplica(ctx context.Context, rep *replica) error {
 		}
 		// The instance is about to leave its cluster for good. Demote it to a candidate, so that it doesn't count as active if this apply is
 		// interrupted and the user adds the replica back.
-		if err := r.instances.Tag(ctx, rep.Current.Name, rep.Current.Description, map[string]string{app.KeyPhase: string(app.Candidate)}); err != nil {
+		demoted := map[string]string{app.KeyPhase: string(app.Candidate), app.KeyDemoted: "true"}
+		if err := r.instances.Tag(ctx, rep.Current.Name, rep.Current.Description, demoted); err != nil {
 			return r.stopped(doing, rep.Current.Name, err)
 		}
 	}

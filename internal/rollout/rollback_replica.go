@@ -58,7 +58,9 @@ func (r *run) undo(ctx context.Context, rep *replica) error {
 // demote tags the new instance as a candidate again. If the rollback is interrupted before deleting it, the next apply won't mistake it for
 // the active instance.
 func (r *run) demote(ctx context.Context, rep *replica) error {
-	err := r.instances.Tag(ctx, rep.next.Name, rep.want.Spec.InPlace.Description, rep.phaseConfig(app.Candidate, r.boot))
+	tags := rep.phaseConfig(app.Candidate, r.boot)
+	tags[app.KeyDemoted] = "true"
+	err := r.instances.Tag(ctx, rep.next.Name, rep.want.Spec.InPlace.Description, tags)
 	if err != nil && !errors.Is(err, incus.ErrNotFound) {
 		return fmt.Errorf("update the provider's metadata on %s: %w", rep.next.Name, err)
 	}

@@ -221,7 +221,16 @@ func (r *run) replaceIndependent(ctx context.Context) error {
 		return err
 	}
 	// Promote added replicas last. Until then they receive no traffic, so it is safe to delete them and their data after an interruption.
-	return r.each(ctx, createParallel, plan.Create, r.steps)
+	if err := r.each(ctx, createParallel, plan.Create, r.steps); err != nil || !r.plan.Class.Atomic() || len(r.replicas) == 1 {
+		return err
+	}
+	// The first replicas have run longest, and Incus restarts them if they crash. Look at them again while their old instances still exist.
+	return r.each(ctx, createParallel, plan.Replace, func(ctx context.Context, rep *replica) error {
+		if err := r.checker.StillRuns(ctx, &rep.next); err != nil {
+			return &stepError{kind: ErrSettle, instance: rep.next.Name, doing: "keep " + rep.next.Name + " running", err: err}
+		}
+		return nil
+	})
 }
 
 // addCandidates creates the instances of new replicas and waits until they are healthy. Only the creation is limited by createParallel,

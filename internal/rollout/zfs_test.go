@@ -3,6 +3,7 @@ package rollout_test
 import (
 	"errors"
 	"net/http"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -91,6 +92,9 @@ func TestInterruptedRollbackOnZFSLosesNoSnapshot(t *testing.T) {
 
 func TestRollbackOnZFSNamesLaterSnapshotsOfAnExistingVolume(t *testing.T) {
 	onZFS(t, "photos", func(t *testing.T, s *sim) {
+		if found := s.findings("2.0.0"); !strings.Contains(found, `never replaces the existing volume "photos"`) {
+			t.Errorf("the plan doesn't warn, but reports %q", found)
+		}
 		s.fails(s.upgrade("2.0.0")).as(rollout.ErrRollbackFailed, "later ones: hourly", "snapshot delete tank photos")
 		op, err := s.Incus.DeleteStoragePoolVolumeSnapshot(t.Context(), "tank", "photos", "hourly")
 		must(t, err)

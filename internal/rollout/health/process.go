@@ -58,6 +58,15 @@ func (c *Checker) sameProcess(ctx context.Context, s *Subject, passed bool) erro
 	return Finally(err)
 }
 
+// StillRuns returns an error if an instance has stopped or restarted since it first passed a check.
+func (c *Checker) StillRuns(ctx context.Context, s *Subject) error {
+	raw, _, err := c.Instances.GetInstance(ctx, s.Name)
+	if err != nil || s.process.started.IsZero() || raw.Running() && s.process.started.Equal(raw.LastUsedAt) {
+		return nil // a failed request proves nothing about an instance that has passed all its checks
+	}
+	return fmt.Errorf("instance %s has stopped or restarted while other replicas were updated", s.Name)
+}
+
 var errNoAgent = errors.New("the Incus agent in the virtual machine does not respond, so the image may not have booted. " +
 	"If the image has no agent, set the argument health")
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
@@ -54,6 +55,38 @@ func (c *Client) MissingHostPath(ctx context.Context, node string, config map[st
 	}
 	c.Log(ctx, "checked the paths of devices on the host", map[string]any{"answer": fmt.Sprint(err)})
 	return "", ""
+}
+
+// ExcuseMissingPaths makes the devices of an instance optional if their paths are gone, because it couldn't start again otherwise. It returns
+// their names. It skips the paths in next, which are the devices of its replacement and already checked.
+func (c *Client) ExcuseMissingPaths(ctx context.Context, node string, i *inventory.Instance, config map[string]string, next map[string]map[string]string,
+) ([]string, error) {
+	unchecked := maps.Clone(i.Devices)
+	maps.DeleteFunc(unchecked, func(name string, d map[string]string) bool {
+		return hostPath(d) != "" && hostPath(d) == hostPath(next[name])
+	})
+	optional := map[string]map[string]string{}
+	for {
+		name, _ := c.MissingHostPath(ctx, node, config, unchecked)
+		if name == "" {
+			break
+		}
+		optional[name] = maps.Clone(unchecked[name])
+		optional[name]["required"] = "false"
+		delete(unchecked, name)
+	}
+	if len(optional) == 0 {
+		return nil, nil
+	}
+	raw, etag, err := c.Incus.GetInstance(ctx, i.Name)
+	if err != nil {
+		return nil, err
+	}
+	put := raw.Put()
+	put.Devices = map[string]map[string]string{}
+	maps.Copy(put.Devices, raw.Devices)
+	maps.Copy(put.Devices, optional)
+	return slices.Sorted(maps.Keys(optional)), c.Update(ctx, i.Name, put, etag)
 }
 
 // hostPath returns the path of the host without which a device can't start; empty if there is none.

@@ -35,8 +35,9 @@ type App struct {
 	// Network is the managed network of the App's instances; empty if unknown.
 	Network string
 
-	emptyProject bool     // the server listed no instances at all
-	hiddenOn     []string // nodes of the hidden instances
+	emptyProject bool        // the server listed no instances at all
+	strays       []*Instance // created for this App, but tagged with the name of another
+	hiddenOn     []string    // nodes of the hidden instances
 }
 
 // HiddenError returns the error for an App whose instances are all on offline nodes.

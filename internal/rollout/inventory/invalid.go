@@ -50,15 +50,37 @@ func (a *App) recallTags(prior App) {
 	for _, i := range prior.Instances() {
 		known[i.Name] = i.Tags
 	}
-	instances := a.Instances()
-	for _, i := range instances {
-		// Another instance can have the same name by now. Its environment shows that.
+	// Another instance can have the same name by now. Its environment shows that.
+	same := func(i *Instance) bool {
 		was, there := known[i.Name]
-		if born := app.IdentityOf(i.Config); there && born.Replica == was.Replica && born.Generation == was.Generation {
-			i.recallTags(was)
+		born := app.IdentityOf(i.Config)
+		return there && born.App == was.App && born.Replica == was.Replica && born.Generation == was.Generation
+	}
+	instances := a.Instances()
+	for _, i := range a.strays {
+		if same(i) {
+			instances = append(instances, i)
+			delete(a.Taken, i.Name)
+		}
+	}
+	for _, i := range instances {
+		if same(i) {
+			i.recallTags(known[i.Name])
 		}
 	}
 	a.arrange(instances)
+	for _, r := range a.Replicas {
+		// An apply would delete the only instance of this replica as a leftover, and with it the volumes that were created for it.
+		if i := r.Candidate; i != nil && len(r.Instances()) == 1 && same(i) && known[i.Name].Phase == app.Active && !i.mayBeCandidate() {
+			i.Invalid = append(i.Invalid, app.InvalidTag{Key: app.KeyPhase, Value: string(i.Tags.Phase), Right: string(app.Active)})
+			i.Tags.Phase, r.Active, r.Candidate = app.Active, i, nil
+		}
+	}
+}
+
+// mayBeCandidate reports whether the provider may have given the phase Candidate to an instance that was last seen active.
+func (i *Instance) mayBeCandidate() bool {
+	return i.Config[app.KeyDemoted] == "true" || i.Config[app.KeyCreating] == "true"
 }
 
 func (i *Instance) recallTags(was app.Tags) {
@@ -69,12 +91,15 @@ func (i *Instance) recallTags(was app.Tags) {
 	}
 	generation := strconv.Itoa(i.Tags.Generation)
 	restore(app.KeyGeneration, &generation, strconv.Itoa(was.Generation))
+	restore(app.KeyApp, &i.Tags.App, was.App)
 	restore(app.KeyReplica, &i.Tags.Replica, was.Replica)
 	i.Tags.Generation = was.Generation
-	if i.Tags.Spec == was.Spec && i.Tags.Term == was.Term && was.Term != 0 { // otherwise another resource may have created the instance
+	sameSpec := i.Tags.Spec == was.Spec || strings.HasPrefix(i.Tags.Spec, app.Format0Hash) // was may have the converted hash
+	if sameSpec && i.Tags.Term == was.Term && was.Term != 0 {                              // otherwise another resource may have created the instance
 		restore(app.KeyType, &i.Tags.Type, was.Type)
 	}
 	if hashPattern.MatchString(was.Spec) && !hashPattern.MatchString(i.Tags.Spec) {
+		i.Tags.Spec = strings.TrimPrefix(i.Tags.Spec, app.Format0Hash) // as the server shows it
 		restore(app.KeySpec, &i.Tags.Spec, was.Spec)
 	}
 	if n := slices.IndexFunc(i.Invalid, func(t app.InvalidTag) bool { return t.Key == app.KeyPhase }); n >= 0 && was.Phase != "" {

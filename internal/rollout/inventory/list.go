@@ -110,6 +110,9 @@ func (l List) App(name string) (App, error) {
 		tags, ours, err := app.ParseTags(raw.Config)
 		if !ours || tags.App != name {
 			a.Taken[raw.Name] = true
+			if ours && app.IdentityOf(raw.Config).App == name {
+				a.strays = append(a.strays, newInstance(raw, tags, l.server))
+			}
 			continue
 		}
 		if err != nil {

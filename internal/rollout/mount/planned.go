@@ -35,8 +35,9 @@ func Predict(spec renderer.Spec, profiles []incus.Profile, containerImage bool) 
 		maps.Copy(devices, profile.Devices)
 	}
 	maps.Copy(devices, spec.Devices)
+	maps.DeleteFunc(devices, func(_ string, d map[string]string) bool { return d["source"] == "tmpfs-overlay:" }) // shows the files below it
 	covers := append(disks(devices), deviceFiles(devices)...)
-	for _, f := range slices.Concat(spec.Files, spec.InPlace.Files) {
+	for _, f := range spec.NeededFiles() {
 		checkOwned("the file "+f.Path, f.Path)
 		if n := slices.IndexFunc(covers, func(d disk) bool { return within(f.Path, d.path) }); n >= 0 {
 			what := covers[n].String()

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
@@ -82,10 +83,10 @@ func (t table) hides(d disk, i *inventory.Instance) []Hidden {
 	case top.inMemory() && (top.point != d.path || d.volume):
 		problem := fmt.Sprintf("a tmpfs at %s hides %s, so its data is only in memory", top.point, d)
 		advice := "Choose a path outside " + top.point
-		if i.IsContainerImage() && top.point != d.path && top.source == volumeSource {
+		if i.IsContainerImage() && top.point != d.path && top.source == volumeSource && top.point != runPath {
 			advice = volumeAdvice(top.point)
 		}
-		return []Hidden{{Problem: problem, Advice: advice, InMemory: true}}
+		return []Hidden{{Problem: problem, Advice: advice, InMemory: !d.readOnly && (d.volume || top.point != runPath)}}
 	case top.point == "/":
 		return []Hidden{{Problem: fmt.Sprintf("%s is not mounted", d), Advice: "Check that the software doesn't unmount it"}}
 	case top.point != d.path:
@@ -104,6 +105,9 @@ func (t table) hides(d disk, i *inventory.Instance) []Hidden {
 // volumeSource is the source of the tmpfs that Incus 6.4 to 7.0.1, and 7.1 to 7.3, mount on each VOLUME of an image unless a disk has exactly
 // that path. Software that mounts a tmpfs in its own data, such as Docker or the kubelet, uses other sources.
 const volumeSource = "none"
+
+// runPath gets a tmpfs if it is empty in the image. Disks below it hold sockets of the host, rather than data.
+const runPath = "/run"
 
 func volumeAdvice(point string) string {
 	return fmt.Sprintf("Incus before 7.0.2, and 7.1 to 7.3, mounts a tmpfs on each VOLUME of an image. Add a volume with path = %q. "+
@@ -130,6 +134,7 @@ func declares(i *inventory.Instance, point string) bool {
 type disk struct {
 	name, path string
 	volume     bool // a custom volume, rather than a folder or file of the host
+	readOnly   bool
 }
 
 func (d disk) String() string {
@@ -147,7 +152,7 @@ func disks(devices map[string]map[string]string) []disk {
 		at := path.Join("/", device["path"])
 		optional := isFalse(device["required"]) || isFalse(device["attached"]) || device["optional"] != "" && !isFalse(device["optional"])
 		if device["type"] == "disk" && at != "/" && !optional {
-			all = append(all, disk{name: name, path: at, volume: device["pool"] != ""})
+			all = append(all, disk{name: name, path: at, volume: device["pool"] != "", readOnly: app.IsTrue(device["readonly"])})
 		}
 	}
 	return all

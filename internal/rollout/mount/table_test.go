@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
@@ -56,5 +57,23 @@ func TestTableWithoutRootIsInvalid(t *testing.T) {
 		if _, err := parseTable(text); err == nil {
 			t.Errorf("%q is accepted", text)
 		}
+	}
+}
+
+func TestHiddenSocketsOfTheHostAreNoData(t *testing.T) {
+	mounts, _ := parseTable(withVolume + "821 812 0:2 /dbus /run/dbus ro - ext4 /dev/a rw\n830 812 0:80 / /run rw - tmpfs none rw")
+	got := mounts.hides(disk{name: "dbus", path: "/run/dbus"}, &inventory.Instance{Config: map[string]string{"image.type": "oci"}})
+	if len(got) != 1 || got[0].InMemory || got[0].Advice != "Choose a path outside /run" {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestOverlayHidesNoFile(t *testing.T) {
+	spec := renderer.Spec{
+		Devices: map[string]map[string]string{"etc": {"type": "disk", "source": "tmpfs-overlay:", "path": "/etc/app"}},
+		Files:   []renderer.File{{Path: "/etc/app/app.conf"}},
+	}
+	if got := Predict(spec, nil, true); len(got) > 0 {
+		t.Errorf("got %v", got)
 	}
 }

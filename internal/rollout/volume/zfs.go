@@ -10,6 +10,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
 // moveLaterSnapshots prepares a restore in a pool that can restore only the latest snapshot of a volume, such as ZFS. If there are later
@@ -43,6 +44,19 @@ func (s *Store) moveLaterSnapshots(ctx context.Context, at Incus, pool, volume s
 		}
 	}
 	return nil
+}
+
+// CheckExisting warns about each volume configured with `existing` whose rollback a later snapshot would block.
+func (s *Set) CheckExisting() []inventory.Problem {
+	var all []inventory.Problem
+	for _, v := range s.Own() {
+		if pool := fleet.Find(s.store.Pools, v.Pool); v.Want.Existing != "" && pool.RestoresOnlyLatest() {
+			all = append(all, inventory.Problem{Notice: "Later snapshots block a rollback", Err: fmt.Errorf("pool %q (%s) restores only the latest snapshot, "+
+				"and the provider never replaces the existing volume %q. If a schedule or another tool takes a snapshot during a failed update, "+
+				"the App stays down until you delete that snapshot. Pause such tools during the apply", pool.Name, pool.Driver, v.Name)})
+		}
+	}
+	return all
 }
 
 // backUp copies a volume and its snapshots to a new volume outside the App, and returns the new name.
