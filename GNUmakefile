@@ -29,11 +29,11 @@ install: ## build the provider and install it for terraform init and tofu init (
 
 .PHONY: test
 test: setup ## run what CI runs: unit tests, and one test of each App type and strategy on a real Incus
-	tools/suite checks,quick-images,unit smoke-provider,smoke-rest,smoke7
+	tools/suite checks,quick-images,unit,unit-provider smoke-provider,smoke-rest,smoke7
 
 .PHONY: test-all
 test-all: setup ## run all tests except torture
-	tools/suite checks,all-images,unit lab-provider,lab-rollout,lab-renderers,lab-rest,lab7,tofu
+	tools/suite checks,all-images,unit,unit-provider lab-provider,lab-rollout,lab-renderers,lab-rest,lab7,tofu
 
 .PHONY: test-tofu
 test-tofu: setup ## run a selection of the acceptance tests with OpenTofu

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
 )
 
@@ -224,8 +225,9 @@ func (c *secretive) instanceFiles(instance string, wants map[string][]string) {
 		path = "/" + path
 		content, err := c.Incus(c.t.Context(), "exec", "--project", c.project, instance, "--", "cat", path)
 		c.must(err)
-		if got := c.in([]byte(content)); fmt.Sprint(got) != fmt.Sprint(wants[path]) {
-			c.t.Errorf("%s%s (%s) contains %v, want %v", instance, path, owned, got, wants[path])
+		want := wants[strings.Replace(path, renderer.DeprecatedSecretsPath, renderer.SecretsPath, 1)]
+		if got := c.in([]byte(content)); fmt.Sprint(got) != fmt.Sprint(want) {
+			c.t.Errorf("%s%s (%s) contains %v, want %v", instance, path, owned, got, want)
 		}
 		if !strings.HasPrefix(owned, "400 ") && !strings.HasPrefix(owned, "600 ") {
 			c.t.Errorf("%s%s has mode and user %s, want mode 400 or 600", instance, path, owned)
