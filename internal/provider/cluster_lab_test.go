@@ -229,7 +229,8 @@ func (s *scene) checkIdentity(version string, generation int, nodes ...string) {
 		got := s.Exec(s.t, s.project, instance, "sh", "-c", "wget -q -O - http://127.0.0.1:8080/; wget -q -O - http://127.0.0.1:8080/identity")
 		want := strings.Join([]string{
 			version, "AGENT_INSTANCE_NAME=" + instance, "AGENT_NODE_NAME=" + node, "HOMELABOPS_APP=agent",
-			fmt.Sprintf("HOMELABOPS_GENERATION=%d", generation), "HOMELABOPS_INSTANCE=" + instance, "HOMELABOPS_NODE=" + node, "HOMELABOPS_REPLICA=" + node,
+			fmt.Sprintf("HOMELABOPS_GENERATION=%d", generation), "HOMELABOPS_INSTANCE=" + instance,
+			"HOMELABOPS_MEMBER=" + node, "HOMELABOPS_NODE=" + node, "HOMELABOPS_REPLICA=" + node,
 		}, "\n")
 		if strings.TrimSpace(got) != want {
 			s.t.Errorf("the environment of %s is\n%s\nwant\n%s", instance, got, want)
