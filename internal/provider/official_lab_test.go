@@ -27,6 +27,7 @@ type official struct {
 	path        string    // URL path for the load test; defaults to "/"
 	noHTTP      bool      // the test sends no HTTP requests
 	deadline    string    // healthy_deadline; empty for 60s
+	drain       string    // drain_timeout; empty for 5s
 }
 
 var officials = map[string]official{
@@ -95,6 +96,7 @@ var officials = map[string]official{
   endpoint = { listen_address = "LISTEN", ports = [{ listen = 80 }] }`,
 		old: "docker:nginx:1.28.0", new: "docker:nginx:1.28.1", bad: "docker:nginx:1.28.2", badOutput: "no licence found",
 		change: [2]string{"hello", "changed"}, strategy: "in-place",
+		drain: "30s", // nginx ends a connection after 1,000 requests, which can take a busy machine more than 5s
 	},
 	"prometheus": {
 		config: `
@@ -176,7 +178,9 @@ func TestOfficialImages(t *testing.T) {
 				if change {
 					body = strings.ReplaceAll(body, o.change[0], o.change[1])
 				}
-				return s.provider() + fmt.Sprintf("resource \"homelabops_app\" \"it\" {\n  name = %q\n  rollout = { min_healthy_time = \"1s\", healthy_deadline = %q, settle_time = \"1s\", drain_timeout = \"5s\" }\n%s\n}\n", name, cmp.Or(o.deadline, "60s"), body)
+				rollout := fmt.Sprintf(`{ min_healthy_time = "1s", healthy_deadline = %q, settle_time = "1s", drain_timeout = %q }`,
+					cmp.Or(o.deadline, "60s"), cmp.Or(o.drain, "5s"))
+				return s.provider() + fmt.Sprintf("resource \"homelabops_app\" \"it\" {\n  name = %q\n  rollout = %s\n%s\n}\n", name, rollout, body)
 			}
 			var row []string
 			step := func(what string, act func()) {

@@ -38,5 +38,5 @@ output "seen" {
 }
 
 output "steps" {
-  value = length(homelabops_instance.nas.rollout_plan.steps)
+  value = length(homelabops_instance.nas.rollout_plan.steps) > 0
 }
