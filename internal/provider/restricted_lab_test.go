@@ -87,7 +87,8 @@ resource "homelabops_app" "notes" {
 	fails(config(2, ""), "Rolled back")
 
 	project("restricted=false") // only the limit remains
-	stick := filepath.Join(t.TempDir(), "stick")
+	stick := filepath.Join("/dev/shm", s.project) // Incus accepts only paths in /dev
+	t.Cleanup(func() { _ = os.Remove(stick) })
 	if err := os.Symlink("/dev/null", stick); err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
 )
 
@@ -225,9 +224,8 @@ func (c *secretive) instanceFiles(instance string, wants map[string][]string) {
 		path = "/" + path
 		content, err := c.Incus(c.t.Context(), "exec", "--project", c.project, instance, "--", "cat", path)
 		c.must(err)
-		want := wants[strings.Replace(path, renderer.DeprecatedSecretsPath, renderer.SecretsPath, 1)]
-		if got := c.in([]byte(content)); fmt.Sprint(got) != fmt.Sprint(want) {
-			c.t.Errorf("%s%s (%s) contains %v, want %v", instance, path, owned, got, want)
+		if got := c.in([]byte(content)); fmt.Sprint(got) != fmt.Sprint(wants[path]) {
+			c.t.Errorf("%s%s (%s) contains %v, want %v", instance, path, owned, got, wants[path])
 		}
 		if !strings.HasPrefix(owned, "400 ") && !strings.HasPrefix(owned, "600 ") {
 			c.t.Errorf("%s%s has mode and user %s, want mode 400 or 600", instance, path, owned)
@@ -292,10 +290,12 @@ func TestLabSecretsAreOnlyInTheirFiles(t *testing.T) {
 	c.write("web/1.1.0", 2, `work_mem = "6MB"`)
 	c.apply("the upgrade")
 
-	const token, key = "/etc/homelab-ops/secrets/token", "/etc/homelab-ops/secrets/tls.key"
-	c.instanceFiles("web-0-g1", map[string][]string{token: {"next"}})
-	c.instanceFiles("web-1-g1", map[string][]string{token: {"own"}})
-	c.instanceFiles("proxy-g0", map[string][]string{key: {"proxy"}})
+	secret := func(name, canary string) map[string][]string {
+		return map[string][]string{"/etc/homelab-ops/secrets/" + name: {canary}, "/etc/homelabops/secrets/" + name: {canary}}
+	}
+	c.instanceFiles("web-0-g1", secret("token", "next"))
+	c.instanceFiles("web-1-g1", secret("token", "own"))
+	c.instanceFiles("proxy-g0", secret("tls.key", "proxy"))
 	c.instanceFiles("dcs-g0", nil)
 	c.instanceFiles("db", map[string][]string{"/etc/patroni/40-secrets.yml": {"replication", "restapi", "superuser"}})
 
