@@ -61,3 +61,9 @@ func (c *Client) RestoreStoragePoolVolumeSnapshot(ctx context.Context, pool, vol
 func (c *Client) DeleteStoragePoolVolumeSnapshot(ctx context.Context, pool, volume, snapshot string) (Operation, error) {
 	return c.begin(ctx, call{method: http.MethodDelete, path: volumesPath(pool, volume, "snapshots", snapshot), target: true})
 }
+
+// RenameStoragePoolVolumeSnapshot renames a snapshot of a custom volume.
+func (c *Client) RenameStoragePoolVolumeSnapshot(ctx context.Context, pool, volume, snapshot, name string) (Operation, error) {
+	body := map[string]string{"name": name}
+	return c.begin(ctx, call{method: http.MethodPost, path: volumesPath(pool, volume, "snapshots", snapshot), body: body, target: true})
+}

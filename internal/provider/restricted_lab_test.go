@@ -86,7 +86,7 @@ resource "homelabops_app" "notes" {
 	}
 	fails(config(2, ""), "Rolled back")
 
-	project("restricted=false") // only the limit remains
+	project("restricted=false")                   // only the limit remains
 	stick := filepath.Join("/dev/shm", s.project) // Incus accepts only paths in /dev
 	t.Cleanup(func() { _ = os.Remove(stick) })
 	if err := os.Symlink("/dev/null", stick); err != nil {
