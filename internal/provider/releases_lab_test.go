@@ -178,7 +178,7 @@ func (u *upgrade) checkUpdated(withData []string) {
 	u.must(err)
 	defer response.Body.Close()
 	if text, _ := io.ReadAll(response.Body); !strings.Contains(string(text), "1.1.0") {
-		u.t.Errorf("the proxy must lead to the new version, but answers %q", text)
+		u.t.Errorf("the proxy must serve the new version, but answers %q", text)
 	}
 	for _, folder := range []string{"/etc/homelabops/secrets/", "/etc/homelab-ops/secrets/"} {
 		u.must(u.holds("notes", folder+"token", "not-a-real-secret"))

@@ -241,7 +241,7 @@ func (r *run) getHealthy(ctx context.Context, rep *replica) error {
 		return err
 	}
 	if rep.next.Agentless {
-		r.warn("Boot not confirmed", "virtual machine %s is running, but no Incus agent responded, so the provider can't tell whether its image "+
+		r.warn("Boot not confirmed", "virtual machine %s is running, but no Incus agent responded, so the provider can't check whether its image "+
 			"has booted. Set the argument health to check this.", rep.Instance)
 	}
 	rep.stage, rep.healthySince = healthy, since

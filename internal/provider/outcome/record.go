@@ -31,7 +31,7 @@ func Remember(ctx context.Context, to PrivateSetter, a inventory.App) diag.Diagn
 	return Save(ctx, to, observationKey, observationOf(a))
 }
 
-// Recall loads the App that Remember saved, and reports whether there was one. One that can't be decoded is a warning, because the next
+// Recall loads the App that Remember saved, and reports whether there was one. A copy that can't be decoded is a warning, because the next
 // refresh replaces it.
 func Recall(ctx context.Context, from Private) (a inventory.App, kept bool, diags diag.Diagnostics) {
 	var o anyObservation
