@@ -179,12 +179,6 @@ func (w *world) recordData() {
 	}
 }
 
-// causeOf returns the first line of an error. The other lines say what runs now, which depends on what the apply had already changed.
-func causeOf(err error) string {
-	cause, _, _ := strings.Cut(err.Error(), "\n")
-	return cause
-}
-
 // converge applies the final desired state without faults and checks the result.
 func (w *world) converge() {
 	var err error
@@ -192,7 +186,7 @@ func (w *world) converge() {
 	for n := range most {
 		before, refused := w.server.Count(write), err
 		_, err = w.apply(w.t.Context(), w.story.Final)
-		if err != nil && refused != nil && causeOf(refused) == causeOf(err) &&
+		if err != nil && refused != nil && refused.Error() == err.Error() &&
 			(errors.Is(err, inventory.ErrRefused) && w.server.Count(write) == before || errors.Is(err, inventory.ErrExists) && w.state != nil && strings.Contains(err.Error(), "contains data of an earlier cluster")) {
 			w.refused = true // the second apply was refused like the first, without changing anything
 			return
