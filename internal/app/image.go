@@ -1,0 +1,24 @@
+package app
+
+import "time"
+
+// ImageConfig is what a container image says about how its software runs.
+type ImageConfig struct {
+	Digest     string // of the manifest or index that the image's name referred to, "sha256:…"
+	Entrypoint []string
+	Command    []string
+	Env        map[string]string
+	User       string // as the image's author wrote it, such as "postgres" or "472:0"
+	WorkingDir string
+	StopSignal string       // such as "SIGQUIT"; empty if the image has none
+	Health     *ImageHealth // nil if the image has no health check, or has turned it off
+	TCPPorts   []int        // exposed ports, lowest first
+	Volumes    []string     // clean, absolute paths, sorted
+	Labels     map[string]string
+}
+
+// ImageHealth is the HEALTHCHECK of a container image.
+type ImageHealth struct {
+	Command []string      // a check in shell form begins with the image's shell
+	Timeout time.Duration // 0 if the image has none
+}
