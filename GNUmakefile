@@ -13,6 +13,8 @@ RUN ?=
 BENCH ?= .
 # INCUS=7 runs demo and test-lab on Incus 7.0, even if this machine has another release.
 INCUS ?=
+# The provider's tests on a real Incus are in the package acceptance.
+lab_packages := $(PKG) $(if $(filter ./internal/provider ./internal/provider/ ./internal/provider/...,$(PKG)),./internal/acceptance)
 on_incus7 := $(if $(filter 7,$(INCUS)),tools/incus7)
 
 .PHONY: help
@@ -46,7 +48,7 @@ test-unit: ## run the tests that need no Incus, without the race detector
 .PHONY: test-lab
 test-lab: setup ## run selected tests on a real Incus and show their logs: make test-lab RUN=TestLabForward PKG=./internal/lab
 	$(if $(on_incus7),go run ./internal/lab/cmd/lab image official)
-	$(on_incus7) tools/with-lab $(if $(on_incus7),,--cluster) go test -tags lab -count=1 -timeout 60m -v -run '$(or $(RUN),^Test(Smoke|Lab))' $(PKG)
+	$(on_incus7) tools/with-lab $(if $(on_incus7),,--cluster) go test -tags lab -count=1 -timeout 60m -v -run '$(or $(RUN),^Test(Smoke|Lab))' $(lab_packages)
 
 .PHONY: torture
 torture: setup ## run the long fault tests: kills, server errors, signals, random configurations

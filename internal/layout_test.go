@@ -17,6 +17,7 @@ const module = "github.com/homelabops/terraform-provider-homelabops/internal/"
 // mayImport lists which packages of this module a package may import. A key also applies to the packages below it, unless they have their
 // own key. A target with a trailing slash allows all packages below it.
 var mayImport = map[string][]string{
+	"acceptance":            {},
 	"app":                   {},
 	"version":               {},
 	"incus":                 {},

@@ -7,46 +7,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/recording"
 )
-
-// releases are the commits that users may have deployed with, oldest first. Each has a folder in testdata/releases.
-var releases = []string{"f085d6d", "abcba76"}
-
-// recording is what an earlier release has stored in Terraform's state and on a real Incus. The tests in releases_lab_test.go write it.
-type recording struct {
-	Resources []recordedResource
-	Instances []recordedInstance
-	Volumes   []recordedVolume
-	Forwards  []incus.NetworkForward
-}
-
-type recordedResource struct {
-	Type, Name    string
-	SchemaVersion int64
-	Attributes    json.RawMessage
-	Private       map[string]json.RawMessage
-}
-
-type recordedInstance struct {
-	Name, Description, Address string
-	Running                    bool
-	LastUsed                   time.Time
-	Config                     map[string]string
-	Devices                    map[string]map[string]string
-}
-
-type recordedVolume struct {
-	Name      string
-	Config    map[string]string
-	Snapshots []string
-}
 
 // Contents of the volumes of a replayed recording.
 const (
@@ -58,7 +26,7 @@ const (
 func replay(t *testing.T, file string) (*world, map[string]*testResource) {
 	t.Helper()
 	text, err := os.ReadFile(file)
-	var r recording
+	var r recording.Stored
 	if err != nil || json.Unmarshal(text, &r) != nil {
 		t.Fatalf("could not read %s: %v", file, err)
 	}
@@ -99,7 +67,7 @@ func replay(t *testing.T, file string) (*world, map[string]*testResource) {
 	if i := slices.Index(others, `"`); i >= 0 { // an instance that had no address yet
 		others = slices.Delete(others, i, i+4)
 	}
-	r = recording{}
+	r = recording.Stored{}
 	w.must(json.Unmarshal([]byte(strings.NewReplacer(others...).Replace(string(text))), &r))
 	for _, i := range r.Instances {
 		w.must(w.incus.Edit(i.Name, func(is *incus.Instance) {
@@ -125,7 +93,7 @@ func (w *world) await(op incus.Operation, err error) {
 }
 
 // replayVolume creates a volume. If it has a snapshot, only the snapshot has ownData.
-func (w *world) replayVolume(client *incus.Client, v recordedVolume) {
+func (w *world) replayVolume(client *incus.Client, v recording.Volume) {
 	w.t.Helper()
 	w.must(client.CreateStoragePoolVolume(w.t.Context(), incustest.DefaultPool, incus.StorageVolume{Name: v.Name, Config: v.Config}))
 	w.must(w.incus.SetVolumeContent(incustest.DefaultPool, v.Name, ownData))
@@ -135,7 +103,7 @@ func (w *world) replayVolume(client *incus.Client, v recordedVolume) {
 }
 
 // upgraded reads a recorded state as Terraform does.
-func (w *world) upgraded(one recordedResource) *testResource {
+func (w *world) upgraded(one recording.Resource) *testResource {
 	w.t.Helper()
 	r := &testResource{world: w, kind: one.Type}
 	response, err := w.server.UpgradeResourceState(w.t.Context(), &tfprotov6.UpgradeResourceStateRequest{

@@ -11,6 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/recording"
 )
 
 func deployedBy(release string) string {
@@ -28,7 +29,7 @@ func (r *testResource) mustPlanNothing(name string, config values) {
 
 func TestEarlierReleasesPlanNoChange(t *testing.T) {
 	t.Parallel()
-	for _, release := range releases {
+	for _, release := range recording.Releases {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			w, resources := replay(t, deployedBy(release))
@@ -55,7 +56,7 @@ func TestEarlierReleasesPlanNoChange(t *testing.T) {
 
 func TestEarlierReleasesCanBeImported(t *testing.T) {
 	t.Parallel()
-	for _, release := range releases {
+	for _, release := range recording.Releases {
 		w, resources := replay(t, deployedBy(release))
 		for name, imported := range map[string]*testResource{"shop": w.app(), "proxy": w.app(), "notes": w.app()} {
 			imported.mustNot("import "+name, imported.importBy(name, nil))
@@ -74,10 +75,10 @@ func TestValuesOfFormat0GetTheirPresentMeaning(t *testing.T) {
 	resources["notes"].expect("rollout_plan.strategy", "create")
 	for was, is := range map[string]string{"hot": "in-place", "in-place": "recreate", "blue-green": "blue-green"} {
 		state := `{"name": "nas", "class": "1 stateless", "rollout_plan": {"change": "minor", "strategy": "` + was + `", "steps": []}}`
-		w.upgraded(recordedResource{Type: machineType, Attributes: []byte(state)}).expect("rollout_plan.strategy", is)
+		w.upgraded(recording.Resource{Type: machineType, Attributes: []byte(state)}).expect("rollout_plan.strategy", is)
 	}
 	state := `{"name": "nas", "class": "stateless", "rollout_plan": {"change": "same", "strategy": "in-place"}}`
-	w.upgraded(recordedResource{Type: machineType, Attributes: []byte(state)}).expect("rollout_plan.strategy", "in-place")
+	w.upgraded(recording.Resource{Type: machineType, Attributes: []byte(state)}).expect("rollout_plan.strategy", "in-place")
 }
 
 func TestOnlyAnApplyOfTheAppRewritesFormat0(t *testing.T) {
@@ -124,7 +125,7 @@ func TestImportOfFormat0IsStillPending(t *testing.T) {
 	w := newWorld(t)
 	client := w.incus.Client(t)
 	w.await(client.CreateInstance(t.Context(), incus.InstancesPost{Name: "old", Source: incus.InstanceSource{Type: "image", Alias: "web/1.0.0"}}))
-	r := w.upgraded(recordedResource{
+	r := w.upgraded(recording.Resource{
 		Type: machineType, Attributes: []byte(`{"name": "old", "id": "default/old", "image": "web/1.0.0"}`),
 		Private: map[string]json.RawMessage{"found": []byte(`{"unclaimed": true, "images": ["web/1.0.0"]}`)},
 	})

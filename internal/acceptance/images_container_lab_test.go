@@ -1,0 +1,223 @@
+//go:build lab
+
+package acceptance_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/image"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/registry"
+)
+
+// oneContainer returns an App named "it" with one replica and a short health gate.
+func (s *stage) oneContainer(kind, image, arguments string) string {
+	return s.provider() + fmt.Sprintf(`
+resource "homelabops_app" "it" {
+  name     = "it"
+  type     = %q
+  image    = %q
+  replicas = 1
+  rollout  = { min_healthy_time = "0s", settle_time = "0s", healthy_deadline = "60s" }
+  %s
+}
+`, kind, image, arguments)
+}
+
+// outputHas fails unless the output of the CLI contains all texts.
+func outputHas(t *testing.T, output string, texts ...string) {
+	t.Helper()
+	for _, text := range texts {
+		if !words(text).MatchString(output) {
+			t.Errorf("the output does not contain %q:\n%s", text, output)
+		}
+	}
+}
+
+// pullAsOldIncus makes an image available under an alias as Incus 7.0.1 would have downloaded it: with a tmpfs on each VOLUME.
+func (s *stage) pullAsOldIncus(name, alias string, volumes ...string) {
+	t, dir := s.t, s.t.TempDir()
+	t.Helper()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	var pull struct{ Metadata struct{ Fingerprint string } }
+	must(json.Unmarshal([]byte(s.query("POST", "/1.0/images",
+		`{"source": {"type": "image", "mode": "pull", "server": "https://docker.io", "protocol": "oci", "alias": "`+name+`"}}`)), &pull))
+	metadata, rootfs := filepath.Join(dir, "metadata.tar.gz"), filepath.Join(dir, "rootfs.tar.gz")
+	s.incus("image", "export", pull.Metadata.Fingerprint, filepath.Join(dir, "image"))
+	must(os.Rename(filepath.Join(dir, "image"), metadata))
+	must(os.Rename(filepath.Join(dir, "image.root"), rootfs))
+	must(exec.CommandContext(t.Context(), "tar", "-C", dir, "-xf", metadata).Run())
+	text, err := os.ReadFile(filepath.Join(dir, "config.json"))
+	must(err)
+	var spec map[string]any
+	must(json.Unmarshal(text, &spec))
+	for _, volume := range volumes {
+		mount := map[string]any{"destination": volume, "type": "tmpfs", "source": "none", "options": []string{"rw", "nosuid", "nodev", "noexec", "relatime"}}
+		spec["mounts"] = append(spec["mounts"].([]any), mount)
+	}
+	text, err = json.Marshal(spec)
+	must(err)
+	must(os.WriteFile(filepath.Join(dir, "config.json"), text, 0o600))
+	must(exec.CommandContext(t.Context(), "tar", "-C", dir, "-czf", metadata, "config.json", "metadata.yaml").Run())
+	s.incus("image", "import", metadata, rootfs, "type=oci", "--alias", alias)
+}
+
+// query sends a request to the API, and returns the result of its operation.
+func (s *stage) query(method, path, body string) string {
+	s.t.Helper()
+	out, err := s.Incus(s.t.Context(), "query", "--wait", "-X", method, path+"?project="+s.project, "-d", body)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return out
+}
+
+// TestOfficialHiddenMounts deploys images in which a volume or a file is hidden, or can't be mounted.
+func TestOfficialHiddenMounts(t *testing.T) {
+	s := newStage(t)
+	run := s.cli()
+	s.pullAsOldIncus("traefik/whoami:v1.10.3", "no-shell/1.0.0", "/var/lib/app")
+	s.pullAsOldIncus("library/mongo:8.0.14", "old-mongo/8.0.14", "/data/db", "/data/configdb")
+	outputHas(t, run.fails(s.oneContainer("generic-stateful", "no-shell/1.0.0", `
+  health  = { tcp = { port = 8080 } }
+  volumes = { data = { path = "/var/lib/app/data" } }
+  files   = { "/var/lib/app/app.conf" = { content = "mine" } }`)),
+		`a tmpfs at /var/lib/app hides volume "data"`, `Add a volume with path = "/var/lib/app"`, "hides the file /var/lib/app/app.conf")
+
+	mongo := func(image, arguments string) string {
+		return s.oneContainer("generic-stateful", image, "health = { tcp = { port = 27017 } }\n"+arguments)
+	}
+	const one = `volumes = { data = { path = "/data" } }`
+	run.apply(mongo("docker:mongo:8.0.14", one))
+	outputHas(t, run.fails(mongo("old-mongo/8.0.14", one)), "Rolled back", `a tmpfs covers /data/db in volume "data"`, "covers /data/configdb")
+
+	localtime := func(path string) string {
+		return mongo("old-mongo/8.0.14", `
+  volumes = { data = { path = "/data" }, db = { path = "/data/db" } }
+  files   = { "/var/run/app.conf" = { content = "mine" } }
+  devices = {
+    config = { type = "disk", source = "tmpfs:", path = "/data/configdb" }
+    time   = { type = "disk", source = "/etc/passwd", path = "`+path+`", readonly = "true" }
+  }`)
+	}
+	outputHas(t, run.fails(localtime("/etc/localtime")), "Rolled back", "LXC reports", `Set its path to "/usr/share/zoneinfo/Etc/UTC"`)
+	run.apply(localtime("/usr/share/zoneinfo/Etc/UTC"))
+	s.incus("exec", "it", "--", "sh", "-ec", "grep root /etc/localtime; grep mine /var/run/app.conf")
+	run.destroy()
+}
+
+// TestOfficialInitThatRebootsOnInterrupt stops an image with s6-overlay. It also sets raw.lxc in a profile and in config.
+func TestOfficialInitThatRebootsOnInterrupt(t *testing.T) {
+	s := newStage(t)
+	run := s.cli()
+	s.incus("profile", "set", "default", "raw.lxc=lxc.environment = FROM_PROFILE=1")
+	run.apply(s.provider() + `
+resource "homelabops_app" "it" {
+  for_each    = { plain = null, term = "SIGTERM" }
+  name        = each.key
+  stop_signal = each.value
+  type        = "generic-stateful"
+  image       = "docker:linuxserver/heimdall:2.7.4"
+  replicas    = 1
+  health      = { tcp = { port = 80 } }
+  volumes     = { config = { path = "/config" } }
+  config      = { "raw.lxc" = "lxc.environment = FROM_CONFIG=1" }
+  rollout     = { min_healthy_time = "0s", settle_time = "0s" }
+}`)
+	run.settled()
+	s.incus("exec", "term", "--", "sh", "-ec", "grep FROM_PROFILE /proc/1/environ; grep FROM_CONFIG /proc/1/environ")
+	shutdowns := func(app string) string {
+		out, _ := s.Incus(t.Context(), "storage", "volume", "file", "pull", "--project", s.project, s.Pool(), app+"-0-config/shutdowns", "-")
+		return out
+	}
+	s.incus("stop", "term", "--timeout", "60")
+	if got := shutdowns("term"); got != "halt\n" {
+		t.Errorf("with SIGTERM, the init did %q, want a halt", got)
+	}
+
+	_, err := s.Incus(t.Context(), "stop", "--project", s.project, "plain", "--timeout", "8")
+	t.Logf("stop with the default signal: %v", err)
+	for end := time.Now().Add(time.Minute); shutdowns("plain") == "" && time.Now().Before(end); {
+		time.Sleep(500 * time.Millisecond)
+	}
+	if got := shutdowns("plain"); got != "reboot\n" {
+		t.Errorf("with the default signal, the init did %q, want a reboot", got)
+	}
+	t.Log(s.incus("list", "--format", "csv", "--columns", "ns"))
+	run.destroy()
+}
+
+func TestOfficialReloadThatCannotBind(t *testing.T) {
+	s := newStage(t)
+	run := s.cli()
+	config := func(listen string) string {
+		return s.oneContainer("nginx", "docker:nginx:1.28.0", `params = { sites = { main = "server { listen 80; `+listen+` }" } }`)
+	}
+	run.apply(config(""))
+	s.incus("exec", "it-g0", "--", "sh", "-c", `echo 'pid /tmp/pid; error_log /tmp/log; events {} http { access_log off; server { listen 81; } }' >/tmp/conf
+cp /usr/sbin/nginx /tmp/other && /tmp/other -e /tmp/log -c /tmp/conf`)
+	outputHas(t, run.fails(config("listen 81;")), "bind() to 0.0.0.0:81 failed")
+	run.destroy()
+}
+
+// TestOfficialImportOfAContainer imports the command and the user of a container, but not the working directory that it has from its image.
+func TestOfficialImportOfAContainer(t *testing.T) {
+	s := newStage(t)
+	run := s.cli()
+	s.query("POST", "/1.0/instances", `{"name": "it", "start": true,
+		"source": {"type": "image", "mode": "pull", "server": "https://docker.io", "protocol": "oci", "alias": "library/busybox:1.37"},
+		"config": {"oci.entrypoint": "sh -c 'exec sleep 1d'", "oci.uid": "1000"}}`)
+	config := func(arguments string) string {
+		return s.provider() + `
+import {
+  to = homelabops_instance.it
+  id = "it"
+}
+resource "homelabops_instance" "it" {
+  name  = "it"
+  image = "docker:library/busybox:1.37"
+  ` + arguments + "\n}\n"
+	}
+	outputHas(t, run.fails(config("")), `command (instance: ["sh" "-c" "exec sleep 1d"], configuration: not set), user (instance: "1000"`)
+	run.apply(config(`command = ["sh", "-c", "exec sleep 1d"]` + "\n" + `user = "1000"`))
+	run.settled()
+	run.destroy()
+}
+
+// TestOfficialLoginWithSpecialCharacters logs in with characters that a URL must encode, and pulls by tag and digest.
+func TestOfficialLoginWithSpecialCharacters(t *testing.T) {
+	s := newStage(t)
+	run := s.cli()
+	images := map[string]string{}
+	for _, recipe := range image.Officials() {
+		images[recipe.Official.Repository+":"+recipe.Official.Tag] = image.Builder{}.Directory(recipe)
+	}
+	const password = "p@ss/w:o#r%41d! ä"
+	server := httptest.NewServer(registry.Registry{Images: images, Username: "ci@example.net", Password: password})
+	t.Cleanup(server.Close)
+	address := server.Listener.Addr().String()
+	insecure := filepath.Join("/etc/containers/registries.conf.d", strings.ReplaceAll(address, ":", "-")+".conf") // private to tools/incus7
+	if err := os.WriteFile(insecure, fmt.Appendf(nil, "[[registry]]\nlocation = %q\ninsecure = true\n", address), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.Remove(insecure) })
+	digest, err := os.Readlink(filepath.Join(images["library/busybox:1.37"], image.ManifestFile))
+	if err != nil {
+		t.Fatal(err)
+	}
+	provider := strings.NewReplacer("127.0.0.1:5001", address, `"ci"`, `"ci@example.net"`).Replace(s.privateRegistry(password))
+	run.apply(provider + busybox("private:library/busybox:1.37@"+digest))
+	run.destroy()
+}

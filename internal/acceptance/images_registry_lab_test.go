@@ -1,0 +1,111 @@
+//go:build lab
+
+package acceptance_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// privateRegistry returns the provider block with a registry that requires a login.
+func (s *stage) privateRegistry(password string) string {
+	return strings.Replace(s.provider(), "  project", fmt.Sprintf("  image_remotes = {\n    private = { server = \"https://127.0.0.1:5001\", protocol = \"oci\", username = \"ci\", password = %q }\n"+
+		"    closed  = { server = \"https://127.0.0.1:1\", protocol = \"oci\" }\n  }\n  project", password), 1)
+}
+
+// busybox returns an App that writes its user ID and working directory to /tmp/user, and serves the files in /tmp.
+func busybox(image string) string {
+	return fmt.Sprintf(`
+resource "homelabops_app" "files" {
+  name        = "files"
+  type        = "generic-stateless"
+  image       = %q
+  replicas    = 1
+  command     = ["sh", "-c", "id -u >/tmp/user; pwd >>/tmp/user; exec httpd -f -p 8080 -h /tmp"]
+  user        = "1000:1000"
+  working_dir = "/srv"
+  stop_signal = "SIGINT"
+  health      = { http = { port = 8080, path = "/user" }, interval = "500ms" }
+  rollout     = { min_healthy_time = "1s", settle_time = "1s" }
+}
+`, image)
+}
+
+// TestOfficialContainerSettings replaces the command of an image from a private registry. Like all tests of official images, it needs Incus 7.
+func TestOfficialContainerSettings(t *testing.T) {
+	s := newStage(t)
+	run := s.cli()
+	run.apply(s.privateRegistry("lab") + busybox("private:library/busybox:1.37"))
+	run.settled()
+	got, err := s.Incus(t.Context(), "exec", "--project", s.project, "files-g0", "--", "cat", "/tmp/user")
+	if err != nil || got != "1000\n/srv\n" {
+		t.Errorf("the command ran with user and directory %q (%v)", got, err)
+	}
+	s.incus("stop", "files-g0", "--timeout", "60") // fails if the process ignores the stop signal
+	state, err := os.ReadFile(filepath.Join(run.w.Dir, "terraform.tfstate"))
+	if err != nil || strings.Contains(string(state), `"lab"`) {
+		t.Errorf("the state contains the password, or can't be read: %v", err)
+	}
+	run.destroy()
+}
+
+// TestOfficialImageErrors checks the errors for images that the server can't get.
+func TestOfficialImageErrors(t *testing.T) {
+	s := newStage(t)
+	s.Image(t, "web/1.0.0")
+	run := s.cli()
+	for _, one := range []struct{ name, image, password, words string }{
+		{"no such tag", "docker:busybox:9.9", "lab", "https://docker.io has no such image"},
+		{"no such image", "docker:nosuch:1", "lab", "https://docker.io has no such image"},
+		{"wrong password", "private:library/busybox:1.37", "wrong-password", "https://127.0.0.1:5001 denies access"},
+		{"unreachable registry", "closed:busybox:1.37", "lab", "can't connect to https://127.0.0.1:1"},
+		{"other architecture", "docker:s390x/busybox:1.37", "lab", "for s390x"},
+		{"system image", "web/1.0.0", "lab", "require a container image"},
+	} {
+		began := time.Now()
+		text := run.fails(s.privateRegistry(one.password) + busybox(one.image))
+		took := time.Since(began)
+		if !words(one.words).MatchString(text) || one.image != "web/1.0.0" && !strings.Contains(text, "Image not available") {
+			t.Errorf("%s: after %s, the error does not contain %q:\n%s", one.name, took, one.words, text)
+		}
+		if strings.Contains(text, "wrong-password") {
+			t.Errorf("%s: the error contains the password", one.name)
+		}
+		t.Logf("official: %s: %.1f s", one.name, took.Seconds())
+	}
+}
+
+// TestOfficialImageOfOtherProject uses a certificate that is restricted to a project, and an image that another project also has.
+func TestOfficialImageOfOtherProject(t *testing.T) {
+	s := newStage(t)
+	other := s.Project(t)
+	incus := func(arguments ...string) string {
+		t.Helper()
+		out, err := s.Incus(context.Background(), arguments...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return strings.TrimSpace(out)
+	}
+	images := func(project string) []string {
+		return strings.Fields(incus("image", "list", "--project", project, "--format", "csv", "--columns", "F"))
+	}
+	for _, project := range []string{s.project, other} {
+		incus("project", "set", project, "features.images=true")
+		t.Cleanup(func() {
+			for _, image := range images(project) {
+				incus("image", "delete", image, "--project", project)
+			}
+		})
+	}
+	incus("query", "--wait", "-X", "POST", "/1.0/images?project="+other, "-d",
+		`{"source": {"type": "image", "mode": "pull", "server": "https://docker.io", "protocol": "oci", "alias": "library/busybox:1.37"}}`)
+	run := s.cli()
+	run.apply(s.confined(s.Confined(t, s.project)) + busybox("docker:busybox:1.37"))
+	run.destroy()
+}

@@ -1,0 +1,207 @@
+//go:build lab
+
+package acceptance_test
+
+import (
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/terraform"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/recording"
+)
+
+const recordings = "../provider/testdata/releases"
+
+var record = flag.Bool("record", false, "write what earlier releases store to "+recordings)
+
+// earlierProviders builds each release from Git history, once. All get the dependencies of the latest release, so that these compile only once.
+var earlierProviders = func() map[string]func() (*terraform.Workspace, error) {
+	all := map[string]func() (*terraform.Workspace, error){}
+	var mu sync.Mutex
+	for _, release := range recording.Releases {
+		all[release] = sync.OnceValues(func() (*terraform.Workspace, error) {
+			mu.Lock()
+			defer mu.Unlock()
+			dir, err := os.MkdirTemp("", "release-")
+			if err != nil {
+				return nil, err
+			}
+			defer os.RemoveAll(filepath.Join(dir, "source"))
+			cleanups = append(cleanups, func() { _ = os.RemoveAll(dir) })
+			latest := recording.Releases[len(recording.Releases)-1]
+			const script = `mkdir "$1" && git archive "$2" | tar -xC "$1" && git archive "$3" go.mod go.sum | tar -xC "$1"`
+			unpack := exec.Command("bash", "-o", "pipefail", "-c", script, "unpack", filepath.Join(dir, "source"), release, latest)
+			unpack.Dir = "../.."
+			if out, err := unpack.CombinedOutput(); err != nil {
+				return nil, fmt.Errorf("could not read %s from Git history (a shallow clone needs `git fetch --unshallow`): %w\n%s", release, err, out)
+			}
+			return terraform.New(context.Background(), filepath.Join(dir, "source"), dir)
+		})
+	}
+	return all
+}()
+
+// upgrade is a directory with a configuration and a state, in which both an earlier provider and the present one run.
+type upgrade struct {
+	*stage
+	release      string
+	earlier, now *cli
+}
+
+func newUpgrade(s *stage, release string) *upgrade {
+	s.t.Helper()
+	built, err := earlierProviders[release]()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	now := s.cli()
+	return &upgrade{stage: s, release: release, now: now, earlier: &cli{t: s.t, w: built.In(now.w.Dir)}}
+}
+
+func (u *upgrade) must(err error) {
+	u.t.Helper()
+	if err != nil {
+		u.t.Fatal(err)
+	}
+}
+
+// query decodes an answer of the Incus API.
+func (u *upgrade) query(path string, into any) {
+	u.t.Helper()
+	text, err := u.Incus(context.Background(), "query", path+"?recursion=2&project="+u.project)
+	u.must(err)
+	u.must(json.Unmarshal([]byte(text), into))
+}
+
+func (u *upgrade) instances() (all []incus.Instance) {
+	u.t.Helper()
+	u.query("/1.0/instances", &all)
+	return all
+}
+
+// identities returns the UUIDs of the instances of each App.
+func (u *upgrade) identities() map[string][]string {
+	all := map[string][]string{}
+	for _, i := range u.instances() {
+		name := i.Config["user.homelab-ops.app"]
+		all[name] = append(all[name], i.Config["volatile.uuid"])
+		slices.Sort(all[name])
+	}
+	return all
+}
+
+// serving returns the first running instance of an App.
+func (u *upgrade) serving(name string) incus.Instance {
+	u.t.Helper()
+	for _, i := range u.instances() {
+		if i.Config["user.homelab-ops.app"] == name && i.Running() {
+			return i
+		}
+	}
+	u.t.Fatalf("no instance of %s runs", name)
+	return incus.Instance{}
+}
+
+// read returns the state, and what the server has.
+func (u *upgrade) read() recording.Stored {
+	u.t.Helper()
+	text, err := os.ReadFile(filepath.Join(u.now.w.Dir, "terraform.tfstate"))
+	u.must(err)
+	var state struct {
+		Resources []struct {
+			Mode, Type, Name string
+			Instances        []struct {
+				SchemaVersion int64 `json:"schema_version"`
+				Attributes    json.RawMessage
+				Private       []byte
+			}
+		}
+	}
+	u.must(json.Unmarshal(text, &state))
+	var r recording.Stored
+	for _, resource := range state.Resources {
+		if resource.Mode != "managed" {
+			continue
+		}
+		one := resource.Instances[0]
+		var private map[string][]byte
+		u.must(json.Unmarshal(one.Private, &private))
+		recorded := recording.Resource{Type: resource.Type, Name: resource.Name, SchemaVersion: one.SchemaVersion, Attributes: one.Attributes}
+		recorded.Private = map[string]json.RawMessage{}
+		for key, value := range private {
+			recorded.Private[key] = value
+		}
+		r.Resources = append(r.Resources, recorded)
+	}
+	for _, i := range u.instances() {
+		r.Instances = append(r.Instances, recordInstance(i))
+	}
+	volumes := "/1.0/storage-pools/" + u.Pool() + "/volumes/custom"
+	var all []incus.StorageVolume
+	u.query(volumes, &all)
+	for _, v := range all {
+		name, snapshot, isSnapshot := strings.Cut(v.Name, "/")
+		if !isSnapshot {
+			r.Volumes = append(r.Volumes, recording.Volume{Name: name, Config: withoutVolatile(v.Config)})
+			continue
+		}
+		of := &r.Volumes[slices.IndexFunc(r.Volumes, func(v recording.Volume) bool { return v.Name == name })]
+		of.Snapshots = append(of.Snapshots, snapshot)
+	}
+	forwards, err := u.Incus(context.Background(), "query", "/1.0/networks/"+u.Network()+"/forwards?recursion=1")
+	u.must(err)
+	u.must(json.Unmarshal([]byte(forwards), &r.Forwards))
+	r.Forwards = slices.DeleteFunc(r.Forwards, func(f incus.NetworkForward) bool { return f.Config["user.homelab-ops.project"] != u.project })
+	return r
+}
+
+// record writes a recording for the unit tests, if the test runs with -record. It replaces the lab's names with those of the in-memory Incus.
+func (u *upgrade) record(name string) {
+	u.t.Helper()
+	if !*record {
+		return
+	}
+	text, err := json.Marshal(u.read())
+	u.must(err)
+	host, err := os.Hostname()
+	u.must(err)
+	general := strings.NewReplacer(
+		u.project, "default", u.Network(), incustest.DefaultNetwork, `"`+host+`"`, `"server"`,
+		`{"Type":`, "\n"+`{"Type":`, `{"Name":`, "\n"+`{"Name":`, // one line for each object
+	).Replace(string(text))
+	u.must(os.WriteFile(filepath.Join(recordings, u.release, name+".json"), []byte(general+"\n"), 0o644))
+}
+
+func recordInstance(i incus.Instance) recording.Instance {
+	one := recording.Instance{
+		Name: i.Name, Description: i.Description, Running: i.Running(), LastUsed: i.LastUsedAt, Config: withoutVolatile(i.Config), Devices: i.Devices,
+	}
+	if i.State != nil {
+		for _, a := range i.State.Network["eth0"].Addresses {
+			if a.Family == "inet" && one.Address == "" {
+				one.Address = a.Address
+			}
+		}
+	}
+	return one
+}
+
+func withoutVolatile(config map[string]string) map[string]string {
+	kept := map[string]string{}
+	for key, value := range config {
+		if !strings.HasPrefix(key, "volatile.") && !strings.HasPrefix(key, "image.") {
+			kept[key] = value
+		}
+	}
+	return kept
+}

@@ -1,0 +1,223 @@
+//go:build lab
+
+package acceptance_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/terraform-plugin-testing/helper/resource"
+	"github.com/hashicorp/terraform-plugin-testing/knownvalue"
+	"github.com/hashicorp/terraform-plugin-testing/plancheck"
+	"github.com/hashicorp/terraform-plugin-testing/terraform"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
+)
+
+// keeper returns an App with one replica and a volume.
+func (s *stage) keeper(image, volume string, allow bool, more ...string) string {
+	return s.provider() + fmt.Sprintf(`
+resource "homelabops_app" "web" {
+  name     = "web"
+  type     = "generic-stateless"
+  image    = %q
+  replicas = 1
+  volumes  = { data = { path = "/data", %s } }
+  health   = { http = { port = 8080 }, interval = "500ms" }
+  rollout  = { min_healthy_time = "1s", healthy_deadline = "25s", settle_time = "1s", allow_downtime = %t }
+  %s
+}
+`, image, volume, allow, strings.Join(more, "\n  "))
+}
+
+// inside runs a shell command in an instance.
+func (s *stage) inside(instance, command string) string {
+	s.t.Helper()
+	out, err := s.Incus(context.Background(), "exec", "--project", s.project, instance, "--", "sh", "-c", command)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return strings.TrimSpace(out)
+}
+
+// holds checks the content of a file in an instance. It downloads the file, because Incus 6.0.4 sometimes loses the output of a command.
+func (s *stage) holds(instance, file, want string) error {
+	if got := strings.TrimSpace(s.incus("file", "pull", instance+file, "-")); got != want {
+		return fmt.Errorf("%s in %s contains %q, want %q", file, instance, got, want)
+	}
+	return nil
+}
+
+func TestLabVolumeIsResizedKeptAndReused(t *testing.T) {
+	s := newStage(t, "web/1.0.0", "web/1.1.0", "web/2.0.0-bad")
+	strategy := attribute("rollout_plan").AtMapKey("strategy")
+	s.run(
+		resource.TestStep{
+			Config:           s.keeper("web/1.0.0", `size = "64MiB"`, false),
+			ConfigPlanChecks: planned(known(attribute("class"), is("exclusive"))),
+			Check: func(_ *terraform.State) error {
+				s.inside("web", "echo precious > /data/file && sync")
+				return nil
+			},
+		},
+		resource.TestStep{Config: s.keeper("web/1.0.0", `size = "64MiB"`, false), ConfigPlanChecks: emptyPlan()},
+		// Increase the size while the instance runs.
+		resource.TestStep{
+			Config:           s.keeper("web/1.0.0", `size = "96MiB"`, false),
+			ConfigPlanChecks: planned(updates(), known(strategy, is("in-place")), known(replica("0", "ipv4"), knownvalue.NotNull())),
+			Check: func(_ *terraform.State) error {
+				if got := strings.TrimSpace(s.incus("storage", "volume", "get", s.Pool(), "web-0-data", "size")); got != "96MiB" {
+					return fmt.Errorf("the size of the volume is %s", got)
+				}
+				return s.has("web")
+			},
+		},
+		resource.TestStep{Config: s.keeper("web/1.0.0", `size = "96MiB"`, false), ConfigPlanChecks: emptyPlan()},
+		resource.TestStep{Config: s.keeper("web/1.0.0", `size = "32MiB"`, false), ExpectError: words(`volume "data" would shrink from 96MiB to 32MiB`)},
+		// A new version causes downtime.
+		resource.TestStep{Config: s.keeper("web/1.1.0", `size = "96MiB"`, false), ExpectError: words("would stop web, because only one instance can use volume data (at /data)")},
+		resource.TestStep{
+			Config:           s.keeper("web/1.1.0", `size = "96MiB"`, true),
+			ConfigPlanChecks: planned(updates(), known(strategy, is("recreate")), known(attribute("rollout_plan").AtMapKey("downtime"), knownvalue.NotNull()), known(replica("0", "instance"), is("web"))),
+			Check:            func(_ *terraform.State) error { return s.holds("web", "/data/file", "precious") },
+		},
+		resource.TestStep{Config: s.keeper("web/1.1.0", `size = "96MiB"`, true), ConfigPlanChecks: emptyPlan()},
+		resource.TestStep{Config: s.keeper("web/2.0.0-bad", `size = "96MiB"`, true), ExpectError: words("Rolled back")},
+		resource.TestStep{
+			Config: s.keeper("web/1.1.0", `size = "96MiB"`, true), ConfigPlanChecks: emptyPlan(),
+			Check: func(_ *terraform.State) error { return s.holds("web", "/data/file", "precious") },
+		},
+		// A tainted App is replaced and keeps its volume.
+		resource.TestStep{
+			Config: s.keeper("web/1.1.0", `size = "96MiB"`, true), Taint: []string{theApp},
+			ConfigPlanChecks: planned(plancheck.ExpectResourceAction(theApp, plancheck.ResourceActionDestroyBeforeCreate)),
+			Check:            func(_ *terraform.State) error { return s.holds("web", "/data/file", "precious") },
+		},
+		// With retain = false, the volume is deleted with its App.
+		resource.TestStep{Config: s.keeper("web/1.1.0", `size = "96MiB", retain = false`, true), ConfigPlanChecks: planned(updates(), known(strategy, is("in-place")))},
+		resource.TestStep{Config: s.provider(), Check: func(_ *terraform.State) error {
+			if got := s.incus("storage", "volume", "list", s.Pool(), "type=custom", "--format", "csv"); strings.TrimSpace(got) != "" {
+				return fmt.Errorf("these volumes still exist: %s", got)
+			}
+			return s.has()
+		}},
+	)
+}
+
+func TestLabVolumeGetsItsOwner(t *testing.T) {
+	s := newStage(t, "web/1.0.0")
+	s.run(resource.TestStep{Config: s.keeper("web/1.0.0", `uid = 472, mode = "0750", retain = false`, false), Check: func(*terraform.State) error {
+		if got := s.inside("web", "stat -c '%u %g %a' /data"); got != "472 472 750" {
+			return fmt.Errorf("owner, group and mode of the volume are %q", got)
+		}
+		return nil
+	}})
+}
+
+func TestLabVolumeMovesToAnotherPool(t *testing.T) {
+	t.Parallel()
+	l := lab.Attach(t)
+	other := l.ExtraPool(t, "btrfs")
+	s := newStageOn(t, l, "web/1.0.0", "web/2.0.0-bad")
+	sum := ""
+	kept := func(pool string) func(*terraform.State) error {
+		return func(*terraform.State) error {
+			if got := s.inside("web", "sha256sum /data/rows"); got != sum {
+				return fmt.Errorf("the checksum is %q, want %q", got, sum)
+			}
+			for _, p := range []string{s.Pool(), other} {
+				if got := strings.TrimSpace(s.incus("storage", "volume", "list", p, "type=custom", "--format", "csv", "--columns", "n")); (got == "web-0-data") != (p == pool) {
+					return fmt.Errorf("pool %s has the volumes %q", p, got)
+				}
+			}
+			return nil
+		}
+	}
+	in := func(image, pool string, allow bool) string {
+		return s.keeper(image, fmt.Sprintf("pool = %q", pool), allow)
+	}
+	text := func(parts string) knownvalue.Check { return knownvalue.StringRegexp(words(parts)) }
+	s.run(
+		resource.TestStep{Config: in("web/1.0.0", s.Pool(), false), Check: func(*terraform.State) error {
+			sum = s.inside("web", "i=0; while [ $i -lt 1000 ]; do i=$((i+1)); echo row $i; done > /data/rows; sync; sha256sum /data/rows")
+			return nil
+		}},
+		resource.TestStep{Config: in("web/1.0.0", other, false), ExpectError: words("would stop web and move volume \"data\" from pool " + s.Pool() + " to pool " + other)},
+		resource.TestStep{
+			Config: in("web/1.0.0", other, true), Check: kept(other),
+			ConfigPlanChecks: planned(updates(), known(attribute("rollout_plan").AtMapKey("strategy"), is("recreate")),
+				known(attribute("rollout_plan").AtMapKey("downtime"), text("plus the time to copy data"))),
+		},
+		resource.TestStep{Config: in("web/1.0.0", other, true), ConfigPlanChecks: emptyPlan()},
+		// If the new version never becomes healthy, the data stays in its pool.
+		resource.TestStep{Config: in("web/2.0.0-bad", s.Pool(), true), ExpectError: words("Rolled back")},
+		resource.TestStep{Config: in("web/1.0.0", other, true), ConfigPlanChecks: emptyPlan(), Check: kept(other)},
+	)
+}
+
+func TestLabUnmanagedVolumeIsNotTouched(t *testing.T) {
+	s := newStage(t, "web/1.0.0")
+	s.incus("storage", "volume", "create", s.Pool(), "web-0-data", "user.mine=yes")
+	s.run(resource.TestStep{Config: s.keeper("web/1.0.0", `size = "64MiB"`, false), ExpectError: words("the existing volume doesn't belong to App")})
+	if got := strings.TrimSpace(s.incus("storage", "volume", "get", s.Pool(), "web-0-data", "user.mine")); got != "yes" {
+		t.Errorf("user.mine, which another client has set, is %q", got)
+	}
+	if err := s.has(); err != nil {
+		t.Error(err)
+	}
+}
+
+// TestLabExistingVolumeIsRestoredButNotChanged updates an App whose volume was created by the user. It then rolls back to the first
+// version by restoring a snapshot manually, as the guide describes.
+func TestLabExistingVolumeIsRestoredButNotChanged(t *testing.T) {
+	s := newStage(t, "web/1.0.0", "web/1.1.0", "web/2.0.0-bad")
+	s.incus("storage", "volume", "create", s.Pool(), "photos", "user.mine=yes")
+	config := func(image string) string {
+		return strings.Replace(s.keeper(image, `existing = "photos"`, true), `"generic-stateless"`, `"generic-stateful"`, 1)
+	}
+	holds := func(want string) resource.TestCheckFunc {
+		return func(*terraform.State) error { return s.holds("web", "/data/file", want) }
+	}
+	s.run(
+		resource.TestStep{Config: config("web/1.0.0"), Check: func(*terraform.State) error {
+			s.inside("web", "echo first > /data/file && sync")
+			return nil
+		}},
+		resource.TestStep{Config: config("web/2.0.0-bad"), ExpectError: words("Rolled back")},
+		resource.TestStep{Config: config("web/1.1.0"), Check: func(*terraform.State) error {
+			s.inside("web", "echo second > /data/file && sync")
+			return s.has("web")
+		}},
+		resource.TestStep{
+			PreConfig: func() {
+				s.incus("delete", "--force", "web")
+				s.incus("storage", "volume", "snapshot", "restore", s.Pool(), "photos", "web-g0-1.0.0")
+			},
+			Config: config("web/1.0.0"), Check: holds("first"),
+		},
+		resource.TestStep{Config: s.provider()},
+	)
+	for _, key := range []string{"user.homelab-ops.app", "user.homelab-ops.volume", "size"} {
+		if got := strings.TrimSpace(s.incus("storage", "volume", "get", s.Pool(), "photos", key)); got != "" {
+			t.Errorf("the provider has set %s = %s on the volume", key, got)
+		}
+	}
+}
+
+func TestLabPlanNamesExclusiveDevice(t *testing.T) {
+	s := newStage(t, "web/1.0.0", "web/1.1.0")
+	device := func(image, name, device string) string {
+		return s.provider() + fmt.Sprintf("resource \"homelabops_app\" \"web\" {\n  name = \"web\"\n  type = \"generic-stateless\"\n  image = %q\n  replicas = 1\n  devices = { %s = { %s } }\n"+
+			"  health = { http = { port = 8080 }, interval = \"500ms\" }\n  rollout = { min_healthy_time = \"1s\", settle_time = \"0s\" }\n}\n", image, name, device)
+	}
+	eth0 := fmt.Sprintf(`type = "nic", network = %q, name = "eth0", "ipv4.address" = %q`, s.Network(), s.StaticAddress(21))
+	proxy := `type = "proxy", listen = "tcp:127.0.0.1:18080", connect = "tcp:127.0.0.1:8080"`
+	s.run(
+		resource.TestStep{Config: device("web/1.0.0", "eth0", eth0), ConfigPlanChecks: planned(known(attribute("class"), is("exclusive")))},
+		resource.TestStep{Config: device("web/1.1.0", "eth0", eth0), ExpectError: words("static address " + s.StaticAddress(21).String())},
+		resource.TestStep{Config: device("web/1.1.0", "http", proxy), ExpectError: words("host port tcp:127.0.0.1:18080")},
+		resource.TestStep{Config: device("web/1.0.0", "eth0", eth0), ConfigPlanChecks: emptyPlan()},
+	)
+}

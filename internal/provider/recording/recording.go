@@ -1,0 +1,44 @@
+// Package recording defines the files that acceptance tests record with earlier releases, and that the unit tests of the provider replay.
+package recording
+
+import (
+	"encoding/json"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+)
+
+// Releases are the commits that users may have deployed with, oldest first. Each has a folder in provider/testdata/releases.
+var Releases = []string{"f085d6d", "abcba76"}
+
+// Stored is what an earlier release has stored in Terraform's state and on a real Incus.
+type Stored struct {
+	Resources []Resource
+	Instances []Instance
+	Volumes   []Volume
+	Forwards  []incus.NetworkForward
+}
+
+// Resource is a resource in Terraform's state.
+type Resource struct {
+	Type, Name    string
+	SchemaVersion int64
+	Attributes    json.RawMessage
+	Private       map[string]json.RawMessage
+}
+
+// Instance is an Incus instance.
+type Instance struct {
+	Name, Description, Address string
+	Running                    bool
+	LastUsed                   time.Time
+	Config                     map[string]string
+	Devices                    map[string]map[string]string
+}
+
+// Volume is a custom storage volume.
+type Volume struct {
+	Name      string
+	Config    map[string]string
+	Snapshots []string
+}
