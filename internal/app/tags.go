@@ -50,6 +50,9 @@ const (
 	KeyOrder       = TagPrefix + "order"        // <key>=<value> pairs: the boot.* keys that the provider has derived from upstreams
 )
 
+// KeyStableName is "true" if the argument stable_name is the only reason why an App's instances keep their names.
+const KeyStableName = TagPrefix + "stable-name"
+
 // Phase is the stage of an instance or a custom volume between creation and promotion.
 type Phase string
 

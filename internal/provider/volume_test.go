@@ -151,7 +151,6 @@ func TestBadVolumesAndDevices(t *testing.T) {
 		"name of a device":   {values{"volumes": values{"root": values{"path": "/data"}}}, "Invalid volume name", nil},
 		"name":               {values{"volumes": values{"My_Data": values{"path": "/data"}}}, "Invalid volume name", nil},
 		"size":               {values{"volumes": values{"data": values{"path": "/data", "size": "big"}}}, "Invalid size", []string{"10GiB"}},
-		"file below":         {values{"files": values{"/data/x": values{"content": "x"}}}, "File below a volume", []string{"/data/x"}},
 		"device and volume":  {values{"devices": values{"data": values{"type": "gpu"}}}, "Duplicate device", []string{"volume"}},
 		"device and network": {values{"network": "lan", "devices": values{"eth0": values{"type": "nic"}}}, "Duplicate device", []string{"network"}},
 		"device and pool":    {values{"storage_pool": "fast", "devices": values{"root": values{"type": "disk"}}}, "Duplicate device", []string{"storage_pool"}},

@@ -42,7 +42,7 @@ func Validate(r Renderer, a App) []Problem {
 
 // CheckArguments validates each argument in isolation, so it works even while other arguments are unknown.
 func CheckArguments(r Renderer, a App) []Problem {
-	problems := CheckApp(a)
+	problems := slices.Concat(CheckApp(a), checkVolumeFiles(r, a), checkStableName(r, a))
 	if injector, ok := r.(Injector); ok {
 		for _, name := range slices.Sorted(maps.Keys(injector.Inject(app.Identity{}))) {
 			if _, given := a.Environment[name]; given {

@@ -133,6 +133,7 @@ type App struct {
 	Devices     map[string]map[string]string // other Incus devices, by name
 	Volumes     []Volume                     // custom volumes, sorted by name
 	VM          bool                         // a virtual machine instead of a container
+	StableName  bool                         // a new instance takes over the name and address of the old one
 	Network     string                       // network of eth0; if empty, the profiles decide
 	StoragePool string                       // pool of the root disk; if empty, the profiles decide
 	Container   Container                    // the user's settings for a container image
@@ -228,6 +229,8 @@ type File struct {
 	// Secret marks content that must be stored only in the instance. It is not hashed, so changing it doesn't trigger an
 	// update.
 	Secret bool
+	// Volume is the name of the volume that contains the file; empty for the root disk. The engine sets it.
+	Volume string
 }
 
 // Health is a health check. Exactly one field is set.

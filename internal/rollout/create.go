@@ -107,7 +107,7 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 	if err := r.giveSecretsToUser(ctx, rep.next.Name, files); err != nil {
 		return err
 	}
-	rep.files = files
+	rep.files = renderer.OnRootDisk(files)
 	if r.pushesAfterRename(rep) {
 		return nil
 	}
@@ -219,6 +219,9 @@ func (r *run) copyUserKeys(rep *replica, from, to map[string]string) {
 func (r *run) start(ctx context.Context, rep *replica) error {
 	if rep.stage >= started {
 		return nil
+	}
+	if err := rep.volumes.WriteFiles(ctx, rep.want.Spec.AllFiles()); err != nil {
+		return err
 	}
 	err := retry.WhileBusy(ctx, r.Clock, rep.deadline, func() error { return r.instances.Start(ctx, rep.next.Name) })
 	if err == nil {

@@ -67,6 +67,17 @@ var features = []feature{
 		},
 	},
 	{
+		extension: "custom_volume_sftp", since: "6.13", instead: "choose a path outside the volume, and let the instance copy the file when it starts",
+		use: func(u usage) string {
+			for _, f := range u.spec.AllFiles() {
+				if f.Volume != "" {
+					return fmt.Sprintf("writing the file %s to volume %q", f.Path, f.Volume)
+				}
+			}
+			return ""
+		},
+	},
+	{
 		extension: "disk_attached", since: "6.15", instead: "remove `username` and `password` from `image_remotes`, and run `skopeo login` on the server",
 		use: func(u usage) string { return when(u.login.Username != "", "logging in to "+u.login.Server) },
 	},

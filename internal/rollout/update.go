@@ -107,12 +107,12 @@ func (r *run) pushInPlace(ctx context.Context, rep *replica) error {
 	if rep.hasUpstreams(rep.want) {
 		return r.configureUpstreams(ctx, rep, r.want.AppOf(rep.Replica.Key), rep.want, nil)
 	}
-	for _, file := range rep.want.Spec.InPlace.Files {
+	for _, file := range renderer.OnRootDisk(rep.want.Spec.InPlace.Files) {
 		if err := r.instances.PushFile(ctx, rep.next.Name, file); err != nil {
 			return fmt.Errorf("could not upload %s: %w", file.Path, err)
 		}
 	}
-	return nil
+	return rep.volumes.WriteFiles(ctx, rep.want.Spec.InPlace.Files)
 }
 
 // configure writes the App's configuration to an instance, preserving unrelated settings. It retries after a conflicting change.

@@ -43,6 +43,7 @@ func (r *Resource) newDraft(ctx context.Context, m *model) *draft {
 	d := &draft{}
 	d.Want.App.Type = d.Text("type", m.Type)
 	d.Read(ctx, &m.Common, nil)
+	d.Want.App.StableName = d.Bool("stable_name", m.StableName, false)
 	d.readReplicas(m)
 	d.readPlacement(m)
 	d.readSecrets(m)

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/hashicorp/terraform-plugin-framework/path"
+	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	domain "github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
@@ -26,7 +27,8 @@ var overridable = []string{"environment", "files", "params"}
 var (
 	environmentParam = []renderer.Param{{Name: "environment", Kind: renderer.Texts}}
 	fileParams       = []renderer.Param{
-		{Name: "content", Kind: renderer.String, Required: true, Description: "content of the file."},
+		{Name: "content", Kind: renderer.String},
+		{Name: "content_base64", Kind: renderer.String},
 		{Name: "mode", Kind: renderer.String, Check: checkOctal},
 		{Name: "uid", Kind: renderer.Int, Check: checkOwner},
 		{Name: "gid", Kind: renderer.Int, Check: checkOwner},
@@ -153,8 +155,23 @@ func (o *override) readFiles(value any) {
 		if err != nil {
 			mode = 0 // not set, or reported above
 		}
-		o.Files = append(o.Files, renderer.File{Path: name, Content: checked.String("content"), Mode: int(mode), UID: checked.Int("uid"), GID: checked.Int("gid")})
+		content, err := argument.FileContent(textOf(fields["content"], checked.String("content")), textOf(fields["content_base64"], checked.String("content_base64")))
+		if err != nil && len(problems) == 0 {
+			o.refuse(at, argument.InvalidContent, "%s", sentence.Of(err))
+		}
+		o.Files = append(o.Files, renderer.File{Path: name, Content: content, Mode: int(mode), UID: checked.Int("uid"), GID: checked.Int("gid")})
 	}
+}
+
+// textOf returns the Terraform value of a field, given as it was written and as it was checked.
+func textOf(written any, checked string) types.String {
+	switch written.(type) {
+	case nil:
+		return types.StringNull()
+	case renderer.Unknown:
+		return types.StringUnknown()
+	}
+	return types.StringValue(checked)
 }
 
 // checkReplicas validates the merged settings of each replica that has overrides.
@@ -163,11 +180,6 @@ func (d *draft) checkReplicas() {
 		o := override{draft: d, key: key}
 		for _, p := range renderer.Check(d.Renderer, d.Want.AppOf(key)) {
 			o.refuse("."+p.Path, p.Summary, "%s", p.Detail)
-		}
-		for _, f := range d.Want.Overrides[key].Files {
-			if v := argument.HidingVolume(d.Want.App.Volumes, f); v != nil {
-				o.refuse(fmt.Sprintf(".files[%q]", f.Path), argument.HiddenFile, argument.HiddenText, f.Path, v.Path, v.Name)
-			}
 		}
 	}
 	d.checkAccord(d.overrides)

@@ -20,6 +20,7 @@ type model struct {
 	Params       types.Dynamic `tfsdk:"params"`
 	Upstreams    types.Map     `tfsdk:"upstreams"`
 	Endpoint     types.Object  `tfsdk:"endpoint"`
+	StableName   types.Bool    `tfsdk:"stable_name"`
 
 	// Secrets is write-only: it is null in plans and state.
 	Secrets        types.Map   `tfsdk:"secrets_wo"`

@@ -65,6 +65,11 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			MarkdownDescription: "If a node is offline: `skip` its replicas (default) or `fail`.",
 			Validators:          []validator.String{stringvalidator.OneOf(string(plan.SkipOffline), string(plan.FailOffline))},
 		},
+		"stable_name": schema.BoolAttribute{
+			Optional: true,
+			MarkdownDescription: "Keep the [names and addresses](../guides/networking.md#names-between-apps) of a stateless App's instances. " +
+				"An update then stops each instance before it starts the new one. Defaults to `false`.",
+		},
 		"overrides": schema.DynamicAttribute{
 			Optional:            true,
 			MarkdownDescription: "Per-replica `environment`, `params` and `files`, keyed by [ordinal or node name](../guides/clusters.md).",

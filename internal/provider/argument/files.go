@@ -2,6 +2,9 @@ package argument
 
 import (
 	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -19,6 +22,7 @@ import (
 // File is an entry of the "files" argument.
 type File struct {
 	Content types.String `tfsdk:"content"`
+	Base64  types.String `tfsdk:"content_base64"`
 	Mode    types.String `tfsdk:"mode"`
 	UID     types.Int64  `tfsdk:"uid"`
 	GID     types.Int64  `tfsdk:"gid"`
@@ -28,12 +32,15 @@ type File struct {
 func FilesAttribute(limitations ...string) schema.Attribute {
 	return schema.MapNestedAttribute{
 		Optional:            true,
-		MarkdownDescription: "Files to write before startup, keyed by absolute path." + strings.Join(limitations, ""),
+		MarkdownDescription: "Files to write before startup, keyed by absolute path. A file may be [in a volume](../guides/volumes.md#files-in-a-volume)." + strings.Join(limitations, ""),
 		NestedObject: schema.NestedAttributeObject{Attributes: map[string]schema.Attribute{
-			"content": schema.StringAttribute{Required: true, MarkdownDescription: "File content."},
-			"mode":    schema.StringAttribute{Optional: true, MarkdownDescription: "Octal permissions. Defaults to `0644`.", Validators: []validator.String{octal{}}},
-			"uid":     schema.Int64Attribute{Optional: true, MarkdownDescription: "User ID. Defaults to `0`.", Validators: []validator.Int64{int64validator.AtLeast(0)}},
-			"gid":     schema.Int64Attribute{Optional: true, MarkdownDescription: "Group ID. Defaults to `0`.", Validators: []validator.Int64{int64validator.AtLeast(0)}},
+			"content": schema.StringAttribute{Optional: true, MarkdownDescription: "File content as text."},
+			"content_base64": schema.StringAttribute{
+				Optional: true, MarkdownDescription: "Content of a binary file, such as `filebase64(\"logo.png\")`. Set either this or `content`.",
+			},
+			"mode": schema.StringAttribute{Optional: true, MarkdownDescription: "Octal permissions. Defaults to `0644`.", Validators: []validator.String{octal{}}},
+			"uid":  schema.Int64Attribute{Optional: true, MarkdownDescription: "User ID. Defaults to `0`.", Validators: []validator.Int64{int64validator.AtLeast(0)}},
+			"gid":  schema.Int64Attribute{Optional: true, MarkdownDescription: "Group ID. Defaults to `0`.", Validators: []validator.Int64{int64validator.AtLeast(0)}},
 		}},
 	}
 }
@@ -61,12 +68,39 @@ func (r *Reader) Files(ctx context.Context, m types.Map) []renderer.File {
 			if err != nil {
 				mode = 0 // not set, or reported by the validator
 			}
+			if one.Content.IsUnknown() || one.Base64.IsUnknown() {
+				r.NotKnown("files")
+			}
+			content, err := FileContent(one.Content, one.Base64)
+			if err != nil {
+				r.Refuse(path.Root("files").AtMapKey(name), InvalidContent, "File %s: %s.", name, err)
+			}
 			all = append(all, renderer.File{
-				Path: name, Content: r.Text("files", one.Content), Mode: int(mode), UID: r.Number("files", one.UID), GID: r.Number("files", one.GID),
+				Path: name, Content: content, Mode: int(mode), UID: r.Number("files", one.UID), GID: r.Number("files", one.GID),
 			})
 		}
 	}
 	return all
+}
+
+// InvalidContent is the title for the errors of FileContent.
+const InvalidContent = "Invalid file content"
+
+// FileContent returns the bytes of a file, given its arguments content and content_base64. It returns "" if one of them is unknown.
+func FileContent(text, encoded types.String) (string, error) {
+	switch {
+	case text.IsUnknown() || encoded.IsUnknown(): // it may turn out to be null
+		return "", nil
+	case text.IsNull() == encoded.IsNull():
+		return "", errors.New("set exactly one of content and content_base64")
+	case encoded.IsNull():
+		return text.ValueString(), nil
+	}
+	content, err := base64.StdEncoding.DecodeString(encoded.ValueString())
+	if err != nil {
+		return "", fmt.Errorf("content_base64 is invalid (%w): use filebase64() or base64encode(), or set content instead", err)
+	}
+	return string(content), nil
 }
 
 // PrivateFiles reports whether at least one file is not world-readable.

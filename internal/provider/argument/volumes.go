@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"path"
 	"regexp"
 	"slices"
 
@@ -160,41 +159,4 @@ func (r *Reader) checkVolume(at frameworkpath.Path, v renderer.Volume, one volum
 	if !one.Shared.IsUnknown() && !v.Shared && Written(one.ShareSafe) {
 		r.Refuse(at.AtName("share_safe"), "Unexpected reason", "share_safe of volume %s requires shared = true. Set both or remove share_safe.", v.Name)
 	}
-}
-
-// inside reports whether p is the folder itself or a path below it.
-func inside(p, folder string) bool {
-	for p = path.Clean(p); ; p = path.Dir(p) {
-		if p == path.Clean(folder) {
-			return true
-		}
-		if p == "/" || p == "." {
-			return false
-		}
-	}
-}
-
-// CheckVolumeFiles refuses files that a volume would hide.
-func (r *Reader) CheckVolumeFiles(volumes []renderer.Volume, files []renderer.File) {
-	for _, f := range files {
-		if v := HidingVolume(volumes, f); v != nil {
-			r.Refuse(frameworkpath.Root("files").AtMapKey(f.Path), HiddenFile, HiddenText, f.Path, v.Path, v.Name)
-		}
-	}
-}
-
-// The error for a file that a volume would hide. HiddenText is formatted with the file path, mount path and volume name.
-const (
-	HiddenFile = "File below a volume"
-	HiddenText = "Volume %[3]s, mounted at %[2]s, would hide the file %[1]s. Choose another path."
-)
-
-// HidingVolume returns the volume that would be mounted over f, or nil.
-func HidingVolume(volumes []renderer.Volume, f renderer.File) *renderer.Volume {
-	for _, v := range volumes {
-		if v.Path != "" && inside(f.Path, v.Path) {
-			return &v
-		}
-	}
-	return nil
 }

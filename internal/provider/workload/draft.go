@@ -29,6 +29,7 @@ var renderArguments = []string{
 	"name", "type", "description", "image", "version", "replicas", "nodes", "node", "cluster_group", "params", "overrides", "environment", "files", "limits",
 	"config", "profiles", "command", "user", "working_dir", "stop_signal", "volumes", "devices", "network", "static_ip", "mac", "security", "storage_pool", "upstreams", "health", "rollout",
 	"secrets_wo_version", "secrets_uid", "restart", "stop_timeout",
+	"stable_name",
 	"vrrp", // field of endpoint
 }
 
@@ -58,7 +59,6 @@ func (d *Draft) Read(ctx context.Context, c *Common, taken map[string]string) {
 	a.Limits = d.Limits(a.VM, c.Limits)
 	a.Files = d.Files(ctx, c.Files)
 	a.Volumes = d.Volumes(ctx, c.Volumes)
-	d.CheckVolumeFiles(a.Volumes, a.Files)
 	devices := map[string]string{}
 	if argument.Written(c.Network) {
 		devices["eth0"] = "network"
@@ -138,7 +138,7 @@ func (d *Draft) Class() (app.Class, bool) {
 		return 0, false
 	}
 	class, _ := plan.ClassOf(d.Renderer, d.Want.App)
-	return class, !class.Atomic() || d.Known("volumes", "devices", "static_ip", "mac", "security", "type")
+	return class, !class.Atomic() || d.Known("volumes", "devices", "static_ip", "mac", "security", "type", "stable_name")
 }
 
 // follow records the previous desired state in d and decides whether the instance must move to another node.

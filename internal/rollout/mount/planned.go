@@ -39,7 +39,8 @@ func Predict(spec renderer.Spec, profiles []incus.Profile, containerImage bool) 
 	covers := append(disks(devices), deviceFiles(devices)...)
 	for _, f := range spec.NeededFiles() {
 		checkOwned("the file "+f.Path, f.Path)
-		if n := slices.IndexFunc(covers, func(d disk) bool { return within(f.Path, d.path) }); n >= 0 {
+		home := path.Join("/", spec.Devices[f.Volume]["path"]) // where the file's own disk is mounted
+		if n := slices.IndexFunc(covers, func(d disk) bool { return within(f.Path, d.path) && !within(home, d.path) }); n >= 0 {
 			what := covers[n].String()
 			if spec.Devices[covers[n].name] == nil {
 				what += ", from a profile,"

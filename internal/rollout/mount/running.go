@@ -33,6 +33,7 @@ func (h Hidden) Error() string { return h.Problem + ". " + h.Advice }
 // Find returns the disks and files that are hidden in a running container. It ignores the disks of profiles.
 func Find(ctx context.Context, server Incus, i *inventory.Instance, files []renderer.File) ([]Hidden, error) {
 	own := disks(i.OwnDevices)
+	files = renderer.OnRootDisk(files) // the others are visible if their volume is
 	if i.VM || len(own) == 0 && len(files) == 0 {
 		return nil, nil
 	}

@@ -126,7 +126,7 @@ func changedParts(a, b renderer.Spec) []string {
 	var parts []string
 	for _, key := range keysOf(a.Config, b.Config) {
 		if a.Config[key] != b.Config[key] {
-			parts = append(parts, key)
+			parts = append(parts, strings.Replace(key, app.KeyStableName, "stable_name", 1))
 		}
 	}
 	for _, name := range keysOf(a.Devices, b.Devices) {

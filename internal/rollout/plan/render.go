@@ -41,6 +41,10 @@ func Render(r renderer.Renderer, s DesiredState) (map[string]Rendered, error) {
 		}
 		_, perGeneration := r.(renderer.Clustered)
 		addVolumes(&spec, s, replica.Key, perGeneration)
+		spec.PlaceFiles(a)
+		if a.StableName && r.Type().Class.Atomic() && len(exclusiveOf(a)) == 0 {
+			spec.Config[app.KeyStableName] = "true" // changes the hash, because only a new instance gets a new name
+		}
 		if len(a.Upstreams) > 0 {
 			spec.InPlace.Config[app.KeyUses] = app.UsesTag(a.Uses())
 		}

@@ -13,9 +13,9 @@ type Warning struct {
 
 func (w Warning) String() string { return w.Title + ": " + w.Text }
 
-// udpAdvice is keyed by whether a volume would change the App's strategy to Recreate.
+// udpAdvice is keyed by whether stable_name would change the App's strategy to Recreate.
 var udpAdvice = map[bool]string{
-	true:  "To keep such clients, add a volume and set rollout.allow_downtime = true. The strategy is then recreate, which keeps the address.",
+	true:  "To keep such clients, set stable_name = true. The strategy is then recreate, which keeps the address.",
 	false: "Restart such clients after the update.",
 }
 

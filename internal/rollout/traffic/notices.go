@@ -44,7 +44,7 @@ func (u *Upstreams) NameNotices(ctx context.Context, networks Networks, a render
 		}
 		switch upstream, exists := d.apps[name]; {
 		case exists && !upstream.stable:
-			notice("the instances of that App get new names with each update. Connect to its endpoint instead. " +
+			notice("the instances of that App get new names with each update. Set stable_name = true on it if it is stateless, or connect to its endpoint. " +
 				"For clients on the same bridge, an endpoint without VRRP works only if the Incus server has the sysctl net.bridge.bridge-nf-call-iptables=1")
 		case !resolves:
 			notice("Incus provides no DNS on this App's network. Use a managed bridge, a static address, or your own DNS server")

@@ -31,6 +31,7 @@ type Incus interface {
 	UpdateStoragePoolVolume(ctx context.Context, pool, name string, put incus.StorageVolumePut, etag string) error
 	DeleteStoragePoolVolume(ctx context.Context, pool, name string) error
 	FillStoragePoolVolume(ctx context.Context, pool, volume, instance, directory string, owner bool) error
+	WriteStoragePoolVolumeFiles(ctx context.Context, pool, volume string, files []incus.VolumeFile) error
 	StatStoragePoolVolume(ctx context.Context, pool, volume string) (incus.FileInfo, error)
 	GetStoragePoolVolumeSnapshots(ctx context.Context, pool, volume string) ([]incus.StorageVolumeSnapshot, error)
 	CreateStoragePoolVolumeSnapshot(ctx context.Context, pool, volume, name string) (incus.Operation, error)

@@ -1,0 +1,166 @@
+package incus
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+
+	"github.com/pkg/sftp"
+)
+
+// VolumeFile is a file in a custom volume.
+type VolumeFile struct {
+	Path     string // absolute, from the root of the volume
+	Content  string
+	Mode     int
+	UID, GID int // as instances see them
+}
+
+// partialFile is the name of a file until it is complete.
+const partialFile = ".homelab-ops.partial"
+
+// WriteStoragePoolVolumeFiles creates or replaces files in a custom volume, each atomically. A new folder gets the owner and mode of its parent.
+//
+// It returns ErrUnsupported with Incus 6.0. It returns ErrBusy if the volume's file server has outlived the restore of a btrfs snapshot, and
+// so still has the deleted subvolume (Incus 7.0.2). That server exits after 15 s without requests.
+func (c *Client) WriteStoragePoolVolumeFiles(ctx context.Context, pool, volume string, files []VolumeFile) error {
+	if err := c.require(ctx, "custom_volume_sftp", "access to the files of a volume"); err != nil {
+		return err
+	}
+	have, _, err := c.GetStoragePoolVolume(ctx, pool, volume)
+	if err != nil {
+		return err
+	}
+	client, done, err := c.connectFiles(ctx, call{path: volumesPath(pool, volume, "sftp"), target: true})
+	if err != nil {
+		return err
+	}
+	defer done()
+	shift, err := shiftOf(client, have.Config["volatile.idmap.last"])
+	if errors.Is(err, fs.ErrNotExist) {
+		err = fmt.Errorf("%w: %w", ErrBusy, err)
+	}
+	if err != nil {
+		return errors.Join(context.Cause(ctx), err)
+	}
+	for _, f := range files {
+		if err := writeVolumeFile(client, f, shift); err != nil {
+			return fmt.Errorf("%s: %w", f.Path, errors.Join(context.Cause(ctx), err))
+		}
+	}
+	return nil
+}
+
+// idMap maps the user and group IDs of a container to those of the host. An empty map changes no ID.
+type idMap []struct {
+	Isuid, Isgid           bool
+	Hostid, Nsid, Maprange int
+}
+
+// onHost returns the IDs that the host sees.
+func (m idMap) onHost(uid, gid int) (hostUID, hostGID int, err error) {
+	if len(m) == 0 {
+		return uid, gid, nil
+	}
+	hostUID, hostGID = -1, -1
+	for _, r := range m {
+		if r.Isuid && uid >= r.Nsid && uid < r.Nsid+r.Maprange {
+			hostUID = uid - r.Nsid + r.Hostid
+		}
+		if r.Isgid && gid >= r.Nsid && gid < r.Nsid+r.Maprange {
+			hostGID = gid - r.Nsid + r.Hostid
+		}
+	}
+	if hostUID < 0 || hostGID < 0 {
+		return 0, 0, fmt.Errorf("the owner %d:%d is outside the IDs of the instance", uid, gid)
+	}
+	return hostUID, hostGID, nil
+}
+
+// shiftOf returns the map that the client must apply to owners. idmap is the map with which Incus has shifted the volume. The file server of
+// Incus 7.0.2 uses the IDs of the host, and that of later releases the IDs of the container. Only the former accepts the host's highest ID.
+func shiftOf(client *sftp.Client, idmap string) (idMap, error) {
+	var shift idMap
+	if idmap != "" {
+		if err := json.Unmarshal([]byte(idmap), &shift); err != nil {
+			return nil, fmt.Errorf("could not read the ID map of the volume: %w", err)
+		}
+	}
+	highest := 0
+	for _, r := range shift {
+		if r.Isuid {
+			highest = max(highest, r.Hostid+r.Maprange-1)
+		}
+	}
+	probe, err := createPartial(client, "/")
+	if err != nil {
+		return nil, err
+	}
+	if probe.Chown(highest, 0) != nil {
+		shift = nil
+	}
+	return shift, errors.Join(probe.Close(), client.Remove(probe.Name()))
+}
+
+// createPartial creates an empty file in a folder. It never follows a link that the software has put in its place.
+func createPartial(client *sftp.Client, folder string) (*sftp.File, error) {
+	name := path.Join(folder, partialFile)
+	_ = client.Remove(name) // left by a killed apply; if it stays, OpenFile fails
+	return client.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL)
+}
+
+func writeVolumeFile(client *sftp.Client, f VolumeFile, shift idMap) error {
+	uid, gid, err := shift.onHost(f.UID, f.GID)
+	if err != nil {
+		return err
+	}
+	if _, err := makeFolder(client, path.Dir(f.Path)); err != nil {
+		return err
+	}
+	if there, err := client.Lstat(f.Path); err == nil && there.IsDir() {
+		return errors.New("the volume has a folder with this name")
+	}
+	out, err := createPartial(client, path.Dir(f.Path))
+	if err != nil {
+		return err
+	}
+	if err = out.Chmod(0o600); err == nil {
+		_, err = out.Write([]byte(f.Content))
+	}
+	if err == nil {
+		err = errors.Join(out.Chown(uid, gid), out.Chmod(fs.FileMode(f.Mode))) // in this order, because chown clears the setuid bit
+	}
+	if err = errors.Join(err, out.Close()); err == nil {
+		err = client.PosixRename(out.Name(), f.Path)
+	}
+	if err != nil {
+		_ = client.Remove(out.Name()) // the next write removes it otherwise
+	}
+	return err
+}
+
+// makeFolder creates a folder and its parents. It refuses symbolic links, whose targets differ between the volume and the instance.
+func makeFolder(client *sftp.Client, folder string) (fs.FileInfo, error) {
+	if folder == "/" {
+		return client.Stat(folder)
+	}
+	parent, err := makeFolder(client, path.Dir(folder))
+	if err != nil {
+		return nil, err
+	}
+	there, err := client.Lstat(folder)
+	switch {
+	case err == nil && !there.IsDir():
+		return nil, fmt.Errorf("%s is a file or a symbolic link, not a folder", folder)
+	case !errors.Is(err, fs.ErrNotExist):
+		return there, err
+	}
+	if err := client.Mkdir(folder); err != nil {
+		return nil, err
+	}
+	return parent, copyOwner(client, folder, parent)
+}
