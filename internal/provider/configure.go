@@ -111,7 +111,7 @@ func (p *Provider) connect(ctx context.Context, m model) (*connection.Connection
 	engine := &rollout.Engine{
 		Leases: leases,
 		Incus:  client, Types: runnable{p.types}, Look: &probe.Prober{Server: client}, Clock: p.options.Clock, Locks: &rollout.Locks{},
-		Log: logRollout, TokenExpiry: client.TokenExpiry(),
+		Log: logRollout, TokenExpiry: client.TokenExpiry(), Remotes: remotes,
 	}
 	reader := *engine
 	reader.Incus, reader.States = client.Cached(p.options.Clock.Now), inventory.AllStates

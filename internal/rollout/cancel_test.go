@@ -68,8 +68,8 @@ func reloadScenario() scenario {
 	apply := func(s *sim) (inventory.App, error) {
 		former := s.desired
 		s.desired.App.Params = map[string]any{"config": "two"}
-		if former.Previous == nil {
-			s.desired.Previous = &former
+		if former.Prior.Config == nil {
+			s.desired.Prior.Config = &former.DesiredState
 		}
 		result, err := s.upgrade("1.0.0")
 		return result.App, err

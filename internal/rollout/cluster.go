@@ -47,7 +47,7 @@ func (r *run) cluster(ctx context.Context, key, name string) (renderer.Cluster, 
 
 func (r *run) clusterOf(a inventory.App, key, name string) renderer.Cluster {
 	c := renderer.Cluster{App: r.want.AppOf(key), Self: renderer.Peer{Replica: key}, Forming: r.forming, Machine: r.instances, Look: r.Look}
-	c.Replicas = slices.AppendSeq(slices.Collect(maps.Keys(r.rendered)), maps.Keys(r.want.Known))
+	c.Replicas = slices.AppendSeq(slices.Collect(maps.Keys(r.plan.Rendered)), maps.Keys(r.want.Prior.Generations))
 	for _, key := range a.Keys() {
 		replica := a.Replicas[key]
 		for _, i := range replica.Instances() {
@@ -90,7 +90,7 @@ func (r *run) tolerates(ctx context.Context, key, name string, change renderer.C
 // checkCluster returns an error if the replica's planned change is currently unsafe for the cluster.
 func (r *run) checkCluster(ctx context.Context, rep *replica) error {
 	name, change := "", renderer.StepAdd
-	if _, known := r.want.Known[rep.Replica.Key]; known {
+	if _, known := r.want.Prior.Generations[rep.Replica.Key]; known {
 		change = renderer.StepRepair
 	}
 	if rep.Current != nil {
@@ -333,6 +333,6 @@ func (r *run) releaseMember(ctx context.Context, rep *replica) error {
 
 // wants reports whether a replica is still configured.
 func (r *run) wants(key string) bool {
-	_, ok := r.rendered[key]
+	_, ok := r.plan.Rendered[key]
 	return ok
 }

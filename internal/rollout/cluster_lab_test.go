@@ -32,7 +32,7 @@ func TestLabClusterVolumeStaysOnItsNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := &bench{client: client, Engine: &rollout.Engine{Incus: client, Types: types, Look: &probe.Prober{Server: client}, Clock: retry.SystemClock{}, Locks: &rollout.Locks{}}}
-	b.desired = plan.DesiredState{
+	b.desired = plan.Request{DesiredState: plan.DesiredState{
 		App: renderer.App{
 			Name: "web", Type: "generic-stateless", Image: "web/1.0.0", Version: "1.0.0", Replicas: 1, Profiles: []string{"default"},
 			Health:  &renderer.Health{HTTP: &renderer.HTTPProbe{Port: 8080, Path: "/"}},
@@ -42,14 +42,14 @@ func TestLabClusterVolumeStaysOnItsNode(t *testing.T) {
 		Group:    "web",
 		Rollout:  plan.Policy{MinHealthyTime: time.Second, HealthyDeadline: time.Minute, SettleTime: time.Second, AllowDowntime: true},
 		Health:   plan.HealthChecks{Interval: 500 * time.Millisecond, Timeout: 2 * time.Second},
-	}
-	result, err := b.Apply(t.Context(), b.desired, b.exclusiveFacts(true))
+	}}
+	result, err := b.Apply(t.Context(), toCreate(b.desired))
 	if err != nil {
 		t.Fatal(err)
 	}
 	node := result.App.Replicas["0"].Active.Node
 	b.sh(t, "web", "echo precious > /data/file && sync")
-	if result, err = b.Apply(t.Context(), b.to("1.1.0"), b.exclusiveFacts(false)); err != nil {
+	if result, err = b.Apply(t.Context(), toUpdate(b.to("1.1.0"))); err != nil {
 		t.Fatal(err)
 	}
 	if i := result.App.Replicas["0"].Active; i.Node != node || b.sh(t, i.Name, "cat /data/file") != "precious" {
@@ -72,8 +72,8 @@ func TestLabClusterVolumeStaysOnItsNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	w := b.to("1.1.0")
-	w.Known = map[string]int{"0": 1}
-	if result, err = b.Apply(t.Context(), w, b.exclusiveFacts(false)); err != nil {
+	w.Prior.Generations = map[string]int{"0": 1}
+	if result, err = b.Apply(t.Context(), toUpdate(w)); err != nil {
 		t.Fatal(err)
 	}
 	if i := result.App.Replicas["0"].Active; i.Node != node || b.sh(t, i.Name, "cat /data/file") != "precious" {

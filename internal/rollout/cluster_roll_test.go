@@ -134,7 +134,7 @@ func TestClusterScalesOneReplicaAtATime(t *testing.T) {
 			{1, "[web-g0 votes]"},
 		} {
 			s.scaled(step.replicas)
-			if _, err := s.Apply(t.Context(), s.desired, s.facts(false)); err != nil {
+			if _, err := s.Apply(t.Context(), toUpdate(s.desired)); err != nil {
 				t.Fatalf("scaling to %d replicas failed: %v", step.replicas, err)
 			}
 			if got := s.quorum.has(); got != step.want {
@@ -148,8 +148,8 @@ func TestDeadMemberIsRemovedBeforeItIsReplaced(t *testing.T) {
 	votingCluster(t, 3, func(t *testing.T, s *sim) {
 		s.server.Remove("web-1-g0")
 		w := s.desired
-		w.Known = map[string]int{"0": 0, "1": 0, "2": 0}
-		s.must(s.Apply(t.Context(), w, s.facts(false)))
+		w.Prior.Generations = map[string]int{"0": 0, "1": 0, "2": 0}
+		s.must(s.Apply(t.Context(), toUpdate(w)))
 		if got, want := s.quorum.has(), "[web-0-g0 votes web-1-g1 votes web-2-g0 votes]"; got != want {
 			t.Errorf("cluster members: %s, want %s", got, want)
 		}
@@ -161,7 +161,7 @@ func TestDeadMembersAreRemovedIfTheAppShrinks(t *testing.T) {
 		s.server.Remove("web-3-g0")
 		s.server.Remove("web-4-g0")
 		s.scaled(3)
-		s.desired.Known = map[string]int{"0": 0, "1": 0, "2": 0, "3": 0, "4": 0}
+		s.desired.Prior.Generations = map[string]int{"0": 0, "1": 0, "2": 0, "3": 0, "4": 0}
 		s.must(s.upgrade("1.0.0"))
 		if got, want := s.quorum.has(), "[web-0-g0 votes web-1-g0 votes web-2-g0 votes]"; got != want {
 			t.Errorf("cluster members: %s, want %s", got, want)
@@ -175,7 +175,7 @@ func TestUpgradeIsRefusedIfAVoterIsDown(t *testing.T) {
 		before := len(s.server.Names())
 		s.quorum.fail = func(verb, instance string) error { t.Errorf("unexpected %s of %s", verb, instance); return nil }
 		w := s.to("1.1.0")
-		refused := s.fails(s.Apply(t.Context(), w, s.facts(false)))
+		refused := s.fails(s.Apply(t.Context(), toUpdate(w)))
 		refused.as(inventory.ErrRefused, "4 voters, 3 of them running")
 		if errors.Is(refused.err, rollout.ErrRolledBack) {
 			t.Errorf("the refusal is reported as a rollback: %v", refused.err)
@@ -222,12 +222,7 @@ func TestScaleDownOfClusterHasNoVolumeProblem(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		rendered, err := plan.Render(s.quorum, s.desired)
-		if err != nil {
-			t.Fatal(err)
-		}
-		plan := plan.Of(observed, s.desired, rendered, s.facts(false))
-		problems, err := s.Preflight(t.Context(), s.desired, observed, plan)
+		problems, err := s.preflight(toUpdate(s.desired), observed)
 		if err != nil {
 			t.Fatal(err)
 		}

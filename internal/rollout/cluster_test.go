@@ -66,13 +66,13 @@ func (s *sim) refreshAndApply(version string, prior inventory.App) (rollout.Resu
 	if err != nil {
 		return rollout.Result{}, err
 	}
-	w.Prior, w.Known = observed, map[string]int{}
+	w.Prior.App, w.Prior.Generations = observed, map[string]int{}
 	for key, m := range observed.Replicas {
 		if m.Active != nil {
-			w.Known[key] = m.Active.Tags.Generation
+			w.Prior.Generations[key] = m.Active.Tags.Generation
 		}
 	}
-	return s.Apply(s.t.Context(), w, plan.Facts{Class: app.Stateless, FromVersion: "1.0.0"})
+	return s.Apply(s.t.Context(), toUpdate(w))
 }
 
 // expectNoPlan checks that the plan is empty, both with and without m3 in the list of nodes.
@@ -141,8 +141,8 @@ func TestPlanIsStaleIfItsNodeWentOffline(t *testing.T) {
 	onEachNode(t, func(t *testing.T, s *sim, created inventory.App) {
 		s.server.OfflineMember("m3")
 		w := s.to("1.1.0")
-		w.Prior, w.Expect = created, map[string]string{"m1": "web-m1-g1", "m2": "web-m2-g1", "m3": "web-m3-g1"}
-		s.fails(s.Apply(t.Context(), w, s.facts(false))).as(rollout.ErrStale, "node m3 can't be reached (offline)", "bring its node back")
+		w.Prior.App, w.Expected.Instances = created, map[string]string{"m1": "web-m1-g1", "m2": "web-m2-g1", "m3": "web-m3-g1"}
+		s.fails(s.Apply(t.Context(), toUpdate(w))).as(rollout.ErrStale, "node m3 can't be reached (offline)", "bring its node back")
 	})
 }
 

@@ -102,7 +102,7 @@ func (r *run) findNICsWithoutIPv6(ctx context.Context) error {
 	for _, profile := range r.profiles { // later profiles override earlier ones
 		maps.Copy(nics, profile.Devices)
 	}
-	for _, want := range r.rendered {
+	for _, want := range r.plan.Rendered {
 		maps.Copy(nics, want.Spec.Devices)
 	}
 	r.nicsWithoutIPv6 = map[string]map[string]string{}

@@ -159,7 +159,7 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 	if rep.volumes.Found != "" {
 		config[app.KeyFound] = rep.volumes.Found
 	}
-	if r.facts.New && rep == r.replicas[0] {
+	if r.want.Prior.New && rep == r.replicas[0] {
 		config[app.KeyCreating] = "true"
 	}
 	if r.plan.Class == app.ExclusiveHolder && rep.Action == plan.Replace && rep.stopped.IsZero() {
@@ -208,7 +208,7 @@ func devices(rep *replica) map[string]map[string]string {
 
 // copyUserKeys copies user.* keys that were added to an instance outside Terraform.
 func (r *run) copyUserKeys(rep *replica, from, to map[string]string) {
-	own := r.rendered[rep.Replica.Key].Previous.Config()
+	own := r.plan.Rendered[rep.Replica.Key].Previous.Config()
 	for key, value := range from {
 		if _, ours := own[key]; !ours && strings.HasPrefix(key, "user.") && !app.OurKey(key) {
 			to[key] = value

@@ -61,7 +61,7 @@ func TestCreateNeverReplacesInstancesThatServed(t *testing.T) {
 				s.killCreateAtEnd(first)
 				before := s.has()
 				time.Sleep(72 * time.Hour)
-				s.fails(s.Apply(t.Context(), s.to("1.1.0"), s.facts(true))).as(inventory.ErrExists, "terraform import")
+				s.fails(s.Apply(t.Context(), toCreate(s.to("1.1.0")))).as(inventory.ErrExists, "terraform import")
 				s.expect("afterwards", before)
 				s.mustCreate() // with the same version
 			})

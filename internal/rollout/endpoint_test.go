@@ -68,7 +68,7 @@ func TestLostEndpointSwitchIsRepeatedBeforeAnythingStops(t *testing.T) {
 			prepare: func(s *sim) {
 				s.mustCreate()
 				s.server.Remove("web-0-g0")
-				s.desired.Known = map[string]int{"0": 0}
+				s.desired.Prior.Generations = map[string]int{"0": 0}
 				s.server.Kill(1, patchOf("web-0-g1"), false)
 				s.killed(s.upgrade("1.0.0"))
 				s.switchEndpoint("web-0-g1")
@@ -222,9 +222,9 @@ func TestEndpointReturnsToRunningReplicaAfterRollback(t *testing.T) {
 				}
 				s.mustCreate()
 				s.server.Remove("web-0-g0")
-				s.desired.Known = map[string]int{"0": 0, "1": 0}
+				s.desired.Prior.Generations = map[string]int{"0": 0, "1": 0}
 				tc.spoil(s)
-				_, err := s.Apply(s.context(), s.desired, s.facts(false))
+				_, err := s.Apply(s.context(), toUpdate(s.desired))
 				if err == nil {
 					t.Fatal("want a rollback")
 				}
@@ -246,7 +246,7 @@ func TestOldEndpointReturnsToRunningInstance(t *testing.T) {
 	bubble(t, 2, func(t *testing.T, s *sim) {
 		s.mustCreate()
 		s.server.Remove("web-0-g0")
-		s.desired.Known = map[string]int{"0": 0, "1": 0}
+		s.desired.Prior.Generations = map[string]int{"0": 0, "1": 0}
 		s.server.Kill(1, patchOf("web-0-g1"), false)
 		s.killed(s.upgrade("1.0.0"))
 		s.switchEndpoint("web-0-g1")
@@ -324,7 +324,7 @@ func TestRollbackKeepsThePreviousEndpoint(t *testing.T) {
 					}
 					before, err := s.create()
 					s.must(before, err)
-					s.desired.Previous = new(s.desired)
+					s.desired.Prior.Config = new(s.desired.DesiredState)
 					s.desired.Endpoint = &app.Endpoint{ListenAddress: address, Ports: []app.Port{{Protocol: "tcp", Listen: 80, Target: 9090}}}
 					s.health = func(_, version string, age time.Duration) error {
 						if version == "2.0.0" && age > 5*time.Second {

@@ -28,6 +28,8 @@ type Engine struct {
 	// Leases locks Apps against other processes during a run. If it is nil, only the in-process Locks apply.
 	Leases *lease.Leases
 	States inventory.States
+	// Remotes are the image servers that an App's image may name.
+	Remotes map[string]plan.ImageRemote
 	// TokenExpiry is the time at which the server stops accepting the client's token; zero for never.
 	TokenExpiry time.Time
 	// RunID returns a unique ID for a run. The default is a random ID.
@@ -67,30 +69,26 @@ func (r Result) Remains(err error) bool {
 }
 
 // Apply changes an App to its desired state. Errors are of type *Failure.
-func (e *Engine) Apply(ctx context.Context, want plan.DesiredState, f plan.Facts) (Result, error) {
+func (e *Engine) Apply(ctx context.Context, want plan.Request) (Result, error) {
 	locked, ctx, release, err := e.lock(ctx, want.App.Name)
 	if err != nil {
 		return Result{}, adviseRetry(ctx, err)
 	}
 	defer release(false)
 	began := e.Clock.Now()
-	result, err := locked.apply(ctx, want, f)
+	result, err := locked.apply(ctx, want)
 	e.logEnd(ctx, "apply", began, err)
 	return result, adviseRetry(ctx, err)
 }
 
-func (e *Engine) apply(ctx context.Context, want plan.DesiredState, f plan.Facts) (Result, error) {
+func (e *Engine) apply(ctx context.Context, want plan.Request) (Result, error) {
 	name := want.App.Name
 	kind, err := e.Types.Get(want.App.Type)
 	if err != nil {
 		return Result{}, unchanged(inventory.ErrRefused, name, "find the App type", err)
 	}
-	rendered, err := plan.Render(kind, want)
-	if err != nil {
-		return Result{}, unchanged(inventory.ErrRefused, name, "generate the configuration of its instances", err)
-	}
-	want.Prior.Type = want.App.Type
-	seen, err := e.Observe(ctx, name, want.Prior)
+	want.Prior.App.Type = want.App.Type
+	seen, err := e.Observe(ctx, name, want.Prior.App)
 	if err != nil {
 		return Result{}, unchanged(nil, name, "read its instances", err)
 	}
@@ -101,19 +99,19 @@ func (e *Engine) apply(ctx context.Context, want plan.DesiredState, f plan.Facts
 	if len(seen.Others) > 0 {
 		return result, unchanged(inventory.ErrExists, name, "start the rollout", fmt.Errorf("%s belongs to another resource that is also named %q. Rename or delete that resource, or choose another name", inventory.Joined(seen.Others), name))
 	}
-	if f.New && !seen.Unfinished() {
+	if want.Prior.New && !seen.Unfinished() {
 		return result, exists(name, want.FixedName, seen)
 	}
-	plan.FindDrift(seen, rendered)
-	f.Class, f.Exclusive = plan.ClassOfChange(kind, want, seen)
-	result.Plan = plan.Of(seen, want, rendered, f)
-	if f.New && result.Plan.ReplacesActive() {
+	if result.Plan, err = plan.Of(kind, want, seen); err != nil {
+		return Result{}, unchanged(inventory.ErrRefused, name, "generate the configuration of its instances", err)
+	}
+	if want.Prior.New && result.Plan.ReplacesActive() {
 		return result, exists(name, want.FixedName, seen)
 	}
 	if err := checkStale(want, result.Plan); err != nil {
 		return result, err
 	}
-	r := e.newRun(want, f, kind, rendered, result.Plan, seen)
+	r := e.newRun(want, kind, result.Plan, seen)
 	defer r.announcer.Close()
 	if err := r.preflight(ctx); err != nil {
 		return result, err
@@ -123,7 +121,7 @@ func (e *Engine) apply(ctx context.Context, want plan.DesiredState, f plan.Facts
 		return result, r.stopped("convert what an earlier provider has stored", "", err)
 	}
 	err = noteUpstreamData(ctx, r, runBeforeExpiry(ctx, r))
-	result.Served = f.New && !r.createsApp()
+	result.Served = want.Prior.New && !r.createsApp()
 	result.Begun, result.Fingerprint, result.Version, result.Downtime = r.begun, r.image.fingerprint, r.image.version, r.downtime
 	unused := downloaded(seen)
 	if r.image.downloaded() {
@@ -136,7 +134,7 @@ func (e *Engine) apply(ctx context.Context, want plan.DesiredState, f plan.Facts
 		after = r.expectedApp()
 		r.warn("State may be out of date", "could not read the instances after the run: %s. The next refresh corrects the state.", lost)
 	} else {
-		plan.FindDrift(after, rendered)
+		plan.FindDrift(after, result.Plan.Rendered)
 	}
 	result.App, result.Warnings = after, r.warnings
 	return result, err
@@ -152,8 +150,8 @@ func (e *Engine) Observe(ctx context.Context, name string, prior inventory.App) 
 }
 
 // checkStale returns ErrStale if the instances in p differ from those that Terraform's plan showed.
-func checkStale(want plan.DesiredState, p plan.Plan) error {
-	if want.Expect == nil {
+func checkStale(want plan.Request, p plan.Plan) error {
+	if want.Expected.Instances == nil {
 		return nil
 	}
 	stale := func(instance string, cause error) *Failure {
@@ -163,11 +161,11 @@ func checkStale(want plan.DesiredState, p plan.Plan) error {
 	}
 	for _, t := range p.Tasks {
 		key := t.Replica.Key
-		if t.Action == plan.Remove && t.Current != nil && want.Prior.Replicas[key] == nil {
+		if t.Action == plan.Remove && t.Current != nil && want.Prior.App.Replicas[key] == nil {
 			return stale(t.Current.Name, fmt.Errorf("replica %q (%s) would be removed, but the plan doesn't show that", key, t.Current.Name))
 		}
-		planned := want.Expect[key]
-		if generation, known := want.ExpectGenerations[key]; known && planned == t.Instance && (t.Action == plan.Replace || t.Action == plan.Create) && generation != t.Generation {
+		planned := want.Expected.Instances[key]
+		if generation, known := want.Expected.Generations[key]; known && planned == t.Instance && (t.Action == plan.Replace || t.Action == plan.Create) && generation != t.Generation {
 			return stale(t.Instance, fmt.Errorf("the plan keeps instance %s, but the instance would be replaced if the apply continued (%s)", t.Instance, strings.Join(t.Reasons, "; ")))
 		}
 		if planned == "" || t.Action == plan.Remove || planned == t.Instance {

@@ -28,7 +28,7 @@ type bench struct {
 	*rollout.Engine
 	lab     *lab.Lab
 	client  *incus.Client
-	desired plan.DesiredState
+	desired plan.Request
 	listen  string
 }
 
@@ -48,7 +48,7 @@ func newBench(t *testing.T, l *lab.Lab, replicas int) *bench {
 	}
 	b := &bench{lab: l, client: client, listen: l.ForwardAddress(t)}
 	b.Engine = &rollout.Engine{Incus: client, Types: types, Look: &probe.Prober{Server: client}, Clock: retry.SystemClock{}, Locks: &rollout.Locks{}}
-	b.desired = plan.DesiredState{
+	b.desired = plan.Request{DesiredState: plan.DesiredState{
 		App: renderer.App{
 			Name: "web", Type: "generic-stateless", Image: "web/1.0.0", Version: "1.0.0", Replicas: replicas, Profiles: []string{"default"},
 			Health: &renderer.Health{HTTP: &renderer.HTTPProbe{Port: 8080, Path: "/"}},
@@ -57,11 +57,11 @@ func newBench(t *testing.T, l *lab.Lab, replicas int) *bench {
 		Endpoint: &app.Endpoint{ListenAddress: b.listen, Ports: []app.Port{{Protocol: "tcp", Listen: 80, Target: 8080}}},
 		Rollout:  plan.Policy{MinHealthyTime: 2 * time.Second, HealthyDeadline: time.Minute, SettleTime: 2 * time.Second, DrainTimeout: 5 * time.Second},
 		Health:   plan.HealthChecks{Interval: 500 * time.Millisecond, Timeout: 2 * time.Second},
-	}
+	}}
 	return b
 }
 
-func (b *bench) to(version string) plan.DesiredState {
+func (b *bench) to(version string) plan.Request {
 	w := b.desired
 	w.App.Image, w.App.Version = "web/"+version, version
 	return w
@@ -72,13 +72,13 @@ func (b *bench) shortenDeadline() { b.desired.Rollout.HealthyDeadline = 8 * time
 
 func (b *bench) create(t *testing.T) {
 	t.Helper()
-	if _, err := b.Apply(t.Context(), b.desired, plan.Facts{Class: app.Stateless, New: true}); err != nil {
+	if _, err := b.Apply(t.Context(), toCreate(b.desired)); err != nil {
 		t.Fatal(err)
 	}
 }
 
 func (b *bench) upgrade(ctx context.Context, version string) (rollout.Result, error) {
-	return b.Apply(ctx, b.to(version), plan.Facts{Class: app.Stateless, FromVersion: "1.0.0"})
+	return b.Apply(ctx, toUpdate(b.to(version)))
 }
 
 // state returns an inventory as one line: "web-0-g0 active 1.1.0 running; …".
@@ -243,14 +243,14 @@ func TestLabTwoAppsSwitchTheirEndpointsAtTheSameTime(t *testing.T) {
 	second := b.desired
 	second.App.Name = "api"
 	second.Endpoint = &app.Endpoint{ListenAddress: l.ForwardAddress(t), Ports: b.desired.Endpoint.Ports}
-	apps := []plan.DesiredState{b.desired, second}
-	all := func(version string, facts plan.Facts) {
+	apps := []plan.Request{b.desired, second}
+	all := func(version string, fresh bool) {
 		t.Helper()
 		ended := make(chan error, len(apps))
 		for _, w := range apps {
 			go func() {
 				w.App.Image, w.App.Version = "web/"+version, version
-				_, err := b.Apply(t.Context(), w, facts)
+				_, err := b.Apply(t.Context(), toApply(w, fresh))
 				ended <- err
 			}()
 		}
@@ -260,7 +260,7 @@ func TestLabTwoAppsSwitchTheirEndpointsAtTheSameTime(t *testing.T) {
 			}
 		}
 	}
-	all("1.0.0", plan.Facts{Class: app.Stateless, New: true})
+	all("1.0.0", true)
 	if t.Failed() {
 		t.FailNow()
 	}
@@ -268,7 +268,7 @@ func TestLabTwoAppsSwitchTheirEndpointsAtTheSameTime(t *testing.T) {
 	for _, w := range apps {
 		loads = append(loads, load.Start(t.Context(), "http://"+w.Endpoint.ListenAddress+"/", 2))
 	}
-	all("1.1.0", plan.Facts{Class: app.Stateless, FromVersion: "1.0.0"})
+	all("1.1.0", false)
 	for n, w := range apps {
 		seen := loads[n].Stop()
 		t.Logf("%s: %s", w.App.Name, seen)

@@ -214,7 +214,7 @@ func TestUnhealthyReloadIsRolledBackOnAllReplicas(t *testing.T) {
 			}
 			return nil
 		}
-		s.desired.Previous = &former
+		s.desired.Prior.Config = &former.DesiredState
 		s.desired.App.Params = map[string]any{"config": "two"}
 		begin := time.Now()
 		_, err := s.upgrade("1.0.0")
@@ -252,7 +252,7 @@ func TestTwoProcessesNeverUseEachOthersInstances(t *testing.T) {
 			first <- err
 		}()
 		time.Sleep(5 * time.Second) // until the first run checks its candidate
-		if _, err := other.Apply(t.Context(), s.to("1.1.0"), s.facts(true)); err != nil {
+		if _, err := other.Apply(t.Context(), toCreate(s.to("1.1.0"))); err != nil {
 			t.Errorf("the second run failed: %v", err)
 		}
 		err := <-first
@@ -274,7 +274,7 @@ func TestDriftIsCorrectedAndOtherKeysArePreserved(t *testing.T) {
 			i.Status, i.StatusCode = incus.StatusStopped, 102
 		}))
 		s.server.Remove("web-1-g0")
-		s.desired.Known = map[string]int{"0": 0, "1": 0}
+		s.desired.Prior.Generations = map[string]int{"0": 0, "1": 0}
 		s.must(s.upgrade("1.0.0"))
 		s.expect("after the repair", "web-0-g0 active 1.0.0 Running; web-1-g1 active 1.0.0 Running → web-0-g0")
 		healed, _ := s.server.Instance("web-0-g0")
@@ -396,7 +396,7 @@ func TestForeignResourcesAreNotChanged(t *testing.T) {
 			return nil
 		}, inventory.ErrRefused, `profile "web" does not exist`},
 		"an outdated plan": {func(s *sim) error {
-			s.desired.Expect = map[string]string{"0": "web-0-g4"}
+			s.desired.Expected.Instances = map[string]string{"0": "web-0-g4"}
 			return nil
 		}, rollout.ErrStale, `for replica "0", the plan shows instance "web-0-g4"`},
 	} {

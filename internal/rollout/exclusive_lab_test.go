@@ -18,14 +18,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
-// exclusiveFacts returns the plan's inputs for the bench's App, including its exclusive volumes and devices. fresh means that the
-// App is new.
-func (b *bench) exclusiveFacts(fresh bool) plan.Facts {
-	r, _ := b.Types.Get("generic-stateless")
-	class, held := plan.ClassOf(r, b.desired.App)
-	return plan.Facts{Class: class, Exclusive: held, New: fresh, FromVersion: "1.0.0"}
-}
-
 // sh runs a command inside an instance and returns its output.
 func (b *bench) sh(t *testing.T, instance, command string) string {
 	t.Helper()
@@ -46,17 +38,17 @@ func TestLabRecreateUpdateKeepsDataAndAddress(t *testing.T) {
 	b.desired.App.Devices = map[string]map[string]string{
 		"eth0": {"type": "nic", "network": l.Network(), "name": "eth0", "ipv4.address": address, "hwaddr": "10:66:6a:00:07:14"},
 	}
-	facts := b.exclusiveFacts(true)
-	if facts.Class != app.ExclusiveHolder || len(facts.Exclusive) != 3 {
-		t.Fatalf("the class is %s because of %v, want an exclusive App because of its address, MAC address and volume", facts.Class, facts.Exclusive)
+	kind, _ := b.Types.Get("generic-stateless")
+	if class, held := plan.ClassOf(kind, b.desired.App); class != app.ExclusiveHolder || len(held) != 3 {
+		t.Fatalf("the class is %s because of %v, want an exclusive App because of its address, MAC address and volume", class, held)
 	}
-	if _, err := b.Apply(t.Context(), b.desired, facts); err != nil {
+	if _, err := b.Apply(t.Context(), toCreate(b.desired)); err != nil {
 		t.Fatal(err)
 	}
 	b.sh(t, "web", "echo precious > /data/file && sync")
 
 	// An upgrade must keep the data and the address.
-	result, err := b.Apply(t.Context(), b.to("1.1.0"), b.exclusiveFacts(false))
+	result, err := b.Apply(t.Context(), toUpdate(b.to("1.1.0")))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +66,7 @@ func TestLabRecreateUpdateKeepsDataAndAddress(t *testing.T) {
 	// An unhealthy version and its data must be rolled back.
 	bad := b.to("2.0.0-bad")
 	bad.Rollout.HealthyDeadline = 8 * time.Second
-	result, err = b.Apply(t.Context(), bad, b.exclusiveFacts(false))
+	result, err = b.Apply(t.Context(), toUpdate(bad))
 	if !errors.Is(err, rollout.ErrRolledBack) || !errors.Is(err, rollout.ErrGate) {
 		t.Errorf("want a rollback, got: %v", err)
 	}
@@ -104,7 +96,7 @@ func TestLabVolumeIsKeptAfterDestroy(t *testing.T) {
 	b := newBench(t, l, 1)
 	b.desired.Endpoint = nil
 	b.desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data"}}
-	if _, err := b.Apply(t.Context(), b.desired, b.exclusiveFacts(true)); err != nil {
+	if _, err := b.Apply(t.Context(), toCreate(b.desired)); err != nil {
 		t.Fatal(err)
 	}
 	b.sh(t, "web", "echo precious > /data/file && sync")
@@ -112,14 +104,14 @@ func TestLabVolumeIsKeptAfterDestroy(t *testing.T) {
 	if err != nil || len(removed.Warnings) != 1 || !strings.Contains(removed.Warnings[0].Text, "web-0-data") {
 		t.Fatalf("the destroy ended with %v and the warnings %v, want one warning about the kept volume", err, removed.Warnings)
 	}
-	if _, err := b.Apply(t.Context(), b.desired, b.exclusiveFacts(true)); err != nil {
+	if _, err := b.Apply(t.Context(), toCreate(b.desired)); err != nil {
 		t.Fatal(err)
 	}
 	if got := b.sh(t, "web", "cat /data/file"); got != "precious" {
 		t.Errorf("the data is %q, want it unchanged", got)
 	}
 	b.desired.App.Volumes[0].Discard = true
-	if _, err := b.Apply(t.Context(), b.desired, b.exclusiveFacts(false)); err != nil {
+	if _, err := b.Apply(t.Context(), toUpdate(b.desired)); err != nil {
 		t.Fatal(err)
 	}
 	if removed, err = b.Destroy(t.Context(), "web", inventory.App{}); err != nil || len(removed.Warnings) > 0 {
@@ -185,14 +177,10 @@ func TestLabInstanceKeepsItsName(t *testing.T) {
 	l := lab.Attach(t)
 	b := newBench(t, l, 1)
 	b.machine(t)
-	facts := func(fresh bool) plan.Facts {
-		class, held := plan.ClassOf(machine.Renderer{}, b.desired.App)
-		return plan.Facts{Class: class, Exclusive: held, New: fresh, FromVersion: "1.0.0"}
-	}
-	if _, err := b.Apply(t.Context(), b.desired, facts(true)); err != nil {
+	if _, err := b.Apply(t.Context(), toCreate(b.desired)); err != nil {
 		t.Fatal(err)
 	}
-	result, err := b.Apply(t.Context(), b.to("1.1.0"), facts(false))
+	result, err := b.Apply(t.Context(), toUpdate(b.to("1.1.0")))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -207,7 +195,7 @@ func TestLabInstanceKeepsItsName(t *testing.T) {
 	}
 	bad := b.to("2.0.0-bad")
 	bad.Rollout.HealthyDeadline = 8 * time.Second
-	result, err = b.Apply(t.Context(), bad, facts(false))
+	result, err = b.Apply(t.Context(), toUpdate(bad))
 	if !errors.Is(err, rollout.ErrRolledBack) || state(result.App) != "nas active 1.1.0 running" {
 		t.Errorf("after the unhealthy version: %s, %v", state(result.App), err)
 	}
@@ -217,11 +205,11 @@ func TestLabInstanceKeepsItsName(t *testing.T) {
 	b.desired.App.Image, b.desired.App.Version = "web/1.1.0", "1.1.0"
 	b.desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data", Discard: true}}
 	b.desired.App.Devices = map[string]map[string]string{"eth0": {"type": "nic", "network": l.Network(), "name": "eth0", "ipv4.address": l.StaticAddress(8).String()}}
-	if _, err = b.Apply(t.Context(), b.desired, facts(false)); err != nil {
+	if _, err = b.Apply(t.Context(), toUpdate(b.desired)); err != nil {
 		t.Fatal(err)
 	}
 	b.sh(t, "nas", "echo precious > /data/file && sync")
-	if result, err = b.Apply(t.Context(), b.to("1.0.0"), facts(false)); err != nil {
+	if result, err = b.Apply(t.Context(), toUpdate(b.to("1.0.0"))); err != nil {
 		t.Fatal(err)
 	}
 	t.Logf("downtime of the recreated instance: %s", result.Downtime["0"].Round(time.Millisecond))
@@ -230,7 +218,7 @@ func TestLabInstanceKeepsItsName(t *testing.T) {
 	}
 	dead := b.to("2.0.1-dead")
 	dead.Rollout.HealthyDeadline = 8 * time.Second
-	result, err = b.Apply(t.Context(), dead, facts(false))
+	result, err = b.Apply(t.Context(), toUpdate(dead))
 	if !errors.Is(err, rollout.ErrRolledBack) || state(result.App) != "nas active 1.0.0 running" || b.sh(t, "nas", "cat /data/file") != "precious" {
 		t.Errorf("after the version that doesn't start: %s, %v", state(result.App), err)
 	}

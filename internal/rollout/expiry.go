@@ -25,7 +25,7 @@ func runBeforeExpiry(ctx context.Context, r *run) error {
 		return r.run(ctx)
 	}
 	reserve := rollbackReserve + r.want.App.Lifecycle.StopTimeout // a cancellation doesn't interrupt a stop
-	if least := shortestRollout(r.want, r.plan) + reserve; left <= least {
+	if least := shortestRollout(r.want.DesiredState, r.plan) + reserve; left <= least {
 		failure := r.unchanged(ErrToken, "start the rollout", fmt.Errorf("the OIDC token expires in %s, but the rollout needs more than %s, "+
 			"including the time for a rollback", retry.Text(left.Round(time.Second)), retry.Text(least)))
 		failure.Advice = renewToken

@@ -106,7 +106,7 @@ func exclusiveScenarios() []scenario {
 			s.must(s.destroy())
 		}
 		createBad := func(s *sim) (inventory.App, error) {
-			result, err := s.Apply(s.context(), s.to("2.0.0"), s.facts(true))
+			result, err := s.Apply(s.context(), toCreate(s.to("2.0.0")))
 			return result.App, err
 		}
 		all = append(all,

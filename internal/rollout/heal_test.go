@@ -14,7 +14,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
 // TestStoppedInstanceIsStartedBeforeItsUpdate stops the only instance by hand. After a failed update, the old instance must run.
@@ -106,16 +105,7 @@ func TestPlanSaysThatStoppedInstanceIsStartedFirst(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		desired := s.to("1.1.0")
-		found, err := s.Types.Get(desired.App.Type)
-		if err != nil {
-			t.Fatal(err)
-		}
-		rendered, err := plan.Render(found, desired)
-		if err != nil {
-			t.Fatal(err)
-		}
-		problems, err := s.Preflight(t.Context(), desired, observed, plan.Of(observed, desired, rendered, s.facts(false)))
+		problems, err := s.preflight(toUpdate(s.to("1.1.0")), observed)
 		if err != nil || len(problems) != 1 || problems[0].Notice == "" || !strings.Contains(problems[0].Err.Error(), "web-g0 is stopped") {
 			t.Errorf("the plan has the problems %v (%v), want a notice that web-g0 is started first", problems, err)
 		}

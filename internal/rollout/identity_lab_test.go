@@ -10,7 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/agent"
@@ -42,7 +41,7 @@ func newAgentBench(t *testing.T, replicas int) *bench {
 	return b
 }
 
-func (b *bench) toAgent(version string) plan.DesiredState {
+func (b *bench) toAgent(version string) plan.Request {
 	w := b.desired
 	w.App.Image, w.App.Version = "agent/"+version, version
 	return w
@@ -72,13 +71,13 @@ func checkIdentities(t *testing.T, o inventory.App) {
 func TestLabEachAgentHasItsIdentityInItsEnvironment(t *testing.T) {
 	t.Parallel()
 	b := newAgentBench(t, 2)
-	created, err := b.Apply(t.Context(), b.desired, plan.Facts{Class: app.LeaseGuarded, New: true})
+	created, err := b.Apply(t.Context(), toCreate(b.desired))
 	if err != nil {
 		t.Fatal(err)
 	}
 	checkIdentities(t, created.App)
 
-	upgraded, err := b.Apply(t.Context(), b.toAgent("1.1.0"), plan.Facts{Class: app.LeaseGuarded, FromVersion: "1.0.0"})
+	upgraded, err := b.Apply(t.Context(), toUpdate(b.toAgent("1.1.0")))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,12 +86,12 @@ func TestLabEachAgentHasItsIdentityInItsEnvironment(t *testing.T) {
 	}
 	checkIdentities(t, upgraded.App)
 
-	again, err := b.Apply(t.Context(), b.toAgent("1.1.0"), plan.Facts{Class: app.LeaseGuarded, FromVersion: "1.1.0"})
+	again, err := b.Apply(t.Context(), toUpdateFrom("1.1.0", b.toAgent("1.1.0")))
 	if err != nil || state(again.App) != state(upgraded.App) {
 		t.Errorf("a second apply ended with %s, %v, want no change", state(again.App), err)
 	}
 
-	failed, err := b.Apply(t.Context(), b.toAgent("2.0.0-bad"), plan.Facts{Class: app.LeaseGuarded, FromVersion: "1.1.0"})
+	failed, err := b.Apply(t.Context(), toUpdateFrom("1.1.0", b.toAgent("2.0.0-bad")))
 	if !errors.Is(err, rollout.ErrRolledBack) || !strings.Contains(err.Error(), "no heartbeat") {
 		t.Errorf("want a rollback because of the missing heartbeat, got: %v", err)
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
 // identityType is a stateless App type whose environment variables and file contain the instance's name and node.
@@ -72,7 +71,7 @@ func TestInjectedIdentityIsNotDrift(t *testing.T) {
 		s := newIdentitySim(t, identityType{})
 		s.mustCreate()
 		before := s.server.Count(incustest.Any)
-		result := s.must(s.Apply(t.Context(), s.desired, plan.Facts{Class: app.Stateless, FromVersion: "1.0.0"}))
+		result := s.must(s.Apply(t.Context(), toUpdate(s.desired)))
 		for _, r := range s.server.Requests()[before:] {
 			if r.Mutating() {
 				t.Errorf("a second apply called %s %s, want no changes", r.Method, r.Path)

@@ -28,7 +28,7 @@ func (r *run) findImage(ctx context.Context) error {
 	if err != nil {
 		return r.unchanged(ErrImage, "parse its image reference", err)
 	}
-	source, unknown := imageSource(ref, r.want.Remotes)
+	source, unknown := imageSource(ref, r.Remotes)
 	use := func(found *incus.Image) error {
 		r.image = image{fingerprint: found.Fingerprint, version: r.want.App.Version, container: found.Properties["type"] == "oci", source: source}
 		if r.image.version == "" {
@@ -51,7 +51,7 @@ func (r *run) findImage(ctx context.Context) error {
 		}
 		return errors.Join(r.findNICsWithoutIPv6(ctx), r.readLowLevel(ctx))
 	}
-	pinned := r.want.Fingerprint
+	pinned := r.want.Expected.Fingerprint
 	if pinned != "" {
 		found, err := r.Incus.GetImage(ctx, pinned)
 		if err == nil {
@@ -113,9 +113,9 @@ func (r *run) checkImage(ctx context.Context) ([]inventory.Problem, error) {
 	}
 	var all []inventory.Problem
 	var registry plan.ImageRemote
-	container := r.want.Remotes[ref.Remote].Protocol == "oci"
-	if container && r.want.Fingerprint == "" {
-		registry = r.want.Remotes[ref.Remote]
+	container := r.Remotes[ref.Remote].Protocol == "oci"
+	if container && r.want.Expected.Fingerprint == "" {
+		registry = r.Remotes[ref.Remote]
 	}
 	if container && ref.Digest == "" && (ref.Tag == "" || ref.Tag == "latest") {
 		all = append(all, inventory.Problem{Notice: "Image without a version", Err: fmt.Errorf("image %q has no version tag. "+

@@ -44,7 +44,7 @@ func (r *run) imageFailure(source incus.ImageSource, remote string, err error) *
 // containerImageProblems returns any problems that prevent the App from using its OCI image. It returns nil for other kinds of images.
 func (r *run) containerImageProblems() []inventory.Problem {
 	ref, err := version.ParseImage(r.want.App.Image)
-	if err != nil || r.want.Remotes[ref.Remote].Protocol != "oci" || !r.plan.Has(plan.Create, plan.Replace) {
+	if err != nil || r.Remotes[ref.Remote].Protocol != "oci" || !r.plan.Has(plan.Create, plan.Replace) {
 		return nil
 	}
 	var all []inventory.Problem

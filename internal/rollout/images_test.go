@@ -15,12 +15,12 @@ import (
 func TestDownloadedImagesAreDeletedWhenUnused(t *testing.T) {
 	const remote = "https://images.example.net"
 	bubble(t, 2, func(t *testing.T, s *sim) {
-		s.desired.Remotes = map[string]plan.ImageRemote{"r": {Server: remote, Protocol: "simplestreams"}}
+		s.Remotes = map[string]plan.ImageRemote{"r": {Server: remote, Protocol: "simplestreams"}}
 		fingerprints := map[string]string{}
 		for _, version := range []string{"1.0.0", "1.1.0", "2.0.0"} {
 			fingerprints[version] = s.server.AddRemoteImage(remote, "simplestreams", "web/"+version, version)
 		}
-		want := func(version string) plan.DesiredState {
+		want := func(version string) plan.Request {
 			w := s.to(version)
 			w.App.Image = "r:web/" + version
 			return w
@@ -34,12 +34,12 @@ func TestDownloadedImagesAreDeletedWhenUnused(t *testing.T) {
 				}
 			}
 		}
-		s.must(s.Apply(s.context(), want("1.0.0"), s.facts(true)))
+		s.must(s.Apply(s.context(), toCreate(want("1.0.0"))))
 		expect("after the creation", "1.0.0")
-		s.must(s.Apply(s.context(), want("1.1.0"), s.facts(false)))
+		s.must(s.Apply(s.context(), toUpdate(want("1.1.0"))))
 		expect("after an update", "1.1.0")
 		s.unhealthy("web-0-g2")
-		s.fails(s.Apply(s.context(), want("2.0.0"), s.facts(false))).as(rollout.ErrRolledBack)
+		s.fails(s.Apply(s.context(), toUpdate(want("2.0.0")))).as(rollout.ErrRolledBack)
 		expect("after a rollback", "1.1.0")
 		s.must(s.destroy())
 		expect("after the destroy")

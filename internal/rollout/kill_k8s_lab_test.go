@@ -9,11 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/k8s"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
 // kubernetesApp returns an App of Kubernetes nodes. Each update changes an environment variable.
@@ -24,7 +22,7 @@ func kubernetesApp(t *testing.T, of renderer.Renderer, image string, replicas in
 	p.desired.Health.Interval = time.Second
 	p.next = func(t *testing.T, point int) (killed, then work) {
 		p.desired.App.Environment = map[string]string{"POINT": fmt.Sprint(point)}
-		w := work{Desired: p.desired, Facts: p.facts(t)}
+		w := work{Desired: toUpdateFrom(p.at, p.desired)}
 		return w, w
 	}
 	return p
@@ -59,7 +57,7 @@ func TestLabKilledDrainConverges(t *testing.T) {
 		p := kubernetesApp(t, k8s.Worker{}, "k8s-agent/1.34.3", 1)
 		servers := p.desired
 		servers.App.Name, servers.App.Type, servers.App.Image = "cp", "k8s-control-plane", p.lab.Image(t, "k8s-server/1.34.3")
-		_, err := p.Apply(t.Context(), servers, plan.Facts{Class: app.QuorumMember, New: true})
+		_, err := p.Apply(t.Context(), toCreate(servers))
 		must(t, err)
 		p.desired.App.Upstreams = map[string]renderer.Upstream{"control_plane": {App: "cp"}}
 		p.make(t)

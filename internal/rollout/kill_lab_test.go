@@ -19,7 +19,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/load"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
 // killTable kills a run's process at each API call that changes something, either before the server receives the call or after
@@ -71,20 +70,9 @@ func newTestApp(t *testing.T, b *bench, socket string, replicas int) *testApp {
 	return p
 }
 
-// facts returns the plan's inputs for an update from the App's current version, or for a create if the App doesn't exist.
-func (p *testApp) facts(t *testing.T) plan.Facts {
-	t.Helper()
-	r, err := p.Types.Get(p.desired.App.Type)
-	if err != nil {
-		t.Fatal(err)
-	}
-	class, held := plan.ClassOf(r, p.desired.App)
-	return plan.Facts{Class: class, Exclusive: held, New: p.at == "", FromVersion: p.at}
-}
-
 func (p *testApp) make(t *testing.T) {
 	t.Helper()
-	if _, err := p.Apply(t.Context(), p.desired, p.facts(t)); err != nil {
+	if _, err := p.Apply(t.Context(), toUpdateFrom(p.at, p.desired)); err != nil {
 		t.Fatal(err)
 	}
 	p.at = p.desired.App.Version
@@ -93,7 +81,7 @@ func (p *testApp) make(t *testing.T) {
 // apply returns the work that updates the App to a version.
 func (p *testApp) apply(t *testing.T, version string) work {
 	t.Helper()
-	return work{Desired: p.to(version), Facts: p.facts(t)}
+	return work{Desired: toUpdateFrom(p.at, p.to(version))}
 }
 
 // outcome is the result of one kill.
@@ -209,10 +197,10 @@ func (p *testApp) killAt(t *testing.T, point int) (o outcome) {
 	}
 	began := time.Now()
 	result, err := then.do(t.Context(), p.Engine)
-	if then.Facts.New && errors.Is(err, inventory.ErrExists) {
+	if then.Desired.Prior.New && errors.Is(err, inventory.ErrExists) {
 		// The process was killed after it had created the App and before the result was in state. The error tells the user to
 		// import the App.
-		then.Facts.New = false
+		then.Desired.Prior.New = false
 		result, err = then.do(t.Context(), p.Engine)
 	}
 	o.took, o.now = time.Since(began), state(result.App)
@@ -281,8 +269,8 @@ func (p *testApp) unconverged(t *testing.T, result rollout.Result, err error, do
 	if done.Destroy {
 		return faults
 	}
-	done.Desired.Relocate = false
-	again, err := p.Apply(t.Context(), done.Desired, plan.Facts{Class: done.Facts.Class, Exclusive: done.Facts.Exclusive, FromVersion: done.Desired.App.Version})
+	done.Desired.Prior.New, done.Desired.Prior.Version, done.Desired.Prior.Node = false, done.Desired.App.Version, done.Desired.Node
+	again, err := p.Apply(t.Context(), done.Desired)
 	if err != nil || !again.Plan.Empty() {
 		faults = append(faults, fmt.Sprintf("the plan of another apply is %v (%v), want none", again.Plan.Steps(), err))
 	}

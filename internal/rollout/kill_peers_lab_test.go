@@ -30,11 +30,11 @@ func clusterApp(t *testing.T, l *lab.Lab, of renderer.Renderer, a renderer.App, 
 	}
 	t.Cleanup(client.Close)
 	a.Type, a.Replicas, a.Profiles = of.Type().Name, 3, []string{"default"}
-	b := &bench{lab: l, client: client, desired: plan.DesiredState{
+	b := &bench{lab: l, client: client, desired: plan.Request{DesiredState: plan.DesiredState{
 		App: a, Replicas: app.Replicas{Count: 3},
 		Rollout: plan.Policy{HealthyDeadline: 2 * time.Minute},
 		Health:  plan.HealthChecks{Timeout: 5 * time.Second},
-	}}
+	}}}
 	p := newTestApp(t, b, l.Socket(), 3)
 	p.pools, p.volumes = []string{l.Pool()}, 3
 	t.Cleanup(func() { p.logs(t) })
@@ -42,7 +42,7 @@ func clusterApp(t *testing.T, l *lab.Lab, of renderer.Renderer, a renderer.App, 
 	p.next = func(t *testing.T, _ int) (killed, then work) {
 		turn = (turn + 1) % len(params)
 		p.desired.App.Params = validParams(t, of, params[turn])
-		w := work{Desired: p.desired, Facts: p.facts(t)}
+		w := work{Desired: toUpdateFrom(p.at, p.desired)}
 		return w, w
 	}
 	p.desired.App.Params = validParams(t, of, params[0])
@@ -263,7 +263,7 @@ func (p *testApp) makeDCS(t *testing.T, image string) {
 	dcs := p.desired
 	dcs.App = renderer.App{Name: "dcs", Type: "etcd", Image: image, Version: "3.5.16", Replicas: 1, Profiles: []string{"default"}, Params: validParams(t, etcd.Renderer{}, nil)}
 	dcs.Replicas.Count = 1
-	if _, err := p.Apply(t.Context(), dcs, plan.Facts{Class: app.QuorumMember, New: true}); err != nil {
+	if _, err := p.Apply(t.Context(), toCreate(dcs)); err != nil {
 		t.Fatal(err)
 	}
 }

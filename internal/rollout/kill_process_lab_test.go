@@ -31,8 +31,7 @@ import (
 
 // work is an apply or a destroy of an App.
 type work struct {
-	Desired plan.DesiredState
-	Facts   plan.Facts
+	Desired plan.Request
 	Destroy bool
 	Pauses  bool // the process prints each log line, and continues when it reads a byte from file descriptor 3
 	Skips   skippedConversions
@@ -42,7 +41,7 @@ func (w work) do(ctx context.Context, e *rollout.Engine) (rollout.Result, error)
 	if w.Destroy {
 		return e.Destroy(ctx, w.Desired.App.Name, inventory.App{})
 	}
-	return e.Apply(ctx, w.Desired, w.Facts)
+	return e.Apply(ctx, w.Desired)
 }
 
 // processInput is what the test binary reads from its standard input when a test starts it as the process to kill.

@@ -66,7 +66,7 @@ func TestLabKilledDestroyIsCompleted(t *testing.T) {
 			}
 			killed, then = p.apply(t, p.at), p.apply(t, p.at)
 			killed.Destroy = true
-			if then.Desired.Known = map[string]int{"0": 0, "1": 0}; point%2 == 0 {
+			if then.Desired.Prior.Generations = map[string]int{"0": 0, "1": 0}; point%2 == 0 {
 				then = killed
 			}
 			return killed, then

@@ -32,15 +32,15 @@ func (p *testApp) plannedSteps(t *testing.T, w work) []plan.Step {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rendered, err := plan.Render(kind, w.Desired)
-	if err != nil {
-		t.Fatal(err)
-	}
 	seen, err := p.Observe(t.Context(), w.Desired.App.Name, inventory.App{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return plan.Of(seen, w.Desired, rendered, w.Facts).Tasks[0].Steps
+	planned, err := plan.Of(kind, w.Desired, seen)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return planned.Tasks[0].Steps
 }
 
 // killIn starts a run and kills it at the given killPoint. It returns the run's last log line and the API call after which it was

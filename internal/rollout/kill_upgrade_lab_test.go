@@ -68,7 +68,7 @@ func newKilledUpgrade(t *testing.T, p *testApp, pool string, image func(testing.
 		all.log(t)
 	})
 	p.make(t)
-	u.old = work{Desired: p.desired, Facts: p.facts(t)}
+	u.old = work{Desired: toUpdateFrom(p.at, p.desired)}
 	u.upgraded = u.old
 	u.upgraded.Desired.App.Image, u.upgraded.Desired.App.Version = image(t, "postgres/trixie"), "17.6"
 	u.steps = p.plannedSteps(t, u.upgraded)
@@ -251,7 +251,7 @@ func killClusterUpgradeWhileAccepting(t *testing.T) {
 func killClusterUpgradeThenDestroy(t *testing.T) {
 	u := clusterUpgrade(t)
 	create := func(w work) work {
-		w.Facts.New, w.Facts.FromVersion = true, ""
+		w.Desired = toCreate(w.Desired)
 		return w
 	}
 	u.upgraded.Skips.Rehearsal = true

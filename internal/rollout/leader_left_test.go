@@ -158,8 +158,8 @@ func TestReplicaThatLeftJoinsTheClusterAgain(t *testing.T) {
 		s.quorum.fail = nil
 		s.scaled(3)
 		w := s.to("1.0.0")
-		w.Known = map[string]int{"0": 0, "1": 0, "2": 0}
-		result, err := s.Apply(t.Context(), w, s.facts(false))
+		w.Prior.Generations = map[string]int{"0": 0, "1": 0, "2": 0}
+		result, err := s.Apply(t.Context(), toUpdate(w))
 		if voters, alive := s.quorum.countVoters(); err != nil || voters != 3 || alive != 3 {
 			t.Errorf("after the next apply, the cluster has %d voters, %d of them running, want 3 running voters (error: %v; plan: %v): %s; %s", voters, alive, err, result.Plan.Steps(), s.quorum.has(), s.has())
 		}

@@ -184,7 +184,7 @@ func TestRunWritesNothingAfterLosingItsLock(t *testing.T) {
 		w := s.to("1.1.0")
 		w.Rollout.HealthyDeadline = 5 * time.Minute
 		before := s.server.Count(incustest.Any)
-		s.fails(s.Apply(t.Context(), w, s.facts(false))).as(lease.ErrLost, "bob@laptop took it (lock number 3)")
+		s.fails(s.Apply(t.Context(), toUpdate(w))).as(lease.ErrLost, "bob@laptop took it (lock number 3)")
 		s.expect("after the lock was lost", "web-0-g0 active 1.0.0 Running; web-0-g1 candidate 1.1.0 Running; web-1-g0 active 1.0.0 Running → web-0-g0")
 		if i, _ := s.server.Instance("web-0-g1"); i.Config["user.homelab-ops.term"] != "2" {
 			t.Errorf("the candidate has the term %q, want 2, which is the term of its run", i.Config["user.homelab-ops.term"])

@@ -69,7 +69,7 @@ func TestIncompleteInstanceDoesNotBlockTheNextRun(t *testing.T) {
 					t.Errorf("the first run ended with %v, want the server's error for the incomplete instance", err)
 				}
 				s.expect("after the rollback", tc.rolledBack)
-				result := s.must(s.Apply(t.Context(), s.to("1.1.0"), s.facts(tc.fresh)))
+				result := s.must(s.Apply(t.Context(), toApply(s.to("1.1.0"), tc.fresh)))
 				if len(result.Warnings) != 1 || !strings.HasPrefix(result.Warnings[0].String(), "Instance not deleted: ") {
 					t.Errorf("the warnings are %v, want one about the incomplete instance", result.Warnings)
 				}

@@ -82,7 +82,7 @@ func TestCancelledRunSkipsRemainingSettleTime(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(time.Minute, cancel)
 		began := time.Now()
-		s.must(s.Apply(ctx, s.to("1.1.0"), s.facts(false)))
+		s.must(s.Apply(ctx, toUpdate(s.to("1.1.0"))))
 		if took := time.Since(began); took > 2*time.Minute {
 			t.Errorf("the run took %s, want it to end soon after it was cancelled at one minute", took)
 		}

@@ -54,9 +54,9 @@ func (s *sim) reconfigure(change func(a *renderer.App)) rollout.Result {
 	before := s.desired
 	change(&s.desired.App)
 	want := s.desired
-	want.Previous = &before
-	result := s.must(s.Apply(s.context(), want, s.facts(false)))
-	again := s.must(s.Apply(s.context(), s.desired, s.facts(false)))
+	want.Prior.Config = &before.DesiredState
+	result := s.must(s.Apply(s.context(), toUpdate(want)))
+	again := s.must(s.Apply(s.context(), toUpdate(s.desired)))
 	if !again.Plan.Empty() || slices.ContainsFunc(again.App.Instances(), func(i *inventory.Instance) bool { return len(i.Added) > 0 }) {
 		s.t.Errorf("the second apply has the steps %v, or finds added keys: %+v", again.Plan.Steps(), again.App.Instances()[0].Added)
 	}

@@ -114,7 +114,7 @@ func (r *run) lost(failure *Failure, cause error) error {
 	failure.Kind = errors.Join(lease.ErrLost, cause)
 	failure.Now = append(failure.Now, "This apply no longer has the lock, so it stopped without a rollback. The apply that now has the lock continues or undoes the changes.")
 	failure.Advice = "Wait until the other apply ends, then run `terraform plan` again."
-	if r.facts.New {
+	if r.want.Prior.New {
 		failure.Now = append(failure.Now, "The App was not saved to state, so that the next apply does not destroy it as a tainted resource.")
 		failure.Advice = "Wait until the other apply ends. If it has created the App, import the App. Otherwise apply again."
 	}

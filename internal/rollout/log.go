@@ -45,7 +45,7 @@ func (e *Engine) log(ctx context.Context, message string, fields map[string]any)
 
 func (r *run) logStart(ctx context.Context) {
 	switch p := r.plan; {
-	case r.facts.New:
+	case r.want.Prior.New:
 		r.log(ctx, "create from "+r.want.App.Image, nil)
 	case p.From != p.To && p.From != "" && p.To != "":
 		r.log(ctx, fmt.Sprintf("update from %s to %s with strategy %s", p.From, p.To, p.Strategy), nil)

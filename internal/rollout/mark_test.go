@@ -221,10 +221,10 @@ func TestResumedInstanceIsNotReplacedLater(t *testing.T) {
 		s.killDuringGate()
 		former := s.desired
 		former.App.Volumes = slices.Clone(former.App.Volumes)
-		s.desired.Previous = &former
+		s.desired.Prior.Config = &former.DesiredState
 		s.toPool(false)
 		s.must(s.upgrade("1.0.0"))
-		s.desired.Previous = nil
+		s.desired.Prior.Config = nil
 		if result, err := s.upgrade("1.0.0"); err != nil || !result.Plan.Empty() {
 			t.Errorf("the plan is %v (%v), want none", result.Plan.Steps(), err)
 		}
@@ -237,7 +237,7 @@ func TestSuspensionIsNotDrift(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
 				set(s)
 				s.killDuringGate()
-				rendered, err := plan.Render(fakeType{}, s.desired)
+				rendered, err := plan.RenderChange(fakeType{}, s.desired)
 				must(t, err)
 				o, err := s.Observe(t.Context(), "web", inventory.App{})
 				must(t, err)

@@ -23,20 +23,12 @@ func (r *run) newInstanceProblems(ctx context.Context, container bool, registry 
 	if err != nil || container && !server.HasExtension("instance_oci") { // containerImageProblems reports that
 		return nil, err
 	}
-	rendered := r.rendered
-	if rendered == nil { // in a plan
-		want := r.want
-		want.Previous = nil
-		if rendered, err = plan.Render(r.kind, want); err != nil {
-			return nil, err
-		}
-	}
 	var all []inventory.Problem
 	for _, t := range r.plan.Tasks {
 		if t.Action != plan.Create && t.Action != plan.Replace {
 			continue
 		}
-		spec := rendered[t.Replica.Key].Spec
+		spec := r.plan.Rendered[t.Replica.Key].Spec
 		all = append(all, missingFeatures(server, usage{spec: spec, volumes: newVolumes(r.want.App.Volumes, t), container: container, login: registry})...)
 		all = append(all, lostOverrides(ctx, r.Incus, r.seen.Replicas[t.Replica.Key], spec.Container)...)
 		if hidden := mount.Predict(spec, r.profiles, container); len(hidden) > 0 {

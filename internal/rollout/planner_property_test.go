@@ -34,12 +34,20 @@ type appKind struct {
 	class    app.Class
 	typeName string
 	versions []string
-	held     []string // exclusive resources, if the type itself isn't exclusive
+	held     []renderer.Volume // exclusive volumes, if the type itself isn't exclusive
 }
+
+// classedType is an App type that only has a class.
+type classedType struct {
+	renderer.Renderer
+	class app.Class
+}
+
+func (c classedType) Type() renderer.Type { return renderer.Type{Class: c.class} }
 
 var appKinds = []appKind{
 	{app.Stateless, "nginx", []string{"1.0.0", "1.1.0", "2.0.0"}, nil},
-	{app.ExclusiveHolder, "nginx", []string{"1.0.0", "1.1.0", "2.0.0"}, []string{"volume data"}},
+	{app.ExclusiveHolder, "nginx", []string{"1.0.0", "1.1.0", "2.0.0"}, []renderer.Volume{{Name: "data", Path: "/data"}}},
 	{app.LeaseGuarded, "agent", []string{"1.0.0", "1.0.1", "0.9.0"}, nil},
 	{app.Asymmetric, "postgres", []string{"15.18", "15.20", "17.12"}, nil},
 	{app.QuorumMember, "etcd", []string{"3.4.23", "3.5.16", "3.6.1"}, nil},
@@ -86,12 +94,12 @@ func TestPlansAreValidAndConverge(t *testing.T) {
 }
 
 // desired generates a random desired state.
-func (d *fakeApp) desired(rt *rapid.T, perNode bool) plan.DesiredState {
-	w := plan.DesiredState{
+func (d *fakeApp) desired(rt *rapid.T, perNode bool) plan.Request {
+	w := plan.Request{DesiredState: plan.DesiredState{
 		App:     renderer.App{Name: "web", Type: d.kind.typeName, Version: rapid.SampledFrom(d.kind.versions).Draw(rt, "version")},
 		Rollout: plan.Policy{MinHealthyTime: time.Second, HealthyDeadline: time.Minute, AllowDowntime: rapid.Bool().Draw(rt, "allow_downtime")},
-		Known:   maps.Clone(d.known),
-	}
+	}}
+	w.Prior.Generations = maps.Clone(d.known)
 	w.App.Image = d.kind.typeName + "/" + w.App.Version
 	w.App.Description = rapid.SampledFrom([]string{"", "other"}).Draw(rt, "description")
 	if perNode {
@@ -151,7 +159,7 @@ func (d *fakeApp) observed() inventory.App {
 }
 
 // rendered returns minimal rendered replicas: a new image needs a new instance, and a new description is updated in place.
-func rendered(w plan.DesiredState) map[string]plan.Rendered {
+func rendered(w plan.Request) map[string]plan.Rendered {
 	all := map[string]plan.Rendered{}
 	for _, m := range w.ReplicaList() {
 		all[m.Key] = plan.Rendered{Replica: m, Cold: "cold " + w.App.Image, InPlace: "hot " + w.App.Description}
@@ -160,14 +168,18 @@ func rendered(w plan.DesiredState) map[string]plan.Rendered {
 }
 
 // plan returns the plan for a desired state, and checks that it is deterministic and valid.
-func (d *fakeApp) plan(rt *rapid.T, w plan.DesiredState) plan.Plan {
+func (d *fakeApp) plan(rt *rapid.T, w plan.Request) plan.Plan {
 	o := d.observed()
-	facts := plan.Facts{Class: d.kind.class, Exclusive: d.kind.held, New: len(o.Replicas) == 0}
+	w.Prior.New = len(o.Replicas) == 0
 	for _, i := range o.Instances() {
-		facts.FromVersion = i.Tags.Version
+		w.Prior.Version = i.Tags.Version
 	}
-	p := plan.Of(o, w, rendered(w), facts)
-	if again := plan.Of(d.observed(), w, rendered(w), facts); !reflect.DeepEqual(again, p) {
+	kind := classedType{class: d.kind.class}
+	if w.App.Volumes = d.kind.held; len(d.kind.held) > 0 {
+		kind.class = app.Stateless
+	}
+	p := plan.Decide(kind, w, o, rendered(w))
+	if again := plan.Decide(kind, w, d.observed(), rendered(w)); !reflect.DeepEqual(again, p) {
 		rt.Fatalf("the same App and desired state result in two plans: %q and %q", p.Steps(), again.Steps())
 	}
 	for _, fault := range d.planFaults(o, w, p) {
@@ -177,7 +189,7 @@ func (d *fakeApp) plan(rt *rapid.T, w plan.DesiredState) plan.Plan {
 }
 
 // planFaults returns the rules that a plan violates.
-func (d *fakeApp) planFaults(o inventory.App, w plan.DesiredState, p plan.Plan) (faults []string) {
+func (d *fakeApp) planFaults(o inventory.App, w plan.Request, p plan.Plan) (faults []string) {
 	fault := func(format string, a ...any) { faults = append(faults, fmt.Sprintf(format, a...)) }
 	mentions := map[string]int{} // number of times that tasks mention an instance
 	planned := map[string]bool{}
@@ -225,7 +237,7 @@ func (d *fakeApp) planFaults(o inventory.App, w plan.DesiredState, p plan.Plan) 
 			if m.Current != nil && m.Generation <= m.Current.Tags.Generation {
 				fault("%s needs a higher generation than %s", m.Instance, m.Current.Name)
 			}
-			if known, there := w.Known[key]; m.Current == nil && there && m.Generation <= known && m.Candidate == nil {
+			if known, there := w.Prior.Generations[key]; m.Current == nil && there && m.Generation <= known && m.Candidate == nil {
 				fault("generation %d of replica %s was used before", m.Generation, key)
 			}
 			for _, name := range d.newNames(m) {
@@ -290,7 +302,7 @@ func (d *fakeApp) rename(i *inventory.Instance, name string) func() {
 
 // execute runs a plan, and simulates a kill after `acts` steps. A killed run leaves Terraform's state unchanged. `failing` is the number of
 // the candidate that is unhealthy, counting from 1, or 0 for none.
-func (d *fakeApp) execute(p plan.Plan, w plan.DesiredState, acts, failing int) {
+func (d *fakeApp) execute(p plan.Plan, w plan.Request, acts, failing int) {
 	act := func(do func()) bool {
 		if acts == 0 {
 			return false
@@ -324,7 +336,7 @@ func (d *fakeApp) execute(p plan.Plan, w plan.DesiredState, acts, failing int) {
 }
 
 // executeTask executes one task. alive is false if the run was killed. healthy is false if the candidate failed.
-func (d *fakeApp) executeTask(m plan.Task, w plan.DesiredState, act func(func()) bool, failing *int) (alive, healthy bool) {
+func (d *fakeApp) executeTask(m plan.Task, w plan.Request, act func(func()) bool, failing *int) (alive, healthy bool) {
 	var blue *inventory.Instance
 	if m.Current != nil {
 		blue = d.instances[m.Current.Name]
@@ -381,7 +393,7 @@ func (d *fakeApp) executeTask(m plan.Task, w plan.DesiredState, act func(func())
 }
 
 // checkConverged checks that the App has exactly one matching instance for each desired replica.
-func (d *fakeApp) checkConverged(rt *rapid.T, w plan.DesiredState) {
+func (d *fakeApp) checkConverged(rt *rapid.T, w plan.Request) {
 	replicas := map[string]bool{}
 	for _, i := range d.instances {
 		if replicas[i.Tags.Replica] || !i.Running || i.Tags.Phase != app.Active || i.Tags.Version != w.App.Version {

@@ -16,12 +16,12 @@ import (
 
 // Preflight returns the problems that would stop a run, such as a name in use or a missing network. It changes nothing. Terraform's plan
 // shows the problems as warnings and errors.
-func (e *Engine) Preflight(ctx context.Context, want plan.DesiredState, seen inventory.App, p plan.Plan) ([]inventory.Problem, error) {
+func (e *Engine) Preflight(ctx context.Context, want plan.Request, seen inventory.App, p plan.Plan) ([]inventory.Problem, error) {
 	kind, err := e.Types.Get(want.App.Type)
 	if err != nil {
 		return nil, err
 	}
-	r := e.newRun(want, plan.Facts{}, kind, nil, p, seen)
+	r := e.newRun(want, kind, p, seen)
 	problems, err := r.problems(ctx)
 	if err != nil {
 		return nil, err
@@ -66,13 +66,13 @@ func (r *run) problems(ctx context.Context) ([]inventory.Problem, error) {
 		return nil, err
 	}
 	all := slices.Concat(r.planProblems(), r.nodeProblems(), r.containerImageProblems(), r.skewProblems(ctx))
-	defaults, found, err := r.readBootDefaults(ctx, r.want, r.plan)
+	defaults, found, err := r.readBootDefaults(ctx, r.want.DesiredState, r.plan)
 	if err != nil {
 		return nil, err
 	}
 	r.boot, all = defaults, append(all, found...)
 	if len(r.want.App.Upstreams) > 0 && !r.plan.Empty() {
-		found, err := r.announcer.Upstreams.Check(ctx, r.want.App, r.want.PlannedUpstreams)
+		found, err := r.announcer.Upstreams.Check(ctx, r.want.App, r.want.Others.Uses)
 		if err != nil {
 			return nil, err
 		}

@@ -29,15 +29,6 @@ func (r *run) newcomers() ([]newcomer, error) {
 	if !r.plan.Has(plan.Create, plan.Replace) {
 		return nil, nil
 	}
-	if r.rendered == nil { // in a plan
-		want := r.want
-		want.Previous = nil
-		rendered, err := plan.Render(r.kind, want)
-		if err != nil {
-			return nil, err
-		}
-		r.rendered = rendered
-	}
 	var all []newcomer
 	for _, t := range r.plan.Tasks {
 		if t.Action != plan.Create && t.Action != plan.Replace {
@@ -48,7 +39,7 @@ func (r *run) newcomers() ([]newcomer, error) {
 			maps.Copy(n.Config, profile.Config)
 			maps.Copy(n.Devices, profile.Devices)
 		}
-		spec := r.rendered[t.Replica.Key].Spec
+		spec := r.plan.Rendered[t.Replica.Key].Spec
 		maps.Copy(n.Config, spec.Config)
 		maps.Copy(n.Config, spec.InPlace.Config)
 		maps.Copy(n.Devices, spec.Devices)
@@ -113,10 +104,10 @@ func (c *projectCheck) instances(newcomers []newcomer) {
 	r := c.run
 	if ref, err := version.ParseImage(r.want.App.Image); err == nil {
 		notice := ""
-		if r.want.Fingerprint != "" || ref.Fingerprint != "" { // the server may have the image already
+		if r.want.Expected.Fingerprint != "" || ref.Fingerprint != "" { // the server may have the image already
 			notice = imageNotice
 		}
-		c.add(notice, c.rules.CheckImageServer(r.want.Remotes[ref.Remote].Server))
+		c.add(notice, c.rules.CheckImageServer(r.Remotes[ref.Remote].Server))
 	}
 	c.add(imageNotice, c.rules.CheckDownloadedImages(r.server.version))
 	for _, n := range newcomers {

@@ -19,7 +19,7 @@ import (
 // volumeProblems returns problems with the App's volumes, and notices about data that is moved or kept.
 func (r *run) volumeProblems(ctx context.Context) ([]inventory.Problem, error) {
 	var all []inventory.Problem
-	for _, err := range plan.CheckVolumes(r.want) {
+	for _, err := range plan.CheckVolumes(r.want.DesiredState) {
 		all = append(all, inventory.Problem{Err: err})
 	}
 	if len(r.want.App.Volumes) == 0 {
@@ -132,7 +132,7 @@ func (r *run) refreshed(t plan.Task) plan.Task {
 	}
 	t.Data = nil
 	if r.plan.Class == app.ExclusiveHolder && t.Action == plan.Replace {
-		t.Data = plan.DataMoves(r.seen, r.want, t)
+		t.Data = plan.DataMoves(r.seen, r.want.DesiredState, t)
 	}
 	return t
 }
@@ -251,7 +251,7 @@ func (r *run) removalNotices() []inventory.Problem {
 // per-node replicas, which conflict only if their nodes share the pool.
 func (r *run) writerProblems(ctx context.Context) ([]inventory.Problem, error) {
 	var all []inventory.Problem
-	for _, err := range plan.CheckWriters(r.want, r.plan.Class) {
+	for _, err := range plan.CheckWriters(r.want.DesiredState, r.plan.Class) {
 		all = append(all, inventory.Problem{Err: err})
 	}
 	if !r.want.Replicas.PerNode || len(r.want.ReplicaList()) < 2 {
@@ -273,7 +273,7 @@ func (r *run) writerProblems(ctx context.Context) ([]inventory.Problem, error) {
 	}
 	for _, disk := range disks {
 		if fleet.ReachOf(pools, r.want.App.Devices[disk.Device]["pool"]) == fleet.EveryNode {
-			all = append(all, inventory.Problem{Err: plan.SeveralWriters(r.want, disk)})
+			all = append(all, inventory.Problem{Err: plan.SeveralWriters(r.want.DesiredState, disk)})
 		}
 	}
 	return all, nil

@@ -20,11 +20,7 @@ func (s *sim) findings(version string) string {
 	desired := s.to(version)
 	observed, err := s.Observe(s.t.Context(), desired.App.Name, inventory.App{})
 	must(s.t, err)
-	kind, err := s.Types.Get(desired.App.Type)
-	must(s.t, err)
-	rendered, err := plan.Render(kind, desired)
-	must(s.t, err)
-	problems, err := s.Preflight(s.t.Context(), desired, observed, plan.Of(observed, desired, rendered, s.facts(observed.Empty())))
+	problems, err := s.preflight(toApply(desired, observed.Empty()), observed)
 	must(s.t, err)
 	var lines []string
 	for _, p := range problems {
@@ -135,7 +131,7 @@ func TestPlanNamesTheImageServersOfTheProject(t *testing.T) {
 			t.Errorf("the plan reports %s", found)
 		}
 		s.desired.App.Image = "other:web"
-		s.desired.Remotes = map[string]plan.ImageRemote{"other": {Server: "https://other.example", Protocol: "simplestreams"}}
+		s.Remotes = map[string]plan.ImageRemote{"other": {Server: "https://other.example", Protocol: "simplestreams"}}
 		s.fails(s.create()).as(inventory.ErrRefused, "forbids images from other.example")
 	})
 }

@@ -142,8 +142,7 @@ func (w *world) applyAsOther(c change, later time.Duration) error {
 	}
 	other.state = &recorded{}
 	other.state.save(o)
-	facts, _, err := other.plan(&desired)
-	if err != nil {
+	if _, err := other.plan(&desired); err != nil {
 		return err
 	}
 	w.watching.Lock()
@@ -151,7 +150,7 @@ func (w *world) applyAsOther(c change, later time.Duration) error {
 		return !slices.ContainsFunc(desired.ReplicaList(), func(m app.Replica) bool { return m.Key == key })
 	})
 	w.watching.Unlock()
-	_, err = engine.Apply(w.t.Context(), desired, facts)
+	_, err = engine.Apply(w.t.Context(), desired)
 	return err
 }
 
@@ -274,7 +273,7 @@ func (w *world) checkServer() {
 
 // checkUnusedVolumes checks that each volume is in use, unless it belongs to a removed replica. A failed destroy may also leave the volumes of
 // deleted cluster members, because their data may be newer than the surviving members' data.
-func (w *world) checkUnusedVolumes(desired plan.DesiredState, mounted map[string]bool) {
+func (w *world) checkUnusedVolumes(desired plan.Request, mounted map[string]bool) {
 	for _, pool := range []string{incustest.DefaultPool, "fast"} {
 		all, err := w.Incus.GetStoragePoolVolumes(w.t.Context(), pool, incus.StorageVolumesFilter{})
 		if err != nil {

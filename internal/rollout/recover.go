@@ -22,7 +22,7 @@ func (r *run) membersDown() (down []string) {
 		return nil
 	}
 	for _, t := range r.plan.Tasks {
-		switch _, known := r.want.Known[t.Replica.Key]; {
+		switch _, known := r.want.Prior.Generations[t.Replica.Key]; {
 		case t.Action == plan.Create && known:
 			down = append(down, fmt.Sprintf("the instance of replica %q was deleted", t.Replica.Key))
 		case t.Action != plan.Skip && t.Current != nil && !t.Current.Running:
@@ -38,11 +38,11 @@ func (r *run) forgetDeleted(ctx context.Context) error {
 	if !r.plan.Class.Rolls() || r.forming || len(r.seen.Hidden) > 0 {
 		return nil
 	}
-	for _, key := range slices.Sorted(maps.Keys(r.want.Known)) {
+	for _, key := range slices.Sorted(maps.Keys(r.want.Prior.Generations)) {
 		if slices.ContainsFunc(r.plan.Tasks, func(t plan.Task) bool { return t.Replica.Key == key }) {
 			continue
 		}
-		deleted := &inventory.Instance{Name: app.InstanceName(r.want.App.Name, false, key, r.want.Known[key])}
+		deleted := &inventory.Instance{Name: app.InstanceName(r.want.App.Name, false, key, r.want.Prior.Generations[key])}
 		if err := r.leave(ctx, key, deleted); err != nil {
 			return r.stopped("remove replica "+key, "", fmt.Errorf("%w: %w", inventory.ErrRefused, err))
 		}
@@ -53,7 +53,7 @@ func (r *run) forgetDeleted(ctx context.Context) error {
 // recoveryNotices tells the user how the run will recover a cluster with stopped or missing members.
 func (r *run) recoveryNotices(ctx context.Context) []inventory.Problem {
 	const title = "Cluster members are down"
-	if _, ok := r.kind.(renderer.Recoverer); ok && r.forming && len(r.want.Known) > 0 {
+	if _, ok := r.kind.(renderer.Recoverer); ok && r.forming && len(r.want.Prior.Generations) > 0 {
 		return []inventory.Problem{{Notice: title, Err: errors.New("all members were deleted. The apply creates a new cluster. " +
 			"The cluster starts empty unless the App's volumes or an upstream still have the data")}}
 	}

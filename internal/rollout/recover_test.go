@@ -9,7 +9,6 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
@@ -68,13 +67,12 @@ func TestPlanWarnsIfAllMembersWereDeleted(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, s *sim) {
 		s.clustered(3)
 		kind, desired := controlPlane{s.quorum}, s.to("1.0.0")
-		rendered, err := plan.Render(kind, desired)
+		types, err := renderer.NewRegistry(kind)
 		must(t, err)
-		s.Types, err = renderer.NewRegistry(kind)
-		must(t, err)
+		s.Types = types
 		for want, known := range map[bool]map[string]int{false: nil, true: {"0": 0, "1": 0, "2": 0}} {
-			desired.Known = known
-			problems, err := s.Preflight(t.Context(), desired, inventory.App{}, plan.Of(inventory.App{}, desired, rendered, s.facts(!want)))
+			desired.Prior.Generations = known
+			problems, err := s.preflight(toApply(desired, !want), inventory.App{})
 			if err != nil || strings.Contains(fmt.Sprint(problems), "creates a new cluster") != want {
 				t.Errorf("known replicas %v: got %v (%v)", known, problems, err)
 			}

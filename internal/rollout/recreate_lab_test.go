@@ -33,7 +33,7 @@ type volumeBench struct {
 	lab     *lab.Lab
 	client  *incus.Client
 	of      renderer.Renderer
-	desired plan.DesiredState
+	desired plan.Request
 	url     string // URL of the App's endpoint
 }
 
@@ -58,14 +58,14 @@ func newVolumeBench(t *testing.T, of renderer.Renderer, a renderer.App, port int
 	return &volumeBench{
 		Engine: &rollout.Engine{Incus: client, Types: types, Look: &probe.Prober{Server: client}, Clock: retry.SystemClock{}, Locks: &rollout.Locks{}},
 		lab:    l, client: client, of: of, url: "http://" + listen + "/",
-		desired: plan.DesiredState{
+		desired: plan.Request{DesiredState: plan.DesiredState{
 			App: a, Replicas: app.Replicas{Count: 1},
 			Endpoint: &app.Endpoint{ListenAddress: listen, Ports: []app.Port{{Protocol: "tcp", Listen: 80, Target: port}}},
 			Rollout: plan.Policy{
 				MinHealthyTime: 2 * time.Second, HealthyDeadline: 20 * time.Second, SettleTime: 2 * time.Second, AllowDowntime: true,
 			},
 			Health: plan.HealthChecks{Interval: 500 * time.Millisecond, Timeout: 2 * time.Second},
-		},
+		}},
 	}
 }
 
@@ -77,9 +77,9 @@ func (p *volumeBench) to(t *testing.T, image, version string) (rollout.Result, e
 	if problems := renderer.Check(p.of, desired.App); len(problems) > 0 {
 		t.Fatal(problems)
 	}
-	class, held := plan.ClassOf(p.of, desired.App)
-	facts := plan.Facts{Class: class, Exclusive: held, New: p.desired.App.Image == "", FromVersion: p.desired.App.Version}
-	result, err := p.Apply(t.Context(), desired, facts)
+	request := desired
+	request.Prior.New, request.Prior.Version = p.desired.App.Image == "", p.desired.App.Version
+	result, err := p.Apply(t.Context(), request)
 	if err == nil {
 		p.desired = desired
 	}

@@ -27,7 +27,7 @@ func (rep *replica) hasUpstreams(want plan.Rendered) bool {
 
 // mustUndoReload reports whether a cancelled run may have reloaded replicas and must roll their configuration back.
 func (r *run) mustUndoReload(rep *replica) bool {
-	return r.want.Previous != nil && r.seen.Upgraded() == nil && rep.Action == plan.Update && (rep.reloads() || slices.ContainsFunc(r.replicas, func(rep *replica) bool { return rep.reloaded }))
+	return r.want.Prior.Config != nil && r.seen.Upgraded() == nil && rep.Action == plan.Update && (rep.reloads() || slices.ContainsFunc(r.replicas, func(rep *replica) bool { return rep.reloaded }))
 }
 
 // reload has the App type validate an instance's changed files, install them and reload the software.
@@ -74,14 +74,14 @@ func (r *run) verifyReload(ctx context.Context, rep *replica) error {
 // undoReload restores the previous configuration of every reloaded replica, the failed one first.
 func (r *run) undoReload(ctx context.Context, failed *replica, cause error) error {
 	failure := &Failure{Kind: cause, App: r.want.App.Name, Instance: failed.next.Name, Doing: "reload " + failed.next.Name, Cause: cause}
-	if r.want.Previous == nil {
+	if r.want.Prior.Config == nil {
 		failure.Now = []string{"The previous configuration is unknown. " + failed.next.Name + " and the replicas that were updated before it keep the new configuration."}
 		failure.Advice = "Fix the configuration and apply again."
 		return failure
 	}
 	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
 	defer stop()
-	previous, err := plan.Render(r.kind, *r.want.Previous)
+	previous, err := plan.Render(r.kind, *r.want.Prior.Config)
 	if err == nil {
 		err = r.reloadPrevious(ctx, failed, previous)
 	}
@@ -123,7 +123,7 @@ func (r *run) reloadPrevious(ctx context.Context, failed *replica, previous map[
 // reloadOnePrevious rolls one instance back to its previous configuration. It also restores the previous upstream addresses, unless the update
 // changed Binding (the settings for rendering the files). In that case, the instance gets the current addresses.
 func (r *run) reloadOnePrevious(ctx context.Context, rep *replica, was plan.Rendered) error {
-	a := r.want.Previous.AppOf(rep.Replica.Key)
+	a := r.want.Prior.Config.AppOf(rep.Replica.Key)
 	a.Secrets = r.want.AppOf(rep.Replica.Key).Secrets // state has no secrets, but a reload may need a password
 	had, err := inventory.UpstreamsOf(rep.Current.Config)
 	binding := was.Spec.InPlace.Binding

@@ -19,7 +19,7 @@ func TestLockLostDuringAReloadIsNotAFailedRollback(t *testing.T) {
 				s.desired.App.Type, s.desired.App.Params = "reloadable", map[string]any{"config": "one"}
 				s.mustCreate()
 				previous := s.desired
-				s.desired.Previous, s.desired.App.Params = &previous, map[string]any{"config": "two"}
+				s.desired.Prior.Config, s.desired.App.Params = &previous.DesiredState, map[string]any{"config": "two"}
 
 				var asleep atomic.Bool
 				var taken *lease.Lease

@@ -28,7 +28,7 @@ func TestRenderingGrowsInProportionToTheReplicas(t *testing.T) {
 			s.Types = types
 			s.mustCreate()
 			previous := s.desired
-			s.desired.Previous, s.desired.App.Description = &previous, "updated in place"
+			s.desired.Prior.Config, s.desired.App.Description = &previous.DesiredState, "updated in place"
 			s.must(s.upgrade("1.0.0"))
 			s.must(s.upgrade("1.1.0"))
 		})

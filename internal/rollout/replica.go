@@ -56,7 +56,7 @@ type replica struct {
 }
 
 func (r *run) newReplica(t plan.Task) *replica {
-	rep := &replica{Task: t, planned: t, want: r.rendered[t.Replica.Key], todo: t.Steps}
+	rep := &replica{Task: t, planned: t, want: r.plan.Rendered[t.Replica.Key], todo: t.Steps}
 	switch {
 	case r.server.Mode != fleet.Cluster:
 		rep.node = r.server.node
@@ -170,7 +170,7 @@ func (r *run) expectedApp() inventory.App {
 // offline nodes, because the server reports only their names.
 func (r *run) lastKnown() inventory.App {
 	a := r.expectedApp()
-	for key, replica := range r.want.Prior.Replicas {
+	for key, replica := range r.want.Prior.App.Replicas {
 		if a.Replicas[key] == nil {
 			a.Replicas[key] = replica
 		}

@@ -86,7 +86,7 @@ func (r *run) switchToFirst(ctx context.Context) error {
 func (r *run) retire(ctx context.Context) error {
 	err := r.retireAll(ctx)
 	var failure *Failure
-	if !r.facts.New || !errors.As(err, &failure) || errors.Is(err, lease.ErrLost) {
+	if !r.want.Prior.New || !errors.As(err, &failure) || errors.Is(err, lease.ErrLost) {
 		return err
 	}
 	// A returned error would make Terraform taint and recreate the App.

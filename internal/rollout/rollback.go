@@ -136,7 +136,7 @@ func (r *run) incomplete(ctx context.Context, failure *Failure, left []string, s
 	failure.Kind = ErrRollbackFailed
 	failure.Now = append(failure.Now, left...)
 	next := "The remaining instances are in state. The next apply continues with them."
-	if r.facts.New && !r.createsApp() {
+	if r.want.Prior.New && !r.createsApp() {
 		next = "The App is not in state yet. The next apply continues with the remaining instances."
 	}
 	failure.Now = append(failure.Now, next)

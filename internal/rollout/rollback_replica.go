@@ -97,8 +97,8 @@ func (r *run) startOld(ctx context.Context, rep *replica) error {
 // oldApp returns the App with its previous settings, if they are known.
 func (r *run) oldApp(key string) renderer.App {
 	a := r.want.AppOf(key)
-	if r.want.Previous != nil {
-		was := r.want.Previous.AppOf(key)
+	if r.want.Prior.Config != nil {
+		was := r.want.Prior.Config.AppOf(key)
 		a.Params, a.Environment, a.Health = was.Params, was.Environment, was.Health // secrets are write-only, so their old values are unknown
 	}
 	return a

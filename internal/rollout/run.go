@@ -32,10 +32,8 @@ const createParallel = 8
 type run struct {
 	*Engine
 	id       string // ID of this apply, stored on the instances and volumes that it creates
-	want     plan.DesiredState
-	facts    plan.Facts
+	want     plan.Request
 	kind     renderer.Renderer // the App type
-	rendered map[string]plan.Rendered
 	plan     plan.Plan
 	seen     inventory.App // the App as it was before this apply; updated if the run starts stopped instances or plans again
 	server   server
@@ -77,8 +75,8 @@ type server struct {
 	protectsStart       bool // the server supports security.protection.start
 }
 
-func (e *Engine) newRun(want plan.DesiredState, f plan.Facts, kind renderer.Renderer, rendered map[string]plan.Rendered, p plan.Plan, seen inventory.App) *run {
-	r := &run{Engine: e, id: e.runID(), want: want, facts: f, kind: kind, rendered: rendered, plan: p, seen: seen, instances: e.newInstances()}
+func (e *Engine) newRun(want plan.Request, kind renderer.Renderer, p plan.Plan, seen inventory.App) *run {
+	r := &run{Engine: e, id: e.runID(), want: want, kind: kind, plan: p, seen: seen, instances: e.newInstances()}
 	_, clustered := kind.(renderer.Clustered)
 	r.forming = clustered && plan.Forming(seen)
 	r.volumes = e.newVolumes(seen, r.warn)
@@ -88,8 +86,8 @@ func (e *Engine) newRun(want plan.DesiredState, f plan.Facts, kind renderer.Rend
 		listen = want.Endpoint.ListenAddress
 	}
 	r.endpoint = &traffic.Endpoint{Incus: e.Incus, Reader: e.reader(), Log: e.log, Want: want.Endpoint, Before: seen, Outdated: r.outdated}
-	if want.Previous != nil {
-		r.endpoint.Previous = want.Previous.Endpoint
+	if want.Prior.Config != nil {
+		r.endpoint.Previous = want.Prior.Config.Endpoint
 	}
 	r.drainer = &traffic.Drainer{Endpoint: r.endpoint, Files: e.Incus, Clock: e.Clock, Ports: r.ports(), OnlyRemote: clustered, Timeout: want.Rollout.DrainTimeout, Warn: r.warn}
 	r.announcer = &traffic.Announcer{Upstreams: e.newUpstreams(), App: want.App.Name, Warn: r.warn}
@@ -162,7 +160,7 @@ func (r *run) prepare(ctx context.Context) error {
 		return r.stopped("switch the endpoint to a running instance", "", err)
 	}
 	// If the fingerprint is unknown, look up the image even if no instance needs it. Otherwise the state would keep a stale fingerprint.
-	if r.plan.Has(plan.Create, plan.Replace) || r.want.Fingerprint == "" {
+	if r.plan.Has(plan.Create, plan.Replace) || r.want.Expected.Fingerprint == "" {
 		if err := r.findImage(ctx); err != nil {
 			return err
 		}
@@ -271,7 +269,7 @@ func (r *run) each(ctx context.Context, parallel int, action plan.Action, do fun
 
 // outdated reports whether i has the previous configuration and is being replaced.
 func (r *run) outdated(i *inventory.Instance) bool {
-	now := r.rendered[i.Tags.Replica]
+	now := r.plan.Rendered[i.Tags.Replica]
 	return now.Previous != nil && i.Tags.Spec == now.Previous.Cold &&
 		slices.ContainsFunc(r.plan.Tasks, func(t plan.Task) bool { return t.Replica.Key == i.Tags.Replica && t.Generation > i.Tags.Generation })
 }
@@ -282,7 +280,7 @@ func (r *run) allPromoted() bool {
 
 // createsApp reports whether the App is new: it is not in Terraform's state, and no earlier apply has promoted any of its instances.
 func (r *run) createsApp() bool {
-	return r.facts.New && !slices.ContainsFunc(r.seen.Keys(), func(key string) bool { return r.seen.Replicas[key].Active != nil })
+	return r.want.Prior.New && !slices.ContainsFunc(r.seen.Keys(), func(key string) bool { return r.seen.Replicas[key].Active != nil })
 }
 
 // unchanged returns the error for an apply that fails before changing any instance. The endpoint may already have been repaired.

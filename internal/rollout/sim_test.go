@@ -26,7 +26,7 @@ type sim struct {
 	*rollout.Engine
 	t       *testing.T
 	server  *incustest.Server
-	desired plan.DesiredState
+	desired plan.Request
 	ctx     context.Context // context of the runs; defaults to the test's context
 	// health returns the result of a health check. age is the time since the instance started.
 	health func(instance, version string, age time.Duration) error
@@ -91,13 +91,13 @@ func newSim(t *testing.T, replicas int, options ...incustest.Option) *sim {
 	types, err := renderer.NewRegistry(fakeType{}, reloadableType{}, s.quorum, proxyType{s})
 	must(t, err)
 	s.Engine = &rollout.Engine{Incus: s.server.Client(t), Types: types, Look: s, Clock: retry.SystemClock{}, Locks: &rollout.Locks{}}
-	s.desired = plan.DesiredState{
+	s.desired = plan.Request{DesiredState: plan.DesiredState{
 		App:      renderer.App{Name: "web", Type: "fake", Image: "web/1.0.0", Version: "1.0.0", Replicas: replicas, Profiles: []string{"default"}},
 		Replicas: app.Replicas{Count: replicas},
 		Endpoint: &app.Endpoint{ListenAddress: listen, Ports: []app.Port{{Protocol: "tcp", Listen: 80, Target: 8080}}},
 		Rollout:  plan.Policy{MinHealthyTime: 4 * time.Second, HealthyDeadline: 20 * time.Second, SettleTime: 2 * time.Second, DrainTimeout: 10 * time.Second},
 		Health:   plan.HealthChecks{Interval: 2 * time.Second, Timeout: 5 * time.Second},
-	}
+	}}
 	return s
 }
 
@@ -126,18 +126,18 @@ func (s *sim) violated(format string, args ...any) {
 }
 
 // to returns the desired state with another version of the image.
-func (s *sim) to(version string) plan.DesiredState {
+func (s *sim) to(version string) plan.Request {
 	w := s.desired
 	w.App.Image, w.App.Version = "web/"+version, version
 	return w
 }
 
 func (s *sim) create() (rollout.Result, error) {
-	return s.Apply(s.context(), s.desired, s.facts(true))
+	return s.Apply(s.context(), toCreate(s.desired))
 }
 
 func (s *sim) upgrade(version string) (rollout.Result, error) {
-	return s.Apply(s.context(), s.to(version), s.facts(false))
+	return s.Apply(s.context(), toUpdate(s.to(version)))
 }
 
 func (s *sim) destroy() (rollout.Result, error) {
@@ -151,11 +151,33 @@ func (s *sim) context() context.Context {
 	return s.t.Context()
 }
 
-func (s *sim) facts(fresh bool) plan.Facts {
-	r, err := s.Types.Get(s.desired.App.Type)
+// toCreate returns the request for an App that is not in Terraform's state.
+func toCreate(w plan.Request) plan.Request { return toUpdateFrom("", w) }
+
+// toUpdate returns the request for an App that has version 1.0.0 in Terraform's state.
+func toUpdate(w plan.Request) plan.Request { return toUpdateFrom("1.0.0", w) }
+
+// toUpdateFrom returns the request for an App that has the given version in Terraform's state. Without a version, the App is new.
+func toUpdateFrom(version string, w plan.Request) plan.Request {
+	w.Prior.New, w.Prior.Version = version == "", version
+	return w
+}
+
+// toApply returns the request for a new App if fresh is set, and otherwise for an update.
+func toApply(w plan.Request, fresh bool) plan.Request {
+	if fresh {
+		return toCreate(w)
+	}
+	return toUpdate(w)
+}
+
+// preflight returns the problems that a plan would show.
+func (s *sim) preflight(want plan.Request, seen inventory.App) ([]inventory.Problem, error) {
+	kind, err := s.Types.Get(want.App.Type)
 	must(s.t, err)
-	class, held := plan.ClassOf(r, s.desired.App)
-	return plan.Facts{Class: class, Exclusive: held, New: fresh, FromVersion: "1.0.0"}
+	p, err := plan.Of(kind, want, seen)
+	must(s.t, err)
+	return s.Preflight(s.context(), want, seen, p)
 }
 
 // exclusive gives the App a volume and a static address, so that only one instance can run at a time.

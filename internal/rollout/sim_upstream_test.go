@@ -143,7 +143,7 @@ func (s *sim) names() []string {
 }
 
 // proxy returns the desired state of an App with two proxies and the given upstreams.
-func (s *sim) proxy(name string, upstreams ...string) plan.DesiredState {
+func (s *sim) proxy(name string, upstreams ...string) plan.Request {
 	w := s.desired
 	w.Endpoint, w.Replicas, w.FixedName = nil, app.Replicas{Count: 2}, false
 	w.App = renderer.App{
@@ -156,11 +156,11 @@ func (s *sim) proxy(name string, upstreams ...string) plan.DesiredState {
 	return w
 }
 
-func (s *sim) applyProxy(w plan.DesiredState, fresh bool) (rollout.Result, error) {
-	return s.Apply(s.t.Context(), w, plan.Facts{Class: app.Stateless, New: fresh, FromVersion: "1.0.0"})
+func (s *sim) applyProxy(w plan.Request, fresh bool) (rollout.Result, error) {
+	return s.Apply(s.t.Context(), toApply(w, fresh))
 }
 
-func (s *sim) mustProxy(w plan.DesiredState) {
+func (s *sim) mustProxy(w plan.Request) {
 	s.t.Helper()
 	s.must(s.applyProxy(w, true))
 }

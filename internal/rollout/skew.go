@@ -31,9 +31,9 @@ func (r *run) skewProblems(ctx context.Context) []inventory.Problem {
 	if !ok || !r.plan.Has(plan.Create, plan.Replace) {
 		return nil
 	}
-	verdict, err := checker.CheckSkew(ctx, r.clusterOf(r.seen, r.plan.Tasks[0].Replica.Key, ""), r.want.PlannedVersions)
+	verdict, err := checker.CheckSkew(ctx, r.clusterOf(r.seen, r.plan.Tasks[0].Replica.Key, ""), r.want.Others.Versions)
 	switch {
-	case err != nil && r.want.PlannedVersions != nil:
+	case err != nil && r.want.Others.Versions != nil:
 		return []inventory.Problem{{Notice: skewNotChecked, Err: fmt.Errorf("could not check the Kubernetes version skew: %w. The apply tries again before it creates an instance", err)}}
 	case err != nil && len(r.membersDown()) > 0:
 		return nil // recheckSkew tries again after the stopped instances have started

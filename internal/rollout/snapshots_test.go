@@ -94,7 +94,7 @@ func TestExistingVolumeOfAnotherInstanceIsRefused(t *testing.T) {
 		s.must(s.create())
 		other := s.desired
 		other.App.Name, other.App.Devices = "other", nil
-		_, err := s.Apply(t.Context(), other, s.facts(true))
+		_, err := s.Apply(t.Context(), toCreate(other))
 		if err == nil || !strings.Contains(err.Error(), `"photos" is also used by instance web`) {
 			t.Errorf("got %v", err)
 		}

@@ -213,7 +213,7 @@ func TestOnlyOneOfTwoNewAppsGetsAnExistingVolume(t *testing.T) {
 					s.Leases, rival.Leases, rival.Locks = s.leases("ann@desk"), s.leases("bob@desk"), &rollout.Locks{}
 				}
 				s.server.Meanwhile(1, incustest.To(http.MethodPost, "/1.0/instances"), func(context.Context) bool {
-					s.fails(rival.Apply(t.Context(), other, s.facts(true))).as(inventory.ErrRefused, `existing volume "photos"`, "Nothing was changed")
+					s.fails(rival.Apply(t.Context(), toCreate(other))).as(inventory.ErrRefused, `existing volume "photos"`, "Nothing was changed")
 					return true
 				})
 				s.mustCreate()

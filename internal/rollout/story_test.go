@@ -213,7 +213,7 @@ func anyHand() *rapid.Generator[hand] {
 }
 
 // desiredOf returns the complete desired state for a change.
-func (w *world) desiredOf(c change) plan.DesiredState {
+func (w *world) desiredOf(c change) plan.Request {
 	desired := w.desired
 	a := &desired.App
 	a.Image, a.Version = "web/"+c.Version, c.Version

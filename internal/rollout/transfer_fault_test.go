@@ -1,6 +1,7 @@
 package rollout_test
 
 import (
+	"cmp"
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
@@ -23,7 +24,7 @@ func (s *sim) toNode(moved bool) {
 	if moved {
 		s.desired.Node = "m2"
 	}
-	s.desired.Relocate = was != "" && was != s.desired.Node
+	s.desired.Prior.Node = cmp.Or(was, s.desired.Node)
 }
 
 // relocation is a recreate update that moves the data to another pool or node.
@@ -52,7 +53,7 @@ func (k relocation) run(version string) func(s *sim) (inventory.App, error) {
 func (k relocation) again(version string, moved bool) func(s *sim, _ bool) error {
 	return func(s *sim, _ bool) error {
 		k.to(s, moved)
-		s.desired.Relocate = true // the provider keeps setting this until a successful apply saves the new node to state
+		s.desired.Prior.Node = "" // state gets the new node only after a successful apply
 		_, err := s.upgrade(version)
 		return err
 	}

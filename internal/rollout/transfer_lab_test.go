@@ -109,7 +109,7 @@ func clusterBench(t *testing.T, c *lab.Cluster) *bench {
 		t.Fatal(err)
 	}
 	b := &bench{client: client, Engine: &rollout.Engine{Incus: client, Types: types, Look: &probe.Prober{Server: client}, Clock: retry.SystemClock{}, Locks: &rollout.Locks{}}}
-	b.desired = plan.DesiredState{
+	b.desired = plan.Request{DesiredState: plan.DesiredState{
 		App: renderer.App{
 			Name: "web", Type: "generic-stateless", Image: "web/1.0.0", Version: "1.0.0", Replicas: 1, Profiles: []string{"default"},
 			Health:  &renderer.Health{HTTP: &renderer.HTTPProbe{Port: 8080, Path: "/"}},
@@ -118,7 +118,7 @@ func clusterBench(t *testing.T, c *lab.Cluster) *bench {
 		Replicas: app.Replicas{Count: 1},
 		Rollout:  plan.Policy{MinHealthyTime: time.Second, HealthyDeadline: time.Minute, SettleTime: time.Second, AllowDowntime: true},
 		Health:   plan.HealthChecks{Interval: 500 * time.Millisecond, Timeout: 2 * time.Second},
-	}
+	}}
 	return b
 }
 
@@ -138,19 +138,19 @@ func TestLabClusterVolumeMovesWithItsApp(t *testing.T) {
 	c := lab.AttachCluster(t)
 	b := clusterBench(t, c)
 	b.desired.Group = "manager" // contains only m1
-	if _, err := b.Apply(t.Context(), b.desired, b.exclusiveFacts(true)); err != nil {
+	if _, err := b.Apply(t.Context(), toCreate(b.desired)); err != nil {
 		t.Fatal(err)
 	}
 	want := b.fillRows(t, "web")
 	// The node m1 is also in the group web, so the replica must stay there.
 	b.desired.Group = "web"
-	result, err := b.Apply(t.Context(), b.to("1.1.0"), b.exclusiveFacts(false))
+	result, err := b.Apply(t.Context(), toUpdate(b.to("1.1.0")))
 	if err != nil || result.App.Replicas["0"].Active.Node != "m1" || len(result.Plan.Data()) > 0 {
 		t.Fatalf("after the upgrade: %s on %s (%v), want it on m1 without a move of its data", state(result.App), result.App.Replicas["0"].Active.Node, err)
 	}
 	// If the App is pinned to another node, the replica must move.
 	b.desired.Group, b.desired.Node = "", "m3"
-	result, err = b.Apply(t.Context(), b.to("1.0.0"), b.exclusiveFacts(false))
+	result, err = b.Apply(t.Context(), toUpdate(b.to("1.0.0")))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -160,7 +160,7 @@ func TestLabClusterVolumeMovesWithItsApp(t *testing.T) {
 	}
 	// If the configured cluster group doesn't contain the replica's node, the replica must move.
 	b.desired.Group, b.desired.Node = "web", ""
-	result, err = b.Apply(t.Context(), b.to("1.1.0"), b.exclusiveFacts(false))
+	result, err = b.Apply(t.Context(), toUpdate(b.to("1.1.0")))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -172,13 +172,13 @@ func TestLabClusterVolumeMovesWithItsApp(t *testing.T) {
 	if err != nil || len(volumes) != 1 || volumes[0].Location != i.Node {
 		t.Errorf("unexpected volumes: %+v (%v)", volumes, err)
 	}
-	if again, err := b.Apply(t.Context(), b.to("1.1.0"), b.exclusiveFacts(false)); err != nil || !again.Plan.Empty() {
+	if again, err := b.Apply(t.Context(), toUpdate(b.to("1.1.0"))); err != nil || !again.Plan.Empty() {
 		t.Errorf("the plan of another apply is %v (%v), want none", again.Plan.Steps(), err)
 	}
 	// If the version on the new node never becomes healthy, the replica must stay on its node.
 	bad := b.to("2.0.0-bad")
 	bad.Group, bad.Node, bad.Rollout.HealthyDeadline = "", "m3", 8*time.Second
-	result, err = b.Apply(t.Context(), bad, b.exclusiveFacts(false))
+	result, err = b.Apply(t.Context(), toUpdate(bad))
 	if got := result.App.Replicas["0"].Active; !errors.Is(err, rollout.ErrRolledBack) || got.Name != i.Name || got.Node != i.Node || b.rows(t, i.Name) != want {
 		t.Errorf("after the failed move: %s on %s: %v", got.Name, got.Node, err)
 	}
@@ -191,12 +191,12 @@ func TestLabClusterInstanceMovesToAnotherNode(t *testing.T) {
 	c := lab.AttachCluster(t)
 	b := clusterBench(t, c)
 	b.desired.FixedName, b.desired.App.Name, b.desired.App.Type, b.desired.Node = true, "nas", machine.TypeName, "m1"
-	if _, err := b.Apply(t.Context(), b.desired, b.exclusiveFacts(true)); err != nil {
+	if _, err := b.Apply(t.Context(), toCreate(b.desired)); err != nil {
 		t.Fatal(err)
 	}
 	want := b.fillRows(t, "nas")
-	b.desired.Node, b.desired.Relocate = "m2", true
-	result, err := b.Apply(t.Context(), b.desired, b.exclusiveFacts(false))
+	b.desired.Node, b.desired.Prior.Node = "m2", "m1"
+	result, err := b.Apply(t.Context(), toUpdate(b.desired))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -208,8 +208,8 @@ func TestLabClusterInstanceMovesToAnotherNode(t *testing.T) {
 	if err != nil || len(volumes) != 1 || volumes[0].Location != "m2" || volumes[0].Name != "nas-data" {
 		t.Errorf("unexpected volumes: %+v (%v)", volumes, err)
 	}
-	b.desired.Relocate = false
-	if again, err := b.Apply(t.Context(), b.desired, b.exclusiveFacts(false)); err != nil || !again.Plan.Empty() {
+	b.desired.Prior.Node = "m2"
+	if again, err := b.Apply(t.Context(), toUpdate(b.desired)); err != nil || !again.Plan.Empty() {
 		t.Errorf("the plan of another apply is %v (%v), want none", again.Plan.Steps(), err)
 	}
 }

@@ -175,7 +175,7 @@ func TestReplicaRunsAgainIfItsCopyIsCancelled(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
 		began := time.Now()
-		result, err := s.Apply(ctx, s.to("1.1.0"), s.facts(false))
+		result, err := s.Apply(ctx, toUpdate(s.to("1.1.0")))
 		if !errors.Is(err, rollout.ErrRolledBack) || len(result.Warnings) != 1 || !strings.Contains(result.Warnings[0].String(), "the server is still copying") {
 			t.Errorf("the upgrade ended with %v and the warnings %v, want a rollback and a warning about the copy", err, result.Warnings)
 		}

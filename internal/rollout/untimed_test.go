@@ -95,6 +95,6 @@ func TestManyReplicasCanBeRemovedAtOnce(t *testing.T) {
 		s.mustCreate()
 		s.scaled(2)
 		s.server.Slow(incustest.To(http.MethodPut, "/1.0/instances/*/state"), 10*time.Second) // like a container without an init system
-		s.must(s.Apply(t.Context(), s.desired, s.facts(false)))
+		s.must(s.Apply(t.Context(), toUpdate(s.desired)))
 	})
 }

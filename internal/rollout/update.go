@@ -138,7 +138,7 @@ func (r *run) tryConfigure(ctx context.Context, rep *replica, want plan.Rendered
 		_, wanted := spec.InPlace.Config[key]
 		return !wanted && (app.IsLimit(key) || key == app.KeyUses)
 	})
-	for key := range r.rendered[rep.Replica.Key].Previous.Config() { // user.* and boot.* keys that the App no longer sets
+	for key := range r.plan.Rendered[rep.Replica.Key].Previous.Config() { // user.* and boot.* keys that the App no longer sets
 		_, cold := spec.Config[key]
 		if _, wanted := spec.InPlace.Config[key]; !wanted && !cold && key != app.KeyStopTimeout &&
 			(strings.HasPrefix(key, "user.") || renderer.IsBootKey(key)) {

@@ -68,8 +68,8 @@ func (r *run) writerReplica(ctx context.Context) (*replica, error) {
 		return nil, err
 	}
 	rep := r.replicas[slices.IndexFunc(r.replicas, func(rep *replica) bool { return rep.Replica.Key == writer.Replica })]
-	closed := r.want
-	closed.App, closed.Overrides, closed.Previous = r.kind.(renderer.Upgrader).WithoutClients(rep.next.App), nil, nil
+	closed := r.want.DesiredState
+	closed.App, closed.Overrides = r.kind.(renderer.Upgrader).WithoutClients(rep.next.App), nil
 	rendered, err := plan.Render(r.kind, closed)
 	if err != nil {
 		return nil, err
@@ -158,13 +158,13 @@ func (r *run) acceptClients(ctx context.Context, rep *replica) error {
 	if err := r.endpoint.Switch(ctx, rep.next.Seen); err != nil { // the endpoint may still point to a standby
 		return err
 	}
-	if err := r.reload(ctx, rep, r.want.AppOf(key), r.rendered[key]); err != nil {
+	if err := r.reload(ctx, rep, r.want.AppOf(key), r.plan.Rendered[key]); err != nil {
 		return err
 	}
 	downtime := r.Clock.Now().Sub(rep.stopped)
 	r.noteDowntime(rep, downtime)
 	r.log(ctx, "clients can connect after a downtime of "+seconds(downtime), nil)
-	return r.configure(ctx, rep, r.rendered[key])
+	return r.configure(ctx, rep, r.plan.Rendered[key])
 }
 
 // finishUpgrade runs the user's health check and rebuilds the database's statistics. If there is no upgrade to finish, it deletes the data
@@ -195,7 +195,7 @@ func (r *run) finishUpgrade(ctx context.Context) error {
 	if len(notes) > 0 {
 		r.warn(title, "%s", strings.Join(notes, "\n"))
 	}
-	if err := r.instances.Tag(ctx, name, r.rendered[key].Spec.InPlace.Description, map[string]string{app.KeyUpgrade: ""}); err != nil {
+	if err := r.instances.Tag(ctx, name, r.plan.Rendered[key].Spec.InPlace.Description, map[string]string{app.KeyUpgrade: ""}); err != nil {
 		return r.stopped("finish the major upgrade", name, err)
 	}
 	return nil

@@ -56,15 +56,15 @@ func (r *run) replan(ctx context.Context) error {
 		return err
 	}
 	known, nodes := map[string]int{}, map[string]string{}
-	maps.Copy(known, r.want.Known)
+	maps.Copy(known, r.want.Prior.Generations)
 	for _, rep := range r.replicas {
 		if nodes[rep.Replica.Key] = rep.node; rep.Action == plan.Replace {
 			known[rep.Replica.Key] = rep.Generation - 1
 		}
 	}
-	plan.FindDrift(seen, r.rendered)
-	r.want.Known, r.seen, r.endpoint.Before, r.replicas = known, seen, seen, nil
-	r.plan = plan.Of(seen, r.want, r.rendered, r.facts)
+	plan.FindDrift(seen, r.plan.Rendered)
+	r.want.Prior.Generations, r.seen, r.endpoint.Before, r.replicas = known, seen, seen, nil
+	r.plan = plan.Decide(r.kind, r.want, seen, r.plan.Rendered)
 	for _, t := range r.plan.Tasks {
 		rep := r.newReplica(t)
 		rep.node = cmp.Or(rep.node, nodes[t.Replica.Key])

@@ -21,7 +21,7 @@ func TestProxyFollowsConcurrentRolloutsOfTwoUpstreams(t *testing.T) {
 		s.mustCreate()
 		db := s.desired
 		db.App.Name, db.Endpoint = "db", nil
-		s.must(s.Apply(t.Context(), db, s.facts(true)))
+		s.must(s.Apply(t.Context(), toCreate(db)))
 		s.mustProxy(s.proxy("proxy", "db", "web"))
 		ended := make(chan error)
 		go func() {
@@ -31,13 +31,13 @@ func TestProxyFollowsConcurrentRolloutsOfTwoUpstreams(t *testing.T) {
 		go func() {
 			next := db
 			next.App.Image, next.App.Version = "web/1.1.0", "1.1.0"
-			_, err := s.Apply(t.Context(), next, s.facts(false))
+			_, err := s.Apply(t.Context(), toUpdate(next))
 			ended <- err
 		}()
 		go func() {
 			w := s.proxy("proxy", "db", "web")
 			former := w
-			w.Previous, w.App.Params = &former, renderer.Params{"balance": "leastconn", "weight": int64(1)}
+			w.Prior.Config, w.App.Params = &former.DesiredState, renderer.Params{"balance": "leastconn", "weight": int64(1)}
 			_, err := s.applyProxy(w, false)
 			ended <- err
 		}()
@@ -183,7 +183,7 @@ func TestWarningNamesProxiesOnOfflineNode(t *testing.T) {
 		w.Node, w.Replicas, w.Nodes = "", app.Replicas{PerNode: true}, []string{"m2", "m3"}
 		s.mustProxy(w)
 		s.server.OfflineMember("m3")
-		result := s.must(s.Apply(t.Context(), s.to("1.1.0"), s.facts(false)))
+		result := s.must(s.Apply(t.Context(), toUpdate(s.to("1.1.0"))))
 		if !warned(result, "instance proxy-m3-g0, because its node is offline") {
 			t.Errorf("the warnings are %q, want one about proxy-m3-g0", result.Warnings)
 		}
@@ -245,7 +245,7 @@ func TestProxyCreatedDuringUpstreamUpdateUsesCurrentReplicas(t *testing.T) {
 			return r.Method == http.MethodPost && r.Path == "/1.0/instances/proxy-0-g1/files"
 		}
 		s.server.Meanwhile(1, pushes, func(context.Context) bool {
-			if _, err := other.Apply(t.Context(), s.to("1.1.0"), s.facts(false)); err != nil {
+			if _, err := other.Apply(t.Context(), toUpdate(s.to("1.1.0"))); err != nil {
 				t.Error(err)
 			}
 			return true

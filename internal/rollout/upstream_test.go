@@ -235,7 +235,7 @@ func TestProxyParameterForUpstreamsIsUpdatedInPlace(t *testing.T) {
 	withProxies(t, func(t *testing.T, s *sim) {
 		w := s.proxy("proxy", "web")
 		former := w
-		w.Previous, w.App.Params = &former, renderer.Params{"balance": "roundrobin", "weight": int64(7)}
+		w.Prior.Config, w.App.Params = &former.DesiredState, renderer.Params{"balance": "roundrobin", "weight": int64(7)}
 		result, err := s.applyProxy(w, false)
 		if err != nil || result.Plan.Strategy != plan.InPlace {
 			t.Fatalf("the strategy is %s (%v), want in-place", result.Plan.Strategy, err)
@@ -290,7 +290,7 @@ func TestNewInstanceServesUntilRollbackIsComplete(t *testing.T) {
 		s.mustCreate()
 		db := s.desired
 		db.App.Name, db.Endpoint = "db", nil
-		s.must(s.Apply(t.Context(), db, s.facts(true)))
+		s.must(s.Apply(t.Context(), toCreate(db)))
 		s.mustProxy(s.proxy("proxy", "db", "web"))
 		s.health = func(instance, version string, age time.Duration) error {
 			if instance == "web-1-g1" || instance == "web-0-g0" && age < 15*time.Second {
@@ -318,7 +318,7 @@ func TestNewInstanceServesUntilRollbackIsComplete(t *testing.T) {
 		before := reloads.Load()
 		next := db
 		next.App.Image, next.App.Version = "web/1.1.0", "1.1.0"
-		s.must(s.Apply(t.Context(), next, s.facts(false)))
+		s.must(s.Apply(t.Context(), toUpdate(next)))
 		if err := <-ended; !errors.Is(err, rollout.ErrRolledBack) {
 			t.Errorf("want a rollback, got: %v", err)
 		}

@@ -27,7 +27,7 @@ func (r *run) upstreamNotices(ctx context.Context) (all []inventory.Problem, err
 	}
 	names, err := r.announcer.Upstreams.NameNotices(ctx, r.Incus, r.want.App, r.endpoint.Network)
 	all = append(all, names...)
-	if err != nil || !r.plan.Has(plan.Replace) || r.want.Previous != nil && r.want.Previous.App.Image == r.want.App.Image {
+	if err != nil || !r.plan.Has(plan.Replace) || r.want.Prior.Config != nil && r.want.Prior.Config.App.Image == r.want.App.Image {
 		return all, err
 	}
 	stores, err := r.announcer.Upstreams.WithData(ctx, r.want.App)
@@ -112,7 +112,7 @@ func (r *run) checkUpstream(ctx context.Context, name string) error {
 // checkUpstreamInstance runs the health check of another App's running instance. It skips the check if that App's configuration is unknown.
 // It also skips members of a cluster, whose health checks can need that App's secrets.
 func (r *run) checkUpstreamInstance(ctx context.Context, i *inventory.Instance) error {
-	want, known := r.want.Upstreams[i.Tags.App]
+	want, known := r.want.Others.Upstreams[i.Tags.App]
 	if !known {
 		return nil
 	}

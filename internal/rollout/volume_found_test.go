@@ -47,7 +47,7 @@ func TestDataOfManuallyStartedInstanceIsKept(t *testing.T) {
 			startOld(s)
 			s.byHand("web-g0", "stop")
 			s.server.Remove("web-g0")
-			s.desired.Known = map[string]int{"0": 0}
+			s.desired.Prior.Generations = map[string]int{"0": 0}
 			s.must(s.upgrade("1.0.0"))
 			s.checkData("after the next apply")
 		})
@@ -110,7 +110,7 @@ func TestDataWrittenThroughEndpointIsKept(t *testing.T) {
 				s.killed(s.create())
 				s.fill("written through the endpoint")
 				time.Sleep(24 * time.Hour)
-				s.fails(s.Apply(t.Context(), s.to("1.1.0"), s.facts(true))).as(inventory.ErrExists)
+				s.fails(s.Apply(t.Context(), toCreate(s.to("1.1.0")))).as(inventory.ErrExists)
 				if _, err := s.upgrade("1.1.0"); err != nil { // as after `terraform import`
 					t.Error(err)
 				}

@@ -364,34 +364,33 @@ func (s *recorded) save(o inventory.App) {
 	}
 }
 
-// plan returns the planner's inputs and the plan that Terraform shows before an apply. It fills in desired with values from state.
-func (w *world) plan(desired *plan.DesiredState) (plan.Facts, plan.Plan, error) {
+// plan returns the plan that Terraform shows before an apply. It fills in desired with values from state.
+func (w *world) plan(desired *plan.Request) (plan.Plan, error) {
 	r, err := w.Types.Get(desired.App.Type)
 	if err != nil {
-		return plan.Facts{}, plan.Plan{}, err
+		return plan.Plan{}, err
 	}
-	facts := plan.Facts{New: w.state == nil || w.state.tainted}
-	facts.Class, facts.Exclusive = plan.ClassOf(r, desired.App)
+	desired.Prior.New = w.state == nil || w.state.tainted
 	observed := inventory.App{Name: "web"}
-	if !facts.New {
+	if !desired.Prior.New {
 		observed = w.state.observed
-		desired.Prior, desired.Known, desired.Previous = observed, w.state.known, w.state.desired
-		if desired.Previous != nil {
-			facts.FromVersion = desired.Previous.App.Version
+		desired.Prior = plan.Prior{App: observed, Generations: w.state.known, Config: w.state.desired}
+		if was := w.state.desired; was != nil {
+			desired.Prior.Version, desired.Prior.Node = was.App.Version, was.Node
 		}
 	}
-	rendered, err := plan.Render(r, *desired)
+	rendered, err := plan.RenderChange(r, *desired)
 	if err != nil {
-		return facts, plan.Plan{}, err
+		return plan.Plan{}, err
 	}
-	p := plan.Of(observed, *desired, rendered, facts)
-	if !facts.New {
-		desired.Expect, desired.ExpectGenerations = p.Instances(), map[string]int{}
+	p := plan.Decide(r, *desired, observed, rendered)
+	if !desired.Prior.New {
+		desired.Expected.Instances, desired.Expected.Generations = p.Instances(), map[string]int{}
 		for _, m := range p.Tasks {
-			desired.ExpectGenerations[m.Replica.Key] = m.Generation
+			desired.Expected.Generations[m.Replica.Key] = m.Generation
 		}
 	}
-	return facts, p, nil
+	return p, nil
 }
 
 // apply runs `terraform apply`: refresh, plan and run. A killed run leaves the state unchanged.
@@ -410,14 +409,14 @@ func (w *world) applyAndSave(ctx context.Context, c change) (rollout.Result, err
 		return rollout.Result{}, err
 	}
 	desired := w.desiredOf(c)
-	facts, planned, err := w.plan(&desired)
+	planned, err := w.plan(&desired)
 	if err != nil {
 		return rollout.Result{}, err
 	}
 	w.watching.Lock()
 	clear(w.wanted)
 	for _, m := range desired.ReplicaList() {
-		if !facts.New && w.state.observed.Replicas[m.Key] != nil && w.state.observed.Replicas[m.Key].Active != nil {
+		if !desired.Prior.New && w.state.observed.Replicas[m.Key] != nil && w.state.observed.Replicas[m.Key].Active != nil {
 			w.wanted[m.Key] = true
 		}
 	}
@@ -434,12 +433,12 @@ func (w *world) applyAndSave(ctx context.Context, c change) (rollout.Result, err
 	}
 	there := w.names()
 	w.setApplying(true)
-	result, err := w.Apply(ctx, desired, facts)
+	result, err := w.Apply(ctx, desired)
 	w.setApplying(false)
 	if w.server.Killed() {
 		return result, err
 	}
-	next := &recorded{desired: &desired}
+	next := &recorded{desired: &desired.DesiredState}
 	if w.state != nil {
 		next.known = w.state.known
 	}
@@ -447,10 +446,10 @@ func (w *world) applyAndSave(ctx context.Context, c change) (rollout.Result, err
 	case err == nil:
 		next.known = nil
 		next.save(result.App)
-	case facts.New && !result.Remains(err):
+	case desired.Prior.New && !result.Remains(err):
 		w.checkState(nil, there, err)
 		return result, err
-	case facts.New:
+	case desired.Prior.New:
 		next.tainted = true
 		next.save(result.App)
 		w.checkState(next, there, err)

@@ -11,6 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
 const precious = "precious"
@@ -83,7 +84,7 @@ func TestReadOnlyDeviceIsNotExclusive(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, s *sim) {
 		s.device(readOnly(volumeDevice))
 		s.mustCreate()
-		if class := s.facts(false).Class; class != app.Stateless {
+		if class, _ := plan.ClassOf(fakeType{}, s.desired.App); class != app.Stateless {
 			t.Errorf("the App's class is %s, want stateless", class)
 		}
 		s.must(s.upgrade("1.1.0"))
@@ -201,6 +202,6 @@ func TestDiskOfAProfileDoesNotBlockInPlaceUpdates(t *testing.T) {
 		must(t, s.server.Client(t).UpdateProfile(t.Context(), "default", *profile, etag))
 		w := s.desired
 		w.App.Description = "as before"
-		s.must(s.Apply(t.Context(), w, s.facts(false)))
+		s.must(s.Apply(t.Context(), toUpdate(w)))
 	})
 }

@@ -15,7 +15,7 @@ func (d *draft) checkVolumes() {
 		return
 	}
 	if d.Known("volumes") {
-		for _, err := range plan.CheckVolumes(d.Want) {
+		for _, err := range plan.CheckVolumes(d.Want.DesiredState) {
 			d.Refuse(path.Root("volumes"), "Several writers", "%s", sentence.Of(err))
 		}
 	}
@@ -33,7 +33,7 @@ func (d *draft) checkWriters() {
 	if !ok || !d.Known("name", "replicas", "nodes", "devices") {
 		return
 	}
-	for _, err := range plan.CheckWriters(d.Want, class) {
+	for _, err := range plan.CheckWriters(d.Want.DesiredState, class) {
 		d.Refuse(path.Root("devices"), "Several writers", "%s", sentence.Of(err))
 	}
 }

@@ -87,7 +87,7 @@ func (r *Resource) describeUpstreams(ctx context.Context, d *workload.Draft) dia
 	if d.Renderer.Type().TracksReplicas() {
 		return nil
 	}
-	d.Want.Upstreams = map[string]plan.DesiredState{}
+	d.Want.Others.Upstreams = map[string]plan.DesiredState{}
 	for _, name := range d.Want.App.Named() {
 		now, err := r.Connection.Engine.Observe(ctx, name, inventory.App{})
 		if err != nil {
@@ -96,7 +96,7 @@ func (r *Resource) describeUpstreams(ctx context.Context, d *workload.Draft) dia
 		if m := r.written(ctx, now); m != nil {
 			m.Name = types.StringValue(name)
 			if upstream := r.Kept(ctx, m); upstream.Renderer != nil { // nil for a homelabops_instance
-				d.Want.Upstreams[name] = upstream.Want
+				d.Want.Others.Upstreams[name] = upstream.Want.DesiredState
 			}
 		}
 	}

@@ -41,7 +41,8 @@ func (r *Resource) Create(ctx context.Context, req resource.CreateRequest, resp 
 	}
 	bounded, stop := within(ctx, "create", limit)
 	defer stop()
-	result, diags, err := r.apply(ctx, bounded, d, plan.Facts{New: true})
+	d.Want.Prior.New = true
+	result, diags, err := r.apply(ctx, bounded, d)
 	resp.Diagnostics.Append(diags...)
 	if err != nil && !result.Remains(err) {
 		return
@@ -78,19 +79,20 @@ func (r *Resource) Update(ctx context.Context, req resource.UpdateRequest, resp 
 	defer stop()
 	if takeover.Pending {
 		prior.Shared().Image = next.Shared().Image // the plan has checked that the configured image is the imported one, perhaps under another name
-		if err := r.Connection.Engine.Claim(bounded, r.kind.Kept(ctx, prior).Want); err != nil {
+		if err := r.Connection.Engine.Claim(bounded, r.kind.Kept(ctx, prior).Want.DesiredState); err != nil {
 			resp.Diagnostics.Append(outcome.Failure(ctx, r.Connection, r.Noun, err))
 			return
 		}
 		resp.Diagnostics.Append(Takeover{}.Remember(ctx, resp.Private)...)
 	}
 	before := r.kind.Kept(ctx, prior)
-	d.follow(before)
-	if d.Want.Prior, diags = r.recall(ctx, req.Private, prior, before); diags.HasError() {
+	seen, diags := r.recall(ctx, req.Private, prior, before)
+	if diags.HasError() {
 		resp.Diagnostics.Append(diags...)
 		return
 	}
-	result, diags, err := r.apply(ctx, bounded, d, plan.Facts{FromVersion: prior.Shared().Version.ValueString()})
+	d.follow(prior, before, seen)
+	result, diags, err := r.apply(ctx, bounded, d)
 	resp.Diagnostics.Append(diags...)
 	now := next
 	switch {
@@ -99,7 +101,7 @@ func (r *Resource) Update(ctx context.Context, req resource.UpdateRequest, resp 
 		return
 	case err != nil:
 		now = prior
-		r.observed(ctx, prior, before, d.Want.Prior, result.App)
+		r.observed(ctx, prior, before, seen, result.App)
 	default:
 		next.SetReplicas(replica.Settled(next.Replicas(), result.App))
 		r.settle(next, result, false)
@@ -129,13 +131,10 @@ func (r *Resource) prepare(ctx context.Context, verb string, written tfsdk.Confi
 		return nil, diags
 	}
 	planned := next.Replicas()
-	w := &d.Want
-	w.Remotes = r.Connection.Remotes
-	w.Arguments = d.arguments(written)
-	w.Fingerprint = next.Shared().ImageFingerprint.ValueString()
-	w.Known = replica.Generations(prior.Replicas())
-	w.Expect = replica.Expected(planned)
-	w.ExpectGenerations = replica.Generations(planned)
+	d.Want.Arguments = d.arguments(written)
+	d.Want.Expected = plan.Expected{
+		Instances: replica.Expected(planned), Generations: replica.Generations(planned), Fingerprint: next.Shared().ImageFingerprint.ValueString(),
+	}
 	return d, nil
 }
 
@@ -173,8 +172,8 @@ func within(ctx context.Context, argument string, limit time.Duration) (context.
 }
 
 // apply runs the rollout. The `bounded` context has the user's timeout and may expire, so failures are diagnosed with ctx.
-func (r *Resource) apply(ctx, bounded context.Context, d *Draft, facts plan.Facts) (rollout.Result, diag.Diagnostics, error) {
-	result, err := r.Connection.Engine.Apply(bounded, d.Want, facts)
+func (r *Resource) apply(ctx, bounded context.Context, d *Draft) (rollout.Result, diag.Diagnostics, error) {
+	result, err := r.Connection.Engine.Apply(bounded, d.Want)
 	diags := outcome.Warnings(r.Noun, d.Want.App.Name, result.Warnings)
 	diags.Append(outcome.Measured(r.Noun, result)...)
 	if err != nil {

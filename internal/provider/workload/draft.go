@@ -10,7 +10,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
@@ -18,7 +20,7 @@ import (
 // out.
 type Draft struct {
 	argument.Reader
-	Want     plan.DesiredState
+	Want     plan.Request
 	Renderer renderer.Renderer // nil if the App type isn't known or doesn't exist
 	Endpoint *app.Endpoint     // as configured; unlike Want.Endpoint, it is also set for VRRP
 	Mode     fleet.Mode        // configured deployment_mode; empty if not set
@@ -125,7 +127,7 @@ func (d *Draft) Render() map[string]plan.Rendered {
 	if !d.Complete() {
 		return nil
 	}
-	rendered, err := plan.Render(d.Renderer, d.Want)
+	rendered, err := plan.RenderChange(d.Renderer, d.Want)
 	if err != nil {
 		return nil // reported by Check
 	}
@@ -141,13 +143,14 @@ func (d *Draft) Class() (app.Class, bool) {
 	return class, !class.Atomic() || d.Known("volumes", "devices", "static_ip", "mac", "security", "type", "stable_name")
 }
 
-// follow records the previous desired state in d and decides whether the instance must move to another node.
-func (d *Draft) follow(before *Draft) {
-	if before.Complete() {
-		d.Want.Previous = &before.Want
+// follow records in d what Terraform's state says. before is the previous configuration, and seen is the workload at the last refresh.
+func (d *Draft) follow(state Model, before *Draft, seen inventory.App) {
+	d.Want.Prior = plan.Prior{
+		App: seen, Generations: replica.Generations(state.Replicas()), Version: state.Shared().Version.ValueString(), Node: before.Want.Node,
 	}
-	// Move the instance only if the "node" argument changed. An instance that was moved outside of Terraform stays on its new node.
-	d.Want.Relocate = d.Want.FixedName && d.Known("node") && d.Want.Node != "" && d.Want.Node != before.Want.Node
+	if before.Complete() {
+		d.Want.Prior.Config = &before.Want.DesiredState
+	}
 }
 
 // arguments returns the configuration to store on the instances for a later import. It leaves out secret parameters and private files, because

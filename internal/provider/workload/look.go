@@ -70,8 +70,7 @@ func (p *Planning) findProblems(ctx context.Context, name string) ([]inventory.P
 		p.decide(inventory.App{Name: name, Nodes: now.Nodes})
 	}
 	want := p.Draft.Want
-	want.Remotes, want.PlannedVersions = p.Connection.Remotes, p.Connection.Claims.PlannedVersions()
-	want.PlannedUpstreams = p.Connection.Claims.PlannedUpstreams()
+	want.Others = plan.Others{Versions: p.Connection.Claims.PlannedVersions(), Uses: p.Connection.Claims.PlannedUpstreams()}
 	if !p.Draft.Known("endpoint") {
 		want.Endpoint = nil
 	}

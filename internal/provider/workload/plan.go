@@ -104,7 +104,7 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 	if p.Plan != nil && !p.New() {
 		resp.Diagnostics.Append(outcome.Downtime(r.Noun, *p.Plan)...)
 		resp.Diagnostics.Append(outcome.Caution(r.Noun, *p.Plan)...)
-		resp.Diagnostics.Append(outcome.Warnings(r.Noun, p.Plan.App, append(p.Plan.ManualChanges(p.rendered), p.Plan.Warnings()...))...)
+		resp.Diagnostics.Append(outcome.Warnings(r.Noun, p.Plan.App, append(p.Plan.ManualChanges(), p.Plan.Warnings()...))...)
 	}
 	if changes && r.Connection.Known() && !resp.Diagnostics.HasError() {
 		resp.Diagnostics.Append(p.look(ctx)...)
@@ -147,20 +147,18 @@ func (p *Planning) fill(next Model) {
 	c.RolloutPlan = types.ObjectUnknown(outcome.PlanType.AttrTypes)
 	next.SetReplicas(nil)
 	p.kind.Fill(next, p)
-	if !p.New() {
-		d.follow(p.Before)
+	if w.Prior.New = p.New(); !p.New() {
+		d.follow(p.State, p.Before, p.seen)
 	}
 	if p.rendered = d.Render(); p.rendered == nil {
 		return
 	}
 	plan.Recognize(p.seen, p.rendered)
-	if w.Fingerprint = p.pinned(); w.Fingerprint != "" {
-		c.ImageFingerprint = types.StringValue(w.Fingerprint)
+	if w.Expected.Fingerprint = p.pinned(); w.Expected.Fingerprint != "" {
+		c.ImageFingerprint = types.StringValue(w.Expected.Fingerprint)
 	}
-	before := p.State.Replicas()
-	w.Known = replica.Generations(before)
 	p.decide(p.seen)
-	next.SetReplicas(replica.Planned(before, *p.Plan, p.place()))
+	next.SetReplicas(replica.Planned(p.State.Replicas(), *p.Plan, p.place()))
 	if !p.New() {
 		c.RolloutPlan = p.State.Shared().RolloutPlan
 	}
@@ -180,8 +178,7 @@ func (p *Planning) version() types.String {
 
 // decide plans the rollout, given the workload as it was read from the server.
 func (p *Planning) decide(seen inventory.App) {
-	class, exclusive := plan.ClassOfChange(p.Draft.Renderer, p.Draft.Want, seen)
-	decided := plan.Of(seen, p.Draft.Want, p.rendered, plan.Facts{Class: class, Exclusive: exclusive, FromVersion: p.State.Shared().Version.ValueString(), New: p.New()})
+	decided := plan.Decide(p.Draft.Renderer, p.Draft.Want, seen, p.rendered)
 	p.Plan = &decided
 }
 
@@ -234,7 +231,7 @@ func (p *Planning) refusal() string {
 			versions = fmt.Sprintf("%s → %s (%s change): ", cmp.Or(p.Plan.From, "unknown"), cmp.Or(p.Plan.To, "unknown"), p.Plan.Change)
 		}
 		return versions + sentence.End(p.Plan.Reason)
-	case p.Draft.Want.Relocate:
+	case p.Draft.Want.Relocates():
 		for _, task := range p.Plan.Tasks {
 			if task.Action == plan.Skip {
 				return fmt.Sprintf("can't move to node %s: %s. Bring the offline node back, or restore the previous value of node.", p.Draft.Want.Node, task.Reasons[0])

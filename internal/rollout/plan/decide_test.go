@@ -14,12 +14,12 @@ import (
 )
 
 // desiredWeb returns the desired state of an App. A change of image replaces its instances, and a change of memory updates them in place.
-func desiredWeb(replicas int, image, memory string) (DesiredState, map[string]Rendered) {
-	w := DesiredState{
+func desiredWeb(replicas int, image, memory string) (Request, map[string]Rendered) {
+	w := Request{DesiredState: DesiredState{
 		App:      renderer.App{Name: "web", Type: "nginx", Image: image, Version: strings.TrimPrefix(image, "web/")},
 		Replicas: app.Replicas{Count: replicas},
 		Rollout:  Policy{MinHealthyTime: 10 * time.Second, HealthyDeadline: 5 * time.Minute, SettleTime: 5 * time.Second},
-	}
+	}}
 	rendered := map[string]Rendered{}
 	for _, m := range w.ReplicaList() {
 		rendered[m.Key] = Rendered{Replica: m, Cold: "cold " + image, InPlace: "hot " + memory}
@@ -112,7 +112,7 @@ func TestPlanOfOneApp(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, rendered := desiredWeb(tc.replicas, "web/1.1.0", "1GiB")
-			w.Known = tc.known
+			w.Prior = Prior{Generations: tc.known, Version: "1.0.0"}
 			byReplica := map[string][]*inventory.Instance{}
 			for _, i := range tc.instances {
 				byReplica[i.Tags.Replica] = append(byReplica[i.Tags.Replica], i)
@@ -121,7 +121,7 @@ func TestPlanOfOneApp(t *testing.T) {
 			for key, instances := range byReplica {
 				o.Replicas[key] = inventory.Arrange(instances)
 			}
-			p := Of(o, w, rendered, Facts{Class: app.Stateless, FromVersion: "1.0.0"})
+			p := Decide(fakeType{"nginx", app.Stateless}, w, o, rendered)
 			var actions []Action
 			var results, discards []string
 			for _, m := range p.Tasks {
@@ -140,7 +140,7 @@ func TestPlanOfOneApp(t *testing.T) {
 			if want := cmp.Or(tc.from, "1.0.0"); p.From != want || p.To != "1.1.0" {
 				t.Errorf("the plan changes the version from %s to %s, want from %s to 1.1.0", p.From, p.To, want)
 			}
-			again := Of(o, w, rendered, Facts{Class: app.Stateless, FromVersion: "1.0.0"})
+			again := Decide(fakeType{"nginx", app.Stateless}, w, o, rendered)
 			if !slices.Equal(again.Steps(), p.Steps()) {
 				t.Errorf("the same input gave other steps: %v, then %v", p.Steps(), again.Steps())
 			}
@@ -150,20 +150,24 @@ func TestPlanOfOneApp(t *testing.T) {
 
 func TestDowntimeMustBeAllowedUnlessTheTypeIsExclusive(t *testing.T) {
 	for name, tc := range map[string]struct {
-		exclusive []string
-		allowed   bool
-		strategy  Strategy
-		reason    string
+		volumes  []renderer.Volume
+		allowed  bool
+		strategy Strategy
+		reason   string
 	}{
 		"the type is exclusive":                      {nil, false, Recreate, ""},
-		"a volume is exclusive":                      {[]string{"volume data (at /data)"}, false, Refused, "this change would stop web-g3, because only one instance can use volume data (at /data). To allow this, set rollout.allow_downtime = true. Reason for the update: image, version or configuration changed"},
-		"a volume is exclusive, downtime is allowed": {[]string{"volume data (at /data)"}, true, Recreate, "only one instance can use volume data (at /data)"},
+		"a volume is exclusive":                      {[]renderer.Volume{{Name: "data", Path: "/data"}}, false, Refused, "this change would stop web-g3, because only one instance can use volume data (at /data). To allow this, set rollout.allow_downtime = true. Reason for the update: image, version or configuration changed"},
+		"a volume is exclusive, downtime is allowed": {[]renderer.Volume{{Name: "data", Path: "/data"}}, true, Recreate, "only one instance can use volume data (at /data)"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, rendered := desiredWeb(1, "web/1.1.0", "1GiB")
 			w.Rollout.AllowDowntime = tc.allowed
 			o := inventory.App{Name: "web", Replicas: map[string]*inventory.Replica{"0": inventory.Arrange([]*inventory.Instance{webInstance("web-g3", "0", 3, app.Active, "web/1.0.0", "1GiB")})}}
-			p := Of(o, w, rendered, Facts{Class: app.ExclusiveHolder, Exclusive: tc.exclusive, FromVersion: "1.0.0"})
+			kind := fakeType{"nginx", app.ExclusiveHolder}
+			if w.App.Volumes = tc.volumes; tc.volumes != nil {
+				kind.class = app.Stateless
+			}
+			p := Decide(kind, w, o, rendered)
 			if p.Strategy != tc.strategy || p.Reason != tc.reason || p.Downtime != "up to 5m" {
 				t.Errorf("strategy %s, downtime %q, because %q; want %s because %q", p.Strategy, p.Downtime, p.Reason, tc.strategy, tc.reason)
 			}

@@ -38,21 +38,21 @@ var (
 )
 
 // dbOf returns the desired state of an App with three replicas. Its version is the part of image after the slash.
-func dbOf(s fakeType, image, conf string) DesiredState {
+func dbOf(s fakeType, image, conf string) Request {
 	_, tag, _ := strings.Cut(image, "/")
-	return DesiredState{
+	return Request{DesiredState: DesiredState{
 		App:      renderer.App{Name: "db", Type: s.name, Image: image, Version: tag, Replicas: 3, Params: renderer.Params{"conf": conf}},
 		Replicas: app.Replicas{Count: 3},
-	}
+	}}
 }
 
 // planFrom returns the plan for a change between two desired states. Pass nil if the previous state is unknown. made[n] is the desired
 // state that replica n was created from.
-func planFrom(t *testing.T, s fakeType, previous *DesiredState, now DesiredState, made ...DesiredState) Plan {
+func planFrom(t *testing.T, s fakeType, previous *Request, now Request, made ...Request) Plan {
 	t.Helper()
 	o := inventory.App{Name: "db", Replicas: map[string]*inventory.Replica{}}
 	for n, m := range now.ReplicaList() {
-		was, err := Render(s, made[n])
+		was, err := Render(s, made[n].DesiredState)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -61,16 +61,14 @@ func planFrom(t *testing.T, s fakeType, previous *DesiredState, now DesiredState
 			Version: made[n].App.Version, Image: "fingerprint of " + made[n].App.Image,
 		}}}
 	}
-	now.Previous = previous
-	rendered, err := Render(s, now)
+	if previous != nil {
+		now.Prior = Prior{Config: &previous.DesiredState, Version: previous.App.Version}
+	}
+	rendered, err := RenderChange(s, now)
 	if err != nil {
 		t.Fatal(err)
 	}
-	facts := Facts{Class: s.class}
-	if previous != nil {
-		facts.FromVersion = previous.App.Version
-	}
-	return Of(o, now, rendered, facts)
+	return Decide(s, now, o, rendered)
 }
 
 func TestClusterCannotChangeImageAndConfigurationAtOnce(t *testing.T) {
@@ -83,27 +81,27 @@ func TestClusterCannotChangeImageAndConfigurationAtOnce(t *testing.T) {
 		image, conf, two := dbOf(s, updated, "one"), dbOf(s, old, "two"), dbOf(s, updated, "two")
 		hot := dbOf(s, updated, "one")
 		hot.App.Description, hot.App.Limits = "another description", map[string]string{"limits.memory": "1GiB"}
-		pinned := func(w DesiredState) DesiredState { w.Fingerprint = "fingerprint of " + w.App.Image; return w }
+		pinned := func(w Request) Request { w.Expected.Fingerprint = "fingerprint of " + w.App.Image; return w }
 		for name, c := range map[string]struct {
-			previous *DesiredState
-			now      DesiredState
-			made     [3]DesiredState
+			previous *Request
+			now      Request
+			made     [3]Request
 			refused  bool
 		}{
-			"the image alone":                                   {&was, image, [3]DesiredState{was, was, was}, false},
-			"the configuration alone":                           {&was, conf, [3]DesiredState{was, was, was}, false},
-			"the image, and settings that are updated in place": {&was, hot, [3]DesiredState{was, was, was}, false},
-			"both": {&was, two, [3]DesiredState{was, was, was}, true},
-			"both, and the previous configuration is unknown":                        {nil, two, [3]DesiredState{was, was, was}, false},
-			"both, but all replicas have the image already":                          {&was, two, [3]DesiredState{image, image, image}, false},
-			"both, but all replicas have the configuration":                          {&was, two, [3]DesiredState{conf, conf, conf}, false},
-			"both, and one replica has the image already":                            {&was, two, [3]DesiredState{image, was, was}, true},
-			"both, and one replica has both already":                                 {&was, two, [3]DesiredState{two, was, was}, true},
-			"the image, after an interrupted run":                                    {&was, image, [3]DesiredState{image, image, was}, false},
-			"the previous image, after an interrupted run":                           {&was, was, [3]DesiredState{image, image, was}, false},
-			"the previous image and another configuration, after an interrupted run": {&was, pinned(conf), [3]DesiredState{image, was, was}, true},
-			"another configuration after an interrupted run, fingerprint unknown":    {&was, conf, [3]DesiredState{image, was, was}, false},
-			"the configuration, and one replica has an even older one":               {&was, pinned(conf), [3]DesiredState{dbOf(s, old, "zero"), was, was}, false},
+			"the image alone":                                   {&was, image, [3]Request{was, was, was}, false},
+			"the configuration alone":                           {&was, conf, [3]Request{was, was, was}, false},
+			"the image, and settings that are updated in place": {&was, hot, [3]Request{was, was, was}, false},
+			"both": {&was, two, [3]Request{was, was, was}, true},
+			"both, and the previous configuration is unknown":                        {nil, two, [3]Request{was, was, was}, false},
+			"both, but all replicas have the image already":                          {&was, two, [3]Request{image, image, image}, false},
+			"both, but all replicas have the configuration":                          {&was, two, [3]Request{conf, conf, conf}, false},
+			"both, and one replica has the image already":                            {&was, two, [3]Request{image, was, was}, true},
+			"both, and one replica has both already":                                 {&was, two, [3]Request{two, was, was}, true},
+			"the image, after an interrupted run":                                    {&was, image, [3]Request{image, image, was}, false},
+			"the previous image, after an interrupted run":                           {&was, was, [3]Request{image, image, was}, false},
+			"the previous image and another configuration, after an interrupted run": {&was, pinned(conf), [3]Request{image, was, was}, true},
+			"another configuration after an interrupted run, fingerprint unknown":    {&was, conf, [3]Request{image, was, was}, false},
+			"the configuration, and one replica has an even older one":               {&was, pinned(conf), [3]Request{dbOf(s, old, "zero"), was, was}, false},
 		} {
 			t.Run(s.name+"/"+name, func(t *testing.T) {
 				p := planFrom(t, s, c.previous, c.now, c.made[:]...)
@@ -194,16 +192,16 @@ func TestVersionRulesDecideTheStrategy(t *testing.T) {
 func TestVersionOfOldestReplicaCounts(t *testing.T) {
 	v34, v35, v36 := dbOf(etcdType, "db/3.4.23", "one"), dbOf(etcdType, "db/3.5.30", "one"), dbOf(etcdType, "db/3.6.6", "one")
 	for name, c := range map[string]struct {
-		now     DesiredState
-		made    [3]DesiredState
+		now     Request
+		made    [3]Request
 		from    string
 		refused bool
 	}{
-		"continue an interrupted upgrade":                                                      {v35, [3]DesiredState{v35, v35, v34}, "3.4.23", false},
-		"undo an interrupted upgrade: no downgrade, because the oldest replica counts":         {v34, [3]DesiredState{v35, v35, v34}, "3.4.23", false},
-		"a newer version after an interrupted upgrade: skips a release for the oldest replica": {v36, [3]DesiredState{v35, v35, v34}, "3.4.23", true},
-		"all replicas are upgraded, but Terraform's state is older":                            {v36, [3]DesiredState{v35, v35, v35}, "3.5.30", false},
-		"undo a complete upgrade: a downgrade":                                                 {v34, [3]DesiredState{v35, v35, v35}, "3.5.30", true},
+		"continue an interrupted upgrade":                                                      {v35, [3]Request{v35, v35, v34}, "3.4.23", false},
+		"undo an interrupted upgrade: no downgrade, because the oldest replica counts":         {v34, [3]Request{v35, v35, v34}, "3.4.23", false},
+		"a newer version after an interrupted upgrade: skips a release for the oldest replica": {v36, [3]Request{v35, v35, v34}, "3.4.23", true},
+		"all replicas are upgraded, but Terraform's state is older":                            {v36, [3]Request{v35, v35, v35}, "3.5.30", false},
+		"undo a complete upgrade: a downgrade":                                                 {v34, [3]Request{v35, v35, v35}, "3.5.30", true},
 	} {
 		p := planFrom(t, etcdType, &v34, c.now, c.made[:]...)
 		if p.From != c.from || (p.Strategy == Refused) != c.refused {

@@ -26,28 +26,37 @@ type Plan struct {
 	Tasks     []Task
 	// StableNames reports whether instances keep their names through updates.
 	StableNames bool
+	// Rendered has the spec of each desired replica, by replica key.
+	Rendered map[string]Rendered
 
 	policy  Policy
 	volumes bool // whether the App has volumes
 	udp     bool // whether the App's endpoint forwards UDP
 }
 
-// Facts are the inputs of a plan besides the desired and the observed state.
-type Facts struct {
-	Class       app.Class
-	FromVersion string   // previous version of the App; empty if unknown
-	New         bool     // the App is not in Terraform's state
-	Exclusive   []string // volumes and devices that force downtime, because two instances can't share them; see ClassOf
+// Of returns the plan for an App that was just read from the server. It records in seen what was changed by hand.
+func Of(kind renderer.Renderer, want Request, seen inventory.App) (Plan, error) {
+	rendered, err := RenderChange(kind, want)
+	if err != nil {
+		return Plan{}, err
+	}
+	FindDrift(seen, rendered)
+	return Decide(kind, want, seen, rendered), nil
 }
 
-// Of returns the plan for an App.
-func Of(seen inventory.App, want DesiredState, rendered map[string]Rendered, f Facts) Plan {
-	p := Plan{App: want.App.Name, Type: want.App.Type, Class: f.Class, To: want.App.Version, From: f.FromVersion, Strategy: None, policy: want.Rollout, StableNames: want.stableNames(f.Class), volumes: len(want.App.Volumes) > 0}
+// Decide is the last part of Of. It is for callers that have rendered the replicas already, or whose App comes from Terraform's state,
+// where a refresh has recorded the changes by hand.
+func Decide(kind renderer.Renderer, want Request, seen inventory.App, rendered map[string]Rendered) Plan {
+	class, exclusive := classOfChange(kind, want.DesiredState, seen)
+	p := Plan{
+		App: want.App.Name, Type: want.App.Type, Class: class, From: want.Prior.Version, To: want.App.Version, Strategy: None,
+		StableNames: want.stableNames(class), Rendered: rendered, policy: want.Rollout, volumes: len(want.App.Volumes) > 0,
+	}
 	p.udp = want.Endpoint != nil && slices.ContainsFunc(want.Endpoint.Ports, func(port app.Port) bool { return port.Protocol == "udp" })
 	wanted := map[string]bool{}
 	for _, r := range want.ReplicaList() {
 		wanted[r.Key] = true
-		p.Tasks = append(p.Tasks, taskOf(seen, want, rendered[r.Key], f.Class))
+		p.Tasks = append(p.Tasks, taskOf(seen, want, rendered[r.Key], class))
 	}
 	for _, key := range slices.Backward(seen.Keys()) {
 		if wanted[key] {
@@ -65,8 +74,8 @@ func Of(seen inventory.App, want DesiredState, rendered map[string]Rendered, f F
 		}
 		p.Tasks = append(p.Tasks, removal(key, r))
 	}
-	p.classify(f, want, rendered)
-	p.checkUpgrade(seen, want)
+	p.classify(want, exclusive)
+	p.checkUpgrade(seen, want.DesiredState)
 	for n := range p.Tasks {
 		t := &p.Tasks[n]
 		t.Steps = p.stepsOf(*t, rendered[t.Replica.Key], Forming(seen))
@@ -87,27 +96,27 @@ func Forming(seen inventory.App) bool {
 	return len(seen.Hidden) == 0
 }
 
-// classify sets the version change and the strategy of the whole plan.
-func (p *Plan) classify(f Facts, want DesiredState, rendered map[string]Rendered) {
+// classify sets the version change and the strategy of the whole plan. exclusive lists the volumes and devices that force downtime.
+func (p *Plan) classify(want Request, exclusive []string) {
 	p.Change = version.Same
-	if f.New {
+	if want.Prior.New {
 		p.From = ""
 	}
 	switch {
 	case p.Has(Replace):
-		before := cmp.Or(want.Previous, &DesiredState{App: renderer.App{Image: want.App.Image}}).App
+		before := cmp.Or(want.Prior.Config, &DesiredState{App: renderer.App{Image: want.App.Image}}).App
 		p.From = p.from(cmp.Or(p.From, before.Version))
 		p.Change, _ = version.Classify(p.Type, p.From, p.To)
 		p.Strategy, p.Reason = strategyOf(p.Class, p.Type, p.From, p.To)
 		p.Caution = version.CheckStep(p.Type, p.From, p.To).WithImages(p.Type, before.Image, want.App.Image).Caution
-		if why := p.twoChanges(want, rendered); why != "" && p.Strategy != Refused && p.Strategy != MajorUpgrade { // a major upgrade is exempt: it may need new settings
+		if why := p.twoChanges(want); why != "" && p.Strategy != Refused && p.Strategy != MajorUpgrade { // a major upgrade is exempt: it may need new settings
 			p.Strategy, p.Reason = Refused, why
 		}
 		if p.Strategy == Recreate {
-			p.recreate(f.Exclusive)
+			p.recreate(exclusive)
 		}
 	case p.Has(Create):
-		p.Strategy = strategyOfCreation(p.Class, f.New)
+		p.Strategy = strategyOfCreation(p.Class, want.Prior.New)
 	case !p.Empty():
 		p.Strategy = InPlace
 		if slices.ContainsFunc(p.Tasks, Task.Restores) {

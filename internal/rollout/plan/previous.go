@@ -24,16 +24,12 @@ type Previous struct {
 }
 
 // addPrevious sets Previous on each replica. It does nothing if the previous App can't be rendered any more.
-func addPrevious(r renderer.Renderer, s DesiredState, rendered map[string]Rendered) {
-	if s.Previous == nil {
-		return
-	}
-	before, upgraded, reconfigured := *s.Previous, *s.Previous, s
+func addPrevious(r renderer.Renderer, before, s DesiredState, rendered map[string]Rendered) {
+	upgraded, reconfigured := before, s
 	upgraded.App.Image, upgraded.App.Version = s.App.Image, s.App.Version
 	reconfigured.App.Image, reconfigured.App.Version = before.App.Image, before.App.Version
 	var all [3]map[string]Rendered
 	for n, one := range []DesiredState{before, upgraded, reconfigured} {
-		one.Previous = nil
 		var err error
 		if all[n], err = Render(r, one); err != nil {
 			return
@@ -196,13 +192,13 @@ func (r Rendered) changesBoth(i *inventory.Instance, fingerprint string) bool {
 
 // twoChanges returns the reason to refuse a plan that changes image and configuration at once, or "" if the plan is allowed. The rule applies
 // only to clusters that replicate data, such as PostgreSQL or etcd.
-func (p *Plan) twoChanges(s DesiredState, rendered map[string]Rendered) string {
+func (p *Plan) twoChanges(s Request) string {
 	if !p.Class.Peers() {
 		return ""
 	}
 	for _, t := range p.Tasks {
-		want := rendered[t.Replica.Key]
-		if t.Action != Replace || !want.changesBoth(t.Current, s.Fingerprint) {
+		want := p.Rendered[t.Replica.Key]
+		if t.Action != Replace || !want.changesBoth(t.Current, s.Expected.Fingerprint) {
 			continue
 		}
 		images := want.Previous.Image + " → " + s.App.Image

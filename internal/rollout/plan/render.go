@@ -57,8 +57,16 @@ func Render(r renderer.Renderer, s DesiredState) (map[string]Rendered, error) {
 			identity: IdentityConfig(r, app.Identity{}), kind: r, app: a,
 		}
 	}
-	addPrevious(r, s, all)
 	return all, nil
+}
+
+// RenderChange is like Render, and compares each replica with the previous configuration, if that is known.
+func RenderChange(r renderer.Renderer, want Request) (map[string]Rendered, error) {
+	all, err := Render(r, want.DesiredState)
+	if err == nil && want.Prior.Config != nil {
+		addPrevious(r, *want.Prior.Config, want.DesiredState, all)
+	}
+	return all, err
 }
 
 // IdentityConfig returns the environment variables that tell an instance its identity, as Incus configuration keys.

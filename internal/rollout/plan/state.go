@@ -10,7 +10,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
-// DesiredState is an App as it should be. All values are known.
+// DesiredState is the configuration of an App. All values are known.
 type DesiredState struct {
 	App       renderer.App
 	Replicas  app.Replicas
@@ -26,41 +26,15 @@ type DesiredState struct {
 	Group string
 	// Node pins all replicas to one node.
 	Node string
-	// Relocate is set if Node has changed, and forces the replicas to move there. If Relocate is false, a replica that was moved by hand
-	// stays on its node until it is replaced.
-	Relocate bool
 	// OfflineNodes says what happens to replicas whose node is offline.
 	OfflineNodes OfflineNodes
-	// PlannedVersions are the versions of other Apps in the same Terraform plan, by App. It is nil during an apply.
-	PlannedVersions map[string]string
-	// PlannedUpstreams are the Apps that each App in the same Terraform plan will use. It is nil during an apply.
-	PlannedUpstreams map[string][]string
 	// VersionImplied is set if App.Version is a tag that only this App type understands, such as "pg17". Instances that earlier releases
 	// created from such an image have no version, and need no update for that.
 	VersionImplied bool
 	// Overrides are the per-replica overrides, keyed by ordinal or node name.
 	Overrides map[string]Override
-	// Upstreams holds the desired state of each upstream App, if known, keyed by App name. It is used to run their health checks.
-	Upstreams map[string]DesiredState
-
-	// Fingerprint pins the image, in case the alias in App.Image has moved. If it is empty, App.Image is resolved.
-	Fingerprint string
-	// Remotes are the image servers that App.Image may name.
-	Remotes map[string]ImageRemote
-
 	// Arguments is an opaque encoding of the resource's arguments, without secrets. It is saved on an instance for `terraform import`.
 	Arguments string
-	// Previous is the desired state before this change; nil if unknown. A failed reload rolls back to it.
-	Previous *DesiredState
-	// Prior is the App as it is in Terraform's state.
-	Prior inventory.App
-	// Known maps each replica to its generation in Terraform's state, so that numbering continues after an instance is deleted by hand.
-	Known map[string]int
-	// Expect maps each replica to the instance name in Terraform's plan. If the run arrives at a different name, the plan is stale. Nil skips the
-	// check.
-	Expect map[string]string
-	// ExpectGenerations is like Expect, for generations. It detects a stale plan even if instance names are stable.
-	ExpectGenerations map[string]int
 }
 
 // ReplicaList returns the desired replicas in rollout order.

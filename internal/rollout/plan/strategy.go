@@ -40,8 +40,8 @@ func ClassOf(r renderer.Renderer, a renderer.App) (app.Class, []string) {
 	return class, nil
 }
 
-// ClassOfChange is like ClassOf, but also counts the replicas that are being removed, because they still run during the rollout.
-func ClassOfChange(r renderer.Renderer, want DesiredState, seen inventory.App) (app.Class, []string) {
+// classOfChange is like ClassOf, but also counts the replicas that are being removed, because they still run during the rollout.
+func classOfChange(r renderer.Renderer, want DesiredState, seen inventory.App) (app.Class, []string) {
 	keys := seen.Keys()
 	for _, replica := range want.ReplicaList() {
 		keys = append(keys, replica.Key)

@@ -86,19 +86,19 @@ func nodeOffline(seen inventory.App, node string) string {
 }
 
 // taskOf decides what a run does with one replica.
-func taskOf(seen inventory.App, s DesiredState, want Rendered, class app.Class) Task {
+func taskOf(seen inventory.App, s Request, want Rendered, class app.Class) Task {
 	key, node := want.Replica.Key, want.Replica.Node
 	r := seen.Replicas[key]
 	if r == nil {
 		r = &inventory.Replica{}
 	}
 	t := Task{Replica: want.Replica, Action: Leave, Current: r.Active, Discard: slices.Clone(r.Retired)}
-	known, isKnown := s.Known[key]
+	known, isKnown := s.Prior.Generations[key]
 	if why := offline(seen, r, node); why != "" {
 		t.Instance, t.Generation = s.instanceName(class, key, known, nil), known
 		return skip(t, why)
 	}
-	relocates := s.Relocate && node != "" && r.Active != nil && r.Active.Node != node
+	relocates := s.Relocates() && node != "" && r.Active != nil && r.Active.Node != node
 	switch {
 	case r.Active == nil:
 		t.Action = Create
@@ -116,7 +116,7 @@ func taskOf(seen inventory.App, s DesiredState, want Rendered, class app.Class) 
 			t.Reasons = []string{"moves to node " + node}
 		}
 		if class == app.ExclusiveHolder {
-			t.Data = DataMoves(seen, s, t)
+			t.Data = DataMoves(seen, s.DesiredState, t)
 		}
 	default:
 		return keep(s, want, class, r, t)
@@ -130,7 +130,7 @@ func taskOf(seen inventory.App, s DesiredState, want Rendered, class app.Class) 
 }
 
 // keep returns the task for a replica that keeps its instance.
-func keep(s DesiredState, want Rendered, class app.Class, r *inventory.Replica, t Task) Task {
+func keep(s Request, want Rendered, class app.Class, r *inventory.Replica, t Task) Task {
 	now := r.Active
 	t.Instance, t.Generation = now.Name, now.Tags.Generation
 	because := func(action Action, reason string) {
@@ -163,7 +163,7 @@ func keep(s DesiredState, want Rendered, class app.Class, r *inventory.Replica, 
 	}
 	// Names had a generation in format 0. A running instance keeps such a name, unless the plan has promised another to a new App.
 	name := s.instanceName(class, t.Replica.Key, t.Generation, now)
-	promised := len(s.Known) == 0 && s.Expect[t.Replica.Key] == name
+	promised := len(s.Prior.Generations) == 0 && s.Expected.Instances[t.Replica.Key] == name
 	if s.stableNames(class) && now.Name != name && (s.FixedName || !now.Running || promised) {
 		t.Instance = name
 		because(Start, "the instance is still named "+now.Name)
@@ -175,7 +175,7 @@ func keep(s DesiredState, want Rendered, class app.Class, r *inventory.Replica, 
 }
 
 // resume reuses the new instance of an interrupted apply, or discards it if it may be outdated.
-func (t *Task) resume(seen inventory.App, s DesiredState, want Rendered, class app.Class, c *inventory.Instance) {
+func (t *Task) resume(seen inventory.App, s Request, want Rendered, class app.Class, c *inventory.Instance) {
 	if c == nil {
 		return
 	}

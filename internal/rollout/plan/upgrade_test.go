@@ -47,7 +47,7 @@ func TestPlanOfAMajorUpgrade(t *testing.T) {
 		}
 		want, rendered := desiredWeb(tc.replicas, "web/"+tc.to, "1GiB")
 		want.App.Type, want.Rollout.AllowDowntime = "postgres", true
-		p := Of(seen, want, rendered, Facts{Class: app.Asymmetric})
+		p := Decide(postgresType, want, seen, rendered)
 		if said := p.Reason + strings.Join(p.Steps(), "; "); p.Strategy != tc.strategy || !strings.Contains(said, tc.says) {
 			t.Errorf("%s: got %s (%s), want %s with %q", name, p.Strategy, said, tc.strategy, tc.says)
 		}
@@ -71,7 +71,7 @@ func TestPlanAfterAPartialUpgrade(t *testing.T) {
 		for to, strategy := range map[string]Strategy{tc.old: tc.back, tc.upgraded: Quorum} {
 			want, rendered := desiredWeb(3, "web/"+to, "1GiB")
 			want.App.Type = tc.appType
-			if p := Of(seen, want, rendered, Facts{Class: app.QuorumMember}); p.Strategy != strategy {
+			if p := Decide(fakeType{tc.appType, app.QuorumMember}, want, seen, rendered); p.Strategy != strategy {
 				t.Errorf("%s to %s: got %s (%s), want %s", tc.appType, to, p.Strategy, p.Reason, strategy)
 			}
 		}

@@ -45,7 +45,7 @@ func (p Plan) Warnings() []Warning {
 }
 
 // ManualChanges returns warnings that the plan will undo changes made outside Terraform.
-func (p Plan) ManualChanges(rendered map[string]Rendered) []Warning {
+func (p Plan) ManualChanges() []Warning {
 	const title = "Manual changes"
 	var all []Warning
 	for _, t := range p.Tasks {
@@ -55,7 +55,7 @@ func (p Plan) ManualChanges(rendered map[string]Rendered) []Warning {
 		if len(t.Current.Drift) > 0 {
 			all = append(all, Warning{title, fmt.Sprintf("%s: changes outside Terraform will be reset: %s.", t.Current.Name, strings.Join(t.Current.Drift, ", "))})
 		}
-		if lost := rendered[t.Replica.Key].without(t.Current.Added); t.Action == Replace && len(lost) > 0 {
+		if lost := p.Rendered[t.Replica.Key].without(t.Current.Added); t.Action == Replace && len(lost) > 0 {
 			all = append(all, Warning{title, fmt.Sprintf("%s has settings that were added outside Terraform: %s. This update removes them unless you add them to the configuration.", t.Current.Name, strings.Join(lost, ", "))})
 		}
 	}

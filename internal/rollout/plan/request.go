@@ -1,0 +1,53 @@
+package plan
+
+import "github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+
+// Request is what Terraform asks for: the configuration of an App, and what Terraform knows besides.
+type Request struct {
+	DesiredState
+	Prior    Prior
+	Expected Expected
+	Others   Others
+}
+
+// Prior is what Terraform's state says about an App.
+type Prior struct {
+	// New is set if the App is not in the state.
+	New bool
+	// Config is the configuration of the previous apply; nil if it is unknown or no longer valid. A failed reload rolls back to it.
+	Config *DesiredState
+	// App is the App as the last refresh found it.
+	App inventory.App
+	// Generations has the generation of each replica, so that numbering continues after an instance is deleted by hand.
+	Generations map[string]int
+	// Version is the previous version; empty if unknown.
+	Version string
+	// Node is the previous value of DesiredState.Node. It is known even if Config is nil.
+	Node string
+}
+
+// Expected is what Terraform's plan has promised.
+type Expected struct {
+	// Instances has the instance name of each replica. If the run arrives at a different name, the plan is stale. Nil skips the check.
+	Instances map[string]string
+	// Generations is like Instances. It detects a stale plan even if instance names are stable.
+	Generations map[string]int
+	// Fingerprint pins the image, in case the alias in App.Image has moved. If it is empty, App.Image is resolved.
+	Fingerprint string
+}
+
+// Others is what is known about other Apps, by their names.
+type Others struct {
+	// Upstreams has the configuration of each upstream App, if known. It is used to run their health checks.
+	Upstreams map[string]DesiredState
+	// Versions has the versions of the Apps in the same Terraform plan. It is nil during an apply.
+	Versions map[string]string
+	// Uses has the Apps that each App in the same Terraform plan will use. It is nil during an apply.
+	Uses map[string][]string
+}
+
+// Relocates reports whether Node has changed, which forces the replicas to move there. Otherwise a replica that was moved by hand stays on
+// its node until it is replaced.
+func (r Request) Relocates() bool {
+	return !r.Prior.New && r.FixedName && r.Node != "" && r.Node != r.Prior.Node
+}
