@@ -6,6 +6,7 @@ import (
 	"log"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider"
+	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
 )
 
 // version is set by the release build.
@@ -14,7 +15,7 @@ var version = "dev"
 func main() {
 	debug := flag.Bool("debug", false, "run the provider with support for debuggers such as Delve")
 	flag.Parse()
-	if err := provider.Serve(provider.Options{Version: version}, *debug); err != nil {
+	if err := provider.Serve(provider.Options{Version: version, Registries: registry.Network()}, *debug); err != nil {
 		log.Fatal(err)
 	}
 }

@@ -15,6 +15,7 @@ type ImageConfig struct {
 	TCPPorts   []int        // exposed ports, lowest first
 	Volumes    []string     // clean, absolute paths, sorted
 	Labels     map[string]string
+	Layers     []string // digests of the layers, lowest first
 }
 
 // ImageHealth is the HEALTHCHECK of a container image.

@@ -20,6 +20,7 @@ const (
 	KeyGeneration = TagPrefix + "generation"
 	KeyImage      = TagPrefix + "image"
 	KeyDownloaded = TagPrefix + "downloaded" // "true" if the server downloaded the image for the App
+	KeyDigest     = TagPrefix + "digest"     // for a container image: its digest in the registry, if known
 	KeyVersion    = TagPrefix + "version"
 	KeySpec       = TagPrefix + "spec"
 	KeyInPlace    = TagPrefix + "in-place"

@@ -13,26 +13,36 @@ import (
 	"net/http"
 	"path"
 	"strconv"
+	"strings"
 
 	"github.com/kballard/go-shellquote"
 )
 
-// maxImageMetadata is how much of an image GetImageContainerConfig downloads. The metadata comes first, and has a few kilobytes.
+// maxImageMetadata is how much of an image GetImageRuntime downloads. The metadata comes first, and has a few kilobytes.
 const maxImageMetadata = 256 << 10
 
-// GetImageContainerConfig returns the values of oci.entrypoint, oci.cwd, oci.uid and oci.gid that a container gets from an OCI image.
-// The API has them only in the export of the image.
-func (c *Client) GetImageContainerConfig(ctx context.Context, fingerprint string) (map[string]string, error) {
+// ImageRuntime is what Incus has kept of the configuration of an OCI image.
+type ImageRuntime struct {
+	Args        []string // entrypoint and command
+	Env         map[string]string
+	Cwd         string
+	UID, GID    int
+	Annotations map[string]string // labels, and keys such as org.opencontainers.image.stopSignal
+}
+
+// GetImageRuntime reads the configuration of an OCI image. The API has it only in the export of the image.
+func (c *Client) GetImageRuntime(ctx context.Context, fingerprint string) (*ImageRuntime, error) {
 	got, err := c.do(ctx, call{method: http.MethodGet, path: apiPath("images", fingerprint, "export"), head: true, limit: maxImageMetadata})
 	if err != nil {
 		return nil, err
 	}
 	var spec struct {
 		Process struct {
-			Args []string
-			Cwd  string
-			User struct{ UID, GID int }
+			Args, Env []string
+			Cwd       string
+			User      struct{ UID, GID int }
 		}
+		Annotations map[string]string
 	}
 	file, err := runtimeSpec(got)
 	if err == nil {
@@ -42,8 +52,22 @@ func (c *Client) GetImageContainerConfig(ctx context.Context, fingerprint string
 		return nil, fmt.Errorf("could not read the configuration of image %.12s: %w", fingerprint, err)
 	}
 	p := spec.Process
+	runtime := &ImageRuntime{Args: p.Args, Env: map[string]string{}, Cwd: p.Cwd, UID: p.User.UID, GID: p.User.GID, Annotations: spec.Annotations}
+	for _, variable := range p.Env {
+		name, value, _ := strings.Cut(variable, "=")
+		runtime.Env[name] = value
+	}
+	return runtime, nil
+}
+
+// GetImageContainerConfig returns the values of oci.entrypoint, oci.cwd, oci.uid and oci.gid that a container gets from an OCI image.
+func (c *Client) GetImageContainerConfig(ctx context.Context, fingerprint string) (map[string]string, error) {
+	r, err := c.GetImageRuntime(ctx, fingerprint)
+	if err != nil {
+		return nil, err
+	}
 	return map[string]string{
-		"oci.entrypoint": shellquote.Join(p.Args...), "oci.cwd": p.Cwd, "oci.uid": strconv.Itoa(p.User.UID), "oci.gid": strconv.Itoa(p.User.GID),
+		"oci.entrypoint": shellquote.Join(r.Args...), "oci.cwd": r.Cwd, "oci.uid": strconv.Itoa(r.UID), "oci.gid": strconv.Itoa(r.GID),
 	}, nil
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
+	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/probe"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
@@ -112,6 +113,9 @@ func (p *Provider) connect(ctx context.Context, m model) (*connection.Connection
 		Leases: leases,
 		Incus:  client, Types: runnable{p.types}, Look: &probe.Prober{Server: client}, Clock: p.options.Clock, Locks: &rollout.Locks{},
 		Log: logRollout, TokenExpiry: client.TokenExpiry(), Remotes: remotes,
+	}
+	if p.options.Registries != nil {
+		engine.Registry = registry.New(p.options.Registries, config.UserAgent)
 	}
 	reader := *engine
 	reader.Incus, reader.States = client.Cached(p.options.Clock.Now), inventory.AllStates

@@ -84,7 +84,7 @@ func TestVRRPRequiresASystemImage(t *testing.T) {
 	w := newRegistry(t)
 	config := floating("192.0.2.9", 24)
 	config["image"] = "work:web:1"
-	says(t, w.app().plan(config).diagnostics, "Change refused", "keepalived", "system image")
+	says(t, w.app().plan(config).diagnostics, "Change refused", "endpoint.vrrp", "system image")
 }
 
 func TestPlanWarnsAboutImageWithoutVersionTag(t *testing.T) {

@@ -136,7 +136,7 @@ func TestImageThatOlderIncusMayHaveReusedIsAWarning(t *testing.T) {
 		r := w.app()
 		r.mustApply(containerApp())
 		said := texts(r.apply(containerApp(values{"image": "work:web:3"})))
-		if strings.Contains(said, `downloaded as "web:1" for "web:3"`) != warned || strings.Contains(said, "ERROR") {
+		if strings.Contains(said, `for "web:3", because both have the same files`) != warned || strings.Contains(said, "ERROR") {
 			t.Errorf("want a warning: %t, got %s", warned, said)
 		}
 	}

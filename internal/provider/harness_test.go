@@ -98,7 +98,7 @@ func newWorldOf(t *testing.T, types *renderer.Registry, options ...incustest.Opt
 		return incus.ExecResult{}, nil
 	}
 	t.Cleanup(w.incus.Close)
-	w.serve(provider.Options{Version: "test", Transport: w.incus.Transport(), Clock: w.clock, Types: types})
+	w.serve(provider.Options{Version: "test", Transport: w.incus.Transport(), Registries: w.incus.Registry(), Clock: w.clock, Types: types})
 	return w
 }
 

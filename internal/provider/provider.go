@@ -44,6 +44,8 @@ type Options struct {
 	Transport http.RoundTripper  // replaces the network; nil in production
 	Clock     retry.Clock        // replaces the system clock; nil in production
 	Types     *renderer.Registry // replaces the built-in App types; nil in production
+	// Registries connects to container registries. If it is nil, no registry is read, so a test can't reach a public one by accident.
+	Registries http.RoundTripper
 }
 
 var (

@@ -63,7 +63,7 @@ func createInstance(ctx context.Context, c *instance.Client, node string, post i
 // giveSecretsToUser makes the container's user the owner of the secret files, unless secrets_uid is set.
 func (r *run) giveSecretsToUser(ctx context.Context, instance string, files []renderer.File) error {
 	isSecret := renderer.IsUserSecret
-	if !r.image.container || r.want.App.SecretsUID != 0 || !slices.ContainsFunc(files, isSecret) {
+	if !r.image.Container || r.want.App.SecretsUID != 0 || !slices.ContainsFunc(files, isSecret) {
 		return nil
 	}
 	raw, _, err := r.Incus.GetInstance(ctx, instance)
@@ -132,7 +132,7 @@ var terminalCodes = regexp.MustCompile(`\r|\x1b\[[0-?]*[ -/]*[@-~]`)
 func (r *run) lastOutput(ctx context.Context, instance string) string {
 	read := r.Incus.GetInstanceConsole
 	switch rep := r.replicaOfNew(instance); {
-	case r.image.container:
+	case r.image.Container:
 	case rep == nil || rep.stage < started:
 		return ""
 	case rep.next.UsesCloudInit():

@@ -34,7 +34,7 @@ func (r *run) prepareVolumes(ctx context.Context, rep *replica) error {
 			return err
 		}
 	}
-	if r.image.container {
+	if r.image.Container {
 		rep.volumes.Owner, rep.volumes.Open = rep.want.Spec.Container.User, true
 	}
 	if err := rep.volumes.Provide(ctx); err != nil {
@@ -68,7 +68,7 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 	files := slices.Concat(rep.want.Spec.Files, inPlace)
 	issuer, issues := r.kind.(renderer.Issuer)
 	post := r.post(rep)
-	fills := r.image.container && rep.volumes.Unused()
+	fills := r.image.Container && rep.volumes.Unused()
 	// Create and start the instance in one request if nothing has to be done in between.
 	post.Start = r.server.startsOnCreate && len(files) == 0 && !issues && !fills && rep.node != "" && r.plan.Strategy != plan.Recreate
 	node := ""
@@ -77,9 +77,9 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 	}
 	var err error
 	rep.creation, err = createInstance(ctx, r.instances, node, post, rep)
-	if errors.Is(err, incus.ErrNotFound) && r.image.downloaded() {
+	if errors.Is(err, incus.ErrNotFound) && r.image.Downloaded() {
 		// Another App's rollout may have deleted the image as unused. Download it again.
-		if again, failed := r.Incus.EnsureImage(ctx, r.image.source, r.instanceType()); failed == nil && again == r.image.fingerprint {
+		if again, failed := r.Incus.EnsureImage(ctx, r.image.Source, r.instanceType()); failed == nil && again == r.image.Fingerprint {
 			rep.creation, err = createInstance(ctx, r.instances, node, post, rep)
 		}
 	}
@@ -148,14 +148,12 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 	maps.Copy(config, plan.IdentityConfig(r.kind, r.identity(rep)))
 	tags := app.Tags{
 		App: r.want.App.Name, Type: r.want.App.Type, Replica: rep.Replica.Key, Generation: rep.Generation,
-		Image: r.image.fingerprint, Version: r.image.version, Spec: rep.want.Cold, InPlace: rep.want.InPlace, Phase: app.Candidate, Term: r.term,
+		Image: r.image.Fingerprint, Version: r.image.Version, Spec: rep.want.Cold, InPlace: rep.want.InPlace, Phase: app.Candidate, Term: r.term,
 	}
 	maps.Copy(config, tags.Config())
 	maps.Copy(config, rep.phaseConfig(app.Candidate, r.boot))
 	config[app.KeyRun] = r.id
-	if r.image.downloaded() {
-		config[app.KeyDownloaded] = "true"
-	}
+	maps.Copy(config, r.image.Tags())
 	if rep.volumes.Found != "" {
 		config[app.KeyFound] = rep.volumes.Found
 	}
@@ -170,7 +168,7 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 	}
 	maps.Copy(config, traffic.UpstreamTags(spec.InPlace.Binding, rep.upstreams))
 	all := devices(rep)
-	if r.image.container {
+	if r.image.Container {
 		r.prepareContainer(spec, config, all)
 	}
 	if r.want.Arguments != "" {
@@ -178,7 +176,7 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 	}
 	return incus.InstancesPost{
 		Name: rep.next.Name, Type: r.instanceType(),
-		Source: incus.InstanceSource{Type: "image", Fingerprint: r.image.fingerprint},
+		Source: incus.InstanceSource{Type: "image", Fingerprint: r.image.Fingerprint},
 		InstancePut: incus.InstancePut{
 			Config: config, Devices: all, Profiles: spec.Profiles, Description: spec.InPlace.Description,
 		},

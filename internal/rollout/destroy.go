@@ -11,6 +11,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -74,7 +75,7 @@ func (e *Engine) destroy(ctx context.Context, name string, prior inventory.App) 
 		if slices.ContainsFunc(seen.Instances(), func(i *inventory.Instance) bool { return i.Config[app.KeyUses] != "" }) {
 			e.arrangeBoot(ctx, seen, d.warn)
 		}
-		e.deleteUnusedImages(ctx, downloaded(seen))
+		e.images(nil).DeleteUnused(ctx, image.DownloadedFor(seen))
 		return Result{App: inventory.App{Name: name, Replicas: map[string]*inventory.Replica{}}, Warnings: d.warnings}, nil
 	}
 	after, stop := retry.Detached(ctx, retry.ReadBackLimit)

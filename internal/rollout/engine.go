@@ -8,7 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
@@ -30,6 +32,8 @@ type Engine struct {
 	States inventory.States
 	// Remotes are the image servers that an App's image may name.
 	Remotes map[string]plan.ImageRemote
+	// Registry reads the configuration of container images. If it is nil, no registry is read.
+	Registry *registry.Client
 	// TokenExpiry is the time at which the server stops accepting the client's token; zero for never.
 	TokenExpiry time.Time
 	// RunID returns a unique ID for a run. The default is a random ID.
@@ -122,12 +126,12 @@ func (e *Engine) apply(ctx context.Context, want plan.Request) (Result, error) {
 	}
 	err = noteUpstreamData(ctx, r, runBeforeExpiry(ctx, r))
 	result.Served = want.Prior.New && !r.createsApp()
-	result.Begun, result.Fingerprint, result.Version, result.Downtime = r.begun, r.image.fingerprint, r.image.version, r.downtime
-	unused := downloaded(seen)
-	if r.image.downloaded() {
-		unused[r.image.fingerprint] = true // if the rollout failed, no instance uses this image
+	result.Begun, result.Fingerprint, result.Version, result.Downtime = r.begun, r.image.Fingerprint, r.image.Version, r.downtime
+	unused := image.DownloadedFor(seen)
+	if r.image.Downloaded() {
+		unused[r.image.Fingerprint] = true // if the rollout failed, no instance uses this image
 	}
-	e.deleteUnusedImages(ctx, unused)
+	e.images(nil).DeleteUnused(ctx, unused)
 	after, lost := r.readBack(ctx)
 	if lost != nil {
 		// Save all instances that may exist. The next refresh removes missing instances from state.

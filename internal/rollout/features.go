@@ -3,7 +3,6 @@ package rollout
 import (
 	"fmt"
 	"maps"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -14,12 +13,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
-
-// recommendedIncus is the release of Incus on which all features work.
-const recommendedIncus = "7.0.2"
-
-// recommendedExtension is the newest API extension of recommendedIncus. It stands for the fixes of that release that have no extension.
-const recommendedExtension = "network_allocations_project"
 
 // usage is what a new instance needs of the server.
 type usage struct {
@@ -111,10 +104,11 @@ var features = []feature{
 		},
 	},
 	{
-		extension: recommendedExtension, since: recommendedIncus, notice: "Login may fail",
+		extension: incus.RecommendedExtension, since: incus.Recommended, notice: "Login may fail",
 		instead: "use an access token with only letters, digits and the characters -_.~$&+,;= in `image_remotes`",
 		use: func(u usage) string {
-			return when(needsEncoding(u.login.Username, u.login.Password), "logging in to "+u.login.Server+" with characters such as @ / : # % !")
+			return when(incus.LoginNeedsEncoding(u.login.Username, u.login.Password),
+				"logging in to "+u.login.Server+" with characters such as @ / : # % !")
 		},
 	},
 }
@@ -142,14 +136,8 @@ func missingFeatures(server *incus.Server, u usage) []inventory.Problem {
 		}
 		if use := f.use(u); use != "" {
 			all = append(all, inventory.Problem{Notice: f.notice, Err: fmt.Errorf("%s requires Incus %s or later, and this server has %s: "+
-				"upgrade Incus to %s, or %s", use, f.since, server.Environment.ServerVersion, recommendedIncus, f.instead)})
+				"upgrade Incus to %s, or %s", use, f.since, server.Environment.ServerVersion, incus.Recommended, f.instead)})
 		}
 	}
 	return all
-}
-
-// needsEncoding reports whether a login has characters that must be encoded in a URL. Incus accepts a login only as part of the
-// registry's URL, and before 7.0.2 sends it to the registry without decoding it.
-func needsEncoding(username, password string) bool {
-	return username != "" && url.UserPassword(username, password).String() != username+":"+password
 }

@@ -5,6 +5,7 @@ import (
 	"net"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
@@ -13,6 +14,7 @@ import (
 
 // Incus is the part of Incus's API that the engine uses.
 type Incus interface {
+	image.Incus
 	inventory.Incus
 	instance.Incus
 	volume.Incus
@@ -27,9 +29,5 @@ type Incus interface {
 	GetProject(ctx context.Context, name string) (*incus.Project, error)
 	GetProjectState(ctx context.Context, name string) (*incus.ProjectState, error)
 	GetProfile(ctx context.Context, name string) (*incus.Profile, string, error)
-	GetImage(ctx context.Context, fingerprint string) (*incus.Image, error)
 	GetImageContainerConfig(ctx context.Context, fingerprint string) (map[string]string, error)
-	GetUsedImages(ctx context.Context) (map[string]bool, error)
-	DeleteImage(ctx context.Context, fingerprint string) error
-	EnsureImage(ctx context.Context, source incus.ImageSource, instanceType string) (string, error)
 }

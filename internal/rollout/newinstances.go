@@ -8,19 +8,20 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/mount"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
 // newInstanceProblems returns the problems of the instances that the plan creates: features that the server lacks, files that would be
-// hidden, and what would be lost with the instances that they replace. registry is zero unless the server downloads a container image.
-func (r *run) newInstanceProblems(ctx context.Context, container bool, registry plan.ImageRemote) ([]inventory.Problem, error) {
+// hidden, and what would be lost with the instances that they replace.
+func (r *run) newInstanceProblems(ctx context.Context, img image.Image) ([]inventory.Problem, error) {
 	if !r.plan.Has(plan.Create, plan.Replace) {
 		return nil, nil
 	}
 	server, err := r.Incus.GetServer(ctx)
-	if err != nil || container && !server.HasExtension("instance_oci") { // containerImageProblems reports that
+	if err != nil || img.Container && !server.HasExtension("instance_oci") { // image.Unsupported reports that
 		return nil, err
 	}
 	var all []inventory.Problem
@@ -29,9 +30,10 @@ func (r *run) newInstanceProblems(ctx context.Context, container bool, registry 
 			continue
 		}
 		spec := r.plan.Rendered[t.Replica.Key].Spec
-		all = append(all, missingFeatures(server, usage{spec: spec, volumes: newVolumes(r.want.App.Volumes, t), container: container, login: registry})...)
+		uses := usage{spec: spec, volumes: newVolumes(r.want.App.Volumes, t), container: img.Container, login: img.Login}
+		all = append(all, missingFeatures(server, uses)...)
 		all = append(all, lostOverrides(ctx, r.Incus, r.seen.Replicas[t.Replica.Key], spec.Container)...)
-		if hidden := mount.Predict(spec, r.profiles, container); len(hidden) > 0 {
+		if hidden := mount.Predict(spec, r.profiles, img.Container); len(hidden) > 0 {
 			all = append(all, inventory.Problem{Err: joinHidden(hidden)})
 		}
 	}

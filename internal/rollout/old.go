@@ -183,7 +183,7 @@ func (r *run) deleteOld(ctx context.Context, rep *replica) error {
 		return err
 	}
 	rep.Current = nil
-	if old.Tags.Image != r.image.fingerprint {
+	if old.Tags.Image != r.image.Fingerprint {
 		return nil // keep the snapshots; retireReplica prunes older ones
 	}
 	return rep.volumes.DeleteUpdateSnapshots(ctx, &old)

@@ -9,6 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
@@ -26,12 +27,16 @@ func (e *Engine) Preflight(ctx context.Context, want plan.Request, seen inventor
 	if err != nil {
 		return nil, err
 	}
-	image, err := r.checkImage(ctx)
+	found, ofImage, err := e.images(r.server.architectures).Check(ctx, imageRequest(r))
+	if err != nil {
+		return nil, err
+	}
+	ofInstances, err := r.newInstanceProblems(ctx, found)
 	if err != nil {
 		return nil, err
 	}
 	notices, err := r.upstreamNotices(ctx)
-	return slices.Concat(problems, image, notices, r.recoveryNotices(ctx), r.upgradeProblems(ctx)), err
+	return slices.Concat(problems, ofImage, ofInstances, notices, r.recoveryNotices(ctx), r.upgradeProblems(ctx)), err
 }
 
 // preflight returns an error if a problem would stop the run. It is called before the first change.
@@ -65,7 +70,7 @@ func (r *run) problems(ctx context.Context) ([]inventory.Problem, error) {
 	if err := r.readClusterUpstreams(ctx); err != nil {
 		return nil, err
 	}
-	all := slices.Concat(r.planProblems(), r.nodeProblems(), r.containerImageProblems(), r.skewProblems(ctx))
+	all := slices.Concat(r.planProblems(), r.nodeProblems(), image.Unsupported(r.server.info, r.Remotes, r.want.App, r.plan), r.skewProblems(ctx))
 	defaults, found, err := r.readBootDefaults(ctx, r.want.DesiredState, r.plan)
 	if err != nil {
 		return nil, err
@@ -123,7 +128,7 @@ func (r *run) readServer(ctx context.Context) error {
 		return err
 	}
 	r.server = server{
-		Fleet: nodes, startsOnCreate: info.HasExtension("instance_create_start"), runsContainerImages: info.HasExtension("instance_oci"),
+		Fleet: nodes, startsOnCreate: info.HasExtension("instance_create_start"), info: info,
 		protectsStart: info.HasExtension("instance_protection_start"),
 		version:       info.Environment.ServerVersion, architectures: slices.Clone(info.Environment.Architectures),
 	}

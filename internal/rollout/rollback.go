@@ -197,7 +197,7 @@ func (r *run) settledText() []string {
 	for _, rep := range r.replicas {
 		switch {
 		case rep.stage == settled:
-			all = append(all, fmt.Sprintf("Replica %q runs version %s (%s).", rep.Replica.Key, cmp.Or(r.image.version, "unknown"), rep.next.Name))
+			all = append(all, fmt.Sprintf("Replica %q runs version %s (%s).", rep.Replica.Key, cmp.Or(r.image.Version, "unknown"), rep.next.Name))
 		case rep.Current != nil && rep.Action != plan.Remove:
 			all = append(all, fmt.Sprintf("Replica %q runs version %s (%s), as before.", rep.Replica.Key, cmp.Or(rep.Current.Tags.Version, "unknown"), rep.Current.Name))
 		}

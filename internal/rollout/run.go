@@ -15,6 +15,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/boot"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -37,7 +38,7 @@ type run struct {
 	plan     plan.Plan
 	seen     inventory.App // the App as it was before this apply; updated if the run starts stopped instances or plans again
 	server   server
-	image    image
+	image    image.Image
 	profiles []incus.Profile
 	boot     boot.Defaults
 	lowLevel bool // the project allows low-level settings; only read if the image is a container image
@@ -65,14 +66,14 @@ type run struct {
 // server describes the Incus server or cluster.
 type server struct {
 	fleet.Fleet
+	info           *incus.Server
 	node           string // name of a standalone server; empty for a cluster
 	startsOnCreate bool   // the server can create and start an instance in one request
 	version        string // Incus version
 	architectures  []string
 	rules          project.Rules // only read if the run creates instances
 
-	runsContainerImages bool
-	protectsStart       bool // the server supports security.protection.start
+	protectsStart bool // the server supports security.protection.start
 }
 
 func (e *Engine) newRun(want plan.Request, kind renderer.Renderer, p plan.Plan, seen inventory.App) *run {
@@ -161,7 +162,7 @@ func (r *run) prepare(ctx context.Context) error {
 	}
 	// If the fingerprint is unknown, look up the image even if no instance needs it. Otherwise the state would keep a stale fingerprint.
 	if r.plan.Has(plan.Create, plan.Replace) || r.want.Expected.Fingerprint == "" {
-		if err := r.findImage(ctx); err != nil {
+		if err := getImage(ctx, r); err != nil {
 			return err
 		}
 	}

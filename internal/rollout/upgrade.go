@@ -55,7 +55,7 @@ func (r *run) upgrade(ctx context.Context) error {
 
 // writerReplica returns the replica that accepts writes, and configures its new instance to reject clients.
 func (r *run) writerReplica(ctx context.Context) (*replica, error) {
-	if r.image.container && !r.lowLevel {
+	if r.image.Container && !r.lowLevel {
 		return nil, errors.New("the upgrade needs a clean shutdown, but in this project Incus kills containers one second after asking them to stop: set restricted.containers.lowlevel = allow on the project")
 	}
 	if r.plan.Class.Rolls() {

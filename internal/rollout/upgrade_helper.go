@@ -87,7 +87,7 @@ func (r *run) helperPost(rep *replica) incus.InstancesPost {
 		delete(post.Config, key)
 	}
 	post.Config[app.KeyUpgrade], post.Config[inventory.BootKey], post.Config["security.protection.delete"] = string(app.Helper), inventory.NoBoot, "false"
-	if r.image.container {
+	if r.image.Container {
 		maps.Copy(post.Config, renderer.Container{Command: []string{"/bin/sleep", "365d"}, WorkingDir: "/"}.Config())
 	}
 	all := map[string]map[string]string{}

@@ -115,9 +115,14 @@ func (s *Server) mountsOf(i *instance) (table string, points []string) {
 	return mounts(shown, s.OnMount(shown))
 }
 
-// AddRemoteTag gives an image of a registry a second name. Both have the same fingerprint.
+// AddRemoteTag adds an image that differs from another one only in a label. Both have the same fingerprint, as in Incus 7.0.1.
 func (s *Server) AddRemoteTag(server, alias, second string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.remotes[remoteKey{server, "oci", second}] = s.remotes[remoteKey{server, "oci", alias}]
+	image := s.remotes[remoteKey{server, "oci", alias}]
+	config := *image.config
+	config.Labels = map[string]string{"tag": second}
+	repository, _, _ := strings.Cut(second, ":")
+	digest := s.registry.Add(server, second, config)
+	s.remotes[remoteKey{server, "oci", second}], s.remotes[remoteKey{server, "oci", repository + "@" + digest}] = image, image
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
@@ -21,7 +22,8 @@ type remoteKey struct{ server, protocol, alias string }
 type remoteImage struct {
 	fingerprint string
 	version     string
-	refusal     string // if set, pulls fail with this message
+	refusal     string           // if set, pulls fail with this message
+	config      *app.ImageConfig // nil for a system image
 }
 
 func fingerprintOf(parts ...string) string {
@@ -67,6 +69,10 @@ func (s *Server) RemoveImage(fingerprint string) {
 
 // AddRemoteImage adds an image to a remote and returns its fingerprint.
 func (s *Server) AddRemoteImage(server, protocol, alias, version string) string {
+	if protocol == "oci" {
+		fingerprint, _ := s.addContainerImage(server, alias, version, app.ImageConfig{})
+		return fingerprint
+	}
 	fingerprint := fingerprintOf(server, protocol, alias, version)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -78,6 +84,10 @@ func (s *Server) AddRemoteImage(server, protocol, alias, version string) string 
 func (s *Server) RefuseRemote(server, protocol, alias, message string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if known := s.remotes[remoteKey{server, protocol, alias}]; known != nil {
+		known.refusal = message // for its digest too
+		return
+	}
 	s.remotes[remoteKey{server, protocol, alias}] = &remoteImage{refusal: message}
 }
 
@@ -247,6 +257,7 @@ func (s *Server) postImage(r *http.Request) (reply, error) {
 			pulled.UpdateSource = &incus.ImageUpdateSource{Server: source.Server, Protocol: source.Protocol, Alias: source.Alias}
 			if source.Protocol == "oci" {
 				pulled.Properties["type"], pulled.Properties["id"] = "oci", source.Alias
+				s.configs[remote.fingerprint] = remote.config
 			}
 			s.pulled++
 		}

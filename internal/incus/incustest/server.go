@@ -11,7 +11,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/registry/registrytest"
 )
 
 // Names of objects on every new Server.
@@ -67,6 +69,7 @@ type Server struct {
 	images     map[key]*incus.Image
 	aliases    map[key]incus.ImageAlias
 	remotes    map[remoteKey]*remoteImage
+	configs    map[string]*app.ImageConfig // of pulled container images, by fingerprint
 	networks   []*network
 	pools      []incus.StoragePool
 	host       host
@@ -75,6 +78,8 @@ type Server struct {
 	projects   map[string]*incus.Project
 	operations map[string]*operation
 	pulled     int // images downloaded from remotes
+
+	registry registrytest.Registry
 
 	script  script
 	serving serving
@@ -157,6 +162,7 @@ func New(options ...Option) *Server {
 		images:      map[key]*incus.Image{},
 		aliases:     map[key]incus.ImageAlias{},
 		remotes:     map[remoteKey]*remoteImage{},
+		configs:     map[string]*app.ImageConfig{},
 		networks:    []*network{newNetwork(DefaultNetwork, "bridge", "10.99.0.1/24")},
 		pools:       []incus.StoragePool{{Name: DefaultPool, Driver: "btrfs", Status: "Created", Config: map[string]string{}}},
 		profiles:    map[key]*incus.Profile{},
@@ -217,6 +223,7 @@ func (s *Server) routes() *http.ServeMux {
 		"GET /1.0/images":                                     s.listImages,
 		"POST /1.0/images":                                    s.postImage,
 		"GET /1.0/images/{fingerprint}":                       s.getImage,
+		"GET /1.0/images/{fingerprint}/{part...}":             s.exportImage,
 		"DELETE /1.0/images/{fingerprint}":                    s.deleteImage,
 		"GET /1.0/images/aliases/{name...}":                   s.getAlias,
 		"GET /1.0/networks":                                   s.listNetworks,

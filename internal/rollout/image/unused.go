@@ -1,4 +1,4 @@
-package rollout
+package image
 
 import (
 	"context"
@@ -10,8 +10,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
-// downloaded returns the fingerprints of the images that the server downloaded for instances of an App.
-func downloaded(a inventory.App) map[string]bool {
+// DownloadedFor returns the fingerprints of the images that the server downloaded for instances of an App.
+func DownloadedFor(a inventory.App) map[string]bool {
 	images := map[string]bool{}
 	for _, i := range a.Instances() {
 		if i.Config[app.KeyDownloaded] != "" {
@@ -21,15 +21,15 @@ func downloaded(a inventory.App) map[string]bool {
 	return images
 }
 
-// deleteUnusedImages deletes the given images, so that updates don't leave old images behind. It keeps an image if an existing instance was
+// DeleteUnused deletes the given images, so that updates don't leave old images behind. It keeps an image if an existing instance was
 // created from it, or if a user has given it an alias. Errors are only logged.
-func (e *Engine) deleteUnusedImages(ctx context.Context, images map[string]bool) {
+func (f Finder) DeleteUnused(ctx context.Context, images map[string]bool) {
 	if len(images) == 0 {
 		return
 	}
 	ctx, stop := retry.Detached(ctx, retry.ReadBackLimit)
 	defer stop()
-	used, err := e.Incus.GetUsedImages(ctx)
+	used, err := f.Incus.GetUsedImages(ctx)
 	for fingerprint := range images {
 		if err != nil {
 			break
@@ -38,14 +38,14 @@ func (e *Engine) deleteUnusedImages(ctx context.Context, images map[string]bool)
 			continue
 		}
 		var found *incus.Image
-		if found, err = e.Incus.GetImage(ctx, fingerprint); err == nil && len(found.Aliases) == 0 {
-			err = e.Incus.DeleteImage(ctx, fingerprint)
+		if found, err = f.Incus.GetImage(ctx, fingerprint); err == nil && len(found.Aliases) == 0 {
+			err = f.Incus.DeleteImage(ctx, fingerprint)
 		}
 		if errors.Is(err, incus.ErrNotFound) {
 			err = nil
 		}
 	}
 	if err != nil {
-		e.log(ctx, "could not delete unused images", map[string]any{"error": err.Error()})
+		f.Log(ctx, "could not delete unused images", map[string]any{"error": err.Error()})
 	}
 }

@@ -1,4 +1,4 @@
-package rollout
+package image
 
 import (
 	"strings"
@@ -18,14 +18,14 @@ func FuzzImageSource(f *testing.F) {
 		if err != nil {
 			return
 		}
-		source, err := imageSource(ref, remotes)
+		got, err := source(ref, remotes)
 		switch {
 		case err != nil:
 			if _, known := remotes[ref.Remote]; known || ref.Remote == "" || !strings.Contains(err.Error(), "image_remotes") {
 				t.Errorf("unexpected error for image %q: %v", image, err)
 			}
-		case (source.Alias == "") == (source.Fingerprint == "") || (source.Server == "") != (ref.Remote == ""):
-			t.Errorf("image %q has the invalid source %+v", image, source)
+		case (got.Alias == "") == (got.Fingerprint == "") || (got.Server == "") != (ref.Remote == ""):
+			t.Errorf("image %q has the invalid source %+v", image, got)
 		}
 	})
 }

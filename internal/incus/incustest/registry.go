@@ -1,0 +1,88 @@
+package incustest
+
+import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"mime/multipart"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/registry/registrytest"
+)
+
+// Registry returns the registries from which the server pulls container images, as a client sees them.
+func (s *Server) Registry() *registrytest.Registry { return &s.registry }
+
+// AddContainerImage adds an image to a registry, or moves its tag. name is REPOSITORY:TAG. The image stays available by its digest.
+// As in Incus 7.0.2, the fingerprint is a hash of the digest and the layers.
+func (s *Server) AddContainerImage(server, name string, config app.ImageConfig) (fingerprint, digest string) {
+	return s.addContainerImage(server, name, "", config)
+}
+
+func (s *Server) addContainerImage(server, name, version string, config app.ImageConfig) (fingerprint, digest string) {
+	if config.Layers == nil {
+		config.Layers = []string{"sha256:" + fingerprintOf(server, name, version)}
+	}
+	digest = s.registry.Add(server, name, config)
+	fingerprint = fmt.Sprintf("%x", sha256.Sum256([]byte(digest+strings.Join(config.Layers, ""))))
+	repository, _, _ := strings.Cut(strings.Replace(name, "@", ":", 1), ":")
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	image := &remoteImage{fingerprint: fingerprint, version: version, config: &config}
+	s.remotes[remoteKey{server, "oci", name}], s.remotes[remoteKey{server, "oci", repository + "@" + digest}] = image, image
+	return fingerprint, digest
+}
+
+// exportImage sends the metadata of a container image, which is the first part of its export.
+func (s *Server) exportImage(r *http.Request) (reply, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	home, err := s.holder(projectOf(r), "features.images")
+	if err != nil {
+		return nil, err
+	}
+	image, err := s.findImage(home, r.PathValue("fingerprint"))
+	if err != nil {
+		return nil, err
+	}
+	c := s.configs[image.Fingerprint]
+	if c == nil || r.PathValue("part") != "export" { // a pattern with "export" would conflict with that of aliases
+		return nil, fail(http.StatusNotImplemented, "only container images can be exported")
+	}
+	var env []string
+	for name, value := range c.Env {
+		env = append(env, name+"="+value)
+	}
+	spec, err := json.Marshal(map[string]any{
+		"process":     map[string]any{"args": slices.Concat(c.Entrypoint, c.Command), "env": env, "cwd": c.WorkingDir},
+		"annotations": map[string]string{"org.opencontainers.image.stopSignal": c.StopSignal},
+	})
+	if err != nil {
+		return nil, err
+	}
+	var body bytes.Buffer // writes to it don't fail
+	form := multipart.NewWriter(&body)
+	part, _ := form.CreateFormFile("metadata", "metadata.tar.gz")
+	zipped := gzip.NewWriter(part)
+	archive := tar.NewWriter(zipped)
+	_ = archive.WriteHeader(&tar.Header{Name: "config.json", Size: int64(len(spec))})
+	_, _ = archive.Write(spec)
+	_, _, _ = archive.Close(), zipped.Close(), form.Close()
+	return export{form.FormDataContentType(), body.Bytes()}, nil
+}
+
+type export struct {
+	contentType string
+	body        []byte
+}
+
+func (e export) write(w http.ResponseWriter) {
+	w.Header().Set("Content-Type", e.contentType)
+	_, _ = w.Write(e.body)
+}

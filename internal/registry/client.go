@@ -1,0 +1,113 @@
+// Package registry reads the configuration and the digest of container images from their registries
+// (https://github.com/opencontainers/distribution-spec). It downloads no layers, and uses no settings of Docker or Podman.
+package registry
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+)
+
+// timeLimit is the time for all requests about one image.
+const timeLimit = 10 * time.Second
+
+// Remote is a registry, and how to log in to it.
+type Remote struct {
+	Server      string // URL, such as "https://docker.io"; a path is put before the names of repositories
+	Username    string // empty for no login
+	Password    string
+	Certificate string // PEM; trusted besides the system's certificates
+}
+
+// Name identifies an image in a registry.
+type Name struct {
+	Remote
+	Repository string // such as "library/nginx"
+	Reference  string // a tag or a digest; empty means "latest"
+}
+
+// Client reads images. It asks once for each image, and then repeats the answer or the error. It is safe for concurrent use.
+type Client struct {
+	transport http.RoundTripper
+	userAgent string
+
+	configs  memo[configKey, *app.ImageConfig]
+	digests  memo[Name, string]
+	sessions memo[Name, *session] // by remote and repository
+	down     sync.Map             // the error for each Remote that didn't answer
+}
+
+type configKey struct {
+	Name
+	architectures string
+}
+
+// New returns a client that sends all requests through transport, which is usually Network().
+func New(transport http.RoundTripper, userAgent string) *Client {
+	return &Client{transport: transport, userAgent: userAgent}
+}
+
+// Config returns the configuration of an image. Callers share the result, and must not change it.
+//
+// The architectures are those that the server can run, named as by uname, such as "x86_64". The first selects the image of a
+// multi-architecture index.
+func (c *Client) Config(ctx context.Context, name Name, architectures ...string) (*app.ImageConfig, error) {
+	key := configKey{name, strings.Join(architectures, " ")}
+	return c.configs.get(ctx, key, func() (config *app.ImageConfig, err error) {
+		err = c.ask(ctx, name, func(ctx context.Context, s *session) error {
+			config, err = s.config(ctx, name.Reference, architectures)
+			return err
+		})
+		if err == nil && name.Reference != config.Digest {
+			key.Reference = config.Digest
+			c.configs.offer(key, config)
+		}
+		return config, err
+	})
+}
+
+// Digest returns the digest to which a tag refers. It uses a HEAD request, which Docker Hub doesn't count as a pull.
+func (c *Client) Digest(ctx context.Context, name Name) (string, error) {
+	return c.digests.get(ctx, name, func() (digest string, err error) {
+		err = c.ask(ctx, name, func(ctx context.Context, s *session) error {
+			digest, err = s.digest(ctx, name.Reference)
+			return err
+		})
+		return digest, err
+	})
+}
+
+// ask logs in to a repository and calls read. If a registry doesn't answer, its other images fail without another wait.
+func (c *Client) ask(ctx context.Context, name Name, read func(context.Context, *session) error) error {
+	if known, ok := c.down.Load(name.Remote); ok {
+		return known.(error) //nolint:forcetypeassert // the map has only errors
+	}
+	limited, stop := context.WithTimeout(ctx, timeLimit)
+	defer stop()
+	name.Reference = ""
+	s, err := c.sessions.get(limited, name, func() (*session, error) { return c.open(limited, name) })
+	reached := err == nil
+	if reached {
+		err = read(limited, s)
+	}
+	switch {
+	case err == nil:
+		return nil
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case limited.Err() != nil:
+		err = fmt.Errorf("%w: no answer within %s", ErrUnreachable, timeLimit)
+	default:
+		err = explain(err)
+	}
+	if !reached && errors.Is(err, ErrUnreachable) {
+		c.down.Store(name.Remote, err)
+	}
+	return err
+}

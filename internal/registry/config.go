@@ -1,0 +1,111 @@
+package registry
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+)
+
+// manifest is the manifest of an image, or an index of manifests.
+type manifest struct {
+	Manifests []descriptor
+	Config    descriptor
+	Layers    []descriptor
+}
+
+type descriptor struct {
+	Digest   string
+	Platform *v1.Platform
+}
+
+// configFile has the fields of v1.ConfigFile that matter here. Some builders write dates that v1.ConfigFile can't parse.
+type configFile struct {
+	v1.Platform
+	Config v1.Config
+}
+
+func (s *session) config(ctx context.Context, reference string, architectures []string) (*app.ImageConfig, error) {
+	var m manifest
+	digest, err := s.read(ctx, "manifests", reference, &m)
+	if err != nil {
+		return nil, err
+	}
+	if len(m.Manifests) > 0 {
+		chosen, err := choose(m.Manifests, architectures)
+		if err != nil {
+			return nil, err
+		}
+		m = manifest{}
+		if _, err := s.read(ctx, "manifests", chosen, &m); err != nil {
+			return nil, err
+		}
+	}
+	if !digestPattern.MatchString(m.Config.Digest) {
+		return nil, fmt.Errorf("%w: its manifest names no configuration", ErrInvalid)
+	}
+	var file configFile
+	if _, err := s.read(ctx, "blobs", m.Config.Digest, &file); err != nil {
+		return nil, err
+	}
+	if err := checkPlatform(file.Platform, architectures); err != nil {
+		return nil, err
+	}
+	config := convert(file.Config)
+	config.Digest = digest
+	for _, layer := range m.Layers {
+		config.Layers = append(config.Layers, layer.Digest)
+	}
+	return config, nil
+}
+
+func convert(c v1.Config) *app.ImageConfig {
+	config := &app.ImageConfig{
+		Entrypoint: c.Entrypoint, Command: c.Cmd, Env: map[string]string{}, User: c.User, WorkingDir: c.WorkingDir, StopSignal: c.StopSignal,
+		Health: healthOf(c), Labels: c.Labels,
+	}
+	for _, variable := range c.Env {
+		if name, value, ok := strings.Cut(variable, "="); ok {
+			config.Env[name] = value
+		}
+	}
+	for exposed := range c.ExposedPorts {
+		ports, protocol, _ := strings.Cut(strings.ToLower(exposed), "/")
+		first, _, _ := strings.Cut(ports, "-") // Docker writes each port of a range, but other builders don't
+		if port, err := strconv.ParseUint(first, 10, 16); err == nil && port > 0 && (protocol == "" || protocol == "tcp") {
+			config.TCPPorts = append(config.TCPPorts, int(port))
+		}
+	}
+	for volume := range c.Volumes {
+		config.Volumes = append(config.Volumes, path.Join("/", volume))
+	}
+	slices.Sort(config.TCPPorts)
+	slices.Sort(config.Volumes)
+	config.TCPPorts, config.Volumes = slices.Compact(config.TCPPorts), slices.Compact(config.Volumes)
+	return config
+}
+
+func healthOf(c v1.Config) *app.ImageHealth {
+	if c.Healthcheck == nil || len(c.Healthcheck.Test) < 2 {
+		return nil
+	}
+	health := &app.ImageHealth{Command: c.Healthcheck.Test[1:], Timeout: max(c.Healthcheck.Timeout, 0)}
+	switch c.Healthcheck.Test[0] {
+	case "CMD":
+	case "CMD-SHELL":
+		shell := c.Shell
+		if len(shell) == 0 {
+			shell = []string{"/bin/sh", "-c"}
+		}
+		health.Command = slices.Concat(shell, health.Command)
+	default:
+		return nil
+	}
+	return health
+}

@@ -1,0 +1,204 @@
+// Package image finds the image for new instances: the server's copy, and what its registry says about it.
+package image
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+)
+
+// Incus is the part of Incus's API that this package uses.
+type Incus interface {
+	GetServer(ctx context.Context) (*incus.Server, error)
+	GetImage(ctx context.Context, fingerprint string) (*incus.Image, error)
+	GetImageRuntime(ctx context.Context, fingerprint string) (*incus.ImageRuntime, error)
+	GetUsedImages(ctx context.Context) (map[string]bool, error)
+	DeleteImage(ctx context.Context, fingerprint string) error
+	EnsureImage(ctx context.Context, source incus.ImageSource, instanceType string) (string, error)
+}
+
+// Finder finds images for one server.
+type Finder struct {
+	Incus    Incus
+	Registry *registry.Client // nil to read no registry
+	Remotes  map[string]plan.ImageRemote
+	Project  string
+	// Architectures are those of all nodes. The first is that of the node that downloads images.
+	Architectures []string
+	Log           func(ctx context.Context, message string, fields map[string]any)
+}
+
+// Request says which image is needed, and for what.
+type Request struct {
+	App  renderer.App
+	Kind renderer.Renderer
+	Plan plan.Plan
+	Seen inventory.App
+	// Fingerprint pins the image, in case its name has moved. If it is empty, App.Image is resolved.
+	Fingerprint string
+}
+
+// Image is the image from which new instances are created.
+type Image struct {
+	Fingerprint string // empty at plan time if the server has yet to download the image
+	Version     string // of the software; empty if unknown
+	Container   bool   // a container image (OCI) instead of a system image
+	// Config is what the registry says about exactly this image. It is nil for a system image, for a container image that was not
+	// downloaded from a registry, and if the registry can't be read.
+	Config *app.ImageConfig
+	// Digest identifies the image in its registry; empty if unknown.
+	Digest string
+	// Source is where the server downloads the image. Its Protocol is empty for a local image.
+	Source incus.ImageSource
+	// Login is the registry to which the server has yet to log in. It is set only at plan time.
+	Login plan.ImageRemote
+}
+
+// Downloaded reports whether the server got the image from a remote.
+func (i Image) Downloaded() bool { return i.Source.Protocol != "" }
+
+// Tags returns the tags that an instance gets from its image, besides those in app.Tags.
+func (i Image) Tags() map[string]string {
+	tags := map[string]string{}
+	if i.Downloaded() {
+		tags[app.KeyDownloaded] = "true"
+	}
+	if i.Digest != "" {
+		tags[app.KeyDigest] = i.Digest
+	}
+	return tags
+}
+
+// Get returns the image for new instances, and warnings about it. If the server doesn't have the image, the server downloads it.
+// Errors are of type *Error.
+func (f Finder) Get(ctx context.Context, req Request) (Image, []plan.Warning, error) {
+	s, err := f.begin(ctx, req)
+	if err != nil {
+		return Image{}, nil, err
+	}
+	found, err := s.find(ctx)
+	if err != nil {
+		return Image{}, nil, err
+	}
+	s.adopt(ctx, found)
+	refusal := s.refusal(ctx)
+	if refusal != nil {
+		if s.image.Downloaded() && req.Fingerprint == "" {
+			f.DeleteUnused(ctx, map[string]bool{found.Fingerprint: true})
+		}
+		return Image{}, nil, refusal
+	}
+	var warnings []plan.Warning
+	for _, p := range s.notices() {
+		warnings = append(warnings, plan.Warning{Title: p.Notice, Text: p.Err.Error() + "."})
+	}
+	return s.image, warnings, nil
+}
+
+// find returns the server's copy of the image.
+func (s *search) find(ctx context.Context) (*incus.Image, error) {
+	pinned := s.Fingerprint
+	if pinned != "" {
+		found, err := s.Incus.GetImage(ctx, pinned)
+		if err == nil {
+			return found, nil
+		}
+		if !errors.Is(err, incus.ErrNotFound) {
+			return nil, &Error{Doing: "find its image", Cause: err}
+		}
+	}
+	if s.unknown != nil {
+		return nil, &Error{Doing: "find its image", Cause: s.unknown}
+	}
+	s.Log(ctx, "get image "+s.App.Image, nil)
+	fingerprint, err := s.download(ctx)
+	if err != nil {
+		return nil, s.explain(err)
+	}
+	if pinned != "" && fingerprint != pinned {
+		return nil, &Error{
+			Doing: "get its image", Advice: fmt.Sprintf("To roll out the new image, set image to its fingerprint: %q.", fingerprint),
+			Cause: fmt.Errorf("the App uses image %.12s, which the server no longer has. The name %q now refers to a different image, %.12s",
+				pinned, s.App.Image, fingerprint),
+		}
+	}
+	found, err := s.Incus.GetImage(ctx, fingerprint)
+	if err != nil {
+		return nil, &Error{Doing: "read its image", Cause: err}
+	}
+	if !slices.Contains(s.Architectures, found.Architecture) {
+		if s.image.Downloaded() {
+			s.DeleteUnused(ctx, map[string]bool{fingerprint: true})
+		}
+		return nil, s.explain(fmt.Errorf("%w: it is for %s, not %s", incus.ErrArchitecture, found.Architecture, strings.Join(s.Architectures, " or ")))
+	}
+	s.checkReuse(found)
+	return found, nil
+}
+
+// download makes the server get the image. It asks for the digest whose configuration was read, because a tag can move at any time.
+func (s *search) download(ctx context.Context) (string, error) {
+	s.readRegistry(ctx)
+	if s.image.Digest != "" && s.ref.Digest == "" {
+		s.image.Source.Alias = s.repository() + "@" + s.image.Digest
+		fingerprint, err := s.Incus.EnsureImage(ctx, s.image.Source, s.instanceType())
+		if !errors.Is(err, incus.ErrNotFound) {
+			return fingerprint, err
+		}
+		// The server uses a mirror with other content, or the registry has deleted the digest.
+		s.image.Source, s.image.Digest = s.named, ""
+	}
+	return s.Incus.EnsureImage(ctx, s.image.Source, s.instanceType())
+}
+
+// adopt completes the image from the server's copy.
+func (s *search) adopt(ctx context.Context, found *incus.Image) {
+	s.image.Fingerprint, s.image.Container = found.Fingerprint, found.Properties["type"] == "oci"
+	s.readRegistry(ctx)
+	s.matchFingerprint()
+	s.image.Version = cmp.Or(s.App.Version, found.Properties["version"], Version(s.Kind, s.image.Config))
+}
+
+// refusal returns why the App can't use the image, or nil.
+func (s *search) refusal(ctx context.Context) *Error {
+	if !s.image.Container && len(s.App.Container.Config()) > 0 {
+		return &Error{
+			Refused: true, Doing: "use its image", Advice: "Remove these arguments, or use a container image such as \"docker:nginx:1.28\".",
+			Cause: fmt.Errorf("command, user, working_dir and stop_signal require a container image, but %q is a system image", s.App.Image),
+		}
+	}
+	for _, p := range s.versionProblems(ctx) {
+		if p.Notice == "" {
+			return &Error{Refused: true, Doing: "start the rollout", Cause: p.Err}
+		}
+	}
+	return nil
+}
+
+// checkReuse warns if the server may have taken the image for another one.
+func (s *search) checkReuse(found *incus.Image) {
+	first := found.Properties["id"]
+	same := first == "" || first == s.named.Alias || s.image.Digest != "" && strings.HasSuffix(first, "@"+s.image.Digest)
+	if s.named.Protocol != "oci" || same || !identifiesByLayers(s.server) {
+		return
+	}
+	s.reused = fmt.Errorf("the server's Incus %s uses the image that it downloaded as %q for %q, because both have the same files. "+
+		"If they differ in their command or variables, the instances get the old ones. In that case, upgrade Incus to %s and replace the instances",
+		s.server.Environment.ServerVersion, first, s.named.Alias, incus.Recommended)
+}
+
+// identifiesByLayers reports whether the server may give the same fingerprint to container images that differ only in their configuration,
+// as Incus 6.19 to 7.0.1, and 7.1 to 7.3, do.
+func identifiesByLayers(server *incus.Server) bool {
+	return server.HasExtension("storage_volume_full") && !server.HasExtension(incus.RecommendedExtension) // the former came with 6.19
+}
