@@ -62,7 +62,8 @@ func (p *Provider) connect(ctx context.Context, m model) (*connection.Connection
 	}
 	if len(s.unknown) > 0 {
 		tflog.Info(ctx, "provider configuration has unknown values", map[string]any{"attributes": s.unknown})
-		return &connection.Connection{}, diags
+		remotes, _ := imageRemotes(ctx, m.ImageRemotes, pem) // plans compare the names of images; errors are reported when all values are known
+		return &connection.Connection{Remotes: remotes}, diags
 	}
 	if s.remote != "" {
 		if err := s.takeRemote(); err != nil {

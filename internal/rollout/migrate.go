@@ -18,7 +18,8 @@ func (e *Engine) migrate(ctx context.Context, seen inventory.App, volumes *volum
 		return err
 	}
 	for _, i := range seen.Instances() {
-		if !i.Format0 || i.Unreachable {
+		respelled := i.Config[app.KeySpec] != i.Tags.Spec // see plan.Recognize
+		if !i.Format0 && !respelled || i.Unreachable {
 			continue
 		}
 		e.log(ctx, "convert the tags of "+i.Name+" to format "+app.FormatTag, nil)

@@ -102,12 +102,12 @@ func (c *projectCheck) add(notice string, errs ...error) {
 func (c *projectCheck) instances(newcomers []newcomer) {
 	const imageNotice = "Project may refuse the image"
 	r := c.run
-	if ref, err := version.ParseImage(r.want.App.Image); err == nil {
+	if ref, remote, err := plan.ResolveImage(r.want.App.Image, r.Remotes); err == nil {
 		notice := ""
 		if r.want.Expected.Fingerprint != "" || ref.Fingerprint != "" { // the server may have the image already
 			notice = imageNotice
 		}
-		c.add(notice, c.rules.CheckImageServer(r.Remotes[ref.Remote].Server))
+		c.add(notice, c.rules.CheckImageServer(remote.Server))
 	}
 	c.add(imageNotice, c.rules.CheckDownloadedImages(r.server.version))
 	for _, n := range newcomers {

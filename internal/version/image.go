@@ -10,7 +10,7 @@ import (
 
 // Image is a parsed image reference.
 type Image struct {
-	Remote      string // name of the image server, such as "docker"; empty for local images
+	Remote      string // name of the image server, such as "docker"; empty for local images and Docker's names
 	Alias       string // name on the image server, including slashes; empty for a fingerprint
 	Tag         string // tag of an OCI image; may be empty
 	Digest      string // digest of an OCI image, "sha256:…"; may be empty
@@ -33,14 +33,20 @@ var (
 var ociRemotes = map[string]string{"docker": "docker.io", "ghcr": "ghcr.io", "quay": "quay.io"}
 
 // ParseImage parses a reference: a local alias ("web/1.27.3"), an alias on a remote ("images:debian/13"), an OCI image
-// ("docker:library/nginx:1.27", optionally with "@sha256:…") or a fingerprint of at least 12 digits. It doesn't check
-// whether the remote exists.
+// ("docker:library/nginx:1.27", optionally with "@sha256:…") or a fingerprint of at least 12 digits. It also accepts
+// Docker's names; see ParseDockerImage.
+//
+// It doesn't know which remotes exist, so it takes anything for a remote that could be one, such as "nginx" in "nginx:1.28". Version is
+// the same in both readings. plan.ResolveImage decides between them.
 func ParseImage(ref string) (Image, error) {
 	if err := checkReference(ref); err != nil {
 		return Image{}, err
 	}
 	if fingerprintPattern.MatchString(ref) {
 		return Image{Fingerprint: ref}, nil
+	}
+	if first, _, _ := strings.Cut(ref, ":"); strings.Contains(first, "@") || first != ref && strings.ContainsAny(first, "/[") {
+		return ParseDockerImage(ref)
 	}
 	var img Image
 	rest := ref
@@ -51,17 +57,14 @@ func ParseImage(ref string) (Image, error) {
 		img.Remote, rest = remote, name
 	}
 	if name, digest, ok := strings.Cut(rest, "@"); ok {
-		if img.Remote == "" {
-			return Image{}, fmt.Errorf("image %q has a digest but no remote: use \"docker:%s\"", ref, ref)
-		}
-		if !digestPattern.MatchString(digest) {
-			return Image{}, fmt.Errorf("image %q: %q is not a digest: use \"sha256:\" followed by 64 hexadecimal digits", ref, digest)
+		if err := checkDigest(ref, digest); err != nil {
+			return Image{}, err
 		}
 		img.Digest, rest = digest, name
 	}
 	if name, tag, ok := strings.Cut(rest, ":"); ok {
 		if !tagPattern.MatchString(tag) {
-			return Image{}, fmt.Errorf("image %q: %q is not a tag: use up to 128 letters, digits, dots, dashes and underscores", ref, tag)
+			return Image{}, notATag(ref, tag)
 		}
 		img.Tag, rest = tag, name
 	}
@@ -76,6 +79,9 @@ func ParseImage(ref string) (Image, error) {
 	img.Version = img.VersionFor("")
 	return img, nil
 }
+
+// OnServer reports whether the reference names an image on the Incus server.
+func (i Image) OnServer() bool { return i.Remote == "" && i.Tag == "" && i.Digest == "" }
 
 // String returns the image reference, in the form that ParseImage accepts.
 func (i Image) String() string {
@@ -108,7 +114,7 @@ func (i Image) VersionFor(appType string) string {
 func checkReference(ref string) error {
 	switch {
 	case ref == "":
-		return fmt.Errorf("the image is empty: use a local alias, \"remote:alias\" or a fingerprint")
+		return fmt.Errorf("the image is empty: use a name such as \"nginx:1.28\", \"remote:alias\", a local alias or a fingerprint")
 	case len(ref) > maxReference:
 		return fmt.Errorf("the image has %d characters: use at most %d", len(ref), maxReference)
 	case !utf8.ValidString(ref):
@@ -129,28 +135,27 @@ func checkRemote(ref, remote, name string) error {
 	switch {
 	case remote == "":
 		return fmt.Errorf("image %q has no remote before the colon: remove the colon for a local image", ref)
+	case strings.HasPrefix(name, "//"):
+		return fmt.Errorf("image %q is a URL: remove %q", ref, remote+"://")
 	case name == "":
 		return fmt.Errorf("image %q has a remote but no name: use %q", ref, remote+":name")
 	case digestPattern.MatchString(ref):
-		return fmt.Errorf("image %q is only a digest: use the fingerprint %s for a local image, or \"docker:name@%s\" for a registry", ref, name, ref)
-	case strings.Contains(remote, "@"):
-		return fmt.Errorf("image %q has a digest but no remote: use \"docker:%s\"", ref, ref)
-	case strings.Contains(remote, "/"):
-		return fmt.Errorf("image %q: %q is not the name of a remote: use %q", ref, remote, withRemote(ref))
+		return fmt.Errorf("image %q is only a digest: use the fingerprint %s for a local image, or \"name@%s\" for a registry", ref, name, ref)
 	case !remotePattern.MatchString(remote):
 		return fmt.Errorf("image %q: %q is not the name of a remote: use letters, digits, dots, dashes and underscores, and begin with a letter or digit", ref, remote)
 	}
 	return nil
 }
 
-// withRemote converts a Docker-style reference to Incus's form: "ghcr.io/a/b" becomes "ghcr:a/b", and "nginx" becomes "docker:nginx".
-func withRemote(ref string) string {
-	for remote, host := range ociRemotes {
-		if name, found := strings.CutPrefix(ref, host+"/"); found {
-			return remote + ":" + name
-		}
+func checkDigest(ref, digest string) error {
+	if !digestPattern.MatchString(digest) {
+		return fmt.Errorf("image %q: %q is not a digest: use \"sha256:\" followed by 64 hexadecimal digits", ref, digest)
 	}
-	return "docker:" + ref
+	return nil
+}
+
+func notATag(ref, tag string) error {
+	return fmt.Errorf("image %q: %q is not a tag: use up to 128 letters, digits, dots, dashes and underscores", ref, tag)
 }
 
 func checkAlias(ref, alias string) error {

@@ -29,12 +29,12 @@ func (r *Resource) Written(ctx context.Context, config workload.Model) *workload
 	r.CheckImageRemote(&d.Draft)
 	r.checkProjects(d)
 	r.checkUnknownKeys(ctx, d)
-	return &d.Draft
+	return r.Spell(&d.Draft)
 }
 
 // Kept implements workload.Kind.
 func (r *Resource) Kept(ctx context.Context, state workload.Model) *workload.Draft {
-	return &r.newDraft(ctx, state.(*model)).Draft
+	return r.Spell(&r.newDraft(ctx, state.(*model)).Draft)
 }
 
 // newDraft reads and checks the arguments. It uses neither the server nor computed attributes, so the same configuration always gives the same

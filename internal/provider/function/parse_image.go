@@ -24,8 +24,11 @@ func (ParseImage) Metadata(_ context.Context, _ function.MetadataRequest, resp *
 // Definition implements function.Function.
 func (ParseImage) Definition(_ context.Context, _ function.DefinitionRequest, resp *function.DefinitionResponse) {
 	resp.Definition = function.Definition{
-		Summary:             "Parse an image reference",
-		MarkdownDescription: "Returns the parts of an image reference as an object: `remote`, `alias`, `tag`, `digest`, `fingerprint` and `version` (the software version in the tag or alias). Parts that are missing are null.",
+		Summary: "Parse an image reference",
+		MarkdownDescription: "Returns the parts of an image reference as an object: `remote`, `alias`, `tag`, `digest`, `fingerprint` and `version` " +
+			"(the software version in the tag or alias). Parts that are missing are null.\n\n" +
+			"Functions can't see `image_remotes`, so a single word before the first colon counts as a remote, as `nginx` does in `nginx:1.27`. " +
+			"`version` is right either way. To get the tag, write `docker.io/nginx:1.27`.",
 		Parameters: []function.Parameter{
 			function.StringParameter{Name: "image", MarkdownDescription: "Image reference: `web/1.27.3`, `images:debian/13`, `docker:nginx:1.27` or a fingerprint."},
 		},

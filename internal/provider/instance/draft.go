@@ -18,12 +18,12 @@ type draft struct{ workload.Draft }
 func (r *Resource) Written(ctx context.Context, config workload.Model) *workload.Draft {
 	d := newDraft(ctx, config.(*model))
 	r.CheckImageRemote(d)
-	return d
+	return r.Spell(d)
 }
 
 // Kept implements workload.Kind.
 func (r *Resource) Kept(ctx context.Context, state workload.Model) *workload.Draft {
-	return newDraft(ctx, state.(*model))
+	return r.Spell(newDraft(ctx, state.(*model)))
 }
 
 // newDraft reads and checks the arguments. It uses neither the server nor computed attributes, so the same configuration always gives the same

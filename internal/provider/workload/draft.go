@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/hashicorp/terraform-plugin-framework/path"
 	"github.com/hashicorp/terraform-plugin-framework/tfsdk"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -24,6 +23,8 @@ type Draft struct {
 	Renderer renderer.Renderer // nil if the App type isn't known or doesn't exist
 	Endpoint *app.Endpoint     // as configured; unlike Want.Endpoint, it is also set for VRRP
 	Mode     fleet.Mode        // configured deployment_mode; empty if not set
+
+	remotes map[string]plan.ImageRemote
 }
 
 // renderArguments are the arguments of homelabops_app and homelabops_instance that affect Incus instances.
@@ -76,16 +77,6 @@ func (d *Draft) Read(ctx context.Context, c *Common, taken map[string]string) {
 	a.Devices = d.Devices(c.Devices, a.Volumes, devices)
 	a.Health, w.Health = d.Health(ctx, c.Health)
 	w.Rollout = d.Rollout(ctx, c.Rollout)
-}
-
-// CheckImageRemote refuses unknown image remotes.
-func (r *Resource) CheckImageRemote(d *Draft) {
-	if !r.Connection.Known() || !d.Known("image") {
-		return
-	}
-	if why := r.Connection.UnknownRemote(d.Want.App.Image); why != "" {
-		d.Refuse(path.Root("image"), "Unknown image remote", "%s", why)
-	}
 }
 
 // Complete reports whether the draft is valid and all arguments that affect instances are known.
@@ -149,7 +140,7 @@ func (d *Draft) follow(state Model, before *Draft, seen inventory.App) {
 		App: seen, Generations: replica.Generations(state.Replicas()), Version: state.Shared().Version.ValueString(), Node: before.Want.Node,
 	}
 	if before.Complete() {
-		d.Want.Prior.Config = &before.Want.DesiredState
+		d.Want.Prior.Config = d.respelled(before.Want.DesiredState)
 	}
 }
 

@@ -56,7 +56,7 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 		return
 	}
 	written := config.Shared().Image
-	renamed := p.takeover.Pending && !written.IsUnknown() && !written.Equal(state.Shared().Image) && p.takeover.madeFrom(written.ValueString())
+	renamed := p.takeover.Pending && !written.IsUnknown() && !written.Equal(state.Shared().Image) && p.takeover.madeFrom(written.ValueString(), r.Connection)
 	if renamed {
 		config.Shared().Image = state.Shared().Image // the configuration uses another name for the imported image, which is not a change
 	}
@@ -170,7 +170,7 @@ func (p *Planning) version() types.String {
 	switch {
 	case !d.Known("version"), d.Want.App.Version == "" && !d.Known("image", "type"):
 		return types.StringUnknown()
-	case d.Want.VersionImplied && state.Version.IsNull() && state.Image.ValueString() == d.Want.App.Image:
+	case d.Want.VersionImplied && state.Version.IsNull() && d.Want.HasImage(state.Image.ValueString()):
 		return types.StringNull() // as an earlier release stored it
 	}
 	return outcome.Text(d.Want.App.Version)
@@ -209,7 +209,7 @@ func (p *Planning) pinned() string {
 			}
 		}
 	}
-	if state := p.State.Shared(); !p.New() && state.Image.ValueString() == p.Draft.Want.App.Image {
+	if state := p.State.Shared(); !p.New() && p.Draft.Want.HasImage(state.Image.ValueString()) {
 		return state.ImageFingerprint.ValueString()
 	}
 	return ""

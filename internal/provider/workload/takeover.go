@@ -8,7 +8,9 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
@@ -43,8 +45,11 @@ func (t Takeover) Remember(ctx context.Context, to outcome.PrivateSetter) diag.D
 }
 
 // madeFrom reports whether an image reference may refer to the instance's image. If the image was deleted, it accepts any reference.
-func (t Takeover) madeFrom(reference string) bool {
-	if len(t.Images) == 0 || slices.Contains(t.Images, reference) {
+func (t Takeover) madeFrom(reference string, c *connection.Connection) bool {
+	same := func(name string) bool {
+		return name == reference || c != nil && plan.SameImage(name, reference, c.Remotes)
+	}
+	if len(t.Images) == 0 || slices.ContainsFunc(t.Images, same) {
 		return true
 	}
 	parsed, err := version.ParseImage(reference)

@@ -27,7 +27,7 @@ func (f Finder) Check(ctx context.Context, req Request) (Image, []inventory.Prob
 	switch {
 	case s.image.Container:
 		all = s.checkInRegistry(ctx)
-	case s.ref.Remote == "":
+	case s.ref.Remote == "" && s.unknown == nil:
 		if all, err = s.checkOnServer(ctx); err != nil {
 			return Image{}, nil, err
 		}
@@ -58,7 +58,7 @@ func (s *search) checkOnServer(ctx context.Context) ([]inventory.Problem, error)
 	switch {
 	case errors.Is(err, incus.ErrNotFound):
 		return []inventory.Problem{{Missing: true, Err: fmt.Errorf("image %q does not exist on the server "+
-			"(images from Docker Hub need the prefix \"docker:\")", s.App.Image)}}, nil
+			"(an image from a registry needs a tag, such as \":latest\")", s.App.Image)}}, nil
 	case err != nil:
 		return nil, err
 	}

@@ -3,8 +3,10 @@ package image
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
 // Error says why an App can't get or use its image. No instance was changed.
@@ -30,6 +32,15 @@ func (s *search) explain(err error) *Error {
 	return e
 }
 
+// remoteHint explains a name such as "imges:debian", which is Docker's only because no remote has that prefix.
+func (s *search) remoteHint() string {
+	written, _ := version.ParseImage(s.App.Image)
+	if _, known := s.Remotes[written.Remote]; known || written.Remote == "" || strings.Contains(s.App.Image, "/") {
+		return ""
+	}
+	return fmt.Sprintf(" %q is not a remote, so it names an image on Docker Hub. For another server, correct it or add it to `image_remotes`.", written.Remote)
+}
+
 func (s *search) advice(err error) string {
 	server, remote := s.named.Server, s.ref.Remote
 	switch {
@@ -38,14 +49,14 @@ func (s *search) advice(err error) string {
 	case !s.image.Downloaded():
 		return ""
 	case errors.Is(err, incus.ErrNotFound):
-		return fmt.Sprintf("%s has no such image. Check the name and the tag in `image`.", server)
+		return fmt.Sprintf("%s has no such image. Check the name and the tag in `image`.", server) + s.remoteHint()
 	case errors.Is(err, incus.ErrImageAccess):
 		advice := fmt.Sprintf("%s denies access. Check the name in `image`. If the image is private or the pull limit is reached, "+
 			"set a valid `username` and `password` for %q in `image_remotes` of the provider.", server, remote)
 		if incus.LoginNeedsEncoding(s.named.Username, s.named.Password) {
 			advice += fmt.Sprintf(" This login has characters such as @ / : # %% !, which work only since Incus %s.", incus.Recommended)
 		}
-		return advice
+		return advice + s.remoteHint()
 	case errors.Is(err, incus.ErrImageServer):
 		return fmt.Sprintf("The Incus server can't connect to %s. Check the network, DNS and proxy settings of the Incus server. "+
 			"If %q is in `image_remotes`, check its address too.", server, remote)

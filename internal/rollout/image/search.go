@@ -2,13 +2,9 @@ package image
 
 import (
 	"context"
-	"fmt"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
@@ -41,12 +37,12 @@ func (f Finder) begin(ctx context.Context, req Request) (*search, error) {
 }
 
 func (f Finder) parse(req Request) (*search, error) {
-	ref, err := version.ParseImage(req.App.Image)
-	if err != nil {
+	if _, err := version.ParseImage(req.App.Image); err != nil {
 		return nil, &Error{Doing: "parse its image reference", Cause: err}
 	}
-	s := &search{Finder: f, Request: req, ref: ref, remote: f.Remotes[ref.Remote]}
-	s.named, s.unknown = source(ref, f.Remotes)
+	s := &search{Finder: f, Request: req}
+	s.ref, s.remote, s.unknown = plan.ResolveImage(req.App.Image, f.Remotes)
+	s.named = source(s.ref, s.remote)
 	s.image = Image{Version: req.App.Version, Container: s.named.Protocol == "oci", Source: s.named}
 	return s, nil
 }
@@ -68,14 +64,9 @@ func (s *search) repository() string {
 // dockerHub is the address of Docker Hub, where "nginx" is short for "library/nginx".
 const dockerHub = "https://docker.io"
 
-func source(ref version.Image, remotes map[string]plan.ImageRemote) (incus.ImageSource, error) {
+func source(ref version.Image, remote plan.ImageRemote) incus.ImageSource {
 	if ref.Remote == "" {
-		return incus.ImageSource{Alias: ref.Alias, Fingerprint: ref.Fingerprint}, nil
-	}
-	remote, ok := remotes[ref.Remote]
-	if !ok {
-		return incus.ImageSource{}, fmt.Errorf("unknown image remote %q (known: %s): add it to image_remotes in the provider configuration",
-			ref.Remote, inventory.Joined(slices.Collect(maps.Keys(remotes))))
+		return incus.ImageSource{Alias: ref.Alias, Fingerprint: ref.Fingerprint}
 	}
 	source := incus.ImageSource{
 		Server: remote.Server, Protocol: remote.Protocol, Username: remote.Username, Password: remote.Password, Fingerprint: ref.Fingerprint,
@@ -92,5 +83,5 @@ func source(ref version.Image, remotes map[string]plan.ImageRemote) (incus.Image
 			source.Alias = "library/" + source.Alias // Docker Hub keeps official images under "library/"
 		}
 	}
-	return source, nil
+	return source
 }

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
-	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
 func FuzzImageSource(f *testing.F) {
@@ -14,17 +13,11 @@ func FuzzImageSource(f *testing.F) {
 	}
 	remotes := map[string]plan.ImageRemote{"images": {Server: "https://images.example.net", Protocol: "simplestreams"}, "docker": {Server: "https://docker.io", Protocol: "oci"}}
 	f.Fuzz(func(t *testing.T, image string) {
-		ref, err := version.ParseImage(image)
+		ref, remote, err := plan.ResolveImage(image, remotes)
 		if err != nil {
 			return
 		}
-		got, err := source(ref, remotes)
-		switch {
-		case err != nil:
-			if _, known := remotes[ref.Remote]; known || ref.Remote == "" || !strings.Contains(err.Error(), "image_remotes") {
-				t.Errorf("unexpected error for image %q: %v", image, err)
-			}
-		case (got.Alias == "") == (got.Fingerprint == "") || (got.Server == "") != (ref.Remote == ""):
+		if got := source(ref, remote); (got.Alias == "") == (got.Fingerprint == "") || (got.Server == "") != (ref.Remote == "") {
 			t.Errorf("image %q has the invalid source %+v", image, got)
 		}
 	})

@@ -9,26 +9,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
-// Recognize replaces the hashes of format 0 in an App with the present hashes of the same configuration, so that the instances need no
-// update. Hashes stay if they match neither the desired nor the previous configuration.
-func Recognize(a inventory.App, rendered map[string]Rendered) {
-	for key, replica := range a.Replicas {
-		want, wanted := rendered[key]
-		if !wanted {
-			continue
-		}
-		for _, i := range replica.Instances() {
-			want.recognize(i)
-			if want.Previous != nil {
-				for _, other := range want.Previous.variants {
-					other.recognize(i)
-				}
-			}
-		}
-	}
-}
-
-func (r Rendered) recognize(i *inventory.Instance) {
+// recognizeFormat0 replaces the hashes of format 0 with the present hashes of the same configuration.
+func (r Rendered) recognizeFormat0(i *inventory.Instance) {
 	if r.kind == nil || !strings.HasPrefix(i.Tags.Spec, app.Format0Hash) && !strings.HasPrefix(i.Tags.InPlace, app.Format0Hash) {
 		return
 	}

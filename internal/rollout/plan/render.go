@@ -22,6 +22,8 @@ type Rendered struct {
 	identity map[string]string // see IdentityConfig
 	kind     renderer.Renderer
 	app      renderer.App // with the overrides of the replica
+
+	spellings []string // see DesiredState.Spellings
 }
 
 // Render renders all replicas. The hashes don't depend on an instance's name, node or generation.
@@ -54,7 +56,7 @@ func Render(r renderer.Renderer, s DesiredState) (map[string]Rendered, error) {
 		// The hash leaves out the version, which may be unknown until the image has been read.
 		all[replica.Key] = Rendered{
 			Replica: replica, Spec: spec, Cold: spec.ColdHash(s.App.Image, ""), InPlace: spec.InPlaceHash(),
-			identity: IdentityConfig(r, app.Identity{}), kind: r, app: a,
+			identity: IdentityConfig(r, app.Identity{}), kind: r, app: a, spellings: s.Spellings,
 		}
 	}
 	return all, nil

@@ -31,6 +31,8 @@ type DesiredState struct {
 	// VersionImplied is set if App.Version is a tag that only this App type understands, such as "pg17". Instances that earlier releases
 	// created from such an image have no version, and need no update for that.
 	VersionImplied bool
+	// Spellings are the other names of App.Image. An instance that was created under any of them has the right image.
+	Spellings []string
 	// Overrides are the per-replica overrides, keyed by ordinal or node name.
 	Overrides map[string]Override
 	// Arguments is an opaque encoding of the resource's arguments, without secrets. It is saved on an instance for `terraform import`.

@@ -1,0 +1,108 @@
+package plan
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/version"
+)
+
+// SameImage reports whether two names are spellings of the same image, such as "docker:nginx:1.28" and "docker.io/library/nginx:1.28".
+func SameImage(a, b string, remotes map[string]ImageRemote) bool {
+	return a == b || fullName(a, remotes) == fullName(b, remotes)
+}
+
+// fullName returns the name of a container image with its registry, and with either its tag or its digest. Other names stay as they are.
+func fullName(name string, remotes map[string]ImageRemote) string {
+	ref, repository := repositoryOf(name, remotes)
+	switch {
+	case repository == "":
+		return name
+	case ref.Digest != "":
+		return repository + "@" + ref.Digest
+	}
+	return repository + ":" + cmp.Or(ref.Tag, "latest")
+}
+
+// repositoryOf returns the registry and repository of a container image, such as "docker.io/library/nginx"; "" for other images.
+func repositoryOf(name string, remotes map[string]ImageRemote) (version.Image, string) {
+	ref, remote, err := ResolveImage(name, remotes)
+	if err != nil || remote.Protocol != "oci" || ref.Alias == "" || location(ref.Remote, remote) == "" {
+		return ref, ""
+	}
+	repository := location(ref.Remote, remote) + "/" + ref.Alias
+	if strings.HasPrefix(repository, version.DockerHub+"/") {
+		_, path := version.SplitRegistry(repository)
+		repository = version.DockerHub + "/" + path
+	}
+	return ref, repository
+}
+
+// Spellings returns the other names of a container image.
+func Spellings(name string, remotes map[string]ImageRemote) []string {
+	ref, repository := repositoryOf(name, remotes)
+	if repository == "" {
+		return nil
+	}
+	prefixes := []string{"", version.DockerHub + "/", "index.docker.io/", "registry-1.docker.io/"}
+	for _, key := range slices.Sorted(maps.Keys(remotes)) {
+		prefixes = append(prefixes, key+":")
+	}
+	suffixes := []string{"", ":" + cmp.Or(ref.Tag, "latest")}
+	if ref.Digest != "" {
+		suffixes = []string{"@" + ref.Digest, suffixes[1] + "@" + ref.Digest}
+	}
+	var all []string
+	full := fullName(name, remotes)
+	for path := repository; path != ""; _, path, _ = strings.Cut(path, "/") {
+		for _, prefix := range prefixes {
+			for _, suffix := range suffixes {
+				if other := prefix + path + suffix; other != name && fullName(other, remotes) == full {
+					all = append(all, other)
+				}
+			}
+		}
+	}
+	return all
+}
+
+// HasImage reports whether name is a spelling of the App's image.
+func (s DesiredState) HasImage(name string) bool {
+	return name == s.App.Image || slices.Contains(s.Spellings, name)
+}
+
+// Recognize replaces the hashes in an App that are of format 0, or for another spelling of the image, with the present hashes of the same
+// configuration, so that the instances need no update. Hashes stay if they match neither the desired nor the previous configuration.
+func Recognize(a inventory.App, rendered map[string]Rendered) {
+	for key, replica := range a.Replicas {
+		want, wanted := rendered[key]
+		if !wanted {
+			continue
+		}
+		known := []Rendered{want}
+		if want.Previous != nil {
+			known = append(known, want.Previous.variants[:]...)
+		}
+		for _, i := range replica.Instances() {
+			for _, r := range known {
+				r.recognizeFormat0(i)
+			}
+			for _, r := range known {
+				if !slices.ContainsFunc(known, func(r Rendered) bool { return r.Cold == i.Tags.Spec }) {
+					r.recognizeSpelling(i)
+				}
+			}
+		}
+	}
+}
+
+// recognizeSpelling gives an instance r's hash if the instance has r's configuration with another spelling of the image. The hash contains
+// the name as it was written.
+func (r Rendered) recognizeSpelling(i *inventory.Instance) {
+	if slices.ContainsFunc(r.spellings, func(name string) bool { return r.Spec.ColdHash(name, "") == i.Tags.Spec }) {
+		i.Tags.Spec = r.Cold
+	}
+}

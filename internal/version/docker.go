@@ -1,0 +1,83 @@
+package version
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+// DockerHub is the registry of names without a host.
+const DockerHub = "docker.io"
+
+// The grammar of names is that of Docker (github.com/distribution/reference).
+var (
+	hostPattern       = regexp.MustCompile(`^([A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?|\[[0-9A-Fa-f:]+\])(:[0-9]{1,5})?$`)
+	repositoryPattern = regexp.MustCompile(`^[a-z0-9]+(([._/]|__|-+)[a-z0-9]+)*$`)
+)
+
+// ParseDockerImage parses a name as Docker writes it, such as "nginx:1.28" or "localhost:5000/shop/web@sha256:…". The name must have a tag or
+// a digest. Alias is the name up to the tag, with the host if there is one.
+func ParseDockerImage(ref string) (Image, error) {
+	if err := checkReference(ref); err != nil {
+		return Image{}, err
+	}
+	var img Image
+	name, digest, pinned := strings.Cut(ref, "@")
+	if pinned {
+		if err := checkDigest(ref, digest); err != nil {
+			return Image{}, err
+		}
+		img.Digest = digest
+	}
+	if colon := strings.LastIndex(name, ":"); colon > strings.LastIndex(name, "/") {
+		if name, img.Tag = name[:colon], name[colon+1:]; !tagPattern.MatchString(img.Tag) {
+			return Image{}, notATag(ref, img.Tag)
+		}
+	}
+	if err := checkAlias(ref, name); err != nil {
+		return Image{}, err
+	}
+	host, repository := splitHost(name)
+	switch {
+	case host != "" && !hostPattern.MatchString(host):
+		return Image{}, fmt.Errorf("image %q: %q is not a registry: use a host name, optionally with a port", ref, host)
+	case !repositoryPattern.MatchString(repository):
+		return Image{}, fmt.Errorf("image %q: %q is not the name of a repository: use lower-case letters and digits, "+
+			"separated by dots, dashes, underscores or slashes", ref, repository)
+	case img.Tag == "" && img.Digest == "":
+		return Image{}, fmt.Errorf("image %q has no tag: add one, as in %q", ref, ref+":latest")
+	}
+	img.Alias = name
+	img.Version = img.VersionFor("")
+	return img, nil
+}
+
+// SplitRegistry returns the registry and the repository of a name without tag and digest. All spellings of a name give the same result:
+// "docker.io" and "library/nginx" for "nginx" and for "index.docker.io/nginx".
+func SplitRegistry(name string) (host, repository string) {
+	host, repository = splitHost(name)
+	if host = RegistryHost(host); host == DockerHub && !strings.Contains(repository, "/") {
+		repository = "library/" + repository
+	}
+	return host, repository
+}
+
+// RegistryHost returns the usual spelling of a registry's host.
+func RegistryHost(host string) string {
+	switch host = strings.TrimSuffix(strings.ToLower(host), ":443"); host {
+	case "", "index.docker.io", "registry-1.docker.io":
+		return DockerHub
+	}
+	return host
+}
+
+// BuiltInRegistry returns the host of a built-in remote for container images, or "" for any other remote.
+func BuiltInRegistry(remote string) string { return ociRemotes[remote] }
+
+func splitHost(name string) (host, repository string) {
+	first, rest, ok := strings.Cut(name, "/")
+	if ok && (first == "localhost" || strings.ContainsAny(first, ".:")) {
+		return first, rest
+	}
+	return "", name
+}
