@@ -13,19 +13,26 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
-// fault is a way in which API call n of a run fails.
+// fault is a way in which the nth matching API call of a run fails.
 type fault struct {
 	name   string
-	arm    func(s *incustest.Server, n int)
+	arm    func(s *incustest.Server, n int, calls incustest.Match)
 	killed bool // the process ends without saving state
 }
 
-var faults = []fault{
-	{"failed with an error", func(s *incustest.Server, n int) { s.FailNth(n, incustest.Any, 500, "scripted error") }, false},
-	{"lost before the server received it", func(s *incustest.Server, n int) { s.LoseNth(n, incustest.Any) }, false},
-	{"completed, but its response was lost", func(s *incustest.Server, n int) { s.FailAfterNth(n, incustest.Any) }, false},
-	{"process killed before the call", func(s *incustest.Server, n int) { s.Kill(n, incustest.Any, false) }, true},
-	{"process killed after the call", func(s *incustest.Server, n int) { s.Kill(n, incustest.Any, true) }, true},
+var (
+	failsWithError = fault{"failed with an error", func(s *incustest.Server, n int, m incustest.Match) { s.FailNth(n, m, 500, "scripted error") }, false}
+	losesRequest   = fault{"lost before the server received it", (*incustest.Server).LoseNth, false}
+	losesResponse  = fault{"completed, but its response was lost", (*incustest.Server).FailAfterNth, false}
+	killedBefore   = fault{"process killed before the call", func(s *incustest.Server, n int, m incustest.Match) { s.Kill(n, m, false) }, true}
+	killedAfter    = fault{"process killed after the call", func(s *incustest.Server, n int, m incustest.Match) { s.Kill(n, m, true) }, true}
+)
+
+// faultTable combines each of the matching API calls of a run with each fault.
+type faultTable struct {
+	calls       incustest.Match
+	faults      []fault
+	usualStride int // see stride
 }
 
 // scenario is a run that a test interrupts, followed by another apply. Afterwards the instances must match want.
@@ -34,7 +41,7 @@ type scenario struct {
 	prepare func(s *sim)
 	run     func(s *sim) (inventory.App, error)
 	again   func(s *sim, tracked bool) error // the next apply; tracked reports whether the App is in Terraform's state
-	want    string
+	want    string                           // if empty: one instance of 1.0.0; a database is checked by again
 }
 
 func upgradeTo(version string) func(s *sim) (inventory.App, error) {
@@ -132,16 +139,23 @@ func TestEveryCallMayFailWithDependentApps(t *testing.T) { everyCall(t, followed
 
 func everyCall(t *testing.T, scenarios []scenario, options ...incustest.Option) {
 	t.Helper()
+	faults := []fault{failsWithError, losesRequest, losesResponse, killedBefore, killedAfter}
+	faultTable{calls: incustest.Any, faults: faults, usualStride: 97}.run(t, scenarios, options...)
+}
+
+func (table faultTable) run(t *testing.T, scenarios []scenario, options ...incustest.Option) {
+	t.Helper()
 	t.Parallel()
+	faults := table.faults
 	for _, sc := range scenarios {
 		t.Run(sc.name, func(t *testing.T) {
 			t.Parallel()
 			tried, failed := 0, 0
-			first, apart := stride(t, 97)
+			first, apart := stride(t, table.usualStride)
 			for n := first; !t.Failed(); n += apart { // n counts all combinations of a call and a fault
 				reached := false
 				synctest.Test(t, func(t *testing.T) {
-					reached = runWithFault(t, sc, faults[n%len(faults)], 1+n/len(faults), &failed, options...)
+					reached = runWithFault(t, sc, table.calls, faults[n%len(faults)], 1+n/len(faults), &failed, options...)
 				})
 				if !reached {
 					break
@@ -160,14 +174,14 @@ func everyCall(t *testing.T, scenarios []scenario, options ...incustest.Option) 
 
 // runWithFault runs a scenario with a fault at API call n, and then the next apply. It returns false if the run makes fewer than
 // n calls.
-func runWithFault(t *testing.T, sc scenario, f fault, n int, failed *int, options ...incustest.Option) (reached bool) {
+func runWithFault(t *testing.T, sc scenario, calls incustest.Match, f fault, n int, failed *int, options ...incustest.Option) (reached bool) {
 	s := newSim(t, 2, options...)
 	sc.prepare(s)
-	before := s.server.Count(incustest.Any)
+	before := s.server.Count(calls)
 	prior := s.names() // the instances in state
-	f.arm(s.server, n)
+	f.arm(s.server, n, calls)
 	observed, err := sc.run(s)
-	reached = s.server.Count(incustest.Any)-before >= n
+	reached = s.server.Count(calls)-before >= n
 	if !reached {
 		return false
 	}
@@ -194,7 +208,7 @@ func runWithFault(t *testing.T, sc scenario, f fault, n int, failed *int, option
 	}
 	if sc.want != "" {
 		s.expect(where+", after the next apply", sc.want)
-	} else if got := s.has(); !strings.Contains(got, "active 1.0.0 Running") || strings.Contains(got, ";") {
+	} else if got := s.has(); s.desired.App.Type != s.database.Type().Name && (!strings.Contains(got, "active 1.0.0 Running") || strings.Contains(got, ";")) {
 		t.Errorf("%s, after the next apply: %s, want one instance of the old version", where, got)
 	}
 	s.checkData(where)

@@ -52,9 +52,16 @@ func check(t *testing.T, runs, torture int, property func(rt *rapid.T, count fun
 // TestNextApplyAlwaysConverges exposes Apps of all kinds to random changes, faults, kills, offline nodes, concurrent applies and
 // manual changes. After that, an apply without faults must reach the desired state.
 func TestNextApplyAlwaysConverges(t *testing.T) {
+	checkStories(t, 10, 600, kinds)
+}
+
+// TestNextApplyConvergesAfterMajorUpgrades is TestNextApplyAlwaysConverges only for databases.
+func TestNextApplyConvergesAfterMajorUpgrades(t *testing.T) { checkStories(t, 6, 100, databaseKinds) }
+
+func checkStories(t *testing.T, runs, torture int, kinds []string) {
 	var first sync.Once
-	check(t, 10, 600, func(rt *rapid.T, count func(string)) {
-		s := stories().Draw(rt, "story")
+	check(t, runs, torture, func(rt *rapid.T, count func(string)) {
+		s := stories(kinds).Draw(rt, "story")
 		var broken, told []string
 		refused := false
 		synctest.Test(t, func(t *testing.T) {
@@ -78,6 +85,10 @@ func TestNextApplyAlwaysConverges(t *testing.T) {
 
 // live runs all rounds of the story, and then checks an apply without faults.
 func (w *world) live() {
+	if isDatabase(w.story.Kind) {
+		w.round(-1, round{Desired: change{Version: oldMajor, Replicas: w.story.Replicas}})
+		w.database.check()
+	}
 	for n, r := range w.story.Rounds {
 		w.round(n, r)
 		if len(w.violations) > 0 {
@@ -85,7 +96,34 @@ func (w *world) live() {
 		}
 	}
 	w.endFaults()
-	w.converge()
+	if isDatabase(w.story.Kind) {
+		w.convergeDatabase()
+	} else {
+		w.converge()
+	}
+}
+
+// convergeDatabase is converge for a database. The engine may refuse the final version, for example a downgrade. But it must then accept
+// a version that can read the data, and after that the upgrade.
+func (w *world) convergeDatabase() {
+	final := w.story.Final.Version
+	if w.state != nil && !w.state.tainted {
+		if w.converge(); !w.refused {
+			w.database.check()
+			return
+		}
+	}
+	versions := []string{w.database.usableVersion()}
+	if final > versions[0] {
+		versions = append(versions, final)
+	}
+	for _, version := range versions {
+		w.story.Final.Version, w.refused = version, false
+		if w.converge(); w.refused {
+			w.violated("version %s is refused, although nothing else would work", version)
+		}
+		w.database.check()
+	}
 }
 
 func (w *world) round(n int, r round) {
@@ -283,6 +321,7 @@ func (w *world) checkUnusedVolumes(desired plan.Request, mounted map[string]bool
 			key := v.Config[app.KeyReplica]
 			configured := slices.ContainsFunc(desired.ReplicaList(), func(m app.Replica) bool { return m.Key == key })
 			kept := formsCluster(w.story.Kind) && w.removed && v.Config[app.KeyPhase] == string(app.Active)
+			kept = kept || w.database.isOldData(v)
 			if v.Config[app.KeyApp] == "web" && !mounted[pool+v.Location+v.Name] && !kept && (configured || formsCluster(w.story.Kind) && w.precious[key] == "" && !w.removed) {
 				w.violated("volume %s in pool %s on %s is unused: %v", v.Name, pool, v.Location, v.Config)
 			}

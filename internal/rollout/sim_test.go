@@ -44,7 +44,8 @@ type sim struct {
 	// mayStop reports whether an instance may stop although the endpoint still points to it. If it is nil, no instance may.
 	mayStop func(i incus.Instance) bool
 
-	quorum *quorum
+	quorum   *quorum
+	database *database
 }
 
 const listen = "10.99.1.1"
@@ -63,6 +64,7 @@ func newSim(t *testing.T, replicas int, options ...incustest.Option) *sim {
 	}
 	s.server.OnStart = func(i incus.Instance) error {
 		s.starts(i)
+		s.database.starts(i)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.started[i.Name] = time.Now()
@@ -79,8 +81,10 @@ func newSim(t *testing.T, replicas int, options ...incustest.Option) *sim {
 		return nil
 	}
 	s.quorum = &quorum{s: s, voters: map[string]bool{}}
+	s.database = &database{s: s, writers: map[int]string{}}
 	s.server.OnStop = func(i incus.Instance, _ incus.InstanceStatePut) error {
 		s.quorum.stops(i)
+		s.database.stops(i)
 		forward, ok := s.server.ForwardInForce(incustest.DefaultNetwork, listen)
 		if ok && len(forward.Ports) > 0 && forward.Ports[0].TargetAddress == s.server.Address(i.Name) && (s.mayStop == nil || !s.mayStop(i)) {
 			s.violated("%s was stopped while the endpoint pointed to it", i.Name)
@@ -88,7 +92,7 @@ func newSim(t *testing.T, replicas int, options ...incustest.Option) *sim {
 		s.stops(i)
 		return nil
 	}
-	types, err := renderer.NewRegistry(fakeType{}, reloadableType{}, s.quorum, proxyType{s})
+	types, err := renderer.NewRegistry(fakeType{}, reloadableType{}, s.quorum, s.database, proxyType{s})
 	must(t, err)
 	s.Engine = &rollout.Engine{Incus: s.server.Client(t), Types: types, Look: s, Clock: retry.SystemClock{}, Locks: &rollout.Locks{}}
 	s.desired = plan.Request{DesiredState: plan.DesiredState{
@@ -260,7 +264,7 @@ func (s *sim) checkData(what string) {
 	}
 }
 
-// checkVolumes checks that no volume is unused.
+// checkVolumes checks that no volume is unused, except for the data that a major upgrade keeps.
 func (s *sim) checkVolumes(what string) {
 	s.t.Helper()
 	mounted := map[string]bool{}
@@ -271,7 +275,7 @@ func (s *sim) checkVolumes(what string) {
 		}
 	}
 	for _, v := range s.server.Volumes() {
-		if !mounted[v.Name] {
+		if !mounted[v.Name] && !s.database.isOldData(v) {
 			s.t.Errorf("%s: no instance uses volume %s", what, v.Name)
 		}
 	}

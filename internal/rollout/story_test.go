@@ -20,6 +20,7 @@ type story struct {
 	Kind      string
 	Clustered bool // the server is an Incus cluster
 	PerNode   bool
+	Replicas  int // of a database; other kinds are scaled in each round
 	Leases    bool
 	Rounds    []round
 	Final     change
@@ -104,32 +105,50 @@ var callFaults = map[string]func(s *incustest.Server, n int, match incustest.Mat
 }
 
 var (
-	kinds = []string{"stateless", "reloadable", "volumes", "exclusive", "machine", "exclusive machine", "quorum", "switchover"}
-	nodes = []string{"m1", "m2", "m3"}
+	kinds         = []string{"stateless", "reloadable", "volumes", "exclusive", "machine", "exclusive machine", "quorum", "switchover"}
+	databaseKinds = []string{"database", "database cluster"}
+	nodes         = []string{"m1", "m2", "m3"}
 )
 
 // single reports whether Apps of a kind always have one replica.
 func single(kind string) bool {
-	return kind == "exclusive" || kind == "machine" || kind == "exclusive machine"
+	return kind == "exclusive" || kind == "machine" || kind == "exclusive machine" || kind == "database"
 }
 
+// isDatabase reports whether a kind has major upgrades.
+func isDatabase(kind string) bool { return slices.Contains(databaseKinds, kind) }
+
 // formsCluster reports whether the instances of a kind form a cluster with each other, as those of etcd do.
-func formsCluster(kind string) bool { return kind == "quorum" || kind == "switchover" }
+func formsCluster(kind string) bool {
+	return kind == "quorum" || kind == "switchover" || isDatabase(kind)
+}
 
 // servesDuringUpdate reports whether a kind has no downtime during an update.
 func servesDuringUpdate(kind string) bool {
 	return kind == "stateless" || kind == "reloadable"
 }
 
-func stories() *rapid.Generator[story] {
+func stories(kinds []string) *rapid.Generator[story] {
 	return rapid.Custom(func(t *rapid.T) story {
 		s := story{Kind: rapid.SampledFrom(kinds).Draw(t, "kind"), Leases: rapid.Bool().Draw(t, "leases")}
 		s.Clustered = s.Kind != "machine" && rapid.Bool().Draw(t, "clustered")
-		s.PerNode = s.Clustered && !single(s.Kind) && (s.Kind == "volumes" || rapid.Bool().Draw(t, "per node"))
+		s.PerNode = s.Clustered && !single(s.Kind) && !isDatabase(s.Kind) && (s.Kind == "volumes" || rapid.Bool().Draw(t, "per node"))
+		if s.Kind == "database cluster" { // a major upgrade is refused together with scaling
+			s.Replicas = rapid.IntRange(2, 3).Draw(t, "replicas")
+		}
 		s.Rounds = rapid.SliceOfN(s.rounds(), 1, 6).Draw(t, "rounds")
-		s.Final = s.changes([]string{"1.0.0", "1.1.0", "1.2.0"}, []string{"one", "two"}).Draw(t, "final")
+		good, _ := s.versions()
+		s.Final = s.changes(good, []string{"one", "two"}).Draw(t, "final")
 		return s
 	})
+}
+
+// versions returns the versions that work, and those that fail.
+func (s story) versions() (good, bad []string) {
+	if isDatabase(s.Kind) {
+		return []string{newMajor, oldMajor, oldMajorPatched, newMajorPatched}, []string{failsRehearsal, failsConversion, failsGate}
+	}
+	return []string{"1.0.0", "1.1.0", "1.2.0"}, []string{"2.0.0"}
 }
 
 // changes generates random desired states.
@@ -144,10 +163,13 @@ func (s story) changes(versions, configs []string) *rapid.Generator[change] {
 			Endpoint: rapid.Bool().Draw(t, "endpoint"),
 			Parallel: rapid.IntRange(0, 3).Draw(t, "parallel"),
 		}
+		if s.Replicas > 0 {
+			c.Replicas = s.Replicas
+		}
 		if s.PerNode {
 			c.Nodes = rapid.SliceOfNDistinct(rapid.SampledFrom(nodes), 1, 3, rapid.ID).Draw(t, "nodes")
 		}
-		if s.Clustered && !s.PerNode && !single(s.Kind) {
+		if s.Clustered && !s.PerNode && !single(s.Kind) && !isDatabase(s.Kind) { // a major upgrade can't move replicas
 			c.Group = rapid.SampledFrom([]string{"", "web"}).Draw(t, "group")
 		}
 		return c
@@ -157,11 +179,12 @@ func (s story) changes(versions, configs []string) *rapid.Generator[change] {
 // rounds generates random applies with their faults.
 func (s story) rounds() *rapid.Generator[round] {
 	return rapid.Custom(func(t *rapid.T) round {
-		any := s.changes([]string{"1.0.0", "1.1.0", "1.2.0", "2.0.0"}, []string{"one", "two", "bad"})
+		good, bad := s.versions()
+		any := s.changes(slices.Concat(good, bad), []string{"one", "two", "bad"})
 		r := round{
 			Desired:    any.Draw(t, "desired"),
 			CallFaults: rapid.SliceOfN(anyCallFault(), 0, 3).Draw(t, "call faults"),
-			Unhealthy:  rapid.SliceOfN(anyUnhealthySpan(), 0, 2).Draw(t, "unhealthy"),
+			Unhealthy:  rapid.SliceOfN(anyUnhealthySpan(good), 0, 2).Draw(t, "unhealthy"),
 			Destroy:    rapid.IntRange(0, 19).Draw(t, "destroy") == 19,
 		}
 		if !formsCluster(s.Kind) { // manual changes could destroy the quorum
@@ -196,11 +219,11 @@ func anyCallFault() *rapid.Generator[callFault] {
 	})
 }
 
-func anyUnhealthySpan() *rapid.Generator[unhealthySpan] {
+func anyUnhealthySpan(versions []string) *rapid.Generator[unhealthySpan] {
 	return rapid.Custom(func(t *rapid.T) unhealthySpan {
 		from := rapid.IntRange(0, 20).Draw(t, "from")
 		return unhealthySpan{
-			Replica: rapid.IntRange(0, 4).Draw(t, "replica"), Version: rapid.SampledFrom([]string{"", "1.0.0", "1.1.0", "1.2.0"}).Draw(t, "of"),
+			Replica: rapid.IntRange(0, 4).Draw(t, "replica"), Version: rapid.SampledFrom(append([]string{""}, versions...)).Draw(t, "of"),
 			From: time.Duration(from) * time.Second, To: time.Duration(from+rapid.IntRange(1, 60).Draw(t, "for")) * time.Second,
 		}
 	})

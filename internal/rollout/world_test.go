@@ -106,6 +106,9 @@ func newWorld(t *testing.T, s story) *world {
 		})
 	}
 	w.createForeign()
+	if isDatabase(s.Kind) {
+		w.asDatabase(max(s.Replicas, 1))
+	}
 	return w
 }
 
@@ -407,6 +410,9 @@ func (w *world) apply(ctx context.Context, c change) (rollout.Result, error) {
 func (w *world) applyAndSave(ctx context.Context, c change) (rollout.Result, error) {
 	if err := w.refresh(ctx); err != nil {
 		return rollout.Result{}, err
+	}
+	if isDatabase(w.story.Kind) && (w.state == nil || w.state.tainted) {
+		c.Version = w.database.usableVersion() // a new App doesn't convert the data that it finds
 	}
 	desired := w.desiredOf(c)
 	planned, err := w.plan(&desired)

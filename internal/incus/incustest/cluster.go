@@ -100,3 +100,11 @@ func (s *Server) getPool(r *http.Request) (reply, error) {
 	}
 	return nil, fail(http.StatusNotFound, "Storage pool not found")
 }
+
+// getPoolResources reports that each pool is empty and has 100 GiB.
+func (s *Server) getPoolResources(r *http.Request) (reply, error) {
+	if _, err := s.getPool(r); err != nil {
+		return nil, fail(http.StatusInternalServerError, "Storage pool not found")
+	}
+	return object(map[string]any{"space": map[string]uint64{"used": 0, "total": 100 << 30}}), nil
+}

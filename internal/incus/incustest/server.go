@@ -251,6 +251,7 @@ func (s *Server) routes() *http.ServeMux {
 		"POST /1.0/instances/{name}/rebuild":                  s.rebuildInstance,
 		"GET /1.0/storage-pools":                              s.listPools,
 		"GET /1.0/storage-pools/{name}":                       s.getPool,
+		"GET /1.0/storage-pools/{name}/resources":             s.getPoolResources,
 		"GET " + volumesPattern:                               s.listVolumes,
 		"POST " + volumesPattern:                              s.postVolume,
 		"GET " + volumePattern:                                s.getVolume,
