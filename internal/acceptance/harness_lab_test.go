@@ -18,6 +18,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider"
+	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
 )
 
 // TestMain sets the registry namespace of the provider. The test framework defaults to HashiCorp's namespace.
@@ -64,7 +65,11 @@ func (s *stage) run(steps ...resource.TestStep) {
 func factories() map[string]func() (tfprotov6.ProviderServer, error) {
 	return map[string]func() (tfprotov6.ProviderServer, error){
 		"homelabops": func() (tfprotov6.ProviderServer, error) {
-			return provider.NewServer(provider.Options{Version: "test"})
+			options := provider.Options{Version: "test"}
+			if os.Getenv("HOMELABOPS_LAB_ISOLATED") != "" { // by tools/incus7, where only the lab's registry can be reached
+				options.Registries = registry.Network()
+			}
+			return provider.NewServer(options)
 		},
 	}
 }

@@ -48,7 +48,7 @@ func imageRemotes(ctx context.Context, configured types.Map, readCertificate fun
 			continue
 		}
 		if !one.Server.IsUnknown() {
-			if err := checkImageServer(one.Server.ValueString()); err != nil {
+			if err := checkImageServer(one.Server.ValueString(), one.Protocol.IsUnknown() || one.Protocol.ValueString() == "oci"); err != nil {
 				diags.AddAttributeError(at.AtName("server"), "Invalid image remote", sentence.Of(err))
 				continue
 			}
@@ -61,8 +61,9 @@ func imageRemotes(ctx context.Context, configured types.Map, readCertificate fun
 		if err != nil {
 			diags.AddAttributeError(at.AtName("certificate"), "Invalid image remote", sentence.Of(err))
 		}
-		if certificate != "" && remote.Protocol != "incus" && !one.Protocol.IsUnknown() {
-			diags.AddAttributeError(at.AtName("certificate"), "Invalid image remote", fmt.Sprintf("certificate requires protocol = \"incus\", but protocol is %q. For other protocols, remove this argument and add the certificate to the trusted certificates of the Incus server's operating system.", remote.Protocol))
+		if certificate != "" && remote.Protocol == "simplestreams" && !one.Protocol.IsUnknown() {
+			diags.AddAttributeError(at.AtName("certificate"), "Invalid image remote", `certificate requires protocol = "incus" or "oci". `+
+				`For "simplestreams", remove this argument and add the certificate to the trusted certificates of the Incus server's operating system.`)
 		}
 		if argument.Written(one.Username) && remote.Protocol != "oci" && !one.Protocol.IsUnknown() {
 			diags.AddAttributeError(at.AtName("username"), "Invalid image remote", fmt.Sprintf("username and password require protocol = \"oci\", but protocol is %q. Set protocol, or remove username and password.", remote.Protocol))
@@ -73,15 +74,15 @@ func imageRemotes(ctx context.Context, configured types.Map, readCertificate fun
 	return all, diags
 }
 
-// checkImageServer returns an error if text is not the URL of an image server.
-func checkImageServer(text string) error {
+// checkImageServer returns an error if text is not the URL of an image server. Only a container registry may use plain HTTP.
+func checkImageServer(text string, registry bool) error {
 	if strings.Contains(text, "@") {
 		return errors.New("the URL contains credentials, which would appear in errors: move them to the arguments `username` and `password`")
 	}
 	switch u, err := url.Parse(text); {
 	case err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http":
 		return fmt.Errorf("%q is not a server URL. Use https:// and the host", text)
-	case u.Scheme == "http":
+	case u.Scheme == "http" && !registry:
 		return fmt.Errorf("%q is not encrypted. Use https://", text)
 	}
 	return nil

@@ -40,7 +40,7 @@ type Client struct {
 	configs  memo[configKey, *app.ImageConfig]
 	digests  memo[Name, string]
 	sessions memo[Name, *session] // by remote and repository
-	down     sync.Map             // the error for each Remote that didn't answer
+	outages  outages
 }
 
 type configKey struct {
@@ -50,7 +50,7 @@ type configKey struct {
 
 // New returns a client that sends all requests through transport, which is usually Network().
 func New(transport http.RoundTripper, userAgent string) *Client {
-	return &Client{transport: transport, userAgent: userAgent}
+	return &Client{transport: transport, userAgent: userAgent, outages: outages{errors: map[Remote][]error{}}}
 }
 
 // Config returns the configuration of an image. Callers share the result, and must not change it.
@@ -83,21 +83,21 @@ func (c *Client) Digest(ctx context.Context, name Name) (string, error) {
 	})
 }
 
-// ask logs in to a repository and calls read. If a registry doesn't answer, its other images fail without another wait.
+// ask logs in to a repository and calls read. If the registry is down, it fails without another wait.
 func (c *Client) ask(ctx context.Context, name Name, read func(context.Context, *session) error) error {
-	if known, ok := c.down.Load(name.Remote); ok {
-		return known.(error) //nolint:forcetypeassert // the map has only errors
+	if err := c.outages.of(name.Remote); err != nil {
+		return err
 	}
 	limited, stop := context.WithTimeout(ctx, timeLimit)
 	defer stop()
 	name.Reference = ""
 	s, err := c.sessions.get(limited, name, func() (*session, error) { return c.open(limited, name) })
-	reached := err == nil
-	if reached {
+	if err == nil {
 		err = read(limited, s)
 	}
 	switch {
 	case err == nil:
+		c.outages.note(name.Remote, nil)
 		return nil
 	case ctx.Err() != nil:
 		return ctx.Err()
@@ -106,8 +106,32 @@ func (c *Client) ask(ctx context.Context, name Name, read func(context.Context, 
 	default:
 		err = explain(err)
 	}
-	if !reached && errors.Is(err, ErrUnreachable) {
-		c.down.Store(name.Remote, err)
-	}
+	c.outages.note(name.Remote, err)
 	return err
+}
+
+// outages counts the reads in a row for which a registry was not reachable. One is not enough to give up: a mirror may be slow to fetch an image.
+type outages struct {
+	mu     sync.Mutex
+	errors map[Remote][]error
+}
+
+// of returns an error if the registry is taken to be down.
+func (o *outages) of(remote Remote) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if all := o.errors[remote]; len(all) > 1 {
+		return all[0]
+	}
+	return nil
+}
+
+func (o *outages) note(remote Remote, err error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if errors.Is(err, ErrUnreachable) {
+		o.errors[remote] = append(o.errors[remote], err)
+	} else {
+		delete(o.errors, remote)
+	}
 }

@@ -140,6 +140,8 @@ func (r *Registry) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 
 // RoundTrip implements http.RoundTripper.
 func (r *Registry) RoundTrip(request *http.Request) (*http.Response, error) {
+	request = request.Clone(request.Context())
+	request.Host = request.URL.Host // it is empty after a redirect
 	recorder := httptest.NewRecorder()
 	r.ServeHTTP(recorder, request)
 	if err := request.Context().Err(); err != nil {

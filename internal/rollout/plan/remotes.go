@@ -73,7 +73,7 @@ func location(key string, remote ImageRemote) string {
 
 // address returns the host of a remote, followed by its path if it has one. It returns "" if the server is not known yet.
 func address(remote ImageRemote) string {
-	host, path, _ := strings.Cut(strings.TrimPrefix(remote.Server, "https://"), "/")
+	host, path, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(remote.Server, "https://"), "http://"), "/")
 	if host == "" {
 		return ""
 	}

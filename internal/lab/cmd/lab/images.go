@@ -67,8 +67,13 @@ func images(ctx context.Context, dir string, names []string) error {
 
 // serveRegistry runs `lab registry`, which serves the official images in the cache. login is "USER:PASSWORD", or empty.
 func serveRegistry(address, login string) error {
-	offered := registry.Registry{Images: map[string]string{}}
+	offered := officialImages()
 	offered.Username, offered.Password, _ = strings.Cut(login, ":")
+	return http.ListenAndServe(address, offered)
+}
+
+func officialImages() registry.Registry {
+	offered := registry.Registry{Images: map[string]string{}}
 	for _, recipe := range image.Officials() {
 		official, directory := recipe.Official, image.Builder{}.Directory(recipe)
 		offered.Images[official.Repository+":"+official.Tag] = directory
@@ -76,5 +81,5 @@ func serveRegistry(address, login string) error {
 			offered.Images[official.Repository+":"+tag] = filepath.Join(directory, tag)
 		}
 	}
-	return http.ListenAndServe(address, offered)
+	return offered
 }

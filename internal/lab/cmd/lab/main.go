@@ -20,6 +20,7 @@ const usage = `usage: lab up        start the server, or restart it after a cras
        lab image     list images; "lab image NAME ..." imports images, "lab image build" builds most, or those that match $HOMELABOPS_IMAGES
        lab image official  build all container images, including those that take minutes
        lab registry ADDRESS [USER:PASSWORD]  serve test images as a container registry, under their official names
+       lab public-registry ADDRESS FILE      the same with TLS; writes the certificate to FILE
        lab cluster ...  manage the cluster; "lab cluster" lists its commands
 
 The state directory is ` + "$" + lab.EnvState + `. Defaults to /var/tmp/homelabops-lab.
@@ -61,6 +62,8 @@ func run(ctx context.Context, arguments []string) error {
 		return environment(dir)
 	case "image":
 		return images(ctx, dir, flags.Args())
+	case "public-registry":
+		return officialImages().ServePublic(flags.Arg(0), flags.Arg(1))
 	case "registry":
 		return serveRegistry(flags.Arg(0), flags.Arg(1))
 	default:
