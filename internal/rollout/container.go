@@ -25,7 +25,7 @@ func (r *run) prepareContainer(spec renderer.Spec, config map[string]string, dev
 	maps.Copy(config, settings)
 	if r.lowLevel {
 		fromProfiles := ""
-		for _, profile := range r.profiles { // later profiles override earlier ones
+		for _, profile := range r.site.Profiles { // later profiles override earlier ones
 			fromProfiles = cmp.Or(profile.Config[renderer.SignalKey], fromProfiles)
 		}
 		chosen := r.want.App.Container.StopSignal != ""
@@ -99,7 +99,7 @@ func (r *run) readLowLevel(ctx context.Context) error {
 // findNICsWithoutIPv6 finds the network devices, in the App and its profiles, that connect to a bridge without IPv6.
 func (r *run) findNICsWithoutIPv6(ctx context.Context) error {
 	nics := map[string]map[string]string{}
-	for _, profile := range r.profiles { // later profiles override earlier ones
+	for _, profile := range r.site.Profiles { // later profiles override earlier ones
 		maps.Copy(nics, profile.Devices)
 	}
 	for _, want := range r.plan.Rendered {

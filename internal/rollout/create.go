@@ -70,9 +70,9 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 	post := r.post(rep)
 	fills := r.image.Container && rep.volumes.Unused()
 	// Create and start the instance in one request if nothing has to be done in between.
-	post.Start = r.server.startsOnCreate && len(files) == 0 && !issues && !fills && rep.node != "" && r.plan.Strategy != plan.Recreate
+	post.Start = r.site.StartsOnCreate && len(files) == 0 && !issues && !fills && rep.node != "" && r.plan.Strategy != plan.Recreate
 	node := ""
-	if r.server.Mode == fleet.Cluster {
+	if r.site.Mode == fleet.Cluster {
 		node = rep.node
 	}
 	var err error
@@ -142,7 +142,7 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 		was = rep.Current.Config
 		r.copyUserKeys(rep, rep.Current.Config, config)
 	}
-	config = inventory.Patched(config, r.boot.Keys(spec, was))
+	config = inventory.Patched(config, r.site.Boot.Keys(spec, was))
 	maps.Copy(config, spec.Config)
 	maps.Copy(config, spec.InPlace.Config)
 	maps.Copy(config, plan.IdentityConfig(r.kind, r.identity(rep)))
@@ -151,7 +151,7 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 		Image: r.image.Fingerprint, Version: r.image.Version, Spec: rep.want.Cold, InPlace: rep.want.InPlace, Phase: app.Candidate, Term: r.term,
 	}
 	maps.Copy(config, tags.Config())
-	maps.Copy(config, rep.phaseConfig(app.Candidate, r.boot))
+	maps.Copy(config, rep.phaseConfig(app.Candidate, r.site.Boot))
 	config[app.KeyRun] = r.id
 	maps.Copy(config, r.image.Tags())
 	if rep.volumes.Found != "" {

@@ -16,6 +16,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/site"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
@@ -115,7 +116,11 @@ func (e *Engine) apply(ctx context.Context, want plan.Request) (Result, error) {
 	if err := checkStale(want, result.Plan); err != nil {
 		return result, err
 	}
-	r := e.newRun(want, kind, result.Plan, seen)
+	at, err := site.Read(ctx, e.Incus, want, result.Plan, seen)
+	if err != nil {
+		return result, unchanged(nil, name, "check the server", err)
+	}
+	r := e.newRun(want, kind, result.Plan, seen, at)
 	defer r.announcer.Close()
 	if err := r.preflight(ctx); err != nil {
 		return result, err
@@ -204,12 +209,13 @@ func (e *Engine) newUpstreams() *traffic.Upstreams {
 	}
 }
 
-// newVolumes returns the volume store of an App. If the client isn't allowed to list all storage pools, the store searches only the pools
-// that the App's instances and the project's profiles use.
+// newVolumes returns the volume store of an App whose configuration is not needed.
 func (e *Engine) newVolumes(a inventory.App, warn func(title, format string, args ...any)) *volume.Store {
-	return &volume.Store{
-		Incus: e.Incus, Clock: e.Clock, Log: e.log, Warn: warn, App: a.Name, Project: e.reader().Project(), Run: e.runID(), Cluster: len(a.Nodes) > 0, KnownPools: a.MountedPools(),
-	}
+	return volume.StoreOf(e.volumeEnv(e.runID(), warn), e.reader().Project(), a)
+}
+
+func (e *Engine) volumeEnv(run string, warn func(title, format string, args ...any)) volume.Env {
+	return volume.Env{Incus: e.Incus, Clock: e.Clock, Log: e.log, Warn: warn, Run: run}
 }
 
 func (e *Engine) runID() string {

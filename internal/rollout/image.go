@@ -7,6 +7,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
 )
 
 func (e *Engine) images(architectures []string) image.Finder {
@@ -19,7 +20,7 @@ func imageRequest(r *run) image.Request {
 
 // getImage gets the image for new instances, and runs the checks that depend on it.
 func getImage(ctx context.Context, r *run) error {
-	found, warnings, err := r.images(r.server.architectures).Get(ctx, imageRequest(r))
+	found, warnings, err := r.images(r.site.Architectures).Get(ctx, imageRequest(r))
 	if failed := (*image.Error)(nil); errors.As(err, &failed) {
 		f := r.unchanged(ErrImage, failed.Doing, failed.Cause)
 		if f.Advice = failed.Advice; failed.Refused {
@@ -31,10 +32,7 @@ func getImage(ctx context.Context, r *run) error {
 	for _, w := range warnings {
 		r.warn(w.Title, "%s", w.Text)
 	}
-	problems, err := r.newInstanceProblems(ctx, found)
-	if err != nil {
-		return r.unchanged(nil, "check the server", err)
-	}
+	problems := preflight.CheckInstances(ctx, changeOf(r), found)
 	if n := slices.IndexFunc(problems, func(p inventory.Problem) bool { return p.Notice == "" }); n >= 0 {
 		return r.unchanged(inventory.ErrRefused, "start the rollout", problems[n].Err)
 	}

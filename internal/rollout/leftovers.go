@@ -48,7 +48,7 @@ func (r *run) removeLeftovers(ctx context.Context) error {
 				return r.stopped("delete an instance that an earlier apply left behind", "", err)
 			}
 		}
-		rep.volumes = r.volumesOf(rep.Task, rep.node)
+		rep.volumes = r.volumes.OfTask(r.seen, rep.Task, rep.node)
 		if !r.plan.StableNames || !rep.creates() {
 			continue
 		}
@@ -118,7 +118,7 @@ func (r *run) leaveUndeletable(ctx context.Context, rep *replica, i *inventory.I
 		if !r.plan.StableNames {
 			rep.Instance = app.InstanceName(r.want.App.Name, r.want.Replicas.Single(), rep.Replica.Key, rep.Generation)
 		}
-		rep.next.Name = r.initialName(rep.Task)
+		rep.next.Name = r.plan.InitialName(rep.Task)
 	}
 	rep.planned = rep.Task
 	name, err := r.disable(ctx, rep, i.Name)
@@ -171,7 +171,7 @@ func (r *run) finishMove(ctx context.Context, rep *replica) error {
 	}
 	staying := rep.Task
 	staying.Action = plan.Leave
-	volumes := r.volumesOf(staying, rep.Current.Node)
+	volumes := r.volumes.OfTask(r.seen, staying, rep.Current.Node)
 	for _, i := range rep.Discard {
 		if i.Tags.Phase != app.Active {
 			continue

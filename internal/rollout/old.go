@@ -97,7 +97,7 @@ func (r *run) suspendOld(ctx context.Context, rep *replica) error {
 	ctx, stop := retry.Detached(ctx, retry.SwitchLimit)
 	defer stop()
 	volumes := instance.Volumes{Untouched: rep.volumes.Untouched(rep.Current), Detach: rep.travellingVolumes()}
-	if err := r.instances.Suspend(ctx, rep.Current.Name, r.server.protectsStart, volumes); err != nil {
+	if err := r.instances.Suspend(ctx, rep.Current.Name, r.site.ProtectsStart, volumes); err != nil {
 		return err
 	}
 	rep.deadline = r.Clock.Now().Add(r.want.Rollout.HealthyDeadline)

@@ -45,7 +45,7 @@ func (r *run) promote(ctx context.Context, rep *replica) error {
 		return err
 	}
 	rep.stage = promoted // set first, because Tag can take effect even if it returns an error
-	if err := r.instances.Tag(ctx, rep.next.Name, rep.want.Spec.InPlace.Description, rep.phaseConfig(app.Active, r.boot)); err != nil {
+	if err := r.instances.Tag(ctx, rep.next.Name, rep.want.Spec.InPlace.Description, rep.phaseConfig(app.Active, r.site.Boot)); err != nil {
 		return err
 	}
 	r.announcer.ByTags(rep.next.Name) // undo any Exclude of the old instance, which may have had the same name

@@ -1,12 +1,10 @@
 package rollout
 
 import (
-	"cmp"
 	"context"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
@@ -56,18 +54,8 @@ type replica struct {
 }
 
 func (r *run) newReplica(t plan.Task) *replica {
-	rep := &replica{Task: t, planned: t, want: r.plan.Rendered[t.Replica.Key], todo: t.Steps}
-	switch {
-	case r.server.Mode != fleet.Cluster:
-		rep.node = r.server.node
-	case t.Candidate != nil:
-		rep.node = t.Candidate.Node
-	case t.Current != nil && !rep.creates():
-		rep.node = t.Current.Node
-	default:
-		rep.node = t.Replica.Node
-	}
-	rep.next = health.Subject{Name: r.initialName(t), App: r.want.AppOf(t.Replica.Key)}
+	rep := &replica{Task: t, planned: t, want: r.plan.Rendered[t.Replica.Key], todo: t.Steps, node: r.site.NodeOf(t)}
+	rep.next = health.Subject{Name: r.plan.InitialName(t), App: r.want.AppOf(t.Replica.Key)}
 	if rep.creates() {
 		rep.next.Run = r.id
 	}
@@ -85,53 +73,6 @@ func (r *run) replicaOfNew(instance string) *replica {
 }
 
 func (rep *replica) creates() bool { return rep.Action == plan.Create || rep.Action == plan.Replace }
-
-// initialName returns the name of a replica's instance before this run renames it. For example, the replacement for an instance with the
-// stable name "db" is created as "db-g1", and becomes "db" only after the old instance has stopped.
-func (r *run) initialName(t plan.Task) string {
-	switch {
-	case !r.plan.StableNames:
-		return t.Instance
-	case t.Candidate != nil:
-		return t.Candidate.Name
-	case t.Action == plan.Replace:
-		return app.WithGeneration(t.Instance, t.Generation)
-	case t.Action == plan.Create || t.Current == nil:
-		return t.Instance
-	}
-	return t.Current.Name
-}
-
-// newNames returns the names that a task gives to new or renamed instances.
-func (r *run) newNames(t plan.Task) []string {
-	if t.Action != plan.Create && t.Action != plan.Replace {
-		return nil
-	}
-	var names []string
-	if t.Candidate == nil {
-		names = append(names, r.initialName(t))
-	}
-	if r.plan.StableNames && t.Current != nil {
-		names = append(names, t.Instance)
-		if aside := app.WithGeneration(t.Instance, t.Current.Tags.Generation); aside != t.Current.Name {
-			names = append(names, aside)
-		}
-	}
-	return names
-}
-
-func (r *run) volumesOf(t plan.Task, node string) *volume.Set {
-	replaces := t.Action == plan.Replace
-	current := t.Current
-	if seen := r.seen.Replicas[t.Replica.Key]; seen != nil {
-		current = cmp.Or(seen.Active, current) // the instance in the plan may lack details
-	}
-	return r.volumes.Of(volume.Replica{
-		Key: t.Replica.Key, Node: node, Generation: t.Generation, Current: current, Candidate: t.Candidate,
-		Joins: t.Action == plan.Create && !r.forming || replaces && r.plan.Class.Rolls(),
-		Stays: !replaces && t.Action != plan.Create,
-	})
-}
 
 func (r *run) identity(rep *replica) app.Identity {
 	return app.Identity{App: r.want.App.Name, Replica: rep.Replica.Key, Node: rep.node, Instance: rep.Instance, Generation: rep.Generation}

@@ -58,7 +58,7 @@ func (r *run) undo(ctx context.Context, rep *replica) error {
 // demote tags the new instance as a candidate again. If the rollback is interrupted before deleting it, the next apply won't mistake it for
 // the active instance.
 func (r *run) demote(ctx context.Context, rep *replica) error {
-	tags := rep.phaseConfig(app.Candidate, r.boot)
+	tags := rep.phaseConfig(app.Candidate, r.site.Boot)
 	tags[app.KeyDemoted] = "true"
 	err := r.instances.Tag(ctx, rep.next.Name, rep.want.Spec.InPlace.Description, tags)
 	if err != nil && !errors.Is(err, incus.ErrNotFound) {

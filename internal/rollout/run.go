@@ -10,17 +10,14 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/boot"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/project"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/site"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
@@ -37,10 +34,8 @@ type run struct {
 	kind     renderer.Renderer // the App type
 	plan     plan.Plan
 	seen     inventory.App // the App as it was before this apply; updated if the run starts stopped instances or plans again
-	server   server
+	site     site.Site
 	image    image.Image
-	profiles []incus.Profile
-	boot     boot.Defaults
 	lowLevel bool // the project allows low-level settings; only read if the image is a container image
 	// nicsWithoutIPv6 are the network devices that connect to a bridge without IPv6; only read for container images.
 	nicsWithoutIPv6 map[string]map[string]string
@@ -63,30 +58,16 @@ type run struct {
 	downtime map[string]time.Duration // by replica key
 }
 
-// server describes the Incus server or cluster.
-type server struct {
-	fleet.Fleet
-	info           *incus.Server
-	node           string // name of a standalone server; empty for a cluster
-	startsOnCreate bool   // the server can create and start an instance in one request
-	version        string // Incus version
-	architectures  []string
-	rules          project.Rules // only read if the run creates instances
-
-	protectsStart bool // the server supports security.protection.start
-}
-
-func (e *Engine) newRun(want plan.Request, kind renderer.Renderer, p plan.Plan, seen inventory.App) *run {
-	r := &run{Engine: e, id: e.runID(), want: want, kind: kind, plan: p, seen: seen, instances: e.newInstances()}
+func (e *Engine) newRun(want plan.Request, kind renderer.Renderer, p plan.Plan, seen inventory.App, at site.Site) *run {
+	r := &run{Engine: e, id: e.runID(), want: want, kind: kind, plan: p, seen: seen, site: at, instances: e.newInstances()}
 	_, clustered := kind.(renderer.Clustered)
 	r.forming = clustered && plan.Forming(seen)
-	r.volumes = e.newVolumes(seen, r.warn)
-	r.volumes.Run, r.volumes.Volumes, r.volumes.FixedName, r.volumes.PerGeneration = r.id, want.App.Volumes, want.FixedName, clustered
+	r.volumes = volume.NewStore(e.volumeEnv(r.id, r.warn), at, kind, want, p, seen)
 	listen := ""
 	if want.Endpoint != nil {
 		listen = want.Endpoint.ListenAddress
 	}
-	r.endpoint = &traffic.Endpoint{Incus: e.Incus, Reader: e.reader(), Log: e.log, Want: want.Endpoint, Before: seen, Outdated: r.outdated}
+	r.endpoint = &traffic.Endpoint{Incus: e.Incus, Reader: e.reader(), Log: e.log, Want: want.Endpoint, Network: at.Network, Before: seen, Outdated: r.outdated}
 	if want.Prior.Config != nil {
 		r.endpoint.Previous = want.Prior.Config.Endpoint
 	}
@@ -128,45 +109,6 @@ func (r *run) run(ctx context.Context) error {
 		}
 	}
 	r.arrangeBoot(ctx, r.seen, r.warn)
-	return nil
-}
-
-// prepare chooses nodes, gets the image and repairs the endpoint. It changes no instance.
-func (r *run) prepare(ctx context.Context) error {
-	for _, t := range r.plan.Tasks {
-		r.replicas = append(r.replicas, r.newReplica(t))
-	}
-	for _, w := range r.plan.Warnings() {
-		r.warn(w.Title, "%s", w.Text)
-	}
-	if err := r.volumes.FinishExchanges(ctx, r.seen); err != nil {
-		return r.stopped("finish the rollback of an earlier apply", "", err)
-	}
-	if r.forming {
-		if err := r.volumes.Adopt(ctx); err != nil {
-			return r.unchanged(nil, "start the rollout", err)
-		}
-	}
-	if err := r.place(ctx); err != nil {
-		return r.unchanged(inventory.ErrRefused, "choose nodes for its replicas", err)
-	}
-	if err := r.lockExisting(ctx); err != nil {
-		return err
-	}
-	if err := r.checkHostPaths(ctx); err != nil {
-		return err
-	}
-	r.continuePromoted()
-	if err := r.repairEndpoint(ctx); err != nil {
-		return r.stopped("switch the endpoint to a running instance", "", err)
-	}
-	// If the fingerprint is unknown, look up the image even if no instance needs it. Otherwise the state would keep a stale fingerprint.
-	if r.plan.Has(plan.Create, plan.Replace) || r.want.Expected.Fingerprint == "" {
-		if err := getImage(ctx, r); err != nil {
-			return err
-		}
-	}
-	r.begun = true
 	return nil
 }
 

@@ -148,7 +148,7 @@ func (r *run) tryConfigure(ctx context.Context, rep *replica, want plan.Rendered
 	if _, set := rep.want.Spec.InPlace.Config[renderer.RestartKey]; set {
 		delete(put.Config, renderer.RestartKey) // a rollback returns to the default
 	}
-	put.Config = inventory.Patched(put.Config, r.boot.Keys(spec, put.Config))
+	put.Config = inventory.Patched(put.Config, r.site.Boot.Keys(spec, put.Config))
 	maps.Copy(put.Config, spec.Config)
 	if given, set := spec.Config[renderer.SignalKey]; set {
 		put.Config[renderer.SignalKey] = renderer.WithConfiguredLXC(raw.Config[renderer.SignalKey], given)

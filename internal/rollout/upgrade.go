@@ -98,7 +98,7 @@ func (r *run) stopStandbys(ctx context.Context, rep *replica) error {
 				if err := r.instances.Stop(ctx, other.Current.Name, r.want.App.VM); err != nil {
 					return err
 				}
-				return r.instances.Suspend(ctx, other.Current.Name, r.server.protectsStart, instance.Volumes{})
+				return r.instances.Suspend(ctx, other.Current.Name, r.site.ProtectsStart, instance.Volumes{})
 			})
 		}
 	}
@@ -140,7 +140,7 @@ func (r *run) suspendCluster(ctx context.Context, rep *replica) error {
 			return fmt.Errorf("standby %s was started outside this apply, so it may have data that the upgraded instance lacks", raw.Name)
 		}
 	}
-	return r.instances.Suspend(ctx, rep.Current.Name, r.server.protectsStart, instance.Volumes{})
+	return r.instances.Suspend(ctx, rep.Current.Name, r.site.ProtectsStart, instance.Volumes{})
 }
 
 // checkStillWriter returns an error if rep is no longer the writer or can no longer be upgraded. Either can change during a long rehearsal.

@@ -13,6 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/mount"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
@@ -47,7 +48,7 @@ func (r *run) prepareUpgrade(ctx context.Context, rep *replica) error {
 	h := &rep.helper
 	h.name = r.want.App.Name + "-upgrade"
 	node := ""
-	if r.server.Mode == fleet.Cluster {
+	if r.site.Mode == fleet.Cluster {
 		node = rep.node
 	}
 	if h.creation, err = r.instances.Create(ctx, node, r.helperPost(rep), r.Clock.Now().Add(r.want.Rollout.HealthyDeadline)); err != nil {
@@ -91,7 +92,7 @@ func (r *run) helperPost(rep *replica) incus.InstancesPost {
 		maps.Copy(post.Config, renderer.Container{Command: []string{"/bin/sleep", "365d"}, WorkingDir: "/"}.Config())
 	}
 	all := map[string]map[string]string{}
-	for _, profile := range r.profiles {
+	for _, profile := range r.site.Profiles {
 		maps.Copy(all, profile.Devices)
 	}
 	maps.Copy(all, post.Devices)
@@ -180,6 +181,6 @@ func (r *run) startOnClones(ctx context.Context, rep *replica) error {
 		return fmt.Errorf("could not start %s: %w", name, err)
 	}
 	// If the mounts can't be read, a hidden volume still fails the upgrade, but with a less helpful error.
-	hidden, _ := r.findHidden(ctx, &inventory.Instance{Name: name, Config: raw.Config, Devices: put.Devices, OwnDevices: put.Devices}, nil)
-	return joinHidden(hidden)
+	hidden, _ := mount.FindWithRetries(ctx, r.Incus, r.Clock, &inventory.Instance{Name: name, Config: raw.Config, Devices: put.Devices, OwnDevices: put.Devices}, nil)
+	return mount.Join(hidden)
 }

@@ -9,40 +9,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
-
-// connectsByName reports whether the run creates instances that connect to upstreams by name.
-func (r *run) connectsByName() bool {
-	return len(r.want.App.Upstreams) > 0 && !r.kind.Type().TracksReplicas() && r.plan.Has(plan.Create, plan.Replace)
-}
-
-// upstreamNotices returns the plan's warnings about the App's upstreams, and about the Apps that use it.
-func (r *run) upstreamNotices(ctx context.Context) (all []inventory.Problem, err error) {
-	if r.plan.Downtime != "" {
-		all, err = r.announcer.Upstreams.DowntimeNotices(ctx, r.want.App.Name)
-	}
-	if err != nil || !r.connectsByName() {
-		return all, err
-	}
-	names, err := r.announcer.Upstreams.NameNotices(ctx, r.Incus, r.want.App, r.endpoint.Network)
-	all = append(all, names...)
-	if err != nil || !r.plan.Has(plan.Replace) || r.want.Prior.Config != nil && r.want.Prior.Config.App.Image == r.want.App.Image {
-		return all, err
-	}
-	stores, err := r.announcer.Upstreams.WithData(ctx, r.want.App)
-	if len(stores) > 0 {
-		all = append(all, inventory.Problem{Notice: "Upstream data is not rolled back", Err: fmt.Errorf("a rollback of this update does not restore the %s. "+
-			"If the new version migrates that data and then fails, the old version may no longer work. Back up the data before you apply", dataOf(stores))})
-	}
-	return all, err
-}
 
 // noteUpstreamData adds to the error of an update that was rolled back that the new instances may have changed the data of upstreams.
 func noteUpstreamData(ctx context.Context, r *run, err error) error {
 	ran := slices.ContainsFunc(r.replicas, func(rep *replica) bool { return rep.Action == plan.Replace && rep.next.Started })
 	var failure *Failure
-	if !ran || !r.connectsByName() || !errors.As(err, &failure) || !errors.Is(err, ErrRolledBack) && !errors.Is(err, ErrRollbackFailed) {
+	byName := preflight.ConnectsByName(r.kind, r.want.App, r.plan)
+	if !ran || !byName || !errors.As(err, &failure) || !errors.Is(err, ErrRolledBack) && !errors.Is(err, ErrRollbackFailed) {
 		return err
 	}
 	ctx, stop := retry.Detached(ctx, retry.CheckLimit)
@@ -52,22 +28,15 @@ func noteUpstreamData(ctx context.Context, r *run, err error) error {
 		stores = r.want.App.Named()
 	}
 	if len(stores) > 0 {
-		failure.Now = append(failure.Now, "The "+dataOf(stores)+" was not rolled back. If the new version has migrated it, restore it from a backup.")
+		failure.Now = append(failure.Now, "The "+preflight.DataOf(stores)+" was not rolled back. If the new version has migrated it, restore it from a backup.")
 	}
 	return err
-}
-
-func dataOf(upstreams []string) string {
-	if len(upstreams) == 1 {
-		return "data of upstream App " + upstreams[0]
-	}
-	return "data of upstream Apps " + inventory.Joined(upstreams)
 }
 
 // waitForUpstreams waits until the upstreams are healthy, because new instances would fail without them. Proxies don't wait: a single
 // broken backend must not block their updates.
 func (r *run) waitForUpstreams(ctx context.Context) error {
-	if !r.connectsByName() {
+	if !preflight.ConnectsByName(r.kind, r.want.App, r.plan) {
 		return nil
 	}
 	limit := r.want.Rollout.HealthyDeadline

@@ -41,6 +41,9 @@ type Task struct {
 	Reasons    []string
 }
 
+// Creates reports whether the replica gets a new instance.
+func (t Task) Creates() bool { return t.Action == Create || t.Action == Replace }
+
 // Restores reports whether the task undoes an interrupted recreate update by restoring the volume snapshots and starting the old instance.
 func (t Task) Restores() bool {
 	return t.Action == Start && t.Current != nil && t.Current.Suspended && t.Current.Tags.Upgrade == ""

@@ -60,7 +60,7 @@ func TestLabAttachedVolumeIsExchangedForItsSnapshot(t *testing.T) {
 	if !inherited || expires() {
 		t.Errorf("the snapshot had an expiry date: %t; it has one now: %t", inherited, expires())
 	}
-	store := &Store{Incus: server, Clock: retry.SystemClock{}, App: "web", Project: project, Run: "RUN"}
+	store := &Store{Env: Env{Incus: server, Clock: retry.SystemClock{}, Run: "RUN"}, App: "web", Project: project}
 	store.Log, store.Warn = func(context.Context, string, map[string]any) {}, func(_, format string, args ...any) { t.Logf(format, args...) }
 	if _, err := store.restore(t.Context(), server, pool, "web-0-data", "web-g0"); err != nil {
 		t.Fatal(err)

@@ -34,7 +34,7 @@ func (gauges) GetStoragePoolVolume(context.Context, string, string) (*incus.Stor
 }
 
 func setOn(server gauges, pool string) *Set {
-	store := &Store{Incus: server, App: "web", Volumes: []renderer.Volume{{Name: "data", Pool: pool}}}
+	store := &Store{Env: Env{Incus: server}, App: "web", Volumes: []renderer.Volume{{Name: "data", Pool: pool}}}
 	store.Pools = []fleet.Pool{{Name: "plain", Driver: "dir"}, {Name: "thin", Driver: "lvm"}}
 	return store.Of(Replica{Key: "0", Current: &inventory.Instance{Mounts: map[string]inventory.Mount{"data": {Volume: "web-0-data", Pool: "plain"}}}})
 }

@@ -11,7 +11,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/site"
 )
 
 // Incus is the part of Incus's API for volumes.
@@ -41,16 +43,21 @@ type Incus interface {
 	DeleteStoragePoolVolumeSnapshot(ctx context.Context, pool, volume, snapshot string) (incus.Operation, error)
 }
 
-// Store manages the volumes of one App.
+// Env is what a Store needs of the engine.
+type Env struct {
+	Incus Incus
+	Clock retry.Clock
+	Log   func(ctx context.Context, message string, fields map[string]any)
+	Warn  func(title, format string, args ...any)
+	Run   string // ID of this apply; new volumes are tagged with it
+}
+
+// Store manages the volumes of one App. NewStore and StoreOf set its fields, and they never change.
 type Store struct {
-	Incus   Incus
-	Clock   retry.Clock
-	Log     func(ctx context.Context, message string, fields map[string]any)
-	Warn    func(title, format string, args ...any)
+	Env
 	App     string
 	Project string
-	Run     string // ID of this apply; new volumes are tagged with it
-	Cluster bool   // whether the server is a cluster
+	Cluster bool // whether the server is a cluster
 
 	Volumes       []renderer.Volume // as configured
 	FixedName     bool              // the App has one instance; see plan.DesiredState
@@ -59,8 +66,28 @@ type Store struct {
 	Pools         []fleet.Pool      // all pools of the server
 	KnownPools    []string          // pools to search if the client isn't allowed to list all pools
 
+	forming bool // there is no cluster yet: the new instances form it
+	rolls   bool // a new instance joins the cluster of the old one
+
 	adopted map[volumeKey]string // volumes of an earlier cluster
 	sharing sync.Mutex           // held while a shared volume is created
+}
+
+// NewStore returns the volumes of an App for a plan or an apply.
+func NewStore(env Env, at site.Site, kind renderer.Renderer, want plan.Request, p plan.Plan, seen inventory.App) *Store {
+	_, clustered := kind.(renderer.Clustered)
+	return &Store{
+		Env: env, App: want.App.Name, Project: at.Project, Cluster: at.Mode == fleet.Cluster,
+		Volumes: want.App.Volumes, FixedName: want.FixedName, PerGeneration: clustered,
+		DefaultPool: at.DefaultPool, Pools: at.Pools, KnownPools: at.KnownPools,
+		forming: clustered && plan.Forming(seen), rolls: p.Class.Rolls(),
+	}
+}
+
+// StoreOf returns the volumes of an App without its configuration, to list or delete them. If the client isn't allowed to list all storage
+// pools, the store searches only the pools that the App's instances and the project's profiles use.
+func StoreOf(env Env, project string, a inventory.App) *Store {
+	return &Store{Env: env, App: a.Name, Project: project, Cluster: len(a.Nodes) > 0, KnownPools: a.MountedPools()}
 }
 
 // at returns a client for accessing the volumes at p.

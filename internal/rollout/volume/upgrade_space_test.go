@@ -36,7 +36,7 @@ func TestMajorUpgradeNeedsSpace(t *testing.T) {
 		{"dir", "", freeSpace{err: incus.ErrForbidden}, "<nil>"},
 		{"btrfs", "1100MiB", freeSpace{bytes: 2 << 30}, "needs at least 1.1 GiB, but its size is 1100MiB"},
 	} {
-		s := Store{Incus: tc.free, Pools: []fleet.Pool{{Name: "other", Driver: "btrfs"}, {Name: "fast", Driver: tc.driver}}}
+		s := Store{Env: Env{Incus: tc.free}, Pools: []fleet.Pool{{Name: "other", Driver: "btrfs"}, {Name: "fast", Driver: tc.driver}}}
 		writer := renderer.Writer{Volume: renderer.Volume{Name: "data", Size: tc.size}, Bytes: 1 << 30}
 		if err := s.CheckUpgradeSpace(t.Context(), writer, inventory.Place{Pool: "fast"}); !strings.Contains(fmt.Sprint(err), tc.want) {
 			t.Errorf("%+v: got %v", tc, err)

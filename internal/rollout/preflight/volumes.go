@@ -1,4 +1,4 @@
-package rollout
+package preflight
 
 import (
 	"cmp"
@@ -17,60 +17,55 @@ import (
 )
 
 // volumeProblems returns problems with the App's volumes, and notices about data that is moved or kept.
-func (r *run) volumeProblems(ctx context.Context) ([]inventory.Problem, error) {
+func (c Change) volumeProblems(ctx context.Context) ([]inventory.Problem, error) {
 	var all []inventory.Problem
-	for _, err := range plan.CheckVolumes(r.want.DesiredState) {
+	for _, err := range plan.CheckVolumes(c.Want.DesiredState) {
 		all = append(all, inventory.Problem{Err: err})
 	}
-	if len(r.want.App.Volumes) == 0 {
+	if len(c.Want.App.Volumes) == 0 {
 		return all, nil
 	}
-	pools, err := fleet.Pools(ctx, r.Incus, r.volumes.KnownPools...)
-	if err != nil {
-		return nil, err
-	}
-	r.volumes.Pools = pools
-	all = append(all, r.poolProblems()...)
+	all = append(all, c.poolProblems()...)
 	var notices []inventory.Problem
-	for _, planned := range r.plan.Tasks {
-		t := r.refreshed(planned)
-		all = append(all, r.dataProblems(t)...)
-		if t.Action == plan.Create && !r.plan.Class.Rolls() {
-			found, err := r.dataElsewhere(ctx, t)
+	for _, planned := range c.Plan.Tasks {
+		t := c.refreshed(planned)
+		all = append(all, c.dataProblems(t)...)
+		if t.Action == plan.Create && !c.Plan.Class.Rolls() {
+			found, err := c.dataElsewhere(ctx, t)
 			if err != nil {
 				return nil, err
 			}
 			all = append(all, found...)
 		}
-		notices = append(notices, r.moveNotices(ctx, t)...)
-		found, err := r.fitProblems(ctx, t)
+		notices = append(notices, c.moveNotices(ctx, t)...)
+		found, err := c.fitProblems(ctx, t)
 		if err != nil {
 			return nil, err
 		}
 		all = append(all, found...)
 	}
-	for _, planned := range r.plan.Tasks {
-		if planned.Action != plan.Create && planned.Action != plan.Replace {
+	for _, planned := range c.Plan.Tasks {
+		if !planned.Creates() {
 			continue
 		}
-		t := r.refreshed(planned)
-		found, err := r.volumesOf(t, planned.Replica.Node).Check(ctx, t.MovesData, len(planned.Discard) > 0)
+		t := c.refreshed(planned)
+		found, err := c.Volumes.OfTask(c.Seen, t, planned.Replica.Node).Check(ctx, t.MovesData, len(planned.Discard) > 0)
 		if err != nil {
 			return nil, err
 		}
 		all = append(all, found...)
 	}
-	return slices.Concat(all, notices, r.removalNotices()), nil
+	return slices.Concat(all, notices, c.removalNotices()), nil
 }
 
 // fitProblems returns problems with the names and sizes of a replica's volumes, and with the space for their copies.
-func (r *run) fitProblems(ctx context.Context, t plan.Task) ([]inventory.Problem, error) {
-	volumes := r.volumesOf(t, t.Replica.Node)
+func (c Change) fitProblems(ctx context.Context, t plan.Task) ([]inventory.Problem, error) {
+	volumes := c.Volumes.OfTask(c.Seen, t, t.Replica.Node)
 	var all []inventory.Problem
-	if t.Action == plan.Create || t.Action == plan.Replace {
+	if t.Creates() {
 		tooLong, err := volumes.CheckNames(ctx, func(v volume.Volume) string {
-			if r.plan.Strategy == plan.MajorUpgrade && !v.Want.Shared {
-				return app.VolumeOfGeneration(r.want.VolumeName(t.Replica.Key, v.Want), t.Generation)
+			if c.Plan.Strategy == plan.MajorUpgrade && !v.Want.Shared {
+				return app.VolumeOfGeneration(c.Want.VolumeName(t.Replica.Key, v.Want), t.Generation)
 			}
 			return v.Name
 		})
@@ -78,7 +73,7 @@ func (r *run) fitProblems(ctx context.Context, t plan.Task) ([]inventory.Problem
 			return nil, err
 		}
 		notice := ""
-		if !r.server.atLeast(6, 16) {
+		if !c.Site.AtLeast(6, 16) {
 			notice = "Volume name too long"
 		}
 		for _, err := range tooLong {
@@ -88,7 +83,7 @@ func (r *run) fitProblems(ctx context.Context, t plan.Task) ([]inventory.Problem
 	if volumes.Current == nil || t.Action != plan.Replace && t.Action != plan.Update && t.Action != plan.Start {
 		return all, nil
 	}
-	if t.Action == plan.Replace && r.plan.Strategy == plan.Recreate {
+	if t.Action == plan.Replace && c.Plan.Strategy == plan.Recreate {
 		all = slices.Concat(all, volumes.CheckSpace(ctx, t.MovesData), volumes.CheckExisting())
 	}
 	sizes, err := volumes.CheckSizes(ctx)
@@ -96,63 +91,65 @@ func (r *run) fitProblems(ctx context.Context, t plan.Task) ([]inventory.Problem
 }
 
 // poolProblems checks that each volume's pool exists, and that replicas with a node-local pool can't move between nodes.
-func (r *run) poolProblems() []inventory.Problem {
-	pinned := r.want.Replicas.PerNode || r.want.Node != ""
+func (c Change) poolProblems() []inventory.Problem {
+	pinned := c.Want.Replicas.PerNode || c.Want.Node != ""
 	pin := `pin the replicas (replicas = "per-node", or deployment_mode = "standalone")`
-	if r.want.FixedName {
+	if c.Want.FixedName {
 		pin = "set node to pin the instance"
 	}
 	var all []inventory.Problem
-	for _, v := range r.volumesOf(plan.Task{}, "").All() {
-		n := slices.IndexFunc(r.volumes.Pools, func(p fleet.Pool) bool { return p.Name == v.Pool })
+	for _, v := range c.Volumes.OfTask(c.Seen, plan.Task{}, "").All() {
+		n := slices.IndexFunc(c.Site.Pools, func(p fleet.Pool) bool { return p.Name == v.Pool })
 		switch {
 		case v.Pool == "":
 			all = append(all, inventory.Problem{Err: fmt.Errorf("volume %q has no pool: set pool, or use a profile with a root disk", v.Want.Name)})
 		case n < 0:
 			all = append(all, inventory.Problem{Missing: true, Err: fmt.Errorf("volume %q: storage pool %q does not exist", v.Want.Name, v.Pool)})
-		case r.volumes.Pools[n].Reach == fleet.Local && !v.Want.Local && !pinned && !r.plan.Class.Rolls():
-			all = append(all, inventory.Problem{Err: fmt.Errorf("volume %q: replicas may move between nodes, but a volume in pool %q (%s) is available only on the node that stores it. Choose a pool that every node can use, %s, or set local = true and local_reason", v.Want.Name, v.Pool, r.volumes.Pools[n].Driver, pin)})
+		case c.Site.Pools[n].Reach == fleet.Local && !v.Want.Local && !pinned && !c.Plan.Class.Rolls():
+			all = append(all, inventory.Problem{Err: fmt.Errorf("volume %q: replicas may move between nodes, but a volume in pool %q (%s) "+
+				"is available only on the node that stores it. Choose a pool that every node can use, %s, or set local = true and local_reason",
+				v.Want.Name, v.Pool, c.Site.Pools[n].Driver, pin)})
 		}
 	}
 	return all
 }
 
 // refreshed returns t with Current taken from the server and Replica from the configuration. The planned values may be unknown or stale.
-func (r *run) refreshed(t plan.Task) plan.Task {
+func (c Change) refreshed(t plan.Task) plan.Task {
 	if t.Current == nil {
 		return t
 	}
-	if seen := r.seen.Replicas[t.Replica.Key]; seen != nil {
+	if seen := c.Seen.Replicas[t.Replica.Key]; seen != nil {
 		t.Current = cmp.Or(seen.Active, t.Current)
 	}
-	for _, wanted := range r.want.ReplicaList() {
+	for _, wanted := range c.Want.ReplicaList() {
 		if wanted.Key == t.Replica.Key {
 			t.Replica = wanted // its node may have been unknown in the plan
 		}
 	}
 	t.Data = nil
-	if r.plan.Class == app.ExclusiveHolder && t.Action == plan.Replace {
-		t.Data = plan.DataMoves(r.seen, r.want.DesiredState, t)
+	if c.Plan.Class == app.ExclusiveHolder && t.Action == plan.Replace {
+		t.Data = plan.DataMoves(c.Seen, c.Want.DesiredState, t)
 	}
 	return t
 }
 
 // dataProblems returns a problem for each volume whose data would be left behind in the old pool or on the old node. A recreate update copies
 // only the replica's own volumes, not shared volumes or those in `devices`.
-func (r *run) dataProblems(t plan.Task) []inventory.Problem {
+func (c Change) dataProblems(t plan.Task) []inventory.Problem {
 	if t.Current == nil || t.Action == plan.Remove {
 		return nil
 	}
 	var all []inventory.Problem
-	for _, v := range r.want.App.Volumes {
+	for _, v := range c.Want.App.Volumes {
 		if now := t.Current.Mounts[v.Name].Pool; v.Existing == "" && !t.MovesData(v.Name) && now != "" && v.Pool != "" && now != v.Pool {
 			all = append(all, inventory.Problem{Err: fmt.Errorf("%w: the data of volume %q of replica %q can't be moved out of pool %q: set pool = %q", inventory.ErrRefused, v.Name, t.Replica.Key, now, now)})
 		}
 	}
-	if t.Action != plan.Replace || r.plan.Class.Rolls() || r.want.Allows(r.seen, t.Replica.Node, t.Current.Node) {
+	if t.Action != plan.Replace || c.Plan.Class.Rolls() || c.Want.Allows(c.Seen, t.Replica.Node, t.Current.Node) {
 		return all
 	}
-	where := fmt.Sprintf("cluster group %q does not have that node", r.want.Group)
+	where := fmt.Sprintf("cluster group %q does not have that node", c.Want.Group)
 	if t.Replica.Node != "" {
 		where = "the replica moves to node " + t.Replica.Node
 	}
@@ -162,14 +159,14 @@ func (r *run) dataProblems(t plan.Task) []inventory.Problem {
 			inventory.ErrRefused, what, t.Replica.Key, t.Current.Node, pool, where)})
 	}
 	own := map[string]bool{}
-	for _, v := range r.want.App.Volumes {
+	for _, v := range c.Want.App.Volumes {
 		own[v.Name] = true
 		if mounted := t.Current.Mounts[v.Name]; mounted.Local && !t.MovesData(v.Name) {
 			refuse(fmt.Sprintf("volume %q", v.Name), mounted.Pool)
 		}
 	}
 	for name, mounted := range t.Current.Mounts {
-		if _, wanted := r.want.App.Devices[name]; wanted && mounted.Local && !own[name] {
+		if _, wanted := c.Want.App.Devices[name]; wanted && mounted.Local && !own[name] {
 			refuse(fmt.Sprintf("the volume of device %q", name), mounted.Pool)
 		}
 	}
@@ -178,8 +175,8 @@ func (r *run) dataProblems(t plan.Task) []inventory.Problem {
 
 // dataElsewhere returns a problem for each volume that would be created empty although the replica has data for it in another pool or on
 // another node.
-func (r *run) dataElsewhere(ctx context.Context, t plan.Task) ([]inventory.Problem, error) {
-	volumes := r.volumesOf(t, "")
+func (c Change) dataElsewhere(ctx context.Context, t plan.Task) ([]inventory.Problem, error) {
+	volumes := c.Volumes.OfTask(c.Seen, t, "")
 	data, err := volumes.Data(ctx)
 	if err != nil {
 		return nil, err
@@ -194,7 +191,7 @@ func (r *run) dataElsewhere(ctx context.Context, t plan.Task) ([]inventory.Probl
 			continue
 		}
 		to := inventory.Place{Pool: v.Pool}
-		if fleet.ReachOf(r.volumes.Pools, v.Pool) == fleet.Local {
+		if fleet.ReachOf(c.Site.Pools, v.Pool) == fleet.Local {
 			to.Node = t.Replica.Node
 		}
 		all = append(all, inventory.Problem{Err: fmt.Errorf("%w: volume %q of replica %q has data in %s, but would be created empty in %s. Set the pool and node to the current location of the data, and apply. To move the data, change the pool or node in a second apply",
@@ -205,11 +202,11 @@ func (r *run) dataElsewhere(ctx context.Context, t plan.Task) ([]inventory.Probl
 
 // moveNotices returns a notice for each volume whose data moves. The volume's size goes in the notice instead of a planned attribute,
 // because it may change between plan and apply.
-func (r *run) moveNotices(ctx context.Context, t plan.Task) []inventory.Problem {
+func (c Change) moveNotices(ctx context.Context, t plan.Task) []inventory.Problem {
 	var all []inventory.Problem
 	for _, d := range t.Data {
 		size := ""
-		if used := r.volumes.Usage(ctx, d.From, t.Current.Mounts[d.Volume].Volume); used >= 0 {
+		if used := c.Volumes.Usage(ctx, d.From, t.Current.Mounts[d.Volume].Volume); used >= 0 {
 			size = " (" + humanize.IBytes(uint64(used)) + ")"
 		}
 		all = append(all, inventory.Problem{Notice: "Data moves", Err: fmt.Errorf("the data of volume %s of replica %q%s is copied %s while the replica is stopped. The old volume is deleted after the rollout", d.Volume, t.Replica.Key, size, d.Route())})
@@ -219,18 +216,18 @@ func (r *run) moveNotices(ctx context.Context, t plan.Task) []inventory.Problem 
 
 // removalNotices returns a notice for each removed replica whose volumes are kept. Clusters such as etcd get no notices: a removed member's
 // volumes are deleted, because the other members have the data.
-func (r *run) removalNotices() []inventory.Problem {
-	if r.plan.Class.Rolls() {
+func (c Change) removalNotices() []inventory.Problem {
+	if c.Plan.Class.Rolls() {
 		return nil
 	}
 	var all []inventory.Problem
-	stays := slices.ContainsFunc(r.plan.Tasks, func(t plan.Task) bool { return t.Current != nil && t.Action != plan.Remove })
-	for _, t := range r.plan.Tasks {
+	stays := slices.ContainsFunc(c.Plan.Tasks, func(t plan.Task) bool { return t.Current != nil && t.Action != plan.Remove })
+	for _, t := range c.Plan.Tasks {
 		if t.Action != plan.Remove || t.Current == nil {
 			continue
 		}
 		var names []string
-		for _, v := range r.want.App.Volumes {
+		for _, v := range c.Want.App.Volumes {
 			if mounted, has := t.Current.Mounts[v.Name]; has && !v.Shared && !v.Discard {
 				names = append(names, mounted.Volume)
 			}
@@ -245,36 +242,4 @@ func (r *run) removalNotices() []inventory.Problem {
 		all = append(all, inventory.Problem{Notice: volume.Kept, Err: errors.New(text)})
 	}
 	return all
-}
-
-// writerProblems returns a problem for each disk device that several instances would write to at once. It extends plan.CheckWriters to
-// per-node replicas, which conflict only if their nodes share the pool.
-func (r *run) writerProblems(ctx context.Context) ([]inventory.Problem, error) {
-	var all []inventory.Problem
-	for _, err := range plan.CheckWriters(r.want.DesiredState, r.plan.Class) {
-		all = append(all, inventory.Problem{Err: err})
-	}
-	if !r.want.Replicas.PerNode || len(r.want.ReplicaList()) < 2 {
-		return all, nil
-	}
-	var disks []app.Scarce
-	known := r.volumes.KnownPools
-	for _, disk := range app.ScarceIn(r.want.App.Devices) {
-		if device := r.want.App.Devices[disk.Device]; device["type"] == "disk" && device["pool"] != "" {
-			disks, known = append(disks, disk), append(known, device["pool"])
-		}
-	}
-	if len(disks) == 0 {
-		return all, nil
-	}
-	pools, err := fleet.Pools(ctx, r.Incus, known...)
-	if err != nil {
-		return nil, err
-	}
-	for _, disk := range disks {
-		if fleet.ReachOf(pools, r.want.App.Devices[disk.Device]["pool"]) == fleet.EveryNode {
-			all = append(all, inventory.Problem{Err: plan.SeveralWriters(r.want.DesiredState, disk)})
-		}
-	}
-	return all, nil
 }

@@ -1,4 +1,4 @@
-package rollout
+package preflight
 
 import (
 	"context"
@@ -14,36 +14,30 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
-// newInstanceProblems returns the problems of the instances that the plan creates: features that the server lacks, files that would be
+// CheckInstances returns the problems of the instances that the plan creates: features that the server lacks, files that would be
 // hidden, and what would be lost with the instances that they replace.
-func (r *run) newInstanceProblems(ctx context.Context, img image.Image) ([]inventory.Problem, error) {
-	if !r.plan.Has(plan.Create, plan.Replace) {
-		return nil, nil
+func CheckInstances(ctx context.Context, c Change, img image.Image) []inventory.Problem {
+	if !c.Plan.Has(plan.Create, plan.Replace) {
+		return nil
 	}
-	server, err := r.Incus.GetServer(ctx)
-	if err != nil || img.Container && !server.HasExtension("instance_oci") { // image.Unsupported reports that
-		return nil, err
+	server := c.Site.Server
+	if img.Container && !c.Site.RunsContainerImages { // Check reports that
+		return nil
 	}
 	var all []inventory.Problem
-	for _, t := range r.plan.Tasks {
-		if t.Action != plan.Create && t.Action != plan.Replace {
+	for _, t := range c.Plan.Tasks {
+		if !t.Creates() {
 			continue
 		}
-		spec := r.plan.Rendered[t.Replica.Key].Spec
-		uses := usage{spec: spec, volumes: newVolumes(r.want.App.Volumes, t), container: img.Container, login: img.Login}
+		spec := c.Plan.Rendered[t.Replica.Key].Spec
+		uses := usage{spec: spec, volumes: newVolumes(c.Want.App.Volumes, t), container: img.Container, login: img.Login}
 		all = append(all, missingFeatures(server, uses)...)
-		all = append(all, lostOverrides(ctx, r.Incus, r.seen.Replicas[t.Replica.Key], spec.Container)...)
-		if hidden := mount.Predict(spec, r.profiles, img.Container); len(hidden) > 0 {
-			all = append(all, inventory.Problem{Err: joinHidden(hidden)})
+		all = append(all, lostOverrides(ctx, c.Incus, c.Seen.Replicas[t.Replica.Key], spec.Container)...)
+		if hidden := mount.Predict(spec, c.Site.Profiles, img.Container); len(hidden) > 0 {
+			all = append(all, inventory.Problem{Err: mount.Join(hidden)})
 		}
 	}
-	said := map[string]bool{} // most replicas have the same problems
-	all = slices.DeleteFunc(all, func(p inventory.Problem) bool {
-		repeated := said[p.Err.Error()]
-		said[p.Err.Error()] = true
-		return repeated
-	})
-	return append(all, r.dataInMemory(ctx, r.plan, r.seen)...), nil
+	return append(once(all), c.dataInMemory(ctx)...)
 }
 
 // newVolumes returns the volumes that the provider manages, and that the replica's current instance doesn't have.
@@ -68,4 +62,25 @@ func lostOverrides(ctx context.Context, server Incus, replica *inventory.Replica
 	err := fmt.Errorf("the configuration doesn't set %s, so the new instance gets the defaults of its image. "+
 		"To keep the values of the imported instance, copy them from the oci.* keys in `incus config show %s`", strings.Join(lost, ", "), old.Name)
 	return []inventory.Problem{{Notice: "Manual changes", Err: err}}
+}
+
+// dataInMemory returns a problem for each instance that the plan replaces, and whose data would be lost by the stop.
+func (c Change) dataInMemory(ctx context.Context) []inventory.Problem {
+	var all []inventory.Problem
+	for _, t := range c.Plan.Tasks {
+		replica := c.Seen.Replicas[t.Replica.Key]
+		if t.Action != plan.Replace || replica == nil || replica.Active == nil || !replica.Active.Running || !replica.Active.IsContainerImage() {
+			continue
+		}
+		old := replica.Active
+		hidden, err := mount.FindWithRetries(ctx, c.Incus, c.Reader.Clock, old, nil)
+		if err != nil {
+			all = append(all, inventory.Problem{Notice: mount.Unchecked, Err: fmt.Errorf("could not check that %s sees its volumes: %w", old.Name, err)})
+		}
+		if hidden = slices.DeleteFunc(hidden, func(h mount.Hidden) bool { return !h.InMemory }); len(hidden) > 0 {
+			all = append(all, inventory.Problem{Err: fmt.Errorf("%[1]s would lose data when it stops. Back up the data while %[1]s runs. "+
+				"Then run `incus stop %[1]s`, fix the cause, apply again, and restore the backup.\nCause: %[2]w", old.Name, mount.Join(hidden))})
+		}
+	}
+	return all
 }

@@ -1,11 +1,9 @@
-package rollout
+package preflight
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -14,7 +12,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/project"
-	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
 // newcomer is an instance that a task would create.
@@ -25,67 +22,46 @@ type newcomer struct {
 }
 
 // newcomers returns the instances that the run would create, with the settings of their profiles.
-func (r *run) newcomers() ([]newcomer, error) {
-	if !r.plan.Has(plan.Create, plan.Replace) {
-		return nil, nil
-	}
+func (c Change) newcomers() []newcomer {
 	var all []newcomer
-	for _, t := range r.plan.Tasks {
-		if t.Action != plan.Create && t.Action != plan.Replace {
+	for _, t := range c.Plan.Tasks {
+		if !t.Creates() {
 			continue
 		}
-		n := newcomer{task: r.refreshed(t), Instance: project.Instance{VM: r.want.App.VM, Config: map[string]string{}, Devices: map[string]map[string]string{}}}
-		for _, profile := range r.profiles {
-			maps.Copy(n.Config, profile.Config)
-			maps.Copy(n.Devices, profile.Devices)
-		}
-		spec := r.plan.Rendered[t.Replica.Key].Spec
-		maps.Copy(n.Config, spec.Config)
-		maps.Copy(n.Config, spec.InPlace.Config)
-		maps.Copy(n.Devices, spec.Devices)
-		for _, v := range r.volumesOf(n.task, "").All() {
+		n := newcomer{task: c.refreshed(t), Instance: project.Instance{VM: c.Want.App.VM}}
+		n.Config, n.Devices = c.Site.Expand(c.Plan.Rendered[t.Replica.Key].Spec)
+		for _, v := range c.Volumes.OfTask(c.Seen, n.task, "").All() {
 			n.Devices[v.Want.Name] = map[string]string{"type": "disk", "path": v.Want.Path, "pool": v.Pool, "source": v.Name}
 		}
-		if r.server.Mode == fleet.Cluster {
+		if c.Site.Mode == fleet.Cluster {
 			n.node = n.task.Replica.Node
-			if old := n.task.Current; n.node == "" && old != nil && r.want.Allows(r.seen, "", old.Node) {
+			if old := n.task.Current; n.node == "" && old != nil && c.Want.Allows(c.Seen, "", old.Node) {
 				n.node = old.Node
 			}
 		}
 		all = append(all, n)
 	}
-	return all, nil
+	return all
 }
 
 // newcomerProblems returns the reasons why the project or the hosts would refuse the new instances.
-func (r *run) newcomerProblems(ctx context.Context) ([]inventory.Problem, error) {
-	newcomers, err := r.newcomers()
-	if err != nil || len(newcomers) == 0 {
+func (c Change) newcomerProblems(ctx context.Context) ([]inventory.Problem, error) {
+	newcomers := c.newcomers()
+	if len(newcomers) == 0 {
+		return nil, nil
+	}
+	in := projectCheck{Change: c, rules: c.Site.Rules}
+	in.instances(newcomers)
+	in.nodes(newcomers)
+	if err := errors.Join(in.snapshots(ctx, newcomers), in.limits(ctx, newcomers)); err != nil {
 		return nil, err
 	}
-	name := cmp.Or(r.reader().Project(), "default")
-	read, err := r.Incus.GetProject(ctx, name)
-	if err != nil {
-		return nil, fmt.Errorf("could not read project %s: %w", name, err)
-	}
-	r.server.rules = project.Rules(*read)
-	c := projectCheck{run: r, rules: r.server.rules}
-	c.instances(newcomers)
-	if err := errors.Join(c.nodes(ctx, newcomers), c.snapshots(ctx, newcomers), c.limits(ctx, newcomers)); err != nil {
-		return nil, err
-	}
-	all := slices.Concat(c.found, sharingProblems(r, newcomers), hardwareProblems(ctx, r.Incus, r.server.rules, newcomers))
-	said := map[string]bool{} // replicas often have the same problem
-	return slices.DeleteFunc(all, func(p inventory.Problem) bool {
-		again := said[p.Err.Error()]
-		said[p.Err.Error()] = true
-		return again
-	}), nil
+	return once(slices.Concat(in.found, c.sharingProblems(newcomers), c.hardwareProblems(ctx, newcomers))), nil
 }
 
 // projectCheck compares a run with the restrictions and limits of its project.
 type projectCheck struct {
-	run   *run
+	Change
 	rules project.Rules
 	found []inventory.Problem
 }
@@ -101,19 +77,18 @@ func (c *projectCheck) add(notice string, errs ...error) {
 
 func (c *projectCheck) instances(newcomers []newcomer) {
 	const imageNotice = "Project may refuse the image"
-	r := c.run
-	if ref, remote, err := plan.ResolveImage(r.want.App.Image, r.Remotes); err == nil {
+	if ref, remote, err := plan.ResolveImage(c.Want.App.Image, c.Remotes); err == nil {
 		notice := ""
-		if r.want.Expected.Fingerprint != "" || ref.Fingerprint != "" { // the server may have the image already
+		if c.Want.Expected.Fingerprint != "" || ref.Fingerprint != "" { // the server may have the image already
 			notice = imageNotice
 		}
 		c.add(notice, c.rules.CheckImageServer(remote.Server))
 	}
-	c.add(imageNotice, c.rules.CheckDownloadedImages(r.server.version))
+	c.add(imageNotice, c.rules.CheckDownloadedImages(c.Site.Version))
 	for _, n := range newcomers {
 		c.add("", c.rules.CheckInstance(n.Instance)...)
 		c.add("", c.rules.CheckDeclared(n.Instance)...)
-		if r.plan.StableNames && n.task.Current != nil && inventory.HasCloudInit(n.Config) && c.rules.ProtectsVolatileKeys(n.VM) {
+		if c.Plan.StableNames && n.task.Current != nil && inventory.HasCloudInit(n.Config) && c.rules.ProtectsVolatileKeys(n.VM) {
 			c.add("cloud-init may run again", fmt.Errorf("the update renames instances, and project %q doesn't let the provider keep their cloud-init ID. "+
 				"If a renamed instance starts again, for example in a rollback, cloud-init repeats its commands. To avoid this, set %s = allow on the project",
 				c.rules.Name, project.LowLevelKey(n.VM)))
@@ -121,39 +96,33 @@ func (c *projectCheck) instances(newcomers []newcomer) {
 	}
 }
 
-func (c *projectCheck) nodes(ctx context.Context, newcomers []newcomer) error {
-	r := c.run
-	if r.server.Mode != fleet.Cluster || !c.rules.Restricted() {
-		return nil
+func (c *projectCheck) nodes(newcomers []newcomer) {
+	if c.Site.Mode != fleet.Cluster || !c.rules.Restricted() {
+		return
 	}
-	info, err := r.Incus.GetServer(ctx)
-	if err != nil {
-		return err
-	}
-	if info.Config["cluster.https_address"] == nil { // Incus shows its configuration only to administrators
+	if c.Site.Server.Config["cluster.https_address"] == nil { // Incus shows its configuration only to administrators
 		c.add("", c.rules.CheckTargeting())
 	}
 	for _, n := range newcomers {
-		if node, known := r.server.Node(n.task.Replica.Node); known {
+		if node, known := c.Site.Fleet.Node(n.task.Replica.Node); known {
 			c.add("", c.rules.CheckNode(node.Name, node.Groups))
 		}
 		for _, move := range n.task.Data {
-			if move.From.Node != "" && move.Where != "" && r.server.atLeast(6, 22) {
+			if move.From.Node != "" && move.Where != "" && c.Site.AtLeast(6, 22) {
 				c.add("", fmt.Errorf("volume %q can't move %s, because Incus forbids copies between nodes in the restricted project %q. "+
 					"Keep the replica on its node", move.Volume, move.Route(), c.rules.Name))
 			}
 		}
 	}
-	return nil
 }
 
 func (c *projectCheck) snapshots(ctx context.Context, newcomers []newcomer) error {
-	r, blocked := c.run, c.rules.CheckSnapshots()
-	if blocked == nil || r.plan.Class != app.ExclusiveHolder || r.plan.Strategy == plan.MajorUpgrade {
+	blocked := c.rules.CheckSnapshots()
+	if blocked == nil || c.Plan.Class != app.ExclusiveHolder || c.Plan.Strategy == plan.MajorUpgrade {
 		return nil
 	}
 	for _, n := range newcomers {
-		volumes := r.volumesOf(n.task, "")
+		volumes := c.Volumes.OfTask(c.Seen, n.task, "")
 		data, err := volumes.Data(ctx)
 		if err != nil {
 			return err
@@ -172,12 +141,11 @@ func (c *projectCheck) snapshots(ctx context.Context, newcomers []newcomer) erro
 }
 
 func (c *projectCheck) limits(ctx context.Context, newcomers []newcomer) error {
-	r := c.run
-	leftovers := slices.ContainsFunc(r.plan.Tasks, func(t plan.Task) bool { return t.Candidate != nil || len(t.Discard) > 0 })
+	leftovers := slices.ContainsFunc(c.Plan.Tasks, func(t plan.Task) bool { return t.Candidate != nil || len(t.Discard) > 0 })
 	if !c.rules.Limited() || leftovers { // the run reuses or deletes leftovers, so the present use says too little
 		return nil
 	}
-	state, err := r.Incus.GetProjectState(ctx, c.rules.Name)
+	state, err := c.Incus.GetProjectState(ctx, c.rules.Name)
 	if errors.Is(err, incus.ErrForbidden) {
 		return nil
 	}
@@ -188,7 +156,7 @@ func (c *projectCheck) limits(ctx context.Context, newcomers []newcomer) error {
 	for _, n := range newcomers {
 		if n.task.Action == plan.Replace {
 			// Only a blue-green rollout keeps all old instances until its end. A cluster may replace members before it adds any.
-			if !r.plan.Class.Atomic() && replaces || r.plan.Class.Rolls() && r.plan.Has(plan.Create) {
+			if !c.Plan.Class.Atomic() && replaces || c.Plan.Class.Rolls() && c.Plan.Has(plan.Create) {
 				continue
 			}
 			replaces = true
@@ -204,19 +172,4 @@ func (c *projectCheck) limits(ctx context.Context, newcomers []newcomer) error {
 	}
 	c.add(notice, c.rules.CheckLimits(*state, demand)...)
 	return nil
-}
-
-// atLeast reports whether the server has the given release of Incus, or a later one.
-func (s server) atLeast(major, minor int64) bool {
-	v, err := version.Parse(s.version)
-	return err == nil && (v.Number(0) > major || v.Number(0) == major && v.Number(1) >= minor)
-}
-
-// candidates returns the nodes that may get an instance of a cluster group, or of any group if group is empty.
-func (s server) candidates(group string) []fleet.Node {
-	nodes := s.Nodes
-	if group != "" {
-		nodes = s.Group(group)
-	}
-	return slices.DeleteFunc(slices.Clone(nodes), func(n fleet.Node) bool { return s.rules.CheckNode(n.Name, n.Groups) != nil })
 }

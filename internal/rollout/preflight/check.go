@@ -1,0 +1,107 @@
+// Package preflight finds the problems that would stop a rollout, before anything is changed. It only reads, and `terraform plan` and
+// `terraform apply` run the same checks.
+package preflight
+
+import (
+	"context"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/mount"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/site"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+// Incus is the part of Incus's API that the checks use.
+type Incus interface {
+	fleet.PoolLister
+	mount.Incus
+	traffic.Forwards
+	traffic.Networks
+	UseTarget(member string) *incus.Client
+	CheckNetworkInterface(ctx context.Context, name string) error
+	GetProjectState(ctx context.Context, name string) (*incus.ProjectState, error)
+	GetImageContainerConfig(ctx context.Context, fingerprint string) (map[string]string, error)
+}
+
+// Change is a planned change of an App, with the means to look at its server.
+type Change struct {
+	Kind renderer.Renderer
+	Want plan.Request
+	Plan plan.Plan
+	Seen inventory.App // just read from the server; the instances in Plan may be from Terraform's state
+	Site site.Site
+
+	Incus     Incus
+	Reader    inventory.Reader
+	Upstreams *traffic.Upstreams
+	Volumes   *volume.Store
+	Remotes   map[string]plan.ImageRemote
+}
+
+// Check returns the problems that would stop a change, and notices for the user. CheckInstances adds those that depend on the image.
+func Check(ctx context.Context, c Change) ([]inventory.Problem, error) {
+	all := slices.Concat(c.planProblems(), c.nodeProblems(), image.Unsupported(c.Site.Server, c.Remotes, c.Want.App, c.Plan), c.bootProblems())
+	if len(c.Want.App.Upstreams) > 0 && !c.Plan.Empty() {
+		found, err := c.Upstreams.Check(ctx, c.Want.App, c.Want.Others.Uses)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, found...)
+	}
+	if !c.Site.Attaches {
+		return all, nil
+	}
+	if found := append(c.missing(), c.profileProblems()...); len(found) > 0 {
+		return append(all, found...), nil
+	}
+	for _, check := range []func(context.Context) ([]inventory.Problem, error){
+		c.volumeProblems, c.writerProblems, c.newcomerProblems, c.floatingProblems, c.endpointProblems,
+	} {
+		found, err := check(ctx)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, found...)
+	}
+	return all, nil
+}
+
+func (c Change) missing() []inventory.Problem {
+	var all []inventory.Problem
+	for _, err := range c.Site.Missing {
+		all = append(all, inventory.Problem{Missing: true, Err: err})
+	}
+	return all
+}
+
+func (c Change) floatingProblems(ctx context.Context) ([]inventory.Problem, error) {
+	if c.Want.App.Floating == nil {
+		return nil, nil
+	}
+	return traffic.CheckFloating(ctx, c.Incus, c.Reader, c.Want.App.Name, c.Site.Network, *c.Want.App.Floating, c.Site.Mode == fleet.Cluster)
+}
+
+func (c Change) endpointProblems(ctx context.Context) ([]inventory.Problem, error) {
+	if c.Want.Endpoint == nil {
+		return nil, nil
+	}
+	endpoint := traffic.Endpoint{Incus: c.Incus, Reader: c.Reader, Want: c.Want.Endpoint, Network: c.Site.Network, Before: c.Seen}
+	return endpoint.Check(ctx, c.Incus, c.Site.Mode == fleet.Cluster, c.Plan.Has(plan.Replace))
+}
+
+// once removes repeated problems, because most replicas have the same ones.
+func once(all []inventory.Problem) []inventory.Problem {
+	said := map[string]bool{}
+	return slices.DeleteFunc(all, func(p inventory.Problem) bool {
+		repeated := said[p.Err.Error()]
+		said[p.Err.Error()] = true
+		return repeated
+	})
+}

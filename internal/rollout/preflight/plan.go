@@ -1,0 +1,97 @@
+package preflight
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/project"
+)
+
+// planProblems returns problems with the plan itself and with existing instances.
+func (c Change) planProblems() []inventory.Problem {
+	var all []inventory.Problem
+	add := func(format string, args ...any) {
+		all = append(all, inventory.Problem{Err: fmt.Errorf(format, args...)})
+	}
+	if c.Plan.Strategy == plan.Refused {
+		add("%w: %s", inventory.ErrRefused, c.Plan.Reason)
+	}
+	for _, t := range c.Plan.Tasks {
+		for _, name := range c.Plan.NewNames(t) {
+			if c.Seen.Taken[name] {
+				add("%w: instance %q already exists and doesn't belong to App %q: rename or delete it, or choose another name for the App",
+					inventory.ErrExists, name, c.Want.App.Name)
+			}
+		}
+	}
+	if len(c.Seen.Hidden) > 0 && c.Plan.Has(plan.Create) {
+		add("%w: the server can't read %s, which may belong to this App. Bring the node back and apply again",
+			inventory.ErrOffline, inventory.Joined(c.Seen.Hidden))
+	}
+	for _, t := range c.Plan.Tasks {
+		deleted := slices.Clone(t.Discard)
+		if t.Current != nil && (t.Action == plan.Replace || t.Action == plan.Remove) {
+			deleted = append(deleted, t.Current)
+		}
+		for _, i := range deleted {
+			if i.Protected() {
+				add("%w: instance %s would be deleted, but is protected from deletion (security.protection.delete): unset that key first",
+					inventory.ErrRefused, i.Name)
+			}
+		}
+	}
+	return all
+}
+
+// nodeProblems returns problems with nodes, and a notice for each stopped instance that will be started before its update.
+func (c Change) nodeProblems() []inventory.Problem {
+	var all []inventory.Problem
+	if c.Want.Group != "" {
+		switch nodes := c.Site.Group(c.Want.Group); {
+		case c.Site.Mode == fleet.Standalone:
+			all = append(all, inventory.Problem{Err: fmt.Errorf("cluster_group %q: the server is not a cluster", c.Want.Group)})
+		case len(nodes) == 0:
+			all = append(all, inventory.Problem{Missing: true, Err: fmt.Errorf("cluster group %q has no node", c.Want.Group)})
+		}
+	}
+	for _, t := range c.Plan.Tasks {
+		if t.StartsFirst() {
+			all = append(all, inventory.Problem{Notice: "Instance is stopped", Err: fmt.Errorf("%s is stopped. "+
+				"It will be started before the update, so that a rollback is possible", t.Current.Name)})
+		}
+		if t.Action == plan.Skip && c.Want.OfflineNodes == plan.FailOffline {
+			all = append(all, inventory.Problem{Err: fmt.Errorf("%w: replica %q: %s, and offline_nodes is \"fail\"",
+				inventory.ErrRefused, t.Replica.Key, t.Reasons[0])})
+		}
+		if !t.Creates() || t.Replica.Node == "" {
+			continue
+		}
+		if _, known := c.Site.Fleet.Node(t.Replica.Node); !known {
+			all = append(all, inventory.Problem{Missing: true, Err: fmt.Errorf("node %q of replica %q is not known to the server: its nodes are %s",
+				t.Replica.Node, t.Replica.Key, c.Site.Names())})
+		}
+	}
+	return all
+}
+
+// bootProblems returns a problem for each argument about restarts and shutdowns that can't take effect.
+func (c Change) bootProblems() []inventory.Problem {
+	if !c.Plan.Has(plan.Create, plan.Replace, plan.Update, plan.Start) {
+		return nil
+	}
+	var all []inventory.Problem
+	if !c.Site.Boot.Restarts && c.Want.App.Lifecycle.Restart != nil {
+		all = append(all, inventory.Problem{Err: fmt.Errorf("%w: Incus %s never restarts instances. Remove the argument restart, "+
+			"or upgrade to Incus 6.0.2, or 6.5 or later", inventory.ErrRefused, c.Site.Version)})
+	}
+	if !c.Site.Boot.ShutdownTimeout && c.Want.App.Lifecycle.StopTimeout != 0 {
+		all = append(all, inventory.Problem{Notice: "Short stop timeout", Err: fmt.Errorf("project %s does not allow low-level settings, "+
+			"so stop_timeout has no effect on a container image: Incus kills it one second after asking it to stop. Other instances get their "+
+			"stop_timeout from the provider, but only 30s when the server shuts down. To change this, set %s = allow on the project",
+			c.Site.Project, project.LowLevelKey(c.Want.App.VM))})
+	}
+	return all
+}

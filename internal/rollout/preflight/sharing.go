@@ -1,0 +1,116 @@
+package preflight
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+)
+
+// sharingProblems returns a problem for each shared volume that instances on several nodes would use, although its pool can attach it to
+// only one node at a time.
+func (c Change) sharingProblems(newcomers []newcomer) []inventory.Problem {
+	nodes, unplaced := map[string]bool{}, 0
+	for _, t := range c.Plan.Tasks {
+		// A recreate update detaches the volumes from the old instance before it creates the new one.
+		if t.Current != nil && (len(c.Plan.Tasks) > 1 || c.Plan.Class != app.ExclusiveHolder) {
+			nodes[t.Current.Node] = true
+		}
+	}
+	for _, n := range newcomers {
+		if n.node == "" {
+			unplaced++
+		} else {
+			nodes[n.node] = true
+		}
+	}
+	online := slices.DeleteFunc(c.Site.Candidates(c.Want.Group), func(n fleet.Node) bool { return !n.Online() })
+	for _, node := range online { // new replicas are spread over the nodes
+		if !nodes[node.Name] && unplaced > 0 {
+			nodes[node.Name], unplaced = true, unplaced-1
+		}
+	}
+	var all []inventory.Problem
+	for _, v := range c.Volumes.OfTask(c.Seen, newcomers[0].task, "").All() {
+		if pool := fleet.Find(c.Site.Pools, v.Pool); v.Want.Shared && pool.OneNodeAtATime && len(nodes) > 1 {
+			all = append(all, inventory.Problem{Err: fmt.Errorf("shared volume %q would be used on several nodes, but pool %q (%s) attaches a volume to "+
+				"one node at a time. Use a cephfs pool, give each replica its own volume, or keep all replicas on one node",
+				v.Want.Name, pool.Name, pool.Driver)})
+		}
+	}
+	return all
+}
+
+// profileProblems returns a problem for each exclusive device that several instances would inherit from a profile. Later profiles override
+// earlier profiles, and the App's own devices override both.
+func (c Change) profileProblems() []inventory.Problem {
+	if !c.Plan.Has(plan.Create, plan.Replace) || len(c.Plan.Tasks) == 1 && (c.Plan.Strategy == plan.Recreate || c.Plan.Strategy == plan.MajorUpgrade) {
+		return nil
+	}
+	a := c.Want.App
+	overridden := map[string]bool{"eth0": a.Network != "", "root": a.StoragePool != ""}
+	for name := range a.Devices {
+		overridden[name] = true
+	}
+	for _, v := range a.Volumes {
+		overridden[v.Name] = true
+	}
+	var all []inventory.Problem
+	for _, profile := range slices.Backward(c.Site.Profiles) {
+		devices := map[string]map[string]string{}
+		for name, device := range profile.Devices {
+			if !overridden[name] {
+				devices[name], overridden[name] = device, true
+			}
+		}
+		for _, scarce := range app.ScarceIn(devices) {
+			device := devices[scarce.Device]
+			if c.Plan.Strategy == plan.Recreate && c.Want.Replicas.PerNode && app.OfItsHost(device) {
+				continue
+			}
+			instead := "move the device from the profile to the App's devices"
+			if device["type"] == "disk" {
+				instead += `; or set readonly = "true" on it`
+			}
+			all = append(all, inventory.Problem{Err: fmt.Errorf("profile %q gives every instance the %s, which only one instance can use: %s",
+				profile.Name, scarce, instead)})
+		}
+	}
+	return all
+}
+
+// writerProblems returns a problem for each disk device that several instances would write to at once. It extends plan.CheckWriters to
+// per-node replicas, which conflict only if their nodes share the pool.
+func (c Change) writerProblems(ctx context.Context) ([]inventory.Problem, error) {
+	var all []inventory.Problem
+	for _, err := range plan.CheckWriters(c.Want.DesiredState, c.Plan.Class) {
+		all = append(all, inventory.Problem{Err: err})
+	}
+	if !c.Want.Replicas.PerNode || len(c.Want.ReplicaList()) < 2 {
+		return all, nil
+	}
+	var disks []app.Scarce
+	known := slices.Clone(c.Site.KnownPools)
+	for _, disk := range app.ScarceIn(c.Want.App.Devices) {
+		if device := c.Want.App.Devices[disk.Device]; device["type"] == "disk" && device["pool"] != "" {
+			disks, known = append(disks, disk), append(known, device["pool"])
+		}
+	}
+	if len(disks) == 0 {
+		return all, nil
+	}
+	pools, err := fleet.Pools(ctx, c.Incus, known...)
+	if err != nil {
+		return nil, err
+	}
+	for _, disk := range disks {
+		if fleet.ReachOf(pools, c.Want.App.Devices[disk.Device]["pool"]) == fleet.EveryNode {
+			all = append(all, inventory.Problem{Err: plan.SeveralWriters(c.Want.DesiredState, disk)})
+		}
+	}
+	return all, nil
+}

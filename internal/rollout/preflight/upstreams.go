@@ -1,0 +1,44 @@
+package preflight
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+)
+
+// ConnectsByName reports whether a plan creates instances that connect to upstreams by name.
+func ConnectsByName(kind renderer.Renderer, a renderer.App, p plan.Plan) bool {
+	return len(a.Upstreams) > 0 && !kind.Type().TracksReplicas() && p.Has(plan.Create, plan.Replace)
+}
+
+// UpstreamNotices returns the plan's warnings about the App's upstreams, and about the Apps that use it.
+func UpstreamNotices(ctx context.Context, c Change) (all []inventory.Problem, err error) {
+	if c.Plan.Downtime != "" {
+		all, err = c.Upstreams.DowntimeNotices(ctx, c.Want.App.Name)
+	}
+	if err != nil || !ConnectsByName(c.Kind, c.Want.App, c.Plan) {
+		return all, err
+	}
+	names, err := c.Upstreams.NameNotices(ctx, c.Incus, c.Want.App, c.Site.Network)
+	all = append(all, names...)
+	if err != nil || !c.Plan.Has(plan.Replace) || c.Want.Prior.Config != nil && c.Want.Prior.Config.App.Image == c.Want.App.Image {
+		return all, err
+	}
+	stores, err := c.Upstreams.WithData(ctx, c.Want.App)
+	if len(stores) > 0 {
+		all = append(all, inventory.Problem{Notice: "Upstream data is not rolled back", Err: fmt.Errorf("a rollback of this update does not restore the %s. "+
+			"If the new version migrates that data and then fails, the old version may no longer work. Back up the data before you apply", DataOf(stores))})
+	}
+	return all, err
+}
+
+// DataOf returns how messages refer to the data of upstream Apps.
+func DataOf(upstreams []string) string {
+	if len(upstreams) == 1 {
+		return "data of upstream App " + upstreams[0]
+	}
+	return "data of upstream Apps " + inventory.Joined(upstreams)
+}

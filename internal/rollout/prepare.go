@@ -1,0 +1,147 @@
+package rollout
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/site"
+)
+
+// prepare chooses nodes, gets the image and repairs the endpoint. It changes no instance.
+func (r *run) prepare(ctx context.Context) error {
+	for _, t := range r.plan.Tasks {
+		r.replicas = append(r.replicas, r.newReplica(t))
+	}
+	for _, w := range r.plan.Warnings() {
+		r.warn(w.Title, "%s", w.Text)
+	}
+	if err := r.volumes.FinishExchanges(ctx, r.seen); err != nil {
+		return r.stopped("finish the rollback of an earlier apply", "", err)
+	}
+	if r.forming {
+		if err := r.volumes.Adopt(ctx); err != nil {
+			return r.unchanged(nil, "start the rollout", err)
+		}
+	}
+	if err := r.place(ctx); err != nil {
+		return r.unchanged(inventory.ErrRefused, "choose nodes for its replicas", err)
+	}
+	if err := r.lockExisting(ctx); err != nil {
+		return err
+	}
+	if err := r.checkHostPaths(ctx); err != nil {
+		return err
+	}
+	r.continuePromoted()
+	if err := r.repairEndpoint(ctx); err != nil {
+		return r.stopped("switch the endpoint to a running instance", "", err)
+	}
+	// If the fingerprint is unknown, look up the image even if no instance needs it. Otherwise the state would keep a stale fingerprint.
+	if r.plan.Has(plan.Create, plan.Replace) || r.want.Expected.Fingerprint == "" {
+		if err := getImage(ctx, r); err != nil {
+			return err
+		}
+	}
+	r.begun = true
+	return nil
+}
+
+// place chooses a node for every new instance that isn't pinned to a node.
+func (r *run) place(ctx context.Context) (err error) {
+	if r.site.Mode != fleet.Cluster {
+		return nil
+	}
+	data := map[string]string{}
+	for _, t := range r.plan.Tasks {
+		if r.site.FollowsData(r.want.Group, r.plan, t) {
+			if data[t.Replica.Key], err = r.volumes.OfTask(r.seen, t, "").DataNode(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	nodes, err := r.site.Place(r.want.Group, r.plan, data)
+	if err != nil {
+		return err
+	}
+	for _, rep := range r.replicas {
+		rep.node = nodes[rep.Replica.Key]
+		if r.plan.Strategy == plan.Recreate && rep.Action == plan.Replace && len(rep.travellingVolumes()) > 0 {
+			rep.todo = plan.RecreateLate()
+		}
+	}
+	return nil
+}
+
+// travellingVolumes returns the devices of the old instance whose volumes the new instance attaches on another node. Pools such as Ceph RBD
+// allow that only after the old instance has released them.
+func (rep *replica) travellingVolumes() []string {
+	var devices []string
+	for device, mounted := range rep.Current.Mounts {
+		if !mounted.Local && rep.node != rep.Current.Node {
+			devices = append(devices, device)
+		}
+	}
+	return devices
+}
+
+// lockExisting locks the volumes configured with `existing` that a replica is about to attach. Until then, Incus doesn't list the replica
+// as a user of the volume, so another App could take it too. The locks last until the end of the apply.
+func (r *run) lockExisting(ctx context.Context) error {
+	wanted := map[string]string{} // names of volumes, by the name of their lock
+	for _, rep := range r.replicas {
+		for _, v := range r.volumes.OfTask(r.seen, rep.Task, rep.node).Attaching() {
+			wanted[lease.NameOf("volume", v.Pool, v.Node, v.Name)] = v.Name
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(wanted)) {
+		_, _, release, err := r.lock(ctx, name)
+		if errors.Is(err, lease.ErrHeld) {
+			f := r.unchanged(inventory.ErrRefused, "start the rollout",
+				fmt.Errorf("another App is attaching the existing volume %q, and both could write to it at the same time", wanted[name]))
+			f.Advice = "Give each App its own volume. If the other apply was killed, wait a minute and apply again."
+			return f
+		}
+		if f := (*Failure)(nil); errors.As(err, &f) {
+			return r.unchanged(f.Kind, "lock volume "+wanted[name], f.Cause)
+		}
+		r.unlock = append(r.unlock, release)
+	}
+	return nil
+}
+
+// checkHostPaths returns an error if an old instance would be stopped for a new one that needs a missing device file or folder of its
+// host. The old instance often needs the same path, and couldn't start again either.
+func (r *run) checkHostPaths(ctx context.Context) error {
+	for _, rep := range r.replicas {
+		if r.plan.Downtime == "" || rep.Action != plan.Replace || rep.Candidate != nil {
+			continue
+		}
+		node := rep.node
+		if r.site.Mode != fleet.Cluster {
+			node = ""
+		}
+		config, devices := r.site.Expand(rep.want.Spec)
+		if name, path := r.instances.MissingHostPath(ctx, node, config, devices); name != "" {
+			f := r.unchanged(inventory.ErrRefused, "start the rollout",
+				fmt.Errorf("device %q needs %s, which does not exist on %s", name, path, site.HostText(node)))
+			f.Advice = "Plug in the device or create the folder, and apply again. To start without it, set required = \"false\" on the device."
+			return f
+		}
+		optional, err := r.instances.ExcuseMissingPaths(ctx, node, rep.Current, config, devices)
+		if err != nil {
+			return r.stopped("prepare "+rep.Current.Name+" for a rollback", rep.Current.Name, err)
+		}
+		for _, name := range optional {
+			r.warn("Device is missing", "the path of device %q does not exist on %s. The provider has made the device optional in the old instance %s, "+
+				"so that a rollback can start it.", name, site.HostText(node), rep.Current.Name)
+		}
+	}
+	return nil
+}
