@@ -223,8 +223,8 @@ func (w *world) converge() {
 	for n := range most {
 		before, refused := w.server.Count(write), err
 		_, err = w.apply(w.t.Context(), w.story.Final)
-		if err != nil && refused != nil && refused.Error() == err.Error() &&
-			(errors.Is(err, inventory.ErrRefused) && w.server.Count(write) == before || errors.Is(err, inventory.ErrExists) && w.state != nil && strings.Contains(err.Error(), "contains data of an earlier cluster")) {
+		kept := errors.Is(err, inventory.ErrExists) && w.state != nil && strings.Contains(err.Error(), "contains data of an earlier cluster")
+		if (kept || errors.Is(err, inventory.ErrRefused)) && refused != nil && refused.Error() == err.Error() && w.server.Count(write) == before {
 			w.refused = true // the second apply was refused like the first, without changing anything
 			return
 		}

@@ -49,7 +49,7 @@ func (c Change) volumeProblems(ctx context.Context) ([]inventory.Problem, error)
 			continue
 		}
 		t := c.refreshed(planned)
-		found, err := c.Volumes.OfTask(c.Seen, t, planned.Replica.Node).Check(ctx, t.MovesData, len(planned.Discard) > 0)
+		found, err := c.Volumes.OfTask(c.Seen, t, planned.Replica.Node).Check(ctx, t)
 		if err != nil {
 			return nil, err
 		}

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
 // If an App's instances form a cluster, each new instance gets empty volumes and replicates its data from the other members. Existing
@@ -26,9 +28,43 @@ func (s *Set) deleteLeftover(ctx context.Context, have *incus.StorageVolume, v V
 	case !s.store.perGeneration(v.Want) || !s.Joins || s.Candidate != nil || have.Config[app.KeyRun] == s.store.Run:
 		return false, nil
 	case have.Config[app.KeyPhase] != string(app.Candidate):
-		return false, fmt.Errorf("%w: the existing volume contains data of an earlier cluster of App %q: delete the volume, or rename it to keep the data", inventory.ErrExists, s.store.App)
+		return false, s.store.ofEarlierCluster()
 	}
 	return true, s.store.delete(ctx, s.here(), v.Pool, v.Name)
+}
+
+func (s *Store) ofEarlierCluster() error {
+	return fmt.Errorf("%w: the existing volume contains data of an earlier cluster of App %q: delete the volume, or rename it to keep the data",
+		inventory.ErrExists, s.App)
+}
+
+// needsEmpty reports whether the task's new instance joins a running cluster, and so must start with v empty. The task's steps decide,
+// because an App that Terraform replaces still has its instances while its successor is planned.
+func (s *Set) needsEmpty(t plan.Task, v Volume) bool {
+	return s.store.perGeneration(v.Want) && s.Joins && s.Candidate == nil && slices.Contains(t.Steps, plan.CheckCluster)
+}
+
+// kept reports whether a volume has outlived its instance and holds data. A volume of a leftover instance may yet be deleted with it.
+func kept(have *incus.StorageVolume) bool {
+	return have.Config[app.KeyPhase] != string(app.Candidate) && len(have.UsedBy) == 0
+}
+
+// checkKeptAnywhere returns a problem if a replica whose node isn't chosen yet would find a volume of an earlier cluster. Any node counts,
+// because a replica is placed where its volumes are.
+func (s *Set) checkKeptAnywhere(ctx context.Context, t plan.Task, v Volume) ([]inventory.Problem, error) {
+	if !s.needsEmpty(t, v) {
+		return nil, nil
+	}
+	all, err := s.store.Incus.GetStoragePoolVolumes(ctx, v.Pool, incus.StorageVolumesFilter{Filter: "name eq " + v.Name})
+	if err != nil && !errors.Is(err, incus.ErrNotFound) {
+		return nil, fmt.Errorf("could not find volume %s in pool %q: %w", v.Name, v.Pool, err)
+	}
+	for _, have := range all {
+		if have.Name == v.Name && s.store.owns(&have, v) && kept(&have) {
+			return []inventory.Problem{{Err: fmt.Errorf("volume %s in %s: %w", v.Name, placeOf(v.Pool, have.Location), s.store.ofEarlierCluster())}}, nil
+		}
+	}
+	return nil, nil
 }
 
 // Promote marks the replica's volumes as holding its live data.

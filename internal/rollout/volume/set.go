@@ -13,6 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
 // Replica contains the facts about a replica that determine the names, locations and owners of its volumes.
@@ -81,11 +82,14 @@ func (s *Set) name(v renderer.Volume) string {
 	if !s.store.perGeneration(v) {
 		return name
 	}
-	current := s.Current
+	current, fresh := s.Current, app.VolumeOfGeneration(name, s.Generation)
 	if s.Joins {
+		if current.VolumeAt(v.Name) == fresh { // the current instance has taken over a volume of an earlier cluster
+			fresh = app.VolumeOfGeneration(name, s.Generation+1)
+		}
 		current = nil // the new instance gets new volumes
 	}
-	return cmp.Or(s.Candidate.VolumeAt(v.Name), s.store.adopted[volumeKey{s.Key, v.Name}], current.VolumeAt(v.Name), app.VolumeOfGeneration(name, s.Generation))
+	return cmp.Or(s.Candidate.VolumeAt(v.Name), s.store.adopted[volumeKey{s.Key, v.Name}], current.VolumeAt(v.Name), fresh)
 }
 
 // here returns a client for the replica's node.
@@ -254,17 +258,25 @@ func (s *Set) Undo(ctx context.Context) error {
 	return nil
 }
 
-// Check returns a problem for each volume that the new instance can't use, for example because its name is taken. moves() reports whether a
-// volume changes pool or node. `leftovers` is true if an earlier apply may have left copies behind.
-func (s *Set) Check(ctx context.Context, moves func(volume string) bool, leftovers bool) ([]inventory.Problem, error) {
+// Check returns a problem for each volume that the new instance of a task can't use, for example because its name is taken.
+func (s *Set) Check(ctx context.Context, t plan.Task) ([]inventory.Problem, error) {
 	var all []inventory.Problem
+	moves, leftovers := t.MovesData, len(t.Discard) > 0 // an earlier apply may have left copies behind
 	for _, v := range s.All() {
 		node := s.Node
 		if s.Current != nil && !moves(v.Want.Name) {
 			node = s.Current.Node
 		}
-		if v.Pool == "" || s.store.Cluster && node == "" {
-			continue // a missing pool is reported elsewhere, and the node may not be chosen yet
+		if v.Pool == "" {
+			continue // reported elsewhere
+		}
+		if s.store.Cluster && node == "" {
+			found, err := s.checkKeptAnywhere(ctx, t, v)
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, found...)
+			continue
 		}
 		have, _, err := s.store.on(node).GetStoragePoolVolume(ctx, v.Pool, v.Name)
 		if v.Want.Existing != "" {
@@ -286,6 +298,8 @@ func (s *Set) Check(ctx context.Context, moves func(volume string) bool, leftove
 			err = s.store.occupied(have, v)
 		case !s.store.owns(have, v):
 			err = s.store.foreign()
+		case s.needsEmpty(t, v) && kept(have) && s.store.place(node, v.Pool) == s.store.place(cmp.Or(s.Node, node), v.Pool):
+			err = s.store.ofEarlierCluster()
 		}
 		if err != nil {
 			all = append(all, inventory.Problem{Err: fmt.Errorf("volume %s in pool %s: %w", v.Name, v.Pool, err)})
