@@ -94,28 +94,25 @@ func checkAnswer(t *testing.T, status int, contentType string, body []byte) {
 // reads returns all methods that read objects, by name.
 func reads(c *incus.Client) map[string]func(ctx context.Context) error {
 	return map[string]func(ctx context.Context) error{
-		"server":             func(ctx context.Context) error { _, err := c.GetServer(ctx); return err },
-		"instances":          func(ctx context.Context) error { _, err := c.GetInstances(ctx, incus.InstancesFilter{}); return err },
-		"instance":           func(ctx context.Context) error { _, _, err := c.GetInstance(ctx, "a"); return err },
-		"state":              func(ctx context.Context) error { _, err := c.GetInstanceState(ctx, "a"); return err },
-		"instance snapshots": func(ctx context.Context) error { _, err := c.GetInstanceSnapshots(ctx, "a"); return err },
-		"file":               func(ctx context.Context) error { _, _, err := c.GetInstanceFile(ctx, "a", "/x"); return err },
-		"members":            func(ctx context.Context) error { _, err := c.GetClusterMembers(ctx); return err },
-		"member":             func(ctx context.Context) error { _, err := c.GetClusterMember(ctx, "a"); return err },
-		"groups":             func(ctx context.Context) error { _, err := c.GetClusterGroups(ctx); return err },
-		"group":              func(ctx context.Context) error { _, err := c.GetClusterGroup(ctx, "a"); return err },
-		"images":             func(ctx context.Context) error { _, err := c.GetImages(ctx); return err },
-		"image":              func(ctx context.Context) error { _, err := c.GetImage(ctx, "a"); return err },
-		"alias":              func(ctx context.Context) error { _, err := c.GetImageAlias(ctx, "a"); return err },
-		"networks":           func(ctx context.Context) error { _, err := c.GetNetworks(ctx); return err },
-		"network":            func(ctx context.Context) error { _, err := c.GetNetwork(ctx, "a"); return err },
-		"forwards":           func(ctx context.Context) error { _, err := c.GetNetworkForwards(ctx, "a"); return err },
-		"forward":            func(ctx context.Context) error { _, _, err := c.GetNetworkForward(ctx, "a", "192.0.2.1"); return err },
-		"profiles":           func(ctx context.Context) error { _, err := c.GetProfiles(ctx); return err },
-		"profile":            func(ctx context.Context) error { _, _, err := c.GetProfile(ctx, "a"); return err },
-		"project":            func(ctx context.Context) error { _, err := c.GetProject(ctx, "a"); return err },
-		"pools":              func(ctx context.Context) error { _, err := c.GetStoragePools(ctx); return err },
-		"pool":               func(ctx context.Context) error { _, err := c.GetStoragePool(ctx, "a"); return err },
+		"server":    func(ctx context.Context) error { _, err := c.GetServer(ctx); return err },
+		"instances": func(ctx context.Context) error { _, err := c.GetInstances(ctx, incus.InstancesFilter{}); return err },
+		"instance":  func(ctx context.Context) error { _, _, err := c.GetInstance(ctx, "a"); return err },
+		"state":     func(ctx context.Context) error { _, err := c.GetInstanceState(ctx, "a"); return err },
+		"file":      func(ctx context.Context) error { _, _, err := c.GetInstanceFile(ctx, "a", "/x"); return err },
+		"members":   func(ctx context.Context) error { _, err := c.GetClusterMembers(ctx); return err },
+		"member":    func(ctx context.Context) error { _, err := c.GetClusterMember(ctx, "a"); return err },
+		"images":    func(ctx context.Context) error { _, err := c.GetImages(ctx); return err },
+		"image":     func(ctx context.Context) error { _, err := c.GetImage(ctx, "a"); return err },
+		"alias":     func(ctx context.Context) error { _, err := c.GetImageAlias(ctx, "a"); return err },
+		"networks":  func(ctx context.Context) error { _, err := c.GetNetworks(ctx); return err },
+		"network":   func(ctx context.Context) error { _, err := c.GetNetwork(ctx, "a"); return err },
+		"forwards":  func(ctx context.Context) error { _, err := c.GetNetworkForwards(ctx, "a"); return err },
+		"forward":   func(ctx context.Context) error { _, _, err := c.GetNetworkForward(ctx, "a", "192.0.2.1"); return err },
+		"profiles":  func(ctx context.Context) error { _, err := c.GetProfiles(ctx); return err },
+		"profile":   func(ctx context.Context) error { _, _, err := c.GetProfile(ctx, "a"); return err },
+		"project":   func(ctx context.Context) error { _, err := c.GetProject(ctx, "a"); return err },
+		"pools":     func(ctx context.Context) error { _, err := c.GetStoragePools(ctx); return err },
+		"pool":      func(ctx context.Context) error { _, err := c.GetStoragePool(ctx, "a"); return err },
 		"volumes": func(ctx context.Context) error {
 			_, err := c.GetStoragePoolVolumes(ctx, "a", incus.StorageVolumesFilter{})
 			return err
@@ -171,8 +168,8 @@ func TestForeignResponsesAreErrors(t *testing.T) {
 // The client returns an error if the server sends a list instead of an object, or an object instead of a list.
 func TestListsAndObjectsAreNotConfused(t *testing.T) {
 	for body, calls := range map[string][]string{
-		`{"type":"sync","metadata":{}}`: {"instances", "members", "groups", "images", "networks", "forwards", "profiles", "pools", "volumes", "volume snapshots", "instance snapshots"},
-		`{"type":"sync","metadata":[]}`: {"server", "instance", "state", "member", "group", "image", "alias", "network", "forward", "profile", "project", "pool", "volume", "volume state", "operations"},
+		`{"type":"sync","metadata":{}}`: {"instances", "members", "images", "networks", "forwards", "profiles", "pools", "volumes", "volume snapshots"},
+		`{"type":"sync","metadata":[]}`: {"server", "instance", "state", "member", "image", "alias", "network", "forward", "profile", "project", "pool", "volume", "volume state", "operations"},
 	} {
 		all := reads(answering(t, 200, "application/json", []byte(body)))
 		for _, name := range calls {

@@ -30,10 +30,6 @@ func TestTargetPlacesInstances(t *testing.T) {
 	if err != nil || len(members) != 3 {
 		t.Errorf("got %v, %v", members, err)
 	}
-	group, err := client.GetClusterGroup(t.Context(), "edge")
-	if err != nil || len(group.Members) != 1 {
-		t.Errorf("got %v, %v", group, err)
-	}
 }
 
 func TestInstanceOnLostMemberIsNotGone(t *testing.T) {

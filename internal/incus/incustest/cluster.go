@@ -61,29 +61,6 @@ func (s *Server) getMember(r *http.Request) (reply, error) {
 	return nil, fail(http.StatusNotFound, "Cluster member not found")
 }
 
-func (s *Server) listGroups(r *http.Request) (reply, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.clustered {
-		return nil, fail(http.StatusBadRequest, "This server is not clustered")
-	}
-	return list(r, s.groups, func(g incus.ClusterGroup) string { return "/1.0/cluster/groups/" + g.Name }), nil
-}
-
-func (s *Server) getGroup(r *http.Request) (reply, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.clustered {
-		return nil, fail(http.StatusBadRequest, "This server is not clustered")
-	}
-	for _, group := range s.groups {
-		if group.Name == r.PathValue("name") {
-			return object(group), nil
-		}
-	}
-	return nil, fail(http.StatusNotFound, "Cluster group not found")
-}
-
 func (s *Server) listPools(r *http.Request) (reply, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

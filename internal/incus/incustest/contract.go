@@ -61,8 +61,6 @@ func RunContract(t *testing.T, connect func(t *testing.T) Target) {
 		{"copies of volumes", (*contract).volumeCopies},
 		{"copies between pools", (*contract).copiesBetweenPools},
 		{"refused volume devices", (*contract).refusedDevices},
-		{"snapshots of instances", (*contract).instanceSnapshots},
-		{"rebuild", (*contract).rebuild},
 		{"taken addresses", (*contract).takenAddresses},
 		{"moved MAC address", (*contract).movedHardwareAddress},
 		{"profiles", (*contract).profiles},

@@ -194,10 +194,6 @@ func (c *contract) cluster() {
 	c.wants(err, incus.ErrInvalid)
 	_, err = c.Client.GetClusterMember(c.ctx, "nosuch")
 	c.wants(err, incus.ErrInvalid)
-	_, err = c.Client.GetClusterGroups(c.ctx)
-	c.wants(err, incus.ErrInvalid)
-	_, err = c.Client.GetClusterGroup(c.ctx, "nosuch")
-	c.wants(err, incus.ErrInvalid)
 }
 
 func (c *contract) operations() {

@@ -159,3 +159,23 @@ func orDefault(value, def string) string {
 	}
 	return value
 }
+
+// useImage records an image in an instance's configuration. If image is nil, it does nothing.
+func (i *instance) useImage(image *incus.Image) {
+	if image == nil {
+		return
+	}
+	for name, value := range image.Properties {
+		i.Config["image."+name] = value
+	}
+	i.Config["volatile.base_image"] = image.Fingerprint
+}
+
+// freshFiles returns the files of a new root disk.
+func (s *Server) freshFiles() map[string]*file {
+	files := map[string]*file{}
+	for _, path := range s.directories {
+		files[path] = &file{kind: "directory", mode: 0o755}
+	}
+	return files
+}

@@ -14,12 +14,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// instance is an Incus instance with its files, addresses and snapshots. The server's lock guards all fields.
+// instance is an Incus instance with its files and addresses. The server's lock guards all fields.
 type instance struct {
 	incus.Instance
 	files     map[string]*file
 	addresses map[string]netip.Addr // IP address of each network device
-	snapshots []instanceSnapshot
 	startedAt string
 	pid       int64
 	died      chan struct{} // closed when the running instance stops
@@ -133,10 +132,7 @@ func (s *Server) getInstance(r *http.Request) (reply, error) {
 
 func (s *Server) putInstance(r *http.Request) (reply, error) {
 	name, project := r.PathValue("name"), projectOf(r)
-	var put struct {
-		incus.InstancePut
-		Restore string `json:"restore"`
-	}
+	var put incus.InstancePut
 	if err := read(r, &put); err != nil {
 		return nil, err
 	}
@@ -152,9 +148,6 @@ func (s *Server) putInstance(r *http.Request) (reply, error) {
 	if err != nil {
 		return nil, err
 	}
-	if put.Restore != "" {
-		return s.run(r, "Restoring snapshot", "/1.0/instances/"+name, func() (any, error) { return nil, s.restoreInstance(project, name, put.Restore) }), nil
-	}
 	return s.run(r, "Updating instance", "/1.0/instances/"+name, func() (any, error) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -167,7 +160,7 @@ func (s *Server) putInstance(r *http.Request) (reply, error) {
 				return nil, fail(http.StatusInternalServerError, "Volatile idmap keys can't be deleted by the user")
 			}
 		}
-		return nil, s.change(i, put.InstancePut)
+		return nil, s.change(i, put)
 	}), nil
 }
 

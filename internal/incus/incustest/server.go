@@ -64,7 +64,6 @@ type Server struct {
 	mu         sync.Mutex
 	trusted    bool
 	members    []*incus.ClusterMember
-	groups     []incus.ClusterGroup
 	instances  map[key]*instance
 	images     map[key]*incus.Image
 	aliases    map[key]incus.ImageAlias
@@ -104,14 +103,12 @@ func WithMembers(names ...string) Option {
 				Architecture: "x86_64", Roles: []string{"database"}, Groups: []string{"default"}, Config: map[string]string{},
 			})
 		}
-		s.groups = append(s.groups, incus.ClusterGroup{Name: "default", Description: "Default cluster group", Members: names, Config: map[string]string{}})
 	}
 }
 
 // WithGroup adds a cluster group. It must follow WithMembers.
 func WithGroup(name string, members ...string) Option {
 	return func(s *Server) {
-		s.groups = append(s.groups, incus.ClusterGroup{Name: name, Members: members, Config: map[string]string{}})
 		for _, member := range s.members {
 			if slices.Contains(members, member.ServerName) {
 				member.Groups = append(member.Groups, name)
@@ -131,11 +128,6 @@ func WithPool(name, driver string) Option {
 	return func(s *Server) {
 		s.pools = append(s.pools, incus.StoragePool{Name: name, Driver: driver, Status: "Created", Config: map[string]string{}})
 	}
-}
-
-// WithDirectories adds directories to every new instance, in addition to the default directories.
-func WithDirectories(paths ...string) Option {
-	return func(s *Server) { s.directories = append(s.directories, paths...) }
 }
 
 // WithExtensions adds API extensions.
@@ -245,10 +237,6 @@ func (s *Server) routes() *http.ServeMux {
 		"GET /1.0/projects/{name}/state":                      s.getProjectState,
 		"GET /1.0/resources":                                  s.getResources,
 		"DELETE /1.0/projects/{name}":                         s.deleteProject,
-		"GET /1.0/instances/{name}/snapshots":                 s.listInstanceSnapshots,
-		"POST /1.0/instances/{name}/snapshots":                s.postInstanceSnapshot,
-		"DELETE /1.0/instances/{name}/snapshots/{snapshot}":   s.deleteInstanceSnapshot,
-		"POST /1.0/instances/{name}/rebuild":                  s.rebuildInstance,
 		"GET /1.0/storage-pools":                              s.listPools,
 		"GET /1.0/storage-pools/{name}":                       s.getPool,
 		"GET /1.0/storage-pools/{name}/resources":             s.getPoolResources,
@@ -267,8 +255,6 @@ func (s *Server) routes() *http.ServeMux {
 		"DELETE " + volumePattern + "/snapshots/{snapshot}":   s.deleteVolumeSnapshot,
 		"GET /1.0/cluster/members":                            s.listMembers,
 		"GET /1.0/cluster/members/{name}":                     s.getMember,
-		"GET /1.0/cluster/groups":                             s.listGroups,
-		"GET /1.0/cluster/groups/{name}":                      s.getGroup,
 	} {
 		mux.Handle(pattern, s.answering(handle))
 	}
