@@ -11,13 +11,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
 // plainPostgres has the name and class of a single PostgreSQL server. It can't upgrade data.
 type plainPostgres struct{ follower }
 
 func (plainPostgres) Type() renderer.Type {
-	return renderer.Type{Name: "postgres", Class: app.ExclusiveHolder}
+	return renderer.Type{Name: "postgres", Versions: version.PostgreSQL, Class: app.ExclusiveHolder}
 }
 
 func (plainPostgres) Desired(a renderer.App, id app.Identity) (renderer.Spec, error) {

@@ -8,13 +8,15 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
 // quorumType is a simple App type with the name and class of etcd, and with one configuration file.
 type quorumType struct{}
 
 func (quorumType) Type() renderer.Type {
-	return renderer.Type{Name: "etcd", Class: app.QuorumMember, NeedsHealth: true, Params: []renderer.Param{{Name: "conf", Kind: renderer.String}}}
+	return renderer.Type{Name: "etcd", Versions: version.Etcd,
+		Class: app.QuorumMember, NeedsHealth: true, Params: []renderer.Param{{Name: "conf", Kind: renderer.String}}}
 }
 
 func (quorumType) Desired(a renderer.App, id app.Identity) (renderer.Spec, error) {

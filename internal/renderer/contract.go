@@ -8,6 +8,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
 // Renderer implements one App type. Implementations are stateless and safe for concurrent use.
@@ -87,10 +88,11 @@ type Type struct {
 	Example     string // path of the example in the documentation; defaults to examples/apps/<name>/main.tf
 	Class       app.Class
 	Params      []Param
-	Floats      bool           // supports endpoint.vrrp
-	Upstreams   []UpstreamSpec // Apps whose addresses this type needs; if there are any, it must implement Reloader
-	Secrets     []SecretSpec   // secrets that this type reads from the secrets_wo argument
-	NeedsHealth bool           // whether the health argument is required
+	Floats      bool            // supports endpoint.vrrp
+	Upstreams   []UpstreamSpec  // Apps whose addresses this type needs; if there are any, it must implement Reloader
+	Secrets     []SecretSpec    // secrets that this type reads from the secrets_wo argument
+	Versions    *version.Policy // how the software numbers its releases, and which changes it supports; nil for semantic versioning
+	NeedsHealth bool            // whether the health argument is required
 }
 
 // UpstreamSpec describes an upstream that Apps of a type can or must have.

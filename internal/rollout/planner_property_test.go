@@ -16,6 +16,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
 // fakeApp is a simulated App: its instances and Terraform's state. It executes plans step by step, so that a run can end between
@@ -37,13 +38,17 @@ type appKind struct {
 	held     []renderer.Volume // exclusive volumes, if the type itself isn't exclusive
 }
 
-// classedType is an App type that only has a class.
+// classedType is an App type that only has a class and a version policy.
 type classedType struct {
 	renderer.Renderer
 	class app.Class
+	name  string
 }
 
-func (c classedType) Type() renderer.Type { return renderer.Type{Class: c.class} }
+func (c classedType) Type() renderer.Type {
+	policies := map[string]*version.Policy{"postgres": version.PostgreSQL, "etcd": version.Etcd, "prometheus": version.Prometheus}
+	return renderer.Type{Class: c.class, Versions: policies[c.name]}
+}
 
 var appKinds = []appKind{
 	{app.Stateless, "nginx", []string{"1.0.0", "1.1.0", "2.0.0"}, nil},
@@ -174,7 +179,7 @@ func (d *fakeApp) plan(rt *rapid.T, w plan.Request) plan.Plan {
 	for _, i := range o.Instances() {
 		w.Prior.Version = i.Tags.Version
 	}
-	kind := classedType{class: d.kind.class}
+	kind := classedType{class: d.kind.class, name: d.kind.typeName}
 	if w.App.Volumes = d.kind.held; len(d.kind.held) > 0 {
 		kind.class = app.Stateless
 	}

@@ -77,7 +77,7 @@ func (r *run) rollBack(ctx context.Context, cause error) error {
 	if settled := r.settledText(); len(settled) > 0 {
 		failure.Now = append(failure.Now, settled...)
 		failure.Advice = "Apply again to update the other replicas, or restore the previous version in the configuration."
-		if !version.CanRollBack(r.plan.Type, r.plan.To, r.plan.From) {
+		if !version.CanRollBack(r.plan.Versions, r.plan.To, r.plan.From) {
 			failure.Advice = "Apply again to update the other replicas. The cluster can't return to the previous version."
 		}
 		return failure

@@ -13,6 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
 // Versions of the simulated database.
@@ -81,7 +82,7 @@ func (s *sim) asDatabase(replicas int) {
 
 // Type has the name of an App type whose version rules include major upgrades.
 func (*database) Type() renderer.Type {
-	return renderer.Type{Name: "postgres", Class: app.Asymmetric}
+	return renderer.Type{Name: "postgres", Versions: version.PostgreSQL, Class: app.Asymmetric}
 }
 
 func (*database) Class(a renderer.App) app.Class {

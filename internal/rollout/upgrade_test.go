@@ -8,13 +8,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
 // unupgradable has the version rules of PostgreSQL, but can't upgrade its data.
 type unupgradable struct{ fakeType }
 
 func (unupgradable) Type() renderer.Type {
-	return renderer.Type{Name: "postgres", Class: app.ExclusiveHolder}
+	return renderer.Type{Name: "postgres", Versions: version.PostgreSQL, Class: app.ExclusiveHolder}
 }
 
 func TestRefusedUpgradeSaysThatAnInterruptedOneWasRolledBack(t *testing.T) {

@@ -67,7 +67,7 @@ func TestClassifyUsesPolicyOfType(t *testing.T) {
 		{"prometheus", "v3.5.0", "v2.55.1", Downgrade},
 	}
 	for _, c := range cases {
-		got, why := Classify(c.appType, c.from, c.to)
+		got, why := Classify(named[c.appType], c.from, c.to)
 		if got != c.want || why == "" {
 			t.Errorf("Classify(%s, %s, %s) = %s (%s), want %s", c.appType, c.from, c.to, got, why, c.want)
 		}
@@ -83,7 +83,7 @@ func TestClassifyExplainsChange(t *testing.T) {
 		{"nginx", "1.27.3", "latest"}:     `the new version is unknown: "latest" is not a version that can be compared: it does not begin with a number`,
 	}
 	for c, want := range cases {
-		if _, why := Classify(c[0], c[1], c[2]); why != want {
+		if _, why := Classify(named[c[0]], c[1], c[2]); why != want {
 			t.Errorf("Classify(%v): %q, want %q", c, why, want)
 		}
 	}

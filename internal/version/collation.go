@@ -37,10 +37,10 @@ func collationCaution(from, to string) string {
 		"Keep the distribution, or run REINDEX DATABASE in each database right after the update", change, cmp.Or(was, unnamed), cmp.Or(is, unnamed))
 }
 
-// WithImages adds the App type's caution about a change between two images, which are given as references or as tags. A major upgrade
+// WithImages adds a policy's caution about a change between two images, which are given as references or as tags. A major upgrade
 // needs none, because it rebuilds the affected indexes.
-func (v Verdict) WithImages(appType, from, to string) Verdict {
-	s, _ := PolicyOf(appType).(scheme)
+func (v Verdict) WithImages(p *Policy, from, to string) Verdict {
+	s := p.orDefault()
 	if s.images == nil || !v.Allowed || v.Upgrade {
 		return v
 	}

@@ -48,7 +48,7 @@ func ParseDockerImage(ref string) (Image, error) {
 		return Image{}, fmt.Errorf("image %q has no tag: add one, as in %q", ref, ref+":latest")
 	}
 	img.Alias = name
-	img.Version = img.VersionFor("")
+	img.Version = img.VersionFor(nil)
 	return img, nil
 }
 

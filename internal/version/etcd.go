@@ -2,8 +2,8 @@ package version
 
 import "fmt"
 
-// etcd follows semantic versioning and limits changes between minor releases.
-var etcd = scheme{major: leading(1), minor: 2, noun: "major version", step: etcdStep}
+// Etcd is the policy of etcd, which follows semantic versioning and limits changes between minor releases.
+var Etcd = &Policy{major: leading(1), minor: 2, noun: "major version", step: etcdStep}
 
 const (
 	// before36 is the first patch release of 3.5 that can be upgraded to 3.6. Before 3.5.20 a promoted learner can

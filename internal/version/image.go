@@ -76,7 +76,7 @@ func ParseImage(ref string) (Image, error) {
 		return Image{}, err
 	}
 	img.Alias = rest
-	img.Version = img.VersionFor("")
+	img.Version = img.VersionFor(nil)
 	return img, nil
 }
 
@@ -99,13 +99,13 @@ func (i Image) String() string {
 	return b.String()
 }
 
-// VersionFor returns the image's tag if it is a version for the App type. If the image has no tag, it uses the last part of the alias.
-func (i Image) VersionFor(appType string) string {
+// VersionFor returns the image's tag if it is a version under a policy. If the image has no tag, it uses the last part of the alias.
+func (i Image) VersionFor(p *Policy) string {
 	text := i.Tag
 	if text == "" {
 		text = i.Alias[strings.LastIndex(i.Alias, "/")+1:]
 	}
-	if _, err := ParseFor(appType, text); err != nil {
+	if _, err := ParseFor(p, text); err != nil {
 		return ""
 	}
 	return text

@@ -2,11 +2,11 @@ package version
 
 import "fmt"
 
-// controlPlane and worker are the policies of Kubernetes, which follows semantic versioning. Its "Version Skew Policy"
+// The policies of Kubernetes, which follows semantic versioning. Its "Version Skew Policy"
 // (kubernetes.io/releases/version-skew-policy) defines the supported changes and combinations; only minor releases count.
 var (
-	controlPlane = scheme{major: leading(1), minor: 2, noun: "major version", oneWay: true, step: controlPlaneStep}
-	worker       = scheme{major: leading(1), minor: 2, noun: "major version", step: workerStep}
+	KubernetesControlPlane = &Policy{major: leading(1), minor: 2, noun: "major version", oneWay: true, step: controlPlaneStep}
+	KubernetesWorker       = &Policy{major: leading(1), minor: 2, noun: "major version", step: workerStep}
 )
 
 // controlPlaneStep allows upgrades by at most one minor release, as the policy requires. It refuses downgrades to an older

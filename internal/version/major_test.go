@@ -1,9 +1,7 @@
-package version_test
+package version
 
 import (
 	"testing"
-
-	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
 func TestSameMajor(t *testing.T) {
@@ -14,7 +12,7 @@ func TestSameMajor(t *testing.T) {
 		{"postgres", "17", "17.6", true}, {"postgres", "0.8.1-pg17", "17.6", true}, {"postgres", "18", "18rc1", true}, {"postgres", "16.4", "17.6", false},
 		{"postgres", "latest", "17.6", true}, {"galera", "11", "11.8.3", true}, {"galera", "10.6", "10.11.14", false}, {"nginx", "1.27", "1.28.0", true},
 	} {
-		if got := version.SameMajor(one.appType, one.a, one.b); got != one.want {
+		if got := SameMajor(named[one.appType], one.a, one.b); got != one.want {
 			t.Errorf("%+v: got %t", one, got)
 		}
 	}

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// mariadb is the policy of MariaDB with Galera. The first two numbers of a version are the release series.
-var mariadb = scheme{major: leading(2), minor: 2, noun: "release series", oneWay: true, step: mariadbStep}
+// MariaDB is the policy of MariaDB with Galera. The first two numbers of a version are the release series.
+var MariaDB = &Policy{major: leading(2), minor: 2, noun: "release series", oneWay: true, step: mariadbStep}
 
 // series is a release series of MariaDB.
 type series struct{ major, minor int64 }

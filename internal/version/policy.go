@@ -1,39 +1,35 @@
 package version
 
-// Policy describes how a piece of software numbers its releases, and which version changes it supports.
-type Policy interface {
-	// Classify returns the kind of a change and an explanation.
-	Classify(from, to Version) (Change, string)
-	// Check reports whether the change is supported.
-	Check(from, to Version) Verdict
+import "cmp"
+
+// Policy describes how a piece of software numbers its releases, and which version changes it supports. Nil is semantic versioning.
+type Policy struct {
+	major func(Version) int // how many leading numbers identify the major release: 2 for MariaDB 10.11.6
+	minor int               // how many leading numbers identify the minor release; the others are the patch release
+	noun  string            // what the software calls a major release, such as "release series"
+	// strictPre treats pre-releases as major changes.
+	strictPre bool
+	// oneWay means that an upgrade is final as soon as one cluster member runs the new version.
+	oneWay bool
+	// step decides whether a version change is supported. If it is nil, all changes are.
+	step func(from, to Version) Verdict
+	// parse replaces Parse, unless it is nil.
+	parse func(text string) (Version, error)
+	// images returns a caution about a change from one image to another, or "". It may be nil.
+	images func(from, to string) string
 }
 
 // semantic is semantic versioning (semver.org), the default. It allows all changes.
-var semantic = scheme{major: leading(1), minor: 2, noun: "major version"}
+var semantic = &Policy{major: leading(1), minor: 2, noun: "major version"}
 
-var policies = map[string]Policy{
-	"postgres":          postgres,
-	"etcd":              etcd,
-	"galera":            mariadb,
-	"k8s-control-plane": controlPlane,
-	"k8s-worker":        worker,
-	"prometheus":        prometheus,
-}
+func (p *Policy) orDefault() *Policy { return cmp.Or(p, semantic) }
 
-// PolicyOf returns the policy of an App type: its own, or semantic versioning.
-func PolicyOf(appType string) Policy {
-	if p, ok := policies[appType]; ok {
-		return p
-	}
-	return semantic
-}
-
-// leading returns a scheme.major function for software whose first n numbers always identify the major release.
+// leading returns a Policy.major function for software whose first n numbers always identify the major release.
 func leading(n int) func(Version) int { return func(Version) int { return n } }
 
-// ParseFor is like Parse, but also knows how the images of an App type name their versions.
-func ParseFor(appType, text string) (Version, error) {
-	if s, _ := PolicyOf(appType).(scheme); s.parse != nil {
+// ParseFor is like Parse, but also knows how the images of the software name their versions.
+func ParseFor(p *Policy, text string) (Version, error) {
+	if s := p.orDefault(); s.parse != nil {
 		return s.parse(text)
 	}
 	return Parse(text)

@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// postgres is the policy of PostgreSQL. The major version is the first number (16), or the first two before version 10 (9.6). The rest is
+// PostgreSQL is the policy of PostgreSQL. The major version is the first number (16), or the first two before version 10 (9.6). The rest is
 // the minor version (postgresql.org, "Versioning Policy"). Beta versions may have incompatible data formats.
-var postgres = scheme{
+var PostgreSQL = &Policy{
 	major: postgresMajor, minor: 99, noun: "major version", strictPre: true, step: postgresStep, parse: parsePostgres, images: collationCaution,
 }
 

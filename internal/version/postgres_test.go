@@ -28,13 +28,13 @@ func TestPostgresVersionInTheTagOfAnExtension(t *testing.T) {
 		{"17.5-1.pgdg12+1", "17.6-1.pgdg12+1", Minor, true, false},
 		{"17-vectorchord0.4.3-pgvectors0.2.0", "17-vectorchord0.5.3", Patch, true, false},
 	} {
-		change, why := Classify("postgres", one.from, one.to)
-		v := CheckStep("postgres", one.from, one.to)
+		change, why := Classify(named["postgres"], one.from, one.to)
+		v := CheckStep(named["postgres"], one.from, one.to)
 		if change != one.change || v.Allowed != one.allowed || v.Upgrade != one.upgrade {
 			t.Errorf("%s → %s is %s (%s) with %+v, want %+v", one.from, one.to, change, why, v, one)
 		}
 	}
-	if change, _ := Classify("generic-stateful", "0.8.1-pg17", "0.9.0-pg17"); change != Minor {
+	if change, _ := Classify(named["generic-stateful"], "0.8.1-pg17", "0.9.0-pg17"); change != Minor {
 		t.Errorf("for another App type, the change is %s, want the leading numbers to decide", change)
 	}
 }
@@ -55,13 +55,13 @@ func TestChangeOfDistributionNamesTheCollation(t *testing.T) {
 		{"17.6.0-debian-12-r0", "17.7.0-debian-12-r3", ""},
 		{"docker:considered/postgres:17", "docker:postgres:17", ""},
 	} {
-		got := CheckStep("postgres", one.from, one.to).WithImages("postgres", one.from, one.to).Caution
+		got := CheckStep(named["postgres"], one.from, one.to).WithImages(named["postgres"], one.from, one.to).Caution
 		if !strings.Contains(got, one.want) || one.want == "" && got != "" {
 			t.Errorf("%s → %s says %q, want %q", one.from, one.to, got, one.want)
 		}
 	}
 	for appType, to := range map[string]string{"postgres": "18-alpine", "nginx": "17-alpine"} {
-		if got := CheckStep(appType, "17", to).WithImages(appType, "17", to).Caution; strings.Contains(got, "C library") {
+		if got := CheckStep(named[appType], "17", to).WithImages(named[appType], "17", to).Caution; strings.Contains(got, "C library") {
 			t.Errorf("%s 17 → %s says %q", appType, to, got)
 		}
 	}

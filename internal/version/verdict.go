@@ -22,25 +22,25 @@ func (v Verdict) Refusal() string {
 	return v.Reason + ". " + v.WayOut
 }
 
-// CheckStep checks whether an App type supports a version change. It allows versions that can't be compared, leaving that decision to
+// CheckStep checks whether a policy supports a version change. It allows versions that can't be compared, leaving that decision to
 // package plan.
-func CheckStep(appType, from, to string) Verdict {
-	f, err := ParseFor(appType, from)
+func CheckStep(p *Policy, from, to string) Verdict {
+	f, err := ParseFor(p, from)
 	if err != nil {
 		return allowed
 	}
-	t, err := ParseFor(appType, to)
+	t, err := ParseFor(p, to)
 	if err != nil {
 		return allowed
 	}
-	return PolicyOf(appType).Check(f, t)
+	return p.orDefault().check(f, t)
 }
 
 // CanRollBack reports whether a partly upgraded cluster can still change from version `upgraded` to version `to`.
-func CanRollBack(appType, upgraded, to string) bool {
-	s, _ := PolicyOf(appType).(scheme)
-	change, _ := Classify(appType, upgraded, to)
-	return !s.oneWay || change != Downgrade || CheckStep(appType, upgraded, to).Allowed
+func CanRollBack(p *Policy, upgraded, to string) bool {
+	s := p.orDefault()
+	change, _ := Classify(p, upgraded, to)
+	return !s.oneWay || change != Downgrade || CheckStep(p, upgraded, to).Allowed
 }
 
 // allowed is the Verdict for a supported change that needs no warning.
@@ -54,12 +54,11 @@ func allowWith(caution string, args ...any) Verdict {
 	return Verdict{Allowed: true, Caution: fmt.Sprintf(caution, args...)}
 }
 
-// Check implements Policy.
-func (s scheme) Check(from, to Version) Verdict {
-	if s.step == nil {
+func (p *Policy) check(from, to Version) Verdict {
+	if p.step == nil {
 		return allowed
 	}
-	v := s.step(from, to)
+	v := p.step(from, to)
 	if v.Allowed && v.Caution == "" && to.Prerelease() && to.compareSoftware(from) != 0 {
 		v.Caution = fmt.Sprintf("%s is a pre-release, which may not be upgradable to later versions", to)
 	}

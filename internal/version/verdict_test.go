@@ -22,7 +22,7 @@ func words(parts ...string) []string { return parts }
 func checkSteps(t *testing.T, appType string, steps []step) {
 	t.Helper()
 	for _, s := range steps {
-		v := CheckStep(appType, s.from, s.to)
+		v := CheckStep(named[appType], s.from, s.to)
 		said := v.Caution + v.Refusal()
 		if v.Allowed != s.allowed {
 			t.Errorf("%s %s → %s: allowed is %v (%s)", appType, s.from, s.to, v.Allowed, said)
@@ -235,8 +235,8 @@ func FuzzSteps(f *testing.F) {
 			t.Fatalf("Skew(%q, %q) refuses a version that can't be compared: %+v", from, to, v)
 		}
 		for _, appType := range []string{"nginx", "postgres", "etcd", "galera", "k8s-control-plane", "k8s-worker", "prometheus"} {
-			change, why := Classify(appType, from, to)
-			v := CheckStep(appType, from, to)
+			change, why := Classify(named[appType], from, to)
+			v := CheckStep(named[appType], from, to)
 			switch {
 			case why == "":
 				t.Fatalf("Classify(%s, %q, %q) = %s without an explanation", appType, from, to, change)

@@ -111,7 +111,7 @@ func FuzzParse(f *testing.F) {
 			t.Fatalf("Parse(%q) = %q, which reads as %q, %v", text, v, again, err)
 		}
 		for _, appType := range []string{"nginx", "postgres", "galera"} {
-			if change, why := Classify(appType, text, text); change != Same || why == "" {
+			if change, why := Classify(named[appType], text, text); change != Same || why == "" {
 				t.Fatalf("Classify(%s, %q, itself) = %s, %q", appType, text, change, why)
 			}
 		}

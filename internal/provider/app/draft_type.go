@@ -21,7 +21,7 @@ func (r *Resource) readType(d *draft, m *model) {
 	}
 	d.Renderer = found
 	if image, err := version.ParseImage(a.Image); err == nil && a.Version == "" && d.Known("version") {
-		a.Version = image.VersionFor(a.Type)
+		a.Version = image.VersionFor(found.Type().Versions)
 		d.Want.VersionImplied = a.Version != ""
 	}
 

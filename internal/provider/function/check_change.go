@@ -52,13 +52,13 @@ type verdict struct {
 
 // Run implements function.Function.
 func (f *CheckChange) Run(ctx context.Context, req function.RunRequest, resp *function.RunResponse) {
-	appType, from, to, err := readStep(ctx, f.types, req)
+	policy, from, to, err := readStep(ctx, f.types, req)
 	if err != nil {
 		resp.Error = err
 		return
 	}
-	change, _ := version.Classify(appType, from, to)
-	v := version.CheckStep(appType, from, to).WithImages(appType, from, to)
+	change, _ := version.Classify(policy, from, to)
+	v := version.CheckStep(policy, from, to).WithImages(policy, from, to)
 	resp.Error = resp.Result.Set(ctx, verdict{
 		Change: string(change), Allowed: v.Allowed, Reason: part(v.Reason), WayOut: part(v.WayOut), Caution: part(v.Caution),
 	})

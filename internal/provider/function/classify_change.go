@@ -34,11 +34,11 @@ func (f *ClassifyChange) Definition(_ context.Context, _ function.DefinitionRequ
 
 // Run implements function.Function.
 func (f *ClassifyChange) Run(ctx context.Context, req function.RunRequest, resp *function.RunResponse) {
-	appType, from, to, err := readStep(ctx, f.types, req)
+	policy, from, to, err := readStep(ctx, f.types, req)
 	if err != nil {
 		resp.Error = err
 		return
 	}
-	change, _ := version.Classify(appType, from, to)
+	change, _ := version.Classify(policy, from, to)
 	resp.Error = resp.Result.Set(ctx, string(change))
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/function"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
 // stepParameters returns the parameters of check_change and classify_change.
@@ -19,12 +20,14 @@ func stepParameters(types *renderer.Registry) []function.Parameter {
 	}
 }
 
-func readStep(ctx context.Context, types *renderer.Registry, req function.RunRequest) (appType, from, to string, failure *function.FuncError) {
+func readStep(ctx context.Context, types *renderer.Registry, req function.RunRequest) (policy *version.Policy, from, to string, failure *function.FuncError) {
+	var appType string
 	if failure = req.Arguments.Get(ctx, &appType, &from, &to); failure != nil {
-		return "", "", "", failure
+		return nil, "", "", failure
 	}
-	if _, err := types.Get(appType); err != nil {
-		return "", "", "", function.NewArgumentFuncError(0, fmt.Sprintf("%s.", err))
+	kind, err := types.Get(appType)
+	if err != nil {
+		return nil, "", "", function.NewArgumentFuncError(0, fmt.Sprintf("%s.", err))
 	}
-	return appType, from, to, nil
+	return kind.Type().Versions, from, to, nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/certificate"
+	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
 // Renderer implements the App type "etcd".
@@ -36,7 +37,7 @@ const (
 // Type implements renderer.Renderer.
 func (Renderer) Type() renderer.Type {
 	return renderer.Type{
-		Name: "etcd",
+		Name: "etcd", Versions: version.Etcd,
 		Description: "An etcd cluster, or a single etcd server. " +
 			"Members know each other by address, so the network needs stable DHCP leases.\n\n" +
 			"The data is below `" + DataPath + "`, where you can mount a volume. Each new instance starts empty and copies the data from the other members. " +

@@ -15,6 +15,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
 // Renderer implements the App type "galera".
@@ -65,7 +66,7 @@ WantedBy=multi-user.target
 // Type implements renderer.Renderer.
 func (Renderer) Type() renderer.Type {
 	return renderer.Type{
-		Name: "galera", Description: strings.TrimSpace(description), Class: app.QuorumMember,
+		Name: "galera", Versions: version.MariaDB, Description: strings.TrimSpace(description), Class: app.QuorumMember,
 		Image: "Use the official container image of MariaDB 10.11 or later, such as `docker:mariadb:10.11.18`. Its entrypoint does not run, so create databases and users with SQL. " +
 			"A system image must include Debian's packages `mariadb-server` and `mariadb-backup`. Without systemd, it must run `" + scriptPath + " run` as a service.\n\n" +
 			"-> The provider is tested with Debian's MariaDB 10.11, in a system image without systemd and in a container image built like the official one.",

@@ -32,7 +32,7 @@ const (
 // Type implements renderer.Renderer.
 func (ControlPlane) Type() renderer.Type {
 	return renderer.Type{
-		Name: "k8s-control-plane",
+		Name: "k8s-control-plane", Versions: version.KubernetesControlPlane,
 		Description: "The control plane of a Kubernetes cluster: k3s servers, RKE2 servers or control plane nodes of kubeadm. " +
 			"etcd runs in each instance, unless you set `upstreams.etcd`. The SQLite datastore of k3s is not supported.\n\n" +
 			"An instance is healthy when its API server passes `/readyz` and reports the configured `version`. " +
@@ -142,7 +142,7 @@ func (ControlPlane) CheckSkew(ctx context.Context, c renderer.Cluster, _ map[str
 func checkStep(ctx context.Context, api *client, a renderer.App) version.Verdict {
 	defer api.close()
 	running, _ := api.version(ctx) // a server that is down must not block its own replacement
-	return version.CheckStep(a.Type, running, a.Version)
+	return version.CheckStep(version.KubernetesControlPlane, running, a.Version)
 }
 
 // Healthy implements renderer.Renderer. It ignores the Node, which is not Ready in a new cluster until a network plugin is installed.

@@ -26,7 +26,7 @@ const (
 // Type implements renderer.Renderer.
 func (Worker) Type() renderer.Type {
 	return renderer.Type{
-		Name: "k8s-worker",
+		Name: "k8s-worker", Versions: version.KubernetesWorker,
 		Image: "Each instance must join the cluster by itself, with its host name as the name of its Node: " +
 			"use a k3s agent, an RKE2 agent or `kubeadm join`.\n\n" + testedWith,
 		Description: "Worker nodes of a Kubernetes cluster. The provider needs access to the cluster's API to check and drain Nodes: set `upstreams.control_plane` or `secrets_wo.kubeconfig`.\n\n" +

@@ -8,12 +8,13 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
 // Type implements renderer.Renderer.
 func (Renderer) Type() renderer.Type {
 	return renderer.Type{
-		Name: "postgres",
+		Name: "postgres", Versions: version.PostgreSQL,
 		Description: "PostgreSQL, as a single server or as a cluster that Patroni manages.\n\n" +
 			"For a single server, set `replicas = 1` and no `upstreams`. " +
 			"A single server ignores the parameters for Patroni. To change a single server into a cluster, create a new App and copy the data.\n\n" +

@@ -43,7 +43,7 @@ func (Renderer) PrepareUpgrade(ctx context.Context, u renderer.Upgrade) (rendere
 	if err != nil {
 		return nil, err
 	}
-	to, err := version.ParseFor(Renderer{}.Type().Name, a.Version)
+	to, err := version.ParseFor(version.PostgreSQL, a.Version)
 	if err != nil {
 		return nil, err
 	}

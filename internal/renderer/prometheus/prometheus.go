@@ -12,6 +12,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/daemon"
+	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
 // Renderer implements the App type "prometheus". Promote does nothing, because the old instance stops before the candidate
@@ -46,7 +47,7 @@ const (
 // Type implements renderer.Renderer.
 func (Renderer) Type() renderer.Type {
 	return renderer.Type{
-		Name: "prometheus",
+		Name: "prometheus", Versions: version.Prometheus,
 		Description: "The Prometheus monitoring server. The App needs a volume named `" + Volume + "` for the time series, usually at `/prometheus`. " +
 			"Prometheus reloads a changed `config` without a restart. If the image has `promtool`, the provider checks the configuration with it first. " +
 			"If the configuration is rejected, the apply fails with the error message and the old configuration stays active.\n\n" +

@@ -28,7 +28,7 @@ func Version(kind renderer.Renderer, config *app.ImageConfig) string {
 	} else if config.Labels["org.opencontainers.image.ref.name"] == "ubuntu" && ubuntuRelease.MatchString(text) {
 		return ""
 	}
-	if _, err := version.ParseFor(kind.Type().Name, text); err != nil {
+	if _, err := version.ParseFor(kind.Type().Versions, text); err != nil {
 		return ""
 	}
 	return text
@@ -36,8 +36,8 @@ func Version(kind renderer.Renderer, config *app.ImageConfig) string {
 
 // CheckStep returns an error if instances can't be replaced from one version to another. upgrades reports whether the rollout is a major
 // upgrade. Unknown versions pass.
-func CheckStep(appType, from, to string, upgrades bool) error {
-	switch v := version.CheckStep(appType, from, to); {
+func CheckStep(policy *version.Policy, from, to string, upgrades bool) error {
+	switch v := version.CheckStep(policy, from, to); {
 	case !v.Allowed:
 		return fmt.Errorf("it contains version %s, and the App runs %s: %s", to, from, v.Refusal())
 	case v.Upgrade && !upgrades:
@@ -68,13 +68,13 @@ func (s *search) versionProblems(ctx context.Context) []inventory.Problem {
 		}
 		return []inventory.Problem{p}
 	}
-	contradicted := !version.SameMajor(s.App.Type, s.App.Version, has)
-	argument := s.App.Version != s.ref.VersionFor(s.App.Type) && s.App.Version != s.ref.Version
+	contradicted := !version.SameMajor(s.Kind.Type().Versions, s.App.Version, has)
+	argument := s.App.Version != s.ref.VersionFor(s.Kind.Type().Versions) && s.App.Version != s.ref.Version
 	if contradicted && argument && certain && s.Fingerprint == "" && !s.runs(ctx, has) {
 		return problem(true, fmt.Errorf("it contains version %s, but `version` is %q. Correct `version`, or choose another image", has, s.App.Version))
 	}
 	for _, from := range s.replacedVersions(ctx) {
-		if err := CheckStep(s.App.Type, from, has, s.Plan.Strategy == plan.MajorUpgrade); err != nil {
+		if err := CheckStep(s.Kind.Type().Versions, from, has, s.Plan.Strategy == plan.MajorUpgrade); err != nil {
 			return problem(certain, err)
 		}
 	}
@@ -87,7 +87,7 @@ func (s *search) versionProblems(ctx context.Context) []inventory.Problem {
 // runs reports whether the App already runs the major release of a version, so that a wrong argument "version" does no harm.
 func (s *search) runs(ctx context.Context, release string) bool {
 	all := s.replacedVersions(ctx)
-	return s.Plan.Strategy != plan.MajorUpgrade && len(all) > 0 && version.SameMajor(s.App.Type, all[0], release)
+	return s.Plan.Strategy != plan.MajorUpgrade && len(all) > 0 && version.SameMajor(s.Kind.Type().Versions, all[0], release)
 }
 
 // replacedVersions returns the version of each other image whose instances the plan replaces.

@@ -17,7 +17,12 @@ type fakeType struct {
 	class app.Class
 }
 
-func (s fakeType) Type() renderer.Type { return renderer.Type{Name: s.name, Class: s.class} }
+func (s fakeType) Type() renderer.Type {
+	policies := map[string]*version.Policy{
+		"postgres": version.PostgreSQL, "etcd": version.Etcd, "galera": version.MariaDB, "k8s-control-plane": version.KubernetesControlPlane,
+	}
+	return renderer.Type{Name: s.name, Class: s.class, Versions: policies[s.name]}
+}
 
 func (fakeType) Desired(a renderer.App, id app.Identity) (renderer.Spec, error) {
 	spec := renderer.Base(a, id)

@@ -17,6 +17,7 @@ import (
 type Plan struct {
 	App, Type string
 	Class     app.Class
+	Versions  *version.Policy // of the App type
 	Change    version.Change
 	From, To  string // versions, empty if unknown
 	Strategy  Strategy
@@ -50,7 +51,7 @@ func Decide(kind renderer.Renderer, want Request, seen inventory.App, rendered m
 	class, exclusive := classOfChange(kind, want.DesiredState, seen)
 	p := Plan{
 		App: want.App.Name, Type: want.App.Type, Class: class, From: want.Prior.Version, To: want.App.Version, Strategy: None,
-		StableNames: want.stableNames(class), Rendered: rendered, policy: want.Rollout, volumes: len(want.App.Volumes) > 0,
+		Versions: kind.Type().Versions, StableNames: want.stableNames(class), Rendered: rendered, policy: want.Rollout, volumes: len(want.App.Volumes) > 0,
 	}
 	p.udp = want.Endpoint != nil && slices.ContainsFunc(want.Endpoint.Ports, func(port app.Port) bool { return port.Protocol == "udp" })
 	wanted := map[string]bool{}
@@ -106,9 +107,9 @@ func (p *Plan) classify(want Request, exclusive []string) {
 	case p.Has(Replace):
 		before := cmp.Or(want.Prior.Config, &DesiredState{App: renderer.App{Image: want.App.Image}}).App
 		p.From = p.from(cmp.Or(p.From, before.Version))
-		p.Change, _ = version.Classify(p.Type, p.From, p.To)
-		p.Strategy, p.Reason = strategyOf(p.Class, p.Type, p.From, p.To)
-		p.Caution = version.CheckStep(p.Type, p.From, p.To).WithImages(p.Type, before.Image, want.App.Image).Caution
+		p.Change, _ = version.Classify(p.Versions, p.From, p.To)
+		p.Strategy, p.Reason = strategyOf(p.Class, p.Versions, p.From, p.To)
+		p.Caution = version.CheckStep(p.Versions, p.From, p.To).WithImages(p.Versions, before.Image, want.App.Image).Caution
 		if why := p.twoChanges(want); why != "" && p.Strategy != Refused && p.Strategy != MajorUpgrade { // a major upgrade is exempt: it may need new settings
 			p.Strategy, p.Reason = Refused, why
 		}

@@ -66,15 +66,15 @@ func exclusiveOf(a renderer.App) []string {
 }
 
 // strategyOf returns the strategy for a version change. For Refused, it also returns the reason and what to do instead.
-func strategyOf(class app.Class, appType, from, to string) (Strategy, string) {
-	if v := version.CheckStep(appType, from, to); !v.Allowed {
+func strategyOf(class app.Class, policy *version.Policy, from, to string) (Strategy, string) {
+	if v := version.CheckStep(policy, from, to); !v.Allowed {
 		return Refused, v.Refusal()
 	} else if v.Upgrade {
 		return MajorUpgrade, ""
 	}
-	if change, why := version.Classify(appType, from, to); change == version.Unknown && class.Peers() {
+	if change, why := version.Classify(policy, from, to); change == version.Unknown && class.Peers() {
 		instead := "Set the version argument to the version in the new image"
-		if _, err := version.ParseFor(appType, from); err != nil {
+		if _, err := version.ParseFor(policy, from); err != nil {
 			instead = "First set the version argument to the running version and apply. Then change image and version together"
 		}
 		return Refused, fmt.Sprintf("this App type can only be updated between known versions, and %s. %s", why, instead)
@@ -116,7 +116,7 @@ var impact = []version.Change{version.Same, version.Patch, version.Minor, versio
 func (p *Plan) from(last string) string {
 	if p.Class.Peers() {
 		for _, t := range p.Tasks {
-			if t.Action == Replace && t.Current != nil && !version.CanRollBack(p.Type, t.Current.Tags.Version, p.To) {
+			if t.Action == Replace && t.Current != nil && !version.CanRollBack(p.Versions, t.Current.Tags.Version, p.To) {
 				return t.Current.Tags.Version
 			}
 		}
@@ -136,7 +136,7 @@ func (p *Plan) from(last string) string {
 }
 
 func (p *Plan) impact(from string) int {
-	change, _ := version.Classify(p.Type, from, p.To)
+	change, _ := version.Classify(p.Versions, from, p.To)
 	return slices.Index(impact, change)
 }
 
@@ -149,11 +149,11 @@ func (p *Plan) oldest(last string) string {
 			continue
 		}
 		text := cmp.Or(t.Current.Tags.Version, last)
-		v, err := version.ParseFor(p.Type, text)
+		v, err := version.ParseFor(p.Versions, text)
 		if err != nil {
 			return text
 		}
-		if o, err := version.ParseFor(p.Type, oldest); err != nil || v.Compare(o) < 0 {
+		if o, err := version.ParseFor(p.Versions, oldest); err != nil || v.Compare(o) < 0 {
 			oldest = text
 		}
 	}

@@ -47,7 +47,7 @@ func (p *Plan) checkUpgrade(seen inventory.App, want DesiredState) {
 		why = "a major upgrade is unfinished, and the node of a replica is offline. Bring the node back and apply again"
 	case upgraded != nil:
 		removed := slices.ContainsFunc(p.Tasks, func(t Task) bool { return t.Current == upgraded && t.Action == Remove })
-		if v := version.CheckStep(p.Type, upgraded.Tags.Version, p.To); !v.Allowed || v.Upgrade || removed {
+		if v := version.CheckStep(p.Versions, upgraded.Tags.Version, p.To); !v.Allowed || v.Upgrade || removed {
 			why = fmt.Sprintf("the upgrade to version %s is unfinished. It can't be rolled back, because clients may already have written to %s. First finish that upgrade by applying its configuration again",
 				upgraded.Tags.Version, upgraded.Name)
 		}
