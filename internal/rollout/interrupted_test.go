@@ -15,8 +15,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
-// Regression tests for cases that TestNextApplyAlwaysConverges has found.
-
 // patchOf matches changes of an instance's tags, such as its promotion.
 func patchOf(name string) incustest.Match {
 	return incustest.To(http.MethodPatch, "/1.0/instances/"+name)
