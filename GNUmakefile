@@ -13,8 +13,9 @@ RUN ?=
 BENCH ?= .
 # INCUS=7 runs demo and test-lab on Incus 7.0, even if this machine has another release.
 INCUS ?=
-# The provider's tests on a real Incus are in the package acceptance.
+# The provider and the engine keep their tests on a real Incus in other packages.
 lab_packages := $(PKG) $(if $(filter ./internal/provider ./internal/provider/ ./internal/provider/...,$(PKG)),./internal/acceptance)
+lab_packages += $(if $(filter ./internal/rollout ./internal/rollout/,$(PKG)),./internal/rollout/labtest)
 on_incus7 := $(if $(filter 7,$(INCUS)),tools/incus7)
 
 .PHONY: help

@@ -28,6 +28,7 @@ var mayImport = map[string][]string{
 	"rollout/image":         {"app", "version", "incus", "registry", "renderer", "rollout/inventory", "rollout/plan", "rollout/retry"},
 	"fleet":                 {"app", "incus"},
 	"rollout":               {"app", "version", "incus", "renderer", "fleet", "registry", "rollout/"},
+	"rollout/rollouttest":   {"app", "version", "incus", "incus/incustest", "renderer", "rollout", "rollout/"},
 	"rollout/retry":         {"incus"},
 	"rollout/lease":         {"app", "incus", "rollout/retry"},
 	"rollout/inventory":     {"app", "incus", "renderer", "fleet", "rollout/retry"},

@@ -10,18 +10,18 @@ import (
 
 func TestIncusRestartsOnlyPromotedInstances(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.desired.App.Config = map[string]string{"boot.autorestart": "true"}
-		s.mustCreate()
+		s.Desired.App.Config = map[string]string{"boot.autorestart": "true"}
+		s.MustCreate()
 		restart := func() string {
-			i, _ := s.server.Instance("web-g1")
+			i, _ := s.Server.Instance("web-g1")
 			return i.Config["boot.autorestart"]
 		}
 		var before string
-		s.server.Meanwhile(1, incustest.To(http.MethodPatch, "/1.0/instances/web-g1"), func(context.Context) bool {
+		s.Server.Meanwhile(1, incustest.To(http.MethodPatch, "/1.0/instances/web-g1"), func(context.Context) bool {
 			before = restart()
 			return true
 		})
-		s.must(s.upgrade("1.1.0"))
+		s.Must(s.Upgrade("1.1.0"))
 		if after := restart(); before != "false" || after != "true" {
 			t.Errorf("boot.autorestart is %q before the promotion and %q after it", before, after)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // ending is a way to end a run's context during its nth API call.
@@ -28,7 +29,7 @@ type ending struct {
 // cancelledAt cancels the run during API call n. The server executes the call unless the client disconnects within a millisecond.
 func cancelledAt(s *sim, ctx context.Context, n int, _ time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
-	s.server.Meanwhile(n, incustest.Any, func(call context.Context) bool {
+	s.Server.Meanwhile(n, incustest.Any, func(call context.Context) bool {
 		cancel()
 		time.Sleep(time.Millisecond)
 		return call.Err() == nil
@@ -53,7 +54,7 @@ const cancelPatience = 90 * time.Second
 func upgradeScenario(name string, prepare func(*sim), change func(*sim), want string) scenario {
 	apply := func(s *sim) (inventory.App, error) {
 		change(s)
-		result, err := s.upgrade("1.1.0")
+		result, err := s.Upgrade("1.1.0")
 		return result.App, err
 	}
 	return scenario{name, prepare, apply, func(s *sim, _ bool) error { _, err := apply(s); return err }, want}
@@ -66,25 +67,25 @@ func createScenario(name string, prepare func(*sim), want string) scenario {
 // reloadScenario updates the configuration with a reload, without replacing instances.
 func reloadScenario() scenario {
 	apply := func(s *sim) (inventory.App, error) {
-		former := s.desired
-		s.desired.App.Params = map[string]any{"config": "two"}
+		former := s.Desired
+		s.Desired.App.Params = map[string]any{"config": "two"}
 		if former.Prior.Config == nil {
-			s.desired.Prior.Config = &former.DesiredState
+			s.Desired.Prior.Config = &former.DesiredState
 		}
-		result, err := s.upgrade("1.0.0")
+		result, err := s.Upgrade("1.0.0")
 		return result.App, err
 	}
 	return scenario{"in-place change", func(s *sim) {
-		s.desired.App.Type, s.desired.App.Params = "reloadable", map[string]any{"config": "one"}
-		s.mustCreate()
-	}, apply, func(s *sim, _ bool) error { _, err := apply(s); return err }, simOld}
+		s.Desired.App.Type, s.Desired.App.Params = "reloadable", map[string]any{"config": "one"}
+		s.MustCreate()
+	}, apply, func(s *sim, _ bool) error { _, err := apply(s); return err }, rollouttest.SimOld}
 }
 
 // all returns the instances and the endpoint as one line, with the configuration that each instance has loaded.
 func (s *sim) all() string {
-	all := s.has()
-	for _, name := range s.names() {
-		if content, _, there := s.server.File(name, "/etc/fake/fake.conf"); there && s.desired.App.Type == "reloadable" {
+	all := s.Has()
+	for _, name := range s.Names() {
+		if content, _, there := s.Server.File(name, "/etc/fake/fake.conf"); there && s.Desired.App.Type == "reloadable" {
 			all += fmt.Sprintf("; %s loaded %s", name, content)
 		}
 	}
@@ -100,27 +101,27 @@ func TestRunMayBeCancelledDuringEachAPICall(t *testing.T) {
 	created := func(prepare func(*sim)) func(*sim) {
 		return func(s *sim) {
 			prepare(s)
-			s.mustCreate()
-			s.fill("precious")
+			s.MustCreate()
+			s.Fill("precious")
 		}
 	}
 	scenarios := []scenario{
 		scenarios[0],
 		scenarios[3],
-		upgradeScenario("upgrade", created(same), same, simNew),
-		upgradeScenario("upgrade with one more replica", created(same), func(s *sim) { s.scaled(3) },
+		upgradeScenario("upgrade", created(same), same, rollouttest.SimNew),
+		upgradeScenario("upgrade with one more replica", created(same), func(s *sim) { s.Scaled(3) },
 			"web-0-g1 active 1.1.0 Running; web-1-g1 active 1.1.0 Running; web-2-g0 active 1.1.0 Running → web-0-g1"),
-		upgradeScenario("upgrade with one replica fewer", created(func(s *sim) { s.scaled(3) }), func(s *sim) { s.scaled(2) }, simNew),
-		upgradeScenario("recreate", created((*sim).exclusive), same, "web active 1.1.0 Running → nothing"),
-		upgradeScenario("recreate with a fixed name", created((*sim).exclusiveMachine), same, "web active 1.1.0 Running → nothing"),
-		createScenario("create an exclusive App", (*sim).exclusive, "web active 1.0.0 Running → nothing"),
-		createScenario("create a cluster", func(s *sim) { s.clustered(3) }, clusterOld),
+		upgradeScenario("upgrade with one replica fewer", created(func(s *sim) { s.Scaled(3) }), func(s *sim) { s.Scaled(2) }, rollouttest.SimNew),
+		upgradeScenario("recreate", created((*sim).Exclusive), same, "web active 1.1.0 Running → nothing"),
+		upgradeScenario("recreate with a fixed name", created((*sim).ExclusiveMachine), same, "web active 1.1.0 Running → nothing"),
+		createScenario("create an exclusive App", (*sim).Exclusive, "web active 1.0.0 Running → nothing"),
+		createScenario("create a cluster", func(s *sim) { s.Clustered(3) }, clusterOld),
 		reloadScenario(),
-		upgradeScenario("upgrade with a fixed name", created((*sim).machine), same, "web active 1.1.0 Running → nothing"),
+		upgradeScenario("upgrade with a fixed name", created((*sim).Machine), same, "web active 1.1.0 Running → nothing"),
 		upgradeScenario("cluster", func(s *sim) {
-			s.clustered(3)
-			s.mustCreate()
-			s.quorum.guard = true
+			s.Clustered(3)
+			s.MustCreate()
+			s.Quorum.Guard = true
 		}, same, clusterNew),
 	}
 	for i, sc := range scenarios {
@@ -134,7 +135,7 @@ func TestRunMayBeCancelledDuringEachAPICall(t *testing.T) {
 				var goal string
 				synctest.Test(t, func(t *testing.T) { calls, goal = uninterrupted(t, sc, e) })
 				rolledBack, finished, longest := 0, 0, time.Duration(0)
-				first, apart := stride(t, 97)
+				first, apart := rollouttest.Stride(t, 97)
 				for n := 1 + first%len(calls); n <= len(calls) && !t.Failed(); n += apart {
 					synctest.Test(t, func(t *testing.T) {
 						took, err := cancelAt(t, sc, e, n, calls[n-1], goal)
@@ -157,10 +158,10 @@ func TestRunMayBeCancelledDuringEachAPICall(t *testing.T) {
 func newEndedSim(t *testing.T, sc scenario, e ending) *sim {
 	s := newSim(t, 2)
 	sc.prepare(s)
-	s.desired.Rollout.HealthyDeadline = 2 * time.Minute
-	s.Leases = s.leases("ann@desk")
+	s.Desired.Rollout.HealthyDeadline = 2 * time.Minute
+	s.Leases = s.NewLeases("ann@desk")
 	if e.slow > 0 {
-		s.server.Slow(incustest.Any, e.slow)
+		s.Server.Slow(incustest.Any, e.slow)
 	}
 	return s
 }
@@ -169,11 +170,11 @@ func newEndedSim(t *testing.T, sc scenario, e ending) *sim {
 // state.
 func uninterrupted(t *testing.T, sc scenario, e ending) (calls []time.Duration, goal string) {
 	s := newEndedSim(t, sc, e)
-	before, begun := s.server.Count(incustest.Any), time.Now()
+	before, begun := s.Server.Count(incustest.Any), time.Now()
 	if _, err := sc.run(s); err != nil {
 		t.Fatalf("%s failed without an interruption: %v", sc.name, err)
 	}
-	for _, r := range s.server.Requests()[before:] {
+	for _, r := range s.Server.Requests()[before:] {
 		calls = append(calls, r.At.Sub(begun))
 	}
 	return calls, s.all()
@@ -187,9 +188,9 @@ func cancelAt(t *testing.T, sc scenario, e ending, n int, d time.Duration, goal 
 	defer stop()
 	ended := make(chan time.Time, 1)
 	context.AfterFunc(ctx, func() { ended <- time.Now() })
-	s.ctx = ctx
+	s.Ctx = ctx
 	observed, err := sc.run(s)
-	s.ctx = nil
+	s.Ctx = nil
 	select {
 	case at := <-ended:
 		took = time.Since(at)
@@ -207,13 +208,13 @@ func cancelAt(t *testing.T, sc scenario, e ending, n int, d time.Duration, goal 
 			t.Errorf("%s: the run reports\n    %s\nbut the server has\n    %s", where, there, s.tagged())
 		}
 	}
-	s.server.Revive()
+	s.Server.Revive()
 	if again := sc.again(s, !observed.Empty()); again != nil {
 		t.Errorf("%s: the next apply failed: %v", where, again)
 	}
-	s.expect(where+", after the next apply", sc.want)
-	s.checkData(where)
-	for _, b := range s.violations {
+	s.Expect(where+", after the next apply", sc.want)
+	s.CheckData(where)
+	for _, b := range s.Violations {
 		t.Errorf("%s: %s", where, b)
 	}
 	return took, err
@@ -221,45 +222,45 @@ func cancelAt(t *testing.T, sc scenario, e ending, n int, d time.Duration, goal 
 
 // checkConsistent checks that an interrupted run leaves no orphaned volume or endpoint, and each replica in its old or its new state.
 func (s *sim) checkConsistent(where string, sc scenario, before, goal string, err error) {
-	s.t.Helper()
+	s.T.Helper()
 	now := s.all()
 	var used []string
-	for _, i := range s.server.Instances() {
+	for _, i := range s.Server.Instances() {
 		for _, device := range i.Devices {
 			used = append(used, device["source"])
 		}
 	}
-	for _, v := range s.server.Volumes() {
+	for _, v := range s.Server.Volumes() {
 		if !slices.Contains(used, v.Name) && sc.name != "destroy" {
-			s.t.Errorf("%s: the unused volume %s still exists", where, v.Name)
+			s.T.Errorf("%s: the unused volume %s still exists", where, v.Name)
 		}
 	}
-	if _, there := s.server.Forward(incustest.DefaultNetwork, listen); there && s.tagged() == "" {
-		s.t.Errorf("%s: the endpoint still exists without any instance", where)
+	if _, there := s.Server.Forward(incustest.DefaultNetwork, rollouttest.Listen); there && s.tagged() == "" {
+		s.T.Errorf("%s: the endpoint still exists without any instance", where)
 	}
 	switch {
 	case err == nil:
 		if now != goal {
-			s.t.Errorf("%s: the run succeeded and left\n    %s\nwant\n    %s", where, now, goal)
+			s.T.Errorf("%s: the run succeeded and left\n    %s\nwant\n    %s", where, now, goal)
 		}
 	case sc.name == "destroy": // a failed destroy may leave instances stopped or unchanged
 		for part := range strings.SplitSeq(about(now, ""), "; ") {
 			if !strings.Contains(before, strings.Replace(part, "Stopped", "Running", 1)) {
-				s.t.Errorf("%s: got %s, want the instance deleted, stopped or unchanged", where, part)
+				s.T.Errorf("%s: got %s, want the instance deleted, stopped or unchanged", where, part)
 			}
 		}
 	case sc.name == "cluster":
 		for key := range 3 {
 			replica := fmt.Sprintf("web-%d-", key)
 			if got := about(now, replica); got != about(before, replica) && got != about(goal, replica) {
-				s.t.Errorf("%s: replica %d is %q, want its old or its new state", where, key, got)
+				s.T.Errorf("%s: replica %d is %q, want its old or its new state", where, key, got)
 			}
 		}
-		if len(s.quorum.voters) != 3 || strings.Contains(s.quorum.has(), "learns") {
-			s.t.Errorf("%s: the cluster members are %s, want three voters and no learner", where, s.quorum.has())
+		if len(s.Quorum.Voters) != 3 || strings.Contains(s.Quorum.Has(), "learns") {
+			s.T.Errorf("%s: the cluster members are %s, want three voters and no learner", where, s.Quorum.Has())
 		}
 	case now != before:
-		s.t.Errorf("%s: the run failed and left\n    %s\nwant the old state\n    %s", where, now, before)
+		s.T.Errorf("%s: the run failed and left\n    %s\nwant the old state\n    %s", where, now, before)
 	}
 }
 
@@ -276,15 +277,15 @@ func about(line, prefix string) string {
 }
 
 func (s *sim) checkError(where string, e ending, err error) {
-	s.t.Helper()
+	s.T.Helper()
 	var f *rollout.Failure
 	switch {
 	case !errors.As(err, &f):
-		s.t.Errorf("%s: the error is not a *rollout.Failure", where)
+		s.T.Errorf("%s: the error is not a *rollout.Failure", where)
 	case errors.Is(err, rollout.ErrRollbackFailed):
-		s.t.Errorf("%s: the rollback failed", where)
+		s.T.Errorf("%s: the rollback failed", where)
 	case len(f.Now) == 0 || f.Advice == "" || !strings.Contains(err.Error(), e.says):
-		s.t.Errorf("%s: the error lacks its cause, the current state (%q) or an instruction (%q)", where, f.Now, f.Advice)
+		s.T.Errorf("%s: the error lacks its cause, the current state (%q) or an instruction (%q)", where, f.Now, f.Advice)
 	}
 }
 
@@ -300,7 +301,7 @@ func (s *sim) seen(o inventory.App) string {
 
 // tagged returns a one-line summary of the instances that the engine finds on the server.
 func (s *sim) tagged() string {
-	o, err := s.Observe(s.t.Context(), s.desired.App.Name, inventory.App{})
-	must(s.t, err)
+	o, err := s.Observe(s.T.Context(), s.Desired.App.Name, inventory.App{})
+	must(s.T, err)
 	return s.seen(o)
 }

@@ -13,16 +13,16 @@ import (
 
 // cloudInit makes cloud-init run for 10 s in each new instance, and end with the given errors: a JSON array.
 func (s *sim) cloudInit(failures string) {
-	s.desired.App.Config = map[string]string{"cloud-init.user-data": "#cloud-config"}
-	s.desired.App.Files = []renderer.File{
+	s.Desired.App.Config = map[string]string{"cloud-init.user-data": "#cloud-config"}
+	s.Desired.App.Files = []renderer.File{
 		{Path: "/run/cloud-init/status.json"}, {Path: "/var/lib/cloud/data/status.json"}, {Path: "/var/log/cloud-init-output.log", Content: "unknown package ngnix\n"},
 	}
-	client, start := s.server.Client(s.t), s.server.OnStart
-	s.server.OnStart = func(i incus.Instance) error {
+	client, start := s.Server.Client(s.T), s.Server.OnStart
+	s.Server.OnStart = func(i incus.Instance) error {
 		time.AfterFunc(10*time.Second, func() {
 			for _, folder := range []string{"/var/lib/cloud/data", "/run/cloud-init"} {
 				result := incus.File{Content: strings.NewReader(`{"v1": {"errors": ` + failures + `}}`)}
-				must(s.t, client.CreateInstanceFile(s.t.Context(), i.Name, folder+"/result.json", result))
+				must(s.T, client.CreateInstanceFile(s.T.Context(), i.Name, folder+"/result.json", result))
 			}
 		})
 		return start(i)
@@ -32,35 +32,35 @@ func (s *sim) cloudInit(failures string) {
 func TestHealthGateWaitsForCloudInit(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
 		s.cloudInit("[]")
-		s.health = func(_, _ string, age time.Duration) error {
+		s.Health = func(_, _ string, age time.Duration) error {
 			if age < 10*time.Second {
 				t.Errorf("health check %s after the start, while cloud-init was running", age)
 			}
 			return nil
 		}
-		s.mustCreate()
+		s.MustCreate()
 	})
 }
 
 func TestFailureOfCloudInitEndsTheRun(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
 		s.cloudInit(`["('package-update-upgrade-install', …)"]`)
-		s.desired.Rollout.HealthyDeadline = time.Hour
-		s.health = func(string, string, time.Duration) error { return errors.New("connection refused") }
+		s.Desired.Rollout.HealthyDeadline = time.Hour
+		s.Health = func(string, string, time.Duration) error { return errors.New("connection refused") }
 		began := time.Now()
-		_, err := s.create()
+		_, err := s.Create()
 		if took := time.Since(began); took > time.Minute {
 			t.Errorf("the run took %s", took)
 		}
-		s.fails(rollout.Result{}, err).as(rollout.ErrGate, "cloud-init failed; connection refused", "Last output of web-g0:\nunknown package ngnix")
+		s.Fails(rollout.Result{}, err).As(rollout.ErrGate, "cloud-init failed; connection refused", "Last output of web-g0:\nunknown package ngnix")
 	})
 }
 
 func TestImageWithoutCloudInitIsReported(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.desired.App.Config = map[string]string{"cloud-init.user-data": "#cloud-config"}
-		s.mustCreate() // succeeds without cloud-init, because the software may be preinstalled
-		s.unhealthy("web-g1")
-		s.fails(s.upgrade("1.1.0")).as(rollout.ErrRolledBack, "cloud-init does not run", "connection refused")
+		s.Desired.App.Config = map[string]string{"cloud-init.user-data": "#cloud-config"}
+		s.MustCreate() // succeeds without cloud-init, because the software may be preinstalled
+		s.Unhealthy("web-g1")
+		s.Fails(s.Upgrade("1.1.0")).As(rollout.ErrRolledBack, "cloud-init does not run", "connection refused")
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // A cluster that is created again with fewer replicas leaves the volumes of the others unused.
@@ -14,28 +15,28 @@ func TestKeptVolumeOfAnEarlierClusterIsRefusedBeforeAnyChange(t *testing.T) {
 	for name, options := range map[string][]incustest.Option{"standalone": nil, "cluster": {incustest.WithMembers("m1", "m2", "m3")}} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 4, func(t *testing.T, s *sim) {
-				s.clustered(4)
-				s.mustCreate()
+				s.Clustered(4)
+				s.MustCreate()
 				s.destroyCluster()
-				s.scaled(3)
-				seen := s.must(s.create()).App
+				s.Scaled(3)
+				seen := s.Must(s.Create()).App
 
-				s.scaled(4)
-				s.desired.App.Description = "updated in place"
-				problems, err := s.preflight(toUpdate(s.desired), seen)
+				s.Scaled(4)
+				s.Desired.App.Description = "updated in place"
+				problems, err := s.Problems(rollouttest.ToUpdate(s.Desired), seen)
 				if err != nil || len(problems) != 1 || !errors.Is(problems[0].Err, inventory.ErrExists) {
 					t.Errorf("the plan has the problems %v (%v), want one about the kept volume", problems, err)
 				}
-				before := s.server.Count(write)
-				s.fails(s.upgrade("1.0.0")).as(inventory.ErrExists, "web-3-data-g0", "data of an earlier cluster", "Nothing was changed")
-				if n := s.server.Count(write) - before; n > 0 {
+				before := s.Server.Count(write)
+				s.Fails(s.Upgrade("1.0.0")).As(inventory.ErrExists, "web-3-data-g0", "data of an earlier cluster", "Nothing was changed")
+				if n := s.Server.Count(write) - before; n > 0 {
 					t.Errorf("the refused apply made %d changes", n)
 				}
 
 				// Terraform plans the replacement of a tainted App while its instances still exist. The new cluster would use the volume.
-				replacement, err := plan.Of(s.quorum, toCreate(s.desired), inventory.App{Name: "web"})
+				replacement, err := plan.Of(s.Quorum, rollouttest.ToCreate(s.Desired), inventory.App{Name: "web"})
 				must(t, err)
-				if problems, err := s.Preflight(t.Context(), toCreate(s.desired), seen, replacement); err != nil || len(problems) > 0 {
+				if problems, err := s.Preflight(t.Context(), rollouttest.ToCreate(s.Desired), seen, replacement); err != nil || len(problems) > 0 {
 					t.Errorf("the plan of a replacement has the problems %v (%v), want none", problems, err)
 				}
 			}, options...)
@@ -46,16 +47,16 @@ func TestKeptVolumeOfAnEarlierClusterIsRefusedBeforeAnyChange(t *testing.T) {
 // The instances of a cluster that is created again begin with generation 0, but their volumes have later generations.
 func TestClusterWithTheVolumesOfAnEarlierOneCanBeUpdated(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, s *sim) {
-		s.clustered(3)
-		s.mustCreate()
-		s.must(s.upgrade("1.1.0"))
+		s.Clustered(3)
+		s.MustCreate()
+		s.Must(s.Upgrade("1.1.0"))
 		s.destroyCluster()
-		s.mustCreate()
+		s.MustCreate()
 		for _, step := range []struct{ version, volumes string }{
 			{"1.1.0", "web-0-data-g2 web-1-data-g2 web-2-data-g2"},
 			{"1.2.0", "web-0-data-g3 web-1-data-g3 web-2-data-g3"},
 		} {
-			s.must(s.upgrade(step.version))
+			s.Must(s.Upgrade(step.version))
 			if got := s.volumes(); got != step.volumes {
 				t.Errorf("after the update to %s, the volumes are %s, want %s", step.version, got, step.volumes)
 			}
@@ -65,8 +66,8 @@ func TestClusterWithTheVolumesOfAnEarlierOneCanBeUpdated(t *testing.T) {
 
 // destroyCluster destroys an App whose replicas are members of the simulated cluster. Their volumes are kept.
 func (s *sim) destroyCluster() {
-	s.t.Helper()
-	s.must(s.destroy())
-	clear(s.quorum.voters)
-	s.quorum.leader = ""
+	s.T.Helper()
+	s.Must(s.DestroyApp())
+	clear(s.Quorum.Voters)
+	s.Quorum.Leader = ""
 }

@@ -19,33 +19,34 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // killCreateAtEnd kills a create when all instances serve, but before their tags say that the create is complete.
 func (s *sim) killCreateAtEnd(first string) {
-	s.t.Helper()
+	s.T.Helper()
 	patches := 0
-	s.server.Kill(1, func(r incustest.Request) bool {
+	s.Server.Kill(1, func(r incustest.Request) bool {
 		if patchOf(first)(r) {
 			patches++
 		}
 		return patches == 2 // the first change is the promotion
 	}, false)
-	_, _ = s.create() // may report success even though its last write was lost
-	s.server.Revive()
+	_, _ = s.Create() // may report success even though its last write was lost
+	s.Server.Revive()
 }
 
 func TestResumedCreateKeepsServingInstances(t *testing.T) {
 	bubble(t, 2, func(t *testing.T, s *sim) {
 		s.killCreateAtEnd("web-0-g0")
-		s.expect("after the kill", simOld)
-		s.desired.Replicas.Count, s.desired.App.Replicas = 3, 3
-		s.server.FailNth(1, patchOf("web-2-g0"), 400, "no")
-		_, err := s.create()
+		s.Expect("after the kill", rollouttest.SimOld)
+		s.Desired.Replicas.Count, s.Desired.App.Replicas = 3, 3
+		s.Server.FailNth(1, patchOf("web-2-g0"), 400, "no")
+		_, err := s.Create()
 		if !errors.Is(err, rollout.ErrRolledBack) || strings.Contains(err.Error(), "Everything that was created") {
 			t.Errorf("the create ended with %v, want a rollback that keeps the serving instances", err)
 		}
-		s.expect("after the failure", simOld)
+		s.Expect("after the failure", rollouttest.SimOld)
 	})
 }
 
@@ -56,14 +57,14 @@ func TestCreateNeverReplacesInstancesThatServed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 2, func(t *testing.T, s *sim) {
 				if first == "web" {
-					s.machine()
+					s.Machine()
 				}
 				s.killCreateAtEnd(first)
-				before := s.has()
+				before := s.Has()
 				time.Sleep(72 * time.Hour)
-				s.fails(s.Apply(t.Context(), toCreate(s.to("1.1.0")))).as(inventory.ErrExists, "terraform import")
-				s.expect("afterwards", before)
-				s.mustCreate() // with the same version
+				s.Fails(s.Apply(t.Context(), rollouttest.ToCreate(s.To("1.1.0")))).As(inventory.ErrExists, "terraform import")
+				s.Expect("afterwards", before)
+				s.MustCreate() // with the same version
 			})
 		})
 	}
@@ -71,12 +72,12 @@ func TestCreateNeverReplacesInstancesThatServed(t *testing.T) {
 
 func TestUndeletableInstanceIsNotTaggedAsCreating(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.server.Kill(1, incustest.To(http.MethodPut, "/1.0/instances/web-g0/state"), false)
-		s.killed(s.create())
-		s.server.FailOperation(0, incustest.To(http.MethodDelete, "/1.0/instances/web-g0"), "Not a Btrfs subvolume")
-		s.mustCreate()
-		if _, err := s.create(); !errors.Is(err, inventory.ErrExists) {
-			t.Errorf("the second create ended with %v, want an error that the App exists: %s", err, s.has())
+		s.Server.Kill(1, incustest.To(http.MethodPut, "/1.0/instances/web-g0/state"), false)
+		s.Killed(s.Create())
+		s.Server.FailOperation(0, incustest.To(http.MethodDelete, "/1.0/instances/web-g0"), "Not a Btrfs subvolume")
+		s.MustCreate()
+		if _, err := s.Create(); !errors.Is(err, inventory.ErrExists) {
+			t.Errorf("the second create ended with %v, want an error that the App exists: %s", err, s.Has())
 		}
 	})
 }
@@ -96,11 +97,11 @@ func TestExistingDataIsRestoredIfCreateNeverServed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 2, func(t *testing.T, s *sim) {
 				if !tc.endpoint {
-					s.desired.Endpoint = nil
+					s.Desired.Endpoint = nil
 				}
 				s.leaveData("web-0-data", "web-1-data")
-				s.server.FailNth(1, tc.fails, 400, "no")
-				s.fails(s.create())
+				s.Server.FailNth(1, tc.fails, 400, "no")
+				s.Fails(s.Create())
 				s.expectContent("web-0-data", "found")
 				s.expectContent("web-1-data", "found")
 			})
@@ -120,16 +121,16 @@ func TestFailedCleanupDoesNotFailTheCreate(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
-				s.desired.Rollout.AllowDowntime = true
-				s.desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data"}}
-				s.mustCreate()
-				s.must(s.destroy())
-				s.server.FailNth(0, fails, 400, "no")
-				result := s.must(s.create())
+				s.Desired.Rollout.AllowDowntime = true
+				s.Desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data"}}
+				s.MustCreate()
+				s.Must(s.DestroyApp())
+				s.Server.FailNth(0, fails, 400, "no")
+				result := s.Must(s.Create())
 				if !slices.ContainsFunc(result.Warnings, func(w plan.Warning) bool { return w.Title == "Cleanup incomplete" }) {
 					t.Errorf("the warnings are %v, want \"Cleanup incomplete\"", result.Warnings)
 				}
-				s.expect("afterwards", "web active 1.0.0 Running → web")
+				s.Expect("afterwards", "web active 1.0.0 Running → web")
 			})
 		})
 	}
@@ -138,24 +139,24 @@ func TestFailedCleanupDoesNotFailTheCreate(t *testing.T) {
 func TestFilePushIsRetriedWhileIncusRestartsItsFileServer(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
 		pushes := incustest.To(http.MethodPost, "/1.0/instances/*/files")
-		s.server.FailNth(1, pushes, 500, "dial unix /proc/self/fd/26/forkfile.sock: connect: no such file or directory")
-		s.mustCreate()
+		s.Server.FailNth(1, pushes, 500, "dial unix /proc/self/fd/26/forkfile.sock: connect: no such file or directory")
+		s.MustCreate()
 	})
 }
 
 // TestStartingCandidateIsReplaced starts the stopped candidate of a killed run just before the next run deletes it.
 func TestStartingCandidateIsReplaced(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.mustCreate()
+		s.MustCreate()
 		started := incustest.To(http.MethodPut, "/1.0/instances/web-g1/state")
-		s.server.Kill(1, started, false)
-		s.killed(s.upgrade("1.1.0"))
-		s.server.Meanwhile(1, func(r incustest.Request) bool { return r.Mutating() && strings.Contains(r.Path, "/web-g1") }, func(ctx context.Context) bool {
+		s.Server.Kill(1, started, false)
+		s.Killed(s.Upgrade("1.1.0"))
+		s.Server.Meanwhile(1, func(r incustest.Request) bool { return r.Mutating() && strings.Contains(r.Path, "/web-g1") }, func(ctx context.Context) bool {
 			s.byHand("web-g1", "start")
 			return true
 		})
-		s.must(s.upgrade("1.1.0"))
-		s.expect("after the next run", "web-g1 active 1.1.0 Running → web-g1")
+		s.Must(s.Upgrade("1.1.0"))
+		s.Expect("after the next run", "web-g1 active 1.1.0 Running → web-g1")
 	})
 }
 
@@ -195,14 +196,14 @@ func TestLateInstanceIsRemovedAfterGatewayError(t *testing.T) {
 	for _, status := range []int{http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout} {
 		t.Run(fmt.Sprint(status), func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
-				s.Incus = s.server.Client(t, func(cfg *incus.Config) {
+				s.Incus = s.Server.Client(t, func(cfg *incus.Config) {
 					cfg.Transport = &gateway{server: cfg.Transport, status: status, late: 5 * time.Second}
 				})
-				if _, err := s.create(); err == nil || !strings.Contains(err.Error(), "Everything that was created has been removed") {
+				if _, err := s.Create(); err == nil || !strings.Contains(err.Error(), "Everything that was created has been removed") {
 					t.Errorf("the create ended with %v, want an error that everything was removed", err)
 				}
 				time.Sleep(time.Minute)
-				s.expect("a minute later", " → nothing")
+				s.Expect("a minute later", " → nothing")
 			})
 		})
 	}
@@ -240,17 +241,17 @@ func TestFailedCreateIsSavedToStateIfInstancesMayRemain(t *testing.T) {
 func TestResumedCreateNeverTaintsServingInstances(t *testing.T) {
 	for name, spoil := range map[string]func(s *sim){
 		"a new replica is unhealthy and is kept": func(s *sim) {
-			s.scaled(3)
-			s.desired.OnFailure = plan.Keep
-			s.unhealthy("web-2-g0")
+			s.Scaled(3)
+			s.Desired.OnFailure = plan.Keep
+			s.Unhealthy("web-2-g0")
 		},
 		"a new replica can't be removed": func(s *sim) {
-			s.scaled(3)
-			s.server.HalfMakeNth(1, incustest.To(http.MethodPost, "/1.0/instances"))
+			s.Scaled(3)
+			s.Server.HalfMakeNth(1, incustest.To(http.MethodPost, "/1.0/instances"))
 		},
 		"a stopped replica can't be started": func(s *sim) {
 			s.byHand("web-1-g0", "stop")
-			s.server.FailOperation(0, stateTo("web-1-g0", "start"), "no")
+			s.Server.FailOperation(0, stateTo("web-1-g0", "start"), "no")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -258,12 +259,12 @@ func TestResumedCreateNeverTaintsServingInstances(t *testing.T) {
 				s.killCreateAtEnd("web-0-g0")
 				time.Sleep(72 * time.Hour)
 				spoil(s)
-				result, err := s.create()
+				result, err := s.Create()
 				if err == nil {
 					t.Fatal("the create succeeded, want an error")
 				}
 				if result.Remains(err) {
-					t.Errorf("the App is tainted in state, so the next apply would destroy serving instances: %s", s.has())
+					t.Errorf("the App is tainted in state, so the next apply would destroy serving instances: %s", s.Has())
 				}
 			})
 		})
@@ -272,14 +273,14 @@ func TestResumedCreateNeverTaintsServingInstances(t *testing.T) {
 
 func TestReplicaIsRemovedIfNameOfAnotherReplicaIsInUse(t *testing.T) {
 	bubble(t, 2, func(t *testing.T, s *sim) {
-		s.server.Meanwhile(1, incustest.To(http.MethodGet, "/1.0/operations/*/wait"), func(ctx context.Context) bool {
+		s.Server.Meanwhile(1, incustest.To(http.MethodGet, "/1.0/operations/*/wait"), func(ctx context.Context) bool {
 			<-ctx.Done() // cancelled by the other replica's error while web-0-g0 is created
 			return true
 		})
 		makes := func(r incustest.Request) bool {
 			return incustest.To(http.MethodPost, "/1.0/instances")(r) && strings.Contains(string(r.Body), "web-1-g0")
 		}
-		s.server.Meanwhile(1, makes, func(ctx context.Context) bool {
+		s.Server.Meanwhile(1, makes, func(ctx context.Context) bool {
 			time.Sleep(10 * time.Second)
 			made, err := s.Incus.CreateInstance(ctx, incus.InstancesPost{Name: "web-1-g0", Source: incus.InstanceSource{Type: "image", Alias: "web/1.0.0"}})
 			if err == nil {
@@ -290,14 +291,14 @@ func TestReplicaIsRemovedIfNameOfAnotherReplicaIsInUse(t *testing.T) {
 			}
 			return true
 		})
-		_, err := s.create()
+		_, err := s.Create()
 		if !errors.Is(err, inventory.ErrExists) {
 			t.Errorf("the create ended with %v, want an error that web-1-g0 exists", err)
 		}
-		if _, there := s.server.Instance("web-0-g0"); there {
+		if _, there := s.Server.Instance("web-0-g0"); there {
 			t.Errorf("web-0-g0 still exists after the error %v", err)
 		}
-		if _, there := s.server.Instance("web-1-g0"); !there {
+		if _, there := s.Server.Instance("web-1-g0"); !there {
 			t.Error("the existing instance web-1-g0 was deleted")
 		}
 	})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // TestEndpointPointsToRunningInstanceAfterKill kills an update while its request to switch the endpoint is in flight. The server handles
@@ -17,7 +18,7 @@ func TestEndpointPointsToRunningInstanceAfterKill(t *testing.T) {
 	for _, replicas := range []int{1, 2} {
 		for _, next := range []string{"1.0.0", "1.1.0", "1.2.0"} {
 			t.Run(fmt.Sprintf("%d replicas, then version %s", replicas, next), func(t *testing.T) {
-				_, apart := stride(t, 7)
+				_, apart := rollouttest.Stride(t, 7)
 				for change, killed := 1, true; killed; change++ {
 					for request, arrived := 0, true; arrived && killed; request += apart {
 						bubble(t, replicas, func(t *testing.T, s *sim) {
@@ -36,46 +37,46 @@ func TestEndpointPointsToRunningInstanceAfterKill(t *testing.T) {
 //   - request: the server applies the change during this API call of the second run, counted from 1. 0 means immediately.
 //   - next: the version of the second update.
 func (s *sim) killedAtSwitch(change, request int, next string) (killed, arrived bool) {
-	s.t.Helper()
-	s.mustCreate()
-	s.server.ResetRequests()
-	s.server.Kill(change, changesOfForwards, request == 0)
-	_, err := s.upgrade("1.1.0")
-	if !s.server.Killed() {
-		must(s.t, err)
+	s.T.Helper()
+	s.MustCreate()
+	s.Server.ResetRequests()
+	s.Server.Kill(change, changesOfForwards, request == 0)
+	_, err := s.Upgrade("1.1.0")
+	if !s.Server.Killed() {
+		must(s.T, err)
 		return false, false
 	}
 	var late incus.NetworkForward
-	for _, r := range s.server.Requests() {
+	for _, r := range s.Server.Requests() {
 		if changesOfForwards(r) {
-			must(s.t, json.Unmarshal(r.Body, &late))
+			must(s.T, json.Unmarshal(r.Body, &late))
 		}
 	}
-	s.server.Revive()
-	s.server.ResetRequests()
+	s.Server.Revive()
+	s.Server.ResetRequests()
 	arrived = request == 0
-	old, requests := s.server.Client(s.t), new(atomic.Int64)
-	s.server.Meanwhile(0, incustest.Any, func(ctx context.Context) bool {
-		if requests.Add(1) == int64(request) && s.server.Count(changesOfForwards) == 0 {
+	old, requests := s.Server.Client(s.T), new(atomic.Int64)
+	s.Server.Meanwhile(0, incustest.Any, func(ctx context.Context) bool {
+		if requests.Add(1) == int64(request) && s.Server.Count(changesOfForwards) == 0 {
 			arrived = true
-			if err := old.PatchNetworkForward(ctx, incustest.DefaultNetwork, listen, late); err != nil && ctx.Err() == nil {
-				s.violated("the late change failed: %s", err)
+			if err := old.PatchNetworkForward(ctx, incustest.DefaultNetwork, rollouttest.Listen, late); err != nil && ctx.Err() == nil {
+				s.Violated("the late change failed: %s", err)
 			}
 		}
 		s.checkEndpointTarget()
 		return true
 	})
-	s.must(s.upgrade(next))
+	s.Must(s.Upgrade(next))
 	return true, arrived
 }
 
 // checkEndpointTarget checks that the endpoint points to a running instance.
 func (s *sim) checkEndpointTarget() {
-	forward, _ := s.server.ForwardInForce(incustest.DefaultNetwork, listen)
-	for _, i := range s.server.Instances() {
-		if i.Running() && len(forward.Ports) > 0 && forward.Ports[0].TargetAddress == s.server.Address(i.Name) {
+	forward, _ := s.Server.ForwardInForce(incustest.DefaultNetwork, rollouttest.Listen)
+	for _, i := range s.Server.Instances() {
+		if i.Running() && len(forward.Ports) > 0 && forward.Ports[0].TargetAddress == s.Server.Address(i.Name) {
 			return
 		}
 	}
-	s.violated("the endpoint points to no running instance: %s", s.has())
+	s.Violated("the endpoint points to no running instance: %s", s.Has())
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // TestLostEndpointSwitchIsRepeatedBeforeAnythingStops simulates a race in Incus: if two network forwards change at the same time,
@@ -23,12 +24,12 @@ import (
 func TestLostEndpointSwitchIsRepeatedBeforeAnythingStops(t *testing.T) {
 	makes := incustest.To(http.MethodPost, "/1.0/networks/*/forwards")
 	killed := func(s *sim) error {
-		s.server.Overtake(1, changesOfForwards)
-		s.server.Kill(1, changesOfForwards, true)
-		if _, err := s.upgrade("1.1.0"); err == nil {
+		s.Server.Overtake(1, changesOfForwards)
+		s.Server.Kill(1, changesOfForwards, true)
+		if _, err := s.Upgrade("1.1.0"); err == nil {
 			return errors.New("the run succeeded, want it killed")
 		}
-		s.server.Revive()
+		s.Server.Revive()
 		return nil
 	}
 	for name, tc := range map[string]struct {
@@ -37,76 +38,76 @@ func TestLostEndpointSwitchIsRepeatedBeforeAnythingStops(t *testing.T) {
 		then func(s *sim) error
 	}{
 		"created": {
-			overtake: func(s *sim) error { s.server.Overtake(1, makes); _, err := s.create(); return err },
+			overtake: func(s *sim) error { s.Server.Overtake(1, makes); _, err := s.Create(); return err },
 		},
 		"upgraded": {
-			prepare:  (*sim).mustCreate,
-			overtake: func(s *sim) error { s.server.Overtake(1, changesOfForwards); _, err := s.upgrade("1.1.0"); return err },
+			prepare:  (*sim).MustCreate,
+			overtake: func(s *sim) error { s.Server.Overtake(1, changesOfForwards); _, err := s.Upgrade("1.1.0"); return err },
 		},
 		"upgraded, and two changes are lost": {
-			prepare: func(s *sim) { s.mustCreate(); s.server.OnRead = connected },
+			prepare: func(s *sim) { s.MustCreate(); s.Server.OnRead = connected },
 			overtake: func(s *sim) error {
-				s.server.Overtake(1, changesOfForwards)
-				s.server.Overtake(2, changesOfForwards)
-				_, err := s.upgrade("1.1.0")
+				s.Server.Overtake(1, changesOfForwards)
+				s.Server.Overtake(2, changesOfForwards)
+				_, err := s.Upgrade("1.1.0")
 				return err
 			},
 		},
 		"upgraded replica by replica": {
-			prepare:  func(s *sim) { s.desired.App.Type = "quorum"; s.mustCreate() },
-			overtake: func(s *sim) error { s.server.Overtake(1, changesOfForwards); _, err := s.upgrade("1.1.0"); return err },
+			prepare:  func(s *sim) { s.Desired.App.Type = "quorum"; s.MustCreate() },
+			overtake: func(s *sim) error { s.Server.Overtake(1, changesOfForwards); _, err := s.Upgrade("1.1.0"); return err },
 		},
 		"recreated": {
 			prepare: func(s *sim) {
-				s.desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data"}}
-				s.desired.Rollout.AllowDowntime = true
-				s.mustCreate()
+				s.Desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data"}}
+				s.Desired.Rollout.AllowDowntime = true
+				s.MustCreate()
 			},
-			overtake: func(s *sim) error { s.server.Overtake(1, changesOfForwards); _, err := s.upgrade("1.1.0"); return err },
+			overtake: func(s *sim) error { s.Server.Overtake(1, changesOfForwards); _, err := s.Upgrade("1.1.0"); return err },
 		},
 		"repaired, and a candidate is deleted": {
 			prepare: func(s *sim) {
-				s.mustCreate()
-				s.server.Remove("web-0-g0")
-				s.desired.Prior.Generations = map[string]int{"0": 0}
-				s.server.Kill(1, patchOf("web-0-g1"), false)
-				s.killed(s.upgrade("1.0.0"))
+				s.MustCreate()
+				s.Server.Remove("web-0-g0")
+				s.Desired.Prior.Generations = map[string]int{"0": 0}
+				s.Server.Kill(1, patchOf("web-0-g1"), false)
+				s.Killed(s.Upgrade("1.0.0"))
 				s.switchEndpoint("web-0-g1")
 			},
-			overtake: func(s *sim) error { s.server.Overtake(1, changesOfForwards); _, err := s.upgrade("1.1.0"); return err },
+			overtake: func(s *sim) error { s.Server.Overtake(1, changesOfForwards); _, err := s.Upgrade("1.1.0"); return err },
 		},
 		"rolled back": {
-			prepare:  (*sim).mustCreate,
+			prepare:  (*sim).MustCreate,
 			overtake: func(s *sim) error { return s.rollbackWithLostSwitch() },
 		},
 		"killed, and continued": {
-			prepare:  (*sim).mustCreate,
+			prepare:  (*sim).MustCreate,
 			overtake: killed,
-			then:     func(s *sim) error { _, err := s.upgrade("1.1.0"); return err },
+			then:     func(s *sim) error { _, err := s.Upgrade("1.1.0"); return err },
 		},
 		"killed, continued, and another change is lost": {
-			prepare:  func(s *sim) { s.mustCreate(); s.server.OnRead = connected },
+			prepare:  func(s *sim) { s.MustCreate(); s.Server.OnRead = connected },
 			overtake: killed,
 			then: func(s *sim) error {
-				s.server.Overtake(1, changesOfForwards)
-				_, err := s.upgrade("1.1.0")
+				s.Server.Overtake(1, changesOfForwards)
+				_, err := s.Upgrade("1.1.0")
 				return err
 			},
 		},
 		"killed before the switch, and the repair is lost": {
-			prepare: (*sim).mustCreate,
+			prepare: (*sim).MustCreate,
 			overtake: func(s *sim) error {
-				s.server.Kill(1, changesOfForwards, false)
-				s.killed(s.upgrade("1.1.0"))
-				s.server.Overtake(1, changesOfForwards)
-				_, err := s.upgrade("1.1.0")
+				s.Server.Kill(1, changesOfForwards, false)
+				s.Killed(s.Upgrade("1.1.0"))
+				s.Server.Overtake(1, changesOfForwards)
+				_, err := s.Upgrade("1.1.0")
 				return err
 			},
 		},
 		"killed, and rolled back": {
-			prepare:  (*sim).mustCreate,
+			prepare:  (*sim).MustCreate,
 			overtake: killed,
-			then:     func(s *sim) error { _, err := s.upgrade("1.0.0"); return err },
+			then:     func(s *sim) error { _, err := s.Upgrade("1.0.0"); return err },
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -118,8 +119,8 @@ func TestLostEndpointSwitchIsRepeatedBeforeAnythingStops(t *testing.T) {
 				if tc.then != nil {
 					must(t, tc.then(s))
 				}
-				shown, _ := s.server.Forward(incustest.DefaultNetwork, listen)
-				does, there := s.server.ForwardInForce(incustest.DefaultNetwork, listen)
+				shown, _ := s.Server.Forward(incustest.DefaultNetwork, rollouttest.Listen)
+				does, there := s.Server.ForwardInForce(incustest.DefaultNetwork, rollouttest.Listen)
 				if !there || !slices.Equal(does.Ports, shown.Ports) {
 					t.Errorf("the network applies %+v, but the API returns %+v", does.Ports, shown.Ports)
 				}
@@ -131,9 +132,9 @@ func TestLostEndpointSwitchIsRepeatedBeforeAnythingStops(t *testing.T) {
 // rollbackWithLostSwitch makes an update fail at its second replica. Incus stores the endpoint's switch back to the old instance
 // but doesn't apply it.
 func (s *sim) rollbackWithLostSwitch() error {
-	s.unhealthy("web-1-g1")
-	s.server.Overtake(3, changesOfForwards) // after the switch to the new instance and its confirmation
-	if _, err := s.upgrade("1.1.0"); !errors.Is(err, rollout.ErrRolledBack) {
+	s.Unhealthy("web-1-g1")
+	s.Server.Overtake(3, changesOfForwards) // after the switch to the new instance and its confirmation
+	if _, err := s.Upgrade("1.1.0"); !errors.Is(err, rollout.ErrRolledBack) {
 		return errors.Join(errors.New("want a rollback"), err)
 	}
 	return nil
@@ -143,12 +144,12 @@ func (s *sim) rollbackWithLostSwitch() error {
 // time. If the engine does that too early, Incus may lose the second request too.
 func TestEndpointSwitchIsConfirmedLateEnough(t *testing.T) {
 	bubble(t, 2, func(t *testing.T, s *sim) {
-		s.desired.Rollout.SettleTime = 0
-		s.mustCreate()
+		s.Desired.Rollout.SettleTime = 0
+		s.MustCreate()
 		var changes []time.Time
-		s.server.Meanwhile(0, changesOfForwards, func(context.Context) bool { changes = append(changes, time.Now()); return true })
-		s.unhealthy("web-1-g1")
-		s.fails(s.upgrade("1.1.0")).as(rollout.ErrRolledBack)
+		s.Server.Meanwhile(0, changesOfForwards, func(context.Context) bool { changes = append(changes, time.Now()); return true })
+		s.Unhealthy("web-1-g1")
+		s.Fails(s.Upgrade("1.1.0")).As(rollout.ErrRolledBack)
 		if len(changes) != 4 || changes[1].Sub(changes[0]) < retry.LateForward || changes[3].Sub(changes[2]) < retry.LateForward {
 			t.Errorf("the endpoint was changed at %v, want two switches, each confirmed %s later", changes, retry.LateForward)
 		}
@@ -164,52 +165,52 @@ func TestEndpointReturnsToRunningReplicaAfterRollback(t *testing.T) {
 		want  string
 	}{
 		"the promotion fails": {
-			spoil: func(s *sim) { s.server.FailNth(1, patchOf("web-0-g1"), 400, "no") },
+			spoil: func(s *sim) { s.Server.FailNth(1, patchOf("web-0-g1"), 400, "no") },
 			want:  one,
 		},
 		"the endpoint's confirmation fails": {
-			spoil: func(s *sim) { s.server.FailNth(2, changesOfForwards, 400, "no") },
+			spoil: func(s *sim) { s.Server.FailNth(2, changesOfForwards, 400, "no") },
 			want:  one,
 		},
 		"the switch back is lost": {
 			spoil: func(s *sim) {
-				s.server.FailNth(1, patchOf("web-0-g1"), 400, "no")
-				s.server.Overtake(3, changesOfForwards)
+				s.Server.FailNth(1, patchOf("web-0-g1"), 400, "no")
+				s.Server.Overtake(3, changesOfForwards)
 			},
 			want: one,
 		},
 		"the first switch back fails": {
 			spoil: func(s *sim) {
-				s.server.FailNth(1, patchOf("web-0-g1"), 400, "no")
-				s.server.FailNth(3, changesOfForwards, 503, "busy")
+				s.Server.FailNth(1, patchOf("web-0-g1"), 400, "no")
+				s.Server.FailNth(3, changesOfForwards, 503, "busy")
 			},
 			want: one,
 		},
 		"another replica is added": {
 			spoil: func(s *sim) {
-				s.scaled(3)
-				s.server.FailNth(1, patchOf("web-0-g1"), 400, "no")
+				s.Scaled(3)
+				s.Server.FailNth(1, patchOf("web-0-g1"), 400, "no")
 			},
 			want: one,
 		},
 		"the other replica was stopped": {
 			spoil: func(s *sim) {
 				s.byHand("web-1-g0", "stop")
-				s.server.FailNth(1, patchOf("web-0-g1"), 400, "no")
+				s.Server.FailNth(1, patchOf("web-0-g1"), 400, "no")
 			},
 			want: one,
 		},
 		"the other replica is updated too": {
 			spoil: func(s *sim) {
-				s.desired = s.to("1.1.0")
-				s.server.FailNth(1, patchOf("web-0-g1"), 400, "no")
+				s.Desired = s.To("1.1.0")
+				s.Server.FailNth(1, patchOf("web-0-g1"), 400, "no")
 			},
 			want: one,
 		},
 		"replicas are updated one at a time, and the endpoint was switched by hand": {
 			spoil: func(s *sim) {
-				s.server.Meanwhile(1, patchOf("web-0-g1"), func(context.Context) bool { s.switchEndpoint("web-0-g1"); return true })
-				s.server.FailNth(1, patchOf("web-0-g1"), 400, "no")
+				s.Server.Meanwhile(1, patchOf("web-0-g1"), func(context.Context) bool { s.switchEndpoint("web-0-g1"); return true })
+				s.Server.FailNth(1, patchOf("web-0-g1"), 400, "no")
 			},
 			want: "web-1-g0 active 1.0.0 Running; web-2-g0 active 1.0.0 Running → web-1-g0",
 		},
@@ -217,20 +218,20 @@ func TestEndpointReturnsToRunningReplicaAfterRollback(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 2, func(t *testing.T, s *sim) {
 				if strings.Contains(tc.want, "web-2") {
-					s.desired.App.Type = "quorum"
-					s.scaled(3)
+					s.Desired.App.Type = "quorum"
+					s.Scaled(3)
 				}
-				s.mustCreate()
-				s.server.Remove("web-0-g0")
-				s.desired.Prior.Generations = map[string]int{"0": 0, "1": 0}
+				s.MustCreate()
+				s.Server.Remove("web-0-g0")
+				s.Desired.Prior.Generations = map[string]int{"0": 0, "1": 0}
 				tc.spoil(s)
-				_, err := s.Apply(s.context(), toUpdate(s.desired))
+				_, err := s.Apply(s.Context(), rollouttest.ToUpdate(s.Desired))
 				if err == nil {
 					t.Fatal("want a rollback")
 				}
-				s.expect("afterwards", tc.want)
-				shown, _ := s.server.Forward(incustest.DefaultNetwork, listen)
-				does, there := s.server.ForwardInForce(incustest.DefaultNetwork, listen)
+				s.Expect("afterwards", tc.want)
+				shown, _ := s.Server.Forward(incustest.DefaultNetwork, rollouttest.Listen)
+				does, there := s.Server.ForwardInForce(incustest.DefaultNetwork, rollouttest.Listen)
 				if !there || !slices.Equal(does.Ports, shown.Ports) {
 					t.Errorf("the network applies %+v, but the API returns %+v", does.Ports, shown.Ports)
 				}
@@ -244,17 +245,17 @@ func TestEndpointReturnsToRunningReplicaAfterRollback(t *testing.T) {
 // instance.
 func TestOldEndpointReturnsToRunningInstance(t *testing.T) {
 	bubble(t, 2, func(t *testing.T, s *sim) {
-		s.mustCreate()
-		s.server.Remove("web-0-g0")
-		s.desired.Prior.Generations = map[string]int{"0": 0, "1": 0}
-		s.server.Kill(1, patchOf("web-0-g1"), false)
-		s.killed(s.upgrade("1.0.0"))
+		s.MustCreate()
+		s.Server.Remove("web-0-g0")
+		s.Desired.Prior.Generations = map[string]int{"0": 0, "1": 0}
+		s.Server.Kill(1, patchOf("web-0-g1"), false)
+		s.Killed(s.Upgrade("1.0.0"))
 		s.switchEndpoint("web-0-g1")
-		s.expect("after the kill", "web-0-g1 candidate 1.0.0 Running; web-1-g0 active 1.0.0 Running → web-0-g1")
-		s.desired.Endpoint = nil
-		s.server.FailNth(2, patchOf("web-0-g1"), 400, "no") // the first write only adopts the candidate
-		s.fails(s.upgrade("1.0.0"))
-		s.expect("afterwards", "web-1-g0 active 1.0.0 Running → web-1-g0")
+		s.Expect("after the kill", "web-0-g1 candidate 1.0.0 Running; web-1-g0 active 1.0.0 Running → web-0-g1")
+		s.Desired.Endpoint = nil
+		s.Server.FailNth(2, patchOf("web-0-g1"), 400, "no") // the first write only adopts the candidate
+		s.Fails(s.Upgrade("1.0.0"))
+		s.Expect("afterwards", "web-1-g0 active 1.0.0 Running → web-1-g0")
 	})
 }
 
@@ -262,14 +263,14 @@ func TestOldEndpointReturnsToRunningInstance(t *testing.T) {
 // endpoint before it finds that the image is missing.
 func TestMissingImageErrorMentionsSwitchedEndpoint(t *testing.T) {
 	bubble(t, 2, func(t *testing.T, s *sim) {
-		s.mustCreate()
-		s.mayStop = func(incus.Instance) bool { return true }
+		s.MustCreate()
+		s.MayStop = func(incus.Instance) bool { return true }
 		s.byHand("web-0-g0", "stop")
-		_, err := s.upgrade("9.9.9")
+		_, err := s.Upgrade("9.9.9")
 		if !errors.Is(err, rollout.ErrImage) || strings.Contains(err.Error(), "Nothing was changed") || !strings.Contains(err.Error(), "The endpoint was switched to a running instance. Nothing else was changed.") {
 			t.Errorf("the upgrade ended with %v, want an image error that mentions the switched endpoint", err)
 		}
-		s.expect("afterwards", "web-0-g0 active 1.0.0 Stopped; web-1-g0 active 1.0.0 Running → web-1-g0")
+		s.Expect("afterwards", "web-0-g0 active 1.0.0 Stopped; web-1-g0 active 1.0.0 Running → web-1-g0")
 	})
 }
 
@@ -279,22 +280,22 @@ func TestConcurrentChangeOfForwardStays(t *testing.T) {
 	for n, write := range []string{"the switch", "the confirmation"} {
 		t.Run(write, func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
-				s.mustCreate()
-				other := s.server.Client(t)
-				s.server.Meanwhile(n+1, changesOfForwards, func(ctx context.Context) bool {
+				s.MustCreate()
+				other := s.Server.Client(t)
+				s.Server.Meanwhile(n+1, changesOfForwards, func(ctx context.Context) bool {
 					note := incus.NetworkForward{Config: map[string]string{"user.note": "ask ann first"}}
-					if err := other.PatchNetworkForward(ctx, incustest.DefaultNetwork, listen, note); err != nil {
+					if err := other.PatchNetworkForward(ctx, incustest.DefaultNetwork, rollouttest.Listen, note); err != nil {
 						t.Error(err)
 					}
 					return true
 				})
-				if _, err := s.upgrade("1.1.0"); err != nil {
+				if _, err := s.Upgrade("1.1.0"); err != nil {
 					t.Fatal(err)
 				}
-				if f, _ := s.server.Forward(incustest.DefaultNetwork, listen); f.Config["user.note"] != "ask ann first" {
+				if f, _ := s.Server.Forward(incustest.DefaultNetwork, rollouttest.Listen); f.Config["user.note"] != "ask ann first" {
 					t.Errorf("user.note was overwritten: %v", f.Config)
 				}
-				s.expect("afterwards", "web-g1 active 1.1.0 Running → web-g1")
+				s.Expect("afterwards", "web-g1 active 1.1.0 Running → web-g1")
 			})
 		})
 	}
@@ -304,39 +305,39 @@ var changesOfForwards = incustest.To(http.MethodPatch, "/1.0/networks/*/forwards
 
 // switchEndpoint points the endpoint to an instance, as a user would.
 func (s *sim) switchEndpoint(instance string) {
-	s.t.Helper()
-	f, _ := s.server.Forward(incustest.DefaultNetwork, listen)
-	f.Ports[0].TargetAddress = s.server.Address(instance)
-	if err := s.Incus.PatchNetworkForward(s.t.Context(), incustest.DefaultNetwork, listen, f); err != nil {
-		s.violated("%s", err)
+	s.T.Helper()
+	f, _ := s.Server.Forward(incustest.DefaultNetwork, rollouttest.Listen)
+	f.Ports[0].TargetAddress = s.Server.Address(instance)
+	if err := s.Incus.PatchNetworkForward(s.T.Context(), incustest.DefaultNetwork, rollouttest.Listen, f); err != nil {
+		s.Violated("%s", err)
 	}
 }
 
 // TestRollbackKeepsThePreviousEndpoint changes the image and the endpoint in one update, which fails after the promotion.
 func TestRollbackKeepsThePreviousEndpoint(t *testing.T) {
 	for _, strategy := range []string{"blue-green", "recreate"} {
-		for _, address := range []string{listen, "203.0.113.99"} {
+		for _, address := range []string{rollouttest.Listen, "203.0.113.99"} {
 			t.Run(strategy+" "+address, func(t *testing.T) {
 				bubble(t, 1, func(t *testing.T, s *sim) {
-					if endpoint := s.desired.Endpoint; strategy == "recreate" {
-						s.exclusive()
-						s.desired.Endpoint, s.mayStop = endpoint, func(incus.Instance) bool { return true }
+					if endpoint := s.Desired.Endpoint; strategy == "recreate" {
+						s.Exclusive()
+						s.Desired.Endpoint, s.MayStop = endpoint, func(incus.Instance) bool { return true }
 					}
-					before, err := s.create()
-					s.must(before, err)
-					s.desired.Prior.Config = new(s.desired.DesiredState)
-					s.desired.Endpoint = &app.Endpoint{ListenAddress: address, Ports: []app.Port{{Protocol: "tcp", Listen: 80, Target: 9090}}}
-					s.health = func(_, version string, age time.Duration) error {
+					before, err := s.Create()
+					s.Must(before, err)
+					s.Desired.Prior.Config = new(s.Desired.DesiredState)
+					s.Desired.Endpoint = &app.Endpoint{ListenAddress: address, Ports: []app.Port{{Protocol: "tcp", Listen: 80, Target: 9090}}}
+					s.Health = func(_, version string, age time.Duration) error {
 						if version == "2.0.0" && age > 5*time.Second {
 							return errors.New("500")
 						}
 						return nil
 					}
-					after, err := s.upgrade("2.0.0")
+					after, err := s.Upgrade("2.0.0")
 					if !errors.Is(err, rollout.ErrRolledBack) || !reflect.DeepEqual(after.App.Forwards, before.App.Forwards) {
 						t.Errorf("the endpoints are %+v, want %+v: %v", after.App.Forwards, before.App.Forwards, err)
 					}
-					after, err = s.upgrade("1.1.0")
+					after, err = s.Upgrade("1.1.0")
 					if f := after.App.Forwards; err != nil || len(f) != 1 || f[0].ListenAddress != address || f[0].Ports[0].Target != 9090 {
 						t.Errorf("after a good update, the endpoints are %+v: %v", f, err)
 					}

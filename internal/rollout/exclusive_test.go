@@ -17,11 +17,11 @@ import (
 
 func TestUpdatedReplicasWithVolumesAreKeptIfAnotherFails(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, s *sim) {
-		s.desired.Endpoint, s.desired.Rollout.AllowDowntime = nil, true
-		s.desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data"}}
-		s.mustCreate()
-		s.unhealthy("web-1-g1")
-		result, err := s.upgrade("1.1.0")
+		s.Desired.Endpoint, s.Desired.Rollout.AllowDowntime = nil, true
+		s.Desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data"}}
+		s.MustCreate()
+		s.Unhealthy("web-1-g1")
+		result, err := s.Upgrade("1.1.0")
 		if err == nil || errors.Is(err, rollout.ErrRolledBack) || !errors.Is(err, rollout.ErrGate) {
 			t.Errorf("want a failed health gate and no rollback: %v", err)
 		}
@@ -33,23 +33,23 @@ func TestUpdatedReplicasWithVolumesAreKeptIfAnotherFails(t *testing.T) {
 		if len(result.Downtime) != 2 {
 			t.Errorf("the downtimes are %v, want one for each of the two replicas that were stopped", result.Downtime)
 		}
-		s.expect("afterwards", "web-0 active 1.1.0 Running; web-1 active 1.0.0 Running; web-2 active 1.0.0 Running → nothing")
+		s.Expect("afterwards", "web-0 active 1.1.0 Running; web-1 active 1.0.0 Running; web-2 active 1.0.0 Running → nothing")
 	})
 }
 
 func TestRecreateNeedsAllowDowntime(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.exclusive()
-		s.mustCreate()
-		s.desired.Rollout.AllowDowntime = false
-		before := s.server.Count(incustest.Mutating)
-		_, err := s.upgrade("1.1.0")
+		s.Exclusive()
+		s.MustCreate()
+		s.Desired.Rollout.AllowDowntime = false
+		before := s.Server.Count(incustest.Mutating)
+		_, err := s.Upgrade("1.1.0")
 		for _, part := range []string{"would stop web,", "static address 10.99.0.77", "volume data", "rollout.allow_downtime = true"} {
 			if !errors.Is(err, inventory.ErrRefused) || !strings.Contains(err.Error(), part) {
 				t.Errorf("want a refusal that contains %q, got: %v", part, err)
 			}
 		}
-		if n := s.server.Count(incustest.Mutating) - before; n != 0 {
+		if n := s.Server.Count(incustest.Mutating) - before; n != 0 {
 			t.Errorf("%d API calls changed something, want none", n)
 		}
 	})
@@ -58,13 +58,13 @@ func TestRecreateNeedsAllowDowntime(t *testing.T) {
 // killDuringGate kills an update of an exclusive App during the health gate. The old instance is stopped and tagged as
 // suspended, and the new one runs.
 func (s *sim) killDuringGate() {
-	s.t.Helper()
-	s.exclusive()
-	s.mustCreate()
-	s.fill("before")
-	s.server.Kill(1, promotionOf("web"), false)
-	s.killed(s.upgrade("1.1.0"))
-	s.expect("after the kill", "web candidate 1.1.0 Running; web-g0 active 1.0.0 Stopped → nothing")
+	s.T.Helper()
+	s.Exclusive()
+	s.MustCreate()
+	s.Fill("before")
+	s.Server.Kill(1, promotionOf("web"), false)
+	s.Killed(s.Upgrade("1.1.0"))
+	s.Expect("after the kill", "web candidate 1.1.0 Running; web-g0 active 1.0.0 Stopped → nothing")
 }
 
 func TestDataWrittenAfterManualStartIsKept(t *testing.T) {
@@ -73,7 +73,7 @@ func TestDataWrittenAfterManualStartIsKept(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
 				s.killDuringGate()
 				time.Sleep(time.Hour)
-				s.server.Remove("web")
+				s.Server.Remove("web")
 				state := func(action string) {
 					op, err := s.Incus.UpdateInstanceState(t.Context(), "web-g0", incus.InstanceStatePut{Action: action})
 					if err == nil {
@@ -82,18 +82,18 @@ func TestDataWrittenAfterManualStartIsKept(t *testing.T) {
 					must(t, err)
 				}
 				state("start")
-				s.fill("written after the manual start")
+				s.Fill("written after the manual start")
 				if stopped {
 					state("stop")
 				}
-				result, err := s.upgrade("1.0.0")
+				result, err := s.Upgrade("1.0.0")
 				if err != nil || result.Plan.Empty() {
 					t.Errorf("the plan is %v (%v), want it to update the tags of web-g0", result.Plan.Steps(), err)
 				}
-				s.checkData("after an apply")
-				s.must(s.upgrade("1.1.0"))
-				s.expect("after the upgrade", "web active 1.1.0 Running → nothing")
-				s.checkData("after the upgrade")
+				s.CheckData("after an apply")
+				s.Must(s.Upgrade("1.1.0"))
+				s.Expect("after the upgrade", "web active 1.1.0 Running → nothing")
+				s.CheckData("after the upgrade")
 			})
 		})
 	}
@@ -102,40 +102,40 @@ func TestDataWrittenAfterManualStartIsKept(t *testing.T) {
 func TestPlanWarnsThatRestoringSnapshotsLosesChanges(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
 		s.killDuringGate()
-		s.fill("written by the new version")
-		result := s.must(s.upgrade("1.0.0"))
+		s.Fill("written by the new version")
+		result := s.Must(s.Upgrade("1.0.0"))
 		if p := result.Plan; p.Strategy != plan.Recreate || p.Downtime == "" || !slices.Contains(p.Steps(), "restore the volumes of web-g0 to their state before the interrupted update (data written since then is lost)") {
 			t.Errorf("the plan is %s with downtime %q and steps %v, want recreate with a downtime and a step that warns about lost changes", p.Strategy, p.Downtime, p.Steps())
 		}
-		s.data = "before"
-		s.checkData("afterwards")
+		s.Data = "before"
+		s.CheckData("afterwards")
 	})
 }
 
 func TestSharedVolumeIsCreatedOnce(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, s *sim) {
-		s.desired.Endpoint = nil
-		s.desired.App.Volumes = []renderer.Volume{{Name: "media", Path: "/media", Shared: true, ShareSafe: "read only"}}
-		s.mustCreate()
-		if volumes := s.server.Volumes(); len(volumes) != 1 || volumes[0].Name != "web-media" {
+		s.Desired.Endpoint = nil
+		s.Desired.App.Volumes = []renderer.Volume{{Name: "media", Path: "/media", Shared: true, ShareSafe: "read only"}}
+		s.MustCreate()
+		if volumes := s.Server.Volumes(); len(volumes) != 1 || volumes[0].Name != "web-media" {
 			t.Errorf("volumes are %v, want only web-media", volumes)
 		}
 	})
 }
 
 func TestHealthChecksAreFrequentDuringDowntime(t *testing.T) {
-	for name, prepare := range map[string]func(*sim){"renamed": (*sim).machine, "recreated": (*sim).exclusiveMachine} {
+	for name, prepare := range map[string]func(*sim){"renamed": (*sim).Machine, "recreated": (*sim).ExclusiveMachine} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
 				prepare(s)
-				s.mustCreate()
-				s.health = func(_, _ string, age time.Duration) error {
+				s.MustCreate()
+				s.Health = func(_, _ string, age time.Duration) error {
 					if age < 1050*time.Millisecond {
 						return errors.New("connection refused")
 					}
 					return nil
 				}
-				result, err := s.upgrade("1.1.0")
+				result, err := s.Upgrade("1.1.0")
 				if down := result.Downtime["0"]; err != nil || down < 1050*time.Millisecond || down > 1200*time.Millisecond {
 					t.Errorf("the downtime is %s (%v), want it to end within 150 ms after the instance is healthy", down, err)
 				}
@@ -162,26 +162,26 @@ func TestConnectionsEndBeforeAReplicaIsRecreated(t *testing.T) {
 	for first, replicas := range map[string]int{"web-0": 2, "web": 1} {
 		t.Run(first, func(t *testing.T) {
 			bubble(t, replicas, func(t *testing.T, s *sim) {
-				s.desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data"}}
-				s.desired.Rollout.AllowDowntime, s.desired.Rollout.DrainTimeout = true, time.Minute
-				s.mayStop = func(incus.Instance) bool { return replicas == 1 }
-				s.mustCreate()
+				s.Desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data"}}
+				s.Desired.Rollout.AllowDowntime, s.Desired.Rollout.DrainTimeout = true, time.Minute
+				s.MayStop = func(incus.Instance) bool { return replicas == 1 }
+				s.MustCreate()
 				began := time.Now()
 				open := func() bool { return time.Since(began) < 30*time.Second }
-				s.server.OnRead = func(instance, path string) []byte {
+				s.Server.OnRead = func(instance, path string) []byte {
 					if instance == first && open() {
 						return connected(instance, path)
 					}
 					return nil
 				}
-				stops := s.server.OnStop
-				s.server.OnStop = func(i incus.Instance, put incus.InstanceStatePut) error {
+				stops := s.Server.OnStop
+				s.Server.OnStop = func(i incus.Instance, put incus.InstanceStatePut) error {
 					if i.Name == first && open() != (replicas == 1) {
 						t.Errorf("%s was stopped with an open connection: %t, want %t", first, open(), replicas == 1)
 					}
 					return stops(i, put)
 				}
-				s.must(s.upgrade("1.1.0"))
+				s.Must(s.Upgrade("1.1.0"))
 			})
 		})
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // fault is a way in which the nth matching API call of a run fails.
@@ -32,7 +33,7 @@ var (
 type faultTable struct {
 	calls       incustest.Match
 	faults      []fault
-	usualStride int // see stride
+	usualStride int // see rollouttest.Stride
 }
 
 // scenario is a run that a test interrupts, followed by another apply. Afterwards the instances must match want.
@@ -46,7 +47,7 @@ type scenario struct {
 
 func upgradeTo(version string) func(s *sim) (inventory.App, error) {
 	return func(s *sim) (inventory.App, error) {
-		result, err := s.upgrade(version)
+		result, err := s.Upgrade(version)
 		return result.App, err
 	}
 }
@@ -54,7 +55,7 @@ func upgradeTo(version string) func(s *sim) (inventory.App, error) {
 // thenTo returns the apply after an interrupted run. It updates the App to a version.
 func thenTo(version string) func(s *sim, _ bool) error {
 	return func(s *sim, _ bool) error {
-		_, err := s.upgrade(version)
+		_, err := s.Upgrade(version)
 		return err
 	}
 }
@@ -63,31 +64,31 @@ func thenTo(version string) func(s *sim, _ bool) error {
 // destroys it first.
 func createAgain(s *sim, tracked bool) error {
 	if tracked {
-		if _, err := s.destroy(); err != nil {
+		if _, err := s.DestroyApp(); err != nil {
 			return err
 		}
 	}
-	_, err := s.create()
+	_, err := s.Create()
 	return err
 }
 
 func destroyAll(s *sim) (inventory.App, error) {
-	result, err := s.destroy()
+	result, err := s.DestroyApp()
 	return result.App, err
 }
 
 var scenarios = []scenario{
 	{"create", func(*sim) {}, func(s *sim) (inventory.App, error) {
-		result, err := s.create()
+		result, err := s.Create()
 		return result.App, err
-	}, createAgain, simOld},
-	{"upgrade", (*sim).mustCreate, upgradeTo("1.1.0"), thenTo("1.1.0"), simNew},
-	{"failing upgrade, then back to the old version", (*sim).mustCreate, upgradeTo("2.0.0"), thenTo("1.0.0"), simOld},
-	{"destroy", (*sim).mustCreate, destroyAll, func(s *sim, _ bool) error { _, err := destroyAll(s); return err }, " → nothing"},
+	}, createAgain, rollouttest.SimOld},
+	{"upgrade", (*sim).MustCreate, upgradeTo("1.1.0"), thenTo("1.1.0"), rollouttest.SimNew},
+	{"failing upgrade, then back to the old version", (*sim).MustCreate, upgradeTo("2.0.0"), thenTo("1.0.0"), rollouttest.SimOld},
+	{"destroy", (*sim).MustCreate, destroyAll, func(s *sim, _ bool) error { _, err := destroyAll(s); return err }, " → nothing"},
 	{"upgrade with secrets", func(s *sim) {
-		s.desired.App.Secrets, s.desired.App.SecretsVersion = map[string]string{"token": "1234"}, "1"
-		s.mustCreate()
-	}, upgradeTo("1.1.0"), thenTo("1.1.0"), simNew},
+		s.Desired.App.Secrets, s.Desired.App.SecretsVersion = map[string]string{"token": "1234"}, "1"
+		s.MustCreate()
+	}, upgradeTo("1.1.0"), thenTo("1.1.0"), rollouttest.SimNew},
 }
 
 // exclusiveScenarios returns scenarios of an App with a volume and a static address, and of instances with a fixed name. They
@@ -99,21 +100,21 @@ func exclusiveScenarios() []scenario {
 		prepare  func(s *sim)
 		old, new string
 	}{
-		{"exclusive App", (*sim).exclusive, "web active 1.0.0 Running → nothing", "web active 1.1.0 Running → nothing"},
-		{"instance with a volume and a static address", (*sim).exclusiveMachine, "web active 1.0.0 Running → nothing", "web active 1.1.0 Running → nothing"},
-		{"instance without exclusive resources", (*sim).machine, "web active 1.0.0 Running → nothing", "web active 1.1.0 Running → nothing"},
+		{"exclusive App", (*sim).Exclusive, "web active 1.0.0 Running → nothing", "web active 1.1.0 Running → nothing"},
+		{"instance with a volume and a static address", (*sim).ExclusiveMachine, "web active 1.0.0 Running → nothing", "web active 1.1.0 Running → nothing"},
+		{"instance without exclusive resources", (*sim).Machine, "web active 1.0.0 Running → nothing", "web active 1.1.0 Running → nothing"},
 	} {
 		ready := func(s *sim) {
 			kind.prepare(s)
-			s.mustCreate()
-			s.fill("precious")
+			s.MustCreate()
+			s.Fill("precious")
 		}
 		destroyed := func(s *sim) {
 			ready(s)
-			s.must(s.destroy())
+			s.Must(s.DestroyApp())
 		}
 		createBad := func(s *sim) (inventory.App, error) {
-			result, err := s.Apply(s.context(), toCreate(s.to("2.0.0")))
+			result, err := s.Apply(s.Context(), rollouttest.ToCreate(s.To("2.0.0")))
 			return result.App, err
 		}
 		all = append(all,
@@ -151,7 +152,7 @@ func (table faultTable) run(t *testing.T, scenarios []scenario, options ...incus
 		t.Run(sc.name, func(t *testing.T) {
 			t.Parallel()
 			tried, failed := 0, 0
-			first, apart := stride(t, table.usualStride)
+			first, apart := rollouttest.Stride(t, table.usualStride)
 			for n := first; !t.Failed(); n += apart { // n counts all combinations of a call and a fault
 				reached := false
 				synctest.Test(t, func(t *testing.T) {
@@ -177,28 +178,28 @@ func (table faultTable) run(t *testing.T, scenarios []scenario, options ...incus
 func runWithFault(t *testing.T, sc scenario, calls incustest.Match, f fault, n int, failed *int, options ...incustest.Option) (reached bool) {
 	s := newSim(t, 2, options...)
 	sc.prepare(s)
-	before := s.server.Count(calls)
-	prior := s.names() // the instances in state
-	f.arm(s.server, n, calls)
+	before := s.Server.Count(calls)
+	prior := s.Names() // the instances in state
+	f.arm(s.Server, n, calls)
 	observed, err := sc.run(s)
-	reached = s.server.Count(calls)-before >= n
+	reached = s.Server.Count(calls)-before >= n
 	if !reached {
 		return false
 	}
 	if err != nil {
 		*failed++
 	}
-	s.server.Revive()
+	s.Server.Revive()
 	where := fmt.Sprintf("%s, API call %d: %s (run ended with: %v)", sc.name, n, f.name, err)
 	tracked := false
 	if !f.killed {
 		tracked = checkReported(t, where, s, observed, prior, err)
 	}
 	if err == nil && !strings.Contains(sc.name, "then") && sc.want != "" {
-		s.expect(where+", before the next apply", sc.want)
+		s.Expect(where+", before the next apply", sc.want)
 	}
 	again := sc.again(s, tracked)
-	if errors.Is(again, inventory.ErrExists) && f.killed && sc.name == "create" && s.has() == sc.want {
+	if errors.Is(again, inventory.ErrExists) && f.killed && sc.name == "create" && s.Has() == sc.want {
 		// The run was killed after its final API call, before its result was saved to state. The App is complete, and the error
 		// tells the user to import it.
 		again = nil
@@ -207,14 +208,14 @@ func runWithFault(t *testing.T, sc scenario, calls incustest.Match, f fault, n i
 		t.Errorf("%s: the next apply failed: %v", where, again)
 	}
 	if sc.want != "" {
-		s.expect(where+", after the next apply", sc.want)
-	} else if got := s.has(); s.desired.App.Type != s.database.Type().Name && (!strings.Contains(got, "active 1.0.0 Running") || strings.Contains(got, ";")) {
+		s.Expect(where+", after the next apply", sc.want)
+	} else if got := s.Has(); s.Desired.App.Type != s.Database.Type().Name && (!strings.Contains(got, "active 1.0.0 Running") || strings.Contains(got, ";")) {
 		t.Errorf("%s, after the next apply: %s, want one instance of the old version", where, got)
 	}
-	s.checkData(where)
-	s.checkVolumes(where)
-	s.checkProxies(where)
-	for _, b := range s.violations {
+	s.CheckData(where)
+	s.CheckVolumes(where)
+	s.CheckProxies(where)
+	for _, b := range s.Violations {
 		t.Errorf("%s: %s", where, b)
 	}
 	return true
@@ -230,7 +231,7 @@ func checkReported(t *testing.T, where string, s *sim, o inventory.App, prior []
 	for _, i := range o.Instances() {
 		known = append(known, i.Name)
 	}
-	for _, name := range s.names() {
+	for _, name := range s.Names() {
 		if err != nil && !slices.Contains(known, name) {
 			t.Errorf("%s: instance %s is on the server, but not in the run's result (%v)", where, name, known)
 		}
@@ -241,11 +242,11 @@ func checkReported(t *testing.T, where string, s *sim, o inventory.App, prior []
 func TestOldInstanceIsNotChangedBeforePromotionOfNewInstance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 2)
-		s.mustCreate()
-		before := s.server.Count(incustest.Any)
-		s.must(s.upgrade("1.1.0"))
+		s.MustCreate()
+		before := s.Server.Count(incustest.Any)
+		s.Must(s.Upgrade("1.1.0"))
 		promoted := map[string]bool{}
-		for _, r := range s.server.Requests()[before:] {
+		for _, r := range s.Server.Requests()[before:] {
 			for _, replica := range []string{"0", "1"} {
 				if r.Method == http.MethodPatch && strings.HasSuffix(r.Path, "/web-"+replica+"-g1") {
 					promoted[replica] = true

@@ -12,11 +12,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // identityType is a stateless App type whose environment variables and file contain the instance's name and node.
 type identityType struct {
-	fakeType
+	rollouttest.FakeType
 	refuse error // returned by Issue
 }
 
@@ -44,9 +45,9 @@ func TestEachInstanceGetsItsOwnIdentity(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newIdentitySim(t, identityType{}, options...)
-				s.desired.Endpoint = nil // endpoints aren't supported on a bridge in an Incus cluster
-				s.server.OnStart = func(i incus.Instance) error {
-					key, info, ok := s.server.File(i.Name, "/etc/fake/name.key")
+				s.Desired.Endpoint = nil // endpoints aren't supported on a bridge in an Incus cluster
+				s.Server.OnStart = func(i incus.Instance) error {
+					key, info, ok := s.Server.File(i.Name, "/etc/fake/name.key")
 					if want := i.Name + " of web on " + node(i); !ok || string(key) != want || info.Mode != 0o400 {
 						t.Errorf("%s starts with the key %q and mode %#o, want %q and 0400", i.Name, key, info.Mode, want)
 					}
@@ -55,9 +56,9 @@ func TestEachInstanceGetsItsOwnIdentity(t *testing.T) {
 					}
 					return nil
 				}
-				s.mustCreate()
-				s.must(s.upgrade("1.1.0"))
-				s.expect("after the upgrade", "web-g1 active 1.1.0 Running → nothing")
+				s.MustCreate()
+				s.Must(s.Upgrade("1.1.0"))
+				s.Expect("after the upgrade", "web-g1 active 1.1.0 Running → nothing")
 			})
 		})
 	}
@@ -69,10 +70,10 @@ func node(i incus.Instance) string { return i.Config["environment.HOMELABOPS_NOD
 func TestInjectedIdentityIsNotDrift(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newIdentitySim(t, identityType{})
-		s.mustCreate()
-		before := s.server.Count(incustest.Any)
-		result := s.must(s.Apply(t.Context(), toUpdate(s.desired)))
-		for _, r := range s.server.Requests()[before:] {
+		s.MustCreate()
+		before := s.Server.Count(incustest.Any)
+		result := s.Must(s.Apply(t.Context(), rollouttest.ToUpdate(s.Desired)))
+		for _, r := range s.Server.Requests()[before:] {
 			if r.Mutating() {
 				t.Errorf("a second apply called %s %s, want no changes", r.Method, r.Path)
 			}
@@ -86,11 +87,11 @@ func TestInjectedIdentityIsNotDrift(t *testing.T) {
 func TestCreateLeavesNothingIfFilesCannotBeIssued(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newIdentitySim(t, identityType{refuse: errors.New("the CA has expired")})
-		_, err := s.create()
+		_, err := s.Create()
 		if err == nil || !strings.Contains(err.Error(), "the CA has expired") || !strings.Contains(err.Error(), "web-g0") {
 			t.Errorf("want the error of web-g0's file, got: %v", err)
 		}
-		if names := s.server.Names(); len(names) != 0 {
+		if names := s.Server.Names(); len(names) != 0 {
 			t.Errorf("instances %v remain", names)
 		}
 	})

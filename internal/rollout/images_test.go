@@ -8,6 +8,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // TestDownloadedImagesAreDeletedWhenUnused checks which images the server has after each change of an App. The images come from a
@@ -18,10 +19,10 @@ func TestDownloadedImagesAreDeletedWhenUnused(t *testing.T) {
 		s.Remotes = map[string]plan.ImageRemote{"r": {Server: remote, Protocol: "simplestreams"}}
 		fingerprints := map[string]string{}
 		for _, version := range []string{"1.0.0", "1.1.0", "2.0.0"} {
-			fingerprints[version] = s.server.AddRemoteImage(remote, "simplestreams", "web/"+version, version)
+			fingerprints[version] = s.Server.AddRemoteImage(remote, "simplestreams", "web/"+version, version)
 		}
 		want := func(version string) plan.Request {
-			w := s.to(version)
+			w := s.To(version)
 			w.App.Image = "r:web/" + version
 			return w
 		}
@@ -34,14 +35,14 @@ func TestDownloadedImagesAreDeletedWhenUnused(t *testing.T) {
 				}
 			}
 		}
-		s.must(s.Apply(s.context(), toCreate(want("1.0.0"))))
+		s.Must(s.Apply(s.Context(), rollouttest.ToCreate(want("1.0.0"))))
 		expect("after the creation", "1.0.0")
-		s.must(s.Apply(s.context(), toUpdate(want("1.1.0"))))
+		s.Must(s.Apply(s.Context(), rollouttest.ToUpdate(want("1.1.0"))))
 		expect("after an update", "1.1.0")
-		s.unhealthy("web-0-g2")
-		s.fails(s.Apply(s.context(), toUpdate(want("2.0.0")))).as(rollout.ErrRolledBack)
+		s.Unhealthy("web-0-g2")
+		s.Fails(s.Apply(s.Context(), rollouttest.ToUpdate(want("2.0.0")))).As(rollout.ErrRolledBack)
 		expect("after a rollback", "1.1.0")
-		s.must(s.destroy())
+		s.Must(s.DestroyApp())
 		expect("after the destroy")
 	})
 }

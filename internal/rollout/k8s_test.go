@@ -30,7 +30,7 @@ import (
 // TestEveryCallOfAWorkerRolloutMayFail is TestEveryCallMayFail for the App type k8s-worker. No instance may stop before its Node is drained.
 func TestEveryCallOfAWorkerRolloutMayFail(t *testing.T) {
 	everyCall(t, []scenario{{"upgrade", func(s *sim) { s.workers(3) }, upgradeTo("1.1.0"), func(s *sim, _ bool) error {
-		_, err := s.upgrade("1.1.0")
+		_, err := s.Upgrade("1.1.0")
 		s.Look.(*apiServer).checkNodes()
 		return err
 	}, clusterNew}})
@@ -39,10 +39,10 @@ func TestEveryCallOfAWorkerRolloutMayFail(t *testing.T) {
 func TestSingleWorkerIsReplacedWithoutDowntime(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
 		kubernetes := s.workers(1)
-		if result := s.must(s.upgrade("1.1.0")); result.Plan.Downtime != "" {
+		if result := s.Must(s.Upgrade("1.1.0")); result.Plan.Downtime != "" {
 			t.Errorf("the plan has the downtime %q", result.Plan.Downtime)
 		}
-		s.expect("afterwards", "web-g1 active 1.1.0 Running → nothing")
+		s.Expect("afterwards", "web-g1 active 1.1.0 Running → nothing")
 		kubernetes.checkNodes()
 	})
 }
@@ -66,46 +66,46 @@ type kubeNode struct {
 func (s *sim) workers(replicas int) *apiServer {
 	k := newAPIServer(s)
 	types, err := renderer.NewRegistry(k8s.Worker{}, k8s.ControlPlane{})
-	must(s.t, err)
+	must(s.T, err)
 	s.Types, s.Look = types, k
 	tags := app.Tags{App: "cp", Type: "k8s-control-plane", Replica: "0", Phase: app.Active}
-	op, err := s.Incus.CreateInstance(s.t.Context(), incus.InstancesPost{
+	op, err := s.Incus.CreateInstance(s.T.Context(), incus.InstancesPost{
 		Name: "cp-g0", Start: true, Source: incus.InstanceSource{Type: "image", Alias: "web/1.1.0"},
 		InstancePut: incus.InstancePut{Config: tags.Config(), Profiles: []string{"default"}},
 	})
-	must(s.t, err)
-	must(s.t, op.Wait(s.t.Context()))
+	must(s.T, err)
+	must(s.T, op.Wait(s.T.Context()))
 
-	s.server.OnStart = func(i incus.Instance) error {
+	s.Server.OnStart = func(i incus.Instance) error {
 		k.nodesMu.Lock()
 		defer k.nodesMu.Unlock()
 		k.nodes[i.Name] = &kubeNode{version: i.Config[app.KeyVersion]}
 		return nil
 	}
-	s.server.OnStop = func(i incus.Instance, _ incus.InstanceStatePut) error {
+	s.Server.OnStop = func(i incus.Instance, _ incus.InstanceStatePut) error {
 		k.nodesMu.Lock()
 		defer k.nodesMu.Unlock()
 		if k.nodes[i.Name] != nil {
-			s.violated("%s was stopped while its Node existed", i.Name)
+			s.Violated("%s was stopped while its Node existed", i.Name)
 		}
 		return nil
 	}
-	s.scaled(replicas)
-	s.desired.App.Type, s.desired.Endpoint = "k8s-worker", nil
-	s.desired.App.Params = renderer.Params{"drain": map[string]any{"timeout": "1m"}}
-	s.desired.App.Upstreams = map[string]renderer.Upstream{"control_plane": {App: "cp"}}
-	s.mustCreate()
+	s.Scaled(replicas)
+	s.Desired.App.Type, s.Desired.Endpoint = "k8s-worker", nil
+	s.Desired.App.Params = renderer.Params{"drain": map[string]any{"timeout": "1m"}}
+	s.Desired.App.Upstreams = map[string]renderer.Upstream{"control_plane": {App: "cp"}}
+	s.MustCreate()
 	return k
 }
 
 func newAPIServer(s *sim) *apiServer {
 	public, private, err := ed25519.GenerateKey(rand.Reader)
-	must(s.t, err)
+	must(s.T, err)
 	template := &x509.Certificate{DNSNames: []string{"kubernetes"}, NotAfter: time.Now().AddDate(1, 0, 0)}
 	certificate, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
-	must(s.t, err)
+	must(s.T, err)
 	key, err := x509.MarshalPKCS8PrivateKey(private)
-	must(s.t, err)
+	must(s.T, err)
 	certificatePEM := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate})
 
 	k := &apiServer{sim: s, connections: make(chan net.Conn), nodes: map[string]*kubeNode{}}
@@ -115,7 +115,7 @@ func newAPIServer(s *sim) *apiServer {
 		Clusters:       map[string]*api.Cluster{"test": {CertificateAuthorityData: certificatePEM}},
 		AuthInfos:      map[string]*api.AuthInfo{"admin": {ClientCertificateData: certificatePEM, ClientKeyData: pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})}},
 	})
-	must(s.t, err)
+	must(s.T, err)
 	server := &http.Server{Handler: k, ReadHeaderTimeout: time.Minute}
 	go func() {
 		_ = server.Serve(tls.NewListener(k, &tls.Config{
@@ -123,21 +123,21 @@ func newAPIServer(s *sim) *apiServer {
 			SessionTicketsDisabled: true, // net.Pipe has no buffer, so sending a ticket could block
 		}))
 	}()
-	s.t.Cleanup(func() { _ = server.Close() })
+	s.T.Cleanup(func() { _ = server.Close() })
 	return k
 }
 
 // checkNodes checks that the Nodes match the App's instances, and that no Node is cordoned.
 func (k *apiServer) checkNodes() {
-	want := k.names()
+	want := k.Names()
 	k.nodesMu.Lock()
 	defer k.nodesMu.Unlock()
 	if got := slices.Sorted(maps.Keys(k.nodes)); !slices.Equal(got, want) {
-		k.violated("the Nodes are %v, want %v", got, want)
+		k.Violated("the Nodes are %v, want %v", got, want)
 	}
 	for name, n := range k.nodes {
 		if n.cordoned {
-			k.violated("%s is cordoned", name)
+			k.Violated("%s is cordoned", name)
 		}
 	}
 }
@@ -167,7 +167,7 @@ func (k *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		n.cordoned = strings.Contains(string(body), `"unschedulable":true`)
 	case r.Method == http.MethodDelete:
 		if !n.drained {
-			k.violated("the Node %s was deleted before it was drained", name)
+			k.Violated("the Node %s was deleted before it was drained", name)
 		}
 		delete(k.nodes, name)
 	default:

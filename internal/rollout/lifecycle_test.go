@@ -19,11 +19,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // bootKeys returns the boot.* keys that are in force for an instance, as "autorestart=true stop.priority=1".
 func (s *sim) bootKeys(name string) string {
-	i, _ := s.server.Instance(name)
+	i, _ := s.Server.Instance(name)
 	var all []string
 	for _, key := range slices.Sorted(maps.Keys(i.ExpandedConfig)) {
 		if short, ok := strings.CutPrefix(key, "boot."); ok {
@@ -34,46 +35,46 @@ func (s *sim) bootKeys(name string) string {
 }
 
 func (s *sim) expectBootKeys(name, want string) {
-	s.t.Helper()
+	s.T.Helper()
 	if got := s.bootKeys(name); got != want {
-		s.t.Errorf("%s has %q, want %q", name, got, want)
+		s.T.Errorf("%s has %q, want %q", name, got, want)
 	}
 }
 
 func (s *sim) setProfileKey(key, value string) {
-	client := s.server.Client(s.t)
-	profile, etag, err := client.GetProfile(s.t.Context(), "default")
-	must(s.t, err)
+	client := s.Server.Client(s.T)
+	profile, etag, err := client.GetProfile(s.T.Context(), "default")
+	must(s.T, err)
 	profile.Config = map[string]string{key: value}
-	must(s.t, client.UpdateProfile(s.t.Context(), "default", *profile, etag))
+	must(s.T, client.UpdateProfile(s.T.Context(), "default", *profile, etag))
 }
 
 // reconfigure applies a changed configuration, and checks that a second apply finds nothing to do or to warn about.
 func (s *sim) reconfigure(change func(a *renderer.App)) rollout.Result {
-	s.t.Helper()
-	before := s.desired
-	change(&s.desired.App)
-	want := s.desired
+	s.T.Helper()
+	before := s.Desired
+	change(&s.Desired.App)
+	want := s.Desired
 	want.Prior.Config = &before.DesiredState
-	result := s.must(s.Apply(s.context(), toUpdate(want)))
-	again := s.must(s.Apply(s.context(), toUpdate(s.desired)))
+	result := s.Must(s.Apply(s.Context(), rollouttest.ToUpdate(want)))
+	again := s.Must(s.Apply(s.Context(), rollouttest.ToUpdate(s.Desired)))
 	if !again.Plan.Empty() || slices.ContainsFunc(again.App.Instances(), func(i *inventory.Instance) bool { return len(i.Added) > 0 }) {
-		s.t.Errorf("the second apply has the steps %v, or finds added keys: %+v", again.Plan.Steps(), again.App.Instances()[0].Added)
+		s.T.Errorf("the second apply has the steps %v, or finds added keys: %+v", again.Plan.Steps(), again.App.Instances()[0].Added)
 	}
 	return result
 }
 
 // crashesAfter makes each instance of a version crash some time after each start, until the test ends.
 func (s *sim) crashesAfter(version string, after time.Duration) {
-	starts := s.server.OnStart
-	s.server.OnStart = func(i incus.Instance) error {
+	starts := s.Server.OnStart
+	s.Server.OnStart = func(i incus.Instance) error {
 		if i.Config[app.KeyVersion] == version {
 			timer := time.AfterFunc(after, func() {
-				if now, _ := s.server.Instance(i.Name); now.Config[app.KeyVersion] == version {
-					s.server.Crash(i.Name)
+				if now, _ := s.Server.Instance(i.Name); now.Config[app.KeyVersion] == version {
+					s.Server.Crash(i.Name)
 				}
 			})
-			s.t.Cleanup(func() { timer.Stop() })
+			s.T.Cleanup(func() { timer.Stop() })
 		}
 		return starts(i)
 	}
@@ -89,21 +90,21 @@ func TestCrashedInstanceIsRestartedUnlessTheUserSaysOtherwise(t *testing.T) {
 		restarts bool
 	}{
 		"default":  {func(*sim) {}, true},
-		"argument": {func(s *sim) { s.desired.App.Lifecycle.Restart = new(false) }, false},
-		"config":   {func(s *sim) { s.desired.App.Config = map[string]string{renderer.RestartKey: "false"} }, false},
+		"argument": {func(s *sim) { s.Desired.App.Lifecycle.Restart = new(false) }, false},
+		"config":   {func(s *sim) { s.Desired.App.Config = map[string]string{renderer.RestartKey: "false"} }, false},
 		"profile":  {func(s *sim) { s.setProfileKey(renderer.RestartKey, "false") }, false},
 		"argument and profile": {func(s *sim) {
 			s.setProfileKey(renderer.RestartKey, "false")
-			s.desired.App.Lifecycle.Restart = new(true)
+			s.Desired.App.Lifecycle.Restart = new(true)
 		}, true},
 	} {
 		bubble(t, 1, func(t *testing.T, s *sim) {
 			c.set(s)
-			s.mustCreate()
+			s.MustCreate()
 			s.reconfigure(func(a *renderer.App) { a.Description = "changed in place" })
-			s.server.Crash("web-g0")
+			s.Server.Crash("web-g0")
 			time.Sleep(2 * incustest.RestartTime)
-			if i, _ := s.server.Instance("web-g0"); i.Running() != c.restarts {
+			if i, _ := s.Server.Instance("web-g0"); i.Running() != c.restarts {
 				t.Errorf("%s: after a crash, the instance is %s", name, i.Status)
 			}
 		})
@@ -112,17 +113,17 @@ func TestCrashedInstanceIsRestartedUnlessTheUserSaysOtherwise(t *testing.T) {
 
 func TestServerWithoutRestartsRefusesOnlyTheArgument(t *testing.T) {
 	bubble(t, 1, func(_ *testing.T, s *sim) {
-		s.mustCreate()
-		s.must(s.upgrade("1.1.0"))
-		s.desired.App.Lifecycle.Restart = new(true)
-		s.fails(s.upgrade("1.1.0")).as(inventory.ErrRefused, "never restarts instances")
+		s.MustCreate()
+		s.Must(s.Upgrade("1.1.0"))
+		s.Desired.App.Lifecycle.Restart = new(true)
+		s.Fails(s.Upgrade("1.1.0")).As(inventory.ErrRefused, "never restarts instances")
 	}, incustest.WithoutExtensions("instance_auto_restart"))
 }
 
 func TestBootSettingsChangeInPlace(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.desired.App.Config = map[string]string{renderer.RestartKey: "true", inventory.StartPriorityKey: "10"}
-		s.mustCreate()
+		s.Desired.App.Config = map[string]string{renderer.RestartKey: "true", inventory.StartPriorityKey: "10"}
+		s.MustCreate()
 		for _, step := range []struct {
 			lifecycle renderer.Lifecycle
 			config    map[string]string
@@ -145,12 +146,12 @@ func TestBootSettingsChangeInPlace(t *testing.T) {
 
 func TestInstanceWithoutTheDefaultsPlansNoChange(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.mustCreate()
-		must(t, s.server.Edit("web-g0", func(i *incus.Instance) { delete(i.Config, renderer.RestartKey) }))
-		if result := s.must(s.upgrade("1.0.0")); !result.Plan.Empty() {
+		s.MustCreate()
+		must(t, s.Server.Edit("web-g0", func(i *incus.Instance) { delete(i.Config, renderer.RestartKey) }))
+		if result := s.Must(s.Upgrade("1.0.0")); !result.Plan.Empty() {
 			t.Errorf("the plan is %v", result.Plan.Steps())
 		}
-		s.must(s.upgrade("1.1.0"))
+		s.Must(s.Upgrade("1.1.0"))
 		s.expectBootKeys("web-g1", "autorestart=true")
 	})
 }
@@ -158,13 +159,13 @@ func TestInstanceWithoutTheDefaultsPlansNoChange(t *testing.T) {
 func TestCandidateIsNeitherRestartedNorStartedAtBoot(t *testing.T) {
 	bubble(t, 1, func(_ *testing.T, s *sim) {
 		s.setProfileKey(renderer.RestartKey, "true")
-		s.desired.App.Config = map[string]string{autostart: "true"}
-		s.mustCreate()
-		s.server.Meanwhile(1, incustest.To(http.MethodPatch, "/1.0/instances/web-g1"), func(context.Context) bool {
+		s.Desired.App.Config = map[string]string{autostart: "true"}
+		s.MustCreate()
+		s.Server.Meanwhile(1, incustest.To(http.MethodPatch, "/1.0/instances/web-g1"), func(context.Context) bool {
 			s.expectBootKeys("web-g1", "autorestart=false autostart=false")
 			return true
 		})
-		s.must(s.upgrade("1.1.0"))
+		s.Must(s.Upgrade("1.1.0"))
 		s.expectBootKeys("web-g1", "autorestart=true autostart=true")
 	})
 }
@@ -173,28 +174,28 @@ func TestCandidateIsNeitherRestartedNorStartedAtBoot(t *testing.T) {
 func TestRestartBetweenTwoChecksIsAFailure(t *testing.T) {
 	for name, prepare := range map[string]func(*sim){
 		"stateless": func(*sim) {},
-		"stateful":  (*sim).exclusive,
+		"stateful":  (*sim).Exclusive,
 		"quorum": func(s *sim) {
-			s.desired.App.Type, s.desired.Replicas.Count, s.desired.App.Replicas = s.quorum.Type().Name, 3, 3
+			s.Desired.App.Type, s.Desired.Replicas.Count, s.Desired.App.Replicas = s.Quorum.Type().Name, 3, 3
 		},
 	} {
 		for after, kind := range map[time.Duration]error{3 * time.Second: rollout.ErrGate, 7 * time.Second: rollout.ErrSettle} {
 			t.Run(fmt.Sprint(name, " after ", after), func(t *testing.T) {
 				bubble(t, 1, func(t *testing.T, s *sim) {
 					prepare(s)
-					s.desired.Rollout.SettleTime = 20 * time.Second
-					s.mustCreate()
-					s.fill("data")
-					before := s.has()
-					s.health = func(name, version string, age time.Duration) error {
+					s.Desired.Rollout.SettleTime = 20 * time.Second
+					s.MustCreate()
+					s.Fill("data")
+					before := s.Has()
+					s.Health = func(name, version string, age time.Duration) error {
 						if version == "2.0.0" && age >= after {
-							must(t, s.server.Edit(name, func(i *incus.Instance) { i.LastUsedAt = time.Now() }))
+							must(t, s.Server.Edit(name, func(i *incus.Instance) { i.LastUsedAt = time.Now() }))
 						}
 						return nil
 					}
-					s.fails(s.upgrade("2.0.0")).as(kind, "was restarted after it had become healthy")
-					s.expect("after the rollback", before)
-					s.checkData("after the rollback")
+					s.Fails(s.Upgrade("2.0.0")).As(kind, "was restarted after it had become healthy")
+					s.Expect("after the rollback", before)
+					s.CheckData("after the rollback")
 				})
 			})
 		}
@@ -204,14 +205,14 @@ func TestRestartBetweenTwoChecksIsAFailure(t *testing.T) {
 func TestVersionThatCrashesAfterItsPromotionIsRolledBack(t *testing.T) {
 	for after := 4500 * time.Millisecond; after < 9*time.Second; after += 400 * time.Millisecond {
 		bubble(t, 1, func(_ *testing.T, s *sim) {
-			s.exclusive()
-			s.desired.Rollout.SettleTime = 10 * time.Second
-			s.health = func(string, string, time.Duration) error { return nil }
+			s.Exclusive()
+			s.Desired.Rollout.SettleTime = 10 * time.Second
+			s.Health = func(string, string, time.Duration) error { return nil }
 			s.crashesAfter("2.0.0", after)
-			s.mustCreate()
-			s.fill("data")
-			s.fails(s.upgrade("2.0.0")).as(rollout.ErrRolledBack)
-			s.checkData("after the rollback")
+			s.MustCreate()
+			s.Fill("data")
+			s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack)
+			s.CheckData("after the rollback")
 			s.expectBootKeys("web", "autorestart=true")
 		})
 	}
@@ -222,21 +223,21 @@ func TestAppInACrashLoopCanBeUpdatedAndDestroyed(t *testing.T) {
 	for wait := time.Duration(0); wait < 4*time.Second; wait += 300 * time.Millisecond {
 		for _, destroys := range []bool{false, true} {
 			bubble(t, 1, func(t *testing.T, s *sim) {
-				s.exclusive()
-				s.mustCreate()
+				s.Exclusive()
+				s.MustCreate()
 				s.crashesAfter("1.0.0", 2*time.Second)
-				s.server.Crash("web")
+				s.Server.Crash("web")
 				time.Sleep(wait)
 				want := "web active 1.1.0 Running → nothing"
 				if destroys {
 					want = " → nothing"
-					s.must(s.destroy())
+					s.Must(s.DestroyApp())
 				} else {
-					s.server.Slow(incustest.To(http.MethodPost, "/1.0/storage-pools/**"), 3*time.Second) // a restart would disturb the snapshot
-					s.must(s.upgrade("1.1.0"))
+					s.Server.Slow(incustest.To(http.MethodPost, "/1.0/storage-pools/**"), 3*time.Second) // a restart would disturb the snapshot
+					s.Must(s.Upgrade("1.1.0"))
 				}
 				time.Sleep(time.Minute)
-				s.expect(fmt.Sprint("after ", wait), want)
+				s.Expect(fmt.Sprint("after ", wait), want)
 			})
 		}
 	}
@@ -244,20 +245,20 @@ func TestAppInACrashLoopCanBeUpdatedAndDestroyed(t *testing.T) {
 
 func TestRestartsResumeAfterAnInterruptedStop(t *testing.T) {
 	bubble(t, 1, func(_ *testing.T, s *sim) {
-		s.exclusive()
-		s.mustCreate()
-		s.server.Kill(1, incustest.To(http.MethodPut, "/1.0/instances/web/state"), false)
-		s.killed(s.upgrade("1.1.0"))
+		s.Exclusive()
+		s.MustCreate()
+		s.Server.Kill(1, incustest.To(http.MethodPut, "/1.0/instances/web/state"), false)
+		s.Killed(s.Upgrade("1.1.0"))
 		s.expectBootKeys("web", "autorestart=false")
-		s.must(s.upgrade("1.0.0"))
+		s.Must(s.Upgrade("1.0.0"))
 		s.expectBootKeys("web", "autorestart=true")
 	})
 }
 
 func TestForcedStopIsReportedAndStopTimeoutPreventsIt(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.exclusive()
-		s.server.OnStop = func(_ incus.Instance, how incus.InstanceStatePut) error {
+		s.Exclusive()
+		s.Server.OnStop = func(_ incus.Instance, how incus.InstanceStatePut) error {
 			const needs = 15
 			if time.Sleep(time.Duration(min(how.Timeout, needs)) * time.Second); !how.Force && how.Timeout < needs {
 				return errors.New(`Failed shutting down instance, status is "Running": context deadline exceeded`)
@@ -270,27 +271,27 @@ func TestForcedStopIsReportedAndStopTimeoutPreventsIt(t *testing.T) {
 				t.Errorf("%s: the warnings are %v, want %q", what, got, want)
 			}
 		}
-		s.mustCreate()
-		expect("update", s.must(s.upgrade("1.1.0")), "web did not stop within 10s and was killed. The data on its volumes")
-		expect("destroy", s.must(s.destroy()), "within 10s")
-		s.mustCreate()
-		s.desired.App.Lifecycle.StopTimeout = 10 * time.Minute
-		expect("update that sets stop_timeout", s.must(s.upgrade("1.1.0")), "")
-		expect("destroy with stop_timeout", s.must(s.destroy()), "")
+		s.MustCreate()
+		expect("update", s.Must(s.Upgrade("1.1.0")), "web did not stop within 10s and was killed. The data on its volumes")
+		expect("destroy", s.Must(s.DestroyApp()), "within 10s")
+		s.MustCreate()
+		s.Desired.App.Lifecycle.StopTimeout = 10 * time.Minute
+		expect("update that sets stop_timeout", s.Must(s.Upgrade("1.1.0")), "")
+		expect("destroy with stop_timeout", s.Must(s.DestroyApp()), "")
 	})
 }
 
 func TestFailedStopRequestDoesNotKill(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.mustCreate()
-		s.server.OnStop = func(_ incus.Instance, how incus.InstanceStatePut) error {
+		s.MustCreate()
+		s.Server.OnStop = func(_ incus.Instance, how incus.InstanceStatePut) error {
 			if how.Force || how.Timeout == 0 {
 				t.Error("the instance was killed")
 			}
 			return nil
 		}
-		s.server.FailOperation(1, incustest.To(http.MethodPut, "/1.0/instances/*/state"), `Instance is busy running a "update" operation`)
-		s.must(s.destroy())
+		s.Server.FailOperation(1, incustest.To(http.MethodPut, "/1.0/instances/*/state"), `Instance is busy running a "update" operation`)
+		s.Must(s.DestroyApp())
 	})
 }
 
@@ -298,15 +299,15 @@ func TestBootOrderFollowsUpstreams(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
 		apply := func(name, version string, fresh bool, upstreams ...string) {
 			t.Helper()
-			w := s.proxy(name, upstreams...)
+			w := s.Proxy(name, upstreams...)
 			w.Replicas.Count, w.App.Replicas, w.App.Type, w.App.Image, w.App.Version = 1, 1, "fake", "web/"+version, version
-			result := s.must(s.applyProxy(w, fresh))
+			result := s.Must(s.ApplyProxy(w, fresh))
 			if i := result.App.Instances()[0]; len(result.Warnings)+len(i.Added)+len(i.Drift) > 0 {
 				t.Errorf("%s: warnings %v, added %v, drift %v", name, result.Warnings, i.Added, i.Drift)
 			}
 		}
-		s.desired.Rollout.HealthyDeadline = time.Minute
-		s.health = func(name, _ string, age time.Duration) error {
+		s.Desired.Rollout.HealthyDeadline = time.Minute
+		s.Health = func(name, _ string, age time.Duration) error {
 			if strings.HasPrefix(name, "db") && age < 20*time.Second+200*time.Millisecond {
 				return errors.New("the database system is starting up")
 			}
@@ -314,7 +315,7 @@ func TestBootOrderFollowsUpstreams(t *testing.T) {
 		}
 		apply("db", "1.0.0", true)
 		apply("app", "1.0.0", true, "db")
-		s.mustProxy(s.proxy("edge", "app"))
+		s.MustProxy(s.Proxy("edge", "app"))
 		s.expectBootKeys("db-g0", "autorestart=true autostart.delay=40")
 		s.expectBootKeys("app-g0", "autorestart=true autostart.priority=-1 stop.priority=1")
 		s.expectBootKeys("edge-1-g0", "autorestart=true autostart.priority=-2 stop.priority=2")
@@ -328,8 +329,8 @@ func TestBootOrderFollowsUpstreams(t *testing.T) {
 		s.expectBootKeys("disk-g0", "autorestart=true")
 		s.expectBootKeys("app-g0", "autorestart=true autostart.priority=-1 stop.priority=1")
 
-		s.must(s.Destroy(t.Context(), "edge", inventory.App{}))
-		s.must(s.Destroy(t.Context(), "app", inventory.App{}))
+		s.Must(s.Destroy(t.Context(), "edge", inventory.App{}))
+		s.Must(s.Destroy(t.Context(), "app", inventory.App{}))
 		s.expectBootKeys("db-g1", "autorestart=true")
 	})
 }
@@ -337,14 +338,14 @@ func TestBootOrderFollowsUpstreams(t *testing.T) {
 func TestBootOrderKeepsWhatTheUserHasSet(t *testing.T) {
 	bubble(t, 2, func(_ *testing.T, s *sim) {
 		s.setProfileKey(inventory.StartDelayKey, "3")
-		s.desired.App.Config = map[string]string{inventory.StartPriorityKey: "-7", inventory.StopPriorityKey: "20"}
-		s.mustCreate()
-		w := s.proxy("app", "web")
+		s.Desired.App.Config = map[string]string{inventory.StartPriorityKey: "-7", inventory.StopPriorityKey: "20"}
+		s.MustCreate()
+		w := s.Proxy("app", "web")
 		w.App.Type = "fake"
-		s.mustProxy(w)
+		s.MustProxy(w)
 		s.expectBootKeys("web-1-g0", "autorestart=true autostart.delay=3 autostart.priority=-7 stop.priority=20")
 		s.expectBootKeys("app-0-g0", "autorestart=true autostart.delay=3 autostart.priority=-8 stop.priority=21")
-		s.desired = w
+		s.Desired = w
 		s.reconfigure(func(a *renderer.App) { a.Config = map[string]string{inventory.StartPriorityKey: "5"} })
 		s.expectBootKeys("app-0-g0", "autorestart=true autostart.delay=3 autostart.priority=5 stop.priority=21")
 	})
@@ -354,7 +355,7 @@ func TestBootOrderKeepsWhatTheUserHasSet(t *testing.T) {
 type onlyIPv6 struct{ *sim }
 
 func (o onlyIPv6) TCP(ctx context.Context, t renderer.Target, p renderer.TCPProbe) error {
-	i, _ := o.server.Instance(t.Instance)
+	i, _ := o.Server.Instance(t.Instance)
 	if i.Config[app.KeyVersion] == "1.1.0" && !strings.Contains(strings.Join(t.Addresses, " "), ":") {
 		return errors.New("connection refused")
 	}
@@ -362,33 +363,33 @@ func (o onlyIPv6) TCP(ctx context.Context, t renderer.Target, p renderer.TCPProb
 }
 
 // portedType is a stateless App type that knows its port.
-type portedType struct{ fakeType }
+type portedType struct{ rollouttest.FakeType }
 
 func (portedType) Ports(renderer.App) []int { return []int{8080} }
 
 func TestGateChecksTheAddressThatTrafficUses(t *testing.T) {
-	for _, traffic := range []string{"the endpoint " + listen, "other Apps", ""} {
+	for _, traffic := range []string{"the endpoint " + rollouttest.Listen, "other Apps", ""} {
 		bubble(t, 1, func(t *testing.T, s *sim) {
-			types, err := renderer.NewRegistry(portedType{}, proxyType{s})
+			types, err := renderer.NewRegistry(portedType{}, rollouttest.ProxyType{Sim: s.Sim})
 			must(t, err)
-			s.Types, s.Look, s.desired.Rollout.DrainTimeout = types, onlyIPv6{s}, 0
-			s.server.OnState = func(_ incus.Instance, state *incus.InstanceState) {
+			s.Types, s.Look, s.Desired.Rollout.DrainTimeout = types, onlyIPv6{s}, 0
+			s.Server.OnState = func(_ incus.Instance, state *incus.InstanceState) {
 				card := state.Network["eth0"]
 				card.Addresses = append(card.Addresses, incus.InstanceStateAddress{Family: "inet6", Address: "fd42::1", Scope: "global"})
 				state.Network["eth0"] = card
 			}
 			if !strings.Contains(traffic, "endpoint") {
-				s.desired.Endpoint = nil
+				s.Desired.Endpoint = nil
 			}
-			s.mustCreate()
+			s.MustCreate()
 			if traffic == "other Apps" {
-				s.mustProxy(s.proxy("edge", "web"))
+				s.MustProxy(s.Proxy("edge", "web"))
 			}
 			if traffic == "" {
-				s.must(s.upgrade("1.1.0"))
+				s.Must(s.Upgrade("1.1.0"))
 				return
 			}
-			s.fails(s.upgrade("1.1.0")).as(rollout.ErrGate, "port 8080 accepts connections at fd42::1, but not at 10.99.0.", traffic)
+			s.Fails(s.Upgrade("1.1.0")).As(rollout.ErrGate, "port 8080 accepts connections at fd42::1, but not at 10.99.0.", traffic)
 		})
 	}
 }
@@ -396,16 +397,16 @@ func TestGateChecksTheAddressThatTrafficUses(t *testing.T) {
 func TestUDPClientsAreWarnedOfUnlessTheAddressStays(t *testing.T) {
 	for _, recreates := range []bool{false, true} {
 		bubble(t, 1, func(t *testing.T, s *sim) {
-			s.desired.Endpoint.Ports[0].Protocol = "udp"
+			s.Desired.Endpoint.Ports[0].Protocol = "udp"
 			if recreates {
-				s.desired.App.Volumes, s.desired.Rollout.AllowDowntime = []renderer.Volume{{Name: "data", Path: "/data"}}, true
-				s.mayStop = func(incus.Instance) bool { return true }
+				s.Desired.App.Volumes, s.Desired.Rollout.AllowDowntime = []renderer.Volume{{Name: "data", Path: "/data"}}, true
+				s.MayStop = func(incus.Instance) bool { return true }
 			}
 			const title = "UDP clients are cut off"
-			if got := warningsTitled(s.must(s.create()), title); len(got) > 0 {
+			if got := warningsTitled(s.Must(s.Create()), title); len(got) > 0 {
 				t.Errorf("the creation warns: %v", got)
 			}
-			if got := warningsTitled(s.must(s.upgrade("1.1.0")), title); len(got) == 0 != recreates {
+			if got := warningsTitled(s.Must(s.Upgrade("1.1.0")), title); len(got) == 0 != recreates {
 				t.Errorf("recreate %t: the warnings are %v", recreates, got)
 			}
 		})
@@ -420,21 +421,21 @@ func TestVirtualMachineWithoutHealthCheckMustBoot(t *testing.T) {
 		bubble(t, 1, func(t *testing.T, s *sim) {
 			types, err := renderer.NewRegistry(machine.Renderer{})
 			must(t, err)
-			s.machine()
+			s.Machine()
 			for _, version := range []string{"1.0.0", "1.1.0"} {
-				s.server.AddMachineImage("web/"+version, version)
+				s.Server.AddMachineImage("web/"+version, version)
 			}
-			s.Types, s.desired.App.Type, s.desired.App.VM = types, machine.TypeName, true
-			s.server.OnState = func(i incus.Instance, state *incus.InstanceState) {
+			s.Types, s.Desired.App.Type, s.Desired.App.VM = types, machine.TypeName, true
+			s.Server.OnState = func(i incus.Instance, state *incus.InstanceState) {
 				if slices.Contains(c.silent, i.Config[app.KeyVersion]) || time.Since(i.LastUsedAt) < 6*time.Second {
 					state.Processes = -1
 				}
 			}
-			s.mustCreate()
+			s.MustCreate()
 			if c.fails {
-				s.fails(s.upgrade("1.1.0")).as(rollout.ErrRolledBack, "may not have booted")
-				s.expect("after the rollback", "web active 1.0.0 Running → nothing")
-			} else if got := warningsTitled(s.must(s.upgrade("1.1.0")), "Boot not confirmed"); len(got) > 0 != c.unproven {
+				s.Fails(s.Upgrade("1.1.0")).As(rollout.ErrRolledBack, "may not have booted")
+				s.Expect("after the rollback", "web active 1.0.0 Running → nothing")
+			} else if got := warningsTitled(s.Must(s.Upgrade("1.1.0")), "Boot not confirmed"); len(got) > 0 != c.unproven {
 				t.Errorf("agents of %v are silent: the warnings are %v", c.silent, got)
 			}
 		})
@@ -450,10 +451,10 @@ func (noLowLevel) GetProject(_ context.Context, name string) (*incus.Project, er
 
 func TestRestrictedProjectGetsNoShutdownTimeoutButAWarning(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.Incus, s.desired.App.Lifecycle.StopTimeout = noLowLevel{s.Incus}, time.Minute
-		result := s.must(s.create())
+		s.Incus, s.Desired.App.Lifecycle.StopTimeout = noLowLevel{s.Incus}, time.Minute
+		result := s.Must(s.Create())
 		s.expectBootKeys("web-g0", "autorestart=true")
-		problems, err := s.Preflight(t.Context(), s.desired, result.App, result.Plan)
+		problems, err := s.Preflight(t.Context(), s.Desired, result.App, result.Plan)
 		must(t, err)
 		if !slices.ContainsFunc(problems, func(p inventory.Problem) bool { return p.Notice == "Short stop timeout" }) {
 			t.Errorf("the plan has the problems %v", problems)
@@ -463,29 +464,29 @@ func TestRestrictedProjectGetsNoShutdownTimeoutButAWarning(t *testing.T) {
 
 func TestCrashOfAnEarlierReplicaRollsAllBack(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.desired.Replicas.Count, s.desired.App.Replicas = 3, 3
-		s.mustCreate()
-		before, starts := s.has(), s.server.OnStart
-		s.server.OnStart = func(i incus.Instance) error {
+		s.Desired.Replicas.Count, s.Desired.App.Replicas = 3, 3
+		s.MustCreate()
+		before, starts := s.Has(), s.Server.OnStart
+		s.Server.OnStart = func(i incus.Instance) error {
 			if i.Name == "web-2-g1" {
-				s.server.Crash("web-0-g1")
+				s.Server.Crash("web-0-g1")
 			}
 			return starts(i)
 		}
-		s.fails(s.upgrade("1.1.0")).as(rollout.ErrSettle, "web-0-g1 has stopped or restarted")
-		s.expect("after the rollback", before)
+		s.Fails(s.Upgrade("1.1.0")).As(rollout.ErrSettle, "web-0-g1 has stopped or restarted")
+		s.Expect("after the rollback", before)
 	})
 }
 
 func TestRollbackStartsTheOldInstanceWithoutItsMissingDevice(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.exclusive()
-		s.desired.App.Devices["stick"] = map[string]string{"type": "unix-char", "source": "/dev/gone", "path": "/dev/ttyUSB0"}
-		s.mustCreate()
-		before := s.has()
-		s.server.RemoveHostPaths("/dev/gone")
-		delete(s.desired.App.Devices, "stick")
-		s.fails(s.upgrade("2.0.0")).as(rollout.ErrRolledBack, "")
-		s.expect("after the rollback", before)
+		s.Exclusive()
+		s.Desired.App.Devices["stick"] = map[string]string{"type": "unix-char", "source": "/dev/gone", "path": "/dev/ttyUSB0"}
+		s.MustCreate()
+		before := s.Has()
+		s.Server.RemoveHostPaths("/dev/gone")
+		delete(s.Desired.App.Devices, "stick")
+		s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack, "")
+		s.Expect("after the rollback", before)
 	})
 }

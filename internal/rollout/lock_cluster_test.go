@@ -11,6 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // asleepProfiles gives one run access to the Incus profiles that store the locks. While asleep is true, reading a profile blocks,
@@ -29,7 +30,7 @@ func (p asleepProfiles) GetProfile(ctx context.Context, name string) (*incus.Pro
 
 // dialing is the quorum type, but it changes the cluster through connections to its members, as the types etcd and postgres do.
 type dialing struct {
-	*quorum
+	*rollouttest.Quorum
 	dialed func(what string, err error) // is called after each request to a member
 	before func(what, instance string)  // is called before each change of the cluster
 }
@@ -45,7 +46,7 @@ func (d dialing) Promote(ctx context.Context, h renderer.Handover) error {
 	if err != nil {
 		return err
 	}
-	return d.quorum.Promote(ctx, h)
+	return d.Quorum.Promote(ctx, h)
 }
 
 func (d dialing) Leave(ctx context.Context, c renderer.Cluster) error {
@@ -59,7 +60,7 @@ func (d dialing) Leave(ctx context.Context, c renderer.Cluster) error {
 	if err != nil {
 		return err
 	}
-	return d.quorum.Leave(ctx, c)
+	return d.Quorum.Leave(ctx, c)
 }
 
 // reaching is a renderer.Look that can connect to every instance.
@@ -86,14 +87,14 @@ func TestRunWithoutLockDoesNotChangeTheCluster(t *testing.T) {
 			votingCluster(t, 3, func(t *testing.T, s *sim) {
 				var asleep atomic.Bool
 				var taken *lease.Lease
-				d := dialing{quorum: s.quorum}
+				d := dialing{Quorum: s.Quorum}
 				d.before = func(what, instance string) {
 					if what+" "+instance != at || taken != nil {
 						return
 					}
 					asleep.Store(true)
 					time.Sleep(3 * time.Minute)
-					taken = acquired(t, s.leases("bob@laptop"), "2")
+					taken = rollouttest.Acquire(t, s.NewLeases("bob@laptop"), "2")
 					asleep.Store(false)
 				}
 				d.dialed = func(what string, err error) {
@@ -101,13 +102,13 @@ func TestRunWithoutLockDoesNotChangeTheCluster(t *testing.T) {
 						t.Errorf("request %q reached the cluster while another run had the lock", what)
 					}
 				}
-				types, err := renderer.NewRegistry(fakeType{}, d)
+				types, err := renderer.NewRegistry(rollouttest.FakeType{}, d)
 				must(t, err)
 				s.Types, s.Look = types, reaching{s}
-				s.Leases = s.leases("ann@desk")
+				s.Leases = s.NewLeases("ann@desk")
 				own := s.Leases.Profiles
 				s.Leases.Profiles = func(project string) lease.Profiles { return asleepProfiles{own(project), &asleep} }
-				_, err = s.upgrade("1.1.0")
+				_, err = s.Upgrade("1.1.0")
 				if taken == nil {
 					t.Fatalf("the upgrade ended with %v before the computer slept", err)
 				}

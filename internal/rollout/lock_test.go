@@ -3,175 +3,29 @@ package rollout_test
 import (
 	"context"
 	"errors"
-	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
-
-// leases returns a new client for locks, like that of a separate process.
-func (s *sim) leases(holder string) *lease.Leases {
-	client := s.server.Client(s.t)
-	return &lease.Leases{
-		Profiles:      lease.ProfilesOf(client),
-		CreateProject: client.CreateProject, Holder: holder,
-	}
-}
-
-// acquired takes the lock of the App web and keeps renewing it.
-func acquired(t *testing.T, l *lease.Leases, run string) *lease.Lease {
-	t.Helper()
-	held, err := l.Take(t.Context(), "", "web", run)
-	must(t, err)
-	held.Keep(t.Context(), func(error) {})
-	return held
-}
-
-func TestErrorOfSecondRunNamesTheLockHolder(t *testing.T) {
-	bubble(t, 2, func(t *testing.T, s *sim) {
-		first := acquired(t, s.leases("ann@desk"), "1")
-		time.Sleep(3 * time.Minute) // the lock is renewed
-		_, err := s.leases("bob@laptop").Take(t.Context(), "", "web", "2")
-		if !errors.Is(err, lease.ErrHeld) {
-			t.Fatalf("the second run ended with %v, want an error that the App is locked", err)
-		}
-		for _, want := range []string{"ann@desk, run 1 has had the lock", "(3m ago)", "it expires at "} {
-			if !strings.Contains(err.Error(), want) {
-				t.Errorf("the error does not contain %q: %v", want, err)
-			}
-		}
-		must(t, first.Release(t.Context()))
-		second := acquired(t, s.leases("bob@laptop"), "2")
-		if second.Term() != first.Term()+1 {
-			t.Errorf("the next lock after term %d has term %d", first.Term(), second.Term())
-		}
-		if got := s.server.Profiles(lease.DefaultProject); fmt.Sprint(got) != "[default lease-web-2]" {
-			t.Errorf("the profiles are %v, want only the latest lock", got)
-		}
-		_ = second.Forget(t.Context())
-		if got := s.server.Profiles(lease.DefaultProject); fmt.Sprint(got) != "[default]" {
-			t.Errorf("the profiles after the App's removal are %v, want no lock", got)
-		}
-	})
-}
-
-func TestExpiredLockIsTakenFromItsHolder(t *testing.T) {
-	bubble(t, 2, func(t *testing.T, s *sim) {
-		dead, err := s.leases("ann@desk").Take(t.Context(), "", "web", "1") // never renewed
-		must(t, err)
-		waits := s.leases("bob@laptop")
-		waits.Wait = 2 * time.Minute
-		began := time.Now()
-		next := acquired(t, waits, "2")
-		if waited := time.Since(began); waited < lease.DefaultDuration || waited > lease.DefaultDuration+5*time.Second {
-			t.Errorf("waited %s for a lock that expires after %s", waited, lease.DefaultDuration)
-		}
-		if err := dead.Check(t.Context()); !errors.Is(err, lease.ErrLost) {
-			t.Errorf("the check of the old lock ended with %v, want an error about the lost lock", err)
-		}
-		if err := next.Check(t.Context()); err != nil {
-			t.Errorf("the check of the new lock failed: %v", err)
-		}
-		_ = next.Release(t.Context())
-	})
-}
-
-// ahead is a server whose clock is ahead of the other servers' clocks.
-type ahead struct {
-	lease.Profiles
-	by time.Duration
-}
-
-func (a ahead) GetProfilesAt(ctx context.Context) ([]incus.Profile, time.Time, error) {
-	all, now, err := a.Profiles.GetProfilesAt(ctx)
-	return all, now.Add(a.by), err
-}
-
-// throughAhead returns a client for locks that uses a server whose clock is ahead.
-func (s *sim) throughAhead(holder string, by time.Duration) *lease.Leases {
-	l := s.leases(holder)
-	profiles := l.Profiles
-	l.Profiles = func(project string) lease.Profiles { return ahead{profiles(project), by} }
-	return l
-}
-
-func TestRenewedLockIsNotTakenWithFastClock(t *testing.T) {
-	for _, by := range []time.Duration{-2 * time.Minute, 70 * time.Second, 2 * time.Minute} {
-		bubble(t, 2, func(t *testing.T, s *sim) {
-			first := acquired(t, s.leases("ann@desk"), "1")
-			time.Sleep(30 * time.Second)
-			began := time.Now()
-			_, err := s.throughAhead("bob@laptop", by).Take(t.Context(), "", "web", "2")
-			if !errors.Is(err, lease.ErrHeld) || !strings.Contains(err.Error(), "ann@desk, run 1") {
-				t.Errorf("%s ahead: the second run ended with %v, want an error that the App is locked", by, err)
-			}
-			if by > 0 && !strings.Contains(err.Error(), "differ") {
-				t.Errorf("%s ahead: the error does not say that the clocks differ: %v", by, err)
-			}
-			if took := time.Since(began); took > lease.DefaultDuration/2 {
-				t.Errorf("%s ahead: the error came after %s, want it within %s", by, took, lease.DefaultDuration/2)
-			}
-			if err := first.Check(t.Context()); err != nil {
-				t.Errorf("%s ahead: the check of the first lock failed: %v", by, err)
-			}
-			_ = first.Release(t.Context())
-			second := acquired(t, s.throughAhead("bob@laptop", by), "2")
-			_ = second.Release(t.Context())
-		})
-	}
-}
-
-func TestExpiredLockIsTakenWithFastClock(t *testing.T) {
-	bubble(t, 2, func(t *testing.T, s *sim) {
-		if _, err := s.leases("ann@desk").Take(t.Context(), "", "web", "1"); err != nil { // never renewed
-			t.Fatal(err)
-		}
-		began := time.Now()
-		next := acquired(t, s.throughAhead("bob@laptop", 2*time.Minute), "2")
-		if took := time.Since(began); took < lease.DefaultDuration/3 || took > lease.DefaultDuration/2 {
-			t.Errorf("the lock was taken after %s, want a wait of one renewal interval", took)
-		}
-		_ = next.Release(t.Context())
-	})
-}
-
-func TestLongExpiredLockIsTakenImmediately(t *testing.T) {
-	bubble(t, 2, func(t *testing.T, s *sim) {
-		if _, err := s.leases("ann@desk").Take(t.Context(), "", "web", "1"); err != nil { // never renewed
-			t.Fatal(err)
-		}
-		time.Sleep(15 * time.Minute)
-		began := time.Now()
-		next := acquired(t, s.leases("bob@laptop"), "2")
-		if took := time.Since(began); took > time.Second {
-			t.Errorf("the lock was taken after %s, want it immediately", took)
-		}
-		_ = next.Release(t.Context())
-	})
-}
 
 func TestRunWritesNothingAfterLosingItsLock(t *testing.T) {
 	bubble(t, 2, func(t *testing.T, s *sim) {
-		s.Leases = s.leases("ann@desk")
-		s.mustCreate()
+		s.Leases = s.NewLeases("ann@desk")
+		s.MustCreate()
 		writes := -1
-		healthy := s.health
-		s.health = func(instance, version string, age time.Duration) error {
+		healthy := s.Health
+		s.Health = func(instance, version string, age time.Duration) error {
 			if version == "1.1.0" && writes < 0 {
 				// Another user takes the lock.
 				profile := incus.Profile{Name: "lease-web-3", Config: map[string]string{"user.homelab-ops.holder": "bob@laptop"}}
-				if err := s.server.Client(t).UseProject(lease.DefaultProject).CreateProfile(t.Context(), profile); err != nil {
+				if err := s.Server.Client(t).UseProject(lease.DefaultProject).CreateProfile(t.Context(), profile); err != nil {
 					t.Error(err)
 				}
 				writes = 0
@@ -181,16 +35,16 @@ func TestRunWritesNothingAfterLosingItsLock(t *testing.T) {
 			}
 			return healthy(instance, version, age)
 		}
-		w := s.to("1.1.0")
+		w := s.To("1.1.0")
 		w.Rollout.HealthyDeadline = 5 * time.Minute
-		before := s.server.Count(incustest.Any)
-		s.fails(s.Apply(t.Context(), toUpdate(w))).as(lease.ErrLost, "bob@laptop took it (lock number 3)")
-		s.expect("after the lock was lost", "web-0-g0 active 1.0.0 Running; web-0-g1 candidate 1.1.0 Running; web-1-g0 active 1.0.0 Running → web-0-g0")
-		if i, _ := s.server.Instance("web-0-g1"); i.Config["user.homelab-ops.term"] != "2" {
+		before := s.Server.Count(incustest.Any)
+		s.Fails(s.Apply(t.Context(), rollouttest.ToUpdate(w))).As(lease.ErrLost, "bob@laptop took it (lock number 3)")
+		s.Expect("after the lock was lost", "web-0-g0 active 1.0.0 Running; web-0-g1 candidate 1.1.0 Running; web-1-g0 active 1.0.0 Running → web-0-g0")
+		if i, _ := s.Server.Instance("web-0-g1"); i.Config["user.homelab-ops.term"] != "2" {
 			t.Errorf("the candidate has the term %q, want 2, which is the term of its run", i.Config["user.homelab-ops.term"])
 		}
 		made := 0 // locks created: first the run's own, then the other holder's
-		for _, r := range s.server.Requests()[before:] {
+		for _, r := range s.Server.Requests()[before:] {
 			if r.Method == http.MethodPost && strings.HasSuffix(r.Path, "/profiles") && r.Query.Get("project") == lease.DefaultProject {
 				made++
 			}
@@ -198,258 +52,6 @@ func TestRunWritesNothingAfterLosingItsLock(t *testing.T) {
 				t.Errorf("%s %s was called after another run had taken the lock", r.Method, r.Path)
 			}
 		}
-	})
-}
-
-func TestRestrictedClientKeepsLocksInItsOwnProject(t *testing.T) {
-	bubble(t, 2, func(t *testing.T, s *sim) {
-		l := s.leases("ann@desk")
-		forbidden := func(project string) bool { return project == lease.DefaultProject }
-		all := l.Profiles
-		l.Profiles = func(project string) lease.Profiles {
-			if forbidden(project) {
-				return forbiddenProfiles{}
-			}
-			return all(project)
-		}
-		held := acquired(t, l, "1")
-		if got := s.server.Profiles("default"); fmt.Sprint(got) != "[default lease-web-1]" {
-			t.Errorf("the profiles in the App's own project are %v, want the lock among them", got)
-		}
-		_ = held.Release(t.Context())
-	})
-}
-
-// forbiddenProfiles are the profiles of a project to which the client has no access.
-type forbiddenProfiles struct{ lease.Profiles }
-
-func (forbiddenProfiles) GetProfilesAt(context.Context) ([]incus.Profile, time.Time, error) {
-	return nil, time.Time{}, incus.ErrForbidden
-}
-
-// slowProfiles stores the locks of many runs. Its calls are slow, and responses get lost.
-type slowProfiles struct {
-	mu       sync.Mutex
-	profiles map[string]incus.Profile
-	random   *rand.Rand
-}
-
-func (s *slowProfiles) delay(most time.Duration) { time.Sleep(time.Duration(s.roll(int(most)))) }
-
-func (s *slowProfiles) roll(n int) int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.random.IntN(n)
-}
-
-// call delays an API call, and sometimes loses its request or its response.
-func (s *slowProfiles) call(do func() error) error {
-	s.delay(2 * time.Second)
-	if s.roll(20) == 0 {
-		return fmt.Errorf("lost: %w", incus.ErrOutcomeUnknown)
-	}
-	s.mu.Lock()
-	err := do()
-	s.mu.Unlock()
-	s.delay(2 * time.Second)
-	if s.roll(20) == 0 {
-		return fmt.Errorf("lost: %w", incus.ErrOutcomeUnknown)
-	}
-	return err
-}
-
-func (s *slowProfiles) GetProfilesAt(context.Context) (all []incus.Profile, now time.Time, err error) {
-	err = s.call(func() error {
-		for _, p := range s.profiles {
-			all = append(all, p)
-		}
-		now = time.Now().Truncate(time.Second)
-		return nil
-	})
-	return all, now, err
-}
-
-func (s *slowProfiles) GetProfile(_ context.Context, name string) (found *incus.Profile, etag string, err error) {
-	err = s.call(func() error {
-		p, there := s.profiles[name]
-		if !there {
-			return incus.ErrNotFound
-		}
-		found, etag = &p, fmt.Sprint(p.Config)
-		return nil
-	})
-	return found, etag, err
-}
-
-func (s *slowProfiles) CreateProfile(_ context.Context, p incus.Profile) error {
-	return s.call(func() error {
-		if _, taken := s.profiles[p.Name]; taken {
-			return incus.ErrAlreadyExists
-		}
-		s.profiles[p.Name] = p
-		return nil
-	})
-}
-
-func (s *slowProfiles) UpdateProfile(_ context.Context, name string, p incus.Profile, etag string) error {
-	return s.call(func() error {
-		if _, there := s.profiles[name]; !there {
-			return incus.ErrNotFound
-		}
-		if etag != fmt.Sprint(s.profiles[name].Config) {
-			return incus.ErrPrecondition
-		}
-		p.Name = name
-		s.profiles[name] = p
-		return nil
-	})
-}
-
-func (s *slowProfiles) DeleteProfile(_ context.Context, name string) error {
-	return s.call(func() error {
-		if _, there := s.profiles[name]; !there {
-			return incus.ErrNotFound
-		}
-		delete(s.profiles, name)
-		return nil
-	})
-}
-
-// mortalProfiles gives one process access to the profiles that store the locks. After dead is set, it can't update or delete them.
-type mortalProfiles struct {
-	*slowProfiles
-	dead *atomic.Bool
-}
-
-func (m mortalProfiles) DeleteProfile(ctx context.Context, name string) error {
-	if m.dead.Load() {
-		return incus.ErrUnreachable
-	}
-	return m.slowProfiles.DeleteProfile(ctx, name)
-}
-
-func (m mortalProfiles) UpdateProfile(ctx context.Context, name string, p incus.Profile, etag string) error {
-	if m.dead.Load() {
-		return incus.ErrUnreachable
-	}
-	return m.slowProfiles.UpdateProfile(ctx, name, p, etag)
-}
-
-// skewed is a clock that differs from the real time by a constant.
-type skewed struct {
-	retry.SystemClock
-	by time.Duration
-}
-
-func (c skewed) Now() time.Time { return time.Now().Add(c.by) }
-
-// TestNoTwoRunsHaveTheLock checks that once Check succeeds for one holder, it fails for all earlier holders. Eight runs compete for one
-// lock while the test injects faults: slow or lost calls, wrong clocks, pauses that outlast the lock, and deletions of the App, which
-// restart the lock's sequence numbers at 1.
-func TestNoTwoRunsHaveTheLock(t *testing.T) {
-	for seed := range uint64(20) {
-		synctest.Test(t, func(t *testing.T) {
-			profiles := &slowProfiles{profiles: map[string]incus.Profile{}, random: rand.New(rand.NewPCG(seed, 1))}
-			var mu sync.Mutex
-			var got, latest, confirmed int // got: number of locks taken; latest: newest lock whose check succeeded
-			var runs sync.WaitGroup
-			for n := range 8 {
-				runs.Go(func() {
-					l := &lease.Leases{
-						Profiles:      func(string) lease.Profiles { return profiles },
-						CreateProject: func(context.Context, incus.Project) error { return nil },
-						Holder:        fmt.Sprint("run ", n), Clock: skewed{by: time.Duration(n-4) * 2 * time.Minute},
-					}
-					for round := range 20 {
-						profiles.delay(time.Minute)
-						var dead atomic.Bool
-						l.Profiles = func(string) lease.Profiles { return mortalProfiles{profiles, &dead} }
-						held, err := l.Take(t.Context(), "", "web", fmt.Sprint(n, ".", round))
-						if err != nil {
-							continue
-						}
-						mu.Lock()
-						got++
-						own := got
-						mu.Unlock()
-						keeps := profiles.roll(3) > 0 // otherwise the run never renews its lock, as if frozen
-						if keeps {
-							held.Keep(t.Context(), func(error) {})
-						}
-						for range 5 {
-							profiles.delay(90 * time.Second)
-							mu.Lock()
-							begun := latest
-							mu.Unlock()
-							if held.Check(t.Context()) != nil {
-								break
-							}
-							mu.Lock()
-							confirmed++
-							if own < begun {
-								t.Errorf("seed %d: the check of lock %d (term %d) succeeded after that of lock %d", seed, own, held.Term(), begun)
-							}
-							latest = max(latest, own)
-							mu.Unlock()
-						}
-						dead.Store(profiles.roll(2) == 0) // a dead process doesn't release its lock
-						switch {
-						case profiles.roll(3) == 0:
-							_ = held.Forget(t.Context())
-						case keeps:
-							_ = held.Release(t.Context())
-						}
-					}
-				})
-			}
-			runs.Wait()
-			if confirmed < 8 {
-				t.Errorf("seed %d: only %d checks succeeded, want at least 8", seed, confirmed)
-			}
-		})
-	}
-}
-
-func TestForeignProfileWithNameOfLockIsKept(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, s *sim) {
-		for run := range 3 {
-			must(t, acquired(t, s.leases("ann@desk"), fmt.Sprint(run)).Release(t.Context()))
-		}
-		meta := s.server.Client(t).UseProject(lease.DefaultProject)
-		for _, term := range []string{"7", "2"} { // one above and one below the lock's current sequence number
-			name := "lease-web-" + term
-			must(t, meta.CreateProfile(t.Context(), incus.Profile{Name: name, Config: map[string]string{"user.mine": "yes"}}))
-			_, err := s.leases("bob@laptop").Take(t.Context(), "", "web", "2")
-			if !errors.Is(err, lease.ErrHeld) || !strings.Contains(err.Error(), "the profile "+name+" has the name of the App's lock") {
-				t.Errorf("with the profile %s: %v", name, err)
-			}
-			if got, _, err := meta.GetProfile(t.Context(), name); err != nil || got.Config["user.mine"] != "yes" {
-				t.Errorf("the profile %s was changed to %+v (%v)", name, got, err)
-			}
-			must(t, meta.DeleteProfile(t.Context(), name))
-		}
-		_ = acquired(t, s.leases("bob@laptop"), "3").Forget(t.Context())
-	})
-}
-
-// Another run takes and releases the lock after this run has read the locks and before it creates its own.
-func TestLockReleasedByConcurrentRunIsTaken(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, s *sim) {
-		first := acquired(t, s.leases("eve@desk"), "0")
-		_ = first.Release(t.Context())
-		ann, bob := s.leases("ann@desk"), s.leases("bob@laptop")
-		s.server.Meanwhile(1, incustest.To("POST", "/1.0/profiles"), func(context.Context) bool {
-			_ = acquired(t, bob, "2").Release(t.Context())
-			return true
-		})
-		held, err := ann.Take(t.Context(), "", "web", "1")
-		if err != nil {
-			t.Fatalf("the lock is free, but could not be taken: %v", err)
-		}
-		if held.Term() != 3 {
-			t.Errorf("the lock has term %d, want 3", held.Term())
-		}
-		_ = held.Release(t.Context())
 	})
 }
 
@@ -463,21 +65,21 @@ func TestCreateThatLosesItsLockLeavesTheApp(t *testing.T) {
 	} {
 		t.Run(when, func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
-				s.Leases = s.leases("ann@desk")
+				s.Leases = s.NewLeases("ann@desk")
 				if when == "during the rollback" {
-					s.health = func(string, string, time.Duration) error { return errors.New("never") }
-					s.desired.Rollout.HealthyDeadline = lease.DefaultDuration / 4 // time out between renewals: a renewal at the same instant would keep the lock alive
+					s.Health = func(string, string, time.Duration) error { return errors.New("never") }
+					s.Desired.Rollout.HealthyDeadline = lease.DefaultDuration / 4 // time out between renewals: a renewal at the same instant would keep the lock alive
 				}
 				var bobs *lease.Lease
-				s.server.Meanwhile(1, asleep, func(ctx context.Context) bool {
-					bobs = acquired(t, s.throughAhead("bob@desk", time.Hour), "2")
+				s.Server.Meanwhile(1, asleep, func(ctx context.Context) bool {
+					bobs = rollouttest.Acquire(t, s.NewLeasesAhead("bob@desk", time.Hour), "2")
 					select {
 					case <-ctx.Done():
 					case <-time.After(lease.DefaultDuration):
 					}
 					return true
 				})
-				result, err := s.create()
+				result, err := s.Create()
 				if !errors.Is(err, lease.ErrLost) || !strings.Contains(err.Error(), "not saved to state") {
 					t.Errorf("the create ended with %v, want an error about the lost lock", err)
 				}
@@ -493,69 +95,22 @@ func TestCreateThatLosesItsLockLeavesTheApp(t *testing.T) {
 	}
 }
 
-// TestLockIsRenewedWhileClientIsBusy keeps a client at its limit of concurrent requests: first with writes that wait for a lock check,
-// then with reads that take longer than the lock's lifetime.
-func TestLockIsRenewedWhileClientIsBusy(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, s *sim) {
-		const places = 2
-		client := s.server.Client(t, func(cfg *incus.Config) { cfg.MaxConcurrency = places })
-		l := &lease.Leases{Profiles: lease.ProfilesOf(client), CreateProject: client.CreateProject, Holder: "ann@desk"}
-		held, err := l.Take(t.Context(), "", "web", "1")
-		must(t, err)
-		time.Sleep(lease.DefaultDuration) // so that the changes must check the lock
-		guarded := client.Guard(held.Check)
-		ctx, stop := context.WithTimeout(t.Context(), lease.DefaultDuration)
-		defer stop()
-		written := make(chan error)
-		for n := range places {
-			go func() { written <- guarded.CreateProfile(ctx, incus.Profile{Name: fmt.Sprint("p", n)}) }()
-		}
-		for range places {
-			if err := <-written; err != nil {
-				t.Errorf("a change that waited for the check of the lock failed: %v", err)
-			}
-		}
-
-		held.Keep(t.Context(), func(err error) { t.Errorf("the lock is lost: %v", err) })
-		release := s.server.Hold(incustest.To(http.MethodGet, "/1.0/instances"))
-		read := make(chan error)
-		for range places {
-			go func() {
-				_, err := client.GetInstances(t.Context(), incus.InstancesFilter{})
-				read <- err
-			}()
-		}
-		time.Sleep(lease.DefaultDuration + 10*time.Second) // less than the timeout of a read
-		tenure, err := s.leases("").Status(t.Context(), "", "web")
-		if err != nil || tenure == nil {
-			t.Errorf("during the reads, the lock belongs to %+v (%v)", tenure, err)
-		}
-		release()
-		for range places {
-			if err := <-read; err != nil {
-				t.Error(err)
-			}
-		}
-		_ = held.Release(t.Context())
-	})
-}
-
 // TestLockIsKeptWhileServerDoesNotAnswer simulates an outage that outlasts the lock. The holder can't renew the lock, but no other
 // run can take it either, so the holder keeps it.
 func TestLockIsKeptWhileServerDoesNotAnswer(t *testing.T) {
 	bubble(t, 2, func(t *testing.T, s *sim) {
-		s.Leases = s.leases("ann@desk")
-		s.mustCreate()
-		starts := s.server.OnStart
-		s.server.OnStart = func(i incus.Instance) error {
-			s.server.LoseNth(0, incustest.Any)
-			time.AfterFunc(90*time.Second, s.server.Revive)
+		s.Leases = s.NewLeases("ann@desk")
+		s.MustCreate()
+		starts := s.Server.OnStart
+		s.Server.OnStart = func(i incus.Instance) error {
+			s.Server.LoseNth(0, incustest.Any)
+			time.AfterFunc(90*time.Second, s.Server.Revive)
 			return starts(i)
 		}
-		_, err := s.upgrade("1.1.0")
+		_, err := s.Upgrade("1.1.0")
 		if !errors.Is(err, rollout.ErrRolledBack) || errors.Is(err, lease.ErrLost) || strings.Contains(err.Error(), "other run") {
 			t.Errorf("the upgrade ended with %v, want a rollback", err)
 		}
-		s.expect("afterwards", simOld)
+		s.Expect("afterwards", rollouttest.SimOld)
 	})
 }

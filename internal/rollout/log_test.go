@@ -12,17 +12,17 @@ import (
 
 func TestFailedGateShowsTimeLeftChecksAndConsole(t *testing.T) {
 	bubble(t, 2, func(t *testing.T, s *sim) {
-		s.mustCreate()
-		s.desired.Rollout.HealthyDeadline = 14 * time.Second
-		s.unhealthy("web-1-g1")
-		s.server.OnConsole = func(string) string { return "[\x1b[0;1;31mFAILED\x1b[0m] web.service\r\n" }
+		s.MustCreate()
+		s.Desired.Rollout.HealthyDeadline = 14 * time.Second
+		s.Unhealthy("web-1-g1")
+		s.Server.OnConsole = func(string) string { return "[\x1b[0;1;31mFAILED\x1b[0m] web.service\r\n" }
 		var waits []string
 		s.Log = func(ctx context.Context, message string, _ map[string]any) {
 			if line, _, found := strings.Cut(message, " left: "); found && strings.HasPrefix(line, "web-1-g1") {
 				waits = append(waits, rollout.LogPrefix(ctx)+line)
 			}
 		}
-		s.fails(s.upgrade("1.1.0")).as(rollout.ErrRolledBack,
+		s.Fails(s.Upgrade("1.1.0")).As(rollout.ErrRolledBack,
 			"Last health checks of web-1-g1:", " checks failed: connection refused", "Last output of web-1-g1:\n[FAILED] web.service\n")
 		const waiting = "web, replica 2 of 2: web-1-g1 is not healthy yet, "
 		if want := []string{waiting + "9s", waiting + "4s"}; !slices.Equal(waits, want) {

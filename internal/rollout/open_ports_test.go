@@ -11,19 +11,19 @@ import (
 
 func TestErrorNamesOpenPortsIfHealthCheckUsesAnother(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.desired.App.Health = &renderer.Health{TCP: &renderer.TCPProbe{Port: 8080}}
-		s.server.OnRead = listensOn80And3000
-		s.unhealthy("web-g0")
-		s.fails(s.create()).as(rollout.ErrGate, "web-g0 accepts connections on port 80, 3000, but not on port 8080.")
+		s.Desired.App.Health = &renderer.Health{TCP: &renderer.TCPProbe{Port: 8080}}
+		s.Server.OnRead = listensOn80And3000
+		s.Unhealthy("web-g0")
+		s.Fails(s.Create()).As(rollout.ErrGate, "web-g0 accepts connections on port 80, 3000, but not on port 8080.")
 	})
 }
 
 func TestWarningIfEndpointForwardsToClosedPort(t *testing.T) {
 	for target, closed := range map[int]bool{3000: false, 3001: true} {
 		bubble(t, 1, func(t *testing.T, s *sim) {
-			s.server.OnRead = listensOn80And3000
-			s.desired.Endpoint.Ports[0].Target = target
-			if got := fmt.Sprint(s.must(s.create()).Warnings); strings.Contains(got, "on port 80, 3000, but not on port") != closed {
+			s.Server.OnRead = listensOn80And3000
+			s.Desired.Endpoint.Ports[0].Target = target
+			if got := fmt.Sprint(s.Must(s.Create()).Warnings); strings.Contains(got, "on port 80, 3000, but not on port") != closed {
 				t.Errorf("target %d: the warnings are %s", target, got)
 			}
 		})

@@ -12,16 +12,17 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // findings returns what the plan for a version reports, one line each: "refused: …" or "<title of the warning>: …".
 func (s *sim) findings(version string) string {
-	s.t.Helper()
-	desired := s.to(version)
-	observed, err := s.Observe(s.t.Context(), desired.App.Name, inventory.App{})
-	must(s.t, err)
-	problems, err := s.preflight(toApply(desired, observed.Empty()), observed)
-	must(s.t, err)
+	s.T.Helper()
+	desired := s.To(version)
+	observed, err := s.Observe(s.T.Context(), desired.App.Name, inventory.App{})
+	must(s.T, err)
+	problems, err := s.Problems(rollouttest.ToApply(desired, observed.Empty()), observed)
+	must(s.T, err)
 	var lines []string
 	for _, p := range problems {
 		if p.Notice == "" {
@@ -34,24 +35,24 @@ func (s *sim) findings(version string) string {
 
 // expectFinding checks that the plan for a version has a line with a title and a text.
 func (s *sim) expectFinding(version, title, text string) {
-	s.t.Helper()
+	s.T.Helper()
 	found := s.findings(version)
 	for line := range strings.SplitSeq(found, "\n") {
 		if strings.HasPrefix(line, title+": ") && strings.Contains(line, text) {
 			return
 		}
 	}
-	s.t.Errorf("the plan has no %q with %q:\n%s", title, text, found)
+	s.T.Errorf("the plan has no %q with %q:\n%s", title, text, found)
 }
 
 // expectRefusal checks that both the plan and the apply refuse a version, and that the apply changes nothing.
 func (s *sim) expectRefusal(version, text string) {
-	s.t.Helper()
+	s.T.Helper()
 	s.expectFinding(version, "refused", text)
-	before := s.server.Count(incustest.Mutating)
-	s.fails(s.upgrade(version)).as(inventory.ErrRefused, text)
-	if n := s.server.Count(incustest.Mutating) - before; n != 0 {
-		s.t.Errorf("%d API calls changed something, want none", n)
+	before := s.Server.Count(incustest.Mutating)
+	s.Fails(s.Upgrade(version)).As(inventory.ErrRefused, text)
+	if n := s.Server.Count(incustest.Mutating) - before; n != 0 {
+		s.T.Errorf("%d API calls changed something, want none", n)
 	}
 }
 
@@ -62,21 +63,21 @@ func TestUpdateAndRollbackWorkInAProjectThatProtectsVolatileKeys(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
-				s.server.ConfigureProject("default", config)
-				s.exclusive()
-				s.mustCreate()
-				s.fill("precious")
-				s.fails(s.upgrade("2.0.0")).as(rollout.ErrRolledBack)
-				s.expect("after the failed update", "web active 1.0.0 Running → nothing")
-				s.checkData("after the failed update")
-				s.server.Kill(1, promotionOf("web"), false)
-				s.killed(s.upgrade("1.1.0"))
-				s.must(s.upgrade("1.0.0"))
-				s.must(s.upgrade("1.1.0"))
-				s.expect("after the update", "web active 1.1.0 Running → nothing")
-				s.desired.App.Config = map[string]string{"cloud-init.user-data": "#cloud-config"}
+				s.Server.ConfigureProject("default", config)
+				s.Exclusive()
+				s.MustCreate()
+				s.Fill("precious")
+				s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack)
+				s.Expect("after the failed update", "web active 1.0.0 Running → nothing")
+				s.CheckData("after the failed update")
+				s.Server.Kill(1, promotionOf("web"), false)
+				s.Killed(s.Upgrade("1.1.0"))
+				s.Must(s.Upgrade("1.0.0"))
+				s.Must(s.Upgrade("1.1.0"))
+				s.Expect("after the update", "web active 1.1.0 Running → nothing")
+				s.Desired.App.Config = map[string]string{"cloud-init.user-data": "#cloud-config"}
 				s.expectFinding("1.2.0", "cloud-init may run again", "restricted.containers.lowlevel")
-				s.must(s.destroy())
+				s.Must(s.DestroyApp())
 			})
 		})
 	}
@@ -93,21 +94,21 @@ func TestPlanNamesTheRuleOfTheProjectThatForbidsAnUpdate(t *testing.T) {
 		"limits.instances = 1":            {project: map[string]string{"limits.instances": "1"}},
 		"limits.cpu, so each instance":    {project: map[string]string{"limits.cpu": "8"}},
 		"limits.memory = 1GiB": {map[string]string{"limits.memory": "1GiB"}, func(s *sim) {
-			s.desired.App.Config = map[string]string{"limits.memory": "2GiB"}
+			s.Desired.App.Config = map[string]string{"limits.memory": "2GiB"}
 		}},
-		"restricted.containers.nesting":  {nil, func(s *sim) { s.desired.App.Config = map[string]string{"security.nesting": "true"} }},
-		"restricted.containers.lowlevel": {nil, func(s *sim) { s.desired.App.Config = map[string]string{"raw.apparmor": "mount,"} }},
-		"restricted.devices.usb":         {nil, func(s *sim) { s.desired.App.Devices["stick"] = map[string]string{"type": "usb"} }},
+		"restricted.containers.nesting":  {nil, func(s *sim) { s.Desired.App.Config = map[string]string{"security.nesting": "true"} }},
+		"restricted.containers.lowlevel": {nil, func(s *sim) { s.Desired.App.Config = map[string]string{"raw.apparmor": "mount,"} }},
+		"restricted.devices.usb":         {nil, func(s *sim) { s.Desired.App.Devices["stick"] = map[string]string{"type": "usb"} }},
 		"restricted.devices.disk.paths": {map[string]string{"restricted.devices.disk": "allow", "restricted.devices.disk.paths": "/srv"}, func(s *sim) {
-			s.desired.App.Devices["media"] = map[string]string{"type": "disk", "source": "/srv2", "path": "/media"}
+			s.Desired.App.Devices["media"] = map[string]string{"type": "disk", "source": "/srv2", "path": "/media"}
 		}},
 	} {
 		t.Run(key, func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
-				s.exclusive()
-				s.mustCreate()
-				s.server.ConfigureProject("default", map[string]string{"restricted": "true", "restricted.snapshots": "allow"})
-				s.server.ConfigureProject("default", one.project)
+				s.Exclusive()
+				s.MustCreate()
+				s.Server.ConfigureProject("default", map[string]string{"restricted": "true", "restricted.snapshots": "allow"})
+				s.Server.ConfigureProject("default", one.project)
 				if found := s.findings("1.0.0"); found != "" {
 					t.Errorf("a plan that replaces nothing reports %s", found)
 				}
@@ -122,39 +123,39 @@ func TestPlanNamesTheRuleOfTheProjectThatForbidsAnUpdate(t *testing.T) {
 
 func TestPlanNamesTheImageServersOfTheProject(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.server.ConfigureProject("default", map[string]string{"restricted": "true", "restricted.images.servers": "good.example"})
-		s.server.SetVersion("7.0.1")
+		s.Server.ConfigureProject("default", map[string]string{"restricted": "true", "restricted.images.servers": "good.example"})
+		s.Server.SetVersion("7.0.1")
 		s.expectFinding("1.0.0", "Project may refuse the image", "restricted.images.servers")
-		s.server.SetVersion("7.0.2")
-		s.Incus = s.server.Client(t) // a client remembers the version
+		s.Server.SetVersion("7.0.2")
+		s.Incus = s.Server.Client(t) // a client remembers the version
 		if found := s.findings("1.0.0"); found != "" {
 			t.Errorf("the plan reports %s", found)
 		}
-		s.desired.App.Image = "other:web"
+		s.Desired.App.Image = "other:web"
 		s.Remotes = map[string]plan.ImageRemote{"other": {Server: "https://other.example", Protocol: "simplestreams"}}
-		s.fails(s.create()).as(inventory.ErrRefused, "forbids images from other.example")
+		s.Fails(s.Create()).As(inventory.ErrRefused, "forbids images from other.example")
 	})
 }
 
 func TestProjectWithoutSnapshotsAllowsANewAppButWarns(t *testing.T) {
 	bubble(t, 1, func(_ *testing.T, s *sim) {
-		s.server.ConfigureProject("default", map[string]string{"restricted": "true"})
-		s.exclusive()
+		s.Server.ConfigureProject("default", map[string]string{"restricted": "true"})
+		s.Exclusive()
 		s.expectFinding("1.0.0", "Updates need snapshots", "restricted.snapshots=allow")
-		s.mustCreate()
-		s.must(s.destroy())
+		s.MustCreate()
+		s.Must(s.DestroyApp())
 		s.expectFinding("1.0.0", "refused", "restricted.snapshots=allow") // the kept volume has data
 	})
 }
 
 func TestReplicasStayOnTheNodesOfTheProject(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, s *sim) {
-		s.desired.Endpoint = nil
-		s.server.ConfigureProject("default", map[string]string{"restricted": "true", "restricted.cluster.groups": "web"})
+		s.Desired.Endpoint = nil
+		s.Server.ConfigureProject("default", map[string]string{"restricted": "true", "restricted.cluster.groups": "web"})
 		s.expectFinding("1.0.0", "refused", "restricted.cluster.target")
-		s.server.ConfigureProject("default", map[string]string{"restricted.cluster.target": "allow"})
-		s.mustCreate()
-		for _, i := range s.server.Instances() {
+		s.Server.ConfigureProject("default", map[string]string{"restricted.cluster.target": "allow"})
+		s.MustCreate()
+		for _, i := range s.Server.Instances() {
 			if i.Location == "m3" {
 				t.Errorf("%s is on a node that the project may not use", i.Name)
 			}
@@ -164,12 +165,12 @@ func TestReplicasStayOnTheNodesOfTheProject(t *testing.T) {
 
 func TestRollbackDoesNotRepeatWhatTheProjectForbids(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.mustCreate()
+		s.MustCreate()
 		deletes := incustest.To(http.MethodDelete, "/1.0/instances/web-g1")
-		s.server.FailNth(0, deletes, http.StatusInternalServerError, "Failed checking if instance update allowed: Reached maximum aggregate value")
+		s.Server.FailNth(0, deletes, http.StatusInternalServerError, "Failed checking if instance update allowed: Reached maximum aggregate value")
 		began := time.Now()
-		s.fails(s.upgrade("2.0.0")).as(rollout.ErrRollbackFailed, "Reached maximum")
-		if n := s.server.Count(deletes); n != 1 {
+		s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRollbackFailed, "Reached maximum")
+		if n := s.Server.Count(deletes); n != 1 {
 			t.Errorf("the request was sent %d times in %s", n, time.Since(began))
 		}
 	})
@@ -183,17 +184,17 @@ func TestMissingPathOfTheHostIsFoundBeforeTheStop(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
-				s.exclusive()
-				s.desired.App.Devices["stick"] = device
-				s.desired.App.Devices["other"] = map[string]string{"type": "unix-char", "path": "/dev/other"}
-				s.desired.App.Devices["optional"] = map[string]string{"type": "unix-char", "path": "/dev/optional", "required": "false"}
-				s.mustCreate()
-				s.server.RemoveHostPaths("/dev/gone", "/dev/optional")
-				s.fails(s.upgrade("1.1.0")).as(inventory.ErrRefused, `device "stick" needs /dev/gone`, "Nothing was changed")
-				s.expect("after the refusal", "web active 1.0.0 Running → nothing")
-				s.server.RemoveHostPaths("/dev/optional")
-				s.must(s.upgrade("1.1.0"))
-				if names := s.server.Names(); len(names) != 1 {
+				s.Exclusive()
+				s.Desired.App.Devices["stick"] = device
+				s.Desired.App.Devices["other"] = map[string]string{"type": "unix-char", "path": "/dev/other"}
+				s.Desired.App.Devices["optional"] = map[string]string{"type": "unix-char", "path": "/dev/optional", "required": "false"}
+				s.MustCreate()
+				s.Server.RemoveHostPaths("/dev/gone", "/dev/optional")
+				s.Fails(s.Upgrade("1.1.0")).As(inventory.ErrRefused, `device "stick" needs /dev/gone`, "Nothing was changed")
+				s.Expect("after the refusal", "web active 1.0.0 Running → nothing")
+				s.Server.RemoveHostPaths("/dev/optional")
+				s.Must(s.Upgrade("1.1.0"))
+				if names := s.Server.Names(); len(names) != 1 {
 					t.Errorf("the server has the instances %v", names)
 				}
 			})
@@ -218,10 +219,10 @@ func TestPlanFindsMissingHardware(t *testing.T) {
 		{map[string]string{"type": "nic", "nictype": "macvlan", "parent": "enx001122"}, true},
 	} {
 		bubble(t, 1, func(t *testing.T, s *sim) {
-			s.exclusive()
-			s.mustCreate()
-			s.server.SetHardware(hardware)
-			s.desired.App.Devices["extra"] = one.device
+			s.Exclusive()
+			s.MustCreate()
+			s.Server.SetHardware(hardware)
+			s.Desired.App.Devices["extra"] = one.device
 			if one.missing {
 				s.expectRefusal("1.1.0", `device "extra"`)
 			} else if found := s.findings("1.1.0"); found != "" {

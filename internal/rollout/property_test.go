@@ -3,10 +3,8 @@ package rollout_test
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -22,32 +20,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
-
-// check tests a property with random cases. The cases are always the same unless -rapid.seed or -rapid.checks is set. TORTURE=1
-// tests more of them. If a case fails, check prints the smallest failing case with its seed.
-func check(t *testing.T, runs, torture int, property func(rt *rapid.T, count func(what string))) {
-	t.Helper()
-	if os.Getenv("TORTURE") != "" {
-		runs = torture
-	}
-	asked := map[string]bool{}
-	flag.Visit(func(f *flag.Flag) { asked[f.Name] = true })
-	for name, value := range map[string]string{"rapid.seed": "20261130", "rapid.checks": fmt.Sprint(runs), "rapid.nofailfile": "true"} {
-		if asked[name] {
-			continue
-		}
-		before := flag.Lookup(name).Value.String()
-		must(t, flag.CommandLine.Lookup(name).Value.Set(value))
-		defer func() { _ = flag.CommandLine.Lookup(name).Value.Set(before) }()
-	}
-	made, counted := 0, map[string]int{}
-	rapid.Check(t, func(rt *rapid.T) {
-		made++
-		property(rt, func(what string) { counted[what]++ })
-	})
-	t.Logf("torture: runs=%d broken=0 %s", made, strings.Trim(fmt.Sprint(counted), "map[]"))
-}
 
 // TestNextApplyAlwaysConverges exposes Apps of all kinds to random changes, faults, kills, offline nodes, concurrent applies and
 // manual changes. After that, an apply without faults must reach the desired state.
@@ -60,14 +34,14 @@ func TestNextApplyConvergesAfterMajorUpgrades(t *testing.T) { checkStories(t, 6,
 
 func checkStories(t *testing.T, runs, torture int, kinds []string) {
 	var first sync.Once
-	check(t, runs, torture, func(rt *rapid.T, count func(string)) {
+	rollouttest.Check(t, runs, torture, func(rt *rapid.T, count func(string)) {
 		s := stories(kinds).Draw(rt, "story")
 		var broken, told []string
 		refused := false
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, s)
 			w.live()
-			broken, told, refused = w.violations, w.log, w.refused
+			broken, told, refused = w.Violations, w.log, w.refused
 		})
 		if refused {
 			count("refused")
@@ -86,12 +60,12 @@ func checkStories(t *testing.T, runs, torture int, kinds []string) {
 // live runs all rounds of the story, and then checks an apply without faults.
 func (w *world) live() {
 	if isDatabase(w.story.Kind) {
-		w.round(-1, round{Desired: change{Version: oldMajor, Replicas: w.story.Replicas}})
-		w.database.check()
+		w.round(-1, round{Desired: change{Version: rollouttest.OldMajor, Replicas: w.story.Replicas}})
+		w.Database.Check()
 	}
 	for n, r := range w.story.Rounds {
 		w.round(n, r)
-		if len(w.violations) > 0 {
+		if len(w.Violations) > 0 {
 			return
 		}
 	}
@@ -109,25 +83,25 @@ func (w *world) convergeDatabase() {
 	final := w.story.Final.Version
 	if w.state != nil && !w.state.tainted {
 		if w.converge(); !w.refused {
-			w.database.check()
+			w.Database.Check()
 			return
 		}
 	}
-	versions := []string{w.database.usableVersion()}
+	versions := []string{w.Database.UsableVersion()}
 	if final > versions[0] {
 		versions = append(versions, final)
 	}
 	for _, version := range versions {
 		w.story.Final.Version, w.refused = version, false
 		if w.converge(); w.refused {
-			w.violated("version %s is refused, although nothing else would work", version)
+			w.Violated("version %s is refused, although nothing else would work", version)
 		}
-		w.database.check()
+		w.Database.Check()
 	}
 }
 
 func (w *world) round(n int, r round) {
-	since := w.server.Count(incustest.Any)
+	since := w.Server.Count(incustest.Any)
 	for _, h := range r.Hand {
 		w.do(h)
 	}
@@ -135,14 +109,14 @@ func (w *world) round(n int, r round) {
 	w.unhealthySpans = r.Unhealthy
 	w.watching.Unlock()
 	if r.OfflineNode != "" {
-		w.server.OfflineMember(r.OfflineNode)
+		w.Server.OfflineMember(r.OfflineNode)
 	}
 	for _, m := range r.CallFaults {
-		callFaults[m.What](w.server, m.N, calls[m.Call])
+		callFaults[m.What](w.Server, m.N, calls[m.Call])
 	}
-	ctx, stop := context.WithCancel(w.t.Context())
+	ctx, stop := context.WithCancel(w.T.Context())
 	if r.Cancel > 0 {
-		ctx, stop = context.WithTimeout(w.t.Context(), r.Cancel)
+		ctx, stop = context.WithTimeout(w.T.Context(), r.Cancel)
 	}
 	defer stop()
 	other := make(chan error, 1)
@@ -161,7 +135,7 @@ func (w *world) round(n int, r round) {
 	if err := <-other; err != nil {
 		w.logf("%d: the other user: %v", n, err)
 	}
-	w.logf("%d: %s", n, w.has())
+	w.logf("%d: %s", n, w.Has())
 	w.checkRequests(since)
 	w.endFaults()
 	w.recordData()
@@ -171,10 +145,11 @@ func (w *world) round(n int, r round) {
 func (w *world) applyAsOther(c change, later time.Duration) error {
 	time.Sleep(later)
 	engine := *w.Engine
-	engine.Incus, engine.Locks, engine.Leases = w.server.Client(w.t), &rollout.Locks{}, w.leases("bob@laptop")
-	other := &world{sim: &sim{Engine: &engine, t: w.t, server: w.server, desired: w.desired}, story: w.story}
+	engine.Incus, engine.Locks, engine.Leases = w.Server.Client(w.T), &rollout.Locks{}, w.NewLeases("bob@laptop")
+	shared := &rollouttest.Sim{Engine: &engine, T: w.T, Server: w.Server, Desired: w.Desired}
+	other := &world{sim: &sim{shared}, story: w.story}
 	desired := other.desiredOf(c)
-	o, err := engine.Observe(w.t.Context(), "web", inventory.App{})
+	o, err := engine.Observe(w.T.Context(), "web", inventory.App{})
 	if err != nil || o.Empty() {
 		return err
 	}
@@ -188,15 +163,15 @@ func (w *world) applyAsOther(c change, later time.Duration) error {
 		return !slices.ContainsFunc(desired.ReplicaList(), func(m app.Replica) bool { return m.Key == key })
 	})
 	w.watching.Unlock()
-	_, err = engine.Apply(w.t.Context(), desired)
+	_, err = engine.Apply(w.T.Context(), desired)
 	return err
 }
 
 // endFaults ends all faults and waits until old locks have expired.
 func (w *world) endFaults() {
-	w.server.Revive()
+	w.Server.Revive()
 	for _, node := range nodes {
-		w.server.OnlineMember(node)
+		w.Server.OnlineMember(node)
 	}
 	w.watching.Lock()
 	w.unhealthySpans = nil
@@ -206,7 +181,7 @@ func (w *world) endFaults() {
 
 // recordData records the data of serving replicas. From now on this data must not be lost.
 func (w *world) recordData() {
-	for _, i := range w.server.Instances() {
+	for _, i := range w.Server.Instances() {
 		if i.Config[app.KeyApp] != "web" || i.Config[app.KeyPhase] != string(app.Active) || i.Devices["data"] == nil {
 			continue
 		}
@@ -221,34 +196,34 @@ func (w *world) converge() {
 	var err error
 	const most = 2
 	for n := range most {
-		before, refused := w.server.Count(write), err
-		_, err = w.apply(w.t.Context(), w.story.Final)
+		before, refused := w.Server.Count(write), err
+		_, err = w.apply(w.T.Context(), w.story.Final)
 		kept := errors.Is(err, inventory.ErrExists) && w.state != nil && strings.Contains(err.Error(), "contains data of an earlier cluster")
-		if (kept || errors.Is(err, inventory.ErrRefused)) && refused != nil && refused.Error() == err.Error() && w.server.Count(write) == before {
+		if (kept || errors.Is(err, inventory.ErrRefused)) && refused != nil && refused.Error() == err.Error() && w.Server.Count(write) == before {
 			w.refused = true // the second apply was refused like the first, without changing anything
 			return
 		}
 		if errors.Is(err, inventory.ErrExists) && w.state == nil {
 			w.importApp()
-			_, err = w.apply(w.t.Context(), w.story.Final)
+			_, err = w.apply(w.T.Context(), w.story.Final)
 		}
-		w.logf("without faults, %d: %v: %s", n, err, w.has())
+		w.logf("without faults, %d: %v: %s", n, err, w.Has())
 		if err == nil {
 			break
 		}
 	}
 	if err != nil {
-		w.violated("%d applies without faults failed: %v", most, err)
+		w.Violated("%d applies without faults failed: %v", most, err)
 		return
 	}
 	w.checkServer()
-	before := w.server.Count(write)
-	result, err := w.apply(w.t.Context(), w.story.Final)
+	before := w.Server.Count(write)
+	result, err := w.apply(w.T.Context(), w.story.Final)
 	if err != nil || !result.Plan.Empty() {
-		w.violated("an apply without changes has the plan %v (%v), want none", result.Plan.Steps(), err)
+		w.Violated("an apply without changes has the plan %v (%v), want none", result.Plan.Steps(), err)
 	}
-	if n := w.server.Count(write) - before; n > 0 {
-		w.violated("an apply without changes made %d API calls that change something", n)
+	if n := w.Server.Count(write) - before; n > 0 {
+		w.Violated("an apply without changes made %d API calls that change something", n)
 	}
 }
 
@@ -258,9 +233,9 @@ func write(r incustest.Request) bool {
 }
 
 func (w *world) importApp() {
-	o, err := w.Observe(w.t.Context(), "web", inventory.App{})
+	o, err := w.Observe(w.T.Context(), "web", inventory.App{})
 	if err != nil {
-		w.violated("import: %v", err)
+		w.Violated("import: %v", err)
 		return
 	}
 	w.state = &recorded{}
@@ -275,17 +250,17 @@ func (w *world) checkServer() {
 		want = append(want, m.Key+" active Running "+w.story.Final.Version)
 	}
 	mounted := map[string]bool{}
-	for _, i := range w.server.Instances() {
+	for _, i := range w.Server.Instances() {
 		tags, ours, err := app.ParseTags(i.Config)
 		if !ours || tags.App != "web" {
 			continue
 		}
 		got = append(got, fmt.Sprintf("%s %s %s %s", tags.Replica, tags.Phase, i.Status, tags.Version))
 		if err != nil || desired.Replicas.PerNode && i.Location != tags.Replica && !slices.Contains(w.moved, i.Name+"@"+i.Location) {
-			w.violated("%s has invalid tags or is on the wrong node (%s): %v", i.Name, i.Location, err)
+			w.Violated("%s has invalid tags or is on the wrong node (%s): %v", i.Name, i.Location, err)
 		}
 		if i.Config["limits.memory"] != w.story.Final.Memory {
-			w.violated("%s has limits.memory %q, want %q", i.Name, i.Config["limits.memory"], w.story.Final.Memory)
+			w.Violated("%s has limits.memory %q, want %q", i.Name, i.Config["limits.memory"], w.story.Final.Memory)
 		}
 		if i.Devices["data"] != nil {
 			w.checkVolume(i.Name, mounted)
@@ -294,17 +269,17 @@ func (w *world) checkServer() {
 	slices.Sort(want)
 	slices.Sort(got)
 	if !slices.Equal(got, want) {
-		w.violated("the instances are %q, want %q", got, want)
+		w.Violated("the instances are %q, want %q", got, want)
 	}
 	w.checkUnusedVolumes(desired, mounted)
-	forward, there := w.server.Forward(incustest.DefaultNetwork, listen)
+	forward, there := w.Server.Forward(incustest.DefaultNetwork, rollouttest.Listen)
 	first := w.state.observed.Replicas[desired.ReplicaList()[0].Key]
-	if there != (desired.Endpoint != nil) || there && (first == nil || forward.Ports[0].TargetAddress != w.server.Address(first.Active.Name)) {
-		w.violated("the endpoint is %v (exists: %t), want it to exist: %t; %s", forward, there, desired.Endpoint != nil, w.has())
+	if there != (desired.Endpoint != nil) || there && (first == nil || forward.Ports[0].TargetAddress != w.Server.Address(first.Active.Name)) {
+		w.Violated("the endpoint is %v (exists: %t), want it to exist: %t; %s", forward, there, desired.Endpoint != nil, w.Has())
 	}
 	for name, was := range w.foreign {
 		if is := w.foreignNow()[name]; is != was {
-			w.violated("the foreign resource %s was changed from %s to %s", name, was, is)
+			w.Violated("the foreign resource %s was changed from %s to %s", name, was, is)
 		}
 	}
 }
@@ -313,17 +288,17 @@ func (w *world) checkServer() {
 // deleted cluster members, because their data may be newer than the surviving members' data.
 func (w *world) checkUnusedVolumes(desired plan.Request, mounted map[string]bool) {
 	for _, pool := range []string{incustest.DefaultPool, "fast"} {
-		all, err := w.Incus.GetStoragePoolVolumes(w.t.Context(), pool, incus.StorageVolumesFilter{})
+		all, err := w.Incus.GetStoragePoolVolumes(w.T.Context(), pool, incus.StorageVolumesFilter{})
 		if err != nil {
-			w.violated("%v", err)
+			w.Violated("%v", err)
 		}
 		for _, v := range all {
 			key := v.Config[app.KeyReplica]
 			configured := slices.ContainsFunc(desired.ReplicaList(), func(m app.Replica) bool { return m.Key == key })
 			kept := formsCluster(w.story.Kind) && w.removed && v.Config[app.KeyPhase] == string(app.Active)
-			kept = kept || w.database.isOldData(v)
+			kept = kept || w.Database.IsOldData(v)
 			if v.Config[app.KeyApp] == "web" && !mounted[pool+v.Location+v.Name] && !kept && (configured || formsCluster(w.story.Kind) && w.precious[key] == "" && !w.removed) {
-				w.violated("volume %s in pool %s on %s is unused: %v", v.Name, pool, v.Location, v.Config)
+				w.Violated("volume %s in pool %s on %s is unused: %v", v.Name, pool, v.Location, v.Config)
 			}
 		}
 	}
@@ -331,8 +306,8 @@ func (w *world) checkUnusedVolumes(desired plan.Request, mounted map[string]bool
 
 // checkVolume checks the pool, the content and the snapshots of an instance's volume, and adds the volume to mounted.
 func (w *world) checkVolume(instance string, mounted map[string]bool) {
-	i, _ := w.server.Instance(instance)
-	replica, pool := dataPlace(i)
+	i, _ := w.Server.Instance(instance)
+	replica, pool := rollouttest.DataPlace(i)
 	name := i.Devices["data"]["source"]
 	location := replica
 	if location == "" {
@@ -340,15 +315,15 @@ func (w *world) checkVolume(instance string, mounted map[string]bool) {
 	}
 	mounted[pool+location+name] = true
 	if w.story.Final.Pool != "" && pool != w.story.Final.Pool && !formsCluster(w.story.Kind) {
-		w.violated("the volume of %s is in pool %s, want %s", instance, pool, w.story.Final.Pool)
+		w.Violated("the volume of %s is in pool %s, want %s", instance, pool, w.story.Final.Pool)
 	}
-	content, there := w.server.VolumeContentOn(replica, pool, name)
+	content, there := w.Server.VolumeContentOn(replica, pool, name)
 	key := i.Config[app.KeyReplica]
 	if !there || !formsCluster(w.story.Kind) && content != expectedData(key) {
-		w.violated("the volume %s of %s contains %q (exists: %t)", name, instance, content, there)
+		w.Violated("the volume %s of %s contains %q (exists: %t)", name, instance, content, there)
 	}
-	snapshots, err := w.Incus.UseTarget(replica).GetStoragePoolVolumeSnapshots(w.t.Context(), pool, name)
+	snapshots, err := w.Incus.UseTarget(replica).GetStoragePoolVolumeSnapshots(w.T.Context(), pool, name)
 	if err != nil || len(snapshots) > 0 {
-		w.violated("the volume %s of %s has snapshots %v (%v)", name, instance, snapshots, err)
+		w.Violated("the volume %s of %s has snapshots %v (%v)", name, instance, snapshots, err)
 	}
 }

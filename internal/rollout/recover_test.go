@@ -9,20 +9,21 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
 // controlPlane is a cluster of three that answers only if it has a quorum. Its workers don't support version 1.2.0.
-type controlPlane struct{ *quorum }
+type controlPlane struct{ *rollouttest.Quorum }
 
 func (controlPlane) Recovery(context.Context, renderer.Cluster) string { return "All instances start" }
 
 func (controlPlane) Recover(context.Context, renderer.Cluster) error { return nil }
 
 func (p controlPlane) answers() error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if voters, alive := p.countVoters(); alive <= voters/2 {
+	p.Mu.Lock()
+	defer p.Mu.Unlock()
+	if voters, alive := p.CountVoters(); alive <= voters/2 {
 		return errors.New("no quorum")
 	}
 	return nil
@@ -42,37 +43,37 @@ func (p controlPlane) CheckSkew(_ context.Context, c renderer.Cluster, _ map[str
 func TestStoppedClusterIsStartedBeforeItsVersionsAreChecked(t *testing.T) {
 	votingCluster(t, 3, func(t *testing.T, s *sim) {
 		var err error
-		s.Types, err = renderer.NewRegistry(controlPlane{s.quorum})
+		s.Types, err = renderer.NewRegistry(controlPlane{s.Quorum})
 		must(t, err)
 		stopAll := func() {
-			for _, name := range s.server.Names() {
+			for _, name := range s.Server.Names() {
 				s.stop(name)
 			}
 		}
 		stopAll()
-		s.must(s.upgrade("1.0.0"))
-		s.expect("after the recovery", clusterOld)
+		s.Must(s.Upgrade("1.0.0"))
+		s.Expect("after the recovery", clusterOld)
 
 		stopAll()
-		s.fails(s.upgrade("1.2.0")).as(inventory.ErrRefused, "worker is too old")
-		s.expect("after the refused upgrade", clusterOld)
+		s.Fails(s.Upgrade("1.2.0")).As(inventory.ErrRefused, "worker is too old")
+		s.Expect("after the refused upgrade", clusterOld)
 
 		stopAll()
-		s.must(s.upgrade("1.1.0"))
-		s.expect("after the upgrade", clusterNew)
+		s.Must(s.Upgrade("1.1.0"))
+		s.Expect("after the upgrade", clusterNew)
 	})
 }
 
 func TestPlanWarnsIfAllMembersWereDeleted(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, s *sim) {
-		s.clustered(3)
-		kind, desired := controlPlane{s.quorum}, s.to("1.0.0")
+		s.Clustered(3)
+		kind, desired := controlPlane{s.Quorum}, s.To("1.0.0")
 		types, err := renderer.NewRegistry(kind)
 		must(t, err)
 		s.Types = types
 		for want, known := range map[bool]map[string]int{false: nil, true: {"0": 0, "1": 0, "2": 0}} {
 			desired.Prior.Generations = known
-			problems, err := s.preflight(toApply(desired, !want), inventory.App{})
+			problems, err := s.Problems(rollouttest.ToApply(desired, !want), inventory.App{})
 			if err != nil || strings.Contains(fmt.Sprint(problems), "creates a new cluster") != want {
 				t.Errorf("known replicas %v: got %v (%v)", known, problems, err)
 			}

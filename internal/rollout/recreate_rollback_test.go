@@ -15,11 +15,11 @@ import (
 
 // expectOneWriter reports a violation if an instance starts while another running instance uses the same volume.
 func (s *sim) expectOneWriter() {
-	starts := s.server.OnStart
-	s.server.OnStart = func(i incus.Instance) error {
-		for _, other := range s.server.Instances() {
+	starts := s.Server.OnStart
+	s.Server.OnStart = func(i incus.Instance) error {
+		for _, other := range s.Server.Instances() {
 			if other.Running() && other.Name != i.Name && i.Devices["data"] != nil && other.Devices["data"]["source"] == i.Devices["data"]["source"] {
-				s.violated("%s was started while %s was running with the same volume", i.Name, other.Name)
+				s.Violated("%s was started while %s was running with the same volume", i.Name, other.Name)
 			}
 		}
 		return starts(i)
@@ -29,11 +29,11 @@ func (s *sim) expectOneWriter() {
 // failAfterPromotion creates an App whose version 2.0.0 damages the data, passes its health gate, and fails within the settle
 // time.
 func (s *sim) failAfterPromotion() {
-	s.exclusive()
-	s.desired.App.Devices = nil
-	s.mustCreate()
-	s.fill("before")
-	s.health = func(_, version string, age time.Duration) error {
+	s.Exclusive()
+	s.Desired.App.Devices = nil
+	s.MustCreate()
+	s.Fill("before")
+	s.Health = func(_, version string, age time.Duration) error {
 		if version == "2.0.0" && age > 5*time.Second {
 			return errors.New("500")
 		}
@@ -47,12 +47,12 @@ func TestRollbackWithUndeletableInstanceHasOneWriter(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
 		s.failAfterPromotion()
 		s.expectOneWriter()
-		s.server.FailOperation(0, incustest.To(http.MethodDelete, "/1.0/instances/*"), "dataset is busy")
-		s.fails(s.upgrade("2.0.0"))
-		s.expect("after the rollback", "web active 1.0.0 Running; web-g1 candidate 2.0.0 Stopped → nothing")
-		s.server.Revive()
-		s.must(s.upgrade("1.0.0"))
-		s.expect("after the next apply", "web active 1.0.0 Running → nothing")
+		s.Server.FailOperation(0, incustest.To(http.MethodDelete, "/1.0/instances/*"), "dataset is busy")
+		s.Fails(s.Upgrade("2.0.0"))
+		s.Expect("after the rollback", "web active 1.0.0 Running; web-g1 candidate 2.0.0 Stopped → nothing")
+		s.Server.Revive()
+		s.Must(s.Upgrade("1.0.0"))
+		s.Expect("after the next apply", "web active 1.0.0 Running → nothing")
 	})
 }
 
@@ -63,18 +63,18 @@ func TestInterruptedRollbackRestoresTheData(t *testing.T) {
 		return stateTo("web", "stop")(r) && strings.Contains(string(r.Body), `"force":true`) // matches only the new instance: the old one is stopped gracefully
 	}
 	for name, spoil := range map[string]func(s *sim){
-		"killed before the new instance stops":      func(s *sim) { s.server.Kill(1, stop, false) },
-		"killed before the new instance is deleted": func(s *sim) { s.server.Kill(1, incustest.To(http.MethodDelete, "/1.0/instances/web"), false) },
-		"the new instance can't be stopped":         func(s *sim) { s.server.FailOperation(0, stop, "did not stop in time") },
+		"killed before the new instance stops":      func(s *sim) { s.Server.Kill(1, stop, false) },
+		"killed before the new instance is deleted": func(s *sim) { s.Server.Kill(1, incustest.To(http.MethodDelete, "/1.0/instances/web"), false) },
+		"the new instance can't be stopped":         func(s *sim) { s.Server.FailOperation(0, stop, "did not stop in time") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
 				s.failAfterPromotion()
 				spoil(s)
-				s.fails(s.upgrade("2.0.0"))
-				s.server.Revive()
-				s.must(s.upgrade("1.0.0"))
-				s.expectContent(s.volume(), "before")
+				s.Fails(s.Upgrade("2.0.0"))
+				s.Server.Revive()
+				s.Must(s.Upgrade("1.0.0"))
+				s.expectContent(s.Volume(), "before")
 			})
 		})
 	}
@@ -84,12 +84,12 @@ func TestInterruptedRollbackRestoresTheData(t *testing.T) {
 // that time, the old instance already has its fixed name again.
 func TestRollbackOfAnInstanceIsRetried(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.exclusiveMachine()
-		s.mustCreate()
-		s.fill("before")
-		s.server.FailNth(2, stateTo("web", "start"), 503, "busy") // the first start is that of the new instance
-		s.fails(s.upgrade("2.0.0")).as(rollout.ErrRolledBack)
-		s.expect("after the rollback", "web active 1.0.0 Running → nothing")
+		s.ExclusiveMachine()
+		s.MustCreate()
+		s.Fill("before")
+		s.Server.FailNth(2, stateTo("web", "start"), 503, "busy") // the first start is that of the new instance
+		s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack)
+		s.Expect("after the rollback", "web active 1.0.0 Running → nothing")
 	})
 }
 
@@ -97,16 +97,16 @@ func TestRollbackOfAnInstanceIsRetried(t *testing.T) {
 // new instance, but the old instance must get the name again.
 func TestUndeletableInstanceGivesUpItsName(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.exclusiveMachine()
-		s.mustCreate()
-		s.fill("before")
-		s.server.FailOperation(0, incustest.To(http.MethodDelete, "/1.0/instances/web"), "dataset is busy")
-		_, _ = s.upgrade("2.0.0")
+		s.ExclusiveMachine()
+		s.MustCreate()
+		s.Fill("before")
+		s.Server.FailOperation(0, incustest.To(http.MethodDelete, "/1.0/instances/web"), "dataset is busy")
+		_, _ = s.Upgrade("2.0.0")
 		for range 2 {
-			_, _ = s.upgrade("1.0.0")
+			_, _ = s.Upgrade("1.0.0")
 		}
-		if !strings.Contains(s.has(), "web active 1.0.0 Running") {
-			t.Errorf("the old instance doesn't run under its name: %s", s.has())
+		if !strings.Contains(s.Has(), "web active 1.0.0 Running") {
+			t.Errorf("the old instance doesn't run under its name: %s", s.Has())
 		}
 	})
 }
@@ -117,21 +117,21 @@ func TestRecoveredInstanceIsNotRestartedIfCleanupFails(t *testing.T) {
 		"a snapshot":          "/1.0/storage-pools/*/volumes/custom/*/snapshots/*",
 		"the failed instance": "/1.0/instances/*",
 	} {
-		for kind, prepare := range map[string]func(*sim){"App": (*sim).exclusive, "machine": (*sim).exclusiveMachine} {
+		for kind, prepare := range map[string]func(*sim){"App": (*sim).Exclusive, "machine": (*sim).ExclusiveMachine} {
 			t.Run(what+" of "+kind, func(t *testing.T) {
 				bubble(t, 1, func(t *testing.T, s *sim) {
 					prepare(s)
-					s.mustCreate()
-					s.fill("before")
-					s.server.FailNth(0, incustest.To(http.MethodDelete, path), 500, "disk error")
-					started, starts := 0, s.server.OnStart
-					s.server.OnStart = func(i incus.Instance) error {
+					s.MustCreate()
+					s.Fill("before")
+					s.Server.FailNth(0, incustest.To(http.MethodDelete, path), 500, "disk error")
+					started, starts := 0, s.Server.OnStart
+					s.Server.OnStart = func(i incus.Instance) error {
 						if i.Config[app.KeyVersion] == "1.0.0" {
 							started++
 						}
 						return starts(i)
 					}
-					_, err := s.upgrade("2.0.0")
+					_, err := s.Upgrade("2.0.0")
 					if started != 1 {
 						t.Errorf("the old instance was started %d times, want once", started)
 					}

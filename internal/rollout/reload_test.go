@@ -9,6 +9,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // The run's computer sleeps while a reloaded instance is checked. When it wakes up, another run has the lock.
@@ -16,29 +17,29 @@ func TestLockLostDuringAReloadIsNotAFailedRollback(t *testing.T) {
 	for name, result := range map[string]error{"healthy": nil, "unhealthy": errors.New("502 Bad Gateway")} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 2, func(t *testing.T, s *sim) {
-				s.desired.App.Type, s.desired.App.Params = "reloadable", map[string]any{"config": "one"}
-				s.mustCreate()
-				previous := s.desired
-				s.desired.Prior.Config, s.desired.App.Params = &previous.DesiredState, map[string]any{"config": "two"}
+				s.Desired.App.Type, s.Desired.App.Params = "reloadable", map[string]any{"config": "one"}
+				s.MustCreate()
+				previous := s.Desired
+				s.Desired.Prior.Config, s.Desired.App.Params = &previous.DesiredState, map[string]any{"config": "two"}
 
 				var asleep atomic.Bool
 				var taken *lease.Lease
-				s.Leases = s.leases("ann@desk")
+				s.Leases = s.NewLeases("ann@desk")
 				own := s.Leases.Profiles
 				s.Leases.Profiles = func(project string) lease.Profiles { return asleepProfiles{own(project), &asleep} }
-				s.health = func(string, string, time.Duration) error {
+				s.Health = func(string, string, time.Duration) error {
 					if taken == nil {
 						asleep.Store(true)
 						time.Sleep(3 * time.Minute)
-						taken = acquired(t, s.leases("bob@laptop"), "2")
+						taken = rollouttest.Acquire(t, s.NewLeases("bob@laptop"), "2")
 						asleep.Store(false)
 					}
 					return result
 				}
-				failure := s.fails(s.upgrade("1.0.0"))
-				failure.as(lease.ErrLost, "Wait until the other apply ends")
-				if errors.Is(failure.err, rollout.ErrRollbackFailed) || strings.Contains(failure.err.Error(), "Fix the cause") {
-					t.Errorf("the error blames the rollback: %v", failure.err)
+				failure := s.Fails(s.Upgrade("1.0.0"))
+				failure.As(lease.ErrLost, "Wait until the other apply ends")
+				if errors.Is(failure.Err, rollout.ErrRollbackFailed) || strings.Contains(failure.Err.Error(), "Fix the cause") {
+					t.Errorf("the error blames the rollback: %v", failure.Err)
 				}
 				must(t, taken.Release(t.Context()))
 			})

@@ -6,17 +6,18 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // countingType counts how often it renders a replica.
 type countingType struct {
-	fakeType
+	rollouttest.FakeType
 	renders *atomic.Int64
 }
 
 func (c countingType) Desired(a renderer.App, id app.Identity) (renderer.Spec, error) {
 	c.renders.Add(1)
-	return c.fakeType.Desired(a, id)
+	return c.FakeType.Desired(a, id)
 }
 
 func TestRenderingGrowsInProportionToTheReplicas(t *testing.T) {
@@ -26,11 +27,11 @@ func TestRenderingGrowsInProportionToTheReplicas(t *testing.T) {
 			types, err := renderer.NewRegistry(counting)
 			must(t, err)
 			s.Types = types
-			s.mustCreate()
-			previous := s.desired
-			s.desired.Prior.Config, s.desired.App.Description = &previous.DesiredState, "updated in place"
-			s.must(s.upgrade("1.0.0"))
-			s.must(s.upgrade("1.1.0"))
+			s.MustCreate()
+			previous := s.Desired
+			s.Desired.Prior.Config, s.Desired.App.Description = &previous.DesiredState, "updated in place"
+			s.Must(s.Upgrade("1.0.0"))
+			s.Must(s.Upgrade("1.1.0"))
 		})
 		return counting.renders.Load()
 	}

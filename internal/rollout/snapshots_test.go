@@ -11,12 +11,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 func (s *sim) snapshots() string {
-	s.t.Helper()
-	all, err := s.Incus.GetStoragePoolVolumeSnapshots(s.t.Context(), "default", s.volume())
-	must(s.t, err)
+	s.T.Helper()
+	all, err := s.Incus.GetStoragePoolVolumeSnapshots(s.T.Context(), "default", s.Volume())
+	must(s.T, err)
 	var names []string
 	for _, one := range all {
 		names = append(names, one.Name)
@@ -27,32 +28,32 @@ func (s *sim) snapshots() string {
 // TestSnapshotsOfLastUpdatesAreKept also returns to an earlier version with its data, as the guide describes it.
 func TestSnapshotsOfLastUpdatesAreKept(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.exclusive()
-		s.desired.Rollout.KeepSnapshots = 1
-		s.mustCreate()
-		s.fill("of 1.0.0")
+		s.Exclusive()
+		s.Desired.Rollout.KeepSnapshots = 1
+		s.MustCreate()
+		s.Fill("of 1.0.0")
 		expect := func(what, want string) {
 			t.Helper()
 			if got := s.snapshots(); got != want {
 				t.Errorf("%s: the snapshots are %q, want %q", what, got, want)
 			}
 		}
-		s.must(s.upgrade("1.1.0"))
+		s.Must(s.Upgrade("1.1.0"))
 		expect("after an update", "web-g0-1.0.0")
-		s.fill("of 1.1.0")
-		s.desired = s.to("1.1.0")
-		s.desired.App.Environment = map[string]string{"LOG": "debug"}
-		s.must(s.upgrade("1.1.0"))
+		s.Fill("of 1.1.0")
+		s.Desired = s.To("1.1.0")
+		s.Desired.App.Environment = map[string]string{"LOG": "debug"}
+		s.Must(s.Upgrade("1.1.0"))
 		expect("after a change without a new image", "web-g0-1.0.0")
-		s.fails(s.upgrade("2.0.0"))
+		s.Fails(s.Upgrade("2.0.0"))
 		expect("after a failed update", "web-g0-1.0.0")
 
-		s.server.Remove("web")
-		must(t, s.Incus.RestoreStoragePoolVolumeSnapshot(t.Context(), "default", s.volume(), "web-g0-1.0.0"))
-		s.data = "of 1.0.0"
-		s.must(s.upgrade("1.0.0"))
-		s.expectContent(s.volume(), "of 1.0.0")
-		s.must(s.upgrade("1.2.0"))
+		s.Server.Remove("web")
+		must(t, s.Incus.RestoreStoragePoolVolumeSnapshot(t.Context(), "default", s.Volume(), "web-g0-1.0.0"))
+		s.Data = "of 1.0.0"
+		s.Must(s.Upgrade("1.0.0"))
+		s.expectContent(s.Volume(), "of 1.0.0")
+		s.Must(s.Upgrade("1.2.0"))
 		if got := s.snapshots(); !strings.HasSuffix(got, "-1.0.0") || strings.Contains(got, " ") {
 			t.Errorf("after the next update, the snapshots are %q", got)
 		}
@@ -61,17 +62,17 @@ func TestSnapshotsOfLastUpdatesAreKept(t *testing.T) {
 
 func TestExistingVolumeIsRestoredButNeverChanged(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.exclusive()
-		s.desired.App.Volumes[0].Existing = "photos"
-		s.fails(s.create()).as(inventory.ErrRefused, `existing volume "photos" does not exist in pool "default"`)
+		s.Exclusive()
+		s.Desired.App.Volumes[0].Existing = "photos"
+		s.Fails(s.Create()).As(inventory.ErrRefused, `existing volume "photos" does not exist in pool "default"`)
 
 		must(t, s.Incus.CreateStoragePoolVolume(t.Context(), "default", incus.StorageVolume{Name: "photos", Config: map[string]string{"user.owner": "someone"}}))
-		s.mustCreate()
-		s.fill("precious")
-		s.fails(s.upgrade("2.0.0")).as(rollout.ErrRolledBack, "The volumes of web have their data from before the update")
+		s.MustCreate()
+		s.Fill("precious")
+		s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack, "The volumes of web have their data from before the update")
 		s.expectContent("photos", "precious")
-		s.must(s.upgrade("1.1.0"))
-		s.must(s.destroy())
+		s.Must(s.Upgrade("1.1.0"))
+		s.Must(s.DestroyApp())
 		s.expectContent("photos", "precious")
 		now, _, err := s.Incus.GetStoragePoolVolume(t.Context(), "default", "photos")
 		must(t, err)
@@ -88,17 +89,17 @@ func TestExistingVolumeIsRestoredButNeverChanged(t *testing.T) {
 
 func TestExistingVolumeOfAnotherInstanceIsRefused(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.exclusive()
-		s.desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data", Existing: "photos"}}
+		s.Exclusive()
+		s.Desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data", Existing: "photos"}}
 		must(t, s.Incus.CreateStoragePoolVolume(t.Context(), "default", incus.StorageVolume{Name: "photos"}))
-		s.must(s.create())
-		other := s.desired
+		s.Must(s.Create())
+		other := s.Desired
 		other.App.Name, other.App.Devices = "other", nil
-		_, err := s.Apply(t.Context(), toCreate(other))
+		_, err := s.Apply(t.Context(), rollouttest.ToCreate(other))
 		if err == nil || !strings.Contains(err.Error(), `"photos" is also used by instance web`) {
 			t.Errorf("got %v", err)
 		}
-		if names := s.names(); !slices.Equal(names, []string{"web"}) {
+		if names := s.Names(); !slices.Equal(names, []string{"web"}) {
 			t.Errorf("the instances are %v", names)
 		}
 	})
@@ -107,13 +108,13 @@ func TestExistingVolumeOfAnotherInstanceIsRefused(t *testing.T) {
 func TestNewVersionNeverStartsWithoutASnapshot(t *testing.T) {
 	for _, cause := range []string{"Not supported", "No space left on device"} {
 		bubble(t, 1, func(_ *testing.T, s *sim) {
-			s.exclusive()
-			s.mustCreate()
-			s.fill("precious")
-			s.server.FailOperation(0, incustest.To(http.MethodPost, "/1.0/storage-pools/default/volumes/custom/*/snapshots"), cause)
-			s.fails(s.upgrade("2.0.0")).as(rollout.ErrRolledBack, "take a snapshot of volume web-0-data", cause)
-			s.expect(cause, "web active 1.0.0 Running → nothing")
-			s.checkData(cause)
+			s.Exclusive()
+			s.MustCreate()
+			s.Fill("precious")
+			s.Server.FailOperation(0, incustest.To(http.MethodPost, "/1.0/storage-pools/default/volumes/custom/*/snapshots"), cause)
+			s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack, "take a snapshot of volume web-0-data", cause)
+			s.Expect(cause, "web active 1.0.0 Running → nothing")
+			s.CheckData(cause)
 		})
 	}
 }

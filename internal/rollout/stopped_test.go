@@ -14,6 +14,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // TestStoppedInstanceIsStartedBeforeItsUpdate stops the only instance by hand. After a failed update, the old instance must run.
@@ -23,20 +24,20 @@ func TestStoppedInstanceIsStartedBeforeItsUpdate(t *testing.T) {
 		want    string
 	}{
 		"blue-green": {func(*sim) {}, "web-g0 active 1.0.0 Running → web-g0"},
-		"recreate":   {(*sim).exclusive, "web active 1.0.0 Running → nothing"},
-		"machine":    {(*sim).machine, "web active 1.0.0 Running → nothing"},
+		"recreate":   {(*sim).Exclusive, "web active 1.0.0 Running → nothing"},
+		"machine":    {(*sim).Machine, "web active 1.0.0 Running → nothing"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
 				tc.prepare(s)
-				s.mayStop = func(incus.Instance) bool { return true }
-				s.mustCreate()
-				s.fill("before")
-				s.byHand(s.names()[0], "stop")
-				if _, err := s.upgrade("2.0.0"); !errors.Is(err, rollout.ErrRolledBack) {
+				s.MayStop = func(incus.Instance) bool { return true }
+				s.MustCreate()
+				s.Fill("before")
+				s.byHand(s.Names()[0], "stop")
+				if _, err := s.Upgrade("2.0.0"); !errors.Is(err, rollout.ErrRolledBack) {
 					t.Errorf("the upgrade ended with %v, want a rollback", err)
 				}
-				s.expect("after the rollback", tc.want)
+				s.Expect("after the rollback", tc.want)
 			})
 		})
 	}
@@ -45,19 +46,19 @@ func TestStoppedInstanceIsStartedBeforeItsUpdate(t *testing.T) {
 // TestBrokenStoppedInstanceIsUpdated updates a stopped instance. Its old version is unhealthy, and the new version is healthy.
 func TestBrokenStoppedInstanceIsUpdated(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.mustCreate()
-		s.mayStop = func(incus.Instance) bool { return true }
+		s.MustCreate()
+		s.MayStop = func(incus.Instance) bool { return true }
 		s.byHand("web-g0", "stop")
-		s.health = func(_, version string, _ time.Duration) error {
+		s.Health = func(_, version string, _ time.Duration) error {
 			if version == "1.0.0" {
 				return errors.New("connection refused")
 			}
 			return nil
 		}
-		if _, err := s.upgrade("2.0.0"); err != nil {
+		if _, err := s.Upgrade("2.0.0"); err != nil {
 			t.Error(err)
 		}
-		s.expect("after the update", "web-g1 active 2.0.0 Running → web-g1")
+		s.Expect("after the update", "web-g1 active 2.0.0 Running → web-g1")
 	})
 }
 
@@ -68,29 +69,29 @@ func TestErrorSaysThatNoHealthyInstanceIsLeft(t *testing.T) {
 		want    string
 	}{
 		"blue-green": {func(*sim) {}, "web-g0 active 1.0.0 Running → web-g0"},
-		"recreate":   {(*sim).exclusive, "web active 1.0.0 Running → nothing"},
+		"recreate":   {(*sim).Exclusive, "web active 1.0.0 Running → nothing"},
 		"with an endpoint": {func(s *sim) {
-			endpoint := s.desired.Endpoint
-			s.exclusive()
-			s.desired.Endpoint = endpoint
+			endpoint := s.Desired.Endpoint
+			s.Exclusive()
+			s.Desired.Endpoint = endpoint
 		}, "web active 1.0.0 Running → web"},
-		"machine":            {(*sim).machine, "web active 1.0.0 Running → nothing"},
-		"machine, exclusive": {(*sim).exclusiveMachine, "web active 1.0.0 Running → nothing"},
+		"machine":            {(*sim).Machine, "web active 1.0.0 Running → nothing"},
+		"machine, exclusive": {(*sim).ExclusiveMachine, "web active 1.0.0 Running → nothing"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
 				tc.prepare(s)
-				s.mayStop = func(incus.Instance) bool { return true }
-				s.mustCreate()
-				old := s.names()[0]
+				s.MayStop = func(incus.Instance) bool { return true }
+				s.MustCreate()
+				old := s.Names()[0]
 				s.byHand(old, "stop")
-				s.health = func(string, string, time.Duration) error { return errors.New("connection refused") }
+				s.Health = func(string, string, time.Duration) error { return errors.New("connection refused") }
 				began := time.Now()
-				s.fails(s.upgrade("1.1.0")).as(rollout.ErrRolledBack, "may not be healthy: "+old)
+				s.Fails(s.Upgrade("1.1.0")).As(rollout.ErrRolledBack, "may not be healthy: "+old)
 				if took := time.Since(began); took > time.Minute {
 					t.Errorf("the run took %s: the rollback must not wait for an instance that was unhealthy before", took)
 				}
-				s.expect("after the rollback", tc.want)
+				s.Expect("after the rollback", tc.want)
 			})
 		})
 	}
@@ -98,14 +99,14 @@ func TestErrorSaysThatNoHealthyInstanceIsLeft(t *testing.T) {
 
 func TestPlanSaysThatStoppedInstanceIsStartedFirst(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.mustCreate()
-		s.mayStop = func(incus.Instance) bool { return true }
+		s.MustCreate()
+		s.MayStop = func(incus.Instance) bool { return true }
 		s.byHand("web-g0", "stop")
 		observed, err := s.Observe(t.Context(), "web", inventory.App{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		problems, err := s.preflight(toUpdate(s.to("1.1.0")), observed)
+		problems, err := s.Problems(rollouttest.ToUpdate(s.To("1.1.0")), observed)
 		if err != nil || len(problems) != 1 || problems[0].Notice == "" || !strings.Contains(problems[0].Err.Error(), "web-g0 is stopped") {
 			t.Errorf("the plan has the problems %v (%v), want a notice that web-g0 is started first", problems, err)
 		}
@@ -114,18 +115,18 @@ func TestPlanSaysThatStoppedInstanceIsStartedFirst(t *testing.T) {
 
 func TestUnhealthyStoppedMemberIsReplaced(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, s *sim) {
-		s.desired.App.Type = "quorum"
-		s.mustCreate()
-		s.mayStop = func(incus.Instance) bool { return true }
+		s.Desired.App.Type = "quorum"
+		s.MustCreate()
+		s.MayStop = func(incus.Instance) bool { return true }
 		s.byHand("web-1-g0", "stop")
-		s.health = func(instance, _ string, _ time.Duration) error {
+		s.Health = func(instance, _ string, _ time.Duration) error {
 			if instance == "web-1-g0" {
 				return errors.New("connection refused")
 			}
 			return nil
 		}
-		s.must(s.upgrade("1.1.0"))
-		s.expect("afterwards", "web-0-g1 active 1.1.0 Running; web-1-g1 active 1.1.0 Running; web-2-g1 active 1.1.0 Running → web-0-g1")
+		s.Must(s.Upgrade("1.1.0"))
+		s.Expect("afterwards", "web-0-g1 active 1.1.0 Running; web-1-g1 active 1.1.0 Running; web-2-g1 active 1.1.0 Running → web-0-g1")
 	})
 }
 
@@ -135,13 +136,13 @@ func TestFailedRenameDoesNotKeepInstanceStopped(t *testing.T) {
 	for n := 1; n <= 4; n++ {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
-				s.exclusiveMachine()
-				s.mustCreate()
-				s.server.FailNth(0, incustest.To(http.MethodDelete, "/1.0/instances/*"), 500, "no such dataset")
-				s.server.FailNth(n, incustest.To(http.MethodPost, "/1.0/instances/*"), 503, "busy")
-				s.fails(s.upgrade("2.0.0"))
-				if i, there := s.server.Instance("web"); !there || !i.Running() || i.Config[app.KeyVersion] != "1.0.0" {
-					t.Errorf("the old instance does not run: %s", s.has())
+				s.ExclusiveMachine()
+				s.MustCreate()
+				s.Server.FailNth(0, incustest.To(http.MethodDelete, "/1.0/instances/*"), 500, "no such dataset")
+				s.Server.FailNth(n, incustest.To(http.MethodPost, "/1.0/instances/*"), 503, "busy")
+				s.Fails(s.Upgrade("2.0.0"))
+				if i, there := s.Server.Instance("web"); !there || !i.Running() || i.Config[app.KeyVersion] != "1.0.0" {
+					t.Errorf("the old instance does not run: %s", s.Has())
 				}
 			})
 		})
@@ -158,11 +159,11 @@ func TestFailureAfterRenameDoesNotKeepInstanceStopped(t *testing.T) {
 		for n := 1; n <= 2; n++ {
 			t.Run(fmt.Sprint(status, " ", n), func(t *testing.T) {
 				bubble(t, 1, func(t *testing.T, s *sim) {
-					s.exclusive()
-					s.mustCreate()
-					s.server.FailNth(1+n, incustest.To(http.MethodPatch, "/1.0/instances/*"), status, "no") // the first one pauses restarts
-					_, _ = s.upgrade("1.1.0")
-					s.expect("afterwards", want)
+					s.Exclusive()
+					s.MustCreate()
+					s.Server.FailNth(1+n, incustest.To(http.MethodPatch, "/1.0/instances/*"), status, "no") // the first one pauses restarts
+					_, _ = s.Upgrade("1.1.0")
+					s.Expect("afterwards", want)
 				})
 			})
 		}
@@ -171,23 +172,23 @@ func TestFailureAfterRenameDoesNotKeepInstanceStopped(t *testing.T) {
 
 func TestEndpointSwitchesToFirstHealthyReplica(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, s *sim) {
-		s.mustCreate()
-		s.mayStop = func(incus.Instance) bool { return true }
+		s.MustCreate()
+		s.MayStop = func(incus.Instance) bool { return true }
 		for _, name := range []string{"web-0-g0", "web-1-g0", "web-2-g0"} {
 			s.byHand(name, "stop")
 		}
-		s.health = func(_, version string, _ time.Duration) error {
+		s.Health = func(_, version string, _ time.Duration) error {
 			if version == "1.0.0" {
 				return errors.New("connection refused")
 			}
 			return nil
 		}
-		s.server.Meanwhile(3, incustest.To(http.MethodPost, "/1.0/instances"), func(context.Context) bool {
-			if has := s.has(); !strings.Contains(has, "→ web-0-g1") {
+		s.Server.Meanwhile(3, incustest.To(http.MethodPost, "/1.0/instances"), func(context.Context) bool {
+			if has := s.Has(); !strings.Contains(has, "→ web-0-g1") {
 				t.Errorf("while the third replica is replaced: %s, want the endpoint to point to web-0-g1", has)
 			}
 			return true
 		})
-		s.must(s.upgrade("1.1.0"))
+		s.Must(s.Upgrade("1.1.0"))
 	})
 }

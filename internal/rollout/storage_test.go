@@ -17,12 +17,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // duringFailure calls do once, while version 2.0.0 runs and fails its health checks.
 func (s *sim) duringFailure(do func()) {
 	once := sync.OnceFunc(do)
-	s.health = func(_, version string, _ time.Duration) error {
+	s.Health = func(_, version string, _ time.Duration) error {
 		if version != "2.0.0" {
 			return nil
 		}
@@ -33,48 +34,48 @@ func (s *sim) duringFailure(do func()) {
 
 // configureVolume sets a key of the App's volume.
 func (s *sim) configureVolume(pool, key, value string) {
-	s.t.Helper()
-	have, _, err := s.Incus.GetStoragePoolVolume(s.t.Context(), pool, s.volume())
-	must(s.t, err)
+	s.T.Helper()
+	have, _, err := s.Incus.GetStoragePoolVolume(s.T.Context(), pool, s.Volume())
+	must(s.T, err)
 	have.Config[key] = value
-	must(s.t, s.Incus.UpdateStoragePoolVolume(s.t.Context(), pool, s.volume(), have.Put(), ""))
+	must(s.T, s.Incus.UpdateStoragePoolVolume(s.T.Context(), pool, s.Volume(), have.Put(), ""))
 }
 
 // await ends the test if an operation fails.
 func (s *sim) await(op incus.Operation, err error) {
-	s.t.Helper()
-	must(s.t, err)
-	must(s.t, op.Wait(s.t.Context()))
+	s.T.Helper()
+	must(s.T, err)
+	must(s.T, op.Wait(s.T.Context()))
 }
 
 // snapshotAsBefore takes a snapshot as earlier releases did: with its full name, and with the volume's expiry.
 func (s *sim) snapshotAsBefore(volume, name string) {
-	s.t.Helper()
+	s.T.Helper()
 	url := "http://incus/1.0/storage-pools/default/volumes/custom/" + volume + "/snapshots"
-	request, err := http.NewRequestWithContext(s.t.Context(), http.MethodPost, url, strings.NewReader(fmt.Sprintf(`{"name": %q}`, name)))
-	must(s.t, err)
-	response, err := s.server.Transport().RoundTrip(request)
-	must(s.t, err)
-	must(s.t, response.Body.Close())
+	request, err := http.NewRequestWithContext(s.T.Context(), http.MethodPost, url, strings.NewReader(fmt.Sprintf(`{"name": %q}`, name)))
+	must(s.T, err)
+	response, err := s.Server.Transport().RoundTrip(request)
+	must(s.T, err)
+	must(s.T, response.Body.Close())
 	time.Sleep(time.Second)
 }
 
 func TestSnapshotsDoNotExpire(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.exclusive()
-		s.desired.Rollout.KeepSnapshots = 2
-		s.mustCreate()
-		s.fill("precious")
+		s.Exclusive()
+		s.Desired.Rollout.KeepSnapshots = 2
+		s.MustCreate()
+		s.Fill("precious")
 		s.configureVolume("default", "snapshots.expiry", "1d")
-		s.duringFailure(s.server.ExpireSnapshots)
-		s.fails(s.upgrade("2.0.0")).as(rollout.ErrRolledBack)
-		s.checkData("after the rollback")
+		s.duringFailure(s.Server.ExpireSnapshots)
+		s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack)
+		s.CheckData("after the rollback")
 
 		for _, name := range []string{"web-g7-0.8.0", "web-g8-0.9.0", "daily"} {
-			s.snapshotAsBefore(s.volume(), name)
+			s.snapshotAsBefore(s.Volume(), name)
 		}
-		s.must(s.upgrade("1.1.0"))
-		s.server.ExpireSnapshots()
+		s.Must(s.Upgrade("1.1.0"))
+		s.Server.ExpireSnapshots()
 		if got := s.snapshots(); got != "web-g8-0.9.0 web-g0-1.0.0" {
 			t.Errorf("the snapshots are %q", got)
 		}
@@ -83,28 +84,28 @@ func TestSnapshotsDoNotExpire(t *testing.T) {
 
 func TestOldVersionNeverStartsWithoutItsSnapshot(t *testing.T) {
 	lost := func(t *testing.T, s *sim) {
-		s.exclusive()
-		s.mustCreate()
-		s.fill("precious")
+		s.Exclusive()
+		s.MustCreate()
+		s.Fill("precious")
 		s.duringFailure(func() {
-			s.await(s.Incus.DeleteStoragePoolVolumeSnapshot(t.Context(), "default", s.volume(), "web-g0-1.0.0"))
+			s.await(s.Incus.DeleteStoragePoolVolumeSnapshot(t.Context(), "default", s.Volume(), "web-g0-1.0.0"))
 		})
-		s.fails(s.upgrade("2.0.0")).as(rollout.ErrRollbackFailed, "snapshot web-g0-1.0.0 of volume web-0-data is missing")
-		if _, err := s.upgrade("1.0.0"); !strings.Contains(fmt.Sprint(err), "snapshot create default web-0-data web-g0-1.0.0") {
+		s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRollbackFailed, "snapshot web-g0-1.0.0 of volume web-0-data is missing")
+		if _, err := s.Upgrade("1.0.0"); !strings.Contains(fmt.Sprint(err), "snapshot create default web-0-data web-g0-1.0.0") {
 			t.Errorf("the next apply returns %v", err)
 		}
-		s.expect("without the snapshot", "web-g0 active 1.0.0 Stopped → nothing")
+		s.Expect("without the snapshot", "web-g0 active 1.0.0 Stopped → nothing")
 	}
 	bubble(t, 1, func(t *testing.T, s *sim) {
 		lost(t, s)
-		must(t, s.server.SetVolumeContent("default", s.volume(), "precious"))
-		s.await(s.Incus.CreateStoragePoolVolumeSnapshot(t.Context(), "default", s.volume(), "web-g0-1.0.0"))
-		s.must(s.upgrade("1.0.0"))
-		s.checkData("after following the advice")
+		must(t, s.Server.SetVolumeContent("default", s.Volume(), "precious"))
+		s.await(s.Incus.CreateStoragePoolVolumeSnapshot(t.Context(), "default", s.Volume(), "web-g0-1.0.0"))
+		s.Must(s.Upgrade("1.0.0"))
+		s.CheckData("after following the advice")
 	})
 	bubble(t, 1, func(t *testing.T, s *sim) {
 		lost(t, s)
-		if result := s.must(s.destroy()); !warned(result, "web-g0-1.0.0 of volume web-0-data is missing") {
+		if result := s.Must(s.DestroyApp()); !warned(result, "web-g0-1.0.0 of volume web-0-data is missing") {
 			t.Errorf("the destroy warns %v", result.Warnings)
 		}
 	})
@@ -113,16 +114,16 @@ func TestOldVersionNeverStartsWithoutItsSnapshot(t *testing.T) {
 // besideSanoid creates an App with data on ZFS. Another tool takes a snapshot while version 2.0.0 runs.
 func besideSanoid(t *testing.T, existing string, test func(*testing.T, *sim)) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.exclusive()
-		s.desired.App.Volumes[0].Pool, s.desired.App.Volumes[0].Existing = "tank", existing
+		s.Exclusive()
+		s.Desired.App.Volumes[0].Pool, s.Desired.App.Volumes[0].Existing = "tank", existing
 		if existing != "" {
 			must(t, s.Incus.CreateStoragePoolVolume(t.Context(), "tank", incus.StorageVolume{Name: existing}))
 		}
-		s.mustCreate()
-		s.fill("precious")
-		s.duringFailure(func() { s.server.TakeForeignSnapshot("tank", s.volume()) })
+		s.MustCreate()
+		s.Fill("precious")
+		s.duringFailure(func() { s.Server.TakeForeignSnapshot("tank", s.Volume()) })
 		test(t, s)
-		if kept := s.server.WithForeignSnapshot(); len(kept) != 1 {
+		if kept := s.Server.WithForeignSnapshot(); len(kept) != 1 {
 			t.Errorf("the other tool's snapshot is on the volumes %v", kept)
 		}
 	}, incustest.WithPool("tank", "zfs"))
@@ -130,52 +131,52 @@ func besideSanoid(t *testing.T, existing string, test func(*testing.T, *sim)) {
 
 // expectOneVolume checks that the App has only its usual volume, with the data from before the update.
 func (s *sim) expectOneVolume() {
-	s.t.Helper()
-	for _, v := range s.server.Volumes() {
-		if (v.Config[app.KeyApp] == "web") != (v.Name == s.volume()) || v.Config[app.KeyCopyOf] != "" {
-			s.t.Errorf("volume %s has the configuration %v", v.Name, v.Config)
+	s.T.Helper()
+	for _, v := range s.Server.Volumes() {
+		if (v.Config[app.KeyApp] == "web") != (v.Name == s.Volume()) || v.Config[app.KeyCopyOf] != "" {
+			s.T.Errorf("volume %s has the configuration %v", v.Name, v.Config)
 		}
 	}
-	if got, _ := s.server.VolumeContent("tank", s.volume()); got != "precious" {
-		s.t.Errorf("the volume contains %q", got)
+	if got, _ := s.Server.VolumeContent("tank", s.Volume()); got != "precious" {
+		s.T.Errorf("the volume contains %q", got)
 	}
 }
 
 func TestRollbackOnZFSKeepsTheSnapshotOfAnotherTool(t *testing.T) {
 	besideSanoid(t, "", func(t *testing.T, s *sim) {
-		result, err := s.upgrade("2.0.0")
-		s.fails(result, err).as(rollout.ErrRolledBack)
+		result, err := s.Upgrade("2.0.0")
+		s.Fails(result, err).As(rollout.ErrRolledBack)
 		if !warned(result, "The original is now the volume web-0-data-2000") {
 			t.Errorf("the warnings are %v", result.Warnings)
 		}
-		s.expect("after the rollback", "web active 1.0.0 Running → nothing")
+		s.Expect("after the rollback", "web active 1.0.0 Running → nothing")
 		s.expectOneVolume()
-		if again := s.must(s.upgrade("1.0.0")); !again.Plan.Empty() {
+		if again := s.Must(s.Upgrade("1.0.0")); !again.Plan.Empty() {
 			t.Errorf("the next plan has the steps %v", again.Plan.Steps())
 		}
 	})
 	besideSanoid(t, "photos", func(_ *testing.T, s *sim) {
-		s.fails(s.upgrade("2.0.0")).as(rollout.ErrRollbackFailed, "another tool has taken a later one")
+		s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRollbackFailed, "another tool has taken a later one")
 	})
 }
 
 func TestRollbackBesideAnotherToolCanBeKilledAtEachRequest(t *testing.T) {
 	for name, next := range map[string]func(*sim){
-		"old version": func(s *sim) { s.must(s.upgrade("1.0.0")) },
-		"new version": func(s *sim) { s.must(s.upgrade("1.1.0")) },
-		"destroy":     func(s *sim) { s.must(s.destroy()) },
+		"old version": func(s *sim) { s.Must(s.Upgrade("1.0.0")) },
+		"new version": func(s *sim) { s.Must(s.Upgrade("1.1.0")) },
+		"destroy":     func(s *sim) { s.Must(s.DestroyApp()) },
 	} {
 		for n, killed := 1, true; killed; n++ {
 			t.Run(fmt.Sprint(name, " ", n), func(t *testing.T) {
 				killed = false
 				besideSanoid(t, "", func(_ *testing.T, s *sim) {
 					s.duringFailure(func() {
-						s.server.TakeForeignSnapshot("tank", s.volume())
-						s.server.Kill(n, incustest.Mutating, true)
+						s.Server.TakeForeignSnapshot("tank", s.Volume())
+						s.Server.Kill(n, incustest.Mutating, true)
 					})
-					s.fails(s.upgrade("2.0.0"))
-					if killed = s.server.Killed(); killed {
-						s.server.Revive()
+					s.Fails(s.Upgrade("2.0.0"))
+					if killed = s.Server.Killed(); killed {
+						s.Server.Revive()
 						time.Sleep(time.Minute)
 						next(s)
 					}
@@ -189,12 +190,12 @@ func TestRollbackBesideAnotherToolCanBeKilledAtEachRequest(t *testing.T) {
 func TestRollbackMovesLaterSnapshotsInEachPoolThatNeedsIt(t *testing.T) {
 	for _, driver := range []string{"linstor", "truenas"} {
 		bubble(t, 1, func(t *testing.T, s *sim) {
-			s.exclusive()
-			s.desired.App.Volumes[0].Pool = "tank"
-			s.mustCreate()
-			s.fill("precious")
-			s.duringFailure(func() { s.await(s.Incus.CreateStoragePoolVolumeSnapshot(t.Context(), "tank", s.volume(), "hourly")) })
-			s.fails(s.upgrade("2.0.0")).as(rollout.ErrRolledBack)
+			s.Exclusive()
+			s.Desired.App.Volumes[0].Pool = "tank"
+			s.MustCreate()
+			s.Fill("precious")
+			s.duringFailure(func() { s.await(s.Incus.CreateStoragePoolVolumeSnapshot(t.Context(), "tank", s.Volume(), "hourly")) })
+			s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack)
 			s.expectOneVolume()
 			s.expectMovedSnapshot()
 		}, incustest.WithPool("tank", driver))
@@ -205,19 +206,19 @@ func TestOnlyOneOfTwoNewAppsGetsAnExistingVolume(t *testing.T) {
 	for name, separate := range map[string]bool{"one apply": false, "two applies": true} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
-				s.exclusive()
-				s.desired.App.Devices, s.desired.App.Volumes[0].Existing = nil, "photos"
+				s.Exclusive()
+				s.Desired.App.Devices, s.Desired.App.Volumes[0].Existing = nil, "photos"
 				must(t, s.Incus.CreateStoragePoolVolume(t.Context(), "default", incus.StorageVolume{Name: "photos"}))
-				rival, other := *s.Engine, s.desired
+				rival, other := *s.Engine, s.Desired
 				if other.App.Name = "other"; separate {
-					s.Leases, rival.Leases, rival.Locks = s.leases("ann@desk"), s.leases("bob@desk"), &rollout.Locks{}
+					s.Leases, rival.Leases, rival.Locks = s.NewLeases("ann@desk"), s.NewLeases("bob@desk"), &rollout.Locks{}
 				}
-				s.server.Meanwhile(1, incustest.To(http.MethodPost, "/1.0/instances"), func(context.Context) bool {
-					s.fails(rival.Apply(t.Context(), toCreate(other))).as(inventory.ErrRefused, `existing volume "photos"`, "Nothing was changed")
+				s.Server.Meanwhile(1, incustest.To(http.MethodPost, "/1.0/instances"), func(context.Context) bool {
+					s.Fails(rival.Apply(t.Context(), rollouttest.ToCreate(other))).As(inventory.ErrRefused, `existing volume "photos"`, "Nothing was changed")
 					return true
 				})
-				s.mustCreate()
-				if names := s.server.Names(); !slices.Equal(names, []string{"web"}) {
+				s.MustCreate()
+				if names := s.Server.Names(); !slices.Equal(names, []string{"web"}) {
 					t.Errorf("the instances are %v", names)
 				}
 			})
@@ -227,78 +228,78 @@ func TestOnlyOneOfTwoNewAppsGetsAnExistingVolume(t *testing.T) {
 
 func TestLongNamesWorkThroughUpdateRollbackAndMove(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.server.SetVersion("7.0.2")
-		s.exclusive()
-		s.desired.App.Name, s.desired.App.Version, s.desired.Rollout.KeepSnapshots = strings.Repeat("a", 51), "1.0.0-aa-2025-01-01", 1
-		volume := s.desired.App.Name + "-0-data"
-		s.mustCreate()
-		must(t, s.server.SetVolumeContent("default", volume, "precious"))
-		s.duringFailure(func() { must(t, s.server.SetVolumeContent("default", volume, "spoiled")) })
-		s.fails(s.upgrade("2.0.0")).as(rollout.ErrRolledBack)
-		s.must(s.upgrade("1.1.0"))
-		s.must(s.upgrade("1.2.0"))
+		s.Server.SetVersion("7.0.2")
+		s.Exclusive()
+		s.Desired.App.Name, s.Desired.App.Version, s.Desired.Rollout.KeepSnapshots = strings.Repeat("a", 51), "1.0.0-aa-2025-01-01", 1
+		volume := s.Desired.App.Name + "-0-data"
+		s.MustCreate()
+		must(t, s.Server.SetVolumeContent("default", volume, "precious"))
+		s.duringFailure(func() { must(t, s.Server.SetVolumeContent("default", volume, "spoiled")) })
+		s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack)
+		s.Must(s.Upgrade("1.1.0"))
+		s.Must(s.Upgrade("1.2.0"))
 		if all, err := s.Incus.GetStoragePoolVolumeSnapshots(t.Context(), "default", volume); err != nil || len(all) != 1 {
 			t.Errorf("the snapshots are %v (%v), want one", all, err)
 		}
-		s.desired.App.Volumes[0].Pool = "fast"
-		s.must(s.upgrade("1.2.0"))
-		if got, _ := s.server.VolumeContent("fast", volume); got != "precious" {
+		s.Desired.App.Volumes[0].Pool = "fast"
+		s.Must(s.Upgrade("1.2.0"))
+		if got, _ := s.Server.VolumeContent("fast", volume); got != "precious" {
 			t.Errorf("the volume contains %q", got)
 		}
-		s.desired.App.Volumes = append(s.desired.App.Volumes, renderer.Volume{Name: "uploaded-pictures", Path: "/uploads"})
+		s.Desired.App.Volumes = append(s.Desired.App.Volumes, renderer.Volume{Name: "uploaded-pictures", Path: "/uploads"})
 		s.expectRefusal("1.2.0", "Shorten the name of the App or of the volume by 7")
 	}, incustest.WithPool("fast", "btrfs"))
 }
 
 func TestLongNamesOfEarlierReleasesAreRestored(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.exclusive()
+		s.Exclusive()
 		name, old := strings.Repeat("a", 51), "1.0.0-aa-2025-01-01"
-		s.desired.App.Name, s.desired.App.Version, s.desired.App.Volumes[0].Name = name, old, "uploaded-pictures"
+		s.Desired.App.Name, s.Desired.App.Version, s.Desired.App.Volumes[0].Name = name, old, "uploaded-pictures"
 		volume := name + "-0-uploaded-pictures"
 		s.expectFinding("1.0.0", "Volume name too long", volume)
-		s.mustCreate()
-		must(t, s.server.SetVolumeContent("default", volume, "precious"))
+		s.MustCreate()
+		must(t, s.Server.SetVolumeContent("default", volume, "precious"))
 		s.duringFailure(func() {
 			s.await(s.Incus.DeleteStoragePoolVolumeSnapshot(t.Context(), "default", volume, name+"-g0-1.0.0-aa"))
 			s.snapshotAsBefore(volume, name+"-g0-"+old)
-			s.server.SetVersion("7.0.2")
-			must(t, s.server.SetVolumeContent("default", volume, "spoiled"))
+			s.Server.SetVersion("7.0.2")
+			must(t, s.Server.SetVolumeContent("default", volume, "spoiled"))
 		})
-		s.fails(s.upgrade("2.0.0")).as(rollout.ErrRolledBack)
+		s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack)
 		all, err := s.Incus.GetStoragePoolVolumeSnapshots(t.Context(), "default", volume)
-		if got, _ := s.server.VolumeContent("default", volume); got != "precious" || len(all) != 0 || err != nil {
+		if got, _ := s.Server.VolumeContent("default", volume); got != "precious" || len(all) != 0 || err != nil {
 			t.Errorf("the volume contains %q and has the snapshots %v (%v)", got, all, err)
 		}
-		s.Incus = s.server.Client(t) // a client remembers the version
-		s.must(s.upgrade("1.1.0"))
+		s.Incus = s.Server.Client(t) // a client remembers the version
+		s.Must(s.Upgrade("1.1.0"))
 	})
 }
 
 func TestReplicaMovesWithAVolumeThatOnlyOneNodeCanAttach(t *testing.T) {
 	for _, driver := range []string{"ceph", "linstor", "lvmcluster", "truenas"} {
 		bubble(t, 1, func(t *testing.T, s *sim) {
-			s.exclusiveMachine()
-			s.desired.App.Devices, s.desired.App.Volumes[0].Pool, s.desired.Node = nil, "remote", "m1"
-			s.mustCreate()
-			s.fill("precious")
+			s.ExclusiveMachine()
+			s.Desired.App.Devices, s.Desired.App.Volumes[0].Pool, s.Desired.Node = nil, "remote", "m1"
+			s.MustCreate()
+			s.Fill("precious")
 			expect := func(what, node string) {
 				t.Helper()
-				if i, _ := s.server.Instance("web"); i.Location != node || !i.Running() || i.Devices["data"]["pool"] != "remote" {
+				if i, _ := s.Server.Instance("web"); i.Location != node || !i.Running() || i.Devices["data"]["pool"] != "remote" {
 					t.Errorf("%s, %s: the instance is %s on %s with %v", driver, what, i.Status, i.Location, i.Devices)
 				}
-				s.checkData(what)
+				s.CheckData(what)
 			}
-			s.desired.Node = "m2"
-			s.fails(s.upgrade("2.0.0")).as(rollout.ErrRolledBack, "500 Internal Server Error")
+			s.Desired.Node = "m2"
+			s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack, "500 Internal Server Error")
 			expect("after a rollback", "m1")
-			s.server.Kill(1, promotionOf("web"), false)
-			s.killed(s.upgrade("1.1.0"))
-			s.desired.Node = "m1"
-			s.must(s.upgrade("1.0.0"))
+			s.Server.Kill(1, promotionOf("web"), false)
+			s.Killed(s.Upgrade("1.1.0"))
+			s.Desired.Node = "m1"
+			s.Must(s.Upgrade("1.0.0"))
 			expect("after an interrupted move", "m1")
-			s.desired.Node = "m2"
-			s.must(s.upgrade("1.1.0"))
+			s.Desired.Node = "m2"
+			s.Must(s.Upgrade("1.1.0"))
 			expect("after the move", "m2")
 		}, incustest.WithMembers("m1", "m2"), incustest.WithPool("remote", driver))
 	}
@@ -310,50 +311,50 @@ func TestSharedVolumeNeedsAPoolThatSeveralNodesCanAttach(t *testing.T) {
 		works         bool
 	}{{"ceph", "", false}, {"ceph", "one", true}, {"cephfs", "", true}} {
 		bubble(t, 2, func(_ *testing.T, s *sim) {
-			s.desired.Endpoint, s.desired.Group = nil, one.group
-			s.desired.App.Volumes = []renderer.Volume{{Name: "media", Path: "/media", Pool: "remote", Shared: true, ShareSafe: "read only"}}
+			s.Desired.Endpoint, s.Desired.Group = nil, one.group
+			s.Desired.App.Volumes = []renderer.Volume{{Name: "media", Path: "/media", Pool: "remote", Shared: true, ShareSafe: "read only"}}
 			if !one.works {
 				s.expectFinding("1.0.0", "refused", "one node at a time")
 				return
 			}
-			s.mustCreate()
-			s.must(s.upgrade("1.1.0"))
+			s.MustCreate()
+			s.Must(s.Upgrade("1.1.0"))
 		}, incustest.WithMembers("m1", "m2"), incustest.WithGroup("one", "m2"), incustest.WithPool("remote", one.driver))
 	}
 }
 
 func TestSizeOnZFSExcludesSnapshots(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.exclusive()
-		s.desired.App.Volumes[0].Pool, s.desired.App.Volumes[0].Size = "tank", "1GiB"
+		s.Exclusive()
+		s.Desired.App.Volumes[0].Pool, s.Desired.App.Volumes[0].Size = "tank", "1GiB"
 		expect := func(what, want string) {
 			t.Helper()
-			if got := s.server.Volumes()[0].Config["zfs.use_refquota"]; got != want {
+			if got := s.Server.Volumes()[0].Config["zfs.use_refquota"]; got != want {
 				t.Errorf("%s: zfs.use_refquota is %q, want %q", what, got, want)
 			}
 		}
-		s.mustCreate()
+		s.MustCreate()
 		expect("new volume", "true")
 		s.configureVolume("tank", "zfs.use_refquota", "")
-		s.must(s.upgrade("1.1.0"))
+		s.Must(s.Upgrade("1.1.0"))
 		expect("volume of an earlier release", "true")
 		s.configureVolume("tank", "zfs.use_refquota", "false")
-		s.must(s.upgrade("1.2.0"))
+		s.Must(s.Upgrade("1.2.0"))
 		expect("set by the user", "false")
 	}, incustest.WithPool("tank", "zfs"))
 }
 
 func TestFirstSizeDoesNotShrinkABlockDevice(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.exclusive()
-		s.desired.App.Volumes[0].Pool = "thin"
-		s.mustCreate()
-		s.desired.App.Volumes[0].Size = "5GiB"
+		s.Exclusive()
+		s.Desired.App.Volumes[0].Pool = "thin"
+		s.MustCreate()
+		s.Desired.App.Volumes[0].Size = "5GiB"
 		s.expectRefusal("1.0.0", "from 10GiB to 5GiB")
 		s.expectRefusal("1.1.0", "from 10GiB to 5GiB")
-		s.desired.App.Volumes[0].Size = "10GiB"
-		s.must(s.upgrade("1.0.0"))
-		if size := s.server.Volumes()[0].Config["size"]; size != "10GiB" {
+		s.Desired.App.Volumes[0].Size = "10GiB"
+		s.Must(s.Upgrade("1.0.0"))
+		if size := s.Server.Volumes()[0].Config["size"]; size != "10GiB" {
 			t.Errorf("the size is %q", size)
 		}
 	}, incustest.WithPool("thin", "lvm"))
@@ -362,9 +363,9 @@ func TestFirstSizeDoesNotShrinkABlockDevice(t *testing.T) {
 func TestPlanSaysThatDowntimeOnADirPoolDependsOnTheData(t *testing.T) {
 	for _, pool := range []string{"plain", "default"} {
 		bubble(t, 1, func(t *testing.T, s *sim) {
-			s.exclusive()
-			s.desired.App.Volumes[0].Pool = pool
-			s.mustCreate()
+			s.Exclusive()
+			s.Desired.App.Volumes[0].Pool = pool
+			s.MustCreate()
 			if found := s.findings("1.1.0"); strings.HasPrefix(found, "Downtime depends on the size of the data: ") != (pool == "plain") {
 				t.Errorf("in pool %s, the plan reports %q", pool, found)
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // story is the life of one App: several applies with faults, and a final apply without faults.
@@ -146,7 +147,8 @@ func stories(kinds []string) *rapid.Generator[story] {
 // versions returns the versions that work, and those that fail.
 func (s story) versions() (good, bad []string) {
 	if isDatabase(s.Kind) {
-		return []string{newMajor, oldMajor, oldMajorPatched, newMajorPatched}, []string{failsRehearsal, failsConversion, failsGate}
+		return []string{rollouttest.NewMajor, rollouttest.OldMajor, rollouttest.OldMajorPatched, rollouttest.NewMajorPatched},
+			[]string{rollouttest.FailsRehearsal, rollouttest.FailsConversion, rollouttest.FailsGate}
 	}
 	return []string{"1.0.0", "1.1.0", "1.2.0"}, []string{"2.0.0"}
 }
@@ -237,7 +239,7 @@ func anyHand() *rapid.Generator[hand] {
 
 // desiredOf returns the complete desired state for a change.
 func (w *world) desiredOf(c change) plan.Request {
-	desired := w.desired
+	desired := w.Desired
 	a := &desired.App
 	a.Image, a.Version = "web/"+c.Version, c.Version
 	a.Volumes = append([]renderer.Volume(nil), a.Volumes...)
@@ -269,7 +271,7 @@ func (w *world) desiredOf(c change) plan.Request {
 // do changes an instance by hand, as a user could with the Incus CLI.
 func (w *world) do(h hand) {
 	var names []string
-	for _, i := range w.server.Instances() {
+	for _, i := range w.Server.Instances() {
 		if i.Config[app.KeyApp] == "web" && i.Config[app.KeyType] != "proxy" {
 			names = append(names, i.Name)
 		}
@@ -281,18 +283,18 @@ func (w *world) do(h hand) {
 	w.logf("by hand: %s %s", h.What, name)
 	switch h.What {
 	case "delete":
-		if i, _ := w.server.Instance(name); !servesDuringUpdate(w.story.Kind) && w.hasSibling(i) {
+		if i, _ := w.Server.Instance(name); !servesDuringUpdate(w.story.Kind) && w.hasSibling(i) {
 			return // skip: deleting both instances of an interrupted recreate update would lose data
 		}
-		w.server.Remove(name)
+		w.Server.Remove(name)
 		w.deleted = true
 		return
 	case "relocate":
-		if !w.story.Clustered || len(w.desired.App.Volumes) > 0 {
+		if !w.story.Clustered || len(w.Desired.App.Volumes) > 0 {
 			return
 		}
 	}
-	err := w.server.Edit(name, func(i *incus.Instance) {
+	err := w.Server.Edit(name, func(i *incus.Instance) {
 		switch h.What {
 		case "stop":
 			i.Status = "Stopped"
@@ -312,7 +314,7 @@ func (w *world) do(h hand) {
 		}
 	})
 	if err != nil {
-		w.violated("%v", err)
+		w.Violated("%v", err)
 	}
 }
 

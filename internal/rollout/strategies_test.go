@@ -20,30 +20,30 @@ func TestApplyRunsTheStepsOfItsPlan(t *testing.T) {
 		change   func(*sim) (rollout.Result, error)
 		strategy plan.Strategy
 	}{
-		"creation":      {1, func(*sim) {}, (*sim).create, plan.BlueGreen},
-		"added replica": {3, (*sim).quorumOf2, func(s *sim) (rollout.Result, error) { s.scaled(3); return s.upgrade("1.0.0") }, plan.Quorum},
-		"blue-green":    {1, (*sim).mustCreate, to110, plan.BlueGreen},
-		"fixed name":    {1, func(s *sim) { s.machine(); s.mustCreate() }, to110, plan.BlueGreen},
-		"quorum":        {1, func(s *sim) { s.desired.App.Type = "quorum"; s.mustCreate() }, to110, plan.Quorum},
+		"creation":      {1, func(*sim) {}, (*sim).Create, plan.BlueGreen},
+		"added replica": {3, (*sim).quorumOf2, func(s *sim) (rollout.Result, error) { s.Scaled(3); return s.Upgrade("1.0.0") }, plan.Quorum},
+		"blue-green":    {1, (*sim).MustCreate, to110, plan.BlueGreen},
+		"fixed name":    {1, func(s *sim) { s.Machine(); s.MustCreate() }, to110, plan.BlueGreen},
+		"quorum":        {1, func(s *sim) { s.Desired.App.Type = "quorum"; s.MustCreate() }, to110, plan.Quorum},
 		"switchover": {1, func(s *sim) {
-			s.desired.App.Type, s.quorum.class = "quorum", app.Asymmetric
-			s.mustCreate()
+			s.Desired.App.Type, s.Quorum.TypeClass = "quorum", app.Asymmetric
+			s.MustCreate()
 		}, to110, plan.Switchover},
 		"recreate": {1, func(s *sim) {
-			s.desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data"}}
-			s.desired.Rollout.AllowDowntime = true
-			s.mayStop = always
-			s.mustCreate()
+			s.Desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data"}}
+			s.Desired.Rollout.AllowDowntime = true
+			s.MayStop = always
+			s.MustCreate()
 		}, to110, plan.Recreate},
-		"recreate with a fixed address": {1, func(s *sim) { s.exclusive(); s.mustCreate() }, to110, plan.Recreate},
-		"recreate with a fixed name":    {1, func(s *sim) { s.exclusiveMachine(); s.mustCreate() }, to110, plan.Recreate},
+		"recreate with a fixed address": {1, func(s *sim) { s.Exclusive(); s.MustCreate() }, to110, plan.Recreate},
+		"recreate with a fixed name":    {1, func(s *sim) { s.ExclusiveMachine(); s.MustCreate() }, to110, plan.Recreate},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, tc.replicas, func(t *testing.T, s *sim) {
 				tc.prepare(s)
 				var logged []string
 				s.Log = func(_ context.Context, message string, _ map[string]any) { logged = append(logged, message) }
-				result := s.must(tc.change(s))
+				result := s.Must(tc.change(s))
 				var planned []string
 				for _, task := range result.Plan.Tasks {
 					for _, step := range task.Steps {
@@ -71,13 +71,13 @@ func TestApplyRunsTheStepsOfItsPlan(t *testing.T) {
 	}
 }
 
-func to110(s *sim) (rollout.Result, error) { return s.upgrade("1.1.0") }
+func to110(s *sim) (rollout.Result, error) { return s.Upgrade("1.1.0") }
 
 var always = func(incus.Instance) bool { return true }
 
 // quorumOf2 creates two replicas of an App with voting members.
 func (s *sim) quorumOf2() {
-	s.desired.App.Type = "quorum"
-	s.scaled(2)
-	s.mustCreate()
+	s.Desired.App.Type = "quorum"
+	s.Scaled(2)
+	s.MustCreate()
 }

@@ -13,31 +13,32 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 const autostart = "boot.autostart"
 
 // autostarts are the settings that decide whether a server starts an App's instances at boot.
 var autostarts = map[string]func(s *sim){
-	"autostart true": func(s *sim) { s.desired.App.Config = map[string]string{autostart: "true"} },
+	"autostart true": func(s *sim) { s.Desired.App.Config = map[string]string{autostart: "true"} },
 	"autostart true in a profile": func(s *sim) {
-		profile, etag, err := s.Incus.(*incus.Client).GetProfile(s.t.Context(), "default")
+		profile, etag, err := s.Incus.(*incus.Client).GetProfile(s.T.Context(), "default")
 		if err == nil {
 			profile.Config = map[string]string{autostart: "true"}
-			err = s.Incus.(*incus.Client).UpdateProfile(s.t.Context(), "default", *profile, etag)
+			err = s.Incus.(*incus.Client).UpdateProfile(s.T.Context(), "default", *profile, etag)
 		}
-		must(s.t, err)
+		must(s.T, err)
 	},
 	"autostart unset": func(*sim) {},
-	"autostart false": func(s *sim) { s.desired.App.Config = map[string]string{autostart: "false"} },
+	"autostart false": func(s *sim) { s.Desired.App.Config = map[string]string{autostart: "false"} },
 }
 
 // startsAtBoot returns the instances with the App's volume that a restarted server would start. Incus 6.0 starts an instance if
 // boot.autostart is true, or if that setting is unset and the instance was running before the restart.
 func (s *sim) startsAtBoot() []string {
-	s.t.Helper()
-	all, err := s.server.Client(s.t).GetInstances(s.t.Context(), incus.InstancesFilter{})
-	must(s.t, err)
+	s.T.Helper()
+	all, err := s.Server.Client(s.T).GetInstances(s.T.Context(), incus.InstancesFilter{})
+	must(s.T, err)
 	var names []string
 	for _, i := range all {
 		start := i.ExpandedConfig[autostart] == "true" || i.ExpandedConfig[autostart] == "" && i.Config["volatile.last_state.power"] == "RUNNING"
@@ -51,14 +52,14 @@ func (s *sim) startsAtBoot() []string {
 
 // expectAutostart checks that each instance has the configured value of boot.autostart, and is not tagged as suspended.
 func (s *sim) expectAutostart(what string) {
-	s.t.Helper()
-	for _, name := range s.names() {
-		i, _ := s.server.Instance(name)
-		if got, want := i.Config[autostart], s.desired.App.Config[autostart]; got != want {
-			s.t.Errorf("%s: %s has %s = %q, want %q", what, name, autostart, got, want)
+	s.T.Helper()
+	for _, name := range s.Names() {
+		i, _ := s.Server.Instance(name)
+		if got, want := i.Config[autostart], s.Desired.App.Config[autostart]; got != want {
+			s.T.Errorf("%s: %s has %s = %q, want %q", what, name, autostart, got, want)
 		}
 		if i.Config[app.KeyHeld] != "" {
-			s.t.Errorf("%s: %s is still tagged as suspended", what, name)
+			s.T.Errorf("%s: %s is still tagged as suspended", what, name)
 		}
 	}
 }
@@ -69,32 +70,32 @@ func TestServerRestartNeverStartsTwoWriters(t *testing.T) {
 	extensions := map[string][]string{"2.0.0": {"instance_protection_start"}}
 	for name, set := range autostarts {
 		for _, version := range []string{"1.1.0", "2.0.0"} {
-			for machine, prepare := range map[string]func(*sim){"": (*sim).exclusive, ", a machine": (*sim).exclusiveMachine, ", without an address": func(s *sim) {
-				s.exclusive()
-				s.desired.App.Devices = nil
+			for machine, prepare := range map[string]func(*sim){"": (*sim).Exclusive, ", a machine": (*sim).ExclusiveMachine, ", without an address": func(s *sim) {
+				s.Exclusive()
+				s.Desired.App.Devices = nil
 			}} {
 				t.Run(name+", to "+version+machine, func(t *testing.T) {
 					t.Parallel()
 					killed := true
-					first, apart := stride(t, 31)
+					first, apart := rollouttest.Stride(t, 31)
 					for n := 1 + first; killed && !t.Failed(); n += apart {
 						synctest.Test(t, func(t *testing.T) {
 							s := newSim(t, 1, incustest.WithExtensions(extensions[version]...))
 							prepare(s)
 							set(s)
-							s.mustCreate()
-							s.server.Kill(n, incustest.Mutating, n%2 == 0)
-							_, _ = s.upgrade(version)
-							killed = s.server.Killed()
-							s.server.Revive()
+							s.MustCreate()
+							s.Server.Kill(n, incustest.Mutating, n%2 == 0)
+							_, _ = s.Upgrade(version)
+							killed = s.Server.Killed()
+							s.Server.Revive()
 							if boots := s.startsAtBoot(); len(boots) > 1 {
-								t.Errorf("killed at change %d, with %s: a restarted server would start %v", n, s.has(), boots)
+								t.Errorf("killed at change %d, with %s: a restarted server would start %v", n, s.Has(), boots)
 							}
-							if _, err := s.upgrade("1.2.0"); err != nil {
+							if _, err := s.Upgrade("1.2.0"); err != nil {
 								t.Errorf("killed at change %d: the next update failed: %s", n, err)
 							}
 							s.expectAutostart("after the next update")
-							if result, err := s.upgrade("1.2.0"); err != nil || !result.Plan.Empty() {
+							if result, err := s.Upgrade("1.2.0"); err != nil || !result.Plan.Empty() {
 								t.Errorf("killed at change %d: after the next update, the plan is %v (%v), want none", n, result.Plan.Steps(), err)
 							}
 						})
@@ -111,24 +112,24 @@ func TestSuspendedInstanceGetsItsSettingsBack(t *testing.T) {
 	for name, set := range autostarts {
 		for way, back := range map[string]func(s *sim){
 			"the update fails": func(s *sim) {
-				s.exclusive()
-				s.mustCreate()
-				s.fails(s.upgrade("2.0.0")).as(rollout.ErrRolledBack)
+				s.Exclusive()
+				s.MustCreate()
+				s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack)
 			},
 			"the next apply restores it": func(s *sim) {
 				s.killDuringGate()
-				s.data = "before"
+				s.Data = "before"
 			},
 			"started by hand": func(s *sim) {
 				s.killDuringGate()
 				s.byHand("web", "stop")
-				s.server.Remove("web")
+				s.Server.Remove("web")
 				s.byHand("web-g0", "start")
 			},
 			"started by hand, then stopped": func(s *sim) {
 				s.killDuringGate()
 				s.byHand("web", "stop")
-				s.server.Remove("web")
+				s.Server.Remove("web")
 				s.byHand("web-g0", "start")
 				s.byHand("web-g0", "stop")
 			},
@@ -137,14 +138,14 @@ func TestSuspendedInstanceGetsItsSettingsBack(t *testing.T) {
 				bubble(t, 1, func(t *testing.T, s *sim) {
 					set(s)
 					back(s)
-					s.must(s.upgrade("1.0.0"))
+					s.Must(s.Upgrade("1.0.0"))
 					name := "web"
 					if way == "started by hand" {
 						name = "web-g0" // Incus can't rename a running instance
 					}
-					s.expect("afterwards", name+" active 1.0.0 Running → nothing")
+					s.Expect("afterwards", name+" active 1.0.0 Running → nothing")
 					s.expectAutostart("afterwards")
-					result, err := s.upgrade("1.0.0")
+					result, err := s.Upgrade("1.0.0")
 					if err != nil || !result.Plan.Empty() {
 						t.Errorf("the plan is %v (%v), want none", result.Plan.Steps(), err)
 					}
@@ -167,12 +168,12 @@ func TestSuspendedInstanceIsProtectedFromStart(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "startup protection") {
 			t.Errorf("the start of the old instance returned %v, want a refusal", err)
 		}
-		s.must(s.upgrade("1.0.0"))
-		s.expect("afterwards", "web active 1.0.0 Running → nothing")
-		if i, _ := s.server.Instance("web"); i.Config["security.protection.start"] != "" {
+		s.Must(s.Upgrade("1.0.0"))
+		s.Expect("afterwards", "web active 1.0.0 Running → nothing")
+		if i, _ := s.Server.Instance("web"); i.Config["security.protection.start"] != "" {
 			t.Error("web is still protected")
 		}
-		if result, err := s.upgrade("1.0.0"); err != nil || !result.Plan.Empty() {
+		if result, err := s.Upgrade("1.0.0"); err != nil || !result.Plan.Empty() {
 			t.Errorf("the plan is %v (%v), want none", result.Plan.Steps(), err)
 		}
 	})
@@ -180,13 +181,13 @@ func TestSuspendedInstanceIsProtectedFromStart(t *testing.T) {
 
 // keepsCloudInitID checks that an instance has the same ID for cloud-init before and after a change.
 func (s *sim) keepsCloudInitID(change func()) {
-	s.t.Helper()
+	s.T.Helper()
 	const key = "volatile.cloud-init.instance-id"
-	before, _ := s.server.Instance("web")
+	before, _ := s.Server.Instance("web")
 	change()
-	after, _ := s.server.Instance("web")
+	after, _ := s.Server.Instance("web")
 	if before.Config[key] == "" || after.Config[key] != before.Config[key] {
-		s.t.Errorf("%s was %q, and is %q now", key, before.Config[key], after.Config[key])
+		s.T.Errorf("%s was %q, and is %q now", key, before.Config[key], after.Config[key])
 	}
 }
 
@@ -194,9 +195,9 @@ func (s *sim) keepsCloudInitID(change func()) {
 // existing data.
 func TestRollbackKeepsCloudInitID(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.exclusiveMachine()
-		s.mustCreate()
-		s.keepsCloudInitID(func() { s.fails(s.upgrade("2.0.0")).as(rollout.ErrRolledBack) })
+		s.ExclusiveMachine()
+		s.MustCreate()
+		s.keepsCloudInitID(func() { s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack) })
 	})
 }
 
@@ -204,12 +205,12 @@ func TestRollbackKeepsCloudInitID(t *testing.T) {
 // ID that cloud-init sees. The next apply must start the old instance with its original ID.
 func TestKilledRenameKeepsCloudInitID(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.exclusive()
-		s.mustCreate()
+		s.Exclusive()
+		s.MustCreate()
 		s.keepsCloudInitID(func() {
-			s.server.Kill(1, incustest.To(http.MethodPost, "/1.0/instances/web"), true)
-			s.killed(s.upgrade("1.1.0"))
-			s.must(s.upgrade("1.0.0"))
+			s.Server.Kill(1, incustest.To(http.MethodPost, "/1.0/instances/web"), true)
+			s.Killed(s.Upgrade("1.1.0"))
+			s.Must(s.Upgrade("1.0.0"))
 		})
 	})
 }
@@ -219,13 +220,13 @@ func TestKilledRenameKeepsCloudInitID(t *testing.T) {
 func TestResumedInstanceIsNotReplacedLater(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
 		s.killDuringGate()
-		former := s.desired
+		former := s.Desired
 		former.App.Volumes = slices.Clone(former.App.Volumes)
-		s.desired.Prior.Config = &former.DesiredState
+		s.Desired.Prior.Config = &former.DesiredState
 		s.toPool(false)
-		s.must(s.upgrade("1.0.0"))
-		s.desired.Prior.Config = nil
-		if result, err := s.upgrade("1.0.0"); err != nil || !result.Plan.Empty() {
+		s.Must(s.Upgrade("1.0.0"))
+		s.Desired.Prior.Config = nil
+		if result, err := s.Upgrade("1.0.0"); err != nil || !result.Plan.Empty() {
 			t.Errorf("the plan is %v (%v), want none", result.Plan.Steps(), err)
 		}
 	})
@@ -237,7 +238,7 @@ func TestSuspensionIsNotDrift(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
 				set(s)
 				s.killDuringGate()
-				rendered, err := plan.RenderChange(fakeType{}, s.desired)
+				rendered, err := plan.RenderChange(rollouttest.FakeType{}, s.Desired)
 				must(t, err)
 				o, err := s.Observe(t.Context(), "web", inventory.App{})
 				must(t, err)
@@ -255,9 +256,9 @@ func TestSuspensionIsNotDrift(t *testing.T) {
 func TestManualChangeOfSuspendedInstanceIsKept(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
 		s.killDuringGate()
-		must(t, s.server.Edit("web-g0", func(i *incus.Instance) { i.Config[autostart] = "true" }))
-		s.must(s.upgrade("1.0.0"))
-		if i, _ := s.server.Instance("web"); i.Config[autostart] != "true" {
+		must(t, s.Server.Edit("web-g0", func(i *incus.Instance) { i.Config[autostart] = "true" }))
+		s.Must(s.Upgrade("1.0.0"))
+		if i, _ := s.Server.Instance("web"); i.Config[autostart] != "true" {
 			t.Errorf("%s is %q, want the manual change to true", autostart, i.Config[autostart])
 		}
 	})
@@ -267,19 +268,19 @@ func TestManualChangeOfSuspendedInstanceIsKept(t *testing.T) {
 // incomplete.
 func TestUndeletableCandidateDoesNotStartAtBoot(t *testing.T) {
 	for name, set := range autostarts {
-		for strategy, prepare := range map[string]func(*sim){"blue-green": func(*sim) {}, "recreate": (*sim).exclusive} {
+		for strategy, prepare := range map[string]func(*sim){"blue-green": func(*sim) {}, "recreate": (*sim).Exclusive} {
 			t.Run(name+", "+strategy, func(t *testing.T) {
 				bubble(t, 1, func(t *testing.T, s *sim) {
 					prepare(s)
 					set(s)
-					s.mustCreate()
-					old := s.names()[0]
-					s.server.HalfMakeNth(1, incustest.To(http.MethodPost, "/1.0/instances"))
-					s.fails(s.upgrade("1.1.0")).as(rollout.ErrRollbackFailed)
-					if i, there := s.server.Instance("web-g1"); !there || i.Config[autostart] != "false" {
+					s.MustCreate()
+					old := s.Names()[0]
+					s.Server.HalfMakeNth(1, incustest.To(http.MethodPost, "/1.0/instances"))
+					s.Fails(s.Upgrade("1.1.0")).As(rollout.ErrRollbackFailed)
+					if i, there := s.Server.Instance("web-g1"); !there || i.Config[autostart] != "false" {
 						t.Errorf("web-g1 has %s = %q (exists: %t), want false", autostart, i.Config[autostart], there)
 					}
-					if i, _ := s.server.Instance(old); i.Config[autostart] != s.desired.App.Config[autostart] {
+					if i, _ := s.Server.Instance(old); i.Config[autostart] != s.Desired.App.Config[autostart] {
 						t.Errorf("%s has %s = %q, want the configured value", old, autostart, i.Config[autostart])
 					}
 				})

@@ -10,19 +10,20 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // TestRollbackHasTimeForItsDrains rolls back many replicas whose connections stay open until the drain timeout. The rollback must be
 // complete anyway.
 func TestRollbackHasTimeForItsDrains(t *testing.T) {
 	bubble(t, 12, func(t *testing.T, s *sim) {
-		s.desired.Rollout.DrainTimeout = 30 * time.Second // the default
-		s.mustCreate()
-		before := s.has()
-		s.server.OnRead = connected
-		s.unhealthy("web-11-g1")
-		s.fails(s.upgrade("1.1.0")).as(rollout.ErrRolledBack)
-		s.expect("after the rollback", before)
+		s.Desired.Rollout.DrainTimeout = 30 * time.Second // the default
+		s.MustCreate()
+		before := s.Has()
+		s.Server.OnRead = connected
+		s.Unhealthy("web-11-g1")
+		s.Fails(s.Upgrade("1.1.0")).As(rollout.ErrRolledBack)
+		s.Expect("after the rollback", before)
 	})
 }
 
@@ -33,9 +34,9 @@ func TestLongDrainEnds(t *testing.T) {
 		replicas int
 		prepare  func(s *sim)
 	}{
-		"one replica at a time": {3, func(s *sim) { s.desired.App.Type = "quorum" }},
+		"one replica at a time": {3, func(s *sim) { s.Desired.App.Type = "quorum" }},
 		"blue-green, killed while draining": {1, func(s *sim) {
-			s.server.Kill(1, incustest.To(http.MethodPut, "/1.0/instances/web-g0/state"), false)
+			s.Server.Kill(1, incustest.To(http.MethodPut, "/1.0/instances/web-g0/state"), false)
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -43,21 +44,21 @@ func TestLongDrainEnds(t *testing.T) {
 				if tc.replicas > 1 {
 					tc.prepare(s)
 				}
-				s.mustCreate()
-				s.desired.Rollout.DrainTimeout = 10 * time.Minute
-				s.server.OnRead = connected
+				s.MustCreate()
+				s.Desired.Rollout.DrainTimeout = 10 * time.Minute
+				s.Server.OnRead = connected
 				if tc.replicas == 1 {
 					tc.prepare(s)
-					_, _ = s.upgrade("1.1.0")
-					s.server.Revive()
+					_, _ = s.Upgrade("1.1.0")
+					s.Server.Revive()
 				}
 				var err error
 				for range 4 {
-					if _, err = s.upgrade("1.1.0"); err == nil {
+					if _, err = s.Upgrade("1.1.0"); err == nil {
 						return
 					}
 				}
-				t.Errorf("the last apply still ended with %v: %s", err, s.has())
+				t.Errorf("the last apply still ended with %v: %s", err, s.Has())
 			})
 		})
 	}
@@ -69,21 +70,21 @@ func TestRollbackWaitsForSlowBoot(t *testing.T) {
 	for name, late := range map[string]bool{"health gate fails": false, "fails within the settle time": true} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
-				s.desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data"}}
-				s.desired.Rollout.AllowDowntime, s.desired.Rollout.HealthyDeadline, s.desired.Rollout.SettleTime = true, 15*time.Minute, time.Minute
-				s.mayStop = func(incus.Instance) bool { return true }
-				s.mustCreate()
-				s.fill("before")
-				s.health = func(_, version string, age time.Duration) error {
+				s.Desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data"}}
+				s.Desired.Rollout.AllowDowntime, s.Desired.Rollout.HealthyDeadline, s.Desired.Rollout.SettleTime = true, 15*time.Minute, time.Minute
+				s.MayStop = func(incus.Instance) bool { return true }
+				s.MustCreate()
+				s.Fill("before")
+				s.Health = func(_, version string, age time.Duration) error {
 					if version == "1.0.0" && age < 6*time.Minute || version == "2.0.0" && (!late || age > 20*time.Second) {
 						return errors.New("500")
 					}
 					return nil
 				}
-				s.fails(s.upgrade("2.0.0")).as(rollout.ErrRolledBack)
+				s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack)
 				time.Sleep(10 * time.Minute)
-				s.expect("afterwards", "web active 1.0.0 Running → web")
-				s.checkData("afterwards")
+				s.Expect("afterwards", "web active 1.0.0 Running → web")
+				s.CheckData("afterwards")
 			})
 		})
 	}
@@ -92,9 +93,9 @@ func TestRollbackWaitsForSlowBoot(t *testing.T) {
 // TestManyReplicasCanBeRemovedAtOnce removes 38 replicas that take 10 seconds each to stop.
 func TestManyReplicasCanBeRemovedAtOnce(t *testing.T) {
 	bubble(t, 40, func(t *testing.T, s *sim) {
-		s.mustCreate()
-		s.scaled(2)
-		s.server.Slow(incustest.To(http.MethodPut, "/1.0/instances/*/state"), 10*time.Second) // like a container without an init system
-		s.must(s.Apply(t.Context(), toUpdate(s.desired)))
+		s.MustCreate()
+		s.Scaled(2)
+		s.Server.Slow(incustest.To(http.MethodPut, "/1.0/instances/*/state"), 10*time.Second) // like a container without an init system
+		s.Must(s.Apply(t.Context(), rollouttest.ToUpdate(s.Desired)))
 	})
 }

@@ -13,18 +13,18 @@ import (
 
 // setTimeout sets a timeout for the following runs, like the attribute `timeouts`.
 func (s *sim) setTimeout(limit time.Duration) {
-	ctx, stop := context.WithTimeoutCause(s.t.Context(), limit, fmt.Errorf("timeouts of %s exceeded: %w", limit, context.DeadlineExceeded))
-	s.t.Cleanup(stop)
-	s.ctx = ctx
+	ctx, stop := context.WithTimeoutCause(s.T.Context(), limit, fmt.Errorf("timeouts of %s exceeded: %w", limit, context.DeadlineExceeded))
+	s.T.Cleanup(stop)
+	s.Ctx = ctx
 }
 
 func TestDestroyEndsWithItsTimeout(t *testing.T) {
 	bubble(t, 2, func(t *testing.T, s *sim) {
-		s.mustCreate()
-		s.server.Slow(incustest.To("PUT", "/1.0/instances/*/state"), time.Minute)
+		s.MustCreate()
+		s.Server.Slow(incustest.To("PUT", "/1.0/instances/*/state"), time.Minute)
 		s.setTimeout(5 * time.Second)
 		begin := time.Now()
-		_, err := s.destroy()
+		_, err := s.DestroyApp()
 		if took := time.Since(begin); err == nil || took > 6*time.Second {
 			t.Fatalf("the destroy took %s with a timeout of 5s, and ended with: %v", took, err)
 		}
@@ -33,24 +33,24 @@ func TestDestroyEndsWithItsTimeout(t *testing.T) {
 				t.Errorf("the error doesn't contain %q: %v", part, err)
 			}
 		}
-		s.ctx = nil
-		s.server.Revive()
-		if _, err := s.destroy(); err != nil {
+		s.Ctx = nil
+		s.Server.Revive()
+		if _, err := s.DestroyApp(); err != nil {
 			t.Errorf("the next destroy failed: %v", err)
 		}
-		s.expect("after the next destroy", " → nothing")
+		s.Expect("after the next destroy", " → nothing")
 	})
 }
 
 func TestTimeoutIsNotReportedAsCancel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1)
-		s.server.Meanwhile(1, incustest.To("POST", "/1.0/instances"), func(call context.Context) bool {
+		s.Server.Meanwhile(1, incustest.To("POST", "/1.0/instances"), func(call context.Context) bool {
 			<-call.Done()
 			return false
 		})
 		s.setTimeout(5 * time.Second)
-		if _, err := s.create(); err == nil || strings.Contains(err.Error(), "cancelled") || !strings.Contains(err.Error(), "increase timeouts") {
+		if _, err := s.Create(); err == nil || strings.Contains(err.Error(), "cancelled") || !strings.Contains(err.Error(), "increase timeouts") {
 			t.Errorf("want an error about the timeout, got: %v", err)
 		}
 	})
@@ -61,15 +61,15 @@ func TestTimedOutCreateReportsWhetherInstanceRemains(t *testing.T) {
 		t.Run(took.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newSim(t, 1)
-				s.server.Slow(incustest.To("POST", "/1.0/instances"), took)
+				s.Server.Slow(incustest.To("POST", "/1.0/instances"), took)
 				s.setTimeout(5 * time.Second)
-				result, err := s.create()
+				result, err := s.Create()
 				if err == nil || !strings.Contains(err.Error(), want) {
 					t.Errorf("want %q, got: %v", want, err)
 				}
 				time.Sleep(took)
-				if there := s.has() != " → nothing"; there != result.Remains(err) {
-					t.Errorf("saved to state: %t, but the server has %s", result.Remains(err), s.has())
+				if there := s.Has() != " → nothing"; there != result.Remains(err) {
+					t.Errorf("saved to state: %t, but the server has %s", result.Remains(err), s.Has())
 				}
 			})
 		})

@@ -14,17 +14,17 @@ func (s *sim) toPool(moved bool) {
 	if moved {
 		pool = "fast"
 	}
-	s.desired.App.Volumes[0].Pool = pool
+	s.Desired.App.Volumes[0].Pool = pool
 }
 
 // toNode configures the node m2 for the App, or m1 if moved is false.
 func (s *sim) toNode(moved bool) {
-	was := s.desired.Node
-	s.desired.Node = "m1"
+	was := s.Desired.Node
+	s.Desired.Node = "m1"
 	if moved {
-		s.desired.Node = "m2"
+		s.Desired.Node = "m2"
 	}
-	s.desired.Prior.Node = cmp.Or(was, s.desired.Node)
+	s.Desired.Prior.Node = cmp.Or(was, s.Desired.Node)
 }
 
 // relocation is a recreate update that moves the data to another pool or node.
@@ -38,14 +38,14 @@ type relocation struct {
 func (k relocation) ready(s *sim) {
 	k.prepare(s)
 	k.to(s, false)
-	s.mustCreate()
-	s.fill("precious")
+	s.MustCreate()
+	s.Fill("precious")
 }
 
 func (k relocation) run(version string) func(s *sim) (inventory.App, error) {
 	return func(s *sim) (inventory.App, error) {
 		k.to(s, true)
-		result, err := s.upgrade(version)
+		result, err := s.Upgrade(version)
 		return result.App, err
 	}
 }
@@ -53,8 +53,8 @@ func (k relocation) run(version string) func(s *sim) (inventory.App, error) {
 func (k relocation) again(version string, moved bool) func(s *sim, _ bool) error {
 	return func(s *sim, _ bool) error {
 		k.to(s, moved)
-		s.desired.Prior.Node = "" // state gets the new node only after a successful apply
-		_, err := s.upgrade(version)
+		s.Desired.Prior.Node = "" // state gets the new node only after a successful apply
+		_, err := s.Upgrade(version)
 		return err
 	}
 }
@@ -69,7 +69,7 @@ func (k relocation) scenarios() []scenario {
 // TestEveryCallOfAMoveToAnotherPoolMayFail is TestEveryCallMayFail for updates that move the data to another pool. At the end,
 // the data must exist exactly once.
 func TestEveryCallOfAMoveToAnotherPoolMayFail(t *testing.T) {
-	k := relocation{"App", (*sim).exclusive, (*sim).toPool, "web active 1.0.0 Running → nothing", "web active 1.1.0 Running → nothing"}
+	k := relocation{"App", (*sim).Exclusive, (*sim).toPool, "web active 1.0.0 Running → nothing", "web active 1.1.0 Running → nothing"}
 	everyCall(t, append(k.scenarios(),
 		scenario{k.name + ", failing version that damages the data, then the old version and pool", k.ready, k.run("2.0.0"), k.again("1.0.0", false), k.old},
 	), incustest.WithPool("fast", "btrfs"))
@@ -78,7 +78,7 @@ func TestEveryCallOfAMoveToAnotherPoolMayFail(t *testing.T) {
 // TestEveryCallOfAMoveToAnotherNodeMayFail is TestEveryCallMayFail for updates that move an instance with a fixed name, and its
 // data, to another node.
 func TestEveryCallOfAMoveToAnotherNodeMayFail(t *testing.T) {
-	k := relocation{"machine", (*sim).exclusiveMachine, (*sim).toNode, "web active 1.0.0 Running → nothing", "web active 1.1.0 Running → nothing"}
+	k := relocation{"machine", (*sim).ExclusiveMachine, (*sim).toNode, "web active 1.0.0 Running → nothing", "web active 1.1.0 Running → nothing"}
 	everyCall(t, append(k.scenarios(),
 		scenario{k.name + ", failing version that damages the data, then a good version on the new node", k.ready, k.run("2.0.0"), k.again("1.1.0", true), k.new},
 	), incustest.WithMembers("m1", "m2"))

@@ -17,6 +17,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // moving runs a test on an exclusive App with data. The next apply moves its volume to the pool "fast".
@@ -24,12 +25,12 @@ func moving(t *testing.T, test func(t *testing.T, s *sim), options ...incustest.
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, append(options, incustest.WithPool("fast", "btrfs"))...)
-		s.exclusive()
-		s.mustCreate()
-		s.fill("precious")
+		s.Exclusive()
+		s.MustCreate()
+		s.Fill("precious")
 		s.toPool(true)
 		test(t, s)
-		for _, b := range s.violations {
+		for _, b := range s.Violations {
 			t.Error(b)
 		}
 	})
@@ -37,28 +38,28 @@ func moving(t *testing.T, test func(t *testing.T, s *sim), options ...incustest.
 
 // expectNotMoved checks that the App runs the old version with its data in the old pool, and that no copy or snapshot of the data remains.
 func (s *sim) expectNotMoved(what string) {
-	s.t.Helper()
-	s.expect(what, "web active 1.0.0 Running → nothing")
-	if _, pool := s.dataNow(); pool != incustest.DefaultPool {
-		s.t.Errorf("%s: the volume is in the wrong pool %s", what, pool)
+	s.T.Helper()
+	s.Expect(what, "web active 1.0.0 Running → nothing")
+	if _, pool := s.DataNow(); pool != incustest.DefaultPool {
+		s.T.Errorf("%s: the volume is in the wrong pool %s", what, pool)
 	}
-	s.checkData(what)
+	s.CheckData(what)
 }
 
 // expectMoved checks that the App runs the new version with its data in the new pool, and that no copy or snapshot of the data remains.
 func (s *sim) expectMoved(what string) {
-	s.t.Helper()
-	s.expect(what, "web active 1.1.0 Running → nothing")
-	if _, pool := s.dataNow(); pool != "fast" {
-		s.t.Errorf("%s: the volume is in the wrong pool %s", what, pool)
+	s.T.Helper()
+	s.Expect(what, "web active 1.1.0 Running → nothing")
+	if _, pool := s.DataNow(); pool != "fast" {
+		s.T.Errorf("%s: the volume is in the wrong pool %s", what, pool)
 	}
-	s.checkData(what)
+	s.CheckData(what)
 }
 
 func TestPlanShowsWhereDataMoves(t *testing.T) {
 	moving(t, func(t *testing.T, s *sim) {
-		s.desired.App.Volumes[0].Size = "10GiB"
-		result := s.must(s.upgrade("1.1.0"))
+		s.Desired.App.Volumes[0].Size = "10GiB"
+		result := s.Must(s.Upgrade("1.1.0"))
 		const data = "volume \"data\" (size 10GiB) from pool default to pool fast"
 		p := result.Plan
 		if p.Strategy != plan.Recreate || !strings.Contains(p.Downtime, "copy data") {
@@ -68,10 +69,10 @@ func TestPlanShowsWhereDataMoves(t *testing.T) {
 			t.Errorf("unexpected steps: %v", p.Steps())
 		}
 		s.expectMoved("afterwards")
-		if size := s.server.Volumes()[0].Config["size"]; size != "10GiB" {
+		if size := s.Server.Volumes()[0].Config["size"]; size != "10GiB" {
 			t.Errorf("the volume's size is %q, want 10GiB", size)
 		}
-		again, err := s.upgrade("1.1.0")
+		again, err := s.Upgrade("1.1.0")
 		if err != nil || !again.Plan.Empty() {
 			t.Errorf("the plan of another apply is %v (%v), want none", again.Plan.Steps(), err)
 		}
@@ -80,15 +81,15 @@ func TestPlanShowsWhereDataMoves(t *testing.T) {
 
 func TestMoveNeedsAllowDowntime(t *testing.T) {
 	moving(t, func(t *testing.T, s *sim) {
-		s.desired.Rollout.AllowDowntime = false
-		before := s.server.Count(incustest.Mutating)
-		_, err := s.upgrade("1.0.0")
+		s.Desired.Rollout.AllowDowntime = false
+		before := s.Server.Count(incustest.Mutating)
+		_, err := s.Upgrade("1.0.0")
 		for _, part := range []string{"would stop web and move volume \"data\" from pool default to pool fast", "rollout.allow_downtime = true"} {
 			if !errors.Is(err, inventory.ErrRefused) || !strings.Contains(err.Error(), part) {
 				t.Errorf("want a refusal that contains %q, got: %v", part, err)
 			}
 		}
-		if n := s.server.Count(incustest.Mutating) - before; n != 0 {
+		if n := s.Server.Count(incustest.Mutating) - before; n != 0 {
 			t.Errorf("%d API calls changed something, want none", n)
 		}
 	})
@@ -96,11 +97,11 @@ func TestMoveNeedsAllowDowntime(t *testing.T) {
 
 func TestSourceVolumeIsNotChangedBeforeThePromotion(t *testing.T) {
 	moving(t, func(t *testing.T, s *sim) {
-		before := s.server.Count(incustest.Any)
-		s.must(s.upgrade("1.1.0"))
+		before := s.Server.Count(incustest.Any)
+		s.Must(s.Upgrade("1.1.0"))
 		source := volumePath(incustest.DefaultPool)
 		promoted := false
-		for _, r := range s.server.Requests()[before:] {
+		for _, r := range s.Server.Requests()[before:] {
 			promoted = promoted || promotionOf("web")(r)
 			if r.Mutating() && !promoted && (r.Path == source || strings.HasPrefix(r.Path, source+"/snapshots")) {
 				t.Errorf("%s %s was called before the promotion", r.Method, r.Path)
@@ -119,8 +120,8 @@ var copying = incustest.To(http.MethodPost, "/1.0/storage-pools/fast/volumes/cus
 
 func TestFailedCopyRollsBack(t *testing.T) {
 	moving(t, func(t *testing.T, s *sim) {
-		s.server.FailOperation(1, copying, "No space left on device")
-		s.fails(s.upgrade("1.1.0")).as(rollout.ErrRolledBack, "copy volume web-0-data from pool default to pool fast", "No space left on device")
+		s.Server.FailOperation(1, copying, "No space left on device")
+		s.Fails(s.Upgrade("1.1.0")).As(rollout.ErrRolledBack, "copy volume web-0-data from pool default to pool fast", "No space left on device")
 		s.expectNotMoved("afterwards")
 	})
 }
@@ -137,21 +138,21 @@ func TestVolumeInUseIsNotCopied(t *testing.T) {
 			err = op.Wait(t.Context())
 		}
 		must(t, err)
-		_, err = s.upgrade("1.1.0")
+		_, err = s.Upgrade("1.1.0")
 		if !errors.Is(err, rollout.ErrRolledBack) || !strings.Contains(err.Error(), "instance backup also uses the volume and is running") {
 			t.Errorf("want a rollback because another instance uses the volume, got: %v", err)
 		}
-		if n := s.server.Count(copying); n != 0 {
+		if n := s.Server.Count(copying); n != 0 {
 			t.Errorf("%d copies were started, want none", n)
 		}
-		s.server.Remove("backup")
+		s.Server.Remove("backup")
 		s.expectNotMoved("afterwards")
 	})
 }
 
 func TestCopyOfChangedVolumeIsNotUsed(t *testing.T) {
 	moving(t, func(t *testing.T, s *sim) {
-		s.server.Slow(copying, time.Minute)
+		s.Server.Slow(copying, time.Minute)
 		go func() {
 			time.Sleep(30 * time.Second)
 			op, err := s.Incus.UpdateInstanceState(context.WithoutCancel(t.Context()), "web", incus.InstanceStatePut{Action: "start"})
@@ -162,7 +163,7 @@ func TestCopyOfChangedVolumeIsNotUsed(t *testing.T) {
 				t.Error(err)
 			}
 		}()
-		s.fails(s.upgrade("1.1.0")).as(rollout.ErrRolledBack, "instance web also uses the volume and is running")
+		s.Fails(s.Upgrade("1.1.0")).As(rollout.ErrRolledBack, "instance web also uses the volume and is running")
 		s.expectNotMoved("afterwards")
 	})
 }
@@ -171,25 +172,25 @@ func TestCopyOfChangedVolumeIsNotUsed(t *testing.T) {
 // copy must not affect later runs.
 func TestReplicaRunsAgainIfItsCopyIsCancelled(t *testing.T) {
 	moving(t, func(t *testing.T, s *sim) {
-		s.server.Slow(copying, 3*time.Hour)
+		s.Server.Slow(copying, 3*time.Hour)
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
 		began := time.Now()
-		result, err := s.Apply(ctx, toUpdate(s.to("1.1.0")))
+		result, err := s.Apply(ctx, rollouttest.ToUpdate(s.To("1.1.0")))
 		if !errors.Is(err, rollout.ErrRolledBack) || len(result.Warnings) != 1 || !strings.Contains(result.Warnings[0].String(), "the server is still copying") {
 			t.Errorf("the upgrade ended with %v and the warnings %v, want a rollback and a warning about the copy", err, result.Warnings)
 		}
-		s.expect("afterwards", "web active 1.0.0 Running → nothing")
+		s.Expect("afterwards", "web active 1.0.0 Running → nothing")
 		if down := result.Downtime["0"]; down > 11*time.Minute || time.Since(began) > 13*time.Minute {
 			t.Errorf("the downtime was %s and the run took %s, want both to end soon after the cancellation at 10m", down, time.Since(began))
 		}
-		s.fill("written since")
-		s.server.Revive() // the next copy is fast, while the first copy continues
-		s.must(s.upgrade("1.1.0"))
-		s.expect("after the second move", "web active 1.1.0 Running → nothing")
+		s.Fill("written since")
+		s.Server.Revive() // the next copy is fast, while the first copy continues
+		s.Must(s.Upgrade("1.1.0"))
+		s.Expect("after the second move", "web active 1.1.0 Running → nothing")
 		time.Sleep(3 * time.Hour)
-		s.desired.App.Description = "changed"
-		s.must(s.upgrade("1.1.0"))
+		s.Desired.App.Description = "changed"
+		s.Must(s.Upgrade("1.1.0"))
 		s.expectMoved("after the first copy has ended")
 	})
 }
@@ -200,7 +201,7 @@ func TestIncompleteCopyIsDeleted(t *testing.T) {
 			app.KeyApp: "web", app.KeyReplica: "0", app.KeyVolume: "data", app.KeyCopyOf: incustest.DefaultPool, app.KeyPhase: string(app.Copying),
 		}}
 		must(t, s.Incus.CreateStoragePoolVolume(t.Context(), "fast", left))
-		s.must(s.upgrade("1.1.0"))
+		s.Must(s.Upgrade("1.1.0"))
 		s.expectMoved("afterwards")
 	})
 }
@@ -212,25 +213,25 @@ func TestKilledMoveThenDestroyedKeepsTheData(t *testing.T) {
 		for _, after := range []bool{false, true} {
 			moving(t, func(t *testing.T, s *sim) {
 				what := fmt.Sprintf("killed at write %d, write completed: %t", n, after)
-				s.server.Kill(n, incustest.Mutating, after)
-				_, err := s.upgrade("1.1.0")
+				s.Server.Kill(n, incustest.Mutating, after)
+				_, err := s.Upgrade("1.1.0")
 				if done = err == nil; done {
 					return
 				}
-				s.server.Revive()
+				s.Server.Revive()
 				if _, err := s.Destroy(t.Context(), "web", inventory.App{}); err != nil {
 					t.Fatalf("%s: the destroy failed: %v", what, err)
 				}
-				all := s.server.Volumes()
+				all := s.Server.Volumes()
 				if len(all) != 1 || all[0].Name != "web-0-data" {
 					t.Fatalf("%s: the volumes are %+v, want only web-0-data", what, all)
 				}
-				_, there := s.server.VolumeContent("fast", "web-0-data")
+				_, there := s.Server.VolumeContent("fast", "web-0-data")
 				s.toPool(there)
-				if _, err := s.create(); err != nil {
+				if _, err := s.Create(); err != nil {
 					t.Fatalf("%s: the next create failed: %v", what, err)
 				}
-				s.checkData(what)
+				s.CheckData(what)
 			})
 		}
 		if n == 2 && done {
@@ -245,12 +246,12 @@ func TestKilledMoveThenDestroyedKeepsTheData(t *testing.T) {
 func TestDataOfFailedVersionIsNotUsed(t *testing.T) {
 	for name, remove := range map[string]func(s *sim) error{
 		"destroyed": func(s *sim) error {
-			_, err := s.Destroy(s.t.Context(), "web", inventory.App{})
+			_, err := s.Destroy(s.T.Context(), "web", inventory.App{})
 			return err
 		},
 		"deleted by hand": func(s *sim) error {
-			for _, i := range s.server.Names() {
-				s.server.Remove(i)
+			for _, i := range s.Server.Names() {
+				s.Server.Remove(i)
 			}
 			return nil
 		},
@@ -268,29 +269,29 @@ func killRollbacks(t *testing.T, remove func(s *sim) error) {
 		for _, after := range []bool{false, true} {
 			moving(t, func(t *testing.T, s *sim) {
 				what := fmt.Sprintf("killed at write %d, write completed: %t", n, after)
-				s.health = func(_, version string, age time.Duration) error {
+				s.Health = func(_, version string, age time.Duration) error {
 					if version == "1.1.0" && age > 5*time.Second {
 						return errors.New("500 Internal Server Error")
 					}
 					return nil
 				}
-				started := s.server.OnStart
-				s.server.OnStart = func(i incus.Instance) error {
+				started := s.Server.OnStart
+				s.Server.OnStart = func(i incus.Instance) error {
 					if i.Config[app.KeyVersion] == "1.1.0" {
-						replica, pool := dataPlace(i)
-						if err := s.server.SetVolumeContentOn(replica, pool, s.volume(), "written by the failed version"); err != nil {
+						replica, pool := rollouttest.DataPlace(i)
+						if err := s.Server.SetVolumeContentOn(replica, pool, s.Volume(), "written by the failed version"); err != nil {
 							return err
 						}
 					}
 					return started(i)
 				}
-				s.server.Kill(n, incustest.Mutating, after)
-				s.fails(s.upgrade("1.1.0"))
-				if done = !s.server.Killed(); done {
+				s.Server.Kill(n, incustest.Mutating, after)
+				s.Fails(s.Upgrade("1.1.0"))
+				if done = !s.Server.Killed(); done {
 					return
 				}
-				s.server.Revive()
-				if strings.Contains(s.has(), " 1.1.0 ") || n < 10 {
+				s.Server.Revive()
+				if strings.Contains(s.Has(), " 1.1.0 ") || n < 10 {
 					return // killed before the rollback had deleted the new instance
 				}
 				killed++
@@ -298,10 +299,10 @@ func killRollbacks(t *testing.T, remove func(s *sim) error) {
 					t.Fatalf("%s: %v", what, err)
 				}
 				s.toPool(false)
-				if _, err := s.create(); err != nil {
+				if _, err := s.Create(); err != nil {
 					t.Fatalf("%s: the next create failed: %v", what, err)
 				}
-				s.checkData(what)
+				s.CheckData(what)
 			})
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // TestIncompleteInstanceDoesNotBlockTheNextRun simulates a server that crashes while it creates an instance. That instance can be
@@ -23,32 +24,32 @@ func TestIncompleteInstanceDoesNotBlockTheNextRun(t *testing.T) {
 		then string
 	}{
 		"blue-green": {
-			prepare: (*sim).mustCreate, nth: 2,
+			prepare: (*sim).MustCreate, nth: 2,
 			rolledBack: "web-0-g0 active 1.0.0 Running; web-1-g0 active 1.0.0 Running; web-1-g1 candidate 1.1.0 Stopped → web-0-g0",
 			then:       "web-0-g1 active 1.1.0 Running; web-1-g1 candidate 1.1.0 Stopped; web-1-g2 active 1.1.0 Running → web-0-g1",
 		},
 		"quorum": {
-			prepare: func(s *sim) { s.desired.App.Type, s.desired.Replicas.Count = "quorum", 1; s.mustCreate() }, nth: 1,
+			prepare: func(s *sim) { s.Desired.App.Type, s.Desired.Replicas.Count = "quorum", 1; s.MustCreate() }, nth: 1,
 			rolledBack: "web-g0 active 1.0.0 Running; web-g1 candidate 1.1.0 Stopped → web-g0",
 			then:       "web-g1 candidate 1.1.0 Stopped; web-g2 active 1.1.0 Running → web-g2",
 		},
 		"create": {
-			prepare: func(s *sim) { s.desired.Replicas.Count = 1 }, nth: 1, fresh: true,
+			prepare: func(s *sim) { s.Desired.Replicas.Count = 1 }, nth: 1, fresh: true,
 			rolledBack: "web-g0 candidate 1.0.0 Stopped → nothing",
 			then:       "web-g0 candidate 1.0.0 Stopped; web-g1 active 1.1.0 Running → web-g1",
 		},
 		"recreate": {
-			prepare: func(s *sim) { s.exclusive(); s.mustCreate(); s.fill("precious") }, nth: 1,
+			prepare: func(s *sim) { s.Exclusive(); s.MustCreate(); s.Fill("precious") }, nth: 1,
 			rolledBack: "web active 1.0.0 Running; web-g1 candidate 1.1.0 Stopped → nothing",
 			then:       "web active 1.1.0 Running; web-g1 candidate 1.1.0 Stopped → nothing",
 		},
 		"fixed name": {
-			prepare: func(s *sim) { s.machine(); s.mustCreate() }, nth: 1,
+			prepare: func(s *sim) { s.Machine(); s.MustCreate() }, nth: 1,
 			rolledBack: "web active 1.0.0 Running; web-g1 candidate 1.1.0 Stopped → nothing",
 			then:       "web active 1.1.0 Running; web-g1 candidate 1.1.0 Stopped → nothing",
 		},
 		"recreate with a fixed name": {
-			prepare: func(s *sim) { s.exclusiveMachine(); s.mustCreate(); s.fill("precious") }, nth: 1,
+			prepare: func(s *sim) { s.ExclusiveMachine(); s.MustCreate(); s.Fill("precious") }, nth: 1,
 			rolledBack: "web active 1.0.0 Running; web-g1 candidate 1.1.0 Stopped → nothing",
 			then:       "web active 1.1.0 Running; web-g1 candidate 1.1.0 Stopped → nothing",
 		},
@@ -58,28 +59,28 @@ func TestIncompleteInstanceDoesNotBlockTheNextRun(t *testing.T) {
 				if tc.prepare != nil {
 					tc.prepare(s)
 				}
-				s.server.HalfMakeNth(tc.nth, creation)
+				s.Server.HalfMakeNth(tc.nth, creation)
 				var err error
 				if tc.fresh {
-					_, err = s.create()
+					_, err = s.Create()
 				} else {
-					_, err = s.upgrade("1.1.0")
+					_, err = s.Upgrade("1.1.0")
 				}
 				if !errors.Is(err, rollout.ErrRollbackFailed) || !strings.Contains(err.Error(), "Not a Btrfs subvolume") {
 					t.Errorf("the first run ended with %v, want the server's error for the incomplete instance", err)
 				}
-				s.expect("after the rollback", tc.rolledBack)
-				result := s.must(s.Apply(t.Context(), toApply(s.to("1.1.0"), tc.fresh)))
+				s.Expect("after the rollback", tc.rolledBack)
+				result := s.Must(s.Apply(t.Context(), rollouttest.ToApply(s.To("1.1.0"), tc.fresh)))
 				if len(result.Warnings) != 1 || !strings.HasPrefix(result.Warnings[0].String(), "Instance not deleted: ") {
 					t.Errorf("the warnings are %v, want one about the incomplete instance", result.Warnings)
 				}
-				s.expect("after the next run", tc.then)
-				s.checkData("after the next run")
-				again, err := s.upgrade("1.1.0")
+				s.Expect("after the next run", tc.then)
+				s.CheckData("after the next run")
+				again, err := s.Upgrade("1.1.0")
 				if err != nil || len(again.Plan.Steps()) != 1 || !strings.HasPrefix(again.Plan.Steps()[0], "delete web-") {
 					t.Errorf("the plan of another apply is %q (%v), want only the deletion of the incomplete instance", again.Plan.Steps(), err)
 				}
-				s.expect("after another apply", tc.then)
+				s.Expect("after another apply", tc.then)
 			})
 		})
 	}
@@ -91,26 +92,26 @@ func TestUndeletableInstanceFreesItsAddress(t *testing.T) {
 	creation := incustest.To(http.MethodPost, "/1.0/instances")
 	t.Run("create", func(t *testing.T) {
 		bubble(t, 1, func(t *testing.T, s *sim) {
-			s.exclusive()
-			s.server.HalfMakeNth(1, creation)
-			if _, err := s.create(); err == nil || !strings.Contains(err.Error(), "terraform untaint") {
+			s.Exclusive()
+			s.Server.HalfMakeNth(1, creation)
+			if _, err := s.Create(); err == nil || !strings.Contains(err.Error(), "terraform untaint") {
 				t.Fatalf("the first run ended with %v, want an error that mentions `terraform untaint`", err)
 			}
-			if _, err := s.destroy(); err == nil || !strings.Contains(err.Error(), "why the server can't delete web-g0") {
+			if _, err := s.DestroyApp(); err == nil || !strings.Contains(err.Error(), "why the server can't delete web-g0") {
 				t.Errorf("the destroy ended with %v, want an error that tells the user to find out why the server can't delete web-g0", err)
 			}
-			s.must(s.create())
-			s.expect("after the next run", "web active 1.0.0 Running; web-g0 candidate 1.0.0 Stopped → nothing")
+			s.Must(s.Create())
+			s.Expect("after the next run", "web active 1.0.0 Running; web-g0 candidate 1.0.0 Stopped → nothing")
 		})
 	})
 	t.Run("killed create", func(t *testing.T) {
 		bubble(t, 1, func(t *testing.T, s *sim) {
-			s.exclusive()
-			s.server.HalfMakeNth(1, creation)
-			s.server.Kill(1, creation, true)
-			s.killed(s.create())
-			s.must(s.create())
-			s.expect("after the next run", "web active 1.0.0 Running; web-g0 candidate 1.0.0 Stopped → nothing")
+			s.Exclusive()
+			s.Server.HalfMakeNth(1, creation)
+			s.Server.Kill(1, creation, true)
+			s.Killed(s.Create())
+			s.Must(s.Create())
+			s.Expect("after the next run", "web active 1.0.0 Running; web-g0 candidate 1.0.0 Stopped → nothing")
 		})
 	})
 	for version, want := range map[string]string{
@@ -119,15 +120,15 @@ func TestUndeletableInstanceFreesItsAddress(t *testing.T) {
 	} {
 		t.Run("recreate, then apply "+version, func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
-				s.exclusive()
-				s.mustCreate()
-				s.fill("precious")
-				s.server.HalfMakeNth(1, creation)
-				s.server.Kill(1, creation, true)
-				s.killed(s.upgrade("1.1.0"))
-				s.must(s.upgrade(version))
-				s.expect("after the next run", want)
-				s.checkData("after the next run")
+				s.Exclusive()
+				s.MustCreate()
+				s.Fill("precious")
+				s.Server.HalfMakeNth(1, creation)
+				s.Server.Kill(1, creation, true)
+				s.Killed(s.Upgrade("1.1.0"))
+				s.Must(s.Upgrade(version))
+				s.Expect("after the next run", want)
+				s.CheckData("after the next run")
 			})
 		})
 	}
@@ -135,18 +136,18 @@ func TestUndeletableInstanceFreesItsAddress(t *testing.T) {
 
 func TestRunningCandidateIsUsedBesideUndeletableOne(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.exclusive()
-		s.desired.App.Devices = nil
-		s.mustCreate()
-		s.fill("found")
-		s.must(s.destroy())
-		s.server.HalfMakeNth(1, incustest.To(http.MethodPost, "/1.0/instances"))
-		s.fails(s.create())
-		s.server.Kill(1, promotionOf("web"), false)
-		s.killed(s.create())
-		s.mustCreate()
-		s.expect("after the next run", "web active 1.0.0 Running; web-g0 candidate 1.0.0 Stopped → nothing")
-		s.checkData("after the next run")
+		s.Exclusive()
+		s.Desired.App.Devices = nil
+		s.MustCreate()
+		s.Fill("found")
+		s.Must(s.DestroyApp())
+		s.Server.HalfMakeNth(1, incustest.To(http.MethodPost, "/1.0/instances"))
+		s.Fails(s.Create())
+		s.Server.Kill(1, promotionOf("web"), false)
+		s.Killed(s.Create())
+		s.MustCreate()
+		s.Expect("after the next run", "web active 1.0.0 Running; web-g0 candidate 1.0.0 Stopped → nothing")
+		s.CheckData("after the next run")
 	})
 }
 
@@ -154,17 +155,17 @@ func TestRunningCandidateIsUsedBesideUndeletableOne(t *testing.T) {
 // next run must use that candidate and keep its name.
 func TestUndeletableInstanceDoesNotRenameCandidate(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.mustCreate()
-		s.server.HalfMakeNth(1, incustest.To(http.MethodPost, "/1.0/instances"))
-		s.fails(s.upgrade("1.1.0"))
-		s.server.Kill(1, patchOf("web-g2"), false)
-		s.killed(s.upgrade("1.1.0"))
-		s.expect("after the kill", "web-g0 active 1.0.0 Running; web-g1 candidate 1.1.0 Stopped; web-g2 candidate 1.1.0 Running → web-g0")
-		s.scaled(2)
+		s.MustCreate()
+		s.Server.HalfMakeNth(1, incustest.To(http.MethodPost, "/1.0/instances"))
+		s.Fails(s.Upgrade("1.1.0"))
+		s.Server.Kill(1, patchOf("web-g2"), false)
+		s.Killed(s.Upgrade("1.1.0"))
+		s.Expect("after the kill", "web-g0 active 1.0.0 Running; web-g1 candidate 1.1.0 Stopped; web-g2 candidate 1.1.0 Running → web-g0")
+		s.Scaled(2)
 		for range 2 {
-			_, _ = s.upgrade("1.1.0")
+			_, _ = s.Upgrade("1.1.0")
 		}
-		s.expect("after two applies", "web-1-g0 active 1.1.0 Running; web-g1 candidate 1.1.0 Stopped; web-g2 active 1.1.0 Running → web-g2")
+		s.Expect("after two applies", "web-1-g0 active 1.1.0 Running; web-g1 candidate 1.1.0 Stopped; web-g2 active 1.1.0 Running → web-g2")
 	})
 }
 
@@ -172,19 +173,19 @@ func TestUndeletableInstanceDoesNotRenameCandidate(t *testing.T) {
 // instance is still running. The engine must try the deletion again, instead of treating the instance as undeletable.
 func TestCandidateIsDeletedAfterFailedStart(t *testing.T) {
 	bubble(t, 2, func(t *testing.T, s *sim) {
-		s.mustCreate()
-		before := s.has()
-		s.health = func(_, version string, _ time.Duration) error {
+		s.MustCreate()
+		before := s.Has()
+		s.Health = func(_, version string, _ time.Duration) error {
 			if version == "2.0.0" {
 				return errors.New("500")
 			}
 			return nil
 		}
-		s.server.FailNth(1, incustest.To(http.MethodDelete, "/1.0/instances/web-0-g1"), 400, "Instance is running")
-		if _, err := s.upgrade("2.0.0"); !errors.Is(err, rollout.ErrRolledBack) || errors.Is(err, rollout.ErrRollbackFailed) {
+		s.Server.FailNth(1, incustest.To(http.MethodDelete, "/1.0/instances/web-0-g1"), 400, "Instance is running")
+		if _, err := s.Upgrade("2.0.0"); !errors.Is(err, rollout.ErrRolledBack) || errors.Is(err, rollout.ErrRollbackFailed) {
 			t.Errorf("the upgrade ended with %v, want a complete rollback", err)
 		}
-		s.expect("after the rollback", before)
+		s.Expect("after the rollback", before)
 	})
 }
 
@@ -192,9 +193,9 @@ func TestCandidateIsDeletedAfterFailedStart(t *testing.T) {
 // volumes.
 func TestPoolDeletedDuringRunIsIgnored(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.exclusive()
-		s.mustCreate()
-		s.server.FailNth(1, incustest.To(http.MethodGet, "/1.0/storage-pools/*/volumes/custom"), 404, "Storage pool not found")
-		s.must(s.upgrade("1.1.0"))
+		s.Exclusive()
+		s.MustCreate()
+		s.Server.FailNth(1, incustest.To(http.MethodGet, "/1.0/storage-pools/*/volumes/custom"), 404, "Storage pool not found")
+		s.Must(s.Upgrade("1.1.0"))
 	})
 }

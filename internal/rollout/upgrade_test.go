@@ -8,11 +8,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
 // unupgradable has the version rules of PostgreSQL, but can't upgrade its data.
-type unupgradable struct{ fakeType }
+type unupgradable struct{ rollouttest.FakeType }
 
 func (unupgradable) Type() renderer.Type {
 	return renderer.Type{Name: "postgres", Versions: version.PostgreSQL, Class: app.ExclusiveHolder}
@@ -22,22 +23,22 @@ func TestRefusedUpgradeSaysThatAnInterruptedOneWasRolledBack(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
 		types, err := renderer.NewRegistry(unupgradable{})
 		must(t, err)
-		s.Types, s.desired.App.Type = types, "postgres"
-		s.server.AddImage("web/16.4", "16.4")
-		s.server.AddImage("web/17.2", "17.2")
-		s.exclusive()
-		s.desired = s.to("16.4")
-		s.mustCreate()
-		s.fails(s.upgrade("17.2")).as(inventory.ErrRefused, "does not support major upgrades", "Nothing was changed")
+		s.Types, s.Desired.App.Type = types, "postgres"
+		s.Server.AddImage("web/16.4", "16.4")
+		s.Server.AddImage("web/17.2", "17.2")
+		s.Exclusive()
+		s.Desired = s.To("16.4")
+		s.MustCreate()
+		s.Fails(s.Upgrade("17.2")).As(inventory.ErrRefused, "does not support major upgrades", "Nothing was changed")
 
-		must(t, s.server.Edit("web", func(i *incus.Instance) {
+		must(t, s.Server.Edit("web", func(i *incus.Instance) {
 			i.Config[app.KeyUpgrade], i.Status, i.StatusCode = string(app.OldWriter), incus.StatusStopped, 102
 		}))
-		failure := s.fails(s.upgrade("17.2"))
-		failure.as(inventory.ErrRefused, "does not support major upgrades", "interrupted major upgrade was rolled back")
-		if strings.Contains(failure.err.Error(), "Nothing was changed") {
-			t.Errorf("the run restarted the instance, but says: %v", failure.err)
+		failure := s.Fails(s.Upgrade("17.2"))
+		failure.As(inventory.ErrRefused, "does not support major upgrades", "interrupted major upgrade was rolled back")
+		if strings.Contains(failure.Err.Error(), "Nothing was changed") {
+			t.Errorf("the run restarted the instance, but says: %v", failure.Err)
 		}
-		s.expect("afterwards", "web active 16.4 Running → nothing")
+		s.Expect("afterwards", "web active 16.4 Running → nothing")
 	})
 }

@@ -15,14 +15,15 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // withProxies runs a test on an App with two replicas that is the upstream of two proxies.
 func withProxies(t *testing.T, test func(t *testing.T, s *sim)) {
 	t.Helper()
 	bubble(t, 2, func(t *testing.T, s *sim) {
-		s.mustCreate()
-		s.mustProxy(s.proxy("proxy", "web"))
+		s.MustCreate()
+		s.MustProxy(s.Proxy("proxy", "web"))
 		test(t, s)
 	})
 }
@@ -31,27 +32,27 @@ func withProxies(t *testing.T, test func(t *testing.T, s *sim)) {
 func followedScenarios() []scenario {
 	ready := func(proxies int) func(s *sim) {
 		return func(s *sim) {
-			s.mustCreate()
-			w := s.proxy("proxy", "web")
+			s.MustCreate()
+			w := s.Proxy("proxy", "web")
 			w.Replicas.Count, w.App.Replicas = proxies, proxies
-			s.mustProxy(w)
+			s.MustProxy(w)
 		}
 	}
 	exclusive := func(s *sim) {
-		s.exclusive()
+		s.Exclusive()
 		ready(1)(s)
 	}
 	return []scenario{
-		{"upgrade with proxies", ready(2), upgradeTo("1.1.0"), thenTo("1.1.0"), simNew},
-		{"failing upgrade with a proxy, then back to the old version", ready(1), upgradeTo("2.0.0"), thenTo("1.0.0"), simOld},
+		{"upgrade with proxies", ready(2), upgradeTo("1.1.0"), thenTo("1.1.0"), rollouttest.SimNew},
+		{"failing upgrade with a proxy, then back to the old version", ready(1), upgradeTo("2.0.0"), thenTo("1.0.0"), rollouttest.SimOld},
 		{"upgrade of an exclusive App with a proxy", exclusive, upgradeTo("1.1.0"), thenTo("1.1.0"), "web active 1.1.0 Running → nothing"},
 	}
 }
 
 func TestNewProxyUsesReplicasOfItsUpstream(t *testing.T) {
 	withProxies(t, func(t *testing.T, s *sim) {
-		s.checkProxies("after its creation")
-		if got := s.usedBy("proxy-1-g0"); !slices.Equal(got, []string{"web-0-g0", "web-1-g0"}) {
+		s.CheckProxies("after its creation")
+		if got := s.UsedBy("proxy-1-g0"); !slices.Equal(got, []string{"web-0-g0", "web-1-g0"}) {
 			t.Errorf("the proxy routes to %v, want both replicas", got)
 		}
 	})
@@ -59,14 +60,14 @@ func TestNewProxyUsesReplicasOfItsUpstream(t *testing.T) {
 
 func TestRolloutUpdatesDependentApps(t *testing.T) {
 	withProxies(t, func(t *testing.T, s *sim) {
-		s.must(s.upgrade("1.1.0"))
-		s.checkProxies("after the rollout")
+		s.Must(s.Upgrade("1.1.0"))
+		s.CheckProxies("after the rollout")
 		for _, proxy := range []string{"proxy-0-g0", "proxy-1-g0"} {
-			if got := s.usedBy(proxy); !slices.Equal(got, []string{"web-0-g1", "web-1-g1"}) {
+			if got := s.UsedBy(proxy); !slices.Equal(got, []string{"web-0-g1", "web-1-g1"}) {
 				t.Errorf("%s routes to %v, want the new replicas", proxy, got)
 			}
 		}
-		if result, err := s.applyProxy(s.proxy("proxy", "web"), false); err != nil || !result.Plan.Empty() {
+		if result, err := s.ApplyProxy(s.Proxy("proxy", "web"), false); err != nil || !result.Plan.Empty() {
 			t.Errorf("the proxy's own plan is %v (%v), want none", result.Plan.Steps(), err)
 		}
 	})
@@ -74,37 +75,37 @@ func TestRolloutUpdatesDependentApps(t *testing.T) {
 
 func TestProxiesStopUsingReplicasBeforeTheyAreDrained(t *testing.T) {
 	withProxies(t, func(t *testing.T, s *sim) {
-		s.scaled(1)
+		s.Scaled(1)
 		drained := false
-		s.server.OnRead = func(instance, _ string) []byte {
-			if drained = true; slices.Contains(s.usedBy("proxy-0-g0"), instance) {
+		s.Server.OnRead = func(instance, _ string) []byte {
+			if drained = true; slices.Contains(s.UsedBy("proxy-0-g0"), instance) {
 				t.Errorf("%s is drained while a proxy uses it", instance)
 			}
 			return nil
 		}
-		if _, err := s.upgrade("1.0.0"); err != nil || !drained {
+		if _, err := s.Upgrade("1.0.0"); err != nil || !drained {
 			t.Fatal("want a drain of web-1-g0 without an error, got:", err)
 		}
-		s.expect("afterwards", "web-0-g0 active 1.0.0 Running → web-0-g0")
-		s.checkProxies("afterwards")
-		s.scaled(3)
-		s.must(s.upgrade("1.0.0"))
-		s.checkProxies("with more replicas than before")
+		s.Expect("afterwards", "web-0-g0 active 1.0.0 Running → web-0-g0")
+		s.CheckProxies("afterwards")
+		s.Scaled(3)
+		s.Must(s.Upgrade("1.0.0"))
+		s.CheckProxies("with more replicas than before")
 	})
 }
 
 func TestProxyFollowsInstanceThroughUpdates(t *testing.T) {
-	for name, prepare := range map[string]func(*sim){"without exclusive resources": (*sim).machine, "with a volume and an address": (*sim).exclusiveMachine} {
+	for name, prepare := range map[string]func(*sim){"without exclusive resources": (*sim).Machine, "with a volume and an address": (*sim).ExclusiveMachine} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
 				prepare(s)
-				s.mustCreate()
-				s.mustProxy(s.proxy("proxy", "web"))
-				s.checkProxies("before")
-				s.must(s.upgrade("1.1.0"))
-				s.checkProxies("after an upgrade")
-				s.fails(s.upgrade("2.0.0")).as(rollout.ErrRolledBack)
-				s.checkProxies("after a failed upgrade")
+				s.MustCreate()
+				s.MustProxy(s.Proxy("proxy", "web"))
+				s.CheckProxies("before")
+				s.Must(s.Upgrade("1.1.0"))
+				s.CheckProxies("after an upgrade")
+				s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack)
+				s.CheckProxies("after a failed upgrade")
 			})
 		})
 	}
@@ -112,21 +113,21 @@ func TestProxyFollowsInstanceThroughUpdates(t *testing.T) {
 
 func TestFailedRolloutSwitchesProxiesBack(t *testing.T) {
 	withProxies(t, func(t *testing.T, s *sim) {
-		s.fails(s.upgrade("2.0.0")).as(rollout.ErrRolledBack)
-		s.checkProxies("after the rollback")
-		s.expect("after the rollback", simOld)
+		s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack)
+		s.CheckProxies("after the rollback")
+		s.Expect("after the rollback", rollouttest.SimOld)
 	})
 }
 
 func TestUpdateRollsBackIfProxyRejectsNewReplicas(t *testing.T) {
 	withProxies(t, func(t *testing.T, s *sim) {
-		s.rejects = func(instance, content string) error {
+		s.Rejects = func(instance, content string) error {
 			if instance == "proxy-1-g0" && strings.Contains(content, "web-1-g1") {
 				return errors.New("[ALERT] no such server")
 			}
 			return nil
 		}
-		_, err := s.upgrade("1.1.0")
+		_, err := s.Upgrade("1.1.0")
 		if !errors.Is(err, rollout.ErrRolledBack) {
 			t.Errorf("want a rollback, got: %v", err)
 		}
@@ -135,75 +136,75 @@ func TestUpdateRollsBackIfProxyRejectsNewReplicas(t *testing.T) {
 				t.Errorf("the error does not contain %q: %v", part, err)
 			}
 		}
-		s.expect("afterwards", simOld)
-		s.checkProxies("afterwards")
+		s.Expect("afterwards", rollouttest.SimOld)
+		s.CheckProxies("afterwards")
 	})
 }
 
 func TestUpdateRollsBackIfItMakesProxyUnhealthy(t *testing.T) {
 	withProxies(t, func(t *testing.T, s *sim) {
-		s.loadedHealth = func(_, content string) error {
+		s.LoadedHealth = func(_, content string) error {
 			if strings.Contains(content, "web-0-g1") {
 				return errors.New("503 Service Unavailable")
 			}
 			return nil
 		}
-		s.fails(s.upgrade("1.1.0")).as(rollout.ErrRolledBack, "503 Service Unavailable")
-		s.expect("afterwards", simOld)
-		s.checkProxies("afterwards")
+		s.Fails(s.Upgrade("1.1.0")).As(rollout.ErrRolledBack, "503 Service Unavailable")
+		s.Expect("afterwards", rollouttest.SimOld)
+		s.CheckProxies("afterwards")
 	})
 }
 
 func TestUpdateSucceedsIfProxyWasUnhealthyBefore(t *testing.T) {
 	withProxies(t, func(t *testing.T, s *sim) {
-		s.loadedHealth = func(string, string) error { return errors.New("connection refused") }
-		s.must(s.upgrade("1.1.0"))
-		s.checkProxies("afterwards")
+		s.LoadedHealth = func(string, string) error { return errors.New("connection refused") }
+		s.Must(s.Upgrade("1.1.0"))
+		s.CheckProxies("afterwards")
 	})
 }
 
 func TestStoppedProxyUsesNewReplicasAfterItsStart(t *testing.T) {
 	withProxies(t, func(t *testing.T, s *sim) {
 		s.stop("proxy-0-g0")
-		s.must(s.upgrade("1.1.0"))
-		if content, _, _ := s.server.File("proxy-0-g0", proxyFile); !strings.Contains(string(content), "web-0-g1") {
+		s.Must(s.Upgrade("1.1.0"))
+		if content, _, _ := s.Server.File("proxy-0-g0", rollouttest.ProxyFile); !strings.Contains(string(content), "web-0-g1") {
 			t.Errorf("the stopped proxy's file is %q, want the new replicas in it", content)
 		}
-		s.must(s.applyProxy(s.proxy("proxy", "web"), false))
-		s.checkProxies("after the proxy's own run")
+		s.Must(s.ApplyProxy(s.Proxy("proxy", "web"), false))
+		s.CheckProxies("after the proxy's own run")
 	})
 }
 
 func TestManualChangeOfUpstreamReplicasIsDrift(t *testing.T) {
 	withProxies(t, func(t *testing.T, s *sim) {
 		s.stop("web-1-g0")
-		w := s.proxy("proxy", "web")
+		w := s.Proxy("proxy", "web")
 		o, err := s.Observe(t.Context(), "proxy", inventory.App{})
 		must(t, err)
 		if got := o.Replicas["0"].Active.Stale; !slices.Equal(got, []string{"web"}) {
 			t.Errorf("stale upstreams are %v, want web", got)
 		}
-		result, err := s.applyProxy(w, false)
+		result, err := s.ApplyProxy(w, false)
 		if err != nil || result.Plan.Strategy != plan.InPlace {
 			t.Errorf("the strategy is %s (%v), want in-place", result.Plan.Strategy, err)
 		}
 		if reasons := result.Plan.Tasks[0].Reasons; !slices.Equal(reasons, []string{"replicas of upstream web changed"}) {
 			t.Errorf("the reasons are %v, want the changed replicas", reasons)
 		}
-		if got := s.usedBy("proxy-0-g0"); !slices.Equal(got, []string{"web-0-g0"}) {
+		if got := s.UsedBy("proxy-0-g0"); !slices.Equal(got, []string{"web-0-g0"}) {
 			t.Errorf("the proxy routes to %v, want only the running replica", got)
 		}
 		// The upstream's next run starts the replica and updates the proxies.
-		s.must(s.upgrade("1.0.0"))
-		s.checkProxies("after the replica was started again")
+		s.Must(s.Upgrade("1.0.0"))
+		s.CheckProxies("after the replica was started again")
 	})
 }
 
 func TestMissingUpstreamIsRefused(t *testing.T) {
 	bubble(t, 2, func(t *testing.T, s *sim) {
-		before := s.server.Count(incustest.Mutating)
-		s.fails(s.applyProxy(s.proxy("proxy", "web"), true)).as(inventory.ErrRefused, `upstream web is App "web", which does not exist in project "default"`)
-		if n := s.server.Count(incustest.Mutating) - before; n != 0 {
+		before := s.Server.Count(incustest.Mutating)
+		s.Fails(s.ApplyProxy(s.Proxy("proxy", "web"), true)).As(inventory.ErrRefused, `upstream web is App "web", which does not exist in project "default"`)
+		if n := s.Server.Count(incustest.Mutating) - before; n != 0 {
 			t.Errorf("%d API calls changed something, want none", n)
 		}
 	})
@@ -211,37 +212,37 @@ func TestMissingUpstreamIsRefused(t *testing.T) {
 
 func TestUpstreamOfWrongTypeIsRefused(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.desired.App.Type, s.desired.App.Params = "reloadable", map[string]any{"config": "one"}
-		s.mustCreate()
-		s.fails(s.applyProxy(s.proxy("proxy", "web"), true)).as(inventory.ErrRefused, "its type is reloadable, not fake or quorum")
+		s.Desired.App.Type, s.Desired.App.Params = "reloadable", map[string]any{"config": "one"}
+		s.MustCreate()
+		s.Fails(s.ApplyProxy(s.Proxy("proxy", "web"), true)).As(inventory.ErrRefused, "its type is reloadable, not fake or quorum")
 	})
 }
 
 func TestUpstreamCycleIsRefused(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.mustCreate()
-		s.mustProxy(s.proxy("one", "web"))
+		s.MustCreate()
+		s.MustProxy(s.Proxy("one", "web"))
 		tag := func(instance, upstreams string) {
-			must(t, s.server.Edit(instance, func(i *incus.Instance) {
+			must(t, s.Server.Edit(instance, func(i *incus.Instance) {
 				i.Config[app.KeyUses], i.Config[app.KeyType] = upstreams, "fake"
 			}))
 		}
 		tag("one-0-g0", "x=two")
-		s.fails(s.applyProxy(s.proxy("two", "one"), true)).as(inventory.ErrRefused, "two → one → two")
+		s.Fails(s.ApplyProxy(s.Proxy("two", "one"), true)).As(inventory.ErrRefused, "two → one → two")
 	})
 }
 
 func TestProxyParameterForUpstreamsIsUpdatedInPlace(t *testing.T) {
 	withProxies(t, func(t *testing.T, s *sim) {
-		w := s.proxy("proxy", "web")
+		w := s.Proxy("proxy", "web")
 		former := w
 		w.Prior.Config, w.App.Params = &former.DesiredState, renderer.Params{"balance": "roundrobin", "weight": int64(7)}
-		result, err := s.applyProxy(w, false)
+		result, err := s.ApplyProxy(w, false)
 		if err != nil || result.Plan.Strategy != plan.InPlace {
 			t.Fatalf("the strategy is %s (%v), want in-place", result.Plan.Strategy, err)
 		}
-		s.must(s.upgrade("1.1.0"))
-		if got := s.loaded["proxy-0-g0"]; !strings.Contains(got, "web-0-g1") || strings.Count(got, "weight 7") != 2 {
+		s.Must(s.Upgrade("1.1.0"))
+		if got := s.Loaded["proxy-0-g0"]; !strings.Contains(got, "web-0-g1") || strings.Count(got, "weight 7") != 2 {
 			t.Errorf("after the upstream's rollout the proxy uses %q, want new replicas with the new parameter", got)
 		}
 	})
@@ -253,33 +254,33 @@ func TestCandidateIsUpdatedBeforeItServes(t *testing.T) {
 	withProxies(t, func(t *testing.T, s *sim) {
 		var early atomic.Bool
 		early.Store(true)
-		s.loadedHealth = func(instance, _ string) error {
+		s.LoadedHealth = func(instance, _ string) error {
 			if strings.HasSuffix(instance, "-g1") && early.Load() {
 				return errors.New("still starting")
 			}
 			return nil
 		}
-		s.rejects = func(instance, _ string) error { return s.loadedHealth(instance, "") }
+		s.Rejects = func(instance, _ string) error { return s.LoadedHealth(instance, "") }
 		ended := make(chan error, 1)
 		go func() {
-			w := s.proxy("proxy", "web")
+			w := s.Proxy("proxy", "web")
 			w.App.Image, w.App.Version, w.Rollout.HealthyDeadline = "web/1.1.0", "1.1.0", 5*time.Minute
-			_, err := s.applyProxy(w, false)
+			_, err := s.ApplyProxy(w, false)
 			ended <- err
 		}()
 		time.Sleep(10 * time.Second)
-		if i, _ := s.server.Instance("proxy-0-g1"); !i.Running() {
+		if i, _ := s.Server.Instance("proxy-0-g1"); !i.Running() {
 			t.Fatal("the candidate proxy-0-g1 is not running")
 		}
-		s.must(s.upgrade("1.1.0"))
+		s.Must(s.Upgrade("1.1.0"))
 		early.Store(false)
 		if err := <-ended; err != nil {
 			t.Error(err)
 		}
-		if got := s.serving(); !slices.Equal(got, []string{"proxy-0-g1", "proxy-1-g1"}) {
+		if got := s.Serving(); !slices.Equal(got, []string{"proxy-0-g1", "proxy-1-g1"}) {
 			t.Errorf("the serving proxies are %v, want the new ones", got)
 		}
-		s.checkProxies("afterwards")
+		s.CheckProxies("afterwards")
 	})
 }
 
@@ -287,19 +288,19 @@ func TestCandidateIsUpdatedBeforeItServes(t *testing.T) {
 // another upstream is updated at that time.
 func TestNewInstanceServesUntilRollbackIsComplete(t *testing.T) {
 	bubble(t, 2, func(t *testing.T, s *sim) {
-		s.mustCreate()
-		db := s.desired
+		s.MustCreate()
+		db := s.Desired
 		db.App.Name, db.Endpoint = "db", nil
-		s.must(s.Apply(t.Context(), toCreate(db)))
-		s.mustProxy(s.proxy("proxy", "db", "web"))
-		s.health = func(instance, version string, age time.Duration) error {
+		s.Must(s.Apply(t.Context(), rollouttest.ToCreate(db)))
+		s.MustProxy(s.Proxy("proxy", "db", "web"))
+		s.Health = func(instance, version string, age time.Duration) error {
 			if instance == "web-1-g1" || instance == "web-0-g0" && age < 15*time.Second {
 				return errors.New("connection refused")
 			}
 			return nil
 		}
 		var reloads atomic.Int32
-		s.rejects = func(instance, content string) error {
+		s.Rejects = func(instance, content string) error {
 			if reloads.Add(1); strings.Count(content, "web ") != 2 {
 				t.Errorf("%s got the file\n%s\nwant two replicas of web", instance, content)
 			}
@@ -307,7 +308,7 @@ func TestNewInstanceServesUntilRollbackIsComplete(t *testing.T) {
 		}
 		ended := make(chan error, 1)
 		go func() {
-			_, err := s.upgrade("1.1.0")
+			_, err := s.Upgrade("1.1.0")
 			ended <- err
 		}()
 		for _, running := range []bool{false, true} { // wait until the old instance was stopped by the update and started by the rollback
@@ -318,37 +319,37 @@ func TestNewInstanceServesUntilRollbackIsComplete(t *testing.T) {
 		before := reloads.Load()
 		next := db
 		next.App.Image, next.App.Version = "web/1.1.0", "1.1.0"
-		s.must(s.Apply(t.Context(), toUpdate(next)))
+		s.Must(s.Apply(t.Context(), rollouttest.ToUpdate(next)))
 		if err := <-ended; !errors.Is(err, rollout.ErrRolledBack) {
 			t.Errorf("want a rollback, got: %v", err)
 		}
 		if n := reloads.Load() - before; n < 4 {
 			t.Errorf("the proxies were reloaded only %d times during the rollback of web, want at least 4", n)
 		}
-		s.checkProxies("afterwards")
+		s.CheckProxies("afterwards")
 	})
 }
 
 func TestDestroyedUpstreamIsRemovedFromProxies(t *testing.T) {
 	withProxies(t, func(t *testing.T, s *sim) {
-		result := s.must(s.Destroy(t.Context(), "web", inventory.App{}))
+		result := s.Must(s.Destroy(t.Context(), "web", inventory.App{}))
 		if !warned(result, `App "proxy" still uses this App as upstream web.`) {
 			t.Errorf("the warnings are %q, want one about App proxy", result.Warnings)
 		}
-		s.checkProxies("after the destroy")
-		s.mustCreate()
-		s.checkProxies("after the upstream was created again")
+		s.CheckProxies("after the destroy")
+		s.MustCreate()
+		s.CheckProxies("after the upstream was created again")
 	})
 }
 
 func (s *sim) runs(name string) bool {
-	i, ok := s.server.Instance(name)
+	i, ok := s.Server.Instance(name)
 	return ok && i.Running()
 }
 
 func (s *sim) stop(name string) {
-	s.t.Helper()
-	must(s.t, s.server.Edit(name, func(i *incus.Instance) { i.Status, i.StatusCode = incus.StatusStopped, 102 }))
+	s.T.Helper()
+	must(s.T, s.Server.Edit(name, func(i *incus.Instance) { i.Status, i.StatusCode = incus.StatusStopped, 102 }))
 }
 
 func warned(r rollout.Result, text string) bool {

@@ -11,16 +11,17 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // byHand starts or stops an instance, as a user of the Incus CLI would.
 func (s *sim) byHand(name, action string) {
-	s.t.Helper()
-	op, err := s.Incus.UpdateInstanceState(s.t.Context(), name, incus.InstanceStatePut{Action: action, Force: action == "stop"})
+	s.T.Helper()
+	op, err := s.Incus.UpdateInstanceState(s.T.Context(), name, incus.InstanceStatePut{Action: action, Force: action == "stop"})
 	if err == nil {
-		err = op.Wait(s.t.Context())
+		err = op.Wait(s.T.Context())
 	}
-	must(s.t, err)
+	must(s.T, err)
 }
 
 // TestDataOfManuallyStartedInstanceIsKept kills a recreate update and starts the old instance by hand. The instance writes data
@@ -30,26 +31,26 @@ func TestDataOfManuallyStartedInstanceIsKept(t *testing.T) {
 		s.killDuringGate()
 		s.byHand("web", "stop")
 		s.byHand("web-g0", "start")
-		s.fill("written after the manual start")
+		s.Fill("written after the manual start")
 	}
 	t.Run("destroy fails once", func(t *testing.T) {
 		bubble(t, 1, func(t *testing.T, s *sim) {
 			startOld(s)
-			s.server.FailOperation(1, incustest.To(http.MethodDelete, "/1.0/instances/web"), "Not a Btrfs subvolume")
-			s.fails(s.destroy())
-			s.server.Revive()
-			s.must(s.destroy())
-			s.expectContent(s.volume(), s.data)
+			s.Server.FailOperation(1, incustest.To(http.MethodDelete, "/1.0/instances/web"), "Not a Btrfs subvolume")
+			s.Fails(s.DestroyApp())
+			s.Server.Revive()
+			s.Must(s.DestroyApp())
+			s.expectContent(s.Volume(), s.Data)
 		})
 	})
 	t.Run("apply after the instance was deleted", func(t *testing.T) {
 		bubble(t, 1, func(t *testing.T, s *sim) {
 			startOld(s)
 			s.byHand("web-g0", "stop")
-			s.server.Remove("web-g0")
-			s.desired.Prior.Generations = map[string]int{"0": 0}
-			s.must(s.upgrade("1.0.0"))
-			s.checkData("after the next apply")
+			s.Server.Remove("web-g0")
+			s.Desired.Prior.Generations = map[string]int{"0": 0}
+			s.Must(s.Upgrade("1.0.0"))
+			s.CheckData("after the next apply")
 		})
 	})
 }
@@ -57,37 +58,37 @@ func TestDataOfManuallyStartedInstanceIsKept(t *testing.T) {
 func TestDestroyDuringRecreateKeepsPreviousData(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
 		s.killDuringGate()
-		want := s.data
-		must(t, s.server.SetVolumeContent("default", s.volume(), "written by the candidate"))
-		s.must(s.destroy())
-		s.expectContent(s.volume(), want)
+		want := s.Data
+		must(t, s.Server.SetVolumeContent("default", s.Volume(), "written by the candidate"))
+		s.Must(s.DestroyApp())
+		s.expectContent(s.Volume(), want)
 	})
 }
 
 func TestVolumeOfAnotherAppIsNeverRestored(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.exclusive()
-		s.mustCreate()
-		s.fill("found")
-		s.must(s.destroy())
-		s.desired.App.Devices = map[string]map[string]string{
+		s.Exclusive()
+		s.MustCreate()
+		s.Fill("found")
+		s.Must(s.DestroyApp())
+		s.Desired.App.Devices = map[string]map[string]string{
 			"db": {"type": "disk", "pool": "default", "source": "db-0-data", "path": "/db", "readonly": "true"},
 		}
 		tags := map[string]string{app.KeyApp: "db", app.KeyVolume: "data", app.KeyReplica: "0"}
 		must(t, s.Incus.CreateStoragePoolVolume(t.Context(), "default", incus.StorageVolume{Name: "db-0-data", Config: tags}))
-		must(t, s.server.SetVolumeContent("default", "db-0-data", "old"))
-		s.server.Kill(1, patchOf("web"), false)
-		s.killed(s.create())
-		candidate, _ := s.server.Instance("web")
+		must(t, s.Server.SetVolumeContent("default", "db-0-data", "old"))
+		s.Server.Kill(1, patchOf("web"), false)
+		s.Killed(s.Create())
+		candidate, _ := s.Server.Instance("web")
 		op, err := s.Incus.CreateStoragePoolVolumeSnapshot(t.Context(), "default", "db-0-data", candidate.Config[app.KeyFound])
 		if err == nil {
 			err = op.Wait(t.Context())
 		}
 		must(t, err)
-		must(t, s.server.SetVolumeContent("default", "db-0-data", "new"))
-		s.must(s.destroy())
+		must(t, s.Server.SetVolumeContent("default", "db-0-data", "new"))
+		s.Must(s.DestroyApp())
 		s.expectContent("db-0-data", "new")
-		s.expectContent(s.volume(), "found")
+		s.expectContent(s.Volume(), "found")
 	})
 }
 
@@ -97,24 +98,24 @@ func TestDataWrittenThroughEndpointIsKept(t *testing.T) {
 	for name, kept := range map[string]bool{"existing volume": true, "new volume": false} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
-				endpoint := s.desired.Endpoint
-				s.exclusive()
-				s.desired.Endpoint, s.desired.App.Devices = endpoint, nil
-				s.mayStop = func(incus.Instance) bool { return true }
+				endpoint := s.Desired.Endpoint
+				s.Exclusive()
+				s.Desired.Endpoint, s.Desired.App.Devices = endpoint, nil
+				s.MayStop = func(incus.Instance) bool { return true }
 				if kept {
-					s.mustCreate()
-					s.fill("found")
-					s.must(s.destroy())
+					s.MustCreate()
+					s.Fill("found")
+					s.Must(s.DestroyApp())
 				}
-				s.server.Kill(1, incustest.To(http.MethodPost, "/1.0/networks/*/forwards"), true)
-				s.killed(s.create())
-				s.fill("written through the endpoint")
+				s.Server.Kill(1, incustest.To(http.MethodPost, "/1.0/networks/*/forwards"), true)
+				s.Killed(s.Create())
+				s.Fill("written through the endpoint")
 				time.Sleep(24 * time.Hour)
-				s.fails(s.Apply(t.Context(), toCreate(s.to("1.1.0")))).as(inventory.ErrExists)
-				if _, err := s.upgrade("1.1.0"); err != nil { // as after `terraform import`
+				s.Fails(s.Apply(t.Context(), rollouttest.ToCreate(s.To("1.1.0")))).As(inventory.ErrExists)
+				if _, err := s.Upgrade("1.1.0"); err != nil { // as after `terraform import`
 					t.Error(err)
 				}
-				s.checkData("after the next apply")
+				s.CheckData("after the next apply")
 			})
 		})
 	}
@@ -127,15 +128,15 @@ func TestSnapshotWithUnknownResultIsTakenAgain(t *testing.T) {
 	for name, tc := range map[string]struct{ forgotten, want int }{"forgotten once": {1, 2}, "always forgotten": {0, 2}} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
-				s.exclusive()
-				s.mustCreate()
-				s.fill("precious")
-				s.server.ForgetNth(tc.forgotten, taken)
-				s.must(s.upgrade("1.1.0"))
-				if got := s.server.Count(taken); got != tc.want {
+				s.Exclusive()
+				s.MustCreate()
+				s.Fill("precious")
+				s.Server.ForgetNth(tc.forgotten, taken)
+				s.Must(s.Upgrade("1.1.0"))
+				if got := s.Server.Count(taken); got != tc.want {
 					t.Errorf("the snapshot was taken %d times, want %d", got, tc.want)
 				}
-				s.checkData("afterwards")
+				s.CheckData("afterwards")
 			})
 		})
 	}
@@ -144,16 +145,16 @@ func TestSnapshotWithUnknownResultIsTakenAgain(t *testing.T) {
 // leaveData creates an App, writes "found" to the given volumes and destroys the App, which keeps its volumes. Each instance that starts
 // later writes "migrated" to its volume.
 func (s *sim) leaveData(volumes ...string) {
-	s.t.Helper()
-	s.desired.Rollout.AllowDowntime = true
-	s.desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data"}}
-	s.mustCreate()
+	s.T.Helper()
+	s.Desired.Rollout.AllowDowntime = true
+	s.Desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data"}}
+	s.MustCreate()
 	for _, v := range volumes {
-		must(s.t, s.server.SetVolumeContent("default", v, "found"))
+		must(s.T, s.Server.SetVolumeContent("default", v, "found"))
 	}
-	s.must(s.destroy())
-	s.server.OnStart = func(i incus.Instance) error {
-		return s.server.SetVolumeContent("default", i.Devices["data"]["source"], "migrated")
+	s.Must(s.DestroyApp())
+	s.Server.OnStart = func(i incus.Instance) error {
+		return s.Server.SetVolumeContent("default", i.Devices["data"]["source"], "migrated")
 	}
 }
 
@@ -162,15 +163,15 @@ func (s *sim) leaveData(volumes ...string) {
 func TestExistingDataIsRestoredIfEndpointWasNeverCreated(t *testing.T) {
 	makes := incustest.To(http.MethodPost, "/1.0/networks/*/forwards")
 	for name, fails := range map[string]func(s *sim){
-		"busy":         func(s *sim) { s.server.FailNth(1, makes, 503, "busy") },
-		"request lost": func(s *sim) { s.server.LoseNth(1, makes) },
+		"busy":         func(s *sim) { s.Server.FailNth(1, makes, 503, "busy") },
+		"request lost": func(s *sim) { s.Server.LoseNth(1, makes) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
 				s.leaveData("web-0-data")
 				fails(s)
-				s.fails(s.create())
-				s.expect("after the failure", " → nothing")
+				s.Fails(s.Create())
+				s.Expect("after the failure", " → nothing")
 				s.expectContent("web-0-data", "found")
 			})
 		})
@@ -182,10 +183,10 @@ func TestExistingDataIsRestoredIfEndpointWasNeverCreated(t *testing.T) {
 func TestDestroyOfKeptCreateRestoresExistingData(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
 		s.leaveData("web-0-data")
-		s.desired.OnFailure = plan.Keep
-		s.server.FailNth(1, incustest.To(http.MethodPost, "/1.0/networks/*/forwards"), 400, "no")
-		s.fails(s.create())
-		if _, err := s.destroy(); err != nil { // as Terraform does with a tainted resource
+		s.Desired.OnFailure = plan.Keep
+		s.Server.FailNth(1, incustest.To(http.MethodPost, "/1.0/networks/*/forwards"), 400, "no")
+		s.Fails(s.Create())
+		if _, err := s.DestroyApp(); err != nil { // as Terraform does with a tainted resource
 			t.Fatal(err)
 		}
 		s.expectContent("web-0-data", "found")

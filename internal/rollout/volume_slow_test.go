@@ -25,15 +25,15 @@ func restores(r incustest.Request) bool {
 }
 
 func (s *sim) slowRestores(takes time.Duration) {
-	s.server.Meanwhile(0, restores, func(ctx context.Context) bool {
+	s.Server.Meanwhile(0, restores, func(ctx context.Context) bool {
 		return retry.SystemClock{}.Sleep(ctx, takes) == nil
 	})
 }
 
 // slowToBoot sets how long instances are unhealthy after their start.
 func (s *sim) slowToBoot(takes time.Duration) {
-	healthy := s.health
-	s.health = func(instance, version string, age time.Duration) error {
+	healthy := s.Health
+	s.Health = func(instance, version string, age time.Duration) error {
 		if age < takes {
 			return errors.New("starting")
 		}
@@ -45,15 +45,15 @@ func TestRecreateWaitsForSlowSnapshot(t *testing.T) {
 	for _, takes := range []time.Duration{time.Minute, 30 * time.Minute} {
 		t.Run(takes.String(), func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
-				s.exclusive()
+				s.Exclusive()
 				s.slowToBoot(5 * time.Second)
-				s.mustCreate()
-				s.fill("precious")
-				s.server.Slow(snapshots, takes)
-				s.server.Slow(drops, takes)
-				s.must(s.upgrade("1.1.0"))
-				s.checkData("after the update")
-				s.expect("after the update", "web active 1.1.0 Running → nothing")
+				s.MustCreate()
+				s.Fill("precious")
+				s.Server.Slow(snapshots, takes)
+				s.Server.Slow(drops, takes)
+				s.Must(s.Upgrade("1.1.0"))
+				s.CheckData("after the update")
+				s.Expect("after the update", "web active 1.1.0 Running → nothing")
 			})
 		})
 	}
@@ -63,14 +63,14 @@ func TestCreateWithExistingDataWaitsForSlowSnapshot(t *testing.T) {
 	for _, takes := range []time.Duration{time.Minute, 15 * time.Minute} {
 		t.Run(takes.String(), func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
-				s.exclusive()
+				s.Exclusive()
 				s.slowToBoot(5 * time.Second)
-				s.mustCreate()
-				s.fill("found")
-				s.must(s.destroy())
-				s.server.Slow(snapshots, takes)
-				s.must(s.create())
-				s.checkData("after the creation")
+				s.MustCreate()
+				s.Fill("found")
+				s.Must(s.DestroyApp())
+				s.Server.Slow(snapshots, takes)
+				s.Must(s.Create())
+				s.CheckData("after the creation")
 			})
 		})
 	}
@@ -84,23 +84,23 @@ func TestRollbackWaitsForSlowRestore(t *testing.T) {
 	}{
 		"recreate update": {
 			func(*sim) {},
-			func(s *sim) error { _, err := s.upgrade("2.0.0"); return err },
+			func(s *sim) error { _, err := s.Upgrade("2.0.0"); return err },
 			"web active 1.0.0 Running → nothing",
 		},
 		"create with an existing volume": {
 			func(s *sim) {
-				s.must(s.destroy())
-				s.desired = s.to("2.0.0")
+				s.Must(s.DestroyApp())
+				s.Desired = s.To("2.0.0")
 			},
-			func(s *sim) error { _, err := s.create(); return err },
+			func(s *sim) error { _, err := s.Create(); return err },
 			" → nothing",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
-				s.exclusive()
-				s.mustCreate()
-				s.fill("precious")
+				s.Exclusive()
+				s.MustCreate()
+				s.Fill("precious")
 				tc.begin(s)
 				s.slowRestores(30 * time.Minute)
 				began := time.Now()
@@ -111,8 +111,8 @@ func TestRollbackWaitsForSlowRestore(t *testing.T) {
 				if took := time.Since(began); took < 30*time.Minute {
 					t.Errorf("the run took only %s, although the restore takes 30m", took)
 				}
-				s.expect("after the rollback", tc.after)
-				s.expectContent(s.volume(), s.data)
+				s.Expect("after the rollback", tc.after)
+				s.expectContent(s.Volume(), s.Data)
 			})
 		})
 	}
@@ -122,12 +122,12 @@ func TestRollbackWaitsForSlowRestore(t *testing.T) {
 // takes a day.
 func TestRollbackDoesNotWaitForHangingStart(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.exclusive()
-		s.mustCreate()
-		s.fill("precious")
+		s.Exclusive()
+		s.MustCreate()
+		s.Fill("precious")
 		s.slowRestores(30 * time.Minute)
 		starts := 0
-		s.server.Slow(func(r incustest.Request) bool {
+		s.Server.Slow(func(r incustest.Request) bool {
 			if !stateTo("web", "start")(r) {
 				return false
 			}
@@ -135,7 +135,7 @@ func TestRollbackDoesNotWaitForHangingStart(t *testing.T) {
 			return starts > 1 // the first start is that of the new instance
 		}, 24*time.Hour)
 		began := time.Now()
-		s.fails(s.upgrade("2.0.0")).as(rollout.ErrRollbackFailed)
+		s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRollbackFailed)
 		if took := time.Since(began); took < 30*time.Minute || took > 45*time.Minute {
 			t.Errorf("the run took %s, want between 30m, which the restore takes, and 45m", took)
 		}

@@ -9,11 +9,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // floating is an App type whose replicas share an address through VRRP, as those of haproxy can.
 type floating struct {
-	fakeType
+	rollouttest.FakeType
 	holder   *atomic.Value // name of the instance that has the address
 	promoted func(string)  // is called at each promotion
 }
@@ -39,24 +40,24 @@ func TestCandidateReleasesSharedAddressBeforeDeletion(t *testing.T) {
 		var once sync.Once
 		f.promoted = func(instance string) {
 			if instance == "web-0-g1" {
-				once.Do(func() { s.server.Kill(1, incustest.Mutating, false) })
+				once.Do(func() { s.Server.Kill(1, incustest.Mutating, false) })
 			}
 		}
 		types, err := renderer.NewRegistry(f)
 		must(t, err)
 		s.Types = types
-		s.desired.Endpoint = nil
-		s.mustCreate()
-		if _, err := s.upgrade("1.1.0"); err == nil || f.holder.Load() != "web-0-g1" {
+		s.Desired.Endpoint = nil
+		s.MustCreate()
+		if _, err := s.Upgrade("1.1.0"); err == nil || f.holder.Load() != "web-0-g1" {
 			t.Fatalf("the upgrade ended with %v and the address on %s, want it killed with the address on web-0-g1", err, f.holder.Load())
 		}
-		s.server.Revive()
-		s.server.OnStop = func(i incus.Instance, _ incus.InstanceStatePut) error {
+		s.Server.Revive()
+		s.Server.OnStop = func(i incus.Instance, _ incus.InstanceStatePut) error {
 			if i.Name == f.holder.Load() {
 				t.Errorf("%s was stopped while it had the shared address", i.Name)
 			}
 			return nil
 		}
-		s.must(s.upgrade("1.0.0"))
+		s.Must(s.Upgrade("1.0.0"))
 	})
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // world is a simulated server with one App, Terraform's state of that App, and resources that belong to others.
@@ -59,55 +60,55 @@ func newWorld(t *testing.T, s story) *world {
 	w := &world{sim: newSim(t, 1, options...), story: s, wanted: map[string]bool{}, down: map[string]bool{}, precious: map[string]string{}}
 	switch s.Kind {
 	case "reloadable":
-		w.desired.App.Type = "reloadable"
+		w.Desired.App.Type = "reloadable"
 	case "exclusive":
-		w.exclusive()
+		w.Exclusive()
 	case "machine":
-		w.machine()
+		w.Machine()
 	case "exclusive machine":
-		w.exclusiveMachine()
+		w.ExclusiveMachine()
 	case "volumes":
-		w.desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data"}}
+		w.Desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data"}}
 	case "switchover":
-		w.quorum.class = app.Asymmetric
-		w.clustered(1)
+		w.Quorum.TypeClass = app.Asymmetric
+		w.Clustered(1)
 	case "quorum":
-		w.clustered(1)
+		w.Clustered(1)
 	}
-	w.desired.Rollout.AllowDowntime = true
+	w.Desired.Rollout.AllowDowntime = true
 	if s.Clustered && single(s.Kind) {
-		w.desired.Node = "m1"
+		w.Desired.Node = "m1"
 	}
 	if s.Leases {
-		w.Leases = w.leases("ann@desk")
+		w.Leases = w.NewLeases("ann@desk")
 	}
-	healthy := w.health
-	w.health = func(instance, version string, age time.Duration) error {
+	healthy := w.Health
+	w.Health = func(instance, version string, age time.Duration) error {
 		if w.scriptedFailure(instance, version, age) {
 			return errors.New("scripted health check failure")
 		}
 		return healthy(instance, version, age)
 	}
-	starts, stops := w.server.OnStart, w.server.OnStop
-	w.server.OnStart = func(i incus.Instance) error {
+	starts, stops := w.Server.OnStart, w.Server.OnStop
+	w.Server.OnStart = func(i incus.Instance) error {
 		w.starting(i)
 		return starts(i)
 	}
-	w.server.OnStop = func(i incus.Instance, how incus.InstanceStatePut) error {
+	w.Server.OnStop = func(i incus.Instance, how incus.InstanceStatePut) error {
 		w.stopping(i)
 		return stops(i, how)
 	}
-	w.mayStop = func(i incus.Instance) bool {
+	w.MayStop = func(i incus.Instance) bool {
 		if w.deleted {
 			return true // the server may have given i the address of the deleted instance, to which the endpoint still points
 		}
-		return !slices.ContainsFunc(w.server.Instances(), func(other incus.Instance) bool {
+		return !slices.ContainsFunc(w.Server.Instances(), func(other incus.Instance) bool {
 			return other.Config[app.KeyApp] == "web" && other.Config[app.KeyReplica] != i.Config[app.KeyReplica] && other.Running() && other.Config[app.KeyPhase] == string(app.Active)
 		})
 	}
 	w.createForeign()
 	if isDatabase(s.Kind) {
-		w.asDatabase(max(s.Replicas, 1))
+		w.AsDatabase(max(s.Replicas, 1))
 	}
 	return w
 }
@@ -123,12 +124,12 @@ func (w *world) createForeign() {
 	server := w.Incus
 	make := func(name string, config map[string]string) {
 		post := incus.InstancesPost{Name: name, Source: incus.InstanceSource{Type: "image", Alias: "web/1.0.0"}, InstancePut: incus.InstancePut{Config: config, Profiles: []string{"default"}}}
-		op, err := server.CreateInstance(w.t.Context(), post)
+		op, err := server.CreateInstance(w.T.Context(), post)
 		if err == nil {
-			err = op.Wait(w.t.Context())
+			err = op.Wait(w.T.Context())
 		}
 		if err != nil {
-			w.violated("%v", err)
+			w.Violated("%v", err)
 		}
 	}
 	tags := func(name string) map[string]string {
@@ -140,9 +141,9 @@ func (w *world) createForeign() {
 	make("web-9-g0", nil)        // belongs to no App
 	make("web-9", nil)
 	for _, pool := range []string{incustest.DefaultPool, "fast"} {
-		err := server.UseTarget(w.anyNode()).CreateStoragePoolVolume(w.t.Context(), pool, incus.StorageVolume{Name: "web-7-data", Config: map[string]string{app.KeyApp: "web-7", app.KeyReplica: "0", app.KeyVolume: "data"}})
+		err := server.UseTarget(w.anyNode()).CreateStoragePoolVolume(w.T.Context(), pool, incus.StorageVolume{Name: "web-7-data", Config: map[string]string{app.KeyApp: "web-7", app.KeyReplica: "0", app.KeyVolume: "data"}})
 		if err != nil {
-			w.violated("%v", err)
+			w.Violated("%v", err)
 		}
 	}
 	w.foreign = w.foreignNow()
@@ -158,12 +159,12 @@ func (w *world) anyNode() string {
 // foreignNow returns the current state of all resources that belong to others.
 func (w *world) foreignNow() map[string]string {
 	all := map[string]string{}
-	for _, i := range w.server.Instances() {
+	for _, i := range w.Server.Instances() {
 		if a := i.Config[app.KeyApp]; a != "web" && a != "proxy" {
 			all[i.Name] = fmt.Sprint(i.Status, i.Config, i.Devices, i.Location)
 		}
 	}
-	for _, v := range w.server.Volumes() {
+	for _, v := range w.Server.Volumes() {
 		if v.Config[app.KeyApp] != "web" {
 			all[v.Name+" in "+v.Location] = fmt.Sprint(v.Config)
 		}
@@ -172,7 +173,7 @@ func (w *world) foreignNow() map[string]string {
 }
 
 func (w *world) scriptedFailure(instance, version string, age time.Duration) bool {
-	i, _ := w.server.Instance(instance)
+	i, _ := w.Server.Instance(instance)
 	w.watching.Lock()
 	defer w.watching.Unlock()
 	for _, ill := range w.unhealthySpans {
@@ -190,11 +191,11 @@ func (w *world) scriptedFailure(instance, version string, age time.Duration) boo
 // healthyLately reports whether a running instance was healthy at any time in the past 10 seconds. If it has failed since, the
 // engine may not know that yet.
 func (w *world) healthyLately(i incus.Instance) bool {
-	w.mu.Lock()
-	age := time.Since(w.started[i.Name])
-	w.mu.Unlock()
+	w.Mu.Lock()
+	age := time.Since(w.Started[i.Name])
+	w.Mu.Unlock()
 	for before := time.Duration(0); before <= 10*time.Second; before += time.Second {
-		if w.health(i.Name, i.Config[app.KeyVersion], age-before) == nil {
+		if w.Health(i.Name, i.Config[app.KeyVersion], age-before) == nil {
 			return true
 		}
 	}
@@ -203,14 +204,14 @@ func (w *world) healthyLately(i incus.Instance) bool {
 
 // hasSibling reports whether the replica of i has another instance.
 func (w *world) hasSibling(i incus.Instance) bool {
-	return slices.ContainsFunc(w.server.Instances(), func(other incus.Instance) bool {
+	return slices.ContainsFunc(w.Server.Instances(), func(other incus.Instance) bool {
 		return other.Name != i.Name && other.Config[app.KeyApp] == "web" && other.Config[app.KeyReplica] == i.Config[app.KeyReplica]
 	})
 }
 
 // runningSiblings returns the other running instances of the same replica.
 func (w *world) runningSiblings(i incus.Instance) []incus.Instance {
-	return slices.DeleteFunc(w.server.Instances(), func(other incus.Instance) bool {
+	return slices.DeleteFunc(w.Server.Instances(), func(other incus.Instance) bool {
 		return other.Name == i.Name || other.Config[app.KeyApp] != "web" || other.Config[app.KeyReplica] != i.Config[app.KeyReplica] || !other.Running()
 	})
 }
@@ -221,15 +222,15 @@ func (w *world) starting(i incus.Instance) {
 	if i.Config[app.KeyApp] != "web" {
 		return
 	}
-	for _, other := range w.server.Instances() {
+	for _, other := range w.Server.Instances() {
 		if other.Name == i.Name || !other.Running() {
 			continue
 		}
 		if a, b := i.Devices["data"], other.Devices["data"]; a != nil && b != nil && a["pool"] == b["pool"] && a["source"] == b["source"] && i.Location == other.Location {
-			w.violated("%s was started while %s was running with the same volume %s", i.Name, other.Name, a["source"])
+			w.Violated("%s was started while %s was running with the same volume %s", i.Name, other.Name, a["source"])
 		}
 		if a := i.Devices["eth0"]["ipv4.address"]; a != "" && a == other.Devices["eth0"]["ipv4.address"] {
-			w.violated("%s was started while %s was running with the same address", i.Name, other.Name)
+			w.Violated("%s was started while %s was running with the same address", i.Name, other.Name)
 		}
 	}
 	key := i.Config[app.KeyReplica]
@@ -240,10 +241,10 @@ func (w *world) starting(i incus.Instance) {
 	if i.Devices["data"] == nil || formsCluster(w.story.Kind) {
 		return
 	}
-	replica, pool := dataPlace(i)
-	content, _ := w.server.VolumeContentOn(replica, pool, i.Devices["data"]["source"])
+	replica, pool := rollouttest.DataPlace(i)
+	content, _ := w.Server.VolumeContentOn(replica, pool, i.Devices["data"]["source"])
 	if content == "" && precious != "" {
-		w.violated("%s was started with an empty volume, although its replica had written data", i.Name)
+		w.Violated("%s was started with an empty volume, although its replica had written data", i.Name)
 	}
 	if content == "" {
 		content = expectedData(key)
@@ -251,8 +252,8 @@ func (w *world) starting(i incus.Instance) {
 	if i.Config[app.KeyVersion] == "2.0.0" && w.hasSibling(i) {
 		content = "spoiled by 2.0.0"
 	}
-	if err := w.server.SetVolumeContentOn(replica, pool, i.Devices["data"]["source"], content); err != nil {
-		w.violated("%v", err)
+	if err := w.Server.SetVolumeContentOn(replica, pool, i.Devices["data"]["source"], content); err != nil {
+		w.Violated("%v", err)
 	}
 }
 
@@ -264,7 +265,7 @@ func expectedData(replica string) string { return "data of replica " + replica }
 func (w *world) stopping(i incus.Instance) {
 	if i.Config[app.KeyApp] != "web" {
 		if i.Config[app.KeyType] != "proxy" {
-			w.violated("%s was stopped, but does not belong to the App", i.Name)
+			w.Violated("%s was stopped, but does not belong to the App", i.Name)
 		}
 		return
 	}
@@ -285,8 +286,8 @@ func (w *world) stopping(i incus.Instance) {
 		return
 	}
 	if servesDuringUpdate(w.story.Kind) {
-		if w.TCP(w.t.Context(), renderer.Target{Instance: i.Name}, renderer.TCPProbe{}) == nil {
-			w.violated("%s was stopped, but its replica has no other healthy instance", i.Name)
+		if w.TCP(w.T.Context(), renderer.Target{Instance: i.Name}, renderer.TCPProbe{}) == nil {
+			w.Violated("%s was stopped, but its replica has no other healthy instance", i.Name)
 		}
 		return
 	}
@@ -294,7 +295,7 @@ func (w *world) stopping(i incus.Instance) {
 	defer w.watching.Unlock()
 	for other := range w.down {
 		if other != key && w.wanted[other] {
-			w.violations = append(w.violations, fmt.Sprintf("%s was stopped while replica %s was down too", i.Name, other))
+			w.Violations = append(w.Violations, fmt.Sprintf("%s was stopped while replica %s was down too", i.Name, other))
 		}
 	}
 	w.down[key] = true
@@ -303,17 +304,17 @@ func (w *world) stopping(i incus.Instance) {
 // checkRequests checks that each new instance has the App's tags, and that no API call changes an instance that belongs to
 // others.
 func (w *world) checkRequests(since int) {
-	for _, r := range w.server.Requests()[since:] {
+	for _, r := range w.Server.Requests()[since:] {
 		switch {
 		case !r.Mutating():
 		case r.Method == http.MethodPost && r.Path == "/1.0/instances":
 			if !strings.Contains(string(r.Body), `"`+app.KeyApp+`"`) {
-				w.violated("an instance was created without the App's tags: %s", r.Body)
+				w.Violated("an instance was created without the App's tags: %s", r.Body)
 			}
 		case strings.HasPrefix(r.Path, "/1.0/instances/"):
 			name, _, _ := strings.Cut(strings.TrimPrefix(r.Path, "/1.0/instances/"), "/")
 			if _, foreign := w.foreign[name]; foreign {
-				w.violated("%s %s: the instance does not belong to the App", r.Method, r.Path)
+				w.Violated("%s %s: the instance does not belong to the App", r.Method, r.Path)
 			}
 		}
 	}
@@ -332,7 +333,7 @@ func (w *world) refresh(ctx context.Context) error {
 		w.state = nil
 		return nil
 	}
-	if r, err := w.Types.Get(w.desired.App.Type); err == nil && w.state.desired != nil {
+	if r, err := w.Types.Get(w.Desired.App.Type); err == nil && w.state.desired != nil {
 		if rendered, err := plan.Render(r, *w.state.desired); err == nil {
 			plan.FindDrift(o, rendered)
 		}
@@ -400,7 +401,7 @@ func (w *world) plan(desired *plan.Request) (plan.Plan, error) {
 func (w *world) apply(ctx context.Context, c change) (rollout.Result, error) {
 	before := w.state
 	result, err := w.applyAndSave(ctx, c)
-	if w.server.Killed() {
+	if w.Server.Killed() {
 		w.state = before
 	}
 	return result, err
@@ -412,7 +413,7 @@ func (w *world) applyAndSave(ctx context.Context, c change) (rollout.Result, err
 		return rollout.Result{}, err
 	}
 	if isDatabase(w.story.Kind) && (w.state == nil || w.state.tainted) {
-		c.Version = w.database.usableVersion() // a new App doesn't convert the data that it finds
+		c.Version = w.Database.UsableVersion() // a new App doesn't convert the data that it finds
 	}
 	desired := w.desiredOf(c)
 	planned, err := w.plan(&desired)
@@ -429,7 +430,7 @@ func (w *world) applyAndSave(ctx context.Context, c change) (rollout.Result, err
 	w.watching.Unlock()
 	for _, m := range planned.Tasks {
 		if m.Action == plan.Skip && len(m.Discard) > 0 {
-			w.violated("the plan deletes instances of replica %s although its node is offline", m.Replica.Key)
+			w.Violated("the plan deletes instances of replica %s although its node is offline", m.Replica.Key)
 		}
 	}
 	if w.state != nil && w.state.tainted {
@@ -441,7 +442,7 @@ func (w *world) applyAndSave(ctx context.Context, c change) (rollout.Result, err
 	w.setApplying(true)
 	result, err := w.Apply(ctx, desired)
 	w.setApplying(false)
-	if w.server.Killed() {
+	if w.Server.Killed() {
 		return result, err
 	}
 	next := &recorded{desired: &desired.DesiredState}
@@ -488,7 +489,7 @@ func (w *world) checkState(s *recorded, before []string, err error) {
 	}
 	for _, name := range w.names() {
 		if !slices.Contains(known, name) && !slices.Contains(before, name) {
-			w.violated("%s is on the server, but not in state (%v); the run ended with: %v", name, known, err)
+			w.Violated("%s is on the server, but not in state (%v); the run ended with: %v", name, known, err)
 		}
 	}
 }
@@ -496,7 +497,7 @@ func (w *world) checkState(s *recorded, before []string, err error) {
 // names returns the names of the App's own instances.
 func (w *world) names() []string {
 	var all []string
-	for _, i := range w.server.Instances() {
+	for _, i := range w.Server.Instances() {
 		if i.Config[app.KeyApp] == "web" {
 			all = append(all, i.Name)
 		}
@@ -510,24 +511,24 @@ func (w *world) remove(ctx context.Context) error {
 	w.removal, w.removed = true, true
 	clear(w.wanted) // stays empty afterwards: if the destroy times out, the server may still be stopping instances
 	w.watching.Unlock()
-	guarded := w.quorum.guard
-	w.quorum.guard = false
+	guarded := w.Quorum.Guard
+	w.Quorum.Guard = false
 	defer func() {
 		w.watching.Lock()
 		w.removal = false
 		w.watching.Unlock()
-		w.quorum.guard = guarded
+		w.Quorum.Guard = guarded
 	}()
 	var prior inventory.App
 	if w.state != nil {
 		prior = w.state.observed
 	}
 	result, err := w.Destroy(ctx, "web", prior)
-	if w.server.Killed() {
+	if w.Server.Killed() {
 		return err
 	}
 	if err == nil {
-		w.state, w.quorum.voters, w.quorum.leader = nil, map[string]bool{}, ""
+		w.state, w.Quorum.Voters, w.Quorum.Leader = nil, map[string]bool{}, ""
 		return nil
 	}
 	if w.state != nil && result.App.Replicas != nil {

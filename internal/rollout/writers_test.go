@@ -12,6 +12,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 const precious = "precious"
@@ -31,22 +32,22 @@ func readOnly(device map[string]string) map[string]string {
 
 // device adds a device to the App's instances, and creates the volume that the device uses.
 func (s *sim) device(device map[string]string) {
-	s.t.Helper()
-	s.desired.Endpoint = nil
-	s.desired.App.Devices = map[string]map[string]string{"db": device}
+	s.T.Helper()
+	s.Desired.Endpoint = nil
+	s.Desired.App.Devices = map[string]map[string]string{"db": device}
 	if device["pool"] == "" {
 		return
 	}
-	must(s.t, s.Incus.CreateStoragePoolVolume(s.t.Context(), device["pool"], incus.StorageVolume{Name: device["source"]}))
+	must(s.T, s.Incus.CreateStoragePoolVolume(s.T.Context(), device["pool"], incus.StorageVolume{Name: device["source"]}))
 }
 
 // recordWriters watches for two instances that use the device on the same node at the same time. It writes their names to the returned
 // string.
 func (s *sim) recordWriters() (both *string) {
 	both = new(string)
-	start := s.server.OnStart
-	s.server.OnStart = func(i incus.Instance) error {
-		for _, other := range s.server.Instances() {
+	start := s.Server.OnStart
+	s.Server.OnStart = func(i incus.Instance) error {
+		for _, other := range s.Server.Instances() {
 			if other.Name != i.Name && other.Running() && i.Devices["db"] != nil && other.Devices["db"] != nil && other.Location == i.Location {
 				*both = other.Name + " and " + i.Name
 			}
@@ -63,14 +64,14 @@ func TestWritableDiskDeviceHasOneWriter(t *testing.T) {
 				bubble(t, 1, func(t *testing.T, s *sim) {
 					s.device(device)
 					if machine {
-						s.machine()
+						s.Machine()
 					}
-					s.mustCreate()
+					s.MustCreate()
 					both := s.recordWriters()
-					s.fails(s.upgrade("1.1.0")).as(inventory.ErrRefused, "allow_downtime")
-					s.desired.Rollout.AllowDowntime = true
-					s.must(s.upgrade("1.1.0"))
-					s.fails(s.upgrade("2.0.0")).as(rollout.ErrRolledBack)
+					s.Fails(s.Upgrade("1.1.0")).As(inventory.ErrRefused, "allow_downtime")
+					s.Desired.Rollout.AllowDowntime = true
+					s.Must(s.Upgrade("1.1.0"))
+					s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack)
 					if *both != "" {
 						t.Errorf("%s ran at the same time", *both)
 					}
@@ -83,11 +84,11 @@ func TestWritableDiskDeviceHasOneWriter(t *testing.T) {
 func TestReadOnlyDeviceIsNotExclusive(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, s *sim) {
 		s.device(readOnly(volumeDevice))
-		s.mustCreate()
-		if class, _ := plan.ClassOf(fakeType{}, s.desired.App); class != app.Stateless {
+		s.MustCreate()
+		if class, _ := plan.ClassOf(rollouttest.FakeType{}, s.Desired.App); class != app.Stateless {
 			t.Errorf("the App's class is %s, want stateless", class)
 		}
-		s.must(s.upgrade("1.1.0"))
+		s.Must(s.Upgrade("1.1.0"))
 	})
 }
 
@@ -102,13 +103,13 @@ func TestReplicasThatWriteToTheSameDiskAreRefused(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 3, func(t *testing.T, s *sim) {
 				s.device(tc.device)
-				_, err := s.create()
+				_, err := s.Create()
 				for _, part := range tc.errors {
 					if !errors.Is(err, inventory.ErrRefused) || !strings.Contains(err.Error(), part) {
 						t.Errorf("want a refusal that contains %q, got: %v", part, err)
 					}
 				}
-				s.expect("afterwards", " → nothing")
+				s.Expect("afterwards", " → nothing")
 			})
 		})
 	}
@@ -118,10 +119,10 @@ func TestReplicasPerNodeUseTheDirectoryOfTheirHost(t *testing.T) {
 	onThreeNodes(t, func(t *testing.T, s *sim) {
 		s.device(folderDevice)
 		s.perNode("m1", "m2", "m3")
-		s.mustCreate()
+		s.MustCreate()
 		both := s.recordWriters()
-		s.desired.Rollout.AllowDowntime = true
-		s.must(s.upgrade("1.1.0"))
+		s.Desired.Rollout.AllowDowntime = true
+		s.Must(s.Upgrade("1.1.0"))
 		if *both != "" {
 			t.Errorf("%s ran on the same host at the same time", *both)
 		}
@@ -134,16 +135,16 @@ func TestReplicasPerNodeCannotShareAVolume(t *testing.T) {
 		t.Run(driver, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newSim(t, 2, incustest.WithMembers("m1", "m2"), incustest.WithPool("other", driver))
-				s.desired.Endpoint = nil
+				s.Desired.Endpoint = nil
 				s.perNode("m1", "m2")
-				s.desired.App.Devices = map[string]map[string]string{"db": {"type": "disk", "pool": "other", "source": precious, "path": "/db"}}
+				s.Desired.App.Devices = map[string]map[string]string{"db": {"type": "disk", "pool": "other", "source": precious, "path": "/db"}}
 				for _, node := range []string{"m1", "m2"} {
 					err := s.Incus.UseTarget(node).CreateStoragePoolVolume(t.Context(), "other", incus.StorageVolume{Name: precious})
 					if err != nil && !refused {
 						t.Fatal(err)
 					}
 				}
-				_, err := s.create()
+				_, err := s.Create()
 				if got := errors.Is(err, inventory.ErrRefused) && strings.Contains(err.Error(), "2 replicas at once (m1, m2)"); got != refused {
 					t.Errorf("refused: %t, want %t: %v", got, refused, err)
 				}
@@ -155,8 +156,8 @@ func TestReplicasPerNodeCannotShareAVolume(t *testing.T) {
 func TestNewInstanceDoesNotWriteToDiskOfOldOne(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
 		s.device(volumeDevice)
-		s.desired.App.Type = "quorum"
-		s.fails(s.create()).as(inventory.ErrRefused, "by two instances at once")
+		s.Desired.App.Type = "quorum"
+		s.Fails(s.Create()).As(inventory.ErrRefused, "by two instances at once")
 	})
 }
 
@@ -169,21 +170,21 @@ func TestDiskOfAProfileHasOneWriter(t *testing.T) {
 		"writable volume":                 {volumeDevice, func(*sim) {}, `profile "data" gives every instance the volume precious (device db)`},
 		"writable host directory":         {folderDevice, func(*sim) {}, "the folder /srv/db of the host (device db)"},
 		"read-only host directory":        {readOnly(folderDevice), func(*sim) {}, ""},
-		"replaced by a device of the App": {volumeDevice, func(s *sim) { s.desired.App.Devices = map[string]map[string]string{"db": volumeDevice} }, ""},
-		"removed by a device of the App":  {volumeDevice, func(s *sim) { s.desired.App.Devices = map[string]map[string]string{"db": {"type": "none"}} }, ""},
-		"read-only in a later profile":    {volumeDevice, func(s *sim) { s.desired.App.Profiles = append(s.desired.App.Profiles, "reads") }, ""},
-		"read-only in an earlier profile": {volumeDevice, func(s *sim) { s.desired.App.Profiles = []string{"reads", "default", "data"} }, "the volume precious"},
+		"replaced by a device of the App": {volumeDevice, func(s *sim) { s.Desired.App.Devices = map[string]map[string]string{"db": volumeDevice} }, ""},
+		"removed by a device of the App":  {volumeDevice, func(s *sim) { s.Desired.App.Devices = map[string]map[string]string{"db": {"type": "none"}} }, ""},
+		"read-only in a later profile":    {volumeDevice, func(s *sim) { s.Desired.App.Profiles = append(s.Desired.App.Profiles, "reads") }, ""},
+		"read-only in an earlier profile": {volumeDevice, func(s *sim) { s.Desired.App.Profiles = []string{"reads", "default", "data"} }, "the volume precious"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
 				s.device(tc.device)
-				s.desired.App.Devices = nil
-				s.desired.App.Profiles = []string{"default", "data"}
+				s.Desired.App.Devices = nil
+				s.Desired.App.Profiles = []string{"default", "data"}
 				for profile, device := range map[string]map[string]string{"data": tc.device, "reads": readOnly(volumeDevice)} {
-					must(t, s.server.Client(t).CreateProfile(t.Context(), incus.Profile{Name: profile, Devices: map[string]map[string]string{"db": device}}))
+					must(t, s.Server.Client(t).CreateProfile(t.Context(), incus.Profile{Name: profile, Devices: map[string]map[string]string{"db": device}}))
 				}
 				tc.change(s)
-				_, err := s.create()
+				_, err := s.Create()
 				if tc.error == "" && err != nil || tc.error != "" && (!errors.Is(err, inventory.ErrRefused) || !strings.Contains(err.Error(), tc.error)) {
 					t.Errorf("want %q, got: %v", tc.error, err)
 				}
@@ -195,13 +196,13 @@ func TestDiskOfAProfileHasOneWriter(t *testing.T) {
 // TestDiskOfAProfileDoesNotBlockInPlaceUpdates updates an App in place after its profile got a writable disk.
 func TestDiskOfAProfileDoesNotBlockInPlaceUpdates(t *testing.T) {
 	bubble(t, 2, func(t *testing.T, s *sim) {
-		s.mustCreate()
+		s.MustCreate()
 		profile, etag, err := s.Incus.GetProfile(t.Context(), "default")
 		must(t, err)
 		profile.Devices["db"] = folderDevice
-		must(t, s.server.Client(t).UpdateProfile(t.Context(), "default", *profile, etag))
-		w := s.desired
+		must(t, s.Server.Client(t).UpdateProfile(t.Context(), "default", *profile, etag))
+		w := s.Desired
 		w.App.Description = "as before"
-		s.must(s.Apply(t.Context(), toUpdate(w)))
+		s.Must(s.Apply(t.Context(), rollouttest.ToUpdate(w)))
 	})
 }

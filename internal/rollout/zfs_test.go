@@ -17,19 +17,19 @@ import (
 // onZFS creates an App with data on ZFS. A scheduled snapshot is taken while a broken version of the App is running.
 func onZFS(t *testing.T, existing string, test func(*testing.T, *sim)) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.exclusive()
-		s.desired.App.Volumes[0].Pool, s.desired.App.Volumes[0].Existing = "tank", existing
+		s.Exclusive()
+		s.Desired.App.Volumes[0].Pool, s.Desired.App.Volumes[0].Existing = "tank", existing
 		if existing != "" {
 			must(t, s.Incus.CreateStoragePoolVolume(t.Context(), "tank", incus.StorageVolume{Name: existing}))
 		}
-		s.mustCreate()
-		s.fill("precious")
+		s.MustCreate()
+		s.Fill("precious")
 		schedule := sync.OnceFunc(func() {
-			op, err := s.Incus.CreateStoragePoolVolumeSnapshot(t.Context(), "tank", s.volume(), "hourly")
+			op, err := s.Incus.CreateStoragePoolVolumeSnapshot(t.Context(), "tank", s.Volume(), "hourly")
 			must(t, err)
 			must(t, op.Wait(t.Context()))
 		})
-		s.health = func(_, version string, _ time.Duration) error {
+		s.Health = func(_, version string, _ time.Duration) error {
 			if version != "2.0.0" {
 				return nil
 			}
@@ -37,8 +37,8 @@ func onZFS(t *testing.T, existing string, test func(*testing.T, *sim)) {
 			return errors.New("500")
 		}
 		test(t, s)
-		s.expect("in the end", "web active 1.0.0 Running → nothing")
-		if got, _ := s.server.VolumeContent("tank", s.volume()); got != "precious" {
+		s.Expect("in the end", "web active 1.0.0 Running → nothing")
+		if got, _ := s.Server.VolumeContent("tank", s.Volume()); got != "precious" {
 			t.Errorf("the volume contains %q", got)
 		}
 	}, incustest.WithPool("tank", "zfs"))
@@ -46,21 +46,21 @@ func onZFS(t *testing.T, existing string, test func(*testing.T, *sim)) {
 
 // expectMovedSnapshot checks that the scheduled snapshot survives on a volume outside the App.
 func (s *sim) expectMovedSnapshot() {
-	s.t.Helper()
-	for _, v := range s.server.Volumes() {
-		all, err := s.Incus.GetStoragePoolVolumeSnapshots(s.t.Context(), "tank", v.Name)
-		must(s.t, err)
+	s.T.Helper()
+	for _, v := range s.Server.Volumes() {
+		all, err := s.Incus.GetStoragePoolVolumeSnapshots(s.T.Context(), "tank", v.Name)
+		must(s.T, err)
 		if v.Config[app.KeyApp] == "" && len(all) > 0 && all[len(all)-1].Name == "hourly" {
 			return
 		}
 	}
-	s.t.Error("the scheduled snapshot is lost")
+	s.T.Error("the scheduled snapshot is lost")
 }
 
 func TestRollbackOnZFSMovesLaterSnapshots(t *testing.T) {
 	onZFS(t, "", func(t *testing.T, s *sim) {
-		result, err := s.upgrade("2.0.0")
-		s.fails(result, err).as(rollout.ErrRolledBack)
+		result, err := s.Upgrade("2.0.0")
+		s.Fails(result, err).As(rollout.ErrRolledBack)
 		if !warned(result, "(hourly) were moved") {
 			t.Errorf("the warnings are %v", result.Warnings)
 		}
@@ -79,11 +79,11 @@ func TestInterruptedRollbackOnZFSLosesNoSnapshot(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			onZFS(t, "", func(_ *testing.T, s *sim) {
-				fault(s.server)
-				s.fails(s.upgrade("2.0.0")).as(rollout.ErrRollbackFailed)
-				s.server.Revive()
+				fault(s.Server)
+				s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRollbackFailed)
+				s.Server.Revive()
 				time.Sleep(time.Minute)
-				s.must(s.upgrade("1.0.0"))
+				s.Must(s.Upgrade("1.0.0"))
 				s.expectMovedSnapshot()
 			})
 		})
@@ -95,10 +95,10 @@ func TestRollbackOnZFSNamesLaterSnapshotsOfAnExistingVolume(t *testing.T) {
 		if found := s.findings("2.0.0"); !strings.Contains(found, `never replaces the existing volume "photos"`) {
 			t.Errorf("the plan doesn't warn, but reports %q", found)
 		}
-		s.fails(s.upgrade("2.0.0")).as(rollout.ErrRollbackFailed, "later ones: hourly", "snapshot delete tank photos")
+		s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRollbackFailed, "later ones: hourly", "snapshot delete tank photos")
 		op, err := s.Incus.DeleteStoragePoolVolumeSnapshot(t.Context(), "tank", "photos", "hourly")
 		must(t, err)
 		must(t, op.Wait(t.Context()))
-		s.must(s.upgrade("1.0.0"))
+		s.Must(s.Upgrade("1.0.0"))
 	})
 }

@@ -1,0 +1,229 @@
+//go:build lab
+
+package labtest_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/machine"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
+)
+
+// sh runs a command inside an instance and returns its output.
+func (b *bench) sh(t *testing.T, instance, command string) string {
+	t.Helper()
+	result, err := b.client.ExecInstance(t.Context(), instance, incus.ExecPost{Command: []string{"sh", "-c", command}})
+	if err != nil || result.ExitCode != 0 {
+		t.Fatalf("%s in %s: exit code %d, %v: %s", command, instance, result.ExitCode, err, result.Stderr)
+	}
+	return strings.TrimSpace(string(result.Stdout))
+}
+
+func TestLabRecreateUpdateKeepsDataAndAddress(t *testing.T) {
+	l := lab.Attach(t)
+	b := newBench(t, l, 1)
+	b.desired.Endpoint = nil
+	b.desired.Rollout.AllowDowntime = true
+	b.desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data", Size: "64MiB", Discard: true}}
+	address := l.StaticAddress(7).String()
+	b.desired.App.Devices = map[string]map[string]string{
+		"eth0": {"type": "nic", "network": l.Network(), "name": "eth0", "ipv4.address": address, "hwaddr": "10:66:6a:00:07:14"},
+	}
+	kind, _ := b.Types.Get("generic-stateless")
+	if class, held := plan.ClassOf(kind, b.desired.App); class != app.ExclusiveHolder || len(held) != 3 {
+		t.Fatalf("the class is %s because of %v, want an exclusive App because of its address, MAC address and volume", class, held)
+	}
+	if _, err := b.Apply(t.Context(), rollouttest.ToCreate(b.desired)); err != nil {
+		t.Fatal(err)
+	}
+	b.sh(t, "web", "echo precious > /data/file && sync")
+
+	// An upgrade must keep the data and the address.
+	result, err := b.Apply(t.Context(), rollouttest.ToUpdate(b.to("1.1.0")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("downtime of the recreated instance: %s", result.Downtime["0"].Round(time.Millisecond))
+	if got := state(result.App); got != "web active 1.1.0 running" {
+		t.Errorf("after the update: %s", got)
+	}
+	if i := result.App.Replicas["0"].Active; i.IPv4 != address {
+		t.Errorf("the address is %s, want %s", i.IPv4, address)
+	}
+	if got := b.sh(t, "web", "cat /data/file"); got != "precious" {
+		t.Errorf("the data is %q, want it unchanged", got)
+	}
+
+	// An unhealthy version and its data must be rolled back.
+	bad := b.to("2.0.0-bad")
+	bad.Rollout.HealthyDeadline = 8 * time.Second
+	result, err = b.Apply(t.Context(), rollouttest.ToUpdate(bad))
+	if !errors.Is(err, rollout.ErrRolledBack) || !errors.Is(err, rollout.ErrGate) {
+		t.Errorf("want a rollback, got: %v", err)
+	}
+	if got := state(result.App); got != "web active 1.1.0 running" {
+		t.Errorf("after the failed update: %s", got)
+	}
+	if i := result.App.Replicas["0"].Active; i.IPv4 != address {
+		t.Errorf("the address is %s, want %s", i.IPv4, address)
+	}
+	if got := b.sh(t, "web", "cat /data/file"); got != "precious" {
+		t.Errorf("the data is %q, want it unchanged", got)
+	}
+	snapshots, err := b.client.GetStoragePoolVolumeSnapshots(t.Context(), l.Pool(), "web-0-data")
+	if err != nil || len(snapshots) > 0 {
+		t.Errorf("the remaining snapshots are %v (%v), want none", snapshots, err)
+	}
+	if removed, err := b.Destroy(t.Context(), "web", inventory.App{}); err != nil || len(removed.Warnings) > 0 {
+		t.Errorf("the destroy ended with %v and the warnings %v, want neither", err, removed.Warnings)
+	}
+	if _, _, err := b.client.GetStoragePoolVolume(t.Context(), l.Pool(), "web-0-data"); !errors.Is(err, incus.ErrNotFound) {
+		t.Errorf("the volume still exists after the destroy (%v)", err)
+	}
+}
+
+func TestLabVolumeIsKeptAfterDestroy(t *testing.T) {
+	l := lab.Attach(t)
+	b := newBench(t, l, 1)
+	b.desired.Endpoint = nil
+	b.desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data"}}
+	if _, err := b.Apply(t.Context(), rollouttest.ToCreate(b.desired)); err != nil {
+		t.Fatal(err)
+	}
+	b.sh(t, "web", "echo precious > /data/file && sync")
+	removed, err := b.Destroy(t.Context(), "web", inventory.App{})
+	if err != nil || len(removed.Warnings) != 1 || !strings.Contains(removed.Warnings[0].Text, "web-0-data") {
+		t.Fatalf("the destroy ended with %v and the warnings %v, want one warning about the kept volume", err, removed.Warnings)
+	}
+	if _, err := b.Apply(t.Context(), rollouttest.ToCreate(b.desired)); err != nil {
+		t.Fatal(err)
+	}
+	if got := b.sh(t, "web", "cat /data/file"); got != "precious" {
+		t.Errorf("the data is %q, want it unchanged", got)
+	}
+	b.desired.App.Volumes[0].Discard = true
+	if _, err := b.Apply(t.Context(), rollouttest.ToUpdate(b.desired)); err != nil {
+		t.Fatal(err)
+	}
+	if removed, err = b.Destroy(t.Context(), "web", inventory.App{}); err != nil || len(removed.Warnings) > 0 {
+		t.Errorf("the destroy with discard = true ended with %v and the warnings %v, want neither", err, removed.Warnings)
+	}
+}
+
+// machine turns the bench's App into a homelabops_instance, which has a fixed name.
+func (b *bench) machine(t *testing.T) {
+	t.Helper()
+	types, err := renderer.NewRegistry(machine.Renderer{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.Types = types
+	b.desired.FixedName, b.desired.Endpoint = true, nil
+	b.desired.App.Name, b.desired.App.Type = "nas", machine.TypeName
+}
+
+// manualUpdate updates an instance without the engine, by deleting and creating it, and returns the downtime.
+func (b *bench) manualUpdate(t *testing.T) time.Duration {
+	t.Helper()
+	const name = "byhand"
+	wait := func(op incus.Operation, err error) {
+		t.Helper()
+		if err == nil {
+			err = op.Wait(t.Context())
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	create := func(image string) {
+		t.Helper()
+		wait(b.client.CreateInstance(t.Context(), incus.InstancesPost{
+			Name: name, Source: incus.InstanceSource{Type: "image", Alias: image}, Start: true, InstancePut: incus.InstancePut{Profiles: []string{"default"}},
+		}))
+		waitFor(t, name, func() bool {
+			state, err := b.client.GetInstanceState(t.Context(), name)
+			if err != nil {
+				return false
+			}
+			for _, a := range state.Network["eth0"].Addresses {
+				if a.Family == "inet" && a.Scope == "global" {
+					return b.Look.HTTP(t.Context(), renderer.Target{Instance: name, Addresses: []string{a.Address}}, renderer.HTTPProbe{Port: 8080}) == nil
+				}
+			}
+			return false
+		})
+	}
+	create("web/1.0.0")
+	begin := time.Now()
+	wait(b.client.UpdateInstanceState(t.Context(), name, incus.InstanceStatePut{Action: "stop", Timeout: 10}))
+	wait(b.client.DeleteInstance(t.Context(), name))
+	create("web/1.1.0")
+	down := time.Since(begin)
+	wait(b.client.UpdateInstanceState(t.Context(), name, incus.InstanceStatePut{Action: "stop", Force: true}))
+	wait(b.client.DeleteInstance(t.Context(), name))
+	return down
+}
+
+func TestLabInstanceKeepsItsName(t *testing.T) {
+	l := lab.Attach(t)
+	b := newBench(t, l, 1)
+	b.machine(t)
+	if _, err := b.Apply(t.Context(), rollouttest.ToCreate(b.desired)); err != nil {
+		t.Fatal(err)
+	}
+	result, err := b.Apply(t.Context(), rollouttest.ToUpdate(b.to("1.1.0")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	renamed, recreated := result.Downtime["0"], b.manualUpdate(t)
+	t.Logf("downtime with a renamed instance: %s; with delete and create: %s (%.2f×); steps %v",
+		renamed.Round(time.Millisecond), recreated.Round(time.Millisecond), renamed.Seconds()/recreated.Seconds(), result.Plan.Steps())
+	if got := state(result.App); got != "nas active 1.1.0 running" {
+		t.Errorf("after the update: %s", got)
+	}
+	if got := b.sh(t, "nas", "cat /proc/sys/kernel/hostname"); got != "nas" {
+		t.Errorf("the hostname is %q, want nas", got)
+	}
+	bad := b.to("2.0.0-bad")
+	bad.Rollout.HealthyDeadline = 8 * time.Second
+	result, err = b.Apply(t.Context(), rollouttest.ToUpdate(bad))
+	if !errors.Is(err, rollout.ErrRolledBack) || state(result.App) != "nas active 1.1.0 running" {
+		t.Errorf("after the unhealthy version: %s, %v", state(result.App), err)
+	}
+
+	// Repeat the successful and the failed update with a static address and a volume.
+	b.desired.Rollout.AllowDowntime = true
+	b.desired.App.Image, b.desired.App.Version = "web/1.1.0", "1.1.0"
+	b.desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data", Discard: true}}
+	b.desired.App.Devices = map[string]map[string]string{"eth0": {"type": "nic", "network": l.Network(), "name": "eth0", "ipv4.address": l.StaticAddress(8).String()}}
+	if _, err = b.Apply(t.Context(), rollouttest.ToUpdate(b.desired)); err != nil {
+		t.Fatal(err)
+	}
+	b.sh(t, "nas", "echo precious > /data/file && sync")
+	if result, err = b.Apply(t.Context(), rollouttest.ToUpdate(b.to("1.0.0"))); err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("downtime of the recreated instance: %s", result.Downtime["0"].Round(time.Millisecond))
+	if got := b.sh(t, "nas", "cat /data/file"); got != "precious" || state(result.App) != "nas active 1.0.0 running" {
+		t.Errorf("the data is %q, want it unchanged; %s", got, state(result.App))
+	}
+	dead := b.to("2.0.1-dead")
+	dead.Rollout.HealthyDeadline = 8 * time.Second
+	result, err = b.Apply(t.Context(), rollouttest.ToUpdate(dead))
+	if !errors.Is(err, rollout.ErrRolledBack) || state(result.App) != "nas active 1.0.0 running" || b.sh(t, "nas", "cat /data/file") != "precious" {
+		t.Errorf("after the version that doesn't start: %s, %v", state(result.App), err)
+	}
+	if _, err := b.Destroy(t.Context(), "nas", inventory.App{}); err != nil {
+		t.Error(err)
+	}
+}

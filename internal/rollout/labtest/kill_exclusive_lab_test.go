@@ -1,0 +1,110 @@
+//go:build lab
+
+package labtest_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+)
+
+func appWithVolume(t *testing.T, l *lab.Lab) *testApp {
+	t.Helper()
+	b := newBench(t, l, 1)
+	b.desired.Endpoint, b.desired.Rollout.AllowDowntime = nil, true
+	p := newTestApp(t, b, l.Socket(), 1)
+	p.alone = true
+	p.setPool(l.Pool())
+	return p
+}
+
+func (p *testApp) setPool(pool string) {
+	p.desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data", Discard: true, Pool: pool}}
+	p.volumes = 1
+}
+
+// fill creates the App and writes data to its volume.
+func (p *testApp) fill(t *testing.T) {
+	t.Helper()
+	p.make(t)
+	p.sh(t, p.onlyInstance(t).Name, "echo precious > /data/file && sync")
+	p.checkConverged = p.checkData
+}
+
+// onlyInstance returns the App's instance, and ends the test if there isn't exactly one.
+func (p *testApp) onlyInstance(t *testing.T) *inventory.Instance {
+	t.Helper()
+	o, err := p.Observe(t.Context(), p.desired.App.Name, inventory.App{})
+	if err != nil || len(o.Instances()) != 1 {
+		t.Fatalf("want one instance: %s (%v)", state(o), err)
+	}
+	return o.Instances()[0]
+}
+
+// checkData returns an error text if the data is missing or in another pool, or if a snapshot remains.
+func (p *testApp) checkData(t *testing.T) []string {
+	t.Helper()
+	i, pool := p.onlyInstance(t), p.desired.App.Volumes[0].Pool
+	var faults []string
+	if data := p.sh(t, i.Name, "cat /data/file"); data != "precious" {
+		faults = append(faults, fmt.Sprintf("the data is %q, want it unchanged", data))
+	}
+	if i.Mounts["data"].Pool != pool {
+		faults = append(faults, fmt.Sprintf("the data is in %v, want it in pool %s", i.Mounts["data"], pool))
+	}
+	if snapshots, err := p.client.GetStoragePoolVolumeSnapshots(t.Context(), pool, i.Mounts["data"].Volume); err != nil || len(snapshots) > 0 {
+		faults = append(faults, fmt.Sprintf("the remaining snapshots are %v (%v), want none", snapshots, err))
+	}
+	return faults
+}
+
+func TestLabKilledRecreateUpdateKeepsItsData(t *testing.T) {
+	killTable{strategy: "recreate", lanes: 3, eachCall: true, usual: []int{12, 17}, open: func(t *testing.T, lane int) *testApp {
+		l := lab.Attach(t)
+		p := appWithVolume(t, l)
+		p.desired.App.Devices = map[string]map[string]string{
+			"eth0": {"type": "nic", "network": l.Network(), "name": "eth0", "ipv4.address": l.StaticAddress(9 + lane).String()},
+		}
+		p.pools = []string{l.Pool()}
+		p.fill(t)
+		return p
+	}}.run(t)
+}
+
+// TestLabKilledMoveKeepsItsData kills updates that also move the volume to another storage pool.
+func TestLabKilledMoveKeepsItsData(t *testing.T) {
+	killTable{strategy: "move", lanes: 3, usual: []int{15, 26}, open: func(t *testing.T, _ int) *testApp {
+		l := lab.Attach(t)
+		pools := []string{l.Pool(), l.ExtraPool(t, "dir")}
+		p := appWithVolume(t, l)
+		p.pools = pools
+		p.fill(t)
+		p.next = func(t *testing.T, point int) (killed, then work) {
+			p.setPool(p.pools[map[string]int{"1.0.0": 1, "1.1.0": 0}[p.at]])
+			return p.upgrade(t, point)
+		}
+		return p
+	}}.run(t)
+}
+
+// TestLabKilledUpdateOfAnInstanceKeepsItsName kills updates of an instance with a fixed name and without a volume. The engine
+// renames the new instance.
+func TestLabKilledUpdateOfAnInstanceKeepsItsName(t *testing.T) {
+	killTable{strategy: "machine", lanes: 2, usual: []int{12, 17}, open: func(t *testing.T, _ int) *testApp {
+		l := lab.Attach(t)
+		b := newBench(t, l, 1)
+		b.machine(t)
+		p := newTestApp(t, b, l.Socket(), 1)
+		p.make(t)
+		p.checkConverged = func(t *testing.T) []string {
+			if i := p.onlyInstance(t); i.Name != "nas" {
+				return []string{"the instance is called " + i.Name + ", want nas"}
+			}
+			return nil
+		}
+		return p
+	}}.run(t)
+}

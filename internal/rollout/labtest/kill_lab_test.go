@@ -1,0 +1,366 @@
+//go:build lab
+
+package labtest_test
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/load"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
+)
+
+// killTable kills a run's process at each API call that changes something, either before the server receives the call or after
+// the server has responded. The next run must repair the App. Unless TORTURE is "all", a third of the points for TORTURE is tested.
+type killTable struct {
+	strategy string
+	lanes    int   // number of Apps tested in parallel with TORTURE=all; the kill points are split among them
+	usual    []int // kill points without TORTURE: 2n is before call n, 2n+1 is after it; nil for the same points as with TORTURE
+	torture  []int // kill points with TORTURE; nil for every third point
+	eachCall bool  // with TORTURE, test the point before each call instead of every third point
+	open     func(t *testing.T, lane int) *testApp
+}
+
+// testApp is an App in its own project. A killTable updates it and kills the updating process.
+type testApp struct {
+	*bench // the bench's engine connects through the killer; its client connects directly
+	killer *killer
+	at     string // current version; empty if the App doesn't exist
+
+	replicas int
+	pools    []string // storage pools that may contain its volumes
+	volumes  int      // expected number of volumes
+	guarded  bool     // old instances must not be changed before new ones are promoted
+	alone    bool     // two instances must not run at the same time
+	loaded   bool     // send requests to the endpoint; all must succeed
+	fails    bool     // a run that isn't killed may return an error
+
+	// next returns two operations: an apply or destroy that is killed, and the next apply or destroy.
+	next func(t *testing.T, point int) (killed, then work)
+	// Optional checks that return the problems they find: checkKilled runs right after the kill, checkConverged after the second run.
+	checkConverged, checkKilled func(t *testing.T) []string
+}
+
+// newTestApp returns the App of a bench, with an engine that connects to Incus through a killer.
+func newTestApp(t *testing.T, b *bench, socket string, replicas int) *testApp {
+	t.Helper()
+	p := &testApp{bench: b, killer: newKiller(t, socket), replicas: replicas}
+	client, err := incus.New(incus.Config{Address: "unix://" + p.killer.socket, Project: b.client.Project()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(client.Close)
+	if p.Engine, err = leasedEngine(client); err != nil {
+		t.Fatal(err)
+	}
+	b.desired.Rollout.MinHealthyTime, b.desired.Rollout.SettleTime, b.desired.Rollout.DrainTimeout = 300*time.Millisecond, 300*time.Millisecond, time.Second
+	b.desired.Health.Interval = 250 * time.Millisecond
+	p.next = p.upgrade
+	return p
+}
+
+func (p *testApp) make(t *testing.T) {
+	t.Helper()
+	if _, err := p.Apply(t.Context(), rollouttest.ToUpdateFrom(p.at, p.desired)); err != nil {
+		t.Fatal(err)
+	}
+	p.at = p.desired.App.Version
+}
+
+// apply returns the work that updates the App to a version.
+func (p *testApp) apply(t *testing.T, version string) work {
+	t.Helper()
+	return work{Desired: rollouttest.ToUpdateFrom(p.at, p.to(version))}
+}
+
+// outcome is the result of one kill.
+type outcome struct {
+	call  string // API call at which the process was killed; empty if it finished first
+	now   string // the instances after the second run
+	took  time.Duration
+	sent  load.Result
+	wrong struct{ converged, tracked, other []string }
+}
+
+// tally counts the outcomes of a killTable.
+type tally struct {
+	strategy string
+
+	mu                                          sync.Mutex
+	kills, failed, unconverged, untracked, sent int
+	requests                                    int // failed requests
+}
+
+// add counts one outcome and logs it.
+func (a *tally) add(t *testing.T, point int, o outcome) {
+	t.Helper()
+	where := fmt.Sprintf("%s %2d %-6s %-40s", a.strategy, point/2, map[bool]string{false: "before", true: "after"}[point%2 == 1], o.call)
+	if o.call != "" {
+		t.Logf("%s → %s; %.1f s", where, cmp.Or(o.now, "nothing"), o.took.Seconds())
+	}
+	if o.sent.Failed > 0 {
+		o.wrong.other = append(o.wrong.other, o.sent.String())
+	}
+	faults := slices.Concat(o.wrong.converged, o.wrong.tracked, o.wrong.other)
+	for _, fault := range faults {
+		t.Errorf("%s: %s", where, fault)
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if o.call != "" {
+		a.kills++
+	}
+	a.failed += min(len(faults), 1)
+	a.unconverged += min(len(o.wrong.converged), 1)
+	a.untracked += min(len(o.wrong.tracked), 1)
+	a.sent, a.requests = a.sent+o.sent.Sent, a.requests+o.sent.Failed
+}
+
+// log writes the totals. The script tools/torture reads the lines that begin with "torture:".
+func (a *tally) log(t *testing.T) {
+	t.Helper()
+	requests := ""
+	if a.sent > 0 {
+		requests = fmt.Sprintf(", %d requests of %d failed", a.requests, a.sent)
+	}
+	t.Logf("%s: %d kills, %d not converged, %d untracked%s", a.strategy, a.kills, a.unconverged, a.untracked, requests)
+	t.Logf("torture: strategy=%s kills=%d failed=%d", a.strategy, a.kills, a.failed)
+}
+
+func (k killTable) run(t *testing.T) {
+	t.Helper()
+	t.Parallel()
+	points, lanes, every := k.usual, 1, 1
+	if os.Getenv("TORTURE") != "" || points == nil {
+		points, every = k.torture, min(3, cmp.Or(len(k.torture), 3))
+	}
+	if lab.AllCases() {
+		lanes = k.lanes
+	}
+	all := tally{strategy: k.strategy}
+	t.Run("kills", func(t *testing.T) {
+		for lane := range lanes {
+			t.Run(fmt.Sprint(lane), func(t *testing.T) {
+				t.Parallel()
+				p := k.open(t, lane)
+				for n := lane; points == nil || n < len(points); n += lanes {
+					if !lab.InSample(n, every) {
+						continue
+					}
+					point := 2 + 3*n // an odd stride alternates between kills before and after a call; the in-memory tests cover every point
+					if k.eachCall {
+						point = 2 + 2*n
+					}
+					if points != nil {
+						point = points[n]
+					}
+					o := p.killAt(t, point)
+					all.add(t, point, o)
+					if o.call == "" && points != nil {
+						t.Errorf("point %d was not reached, because the run makes fewer calls", point)
+					}
+					if o.call == "" || len(o.wrong.converged) > 0 {
+						break
+					}
+				}
+			})
+		}
+	})
+	all.log(t)
+}
+
+// killAt kills a run at one point, completes the next run, and checks the result.
+func (p *testApp) killAt(t *testing.T, point int) (o outcome) {
+	t.Helper()
+	killed, then := p.next(t, point)
+	p.guard(t)
+	requests, writers := p.load(t), p.watchWriters(t)
+	cmd, stderr := process(t, p.killer.socket, p.client.Project(), killed)
+	var err error
+	o.call, err = p.killer.killAt(cmd, point/2, point%2 == 1)
+	if fine := err == nil || p.fails; o.call == "" && !fine {
+		o.wrong.other = append(o.wrong.other, fmt.Sprintf("a run that was not killed failed: %v %s", err, stderr))
+	}
+	if p.checkKilled != nil {
+		o.wrong.other = append(o.wrong.other, p.checkKilled(t)...)
+	}
+	began := time.Now()
+	result, err := then.do(t.Context(), p.Engine)
+	if then.Desired.Prior.New && errors.Is(err, inventory.ErrExists) {
+		// The process was killed after it had created the App and before the result was in state. The error tells the user to
+		// import the App.
+		then.Desired.Prior.New = false
+		result, err = then.do(t.Context(), p.Engine)
+	}
+	o.took, o.now = time.Since(began), state(result.App)
+	o.wrong.other = slices.Concat(o.wrong.other, writers(), p.killer.earlyChanges())
+	o.sent = requests()
+	if o.wrong.converged = p.unconverged(t, result, err, then); len(o.wrong.converged) > 0 {
+		return o
+	}
+	if p.at = then.Desired.App.Version; then.Destroy {
+		p.at = ""
+	}
+	o.wrong.tracked = p.untracked(t, result.App)
+	if p.checkConverged != nil && p.at != "" {
+		o.wrong.other = append(o.wrong.other, p.checkConverged(t)...)
+	}
+	return o
+}
+
+// load sends requests to the App's endpoint until end is called.
+func (p *testApp) load(t *testing.T) (end func() load.Result) {
+	t.Helper()
+	if !p.loaded {
+		return func() load.Result { return load.Result{} }
+	}
+	return load.Start(t.Context(), "http://"+p.listen+"/", 2).Stop
+}
+
+// guard makes the killer report each call that changes a current instance before its replacement is promoted.
+func (p *testApp) guard(t *testing.T) {
+	t.Helper()
+	blue := map[string]bool{}
+	if !p.guarded {
+		p.killer.guard(blue)
+		return
+	}
+	o, err := p.Observe(t.Context(), p.desired.App.Name, inventory.App{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, i := range o.Instances() {
+		blue[i.Name] = true
+	}
+	p.killer.guard(blue)
+}
+
+// unconverged returns how the App differs from its desired state. It also returns a fault if another apply would change
+// something.
+func (p *testApp) unconverged(t *testing.T, result rollout.Result, err error, done work) []string {
+	t.Helper()
+	if err != nil {
+		return []string{fmt.Sprintf("the next run failed: %v", err)}
+	}
+	var faults []string
+	want := p.replicas
+	if done.Destroy {
+		want = 0
+	}
+	instances := result.App.Instances()
+	right := len(instances) == want
+	for _, i := range instances {
+		right = right && i.Running && i.Tags.Phase == app.Active && i.Tags.Version == done.Desired.App.Version
+	}
+	if !right {
+		faults = append(faults, fmt.Sprintf("want %d instances of version %s, got %s", want, done.Desired.App.Version, state(result.App)))
+	}
+	if done.Destroy {
+		return faults
+	}
+	done.Desired.Prior.New, done.Desired.Prior.Version, done.Desired.Prior.Node = false, done.Desired.App.Version, done.Desired.Node
+	again, err := p.Apply(t.Context(), done.Desired)
+	if err != nil || !again.Plan.Empty() {
+		faults = append(faults, fmt.Sprintf("the plan of another apply is %v (%v), want none", again.Plan.Steps(), err))
+	}
+	return faults
+}
+
+// untracked returns the App's resources on the server that are missing in the run's result.
+func (p *testApp) untracked(t *testing.T, o inventory.App) []string {
+	t.Helper()
+	list, err := p.client.GetInstances(t.Context(), incus.InstancesFilter{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var faults, known []string
+	for _, i := range o.Instances() {
+		known = append(known, i.Name)
+	}
+	for _, i := range list {
+		if tags, ours, _ := app.ParseTags(i.Config); ours && tags.App == p.desired.App.Name && !slices.Contains(known, i.Name) {
+			faults = append(faults, fmt.Sprintf("instance %s is on the server, but not in the run's result (%v)", i.Name, known))
+		}
+	}
+	want := p.volumes
+	if p.at == "" {
+		want = 0
+	}
+	if volumes := volumesIn(t, p.client, p.pools...); len(volumes) != want {
+		faults = append(faults, fmt.Sprintf("the volumes are %v, want %d", volumes, want))
+	}
+	if p.at == "" && p.desired.Endpoint != nil && p.lab != nil {
+		forwards, err := p.client.GetNetworkForwards(t.Context(), p.lab.Network())
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, f := range forwards {
+			if f.ListenAddress == p.listen {
+				faults = append(faults, "the endpoint still exists")
+			}
+		}
+	}
+	return faults
+}
+
+// watchWriters checks that two instances never run at the same time. end stops the check and returns the faults.
+func (p *testApp) watchWriters(t *testing.T) (end func() []string) {
+	t.Helper()
+	if !p.alone {
+		return func() []string { return nil }
+	}
+	done, found := make(chan struct{}), make(chan []string, 1)
+	go func() {
+		var faults []string
+		for {
+			list, err := p.client.GetInstances(t.Context(), incus.InstancesFilter{})
+			var running []string
+			for _, i := range list {
+				if i.Running() {
+					running = append(running, i.Name)
+				}
+			}
+			if err == nil && len(running) > 1 && len(faults) == 0 {
+				faults = append(faults, "running at the same time: "+strings.Join(running, " and "))
+			}
+			select {
+			case <-done:
+				found <- faults
+				return
+			case <-t.Context().Done():
+				return
+			case <-time.After(100 * time.Millisecond):
+			}
+		}
+	}()
+	return func() []string {
+		close(done)
+		return <-found
+	}
+}
+
+// upgrade returns an update to version 1.1.0, or back to 1.0.0. The killed run and the next run are the same.
+func (p *testApp) upgrade(t *testing.T, _ int) (killed, then work) {
+	w := p.apply(t, other(p.at))
+	return w, w
+}
+
+// other returns 1.1.0 for 1.0.0, and 1.0.0 for everything else.
+func other(version string) string {
+	if version == "1.0.0" {
+		return "1.1.0"
+	}
+	return "1.0.0"
+}

@@ -1,0 +1,86 @@
+//go:build lab
+
+package labtest_test
+
+import (
+	"bufio"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+)
+
+// killPoint specifies when to kill a run. Both fields are regular expressions.
+type killPoint struct {
+	line string // log line to wait for
+	call string // method and path of a later API call, after which the run is killed; empty to kill it at the line
+}
+
+// lineOf returns a regular expression for the log line with which a step begins.
+func lineOf(step plan.Step) string {
+	text := regexp.QuoteMeta(step.Text(plan.Task{Instance: "INSTANCE"}))
+	return "^" + strings.ReplaceAll(text, "INSTANCE", "(the (old|new) instance )?[a-z0-9-]+") + "$"
+}
+
+// plannedSteps returns the steps for the App's first replica.
+func (p *testApp) plannedSteps(t *testing.T, w work) []plan.Step {
+	t.Helper()
+	kind, err := p.Types.Get(w.Desired.App.Type)
+	if err != nil {
+		t.Fatal(err)
+	}
+	seen, err := p.Observe(t.Context(), w.Desired.App.Name, inventory.App{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	planned, err := plan.Of(kind, w.Desired, seen)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return planned.Tasks[0].Steps
+}
+
+// killIn starts a run and kills it at the given killPoint. It returns the run's last log line and the API call after which it was
+// killed, if any. The run pauses at each log line until onLine returns.
+func (p *testApp) killIn(t *testing.T, w work, at killPoint, onLine func(string)) (line, call string) {
+	t.Helper()
+	w.Pauses = true
+	cmd, stderr := process(t, p.killer.socket, p.client.Project(), w)
+	paused, resume, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer paused.Close()
+	defer resume.Close()
+	cmd.ExtraFiles = []*os.File{paused}
+	log, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	var end func() string
+	for lines := bufio.NewScanner(log); lines.Scan(); {
+		line = lines.Text()
+		onLine(line)
+		switch {
+		case end != nil || !regexp.MustCompile(at.line).MatchString(line):
+		case at.call == "":
+			_ = cmd.Process.Kill()
+		default:
+			end = p.killer.killAfterCall(cmd.Process, at.call)
+		}
+		_, _ = resume.Write([]byte{0})
+	}
+	if err := cmd.Wait(); cmd.ProcessState.Exited() {
+		t.Fatalf("the run ended before %+v: %v %s", at, err, stderr)
+	}
+	if end != nil {
+		call = end()
+	}
+	return line, call
+}

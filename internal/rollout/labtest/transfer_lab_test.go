@@ -1,0 +1,216 @@
+//go:build lab
+
+package labtest_test
+
+import (
+	"errors"
+	"net/http"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/generic"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/machine"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/probe"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
+)
+
+// volumesIn returns the custom volumes in the given pools, as "pool/name".
+func volumesIn(t *testing.T, client *incus.Client, pools ...string) []string {
+	t.Helper()
+	all := []string{}
+	for _, pool := range pools {
+		volumes, err := client.GetStoragePoolVolumes(t.Context(), pool, incus.StorageVolumesFilter{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, v := range volumes {
+			all = append(all, pool+"/"+v.Name)
+		}
+	}
+	return all
+}
+
+func TestLabWebAppMovesToAnotherPool(t *testing.T) {
+	l := lab.Attach(t)
+	pools := []string{l.Pool(), l.ExtraPool(t, "dir"), l.ExtraPool(t, "btrfs")}
+	r := generic.WebApp{}
+	params, problems := renderer.CheckParams(r.Type().Params, nil)
+	if len(problems) > 0 {
+		t.Fatal(problems)
+	}
+	a := renderer.App{Params: params, Volumes: []renderer.Volume{{Name: "data", Path: "/var/lib/app", Size: "64MiB", Pool: pools[0]}}}
+	p := newVolumeBench(t, r, a, 8080, "notes/1.0.0", "notes/1.1.0", "notes/2.0.0-corrupt")
+	p.succeeded(t, "web active 1.0.0 running")(p.to(t, "notes/1.0.0", "1.0.0"))
+	const rows = 1000
+	for n := 1; n <= rows; n++ {
+		p.ask(t, http.MethodPost, "rows", strconv.Itoa(n))
+	}
+	holds := func(pool string) {
+		t.Helper()
+		if count, sum := p.ask(t, http.MethodGet, "count", ""), p.ask(t, http.MethodGet, "sum", ""); count != strconv.Itoa(rows) || sum != strconv.Itoa(rows*(rows+1)/2) {
+			t.Errorf("the table has %s rows with the sum %s, want it unchanged", count, sum)
+		}
+		if got := strings.Join(volumesIn(t, p.client, pools...), " "); got != pool+"/web-0-data" {
+			t.Errorf("the volumes are %s, want only one, in %s", got, pool)
+		}
+	}
+	holds(pools[0])
+	setPool := func(pool string) {
+		p.desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/var/lib/app", Size: "64MiB", Pool: pool}}
+	}
+	move := func(pool, image, version, want string) {
+		t.Helper()
+		setPool(pool)
+		var result rollout.Result
+		seen := p.outage("", func() { result = p.succeeded(t, want)(p.to(t, image, version)) })
+		p.checkDowntime(t, "to pool "+pool, result, seen)
+		t.Logf("%s\n%s\nwarnings: %v", result.Plan.Downtime, strings.Join(result.Plan.Steps(), "\n"), result.Warnings)
+		holds(pool)
+		again, err := p.to(t, image, version)
+		if err != nil || !again.Plan.Empty() {
+			t.Errorf("the plan of another apply is %v (%v), want none", again.Plan.Steps(), err)
+		}
+	}
+	// Move to a pool with another driver, then to a third pool together with a new version.
+	move(pools[1], "notes/1.0.0", "1.0.0", "web active 1.0.0 running")
+	move(pools[2], "notes/1.1.0", "1.1.0", "web active 1.1.0 running")
+
+	// The next version damages the data on the copied volume and never becomes healthy.
+	setPool(pools[0])
+	p.desired.Rollout.HealthyDeadline = 6 * time.Second
+	result, err := p.to(t, "notes/2.0.0-corrupt", "2.0.0")
+	if !errors.Is(err, rollout.ErrRolledBack) || !errors.Is(err, rollout.ErrGate) || state(result.App) != "web active 1.1.0 running" {
+		t.Errorf("after the failed move: %s: %v", state(result.App), err)
+	}
+	holds(pools[2])
+}
+
+// clusterBench returns a bench on a real Incus cluster, for an App whose volume is local to one node.
+func clusterBench(t *testing.T, c *lab.Cluster) *bench {
+	t.Helper()
+	c.Image(t, "web/1.0.0")
+	c.Image(t, "web/1.1.0")
+	c.Image(t, "web/2.0.0-bad")
+	client, err := incus.New(incus.Config{Address: "unix://" + c.Socket("m1"), Project: c.Project(t)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(client.Close)
+	types, err := renderer.NewRegistry(generic.Stateless{}, machine.Renderer{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := &bench{client: client, Engine: &rollout.Engine{Incus: client, Types: types, Look: &probe.Prober{Server: client}, Clock: retry.SystemClock{}, Locks: &rollout.Locks{}}}
+	b.desired = plan.Request{DesiredState: plan.DesiredState{
+		App: renderer.App{
+			Name: "web", Type: "generic-stateless", Image: "web/1.0.0", Version: "1.0.0", Replicas: 1, Profiles: []string{"default"},
+			Health:  &renderer.Health{HTTP: &renderer.HTTPProbe{Port: 8080, Path: "/"}},
+			Volumes: []renderer.Volume{{Name: "data", Path: "/data", Local: true, Discard: true}},
+		},
+		Replicas: app.Replicas{Count: 1},
+		Rollout:  plan.Policy{MinHealthyTime: time.Second, HealthyDeadline: time.Minute, SettleTime: time.Second, AllowDowntime: true},
+		Health:   plan.HealthChecks{Interval: 500 * time.Millisecond, Timeout: 2 * time.Second},
+	}}
+	return b
+}
+
+// fillRows writes a thousand rows to a file on an instance's volume. It returns the file's checksum and attributes.
+func (b *bench) fillRows(t *testing.T, instance string) string {
+	t.Helper()
+	return b.sh(t, instance, "i=0; while [ $i -lt 1000 ]; do i=$((i+1)); echo row $i; done > /data/rows; sync; sha256sum /data/rows; ls -ln /data/rows")
+}
+
+// rows returns the checksum and attributes of the file that fillRows wrote.
+func (b *bench) rows(t *testing.T, instance string) string {
+	t.Helper()
+	return b.sh(t, instance, "sha256sum /data/rows; ls -ln /data/rows")
+}
+
+func TestLabClusterVolumeMovesWithItsApp(t *testing.T) {
+	c := lab.AttachCluster(t)
+	b := clusterBench(t, c)
+	b.desired.Group = "manager" // contains only m1
+	if _, err := b.Apply(t.Context(), rollouttest.ToCreate(b.desired)); err != nil {
+		t.Fatal(err)
+	}
+	want := b.fillRows(t, "web")
+	// The node m1 is also in the group web, so the replica must stay there.
+	b.desired.Group = "web"
+	result, err := b.Apply(t.Context(), rollouttest.ToUpdate(b.to("1.1.0")))
+	if err != nil || result.App.Replicas["0"].Active.Node != "m1" || len(result.Plan.Data()) > 0 {
+		t.Fatalf("after the upgrade: %s on %s (%v), want it on m1 without a move of its data", state(result.App), result.App.Replicas["0"].Active.Node, err)
+	}
+	// If the App is pinned to another node, the replica must move.
+	b.desired.Group, b.desired.Node = "", "m3"
+	result, err = b.Apply(t.Context(), rollouttest.ToUpdate(b.to("1.0.0")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("%s\n%s\ndowntime %s, warnings %v", result.Plan.Downtime, strings.Join(result.Plan.Steps(), "\n"), result.Downtime["0"].Round(time.Millisecond), result.Warnings)
+	if i := result.App.Replicas["0"].Active; i.Node != "m3" || b.rows(t, i.Name) != want {
+		t.Errorf("%s on %s has %q, want %q", i.Name, i.Node, b.rows(t, i.Name), want)
+	}
+	// If the configured cluster group doesn't contain the replica's node, the replica must move.
+	b.desired.Group, b.desired.Node = "web", ""
+	result, err = b.Apply(t.Context(), rollouttest.ToUpdate(b.to("1.1.0")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	i := result.App.Replicas["0"].Active
+	if i.Node == "m3" || b.rows(t, i.Name) != want {
+		t.Errorf("%s on %s has %q, want %q", i.Name, i.Node, b.rows(t, i.Name), want)
+	}
+	volumes, err := b.client.GetStoragePoolVolumes(t.Context(), c.Pool(), incus.StorageVolumesFilter{})
+	if err != nil || len(volumes) != 1 || volumes[0].Location != i.Node {
+		t.Errorf("unexpected volumes: %+v (%v)", volumes, err)
+	}
+	if again, err := b.Apply(t.Context(), rollouttest.ToUpdate(b.to("1.1.0"))); err != nil || !again.Plan.Empty() {
+		t.Errorf("the plan of another apply is %v (%v), want none", again.Plan.Steps(), err)
+	}
+	// If the version on the new node never becomes healthy, the replica must stay on its node.
+	bad := b.to("2.0.0-bad")
+	bad.Group, bad.Node, bad.Rollout.HealthyDeadline = "", "m3", 8*time.Second
+	result, err = b.Apply(t.Context(), rollouttest.ToUpdate(bad))
+	if got := result.App.Replicas["0"].Active; !errors.Is(err, rollout.ErrRolledBack) || got.Name != i.Name || got.Node != i.Node || b.rows(t, i.Name) != want {
+		t.Errorf("after the failed move: %s on %s: %v", got.Name, got.Node, err)
+	}
+	if volumes, err := b.client.GetStoragePoolVolumes(t.Context(), c.Pool(), incus.StorageVolumesFilter{}); err != nil || len(volumes) != 1 || volumes[0].Location != i.Node {
+		t.Errorf("unexpected volumes: %+v (%v)", volumes, err)
+	}
+}
+
+func TestLabClusterInstanceMovesToAnotherNode(t *testing.T) {
+	c := lab.AttachCluster(t)
+	b := clusterBench(t, c)
+	b.desired.FixedName, b.desired.App.Name, b.desired.App.Type, b.desired.Node = true, "nas", machine.TypeName, "m1"
+	if _, err := b.Apply(t.Context(), rollouttest.ToCreate(b.desired)); err != nil {
+		t.Fatal(err)
+	}
+	want := b.fillRows(t, "nas")
+	b.desired.Node, b.desired.Prior.Node = "m2", "m1"
+	result, err := b.Apply(t.Context(), rollouttest.ToUpdate(b.desired))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("%s\ndowntime %s", result.Plan.Downtime, result.Downtime["0"].Round(time.Millisecond))
+	if i := result.App.Replicas["0"].Active; i.Name != "nas" || i.Node != "m2" || b.rows(t, "nas") != want {
+		t.Errorf("%s on %s has %q, want %q", i.Name, i.Node, b.rows(t, i.Name), want)
+	}
+	volumes, err := b.client.GetStoragePoolVolumes(t.Context(), c.Pool(), incus.StorageVolumesFilter{})
+	if err != nil || len(volumes) != 1 || volumes[0].Location != "m2" || volumes[0].Name != "nas-data" {
+		t.Errorf("unexpected volumes: %+v (%v)", volumes, err)
+	}
+	b.desired.Prior.Node = "m2"
+	if again, err := b.Apply(t.Context(), rollouttest.ToUpdate(b.desired)); err != nil || !again.Plan.Empty() {
+		t.Errorf("the plan of another apply is %v (%v), want none", again.Plan.Steps(), err)
+	}
+}

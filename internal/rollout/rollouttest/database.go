@@ -1,0 +1,361 @@
+package rollouttest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/version"
+)
+
+// Versions of the simulated database.
+const (
+	OldMajor        = "16.4"
+	OldMajorPatched = "16.5"
+	NewMajor        = "17.2"
+	NewMajorPatched = "17.3"
+	FailsRehearsal  = "17.7"
+	FailsConversion = "17.8"
+	FailsGate       = "17.9"
+)
+
+// accessFile contains "reject" if a server rejects clients.
+const accessFile = "/etc/database/access"
+
+// Database simulates software that has one writer, and that must convert its data for a new major version, such as PostgreSQL. The running
+// servers of a major version replicate synchronously. If they have no writer, they elect the one with the most rows, even if a stopped server
+// has more. Clients write a row whenever the engine calls the App type. Database reports a violation if:
+//   - a version starts on the data of another major version
+//   - two writers accept clients at the same time
+//   - clients reach a writer that lacks a row
+type Database struct {
+	FakeType
+	s *Sim
+
+	mu      sync.Mutex
+	writers map[int]string // by major version; names include the generation
+	rows    int            // number of rows that clients have written
+	major   int            // highest major version that an active instance has had
+}
+
+var (
+	_ renderer.Clustered = (*Database)(nil)
+	_ renderer.Classer   = (*Database)(nil)
+	_ renderer.Reloader  = (*Database)(nil)
+	_ renderer.Upgrader  = (*Database)(nil)
+)
+
+// tables is the content of a volume. major is 0 if no version can read it.
+type tables struct{ major, rows int }
+
+const tablesFormat = "major version %d, %d rows"
+
+// databaseServer is a running instance of the database.
+type databaseServer struct {
+	incus.Instance
+	tables
+}
+
+// AsDatabase turns the App into a database with the version OldMajor. One replica is recreated in an update; several switch over.
+func (s *Sim) AsDatabase(replicas int) {
+	for _, v := range []string{OldMajor, OldMajorPatched, NewMajor, NewMajorPatched, FailsRehearsal, FailsConversion, FailsGate} {
+		s.Server.AddImage("web/"+v, v)
+	}
+	s.Desired = s.To(OldMajor)
+	s.Desired.App.Type = s.Database.Type().Name
+	s.Desired.Rollout.AllowDowntime, s.Desired.Rollout.KeepOldFor = true, 24*time.Hour
+	s.Desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data"}}
+	s.Scaled(replicas)
+	others := s.MayStop
+	s.MayStop = func(i incus.Instance) bool { // an upgrade and a recreate update have downtime
+		return replicas == 1 || i.Config[app.KeyUpgrade] != "" || others != nil && others(i)
+	}
+}
+
+// Type has the name of an App type whose version rules include major upgrades.
+func (*Database) Type() renderer.Type {
+	return renderer.Type{Name: "postgres", Versions: version.PostgreSQL, Class: app.Asymmetric}
+}
+
+// Class implements renderer.Classer.
+func (*Database) Class(a renderer.App) app.Class {
+	if a.Replicas == 1 {
+		return app.ExclusiveHolder
+	}
+	return app.Asymmetric
+}
+
+// Desired implements renderer.Renderer.
+func (*Database) Desired(a renderer.App, id app.Identity) (renderer.Spec, error) {
+	spec := renderer.Base(a, id)
+	return spec, spec.AddInPlaceFiles(renderer.File{Path: accessFile, Content: a.Params.String("access")})
+}
+
+// Reload implements renderer.Reloader.
+func (d *Database) Reload(ctx context.Context, machine renderer.Machine, _ renderer.App, instance string, spec renderer.Spec) error {
+	defer d.serve()
+	return machine.PushFile(ctx, instance, spec.InPlace.Files[0])
+}
+
+// Healthy implements renderer.Renderer.
+func (d *Database) Healthy(ctx context.Context, look renderer.Look, a renderer.App, t renderer.Target) error {
+	d.serve()
+	i, _ := d.s.Server.Instance(t.Instance)
+	switch {
+	case i.Config[app.KeyVersion] == FailsGate:
+		return errors.New("the server has crashed")
+	case d.read(i).major == 0:
+		return errors.New("has no data")
+	}
+	return d.FakeType.Healthy(ctx, look, a, t)
+}
+
+// Preflight implements renderer.Clustered.
+func (d *Database) Preflight(_ context.Context, c renderer.Cluster, step renderer.ClusterStep) error {
+	if len(c.Running()) == 0 {
+		return fmt.Errorf("no server is running: %s is not safe", step)
+	}
+	return nil
+}
+
+// Join gives a server without data a copy of the writer's data. In a new cluster, it creates the data.
+func (d *Database) Join(_ context.Context, c renderer.Cluster) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	i, _ := d.s.Server.Instance(c.Self.Instance)
+	if d.read(i).major != 0 {
+		return nil
+	}
+	if c.Forming {
+		defer clear(d.writers) // so that the writer doesn't depend on the order in which the servers join
+	}
+	if writer, ok := d.elect(d.servers())[majorOf(i)]; ok {
+		return d.write(i, writer.tables)
+	}
+	if !c.Forming {
+		return fmt.Errorf("no writer has major version %d", majorOf(i))
+	}
+	return d.write(i, tables{major: majorOf(i)})
+}
+
+// Promote implements renderer.Renderer.
+func (d *Database) Promote(_ context.Context, h renderer.Handover) error {
+	d.serve()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	from, _ := d.s.Server.Instance(h.Blue.Instance)
+	to, _ := d.s.Server.Instance(h.Green.Instance)
+	if d.writers[majorOf(to)] == withGeneration(from) {
+		d.writers[majorOf(to)] = withGeneration(to)
+	}
+	return nil
+}
+
+// Leave implements renderer.Clustered.
+func (*Database) Leave(context.Context, renderer.Cluster) error { return nil }
+
+// Order implements renderer.Clustered.
+func (*Database) Order(_ context.Context, _ renderer.Cluster, keys []string) ([]string, error) {
+	return keys, nil
+}
+
+func majorOf(i incus.Instance) int {
+	text, _, _ := strings.Cut(i.Config[app.KeyVersion], ".")
+	major, _ := strconv.Atoi(text)
+	return major
+}
+
+// runsServer reports whether an instance belongs to the database, and is not the helper of an upgrade.
+func (d *Database) runsServer(i incus.Instance) bool {
+	return i.Config[app.KeyType] == d.Type().Name && i.Config[app.KeyUpgrade] != string(app.Helper)
+}
+
+func (d *Database) content(i incus.Instance) string {
+	node, pool := DataPlace(i)
+	content, _ := d.s.Server.VolumeContentOn(node, pool, i.Devices["data"]["source"])
+	return content
+}
+
+func (d *Database) read(i incus.Instance) (t tables) {
+	if _, err := fmt.Sscanf(d.content(i), tablesFormat, &t.major, &t.rows); err != nil {
+		return tables{}
+	}
+	return t
+}
+
+func (d *Database) write(i incus.Instance, t tables) error {
+	node, pool := DataPlace(i)
+	return d.s.Server.SetVolumeContentOn(node, pool, i.Devices["data"]["source"], fmt.Sprintf(tablesFormat, t.major, t.rows))
+}
+
+// servers returns the running instances that can read their data. It also updates major.
+func (d *Database) servers() (all []databaseServer) {
+	for _, i := range d.s.Server.Instances() {
+		if !d.runsServer(i) {
+			continue
+		}
+		if i.Config[app.KeyPhase] == string(app.Active) {
+			d.major = max(d.major, majorOf(i))
+		}
+		if t := d.read(i); i.Running() && t.major == majorOf(i) {
+			all = append(all, databaseServer{i, t})
+		}
+	}
+	return all
+}
+
+// elect returns the writer of each major version. Among equals, the last server wins, so that the writer is not always the first replica.
+func (d *Database) elect(servers []databaseServer) map[int]databaseServer {
+	writers := map[int]databaseServer{}
+	for _, one := range servers {
+		if best, ok := writers[one.major]; !ok || one.rows >= best.rows {
+			writers[one.major] = one
+		}
+	}
+	for _, one := range servers {
+		if d.writers[one.major] == withGeneration(one.Instance) {
+			writers[one.major] = one
+		}
+	}
+	for major, writer := range writers {
+		d.writers[major] = withGeneration(writer.Instance)
+	}
+	return writers
+}
+
+// serve lets the clients write a row, if a writer accepts them.
+func (d *Database) serve() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	servers := d.servers()
+	var open []databaseServer
+	for _, writer := range d.elect(servers) {
+		if access, _, _ := d.s.Server.File(writer.Name, accessFile); string(access) != "reject" {
+			open = append(open, writer)
+		}
+	}
+	if len(open) > 1 {
+		d.s.Violated("%s and %s accept clients at the same time", open[0].Name, open[1].Name)
+	}
+	if len(open) != 1 {
+		return
+	}
+	writer := open[0]
+	if writer.rows < d.rows {
+		d.s.Violated("rows are lost: %s (%s) accepts clients with %d of %d rows", writer.Name, writer.Config[app.KeyVersion], writer.rows, d.rows)
+	}
+	if !d.onTrial(writer.Instance) {
+		writer.rows++
+		d.rows = writer.rows
+	}
+	for _, one := range servers {
+		if one.major != writer.major {
+			continue
+		}
+		if err := d.write(one.Instance, writer.tables); err != nil {
+			d.s.Violated("%v", err)
+		}
+	}
+}
+
+// onTrial reports whether a rollback may discard what clients write to an instance. That is documented for a new App and for a recreate
+// update, but never allowed in a major upgrade.
+func (d *Database) onTrial(i incus.Instance) bool {
+	if i.Config[app.KeyUpgrade] != "" {
+		return false
+	}
+	return i.Config[app.KeyPhase] != string(app.Active) || slices.ContainsFunc(d.s.Server.Instances(), func(other incus.Instance) bool {
+		return d.runsServer(other) && other.Config[app.KeyReplica] == i.Config[app.KeyReplica] && other.Name != i.Name && majorOf(other) == majorOf(i)
+	})
+}
+
+// starts reports a violation if an instance starts on data that it can't read.
+func (d *Database) starts(i incus.Instance) {
+	if content := d.content(i); d.runsServer(i) && content != "" && d.read(i).major != majorOf(i) {
+		d.s.Violated("%s (%s) was started on a volume with %q", i.Name, i.Config[app.KeyVersion], content)
+	}
+}
+
+// stops lets the clients write a last row before an upgrade stops a server. Copies and standbys that are older lack this row.
+func (d *Database) stops(i incus.Instance) {
+	if role := app.UpgradeRole(i.Config[app.KeyUpgrade]); d.runsServer(i) && (role == app.OldWriter || role == app.NewWriter) {
+		d.serve()
+	}
+}
+
+// UsableVersion returns a version that can read the App's data. Once an instance of the new major version was active, there is no way back.
+func (d *Database) UsableVersion() string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.servers(); strings.HasPrefix(NewMajor, fmt.Sprint(d.major, ".")) {
+		return NewMajor
+	}
+	return OldMajor
+}
+
+// Check reports a violation unless clients can write, all servers have all rows, and nothing remains of an upgrade except the old data.
+func (d *Database) Check() {
+	d.mu.Lock()
+	before := d.rows
+	d.mu.Unlock()
+	d.serve()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.rows == before {
+		d.s.Violated("clients can't write: %s", d.s.Has())
+	}
+	for _, i := range d.s.Server.Instances() {
+		if i.Config[app.KeyType] != d.Type().Name {
+			continue
+		}
+		if got, want := d.read(i), (tables{d.major, d.rows}); got != want {
+			d.s.Violated("%s has the data %+v, want %+v", i.Name, got, want)
+		}
+		for _, key := range []string{app.KeyUpgrade, app.KeyStopping, app.KeyHeld} {
+			if i.Config[key] != "" {
+				d.s.Violated("%s still has the tag %s = %s", i.Name, key, i.Config[key])
+			}
+		}
+	}
+}
+
+// IsOldData reports whether a volume is kept because it has the data of an earlier major version.
+func (d *Database) IsOldData(v incus.StorageVolume) bool {
+	return v.Config[app.KeyReplacedAt] != "" && d.UsableVersion() == NewMajor
+}
+
+// MustCreateDatabase creates a database that has rows.
+func (s *Sim) MustCreateDatabase(replicas int) {
+	s.T.Helper()
+	s.AsDatabase(replicas)
+	s.MustCreate()
+	s.Database.Check()
+}
+
+// CheckDatabase checks that the App consists of one running instance for each replica, with the version and all rows.
+func (s *Sim) CheckDatabase(version string) {
+	var want, got []string
+	for _, m := range s.Desired.ReplicaList() {
+		want = append(want, m.Key+" active Running "+version)
+	}
+	for _, i := range s.Server.Instances() {
+		got = append(got, fmt.Sprint(i.Config[app.KeyReplica], " ", i.Config[app.KeyPhase], " ", i.Status, " ", i.Config[app.KeyVersion]))
+	}
+	if slices.Sort(got); !slices.Equal(got, want) {
+		s.Violated("the instances are %q, want %q", got, want)
+	}
+	forward, _ := s.Server.Forward(incustest.DefaultNetwork, Listen)
+	if len(forward.Ports) == 0 || !slices.ContainsFunc(s.Names(), func(name string) bool { return s.Server.Address(name) == forward.Ports[0].TargetAddress }) {
+		s.Violated("the endpoint points to no instance: %s", s.Has())
+	}
+	s.Database.Check()
+}

@@ -1,0 +1,92 @@
+package rollouttest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+)
+
+// conversionTime is how long the simulated conversion of the data takes.
+const conversionTime = 5 * time.Second
+
+// CheckUpgrade implements renderer.Upgrader.
+func (d *Database) CheckUpgrade(_ context.Context, c renderer.Cluster) (renderer.Writer, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, writer := range d.elect(d.servers()) {
+		for _, p := range c.Running() {
+			if p.Active && p.Instance == writer.Name {
+				return renderer.Writer{Peer: p, Volume: c.App.Volumes[0]}, nil
+			}
+		}
+	}
+	return renderer.Writer{}, errors.New("there is no writer")
+}
+
+// PrepareUpgrade implements renderer.Upgrader.
+func (d *Database) PrepareUpgrade(_ context.Context, u renderer.Upgrade) (renderer.Converter, error) {
+	for _, name := range []string{u.Writer, u.Helper} {
+		if i, _ := d.s.Server.Instance(name); !i.Running() {
+			return nil, fmt.Errorf("%s is not running", name)
+		}
+	}
+	return converter{d, u}, nil
+}
+
+// WithoutClients implements renderer.Upgrader.
+func (*Database) WithoutClients(a renderer.App) renderer.App {
+	a.Params, a.Replicas, a.Health = renderer.Params{"access": "reject"}, 1, nil
+	return a
+}
+
+// FinishUpgrade implements renderer.Upgrader.
+func (d *Database) FinishUpgrade(context.Context, renderer.Machine, renderer.App, string) ([]string, error) {
+	d.serve()
+	return nil, nil
+}
+
+// converter converts the volume that the helper mounts. If it fails or is cancelled, no version can read that volume.
+type converter struct {
+	d *Database
+	renderer.Upgrade
+}
+
+func (c converter) Rehearse(ctx context.Context) error { return c.convert(ctx, FailsRehearsal) }
+
+func (c converter) Convert(ctx context.Context) error {
+	if writer, _ := c.d.s.Server.Instance(c.Writer); writer.Running() {
+		c.d.s.Violated("the data of %s is converted while it runs", c.Writer)
+	}
+	return c.convert(ctx, FailsConversion)
+}
+
+func (c converter) convert(ctx context.Context, failingVersion string) error {
+	if err := c.Clone(ctx); err != nil {
+		return err
+	}
+	c.d.serve()
+	helper, _ := c.d.s.Server.Instance(c.Helper)
+	old := c.d.read(helper)
+	if !helper.Running() || old.major == 0 || old.major >= majorOf(helper) {
+		c.d.s.Violated("%s (%s) is to convert a volume with %q", c.Helper, helper.Status, c.d.content(helper))
+	}
+	if err := c.d.write(helper, tables{}); err != nil {
+		return err
+	}
+	select {
+	case <-time.After(conversionTime):
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	if _, err := c.Machine.Exec(ctx, c.Helper, incus.ExecPost{Command: []string{"convert"}}); err != nil {
+		return err
+	}
+	if c.App.Version == failingVersion {
+		return &renderer.OutputError{Message: "the conversion failed", Instance: c.Helper, Output: "a table has an unknown type"}
+	}
+	return c.d.write(helper, tables{major: majorOf(helper), rows: old.rows})
+}
