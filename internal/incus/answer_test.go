@@ -170,7 +170,8 @@ func TestListsAndObjectsAreNotConfused(t *testing.T) {
 	for body, calls := range map[string][]string{
 		`{"type":"sync","metadata":{}}`: {"instances", "members", "images", "networks", "forwards", "profiles", "pools", "volumes", "volume snapshots"},
 		`{"type":"sync","metadata":[]}`: {
-			"server", "instance", "state", "member", "image", "alias", "network", "forward", "profile", "project", "pool", "volume", "volume state", "operations",
+			"server", "instance", "state", "member", "image", "alias", "network", "forward", "profile", "project",
+			"pool", "volume", "volume state", "operations",
 		},
 	} {
 		all := reads(answering(t, 200, "application/json", []byte(body)))

@@ -1,6 +1,7 @@
 package rollout_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -177,7 +178,11 @@ func (table faultTable) run(t *testing.T, scenarios []scenario, options ...incus
 // n calls.
 func runWithFault(t *testing.T, sc scenario, calls incustest.Match, f fault, n int, failed *int, options ...incustest.Option) (reached bool) {
 	s := newSim(t, 2, options...)
+	policy := &s.Desired.Rollout
+	gate, settle := policy.MinHealthyTime, policy.SettleTime
+	policy.MinHealthyTime, policy.SettleTime = 0, 0 // each case repeats the preparation, and health checks are most of its requests
 	sc.prepare(s)
+	policy.MinHealthyTime, policy.SettleTime = cmp.Or(policy.MinHealthyTime, gate), cmp.Or(policy.SettleTime, settle)
 	before := s.Server.Count(calls)
 	prior := s.Names() // the instances in state
 	f.arm(s.Server, n, calls)

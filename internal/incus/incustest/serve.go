@@ -42,7 +42,7 @@ func (s *Server) Client(t testing.TB, change ...func(*incus.Config)) *incus.Clie
 	return client
 }
 
-// Transport returns an in-process transport. Every request uses a new connection, since net/http would repeat requests
+// Transport returns an in-process transport. No connection is used twice, since net/http would repeat requests
 // that fail on a reused connection.
 func (s *Server) Transport() http.RoundTripper {
 	s.serving.once.Do(func() {
@@ -51,7 +51,7 @@ func (s *Server) Transport() http.RoundTripper {
 		s.serving.http = &http.Server{Handler: s, ErrorLog: log.New(io.Discard, "", 0)}
 		s.work.Go(func() { _ = s.serving.http.Serve(pipeListener{s}) })
 	})
-	return s.serving.transport
+	return directTransport{s.serving.transport, s}
 }
 
 // Close stops the server: it breaks open connections, makes slow operations fail and waits for all goroutines.

@@ -1,0 +1,63 @@
+package incustest
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+)
+
+// directTransport calls the server's handler directly for plain reads, which are most of the requests of a fault test. A connection costs
+// more CPU time than the handler. All other requests use a connection, because they stream, or because it matters what arrives before it breaks.
+type directTransport struct {
+	*http.Transport
+	s *Server
+}
+
+// RoundTrip implements http.RoundTripper.
+func (d directTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	streams := r.Header.Get("Upgrade") != "" || strings.HasSuffix(r.URL.Path, "/wait")
+	if r.Method != http.MethodGet || r.Body != nil || streams || r.Context().Err() != nil || d.s.isClosed() {
+		return d.Transport.RoundTrip(r)
+	}
+	ctx, disconnect := context.WithCancel(context.Background()) // a server sees neither the deadline nor the values of its client
+	defer disconnect()
+	received := r.Clone(ctx)
+	received.Body = http.NoBody
+	answer := make(chan *http.Response, 1)
+	go func() { answer <- d.s.respond(received) }() //nolint:bodyclose // the client closes it
+	select {
+	case response := <-answer:
+		if response == nil {
+			return nil, io.EOF
+		}
+		response.Request = r
+		return response, nil
+	case <-d.s.stopped:
+		return nil, io.EOF
+	case <-r.Context().Done():
+		return nil, context.Cause(r.Context())
+	}
+}
+
+// respond returns the response to a request, or nil if the server breaks the connection.
+func (s *Server) respond(r *http.Request) *http.Response {
+	defer func() {
+		if cause := recover(); cause != nil && cause != any(http.ErrAbortHandler) {
+			panic(cause)
+		}
+	}()
+	recorder := httptest.NewRecorder()
+	s.ServeHTTP(recorder, r)
+	return recorder.Result()
+}
+
+func (s *Server) isClosed() bool {
+	select {
+	case <-s.stopped:
+		return true
+	default:
+		return false
+	}
+}
