@@ -41,8 +41,13 @@ var mayImport = map[string][]string{
 	"rollout/site":          {"app", "version", "incus", "renderer", "fleet", "rollout/boot", "rollout/inventory", "rollout/plan", "rollout/project"},
 	"rollout/preflight":     {"app", "version", "incus", "renderer", "fleet", "rollout/"},
 	"rollout/traffic":       {"app", "incus", "renderer", "rollout/inventory", "rollout/health", "rollout/retry"},
-	"provider":              {"provider", "app", "version", "incus", "renderer", "renderer/", "fleet", "registry", "rollout", "rollout/", "provider/"},
-	"lab":                   {"lab", "lab/"},
+	"rollout/members":       {"app", "renderer", "rollout/health", "rollout/inventory", "rollout/plan", "rollout/retry", "rollout/volume"},
+	"rollout/upgrade": {
+		"app", "incus", "renderer", "fleet", "rollout/instance", "rollout/inventory", "rollout/members", "rollout/mount", "rollout/plan", "rollout/retry",
+		"rollout/site", "rollout/traffic", "rollout/volume",
+	},
+	"provider": {"provider", "app", "version", "incus", "renderer", "renderer/", "fleet", "registry", "rollout", "rollout/", "provider/"},
+	"lab":      {"lab", "lab/"},
 }
 
 // shared lists the packages below renderer that App types may import.

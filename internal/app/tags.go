@@ -54,6 +54,12 @@ const (
 // KeyStableName is "true" if the argument stable_name is the only reason why an App's instances keep their names.
 const KeyStableName = TagPrefix + "stable-name"
 
+// Keys of the tags of a rollout of several Apps. Both values identify the rollout.
+const (
+	KeyPending   = TagPrefix + "pending"   // the rollout that created the instance may still roll back
+	KeyCommitted = TagPrefix + "committed" // that rollout is committed, for all its Apps
+)
+
 // Phase is the stage of an instance or a custom volume between creation and promotion.
 type Phase string
 

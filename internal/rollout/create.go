@@ -20,30 +20,41 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 )
 
-// prepareVolumes creates the volumes that the new instance needs. If they are moving to another pool or node, it first deletes any
-// leftover copies at the destination.
-func (r *run) prepareVolumes(ctx context.Context, rep *replica) error {
-	rep.stage = max(rep.stage, attempted)
-	exclusive := r.plan.Class == app.ExclusiveHolder
-	if exclusive && rep.Action == plan.Replace {
-		rep.volumes.FindMoves(rep.Current)
-		if err := r.finishMove(ctx, rep); err != nil {
+// prepareMove deletes what an interrupted move to another pool or node has left behind: its old instance, the source volumes, and
+// incomplete copies. They would be in the way of this move.
+func (r *run) prepareMove(ctx context.Context, rep *replica) error {
+	if !rep.volumes.Moves() {
+		return nil
+	}
+	rep.stage = attempted
+	staying := rep.Task
+	staying.Action = plan.Leave
+	volumes := r.volumes.OfTask(r.seen, staying, rep.Current.Node)
+	for _, i := range rep.Discard {
+		if i.Tags.Phase != app.Active {
+			continue
+		}
+		if err := r.deleteWithSources(ctx, volumes, i); err != nil {
 			return fmt.Errorf("could not finish moving its volumes to another pool or node after an interrupted apply: %w", err)
 		}
-		if err := rep.volumes.ClearCopies(ctx, rep.Current); err != nil {
-			return err
-		}
 	}
+	return rep.volumes.ClearCopies(ctx, rep.Current)
+}
+
+// prepareVolumes creates the volumes that the new instance needs.
+func (r *run) prepareVolumes(ctx context.Context, rep *replica) error {
+	rep.stage = attempted
 	if r.image.Container {
 		rep.volumes.Owner, rep.volumes.Open = rep.want.Spec.Container.User, true
 	}
-	if err := rep.volumes.Provide(ctx); err != nil {
-		return err
+	return rep.volumes.Provide(ctx)
+}
+
+func (r *run) snapshotFound(ctx context.Context, rep *replica) error {
+	if rep.Candidate != nil {
+		return nil // the apply that created the candidate has taken the snapshots
 	}
-	if exclusive && rep.Action == plan.Create && rep.Candidate == nil {
-		return rep.volumes.SnapshotFound(ctx)
-	}
-	return nil
+	return rep.volumes.SnapshotFound(ctx)
 }
 
 // create creates the new instance as a candidate and pushes its files. If an earlier run left a candidate, create uses that instead.
@@ -53,12 +64,12 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 		rep.next.Seen, rep.node, rep.volumes.Found = c, c.Node, c.Config[app.KeyFound]
 		rep.stage, rep.next.Started = started, true
 		// Adopt the candidate by tagging it with our run ID. If the run that created it is still active, it sees the new ID and stops.
-		return r.instances.Tag(ctx, rep.next.Name, rep.want.Spec.InPlace.Description, map[string]string{app.KeyRun: r.id})
+		return r.instances.Tag(ctx, rep.next.Name, rep.want.Spec.InPlace.Description, r.runTags())
 	}
 	binding, inPlace := rep.want.Spec.InPlace.Binding, rep.want.Spec.InPlace.Files
 	if binding != "" {
 		var err error
-		if inPlace, rep.upstreams, err = r.announcer.Upstreams.Files(ctx, r.kind, rep.next.App, rep.Replica.Key); err != nil {
+		if inPlace, rep.upstreams, err = r.newUpstreams().Files(ctx, r.kind, rep.next.App, rep.Replica.Key); err != nil {
 			return err
 		}
 		for _, name := range traffic.NamesWithout(rep.upstreams) {
@@ -76,19 +87,18 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 		node = rep.node
 	}
 	var err error
-	rep.creation, err = createInstance(ctx, r.instances, node, post, rep)
+	rep.requested.creation, err = createInstance(ctx, r.instances, node, post, rep)
 	if errors.Is(err, incus.ErrNotFound) && r.image.Downloaded() {
 		// Another App's rollout may have deleted the image as unused. Download it again.
 		if again, failed := r.Incus.EnsureImage(ctx, r.image.Source, r.instanceType()); failed == nil && again == r.image.Fingerprint {
-			rep.creation, err = createInstance(ctx, r.instances, node, post, rep)
+			rep.requested.creation, err = createInstance(ctx, r.instances, node, post, rep)
 		}
 	}
-	rep.foreign = rep.creation.Foreign
 	if err != nil {
 		return err
 	}
 	rep.stage = created
-	if rep.creation.Started {
+	if rep.requested.creation.Started {
 		rep.stage, rep.next.Started = started, true
 		return nil
 	}
@@ -108,7 +118,7 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 		return err
 	}
 	rep.files = renderer.OnRootDisk(files)
-	if r.pushesAfterRename(rep) {
+	if rep.pushesAfterRename() {
 		return nil
 	}
 	return r.pushFiles(ctx, rep)
@@ -116,9 +126,8 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 
 // pushesAfterRename reports whether to delay pushing files until the new instance has its final name. In Incus 7.0, a rename after
 // a file transfer waits up to 15 s for the file server to exit, which would add to the downtime.
-func (r *run) pushesAfterRename(rep *replica) bool {
-	down := r.plan.Strategy == plan.Recreate || r.plan.Strategy == plan.MajorUpgrade
-	return down && rep.Action == plan.Replace && rep.Candidate == nil && rep.next.Name != rep.Instance
+func (rep *replica) pushesAfterRename() bool {
+	return rep.Steps.Has(plan.SuspendOld) && rep.Candidate == nil && rep.next.Name != rep.Instance
 }
 
 func (r *run) pushFiles(ctx context.Context, rep *replica) error {
@@ -131,7 +140,7 @@ func (r *run) pushFiles(ctx context.Context, rep *replica) error {
 	if binding == "" {
 		return nil
 	}
-	return r.announcer.Upstreams.Recheck(ctx, rep.next.Name, rep.upstreams, &traffic.Wanted{App: rep.next.App, Binding: binding})
+	return r.newUpstreams().Recheck(ctx, rep.next.Name, rep.upstreams, &traffic.Wanted{App: rep.next.App, Binding: binding})
 }
 
 // post returns the request that creates the new instance.
@@ -140,7 +149,7 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 	config, was := map[string]string{}, map[string]string{}
 	if rep.Current != nil {
 		was = rep.Current.Config
-		r.copyUserKeys(rep, rep.Current.Config, config)
+		rep.copyUserKeys(rep.Current.Config, config)
 	}
 	config = inventory.Patched(config, r.site.Boot.Keys(spec, was))
 	maps.Copy(config, spec.Config)
@@ -148,11 +157,11 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 	maps.Copy(config, plan.IdentityConfig(r.kind, r.identity(rep)))
 	tags := app.Tags{
 		App: r.want.App.Name, Type: r.want.App.Type, Replica: rep.Replica.Key, Generation: rep.Generation,
-		Image: r.image.Fingerprint, Version: r.image.Version, Spec: rep.want.Cold, InPlace: rep.want.InPlace, Phase: app.Candidate, Term: r.term,
+		Image: r.image.Fingerprint, Version: r.image.Version, Spec: rep.want.Cold, InPlace: rep.want.InPlace, Phase: app.Candidate, Term: r.terms[r.name],
 	}
 	maps.Copy(config, tags.Config())
 	maps.Copy(config, rep.phaseConfig(app.Candidate, r.site.Boot))
-	config[app.KeyRun] = r.id
+	maps.Copy(config, r.runTags())
 	maps.Copy(config, r.image.Tags())
 	if rep.volumes.Found != "" {
 		config[app.KeyFound] = rep.volumes.Found
@@ -160,10 +169,10 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 	if r.want.Prior.New && rep == r.replicas[0] {
 		config[app.KeyCreating] = "true"
 	}
-	if r.plan.Class == app.ExclusiveHolder && rep.Action == plan.Replace && rep.stopped.IsZero() {
+	if slices.Contains(rep.todo, plan.SuspendOld) {
 		config[inventory.BootKey] = inventory.NoBoot // no autostart while the old instance uses the volumes; suspendOld undoes this
 	}
-	if rep.Action == plan.Replace && r.plan.Class.Atomic() && !r.plan.StableNames {
+	if slices.Contains(rep.todo, plan.StopOld) && !r.plan.StableNames {
 		config[inventory.BootKey] = inventory.NoBoot // after a reboot, the old instance serves; promote undoes this
 	}
 	maps.Copy(config, traffic.UpstreamTags(spec.InPlace.Binding, rep.upstreams))
@@ -181,6 +190,14 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 			Config: config, Devices: all, Profiles: spec.Profiles, Description: spec.InPlace.Description,
 		},
 	}
+}
+
+// runTags returns the tags that tell which apply has a new instance.
+func (r *run) runTags() map[string]string {
+	if r.pending == "" {
+		return map[string]string{app.KeyRun: r.id}
+	}
+	return map[string]string{app.KeyRun: r.id, app.KeyPending: r.pending}
 }
 
 func (r *run) instanceType() string {
@@ -205,8 +222,8 @@ func devices(rep *replica) map[string]map[string]string {
 }
 
 // copyUserKeys copies user.* keys that were added to an instance outside Terraform.
-func (r *run) copyUserKeys(rep *replica, from, to map[string]string) {
-	own := r.plan.Rendered[rep.Replica.Key].Previous.Config()
+func (rep *replica) copyUserKeys(from, to map[string]string) {
+	own := rep.want.Previous.Config()
 	for key, value := range from {
 		if _, ours := own[key]; !ours && strings.HasPrefix(key, "user.") && !app.OurKey(key) {
 			to[key] = value

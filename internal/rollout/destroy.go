@@ -5,29 +5,24 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/upgrade"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
 // destruction holds the state of a Destroy call.
 type destruction struct {
-	*Engine
-	app     inventory.App
-	volumes *volume.Store
-
-	mu       sync.Mutex
-	warnings []plan.Warning
+	*scope
+	app inventory.App
 }
 
 // Destroy deletes an App: its endpoints, its instances, and the volumes that aren't kept. If it fails, the result contains the instances
@@ -65,11 +60,10 @@ func (e *Engine) destroy(ctx context.Context, name string, prior inventory.App) 
 			return before, f
 		}
 	}
-	d := &destruction{Engine: e, app: seen}
-	d.volumes = e.newVolumes(seen, d.warn)
-	announcer := &traffic.Announcer{Upstreams: e.newUpstreams(), App: name, Warn: d.warn}
-	defer announcer.Close()
-	announcer.Withdraw(ctx, seen.Instances())
+	d := &destruction{scope: e.newScope(name), app: seen}
+	d.volumes, d.router = e.newVolumes(seen, d.warn), traffic.NewRouter(e.Incus, e.newUpstreams(), traffic.Route{Before: seen}, d.warn)
+	defer d.router.Close()
+	d.router.Abandon(ctx)
 	err = d.run(ctx)
 	if err == nil {
 		if slices.ContainsFunc(seen.Instances(), func(i *inventory.Instance) bool { return i.Config[app.KeyUses] != "" }) {
@@ -99,12 +93,6 @@ func (e *Engine) destroy(ctx context.Context, name string, prior inventory.App) 
 	return Result{App: left, Warnings: d.warnings}, failure
 }
 
-func (d *destruction) warn(title, format string, args ...any) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.warnings = append(d.warnings, plan.Warning{Title: title, Text: fmt.Sprintf(format, args...)})
-}
-
 func (d *destruction) run(ctx context.Context) error {
 	if err := d.volumes.SettleCopies(ctx, d.app); err != nil { // comes first, because it refuses volumes in a newer format
 		return err
@@ -112,71 +100,48 @@ func (d *destruction) run(ctx context.Context) error {
 	if err := d.volumes.RenameFormat0Snapshots(ctx, d.app); err != nil {
 		return err
 	}
-	for _, f := range d.app.Forwards {
-		if err := d.Incus.DeleteNetworkForward(ctx, f.Network, f.ListenAddress); err != nil && !errors.Is(err, incus.ErrNotFound) {
-			return fmt.Errorf("could not remove the endpoint %s: %w", f.ListenAddress, err)
-		}
-	}
-	if err := d.resolveUpgrade(ctx); err != nil {
+	if err := d.finishCommit(ctx, d.app); err != nil {
 		return err
 	}
-	if err := d.restoreData(ctx); err != nil {
+	if err := d.router.Delete(ctx); err != nil {
+		return err
+	}
+	if err := upgrade.Abandon(ctx, d.volumes, d.app); err != nil {
+		return err
+	}
+	if err := d.undoLeftovers(ctx); err != nil {
 		return err
 	}
 	// On cancellation, let running deletions finish, but don't start new ones.
 	deleting, stop := retry.Grace(ctx, retry.CancelGrace)
 	defer stop()
-	group, all := errgroup.WithContext(ctx)
-	group.SetLimit(createParallel)
+	calls, all := errgroup.WithContext(ctx)
+	calls.SetLimit(createParallel)
 	for _, i := range d.app.Instances() {
-		group.Go(func() error {
+		calls.Go(func() error {
 			if err := context.Cause(all); err != nil {
 				return explainCancel(err)
 			}
-			instances := d.newInstances()
-			instances.Warn = d.warn
-			return instances.Delete(deleting, i)
+			return d.instances.Delete(deleting, i)
 		})
 	}
-	if err := group.Wait(); err != nil {
+	if err := calls.Wait(); err != nil {
 		return err
 	}
 	return d.volumes.DeleteAll(deleting)
 }
 
-// restoreData rolls back any writes by the candidate of an interrupted run, so that volumes that outlive the App hold the data from
-// before that run.
-func (d *destruction) restoreData(ctx context.Context) error {
+// undoLeftovers rolls back any writes by the candidates of interrupted applies, so that volumes that outlive the App hold the data from
+// before those applies.
+func (d *destruction) undoLeftovers(ctx context.Context) error {
 	if err := d.volumes.FinishExchanges(ctx, d.app); err != nil {
 		return err
 	}
-	kill := func(i *inventory.Instance) error {
-		if err := d.newInstances().Kill(ctx, i.Name); err != nil {
-			return fmt.Errorf("could not stop %s: %w", i.Name, err)
-		}
-		return nil
-	}
 	for _, key := range d.app.Keys() {
-		replica := d.app.Replicas[key]
-		active := replica.Active
-		for _, i := range slices.Concat(replica.Retired, []*inventory.Instance{replica.Candidate}) {
-			if i == nil || i.Tags.Phase != app.Candidate || active != nil && !active.Suspended {
-				continue
-			}
-			if err := kill(i); err != nil {
-				return err
-			}
-			if found := i.Config[app.KeyFound]; active == nil && found != "" {
-				if err := d.volumes.RestoreMounts(ctx, i, found); err != nil {
-					return err
-				}
-			}
-		}
-		if active != nil && active.Suspended {
-			if err := kill(active); err != nil {
-				return err
-			}
-			if err := d.volumes.RestoreMounts(ctx, active, volume.UpdateSnapshot(active.Tags)); err != nil {
+		u := undo{scope: d.scope, set: d.volumes.Of(volume.Replica{Key: key})}
+		fate := func(*inventory.Instance) plan.Fate { return plan.Destroyed }
+		for _, u := range leftoverUndos(u, plan.Plan{}, plan.Removal(key, d.app.Replicas[key]), fate) {
+			if err := u.takeRest(ctx); err != nil {
 				return err
 			}
 		}

@@ -1,8 +1,9 @@
-// Package rollout applies changes to Apps. Each run changes one App: it reads the App's instances from Incus, plans the changes, and
-// runs the steps of the plan's strategy for each replica. If a step fails, the run rolls back.
+// Package rollout applies changes to Apps. A rollout changes a group of Apps, usually of one: it reads their instances from Incus, plans the
+// changes, and takes the steps of Forward for each replica. If all succeed, it takes the steps of Commit. Otherwise it takes those of Back.
 //
 // A new instance is a candidate until it is promoted and replaces the old instance. Tags are configuration keys in which the provider stores
 // its own data on instances and volumes.
 //
-// run.go contains the main flow, steps.go the function of each step, and package plan the strategies.
+// apply.go has the main flow, and plan/steps.go the strategies. steps.go maps the steps of Forward and Commit to their functions, and undo.go
+// those of Back.
 package rollout

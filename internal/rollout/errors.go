@@ -87,12 +87,15 @@ const (
 	fixAndDestroy = "Fix the cause and destroy again."
 )
 
-// stepError is the error of a failed step. run.failure converts it to a Failure.
+// stepError is the error of a failed step. scope.failure converts it to a Failure.
 type stepError struct {
 	kind     error // a sentinel error; nil if none applies
 	instance string
 	doing    string
 	err      error
+
+	inPlace         bool // the step belongs to an update in place
+	unhealthyReload bool // the instance has accepted its new configuration, but then failed its health checks
 }
 
 func (e *stepError) Error() string { return fmt.Sprintf("%s: %s", e.doing, e.err) }

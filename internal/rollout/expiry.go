@@ -16,16 +16,21 @@ const rollbackReserve = 2 * time.Minute
 
 const renewToken = "Get a new oidc_token and apply again. If its lifetime is too short for the rollout, use a client certificate."
 
-// runBeforeExpiry runs a rollout so that it can still roll back before the client's token expires. It cancels the rollout early enough,
-// and doesn't begin one that can't finish until then.
-func runBeforeExpiry(ctx context.Context, r *run) error {
+// beforeExpiry runs a rollout so that it can still roll back before the client's token expires. It cancels the rollout early enough, and
+// doesn't begin one that can't finish until then.
+func (g group) beforeExpiry(ctx context.Context, rollOut func(context.Context) error) error {
+	r := g[0]
 	left := r.TokenExpiry.Sub(r.Clock.Now())
 	// If the token seems to have expired, the server has just accepted it: the server doesn't check it, or the clocks differ.
-	if left <= 0 || !r.plan.Has(plan.Create, plan.Replace) {
-		return r.run(ctx)
+	if left <= 0 || !slices.ContainsFunc(g, func(r *run) bool { return r.plan.Has(plan.Create, plan.Replace) }) {
+		return rollOut(ctx)
 	}
-	reserve := rollbackReserve + r.want.App.Lifecycle.StopTimeout // a cancellation doesn't interrupt a stop
-	if least := shortestRollout(r.want.DesiredState, r.plan) + reserve; left <= least {
+	reserve, least := rollbackReserve, time.Duration(0)
+	for _, r := range g {
+		reserve += r.want.App.Lifecycle.StopTimeout // a cancellation doesn't interrupt a stop
+		least += shortestRollout(r.want.DesiredState, r.plan)
+	}
+	if least += reserve; left <= least {
 		failure := r.unchanged(ErrToken, "start the rollout", fmt.Errorf("the OIDC token expires in %s, but the rollout needs more than %s, "+
 			"including the time for a rollback", retry.Text(left.Round(time.Second)), retry.Text(least)))
 		failure.Advice = renewToken
@@ -35,7 +40,7 @@ func runBeforeExpiry(ctx context.Context, r *run) error {
 		r.TokenExpiry.UTC().Format(time.RFC3339), context.DeadlineExceeded)
 	ctx, stop := context.WithTimeoutCause(ctx, left-reserve, expires)
 	defer stop()
-	err := r.run(ctx)
+	err := rollOut(ctx)
 	var failure *Failure
 	if errors.As(err, &failure) && cancelled(ctx, err) && errors.Is(context.Cause(ctx), expires) {
 		failure.Advice = renewToken

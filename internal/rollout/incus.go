@@ -18,9 +18,8 @@ type Incus interface {
 	inventory.Incus
 	instance.Incus
 	volume.Incus
-	traffic.Forwards
+	traffic.Incus
 	traffic.Networks
-	traffic.Files
 	// Guard returns a client that calls check before each write, and doesn't write if check returns an error.
 	Guard(check func(context.Context) error) *incus.Client
 	CopyInstanceFiles(ctx context.Context, source, target string, paths map[string]string) error

@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
+	"slices"
+	"strings"
 	"sync"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
@@ -66,8 +69,15 @@ func (e *Engine) lock(ctx context.Context, name string) (locked *Engine, whileLo
 	held.Keep(ctx, cancel)
 	with := *e
 	with.RunID = func() string { return id }
-	with.Incus, with.term = e.Incus.Guard(held.Check), held.Term()
-	with.Look, with.checkLock = guarded{e.Look, held.Check}, held.Check
+	with.terms = map[string]int64{name: held.Term()}
+	maps.Copy(with.terms, e.terms)
+	with.checkLock = func(ctx context.Context) error {
+		if err := held.Check(ctx); err != nil || e.checkLock == nil {
+			return err
+		}
+		return e.checkLock(ctx)
+	}
+	with.Incus, with.Look = e.Incus.Guard(with.checkLock), guarded{e.Look, held.Check}
 	return &with, whileLocked, func(deleted bool) {
 		end := held.Release
 		if deleted {
@@ -79,6 +89,26 @@ func (e *Engine) lock(ctx context.Context, name string) (locked *Engine, whileLo
 		cancel(context.Canceled)
 		unlock()
 	}, nil
+}
+
+// lockAll is lock for several Apps. It takes the locks in the order of their names, so that two rollouts can't wait for each other.
+func (e *Engine) lockAll(ctx context.Context, names []string) (locked *Engine, whileLocked context.Context, release func(), err error) {
+	var releases []func(deleted bool)
+	release = func() {
+		for _, one := range slices.Backward(releases) {
+			one(false)
+		}
+	}
+	locked, whileLocked = e, ctx
+	for _, name := range slices.Sorted(slices.Values(names)) {
+		var one func(bool)
+		if locked, whileLocked, one, err = locked.lock(whileLocked, name); err != nil {
+			release()
+			return nil, ctx, nil, err
+		}
+		releases = append(releases, one)
+	}
+	return locked, withLogPrefix(whileLocked, strings.Join(names, ", ")), release, nil
 }
 
 func notLocked(name string, err error) *Failure {

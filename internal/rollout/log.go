@@ -64,12 +64,9 @@ func (e *Engine) logEnd(ctx context.Context, command string, began time.Time, er
 }
 
 func (r *run) logStep(ctx context.Context, rep *replica, step plan.Step) {
-	_, clustered := r.clustered()
 	var fields map[string]any
 	switch {
-	case (step == plan.PrepareVolumes || step == plan.SnapshotOld) && len(r.want.App.Volumes) == 0,
-		step == plan.JoinCluster && !clustered,
-		step == plan.CopyOld && len(rep.Data) == 0:
+	case r.isIdle(rep, step):
 		fields = map[string]any{LogSkipped: true}
 	case step == plan.CreateInstance && rep.node != "":
 		fields = map[string]any{"node": rep.node}
@@ -79,6 +76,23 @@ func (r *run) logStep(ctx context.Context, rep *replica, step plan.Step) {
 		fields = map[string]any{"drain_timeout": retry.Text(r.want.Rollout.DrainTimeout)}
 	}
 	r.log(ctx, step.Text(rep.planned), fields)
+}
+
+// isIdle reports whether a step has nothing to do that is worth a line in the log.
+func (r *run) isIdle(rep *replica, step plan.Step) bool {
+	switch step {
+	case plan.PrepareVolumes, plan.SnapshotOld, plan.DeleteOldVolumes:
+		return len(r.want.App.Volumes) == 0
+	case plan.PrepareMove, plan.CopyOld:
+		return len(rep.Data) == 0
+	case plan.JoinCluster:
+		return r.members == nil
+	case plan.Reload, plan.VerifyReload:
+		return !rep.Current.Running || !rep.reloads()
+	case plan.RestoreName:
+		return rep.next.Name == rep.Instance
+	}
+	return step == plan.SnapshotFound || step == plan.DeleteOldSnapshots || step == plan.ResizeVolumes || step == plan.StartStopped
 }
 
 // gateProgress returns a function for health.Gate.OnWait. It logs when the instance becomes healthy or unhealthy, and every progressInterval.

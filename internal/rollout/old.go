@@ -14,19 +14,19 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
-// leaveOld switches traffic to another replica before the old instance stops. If no other replica is running, the App is down until the new
-// instance serves.
-func (r *run) leaveOld(ctx context.Context, rep *replica) error {
+// routeAway switches traffic to another replica before the old instance stops. If no other replica is running, the App is down until the
+// new instance serves.
+func (r *run) routeAway(ctx context.Context, rep *replica) error {
 	other := r.another(rep)
 	if other != nil {
-		if err := r.endpoint.Follow(ctx, rep.Current, other); err != nil {
+		if err := r.router.Redirect(ctx, rep.Current, other); err != nil {
 			return err
 		}
 	}
-	if err := r.announcer.Announce(ctx, nil, []*inventory.Instance{rep.Current}); err != nil || other == nil {
+	if err := r.router.Withdraw(ctx, rep.Current); err != nil || other == nil {
 		return err
 	}
-	return r.drainer.Drain(ctx, rep.Current)
+	return r.router.Drain(ctx, rep.Current)
 }
 
 // another returns a running instance of a replica other than rep, or nil. It skips replicas added by this apply, which a rollback
@@ -34,7 +34,7 @@ func (r *run) leaveOld(ctx context.Context, rep *replica) error {
 func (r *run) another(rep *replica) *inventory.Instance {
 	for _, other := range r.replicas {
 		i := other.Current
-		if other.stage == settled || other.Action == plan.Start {
+		if other.stage >= promoted || other.Action == plan.Start {
 			i = other.next.Seen
 		}
 		if other != rep && other.Action != plan.Skip && other.Action != plan.Create && i != nil && i.Running {
@@ -45,31 +45,24 @@ func (r *run) another(rep *replica) *inventory.Instance {
 }
 
 func (r *run) drainOld(ctx context.Context, rep *replica) error {
-	if rep.Current == nil || !rep.stopped.IsZero() {
-		return nil
-	}
-	return r.drainer.Drain(ctx, rep.Current)
+	return r.router.Drain(ctx, rep.Current)
 }
 
 // stopOld stops the old instance, but keeps it for a rollback.
 func (r *run) stopOld(ctx context.Context, rep *replica) error {
-	if rep.Current == nil || r.plan.Class.Atomic() && !rep.stopped.IsZero() {
-		return nil
-	}
 	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
 	defer stop()
-	rep.stopped, rep.next.Urgent = r.Clock.Now(), true // set first, because Stop can take effect even if it returns an error
+	rep.stopping(r.Clock.Now())
 	if err := r.instances.Stop(ctx, rep.Current.Name, r.want.App.VM); err != nil {
 		return err
 	}
-	if r.plan.Class == app.ExclusiveHolder && rep.Current.WasSuspended() {
+	if rep.Current.WasSuspended() {
 		return r.instances.EndSuspension(ctx, rep.Current.Name) // a user has started the suspended instance: keep its current data
 	}
 	return nil
 }
 
-// snapshotOld takes snapshots of the stopped old instance's volumes, for a rollback. If an interrupted apply already took them,
-// snapshotOld restores the volumes first, because a discarded candidate may have changed the data.
+// snapshotOld takes snapshots of the stopped old instance's volumes, for a rollback. It keeps those of an interrupted apply.
 func (r *run) snapshotOld(ctx context.Context, rep *replica) error {
 	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
 	defer stop()
@@ -79,11 +72,7 @@ func (r *run) snapshotOld(ctx context.Context, rep *replica) error {
 			return err
 		}
 	case rep.Candidate != nil:
-		return nil // don't restore: this run reuses the interrupted apply's candidate, along with its data
-	default:
-		if err := rep.volumes.Restore(ctx, rep.Current); err != nil {
-			return err
-		}
+		return nil // the volumes have the data of the candidate, which this run reuses
 	}
 	return rep.volumes.Snapshot(ctx, volume.UpdateSnapshot(rep.Current.Tags))
 }
@@ -122,11 +111,12 @@ func (r *run) renameNew(ctx context.Context, rep *replica) error {
 	ctx, stop := retry.Detached(ctx, retry.SwitchLimit+r.instances.StopTimeout)
 	defer stop()
 	var addresses map[string]string
-	if r.plan.Class == app.ExclusiveHolder {
+	if rep.Steps.Has(plan.SuspendOld) {
 		addresses = inventory.HardwareAddresses(rep.Current.Config) // the original MAC addresses: suspendOld has replaced them on the old instance
 	}
 	if aside := app.WithGeneration(rep.Instance, rep.Current.Tags.Generation); rep.Current.Name != aside {
-		if err := r.renameOld(ctx, rep, aside, nil); err != nil {
+		var err error
+		if rep.Current, err = r.renamed(ctx, rep.Current, aside, nil); err != nil {
 			return err
 		}
 	}
@@ -138,7 +128,7 @@ func (r *run) renameNew(ctx context.Context, rep *replica) error {
 			return err
 		}
 	}
-	push := r.pushesAfterRename(rep)
+	push := rep.pushesAfterRename()
 	var err error
 	if rep.next.Name, err = r.instances.Rename(ctx, rep.next.Name, rep.Instance, addresses); err != nil {
 		return err
@@ -152,55 +142,51 @@ func (r *run) renameNew(ctx context.Context, rep *replica) error {
 	return r.pushFiles(ctx, rep)
 }
 
-// renameOld sets the name and MAC addresses of the old instance, which must be stopped.
-func (r *run) renameOld(ctx context.Context, rep *replica, name string, addresses map[string]string) error {
-	old := *rep.Current
+// renamed sets the name and MAC addresses of a stopped instance. Even after an error, it returns a copy of i with its present name.
+func (s *scope) renamed(ctx context.Context, i *inventory.Instance, name string, addresses map[string]string) (*inventory.Instance, error) {
+	now := *i
 	var err error
-	old.Name, err = r.instances.Rename(ctx, old.Name, name, addresses)
-	rep.Current = &old
-	return err
+	now.Name, err = s.instances.Rename(ctx, i.Name, name, addresses)
+	return &now, err
 }
 
-// deleteOld deletes the old instance. The pre-update volume snapshots are deleted too, unless the update changed the image.
+// withStableName restores the stable name and MAC addresses of a replica's old instance, which must be stopped.
+func (r *run) withStableName(ctx context.Context, rep *replica, old *inventory.Instance) (*inventory.Instance, error) {
+	if !r.plan.StableNames || old.Name == rep.Instance {
+		return old, nil
+	}
+	return r.renamed(ctx, old, rep.Instance, inventory.HardwareAddresses(old.Config))
+}
+
 func (r *run) deleteOld(ctx context.Context, rep *replica) error {
-	if rep.Current == nil {
-		return nil
-	}
-	if r.plan.Class.Rolls() {
-		if err := r.remove(ctx, rep.Replica.Key, rep.Current); err != nil {
-			return err
-		}
-		rep.Current = nil
-		return nil
-	}
-	if err := r.deleteSources(ctx, rep.volumes, rep.Current); err != nil {
+	old := *rep.Current
+	old.Running = old.Running && !rep.requested.stop
+	if err := r.deleteWithSources(ctx, rep.volumes, &old); err != nil {
 		return err
 	}
 	rep.volumes.Settled()
-	old := *rep.Current
-	old.Running = false
-	if err := r.instances.Delete(ctx, &old); err != nil {
-		return err
-	}
 	rep.Current = nil
-	if old.Tags.Image != r.image.Fingerprint {
-		return nil // keep the snapshots; retireReplica prunes older ones
-	}
-	return rep.volumes.DeleteUpdateSnapshots(ctx, &old)
+	return nil
 }
 
-// deleteSources deletes the originals of volumes that were copied to another pool or node. Call it before deleting the old instance:
-// after an interruption, the next apply finds the originals through that instance's devices.
-func (r *run) deleteSources(ctx context.Context, volumes *volume.Set, old *inventory.Instance) error {
-	if r.plan.Class.Rolls() {
+// deleteOldSnapshots deletes the snapshots from before the update, unless it has changed the image. retireReplica prunes those that stay.
+func (r *run) deleteOldSnapshots(ctx context.Context, rep *replica) error {
+	if rep.planned.Current.Tags.Image != r.image.Fingerprint {
 		return nil
 	}
-	sources := volumes.Sources(old)
-	if len(sources) == 0 {
-		return nil
+	return rep.volumes.DeleteUpdateSnapshots(ctx, rep.planned.Current)
+}
+
+// deleteWithSources deletes an old instance, and the originals of its volumes that were copied to another pool or node. The originals go
+// first: after an interruption, the next apply finds them through that instance's devices.
+func (s *scope) deleteWithSources(ctx context.Context, volumes *volume.Set, old *inventory.Instance) error {
+	if sources := volumes.Sources(old); len(sources) > 0 {
+		if err := s.instances.Detach(ctx, old, slices.Collect(maps.Keys(sources))); err != nil {
+			return fmt.Errorf("could not detach the volumes of %s: %w", old.Name, err)
+		}
+		if err := volumes.DeleteSources(ctx, sources); err != nil {
+			return err
+		}
 	}
-	if err := r.instances.Detach(ctx, old, slices.Collect(maps.Keys(sources))); err != nil {
-		return fmt.Errorf("could not detach the volumes of %s: %w", old.Name, err)
-	}
-	return volumes.DeleteSources(ctx, sources)
+	return s.instances.Delete(ctx, old)
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/site"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/upgrade"
 )
 
 // Preflight returns the problems that would stop a run, such as a name in use or a missing network. It changes nothing. Terraform's plan
@@ -18,22 +18,24 @@ func (e *Engine) Preflight(ctx context.Context, want plan.Request, seen inventor
 	if err != nil {
 		return nil, err
 	}
-	at, err := site.Read(ctx, e.Incus, want, p, seen)
+	r, err := e.newRun(ctx, want, kind, p, seen)
 	if err != nil {
 		return nil, err
 	}
-	r := e.newRun(want, kind, p, seen, at)
 	problems, err := r.problems(ctx)
 	if err != nil {
 		return nil, err
 	}
-	found, ofImage, err := e.images(at.Architectures).Check(ctx, imageRequest(r))
+	found, ofImage, err := e.images(r.site.Architectures).Check(ctx, imageRequest(r))
 	if err != nil {
 		return nil, err
 	}
 	ofInstances := preflight.CheckInstances(ctx, changeOf(r), found)
 	notices, err := preflight.UpstreamNotices(ctx, changeOf(r))
-	return slices.Concat(problems, ofImage, ofInstances, notices, r.recoveryNotices(ctx), r.upgradeProblems(ctx)), err
+	if r.members != nil && err == nil {
+		notices = slices.Concat(notices, r.members.RecoveryNotices(ctx), upgrade.Check(ctx, r.members))
+	}
+	return slices.Concat(problems, ofImage, ofInstances, notices), err
 }
 
 // preflight returns an error if a problem would stop the run. It is called before the first change.
@@ -43,9 +45,12 @@ func (r *run) preflight(ctx context.Context) error {
 		return r.unchanged(nil, "check the server", err)
 	}
 	var all []error
+	if err := checkGroup(r.plan, r.seen); err != nil && len(r.group) > 1 {
+		all = append(all, err)
+	}
 	kind := inventory.ErrRefused
 	for _, p := range problems {
-		if p.Notice != "" {
+		if p.Notice != "" || slices.Contains(r.group, p.Upstream) { // the rollout creates that upstream first
 			continue
 		}
 		all = append(all, p.Err)
@@ -61,14 +66,11 @@ func (r *run) preflight(ctx context.Context) error {
 
 // problems returns all problems that would stop the run, and notices for the user.
 func (r *run) problems(ctx context.Context) ([]inventory.Problem, error) {
-	if err := r.readClusterUpstreams(ctx); err != nil {
-		return nil, err
-	}
 	all, err := preflight.Check(ctx, changeOf(r))
-	if err != nil {
-		return nil, err
+	if err != nil || r.members == nil {
+		return all, err
 	}
-	return append(all, r.skewProblems(ctx)...), nil
+	return append(all, r.members.SkewProblems(ctx)...), nil
 }
 
 func changeOf(r *run) preflight.Change {

@@ -14,10 +14,17 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/site"
 )
 
-// prepare chooses nodes, gets the image and repairs the endpoint. It changes no instance.
+// prepare finishes what earlier applies have left half-written, chooses nodes and gets the image. It neither creates nor stops an instance.
 func (r *run) prepare(ctx context.Context) error {
-	for _, t := range r.plan.Tasks {
-		r.replicas = append(r.replicas, r.newReplica(t))
+	r.logStart(ctx)
+	if err := r.migrate(ctx, r.seen, r.volumes); err != nil {
+		return r.stopped("convert what an earlier provider has stored", "", err)
+	}
+	if err := r.finishCommit(ctx, r.seen); err != nil {
+		return r.stopped("finish an earlier apply", "", err)
+	}
+	if err := r.waitForUpstreams(ctx); err != nil {
+		return err
 	}
 	for _, w := range r.plan.Warnings() {
 		r.warn(w.Title, "%s", w.Text)
@@ -25,22 +32,23 @@ func (r *run) prepare(ctx context.Context) error {
 	if err := r.volumes.FinishExchanges(ctx, r.seen); err != nil {
 		return r.stopped("finish the rollback of an earlier apply", "", err)
 	}
-	if r.forming {
+	if r.plan.Forming {
 		if err := r.volumes.Adopt(ctx); err != nil {
 			return r.unchanged(nil, "start the rollout", err)
 		}
 	}
-	if err := r.place(ctx); err != nil {
+	nodes, err := r.place(ctx)
+	if err != nil {
 		return r.unchanged(inventory.ErrRefused, "choose nodes for its replicas", err)
 	}
+	r.addReplicas(nodes)
 	if err := r.lockExisting(ctx); err != nil {
 		return err
 	}
 	if err := r.checkHostPaths(ctx); err != nil {
 		return err
 	}
-	r.continuePromoted()
-	if err := r.repairEndpoint(ctx); err != nil {
+	if err := r.router.Repair(ctx, r.seen); err != nil {
 		return r.stopped("switch the endpoint to a running instance", "", err)
 	}
 	// If the fingerprint is unknown, look up the image even if no instance needs it. Otherwise the state would keep a stale fingerprint.
@@ -49,34 +57,26 @@ func (r *run) prepare(ctx context.Context) error {
 			return err
 		}
 	}
-	r.begun = true
+	if r.begun = true; r.members != nil {
+		r.recoverCluster(ctx)
+	}
 	return nil
 }
 
 // place chooses a node for every new instance that isn't pinned to a node.
-func (r *run) place(ctx context.Context) (err error) {
+func (r *run) place(ctx context.Context) (nodes map[string]string, err error) {
 	if r.site.Mode != fleet.Cluster {
-		return nil
+		return nil, nil
 	}
 	data := map[string]string{}
 	for _, t := range r.plan.Tasks {
 		if r.site.FollowsData(r.want.Group, r.plan, t) {
 			if data[t.Replica.Key], err = r.volumes.OfTask(r.seen, t, "").DataNode(ctx); err != nil {
-				return err
+				return nil, err
 			}
 		}
 	}
-	nodes, err := r.site.Place(r.want.Group, r.plan, data)
-	if err != nil {
-		return err
-	}
-	for _, rep := range r.replicas {
-		rep.node = nodes[rep.Replica.Key]
-		if r.plan.Strategy == plan.Recreate && rep.Action == plan.Replace && len(rep.travellingVolumes()) > 0 {
-			rep.todo = plan.RecreateLate()
-		}
-	}
-	return nil
+	return r.site.Place(r.want.Group, r.plan, data)
 }
 
 // travellingVolumes returns the devices of the old instance whose volumes the new instance attaches on another node. Pools such as Ceph RBD
@@ -96,7 +96,7 @@ func (rep *replica) travellingVolumes() []string {
 func (r *run) lockExisting(ctx context.Context) error {
 	wanted := map[string]string{} // names of volumes, by the name of their lock
 	for _, rep := range r.replicas {
-		for _, v := range r.volumes.OfTask(r.seen, rep.Task, rep.node).Attaching() {
+		for _, v := range rep.volumes.Attaching() {
 			wanted[lease.NameOf("volume", v.Pool, v.Node, v.Name)] = v.Name
 		}
 	}

@@ -31,10 +31,10 @@ func (r *run) promote(ctx context.Context, rep *replica) error {
 	}
 	ctx, stop := retry.Detached(ctx, retry.SwitchLimit)
 	defer stop()
-	if err := r.announcer.Refresh(ctx, rep.next.Seen); err != nil {
+	if err := r.router.Refresh(ctx, rep.next.Seen); err != nil {
 		return err
 	}
-	rep.promotedByType = true
+	rep.requested.promotion = true
 	if err := r.promoteByType(ctx, rep); err != nil {
 		return err
 	}
@@ -48,14 +48,14 @@ func (r *run) promote(ctx context.Context, rep *replica) error {
 	if err := r.instances.Tag(ctx, rep.next.Name, rep.want.Spec.InPlace.Description, rep.phaseConfig(app.Active, r.site.Boot)); err != nil {
 		return err
 	}
-	r.announcer.ByTags(rep.next.Name) // undo any Exclude of the old instance, which may have had the same name
+	r.router.Reset(rep.next.Name) // the old instance was withdrawn, and may have had the same name
 	return nil
 }
 
 // reread checks that the new instance still belongs to this run. It also refreshes the instance's addresses, but only if the App has an
 // endpoint or forms a cluster: fetching them makes the request four times slower on Incus 6.0.4.
 func (r *run) reread(ctx context.Context, rep *replica) error {
-	if r.want.Endpoint == nil && !r.plan.Class.Rolls() {
+	if r.want.Endpoint == nil && r.members == nil {
 		if raw, _, err := r.Incus.GetInstance(ctx, rep.next.Name); err == nil && raw.Config[app.KeyRun] == r.id {
 			return nil
 		}
@@ -85,8 +85,8 @@ func (r *run) promoteByType(ctx context.Context, rep *replica) error {
 		App: rep.next.App, Replica: rep.Replica.Key, Generation: rep.Generation,
 		Blue: health.TargetOf(rep.Current), Green: rep.next.Target(), Machine: r.instances, Look: r.Look,
 	}
-	if _, ok := r.clustered(); ok {
-		c, err := r.cluster(ctx, rep.Replica.Key, rep.next.Name)
+	if r.members != nil {
+		c, err := r.members.Read(ctx, rep.Replica.Key, rep.next.Name)
 		if err != nil {
 			return err
 		}
@@ -100,13 +100,10 @@ func (r *run) switchTraffic(ctx context.Context, rep *replica) error {
 	ctx, stop := retry.Detached(ctx, retry.SwitchLimit)
 	defer stop()
 	if rep.Current == nil {
-		r.announcer.AnnounceAll(ctx)
+		r.router.Announce(ctx)
 		return nil
 	}
-	if err := r.endpoint.Follow(ctx, rep.Current, rep.next.Seen); err != nil {
-		return err
-	}
-	if err := r.announcer.Announce(ctx, []*inventory.Instance{rep.next.Seen}, []*inventory.Instance{rep.Current}); err != nil {
+	if err := r.router.Move(ctx, rep.Current, rep.next.Seen); err != nil {
 		return err
 	}
 	up := rep.healthySince
@@ -114,44 +111,31 @@ func (r *run) switchTraffic(ctx context.Context, rep *replica) error {
 		up = r.Clock.Now() // the endpoint switched to the new instance just now
 	}
 	if !rep.stopped.IsZero() && !up.Before(rep.stopped) {
-		r.noteDowntime(rep, up.Sub(rep.stopped))
+		r.noteDowntime(rep.Replica.Key, up.Sub(rep.stopped))
 	}
 	return nil
 }
 
 // settle monitors the new instance for the settle time after its promotion. If the instance fails, the replica is rolled back.
-//
-// Cancellation is an error only if all replicas roll back together (see app.Class.Atomic). Otherwise it just ends the monitoring early, and
-// the replica keeps its new instance.
 func (r *run) settle(ctx context.Context, rep *replica) error {
 	err := r.checker.Stays(ctx, &rep.next, r.want.Rollout.SettleTime, r.want.Health.Interval)
 	if err != nil && context.Cause(ctx) == nil {
 		return settleError{err}
 	}
-	if r.plan.Class.Atomic() {
-		return err
-	}
-	if err != nil && !cancelled(ctx, err) {
-		return err
-	}
-	if err != nil {
-		r.warn(finished, "the apply stopped after promoting %s. Replica %q was updated, but not monitored for its full settle_time.", rep.next.Name, rep.Replica.Key)
-	}
-	rep.stage = settled
-	return nil
+	return err
 }
 
 // restart starts an existing instance and waits until it passes the health check of App a. It returns the instance and the time it
 // became healthy.
 func (r *run) restart(ctx context.Context, a renderer.App, i *inventory.Instance, minHealthy, limit time.Duration) (*inventory.Instance, time.Time, error) {
 	r.log(ctx, "start "+i.Name+" again", nil)
-	r.announcer.Exclude(i) // until the instance is healthy
+	r.router.Hide(i) // until the instance is healthy
 	if i.Frozen {
 		if err := r.instances.Unfreeze(ctx, i.Name); err != nil {
 			return nil, time.Time{}, fmt.Errorf("could not unfreeze %s: %w", i.Name, err)
 		}
 	} else {
-		r.announcer.TryRefresh(ctx, i)
+		r.router.TryRefresh(ctx, i)
 		if err := r.instances.Start(ctx, i.Name); err != nil {
 			return nil, time.Time{}, fmt.Errorf("could not start %s: %w", i.Name, err)
 		}
@@ -168,7 +152,8 @@ func (r *run) restart(ctx context.Context, a renderer.App, i *inventory.Instance
 	if err != nil {
 		return nil, time.Time{}, fmt.Errorf("%s was started again but is not healthy: %w", i.Name, err)
 	}
-	r.announcer.ByTags(i.Name)
-	r.announcer.TryRefresh(ctx, s.Seen) // the replicas of its upstreams may have changed during the start
+	r.router.Reset(i.Name)
+	r.router.TryRefresh(ctx, s.Seen) // the replicas of its upstreams may have changed during the start
+	s.Seen.Mounts = i.Mounts         // only a read of the whole App tells which volumes are local to a node
 	return s.Seen, since, nil
 }

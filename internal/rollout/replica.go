@@ -1,13 +1,14 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
@@ -22,44 +23,55 @@ const (
 	attempted       // the run may have created something
 	created         // the instance exists
 	started
-	healthy  // the instance has passed its health checks
-	promoted // the instance is in service
-	settled  // too late to roll back: the old instance is about to be deleted
+	healthy   // the instance has passed its health checks
+	promoted  // the instance is in service
+	committed // too late to roll back
 )
 
 // replica is the state of one replica during a run.
 type replica struct {
 	plan.Task
-	planned plan.Task // the task with the original instance names, for messages
+	planned plan.Task // the task with the original instances, for messages
 	want    plan.Rendered
 	node    string         // node of the new instance
 	next    health.Subject // the new instance
-	stage   stage
-	todo    []plan.Step // remaining steps
-	undo    []undoStep  // remaining steps of the rollback; nil before a rollback
 	volumes *volume.Set
-	helper  helper // temporary instance that converts the data in a major upgrade
 
-	creation       *instance.Creation  // nil if this apply created no instance
-	files          []renderer.File     // files to write to the new instance
-	upstreams      inventory.Upstreams // upstream addresses in the configuration of the new instance
-	deadline       time.Time           // time by which the new instance must be healthy
-	healthySince   time.Time           // when the new instance last became healthy
-	stopped        time.Time           // when this apply stopped the old instance; zero if it didn't
-	promotedByType bool                // the App type's Promote was called, so the new instance may be the leader of its cluster
-	foreign        bool                // another apply or App has taken the new instance's name
-	served         bool                // the endpoint routed to the new instance before the rollback
-	reloaded       bool                // the instance has reloaded its new configuration
-	restored       *inventory.Instance // the old instance, once a rollback has undone a recreate update; otherwise nil
+	stage        stage
+	todo         []plan.Step // remaining steps of Forward and Commit
+	requested    requests
+	upgradeSteps map[plan.Step]func(context.Context) error // nil unless the replica is the writer of a major upgrade
+
+	files        []renderer.File     // files to write to the new instance
+	upstreams    inventory.Upstreams // upstream addresses in the configuration of the new instance
+	deadline     time.Time           // time by which the new instance must be healthy
+	healthySince time.Time           // when the new instance last became healthy
+	stopped      time.Time           // when the downtime began; zero if this apply hasn't stopped the old instance
 }
 
-func (r *run) newReplica(t plan.Task) *replica {
-	rep := &replica{Task: t, planned: t, want: r.plan.Rendered[t.Replica.Key], todo: t.Steps, node: r.site.NodeOf(t)}
-	rep.next = health.Subject{Name: r.plan.InitialName(t), App: r.want.AppOf(t.Replica.Key)}
-	if rep.creates() {
-		rep.next.Run = r.id
+// addReplicas sets r.replicas. nodes has the chosen node of each new instance that isn't pinned to one.
+func (r *run) addReplicas(nodes map[string]string) {
+	r.replicas = nil
+	for _, t := range r.plan.Tasks {
+		key := t.Replica.Key
+		rep := &replica{Task: t, planned: t, want: r.plan.Rendered[key], node: cmp.Or(r.site.NodeOf(t), nodes[key])}
+		rep.next = health.Subject{Name: r.plan.InitialName(t), App: r.want.AppOf(key)}
+		rep.volumes = r.volumes.OfTask(r.seen, t, rep.node)
+		if rep.creates() {
+			rep.next.Run = r.id
+		}
+		if rep.Steps.Has(plan.PrepareMove) {
+			if rep.volumes.FindMoves(t.Current); len(rep.travellingVolumes()) > 0 {
+				rep.Steps = plan.RecreateLate
+			}
+		}
+		rep.todo = rep.Steps.All()
+		r.replicas = append(r.replicas, rep)
 	}
-	return rep
+}
+
+func (r *run) replica(key string) *replica {
+	return r.replicas[slices.IndexFunc(r.replicas, func(rep *replica) bool { return rep.Replica.Key == key })]
 }
 
 // replicaOfNew returns the replica whose new instance has this name; nil for none.
@@ -79,7 +91,37 @@ func (r *run) identity(rep *replica) app.Identity {
 }
 
 // needsRollback reports whether a rollback has to change the replica.
-func (rep *replica) needsRollback() bool { return rep.stage != untouched && rep.stage != settled }
+func (rep *replica) needsRollback() bool { return rep.stage != untouched && rep.stage != committed }
+
+func (rep *replica) staysInPlace() bool { return rep.Action == plan.Update || rep.Action == plan.Start }
+
+// unfinished reports whether the replica doesn't serve its new configuration yet.
+func (rep *replica) unfinished() bool {
+	return rep.creates() && rep.stage < promoted || rep.staysInPlace() && len(rep.todo) > 0
+}
+
+// serving returns the instance that runs after the apply; nil if there is none, or if it has not been started yet.
+func (rep *replica) serving() *inventory.Instance {
+	switch rep.Action {
+	case plan.Remove, plan.Skip:
+		return nil
+	case plan.Leave, plan.Update:
+		return cmp.Or(rep.next.Seen, rep.Current)
+	}
+	return rep.next.Seen
+}
+
+// stopping records that the old instance is being stopped. Call it first, because a stop can take effect even if it returns an error.
+func (rep *replica) stopping(now time.Time) {
+	rep.stopped, rep.requested.stop, rep.next.Urgent = cmp.Or(rep.stopped, now), true, true
+}
+
+// resume records that the rollback of an interrupted apply has started the old instance again.
+func (rep *replica) resume(old *inventory.Instance) {
+	if rep.Current = old; !rep.creates() {
+		rep.next.Name, rep.next.Seen = old.Name, old
+	}
+}
 
 // expectedApp predicts the App's inventory after the run, without asking the server. It includes every instance that may exist.
 func (r *run) expectedApp() inventory.App {

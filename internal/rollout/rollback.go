@@ -5,225 +5,189 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
-	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
-// rollBack undoes a failed rollout: replicas return to their old instances, and new instances are deleted. The returned Failure lists
-// everything that could not be undone.
-func (r *run) rollBack(ctx context.Context, cause error) error {
-	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+// back undoes a failed rollout in all Apps: replicas return to their old instances, and new instances are deleted. The returned Failure
+// says what runs now, and what could not be undone.
+func (g group) back(ctx context.Context, failed *run, cause error) error {
+	goesBack, inPlace := failed.goesBack(ctx, cause)
+	ctx, stop := retry.Detached(failed.prefix(ctx), retry.CleanupLimit)
 	defer stop()
-	failure := r.failure(cause)
-	failure.Output = r.lastOutput(ctx, failure.Instance)
-	if rep := r.replicaOfNew(failure.Instance); rep != nil && (errors.Is(cause, ErrGate) || errors.Is(cause, ErrSettle)) {
-		failure.Checks = rep.next.History.String()
+	failure := failed.explain(ctx, cause)
+	switch lost := errors.Join(failed.lostLock(ctx), cause); {
+	case errors.Is(lost, lease.ErrLost): // an error from the App type may not wrap it
+		return failed.lost(failure, lost)
+	case !goesBack:
+		return failed.stopped(failure.Doing, failure.Instance, failure.Cause)
+	case failed.createsApp() && failed.want.OnFailure == plan.Keep && len(g) == 1:
+		return failed.keepFailed(ctx, failure)
 	}
-	if errors.Is(cause, ErrGate) {
-		failure.Now = append(failure.Now, r.closedPort(ctx, failure.Instance, r.want.App.Health.Port())...)
-		failure.Now = append(failure.Now, r.unwritableVolumes(ctx, failure.Instance)...)
+	failed.log(ctx, fmt.Sprintf("roll back: could not %s: %s", failure.Doing, failure.Cause), nil)
+	var all []*rollback
+	for _, r := range g {
+		all = append(all, r.beginRollback(r.prefix(ctx), inPlace))
 	}
-	if lost := r.lostLock(ctx); lost != nil && !errors.Is(cause, lease.ErrLost) {
-		cause = errors.Join(lost, cause) // an error from the App type may not wrap lease.ErrLost
-	}
-	if errors.Is(cause, lease.ErrLost) {
-		return r.lost(failure, cause)
-	}
-	if r.createsApp() && r.want.OnFailure == plan.Keep {
-		return r.keepFailed(ctx, failure)
-	}
-	r.log(ctx, fmt.Sprintf("roll back: could not %s: %s", failure.Doing, failure.Cause), nil)
-	var left []string
-	if r.createsApp() && r.endpoint.MayExist() {
-		if err := retry.WhileTemporary(ctx, r.Clock, func() error { return r.endpoint.Delete(ctx) }); err != nil {
-			left = append(left, fmt.Sprintf("The endpoint could not be removed: %s.", err))
+	_ = inTwoPasses(all, func(b *rollback, take func(*undo, context.Context) error) error {
+		b.retry(b.prefix(ctx), take)
+		return nil // an App that is stuck doesn't hold up the others
+	})
+	for _, b := range all {
+		if slices.ContainsFunc(b.undos, func(u *undo) bool { return errors.Is(u.err, lease.ErrLost) }) {
+			return failed.lost(failure, cause)
 		}
+		b.end(b.prefix(ctx))
 	}
-	stuck := r.undoAll(ctx)
-	if lost := errors.Join(slices.Collect(maps.Values(stuck))...); errors.Is(lost, lease.ErrLost) {
-		return r.lost(failure, cause)
-	}
-	if r.endpoint.Switched() && !r.createsApp() {
-		if err := retry.WhileTemporary(ctx, r.Clock, func() error { return r.endpoint.Confirm(ctx) }); err != nil {
-			left = append(left, fmt.Sprintf("The endpoint was switched back, but the server may not have applied the change: %s.", err))
-		}
-	}
-	var deleted []string
-	for _, rep := range slices.Backward(r.replicas) {
-		switch err := stuck[rep]; {
-		case err != nil && rep.restored != nil:
-			left = append(left, fmt.Sprintf("Replica %q was restored (%s), but its rollback is incomplete: %s.", rep.Replica.Key, rep.restored.Name, err))
-		case err != nil:
-			left = append(left, fmt.Sprintf("Replica %q could not be rolled back: %s.", rep.Replica.Key, err))
-		case rep.needsRollback() && !rep.foreign && (rep.restored == nil || rep.restored.Name != rep.next.Name):
-			deleted = append(deleted, rep.next.Name)
-		}
-	}
-	r.announcer.AnnounceAll(ctx)
-	if len(left) > 0 {
-		return r.incomplete(ctx, failure, left, stuck)
-	}
-	if r.createsApp() {
-		failure.Now = append(failure.Now, "Everything that was created has been removed.")
-		return failure
-	}
-	if settled := r.settledText(); len(settled) > 0 {
-		failure.Now = append(failure.Now, settled...)
-		failure.Advice = "Apply again to update the other replicas, or restore the previous version in the configuration."
-		if !version.CanRollBack(r.plan.Versions, r.plan.To, r.plan.From) {
-			failure.Advice = "Apply again to update the other replicas. The cluster can't return to the previous version."
-		}
-		return failure
-	}
-	if r.plan.Class.Rolls() && !slices.ContainsFunc(r.replicas, (*replica).needsRollback) {
-		failure.Now, failure.Advice = append(failure.Now, "This apply has not added or replaced any instance."), fixAndApply
-		return failure
-	}
-	failure.Kind = errors.Join(ErrRolledBack, failure.Kind)
-	now := "All replicas run as before the update."
-	if never := r.neverRan(); len(never) > 0 {
-		now = fmt.Sprintf("The old instances were restored. The following instances were already stopped before the update and may not be healthy: %s.", inventory.Joined(never))
-	} else if r.plan.Has(plan.Update) {
-		now = "The new instances were deleted. Changes that were made in place were not undone."
-	} else if len(deleted) > 0 {
-		now = fmt.Sprintf("All replicas run as before the update. The provider deleted %s.", inventory.Joined(deleted))
-	}
-	failure.Now = append(failure.Now, now)
-	for _, rep := range r.replicas {
-		if r.plan.Strategy == plan.Recreate && rep.restored != nil && !rep.stopped.IsZero() && rep.volumes.HasOldData() {
-			failure.Now = append(failure.Now, fmt.Sprintf("The volumes of %s have their data from before the update.", rep.restored.Name))
-		}
-	}
-	return failure
+	return report(ctx, failure, all)
 }
 
-// unwritableVolumes returns a hint for each volume that a new instance can't write to.
-func (r *run) unwritableVolumes(ctx context.Context, instance string) []string {
-	ctx, stop := context.WithTimeout(ctx, retry.CheckLimit)
-	defer stop()
-	for _, rep := range r.replicas {
-		if rep.next.Name == instance && rep.next.Seen != nil {
-			return rep.volumes.Unwritable(ctx, rep.next.Seen)
-		}
+// goesBack reports whether a failure of Forward is rolled back, and whether that includes the changes in place. An App on its own undoes
+// them only if a reload is the problem.
+func (r *run) goesBack(ctx context.Context, cause error) (back, inPlace bool) {
+	var step *stepError
+	switch {
+	case len(r.group) > 1:
+		return true, true
+	case errors.As(cause, new(*Failure)):
+		return false, false
+	case !errors.As(cause, &step) || !step.inPlace:
+		return true, false
 	}
-	return nil
+	reloaded := slices.ContainsFunc(r.replicas, func(rep *replica) bool { return rep.requested.reload })
+	back = step.unhealthyReload || reloaded && cancelled(ctx, cause) && r.want.Prior.Config != nil && r.seen.Upgraded() == nil
+	return back, back
 }
 
 // keepFailed keeps the instances of a failed create for debugging. If an instance started on existing data and never served traffic,
 // keepFailed demotes it to a candidate. The run that later deletes the candidate then also restores the data.
 func (r *run) keepFailed(ctx context.Context, failure *Failure) error {
 	for _, rep := range r.replicas {
-		if rep.volumes.Found == "" || r.endpoint.Served(rep.next.Name) || rep.stage < promoted {
+		if rep.volumes.Found == "" || r.router.Served(rep.next.Name) || rep.stage < promoted {
 			continue
 		}
-		if err := r.demote(ctx, rep); err != nil {
-			failure.Now = append(failure.Now, fmt.Sprintf("The volumes of %s already contained data. Deleting the instance will not undo its changes to this data, because the provider could not %s.", rep.next.Name, err))
+		if err := r.instances.Demote(ctx, rep.next.Seen, r.site.Boot.Restarts); err != nil {
+			failure.Now = append(failure.Now, fmt.Sprintf("The volumes of %[1]s already contained data. Deleting the instance will not undo its changes "+
+				"to this data, because the provider could not demote %[1]s: %[2]s.", rep.next.Name, err))
 		}
 	}
 	failure.Now = append(failure.Now, "The new instances were kept for debugging (on_failure = \"keep\"). The resource is tainted: the next apply replaces it.")
 	return failure
 }
 
-// incomplete returns the error for a rollback that could not undo everything.
-func (r *run) incomplete(ctx context.Context, failure *Failure, left []string, stuck map[*replica]error) error {
-	failure.Kind = ErrRollbackFailed
-	failure.Now = append(failure.Now, left...)
-	next := "The remaining instances are in state. The next apply continues with them."
-	if r.want.Prior.New && !r.createsApp() {
-		next = "The App is not in state yet. The next apply continues with the remaining instances."
-	}
-	failure.Now = append(failure.Now, next)
-	for rep, err := range stuck {
-		if r.createsApp() && r.instances.Undeletable(ctx, rep.next.Name, err) {
-			failure.Advice = fmt.Sprintf("Find out why the server can't delete %s, fix the cause and apply again. Or run `terraform untaint` on this resource: the next apply then creates instances with new names.", rep.next.Name)
-		}
-	}
-	return failure
+// rollback takes one App back after a failure.
+type rollback struct {
+	*run
+	undos  []*undo  // the last replica first
+	unseen []*undo  // those whose instances have not been read yet
+	left   []string // what could not be undone, apart from the replicas
 }
 
-// undoAll rolls back all replicas in reverse order, and returns the error of each replica that failed. It retries temporary errors for up to
+// beginRollback finds the replicas that have to go back, and deletes the endpoint of a new App.
+func (r *run) beginRollback(ctx context.Context, inPlace bool) *rollback {
+	b := &rollback{run: r}
+	for _, rep := range slices.Backward(r.replicas) {
+		u := &undo{scope: r.scope, run: r, rep: rep, task: rep.planned, todo: rep.Steps.Back, set: rep.volumes, requested: rep.requested}
+		switch {
+		case rep.needsRollback():
+			u.leftover, u.wasDown = rep.Candidate != nil || !rep.creates(), rep.StartsFirst()
+			b.undos, b.unseen = append(b.undos, u), append(b.unseen, u)
+		case inPlace && (rep.requested.reload || rep.requested.configure && rep.Action == plan.Update):
+			b.undos = append(b.undos, u)
+		}
+		if rep.Current != nil && !rep.requested.stop {
+			r.router.Reset(rep.Current.Name) // the old instance still serves, so other Apps can use it
+		}
+	}
+	if r.createsApp() {
+		if err := retry.WhileTemporary(ctx, r.Clock, func() error { return r.router.Delete(ctx) }); err != nil {
+			b.left = append(b.left, fmt.Sprintf("The endpoint could not be removed: %s.", err))
+		}
+	}
+	return b
+}
+
+// retry calls take for each replica that is not stuck, and records its error. It retries temporary errors for up to
 // retry.RollbackRetryLimit, unless the replica's node is offline. A failed replica doesn't delay the others.
-func (r *run) undoAll(ctx context.Context) (stuck map[*replica]error) {
-	stuck = map[*replica]error{}
-	waiting := slices.DeleteFunc(slices.Clone(r.replicas), func(rep *replica) bool { return !rep.needsRollback() })
-	slices.Reverse(waiting)
-	end := r.Clock.Now().Add(retry.RollbackRetryLimit)
-	for {
-		waiting = slices.DeleteFunc(waiting, func(rep *replica) bool {
-			err := r.undo(ctx, rep)
-			if stuck[rep] = err; err == nil {
-				delete(stuck, rep)
+func (b *rollback) retry(ctx context.Context, take func(*undo, context.Context) error) {
+	waiting := slices.DeleteFunc(slices.Clone(b.undos), func(u *undo) bool { return u.err != nil })
+	for end := b.Clock.Now().Add(retry.RollbackRetryLimit); ; {
+		b.read(ctx)
+		waiting = slices.DeleteFunc(waiting, func(u *undo) bool {
+			if !slices.Contains(b.unseen, u) {
+				u.err = take(u, ctx)
 			}
-			return err == nil || !retry.Temporary(err)
+			return u.err == nil || !retry.Temporary(u.err)
 		})
-		waiting = r.withoutOffline(ctx, waiting)
-		if len(waiting) == 0 || !r.Clock.Now().Before(end) || r.Clock.Sleep(ctx, retry.RetryPause) != nil {
-			return stuck
+		b.unseen = slices.DeleteFunc(b.unseen, func(u *undo) bool { return !slices.Contains(waiting, u) })
+		waiting = b.withoutOffline(ctx, waiting)
+		if len(waiting) == 0 || !b.Clock.Now().Before(end) || b.Clock.Sleep(ctx, retry.RetryPause) != nil {
+			b.unseen = nil
+			return
 		}
 	}
 }
 
-func (r *run) withoutOffline(ctx context.Context, replicas []*replica) []*replica {
-	if len(replicas) == 0 {
+// read reads the instances of the replicas for which that has not worked yet.
+func (b *rollback) read(ctx context.Context) {
+	if len(b.unseen) == 0 {
+		return
+	}
+	for _, u := range b.unseen {
+		u.err = b.instances.Await(ctx, u.rep.next.Name, u.requested.creation)
+	}
+	seen, err := b.reader().Read(ctx, b.name, b.lastKnown())
+	b.unseen = slices.DeleteFunc(b.unseen, func(u *undo) bool {
+		if u.err = cmp.Or(u.err, err); u.err == nil {
+			u.err = u.see(seen)
+		}
+		return u.err == nil
+	})
+}
+
+func (b *rollback) withoutOffline(ctx context.Context, undos []*undo) []*undo {
+	if len(undos) == 0 {
 		return nil
 	}
-	f, err := fleet.Read(ctx, r.Incus)
+	f, err := fleet.Read(ctx, b.Incus)
 	if err != nil {
-		return replicas
+		return undos
 	}
-	return slices.DeleteFunc(replicas, func(rep *replica) bool {
-		node := rep.node
-		if rep.next.Seen != nil {
-			node = cmp.Or(rep.next.Seen.Node, node)
+	return slices.DeleteFunc(undos, func(u *undo) bool {
+		node := u.rep.node
+		if u.rep.next.Seen != nil {
+			node = cmp.Or(u.rep.next.Seen.Node, node)
 		}
 		n, known := f.Node(node)
 		return known && !n.Online()
 	})
 }
 
-// settledText describes which version each replica runs after a partial rollback. It returns nil if no replica finished its update.
-func (r *run) settledText() []string {
-	if !slices.ContainsFunc(r.replicas, func(rep *replica) bool { return rep.stage == settled }) {
-		return nil
-	}
-	var all []string
-	for _, rep := range r.replicas {
-		switch {
-		case rep.stage == settled:
-			all = append(all, fmt.Sprintf("Replica %q runs version %s (%s).", rep.Replica.Key, cmp.Or(r.image.Version, "unknown"), rep.next.Name))
-		case rep.Current != nil && rep.Action != plan.Remove:
-			all = append(all, fmt.Sprintf("Replica %q runs version %s (%s), as before.", rep.Replica.Key, cmp.Or(rep.Current.Tags.Version, "unknown"), rep.Current.Name))
+// end makes sure that the endpoint and the dependent Apps use the old instances, and records their names for the result.
+func (b *rollback) end(ctx context.Context) {
+	for _, u := range b.undos {
+		if u.old != nil {
+			u.rep.Current = u.old
+			b.router.Reset(u.old.Name)
+		}
+		if u.new != nil {
+			u.rep.next.Name = u.new.Name
 		}
 	}
-	return all
+	if !b.createsApp() {
+		if err := retry.WhileTemporary(ctx, b.Clock, func() error { return b.router.Confirm(ctx) }); err != nil {
+			b.left = append(b.left, fmt.Sprintf("The endpoint was switched back, but the server may not have applied the change: %s.", err))
+		}
+	}
+	b.router.Announce(ctx)
 }
 
-// neverRan returns the names of old instances that were already stopped before the update.
-func (r *run) neverRan() []string {
-	var names []string
-	for _, rep := range r.replicas {
-		if old := cmp.Or(rep.restored, rep.Current); rep.needsRollback() && old != nil && !old.Running {
-			names = append(names, old.Name)
-		}
-	}
-	return names
-}
-
-func (r *run) failure(cause error) *Failure {
-	f := &Failure{Kind: cause, App: r.want.App.Name, Doing: "roll out", Cause: cause}
-	var s *stepError
-	if errors.As(cause, &s) {
-		f.Instance, f.Doing, f.Cause, f.Kind = s.instance, s.doing, s.err, s.err
-		if s.kind != nil {
-			f.Kind = s.kind
-		}
-	}
-	return f
+// rollbackLimit returns how long an old instance may take to become healthy again. It can be longer than the limit for new instances.
+func (r *run) rollbackLimit() time.Duration {
+	return max(r.want.Rollout.HealthyDeadline, retry.RollbackHealthLimit)
 }

@@ -3,6 +3,7 @@ package rollout
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
@@ -11,10 +12,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
-// actions maps each step to its function. The functions are idempotent, because a later run repeats the steps of an interrupted run.
+// actions maps each step of Forward and Commit to its function. The functions are idempotent, because a later run repeats the steps of an
+// interrupted run.
 var actions = map[plan.Step]func(*run, context.Context, *replica) error{
 	plan.CheckCluster:   (*run).checkCluster,
+	plan.PrepareMove:    (*run).prepareMove,
 	plan.PrepareVolumes: (*run).prepareVolumes,
+	plan.SnapshotFound:  (*run).snapshotFound,
 	plan.CreateInstance: (*run).create,
 	plan.StartInstance:  (*run).start,
 	plan.JoinCluster:    (*run).join,
@@ -25,70 +29,102 @@ var actions = map[plan.Step]func(*run, context.Context, *replica) error{
 	plan.Promote:        (*run).promote,
 	plan.SwitchTraffic:  (*run).switchTraffic,
 	plan.Settle:         (*run).settle,
-	plan.LeaveOld:       (*run).leaveOld,
-	plan.DrainOld:       (*run).drainOld,
-	plan.StopOld:        (*run).stopOld,
-	plan.SnapshotOld:    (*run).snapshotOld,
-	plan.CopyOld:        (*run).copyOld,
-	plan.SuspendOld:     (*run).suspendOld,
-	plan.DeleteOld:      (*run).deleteOld,
-
-	plan.PrepareUpgrade: (*run).prepareUpgrade,
-	plan.Rehearse:       (*run).rehearse,
-	plan.StopStandbys:   (*run).stopStandbys,
-	plan.SuspendCluster: (*run).suspendCluster,
-	plan.StopWriter:     (*run).stopWriter,
-	plan.UpgradeData:    (*run).upgradeData,
 	plan.AcceptClients:  (*run).acceptClients,
+
+	plan.RouteAway:          (*run).routeAway,
+	plan.DrainOld:           (*run).drainOld,
+	plan.StopOld:            (*run).stopOld,
+	plan.SnapshotOld:        (*run).snapshotOld,
+	plan.CopyOld:            (*run).copyOld,
+	plan.SuspendOld:         (*run).suspendOld,
+	plan.RemoveOldMember:    (*run).removeOldMember,
+	plan.DeleteOld:          (*run).deleteOld,
+	plan.DeleteOldVolumes:   (*run).deleteOldVolumes,
+	plan.DeleteOldSnapshots: (*run).deleteOldSnapshots,
+
+	plan.ResizeVolumes: (*run).resizeVolumes,
+	plan.RestoreName:   (*run).restoreStableName,
+	plan.Reload:        (*run).reloadFiles,
+	plan.VerifyReload:  (*run).verifyReload,
+	plan.Configure:     (*run).configureInPlace,
+	plan.StartStopped:  (*run).startInPlace,
 }
 
-// steps runs the remaining steps of a replica.
-func (r *run) steps(ctx context.Context, rep *replica) error {
-	return r.stepsBefore(plan.Step{})(ctx, rep)
-}
-
-// stepsBefore returns a function that runs a replica's remaining steps up to, but not including, end.
-func (r *run) stepsBefore(end plan.Step) func(context.Context, *replica) error {
-	return func(ctx context.Context, rep *replica) error {
-		for len(rep.todo) > 0 && rep.todo[0] != end {
-			if err := r.runStep(ctx, rep, rep.todo[0]); err != nil {
-				return err
-			}
-			rep.todo = rep.todo[1:]
+// takeBefore takes a replica's remaining steps of Forward up to, but not including, end.
+func (r *run) takeBefore(ctx context.Context, rep *replica, end plan.Step) error {
+	for len(rep.todo) > len(rep.Steps.Commit) && rep.todo[0] != end {
+		if err := r.takeNext(ctx, rep); err != nil {
+			return err
 		}
-		return nil
 	}
+	return nil
 }
 
-// runStep runs one step. The effect of cancellation depends on the replica's stage. Before promotion, the step is skipped with an error.
-// After promotion, the step runs with the cancelled context. Once the replica has settled, cancellation is ignored.
-func (r *run) runStep(ctx context.Context, rep *replica, step plan.Step) error {
-	if rep.stage == settled {
-		finishing, stop := retry.Detached(ctx, retry.CleanupLimit)
-		defer stop()
-		ctx = finishing
+// takeForward takes a replica's remaining steps of Forward.
+func (r *run) takeForward(ctx context.Context, rep *replica) error {
+	return r.takeBefore(ctx, rep, plan.Step{})
+}
+
+// takeCommit takes all remaining steps of a replica, even if the apply is cancelled. From now on, the replica is not rolled back.
+func (r *run) takeCommit(ctx context.Context, rep *replica) error {
+	if len(rep.todo) > 0 || rep.creates() {
+		rep.stage = committed
 	}
+	for len(rep.todo) > 0 {
+		finishing, stop := retry.Detached(ctx, retry.CleanupLimit)
+		err := r.takeNext(finishing, rep)
+		stop()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// takeAll takes the steps of a replica that commits on its own. A cancellation during the settle time only ends the monitoring early.
+func (r *run) takeAll(ctx context.Context, rep *replica) error {
+	if err := r.takeForward(ctx, rep); err != nil {
+		if rep.todo[0] != plan.Settle || !cancelled(ctx, err) {
+			return err
+		}
+		r.warn(finished, "the apply stopped after promoting %s. Replica %q was updated, but not monitored for its full settle_time.", rep.next.Name, rep.Replica.Key)
+		rep.todo = rep.todo[1:]
+	}
+	return r.takeCommit(ctx, rep)
+}
+
+// takeNext takes one step. If the apply is cancelled, a step before the promotion is skipped with an error, and a later step runs with the
+// cancelled context.
+func (r *run) takeNext(ctx context.Context, rep *replica) error {
+	step := rep.todo[0]
 	err := explainCancel(context.Cause(ctx))
 	if err == nil || rep.stage >= promoted {
 		ctx = r.withReplica(ctx, rep)
 		r.logStep(ctx, rep, step)
-		err = actions[step](r, ctx, rep)
+		if own := rep.upgradeSteps[step]; own != nil {
+			err = own(ctx)
+		} else {
+			err = actions[step](r, ctx, rep)
+		}
 	}
-	if err == nil {
-		return nil
+	if err != nil {
+		return rep.failed(step, err)
 	}
-	return r.failed(rep, step, err)
+	rep.todo = slices.Delete(rep.todo, 0, 1)
+	return nil
 }
 
 // failed wraps err in a stepError and classifies it by its cause.
-func (r *run) failed(rep *replica, step plan.Step, err error) error {
-	failed := &stepError{instance: rep.next.Name, doing: step.Failure(rep.planned), err: err}
+func (rep *replica) failed(step plan.Step, err error) error {
+	failed := &stepError{instance: rep.next.Name, doing: step.Failure(rep.planned), err: err, inPlace: rep.staysInPlace()}
 	if step.IsOld() && rep.Current != nil {
 		failed.instance = rep.Current.Name
 	}
 	switch {
+	case failed.inPlace:
+		failed.unhealthyReload = step == plan.VerifyReload
 	case errors.Is(err, health.ErrTaken):
-		rep.foreign, failed.kind = true, lease.ErrHeld
+		failed.kind = lease.ErrHeld
 	case errors.As(err, new(gateError)):
 		failed.kind = ErrGate
 	case errors.As(err, new(settleError)):

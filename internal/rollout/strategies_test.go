@@ -46,7 +46,7 @@ func TestApplyRunsTheStepsOfItsPlan(t *testing.T) {
 				result := s.Must(tc.change(s))
 				var planned []string
 				for _, task := range result.Plan.Tasks {
-					for _, step := range task.Steps {
+					for _, step := range task.Steps.All() {
 						planned = append(planned, step.Text(task))
 					}
 				}

@@ -1,220 +1,204 @@
 package rollout
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
+	"maps"
 
-	"golang.org/x/sync/errgroup"
-
-	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/upgrade"
 )
 
-// A major upgrade replaces the writer, the instance that accepts writes. The new instance gets an upgraded copy of the data, and rejects
-// clients until it is promoted. A normal rollout then adds the standbys. Instances are tagged with an app.UpgradeRole, so that the next
-// apply can detect an interrupted upgrade. That apply finishes the upgrade if the new instance was promoted, and otherwise rolls it back.
-
-// upgrade runs a major upgrade, up to the deletion of the old instances.
-func (r *run) upgrade(ctx context.Context) error {
-	if r.plan.Strategy != plan.MajorUpgrade {
-		return nil
+// upgrade finishes or rolls back an interrupted major upgrade, and then runs a planned one. Each changes the App, so the rest of the rollout
+// continues with a new plan.
+func (g group) upgrade(ctx context.Context) (err error) {
+	r := g[0] // see checkGroup
+	defer func() { g[0] = r }()
+	undone := r.seen.Upgrading() && r.seen.Upgraded() == nil
+	if r, err = r.resolveUpgrade(ctx); err != nil || r.plan.Strategy != plan.MajorUpgrade {
+		return err
 	}
-	rep, err := r.writerReplica(ctx)
+	u, err := r.beginUpgrade(ctx)
 	if err != nil {
-		failure := withOutput(r.unchanged(inventory.ErrRefused, "begin the major upgrade", err))
-		if r.upgradeUndone {
+		failure := r.explain(ctx, &stepError{kind: inventory.ErrRefused, doing: "begin the major upgrade", err: err})
+		if failure.Now = r.unchanged(nil, "", err).Now; undone {
 			failure.Now = []string{"An interrupted major upgrade was rolled back. The old version runs with all its data."}
 		}
 		return failure
 	}
-	if err := r.stepsBefore(plan.AcceptClients)(ctx, rep); err != nil {
-		return r.rollBackUpgrade(ctx, rep, err)
+	rep := r.replica(u.Writer.Task.Replica.Key)
+	rep.want, rep.next.App, rep.volumes, rep.upgradeSteps = u.Writer.Want, u.Writer.App, u.Writer.Volumes, u.Steps(writerRollout{r, rep})
+	if err := r.takeForward(ctx, rep); err != nil {
+		return r.rollBackUpgrade(ctx, rep, u, err)
 	}
-	rep.stage = settled
+	// Clients can write to the new version from here on.
 	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
 	defer stop()
-	err = retry.WhileTemporary(ctx, r.Clock, func() error { return r.steps(ctx, rep) })
-	if err == nil {
-		err = r.replan(ctx)
+	if err = retry.WhileTemporary(ctx, r.Clock, func() error { return r.takeCommit(ctx, rep) }); err == nil {
+		r, err = r.planAgain(ctx)
 	}
 	if err != nil {
 		return r.stopped("finish the major upgrade", rep.next.Name, err)
 	}
-	return r.resolveUpgrade(ctx)
-}
-
-// writerReplica returns the replica that accepts writes, and configures its new instance to reject clients.
-func (r *run) writerReplica(ctx context.Context) (*replica, error) {
-	if r.image.Container && !r.lowLevel {
-		return nil, errors.New("the upgrade needs a clean shutdown, but in this project Incus kills containers one second after asking them to stop: set restricted.containers.lowlevel = allow on the project")
-	}
-	if r.plan.Class.Rolls() {
-		if err := r.tolerates(ctx, r.replicas[0].Replica.Key, "", renderer.StepAdd); err != nil {
-			return nil, err
-		}
-	}
-	writer, err := r.checkUpgrade(ctx)
-	if err != nil {
-		return nil, err
-	}
-	rep := r.replicas[slices.IndexFunc(r.replicas, func(rep *replica) bool { return rep.Replica.Key == writer.Replica })]
-	closed := r.want.DesiredState
-	closed.App, closed.Overrides = r.kind.(renderer.Upgrader).WithoutClients(rep.next.App), nil
-	rendered, err := plan.Render(r.kind, closed)
-	if err != nil {
-		return nil, err
-	}
-	rep.want, rep.next.App = rendered[writer.Replica], closed.App
-	rep.want.Spec.Config[app.KeyUpgrade] = string(app.NewWriter)
-	rep.volumes = r.volumes.Of(volume.Replica{Key: writer.Replica, Node: rep.node, Generation: rep.Generation, Current: rep.Current})
-	return rep, nil
-}
-
-// stopStandbys stops and suspends all other replicas, so that none of them is promoted while the writer is stopped, even after a reboot.
-func (r *run) stopStandbys(ctx context.Context, rep *replica) error {
-	if err := r.checkStillWriter(ctx, rep); err != nil {
-		return err
-	}
-	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
-	defer stop()
-	rep.stopped = r.Clock.Now()
-	var group errgroup.Group // no context: even if one stop fails, the others must finish before the rollback
-	for _, other := range r.replicas {
-		if other != rep {
-			group.Go(func() error {
-				if err := r.tagStopping(ctx, other.Current, "true"); err != nil {
-					return err
-				}
-				if err := r.instances.Stop(ctx, other.Current.Name, r.want.App.VM); err != nil {
-					return err
-				}
-				return r.instances.Suspend(ctx, other.Current.Name, r.site.ProtectsStart, instance.Volumes{})
-			})
-		}
-	}
-	return group.Wait()
-}
-
-// stopWriter stops the old instance, but never by force: a crash would lose unlogged tables and asynchronous commits.
-func (r *run) stopWriter(ctx context.Context, rep *replica) error {
-	if err := r.checkStillWriter(ctx, rep); err != nil {
-		return err
-	}
-	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
-	defer stop()
-	if err := r.tagStopping(ctx, rep.Current, "true"); err != nil {
-		return err
-	}
-	rep.stopped, rep.next.Urgent = cmp.Or(rep.stopped, r.Clock.Now()), true
-	return r.instances.StopCleanly(ctx, rep.Current.Name)
-}
-
-func (r *run) tagStopping(ctx context.Context, i *inventory.Instance, value string) error {
-	return r.instances.Tag(ctx, i.Name, i.Description, map[string]string{app.KeyStopping: value})
-}
-
-// suspendCluster suspends the writer and checks that the standbys are still suspended. Otherwise the old and the new cluster could both
-// accept writes.
-func (r *run) suspendCluster(ctx context.Context, rep *replica) error {
-	ctx, stop := retry.Detached(ctx, retry.SwitchLimit)
-	defer stop()
-	for _, other := range r.replicas {
-		if other == rep {
-			continue
-		}
-		raw, _, err := r.Incus.GetInstance(ctx, other.Current.Name)
-		if err != nil {
-			return fmt.Errorf("could not read %s: %w", other.Current.Name, err)
-		}
-		if !inventory.IsSuspended(raw) {
-			return fmt.Errorf("standby %s was started outside this apply, so it may have data that the upgraded instance lacks", raw.Name)
-		}
-	}
-	return r.instances.Suspend(ctx, rep.Current.Name, r.site.ProtectsStart, instance.Volumes{})
-}
-
-// checkStillWriter returns an error if rep is no longer the writer or can no longer be upgraded. Either can change during a long rehearsal.
-func (r *run) checkStillWriter(ctx context.Context, rep *replica) error {
-	writer, err := r.findWriter(ctx)
-	if err == nil && writer.Instance != rep.Current.Name {
-		err = fmt.Errorf("the primary changed to %s while the upgrade was being prepared", writer.Instance)
-	}
+	r, err = r.resolveUpgrade(ctx)
 	return err
+}
+
+// upgrades returns the App for package upgrade; nil if its type has no major upgrades.
+func (r *run) upgrades() *upgrade.App {
+	upgrader, ok := r.kind.(renderer.Upgrader)
+	if !ok {
+		return nil
+	}
+	restart := func(ctx context.Context, i *inventory.Instance) (*inventory.Instance, error) {
+		a := r.oldApp(i.Tags.Replica)
+		a.Health = nil // the user's health check may need standbys that haven't started yet
+		now, _, err := r.restart(ctx, a, i, 0, r.rollbackLimit())
+		return now, err
+	}
+	return &upgrade.App{
+		Cluster: r.members, Upgrader: upgrader, Incus: r.Incus, Clock: r.Clock, Site: r.site,
+		Instances: r.instances, Router: r.router, Warn: r.warn, Restart: restart,
+	}
+}
+
+func (r *run) beginUpgrade(ctx context.Context) (*upgrade.Upgrade, error) {
+	a := r.upgrades()
+	if a == nil {
+		return nil, fmt.Errorf("the App type %s does not support major upgrades", r.want.App.Type)
+	}
+	if r.image.Container && !r.lowLevel {
+		return nil, errors.New("the upgrade needs a clean shutdown, but in this project Incus kills containers one second after asking them to stop: " +
+			"set restricted.containers.lowlevel = allow on the project")
+	}
+	return a.Begin(ctx)
+}
+
+// resolveUpgrade handles an unfinished upgrade, and returns the run that continues. It returns r if there is none, or after an error.
+func (r *run) resolveUpgrade(ctx context.Context) (*run, error) {
+	a := r.upgrades()
+	if a == nil || !r.seen.Upgrading() {
+		return r, nil
+	}
+	doing, next := "roll back an interrupted major upgrade", r
+	if r.seen.Upgraded() != nil {
+		doing = "delete the instances of the old major version"
+	}
+	err := a.Resolve(ctx)
+	if err == nil {
+		next, err = r.planAgain(ctx)
+	}
+	if err == nil && next.plan.Strategy == plan.Refused {
+		err = fmt.Errorf("%w: %s", inventory.ErrRefused, next.plan.Reason)
+	}
+	if err != nil {
+		return next, r.stopped(doing, "", err)
+	}
+	return next, nil
+}
+
+// planAgain reads the App again, and returns a run for the rest. New instances keep the generations and nodes of the previous plan. After an
+// error, it returns r.
+func (r *run) planAgain(ctx context.Context) (*run, error) {
+	next, nodes := *r, map[string]string{}
+	next.want.Prior.Generations = map[string]int{}
+	maps.Copy(next.want.Prior.Generations, r.want.Prior.Generations)
+	for _, rep := range r.replicas {
+		if nodes[rep.Replica.Key] = rep.node; rep.Action == plan.Replace {
+			next.want.Prior.Generations[rep.Replica.Key] = rep.Generation - 1
+		}
+	}
+	var err error
+	if next.seen, err = r.Observe(ctx, r.name, r.seen); err == nil {
+		next.plan, err = plan.Of(r.kind, next.want, next.seen)
+	}
+	if err != nil {
+		return r, err
+	}
+	r.router.Observed(next.seen)
+	next.members = next.newMembers()
+	next.addReplicas(nodes)
+	return &next, nil
+}
+
+// rollBackUpgrade undoes a major upgrade that failed before clients could connect to the new version.
+func (r *run) rollBackUpgrade(ctx context.Context, rep *replica, u *upgrade.Upgrade, cause error) error {
+	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	defer stop()
+	failure := r.explain(ctx, cause)
+	if lost := r.lostLock(ctx); lost != nil {
+		return r.lost(failure, errors.Join(lost, cause))
+	}
+	r.log(ctx, fmt.Sprintf("roll back: could not %s: %s", failure.Doing, failure.Cause), nil)
+	failure.Advice = fixAndApply
+	err := retry.WhileTemporary(ctx, r.Clock, func() error {
+		if err := r.instances.Await(ctx, rep.next.Name, rep.requested.creation); err != nil {
+			return err
+		}
+		rep.requested.creation, rep.stage, rep.Current = nil, untouched, rep.planned.Current
+		return u.Back(ctx)
+	})
+	now := "The old version still runs with all its data. There was no downtime."
+	switch {
+	case err != nil:
+		failure.Kind = ErrRollbackFailed
+		failure.Now = append(failure.Now, fmt.Sprintf("The rollback is incomplete: %s.", err), "The old data is unchanged. The next apply continues from here.")
+		return failure
+	case !rep.stopped.IsZero():
+		r.noteDowntime(rep.Replica.Key, r.Clock.Now().Sub(rep.stopped))
+		now = "The old version runs again with all its data."
+	}
+	failure.Kind, failure.Now = errors.Join(ErrRolledBack, failure.Kind), append(failure.Now, now)
+	return failure
 }
 
 // acceptClients reconfigures the new instance to accept clients. After an interruption, the next apply does this as an in-place update.
 func (r *run) acceptClients(ctx context.Context, rep *replica) error {
 	key := rep.Replica.Key
-	if err := r.endpoint.Switch(ctx, rep.next.Seen); err != nil { // the endpoint may still point to a standby
+	if err := r.router.Point(ctx, rep.next.Seen); err != nil { // the endpoint may still point to a standby
 		return err
 	}
 	if err := r.reload(ctx, rep, r.want.AppOf(key), r.plan.Rendered[key]); err != nil {
 		return err
 	}
 	downtime := r.Clock.Now().Sub(rep.stopped)
-	r.noteDowntime(rep, downtime)
+	r.noteDowntime(key, downtime)
 	r.log(ctx, "clients can connect after a downtime of "+seconds(downtime), nil)
 	return r.configure(ctx, rep, r.plan.Rendered[key])
 }
 
-// finishUpgrade runs the user's health check and rebuilds the database's statistics. If there is no upgrade to finish, it deletes the data
-// of old major versions once keep_old_for has passed.
 func (r *run) finishUpgrade(ctx context.Context) error {
-	upgrader, ok := r.kind.(renderer.Upgrader)
-	if !ok {
+	a := r.upgrades()
+	if a == nil {
 		return nil
 	}
-	i := r.seen.Upgraded()
-	if i == nil {
-		if err := r.volumes.DeleteReplaced(ctx, r.Clock.Now().Add(-r.want.Rollout.KeepOldFor)); err != nil {
-			r.warn("Cleanup incomplete", "could not delete the data of old major versions: %s. The next apply that changes the App retries this.", err)
-		}
-		return nil
+	check := func(ctx context.Context, key, instance string) error {
+		return r.checker.Check(ctx, &health.Subject{Name: instance, App: r.want.AppOf(key)})
 	}
-	const title = "Work left after the upgrade"
-	key := i.Tags.Replica
-	name := r.plan.Instances()[key] // this run may have replaced the instance
-	r.log(ctx, "finish the upgrade of "+name, nil)
-	if err := r.checker.Check(ctx, &health.Subject{Name: name, App: r.want.AppOf(key)}); err != nil { // the health gate skipped the user's check, because the instance was rejecting clients
-		r.warn(title, "%s runs the new version, but its health check fails: %s.", name, err)
-	}
-	notes, err := upgrader.FinishUpgrade(ctx, r.instances, r.want.AppOf(key), name)
-	if err != nil {
-		r.warn(title, "could not rebuild the statistics: %s. Rebuild them by hand.", describe(err))
-	}
-	if len(notes) > 0 {
-		r.warn(title, "%s", strings.Join(notes, "\n"))
-	}
-	if err := r.instances.Tag(ctx, name, r.plan.Rendered[key].Spec.InPlace.Description, map[string]string{app.KeyUpgrade: ""}); err != nil {
-		return r.stopped("finish the major upgrade", name, err)
+	if err := a.Finish(ctx, check); err != nil {
+		return r.stopped("finish the major upgrade", "", err)
 	}
 	return nil
 }
 
-// withOutput attaches the command's output to f if a failed command caused it.
-func withOutput(f *Failure) *Failure {
-	var failed *renderer.OutputError
-	if errors.As(f.Cause, &failed) {
-		f.Instance, f.Output = failed.Instance, failed.Output
-	}
-	return f
+// writerRollout implements upgrade.Rollout.
+type writerRollout struct {
+	run *run
+	rep *replica
 }
 
-// describe returns the error message, including the output of the failed command, if any.
-func describe(err error) string {
-	var failed *renderer.OutputError
-	if errors.As(err, &failed) {
-		return err.Error() + ": " + failed.Output
+func (w writerRollout) Stopping() { w.rep.stopping(w.run.Clock.Now()) }
+
+func (w writerRollout) Post(idle bool) incus.InstancesPost {
+	post := w.run.post(w.rep)
+	if idle && w.run.image.Container {
+		maps.Copy(post.Config, renderer.Container{Command: []string{"/bin/sleep", "365d"}, WorkingDir: "/"}.Config())
 	}
-	return err.Error()
+	return post
 }

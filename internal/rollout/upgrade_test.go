@@ -19,7 +19,7 @@ func (unupgradable) Type() renderer.Type {
 	return renderer.Type{Name: "postgres", Versions: version.PostgreSQL, Class: app.ExclusiveHolder}
 }
 
-func TestRefusedUpgradeSaysThatAnInterruptedOneWasRolledBack(t *testing.T) {
+func TestTypeWithoutUpgraderIsNotUpgraded(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
 		types, err := renderer.NewRegistry(unupgradable{})
 		must(t, err)
@@ -30,15 +30,25 @@ func TestRefusedUpgradeSaysThatAnInterruptedOneWasRolledBack(t *testing.T) {
 		s.Desired = s.To("16.4")
 		s.MustCreate()
 		s.Fails(s.Upgrade("17.2")).As(inventory.ErrRefused, "does not support major upgrades", "Nothing was changed")
+	})
+}
+
+func TestRefusedUpgradeSaysThatAnInterruptedOneWasRolledBack(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, s *sim) {
+		s.MustCreateDatabase(1)
+		s.Desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/elsewhere"}}
+		s.Fails(s.Upgrade("17.2")).As(inventory.ErrRefused, "has a new path", "Nothing was changed")
 
 		must(t, s.Server.Edit("web", func(i *incus.Instance) {
 			i.Config[app.KeyUpgrade], i.Status, i.StatusCode = string(app.OldWriter), incus.StatusStopped, 102
 		}))
 		failure := s.Fails(s.Upgrade("17.2"))
-		failure.As(inventory.ErrRefused, "does not support major upgrades", "interrupted major upgrade was rolled back")
+		failure.As(inventory.ErrRefused, "has a new path", "interrupted major upgrade was rolled back")
 		if strings.Contains(failure.Err.Error(), "Nothing was changed") {
 			t.Errorf("the run restarted the instance, but says: %v", failure.Err)
 		}
-		s.Expect("afterwards", "web active 16.4 Running → nothing")
+		if got := s.Has(); !strings.HasPrefix(got, "web active 16.4 Running → ") {
+			t.Errorf("afterwards the App has %s, want the old version running", got)
+		}
 	})
 }

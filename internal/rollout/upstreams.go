@@ -13,26 +13,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
-// noteUpstreamData adds to the error of an update that was rolled back that the new instances may have changed the data of upstreams.
-func noteUpstreamData(ctx context.Context, r *run, err error) error {
-	ran := slices.ContainsFunc(r.replicas, func(rep *replica) bool { return rep.Action == plan.Replace && rep.next.Started })
-	var failure *Failure
-	byName := preflight.ConnectsByName(r.kind, r.want.App, r.plan)
-	if !ran || !byName || !errors.As(err, &failure) || !errors.Is(err, ErrRolledBack) && !errors.Is(err, ErrRollbackFailed) {
-		return err
-	}
-	ctx, stop := retry.Detached(ctx, retry.CheckLimit)
-	defer stop()
-	stores, unread := r.announcer.Upstreams.WithData(ctx, r.want.App)
-	if unread != nil {
-		stores = r.want.App.Named()
-	}
-	if len(stores) > 0 {
-		failure.Now = append(failure.Now, "The "+preflight.DataOf(stores)+" was not rolled back. If the new version has migrated it, restore it from a backup.")
-	}
-	return err
-}
-
 // waitForUpstreams waits until the upstreams are healthy, because new instances would fail without them. Proxies don't wait: a single
 // broken backend must not block their updates.
 func (r *run) waitForUpstreams(ctx context.Context) error {
@@ -42,6 +22,9 @@ func (r *run) waitForUpstreams(ctx context.Context) error {
 	limit := r.want.Rollout.HealthyDeadline
 	deadline := r.Clock.Now().Add(limit)
 	for _, name := range r.want.App.Named() {
+		if slices.Contains(r.group, name) {
+			continue // it goes forward first
+		}
 		r.log(ctx, "wait until upstream "+name+" is healthy", nil)
 		gate := health.Gate{Deadline: deadline}
 		err := health.Wait(ctx, r.Clock, &gate, health.Every(r.want.Health.Interval), func(ctx context.Context) error { return r.checkUpstream(ctx, name) })

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"strings"
 
@@ -46,8 +47,11 @@ func (Renderer) FinishUpgrade(ctx context.Context, machine renderer.Machine, a r
 		select format('extension %s in database %s has version %s. To update it to %s, run ALTER EXTENSION %1$I UPDATE.',
 			name, current_database(), installed_version, default_version)
 		from pg_available_extensions where installed_version <> default_version order by name;`)
-	if err != nil || text == "" {
-		return nil, err
+	if err != nil {
+		return nil, fmt.Errorf("could not rebuild the statistics: %w", err)
+	}
+	if text == "" {
+		return nil, nil
 	}
 	return strings.Split(text, "\n"), nil
 }

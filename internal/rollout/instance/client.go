@@ -11,6 +11,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
@@ -53,6 +54,18 @@ func (c *Client) Exec(ctx context.Context, name string, post incus.ExecPost) (in
 // Tag writes tags on an instance. description must be the instance's current description, because the request overwrites it.
 func (c *Client) Tag(ctx context.Context, name, description string, tags map[string]string) error {
 	return c.Incus.PatchInstance(ctx, name, incus.InstancePatch{Config: tags, Description: &description}, "")
+}
+
+// Demote tags an instance as a candidate again. It also turns off automatic restarts if the server has them. It succeeds if the instance is gone.
+func (c *Client) Demote(ctx context.Context, i *inventory.Instance, restarts bool) error {
+	tags := map[string]string{app.KeyPhase: string(app.Candidate), app.KeyDemoted: "true"}
+	if restarts {
+		tags[renderer.RestartKey] = "false"
+	}
+	if err := c.Tag(ctx, i.Name, i.Description, tags); err != nil && !errors.Is(err, incus.ErrNotFound) {
+		return err
+	}
+	return nil
 }
 
 // Update replaces the configuration of an instance.

@@ -15,7 +15,6 @@ import (
 // Creation records an attempt to create an instance, including an attempt whose outcome is unknown.
 type Creation struct {
 	Started bool // the instance was also started
-	Foreign bool // the name belongs to an instance that this apply did not create
 
 	unfinished incus.Operation // the create operation, if it was still running when the apply ended
 	lost       bool            // the server's answer was lost
@@ -39,7 +38,6 @@ func (c *Client) Create(ctx context.Context, node string, post incus.InstancesPo
 		return creation, errors.Join(err, look) // the rollback will check which run owns the instance
 	}
 	if look != nil || raw.Config[app.KeyRun] != post.Config[app.KeyRun] {
-		creation.Foreign = true
 		return creation, fmt.Errorf("%w: an instance of this name was created by another user or process: %w", inventory.ErrExists, err)
 	}
 	creation.Started = raw.Running()
@@ -68,28 +66,29 @@ func (c *Client) create(ctx context.Context, node string, post incus.InstancesPo
 	return nil
 }
 
-// Find returns the instance that Create tried to create, or nil if it doesn't exist. If the response to Create was lost, Find waits
-// a while for the instance to appear.
-func (c *Client) Find(ctx context.Context, name string, creation *Creation) (*incus.Instance, error) {
-	if creation != nil && creation.unfinished != nil {
+// Await waits until the server shows whether Create has created an instance. If the response to Create was lost, Await waits a while for the
+// instance to appear. creation is nil if Create was never called.
+func (c *Client) Await(ctx context.Context, name string, creation *Creation) error {
+	if creation == nil {
+		return nil
+	}
+	if creation.unfinished != nil {
 		limited, stop := context.WithTimeout(ctx, retry.DeleteLimit)
 		defer stop()
 		if err := creation.unfinished.Wait(limited); limited.Err() != nil {
-			return nil, fmt.Errorf("the server is still creating %s: %w", name, err)
+			return fmt.Errorf("the server is still creating %s: %w", name, err)
 		}
 	}
-	for deadline := c.Clock.Now().Add(retry.LateAnswer); ; {
-		raw, _, err := c.Incus.GetInstance(ctx, name)
-		switch {
+	for deadline := c.Clock.Now().Add(retry.LateAnswer); creation.lost && c.Clock.Now().Before(deadline); {
+		switch _, _, err := c.Incus.GetInstance(ctx, name); {
 		case err == nil:
-			return raw, nil
+			return nil
 		case !errors.Is(err, incus.ErrNotFound):
-			return nil, fmt.Errorf("could not read %s: %w", name, err)
-		case creation == nil || !creation.lost || !c.Clock.Now().Before(deadline):
-			return nil, nil
+			return fmt.Errorf("could not read %s: %w", name, err)
 		}
 		if err := c.Clock.Sleep(ctx, retry.PollPause); err != nil {
-			return nil, err
+			return err
 		}
 	}
+	return nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
 // App describes one App as it is on the server. Package outcome keeps a part of it in Terraform's private state.
@@ -34,10 +35,13 @@ type App struct {
 	Others []string
 	// Network is the managed network of the App's instances; empty if unknown.
 	Network string
+	// Pending are the instances, also of other Apps, on which a committed rollout of this App has not recorded the commit yet.
+	Pending []*incus.Instance
 
 	emptyProject bool        // the server listed no instances at all
 	strays       []*Instance // created for this App, but tagged with the name of another
 	hiddenOn     []string    // nodes of the hidden instances
+	unreadable   []string    // instances of any App on offline nodes
 }
 
 // HiddenError returns the error for an App whose instances are all on offline nodes.

@@ -56,6 +56,8 @@ type Instance struct {
 	Agent bool
 	// RestartsPaused reports whether the provider has turned off automatic restarts to stop the instance. Config doesn't show this.
 	RestartsPaused bool
+	// Undecided reports whether the instance is from a rollout of several Apps that is not committed.
+	Undecided bool
 }
 
 // newInstance converts an Incus instance to an Instance. On a standalone server, Node is the server's name.

@@ -67,6 +67,7 @@ func (r Reader) Read(ctx context.Context, name string, prior App) (App, error) {
 		return a, err
 	}
 	a.recall(prior, nodes)
+	a.demoteUndecided()
 	a.locate(nodes)
 	if err := r.readPools(ctx, &a, nodes); err != nil {
 		return a, err

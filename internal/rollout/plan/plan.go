@@ -25,6 +25,9 @@ type Plan struct {
 	Caution   string // warning about this version change; empty for none
 	Downtime  string // expected downtime, such as "up to 5m"; empty for none
 	Tasks     []Task
+	Order     Order
+	// Forming reports whether the new instances must form the App's cluster, because no instance is in service.
+	Forming bool
 	// StableNames reports whether instances keep their names through updates.
 	StableNames bool
 	// Rendered has the spec of each desired replica, by replica key.
@@ -53,6 +56,8 @@ func Decide(kind renderer.Renderer, want Request, seen inventory.App, rendered m
 		App: want.App.Name, Type: want.App.Type, Class: class, From: want.Prior.Version, To: want.App.Version, Strategy: None,
 		Versions: kind.Type().Versions, StableNames: want.stableNames(class), Rendered: rendered, policy: want.Rollout, volumes: len(want.App.Volumes) > 0,
 	}
+	_, clustered := kind.(renderer.Clustered)
+	p.Order, p.Forming = orderOf(class), clustered && noneServes(seen)
 	p.udp = want.Endpoint != nil && slices.ContainsFunc(want.Endpoint.Ports, func(port app.Port) bool { return port.Protocol == "udp" })
 	wanted := map[string]bool{}
 	for _, r := range want.ReplicaList() {
@@ -73,13 +78,13 @@ func Decide(kind renderer.Renderer, want Request, seen inventory.App, rendered m
 			p.Tasks = append(p.Tasks, skip(Task{Replica: app.Replica{Key: key}, Current: r.Active}, offline))
 			continue
 		}
-		p.Tasks = append(p.Tasks, removal(key, r))
+		p.Tasks = append(p.Tasks, Removal(key, r))
 	}
 	p.classify(want, exclusive)
 	p.checkUpgrade(seen, want.DesiredState)
 	for n := range p.Tasks {
 		t := &p.Tasks[n]
-		t.Steps = p.stepsOf(*t, rendered[t.Replica.Key], Forming(seen))
+		t.Steps = p.stepsOf(*t)
 	}
 	if p.StableNames && p.Strategy == BlueGreen && p.Has(Replace) {
 		p.Downtime = "a few seconds"
@@ -87,8 +92,7 @@ func Decide(kind renderer.Renderer, want Request, seen inventory.App, rendered m
 	return p
 }
 
-// Forming reports whether the App has no instance in service, so that the new instances must bootstrap a cluster.
-func Forming(seen inventory.App) bool {
+func noneServes(seen inventory.App) bool {
 	for _, r := range seen.Replicas {
 		if r.Active != nil || len(r.Retired) > 0 {
 			return false

@@ -49,6 +49,9 @@ func addPrevious(r renderer.Renderer, before, s DesiredState, rendered map[strin
 	}
 }
 
+// Rendered returns the replica as the previous apply rendered it.
+func (p *Previous) Rendered() Rendered { return p.variants[0] }
+
 // Devices returns the device names in the previous configuration.
 func (p *Previous) Devices() []string {
 	if p == nil {

@@ -1,183 +1,175 @@
 package plan
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
-// Step is one step of a strategy. Its text appears in plans, logs and errors. Package rollout has a function for each step.
-type Step struct {
-	text    string // description, with %s for the instance name
-	failure string // text after "could not" in errors; defaults to text
-	old     bool   // the step acts on the old instance
-	detail  bool   // the step is not shown in plans
+// Steps is how a strategy changes one replica.
+type Steps struct {
+	Forward []Step // can be undone
+	Commit  []Step // can't be undone
+	Back    []Step // undoes Forward, however far it has come
 }
 
-// The steps.
-var (
-	CheckCluster   = Step{text: "check that %s can safely join its cluster", failure: "add %s to its cluster", detail: true}
-	PrepareVolumes = Step{text: "prepare the volumes of %s", detail: true}
-	CreateInstance = Step{text: "create %s"}
-	StartInstance  = Step{text: "start %s"}
-	JoinCluster    = Step{text: "join %s to its cluster", detail: true}
-	GetHealthy     = Step{text: "wait until %s is healthy", failure: "bring up %s"}
-	AnnounceNew    = Step{text: "send the address of %s to dependent Apps", detail: true}
-	StopNew        = Step{text: "stop %s to change its temporary name to the final one"}
-	RenameNew      = Step{text: "give %s its final name", detail: true}
-	Promote        = Step{text: "promote %s (mark it as active)", failure: "promote %s"}
-	SwitchTraffic  = Step{text: "switch traffic to %s", detail: true}
-	Settle         = Step{text: "check that %s stays healthy", failure: "confirm that %s stays healthy", detail: true}
+// All returns the steps of a successful rollout.
+func (s Steps) All() []Step { return slices.Concat(s.Forward, s.Commit) }
 
-	LeaveOld    = Step{text: "switch traffic away from %s", old: true, detail: true}
-	DrainOld    = Step{text: "drain %s", old: true, detail: true}
-	StopOld     = Step{text: "stop %s", old: true}
-	SnapshotOld = Step{text: "snapshot the volumes of %s", old: true}
-	CopyOld     = Step{text: "copy the data of %s", old: true}
-	SuspendOld  = Step{text: "release the volumes and addresses of %s", old: true, detail: true}
-	DeleteOld   = Step{text: "delete %s", old: true}
-)
-
-// Text says what the step does.
-func (s Step) Text(t Task) string { return s.format(s.text, t) }
-
-// Failure returns the text that follows "could not" in an error.
-func (s Step) Failure(t Task) string {
-	if s.failure == "" {
-		return s.Text(t)
-	}
-	return s.format(s.failure, t)
-}
-
-func (s Step) format(text string, t Task) string { return fmt.Sprintf(text, s.Instance(t)) }
-
-// IsOld reports whether the step acts on the old instance.
-func (s Step) IsOld() bool { return s.old }
-
-// Instance returns how messages refer to the step's instance, such as "web-g1" or "the old instance db".
-func (s Step) Instance(t Task) string {
-	name := "instance " + t.Instance
-	if t.Instance == "primary" { // placeholder from upgradeTexts: the primary's name is unknown at plan time
-		name = t.Instance
-	}
-	switch {
-	case s.old && t.Current != nil && t.Current.Name == t.Instance:
-		return "the old " + name
-	case s.old && t.Current != nil:
-		return t.Current.Name
-	case t.Current != nil && t.Current.Name == t.Instance:
-		return "the new " + name
-	}
-	return t.Instance
-}
+// Has reports whether a successful rollout takes a step.
+func (s Steps) Has(step Step) bool { return slices.Contains(s.All(), step) }
 
 // The steps of each strategy.
 var (
-	creation = []Step{PrepareVolumes, CreateInstance, StartInstance, JoinCluster, GetHealthy, Promote}
-	addition = []Step{CheckCluster, PrepareVolumes, CreateInstance, StartInstance, JoinCluster, GetHealthy, Promote, SwitchTraffic, Settle}
-
-	blueGreen = []Step{PrepareVolumes, CreateInstance, StartInstance, GetHealthy, Promote, SwitchTraffic, Settle, DrainOld, StopOld, DeleteOld}
+	inPlace = Steps{
+		Forward: []Step{ResizeVolumes, RestoreName, Reload, VerifyReload, Configure, StartStopped},
+		Back:    []Step{ReloadPrevious, ConfigurePrevious},
+	}
+	creation = Steps{
+		Forward: []Step{PrepareVolumes, CreateInstance, StartInstance, JoinCluster, GetHealthy, Promote},
+		Back:    []Step{WithdrawNew, DrainNew, HaltNew, RestoreFound, DeleteNew},
+	}
+	// creationOnData is creation for a replica that may inherit the volumes of a deleted App or instance.
+	creationOnData = Steps{
+		Forward: []Step{PrepareVolumes, SnapshotFound, CreateInstance, StartInstance, JoinCluster, GetHealthy, Promote},
+		Back:    creation.Back,
+	}
+	// formation is creation for the first members of a cluster.
+	formation = Steps{Forward: creation.Forward, Back: slices.Concat(creation.Back, []Step{DeleteVolumes})}
+	blueGreen = Steps{
+		Forward: []Step{PrepareVolumes, CreateInstance, StartInstance, GetHealthy, Promote, SwitchTraffic, Settle, DrainOld, StopOld},
+		Commit:  []Step{DeleteOld},
+		Back:    []Step{Demote, StartOld, RouteBack, DrainNew, HaltNew, DeleteNew},
+	}
 	// blueGreenRenamed is blueGreen for an instance with a stable name. It stops both instances, because Incus can't rename a running
 	// instance.
-	blueGreenRenamed = []Step{
-		PrepareVolumes, CreateInstance, StartInstance, GetHealthy, StopNew, LeaveOld, StopOld, RenameNew, StartInstance, GetHealthy, Promote, SwitchTraffic, Settle, DeleteOld,
-	}
-	// rolling is for the strategies Switchover, Drain and Quorum: the new instance joins the old one's cluster.
-	rolling = []Step{
-		CheckCluster, PrepareVolumes, CreateInstance, StartInstance, JoinCluster, GetHealthy, AnnounceNew, Promote, SwitchTraffic, Settle, DrainOld, DeleteOld,
+	blueGreenRenamed = Steps{
+		Forward: []Step{
+			PrepareVolumes, CreateInstance, StartInstance, GetHealthy, StopNew, RouteAway, StopOld, RenameNew, StartInstance, GetHealthy,
+			Promote, SwitchTraffic, Settle,
+		},
+		Commit: []Step{DeleteOld},
+		Back:   recreate.Back,
 	}
 	// recreate creates the new instance before the old one stops, which shortens the downtime.
-	recreate = []Step{
-		PrepareVolumes, CreateInstance, LeaveOld, StopOld, SnapshotOld, SuspendOld, RenameNew, StartInstance, JoinCluster, GetHealthy, Promote, SwitchTraffic, Settle, DeleteOld,
+	recreate = Steps{
+		Forward: []Step{
+			PrepareMove, PrepareVolumes, CreateInstance, RouteAway, StopOld, SnapshotOld, SuspendOld, RenameNew, StartInstance, JoinCluster,
+			GetHealthy, Promote, SwitchTraffic, Settle,
+		},
+		Commit: []Step{DeleteOld, DeleteOldSnapshots},
+		Back:   []Step{Demote, WithdrawNew, DrainNew, HaltNew, ReleaseNew, RestoreData, ResumeOld, RouteToOld, DeleteSnapshot, DeleteNew},
 	}
-	// recreateLate creates the new instance after the old one has stopped. This is necessary if both use the same fixed address, or if a
-	// volume has to be copied.
-	recreateLate = []Step{
-		PrepareVolumes, LeaveOld, StopOld, SnapshotOld, CopyOld, SuspendOld, CreateInstance, RenameNew, StartInstance, JoinCluster, GetHealthy, Promote, SwitchTraffic, Settle, DeleteOld,
+	// RecreateLate creates the new instance after the old one has stopped. This is necessary if both can't have their devices at the same
+	// time, or if a volume has to be copied.
+	RecreateLate = Steps{
+		Forward: []Step{
+			PrepareMove, PrepareVolumes, RouteAway, StopOld, SnapshotOld, CopyOld, SuspendOld, CreateInstance, RenameNew, StartInstance,
+			JoinCluster, GetHealthy, Promote, SwitchTraffic, Settle,
+		},
+		Commit: recreate.Commit,
+		Back:   recreate.Back,
 	}
+	// rolling is for the strategies Drain and Quorum: the new instance joins the old one's cluster.
+	rolling = Steps{
+		Forward: []Step{CheckCluster, PrepareVolumes, CreateInstance, StartInstance, JoinCluster, GetHealthy, Promote, SwitchTraffic, Settle},
+		Commit:  []Step{DrainOld, RemoveOldMember, DeleteOld, DeleteOldVolumes},
+		Back:    []Step{Demote, HandBack, RouteBack, DrainNew, RemoveMember, HaltNew, RestoreFound, DeleteNew, DeleteVolumes},
+	}
+	// switchover is rolling with a leader. Dependent Apps get the addresses of both instances first, because either can be the leader.
+	switchover = Steps{
+		Forward: slices.Insert(slices.Clone(rolling.Forward), slices.Index(rolling.Forward, Promote), AnnounceNew),
+		Commit:  rolling.Commit,
+		Back:    slices.Insert(slices.Clone(rolling.Back), slices.Index(rolling.Back, HandBack), AnnounceOld),
+	}
+	addition = Steps{Forward: rolling.Forward, Back: rolling.Back}
 )
 
-// RecreateLate returns the steps of a recreate update in which the old and the new instance can't both have their devices.
-func RecreateLate() []Step { return slices.Clone(recreateLate) }
+// Order says how the replicas of an App take their steps.
+type Order int
 
-func (p Plan) stepsOf(t Task, want Rendered, forming bool) []Step {
+// The orders.
+const (
+	Together   Order = iota // all replicas go forward before any commits
+	OneAtATime              // each replica commits before the next one stops
+	Members                 // like OneAtATime, in the order that the App's cluster needs
+)
+
+func orderOf(class app.Class) Order {
 	switch {
-	case t.Action == Create && p.Class.Rolls() && !forming:
-		return addition
+	case class.Rolls():
+		return Members
+	case class.Atomic():
+		return Together
+	}
+	return OneAtATime
+}
+
+func (p Plan) stepsOf(t Task) Steps {
+	switch {
+	case t.Action == Update, t.Action == Start:
+		return inPlace
 	case t.Action == Create:
-		return creation
-	case t.Action != Replace:
-		return nil
-	}
-	switch p.Strategy {
-	case BlueGreen:
-		if p.StableNames {
-			return blueGreenRenamed
-		}
-		return blueGreen
-	case Switchover, Drain, Quorum:
-		return rolling
-	case MajorUpgrade:
+		return p.creationSteps(p.Forming)
+	case t.Action != Replace, p.Strategy == Refused:
+		return Steps{}
+	case p.Strategy == MajorUpgrade:
 		return p.upgradeSteps()
-	case Recreate:
-		_, addresses := app.WithoutAddresses(want.Spec.Devices)
-		if addresses || len(t.Data) > 0 {
-			return recreateLate
-		}
+	}
+	if _, addresses := app.WithoutAddresses(p.Rendered[t.Replica.Key].Spec.Devices); p.Order == OneAtATime && (addresses || len(t.Data) > 0) {
+		return RecreateLate
+	}
+	return p.replacementSteps()
+}
+
+func (p Plan) creationSteps(forming bool) Steps {
+	switch {
+	case p.Order == Members && forming:
+		return formation
+	case p.Order == Members:
+		return addition
+	case p.Order == OneAtATime:
+		return creationOnData
+	}
+	return creation
+}
+
+func (p Plan) replacementSteps() Steps {
+	switch {
+	case p.Class == app.Asymmetric:
+		return switchover
+	case p.Order == Members:
+		return rolling
+	case p.Order == OneAtATime:
 		return recreate
+	case p.StableNames:
+		return blueGreenRenamed
 	}
-	return nil // refused
+	return blueGreen
 }
 
-// Steps describes what the plan does.
-func (p Plan) Steps() []string {
-	if p.Strategy == MajorUpgrade && p.Downtime != "" {
-		return p.upgradeTexts()
-	}
-	var all []string
-	for _, t := range p.Tasks {
-		for _, i := range t.Discard {
-			all = append(all, fmt.Sprintf("delete %s, left over from an earlier apply", i.Name))
-		}
-		switch t.Action {
-		case Create, Replace:
-			all = append(all, p.texts(t)...)
-		case Update:
-			all = append(all, fmt.Sprintf("update %s in place", t.Instance))
-		case Start:
-			if t.Restores() {
-				all = append(all, fmt.Sprintf("restore the volumes of %s to their state before the interrupted update (data written since then is lost)", t.Current.Name))
-			}
-			all = append(all, "start "+t.Instance)
-		case Remove:
-			if t.Current != nil {
-				all = append(all, "scale down: delete "+t.Current.Name)
-			}
-		}
-	}
-	return all
-}
+// Fate is what happens to the old instance of a replica after Back.
+type Fate int
 
-// texts describes a task for the plan: step by step for an update with downtime, otherwise in one line.
-func (p Plan) texts(t Task) []string {
-	if t.Action == Create {
-		return []string{"create " + t.Instance}
+// The fates. Each needs fewer steps of Back than the one before.
+const (
+	Serves    Fate = iota // Back returns it to service
+	Waits                 // a later step of the same apply starts or replaces it
+	Removed               // the same apply removes its replica
+	Destroyed             // its App is being destroyed, so only the data matters
+)
+
+// Back returns the steps that undo what an interrupted apply has left of a replica. old is the replica's active instance; nil for none.
+// That apply may have had another strategy than p, so the state of old comes first. A destroy uses the zero Plan.
+func (p Plan) Back(old *inventory.Instance, fate Fate) []Step {
+	steps := p.replacementSteps()
+	switch {
+	case old == nil:
+		// If no candidate is reused, a half-formed cluster is deleted as a whole, and no instance has to leave it.
+		steps = p.creationSteps(p.Forming && !slices.ContainsFunc(p.Tasks, func(t Task) bool { return t.Candidate != nil }))
+	case old.Suspended:
+		steps = recreate
 	}
-	if p.Downtime == "" {
-		return []string{fmt.Sprintf("replace %s with %s", t.Current.Name, t.Instance)}
-	}
-	var all []string
-	for _, s := range t.Steps {
-		switch {
-		case s.detail, s == SnapshotOld && !p.volumes, s == CopyOld && len(t.Data) == 0:
-		case s == CopyOld:
-			for _, data := range t.Data {
-				all = append(all, "copy "+data.String())
-			}
-		default:
-			all = append(all, s.Text(t))
-		}
-	}
-	return slices.Compact(all)
+	return slices.DeleteFunc(slices.Clone(steps.Back), func(s Step) bool { return fate > s.upTo })
 }

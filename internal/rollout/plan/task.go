@@ -37,8 +37,10 @@ type Task struct {
 	InPlace    bool                  // whether reloadable files may be outdated; only for the actions Update and Start
 	Data       []DataMove            // volumes that move to another pool or node; only for the action Replace
 	Kept       bool                  // whether Candidate keeps the secrets that it was created with
-	Steps      []Step                // steps in order; only for the actions Create and Replace
+	Steps      Steps
 	Reasons    []string
+
+	role string // what messages call the instances if their names are unknown until the apply
 }
 
 // Creates reports whether the replica gets a new instance.
@@ -63,8 +65,8 @@ func skip(t Task, reason string) Task {
 	return t
 }
 
-// removal returns the task that deletes all instances of a replica.
-func removal(key string, r *inventory.Replica) Task {
+// Removal returns the task that deletes all instances of a replica.
+func Removal(key string, r *inventory.Replica) Task {
 	t := Task{Replica: app.Replica{Key: key}, Action: Remove, Current: r.Active, Discard: r.Retired, Reasons: []string{"no longer configured"}}
 	if r.Candidate != nil {
 		t.Discard = append(slices.Clone(t.Discard), r.Candidate)

@@ -19,21 +19,37 @@ var (
 	UpgradeData    = Step{text: "copy the latest data from %s and upgrade the copy", old: true}
 	SuspendCluster = Step{text: "prevent %s and its standbys from starting", old: true, detail: true}
 	AcceptClients  = Step{text: "let clients connect to %s"}
+
+	DeleteUpgraded    = Step{text: "delete the instances that the upgrade of %s has created"}
+	DeleteClones      = Step{text: "delete the copies of the data of %s"}
+	RestartOldVersion = Step{text: "start the old version of %s again"}
+	ClearRoles        = Step{text: "end the upgrade of %s"}
 )
 
 // The steps of a major upgrade. They run only on the primary, which is determined at apply time. The other replicas then rejoin as standbys.
 var (
-	upgradeSingle = []Step{
-		PrepareUpgrade, Rehearse, StopWriter, UpgradeData, SuspendOld, CreateInstance, RenameNew, StartInstance, JoinCluster, GetHealthy, Promote, SwitchTraffic, AcceptClients,
+	upgradeSingle = Steps{
+		Forward: []Step{
+			PrepareUpgrade, Rehearse, StopWriter, UpgradeData, SuspendOld, CreateInstance, RenameNew, StartInstance, JoinCluster, GetHealthy,
+			Promote, SwitchTraffic,
+		},
+		Commit: []Step{AcceptClients},
+		Back:   UpgradeBack,
 	}
-	upgradeCluster = []Step{
-		PrepareUpgrade, Rehearse, StopStandbys, StopWriter, UpgradeData, SuspendCluster,
-		CreateInstance, StartInstance, JoinCluster, GetHealthy, Promote, SwitchTraffic, AcceptClients,
+	upgradeCluster = Steps{
+		Forward: []Step{
+			PrepareUpgrade, Rehearse, StopStandbys, StopWriter, UpgradeData, SuspendCluster, CreateInstance, StartInstance, JoinCluster, GetHealthy,
+			Promote, SwitchTraffic,
+		},
+		Commit: upgradeSingle.Commit,
+		Back:   UpgradeBack,
 	}
+	// UpgradeBack acts on all instances of the App. Package upgrade has its functions.
+	UpgradeBack = []Step{DeleteUpgraded, DeleteClones, RestartOldVersion, ClearRoles}
 )
 
-func (p Plan) upgradeSteps() []Step {
-	if p.Class.Rolls() {
+func (p Plan) upgradeSteps() Steps {
+	if p.Order == Members {
 		return upgradeCluster
 	}
 	return upgradeSingle
@@ -75,7 +91,8 @@ func (p Plan) upgradeRefusal(seen inventory.App, want DesiredState) string {
 		case t.Candidate != nil || slices.ContainsFunc(t.Discard, func(i *inventory.Instance) bool { return i.Tags.Upgrade == "" }):
 			return fmt.Sprintf("an earlier update of replica %q is unfinished", t.Replica.Key) + first
 		case len(t.Data) > 0 || !want.Allows(seen, t.Replica.Node, t.Current.Node):
-			return "a major upgrade can't move a replica to another pool or node" + first
+			return "a major upgrade can't move a replica to another pool or node. Keep the previous pools, nodes and cluster_group, " +
+				"and change them after the upgrade"
 		}
 	}
 	if p.Class.Rolls() && !p.policy.AllowDowntime {
@@ -88,7 +105,7 @@ func (p Plan) upgradeRefusal(seen inventory.App, want DesiredState) string {
 func (p Plan) upgradeTexts() []string {
 	t, standbys := p.Tasks[0], []string(nil)
 	if p.Class.Rolls() {
-		t.Instance, t.Current = "primary", &inventory.Instance{Name: "primary"}
+		t.role = "primary"
 		standbys = []string{"create new standbys from the new primary"}
 	}
 	return slices.Concat(p.texts(t), standbys, []string{"delete all old instances, but keep the old data for " + retry.Text(p.policy.KeepOldFor)})

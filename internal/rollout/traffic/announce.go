@@ -19,7 +19,8 @@ import (
 
 // The titles of warnings.
 const (
-	notAnnounced = "Upstream addresses not updated"
+	// NotAnnounced is the title of warnings about dependent Apps that may have outdated addresses.
+	NotAnnounced = "Upstream addresses not updated"
 	// NoReplicas is the title of warnings about upstreams without replicas.
 	NoReplicas = "Upstream without replicas"
 )
@@ -28,8 +29,8 @@ const (
 // addresses can't make all of them unhealthy at once.
 const announceParallel = 4
 
-// Announcer keeps dependent Apps (those that use this App as an upstream) up to date with its addresses. Each apply has its own Announcer.
-type Announcer struct {
+// announcer keeps dependent Apps (those that use this App as an upstream) up to date with its addresses. Each apply has its own announcer.
+type announcer struct {
 	Upstreams *Upstreams
 	App       string
 	Warn      func(title, format string, args ...any)
@@ -39,16 +40,16 @@ type Announcer struct {
 }
 
 // Include makes dependent Apps use a new instance before it is promoted.
-func (a *Announcer) Include(i *inventory.Instance) { a.override(true, i.Name) }
+func (a *announcer) Include(i *inventory.Instance) { a.override(true, i.Name) }
 
 // Exclude makes other Apps stop using instances that are about to stop.
-func (a *Announcer) Exclude(instances ...*inventory.Instance) {
+func (a *announcer) Exclude(instances ...*inventory.Instance) {
 	for _, i := range instances {
 		a.override(false, i.Name)
 	}
 }
 
-func (a *Announcer) override(member bool, instance string) {
+func (a *announcer) override(member bool, instance string) {
 	a.mu.Lock()
 	a.overridden = append(a.overridden, instance)
 	a.mu.Unlock()
@@ -56,10 +57,10 @@ func (a *Announcer) override(member bool, instance string) {
 }
 
 // ByTags undoes Include and Exclude for the given instances. Dependent Apps then use them only if they are tagged as active.
-func (a *Announcer) ByTags(instances ...string) { a.Upstreams.Process.clearOverrides(instances...) }
+func (a *announcer) ByTags(instances ...string) { a.Upstreams.Process.clearOverrides(instances...) }
 
 // Close undoes all calls of Include and Exclude.
-func (a *Announcer) Close() {
+func (a *announcer) Close() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.Upstreams.Process.clearOverrides(a.overridden...)
@@ -70,7 +71,7 @@ func (a *Announcer) Close() {
 // failures are only warnings.
 //
 // Announce can be called at any time and concurrently. It does nothing if nothing has changed.
-func (a *Announcer) Announce(ctx context.Context, in, out []*inventory.Instance) error {
+func (a *announcer) Announce(ctx context.Context, in, out []*inventory.Instance) error {
 	a.Exclude(out...)
 	ctx, stop := retry.Detached(ctx, retry.FollowersLimit) // an interruption would leave some Apps with the old replicas
 	defer stop()
@@ -96,7 +97,7 @@ func (a *Announcer) Announce(ctx context.Context, in, out []*inventory.Instance)
 	for _, other := range names {
 		for _, hidden := range slices.Sorted(maps.Keys(d.hidden)) {
 			if app.MayBeInstance(other, hidden, []string{d.hidden[hidden]}) {
-				a.Warn(notAnnounced, "could not send the new addresses to instance %s, because its node is offline. When the node is online again, apply App %q.", hidden, other)
+				a.Warn(NotAnnounced, "could not send the new addresses to instance %s, because its node is offline. When the node is online again, apply App %q.", hidden, other)
 			}
 		}
 	}
@@ -104,14 +105,14 @@ func (a *Announcer) Announce(ctx context.Context, in, out []*inventory.Instance)
 }
 
 // AnnounceAll is like Announce, but reports every failure as a warning.
-func (a *Announcer) AnnounceAll(ctx context.Context) {
+func (a *announcer) AnnounceAll(ctx context.Context) {
 	if err := a.Announce(ctx, nil, nil); err != nil {
-		a.Warn(notAnnounced, "could not check which Apps use this App as an upstream: %s. They may still have old addresses. Their next plan shows what to update.", err)
+		a.Warn(NotAnnounced, "could not check which Apps use this App as an upstream: %s. They may still have old addresses. Their next plan shows what to update.", err)
 	}
 }
 
 // announceTo updates the instances of one App, one after the other.
-func (a *Announcer) announceTo(ctx context.Context, instances []user, in, out []*inventory.Instance) error {
+func (a *announcer) announceTo(ctx context.Context, instances []user, in, out []*inventory.Instance) error {
 	for _, u := range instances {
 		now, missed, err := a.configure(ctx, u, in)
 		left := slices.ContainsFunc(out, func(i *inventory.Instance) bool { return now.Contain(i.Name) || err != nil && u.uses(i.Name) })
@@ -126,7 +127,7 @@ func (a *Announcer) announceTo(ctx context.Context, instances []user, in, out []
 		case u.running && u.current && (missed || left):
 			return trouble
 		case u.current:
-			a.Warn(notAnnounced, "could not %s. Apply App %q again to retry.", trouble, u.tags.App)
+			a.Warn(NotAnnounced, "could not %s. Apply App %q again to retry.", trouble, u.tags.App)
 		}
 		// Ignore errors from instances that aren't in service: a candidate is configured by its own apply, and an old instance gets no traffic.
 	}
@@ -135,7 +136,7 @@ func (a *Announcer) announceTo(ctx context.Context, instances []user, in, out []
 
 // configure updates u, an instance of a dependent App. It retries until u has the address of every instance that enters service, because an
 // instance can be healthy before it has an address. `missed` reports whether an address is still missing.
-func (a *Announcer) configure(ctx context.Context, u user, in []*inventory.Instance) (now inventory.Upstreams, missed bool, err error) {
+func (a *announcer) configure(ctx context.Context, u user, in []*inventory.Instance) (now inventory.Upstreams, missed bool, err error) {
 	clock := a.Upstreams.Clock
 	gate := health.Gate{Deadline: clock.Now().Add(retry.ReloadLimit)}
 	_ = health.Wait(ctx, clock, &gate, health.Every(retry.CheckPause), func(ctx context.Context) error {
@@ -153,36 +154,18 @@ func (a *Announcer) configure(ctx context.Context, u user, in []*inventory.Insta
 }
 
 // Withdraw removes a deleted App's replicas from the Apps that use it. A failure is only a warning.
-func (a *Announcer) Withdraw(ctx context.Context, all []*inventory.Instance) {
+func (a *announcer) Withdraw(ctx context.Context, all []*inventory.Instance) {
 	a.Exclude(all...)
 	d, err := a.Upstreams.dependencies(ctx)
 	if err != nil {
-		a.Warn(notAnnounced, "could not check whether other Apps use this App as an upstream: %s. If any do, remove this App from their `upstreams` and apply them.", err)
+		a.Warn(NotAnnounced, "could not check whether other Apps use this App as an upstream: %s. If any do, remove this App from their `upstreams` and apply them.", err)
 		return
 	}
 	users, instances := d.users(a.App), d.of(a.App)
 	for _, other := range slices.Sorted(maps.Keys(users)) {
 		a.Warn(NoReplicas, "App %q still uses this App as upstream %s. Remove the upstream from its configuration, or create this App again.", other, users[other])
 		if err := a.announceTo(ctx, instances[other], nil, all); err != nil {
-			a.Warn(notAnnounced, "could not %s. Remove this upstream from App %q and apply that App.", err, other)
+			a.Warn(NotAnnounced, "could not %s. Remove this upstream from App %q and apply that App.", err, other)
 		}
-	}
-}
-
-// Refresh updates one of the App's own instances if the replicas of its upstreams have changed.
-func (a *Announcer) Refresh(ctx context.Context, i *inventory.Instance) error {
-	if i == nil || i.Config[app.KeyBinding] == "" {
-		return nil
-	}
-	if _, err := a.Upstreams.Configure(ctx, a.App, i.Name, nil); err != nil {
-		return fmt.Errorf("update its upstream addresses: %w", err)
-	}
-	return nil
-}
-
-// TryRefresh is like Refresh, but reports a failure as a warning. Use it if the instance must return to service regardless.
-func (a *Announcer) TryRefresh(ctx context.Context, i *inventory.Instance) {
-	if err := a.Refresh(ctx, i); err != nil {
-		a.Warn(notAnnounced, "instance %s started with its previous upstream addresses: could not %s. Apply again to retry.", i.Name, err)
 	}
 }

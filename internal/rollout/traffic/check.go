@@ -53,7 +53,7 @@ func (e *Endpoint) Check(ctx context.Context, networks Networks, cluster, replac
 			"its certificate is restricted and doesn't include the network's project. Use an unrestricted client certificate, or remove endpoint",
 			incus.ErrForbidden, e.Network)
 	}
-	if f, there := e.Current(); there && f.Network == e.Network {
+	if f, there := e.current(); there && f.Network == e.Network {
 		return nil, nil
 	}
 	if err := listenable(listen, network); err != nil {

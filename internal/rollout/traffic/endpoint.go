@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"sync"
@@ -38,42 +39,51 @@ type Endpoint struct {
 	Outdated func(*inventory.Instance) bool
 
 	mu        sync.Mutex
-	created   bool            // whether this apply created the endpoint
-	switched  time.Time       // when this apply last switched an endpoint; zero if it hasn't
-	confirmed bool            // whether Confirm has succeeded since the latest switch
-	found     bool            // whether Delete has found an endpoint
-	served    map[string]bool // names and addresses of the instances that this apply may have sent traffic to
+	created   bool              // whether this apply created the endpoint
+	switched  time.Time         // when this apply last switched an endpoint; zero if it hasn't
+	confirmed bool              // whether confirm has succeeded since the latest switch
+	found     bool              // whether delete has found an endpoint
+	served    map[string]string // the instances that this apply may have sent traffic to, by address
 }
 
-// Switched reports whether this apply has switched an endpoint.
-func (e *Endpoint) Switched() bool {
+// wasSwitched reports whether this apply has switched an endpoint.
+func (e *Endpoint) wasSwitched() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return !e.switched.IsZero()
 }
 
-// MayExist reports whether the App already had an endpoint, or this apply has tried to create it.
-func (e *Endpoint) MayExist() bool {
+// hasServed reports whether this apply may have pointed the endpoint at the given instance.
+func (e *Endpoint) hasServed(instance string) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.created || len(e.Before.Forwards) > 0
+	return slices.Contains(slices.Collect(maps.Values(e.served)), instance)
 }
 
-// Served reports whether this apply may have pointed the endpoint at the given instance.
-func (e *Endpoint) Served(instance string) bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.served[instance]
+func (e *Endpoint) point(ctx context.Context, from, to *inventory.Instance) error {
+	if from == nil {
+		return e.switchTo(ctx, to)
+	}
+	return e.follow(ctx, from, to)
 }
 
-// Switch switches the endpoint to an instance. It creates the endpoint if it is missing.
-func (e *Endpoint) Switch(ctx context.Context, to *inventory.Instance) error {
+func (e *Endpoint) release(ctx context.Context, _ *inventory.Instance) error { return e.confirm(ctx) }
+
+func (e *Endpoint) commit(ctx context.Context) error {
+	if err := e.deleteFormer(ctx); err != nil {
+		return err
+	}
+	return e.confirmSwitch(ctx)
+}
+
+// switchTo switches the endpoint to an instance. It creates the endpoint if it is missing.
+func (e *Endpoint) switchTo(ctx context.Context, to *inventory.Instance) error {
 	if e.Want == nil {
 		return nil
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if _, existed := e.Current(); !existed && !e.created && e.Outdated(to) {
+	if _, existed := e.current(); !existed && !e.created && e.Outdated(to) {
 		return nil // a rollback must not create an endpoint
 	}
 	address := to.AddressFor(e.Want.ListenAddress)
@@ -121,9 +131,9 @@ func (e *Endpoint) written(instance, address string, err error) error {
 
 func (e *Endpoint) serves(instance, address string) {
 	if e.served == nil {
-		e.served = map[string]bool{}
+		e.served = map[string]string{}
 	}
-	e.served[instance], e.served[address] = true, true
+	e.served[address] = instance
 }
 
 // forward builds the network forward that points the endpoint at address.
@@ -141,9 +151,9 @@ func (e *Endpoint) forward(address string, ports []app.Port) incus.NetworkForwar
 	return f
 }
 
-// Follow switches the endpoint from a replaced instance to its successor, unless the endpoint points to a third, running instance. Endpoints
+// follow switches the endpoint from a replaced instance to its successor, unless the endpoint points to a third, running instance. Endpoints
 // that were removed from the configuration are switched too, because they must work until the rollout is complete.
-func (e *Endpoint) Follow(ctx context.Context, from, to *inventory.Instance) error {
+func (e *Endpoint) follow(ctx context.Context, from, to *inventory.Instance) error {
 	for _, f := range e.Before.Forwards {
 		if e.wants(f) {
 			continue
@@ -163,23 +173,36 @@ func (e *Endpoint) Follow(ctx context.Context, from, to *inventory.Instance) err
 	if err != nil {
 		return err
 	}
-	if target := inventory.ReadForward(e.Network, *have).Target; target != from.AddressFor(listen) && e.runs(target, listen) {
+	if target := inventory.ReadForward(e.Network, *have).Target; !e.isOf(from, target, listen) && e.holder(target, listen) != "" {
 		return nil
 	}
-	return e.Switch(ctx, to)
+	return e.switchTo(ctx, to)
 }
 
-// runs reports whether target is the address of a running instance of the App.
-func (e *Endpoint) runs(target, listen string) bool {
-	return e.Served(target) || slices.ContainsFunc(e.Before.Instances(), func(i *inventory.Instance) bool { return i.Running && i.AddressFor(listen) == target })
+// holder returns the name of the instance that had an address when the apply began or switched to it; empty for none.
+func (e *Endpoint) holder(target, listen string) string {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if name := e.served[target]; name != "" {
+		return name
+	}
+	for _, i := range e.Before.Instances() {
+		if i.Running && i.AddressFor(listen) == target {
+			return i.Name
+		}
+	}
+	return ""
+}
+
+// isOf reports whether target is the address of an instance. Incus shows no address for an instance that has crashed.
+func (e *Endpoint) isOf(i *inventory.Instance, target, listen string) bool {
+	return target != "" && (target == i.AddressFor(listen) || i.AddressFor(listen) == "" && e.holder(target, listen) == i.Name)
 }
 
 func (e *Endpoint) followFormer(ctx context.Context, f inventory.Forward, from, to *inventory.Instance) error {
 	if e.Network != "" && f.Network != e.Network {
 		return nil // f can't reach instances on the new network, and is deleted at the end of the apply
 	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
 	have, _, err := e.Incus.GetNetworkForward(ctx, f.Network, f.ListenAddress)
 	if errors.Is(err, incus.ErrNotFound) {
 		return nil
@@ -188,9 +211,11 @@ func (e *Endpoint) followFormer(ctx context.Context, f inventory.Forward, from, 
 		return err
 	}
 	address := to.AddressFor(f.ListenAddress)
-	if target := inventory.ReadForward(f.Network, *have).Target; target == "" || target != from.AddressFor(f.ListenAddress) || address == "" || !e.Reader.Owns(*have, e.Before.Name) {
+	if !e.isOf(from, inventory.ReadForward(f.Network, *have).Target, f.ListenAddress) || address == "" || !e.Reader.Owns(*have, e.Before.Name) {
 		return nil
 	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	for n := range have.Ports {
 		have.Ports[n].TargetAddress = address
 	}
@@ -200,9 +225,17 @@ func (e *Endpoint) followFormer(ctx context.Context, f inventory.Forward, from, 
 	return err
 }
 
-// Confirm makes sure that a switch takes effect. If two forwards of a network change concurrently, Incus 6.0.4 may store a change but not
-// apply it until the next write. Confirm triggers that write by setting a tag on the forward, after a pause to avoid the same race.
-func (e *Endpoint) Confirm(ctx context.Context) error {
+// confirmSwitch is confirm if this apply has switched an endpoint.
+func (e *Endpoint) confirmSwitch(ctx context.Context) error {
+	if !e.wasSwitched() {
+		return nil
+	}
+	return e.confirm(ctx)
+}
+
+// confirm makes sure that a switch takes effect. If two forwards of a network change concurrently, Incus 6.0.4 may store a change but not
+// apply it until the next write. confirm triggers that write by setting a tag on the forward, after a pause to avoid the same race.
+func (e *Endpoint) confirm(ctx context.Context) error {
 	clock := e.Reader.Clock
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -216,7 +249,7 @@ func (e *Endpoint) Confirm(ctx context.Context) error {
 			}
 			continue
 		}
-		if err := e.confirm(ctx); err != nil {
+		if err := e.rewrite(ctx); err != nil {
 			return err
 		}
 		e.confirmed = true
@@ -224,7 +257,7 @@ func (e *Endpoint) Confirm(ctx context.Context) error {
 	return nil
 }
 
-func (e *Endpoint) confirm(ctx context.Context) error {
+func (e *Endpoint) rewrite(ctx context.Context) error {
 	for _, network := range e.networks() {
 		ours, err := e.Reader.RawForwards(ctx, network, e.Before.Name)
 		if err == nil && len(ours) > 0 {
@@ -239,7 +272,7 @@ func (e *Endpoint) confirm(ctx context.Context) error {
 	return nil
 }
 
-// unconfirmed makes the next call of Confirm ask Incus to apply the endpoints again.
+// unconfirmed makes the next call of confirm ask Incus to apply the endpoints again.
 func (e *Endpoint) unconfirmed() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -259,14 +292,14 @@ func (e *Endpoint) networks() []string {
 	return slices.Compact(all)
 }
 
-// LeadsTo reports whether any of the App's endpoints points to i.
-func (e *Endpoint) LeadsTo(ctx context.Context, i *inventory.Instance) (bool, error) {
+// leadsTo reports whether any of the App's endpoints points to i.
+func (e *Endpoint) leadsTo(ctx context.Context, i *inventory.Instance) (bool, error) {
 	for _, network := range e.networks() {
 		ours, err := e.Reader.Forwards(ctx, network, e.Before.Name)
 		if err != nil {
 			return false, err
 		}
-		if slices.ContainsFunc(ours, func(f inventory.Forward) bool { return f.Target != "" && f.Target == i.AddressFor(f.ListenAddress) }) {
+		if slices.ContainsFunc(ours, func(f inventory.Forward) bool { return e.isOf(i, f.Target, f.ListenAddress) }) {
 			return true, nil
 		}
 	}
@@ -278,8 +311,8 @@ func (e *Endpoint) wants(f inventory.Forward) bool {
 	return e.Want != nil && f.ListenAddress == app.CanonicalAddress(e.Want.ListenAddress) && f.Network == e.Network
 }
 
-// Current returns the forward that had the configured listen address when the apply began, and whether there was one.
-func (e *Endpoint) Current() (inventory.Forward, bool) {
+// current returns the forward that had the configured listen address when the apply began, and whether there was one.
+func (e *Endpoint) current() (inventory.Forward, bool) {
 	for _, f := range e.Before.Forwards {
 		if e.Want != nil && f.ListenAddress == app.CanonicalAddress(e.Want.ListenAddress) {
 			return f, true
@@ -288,24 +321,24 @@ func (e *Endpoint) Current() (inventory.Forward, bool) {
 	return inventory.Forward{}, false
 }
 
-// DeleteFormer deletes the App's endpoints that are no longer configured.
-func (e *Endpoint) DeleteFormer(ctx context.Context) error {
+// deleteFormer deletes the App's endpoints that are no longer configured.
+func (e *Endpoint) deleteFormer(ctx context.Context) error {
 	for _, f := range e.Before.Forwards {
 		if e.wants(f) {
 			continue
 		}
 		if err := e.Incus.DeleteNetworkForward(ctx, f.Network, f.ListenAddress); err != nil && !errors.Is(err, incus.ErrNotFound) {
-			return fmt.Errorf("could not delete the former endpoint %s: %w", f.ListenAddress, err)
+			return fmt.Errorf("could not remove the endpoint %s: %w", f.ListenAddress, err)
 		}
 	}
 	return nil
 }
 
-// Delete deletes the endpoints of an App whose creation failed. If the App never had an endpoint, no instance can have received traffic, so
-// Served returns false from then on.
-func (e *Endpoint) Delete(ctx context.Context) error {
-	if e.Network == "" {
-		return nil
+// delete deletes the App's endpoints. If an attempt to create the first one has failed, no instance can have received traffic, so hasServed
+// returns false from then on.
+func (e *Endpoint) delete(ctx context.Context) error {
+	if _, existed := e.current(); !existed && !e.created {
+		return e.deleteFormer(ctx)
 	}
 	ours, err := e.Reader.Forwards(ctx, e.Network, e.Before.Name)
 	if err != nil {

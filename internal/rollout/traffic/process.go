@@ -10,7 +10,7 @@ import (
 type Process struct {
 	mu      sync.Mutex
 	turns   map[string]chan struct{} // one lock per App
-	members map[string]bool          // keyed by instance name: true after Announcer.Include, false after Exclude
+	members map[string]bool          // keyed by instance name: true after announcer.Include, false after Exclude
 }
 
 // take locks an App for an update of its upstream addresses. Updates run one after the other, so that an older list of replicas never

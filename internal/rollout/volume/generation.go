@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -41,7 +40,7 @@ func (s *Store) ofEarlierCluster() error {
 // needsEmpty reports whether the task's new instance joins a running cluster, and so must start with v empty. The task's steps decide,
 // because an App that Terraform replaces still has its instances while its successor is planned.
 func (s *Set) needsEmpty(t plan.Task, v Volume) bool {
-	return s.store.perGeneration(v.Want) && s.Joins && s.Candidate == nil && slices.Contains(t.Steps, plan.CheckCluster)
+	return s.store.perGeneration(v.Want) && s.Joins && s.Candidate == nil && t.Steps.Has(plan.CheckCluster)
 }
 
 // kept reports whether a volume has outlived its instance and holds data. A volume of a leftover instance may yet be deleted with it.

@@ -237,6 +237,9 @@ func (s *Set) tags(v Volume) map[string]string {
 	return config
 }
 
+// HasNewVolumes reports whether this apply may have created a volume.
+func (s *Set) HasNewVolumes() bool { return len(s.created) > 0 }
+
 // Undo deletes the volumes that this apply created. This is safe because only a failed candidate has written to them.
 func (s *Set) Undo(ctx context.Context) error {
 	for _, v := range s.created {

@@ -74,13 +74,13 @@ type Store struct {
 }
 
 // NewStore returns the volumes of an App for a plan or an apply.
-func NewStore(env Env, at site.Site, kind renderer.Renderer, want plan.Request, p plan.Plan, seen inventory.App) *Store {
+func NewStore(env Env, at site.Site, kind renderer.Renderer, want plan.Request, p plan.Plan) *Store {
 	_, clustered := kind.(renderer.Clustered)
 	return &Store{
 		Env: env, App: want.App.Name, Project: at.Project, Cluster: at.Mode == fleet.Cluster,
 		Volumes: want.App.Volumes, FixedName: want.FixedName, PerGeneration: clustered,
 		DefaultPool: at.DefaultPool, Pools: at.Pools, KnownPools: at.KnownPools,
-		forming: clustered && plan.Forming(seen), rolls: p.Class.Rolls(),
+		forming: p.Forming, rolls: p.Order == plan.Members,
 	}
 }
 

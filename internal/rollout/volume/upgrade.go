@@ -111,6 +111,17 @@ func (s *Store) DeleteClones(ctx context.Context, old *inventory.Instance) error
 	return nil
 }
 
+// DiscardClones marks the clones of an instance's volumes for deletion by a destroy, unless they are promoted.
+func (s *Store) DiscardClones(ctx context.Context, old *inventory.Instance) error {
+	clones, err := s.clonesOf(ctx, old)
+	for _, v := range clones {
+		if err == nil && v.checkUnpromoted() == nil {
+			err = s.setTags(ctx, s.at(v.Place), v.Pool, v.Name, map[string]string{app.KeyRetain: "false"})
+		}
+	}
+	return err
+}
+
 // checkUnpromoted returns an error if clients may have written to a clone.
 func (v Stored) checkUnpromoted() error {
 	if v.Config[app.KeyPhase] != string(app.Active) {

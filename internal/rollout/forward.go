@@ -1,0 +1,173 @@
+package rollout
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+)
+
+// createParallel limits how many instances are created, drained or deleted at the same time. A higher limit is no faster, because a
+// server creates only a few instances in parallel.
+const createParallel = 8
+
+// forward takes the steps of Forward for all replicas of the App.
+func (r *run) forward(ctx context.Context) error {
+	for _, rep := range r.replicas {
+		if rep.staysInPlace() {
+			if err := r.takeForward(ctx, rep); err != nil {
+				return err
+			}
+		}
+	}
+	if err := r.startStopped(ctx); err != nil {
+		return err
+	}
+	replace := r.replaceIndependent
+	if r.plan.Order == plan.Members {
+		replace = r.replaceMembers
+	}
+	if err := replace(ctx); err != nil || !r.plan.Has(plan.Create, plan.Replace) {
+		return err
+	}
+	if len(r.replicas) > 1 {
+		if err := r.checkStillRunning(ctx); err != nil {
+			return err
+		}
+	}
+	if err := r.switchToFirst(ctx); err != nil {
+		return &stepError{doing: "switch the endpoint to an instance", err: err}
+	}
+	return nil
+}
+
+// startStopped starts stopped instances that will be replaced, so that a rollback can return to them. An instance that stays unhealthy is
+// not an error, because the update may fix it.
+func (r *run) startStopped(ctx context.Context) error {
+	started := false
+	for _, rep := range r.replicas {
+		if !rep.StartsFirst() {
+			continue
+		}
+		now, _, err := r.restart(ctx, r.want.AppOf(rep.Replica.Key), rep.Current, r.want.Rollout.MinHealthyTime, r.want.Rollout.HealthyDeadline)
+		if err != nil {
+			r.log(ctx, "could not start a stopped instance before its update; the update continues", map[string]any{"instance": rep.Current.Name, "error": err.Error()})
+			continue
+		}
+		rep.Current, r.seen.Replicas[rep.Replica.Key].Active, started = now, now, true
+	}
+	if !started {
+		return nil
+	}
+	if err := r.router.Repair(ctx, r.seen); err != nil {
+		return r.stopped("switch the endpoint to a running instance", "", err)
+	}
+	return nil
+}
+
+// replaceIndependent adds and replaces instances that don't form a cluster.
+func (r *run) replaceIndependent(ctx context.Context) error {
+	parallel, take := r.want.Rollout.Parallel(r.want.Replicas, len(r.replicas)), r.takeForward
+	switch {
+	case r.plan.Order == plan.Together:
+		r.continuePromoted()
+	case len(r.group) > 1:
+		parallel = 1
+	default:
+		parallel, take = 1, r.takeAll
+	}
+	if err := r.addCandidates(ctx); err != nil {
+		return err
+	}
+	if err := r.each(ctx, parallel, plan.Replace, take); err != nil {
+		return err
+	}
+	// Promote added replicas last. Until then they receive no traffic, so it is safe to delete them and their data after an interruption.
+	return r.each(ctx, createParallel, plan.Create, r.takeForward)
+}
+
+// continuePromoted treats instances that an interrupted apply promoted as if this run had promoted them, so that a rollback covers them
+// too. It skips replicas whose old instance is already deleted.
+func (r *run) continuePromoted() {
+	for _, rep := range r.replicas {
+		if !r.plan.Has(plan.Replace) || rep.Action != plan.Leave || rep.Current == nil || len(rep.Discard) == 0 {
+			continue
+		}
+		if old := rep.Discard[len(rep.Discard)-1]; old.Tags.Phase == app.Active {
+			rep.next.Seen, rep.next.Run, rep.next.Started = rep.Current, rep.Current.Config[app.KeyRun], true
+			rep.Current, rep.planned.Current, rep.stage, rep.Steps.Back = old, old, promoted, r.plan.Back(old, plan.Serves)
+		}
+	}
+}
+
+// addCandidates creates the instances of new replicas and waits until they are healthy. Only the creation is limited by createParallel,
+// because health checks put little load on the server.
+func (r *run) addCandidates(ctx context.Context) error {
+	creating := make(chan struct{}, createParallel)
+	return r.each(ctx, len(r.replicas), plan.Create, func(ctx context.Context, rep *replica) error {
+		select {
+		case creating <- struct{}{}:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+		if err := r.takeBefore(ctx, rep, plan.GetHealthy); err != nil {
+			return err // don't release the semaphore: no more instances should be created
+		}
+		<-creating
+		return r.takeBefore(ctx, rep, plan.Promote)
+	})
+}
+
+// checkStillRunning looks at the replaced replicas again while their old instances still exist. The first replicas have run longest, and
+// Incus restarts them if they crash.
+func (r *run) checkStillRunning(ctx context.Context) error {
+	if !slices.ContainsFunc(r.replicas, func(rep *replica) bool { return rep.Action == plan.Replace && rep.needsRollback() }) {
+		return nil
+	}
+	return r.each(ctx, createParallel, plan.Replace, func(ctx context.Context, rep *replica) error {
+		if err := r.checker.StillRuns(ctx, &rep.next); err != nil {
+			return &stepError{kind: ErrSettle, instance: rep.next.Name, doing: "keep " + rep.next.Name + " running", err: err}
+		}
+		return nil
+	})
+}
+
+// each calls do for every replica with the given action, with at most `parallel` calls at a time. The first failure cancels the other calls.
+func (r *run) each(ctx context.Context, parallel int, action plan.Action, do func(context.Context, *replica) error) error {
+	calls, ctx := errgroup.WithContext(ctx)
+	calls.SetLimit(max(parallel, 1))
+	for _, rep := range r.replicas {
+		if rep.Action != action {
+			continue
+		}
+		calls.Go(func() error {
+			if err := context.Cause(ctx); err != nil {
+				return err
+			}
+			return do(ctx, rep)
+		})
+	}
+	return calls.Wait()
+}
+
+// switchToFirst switches the endpoint to the first replica that keeps running after this apply.
+func (r *run) switchToFirst(ctx context.Context) error {
+	if r.want.Endpoint == nil {
+		return nil
+	}
+	at := slices.IndexFunc(r.replicas, func(rep *replica) bool { return rep.serving() != nil })
+	if at < 0 {
+		return errors.New("no replica is running")
+	}
+	rep := r.replicas[at]
+	if rep.serving().AddressFor(r.want.Endpoint.ListenAddress) == "" {
+		if err := r.checker.See(ctx, &rep.next); err != nil {
+			return err
+		}
+	}
+	return r.router.Point(ctx, rep.serving())
+}

@@ -1,0 +1,124 @@
+package rollout
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
+)
+
+// This file has the steps of an update in place, which also starts a stopped instance.
+
+func (r *run) resizeVolumes(ctx context.Context, rep *replica) error { return rep.volumes.Provide(ctx) }
+
+// restoreStableName renames an instance that an earlier apply has left with a temporary name.
+func (r *run) restoreStableName(ctx context.Context, rep *replica) error {
+	if rep.next.Name == rep.Instance {
+		return nil
+	}
+	if err := r.instances.Stop(ctx, rep.Current.Name, rep.Current.VM); err != nil {
+		return err
+	}
+	var err error
+	rep.Current, err = r.withStableName(ctx, rep, rep.Current)
+	rep.Current.Running, rep.next.Name = false, rep.Current.Name
+	return err
+}
+
+// reloads reports whether the instance gets changed files and has to reload them.
+func (rep *replica) reloads() bool {
+	return rep.InPlace && (len(rep.want.Spec.InPlace.Files) > 0 || rep.hasUpstreams(rep.want))
+}
+
+// hasUpstreams reports whether the instance uses upstreams, or used them before this run.
+func (rep *replica) hasUpstreams(want plan.Rendered) bool {
+	return want.Spec.InPlace.Binding != "" || rep.Current != nil && rep.Current.Config[app.KeyBinding] != ""
+}
+
+func (r *run) reloadFiles(ctx context.Context, rep *replica) error {
+	if !rep.Current.Running || !rep.reloads() {
+		return nil
+	}
+	rep.requested.reload = true
+	return r.reload(ctx, rep, rep.next.App, rep.want)
+}
+
+// reload has the App type validate an instance's changed files, install them and reload the software.
+func (r *run) reload(ctx context.Context, rep *replica, a renderer.App, want plan.Rendered) error {
+	if rep.hasUpstreams(want) {
+		return r.configureUpstreams(ctx, rep, a, want, nil)
+	}
+	reloader, ok := r.kind.(renderer.Reloader)
+	if !ok {
+		return fmt.Errorf("the App type %s can't reload its files. This is a bug in the provider, please report it", r.want.App.Type)
+	}
+	return reloader.Reload(ctx, r.instances, a, rep.next.Name, want.Spec)
+}
+
+// configureUpstreams writes the current upstream addresses to an instance's configuration files. A non-nil keep overrides the addresses.
+func (r *run) configureUpstreams(ctx context.Context, rep *replica, a renderer.App, want plan.Rendered, keep inventory.Upstreams) error {
+	_, err := r.newUpstreams().Configure(ctx, a.Name, rep.next.Name, &traffic.Wanted{App: a, Binding: want.Spec.InPlace.Binding, Keep: keep})
+	return err
+}
+
+// verifyReload waits until a reloaded instance is healthy, then monitors it for the settle time. A valid configuration can still be wrong.
+func (r *run) verifyReload(ctx context.Context, rep *replica) error {
+	if !rep.requested.reload || r.seen.Upgraded() != nil { // after a major upgrade, the check may need standbys, which don't exist yet
+		return nil
+	}
+	s := &health.Subject{Name: rep.next.Name, App: rep.next.App, Started: true}
+	gate := health.Gate{Deadline: r.Clock.Now().Add(retry.ReloadLimit)}
+	err := health.Wait(ctx, r.Clock, &gate, health.Every(retry.CheckPause), func(ctx context.Context) error { return r.checker.Check(ctx, s) })
+	switch {
+	case err == nil:
+		return r.checker.Stays(ctx, s, r.want.Rollout.SettleTime, r.want.Health.Interval)
+	case context.Cause(ctx) != nil:
+		return health.WithLast(explainCancel(err), gate.Last())
+	}
+	return fmt.Errorf("it is not healthy with its new configuration; last error: %w", gate.Last())
+}
+
+func (r *run) configureInPlace(ctx context.Context, rep *replica) error {
+	rep.requested.configure = true
+	return r.configure(ctx, rep, rep.want)
+}
+
+// startInPlace starts a stopped or frozen instance with its new files.
+func (r *run) startInPlace(ctx context.Context, rep *replica) error {
+	if rep.Current.Running {
+		return nil
+	}
+	afterwards := rep.hasUpstreams(rep.want) && rep.Current.Frozen // a frozen instance can't reload files
+	if rep.reloads() && !afterwards {
+		if err := r.pushInPlace(ctx, rep); err != nil {
+			return err
+		}
+	}
+	now, _, err := r.restart(ctx, rep.next.App, rep.Current, r.want.Rollout.MinHealthyTime, r.want.Rollout.HealthyDeadline)
+	if err != nil {
+		return err
+	}
+	if rep.next.Seen = now; rep.reloads() && afterwards {
+		return r.pushInPlace(ctx, rep)
+	}
+	return nil
+}
+
+// pushInPlace writes the files that can change without replacing the instance.
+func (r *run) pushInPlace(ctx context.Context, rep *replica) error {
+	if rep.hasUpstreams(rep.want) {
+		return r.configureUpstreams(ctx, rep, r.want.AppOf(rep.Replica.Key), rep.want, nil)
+	}
+	for _, file := range renderer.OnRootDisk(rep.want.Spec.InPlace.Files) {
+		if err := r.instances.PushFile(ctx, rep.next.Name, file); err != nil {
+			return fmt.Errorf("could not upload %s: %w", file.Path, err)
+		}
+	}
+	return rep.volumes.WriteFiles(ctx, rep.want.Spec.InPlace.Files)
+}

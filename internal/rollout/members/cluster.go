@@ -1,0 +1,193 @@
+// Package members changes the membership of an App whose instances form a cluster. The App type defines how an instance joins and leaves.
+package members
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+// Type is an App type whose instances form a cluster.
+type Type interface {
+	renderer.Renderer
+	renderer.Clustered
+}
+
+// Cluster is the cluster of one App, even if the App has a single replica.
+type Cluster struct {
+	Type    Type
+	Want    plan.Request
+	Plan    plan.Plan
+	Seen    inventory.App // the App when the apply began
+	Reader  inventory.Reader
+	Machine renderer.Machine
+	Look    renderer.Look
+	Volumes *volume.Store
+	Log     func(ctx context.Context, message string, fields map[string]any)
+	// LastKnown returns what the apply knows of the App. The server reports only the names of instances on offline nodes.
+	LastKnown func() inventory.App
+
+	recovering bool // members were down when Recover was called
+}
+
+// Read reads the App's instances from Incus. Instances on offline nodes count as stopped. Cluster.Self, the instance about to change, is
+// identified by its replica key and instance name. Pass an empty name if it doesn't exist yet.
+func (m *Cluster) Read(ctx context.Context, key, name string) (renderer.Cluster, error) {
+	prior := m.Seen // while a cluster is forming, LastKnown would race with the creation of the other instances
+	if !m.Plan.Forming {
+		prior = m.LastKnown()
+	}
+	a, err := m.Reader.Read(ctx, m.Want.App.Name, prior)
+	if err != nil {
+		return renderer.Cluster{}, fmt.Errorf("could not read the App's instances: %w", err)
+	}
+	c := m.of(a, key, name)
+	if name != "" && c.Self.Instance == "" {
+		return c, fmt.Errorf("instance %s was deleted or changed by another user or process", name)
+	}
+	return c, nil
+}
+
+func (m *Cluster) of(a inventory.App, key, name string) renderer.Cluster {
+	c := renderer.Cluster{App: m.Want.AppOf(key), Self: renderer.Peer{Replica: key}, Forming: m.Plan.Forming, Machine: m.Machine, Look: m.Look}
+	c.Replicas = slices.AppendSeq(slices.Collect(maps.Keys(m.Plan.Rendered)), maps.Keys(m.Want.Prior.Generations))
+	for _, key := range a.Keys() {
+		replica := a.Replicas[key]
+		for _, i := range replica.Instances() {
+			p := peer(key, i)
+			p.Active = i == replica.Active
+			c.Peers = append(c.Peers, p)
+			if i.Name == name {
+				c.Self = p
+			}
+		}
+	}
+	return c
+}
+
+func peer(key string, i *inventory.Instance) renderer.Peer {
+	return renderer.Peer{Target: health.TargetOf(i), Replica: key, Generation: i.Tags.Generation, Running: i.Running, Node: i.Node}
+}
+
+// Tolerates returns an error if it is unsafe to change the instance now, for example because the cluster would lose its quorum.
+func (m *Cluster) Tolerates(ctx context.Context, key, name string, change renderer.ClusterStep) error {
+	c, err := m.Read(ctx, key, name)
+	if err != nil {
+		return err
+	}
+	return m.Type.Preflight(ctx, c, change)
+}
+
+// ToleratesNew is Tolerates for a task that creates an instance.
+func (m *Cluster) ToleratesNew(ctx context.Context, t plan.Task) error {
+	name, change := "", renderer.StepAdd
+	if _, known := m.Want.Prior.Generations[t.Replica.Key]; known {
+		change = renderer.StepRepair
+	}
+	if t.Current != nil {
+		name, change = t.Current.Name, renderer.StepReplace
+	}
+	return m.Tolerates(ctx, t.Replica.Key, name, change)
+}
+
+// Join makes a started instance a member. The instance must have an address.
+func (m *Cluster) Join(ctx context.Context, key string, s *health.Subject) error {
+	c, err := m.Read(ctx, key, s.Name)
+	if err != nil {
+		return err
+	}
+	c.App, c.DataElsewhere = s.App, m.Plan.Forming && m.Volumes.DataElsewhere(key, s.Seen)
+	return m.Type.Join(ctx, c)
+}
+
+// Leave removes an instance permanently from the cluster.
+func (m *Cluster) Leave(ctx context.Context, key string, i *inventory.Instance) error {
+	c, err := m.Read(ctx, key, "")
+	if err != nil {
+		return err
+	}
+	c.Self = peer(key, i)
+	for _, p := range c.Peers {
+		if p.Instance == i.Name {
+			c.Self = p
+		}
+	}
+	if err := m.Type.Leave(ctx, c); err != nil || m.Plan.Forming { // while the cluster is forming, no other member has the data
+		return err
+	}
+	return m.Volumes.Forgo(ctx, i)
+}
+
+// MayLead reports whether an instance that is not the active one of its replica may have a role that HandOver must take away. In a cluster
+// of voters, Leave does that.
+func (m *Cluster) MayLead(i *inventory.Instance) bool {
+	return i.Running && m.Plan.Class != app.QuorumMember
+}
+
+// HandOver makes the App type transfer any role, such as database leader, away from an instance. The successor is a promoted, running
+// instance: of the same replica if possible, otherwise preferably of a replica that is still configured.
+func (m *Cluster) HandOver(ctx context.Context, key, from string) error {
+	c, err := m.Read(ctx, key, from)
+	if err != nil {
+		return err
+	}
+	rank := func(p renderer.Peer) int {
+		switch _, configured := m.Plan.Rendered[p.Replica]; {
+		case p.Replica == key:
+			return 0
+		case configured:
+			return 1
+		}
+		return 2
+	}
+	successors := slices.DeleteFunc(slices.Clone(c.Peers), func(p renderer.Peer) bool { return !p.Active || !p.Running || p.Instance == from })
+	if len(successors) == 0 {
+		return nil
+	}
+	to := slices.MinFunc(successors, func(a, b renderer.Peer) int { return rank(a) - rank(b) })
+	err = m.Type.Promote(ctx, renderer.Handover{
+		App: c.App, Replica: to.Replica, Generation: to.Generation, Blue: c.Self.Target, Green: to.Target, Peers: c.Peers, Machine: m.Machine, Look: m.Look,
+	})
+	if err != nil {
+		return fmt.Errorf("switchover from %s to %s: %w", from, to.Instance, err)
+	}
+	return nil
+}
+
+// Order returns the keys of the replicas to replace, in the order that the App type chooses: the leader is last. If an earlier apply left a
+// candidate, its replica comes first, because the cluster tolerates only one change at a time.
+func (m *Cluster) Order(ctx context.Context) ([]string, error) {
+	var keys, begun []string
+	for _, t := range m.Plan.Tasks {
+		if t.Action != plan.Replace {
+			continue
+		}
+		if keys = append(keys, t.Replica.Key); t.Candidate != nil {
+			begun = append(begun, t.Replica.Key)
+		}
+	}
+	if len(keys) < 2 {
+		return keys, nil
+	}
+	c, err := m.Read(ctx, keys[0], "")
+	if err != nil {
+		return nil, err
+	}
+	sorted, err := m.Type.Order(ctx, c, keys)
+	if err != nil {
+		return nil, err
+	}
+	if !slices.Equal(slices.Sorted(slices.Values(sorted)), slices.Sorted(slices.Values(keys))) {
+		return nil, fmt.Errorf("the App type %s can't sort replicas %v: it returned %v. This is a bug in the provider, please report it",
+			m.Want.App.Type, keys, sorted)
+	}
+	return slices.Concat(begun, slices.DeleteFunc(sorted, func(key string) bool { return slices.Contains(begun, key) })), nil
+}

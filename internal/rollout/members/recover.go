@@ -1,0 +1,101 @@
+package members
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+)
+
+// down describes each member that is stopped or gone. It returns nil unless the App type is a renderer.Recoverer.
+func (m *Cluster) down() (all []string) {
+	if _, ok := m.Type.(renderer.Recoverer); !ok || m.Plan.Forming {
+		return nil
+	}
+	for _, t := range m.Plan.Tasks {
+		switch _, known := m.Want.Prior.Generations[t.Replica.Key]; {
+		case t.Action == plan.Create && known:
+			all = append(all, fmt.Sprintf("the instance of replica %q was deleted", t.Replica.Key))
+		case t.Action != plan.Skip && t.Current != nil && !t.Current.Running:
+			all = append(all, t.Current.Name+" is stopped")
+		}
+	}
+	return all
+}
+
+// RecoveryNotices tells the user how the apply will recover a cluster with stopped or missing members.
+func (m *Cluster) RecoveryNotices(ctx context.Context) []inventory.Problem {
+	const title = "Cluster members are down"
+	recoverer, ok := m.Type.(renderer.Recoverer)
+	if ok && m.Plan.Forming && len(m.Want.Prior.Generations) > 0 {
+		return []inventory.Problem{{Notice: title, Err: errors.New("all members were deleted. The apply creates a new cluster. " +
+			"The cluster starts empty unless the App's volumes or an upstream still have the data")}}
+	}
+	down := m.down()
+	if len(down) == 0 {
+		return nil
+	}
+	ctx, stop := context.WithTimeout(ctx, retry.RecoveryLimit)
+	defer stop()
+	return []inventory.Problem{{Notice: title, Err: fmt.Errorf("%s.\n\n%s", strings.Join(down, ", "), recoverer.Recovery(ctx, m.of(m.Seen, "", "")))}}
+}
+
+// Recover calls start for all stopped members if the App type is a renderer.Recoverer. Even members that will be deleted are started,
+// because they may have the latest data. The caller should only warn of the errors, because the update may fix them.
+func (m *Cluster) Recover(ctx context.Context, start func(context.Context, plan.Task, *inventory.Instance) error) (errs []error) {
+	recoverer, ok := m.Type.(renderer.Recoverer)
+	if !ok || m.Plan.Forming {
+		return nil
+	}
+	m.recovering = len(m.down()) > 0
+	for _, t := range m.Plan.Tasks {
+		for _, i := range append([]*inventory.Instance{t.Current}, t.Discard...) {
+			if i == nil || i.Running || i.Frozen || t.Action == plan.Skip {
+				continue
+			}
+			m.Log(ctx, "start "+i.Name, nil)
+			if err := start(ctx, t, i); err != nil && i == t.Current { // a leftover candidate may be only partly created
+				errs = append(errs, fmt.Errorf("could not start %s: %w", i.Name, err))
+			}
+		}
+	}
+	if len(m.Seen.Hidden) > 0 || m.Plan.Has(plan.Skip) {
+		return errs // the App type could mistake a member on an offline node for a deleted one
+	}
+	c, err := m.Read(ctx, "", "")
+	if err == nil {
+		err = recoverer.Recover(ctx, c)
+	}
+	if err != nil {
+		errs = append(errs, err)
+	}
+	return errs
+}
+
+// ForgetDeleted removes replicas from the cluster if their instances were deleted outside Terraform and they are no longer configured. The
+// plan has no task for such a replica, but its member would still count toward the quorum. After an error, key is that of the replica.
+func (m *Cluster) ForgetDeleted(ctx context.Context) (key string, err error) {
+	if m.Plan.Forming || len(m.Seen.Hidden) > 0 {
+		return "", nil
+	}
+	known := m.Want.Prior.Generations
+	for _, key := range slices.Sorted(maps.Keys(known)) {
+		if slices.ContainsFunc(m.Plan.Tasks, func(t plan.Task) bool { return t.Replica.Key == key }) {
+			continue
+		}
+		deleted := &inventory.Instance{Name: app.InstanceName(m.Want.App.Name, false, key, known[key])}
+		m.Log(ctx, "remove "+deleted.Name+" from its cluster", nil)
+		if err := m.Leave(ctx, key, deleted); err != nil {
+			return key, fmt.Errorf("%w: could not remove %s from the App's cluster: %w", inventory.ErrRefused, deleted.Name, err)
+		}
+	}
+	return "", nil
+}

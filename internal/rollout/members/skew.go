@@ -1,0 +1,57 @@
+package members
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+)
+
+const skewNotChecked = "Version skew not checked"
+
+// SkewProblems returns a problem if the other Apps in the cluster don't support the version of the new instances. If the cluster can't be
+// reached, a plan only warns, because the same apply may create or repair the cluster.
+func (m *Cluster) SkewProblems(ctx context.Context) []inventory.Problem {
+	checker, ok := m.Type.(renderer.SkewChecker)
+	if !ok || !m.Plan.Has(plan.Create, plan.Replace) {
+		return nil
+	}
+	planned := m.Want.Others.Versions
+	verdict, err := checker.CheckSkew(ctx, m.of(m.Seen, m.Plan.Tasks[0].Replica.Key, ""), planned)
+	switch {
+	case err != nil && planned != nil:
+		err = fmt.Errorf("could not check the version skew: %w. The apply tries again before it creates an instance", err)
+		return []inventory.Problem{{Notice: skewNotChecked, Err: err}}
+	case err != nil && len(m.down()) > 0:
+		return nil // RecheckSkew tries again after the stopped instances have started
+	case err != nil:
+		return []inventory.Problem{{Err: fmt.Errorf("could not check the version skew: %w", err)}}
+	case !verdict.Allowed:
+		return []inventory.Problem{{Err: errors.New(verdict.Refusal())}}
+	case verdict.Caution != "":
+		return []inventory.Problem{{Notice: skewNotChecked, Err: errors.New(verdict.Caution)}}
+	}
+	return nil
+}
+
+// RecheckSkew checks the version skew again if stopped members have been started. The cluster may have been unreachable before.
+func (m *Cluster) RecheckSkew(ctx context.Context) error {
+	checker, ok := m.Type.(renderer.SkewChecker)
+	if !ok || !m.recovering || !m.Plan.Has(plan.Create, plan.Replace) {
+		return nil
+	}
+	c, err := m.Read(ctx, m.Plan.Tasks[0].Replica.Key, "")
+	if err != nil {
+		return err
+	}
+	switch verdict, err := checker.CheckSkew(ctx, c, nil); {
+	case err != nil:
+		return fmt.Errorf("could not check the version skew: %w", err)
+	case !verdict.Allowed:
+		return fmt.Errorf("%w: %s", inventory.ErrRefused, verdict.Refusal())
+	}
+	return nil
+}

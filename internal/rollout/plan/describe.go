@@ -1,0 +1,58 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+)
+
+// Steps describes what the plan does.
+func (p Plan) Steps() []string {
+	if p.Strategy == MajorUpgrade && p.Downtime != "" {
+		return p.upgradeTexts()
+	}
+	var all []string
+	for _, t := range p.Tasks {
+		for _, i := range t.Discard {
+			all = append(all, fmt.Sprintf("delete %s, left over from an earlier apply", i.Name))
+		}
+		switch t.Action {
+		case Create, Replace:
+			all = append(all, p.texts(t)...)
+		case Update:
+			all = append(all, fmt.Sprintf("update %s in place", t.Instance))
+		case Start:
+			if t.Restores() {
+				all = append(all, fmt.Sprintf("restore the volumes of %s to their state before the interrupted update (data written since then is lost)", t.Current.Name))
+			}
+			all = append(all, "start "+t.Instance)
+		case Remove:
+			if t.Current != nil {
+				all = append(all, "scale down: delete "+t.Current.Name)
+			}
+		}
+	}
+	return all
+}
+
+// texts describes a task for the plan: step by step for an update with downtime, otherwise in one line.
+func (p Plan) texts(t Task) []string {
+	if t.Action == Create {
+		return []string{"create " + t.Instance}
+	}
+	if p.Downtime == "" {
+		return []string{fmt.Sprintf("replace %s with %s", t.Current.Name, t.Instance)}
+	}
+	var all []string
+	for _, s := range t.Steps.All() {
+		switch {
+		case s.detail, s == SnapshotOld && !p.volumes, s == CopyOld && len(t.Data) == 0:
+		case s == CopyOld:
+			for _, data := range t.Data {
+				all = append(all, "copy "+data.String())
+			}
+		default:
+			all = append(all, s.Text(t))
+		}
+	}
+	return slices.Compact(all)
+}

@@ -1,0 +1,207 @@
+package rollout
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/version"
+)
+
+// explain turns the error of Forward into a Failure, with what the instance that failed shows. The rollback deletes that instance.
+func (r *run) explain(ctx context.Context, cause error) *Failure {
+	f := r.failure(cause)
+	at := slices.IndexFunc(r.replicas, func(rep *replica) bool { return rep.next.Name == f.Instance })
+	if at >= 0 && r.replicas[at].staysInPlace() {
+		return f
+	}
+	var output *renderer.OutputError
+	if errors.As(cause, &output) {
+		f.Instance, f.Output = output.Instance, output.Output
+		return f
+	}
+	f.Output = r.lastOutput(ctx, f.Instance)
+	if at < 0 {
+		return f
+	}
+	rep := r.replicas[at]
+	if errors.Is(cause, ErrGate) || errors.Is(cause, ErrSettle) {
+		f.Checks = rep.next.History.String()
+	}
+	if errors.Is(cause, ErrGate) {
+		f.Now = r.router.ClosedPort(ctx, f.Instance, r.want.App.Health.Port())
+	}
+	if errors.Is(cause, ErrGate) && rep.next.Seen != nil {
+		ctx, stop := context.WithTimeout(ctx, retry.CheckLimit)
+		defer stop()
+		f.Now = append(f.Now, rep.volumes.Unwritable(ctx, rep.next.Seen)...)
+	}
+	return f
+}
+
+// failure returns what failed and why, without the state that the apply leaves.
+func (s *scope) failure(cause error) *Failure {
+	var (
+		step    *stepError
+		stopped *Failure
+	)
+	switch {
+	case errors.As(cause, &stopped):
+		return &Failure{Kind: stopped.Kind, App: s.name, Instance: stopped.Instance, Doing: stopped.Doing, Cause: stopped.Cause}
+	case errors.As(cause, &step):
+		return &Failure{Kind: cmp.Or(step.kind, step.err), App: s.name, Instance: step.instance, Doing: step.doing, Cause: step.err}
+	}
+	return &Failure{Kind: cause, App: s.name, Doing: "roll out", Cause: cause}
+}
+
+// outcome is the state of an App after a rollback.
+type outcome struct {
+	kind   error // ErrRolledBack, ErrRollbackFailed, or nil if there was nothing to roll back, or if some replicas stay updated
+	now    []string
+	advice string
+}
+
+// report completes a Failure with the outcome of its rollback in each App.
+func report(ctx context.Context, failure *Failure, all []*rollback) error {
+	var kind error
+	for _, b := range all {
+		o := b.outcome()
+		if o.kind != nil && !errors.Is(kind, ErrRollbackFailed) {
+			kind = o.kind
+		}
+		for _, now := range append(o.now, b.upstreamData(ctx, o.kind)...) {
+			if len(all) > 1 {
+				now = fmt.Sprintf("App %q: %s", b.name, now)
+			}
+			failure.Now = append(failure.Now, now)
+		}
+		failure.Advice = cmp.Or(o.advice, failure.Advice)
+	}
+	switch {
+	case errors.Is(kind, ErrRollbackFailed):
+		failure.Kind = kind
+	case kind != nil:
+		failure.Kind = errors.Join(kind, failure.Kind)
+	}
+	return failure
+}
+
+func (b *rollback) outcome() outcome {
+	if o := b.incomplete(); o.kind != nil {
+		return o
+	}
+	replaced := slices.ContainsFunc(b.replicas, (*replica).needsRollback)
+	switch committed := b.versions(); {
+	case b.createsApp():
+		return outcome{now: []string{"Everything that was created has been removed."}}
+	case len(committed) > 0 && version.CanRollBack(b.plan.Versions, b.plan.To, b.plan.From):
+		return outcome{now: committed, advice: "Apply again to update the other replicas, or restore the previous version in the configuration."}
+	case len(committed) > 0:
+		return outcome{now: committed, advice: "Apply again to update the other replicas. The cluster can't return to the previous version."}
+	case !replaced && len(b.undos) > 0:
+		return outcome{ErrRolledBack, []string{"All replicas have their previous configuration. The next plan shows the same change again."}, fixAndApply}
+	case !replaced && b.plan.Order == plan.Members:
+		return outcome{now: []string{"This apply has not added or replaced any instance."}, advice: fixAndApply}
+	}
+	return outcome{kind: ErrRolledBack, now: b.restored()}
+}
+
+// incomplete returns the outcome of a rollback that could not undo everything, or the zero outcome.
+func (b *rollback) incomplete() outcome {
+	o := outcome{kind: ErrRollbackFailed, now: slices.Clone(b.left)}
+	for _, u := range b.undos {
+		key := u.rep.Replica.Key
+		switch {
+		case u.err == nil:
+			continue
+		case u.rep.staysInPlace():
+			o.now = append(o.now, fmt.Sprintf("Could not restore the previous configuration: %s.", u.err))
+			o.advice = "Fix the cause and apply again. The next plan shows which changes remain."
+		case slices.Contains(u.rep.Steps.Back, plan.ResumeOld) && !slices.Contains(u.todo, plan.ResumeOld):
+			o.now = append(o.now, fmt.Sprintf("Replica %q was restored (%s), but its rollback is incomplete: %s.", key, u.old.Name, u.err))
+		default:
+			o.now = append(o.now, fmt.Sprintf("Replica %q could not be rolled back: %s.", key, u.err))
+		}
+		if b.createsApp() && u.undeletable {
+			o.advice = fmt.Sprintf("Find out why the server can't delete %s, fix the cause and apply again. Or run `terraform untaint` on this resource: "+
+				"the next apply then creates instances with new names.", u.new.Name)
+		}
+	}
+	switch {
+	case len(o.now) == 0:
+		return outcome{}
+	case b.want.Prior.New && !b.createsApp():
+		o.now = append(o.now, "The App is not in state yet. The next apply continues with the remaining instances.")
+	case slices.ContainsFunc(b.replicas, (*replica).needsRollback) || len(b.left) > 0:
+		o.now = append(o.now, "The remaining instances are in state. The next apply continues with them.")
+	}
+	return o
+}
+
+// versions says which version each replica runs. It returns nil if no replica has committed on its own.
+func (b *rollback) versions() (all []string) {
+	if !slices.ContainsFunc(b.replicas, func(rep *replica) bool { return rep.stage == committed }) {
+		return nil
+	}
+	for _, rep := range b.replicas {
+		switch key := rep.Replica.Key; {
+		case rep.stage == committed:
+			all = append(all, fmt.Sprintf("Replica %q runs version %s (%s).", key, cmp.Or(b.image.Version, "unknown"), rep.next.Name))
+		case rep.Current != nil && rep.Action != plan.Remove:
+			all = append(all, fmt.Sprintf("Replica %q runs version %s (%s), as before.", key, cmp.Or(rep.Current.Tags.Version, "unknown"), rep.Current.Name))
+		}
+	}
+	return all
+}
+
+// restored describes a complete rollback.
+func (b *rollback) restored() []string {
+	var stopped, deleted, data []string
+	for _, u := range slices.Backward(b.undos) {
+		if u.old != nil && (!u.old.Running || u.wasDown && !u.resumed) {
+			stopped = append(stopped, u.old.Name)
+		}
+		if u.deleted && (u.old == nil || u.old.Name != u.new.Name) {
+			deleted = append(deleted, u.new.Name)
+		}
+		if u.resumed && u.rep.Steps.Has(plan.SnapshotOld) && u.rep.requested.stop && u.set.HasOldData() {
+			data = append(data, fmt.Sprintf("The volumes of %s have their data from before the update.", u.old.Name))
+		}
+	}
+	now := "All replicas run as before the update."
+	switch {
+	case len(stopped) > 0:
+		now = "The old instances were restored. The following instances were already stopped before the update and may not be healthy: " +
+			inventory.Joined(stopped) + "."
+	case b.plan.Has(plan.Update) && len(b.group) == 1:
+		now = "The new instances were deleted. Changes that were made in place were not undone."
+	case len(deleted) > 0:
+		now += " The provider deleted " + inventory.Joined(deleted) + "."
+	}
+	return append([]string{now}, data...)
+}
+
+// upstreamData says that the new instances of an update that was rolled back may have changed the data of upstreams.
+func (b *rollback) upstreamData(ctx context.Context, kind error) []string {
+	ran := slices.ContainsFunc(b.replicas, func(rep *replica) bool { return rep.Action == plan.Replace && rep.next.Started })
+	if !ran || kind == nil || !preflight.ConnectsByName(b.kind, b.want.App, b.plan) {
+		return nil
+	}
+	ctx, stop := context.WithTimeout(ctx, retry.CheckLimit)
+	defer stop()
+	stores, unread := b.newUpstreams().WithData(ctx, b.want.App)
+	if unread != nil {
+		stores = b.want.App.Named()
+	}
+	if stores = slices.DeleteFunc(stores, func(name string) bool { return slices.Contains(b.group, name) }); len(stores) == 0 {
+		return nil
+	}
+	return []string{"The " + preflight.DataOf(stores) + " was not rolled back. If the new version has migrated it, restore it from a backup."}
+}

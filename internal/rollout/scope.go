@@ -1,0 +1,77 @@
+package rollout
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+// scope has the clients with which one apply or destroy changes an App, and collects what it tells the user.
+type scope struct {
+	*Engine
+	name      string // of the App
+	instances *instance.Client
+	volumes   *volume.Store
+	router    *traffic.Router
+
+	mu       sync.Mutex
+	warnings []plan.Warning
+	downtime map[string]time.Duration // by replica key
+}
+
+func (e *Engine) newScope(name string) *scope {
+	s := &scope{Engine: e, name: name, instances: e.newInstances()}
+	s.instances.Warn = s.warn
+	return s
+}
+
+// Titles of warnings.
+const (
+	finished = "Completed although cancelled"
+	dataKept = "Changed data kept"
+)
+
+func (s *scope) warn(title, format string, args ...any) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if w := (plan.Warning{Title: title, Text: fmt.Sprintf(format, args...)}); !slices.Contains(s.warnings, w) {
+		s.warnings = append(s.warnings, w)
+	}
+}
+
+func (s *scope) noteDowntime(key string, downtime time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.downtime == nil {
+		s.downtime = map[string]time.Duration{}
+	}
+	s.downtime[key] = downtime
+}
+
+// prefix makes the App the subject of the log lines.
+func (s *scope) prefix(ctx context.Context) context.Context { return withLogPrefix(ctx, s.name) }
+
+// unchanged returns the error for an apply that fails before changing any instance. The endpoint may already have been repaired.
+func (s *scope) unchanged(kind error, doing string, cause error) *Failure {
+	f := unchanged(kind, s.name, doing, cause)
+	if s.router.Switched() {
+		f.Now = []string{"The endpoint was switched to a running instance. Nothing else was changed."}
+	}
+	return f
+}
+
+// stopped returns the error for an apply that fails without a rollback.
+func (s *scope) stopped(doing, instance string, cause error) *Failure {
+	return &Failure{
+		Kind: cause, App: s.name, Instance: instance, Doing: doing, Cause: cause,
+		Now:    []string{"Earlier steps were not undone. The next plan shows which changes remain."},
+		Advice: fixAndApply,
+	}
+}

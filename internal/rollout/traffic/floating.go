@@ -1,0 +1,32 @@
+package traffic
+
+import (
+	"context"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+)
+
+// floating is a VRRP address. The instances decide among themselves which of them has it, and it ends with the last instance.
+type floating struct {
+	yielder   renderer.Yielder
+	app       renderer.App
+	upstreams *Upstreams
+}
+
+func (floating) point(context.Context, *inventory.Instance, *inventory.Instance) error { return nil }
+
+func (floating) commit(context.Context) error { return nil }
+
+func (floating) delete(context.Context) error { return nil }
+
+// release never fails: at worst, the instance gives up the address only when it stops, which interrupts traffic briefly.
+func (f floating) release(ctx context.Context, i *inventory.Instance) error {
+	if !i.Running {
+		return nil
+	}
+	if err := f.yielder.Yield(ctx, f.upstreams.Machine, f.app, i.Name); err != nil {
+		f.upstreams.Log(ctx, "could not release the VRRP address before stopping the instance", map[string]any{"instance": i.Name, "error": err.Error()})
+	}
+	return nil
+}

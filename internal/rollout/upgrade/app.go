@@ -1,0 +1,57 @@
+package upgrade
+
+import (
+	"context"
+	"errors"
+	"net"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/members"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/mount"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/site"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
+)
+
+// Incus is the part of Incus's API that an upgrade uses directly.
+type Incus interface {
+	mount.Incus
+	GetInstance(ctx context.Context, name string) (*incus.Instance, string, error)
+	CopyInstanceFiles(ctx context.Context, source, target string, paths map[string]string) error
+	DialExec(ctx context.Context, name string, post incus.ExecPost, ready func(said string) bool) (net.Conn, error)
+}
+
+// App is an App whose type supports major upgrades, during one apply.
+type App struct {
+	*members.Cluster
+	Upgrader  renderer.Upgrader
+	Incus     Incus
+	Clock     retry.Clock
+	Site      site.Site
+	Instances *instance.Client
+	Router    *traffic.Router
+	Warn      func(title, format string, args ...any)
+	// Restart starts an instance of the old version, and waits until the App type finds it healthy.
+	Restart func(context.Context, *inventory.Instance) (*inventory.Instance, error)
+}
+
+func (a *App) setRole(ctx context.Context, i *inventory.Instance, role app.UpgradeRole) error {
+	return a.Instances.Tag(ctx, i.Name, i.Description, map[string]string{app.KeyUpgrade: string(role), app.KeyStopping: ""})
+}
+
+func (a *App) tagStopping(ctx context.Context, i *inventory.Instance, value string) error {
+	return a.Instances.Tag(ctx, i.Name, i.Description, map[string]string{app.KeyStopping: value})
+}
+
+// describe returns the error message, including the output of the failed command, if any.
+func describe(err error) string {
+	var failed *renderer.OutputError
+	if errors.As(err, &failed) {
+		return err.Error() + ": " + failed.Output
+	}
+	return err.Error()
+}

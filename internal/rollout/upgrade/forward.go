@@ -1,0 +1,183 @@
+package upgrade
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+// Writer describes the replica that an upgrade replaces.
+type Writer struct {
+	Task    plan.Task
+	App     renderer.App  // the configuration of the new instance, which rejects clients
+	Want    plan.Rendered // App, rendered
+	Volumes *volume.Set
+}
+
+// Rollout is the ordinary rollout of the writer, which runs the other steps of the upgrade.
+type Rollout interface {
+	// Post returns the request that would create the new instance. If idle is set, the instance runs no software.
+	Post(idle bool) incus.InstancesPost
+	// Stopping records that the downtime begins.
+	Stopping()
+}
+
+// Upgrade is a major upgrade in progress.
+type Upgrade struct {
+	Writer Writer
+
+	app       *App
+	rollout   Rollout
+	standbys  []plan.Task
+	helper    string // name of the temporary instance that upgrades copies of the data
+	creation  *instance.Creation
+	converter renderer.Converter
+	cloned    time.Time // when the latest copy began
+	stopping  bool      // an old instance may have been asked to stop
+}
+
+// Begin checks that the planned upgrade is possible, and finds the writer. It changes nothing.
+func (a *App) Begin(ctx context.Context) (*Upgrade, error) {
+	if a.Plan.Order == plan.Members {
+		if err := a.Tolerates(ctx, a.Plan.Tasks[0].Replica.Key, "", renderer.StepAdd); err != nil {
+			return nil, err
+		}
+	}
+	writer, err := checkWriter(ctx, a.Cluster)
+	if err != nil {
+		return nil, err
+	}
+	closed := a.Want.DesiredState
+	closed.App, closed.Overrides = a.Upgrader.WithoutClients(closed.AppOf(writer.Replica)), nil
+	rendered, err := plan.Render(a.Type, closed)
+	if err != nil {
+		return nil, err
+	}
+	u := &Upgrade{app: a, helper: a.Want.App.Name + "-upgrade"}
+	for _, t := range a.Plan.Tasks {
+		if t.Replica.Key == writer.Replica {
+			u.Writer = Writer{Task: t, App: closed.App, Want: rendered[writer.Replica], Volumes: a.volumesOf(t)}
+		} else {
+			u.standbys = append(u.standbys, t)
+		}
+	}
+	u.Writer.Want.Spec.Config[app.KeyUpgrade] = string(app.NewWriter)
+	return u, nil
+}
+
+// volumesOf returns the volumes of a task's old instance. An upgrade moves no replica.
+func (a *App) volumesOf(t plan.Task) *volume.Set {
+	return a.Volumes.Of(volume.Replica{Key: t.Replica.Key, Node: t.Current.Node, Generation: t.Generation, Current: t.Current})
+}
+
+// Steps returns the function of each step that only an upgrade has.
+func (u *Upgrade) Steps(r Rollout) map[plan.Step]func(context.Context) error {
+	u.rollout = r
+	return map[plan.Step]func(context.Context) error{
+		plan.PrepareUpgrade: u.prepare,
+		plan.Rehearse:       u.rehearse,
+		plan.StopStandbys:   u.stopStandbys,
+		plan.StopWriter:     u.stopWriter,
+		plan.UpgradeData:    u.upgradeData,
+		plan.SuspendCluster: u.suspendCluster,
+	}
+}
+
+// prepare tags the old instances with their roles, and creates the helper.
+func (u *Upgrade) prepare(ctx context.Context) error {
+	a := u.app
+	// Delete the snapshots of earlier updates. Destroy restores a suspended instance's volumes from such snapshots, so destroying the App
+	// after an interrupted upgrade would bring back stale data.
+	for _, t := range a.Plan.Tasks {
+		if err := a.volumesOf(t).DeleteUpdateSnapshots(ctx, t.Current); err != nil {
+			return err
+		}
+	}
+	if err := a.setRole(ctx, u.Writer.Task.Current, app.OldWriter); err != nil {
+		return err
+	}
+	for _, t := range u.standbys {
+		if err := a.setRole(ctx, t.Current, app.OldStandby); err != nil {
+			return err
+		}
+	}
+	return u.createHelper(ctx)
+}
+
+// stopStandbys stops and suspends all other replicas, so that none of them is promoted while the writer is stopped, even after a reboot.
+func (u *Upgrade) stopStandbys(ctx context.Context) error {
+	if err := u.checkStillWriter(ctx); err != nil {
+		return err
+	}
+	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	defer stop()
+	u.stopping = true
+	u.rollout.Stopping()
+	a := u.app
+	var group errgroup.Group // no context: even if one stop fails, the others must finish before the rollback
+	for _, t := range u.standbys {
+		group.Go(func() error {
+			if err := a.tagStopping(ctx, t.Current, "true"); err != nil {
+				return err
+			}
+			if err := a.Instances.Stop(ctx, t.Current.Name, t.Current.VM); err != nil {
+				return err
+			}
+			return a.Instances.Suspend(ctx, t.Current.Name, a.Site.ProtectsStart, instance.Volumes{})
+		})
+	}
+	return group.Wait()
+}
+
+// stopWriter stops the old instance, but never by force: a crash would lose what the software has not saved yet.
+func (u *Upgrade) stopWriter(ctx context.Context) error {
+	if err := u.checkStillWriter(ctx); err != nil {
+		return err
+	}
+	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	defer stop()
+	old := u.Writer.Task.Current
+	if err := u.app.tagStopping(ctx, old, "true"); err != nil {
+		return err
+	}
+	u.stopping = true
+	u.rollout.Stopping()
+	return u.app.Instances.StopCleanly(ctx, old.Name)
+}
+
+// suspendCluster suspends the writer and checks that the standbys are still suspended. Otherwise the old and the new cluster could both
+// accept writes.
+func (u *Upgrade) suspendCluster(ctx context.Context) error {
+	ctx, stop := retry.Detached(ctx, retry.SwitchLimit)
+	defer stop()
+	for _, t := range u.standbys {
+		raw, _, err := u.app.Incus.GetInstance(ctx, t.Current.Name)
+		if err != nil {
+			return fmt.Errorf("could not read %s: %w", t.Current.Name, err)
+		}
+		if !inventory.IsSuspended(raw) {
+			return fmt.Errorf("standby %s was started outside this apply, so it may have data that the upgraded instance lacks", raw.Name)
+		}
+	}
+	return u.app.Instances.Suspend(ctx, u.Writer.Task.Current.Name, u.app.Site.ProtectsStart, instance.Volumes{})
+}
+
+// checkStillWriter returns an error if the writer has changed or can no longer be upgraded. Either can happen during a long rehearsal.
+func (u *Upgrade) checkStillWriter(ctx context.Context) error {
+	writer, err := findWriter(ctx, u.app.Cluster)
+	if err == nil && writer.Instance != u.Writer.Task.Current.Name {
+		err = fmt.Errorf("the primary changed to %s while the upgrade was being prepared", writer.Instance)
+	}
+	return err
+}

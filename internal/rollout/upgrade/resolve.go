@@ -1,0 +1,107 @@
+package upgrade
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+// Resolve handles an unfinished upgrade. If the new instance is promoted, it deletes the old instances. Otherwise it rolls back.
+func (a *App) Resolve(ctx context.Context) error {
+	if err := checkReachable(a.Seen); err != nil {
+		return err
+	}
+	upgraded := a.Seen.Upgraded()
+	if upgraded == nil {
+		return a.back(ctx, a.Seen)
+	}
+	old := a.Seen.WithRole(app.OldStandby, app.OldWriter)
+	for _, i := range old {
+		if i.Running || i.WasSuspended() {
+			return fmt.Errorf("the old instance %s was started after its data was copied for the upgrade, so it may have changes that %s lacks. "+
+				"Save these changes, stop the instance, and run `incus config unset %s %s`", i.Name, upgraded.Name, i.Name, app.KeyHeld)
+		}
+	}
+	a.Router.Announce(ctx)
+	for _, i := range old {
+		if err := a.retire(ctx, i, upgraded); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// retire deletes an instance of the old version. It keeps the volumes of the writer.
+func (a *App) retire(ctx context.Context, i, upgraded *inventory.Instance) error {
+	if i.Tags.Upgrade == app.OldStandby {
+		if err := a.Volumes.DiscardDuplicates(ctx, i, upgraded); err != nil {
+			return err
+		}
+		if err := a.Instances.Delete(ctx, i); err != nil {
+			return err
+		}
+		return a.Volumes.DeleteGeneration(ctx, i)
+	}
+	names, err := a.Volumes.KeepReplaced(ctx, i)
+	if err != nil {
+		return err
+	}
+	a.Warn("Old data kept", "the data of version %s is kept in volume %s. After %s (rollout.keep_old_for), the next apply that changes the App deletes it.",
+		i.Tags.Version, inventory.Joined(names), retry.Text(a.Want.Rollout.KeepOldFor))
+	return a.Instances.Delete(ctx, i)
+}
+
+// Finish runs the user's health check with check, and then the App type's final steps. If there is no upgrade to finish, it deletes the
+// data of old major versions once keep_old_for has passed.
+func (a *App) Finish(ctx context.Context, check func(ctx context.Context, key, instance string) error) error {
+	i := a.Seen.Upgraded()
+	if i == nil {
+		if err := a.Volumes.DeleteReplaced(ctx, a.Clock.Now().Add(-a.Want.Rollout.KeepOldFor)); err != nil {
+			a.Warn("Cleanup incomplete", "could not delete the data of old major versions: %s. The next apply that changes the App retries this.", err)
+		}
+		return nil
+	}
+	const title = "Work left after the upgrade"
+	key := i.Tags.Replica
+	name := a.Plan.Instances()[key] // this apply may have replaced the instance
+	a.Log(ctx, "finish the upgrade of "+name, nil)
+	if err := check(ctx, key, name); err != nil { // the health gate skipped the user's check, because the instance was rejecting clients
+		a.Warn(title, "%s runs the new version, but its health check fails: %s.", name, err)
+	}
+	notes, err := a.Upgrader.FinishUpgrade(ctx, a.Instances, a.Want.AppOf(key), name)
+	if err != nil {
+		a.Warn(title, "%s. Do this by hand.", describe(err))
+	}
+	if len(notes) > 0 {
+		a.Warn(title, "%s", strings.Join(notes, "\n"))
+	}
+	return a.Instances.Tag(ctx, name, a.Plan.Rendered[key].Spec.InPlace.Description, map[string]string{app.KeyUpgrade: ""})
+}
+
+// Abandon tags the volumes of an unfinished upgrade before a destroy, so that a new App doesn't mix the data of two major versions.
+func Abandon(ctx context.Context, volumes *volume.Store, seen inventory.App) error {
+	upgraded := seen.Upgraded()
+	for _, i := range seen.WithRole(app.OldStandby, app.OldWriter) {
+		var err error
+		switch next := seen.WithRole(app.NewWriter); {
+		case upgraded == nil && len(next) > 0 && i.Tags.Upgrade == app.OldWriter:
+			err = volumes.DiscardDuplicates(ctx, next[0], i)
+		case upgraded == nil && i.Tags.Upgrade == app.OldWriter:
+			err = volumes.DiscardClones(ctx, i)
+		case upgraded == nil, i.Running, i.WasSuspended(): // keep its volumes: they may have the latest data
+		case i.Tags.Upgrade == app.OldStandby:
+			err = volumes.DiscardDuplicates(ctx, i, upgraded)
+		default:
+			_, err = volumes.KeepReplaced(ctx, i)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
