@@ -54,6 +54,9 @@ const (
 // KeyStableName is "true" if the argument stable_name is the only reason why an App's instances keep their names.
 const KeyStableName = TagPrefix + "stable-name"
 
+// KeyFirstRun is the ID of the apply that created an instance, if another apply has resumed its rollout and replaced KeyRun.
+const KeyFirstRun = TagPrefix + "first-run"
+
 // Keys of the tags of a rollout of several Apps. Both values identify the rollout.
 const (
 	KeyPending   = TagPrefix + "pending"   // the rollout that created the instance may still roll back

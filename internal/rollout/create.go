@@ -64,7 +64,9 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 		rep.next.Seen, rep.node, rep.volumes.Found = c, c.Node, c.Config[app.KeyFound]
 		rep.stage, rep.next.Started = started, true
 		// Adopt the candidate by tagging it with our run ID. If the run that created it is still active, it sees the new ID and stops.
-		return r.instances.Tag(ctx, rep.next.Name, rep.want.Spec.InPlace.Description, r.runTags())
+		tags := r.runTags()
+		tags[app.KeyFirstRun] = c.FirstRun()
+		return r.instances.Tag(ctx, rep.next.Name, rep.want.Spec.InPlace.Description, tags)
 	}
 	binding, inPlace := rep.want.Spec.InPlace.Binding, rep.want.Spec.InPlace.Files
 	if binding != "" {

@@ -62,9 +62,3 @@ func (a *App) demoteUndecided() {
 		}
 	}
 }
-
-// Promoted reports whether the server has the instance tagged as active.
-func (i *Instance) Promoted() bool { return i.Config[app.KeyPhase] == string(app.Active) }
-
-// HasServed reports whether the instance is promoted, or was promoted before a rollback.
-func (i *Instance) HasServed() bool { return i.Promoted() || i.Config[app.KeyDemoted] == "true" }

@@ -146,6 +146,15 @@ func (i *Instance) AddressFor(listen string) string {
 	return i.IPv6
 }
 
+// Promoted reports whether the server has the instance tagged as active.
+func (i *Instance) Promoted() bool { return i.Config[app.KeyPhase] == string(app.Active) }
+
+// HasServed reports whether the instance is promoted, or was promoted before a rollback.
+func (i *Instance) HasServed() bool { return i.Promoted() || i.Config[app.KeyDemoted] == "true" }
+
+// FirstRun returns the ID of the apply that created the instance.
+func (i *Instance) FirstRun() string { return cmp.Or(i.Config[app.KeyFirstRun], i.Config[app.KeyRun]) }
+
 // Protected reports whether the user has protected the instance from deletion.
 func (i *Instance) Protected() bool { return i.Config["security.protection.delete"] == "true" }
 

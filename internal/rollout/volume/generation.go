@@ -141,7 +141,7 @@ func (s *Store) DeleteGeneration(ctx context.Context, i *inventory.Instance) err
 // DeleteCreatedFor deletes a candidate's unshared volumes if the apply that created the candidate also created them. The candidate must
 // already be deleted and must never have served.
 func (s *Store) DeleteCreatedFor(ctx context.Context, candidate *inventory.Instance) error {
-	run := candidate.Config[app.KeyRun]
+	run := candidate.FirstRun()
 	for device, mounted := range candidate.Mounts {
 		at := s.at(candidate.PlaceOf(device))
 		have, _, err := at.GetStoragePoolVolume(ctx, mounted.Pool, mounted.Volume)
