@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -184,7 +185,12 @@ func TestLabProtectedInstanceIsNotDeleted(t *testing.T) {
 func TestLabConfigurationOfAnImportIsGenerated(t *testing.T) {
 	s := newStage(t, "web/1.0.0")
 	s.incus("launch", "web/1.0.0", "nas", "--quiet", "--config", "environment.TZ=UTC", "--config", "limits.memory=128MiB", "--network", s.Network())
-	s.incus("config", "device", "add", "nas", "http", "proxy", "listen=tcp:127.0.0.1:18081", "connect=tcp:127.0.0.1:8080")
+	free, err := net.Listen("tcp", "127.0.0.1:0") // the same test may be running with another CLI
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = free.Close()
+	s.incus("config", "device", "add", "nas", "http", "proxy", "listen=tcp:"+free.Addr().String(), "connect=tcp:127.0.0.1:8080")
 	w, err := terraformcli.New(t.Context(), "../..", t.TempDir())
 	if err != nil {
 		t.Fatal(err)
