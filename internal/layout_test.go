@@ -41,7 +41,9 @@ var mayImport = map[string][]string{
 	"rollout/site":          {"app", "version", "incus", "renderer", "fleet", "rollout/boot", "rollout/inventory", "rollout/plan", "rollout/project"},
 	"rollout/preflight":     {"app", "version", "incus", "renderer", "fleet", "rollout/"},
 	"rollout/traffic":       {"app", "incus", "renderer", "rollout/inventory", "rollout/health", "rollout/retry"},
-	"rollout/members":       {"app", "renderer", "rollout/health", "rollout/inventory", "rollout/plan", "rollout/retry", "rollout/volume"},
+	"rollout/members": {
+		"app", "renderer", "rollout/health", "rollout/instance", "rollout/inventory", "rollout/plan", "rollout/retry", "rollout/traffic", "rollout/volume",
+	},
 	"rollout/upgrade": {
 		"app", "incus", "renderer", "fleet", "rollout/instance", "rollout/inventory", "rollout/members", "rollout/mount", "rollout/plan", "rollout/retry",
 		"rollout/site", "rollout/traffic", "rollout/volume",

@@ -7,13 +7,11 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
@@ -253,10 +251,10 @@ func (r *run) getHealthy(ctx context.Context, rep *replica) error {
 		return nil
 	}
 	if err := r.Clock.Sleep(ctx, retry.FirstCheckPause); err != nil {
-		return explainCancel(err)
+		return retry.ExplainCancel(err)
 	}
 	rep.next.NeedsAgent = rep.Current != nil && (rep.Current.Agent || !rep.Current.Running) // unless the old instance shows that it has none
-	since, err := r.waitHealthy(ctx, &rep.next, r.want.Rollout.MinHealthyTime, r.want.Rollout.HealthyDeadline, rep.deadline)
+	since, err := r.checker.Await(ctx, &rep.next, r.want.Rollout.MinHealthyTime, r.want.Rollout.HealthyDeadline, rep.deadline)
 	if err := r.checkMounts(ctx, rep, err); err != nil {
 		return err
 	}
@@ -266,37 +264,4 @@ func (r *run) getHealthy(ctx context.Context, rep *replica) error {
 	}
 	rep.stage, rep.healthySince = healthy, since
 	return nil
-}
-
-// waitHealthy waits until an instance has been healthy for minHealthy, and returns the time at which it became healthy. It gives up at
-// the deadline. The limit parameter is used only in the error message.
-func (r *run) waitHealthy(ctx context.Context, s *health.Subject, minHealthy, limit time.Duration, deadline time.Time) (time.Time, error) {
-	gate := health.Gate{MinHealthy: minHealthy, Deadline: deadline}
-	gate.OnWait = r.gateProgress(ctx, s.Name, &gate)
-	err := health.Wait(ctx, r.Clock, &gate, func(waited time.Duration) time.Duration {
-		interval := r.want.Health.Interval
-		switch {
-		case !gate.Since().IsZero():
-			return interval
-		case s.Urgent && waited < retry.DowntimeCheckFor:
-			return min(interval, retry.DowntimeCheckPause)
-		}
-		return min(interval, retry.CheckPause, max(retry.CheckPause/4, waited)) // short pauses at first, for software that starts quickly
-	}, func(ctx context.Context) error { return r.checker.Check(ctx, s) })
-	switch {
-	case err == nil:
-		r.log(ctx, s.Name+" passed its health gate", nil)
-		return gate.Since(), nil
-	case errors.Is(err, health.ErrTimeout):
-		seen := "the latest one failed"
-		if !gate.Since().IsZero() {
-			seen = fmt.Sprintf("the instance became healthy at %s, less than %s before the deadline", gate.Since().UTC().Format(time.RFC3339), retry.Text(minHealthy))
-		}
-		err = gateError{health.WithLast(fmt.Errorf("the instance was not ready within %s. Its health checks must pass continuously for %s, but %s", retry.Text(limit), retry.Text(minHealthy), seen), gate.Last())}
-	case health.IsTerminal(err):
-		err = gateError{err}
-	default:
-		err = health.WithLast(explainCancel(err), gate.Last())
-	}
-	return time.Time{}, err
 }

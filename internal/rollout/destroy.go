@@ -120,7 +120,7 @@ func (d *destruction) run(ctx context.Context) error {
 	for _, i := range d.app.Instances() {
 		calls.Go(func() error {
 			if err := context.Cause(all); err != nil {
-				return explainCancel(err)
+				return retry.ExplainCancel(err)
 			}
 			return d.instances.Delete(deleting, i)
 		})

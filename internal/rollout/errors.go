@@ -113,14 +113,6 @@ func cancelled(ctx context.Context, err error) bool {
 	return ctx.Err() != nil && !errors.Is(err, lease.ErrLost) && (errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded))
 }
 
-// explainCancel adds "the run was cancelled" to the error of a cancelled context. It returns other errors unchanged.
-func explainCancel(err error) error {
-	if errors.Is(err, context.Canceled) {
-		return fmt.Errorf("the run was cancelled: %w", err)
-	}
-	return err
-}
-
 // adviseRetry tells the user to run Terraform again after a cancellation or timeout. It replaces only the generic "Fix the cause" advice.
 func adviseRetry(ctx context.Context, err error) error {
 	var f *Failure

@@ -30,7 +30,7 @@ func checkGroup(p plan.Plan, seen inventory.App) error {
 func (g group) newcomers() (runs []*run, replicas []*replica) {
 	for _, r := range g {
 		for _, rep := range r.replicas {
-			if rep.creates() && len(g) > 1 {
+			if rep.Creates() && len(g) > 1 {
 				runs, replicas = append(runs, r), append(replicas, rep)
 			}
 		}

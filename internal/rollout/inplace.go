@@ -9,7 +9,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 )
 
@@ -67,21 +66,11 @@ func (r *run) configureUpstreams(ctx context.Context, rep *replica, a renderer.A
 	return err
 }
 
-// verifyReload waits until a reloaded instance is healthy, then monitors it for the settle time. A valid configuration can still be wrong.
 func (r *run) verifyReload(ctx context.Context, rep *replica) error {
 	if !rep.requested.reload || r.seen.Upgraded() != nil { // after a major upgrade, the check may need standbys, which don't exist yet
 		return nil
 	}
-	s := &health.Subject{Name: rep.next.Name, App: rep.next.App, Started: true}
-	gate := health.Gate{Deadline: r.Clock.Now().Add(retry.ReloadLimit)}
-	err := health.Wait(ctx, r.Clock, &gate, health.Every(retry.CheckPause), func(ctx context.Context) error { return r.checker.Check(ctx, s) })
-	switch {
-	case err == nil:
-		return r.checker.Stays(ctx, s, r.want.Rollout.SettleTime, r.want.Health.Interval)
-	case context.Cause(ctx) != nil:
-		return health.WithLast(explainCancel(err), gate.Last())
-	}
-	return fmt.Errorf("it is not healthy with its new configuration; last error: %w", gate.Last())
+	return r.checker.AwaitReload(ctx, &health.Subject{Name: rep.next.Name, App: rep.next.App, Started: true}, r.want.Rollout.SettleTime)
 }
 
 func (r *run) configureInPlace(ctx context.Context, rep *replica) error {

@@ -63,7 +63,7 @@ func (r *run) fateOfOld(rep *replica, candidate *inventory.Instance) plan.Fate {
 
 // avoid lets the apply continue beside a candidate that can't be deleted.
 func (r *run) avoid(rep *replica, i *inventory.Instance, cause error) {
-	if rep.Candidate == nil && rep.creates() {
+	if rep.Candidate == nil && rep.Creates() {
 		rep.Generation = max(rep.Generation, i.Tags.Generation+1)
 		if !r.plan.StableNames {
 			rep.Instance = app.InstanceName(r.name, r.want.Replicas.Single(), rep.Replica.Key, rep.Generation)
@@ -78,7 +78,7 @@ func (r *run) avoid(rep *replica, i *inventory.Instance, cause error) {
 func (r *run) freeNames(ctx context.Context) error {
 	for _, rep := range r.replicas {
 		at := slices.IndexFunc(rep.Discard, func(i *inventory.Instance) bool { return i.Tags.Phase != app.Candidate && i.Name == rep.Instance })
-		if at < 0 || !r.plan.StableNames || !rep.creates() {
+		if at < 0 || !r.plan.StableNames || !rep.Creates() {
 			continue
 		}
 		i := rep.Discard[at]

@@ -5,14 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"slices"
 	"strings"
 	"sync"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 )
 
@@ -77,7 +75,7 @@ func (e *Engine) lock(ctx context.Context, name string) (locked *Engine, whileLo
 		}
 		return e.checkLock(ctx)
 	}
-	with.Incus, with.Look = e.Incus.Guard(with.checkLock), guarded{e.Look, held.Check}
+	with.Incus, with.Look = e.Incus.Guard(with.checkLock), health.Guard(e.Look, held.Check)
 	return &with, whileLocked, func(deleted bool) {
 		end := held.Release
 		if deleted {
@@ -149,37 +147,4 @@ func (r *run) lost(failure *Failure, cause error) error {
 		failure.Advice = "Wait until the other apply ends. If it has created the App, import the App. Otherwise apply again."
 	}
 	return failure
-}
-
-// guarded is a renderer.Look whose connections refuse writes after the lock is lost.
-type guarded struct {
-	renderer.Look
-	checkLock func(context.Context) error
-}
-
-// Dial implements renderer.Dialer.
-func (g guarded) Dial(ctx context.Context, t renderer.Target, port int) (net.Conn, error) {
-	if err := g.checkLock(ctx); err != nil {
-		return nil, err
-	}
-	conn, err := g.Look.Dial(ctx, t, port)
-	if err != nil {
-		return nil, err
-	}
-	return guardedConn{conn, g.checkLock}, nil
-}
-
-type guardedConn struct {
-	net.Conn
-	checkLock func(context.Context) error
-}
-
-// Write implements net.Conn.
-func (c guardedConn) Write(b []byte) (int, error) {
-	ctx, stop := context.WithTimeout(context.Background(), retry.LockCheckLimit)
-	defer stop()
-	if err := c.checkLock(ctx); err != nil {
-		return 0, err
-	}
-	return c.Conn.Write(b)
 }

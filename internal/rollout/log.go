@@ -6,16 +6,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
 // LogSkipped is the log field that is set if a step had nothing to do.
 const LogSkipped = "skipped"
-
-// progressInterval is how often a health gate logs its progress while nothing changes.
-const progressInterval = 5 * time.Second
 
 type logPrefixKey struct{}
 
@@ -60,7 +56,7 @@ func (e *Engine) logEnd(ctx context.Context, command string, began time.Time, er
 	if err != nil {
 		result = "failed"
 	}
-	e.log(ctx, fmt.Sprintf("%s %s after %s", command, result, seconds(e.Clock.Now().Sub(began))), nil)
+	e.log(ctx, fmt.Sprintf("%s %s after %s", command, result, retry.Seconds(e.Clock.Now().Sub(began))), nil)
 }
 
 func (r *run) logStep(ctx context.Context, rep *replica, step plan.Step) {
@@ -94,22 +90,3 @@ func (r *run) isIdle(rep *replica, step plan.Step) bool {
 	}
 	return step == plan.SnapshotFound || step == plan.DeleteOldSnapshots || step == plan.ResizeVolumes || step == plan.StartStopped
 }
-
-// gateProgress returns a function for health.Gate.OnWait. It logs when the instance becomes healthy or unhealthy, and every progressInterval.
-func (r *run) gateProgress(ctx context.Context, instance string, gate *health.Gate) func(time.Time) {
-	var since time.Time
-	logged := r.Clock.Now() // delay the first log line: checks usually fail while the instance starts
-	return func(now time.Time) {
-		if gate.Since().Equal(since) && now.Sub(logged) < progressInterval {
-			return
-		}
-		logged, since = now, gate.Since()
-		if since.IsZero() {
-			r.log(ctx, fmt.Sprintf("%s is not healthy yet, %s left: %s", instance, seconds(gate.Deadline.Sub(now)), gate.Last()), nil)
-			return
-		}
-		r.log(ctx, fmt.Sprintf("%s is healthy and must stay healthy for another %s", instance, seconds(gate.MinHealthy-now.Sub(since))), nil)
-	}
-}
-
-func seconds(d time.Duration) string { return retry.Text(d.Round(time.Second)) }

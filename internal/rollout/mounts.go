@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/mount"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
@@ -12,7 +13,7 @@ import (
 // checkMounts completes the health gate of a new instance: it returns an error if the instance doesn't see its volumes or files.
 // gate is the result of the health checks. If they have failed, a hidden volume or file may be the cause.
 func (r *run) checkMounts(ctx context.Context, rep *replica, gate error) error {
-	if gate != nil && (!errors.As(gate, new(gateError)) || rep.next.Seen == nil) {
+	if gate != nil && (!errors.As(gate, new(health.GateError)) || rep.next.Seen == nil) {
 		return gate
 	}
 	if gate != nil && !rep.next.Seen.Running {
@@ -25,7 +26,7 @@ func (r *run) checkMounts(ctx context.Context, rep *replica, gate error) error {
 	case gate != nil || err == nil:
 		return gate
 	case ctx.Err() != nil:
-		return explainCancel(context.Cause(ctx))
+		return retry.ExplainCancel(context.Cause(ctx))
 	case retry.Temporary(err):
 		return fmt.Errorf("could not check its mounts: %w", err)
 	}

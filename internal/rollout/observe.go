@@ -3,7 +3,6 @@ package rollout
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -55,44 +54,14 @@ func (e *Engine) observeApp(ctx context.Context, want plan.Request, result *Resu
 	if want.Prior.New && result.Plan.ReplacesActive() {
 		return nil, exists(name, want.FixedName, seen)
 	}
-	if err := checkStale(want, result.Plan); err != nil {
-		return nil, err
+	if stale := result.Plan.Stale(want); stale != nil {
+		f := unchanged(ErrStale, name, "start the rollout", stale.Cause)
+		f.Instance, f.Advice = stale.Instance, stale.Advice
+		return nil, f
 	}
 	r, err := e.newRun(ctx, want, kind, result.Plan, seen)
 	if err != nil {
 		return nil, unchanged(nil, name, "check the server", err)
 	}
 	return r, nil
-}
-
-// checkStale returns ErrStale if the instances in p differ from those that Terraform's plan showed.
-func checkStale(want plan.Request, p plan.Plan) error {
-	if want.Expected.Instances == nil {
-		return nil
-	}
-	stale := func(instance string, cause error) *Failure {
-		f := unchanged(ErrStale, want.App.Name, "start the rollout", cause)
-		f.Instance, f.Advice = instance, "The App changed after this plan was created. Run `terraform plan` again."
-		return f
-	}
-	for _, t := range p.Tasks {
-		key := t.Replica.Key
-		if t.Action == plan.Remove && t.Current != nil && want.Prior.App.Replicas[key] == nil {
-			return stale(t.Current.Name, fmt.Errorf("replica %q (%s) would be removed, but the plan doesn't show that", key, t.Current.Name))
-		}
-		planned := want.Expected.Instances[key]
-		if generation, known := want.Expected.Generations[key]; known && planned == t.Instance && (t.Action == plan.Replace || t.Action == plan.Create) && generation != t.Generation {
-			return stale(t.Instance, fmt.Errorf("the plan keeps instance %s, but the instance would be replaced if the apply continued (%s)", t.Instance, strings.Join(t.Reasons, "; ")))
-		}
-		if planned == "" || t.Action == plan.Remove || planned == t.Instance {
-			continue
-		}
-		if t.Action == plan.Skip {
-			f := stale(t.Instance, fmt.Errorf("for replica %q, the plan shows instance %q, but %s", key, planned, t.Reasons[0]))
-			f.Advice = "Run `terraform plan` again to skip this replica, or bring its node back and apply again."
-			return f
-		}
-		return stale(t.Instance, fmt.Errorf("for replica %q, the plan shows instance %q, but the apply would use %q", key, planned, t.Instance))
-	}
-	return nil
 }

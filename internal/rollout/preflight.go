@@ -33,9 +33,9 @@ func (e *Engine) Preflight(ctx context.Context, want plan.Request, seen inventor
 	ofInstances := preflight.CheckInstances(ctx, changeOf(r), found)
 	notices, err := preflight.UpstreamNotices(ctx, changeOf(r))
 	if r.members != nil && err == nil {
-		notices = slices.Concat(notices, r.members.RecoveryNotices(ctx), upgrade.Check(ctx, r.members))
+		notices = append(notices, r.members.RecoveryNotices(ctx)...)
 	}
-	return slices.Concat(problems, ofImage, ofInstances, notices), err
+	return slices.Concat(problems, ofImage, ofInstances, notices, upgrade.Check(ctx, p, r.members)), err
 }
 
 // preflight returns an error if a problem would stop the run. It is called before the first change.

@@ -17,7 +17,11 @@ import (
 // prepare finishes what earlier applies have left half-written, chooses nodes and gets the image. It neither creates nor stops an instance.
 func (r *run) prepare(ctx context.Context) error {
 	r.logStart(ctx)
-	if err := r.migrate(ctx, r.seen, r.volumes); err != nil {
+	err := r.volumes.RenameFormat0Snapshots(ctx, r.seen) // first, because only the tags show that there is something left to convert
+	if err == nil {
+		err = r.instances.Migrate(ctx, r.seen)
+	}
+	if err != nil {
 		return r.stopped("convert what an earlier provider has stored", "", err)
 	}
 	if err := r.finishCommit(ctx, r.seen); err != nil {
@@ -58,7 +62,7 @@ func (r *run) prepare(ctx context.Context) error {
 		}
 	}
 	if r.begun = true; r.members != nil {
-		r.recoverCluster(ctx)
+		r.members.Recover(ctx)
 	}
 	return nil
 }

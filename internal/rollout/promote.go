@@ -21,7 +21,7 @@ func (r *run) promote(ctx context.Context, rep *replica) error {
 		if cause := context.Cause(ctx); cause != nil {
 			return cause
 		}
-		return gateError{fmt.Errorf("the last health check before its promotion failed: %w", err)}
+		return health.GateError{Err: fmt.Errorf("the last health check before its promotion failed: %w", err)}
 	}
 	if err := context.Cause(ctx); err != nil {
 		return err
@@ -145,10 +145,12 @@ func (r *run) restart(ctx context.Context, a renderer.App, i *inventory.Instance
 		s.Previous = new(r.oldApp(i.Tags.Replica))
 	}
 	deadline := r.Clock.Now().Add(limit)
-	if err := r.joinCluster(ctx, i.Tags.Replica, s, deadline); err != nil {
-		return nil, time.Time{}, err
+	if r.members != nil {
+		if err := r.members.Join(ctx, i.Tags.Replica, s, deadline); err != nil {
+			return nil, time.Time{}, err
+		}
 	}
-	since, err := r.waitHealthy(ctx, s, minHealthy, limit, deadline)
+	since, err := r.checker.Await(ctx, s, minHealthy, limit, deadline)
 	if err != nil {
 		return nil, time.Time{}, fmt.Errorf("%s was started again but is not healthy: %w", i.Name, err)
 	}

@@ -57,7 +57,7 @@ func (r *run) addReplicas(nodes map[string]string) {
 		rep := &replica{Task: t, planned: t, want: r.plan.Rendered[key], node: cmp.Or(r.site.NodeOf(t), nodes[key])}
 		rep.next = health.Subject{Name: r.plan.InitialName(t), App: r.want.AppOf(key)}
 		rep.volumes = r.volumes.OfTask(r.seen, t, rep.node)
-		if rep.creates() {
+		if rep.Creates() {
 			rep.next.Run = r.id
 		}
 		if rep.Steps.Has(plan.PrepareMove) {
@@ -84,8 +84,6 @@ func (r *run) replicaOfNew(instance string) *replica {
 	return nil
 }
 
-func (rep *replica) creates() bool { return rep.Action == plan.Create || rep.Action == plan.Replace }
-
 func (r *run) identity(rep *replica) app.Identity {
 	return app.Identity{App: r.want.App.Name, Replica: rep.Replica.Key, Node: rep.node, Instance: rep.Instance, Generation: rep.Generation}
 }
@@ -97,7 +95,7 @@ func (rep *replica) staysInPlace() bool { return rep.Action == plan.Update || re
 
 // unfinished reports whether the replica doesn't serve its new configuration yet.
 func (rep *replica) unfinished() bool {
-	return rep.creates() && rep.stage < promoted || rep.staysInPlace() && len(rep.todo) > 0
+	return rep.Creates() && rep.stage < promoted || rep.staysInPlace() && len(rep.todo) > 0
 }
 
 // serving returns the instance that runs after the apply; nil if there is none, or if it has not been started yet.
@@ -118,7 +116,7 @@ func (rep *replica) stopping(now time.Time) {
 
 // resume records that the rollback of an interrupted apply has started the old instance again.
 func (rep *replica) resume(old *inventory.Instance) {
-	if rep.Current = old; !rep.creates() {
+	if rep.Current = old; !rep.Creates() {
 		rep.next.Name, rep.next.Seen = old.Name, old
 	}
 }

@@ -50,7 +50,7 @@ func (r *run) drainRemoved(ctx context.Context) error {
 		ctx = finishing
 	}
 	if err := context.Cause(ctx); err != nil {
-		return r.stopped("remove replicas", "", explainCancel(err))
+		return r.stopped("remove replicas", "", retry.ExplainCancel(err))
 	}
 	if err := r.switchToFirst(ctx); err != nil {
 		return r.stopped("switch the endpoint to an instance", "", err)
@@ -69,7 +69,7 @@ func (r *run) drainRemoved(ctx context.Context) error {
 		return r.router.Drain(ctx, rep.Current)
 	})
 	if err != nil {
-		return r.stopped("drain the removed replicas", "", explainCancel(err))
+		return r.stopped("drain the removed replicas", "", retry.ExplainCancel(err))
 	}
 	return nil
 }
@@ -180,7 +180,7 @@ func (rep *replica) oldInstances() []*inventory.Instance {
 // new instance, which is created with these tags. Arguments that are too long to store are empty, and remove the outdated tag.
 func (r *run) noteArguments(ctx context.Context) error {
 	for _, rep := range r.replicas {
-		if rep.creates() {
+		if rep.Creates() {
 			return nil
 		}
 		if rep.Action == plan.Remove || rep.Action == plan.Skip || rep.Current == nil {

@@ -95,7 +95,7 @@ func (r *run) beginRollback(ctx context.Context, inPlace bool) *rollback {
 		u := &undo{scope: r.scope, run: r, rep: rep, task: rep.planned, todo: rep.Steps.Back, set: rep.volumes, requested: rep.requested}
 		switch {
 		case rep.needsRollback():
-			u.leftover, u.wasDown = rep.Candidate != nil || !rep.creates(), rep.StartsFirst()
+			u.leftover, u.wasDown = rep.Candidate != nil || !rep.Creates(), rep.StartsFirst()
 			b.undos, b.unseen = append(b.undos, u), append(b.unseen, u)
 		case inPlace && (rep.requested.reload || rep.requested.configure && rep.Action == plan.Update):
 			b.undos = append(b.undos, u)

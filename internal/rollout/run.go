@@ -67,6 +67,7 @@ func (e *Engine) newRun(ctx context.Context, want plan.Request, kind renderer.Re
 	r.router = traffic.NewRouter(e.Incus, e.newUpstreams(), route, r.warn)
 	r.checker = &health.Checker{
 		Reader: e.reader(), App: r.name, Type: kind, Look: e.Look, Timeout: want.Health.Timeout, Traffic: r.router.Ports(),
+		Interval: want.Health.Interval, Log: e.log,
 		Instances: e.Incus, ReadFile: r.instances.ReadFile, AgentWait: min(retry.AgentLimit, (want.Rollout.HealthyDeadline-want.Rollout.MinHealthyTime)/2),
 	}
 	if want.Endpoint != nil {
@@ -83,7 +84,8 @@ func (r *run) newMembers() *members.Cluster {
 	}
 	return &members.Cluster{
 		Type: kind, Want: r.want, Plan: r.plan, Seen: r.seen,
-		Reader: r.reader(), Machine: r.instances, Look: r.Look, Volumes: r.volumes, Log: r.log, LastKnown: r.lastKnown,
+		Reader: r.reader(), Instances: r.instances, Volumes: r.volumes, Router: r.router, Checker: r.checker, Look: r.Look,
+		Clock: r.Clock, Log: r.log, Warn: r.warn, LastKnown: r.lastKnown,
 	}
 }
 

@@ -67,7 +67,7 @@ func (r *run) takeForward(ctx context.Context, rep *replica) error {
 
 // takeCommit takes all remaining steps of a replica, even if the apply is cancelled. From now on, the replica is not rolled back.
 func (r *run) takeCommit(ctx context.Context, rep *replica) error {
-	if len(rep.todo) > 0 || rep.creates() {
+	if len(rep.todo) > 0 || rep.Creates() {
 		rep.stage = committed
 	}
 	for len(rep.todo) > 0 {
@@ -97,7 +97,7 @@ func (r *run) takeAll(ctx context.Context, rep *replica) error {
 // cancelled context.
 func (r *run) takeNext(ctx context.Context, rep *replica) error {
 	step := rep.todo[0]
-	err := explainCancel(context.Cause(ctx))
+	err := retry.ExplainCancel(context.Cause(ctx))
 	if err == nil || rep.stage >= promoted {
 		ctx = r.withReplica(ctx, rep)
 		r.logStep(ctx, rep, step)
@@ -125,7 +125,7 @@ func (rep *replica) failed(step plan.Step, err error) error {
 		failed.unhealthyReload = step == plan.VerifyReload
 	case errors.Is(err, health.ErrTaken):
 		failed.kind = lease.ErrHeld
-	case errors.As(err, new(gateError)):
+	case errors.As(err, new(health.GateError)):
 		failed.kind = ErrGate
 	case errors.As(err, new(settleError)):
 		failed.kind = ErrSettle
@@ -137,11 +137,9 @@ func (rep *replica) failed(step plan.Step, err error) error {
 
 // These error types tell why a step failed.
 type (
-	gateError    struct{ error } // the new instance didn't become healthy
 	settleError  struct{ error } // the new instance didn't stay healthy after its promotion
 	refusedError struct{ error } // a rule forbids the change
 )
 
-func (e gateError) Unwrap() error    { return e.error }
 func (e settleError) Unwrap() error  { return e.error }
 func (e refusedError) Unwrap() error { return e.error }

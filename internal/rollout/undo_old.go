@@ -17,7 +17,7 @@ import (
 // startOld starts an old instance that was stopped after the new one took over, and waits until it is healthy.
 func (u *undo) startOld(ctx context.Context) error {
 	_, err := u.restart(ctx, 0)
-	if err != nil && u.leftover && u.rep.Candidate == nil && u.rep.stage == untouched && u.rep.creates() {
+	if err != nil && u.leftover && u.rep.Candidate == nil && u.rep.stage == untouched && u.rep.Creates() {
 		u.log(ctx, "the old instance is not healthy; the update continues", map[string]any{"instance": u.old.Name, "error": err.Error()})
 		return nil
 	}

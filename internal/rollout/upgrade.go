@@ -62,22 +62,18 @@ func (r *run) upgrades() *upgrade.App {
 		now, _, err := r.restart(ctx, a, i, 0, r.rollbackLimit())
 		return now, err
 	}
-	return &upgrade.App{
-		Cluster: r.members, Upgrader: upgrader, Incus: r.Incus, Clock: r.Clock, Site: r.site,
-		Instances: r.instances, Router: r.router, Warn: r.warn, Restart: restart,
-	}
+	return &upgrade.App{Cluster: r.members, Upgrader: upgrader, Incus: r.Incus, Site: r.site, Restart: restart}
 }
 
 func (r *run) beginUpgrade(ctx context.Context) (*upgrade.Upgrade, error) {
-	a := r.upgrades()
-	if a == nil {
-		return nil, fmt.Errorf("the App type %s does not support major upgrades", r.want.App.Type)
+	if err := upgrade.Supported(r.plan, r.members); err != nil {
+		return nil, err
 	}
 	if r.image.Container && !r.lowLevel {
 		return nil, errors.New("the upgrade needs a clean shutdown, but in this project Incus kills containers one second after asking them to stop: " +
 			"set restricted.containers.lowlevel = allow on the project")
 	}
-	return a.Begin(ctx)
+	return r.upgrades().Begin(ctx)
 }
 
 // resolveUpgrade handles an unfinished upgrade, and returns the run that continues. It returns r if there is none, or after an error.
@@ -169,7 +165,7 @@ func (r *run) acceptClients(ctx context.Context, rep *replica) error {
 	}
 	downtime := r.Clock.Now().Sub(rep.stopped)
 	r.noteDowntime(key, downtime)
-	r.log(ctx, "clients can connect after a downtime of "+seconds(downtime), nil)
+	r.log(ctx, "clients can connect after a downtime of "+retry.Seconds(downtime), nil)
 	return r.configure(ctx, rep, r.plan.Rendered[key])
 }
 

@@ -32,7 +32,7 @@ func (r *run) waitForUpstreams(ctx context.Context) error {
 		case err == nil:
 			continue
 		case ctx.Err() != nil:
-			return r.unchanged(nil, "start the rollout", health.WithLast(explainCancel(err), gate.Last()))
+			return r.unchanged(nil, "start the rollout", health.WithLast(retry.ExplainCancel(err), gate.Last()))
 		}
 		f := r.unchanged(ErrUpstream, "start the rollout", fmt.Errorf("upstream App %q did not become healthy within %s: %w", name, retry.Text(limit), gate.Last()))
 		f.Advice = fmt.Sprintf("Fix App %q and apply again.", name)

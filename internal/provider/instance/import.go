@@ -47,7 +47,7 @@ func (r *Resource) ImportState(ctx context.Context, req resource.ImportStateRequ
 
 // importUnmanaged imports an instance that was not created by this provider.
 func (r *Resource) importUnmanaged(ctx context.Context, name string, observed inventory.App, resp *resource.ImportStateResponse) {
-	raw, err := r.Connection.Engine.Unclaimed(ctx, name)
+	raw, err := inventory.Reader{Incus: r.Connection.Client}.Unmanaged(ctx, name)
 	if err != nil {
 		r.ImportFailed(ctx, name, err, resp)
 		return

@@ -79,7 +79,7 @@ func (r *Resource) Update(ctx context.Context, req resource.UpdateRequest, resp 
 	defer stop()
 	if takeover.Pending {
 		prior.Shared().Image = next.Shared().Image // the plan has checked that the configured image is the imported one, perhaps under another name
-		if err := r.Connection.Engine.Claim(bounded, r.kind.Kept(ctx, prior).Want.DesiredState); err != nil {
+		if err := r.Connection.Engine.Adopt(bounded, r.kind.Kept(ctx, prior).Want.DesiredState); err != nil {
 			resp.Diagnostics.Append(outcome.Failure(ctx, r.Connection, r.Noun, err))
 			return
 		}

@@ -33,7 +33,7 @@ func (r *Resource) Delete(ctx context.Context, req resource.DeleteRequest, resp 
 	}
 	if takeover.Pending {
 		// Destroy deletes only instances with the provider's tags, so add the tags first.
-		if err := r.Connection.Engine.Claim(bounded, d.Want.DesiredState); err != nil {
+		if err := r.Connection.Engine.Adopt(bounded, d.Want.DesiredState); err != nil {
 			resp.Diagnostics.Append(outcome.Failure(ctx, r.Connection, r.Noun, err))
 			return
 		}

@@ -114,7 +114,7 @@ func (r *Resource) observe(ctx context.Context, name string, d *Draft, takeover 
 	if rendered == nil {
 		return inventory.App{}, errors.New("its state is invalid: remove it with `terraform state rm` and import it again")
 	}
-	return r.Connection.Reader.ObserveUnclaimed(ctx, d.Want.DesiredState, rendered, before)
+	return r.Connection.Reader.ObserveImported(ctx, d.Want.DesiredState, rendered, before)
 }
 
 // gone reports whether all of the workload's instances and non-retained volumes have been deleted. It requests each instance by name,

@@ -28,6 +28,9 @@ type Checker struct {
 	Listen  string        // listen address of the App's endpoint, if any; instances need an address in the same IP family
 	Traffic Traffic
 
+	Interval time.Duration // time between two checks of a healthy instance
+	Log      func(ctx context.Context, message string, fields map[string]any)
+
 	Instances Instances
 	AgentWait time.Duration // how long to wait for the agent of a virtual machine without a health check
 	// ReadFile returns a file's content or a directory's entries. If the path doesn't exist, both results are empty.

@@ -6,12 +6,16 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
@@ -23,15 +27,20 @@ type Type interface {
 
 // Cluster is the cluster of one App, even if the App has a single replica.
 type Cluster struct {
-	Type    Type
-	Want    plan.Request
-	Plan    plan.Plan
-	Seen    inventory.App // the App when the apply began
-	Reader  inventory.Reader
-	Machine renderer.Machine
-	Look    renderer.Look
-	Volumes *volume.Store
-	Log     func(ctx context.Context, message string, fields map[string]any)
+	Type Type
+	Want plan.Request
+	Plan plan.Plan
+	Seen inventory.App // the App when the apply began
+
+	Reader    inventory.Reader
+	Instances *instance.Client
+	Volumes   *volume.Store
+	Router    *traffic.Router
+	Checker   *health.Checker
+	Look      renderer.Look
+	Clock     retry.Clock
+	Log       func(ctx context.Context, message string, fields map[string]any)
+	Warn      func(title, format string, args ...any)
 	// LastKnown returns what the apply knows of the App. The server reports only the names of instances on offline nodes.
 	LastKnown func() inventory.App
 
@@ -57,7 +66,7 @@ func (m *Cluster) Read(ctx context.Context, key, name string) (renderer.Cluster,
 }
 
 func (m *Cluster) of(a inventory.App, key, name string) renderer.Cluster {
-	c := renderer.Cluster{App: m.Want.AppOf(key), Self: renderer.Peer{Replica: key}, Forming: m.Plan.Forming, Machine: m.Machine, Look: m.Look}
+	c := renderer.Cluster{App: m.Want.AppOf(key), Self: renderer.Peer{Replica: key}, Forming: m.Plan.Forming, Machine: m.Instances, Look: m.Look}
 	c.Replicas = slices.AppendSeq(slices.Collect(maps.Keys(m.Plan.Rendered)), maps.Keys(m.Want.Prior.Generations))
 	for _, key := range a.Keys() {
 		replica := a.Replicas[key]
@@ -98,8 +107,11 @@ func (m *Cluster) ToleratesNew(ctx context.Context, t plan.Task) error {
 	return m.Tolerates(ctx, t.Replica.Key, name, change)
 }
 
-// Join makes a started instance a member. The instance must have an address.
-func (m *Cluster) Join(ctx context.Context, key string, s *health.Subject) error {
+// Join waits until a started instance has an address, and makes it a member.
+func (m *Cluster) Join(ctx context.Context, key string, s *health.Subject, deadline time.Time) error {
+	if err := m.Checker.AwaitAddress(ctx, s, deadline); err != nil {
+		return err
+	}
 	c, err := m.Read(ctx, key, s.Name)
 	if err != nil {
 		return err
@@ -154,7 +166,7 @@ func (m *Cluster) HandOver(ctx context.Context, key, from string) error {
 	}
 	to := slices.MinFunc(successors, func(a, b renderer.Peer) int { return rank(a) - rank(b) })
 	err = m.Type.Promote(ctx, renderer.Handover{
-		App: c.App, Replica: to.Replica, Generation: to.Generation, Blue: c.Self.Target, Green: to.Target, Peers: c.Peers, Machine: m.Machine, Look: m.Look,
+		App: c.App, Replica: to.Replica, Generation: to.Generation, Blue: c.Self.Target, Green: to.Target, Peers: c.Peers, Machine: m.Instances, Look: m.Look,
 	})
 	if err != nil {
 		return fmt.Errorf("switchover from %s to %s: %w", from, to.Instance, err)

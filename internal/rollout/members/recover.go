@@ -10,6 +10,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
@@ -48,12 +49,13 @@ func (m *Cluster) RecoveryNotices(ctx context.Context) []inventory.Problem {
 	return []inventory.Problem{{Notice: title, Err: fmt.Errorf("%s.\n\n%s", strings.Join(down, ", "), recoverer.Recovery(ctx, m.of(m.Seen, "", "")))}}
 }
 
-// Recover calls start for all stopped members if the App type is a renderer.Recoverer. Even members that will be deleted are started,
-// because they may have the latest data. The caller should only warn of the errors, because the update may fix them.
-func (m *Cluster) Recover(ctx context.Context, start func(context.Context, plan.Task, *inventory.Instance) error) (errs []error) {
+// Recover starts all stopped members if the App type is a renderer.Recoverer. Even members that will be deleted are started, because they
+// may have the latest data. Failures are only warnings, because the update may fix them. Later steps check the cluster before they change it.
+func (m *Cluster) Recover(ctx context.Context) {
+	const title = "Cluster recovery incomplete"
 	recoverer, ok := m.Type.(renderer.Recoverer)
 	if !ok || m.Plan.Forming {
-		return nil
+		return
 	}
 	m.recovering = len(m.down()) > 0
 	for _, t := range m.Plan.Tasks {
@@ -61,23 +63,34 @@ func (m *Cluster) Recover(ctx context.Context, start func(context.Context, plan.
 			if i == nil || i.Running || i.Frozen || t.Action == plan.Skip {
 				continue
 			}
-			m.Log(ctx, "start "+i.Name, nil)
-			if err := start(ctx, t, i); err != nil && i == t.Current { // a leftover candidate may be only partly created
-				errs = append(errs, fmt.Errorf("could not start %s: %w", i.Name, err))
+			if err := m.start(ctx, t, i); err != nil && i == t.Current { // no warning for a leftover candidate, which may be only partly created
+				m.Warn(title, "could not start %s: %s.", i.Name, err)
 			}
 		}
 	}
 	if len(m.Seen.Hidden) > 0 || m.Plan.Has(plan.Skip) {
-		return errs // the App type could mistake a member on an offline node for a deleted one
+		return // the App type could mistake a member on an offline node for a deleted one
 	}
 	c, err := m.Read(ctx, "", "")
 	if err == nil {
 		err = recoverer.Recover(ctx, c)
 	}
 	if err != nil {
-		errs = append(errs, err)
+		m.Warn(title, "%s.", err)
 	}
-	return errs
+}
+
+func (m *Cluster) start(ctx context.Context, t plan.Task, i *inventory.Instance) error {
+	m.Log(ctx, "start "+i.Name, nil)
+	if i == t.Current && len(m.Want.App.Upstreams) > 0 {
+		m.Router.TryRefresh(ctx, i) // the instance may read the addresses of its upstreams only when it starts
+	}
+	if err := m.Instances.Start(ctx, i.Name); err != nil {
+		return err
+	}
+	// Leave Running false if a later step will start the instance, so that the step still waits for it to become healthy.
+	i.Running = i != t.Current || t.Action != plan.Start && !t.StartsFirst()
+	return m.Checker.AwaitAddress(ctx, &health.Subject{Name: i.Name, Started: true}, m.Clock.Now().Add(m.Want.Rollout.HealthyDeadline))
 }
 
 // ForgetDeleted removes replicas from the cluster if their instances were deleted outside Terraform and they are no longer configured. The
@@ -92,9 +105,8 @@ func (m *Cluster) ForgetDeleted(ctx context.Context) (key string, err error) {
 			continue
 		}
 		deleted := &inventory.Instance{Name: app.InstanceName(m.Want.App.Name, false, key, known[key])}
-		m.Log(ctx, "remove "+deleted.Name+" from its cluster", nil)
-		if err := m.Leave(ctx, key, deleted); err != nil {
-			return key, fmt.Errorf("%w: could not remove %s from the App's cluster: %w", inventory.ErrRefused, deleted.Name, err)
+		if err := m.expel(ctx, key, deleted); err != nil {
+			return key, fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 		}
 	}
 	return "", nil

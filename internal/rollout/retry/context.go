@@ -3,6 +3,7 @@ package retry
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 )
 
@@ -27,4 +28,12 @@ func Grace(ctx context.Context, grace time.Duration) (context.Context, context.C
 		stop()
 		end(context.Canceled)
 	}
+}
+
+// ExplainCancel adds "the run was cancelled" to the error of a cancelled context. It returns other errors unchanged.
+func ExplainCancel(err error) error {
+	if errors.Is(err, context.Canceled) {
+		return fmt.Errorf("the run was cancelled: %w", err)
+	}
+	return err
 }

@@ -16,3 +16,6 @@ func Text(d time.Duration) string {
 	}
 	return text
 }
+
+// Seconds is Text for a duration that is rounded to seconds.
+func Seconds(d time.Duration) string { return Text(d.Round(time.Second)) }

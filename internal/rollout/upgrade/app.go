@@ -8,13 +8,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/members"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/mount"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/site"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 )
 
 // Incus is the part of Incus's API that an upgrade uses directly.
@@ -28,13 +25,9 @@ type Incus interface {
 // App is an App whose type supports major upgrades, during one apply.
 type App struct {
 	*members.Cluster
-	Upgrader  renderer.Upgrader
-	Incus     Incus
-	Clock     retry.Clock
-	Site      site.Site
-	Instances *instance.Client
-	Router    *traffic.Router
-	Warn      func(title, format string, args ...any)
+	Upgrader renderer.Upgrader
+	Incus    Incus
+	Site     site.Site
 	// Restart starts an instance of the old version, and waits until the App type finds it healthy.
 	Restart func(context.Context, *inventory.Instance) (*inventory.Instance, error)
 }

@@ -10,29 +10,39 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
-// Check returns a problem if the plan is a major upgrade, and the data can't be upgraded. After an interrupted upgrade the instances may
-// be stopped, so the check is deferred until the apply has restarted them.
-func Check(ctx context.Context, m *members.Cluster) []inventory.Problem {
-	if m.Plan.Strategy != plan.MajorUpgrade || m.Seen.Upgrading() {
+// Check returns a problem if the plan is a major upgrade, and the data can't be upgraded. m is nil unless the App type is
+// renderer.Clustered. After an interrupted upgrade the instances may be stopped, so the check is deferred until the apply has restarted them.
+func Check(ctx context.Context, p plan.Plan, m *members.Cluster) []inventory.Problem {
+	if p.Strategy != plan.MajorUpgrade {
 		return nil
 	}
-	if _, err := checkWriter(ctx, m); err != nil {
-		return []inventory.Problem{{Err: fmt.Errorf("can't upgrade from %s to %s: %s", m.Plan.From, m.Plan.To, describe(err))}}
+	err := Supported(p, m)
+	if err == nil && !m.Seen.Upgrading() {
+		_, err = checkWriter(ctx, m)
+	}
+	if err != nil {
+		return []inventory.Problem{{Err: fmt.Errorf("can't upgrade from %s to %s: %s", p.From, p.To, describe(err))}}
 	}
 	return nil
 }
 
+// Supported returns an error unless the App type is a renderer.Upgrader.
+func Supported(p plan.Plan, m *members.Cluster) error {
+	if m != nil {
+		if _, ok := m.Type.(renderer.Upgrader); ok {
+			return nil
+		}
+	}
+	return fmt.Errorf("the App type %s does not support major upgrades", p.Type)
+}
+
 // findWriter returns the instance that accepts writes. It returns an error if the App type can't upgrade the data.
 func findWriter(ctx context.Context, m *members.Cluster) (renderer.Writer, error) {
-	upgrader, ok := m.Type.(renderer.Upgrader)
-	if !ok {
-		return renderer.Writer{}, fmt.Errorf("the App type %s does not support major upgrades", m.Want.App.Type)
-	}
 	c, err := m.Read(ctx, m.Plan.Tasks[0].Replica.Key, "")
 	if err != nil {
 		return renderer.Writer{}, err
 	}
-	return upgrader.CheckUpgrade(ctx, c)
+	return m.Type.(renderer.Upgrader).CheckUpgrade(ctx, c)
 }
 
 // checkWriter returns the instance that accepts writes, and checks that its data and volumes can be upgraded.

@@ -1,0 +1,102 @@
+package health
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+)
+
+// progressInterval is how often a health gate logs its progress while nothing changes.
+const progressInterval = 5 * time.Second
+
+// GateError means that an instance didn't become healthy.
+type GateError struct{ Err error }
+
+func (e GateError) Error() string { return e.Err.Error() }
+
+// Unwrap returns the cause.
+func (e GateError) Unwrap() error { return e.Err }
+
+// Await waits until an instance has been healthy for minHealthy, and returns the time at which it became healthy. It gives up at
+// the deadline. The limit parameter is used only in the error message.
+func (c *Checker) Await(ctx context.Context, s *Subject, minHealthy, limit time.Duration, deadline time.Time) (time.Time, error) {
+	gate := Gate{MinHealthy: minHealthy, Deadline: deadline}
+	gate.OnWait = c.progress(ctx, s.Name, &gate)
+	err := Wait(ctx, c.Reader.Clock, &gate, func(waited time.Duration) time.Duration {
+		interval := c.Interval
+		switch {
+		case !gate.Since().IsZero():
+			return interval
+		case s.Urgent && waited < retry.DowntimeCheckFor:
+			return min(interval, retry.DowntimeCheckPause)
+		}
+		return min(interval, retry.CheckPause, max(retry.CheckPause/4, waited)) // short pauses at first, for software that starts quickly
+	}, func(ctx context.Context) error { return c.Check(ctx, s) })
+	switch {
+	case err == nil:
+		c.Log(ctx, s.Name+" passed its health gate", nil)
+		return gate.Since(), nil
+	case errors.Is(err, ErrTimeout):
+		seen := "the latest one failed"
+		if !gate.Since().IsZero() {
+			seen = fmt.Sprintf("the instance became healthy at %s, less than %s before the deadline",
+				gate.Since().UTC().Format(time.RFC3339), retry.Text(minHealthy))
+		}
+		err = fmt.Errorf("the instance was not ready within %s. Its health checks must pass continuously for %s, but %s",
+			retry.Text(limit), retry.Text(minHealthy), seen)
+		err = GateError{WithLast(err, gate.Last())}
+	case IsTerminal(err):
+		err = GateError{err}
+	default:
+		err = WithLast(retry.ExplainCancel(err), gate.Last())
+	}
+	return time.Time{}, err
+}
+
+// progress returns a function for Gate.OnWait. It logs when the instance becomes healthy or unhealthy, and every progressInterval.
+func (c *Checker) progress(ctx context.Context, instance string, gate *Gate) func(time.Time) {
+	var since time.Time
+	logged := c.Reader.Clock.Now() // delay the first log line: checks usually fail while the instance starts
+	return func(now time.Time) {
+		if gate.Since().Equal(since) && now.Sub(logged) < progressInterval {
+			return
+		}
+		logged, since = now, gate.Since()
+		if since.IsZero() {
+			c.Log(ctx, fmt.Sprintf("%s is not healthy yet, %s left: %s", instance, retry.Seconds(gate.Deadline.Sub(now)), gate.Last()), nil)
+			return
+		}
+		c.Log(ctx, fmt.Sprintf("%s is healthy and must stay healthy for another %s", instance, retry.Seconds(gate.MinHealthy-now.Sub(since))), nil)
+	}
+}
+
+// AwaitAddress waits until a started instance has an address.
+func (c *Checker) AwaitAddress(ctx context.Context, s *Subject, deadline time.Time) error {
+	gate := Gate{Deadline: deadline}
+	err := Wait(ctx, c.Reader.Clock, &gate, Every(retry.CheckPause), func(ctx context.Context) error { return c.HasAddress(ctx, s) })
+	switch {
+	case err == nil:
+		return nil
+	case IsTerminal(err):
+		return GateError{err}
+	case errors.Is(err, ErrTimeout):
+		return GateError{WithLast(errors.New("the instance got no address in time"), gate.Last())}
+	}
+	return WithLast(retry.ExplainCancel(err), gate.Last())
+}
+
+// AwaitReload waits until a reloaded instance is healthy, then monitors it for the settle time. A valid configuration can still be wrong.
+func (c *Checker) AwaitReload(ctx context.Context, s *Subject, settle time.Duration) error {
+	gate := Gate{Deadline: c.Reader.Clock.Now().Add(retry.ReloadLimit)}
+	err := Wait(ctx, c.Reader.Clock, &gate, Every(retry.CheckPause), func(ctx context.Context) error { return c.Check(ctx, s) })
+	switch {
+	case err == nil:
+		return c.Stays(ctx, s, settle, c.Interval)
+	case context.Cause(ctx) != nil:
+		return WithLast(retry.ExplainCancel(err), gate.Last())
+	}
+	return fmt.Errorf("it is not healthy with its new configuration; last error: %w", gate.Last())
+}

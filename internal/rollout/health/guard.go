@@ -1,0 +1,46 @@
+package health
+
+import (
+	"context"
+	"net"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+)
+
+// Guard returns a renderer.Look whose connections refuse writes once checkLock fails.
+func Guard(look renderer.Look, checkLock func(context.Context) error) renderer.Look {
+	return guarded{look, checkLock}
+}
+
+type guarded struct {
+	renderer.Look
+	checkLock func(context.Context) error
+}
+
+// Dial implements renderer.Dialer.
+func (g guarded) Dial(ctx context.Context, t renderer.Target, port int) (net.Conn, error) {
+	if err := g.checkLock(ctx); err != nil {
+		return nil, err
+	}
+	conn, err := g.Look.Dial(ctx, t, port)
+	if err != nil {
+		return nil, err
+	}
+	return guardedConn{conn, g.checkLock}, nil
+}
+
+type guardedConn struct {
+	net.Conn
+	checkLock func(context.Context) error
+}
+
+// Write implements net.Conn.
+func (c guardedConn) Write(b []byte) (int, error) {
+	ctx, stop := context.WithTimeout(context.Background(), retry.LockCheckLimit)
+	defer stop()
+	if err := c.checkLock(ctx); err != nil {
+		return 0, err
+	}
+	return c.Conn.Write(b)
+}

@@ -1,0 +1,42 @@
+package plan
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Staleness says how a plan differs from the one that Terraform has shown.
+type Staleness struct {
+	Instance string
+	Cause    error
+	Advice   string
+}
+
+// Stale returns the first difference between the instances in p and those that Terraform's plan showed; nil if there is none.
+func (p Plan) Stale(want Request) *Staleness {
+	if want.Expected.Instances == nil {
+		return nil
+	}
+	stale := func(instance, format string, args ...any) *Staleness {
+		return &Staleness{instance, fmt.Errorf(format, args...), "The App changed after this plan was created. Run `terraform plan` again."}
+	}
+	for _, t := range p.Tasks {
+		key := t.Replica.Key
+		planned := want.Expected.Instances[key]
+		switch generation, known := want.Expected.Generations[key]; {
+		case t.Action == Remove && t.Current != nil && want.Prior.App.Replicas[key] == nil:
+			return stale(t.Current.Name, "replica %q (%s) would be removed, but the plan doesn't show that", key, t.Current.Name)
+		case known && planned == t.Instance && t.Creates() && generation != t.Generation:
+			return stale(t.Instance, "the plan keeps instance %s, but the instance would be replaced if the apply continued (%s)",
+				t.Instance, strings.Join(t.Reasons, "; "))
+		case planned == "" || t.Action == Remove || planned == t.Instance:
+		case t.Action == Skip:
+			s := stale(t.Instance, "for replica %q, the plan shows instance %q, but %s", key, planned, t.Reasons[0])
+			s.Advice = "Run `terraform plan` again to skip this replica, or bring its node back and apply again."
+			return s
+		default:
+			return stale(t.Instance, "for replica %q, the plan shows instance %q, but the apply would use %q", key, planned, t.Instance)
+		}
+	}
+	return nil
+}
