@@ -204,7 +204,6 @@ func TestInvalidProviderConfiguration(t *testing.T) {
 		"image remote's name":     {values{"image_remotes": values{"my lab": values{"server": "https://images.example.net"}}}, "Invalid image remote", []string{"my lab"}},
 		"image remote by http":    {values{"image_remotes": values{"lab": values{"server": "http://images.example.net"}}}, "Invalid image remote", []string{"not encrypted"}},
 		"image remote's password": {values{"image_remotes": values{"lab": values{"server": "https://ann:hush@images.example.net"}}}, "Invalid image remote", []string{"credentials"}},
-		"image remote's pin":      {values{"image_remotes": values{"lab": values{"server": "https://images.example.net", "certificate": certificate}}}, "Invalid image remote", []string{`requires protocol = "incus"`}},
 		"login without password":  {values{"image_remotes": values{"lab": values{"server": "https://registry.example.net", "protocol": "oci", "username": "ci"}}}, "Invalid Attribute Combination", []string{"password"}},
 		"login at image server":   {values{"image_remotes": values{"lab": values{"server": "https://images.example.net", "username": "ann", "password": "hu%sh"}}}, "Invalid image remote", []string{`require protocol = "oci"`}},
 		"address with a password": {values{"address": "https://ann:hu%sh@192.0.2.1"}, "Invalid provider configuration", []string{"must not contain a user or password"}},

@@ -1,8 +1,10 @@
 package provider_test
 
 import (
+	"encoding/pem"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -115,7 +117,7 @@ func TestRegistryThatOnlyTheServerCanReadIsOneWarning(t *testing.T) {
 		fingerprint, _ := w.pushWeb("first")
 		w.incus.Registry().Fail(status)
 		r := w.app()
-		applyReading(r, w, containerApp(values{"replicas": 2}), "stop signal", advice)
+		applyReading(r, w, containerApp(values{"replicas": 2}), "health check, ports and volumes", advice)
 		w.expectImage(fingerprint, "")
 		r.mustBeSettled(containerApp(values{"replicas": 2}))
 	}
@@ -128,6 +130,45 @@ func TestMirrorWithOtherContentIsPulledByTag(t *testing.T) {
 	w.incus.Registry().Add(workRegistry, "web:1", app.ImageConfig{Layers: []string{"sha256:newer"}})
 	warns(t, w.app().apply(containerApp()), configUnread, "refers to another image")
 	w.expectImage(fingerprint, "")
+}
+
+func TestServerThatCannotPullTheDigestPullsTheTag(t *testing.T) {
+	t.Parallel()
+	w := newContainerWorld(t, currentIncus)
+	fingerprint, digest := w.pushWeb("first")
+	w.incus.FailOperation(1, incustest.To(http.MethodPost, "/1.0/images"), "reading manifest: denied")
+	applyReading(w.app(), w, containerApp())
+	w.expectImage(fingerprint, digest)
+}
+
+func TestRegistryWithPlainHTTPAPathAndALogin(t *testing.T) {
+	t.Parallel()
+	const server = "http://nas.example.net:5000/team"
+	w := newWorldUnconfigured(t, currentIncus)
+	w.configure(values{"image_remotes": values{"nas": values{"server": server, "protocol": "oci", "username": "ci", "password": "token"}}})
+	fingerprint, digest := w.incus.AddContainerImage(server, "web:1", app.ImageConfig{Command: []string{"web"}})
+	w.incus.Registry().Intercept(func(_ http.ResponseWriter, request *http.Request) bool {
+		if _, password, _ := request.BasicAuth(); request.URL.Scheme != "http" || request.URL.Path != "/v2/" && password != "token" {
+			t.Errorf("got %s with the password %q", request.URL, password)
+		}
+		return false
+	})
+	w.app().mustApply(containerApp(values{"image": "nas.example.net:5000/team/web:1"}))
+	w.expectImage(fingerprint, digest)
+}
+
+func TestCertificateIsForIncusServersAndRegistries(t *testing.T) {
+	t.Parallel()
+	listening := httptest.NewTLSServer(nil)
+	defer listening.Close()
+	certificate := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: listening.Certificate().Raw}))
+	w := newWorldUnconfigured(t)
+	remote := func(protocol string) values {
+		return values{"image_remotes": values{"work": values{"server": workRegistry, "protocol": protocol, "certificate": certificate}}}
+	}
+	w.configure(remote("incus"))
+	w.configure(remote("oci"))
+	says(t, w.tryConfigure(remote("simplestreams")), "Invalid image remote", `requires protocol = "incus" or "oci"`)
 }
 
 func TestPlanSaysThatTheRegistryLacksTheImage(t *testing.T) {

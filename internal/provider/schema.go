@@ -104,15 +104,23 @@ func (p *Provider) Schema(_ context.Context, _ provider.SchemaRequest, resp *pro
 				NestedObject: schema.NestedAttributeObject{Attributes: map[string]schema.Attribute{
 					"server": schema.StringAttribute{
 						Required: true, Validators: []validator.String{stringvalidator.LengthAtLeast(1)},
-						MarkdownDescription: "URL, starting with `https://`. A registry may also use `http://`, and have a path that is put before image names.",
+						MarkdownDescription: "URL, starting with `https://`. A registry may also use `http://`, and its URL may have a path.",
 					},
-					"protocol": schema.StringAttribute{Optional: true, MarkdownDescription: "`simplestreams` (default), `incus` or `oci`.", Validators: []validator.String{stringvalidator.OneOf("simplestreams", "incus", "oci")}},
+					"protocol": schema.StringAttribute{
+						Optional: true, MarkdownDescription: "`simplestreams` (default), `incus` or `oci`.",
+						Validators: []validator.String{stringvalidator.OneOf("simplestreams", "incus", "oci")},
+					},
 					"certificate": schema.StringAttribute{
 						Optional: true,
 						MarkdownDescription: "PEM text or a path. For `incus`, the certificate to expect from the image server. " +
 							"For `oci`, a certificate authority that the provider trusts when it reads from the registry.",
 					},
-					"username": schema.StringAttribute{Optional: true, MarkdownDescription: "User name for a private registry. Requires `protocol = \"oci\"`.", Validators: []validator.String{stringvalidator.LengthAtLeast(1), stringvalidator.AlsoRequires(path.MatchRelative().AtParent().AtName("password"))}},
+					"username": schema.StringAttribute{
+						Optional: true, MarkdownDescription: "User name for a private registry. Requires `protocol = \"oci\"`.",
+						Validators: []validator.String{
+							stringvalidator.LengthAtLeast(1), stringvalidator.AlsoRequires(path.MatchRelative().AtParent().AtName("password")),
+						},
+					},
 					"password": schema.StringAttribute{
 						Optional: true, Sensitive: true,
 						MarkdownDescription: "Password or access token. Incus stores it with each image, where everyone with access to the project can read it. You can [log in on the server](guides/images.md#private-registries) instead.",

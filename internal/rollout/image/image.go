@@ -152,10 +152,10 @@ func (s *search) download(ctx context.Context) (string, error) {
 	if s.image.Digest != "" && s.ref.Digest == "" {
 		s.image.Source.Alias = s.repository() + "@" + s.image.Digest
 		fingerprint, err := s.Incus.EnsureImage(ctx, s.image.Source, s.instanceType())
-		if !errors.Is(err, incus.ErrNotFound) {
+		if err == nil || ctx.Err() != nil || errors.Is(err, incus.ErrImageServer) || errors.Is(err, incus.ErrImageHidden) {
 			return fingerprint, err
 		}
-		// The server uses a mirror with other content, or the registry has deleted the digest.
+		// The server may use a mirror with other content, or the registry has deleted the digest. Mirrors differ in how they say so.
 		s.image.Source, s.image.Digest = s.named, ""
 	}
 	return s.Incus.EnsureImage(ctx, s.image.Source, s.instanceType())

@@ -101,7 +101,7 @@ func (s *search) unreadNotice() inventory.Problem {
 		advice = "Check the name in `image`, and the `server` of " + remote
 	}
 	return inventory.Problem{Notice: "Image configuration not available", Err: fmt.Errorf("could not read the configuration of image %q from %s: %w. "+
-		"The provider creates new instances without knowing the image's entrypoint, stop signal, health check, ports and volumes. %s",
+		"The provider creates new instances without knowing the image's entrypoint, health check, ports and volumes. %s",
 		s.App.Image, s.remote.Server, s.unread, advice)}
 }
 
