@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/registry"
@@ -142,20 +141,12 @@ resource "homelabops_app" "it" {
 		out, _ := s.Incus(t.Context(), "storage", "volume", "file", "pull", "--project", s.project, s.Pool(), app+"-0-config/shutdowns", "-")
 		return out
 	}
-	s.incus("stop", "term", "--timeout", "60")
-	if got := shutdowns("term"); got != "halt\n" {
-		t.Errorf("with SIGTERM, the init did %q, want a halt", got)
+	for _, name := range []string{"plain", "term"} {
+		s.incus("stop", name, "--timeout", "60")
+		if got := shutdowns(name); got != "halt\n" {
+			t.Errorf("the init of %s did %q, want a halt", name, got)
+		}
 	}
-
-	_, err := s.Incus(t.Context(), "stop", "--project", s.project, "plain", "--timeout", "8")
-	t.Logf("stop with the default signal: %v", err)
-	for end := time.Now().Add(time.Minute); shutdowns("plain") == "" && time.Now().Before(end); {
-		time.Sleep(500 * time.Millisecond)
-	}
-	if got := shutdowns("plain"); got != "reboot\n" {
-		t.Errorf("with the default signal, the init did %q, want a reboot", got)
-	}
-	t.Log(s.incus("list", "--format", "csv", "--columns", "ns"))
 	run.destroy()
 }
 

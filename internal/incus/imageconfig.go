@@ -27,6 +27,7 @@ type ImageRuntime struct {
 	Env         map[string]string
 	Cwd         string
 	UID, GID    int
+	Groups      []int             // supplementary groups
 	Annotations map[string]string // labels, and keys such as org.opencontainers.image.stopSignal
 }
 
@@ -40,7 +41,10 @@ func (c *Client) GetImageRuntime(ctx context.Context, fingerprint string) (*Imag
 		Process struct {
 			Args, Env []string
 			Cwd       string
-			User      struct{ UID, GID int }
+			User      struct {
+				UID, GID       int
+				AdditionalGids []int
+			}
 		}
 		Annotations map[string]string
 	}
@@ -53,6 +57,7 @@ func (c *Client) GetImageRuntime(ctx context.Context, fingerprint string) (*Imag
 	}
 	p := spec.Process
 	runtime := &ImageRuntime{Args: p.Args, Env: map[string]string{}, Cwd: p.Cwd, UID: p.User.UID, GID: p.User.GID, Annotations: spec.Annotations}
+	runtime.Groups = p.User.AdditionalGids
 	for _, variable := range p.Env {
 		name, value, _ := strings.Cut(variable, "=")
 		runtime.Env[name] = value

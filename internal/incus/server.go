@@ -1,6 +1,9 @@
 package incus
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // Server is the response to GET /1.0.
 type Server struct {
@@ -18,6 +21,8 @@ type Environment struct {
 	Architectures           []string        `json:"architectures"`
 	Certificate             string          `json:"certificate"` // PEM; in a cluster, the cluster's certificate
 	CertificateFingerprint  string          `json:"certificate_fingerprint"`
+	Driver                  string          `json:"driver"`         // such as "lxc | qemu"
+	DriverVersion           string          `json:"driver_version"` // one version for each driver
 	Server                  string          `json:"server"`
 	ServerName              string          `json:"server_name"`
 	ServerVersion           string          `json:"server_version"`
@@ -31,6 +36,15 @@ type StorageDriver struct {
 	Name    string `json:"Name"`
 	Version string `json:"Version"`
 	Remote  bool   `json:"Remote"` // volumes are available on all cluster members
+}
+
+// LXCVersion returns the release of LXC, or "" if the server doesn't report it.
+func (s *Server) LXCVersion() string {
+	drivers, versions := strings.Split(s.Environment.Driver, " | "), strings.Split(s.Environment.DriverVersion, " | ")
+	if n := slices.Index(drivers, "lxc"); n >= 0 && n < len(versions) {
+		return versions[n]
+	}
+	return ""
 }
 
 // HasExtension reports whether the server has an API extension.

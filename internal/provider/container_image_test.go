@@ -35,7 +35,8 @@ func TestContainerSettingsReachTheInstance(t *testing.T) {
 			t.Fatalf("%s does not exist; the server has %v", kind, w.incus.Names())
 		}
 		for key, want := range map[string]string{
-			"oci.entrypoint": "/bin/web --title 'My web'", "oci.uid": "1000", "oci.gid": "2000", "oci.cwd": "/srv", "raw.lxc": "lxc.signal.halt = SIGINT",
+			"oci.entrypoint": "/bin/web --title 'My web'", "oci.uid": "1000", "oci.gid": "2000", "oci.cwd": "/srv",
+			"raw.lxc":             "lxc.signal.halt = SIGINT\nlxc.execute.cmd =\n" + `lxc.init.cmd = "/bin/web --title "My web""`,
 			"oci.dns.nameservers": "192.0.2.53",
 		} {
 			if i.Config[key] != want {

@@ -169,8 +169,9 @@ func TestImportKeepsCommandUserAndWorkingDirectory(t *testing.T) {
 
 func TestReplacementWarnsIfAnImportedCommandIsLost(t *testing.T) {
 	t.Parallel()
-	r := importContainer(t, `web --save ""`) // the argument command can't express this
+	r := importContainer(t, `web --save ""`)
+	command := []any{"web", "--save", ""}
 	config := nas(values{"image": "work:web:1", "user": "1000:2000", "working_dir": "/srv", "description": "managed"})
-	r.mustApply(config)
+	r.mustApply(with(config, "command", command))
 	warns(t, r.plan(with(config, "image", "work:web:2")).diagnostics, "doesn't set command, so the new instance gets the defaults")
 }

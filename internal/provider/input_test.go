@@ -98,7 +98,7 @@ func TestBadInputGetsAClearError(t *testing.T) {
 func TestSeveralMistakesAreReportedAtOnce(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	diagnostics := w.app().validate(web(values{"image": "a b", "replicas": 0, "environment": values{"1": "x"}, "name": "A"}))
+	diagnostics := w.app().validate(web(values{"image": "a b", "replicas": 0, "environment": values{"=": "x"}, "name": "A"}))
 	for _, summary := range []string{"Invalid image", "Invalid replicas", "Invalid environment variable", "Invalid name"} {
 		says(t, diagnostics, summary)
 	}

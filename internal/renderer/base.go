@@ -43,6 +43,9 @@ func Base(a App, _ app.Identity) Spec {
 	for name, device := range a.Devices {
 		spec.Devices[name] = maps.Clone(device)
 	}
+	for _, t := range a.Tmpfs {
+		spec.Devices[t.DeviceName()] = t.Device()
+	}
 	if a.StoragePool != "" {
 		spec.Devices["root"] = map[string]string{"type": "disk", "path": "/", "pool": a.StoragePool}
 	}

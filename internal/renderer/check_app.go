@@ -80,7 +80,7 @@ func CheckApp(a App) []Problem {
 		checkProfiles(a.Profiles), checkHealth(a.Health), checkLifecycle(a))
 }
 
-var environmentName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
+var environmentName = regexp.MustCompile(`^[^=\pZ\pC]+$`)
 
 // identityPrefix is the prefix of the environment variables that app.Identity defines.
 const identityPrefix = "HOMELABOPS_"
@@ -92,7 +92,7 @@ func checkEnvironment(environment map[string]string) []Problem {
 		switch {
 		case !environmentName.MatchString(name):
 			problems = append(problems, Problem{at, "Invalid environment variable",
-				fmt.Sprintf("%q is not a valid name: use letters, digits and underscores, and do not begin with a digit.", name)})
+				fmt.Sprintf("%q is not a valid name: it must not be empty, or contain \"=\", spaces or control characters.", name)})
 		case strings.HasPrefix(name, identityPrefix):
 			problems = append(problems, Problem{at, "Reserved environment variable",
 				fmt.Sprintf("Variables that begin with %[2]s are reserved for the provider: remove %[1]s.", name, identityPrefix)})
@@ -121,8 +121,9 @@ func checkConfig(config map[string]string, container Container) []Problem {
 			refuse("use environment = { " + strings.TrimPrefix(key, "environment.") + " = … } instead.")
 		case strings.HasPrefix(key, "limits."):
 			refuse("use limits = { … } instead, which is updated in place.")
-		case IsContainerKey(key) && container.Config()[key] != "":
-			refuse("command, user or working_dir already sets this key: remove it.")
+		case IsContainerKey(key) && container.Config()[key] != "", key == CommandKey && container.Args != nil,
+			(key == "oci.uid" || key == "oci.gid") && container.NamesUser():
+			refuse("command, args, user or working_dir already sets this key: remove it.")
 		case strings.HasPrefix(key, "volatile."), strings.HasPrefix(key, "image."):
 			refuse("Incus sets this key: remove it.")
 		}

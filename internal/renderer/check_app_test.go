@@ -29,8 +29,8 @@ func TestCheckAppReportsProblems(t *testing.T) {
 		path  string
 		words string
 	}{
-		"variable with a dash":        {env("A-B", ""), "environment.A-B", "is not a valid name"},
-		"variable with a digit":       {env("1A", ""), "environment.1A", "is not a valid name"},
+		"variable with a tab":         {env("A\tB", ""), "environment.A\tB", "is not a valid name"},
+		"variable with a dot and =":   {env("a.b=", ""), "environment.a.b=", "is not a valid name"},
 		"reserved variable":           {env("HOMELABOPS_APP", "x"), "environment.HOMELABOPS_APP", "are reserved for the provider"},
 		"variable with a line break":  {env("A", "x\ny"), "environment.A", "line break"},
 		"reserved key":                {config("user.homelab-ops.app"), `config["user.homelab-ops.app"]`, "are reserved for the provider"},
@@ -51,7 +51,7 @@ func TestCheckAppReportsProblems(t *testing.T) {
 		"owner":                       {App{Files: []File{{Path: "/a", UID: -1}}}, `files["/a"]`, "0 or more"},
 		"profile twice":               {App{Profiles: []string{"a", "a"}}, "profiles", "repeated name"},
 		"no check":                    {health(Health{}), "health", "Set exactly one"},
-		"two probes":                  {health(Health{TCP: &TCPProbe{80}, Exec: &ExecProbe{[]string{"true"}}}), "health", "2 are set"},
+		"two probes":                  {health(Health{TCP: &TCPProbe{80}, Exec: &ExecProbe{Command: []string{"true"}}}), "health", "2 are set"},
 		"HTTP port":                   {health(Health{HTTP: &HTTPProbe{}}), "health.http.port", "0 is not a port"},
 		"HTTP path":                   {health(Health{HTTP: &HTTPProbe{Port: 80, Path: "ready"}}), "health.http.path", "begin with a slash"},
 		"HTTP path with a line break": {health(Health{HTTP: &HTTPProbe{Port: 80, Path: "/\r\nX: y"}}), "health.http.path", "control characters"},

@@ -10,15 +10,35 @@ import (
 // own init system.
 type Container struct {
 	Command    []string // replaces the image's entrypoint and command; empty to keep them
-	User       string   // "UID" or "UID:GID"; empty for the image's user
+	Args       []string // replace the image's command, and follow Command or the entrypoint; nil to keep it
+	User       string   // "USER" or "USER:GROUP", by name or number; empty for the image's user
 	WorkingDir string   // empty for the image's working directory
-	StopSignal string   // such as "SIGQUIT"; empty for DefaultStopSignal. Incus 7.0 ignores the stop signal of the image
+	StopSignal string   // such as "SIGQUIT"; empty for the image's, or else SIGTERM
+	Hosts      []Host   // additional lines of /etc/hosts
+	Init       bool     // LXC's init is process 1, instead of the software
+	// PrefersInit is like Init, but set by an App type. It is not hashed, and has no effect if the init would cut the stop short.
+	PrefersInit bool
 }
 
-// UID returns the UID part of c.User, or 0 if c.User is empty.
+// Host is a line of /etc/hosts.
+type Host struct {
+	Name    string `json:"name"`
+	Address string `json:"address"` // an IP address, or HostGateway
+}
+
+// HostGateway stands for the address of the server on the instance's bridge.
+const HostGateway = "host-gateway"
+
+// ChangesCommand reports whether c overrides any part of the image's command line.
+func (c Container) ChangesCommand() bool { return len(c.Command) > 0 || c.Args != nil }
+
+// NamesUser reports whether c.User contains the name of a user or a group.
+func (c Container) NamesUser() bool { return strings.Trim(c.User, "0123456789:") != "" }
+
+// UID returns the UID part of c.User, or 0 if c.User has none.
 func (c Container) UID() int {
 	uid, _, _ := strings.Cut(c.User, ":")
-	n, _ := strconv.Atoi(uid) // checked by the schema
+	n, _ := strconv.Atoi(uid) // fails for a name
 	return n
 }
 
@@ -36,18 +56,17 @@ func (c Container) Or(other Container) Container {
 	if c.StopSignal == "" {
 		c.StopSignal = other.StopSignal
 	}
+	c.PrefersInit = c.PrefersInit || other.PrefersInit
 	return c
 }
-
-// DefaultStopSignal is the signal that stops a container's main process. It is not SIGTERM, because Incus 7.0 kills the
-// process one second after SIGTERM. After other signals, Incus waits for the process to exit.
-const DefaultStopSignal = "SIGINT"
 
 const (
 	// CommandKey is the Incus key for the command line. It is set only on instances created from container images.
 	CommandKey = "oci.entrypoint"
 	// SignalKey is the Incus key for the stop signal. Its value may also contain other LXC settings.
 	SignalKey = "raw.lxc"
+	// HomeKey is the Incus key for the home folder. The provider sets it if the user is given by name.
+	HomeKey = "environment.HOME"
 )
 
 // IsContainerKey reports whether an Incus key sets a container's command, user or working directory.
@@ -55,7 +74,7 @@ func IsContainerKey(key string) bool {
 	return key == CommandKey || key == "oci.uid" || key == "oci.gid" || key == "oci.cwd"
 }
 
-// Config returns the settings as Incus configuration keys.
+// Config returns Command, a numeric User, WorkingDir and StopSignal as Incus configuration keys.
 func (c Container) Config() map[string]string {
 	config := map[string]string{}
 	if len(c.Command) > 0 {
@@ -65,7 +84,7 @@ func (c Container) Config() map[string]string {
 		}
 		config[CommandKey] = strings.Join(quoted, " ")
 	}
-	if c.User != "" {
+	if c.User != "" && !c.NamesUser() {
 		uid, gid, given := strings.Cut(c.User, ":")
 		if !given {
 			gid = "0" // Docker also uses group 0 for a user who is not in the image's /etc/passwd
@@ -79,6 +98,24 @@ func (c Container) Config() map[string]string {
 		config[SignalKey] = SignalConfig(c.StopSignal)
 	}
 	return config
+}
+
+// Keyless returns the settings that Config leaves out, by the name of their argument.
+func (c Container) Keyless() map[string]any {
+	all := map[string]any{}
+	if c.Args != nil {
+		all["args"] = c.Args
+	}
+	if c.NamesUser() {
+		all["user"] = c.User
+	}
+	if len(c.Hosts) > 0 {
+		all["extra_hosts"] = c.Hosts
+	}
+	if c.Init {
+		all["init"] = true
+	}
+	return all
 }
 
 // SignalConfig returns the value of SignalKey for a stop signal.

@@ -3,7 +3,9 @@ package renderer
 import (
 	"cmp"
 	"fmt"
+	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/kballard/go-shellquote"
@@ -30,12 +32,30 @@ func ContainerOf(config, image map[string]string) (Container, error) {
 	return c, nil
 }
 
+// Process is how a container's main process runs. It is zero for a system image.
+type Process struct {
+	UID, GID uint32
+	Dir      string
+	// Environment has the variables that `incus exec` would get wrong: those that raw.lxc sets to an empty value.
+	Environment map[string]string
+}
+
+// ProcessOf reads the Process from an instance's configuration.
+func ProcessOf(config map[string]string) Process {
+	uid, _ := strconv.ParseUint(config["oci.uid"], 10, 32) // unset for root
+	gid, _ := strconv.ParseUint(config["oci.gid"], 10, 32)
+	return Process{UID: uint32(uid), GID: uint32(gid), Dir: config["oci.cwd"], Environment: emptyVariables(config[SignalKey])}
+}
+
 // Differences returns the names of the arguments in which two containers differ.
 func (c Container) Differences(other Container) []string {
 	var names []string
 	a, b := c.Config(), other.Config()
-	for _, argument := range [][]string{{"command", CommandKey}, {"user", "oci.uid", "oci.gid"}, {"working_dir", "oci.cwd"}, {"stop_signal", SignalKey}} {
-		if slices.ContainsFunc(argument[1:], func(key string) bool { return a[key] != b[key] }) {
+	for _, argument := range [][]string{
+		{"command", CommandKey}, {"args"}, {"user", "oci.uid", "oci.gid"}, {"working_dir", "oci.cwd"}, {"stop_signal", SignalKey}, {"extra_hosts"}, {"init"},
+	} {
+		sameKeyless := reflect.DeepEqual(c.Keyless()[argument[0]], other.Keyless()[argument[0]])
+		if !sameKeyless || slices.ContainsFunc(argument[1:], func(key string) bool { return a[key] != b[key] }) {
 			names = append(names, argument[0])
 		}
 	}

@@ -139,6 +139,7 @@ type App struct {
 	Network     string                       // network of eth0; if empty, the profiles decide
 	StoragePool string                       // pool of the root disk; if empty, the profiles decide
 	Container   Container                    // the user's settings for a container image
+	Tmpfs       []Tmpfs                      // folders in memory
 	Lifecycle   Lifecycle                    // the user's settings for restarts and stops
 	Health      *Health                      // the user's health check; nil for the type's default
 	Floating    *Floating                    // VRRP address; nil for none
@@ -269,12 +270,16 @@ type HTTPProbe struct {
 type TCPProbe struct{ Port int }
 
 // ExecProbe passes if the command exits with 0 in the instance.
-type ExecProbe struct{ Command []string }
+type ExecProbe struct {
+	Command []string
+	As      Process // zero for root, in its home folder
+}
 
 // Target is a running instance to check.
 type Target struct {
 	Instance  string
 	Addresses []string // global addresses without prefix length, IPv4 first
+	Process   Process  // of a container image
 }
 
 // Dialer opens TCP connections to an instance: through Incus port forwarding, directly, or through a command in the

@@ -33,6 +33,9 @@ func (s Spec) coldParts(image, version string) map[string]any {
 	if settings := s.Container.Config(); len(settings) > 0 {
 		parts["container"] = settings
 	}
+	if settings := s.Container.Keyless(); len(settings) > 0 {
+		parts["process"] = settings
+	}
 	return parts
 }
 

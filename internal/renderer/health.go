@@ -29,7 +29,7 @@ func (a App) HealthOr(ofType Health) Health {
 	return ofType
 }
 
-// Probe runs the health check once.
+// Probe runs the health check once. A command runs as the container's user.
 func (h Health) Probe(ctx context.Context, look Look, t Target) error {
 	switch {
 	case h.HTTP != nil:
@@ -37,7 +37,7 @@ func (h Health) Probe(ctx context.Context, look Look, t Target) error {
 	case h.TCP != nil:
 		return look.TCP(ctx, t, *h.TCP)
 	case h.Exec != nil:
-		return look.Exec(ctx, t, *h.Exec)
+		return look.Exec(ctx, t, ExecProbe{Command: h.Exec.Command, As: t.Process})
 	}
 	return Terminal(errors.New("no health check is defined"))
 }

@@ -1,7 +1,7 @@
 package renderer
 
 import (
-	"cmp"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -10,11 +10,11 @@ import (
 const configMarker = "\n# From the argument config:\n"
 
 // RawLXC returns the value of raw.lxc for a container image. In Incus, an instance's own value hides that of its profiles, so the result
-// contains the stop signal, the value of the profiles, and the value in `config`. If lines conflict, LXC uses the last. A signal that the
-// user has chosen overrides that of a profile, but a default signal doesn't.
-func RawLXC(signal string, chosen bool, fromProfiles, fromConfig string) string {
-	halt := SignalConfig(cmp.Or(signal, DefaultStopSignal))
-	lines, own := []string{halt}, strings.Split(fromConfig, "\n")
+// contains the stop signal, the provider's other lines, the value of the profiles, and the value in `config`. If lines conflict, LXC uses
+// the last. A signal that the user has chosen overrides that of a profile, but a default signal doesn't.
+func RawLXC(signal string, chosen bool, more []string, fromProfiles, fromConfig string) string {
+	halt := SignalConfig(signal)
+	lines, own := append([]string{halt}, more...), strings.Split(fromConfig, "\n")
 	for line := range strings.SplitSeq(fromProfiles, "\n") {
 		if line != "" && !slices.Contains(own, line) { // a repeated mount or ID mapping would apply twice
 			lines = append(lines, line)
@@ -27,6 +27,23 @@ func RawLXC(signal string, chosen bool, fromProfiles, fromConfig string) string 
 		return strings.Join(lines, "\n")
 	}
 	return strings.Join(lines, "\n") + configMarker + fromConfig
+}
+
+// EmptyVariable returns the line of raw.lxc that sets a variable to an empty value.
+func EmptyVariable(name string) string { return `lxc.environment = "` + name + `="` }
+
+var emptyVariable = regexp.MustCompile(`(?m)^lxc\.environment = "([^=\n]+)="$`)
+
+// emptyVariables returns the variables of the lines that EmptyVariable has written; nil for none.
+func emptyVariables(raw string) map[string]string {
+	var all map[string]string
+	for _, match := range emptyVariable.FindAllStringSubmatch(raw, -1) {
+		if all == nil {
+			all = map[string]string{}
+		}
+		all[match[1]] = ""
+	}
+	return all
 }
 
 // WithConfiguredLXC returns an instance's value of raw.lxc with the lines from `config` replaced. It keeps the lines that RawLXC has added.

@@ -10,6 +10,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
@@ -66,7 +67,7 @@ func (r *run) tryConfigure(ctx context.Context, rep *replica, want plan.Rendered
 		delete(put.Devices, name) // a profile may provide this device now
 	}
 	all := devices(rep)
-	keepWithoutIPv6(raw, put.Config, all)
+	container.KeepWithoutIPv6(raw, put.Config, all)
 	maps.Copy(put.Devices, all)
 	return r.instances.Update(ctx, rep.next.Name, put, etag)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
@@ -43,7 +44,7 @@ func (r *run) prepareMove(ctx context.Context, rep *replica) error {
 func (r *run) prepareVolumes(ctx context.Context, rep *replica) error {
 	rep.stage = attempted
 	if r.image.Container {
-		rep.volumes.Owner, rep.volumes.Open = rep.want.Spec.Container.User, true
+		rep.volumes.Owner, rep.volumes.Open = r.containers.Owner(rep.want.Spec), true
 	}
 	return rep.volumes.Provide(ctx)
 }
@@ -76,7 +77,7 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 			r.warn(traffic.NoReplicas, "upstream %s (App %q) has no running replica with an address.", name, rep.upstreams[name].App)
 		}
 	}
-	files := slices.Concat(rep.want.Spec.Files, inPlace)
+	files := slices.Concat(rep.want.Spec.Files, inPlace, r.containers.Files(rep.want.Spec, rep.Instance, rep.next.Name))
 	issuer, issues := r.kind.(renderer.Issuer)
 	post := r.post(rep)
 	fills := r.image.Container && rep.volumes.Unused()
@@ -87,11 +88,11 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 		node = rep.node
 	}
 	var err error
-	rep.requested.creation, err = createInstance(ctx, r.instances, node, post, rep)
+	rep.requested.creation, err = container.Create(ctx, r.instances, node, post, devices(rep), rep.deadline)
 	if errors.Is(err, incus.ErrNotFound) && r.image.Downloaded() {
 		// Another App's rollout may have deleted the image as unused. Download it again.
 		if again, failed := r.Incus.EnsureImage(ctx, r.image.Source, r.instanceType()); failed == nil && again == r.image.Fingerprint {
-			rep.requested.creation, err = createInstance(ctx, r.instances, node, post, rep)
+			rep.requested.creation, err = container.Create(ctx, r.instances, node, post, devices(rep), rep.deadline)
 		}
 	}
 	if err != nil {
@@ -114,7 +115,7 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 		}
 		files = append(files, issued...)
 	}
-	if err := r.giveSecretsToUser(ctx, rep.next.Name, files); err != nil {
+	if err := r.containers.GiveSecrets(ctx, r.Incus, rep.next.Name, files); err != nil {
 		return err
 	}
 	rep.files = renderer.OnRootDisk(files)
@@ -177,9 +178,7 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 	}
 	maps.Copy(config, traffic.UpstreamTags(spec.InPlace.Binding, rep.upstreams))
 	all := devices(rep)
-	if r.image.Container {
-		r.prepareContainer(spec, config, all)
-	}
+	r.containers.Configure(spec, config, all)
 	if r.want.Arguments != "" {
 		config[app.KeyArguments] = r.want.Arguments
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
@@ -36,8 +37,14 @@ func getImage(ctx context.Context, r *run) error {
 	if n := slices.IndexFunc(problems, func(p inventory.Problem) bool { return p.Notice == "" }); n >= 0 {
 		return r.unchanged(inventory.ErrRefused, "start the rollout", problems[n].Err)
 	}
-	if !found.Container {
-		return nil
+	r.containers, err = container.Prepare(ctx, r.Incus, r.instances, container.Request{Site: r.site, App: r.want.App, Plan: r.plan, Image: found, Run: r.id})
+	if errors.Is(err, inventory.ErrRefused) {
+		return r.unchanged(inventory.ErrRefused, "use its image", err)
+	} else if err != nil {
+		return r.unchanged(nil, "prepare its containers", err)
 	}
-	return errors.Join(r.findNICsWithoutIPv6(ctx), r.readLowLevel(ctx))
+	for _, p := range r.containers.Warnings() {
+		r.warn(p.Notice, "%s.", p.Err)
+	}
+	return nil
 }

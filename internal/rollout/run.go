@@ -6,6 +6,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
@@ -31,13 +32,11 @@ type run struct {
 	checker *health.Checker
 
 	// Set by prepare.
-	image    image.Image
-	lowLevel bool // the project allows low-level settings; only read if the image is a container image
-	// nicsWithoutIPv6 are the network devices that connect to a bridge without IPv6; only read for container images.
-	nicsWithoutIPv6 map[string]map[string]string
-	replicas        []*replica
-	unlock          []func(deleted bool) // releases the locks of existing volumes
-	begun           bool                 // instances may have been created or deleted
+	image      image.Image
+	containers *container.Setup // nil unless the run creates instances of a container image
+	replicas   []*replica
+	unlock     []func(deleted bool) // releases the locks of existing volumes
+	begun      bool                 // instances may have been created or deleted
 
 	pending string // value of app.KeyPending for the new instances; empty in a group of one
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -69,7 +70,7 @@ func (r *run) beginUpgrade(ctx context.Context) (*upgrade.Upgrade, error) {
 	if err := upgrade.Supported(r.plan, r.members); err != nil {
 		return nil, err
 	}
-	if r.image.Container && !r.lowLevel {
+	if r.image.Container && !container.AllowsLowLevel(r.site) {
 		return nil, errors.New("the upgrade needs a clean shutdown, but in this project Incus kills containers one second after asking them to stop: " +
 			"set restricted.containers.lowlevel = allow on the project")
 	}
@@ -193,8 +194,8 @@ func (w writerRollout) Stopping() { w.rep.stopping(w.run.Clock.Now()) }
 
 func (w writerRollout) Post(idle bool) incus.InstancesPost {
 	post := w.run.post(w.rep)
-	if idle && w.run.image.Container {
-		maps.Copy(post.Config, renderer.Container{Command: []string{"/bin/sleep", "365d"}, WorkingDir: "/"}.Config())
+	if idle {
+		w.run.containers.Idle(w.rep.want.Spec, post.Config)
 	}
 	return post
 }

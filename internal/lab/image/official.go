@@ -6,6 +6,8 @@ import "fmt"
 // entrypoint, environment, volumes and stop signal. Most contain the software from Debian's packages.
 func Officials() []Recipe {
 	return append(selfHosted(),
+		reporter("1.0", "SIGQUIT"),
+		reporter("1.1", ""),
 		officialBusybox("library", ""),
 		officialBusybox("s390x", "s390x"),
 		officialNginx("1.28.0", ""),

@@ -77,7 +77,7 @@ func (d *description) readContainer(config, image map[string]string) {
 	if err != nil {
 		d.refuse("%s", err)
 	}
-	if len(c.Command) > 0 && !slices.Contains(c.Command, "") { // command can't have an empty element; a plan that would lose it warns
+	if len(c.Command) > 0 {
 		d.Command = outcome.Texts(c.Command)
 	}
 	d.User, d.WorkingDir = outcome.Text(c.User), outcome.Text(c.WorkingDir)

@@ -44,6 +44,9 @@ func shown(c renderer.Container, argument string) string {
 	if argument == "command" && len(c.Command) > 0 {
 		return fmt.Sprintf("%q", c.Command)
 	}
+	if value, set := c.Keyless()[argument]; set {
+		return fmt.Sprint(value)
+	}
 	if value := map[string]string{"user": c.User, "working_dir": c.WorkingDir, "stop_signal": c.StopSignal}[argument]; value != "" {
 		return strconv.Quote(value)
 	}

@@ -33,6 +33,7 @@ var renderArguments = []string{
 	"config", "profiles", "command", "user", "working_dir", "stop_signal", "volumes", "devices", "network", "static_ip", "mac", "security", "storage_pool", "upstreams", "health", "rollout",
 	"secrets_wo_version", "secrets_uid", "restart", "stop_timeout",
 	"stable_name",
+	"args", "init", "extra_hosts", "tmpfs", "shm_size",
 	"vrrp", // field of endpoint
 }
 
@@ -55,7 +56,8 @@ func (d *Draft) Read(ctx context.Context, c *Common, taken map[string]string) {
 		a.Profiles = []string{"default"}
 	}
 	a.Container = renderer.Container{
-		Command: d.List("command", c.Command), User: d.Text("user", c.User),
+		Command: d.Words("command", c.Command), Args: d.Words("args", c.Args), User: d.Text("user", c.User),
+		Init: d.Bool("init", c.Init, false), Hosts: d.Hosts(c.ExtraHosts),
 		WorkingDir: d.Text("working_dir", c.WorkingDir), StopSignal: d.Text("stop_signal", c.StopSignal),
 	}
 	a.Lifecycle = d.Lifecycle(c.Restart, c.StopTimeout)
@@ -75,6 +77,7 @@ func (d *Draft) Read(ctx context.Context, c *Common, taken map[string]string) {
 		}
 	}
 	a.Devices = d.Devices(c.Devices, a.Volumes, devices)
+	a.Tmpfs = d.Tmpfs(c.Tmpfs, c.ShmSize, *a)
 	a.Health, w.Health = d.Health(ctx, c.Health)
 	w.Rollout = d.Rollout(ctx, c.Rollout)
 }

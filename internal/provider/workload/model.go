@@ -34,6 +34,11 @@ type Common struct {
 	Config       types.Map      `tfsdk:"config"`
 	Profiles     types.List     `tfsdk:"profiles"`
 	Command      types.List     `tfsdk:"command"`
+	Args         types.List     `tfsdk:"args"`
+	Init         types.Bool     `tfsdk:"init"`
+	ExtraHosts   types.List     `tfsdk:"extra_hosts"`
+	Tmpfs        types.List     `tfsdk:"tmpfs"`
+	ShmSize      types.String   `tfsdk:"shm_size"`
 	User         types.String   `tfsdk:"user"`
 	WorkingDir   types.String   `tfsdk:"working_dir"`
 	StopSignal   types.String   `tfsdk:"stop_signal"`

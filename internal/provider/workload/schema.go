@@ -21,7 +21,7 @@ import (
 var NotEmpty = []validator.String{stringvalidator.LengthAtLeast(1)}
 
 var (
-	userPattern   = regexp.MustCompile(`^[0-9]+(:[0-9]+)?$`)
+	userPattern   = regexp.MustCompile(`^\w[\w.@$-]*(:\w[\w.@$-]*)?$`)
 	absolutePath  = regexp.MustCompile(`^/`)
 	signalPattern = regexp.MustCompile(`^SIG[A-Z0-9]+([+-][0-9]+)?$`)
 )
@@ -46,12 +46,34 @@ func (r *Resource) Attributes(ctx context.Context, own map[string]schema.Attribu
 		"command": schema.ListAttribute{
 			Optional: true, ElementType: types.StringType,
 			MarkdownDescription: "Overrides the container image's entrypoint and command.",
-			Validators:          []validator.List{listvalidator.SizeAtLeast(1), listvalidator.ValueStringsAre(NotEmpty[0])},
+			Validators:          []validator.List{listvalidator.SizeAtLeast(1)},
+		},
+		"args": schema.ListAttribute{
+			Optional: true, ElementType: types.StringType,
+			MarkdownDescription: "Overrides the container image's command, and keeps its entrypoint. If `command` or the App type sets a command, " +
+				"`args` is appended to it.",
+		},
+		"init": schema.BoolAttribute{
+			Optional:            true,
+			MarkdownDescription: "Whether a [small init](../guides/images.md#process-1) runs as process 1 of a container image. Defaults to `false`.",
+		},
+		"extra_hosts": schema.ListAttribute{
+			Optional: true, ElementType: types.StringType,
+			MarkdownDescription: "Additional entries in `/etc/hosts` of a container image, such as `nas:192.0.2.7`. " +
+				"The address `host-gateway` stands for the Incus server.",
+		},
+		"tmpfs": schema.ListAttribute{
+			Optional: true, ElementType: types.StringType,
+			MarkdownDescription: "Folders in memory, such as `/tmp` or `/cache:size=64m`. The options are `size`, `mode`, `uid` and `gid`.",
+		},
+		"shm_size": schema.StringAttribute{
+			Optional:            true,
+			MarkdownDescription: "Size of `/dev/shm`, such as `256m` or `1GiB`. Defaults to `64m` for container images.",
 		},
 		"user": schema.StringAttribute{
 			Optional:            true,
-			MarkdownDescription: "Overrides the container image's user: `UID` or `UID:GID`.",
-			Validators:          []validator.String{stringvalidator.RegexMatches(userPattern, "must be UID or UID:GID, such as \"1000:1000\". Names are not supported")},
+			MarkdownDescription: "Overrides the container image's user: `USER` or `USER:GROUP`, by name or number.",
+			Validators:          []validator.String{stringvalidator.RegexMatches(userPattern, `must be USER or USER:GROUP, such as "www-data" or "1000:1000"`)},
 		},
 		"working_dir": schema.StringAttribute{
 			Optional:            true,
@@ -60,7 +82,7 @@ func (r *Resource) Attributes(ctx context.Context, own map[string]schema.Attribu
 		},
 		"stop_signal": schema.StringAttribute{
 			Optional:            true,
-			MarkdownDescription: "[Stop signal](../guides/images.md#container-images) for container images. Defaults to `SIGINT` for most App types.",
+			MarkdownDescription: "Stop signal for container images. Defaults to that of the App type, else that of the image, else `SIGTERM`.",
 			Validators:          []validator.String{stringvalidator.RegexMatches(signalPattern, "must be the name of a signal, such as \"SIGINT\"")},
 		},
 		"devices": argument.DevicesAttribute(),

@@ -93,6 +93,10 @@ func (Renderer) Validate(a renderer.App) error {
 	switch {
 	case len(a.Container.Command) > 0:
 		return renderer.Problem{Path: "command", Summary: "Unexpected command", Detail: "The provider starts etcd with its own command: remove command, and use params instead."}
+	case a.Container.Args != nil:
+		return renderer.Problem{
+			Path: "args", Summary: "Unexpected command", Detail: "The provider starts etcd with its own command: remove args, and use params instead.",
+		}
 	case a.Replicas > 1 && a.Replicas%2 == 0:
 		return renderer.Problem{Path: "replicas", Summary: "Even number of replicas", Detail: fmt.Sprintf("An etcd cluster with %d members tolerates %s, the same as with %d. "+
 			"Set replicas to %d or %d.", a.Replicas, count(a.Replicas-quorum(a.Replicas), "failure"), a.Replicas-1, a.Replicas-1, a.Replicas+1)}

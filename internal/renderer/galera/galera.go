@@ -169,6 +169,10 @@ func (Renderer) Validate(a renderer.App) error {
 	switch {
 	case len(a.Container.Command) > 0 || a.Container.User != "":
 		return renderer.Problem{Path: "command", Summary: "Unexpected command", Detail: "The provider starts MariaDB with its own command, as the user mysql: remove command and user."}
+	case a.Container.Args != nil:
+		return renderer.Problem{
+			Path: "args", Summary: "Unexpected command", Detail: "The provider starts MariaDB with its own command: remove args, and use params instead.",
+		}
 	case a.Replicas > 1 && a.Replicas%2 == 0:
 		return renderer.Problem{Path: "replicas", Summary: "Even number of replicas", Detail: fmt.Sprintf("A Galera cluster with %d members tolerates no more failures than with %d. "+
 			"Set replicas to %[2]d or %d.", a.Replicas, a.Replicas-1, a.Replicas+1)}

@@ -16,7 +16,7 @@ func (r Renderer) Healthy(ctx context.Context, look renderer.Look, a renderer.Ap
 		return a.Health.Probe(ctx, look, t)
 	}
 	if !managed(a) {
-		return singleHealth(a).Probe(ctx, look, t)
+		return look.Exec(ctx, t, singleHealth(a))
 	}
 	_, err := r.checkServer(ctx, patroniOf(a, look, t), a.Params.Int("max_lag"))
 	return err

@@ -35,6 +35,8 @@ func desiredSingle(a renderer.App, spec renderer.Spec) (renderer.Spec, error) {
 	spec.Container = a.Container.Or(renderer.Container{
 		Command:    []string{"/usr/local/bin/docker-entrypoint.sh", "postgres", "-c", "config_file=" + singlePath},
 		StopSignal: "SIGINT", // SIGTERM would wait until all clients have disconnected
+		// As process 1, PostgreSQL would inherit the orphans of `incus exec`. It can take their failure for a crash, and end all sessions.
+		PrefersInit: true,
 	})
 	spec.Config["environment.PGDATA"] = dataDir(a)
 	spec.Config["environment.POSTGRES_PASSWORD_FILE"] = passwordPath
@@ -76,8 +78,8 @@ func quoteSetting(value string) string { return "'" + settingQuotes.Replace(valu
 
 // singleHealth runs pg_isready over TCP. This fails while the image's entrypoint creates the database, because PostgreSQL
 // then accepts connections only through its Unix socket.
-func singleHealth(a renderer.App) renderer.Health {
-	return renderer.Health{Exec: &renderer.ExecProbe{Command: []string{"pg_isready", "-h", "127.0.0.1", "-p", fmt.Sprint(a.Params.Int("port"))}}}
+func singleHealth(a renderer.App) renderer.ExecProbe {
+	return renderer.ExecProbe{Command: []string{"pg_isready", "-h", "127.0.0.1", "-p", fmt.Sprint(a.Params.Int("port"))}}
 }
 
 // reloadSingle changes the files of a single server. If PostgreSQL rejects them, the old ones are restored.

@@ -65,7 +65,8 @@ func (Renderer) PrepareUpgrade(ctx context.Context, u renderer.Upgrade) (rendere
 // checkImage finds PostgreSQL's binaries and OS user in the new image.
 func (c *converter) checkImage(ctx context.Context) error {
 	const what = "the check of the new image"
-	text, err := c.root.call(ctx, what, "check_image", strconv.Itoa(c.App.Container.UID()))
+	user, _, _ := strings.Cut(c.App.Container.User, ":")
+	text, err := c.root.call(ctx, what, "check_image", user)
 	if err != nil {
 		return err
 	}

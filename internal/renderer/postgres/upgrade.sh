@@ -77,11 +77,14 @@ check_image() {
 	*"(PostgreSQL) $MAJOR."*) ;;
 	*) fail "version is $MAJOR, but the image contains $found" ;;
 	esac
-	user=postgres
-	if [ "$1" != 0 ]; then
+	case $1 in
+	"" | 0 | root) user=postgres ;;
+	*[!0-9]*) user=$1 ;;
+	*)
 		user=homelab-ops
 		echo "$user:x:$1:$1::/:/bin/sh" >>/etc/passwd # initdb needs a name
-	fi
+		;;
+	esac
 	id -u $user
 	id -g $user
 	echo "$BIN"

@@ -158,6 +158,8 @@ func (f facts) check(a renderer.App) error {
 	switch {
 	case !managed(a) && len(a.Container.Command) > 0: // with Patroni, the command doesn't start PostgreSQL itself
 		return fmt.Errorf(custom, "`command`", rules)
+	case !managed(a) && len(a.Container.Args) > 0:
+		return fmt.Errorf(custom, "`args`", rules)
 	case f.Rules != rules:
 		return fmt.Errorf(custom, "`hba_file`", rules)
 	}

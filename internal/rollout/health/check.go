@@ -74,7 +74,7 @@ func TargetOf(i *inventory.Instance) renderer.Target {
 	if i == nil {
 		return renderer.Target{}
 	}
-	return renderer.Target{Instance: i.Name, Addresses: i.Addresses()}
+	return renderer.Target{Instance: i.Name, Addresses: i.Addresses(), Process: renderer.ProcessOf(i.Config)}
 }
 
 // See refreshes s.Seen from Incus. It returns an error if the instance is gone, has stopped unexpectedly, or belongs to another apply.

@@ -171,10 +171,10 @@ func (s *search) adopt(ctx context.Context, found *incus.Image) {
 
 // refusal returns why the App can't use the image, or nil.
 func (s *search) refusal(ctx context.Context) *Error {
-	if !s.image.Container && len(s.App.Container.Config()) > 0 {
+	if set := s.App.Container.Differences(renderer.Container{}); !s.image.Container && len(set) > 0 {
 		return &Error{
 			Refused: true, Doing: "use its image", Advice: "Remove these arguments, or use a container image such as \"docker:nginx:1.28\".",
-			Cause: fmt.Errorf("command, user, working_dir and stop_signal require a container image, but %q is a system image", s.App.Image),
+			Cause: fmt.Errorf("%q is a system image, but these arguments require a container image: %s", s.App.Image, strings.Join(set, ", ")),
 		}
 	}
 	for _, p := range s.versionProblems(ctx) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lxc"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
@@ -75,9 +76,12 @@ func (c *Client) SetCommand(ctx context.Context, name string, command []string) 
 	if err != nil {
 		return err
 	}
-	config := renderer.Container{Command: command}.Config()
+	config := renderer.Container{Command: lxc.Passable(command)}.Config()
 	if old := now.Config[renderer.CommandKey]; old == "" || old == config[renderer.CommandKey] {
 		return nil
+	}
+	if raw := now.Config[renderer.SignalKey]; raw != "" {
+		config[renderer.SignalKey] = lxc.WithCommand(raw, command)
 	}
 	if err := c.Stop(ctx, name, false); err != nil { // stop before the patch, so that a retry after an interruption still sees the old command
 		return err

@@ -11,6 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lxc"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
@@ -105,8 +106,13 @@ func (c *Client) warnOfKill(raw *incus.Instance, limit time.Duration) {
 	if len(inventory.MountsOf(raw.Devices)) > 0 {
 		lost = "The data on its volumes, and any snapshot taken after the stop, may be incomplete."
 	}
+	orInit := ""
+	if lxc.SetsCommand(raw.Config[renderer.SignalKey]) {
+		orInit = ", or init = true: process 1 ignores each signal for which it has no handler"
+	}
 	c.Warn("Instance killed", "instance %s did not stop within %s and was killed. %s "+
-		"If the software needs more time, increase stop_timeout. If it ignores the request to stop, set stop_signal.", raw.Name, retry.Text(limit), lost)
+		"If the software needs more time, increase stop_timeout. If it ignores the request to stop, set stop_signal%s.",
+		raw.Name, retry.Text(limit), lost, orInit)
 }
 
 // endRestarts makes sure that Incus won't start an instance by itself after its next stop. It returns the instance, or nil if it is gone.

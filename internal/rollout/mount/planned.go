@@ -13,7 +13,7 @@ import (
 
 // ownedByIncus has the files that Incus mounts in each container of a container image, after all devices. The values are advice.
 var ownedByIncus = map[string]string{
-	"/etc/hosts":       "Remove it, and add the names to the DNS server of the network",
+	"/etc/hosts":       "Remove it, and set extra_hosts",
 	"/etc/hostname":    "Remove it: the host name is the name of the instance",
 	"/etc/resolv.conf": `Remove it, and set "oci.dns.nameservers" and "oci.dns.search" in config`,
 }

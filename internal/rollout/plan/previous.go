@@ -136,14 +136,7 @@ func changedParts(a, b renderer.Spec) []string {
 	if !slices.Equal(a.Profiles, b.Profiles) {
 		parts = append(parts, "profiles")
 	}
-	for _, c := range []struct{ name, was, is string }{
-		{"command", strings.Join(a.Container.Command, "\n"), strings.Join(b.Container.Command, "\n")}, {"user", a.Container.User, b.Container.User},
-		{"working_dir", a.Container.WorkingDir, b.Container.WorkingDir}, {"stop_signal", a.Container.StopSignal, b.Container.StopSignal},
-	} {
-		if c.was != c.is {
-			parts = append(parts, c.name)
-		}
-	}
+	parts = append(parts, a.Container.Differences(b.Container)...)
 	files := func(s renderer.Spec) map[string]renderer.File {
 		byPath := map[string]renderer.File{}
 		for _, f := range s.Files {

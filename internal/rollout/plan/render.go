@@ -180,7 +180,7 @@ func added(i *inventory.Instance, want Rendered) []string {
 			continue
 		}
 		prefix, _, _ := strings.Cut(key, ".")
-		if prefix == "environment" && i.HasImageVariables() {
+		if prefix == "environment" && i.HasImageVariables() || key == renderer.HomeKey && want.Spec.Container.NamesUser() {
 			continue
 		}
 		if _, identity := want.identity[key]; !identity && !slices.Contains([]string{"user", "limits", "volatile", "image", "oci"}, prefix) {

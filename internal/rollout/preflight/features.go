@@ -11,6 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lxc"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
@@ -49,7 +50,7 @@ var features = []feature{
 		extension: "instance_oci_entrypoint", since: "6.11", instead: "use a system image",
 		use: func(u usage) string {
 			c := u.spec.Container
-			return when(u.container && (len(c.Command) > 0 || c.User != "" || c.WorkingDir != ""),
+			return when(u.container && (c.ChangesCommand() || c.User != "" || c.WorkingDir != ""),
 				"setting the command, user or working directory of a container image, by an argument or by the App type,")
 		},
 	},
@@ -99,7 +100,7 @@ var features = []feature{
 	{
 		extension: "network_allocations_network", since: "7.0.2 (or 7.3)", instead: "put the command into a script in `files`",
 		use: func(u usage) string {
-			n := slices.IndexFunc(u.spec.Container.Command, getsBackslashes)
+			n := slices.IndexFunc(slices.Concat(u.spec.Container.Command, u.spec.Container.Args), getsBackslashes)
 			return when(u.container && n >= 0, fmt.Sprintf("passing the special characters in element %d of the command unchanged", n+1))
 		},
 	},
@@ -124,7 +125,7 @@ func when(condition bool, text string) string {
 // around a whole word. Since 6.14, parentheses are safe.
 func getsBackslashes(argument string) bool {
 	quoted := strings.NewReplacer(`\(`, "(", `\)`, ")").Replace(shellquote.Join(argument))
-	return quoted != argument && quoted != "'"+argument+"'"
+	return quoted != argument && quoted != "'"+argument+"'" || !lxc.CanPass(argument)
 }
 
 // missingFeatures returns a problem for each feature that a new instance uses and the server lacks.

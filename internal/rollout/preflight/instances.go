@@ -8,6 +8,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/mount"
@@ -33,6 +34,9 @@ func CheckInstances(ctx context.Context, c Change, img image.Image) []inventory.
 		uses := usage{spec: spec, volumes: newVolumes(c.Want.App.Volumes, t), container: img.Container, login: img.Login}
 		all = append(all, missingFeatures(server, uses)...)
 		all = append(all, lostOverrides(ctx, c.Incus, c.Seen.Replicas[t.Replica.Key], spec.Container)...)
+		if img.Container {
+			all = append(all, container.Problems(c.Site, spec, img.Config)...)
+		}
 		if hidden := mount.Predict(spec, c.Site.Profiles, img.Container); len(hidden) > 0 {
 			all = append(all, inventory.Problem{Err: mount.Join(hidden)})
 		}

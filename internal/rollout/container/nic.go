@@ -1,0 +1,60 @@
+package container
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
+)
+
+// turnOffIPv6 sets ipv6.address = none on the devices of networks without IPv6. Otherwise Incus 7.0 waits 5 seconds for DHCPv6 at each start.
+func (n networks) turnOffIPv6(config map[string]string, devices map[string]map[string]string) {
+	var copies []string
+	for name, nic := range n.withoutIPv6 {
+		if devices[name] == nil {
+			devices[name] = maps.Clone(nic)
+			copies = append(copies, name)
+		}
+		if _, given := devices[name]["ipv6.address"]; !given {
+			devices[name]["ipv6.address"] = "none"
+		}
+	}
+	if len(copies) > 0 {
+		slices.Sort(copies)
+		config[app.KeyNICs] = strings.Join(copies, ",")
+	}
+}
+
+// Create creates an instance. If the server refuses the ipv6.address = none that Setup.Configure has added, as releases before 7.0.2 do,
+// it tries again with the plain devices. No API extension tells the releases apart.
+func Create(
+	ctx context.Context, c *instance.Client, node string, post incus.InstancesPost, plain map[string]map[string]string, deadline time.Time,
+) (*instance.Creation, error) {
+	creation, err := c.Create(ctx, node, post, deadline)
+	if err == nil || !strings.Contains(err.Error(), `Cannot specify "ipv6.address"`) {
+		return creation, err
+	}
+	post.Devices, post.Config = plain, maps.Clone(post.Config)
+	delete(post.Config, app.KeyNICs)
+	return c.Create(ctx, node, post, deadline)
+}
+
+// KeepWithoutIPv6 preserves ipv6.address = none on NICs during an update in place, because removing it would interrupt the network.
+// It also removes the NICs that the App now defines itself from app.KeyNICs, the list of NICs copied from profiles.
+func KeepWithoutIPv6(raw *incus.Instance, config map[string]string, devices map[string]map[string]string) {
+	copies := strings.Split(config[app.KeyNICs], ",")
+	for name, device := range devices {
+		if _, given := device["ipv6.address"]; !given && device["type"] == "nic" && raw.Devices[name]["ipv6.address"] == "none" {
+			device["ipv6.address"] = "none"
+		}
+		copies = slices.DeleteFunc(copies, func(one string) bool { return one == name })
+	}
+	if config[app.KeyNICs] != "" {
+		config[app.KeyNICs] = strings.Join(copies, ",")
+	}
+}

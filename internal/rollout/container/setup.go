@@ -1,0 +1,149 @@
+// Package container makes the instance of a container image run as the image says: its command, stop signal, user and environment.
+// It adds settings to new instances only. None of them is part of a hash.
+package container
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lxc"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/site"
+)
+
+// Incus is the part of Incus's API that the package uses.
+type Incus interface {
+	GetInstance(ctx context.Context, name string) (*incus.Instance, string, error)
+	GetNetwork(ctx context.Context, name string) (*incus.Network, error)
+	GetImageRuntime(ctx context.Context, fingerprint string) (*incus.ImageRuntime, error)
+}
+
+// Request describes an apply.
+type Request struct {
+	Site  site.Site
+	App   renderer.App
+	Plan  plan.Plan
+	Image image.Image
+	Run   string // ID of the apply
+}
+
+// Setup has all that is needed to configure the new containers of an apply. A nil Setup changes nothing.
+type Setup struct {
+	Request
+	first    plan.Task       // the first task that creates an instance
+	specs    []renderer.Spec // of the new instances; they have the same user
+	networks networks
+	process  process
+	account  *account // the user whom the specs name; nil if they have no user, or a numeric one
+}
+
+// Prepare reads the image and the networks, and leaves nothing on the server. It returns nil if the plan creates no instance of a container
+// image. The error is inventory.ErrRefused if the image can't run as the App says.
+func Prepare(ctx context.Context, server Incus, instances *instance.Client, q Request) (*Setup, error) {
+	tasks := slices.DeleteFunc(slices.Clone(q.Plan.Tasks), func(t plan.Task) bool { return !t.Creates() })
+	if !q.Image.Container || len(tasks) == 0 {
+		return nil, nil
+	}
+	s := &Setup{Request: q, first: tasks[0]}
+	for _, t := range tasks {
+		s.specs = append(s.specs, q.Plan.Rendered[t.Replica.Key].Spec)
+	}
+	var err error
+	if s.networks, err = readNetworks(ctx, server, devicesOf(q.Site, s.specs...)); err != nil {
+		return nil, err
+	}
+	if s.process, err = readProcess(ctx, server, q.Image); err != nil {
+		instances.Log(ctx, "could not read the configuration of the image from the server", map[string]any{"error": err.Error()})
+	}
+	for _, spec := range s.specs {
+		if err := s.check(spec); err != nil {
+			return nil, fmt.Errorf("%w: %w", inventory.ErrRefused, err)
+		}
+	}
+	if err := s.inspect(ctx, instances); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// Configure adds the settings of a container to the configuration and the devices of a new instance.
+func (s *Setup) Configure(spec renderer.Spec, config map[string]string, devices map[string]map[string]string) {
+	if s == nil {
+		return
+	}
+	own := renderer.Container{User: s.Owner(spec), WorkingDir: spec.Container.WorkingDir}
+	if command := s.command(spec); spec.Container.ChangesCommand() || lxc.NeedsShell(command) {
+		own.Command = lxc.Passable(command)
+	}
+	for key, value := range own.Config() {
+		config[key] = cmp.Or(spec.Config[key], value)
+	}
+	if home := s.home(spec); home != "" {
+		config[renderer.HomeKey] = home
+	}
+	if AllowsLowLevel(s.Site) {
+		config[renderer.SignalKey] = renderer.RawLXC(s.signal(spec), s.App.Container.StopSignal != "", s.lines(spec),
+			fromProfiles(s.Site, renderer.SignalKey), spec.Config[renderer.SignalKey])
+	}
+	s.networks.turnOffIPv6(config, devices)
+}
+
+// lines returns the provider's lines of raw.lxc, except the stop signal.
+func (s *Setup) lines(spec renderer.Spec) []string {
+	var all []string
+	if !s.underInit(spec) {
+		all = append(all, lxc.MainProcess(s.command(spec)))
+	}
+	for _, name := range emptyVariables(spec) {
+		all = append(all, renderer.EmptyVariable(name))
+	}
+	if groups := s.groups(spec); len(groups) > 0 {
+		all = append(all, "lxc.init.groups = "+joinIDs(groups, ","))
+	}
+	if len(spec.Container.Hosts) > 0 {
+		all = append(all, hostsMount)
+	}
+	return all
+}
+
+// emptyVariables returns the names of the variables with an empty value. Incus stores no empty values, so the image's would stay in force.
+func emptyVariables(spec renderer.Spec) []string {
+	var names []string
+	for _, key := range slices.Sorted(maps.Keys(spec.Config)) {
+		if name, ok := strings.CutPrefix(key, "environment."); ok && spec.Config[key] == "" {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+func joinIDs(ids []int, separator string) string {
+	var texts []string
+	for _, id := range ids {
+		texts = append(texts, strconv.Itoa(id))
+	}
+	return strings.Join(texts, separator)
+}
+
+// Idle changes the configuration of a new instance so that it starts none of the image's software. LXC's init then reaps the processes
+// that commands leave behind.
+func (s *Setup) Idle(spec renderer.Spec, config map[string]string) {
+	if s == nil {
+		return
+	}
+	spec.Container = renderer.Container{Command: []string{"/bin/sleep", "365d"}, WorkingDir: "/", User: spec.Container.User, Init: true}
+	s.Configure(spec, config, map[string]map[string]string{})
+	maps.Copy(config, renderer.Container{Command: spec.Container.Command, WorkingDir: "/"}.Config()) // also if the argument config sets them
+	delete(config, app.KeyNICs)
+}

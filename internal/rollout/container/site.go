@@ -1,0 +1,77 @@
+package container
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/project"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/site"
+)
+
+// AllowsLowLevel reports whether the project allows raw.lxc.
+func AllowsLowLevel(s site.Site) bool {
+	return !s.Rules.Restricted() || s.Rules.Config[project.LowLevelKey(false)] == "allow"
+}
+
+// fromProfiles returns the value that the profiles give to a key.
+func fromProfiles(s site.Site, key string) string {
+	value := ""
+	for _, profile := range s.Profiles { // later profiles override earlier ones
+		value = cmp.Or(profile.Config[key], value)
+	}
+	return value
+}
+
+// configured returns the value that the argument config or the profiles give to a key.
+func configured(s site.Site, spec renderer.Spec, key string) string {
+	return cmp.Or(spec.Config[key], fromProfiles(s, key))
+}
+
+// devicesOf returns the devices of the profiles, overridden by those of the specs.
+func devicesOf(s site.Site, specs ...renderer.Spec) map[string]map[string]string {
+	all := map[string]map[string]string{}
+	for _, profile := range s.Profiles {
+		maps.Copy(all, profile.Devices)
+	}
+	for _, spec := range specs {
+		maps.Copy(all, spec.Devices)
+	}
+	return all
+}
+
+// networks is what the containers need to know about their managed networks.
+type networks struct {
+	withoutIPv6 map[string]map[string]string // the network devices that connect to a bridge without IPv6
+	gateway     string                       // address of the server on the first bridge; empty if there is none
+}
+
+func readNetworks(ctx context.Context, server Incus, devices map[string]map[string]string) (networks, error) {
+	found := networks{withoutIPv6: map[string]map[string]string{}}
+	for _, name := range slices.Sorted(maps.Keys(devices)) {
+		nic := devices[name]
+		if nic["type"] != "nic" || nic["network"] == "" {
+			continue
+		}
+		network, err := server.GetNetwork(ctx, nic["network"])
+		if err != nil {
+			return found, fmt.Errorf("could not read network %s: %w", nic["network"], err)
+		}
+		if network.Type != "bridge" {
+			continue
+		}
+		if network.Config["ipv6.address"] == "none" {
+			found.withoutIPv6[name] = nic
+		}
+		for _, key := range []string{"ipv4.address", "ipv6.address"} {
+			if prefix, err := netip.ParsePrefix(network.Config[key]); err == nil {
+				found.gateway = cmp.Or(found.gateway, prefix.Addr().String())
+			}
+		}
+	}
+	return found, nil
+}
