@@ -30,6 +30,7 @@ resource "homelabops_app" "files" {
   user        = "1000:1000"
   working_dir = "/srv"
   stop_signal = "SIGINT"
+  init        = true # httpd has no signal handler
   health      = { http = { port = 8080, path = "/user" }, interval = "500ms" }
   rollout     = { min_healthy_time = "1s", settle_time = "1s" }
 }

@@ -5,7 +5,9 @@ package acceptance_test
 import (
 	"os"
 	"regexp"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -44,11 +46,18 @@ func TestOfficialComposeGuide(t *testing.T) {
 	h := &home{stage: s, cli: s.cli()}
 	h.cli.apply(s.provider() + h.guideBlocks("terraform")[0])
 	h.get("http://127.0.0.1:8000/alive")
-	// The command may fail, because the instance stops.
-	out, _ := s.Incus(t.Context(), "exec", "--project", s.project, "vaultwarden", "--", "sh", "-c", "touch /dev/shm/old; killall -KILL application")
+	h.sh("vaultwarden", "touch /dev/shm/old")
+	// Process 1 can be killed only from outside its container.
+	pid, err := strconv.Atoi(strings.TrimSpace(s.incus("list", "^vaultwarden$", "--format", "csv", "--columns", "p")))
+	if err != nil || pid <= 1 {
+		t.Fatalf("the instance has the process ID %d: %v", pid, err)
+	}
+	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
 	h.get("http://127.0.0.1:8000/alive")
 	if h.sh("vaultwarden", "ls /dev/shm") != "" {
-		t.Errorf("the instance has not restarted: %s", out)
+		t.Error("the instance has not restarted")
 	}
 	h.cli.settled()
 	h.cli.destroy()
