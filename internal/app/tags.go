@@ -51,6 +51,9 @@ const (
 	KeyOrder       = TagPrefix + "order"        // <key>=<value> pairs: the boot.* keys that the provider has derived from upstreams
 )
 
+// KeyHealth has the health check and the ports of an instance's image, as JSON. Without it, the image has none or they are unknown.
+const KeyHealth = TagPrefix + "health"
+
 // KeyStableName is "true" if the argument stable_name is the only reason why an App's instances keep their names.
 const KeyStableName = TagPrefix + "stable-name"
 

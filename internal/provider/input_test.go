@@ -40,7 +40,6 @@ func TestBadInputGetsAClearError(t *testing.T) {
 		"image that is empty":        {web(values{"image": ""}), "Invalid image", []string{"empty"}},
 		"image without remote":       {web(values{"image": ":web"}), "Invalid image", []string{"no remote before the colon"}},
 		"image of unknown remote":    {web(values{"image": "lab:web/1.0"}), "Unknown image remote", []string{"docker, ghcr, images", "image_remotes"}},
-		"missing health":             {web(values{"health": nil}), "Missing health check", []string{"http, tcp or exec"}},
 		"two probes":                 {web(values{"health": values{"tcp": values{"port": 80}, "exec": values{"command": []any{"x"}}}}), "Invalid health check", []string{"2 are set"}},
 		"probe path without slash":   {web(values{"health": values{"http": values{"port": 80, "path": "ready"}}}), "Invalid health check", []string{"begin with a slash"}},
 		"invalid status code":        {web(values{"health": values{"http": values{"port": 80, "status": []any{700}}}}), "Invalid health check", []string{"700"}},

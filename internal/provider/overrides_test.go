@@ -88,10 +88,10 @@ func TestErrorsInOverridesNameTheArgument(t *testing.T) {
 		"reserved variable":         {counted(1, own("0", values{"environment": values{"HOMELABOPS_APP": "x"}})), "Reserved environment variable", []string{`overrides["0"].environment.HOMELABOPS_APP`}},
 		"variable that is a list":   {counted(1, own("0", values{"environment": values{"A": []any{"x"}}})), "Wrong parameter type", []string{`overrides["0"].environment["A"]`}},
 		"file that is a text":       {counted(1, own("0", values{"files": values{"/a": "x"}})), "Wrong type", []string{`overrides["0"].files["/a"]`, "content"}},
-		"file without content":      {counted(1, own("0", values{"files": values{"/a": values{}}})), "Invalid file content", []string{`overrides["0"].files["/a"]`}},
+		"file without content":      {counted(1, own("0", fileWith("/a", values{}))), "Invalid file content", []string{`overrides["0"].files["/a"]`}},
 		"file with a bad mode":      {counted(1, own("0", values{"files": values{"/a": values{"content": "x", "mode": "rw"}}})), "Invalid parameter", []string{`overrides["0"].files["/a"].mode`, "0644"}},
 		"file below a volume": {
-			counted(1, own("0", values{"files": values{"/data": values{"content": "x"}}}), values{"volumes": values{"data": values{"path": "/data"}}, "rollout": values{"allow_downtime": true}}),
+			counted(1, own("0", values{"files": values{"/data": values{"content": "x"}}}), storing("/data")),
 			"File below a volume", []string{`overrides["0"].files["/data"]`, "mounted at this path"},
 		},
 		"relative file":          {counted(1, own("0", values{"files": values{"a": values{"content": "x"}}})), "Invalid file path", []string{`overrides["0"].files["a"]`}},

@@ -13,7 +13,7 @@ func TestValidateChecksKnownArgumentsIfOthersAreUnknown(t *testing.T) {
 	t.Parallel()
 	r := newWorldUnconfigured(t).app()
 	unknown := values{"image": later{}, "replicas": later{}}
-	says(t, r.validate(web(unknown, values{"health": nil})), "Missing health check")
+	says(t, r.validate(web(unknown, values{"health": values{"http": values{"port": 80, "path": "x"}}})), "Invalid health check")
 	says(t, r.validate(web(unknown, values{"endpoint": floating("203.0.113.7", 24)["endpoint"]})), "VRRP not supported")
 	says(t, r.validate(web(unknown, values{"limits": values{"memory": "1G", "cpu": later{}}})), "Invalid limit")
 	r.mustNot("validate", r.validate(web(unknown, values{"health": later{}, "limits": values{"memory": later{}, "cpu": "0-1,3"}})))

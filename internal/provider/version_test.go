@@ -16,7 +16,7 @@ type quorumType struct{}
 
 func (quorumType) Type() renderer.Type {
 	return renderer.Type{Name: "etcd", Versions: version.Etcd,
-		Class: app.QuorumMember, NeedsHealth: true, Params: []renderer.Param{{Name: "conf", Kind: renderer.String}}}
+		Class: app.QuorumMember, Params: []renderer.Param{{Name: "conf", Kind: renderer.String}}}
 }
 
 func (quorumType) Desired(a renderer.App, id app.Identity) (renderer.Spec, error) {

@@ -55,10 +55,6 @@ func CheckArguments(r Renderer, a App) []Problem {
 		problems = append(problems, Problem{"endpoint.vrrp", "VRRP not supported",
 			fmt.Sprintf("Apps of type %s do not support endpoint.vrrp: remove it. To use VRRP, move the endpoint to an App of type haproxy that forwards to this App.", r.Type().Name)})
 	}
-	if r.Type().NeedsHealth && a.Health == nil {
-		problems = append(problems, Problem{"health", "Missing health check",
-			fmt.Sprintf("Apps of type %s have no default health check: set health with http, tcp or exec.", r.Type().Name)})
-	}
 	return problems
 }
 

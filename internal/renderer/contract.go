@@ -92,7 +92,9 @@ type Type struct {
 	Upstreams   []UpstreamSpec  // Apps whose addresses this type needs; if there are any, it must implement Reloader
 	Secrets     []SecretSpec    // secrets that this type reads from the secrets_wo argument
 	Versions    *version.Policy // how the software numbers its releases, and which changes it supports; nil for semantic versioning
-	NeedsHealth bool            // whether the health argument is required
+
+	HealthFromImage bool     // without the argument health, the engine uses the check of the instance's image
+	UnusedVolumes   []string // VOLUME folders of official images in which the type keeps no data
 }
 
 // UpstreamSpec describes an upstream that Apps of a type can or must have.
@@ -149,6 +151,8 @@ type App struct {
 	Secrets        map[string]string
 	SecretsVersion string // changes whenever the secrets change; empty for none
 	SecretsUID     int    // user ID that owns the files in SecretsPath
+
+	HealthTimeoutSet bool // the user has set health.timeout, which then also applies to the check of the image
 
 	// Unknown lists the arguments that Terraform doesn't fully know yet. In the other fields of App, the unknown values are
 	// empty or missing. Unknown is set only during validation.

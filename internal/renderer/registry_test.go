@@ -65,7 +65,6 @@ func TestCheckIncludesProblemsOfType(t *testing.T) {
 		app      App
 		path     string
 	}{
-		"needs health":             {plain{kind: Type{Name: "x", NeedsHealth: true}}, App{}, "health"},
 		"own rules":                {plain{kind: Type{Name: "x"}, invalid: errors.New("a and b exclude each other")}, App{}, "params"},
 		"duplicate file":           {plain{kind: Type{Name: "x"}, inPlace: []File{{Path: "/a"}}}, App{Files: []File{{Path: "/a"}}}, "params"},
 		"does not support reloads": {plain{kind: Type{Name: "x"}, inPlace: []File{{Path: "/a"}}}, App{}, "type"},

@@ -44,7 +44,7 @@ func checkVolumeFiles(r Renderer, a App) []Problem {
 		case clustered || r.Type().Class.Rolls():
 			why = fmt.Sprintf("Apps of type %s manage the contents of their volumes. Choose a path outside the volume", r.Type().Name)
 		case v.Shared:
-			why = "the volume is shared, so other instances may be using it and a rollback does not restore it. Choose a path outside the volume, or remove shared"
+			why = "the volume is shared, so other instances may be using it. Choose a path outside the volume, or remove shared"
 		default:
 			continue
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
@@ -164,6 +165,7 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 	maps.Copy(config, rep.phaseConfig(app.Candidate, r.site.Boot))
 	maps.Copy(config, r.runTags())
 	maps.Copy(config, r.image.Tags())
+	maps.Copy(config, health.ImageTags(r.kind, r.image.Config, r.image.Fingerprint, rep.Current))
 	if rep.volumes.Found != "" {
 		config[app.KeyFound] = rep.volumes.Found
 	}

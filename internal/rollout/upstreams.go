@@ -75,7 +75,5 @@ func (r *run) checkUpstreamInstance(ctx context.Context, i *inventory.Instance) 
 	if class, _ := plan.ClassOf(kind, want.App); class.Rolls() {
 		return nil
 	}
-	ctx, stop := context.WithTimeout(ctx, want.Health.Timeout)
-	defer stop()
-	return kind.Healthy(ctx, r.Look, want.AppOf(i.Tags.Replica), health.TargetOf(i))
+	return health.Probe(ctx, r.Look, kind, want.AppOf(i.Tags.Replica), i, want.Health.Timeout)
 }

@@ -43,6 +43,12 @@ type Config struct {
 	StopSignal   string              `json:",omitempty"`
 	Volumes      map[string]struct{} `json:",omitempty"`
 	ExposedPorts map[string]struct{} `json:",omitempty"`
+	Healthcheck  *Healthcheck        `json:",omitempty"`
+}
+
+// Healthcheck is the HEALTHCHECK of an image.
+type Healthcheck struct {
+	Test []string // begins with "CMD" or "CMD-SHELL"
 }
 
 // Media types of the parts of an image.

@@ -14,9 +14,9 @@ func selfHosted() []Recipe {
 var applications = []application{
 	{ // https://github.com/dani-garcia/vaultwarden/tree/main/docker
 		repository: "vaultwarden/server", tag: "1.37.5", next: "1.37.6", broken: "1.38.0",
-		config: Config{Cmd: []string{"/start.sh"}}, volumes: []string{"/data"},
+		config: Config{Cmd: []string{"/start.sh"}, Healthcheck: &Healthcheck{[]string{"CMD", "/healthcheck.sh"}}}, volumes: []string{"/data"},
 		directories: []Directory{{Path: "/data", Mode: 0o755}},
-		scripts: map[string]string{"/start.sh": `
+		scripts: map[string]string{"/healthcheck.sh": "exec wget -q -O - http://localhost/alive", "/start.sh": `
 volume /data
 case $DOMAIN in https://*) ;; *) fail "DOMAIN needs https://" ;; esac
 exec application -port 80 -data /data -health /alive`},
@@ -51,7 +51,10 @@ exec application -port 8096 -data /config -health /health -healthy Healthy -unhe
 	},
 	{ // https://github.com/immich-app/immich/blob/main/server/Dockerfile
 		repository: "immich-app/immich-server", tag: "v2.7.5", next: "v2.7.6", broken: "v2.8.0",
-		config: Config{Entrypoint: []string{"/bin/sh", "-c"}, Cmd: []string{"exec start.sh"}}, volumes: []string{"/data"},
+		config: Config{
+			Entrypoint: []string{"/bin/sh", "-c"}, Cmd: []string{"exec start.sh"}, Healthcheck: shellCheck("wget -q -O - http://localhost:2283/api/server/ping"),
+		},
+		volumes: []string{"/data"},
 		scripts: map[string]string{"/usr/local/bin/start.sh": `
 volume /data
 database "${DB_HOSTNAME:-database}" "${DB_DATABASE_NAME:-immich}" "${DB_USERNAME:-postgres}" "$DB_PASSWORD_FILE"
@@ -60,7 +63,7 @@ exec application -port 2283 -data /data -health /api/server/ping`},
 	},
 	{ // https://github.com/immich-app/immich/blob/main/machine-learning/Dockerfile
 		repository: "immich-app/immich-machine-learning", tag: "v2.7.5", next: "v2.7.6", broken: "v2.8.0",
-		config: Config{Cmd: []string{"python", "-m", "immich_ml"}},
+		config: Config{Cmd: []string{"python", "-m", "immich_ml"}, Healthcheck: shellCheck("wget -q -O - http://localhost:3003/ping")},
 		scripts: map[string]string{"/usr/local/bin/python": `
 volume /cache
 exec application -port 3003 -data /cache -health /ping`},
@@ -106,7 +109,7 @@ exec su -p -s /bin/sh git -c "exec /usr/local/bin/application -port 3000 -data /
 	},
 	{ // https://github.com/pi-hole/docker-pi-hole/tree/master/src
 		repository: "pihole/pihole", tag: "2026.09.0", next: "2026.11.0", broken: "2026.12.0",
-		config:      Config{Entrypoint: []string{"start.sh"}},
+		config:      Config{Entrypoint: []string{"start.sh"}, Healthcheck: shellCheck("dig +short +norecurse +retry=0 @127.0.0.1 pi.hole || exit 1")},
 		directories: []Directory{{Path: "/etc/pihole", Mode: 0o755}},
 		scripts: map[string]string{"/usr/bin/dig": `shift $(($# - 2)); exec nslookup -type=a "$2" "${1#@}"`, "/usr/bin/start.sh": `
 volume /etc/pihole
@@ -115,6 +118,8 @@ grep -q nameserver /etc/resolv.conf && ip route | grep -q default || fail "can't
 exec application -port 80 -data /etc/pihole -health /admin -dns`},
 	},
 }
+
+func shellCheck(script string) *Healthcheck { return &Healthcheck{[]string{"CMD-SHELL", script}} }
 
 // currentPostgres returns a recipe with three PostgreSQL releases: the release in the examples, a later release, and a release
 // that doesn't start.

@@ -155,7 +155,8 @@ func (o *override) readFiles(value any) {
 		if err != nil {
 			mode = 0 // not set, or reported above
 		}
-		content, err := argument.FileContent(textOf(fields["content"], checked.String("content")), textOf(fields["content_base64"], checked.String("content_base64")))
+		text := func(field string) types.String { return textOf(fields[field], checked.String(field)) }
+		content, err := argument.FileContent(text("content"), text("content_base64"))
 		if err != nil && len(problems) == 0 {
 			o.refuse(at, argument.InvalidContent, "%s", sentence.Of(err))
 		}

@@ -105,7 +105,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 		"volumes":   argument.VolumesAttribute(true),
 		"upstreams": upstreamsAttribute(),
 		"endpoint":  endpointAttribute(),
-		"health":    argument.HealthAttribute("the App type's check"),
+		"health":    argument.HealthAttribute("the [check of the App type or of the image](../guides/updates.md#health-checks)"),
 		"rollout":   argument.RolloutAttribute(true),
 
 		"class":     schema.StringAttribute{Computed: true, MarkdownDescription: "Category that determines the update strategy. `exclusive` means [downtime](../guides/updates.md#downtime)."},

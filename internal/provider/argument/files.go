@@ -31,16 +31,17 @@ type File struct {
 // FilesAttribute returns the schema of the argument "files", with limitations appended to its description.
 func FilesAttribute(limitations ...string) schema.Attribute {
 	return schema.MapNestedAttribute{
-		Optional:            true,
-		MarkdownDescription: "Files to write before startup, keyed by absolute path. A file may be [in a volume](../guides/volumes.md#files-in-a-volume)." + strings.Join(limitations, ""),
+		Optional: true,
+		MarkdownDescription: "Files to write before startup, keyed by absolute path. A file may be [in a volume](../guides/volumes.md#files-in-a-volume)." +
+			strings.Join(limitations, ""),
 		NestedObject: schema.NestedAttributeObject{Attributes: map[string]schema.Attribute{
-			"content": schema.StringAttribute{Optional: true, MarkdownDescription: "File content as text."},
 			"content_base64": schema.StringAttribute{
 				Optional: true, MarkdownDescription: "Content of a binary file, such as `filebase64(\"logo.png\")`. Set either this or `content`.",
 			},
-			"mode": schema.StringAttribute{Optional: true, MarkdownDescription: "Octal permissions. Defaults to `0644`.", Validators: []validator.String{octal{}}},
-			"uid":  schema.Int64Attribute{Optional: true, MarkdownDescription: "User ID. Defaults to `0`.", Validators: []validator.Int64{int64validator.AtLeast(0)}},
-			"gid":  schema.Int64Attribute{Optional: true, MarkdownDescription: "Group ID. Defaults to `0`.", Validators: []validator.Int64{int64validator.AtLeast(0)}},
+			"content": schema.StringAttribute{Optional: true, MarkdownDescription: "File content as text."},
+			"mode":    schema.StringAttribute{Optional: true, MarkdownDescription: "Octal permissions. Defaults to `0644`.", Validators: []validator.String{octal{}}},
+			"uid":     schema.Int64Attribute{Optional: true, MarkdownDescription: "User ID. Defaults to `0`.", Validators: []validator.Int64{int64validator.AtLeast(0)}},
+			"gid":     schema.Int64Attribute{Optional: true, MarkdownDescription: "Group ID. Defaults to `0`.", Validators: []validator.Int64{int64validator.AtLeast(0)}},
 		}},
 	}
 }

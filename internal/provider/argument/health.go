@@ -73,9 +73,18 @@ func HealthAttribute(defaultCheck string) schema.Attribute {
 				},
 			},
 			"interval": schema.StringAttribute{Optional: true, MarkdownDescription: "Interval between checks. Defaults to `2s`.", Validators: []validator.String{durationText{above: true}}},
-			"timeout":  schema.StringAttribute{Optional: true, MarkdownDescription: "Timeout of each check. Defaults to `5s`.", Validators: []validator.String{durationText{above: true}}},
+			"timeout": schema.StringAttribute{
+				Optional: true, Validators: []validator.String{durationText{above: true}},
+				MarkdownDescription: "Timeout of each check. Defaults to `5s`, or to the timeout of the image's `HEALTHCHECK` if that check is used.",
+			},
 		},
 	}
+}
+
+// HasTimeout reports whether the "health" argument sets a timeout.
+func HasTimeout(health types.Object) bool {
+	timeout, there := health.Attributes()["timeout"]
+	return there && !timeout.IsNull()
 }
 
 // Health reads the "health" argument. If it defines no check, the first result is nil and the App type's default applies.

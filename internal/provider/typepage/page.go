@@ -68,8 +68,8 @@ func Page(t renderer.Type, reloads bool, example string) string {
 			fmt.Fprintf(&b, "| `%s` | %s | %s |\n", s.Name, map[bool]string{true: "yes", false: "no"}[s.Required], s.Description)
 		}
 	}
-	if t.NeedsHealth {
-		b.WriteString("\n## Health check\n\n`health` is required.\n")
+	if t.HealthFromImage {
+		b.WriteString("\n## Health check\n\nWithout `health`, the provider uses the [check of the image](updates.md#health-checks).\n")
 	} else {
 		b.WriteString("\n## Health check\n\nTo replace the built-in health check, set the argument `health`.\n")
 	}

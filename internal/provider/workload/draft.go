@@ -79,6 +79,7 @@ func (d *Draft) Read(ctx context.Context, c *Common, taken map[string]string) {
 	a.Devices = d.Devices(c.Devices, a.Volumes, devices)
 	a.Tmpfs = d.Tmpfs(c.Tmpfs, c.ShmSize, *a)
 	a.Health, w.Health = d.Health(ctx, c.Health)
+	a.HealthTimeoutSet = argument.HasTimeout(c.Health)
 	w.Rollout = d.Rollout(ctx, c.Rollout)
 }
 

@@ -27,7 +27,8 @@ func (Stateless) Type() renderer.Type {
 		Image:       "Use any container image, or a system image that starts the application at boot. Configure it with `environment` and `files`.",
 		Class:       app.Stateless,
 		Params:      []renderer.Param{reloadParam},
-		NeedsHealth: true,
+
+		HealthFromImage: true,
 	}
 }
 
@@ -36,9 +37,12 @@ func (Stateless) Desired(a renderer.App, id app.Identity) (renderer.Spec, error)
 	return base(a, id), nil
 }
 
-// Healthy implements renderer.Renderer.
+// Healthy implements renderer.Renderer. Without the user's check, it leaves the decision to the engine, which knows the image.
 func (Stateless) Healthy(ctx context.Context, look renderer.Look, a renderer.App, t renderer.Target) error {
-	return a.HealthOr(renderer.Health{}).Probe(ctx, look, t)
+	if a.Health == nil {
+		return nil
+	}
+	return a.Health.Probe(ctx, look, t)
 }
 
 // Ports implements renderer.Ports. Only the port of the health check is known.

@@ -24,9 +24,9 @@ func TestDesiredIsBase(t *testing.T) {
 	}
 }
 
-func TestHealthIsRequired(t *testing.T) {
+func TestHealthIsOptional(t *testing.T) {
 	problems := renderertest.Problems(Stateless{}, nil, nil)
-	if len(problems) != 1 || problems[0].Path != "health" {
+	if len(problems) != 0 {
 		t.Error(problems)
 	}
 	problems = renderertest.Problems(Stateless{}, map[string]any{"port": 80}, nil)

@@ -28,7 +28,7 @@ func (Renderer) Type() renderer.Type {
 		Image: "For a single server, use the official container image, such as `docker:postgres:17`.\n\n" +
 			"The image of a cluster must include PostgreSQL, Patroni and `python3`. Its init system must start `patroni " + configDir + "` as the user `" + osUser + "` once `" + startPath + "` exists, " +
 			"restart Patroni when it exits, and stop it with SIGTERM. It must also make that user the owner of `data_path`, because new volumes belong to root.",
-		Class: app.Asymmetric,
+		Class: app.Asymmetric, UnusedVolumes: []string{"/var/lib/postgresql", "/var/lib/postgresql/data"},
 		Params: []renderer.Param{
 			{Name: "scope", Kind: renderer.String, Check: checkScope, Description: "Patroni's name for the cluster. Defaults to the name of the App."},
 			{Name: "postgresql", Kind: renderer.Texts, Check: checkSettings, Description: "Settings, as in `postgresql.conf`. PostgreSQL reloads most changes without a restart. " +

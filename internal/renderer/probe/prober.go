@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,7 +29,7 @@ type Server interface {
 	PortForward(ctx context.Context, instance, address string, port int) (net.Conn, error)
 }
 
-// DefaultTimeout limits a health check if Prober.Timeout is 0.
+// DefaultTimeout limits a health check if Prober.Timeout is 0, and the context has no renderer.CheckTimeout.
 const DefaultTimeout = 5 * time.Second
 
 // Prober implements renderer.Look and is safe for concurrent use. Only the field Server is required.
@@ -57,7 +58,7 @@ func (p *Prober) HTTP(ctx context.Context, t renderer.Target, probe renderer.HTT
 
 // checkLoopback sends the request from inside the instance, since no other route reaches its loopback address.
 func (p *Prober) checkLoopback(ctx context.Context, t renderer.Target, q request) error {
-	ctx, cancel := context.WithTimeout(ctx, p.timeout())
+	ctx, cancel := context.WithTimeout(ctx, p.timeout(ctx))
 	defer cancel()
 	if err := q.inside(ctx, p.Server, t.Instance); err != nil {
 		return fmt.Errorf("GET %s: %w (checked %s)", q.url, err, inside)
@@ -75,7 +76,7 @@ func (p *Prober) TCP(ctx context.Context, t renderer.Target, probe renderer.TCPP
 
 // Exec implements renderer.Look.
 func (p *Prober) Exec(ctx context.Context, t renderer.Target, probe renderer.ExecProbe) error {
-	ctx, cancel := context.WithTimeout(ctx, p.timeout())
+	ctx, cancel := context.WithTimeout(ctx, p.timeout(ctx))
 	defer cancel()
 	fail := func(format string, args ...any) error {
 		return fmt.Errorf("command %q in %s: %w (checked inside the instance)", strings.Join(probe.Command, " "), t.Instance, fmt.Errorf(format, args...))
@@ -84,7 +85,7 @@ func (p *Prober) Exec(ctx context.Context, t renderer.Target, probe renderer.Exe
 	result, err := exec(ctx, p.Server, t.Instance, incus.ExecPost{Command: probe.Command, User: as.UID, Group: as.GID, Cwd: as.Dir, Environment: as.Environment})
 	switch {
 	case err != nil && ctx.Err() != nil:
-		return fail("did not finish within %s", p.timeout())
+		return fail("did not finish within %s", p.timeout(ctx))
 	case errors.Is(err, incus.ErrCommandNotFound):
 		return fail("the image has no such command: %w", err)
 	case err != nil:
@@ -102,7 +103,7 @@ const ageScript = `stat -L -c %Y -- "$1" && date +%s`
 // FileAge implements renderer.Look. It runs a command in the instance, because the Incus file API doesn't report the instance's
 // current time.
 func (p *Prober) FileAge(ctx context.Context, instance, path string) (time.Duration, error) {
-	ctx, cancel := context.WithTimeout(ctx, p.timeout())
+	ctx, cancel := context.WithTimeout(ctx, p.timeout(ctx))
 	defer cancel()
 	fail := func(err error) (time.Duration, error) {
 		return 0, fmt.Errorf("could not read the age of %s in %s: %w (checked inside the instance)", path, instance, err)
@@ -110,7 +111,7 @@ func (p *Prober) FileAge(ctx context.Context, instance, path string) (time.Durat
 	result, err := exec(ctx, p.Server, instance, incus.ExecPost{Command: []string{"sh", "-c", ageScript, "sh", path}})
 	switch {
 	case err != nil && ctx.Err() != nil:
-		return fail(fmt.Errorf("no response within %s", p.timeout()))
+		return fail(fmt.Errorf("no response within %s", p.timeout(ctx)))
 	case errors.Is(err, incus.ErrCommandNotFound):
 		return fail(fmt.Errorf("the image has no shell: %w", err))
 	case err != nil:
@@ -139,11 +140,8 @@ func exec(ctx context.Context, server Server, instance string, post incus.ExecPo
 	})
 }
 
-func (p *Prober) timeout() time.Duration {
-	if p.Timeout > 0 {
-		return p.Timeout
-	}
-	return DefaultTimeout
+func (p *Prober) timeout(ctx context.Context) time.Duration {
+	return cmp.Or(renderer.CheckTimeout(ctx), p.Timeout, DefaultTimeout)
 }
 
 // outputLimit limits the output of a command in an error message.

@@ -51,7 +51,7 @@ var errRefused = errors.New("connection refused")
 
 // check runs a health check of a port over the first route that works.
 func (p *Prober) check(ctx context.Context, t renderer.Target, port int, what string, l checks) error {
-	return p.find(ctx, t, port, what, p.timeout(), func(ctx context.Context, from route) error {
+	return p.find(ctx, t, port, what, p.timeout(ctx), func(ctx context.Context, from route) error {
 		if from == inside {
 			return l.inside(ctx)
 		}
@@ -142,7 +142,7 @@ func (p *Prober) connectForward(ctx context.Context, instance, address string, p
 
 // connectDirect connects over the network instead of through the Incus server. Its short timeout leaves time for the next route.
 func (p *Prober) connectDirect(ctx context.Context, address string, port int) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, min(2*time.Second, p.timeout()/3))
+	ctx, cancel := context.WithTimeout(ctx, min(2*time.Second, p.timeout(ctx)/3))
 	defer cancel()
 	dial := p.Direct
 	if dial == nil {

@@ -55,7 +55,7 @@ func (Renderer) Type() renderer.Type {
 			"Anyone who can reach `port` can also reload and stop Prometheus, because `--web.enable-lifecycle` is set.",
 		Image: "Use the official container image, such as `docker:prom/prometheus:v3.5.0`. A system image must start Prometheus with the arguments in the variable `ARGS` " +
 			"from `" + ArgumentsPath + "`, as Debian's package does. It must also make Prometheus's user the owner of the volume at boot, because new volumes belong to root.",
-		Class: app.ExclusiveHolder,
+		Class: app.ExclusiveHolder, UnusedVolumes: []string{"/prometheus"},
 		Params: []renderer.Param{
 			{Name: "config", Kind: renderer.String, Check: notEmpty, Description: "Content of `" + Path + "`. By default Prometheus monitors only itself. " +
 				"Use the App's `files` for rule files and other referenced files. Changing these files replaces the instance."},

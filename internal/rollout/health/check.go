@@ -113,7 +113,7 @@ func (c *Checker) See(ctx context.Context, s *Subject) error {
 // Check runs one health check. It returns an error if the instance is unhealthy.
 func (c *Checker) Check(ctx context.Context, s *Subject) error {
 	unhealthy := c.check(ctx, s, s.App)
-	if unhealthy != nil && s.Previous != nil {
+	if s.Previous != nil && (unhealthy != nil || unchecked(c.Type, s.App, s.Seen)) {
 		unhealthy = c.check(ctx, s, *s.Previous)
 	}
 	if !IsTerminal(unhealthy) {
@@ -126,7 +126,7 @@ func (c *Checker) Check(ctx context.Context, s *Subject) error {
 func (c *Checker) check(ctx context.Context, s *Subject, a renderer.App) error {
 	running, ok := c.Type.(renderer.Running)
 	onlyRuns := ok && running.RunningIsHealthy(a)
-	fresh := s.Seen == nil || len(s.Seen.Addresses()) == 0 || onlyRuns
+	fresh := s.Seen == nil || len(s.Seen.Addresses()) == 0 || onlyRuns || unchecked(c.Type, a, s.Seen)
 	if fresh {
 		if err := c.See(ctx, s); err != nil {
 			return err
@@ -134,15 +134,16 @@ func (c *Checker) check(ctx context.Context, s *Subject, a renderer.App) error {
 	}
 	unhealthy := errors.New("cloud-init is still running")
 	if onlyRuns || !c.settingUp(ctx, s) {
-		limited, stop := context.WithTimeout(ctx, c.Timeout)
-		unhealthy = c.Type.Healthy(limited, c.Look, a, s.Target())
-		stop()
-		s.setup.done = s.setup.done || unhealthy == nil
+		unhealthy = Probe(ctx, c.Look, c.Type, a, s.Seen, c.Timeout)
+		s.setup.done = s.setup.done || unhealthy == nil && !unchecked(c.Type, a, s.Seen)
 	}
 	if unhealthy == nil && c.Listen != "" && s.Seen.AddressFor(c.Listen) == "" {
 		unhealthy = fmt.Errorf("the instance needs an address of the same IP version as the endpoint %s, but has none yet", c.Listen)
 	}
-	if unhealthy == nil && onlyRuns {
+	if unhealthy == nil && usesImage(c.Type, a) && s.Run != "" && len(s.Seen.Addresses()) == 0 && c.Traffic.Proxied(ctx) {
+		unhealthy = errors.New("other Apps need the address of the instance")
+	}
+	if unhealthy == nil && (onlyRuns || unchecked(c.Type, a, s.Seen)) {
 		unhealthy = c.booted(s)
 	}
 	if unhealthy == nil {

@@ -26,7 +26,11 @@ func (c *Checker) reachable(ctx context.Context, s *Subject) error {
 			return fmt.Errorf("%w, to which the endpoint %s forwards. Configure the software to listen on all addresses", err, c.Listen)
 		}
 	}
-	for _, port := range c.Traffic.ProxyPorts {
+	ports := c.Traffic.ProxyPorts
+	if port := checkOfInstance(c.Type, s.App, s.Seen).health().Port(); port != 0 {
+		ports = []int{port}
+	}
+	for _, port := range ports {
 		if err := c.listensElsewhere(ctx, s, s.Seen.IPv4, port); err != nil && c.Traffic.Proxied(ctx) {
 			return fmt.Errorf("%w, which other Apps use. Configure the software to listen on all addresses", err)
 		}

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -29,6 +30,11 @@ func (p Plan) Warnings() []Warning {
 			"gets no more answers, until it opens a new socket or is silent for two minutes. " + udpAdvice[p.Class.Atomic()]})
 	}
 	for _, t := range p.Tasks {
+		for _, w := range p.Rendered[t.Replica.Key].leftFiles() {
+			if !slices.Contains(all, w) { // most replicas have the same files
+				all = append(all, w)
+			}
+		}
 		if t.Kept {
 			all = append(all, Warning{"Secrets kept", fmt.Sprintf("instance %s was created by an earlier apply that did not finish, and still has the secrets from that apply. If the secrets have changed since, increase secrets_wo_version.", t.Candidate.Name)})
 		}

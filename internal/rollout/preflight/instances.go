@@ -9,6 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/mount"
@@ -25,7 +26,7 @@ func CheckInstances(ctx context.Context, c Change, img image.Image) []inventory.
 	if img.Container && !c.Site.RunsContainerImages { // Check reports that
 		return nil
 	}
-	var all []inventory.Problem
+	all := health.ImageNotices(c.Kind, c.Want.App, img.Config)
 	for _, t := range c.Plan.Tasks {
 		if !t.Creates() {
 			continue
@@ -37,6 +38,7 @@ func CheckInstances(ctx context.Context, c Change, img image.Image) []inventory.
 		if img.Container {
 			all = append(all, container.Problems(c.Site, spec, img.Config)...)
 		}
+		all = append(all, mount.ImageNotices(c.Kind.Type(), spec, c.Site.Profiles, img.Config)...)
 		if hidden := mount.Predict(spec, c.Site.Profiles, img.Container); len(hidden) > 0 {
 			all = append(all, inventory.Problem{Err: mount.Join(hidden)})
 		}

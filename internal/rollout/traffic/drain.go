@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
@@ -27,7 +29,7 @@ func (r *Router) Drain(ctx context.Context, i *inventory.Instance) error {
 
 // awaitIdle waits until an instance has no open connections, or until the drain timeout has passed.
 func (r *Router) awaitIdle(ctx context.Context, clock retry.Clock, i *inventory.Instance) error {
-	ports, timeout := r.route.ports(), r.route.DrainTimeout
+	ports, timeout := slices.Concat(r.route.ports(), health.ImagePorts(r.route.Type, r.route.App, i)), r.route.DrainTimeout
 	if len(ports) == 0 || !i.Running || timeout <= 0 {
 		return nil
 	}

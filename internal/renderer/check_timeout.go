@@ -1,0 +1,19 @@
+package renderer
+
+import (
+	"context"
+	"time"
+)
+
+type checkTimeoutKey struct{}
+
+// WithCheckTimeout returns the context for one health check. A Look uses the timeout instead of its default, which may be shorter.
+func WithCheckTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.WithValue(ctx, checkTimeoutKey{}, timeout), timeout)
+}
+
+// CheckTimeout returns the timeout that WithCheckTimeout has set, or 0.
+func CheckTimeout(ctx context.Context) time.Duration {
+	timeout, _ := ctx.Value(checkTimeoutKey{}).(time.Duration)
+	return timeout
+}

@@ -1,0 +1,130 @@
+package health
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+)
+
+const (
+	// imageTimeout is Docker's default for the timeout of a HEALTHCHECK.
+	imageTimeout = 30 * time.Second
+	// maxImagePorts keeps the tag short if an image exposes a range of ports.
+	maxImagePorts = 64
+)
+
+// imageCheck is the health check that follows from an image. It is the value of app.KeyHealth, so that each instance is checked as its own image
+// says, without a request to the registry. The zero value means that a running instance is healthy.
+type imageCheck struct {
+	Command []string      `json:"command,omitempty"`
+	Timeout time.Duration `json:"timeout,omitempty"` // of the command, in nanoseconds
+	Ports   []int         `json:"ports,omitempty"`   // without a command, the first is checked
+}
+
+func checkOfImage(image *app.ImageConfig) imageCheck {
+	if image == nil {
+		return imageCheck{}
+	}
+	c := imageCheck{Ports: image.TCPPorts[:min(len(image.TCPPorts), maxImagePorts)]}
+	if h := image.Health; h != nil && len(h.Command) > 0 {
+		c.Command, c.Timeout = h.Command, cmp.Or(max(h.Timeout, 0), imageTimeout)
+	}
+	return c
+}
+
+// checkOfInstance returns the check of an instance's image, or the zero value if the App has another check.
+func checkOfInstance(kind renderer.Renderer, a renderer.App, i *inventory.Instance) imageCheck {
+	var c imageCheck
+	if !usesImage(kind, a) || i == nil || json.Unmarshal([]byte(i.Config[app.KeyHealth]), &c) != nil {
+		return imageCheck{}
+	}
+	return c
+}
+
+// usesImage reports whether the App takes its health check from the image. kind is nil in a destroy.
+func usesImage(kind renderer.Renderer, a renderer.App) bool {
+	return a.Health == nil && kind != nil && kind.Type().HealthFromImage
+}
+
+// health returns the check; nil if there is none.
+func (c imageCheck) health() *renderer.Health {
+	switch {
+	case len(c.Command) > 0:
+		return &renderer.Health{Exec: &renderer.ExecProbe{Command: c.Command}}
+	case len(c.Ports) > 0:
+		return &renderer.Health{TCP: &renderer.TCPProbe{Port: c.Ports[0]}}
+	}
+	return nil
+}
+
+// ImageTags returns the tags that record the health check of a new instance's image. It does so even if the App has its own check, because
+// removing that check replaces no instance. If image is nil, the check comes from the old instance, provided that it has the same image.
+func ImageTags(kind renderer.Renderer, image *app.ImageConfig, fingerprint string, old *inventory.Instance) map[string]string {
+	c := checkOfImage(image)
+	if image == nil && old != nil && old.Tags.Image == fingerprint {
+		c = checkOfInstance(kind, renderer.App{}, old)
+	}
+	if !kind.Type().HealthFromImage || c.health() == nil {
+		return nil
+	}
+	text, _ := json.Marshal(c) // can't fail for strings and numbers
+	return map[string]string{app.KeyHealth: string(text)}
+}
+
+// ImagePorts returns the TCP ports of an instance's image, if the App has no health check that names a port.
+func ImagePorts(kind renderer.Renderer, a renderer.App, i *inventory.Instance) []int {
+	return checkOfInstance(kind, a, i).Ports
+}
+
+// unchecked reports whether neither the App nor the instance's image has a health check.
+func unchecked(kind renderer.Renderer, a renderer.App, i *inventory.Instance) bool {
+	return usesImage(kind, a) && checkOfInstance(kind, a, i).health() == nil
+}
+
+// Probe runs the health check of a running instance once: the user's, else that of the App type or of the instance's image.
+func Probe(ctx context.Context, look renderer.Look, kind renderer.Renderer, a renderer.App, i *inventory.Instance, timeout time.Duration) error {
+	c := checkOfInstance(kind, a, i)
+	if c.Timeout > 0 && !a.HealthTimeoutSet {
+		timeout = c.Timeout
+	}
+	ctx, stop := renderer.WithCheckTimeout(ctx, timeout)
+	defer stop()
+	if c.health() == nil {
+		return kind.Healthy(ctx, look, a, TargetOf(i))
+	}
+	if err := c.health().Probe(ctx, look, TargetOf(i)); err != nil {
+		return fmt.Errorf("%w. This check comes from the image; the argument health replaces it", err)
+	}
+	return nil
+}
+
+// ImageNotices says how new instances are checked, if that depends on their image. image is nil if its configuration is unknown.
+func ImageNotices(kind renderer.Renderer, a renderer.App, image *app.ImageConfig) []inventory.Problem {
+	if !usesImage(kind, a) {
+		return nil
+	}
+	title, text := "Health check from the image", ""
+	switch c := checkOfImage(image); {
+	case len(c.Command) > 0:
+		text = fmt.Sprintf("an instance is healthy if the image's HEALTHCHECK passes: %q. To use another check, set health", strings.Join(c.Command, " "))
+	case len(c.Ports) > 0:
+		text = fmt.Sprintf("the image has no HEALTHCHECK, so an instance is healthy if it accepts connections on port %d, the image's first TCP port. "+
+			"For a stricter check, set health", c.Ports[0])
+	default:
+		why := "the image has no HEALTHCHECK and exposes no TCP port"
+		if image == nil {
+			why = "the provider knows no health check of this image"
+		}
+		title, text = "No health check", why+", so an instance counts as healthy if it keeps running. "+
+			"A version that runs but doesn't work is not rolled back. Set health with http, tcp or exec"
+	}
+	return []inventory.Problem{{Notice: title, Err: errors.New(text)}}
+}
