@@ -27,7 +27,7 @@ func (Renderer) Type() renderer.Type {
 	return renderer.Type{
 		Name:        "redirect",
 		Description: "Redirects HTTP requests to other sites.",
-		Image:       "Use the official Caddy image, such as `docker:caddy:2.10`.",
+		Image:       "Use the official Caddy image, such as `caddy:2.10`.",
 		Class:       app.Stateless,
 		Params: []renderer.Param{
 			{Name: "hosts", Kind: renderer.Texts, Required: true, Description: "Target URLs, keyed by host name."},

@@ -91,15 +91,15 @@ var labImage = regexp.MustCompile(`"((?:web|nginx|caddy|haproxy|agent|alloy-stan
 
 // systemImages replaces the container images in the examples with the lab's system images of the same software.
 var systemImages = strings.NewReplacer(
-	"docker:caddy:2.10", "caddy/trixie",
-	"docker:grafana/alloy:v1.10.0", "alloy-standin/1.0.0",
-	"docker:haproxy:3.0.11", "haproxy/bookworm", "docker:haproxy:3.0.12", "haproxy/trixie",
-	"docker:mariadb:10.11.18", "galera/bookworm",
-	"docker:nginx:1.28.0", "nginx/bookworm", "docker:nginx:1.28.1", "nginx/trixie",
-	"docker:prom/prometheus:v3.5.0", "prometheus/bookworm", "docker:prom/prometheus:v3.5.1", "prometheus/trixie",
-	"docker:vaultwarden/server:1.34.3", "vaultwarden/1.34.3", "docker:vaultwarden/server:1.35.0", "vaultwarden/1.35.0",
-	"docker:traefik/whoami:v1.10.3", "web/1.0.0", "docker:traefik/whoami:v1.10.4", "web/1.1.0",
-	"quay:coreos/etcd:v3.5.16", "etcd/trixie", "quay:coreos/etcd:v3.5.17", "etcd/forky",
+	"caddy:2.10", "caddy/trixie",
+	"grafana/alloy:v1.10.0", "alloy-standin/1.0.0",
+	"haproxy:3.0.11", "haproxy/bookworm", "haproxy:3.0.12", "haproxy/trixie",
+	"mariadb:10.11.18", "galera/bookworm",
+	"nginx:1.28.0", "nginx/bookworm", "nginx:1.28.1", "nginx/trixie",
+	"prom/prometheus:v3.5.0", "prometheus/bookworm", "prom/prometheus:v3.5.1", "prometheus/trixie",
+	"vaultwarden/server:1.34.3", "vaultwarden/1.34.3", "vaultwarden/server:1.35.0", "vaultwarden/1.35.0",
+	"traefik/whoami:v1.10.3", "web/1.0.0", "traefik/whoami:v1.10.4", "web/1.1.0",
+	"quay.io/coreos/etcd:v3.5.16", "etcd/trixie", "quay.io/coreos/etcd:v3.5.17", "etcd/forky",
 )
 
 // withImages imports the lab images that config uses, and rewrites their names in config to include the software version: "etcd/trixie"

@@ -35,9 +35,9 @@ func newGaleraTest(t *testing.T) *galeraTest {
 	s := newStage(t, "galera/bookworm", "galera/bookworm-security", "haproxy/bookworm")
 	g := &galeraTest{stage: s, run: s.cli()}
 	g.old = s.provider() + strings.NewReplacer(
-		"203.0.113.7", s.listen, "docker:haproxy:3.0.11", "haproxy/bookworm", `"source"`, `"roundrobin"`,
+		"203.0.113.7", s.listen, "haproxy:3.0.11", "haproxy/bookworm", `"source"`, `"roundrobin"`,
 		"{ mariadb =", `{ cluster_name = "shop", mariadb =`,
-		`"docker:mariadb:10.11.18"`, `"galera/bookworm"
+		`"mariadb:10.11.18"`, `"galera/bookworm"
   version = "10.11.18"
   rollout = { min_healthy_time = "1s", settle_time = "1s", drain_timeout = "2s" }`,
 	).Replace(firstBlocks.ReplaceAllString(string(example), ""))

@@ -68,7 +68,7 @@ func newHome(t *testing.T, folder string) *home {
 	h.config = strings.NewReplacer(
 		"192.168.1.10", h.listen, "192.168.1.", subnet+".", "enp3s0", card,
 		"example.net", "localhost", // Caddy signs these certificates itself
-		"https://codeberg.org", "https://docker.io", // the lab's registry
+		"codeberg.org/", "docker.io/", // the lab's registry
 		"/srv/media", w.Dir,
 		`source = "/dev/dri/renderD128"`, `source = "/dev/zero"`, `"/dev/ttyUSB0" #`, `"/dev/zero" #`,
 	).Replace(string(text))

@@ -9,7 +9,7 @@ terraform {
 provider "homelabops" {}
 
 variable "image" {
-  description = "Image of your agent, such as ghcr:OWNER/agent:1.0.0. The agent must rewrite the heartbeat file every few seconds."
+  description = "Image of your agent, such as ghcr.io/OWNER/agent:1.0.0. The agent must rewrite the heartbeat file every few seconds."
   type        = string
 }
 

@@ -10,7 +10,7 @@ provider "homelabops" {}
 
 variable "image" {
   description = "Image with Grafana Alloy."
-  default     = "docker:grafana/alloy:v1.10.0"
+  default     = "grafana/alloy:v1.10.0"
 }
 
 resource "homelabops_app" "telemetry" {

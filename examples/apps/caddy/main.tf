@@ -11,7 +11,7 @@ provider "homelabops" {}
 resource "homelabops_app" "web" {
   name     = "web"
   type     = "caddy"
-  image    = "docker:caddy:2.10"
+  image    = "caddy:2.10"
   replicas = 2
 
   params = {

@@ -17,7 +17,7 @@ variable "root_password" {
 resource "homelabops_app" "db" {
   name     = "db"
   type     = "galera"
-  image    = "docker:mariadb:10.11.18"
+  image    = "mariadb:10.11.18"
   replicas = 3 # tolerates the loss of one
 
   volumes = { data = { path = "/var/lib/mysql", size = "2GiB" } }
@@ -30,7 +30,7 @@ resource "homelabops_app" "db" {
 resource "homelabops_app" "proxy" {
   name      = "proxy"
   type      = "haproxy"
-  image     = "docker:haproxy:3.0.11"
+  image     = "haproxy:3.0.11"
   replicas  = 1
   upstreams = { db = { app = homelabops_app.db.id } }
 

@@ -12,10 +12,9 @@ provider "homelabops" {}
 resource "homelabops_app" "vaultwarden" {
   name     = "vaultwarden"
   type     = "generic-stateful"
-  image    = "docker:vaultwarden/server:1.34.3"
+  image    = "vaultwarden/server:1.34.3"
   replicas = 1
 
   environment = { DOMAIN = "https://vault.example.net" }
   volumes     = { data = { path = "/data", size = "1GiB" } }
-  health      = { http = { port = 80, path = "/alive" } }
 }

@@ -10,7 +10,7 @@ provider "homelabops" {}
 
 variable "image" {
   description = "Image that starts your service on port 8080."
-  default     = "docker:traefik/whoami:v1.10.3"
+  default     = "traefik/whoami:v1.10.3"
 }
 
 resource "homelabops_app" "shop" {

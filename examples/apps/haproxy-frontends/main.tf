@@ -11,7 +11,7 @@ provider "homelabops" {}
 resource "homelabops_app" "web" {
   name     = "web"
   type     = "generic-stateless"
-  image    = "docker:traefik/whoami:v1.10.3" # change this and apply again: the proxies are updated and no request fails
+  image    = "traefik/whoami:v1.10.3" # change this and apply again: the proxies are updated and no request fails
   replicas = 3
 
   environment = { WHOAMI_PORT_NUMBER = "8080" }
@@ -21,7 +21,7 @@ resource "homelabops_app" "web" {
 resource "homelabops_app" "proxy" {
   name      = "proxy"
   type      = "haproxy"
-  image     = "docker:haproxy:3.0.11"
+  image     = "haproxy:3.0.11"
   replicas  = 2
   upstreams = { web = { app = homelabops_app.web.id } }
 

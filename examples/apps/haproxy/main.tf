@@ -10,7 +10,7 @@ provider "homelabops" {}
 
 variable "image" {
   description = "Image with HAProxy."
-  default     = "docker:haproxy:3.0.11"
+  default     = "haproxy:3.0.11"
 }
 
 resource "homelabops_app" "lb" {

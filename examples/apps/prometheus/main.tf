@@ -10,7 +10,7 @@ provider "homelabops" {}
 
 variable "image" {
   description = "Image with Prometheus."
-  default     = "docker:prom/prometheus:v3.5.0"
+  default     = "prom/prometheus:v3.5.0"
 }
 
 resource "homelabops_app" "metrics" {

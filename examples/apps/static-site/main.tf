@@ -10,7 +10,7 @@ provider "homelabops" {}
 
 variable "image" {
   description = "Image with nginx."
-  default     = "docker:nginx:1.28.0"
+  default     = "nginx:1.28.0"
 }
 
 resource "homelabops_app" "docs" {

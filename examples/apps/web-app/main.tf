@@ -10,7 +10,7 @@ provider "homelabops" {}
 
 variable "image" {
   description = "Image of the web application."
-  default     = "docker:vaultwarden/server:1.34.3"
+  default     = "vaultwarden/server:1.34.3"
 }
 
 resource "homelabops_app" "vault" {

@@ -10,7 +10,7 @@ provider "homelabops" {}
 
 variable "image" {
   description = "Image of the web server. If you change it and apply again, no request fails."
-  default     = "docker:traefik/whoami:v1.10.3"
+  default     = "traefik/whoami:v1.10.3"
 }
 
 variable "listen_address" {

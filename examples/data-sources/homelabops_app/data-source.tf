@@ -7,7 +7,7 @@ data "homelabops_app" "web" {
 resource "homelabops_app" "web" {
   name     = "web"
   type     = "generic-stateless"
-  image    = "docker:traefik/whoami:v1.10.3"
+  image    = "traefik/whoami:v1.10.3"
   replicas = 2
 
   environment = { WHOAMI_PORT_NUMBER = "8080" }

@@ -8,7 +8,7 @@ resource "homelabops_app" "app" {
   environment = var.environment
   upstreams   = { database = { app = homelabops_app.database.id } }
   volumes     = var.volumes
-  health      = { http = { port = var.port, path = var.health_path } }
+  health      = var.health_path == null ? null : { http = { port = var.port, path = var.health_path } }
   rollout     = var.rollout
 
   secrets_wo         = merge(var.secrets, { database = var.database_password })

@@ -14,8 +14,9 @@ variable "port" {
 }
 
 variable "health_path" {
-  description = "Path for health checks. Choose a path that uses the database."
+  description = "Path for health checks. Choose a path that uses the database. Defaults to the check of the image."
   type        = string
+  default     = null
 }
 
 variable "volumes" {

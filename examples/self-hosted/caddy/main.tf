@@ -17,7 +17,7 @@ locals {
 resource "homelabops_app" "proxy" {
   name     = "caddy"
   type     = "caddy"
-  image    = "docker:caddy:2.10"
+  image    = "caddy:2.10"
   replicas = 1
 
   upstreams = {
@@ -48,7 +48,7 @@ resource "homelabops_app" "proxy" {
 resource "homelabops_app" "vaultwarden" {
   name     = "vaultwarden"
   type     = "generic-stateful"
-  image    = "docker:vaultwarden/server:1.37.5"
+  image    = "vaultwarden/server:1.37.5"
   replicas = 1
 
   environment = {
@@ -57,13 +57,12 @@ resource "homelabops_app" "vaultwarden" {
   }
 
   volumes = { data = { path = "/data", size = "5GiB" } }
-  health  = { http = { port = 80, path = "/alive" } }
 }
 
 resource "homelabops_app" "website" {
   name     = "website"
   type     = "static-site"
-  image    = "docker:nginx:1.28.0"
+  image    = "nginx:1.28.0"
   replicas = 2
 
   params = { content = { "index.html" = "<h1>Hello</h1>" }, ipv6 = false }

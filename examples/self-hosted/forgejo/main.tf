@@ -8,9 +8,7 @@ terraform {
   }
 }
 
-provider "homelabops" {
-  image_remotes = { codeberg = { server = "https://codeberg.org", protocol = "oci" } }
-}
+provider "homelabops" {}
 
 # Change these lines.
 locals {
@@ -28,7 +26,7 @@ variable "secret_key" {
 resource "homelabops_app" "forgejo" {
   name     = "forgejo"
   type     = "generic-stateful"
-  image    = "codeberg:forgejo/forgejo:15.0.10"
+  image    = "codeberg.org/forgejo/forgejo:15.0.10"
   replicas = 1
 
   environment = {
@@ -54,7 +52,7 @@ resource "homelabops_app" "forgejo" {
 resource "homelabops_app" "proxy" {
   name     = "forgejo-proxy"
   type     = "caddy"
-  image    = "docker:caddy:2.10"
+  image    = "caddy:2.10"
   replicas = 1
 
   upstreams = { forgejo = { app = homelabops_app.forgejo.id } }

@@ -17,11 +17,8 @@ locals {
 resource "homelabops_app" "home_assistant" {
   name     = "home-assistant"
   type     = "generic-stateful"
-  image    = "ghcr:home-assistant/home-assistant:2026.10.4"
+  image    = "ghcr.io/home-assistant/home-assistant:2026.10.4"
   replicas = 1
-
-  # The image's init, s6-overlay, takes the default signal SIGINT for a reboot.
-  stop_signal = "SIGTERM"
 
   volumes = { config = { path = "/config", size = "20GiB" } }
   health  = { http = { port = 8123, path = "/manifest.json" } }

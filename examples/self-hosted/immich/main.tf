@@ -26,7 +26,7 @@ variable "database_password" {
 resource "homelabops_app" "immich" {
   name     = "immich"
   type     = "generic-stateful"
-  image    = "ghcr:immich-app/immich-server:v2.7.5"
+  image    = "ghcr.io/immich-app/immich-server:v2.7.5"
   replicas = 1
 
   upstreams = {
@@ -42,7 +42,6 @@ resource "homelabops_app" "immich" {
 
   volumes = { data = { path = "/data", size = local.library_size } }
   devices = { web = { type = "proxy", listen = "tcp:0.0.0.0:2283", connect = "tcp:127.0.0.1:2283" } }
-  health  = { http = { port = 2283, path = "/api/server/ping" } }
   rollout = { healthy_deadline = "15m" }
 
   secrets_wo         = { database = var.database_password }
@@ -53,11 +52,10 @@ resource "homelabops_app" "immich" {
 resource "homelabops_app" "machine_learning" {
   name     = "immich-machine-learning"
   type     = "generic-stateful"
-  image    = "ghcr:immich-app/immich-machine-learning:v2.7.5"
+  image    = "ghcr.io/immich-app/immich-machine-learning:v2.7.5"
   replicas = 1
 
   volumes = { models = { path = "/cache", size = "20GiB", retain = false } }
-  health  = { http = { port = 3003, path = "/ping" } }
 
   # If the update of the server fails, this App keeps its version too.
   depends_on = [homelabops_app.immich]
@@ -67,8 +65,9 @@ resource "homelabops_app" "machine_learning" {
 resource "homelabops_app" "database" {
   name     = "immich-db"
   type     = "generic-stateful"
-  image    = "ghcr:immich-app/postgres:17-vectorchord0.5.3"
+  image    = "ghcr.io/immich-app/postgres:17-vectorchord0.5.3"
   replicas = 1
+  shm_size = "128MiB"
 
   environment = {
     PGDATA                 = "/var/lib/postgresql/data/pgdata"
@@ -86,12 +85,13 @@ resource "homelabops_app" "database" {
 
 resource "homelabops_app" "cache" {
   name     = "immich-cache"
-  type     = "generic-stateful"
-  image    = "docker:valkey/valkey:8.1"
+  type     = "generic-stateless"
+  image    = "valkey/valkey:8.1"
   replicas = 1
 
-  volumes = { data = { path = "/data", size = "2GiB", retain = false } }
-  health  = { exec = { command = ["valkey-cli", "-e", "ping"] } }
+  stable_name = true
+  tmpfs       = ["/data"]
+  health      = { exec = { command = ["valkey-cli", "-e", "ping"] } }
 }
 
 output "url" {

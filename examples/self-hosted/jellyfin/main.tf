@@ -17,7 +17,7 @@ locals {
 resource "homelabops_app" "jellyfin" {
   name     = "jellyfin"
   type     = "generic-stateful"
-  image    = "docker:jellyfin/jellyfin:10.11.11"
+  image    = "jellyfin/jellyfin:10.11.11"
   replicas = 1
   user     = "1000:1000"
 
@@ -26,7 +26,7 @@ resource "homelabops_app" "jellyfin" {
     cache  = { path = "/cache", size = "50GiB", retain = false }
   }
 
-  # While Jellyfin migrates its database, /health already returns status 200, with the text "Degraded".
+  # The image's own check also passes while Jellyfin migrates its database and reports "Degraded".
   health  = { exec = { command = ["sh", "-c", "curl -fsSL http://localhost:8096/health | grep -x Healthy"] } }
   rollout = { healthy_deadline = "15m" }
 

@@ -26,7 +26,7 @@ variable "admin_password" {
 resource "homelabops_app" "grafana" {
   name     = "grafana"
   type     = "generic-stateful"
-  image    = "docker:grafana/grafana:12.4.15"
+  image    = "grafana/grafana:12.4.15"
   replicas = 1
 
   # On a cluster, this selects the node in the cluster group "manager".
@@ -54,7 +54,7 @@ resource "homelabops_app" "grafana" {
 resource "homelabops_app" "prometheus" {
   name     = "prometheus"
   type     = "prometheus"
-  image    = "docker:prom/prometheus:v3.5.1"
+  image    = "prom/prometheus:v3.5.1"
   replicas = 1
 
   deployment_mode = "standalone"
@@ -68,7 +68,7 @@ data "homelabops_nodes" "all" {}
 resource "homelabops_app" "alloy" {
   name     = "alloy"
   type     = "alloy"
-  image    = "docker:grafana/alloy:v1.10.1"
+  image    = "grafana/alloy:v1.10.1"
   replicas = "per-node"
   nodes    = data.homelabops_nodes.all.names
 

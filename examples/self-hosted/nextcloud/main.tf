@@ -33,12 +33,11 @@ variable "database_password" {
 resource "homelabops_app" "nextcloud" {
   name     = "nextcloud"
   type     = "generic-stateful"
-  image    = "docker:nextcloud:33.0.5-apache"
+  image    = "nextcloud:33.0.5-apache"
   replicas = 1
 
   # /cron.sh runs the background jobs. In the same instance, it stops during updates.
-  command     = ["sh", "-c", "/cron.sh & exec /entrypoint.sh apache2-foreground"]
-  stop_signal = "SIGWINCH"
+  command = ["sh", "-c", "/cron.sh & exec /entrypoint.sh apache2-foreground"]
 
   environment = {
     NEXTCLOUD_ADMIN_USER          = "admin"
@@ -72,7 +71,7 @@ resource "homelabops_app" "nextcloud" {
 resource "homelabops_app" "database" {
   name     = "nextcloud-db"
   type     = "postgres"
-  image    = "docker:postgres:17.10"
+  image    = "postgres:17.10"
   replicas = 1
 
   environment = { POSTGRES_USER = "nextcloud", POSTGRES_DB = "nextcloud" }
@@ -86,7 +85,7 @@ resource "homelabops_app" "database" {
 resource "homelabops_app" "proxy" {
   name     = "nextcloud-proxy"
   type     = "caddy"
-  image    = "docker:caddy:2.10"
+  image    = "caddy:2.10"
   replicas = 1
 
   upstreams = { nextcloud = { app = homelabops_app.nextcloud.id } }

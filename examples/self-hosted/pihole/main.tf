@@ -25,9 +25,8 @@ variable "admin_password" {
 
 # Settings of both servers.
 locals {
-  image  = "docker:pihole/pihole:2026.09.0"
-  nic    = { type = "nic", nictype = "routed", parent = local.network_card, name = "eth0" }
-  health = { exec = { command = ["dig", "+short", "+norecurse", "+retry=0", "@127.0.0.1", "pi.hole"] } }
+  image = "pihole/pihole:2026.09.0"
+  nic   = { type = "nic", nictype = "routed", parent = local.network_card, name = "eth0" }
 
   # The image reads password files only from /run/secrets.
   command = ["sh", "-c", "FTLCONF_webserver_api_password=$(cat /etc/homelab-ops/secrets/admin) exec start.sh"]
@@ -54,7 +53,6 @@ resource "homelabops_app" "first" {
   environment = local.environment
   volumes     = { data = { path = "/etc/pihole", size = "5GiB" } }
   devices     = { eth0 = merge(local.nic, { "ipv4.address" = local.addresses[0] }) }
-  health      = local.health
 
   secrets_wo         = { admin = var.admin_password }
   secrets_wo_version = 1
@@ -71,7 +69,6 @@ resource "homelabops_app" "second" {
   environment = local.environment
   volumes     = { data = { path = "/etc/pihole", size = "5GiB" } }
   devices     = { eth0 = merge(local.nic, { "ipv4.address" = local.addresses[1] }) }
-  health      = local.health
 
   secrets_wo         = { admin = var.admin_password }
   secrets_wo_version = 1

@@ -34,7 +34,7 @@ variable "cluster_password" {
 resource "homelabops_app" "postgres" {
   name     = "pg"
   type     = "postgres"
-  image    = "ghcr:zalando/spilo-17:4.0-p3"
+  image    = "ghcr.io/zalando/spilo-17:4.0-p3"
   replicas = 2
   version  = "17" # the tag is the version of Spilo
 
@@ -52,7 +52,7 @@ resource "homelabops_app" "postgres" {
 resource "homelabops_app" "etcd" {
   name     = "pg-etcd"
   type     = "etcd"
-  image    = "quay:coreos/etcd:v3.5.17"
+  image    = "quay.io/coreos/etcd:v3.5.17"
   replicas = 3
 
   params = { auto_compaction = "1h" }
@@ -62,7 +62,7 @@ resource "homelabops_app" "etcd" {
 resource "homelabops_app" "proxy" {
   name     = "pg-proxy"
   type     = "haproxy"
-  image    = "docker:haproxy:3.0.12"
+  image    = "haproxy:3.0.12"
   replicas = 1
 
   upstreams = { db = { app = homelabops_app.postgres.id } }

@@ -26,7 +26,7 @@ variable "database_password" {
 resource "homelabops_app" "postgres" {
   name     = "postgres"
   type     = "postgres"
-  image    = "docker:postgres:17.10"
+  image    = "postgres:17.10"
   replicas = 1
 
   environment = { POSTGRES_DB = local.database }

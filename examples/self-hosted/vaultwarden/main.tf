@@ -17,7 +17,7 @@ locals {
 resource "homelabops_app" "vaultwarden" {
   name     = "vaultwarden"
   type     = "generic-stateful"
-  image    = "docker:vaultwarden/server:1.37.5"
+  image    = "vaultwarden/server:1.37.5"
   replicas = 1
 
   environment = {
@@ -26,14 +26,13 @@ resource "homelabops_app" "vaultwarden" {
   }
 
   volumes = { data = { path = "/data", size = "5GiB" } }
-  health  = { http = { port = 80, path = "/alive" } }
 }
 
 # The web vault works only with HTTPS. Caddy gets and renews the certificate.
 resource "homelabops_app" "proxy" {
   name     = "vaultwarden-proxy"
   type     = "caddy"
-  image    = "docker:caddy:2.10"
+  image    = "caddy:2.10"
   replicas = 1
 
   upstreams = { vaultwarden = { app = homelabops_app.vaultwarden.id } }

@@ -42,7 +42,7 @@ func (Renderer) Type() renderer.Type {
 			"During an update the old and the new instance run side by side for a moment.\n\n" +
 			"An instance is healthy when `" + readyPath +
 			"` returns status 200 on `port`, at the instance's address or at its loopback address.",
-		Image: "Use the official container image, such as `docker:grafana/alloy:v1.10.0`. A system image must start `alloy run " + Path + "`.",
+		Image: "Use the official container image, such as `grafana/alloy:v1.10.0`. A system image must start `alloy run " + Path + "`.",
 		Class: app.LeaseGuarded,
 		Params: []renderer.Param{
 			{Name: "config", Kind: renderer.String, Required: true, Check: notEmpty, Description: "Content of `" + Path + "`."},

@@ -36,7 +36,7 @@ func (Renderer) Type() renderer.Type {
 			"If Caddy rejects the new configuration, the apply fails with Caddy's error message and the old configuration stays active.\n\n" +
 			"An instance is healthy when `port` accepts connections.\n\n" +
 			"Caddy stores its certificates in `/data` in the official image. To keep them through updates, mount a volume there. Replicas can share it.",
-		Image:     "Use the official container image, such as `docker:caddy:2.10`. Other images must start Caddy with `caddy run --config " + Path + "`.",
+		Image:     "Use the official container image, such as `caddy:2.10`. Other images must start Caddy with `caddy run --config " + Path + "`.",
 		Class:     app.Stateless,
 		Upstreams: []renderer.UpstreamSpec{{Description: "App to forward requests to. Write `reverse_proxy {upstreams.NAME:PORT}` in `config`. The provider inserts the replicas' addresses and keeps them up to date."}},
 		Params: []renderer.Param{

@@ -43,7 +43,9 @@ func (Renderer) Type() renderer.Type {
 			"The data is below `" + DataPath + "`, where you can mount a volume. Each new instance starts empty and copies the data from the other members. " +
 			"To restore a destroyed App from its volumes, first apply with `replicas = 1`. That replica uses the old data. Then add the others, which copy the data.\n\n" +
 			"An instance is healthy when etcd responds, has a leader and no alarm, and serves linearizable reads. An update replaces the leader last.",
-		Image: "Use the official container image, such as `quay:coreos/etcd:v3.5.16`. A system image must include etcd 3.4 or later, and a service that starts etcd with `--config-file=" + Path + "`. The service must wait until that file exists, and restart etcd when it exits.",
+		Image: "Use the official container image, such as `quay.io/coreos/etcd:v3.5.16`. " +
+			"A system image must include etcd 3.4 or later, and a service that starts etcd with `--config-file=" + Path + "`. " +
+			"The service must wait until that file exists, and restart etcd when it exits.",
 		Class: app.QuorumMember,
 		Params: []renderer.Param{
 			{Name: "client_port", Kind: renderer.Port, Default: 2379, Description: "Port for clients."},

@@ -37,7 +37,8 @@ func (Renderer) Type() renderer.Type {
 			"If it rejects the new configuration, the apply fails with HAProxy's error message and the old configuration stays active. " +
 			"If a reload fails to bind an address or port, HAProxy accepts no connections for about a second.\n\n" +
 			"An instance is healthy when HAProxy accepts connections on the ports of all `bind` lines.",
-		Image:     "Use the official container image, such as `docker:haproxy:3.0.11`. A system image must start HAProxy in master-worker mode: `haproxy -W -db -f " + configPath + "`.",
+		Image: "Use the official container image, such as `haproxy:3.0.11`. " +
+			"A system image must start HAProxy in master-worker mode: `haproxy -W -db -f " + configPath + "`.",
 		Class:     app.Stateless,
 		Floats:    true,
 		Upstreams: []renderer.UpstreamSpec{{Description: "App whose replicas receive the connections of a frontend. The provider reloads HAProxy when the replicas change."}},

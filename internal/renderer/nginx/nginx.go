@@ -31,7 +31,8 @@ func (Renderer) Type() renderer.Type {
 		Description: "The nginx web server. nginx reloads a changed configuration without a restart and without dropping requests. " +
 			"If it rejects the new configuration, the apply fails with nginx's error message and the old configuration stays active.\n\n" +
 			"An instance is healthy when nginx answers on `port` with any status below 500.",
-		Image:     "Use the official container image, such as `docker:nginx:1.28.0`. On a system image, [install nginx with cloud-init](images.md#system-images-with-cloud-init).",
+		Image: "Use the official container image, such as `nginx:1.28.0`. " +
+			"On a system image, [install nginx with cloud-init](images.md#system-images-with-cloud-init).",
 		Class:     app.Stateless,
 		Upstreams: []renderer.UpstreamSpec{{Description: "App to forward requests to. Write `server {upstreams.NAME:PORT};` in the nginx configuration. The provider expands it to one `server` directive per replica of that App, and reloads nginx when the replicas change."}},
 		Params: []renderer.Param{

@@ -25,7 +25,7 @@ func (Renderer) Type() renderer.Type {
 			"In a cluster, every apply needs the passwords, because new instances use them to connect to the others. To change a password, first change it in the database with `ALTER ROLE`, then in `secrets_wo`. " +
 			"Anyone who can reach `restapi_port` can read Patroni's state. Without `secrets_wo.restapi`, they can also control Patroni.",
 		Example: "examples/self-hosted/postgres/main.tf",
-		Image: "For a single server, use the official container image, such as `docker:postgres:17`.\n\n" +
+		Image: "For a single server, use the official container image, such as `postgres:17`.\n\n" +
 			"The image of a cluster must include PostgreSQL, Patroni and `python3`. Its init system must start `patroni " + configDir + "` as the user `" + osUser + "` once `" + startPath + "` exists, " +
 			"restart Patroni when it exits, and stop it with SIGTERM. It must also make that user the owner of `data_path`, because new volumes belong to root.",
 		Class: app.Asymmetric, UnusedVolumes: []string{"/var/lib/postgresql", "/var/lib/postgresql/data"},

@@ -53,7 +53,8 @@ func (Renderer) Type() renderer.Type {
 			"If the configuration is rejected, the apply fails with the error message and the old configuration stays active.\n\n" +
 			"An instance is healthy when `" + readyPath + "` returns status 200 on `port`. " +
 			"Anyone who can reach `port` can also reload and stop Prometheus, because `--web.enable-lifecycle` is set.",
-		Image: "Use the official container image, such as `docker:prom/prometheus:v3.5.0`. A system image must start Prometheus with the arguments in the variable `ARGS` " +
+		Image: "Use the official container image, such as `prom/prometheus:v3.5.0`. " +
+			"A system image must start Prometheus with the arguments in the variable `ARGS` " +
 			"from `" + ArgumentsPath + "`, as Debian's package does. It must also make Prometheus's user the owner of the volume at boot, because new volumes belong to root.",
 		Class: app.ExclusiveHolder, UnusedVolumes: []string{"/prometheus"},
 		Params: []renderer.Param{

@@ -31,7 +31,8 @@ func (Renderer) Type() renderer.Type {
 		Description: "Files served by nginx. Changed `content` is updated in place, file by file, so that no request sees a missing or incomplete file. " +
 			"Other files in `params.root` stay.\n\n" +
 			"The provider configures nginx. An instance is healthy when `/` returns status 200.",
-		Image: "Use the official container image, such as `docker:nginx:1.28.0`. On a system image, [install nginx with cloud-init](images.md#system-images-with-cloud-init).",
+		Image: "Use the official container image, such as `nginx:1.28.0`. " +
+			"On a system image, [install nginx with cloud-init](images.md#system-images-with-cloud-init).",
 		Class: app.Stateless,
 		Params: []renderer.Param{
 			{Name: "content", Kind: renderer.Texts, Required: true, Check: checkContent, Description: "Files to serve, keyed by their path below `root`, " +

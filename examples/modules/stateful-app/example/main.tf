@@ -28,7 +28,7 @@ module "grafana" {
   source = "../"
 
   name        = "grafana"
-  image       = "docker:grafana/grafana:12.4.15"
+  image       = "grafana/grafana:12.4.15"
   port        = 3000
   health_path = "/api/health"
   volumes     = { data = { path = "/var/lib/grafana", size = "5GiB" } }
