@@ -89,6 +89,7 @@ type Tags struct {
 	Phase      Phase
 	Term       int64 // sequence number of the App's lock when the instance was created; 0 for none
 
+	Digest  string      // see KeyDigest; not included in the result of Tags.Config
 	Upgrade UpgradeRole // role in a major upgrade; not included in the result of Tags.Config
 }
 
@@ -128,7 +129,7 @@ func ParseTags(config map[string]string) (tags Tags, ok bool, err error) {
 	tags = Tags{
 		App: config[KeyApp], Type: config[KeyType], Replica: config[KeyReplica], Image: config[KeyImage],
 		Version: config[KeyVersion], Spec: config[KeySpec], InPlace: config[KeyInPlace], Phase: Phase(config[KeyPhase]),
-		Upgrade: UpgradeRole(config[KeyUpgrade]),
+		Digest: config[KeyDigest], Upgrade: UpgradeRole(config[KeyUpgrade]),
 	}
 	tags.Generation, _ = strconv.Atoi(config[KeyGeneration])
 	tags.Term, _ = strconv.ParseInt(config[KeyTerm], 10, 64) // 0 if there is none

@@ -16,7 +16,10 @@ func (e *Engine) images(architectures []string) image.Finder {
 }
 
 func imageRequest(r *run) image.Request {
-	return image.Request{App: r.want.App, Kind: r.kind, Plan: r.plan, Seen: r.seen, Fingerprint: r.want.Expected.Fingerprint}
+	return image.Request{
+		App: r.want.App, Kind: r.kind, Plan: r.plan, Seen: r.seen,
+		Fingerprint: r.want.Expected.Fingerprint, Digest: r.want.Expected.Digest, Follows: r.want.FollowTag,
+	}
 }
 
 // getImage gets the image for new instances, and runs the checks that depend on it.

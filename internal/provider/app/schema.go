@@ -40,7 +40,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 		},
 		"image": schema.StringAttribute{
 			Required:            true,
-			MarkdownDescription: "[Image](../guides/images.md), such as `docker:nginx:1.28.0`.",
+			MarkdownDescription: "[Image](../guides/images.md), such as `nginx:1.28.0`.",
 		},
 		"replicas": schema.StringAttribute{
 			Required:            true,

@@ -55,6 +55,7 @@ type storedTags struct {
 	InPlace    string          `json:"InPlace"`
 	Phase      app.Phase       `json:"Phase"`
 	Term       int64           `json:"Term"`
+	Digest     string          `json:"Digest,omitempty"`
 	Upgrade    app.UpgradeRole `json:"Upgrade,omitempty"`
 }
 

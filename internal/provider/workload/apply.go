@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-go/tftypes"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/identity"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
@@ -42,7 +43,7 @@ func (r *Resource) Create(ctx context.Context, req resource.CreateRequest, resp 
 	bounded, stop := within(ctx, "create", limit)
 	defer stop()
 	d.Want.Prior.New = true
-	result, diags, err := r.apply(ctx, bounded, d)
+	result, diags, err := r.apply(ctx, bounded, d, &follow.Record{})
 	resp.Diagnostics.Append(diags...)
 	if err != nil && !result.Remains(err) {
 		return
@@ -53,6 +54,7 @@ func (r *Resource) Create(ctx context.Context, req resource.CreateRequest, resp 
 		next.SetReplicas(replica.Settled(next.Replicas(), result.App))
 	}
 	r.settle(next, result, true)
+	resp.Diagnostics.Append(r.settleTag(ctx, resp.Private, next.Shared(), d, follow.Record{}, result.App)...)
 	resp.Diagnostics.Append(resp.State.Set(ctx, next)...)
 	resp.Diagnostics.Append(identity.Set(ctx, resp.Identity, r.Connection.Project, next.Shared().Name)...)
 	resp.Diagnostics.Append(outcome.Remember(ctx, resp.Private, result.App)...)
@@ -92,7 +94,12 @@ func (r *Resource) Update(ctx context.Context, req resource.UpdateRequest, resp 
 		return
 	}
 	d.follow(prior, before, seen)
-	result, diags, err := r.apply(ctx, bounded, d)
+	record, diags := recallTag(ctx, req.Private, d, before)
+	resp.Diagnostics.Append(diags...)
+	record.Retry(d.retry)
+	d.expectDigest(record, next.Shared().ImageDigest.ValueString())
+	rejected := record.Rejected
+	result, diags, err := r.apply(ctx, bounded, d, &record)
 	resp.Diagnostics.Append(diags...)
 	now := next
 	switch {
@@ -102,9 +109,13 @@ func (r *Resource) Update(ctx context.Context, req resource.UpdateRequest, resp 
 	case err != nil:
 		now = prior
 		r.observed(ctx, prior, before, seen, result.App)
+		if record.Rejected != rejected {
+			resp.Diagnostics.Append(rememberTag(ctx, resp.Private, record)...)
+		}
 	default:
 		next.SetReplicas(replica.Settled(next.Replicas(), result.App))
 		r.settle(next, result, false)
+		resp.Diagnostics.Append(r.settleTag(ctx, resp.Private, next.Shared(), d, record, result.App)...)
 	}
 	resp.Diagnostics.Append(resp.State.Set(ctx, now)...)
 	resp.Diagnostics.Append(identity.Set(ctx, resp.Identity, r.Connection.Project, now.Shared().Name)...)
@@ -172,8 +183,9 @@ func within(ctx context.Context, argument string, limit time.Duration) (context.
 }
 
 // apply runs the rollout. The `bounded` context has the user's timeout and may expire, so failures are diagnosed with ctx.
-func (r *Resource) apply(ctx, bounded context.Context, d *Draft) (rollout.Result, diag.Diagnostics, error) {
+func (r *Resource) apply(ctx, bounded context.Context, d *Draft, tag *follow.Record) (rollout.Result, diag.Diagnostics, error) {
 	result, err := r.Connection.Engine.Apply(bounded, d.Want)
+	noteRollback(ctx, tag, d, result, err)
 	diags := outcome.Warnings(r.Noun, d.Want.App.Name, result.Warnings)
 	diags.Append(outcome.Measured(r.Noun, result)...)
 	if err != nil {

@@ -25,6 +25,7 @@ type Draft struct {
 	Mode     fleet.Mode        // configured deployment_mode; empty if not set
 
 	remotes map[string]plan.ImageRemote
+	retry   string // the argument follow_tag_retry
 }
 
 // renderArguments are the arguments of homelabops_app and homelabops_instance that affect Incus instances.
@@ -32,7 +33,7 @@ var renderArguments = []string{
 	"name", "type", "description", "image", "version", "replicas", "nodes", "node", "cluster_group", "params", "overrides", "environment", "files", "limits",
 	"config", "profiles", "command", "user", "working_dir", "stop_signal", "volumes", "devices", "network", "static_ip", "mac", "security", "storage_pool", "upstreams", "health", "rollout",
 	"secrets_wo_version", "secrets_uid", "restart", "stop_timeout",
-	"stable_name",
+	"stable_name", "follow_tag", "follow_tag_retry",
 	"args", "init", "extra_hosts", "tmpfs", "shm_size",
 	"vrrp", // field of endpoint
 }
@@ -46,6 +47,7 @@ func (d *Draft) Read(ctx context.Context, c *Common, taken map[string]string) {
 	w.Group = d.Text("cluster_group", c.ClusterGroup)
 	a.Name = d.Name(c.Name)
 	a.Image, a.Version = d.Image(c.Image, c.Version)
+	w.FollowTag, d.retry = d.Bool("follow_tag", c.FollowTag, false), d.Text("follow_tag_retry", c.FollowTagRetry)
 	a.Description = d.Text("description", c.Description)
 	a.Network = d.Text("network", c.Network)
 	a.StoragePool = d.Text("storage_pool", c.StoragePool)

@@ -10,14 +10,29 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
-// CheckImageRemote refuses a name that is neither Docker's nor on a known remote.
+// CheckImageRemote refuses a name that is neither Docker's nor on a known remote, and follow_tag for an image without a tag that can move.
 func (r *Resource) CheckImageRemote(d *Draft) {
 	name := d.Want.App.Image
-	if _, err := version.ParseImage(name); err != nil || !r.Connection.Known() {
+	ref, err := version.ParseImage(name)
+	if err != nil {
 		return // Draft.Read reports the error
 	}
-	if _, _, err := plan.ResolveImage(name, r.Connection.Remotes); err != nil {
-		d.Refuse(path.Root("image"), "Unknown image remote", "%s", sentence.Of(err))
+	container := !ref.OnServer() // as far as is known without the remotes
+	if r.Connection.Known() {
+		resolved, remote, err := plan.ResolveImage(name, r.Connection.Remotes)
+		if err != nil {
+			d.Refuse(path.Root("image"), "Unknown image remote", "%s", sentence.Of(err))
+			return
+		}
+		container = remote.Protocol == "oci" && resolved.Fingerprint == ""
+	}
+	switch at := path.Root("follow_tag"); {
+	case !d.Want.FollowTag:
+	case ref.Digest != "":
+		d.Refuse(at, "Invalid follow_tag", "Image %q has a digest, so it never changes. Remove the digest or follow_tag.", name)
+	case !container:
+		d.Refuse(at, "Invalid follow_tag", "follow_tag requires a container image from a registry, such as \"nginx:1.28\", but the image is %q. "+
+			"Change image, or remove follow_tag.", name)
 	}
 }
 

@@ -53,6 +53,9 @@ type Common struct {
 	OnFailure    types.String   `tfsdk:"on_failure"`
 	Timeouts     timeouts.Value `tfsdk:"timeouts"`
 
+	FollowTag      types.Bool   `tfsdk:"follow_tag"`
+	FollowTagRetry types.String `tfsdk:"follow_tag_retry"`
+
 	// Arguments that the provider computes if the user doesn't set them.
 	Version types.String `tfsdk:"version"`
 
@@ -60,6 +63,8 @@ type Common struct {
 	ID               types.String `tfsdk:"id"`
 	Class            types.String `tfsdk:"class"`
 	ImageFingerprint types.String `tfsdk:"image_fingerprint"`
+	ImageDigest      types.String `tfsdk:"image_digest"`
+	ImageVersion     types.String `tfsdk:"image_version"`
 	RolloutPlan      types.Object `tfsdk:"rollout_plan"`
 }
 

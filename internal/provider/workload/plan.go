@@ -29,6 +29,7 @@ type Planning struct {
 	seen     inventory.App // the workload as the latest refresh found it
 	rendered map[string]plan.Rendered
 	takeover Takeover
+	tag      tagPlan
 }
 
 // New reports whether the plan creates the workload.
@@ -73,6 +74,9 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 		seen, diags := r.recall(ctx, req.Private, state, p.Before)
 		resp.Diagnostics.Append(diags...)
 		p.seen = seen
+		p.tag.record, diags = recallTag(ctx, req.Private, p.Draft, p.Before)
+		resp.Diagnostics.Append(diags...)
+		p.tag.record.Retry(p.Draft.retry)
 		p.checkVolumes()
 	}
 	if resp.Diagnostics.Append(p.Draft.Diagnostics()...); resp.Diagnostics.HasError() {
@@ -95,19 +99,20 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 	}
 	changes := !resp.Plan.Raw.Equal(req.State.Raw)
 	if changes && p.Plan != nil {
-		resp.Diagnostics.Append(resp.Plan.SetAttribute(ctx, path.Root("rollout_plan"), outcome.Plan(*p.Plan, p.New()))...)
+		resp.Diagnostics.Append(resp.Plan.SetAttribute(ctx, path.Root("rollout_plan"), outcome.Plan(p.shown(), p.New()))...)
 	}
 	if replaced || resp.Diagnostics.HasError() {
 		return
 	}
 	resp.Diagnostics.Append(r.kind.Check(p)...)
 	if p.Plan != nil && !p.New() {
+		resp.Diagnostics.Append(p.heldBack()...)
 		resp.Diagnostics.Append(outcome.Downtime(r.Noun, *p.Plan)...)
 		resp.Diagnostics.Append(outcome.Caution(r.Noun, *p.Plan)...)
 		resp.Diagnostics.Append(outcome.Warnings(r.Noun, p.Plan.App, append(p.Plan.ManualChanges(), p.Plan.Warnings()...))...)
 	}
 	if changes && r.Connection.Known() && !resp.Diagnostics.HasError() {
-		resp.Diagnostics.Append(p.look(ctx)...)
+		resp.Diagnostics.Append(p.tolerate(p.look(ctx))...)
 	}
 }
 
@@ -143,7 +148,10 @@ func (p *Planning) fill(next Model) {
 		c.Class = types.StringValue(class.String())
 	}
 	c.Version = p.version()
-	c.ImageFingerprint = types.StringUnknown()
+	c.ImageFingerprint, c.ImageDigest, c.ImageVersion = types.StringUnknown(), types.StringNull(), types.StringNull()
+	if w.FollowTag || !d.Known("follow_tag") {
+		c.ImageDigest, c.ImageVersion = types.StringUnknown(), types.StringUnknown()
+	}
 	c.RolloutPlan = types.ObjectUnknown(outcome.PlanType.AttrTypes)
 	next.SetReplicas(nil)
 	p.kind.Fill(next, p)
@@ -154,10 +162,7 @@ func (p *Planning) fill(next Model) {
 		return
 	}
 	plan.Recognize(p.seen, p.rendered)
-	if w.Expected.Fingerprint = p.pinned(); w.Expected.Fingerprint != "" {
-		c.ImageFingerprint = types.StringValue(w.Expected.Fingerprint)
-	}
-	p.decide(p.seen)
+	p.decideImage(c)
 	next.SetReplicas(replica.Planned(p.State.Replicas(), *p.Plan, p.place()))
 	if !p.New() {
 		c.RolloutPlan = p.State.Shared().RolloutPlan
@@ -200,16 +205,18 @@ func (p *Planning) place() replica.Place {
 }
 
 // pinned returns the image fingerprint for new instances, or "" if the apply must resolve it. It prefers the image of an instance that
-// already matches the configuration, as happens after an import or an interrupted apply.
-func (p *Planning) pinned() string {
+// already matches the configuration, as happens after an import or an interrupted apply. digest is empty unless a tag is followed.
+func (p *Planning) pinned(digest string) string {
 	for _, key := range p.seen.Keys() {
 		for _, i := range []*inventory.Instance{p.seen.Replicas[key].Active, p.seen.Replicas[key].Candidate} {
-			if want, wanted := p.rendered[key]; wanted && i != nil && i.Tags.Spec == want.Cold && i.Tags.Image != "" {
+			want, wanted := p.rendered[key]
+			if wanted && i != nil && i.Tags.Spec == want.Cold && i.Tags.Image != "" && (digest == "" || i.Tags.Digest == digest) {
 				return i.Tags.Image
 			}
 		}
 	}
-	if state := p.State.Shared(); !p.New() && p.Draft.Want.HasImage(state.Image.ValueString()) {
+	state := p.State.Shared()
+	if !p.New() && p.Draft.Want.HasImage(state.Image.ValueString()) && (digest == "" || digest == state.ImageDigest.ValueString()) {
 		return state.ImageFingerprint.ValueString()
 	}
 	return ""

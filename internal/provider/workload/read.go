@@ -86,6 +86,7 @@ func (r *Resource) Read(ctx context.Context, req resource.ReadRequest, resp *res
 	}
 	c.ID = types.StringValue(r.Connection.Project + "/" + name)
 	r.observed(ctx, state, d, before, now)
+	resp.Diagnostics.Append(r.refreshTag(ctx, req.Private, resp.Private, c, d, now)...)
 	resp.Diagnostics.Append(resp.State.Set(ctx, state)...)
 	resp.Diagnostics.Append(outcome.Remember(ctx, resp.Private, now)...)
 	if takeover.Moved {
@@ -101,7 +102,7 @@ func (r *Resource) recall(ctx context.Context, from outcome.Private, state Model
 	if kept || diags.HasError() {
 		return now, diags
 	}
-	known := app.Tags{App: a.Name, Type: a.Type, Image: state.Shared().ImageFingerprint.ValueString()}
+	known := app.Tags{App: a.Name, Type: a.Type, Image: state.Shared().ImageFingerprint.ValueString(), Digest: state.Shared().ImageDigest.ValueString()}
 	return replica.Presumed(state.Replicas(), known, d.Render()), diags
 }
 

@@ -108,6 +108,7 @@ func (r *Resource) Attributes(ctx context.Context, own map[string]schema.Attribu
 		"image_fingerprint": schema.StringAttribute{Computed: true, MarkdownDescription: "Image fingerprint."},
 		"rollout_plan":      outcome.PlanAttribute(),
 	}
+	maps.Copy(all, argument.FollowAttributes())
 	maps.Copy(all, own)
 	return all
 }

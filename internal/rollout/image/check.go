@@ -41,11 +41,11 @@ func (s *search) checkInRegistry(ctx context.Context) []inventory.Problem {
 	}
 	s.readRegistry(ctx)
 	s.matchFingerprint()
-	if s.ref.Digest != "" || s.ref.Tag != "" && s.ref.Tag != "latest" {
+	if s.Follows || s.ref.Digest != "" || s.ref.Tag != "" && s.ref.Tag != "latest" {
 		return nil
 	}
 	return []inventory.Problem{{Notice: "Image without a version", Err: fmt.Errorf("image %q has no version tag. "+
-		"New releases are not deployed until you change `image`. Use a tag with a version instead", s.App.Image)}}
+		"New releases are not deployed until you change `image`. Use a tag with a version, or set `follow_tag`", s.App.Image)}}
 }
 
 // checkOnServer reports a missing local image, and suggests setting `version` if the image declares one.

@@ -46,6 +46,10 @@ type Request struct {
 	Seen inventory.App
 	// Fingerprint pins the image, in case its name has moved. If it is empty, App.Image is resolved.
 	Fingerprint string
+	// Digest is the build of a followed tag that the plan has promised; empty for none.
+	Digest string
+	// Follows is set if the App is updated when its tag moves.
+	Follows bool
 }
 
 // Image is the image from which new instances are created.
@@ -152,7 +156,7 @@ func (s *search) download(ctx context.Context) (string, error) {
 	if s.image.Digest != "" && s.ref.Digest == "" {
 		s.image.Source.Alias = s.repository() + "@" + s.image.Digest
 		fingerprint, err := s.Incus.EnsureImage(ctx, s.image.Source, s.instanceType())
-		if err == nil || ctx.Err() != nil || errors.Is(err, incus.ErrImageServer) || errors.Is(err, incus.ErrImageHidden) {
+		if err == nil || s.Digest != "" || ctx.Err() != nil || errors.Is(err, incus.ErrImageServer) || errors.Is(err, incus.ErrImageHidden) {
 			return fingerprint, err
 		}
 		// The server may use a mirror with other content, or the registry has deleted the digest. Mirrors differ in how they say so.

@@ -40,7 +40,7 @@ func (s *search) readRegistry(ctx context.Context) {
 	if s.asked || s.named.Protocol != "oci" || s.named.Alias == "" || !s.server.HasExtension("instance_oci") {
 		return
 	}
-	s.asked, s.image.Digest = true, cmp.Or(s.recordedDigest(), s.ref.Digest)
+	s.asked, s.image.Digest = true, cmp.Or(s.Digest, s.recordedDigest(), s.ref.Digest)
 	if s.Registry == nil || !s.Plan.Has(plan.Create, plan.Replace) {
 		return
 	}
@@ -64,16 +64,16 @@ func (s *search) recordedDigest() string {
 func (s *search) matchFingerprint() {
 	switch config := s.image.Config; {
 	case config == nil || s.image.Digest != "":
-	case hasFingerprint(config, s.image.Fingerprint):
+	case HasFingerprint(config, s.image.Fingerprint):
 		s.image.Digest = config.Digest
 	default:
 		s.image.Config, s.unread = nil, errOtherImage
 	}
 }
 
-// hasFingerprint reports whether any release of Incus computes this fingerprint for the image. Before 6.19, it is the digest. Then it is a
+// HasFingerprint reports whether any release of Incus computes this fingerprint for the image. Before 6.19, it is the digest. Then it is a
 // hash of the digests of the layers, and since 7.0.2 of the image's digest too.
-func hasFingerprint(config *app.ImageConfig, fingerprint string) bool {
+func HasFingerprint(config *app.ImageConfig, fingerprint string) bool {
 	hash := func(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text))) }
 	layers := strings.Join(config.Layers, "")
 	return "sha256:"+fingerprint == config.Digest || fingerprint == hash(layers) || fingerprint == hash(config.Digest+layers)

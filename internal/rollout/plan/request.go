@@ -34,6 +34,8 @@ type Expected struct {
 	Generations map[string]int
 	// Fingerprint pins the image, in case the alias in App.Image has moved. If it is empty, App.Image is resolved.
 	Fingerprint string
+	// Digest is the build of a followed tag that all instances must run. If it is empty, any build will do.
+	Digest string
 }
 
 // Others is what is known about other Apps, by their names.

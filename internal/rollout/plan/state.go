@@ -31,6 +31,8 @@ type DesiredState struct {
 	// VersionImplied is set if App.Version is a tag that only this App type understands, such as "pg17". Instances that earlier releases
 	// created from such an image have no version, and need no update for that.
 	VersionImplied bool
+	// FollowTag is set if instances are updated when the tag of App.Image moves; see Expected.Digest.
+	FollowTag bool
 	// Spellings are the other names of App.Image. An instance that was created under any of them has the right image.
 	Spellings []string
 	// Overrides are the per-replica overrides, keyed by ordinal or node name.

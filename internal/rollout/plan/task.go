@@ -111,14 +111,18 @@ func taskOf(seen inventory.App, s Request, want Rendered, class app.Class) Task 
 			t.Generation = known + 1
 			t.Reasons = append(t.Reasons, "its instance is gone")
 		}
-	case !want.runs(r.Active) || relocates:
+	case !want.runs(r.Active) || !s.Expected.hasImage(r.Active) || relocates:
 		if why := nodeOffline(seen, node); why != "" {
 			return skip(t, why)
 		}
 		t.Action, t.Generation = Replace, r.Active.Tags.Generation+1
 		t.Reasons = []string{want.changes(s.App.Image)}
-		if want.runs(r.Active) {
+		switch {
+		case !want.runs(r.Active):
+		case relocates:
 			t.Reasons = []string{"moves to node " + node}
+		default:
+			t.Reasons = []string{"the tag of the image has moved"}
 		}
 		if class == app.ExclusiveHolder {
 			t.Data = DataMoves(seen, s.DesiredState, t)
@@ -191,7 +195,7 @@ func (t *Task) resume(seen inventory.App, s Request, want Rendered, class app.Cl
 	hasData := class != app.ExclusiveHolder || t.Current == nil || t.Current.Suspended
 	// A candidate with a temporary name can't be reused if the old instance is gone, because the action Create has no rename step.
 	temporary := t.Current == nil && s.stableNames(class) && c.Name != s.instanceName(class, t.Replica.Key, c.Tags.Generation, c)
-	if !asWanted || !hasData || temporary || c.Tags.Generation < t.Generation || !s.Allows(seen, want.Replica.Node, c.Node) {
+	if !asWanted || !s.Expected.hasImage(c) || !hasData || temporary || c.Tags.Generation < t.Generation || !s.Allows(seen, want.Replica.Node, c.Node) {
 		t.Discard = append(t.Discard, c)
 		return
 	}

@@ -24,7 +24,8 @@ func UpstreamNotices(ctx context.Context, c Change) (all []inventory.Problem, er
 	}
 	names, err := c.Upstreams.NameNotices(ctx, c.Incus, c.Want.App, c.Site.Network)
 	all = append(all, names...)
-	if err != nil || !c.Plan.Has(plan.Replace) || c.Want.Prior.Config != nil && c.Want.Prior.Config.App.Image == c.Want.App.Image {
+	sameImage := c.Want.Prior.Config != nil && c.Want.Prior.Config.App.Image == c.Want.App.Image && !c.Plan.ChangesDigest(c.Want.Expected)
+	if err != nil || !c.Plan.Has(plan.Replace) || sameImage {
 		return all, err
 	}
 	stores, err := c.Upstreams.WithData(ctx, c.Want.App)

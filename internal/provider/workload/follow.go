@@ -1,0 +1,124 @@
+package workload
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/hashicorp/terraform-plugin-framework/diag"
+	"github.com/hashicorp/terraform-plugin-framework/types"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/follow"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+)
+
+const tagKey = "tag"
+
+// storedTag is a follow.Record in private state.
+type storedTag struct {
+	Format int `json:"format"`
+	follow.Record
+}
+
+// recallTag returns what is known about d's tag. before is the configuration in state.
+func recallTag(ctx context.Context, from outcome.Private, d, before *Draft) (follow.Record, diag.Diagnostics) {
+	if !d.Want.FollowTag || !before.Want.FollowTag || !d.Want.HasImage(before.Want.App.Image) {
+		return follow.Record{}, nil
+	}
+	var stored storedTag
+	kept, diags := outcome.Load(ctx, from, tagKey, &stored)
+	if !kept {
+		return follow.Record{}, diags
+	}
+	return stored.Record, diags
+}
+
+func rememberTag(ctx context.Context, to outcome.PrivateSetter, record follow.Record) diag.Diagnostics {
+	return outcome.Save(ctx, to, tagKey, storedTag{app.Format, record})
+}
+
+// source returns the registry of a followed tag. It reports false if the remote is not a registry any more.
+func (r *Resource) source(d *Draft) (follow.Source, bool) {
+	name, ok := image.RegistryName(d.Want.App.Image, r.Connection.Remotes)
+	reader := r.Connection.Reader
+	return follow.Source{Registry: reader.Registry, Name: name, Kind: d.Renderer, Server: reader.Incus}, ok && reader.Registry != nil && d.Renderer != nil
+}
+
+// hasData reports whether instances leave anything to their successors.
+func (d *Draft) hasData() bool {
+	class, _ := d.Class()
+	return len(d.Want.App.Volumes) > 0 || !class.Atomic()
+}
+
+// refreshTag asks the registry about a followed tag, and updates the attributes of the image. Trouble with the registry is a warning.
+func (r *Resource) refreshTag(ctx context.Context, from outcome.Private, to outcome.PrivateSetter, c *Common, d *Draft, now inventory.App) diag.Diagnostics {
+	source, ok := r.source(d)
+	if !d.Want.FollowTag || !ok {
+		return nil
+	}
+	record, diags := recallTag(ctx, from, d, d)
+	digest := c.ImageDigest.ValueString()
+	if i := record.Newest(now, d.Render(), d.hasData()); i != nil && (i.Tags.Digest != "" || i.Tags.Image != c.ImageFingerprint.ValueString()) {
+		digest, c.ImageFingerprint = i.Tags.Digest, outcome.Text(i.Tags.Image)
+	}
+	if err := record.Refresh(ctx, source, digest, c.ImageFingerprint.ValueString()); err != nil {
+		diags.AddWarning("Tag not checked", fmt.Sprintf("%s %q: could not look for a new build of %q at %s: %s\n\n"+
+			"The %s keeps its image. If this warning stays, check `image`, the login in `image_remotes`, and the network of this computer.",
+			r.Noun, d.Want.App.Name, d.Want.App.Image, source.Name.Server, outcome.Cause(err), r.noun))
+	}
+	c.ImageDigest, c.ImageVersion = outcome.Text(record.Present.Digest), outcome.Text(record.Present.Version)
+	return append(diags, rememberTag(ctx, to, record)...)
+}
+
+// expectDigest makes the rollout replace all instances that don't run a digest. There is one exception: if a build was rolled back after
+// some replicas got it, and the workload has data, each replica keeps its build.
+func (d *Draft) expectDigest(record follow.Record, digest string) {
+	if d.Want.Expected.Digest = digest; record.Rejects(digest) && d.hasData() {
+		d.Want.Expected.Digest = ""
+	}
+}
+
+// settleTag sets the attributes of a followed tag that were unknown in the plan, and updates private state.
+func (r *Resource) settleTag(ctx context.Context, to outcome.PrivateSetter, c *Common, d *Draft, record follow.Record, now inventory.App) diag.Diagnostics {
+	if !d.Want.FollowTag {
+		return to.SetKey(ctx, tagKey, nil)
+	}
+	if c.ImageDigest.IsUnknown() {
+		c.ImageDigest = types.StringNull()
+		if i := record.Newest(now, d.Render(), true); i != nil {
+			c.ImageDigest = outcome.Text(i.Tags.Digest)
+		}
+	}
+	digest := c.ImageDigest.ValueString()
+	if source, ok := r.source(d); ok {
+		record.Runs(ctx, source, digest)
+	}
+	if c.ImageVersion.IsUnknown() {
+		c.ImageVersion = outcome.Text(record.Present.Version)
+	}
+	if record.Rejects(digest) && !slices.ContainsFunc(now.Instances(), func(i *inventory.Instance) bool { return i.Tags.Digest != digest }) {
+		record.Rejected = nil // the rollback had failed, and this apply has completed the update
+	}
+	return rememberTag(ctx, to, record)
+}
+
+// noteRollback records that the update to a new build of a followed tag has failed, and says so in the error. An apply that the user
+// has cancelled says nothing about the build.
+func noteRollback(ctx context.Context, record *follow.Record, d *Draft, result rollout.Result, err error) {
+	var failure *rollout.Failure
+	kinds := []error{rollout.ErrRolledBack, rollout.ErrRollbackFailed, rollout.ErrGate, rollout.ErrSettle} // the last two if some replicas were updated
+	failed := slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
+	if !failed || !errors.As(err, &failure) || ctx.Err() != nil || !result.Plan.ChangesDigest(d.Want.Expected) || record.Latest.Digest == "" {
+		return
+	}
+	record.Reject(d.Want.Expected.Digest, d.retry)
+	failure.Now = append(failure.Now, fmt.Sprintf("The build %s is not tried again until the tag moves.", record.Rejected.Build))
+	if !errors.Is(err, rollout.ErrRollbackFailed) {
+		failure.Advice = "Wait for a fixed build, or fix the cause and set follow_tag_retry to a new value, such as today's date."
+	}
+}
