@@ -76,7 +76,7 @@ func CheckApp(a App) []Problem {
 		checkProfiles(a.Profiles), checkHealth(a.Health), checkLifecycle(a))
 }
 
-var environmentName = regexp.MustCompile(`^[^=\pZ\pC]+$`)
+var environmentName = regexp.MustCompile(`^\w[\w.:\[\]-]*$`)
 
 // identityPrefix is the prefix of the environment variables that app.Identity defines.
 const identityPrefix = "HOMELABOPS_"
@@ -88,7 +88,7 @@ func checkEnvironment(environment map[string]string) []Problem {
 		switch {
 		case !environmentName.MatchString(name):
 			problems = append(problems, Problem{at, "Invalid environment variable",
-				fmt.Sprintf("%q is not a valid name: it must not be empty, or contain \"=\", spaces or control characters.", name)})
+				fmt.Sprintf("%q is not a valid name: use letters, digits and _ . : - [ ], and begin with a letter, digit or underscore.", name)})
 		case strings.HasPrefix(name, identityPrefix):
 			problems = append(problems, Problem{at, "Reserved environment variable",
 				fmt.Sprintf("Variables that begin with %[2]s are reserved for the provider: remove %[1]s.", name, identityPrefix)})
