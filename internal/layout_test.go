@@ -43,6 +43,10 @@ var mayImport = map[string][]string{
 	"rollout/site":          {"app", "version", "incus", "renderer", "fleet", "rollout/boot", "rollout/inventory", "rollout/plan", "rollout/project"},
 	"rollout/preflight":     {"app", "version", "incus", "renderer", "fleet", "rollout/"},
 	"rollout/traffic":       {"app", "incus", "renderer", "rollout/inventory", "rollout/health", "rollout/retry"},
+	"rollout/settings": {
+		"app", "incus", "renderer", "rollout/boot", "rollout/container", "rollout/health", "rollout/image", "rollout/inventory", "rollout/plan",
+		"rollout/traffic", "rollout/volume",
+	},
 	"rollout/members": {
 		"app", "renderer", "rollout/health", "rollout/instance", "rollout/inventory", "rollout/plan", "rollout/retry", "rollout/traffic", "rollout/volume",
 	},

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
@@ -14,9 +12,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/mount"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/settings"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 )
 
@@ -64,8 +63,7 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 		rep.next.Seen, rep.node, rep.volumes.Found = c, c.Node, c.Config[app.KeyFound]
 		rep.stage, rep.next.Started = started, true
 		// Adopt the candidate by tagging it with our run ID. If the run that created it is still active, it sees the new ID and stops.
-		tags := r.runTags()
-		tags[app.KeyFirstRun] = c.FirstRun()
+		tags := map[string]string{app.KeyRun: r.id, app.KeyFirstRun: c.FirstRun(), app.KeyPending: r.pending}
 		return r.instances.Tag(ctx, rep.next.Name, rep.want.Spec.InPlace.Description, tags)
 	}
 	binding, inPlace := rep.want.Spec.InPlace.Binding, rep.want.Spec.InPlace.Files
@@ -88,12 +86,13 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 	if r.site.Mode == fleet.Cluster {
 		node = rep.node
 	}
+	devices := settings.Devices(rep.want.Spec, rep.volumes.All())
 	var err error
-	rep.requested.creation, err = container.Create(ctx, r.instances, node, post, devices(rep), rep.deadline)
+	rep.requested.creation, err = container.Create(ctx, r.instances, node, post, devices, rep.deadline)
 	if errors.Is(err, incus.ErrNotFound) && r.image.Downloaded() {
 		// Another App's rollout may have deleted the image as unused. Download it again.
-		if again, failed := r.Incus.EnsureImage(ctx, r.image.Source, r.instanceType()); failed == nil && again == r.image.Fingerprint {
-			rep.requested.creation, err = container.Create(ctx, r.instances, node, post, devices(rep), rep.deadline)
+		if again, failed := r.Incus.EnsureImage(ctx, r.image.Source, post.Type); failed == nil && again == r.image.Fingerprint {
+			rep.requested.creation, err = container.Create(ctx, r.instances, node, post, devices, rep.deadline)
 		}
 	}
 	if err != nil {
@@ -147,89 +146,17 @@ func (r *run) pushFiles(ctx context.Context, rep *replica) error {
 
 // post returns the request that creates the new instance.
 func (r *run) post(rep *replica) incus.InstancesPost {
-	spec := rep.want.Spec
-	config, was := map[string]string{}, map[string]string{}
-	if rep.Current != nil {
-		was = rep.Current.Config
-		rep.copyUserKeys(rep.Current.Config, config)
-	}
-	config = inventory.Patched(config, r.site.Boot.Keys(spec, was))
-	maps.Copy(config, spec.Config)
-	maps.Copy(config, spec.InPlace.Config)
-	maps.Copy(config, plan.IdentityConfig(r.kind, r.identity(rep)))
-	tags := app.Tags{
-		App: r.want.App.Name, Type: r.want.App.Type, Replica: rep.Replica.Key, Generation: rep.Generation,
-		Image: r.image.Fingerprint, Version: r.image.Version, Spec: rep.want.Cold, InPlace: rep.want.InPlace, Phase: app.Candidate, Term: r.terms[r.name],
-	}
-	maps.Copy(config, tags.Config())
-	maps.Copy(config, rep.phaseConfig(app.Candidate, r.site.Boot))
-	maps.Copy(config, r.runTags())
-	maps.Copy(config, r.image.Tags())
-	maps.Copy(config, health.ImageTags(r.kind, r.image.Config, r.image.Fingerprint, rep.Current))
-	if rep.volumes.Found != "" {
-		config[app.KeyFound] = rep.volumes.Found
+	c := settings.Candidate{
+		Name: rep.next.Name, Identity: r.identity(rep), Kind: r.kind, Want: rep.want, VM: r.want.App.VM, Old: rep.Current,
+		Image: r.image, Containers: r.containers, Boot: r.site.Boot, Volumes: rep.volumes.All(), Upstreams: rep.upstreams, Term: r.terms[r.name],
+		Tags: map[string]string{app.KeyRun: r.id, app.KeyPending: r.pending, app.KeyFound: rep.volumes.Found, app.KeyArguments: r.want.Arguments},
 	}
 	if r.want.Prior.New && rep == r.replicas[0] {
-		config[app.KeyCreating] = "true"
+		c.Tags[app.KeyCreating] = "true"
 	}
-	if slices.Contains(rep.todo, plan.SuspendOld) {
-		config[inventory.BootKey] = inventory.NoBoot // no autostart while the old instance uses the volumes; suspendOld undoes this
-	}
-	if slices.Contains(rep.todo, plan.StopOld) && !r.plan.StableNames {
-		config[inventory.BootKey] = inventory.NoBoot // after a reboot, the old instance serves; promote undoes this
-	}
-	maps.Copy(config, traffic.UpstreamTags(spec.InPlace.Binding, rep.upstreams))
-	all := devices(rep)
-	r.containers.Configure(spec, config, all)
-	if r.want.Arguments != "" {
-		config[app.KeyArguments] = r.want.Arguments
-	}
-	return incus.InstancesPost{
-		Name: rep.next.Name, Type: r.instanceType(),
-		Source: incus.InstanceSource{Type: "image", Fingerprint: r.image.Fingerprint},
-		InstancePut: incus.InstancePut{
-			Config: config, Devices: all, Profiles: spec.Profiles, Description: spec.InPlace.Description,
-		},
-	}
-}
-
-// runTags returns the tags that tell which apply has a new instance.
-func (r *run) runTags() map[string]string {
-	if r.pending == "" {
-		return map[string]string{app.KeyRun: r.id}
-	}
-	return map[string]string{app.KeyRun: r.id, app.KeyPending: r.pending}
-}
-
-func (r *run) instanceType() string {
-	if r.want.App.VM {
-		return "virtual-machine"
-	}
-	return "container"
-}
-
-// devices returns the devices in a replica's spec, with the pool and source of each volume filled in.
-func devices(rep *replica) map[string]map[string]string {
-	all := map[string]map[string]string{}
-	for name, device := range rep.want.Spec.Devices {
-		all[name] = maps.Clone(device)
-	}
-	for _, v := range rep.volumes.All() {
-		if device := all[v.Want.Name]; device != nil {
-			device["pool"], device["source"] = v.Pool, v.Name
-		}
-	}
-	return all
-}
-
-// copyUserKeys copies user.* keys that were added to an instance outside Terraform.
-func (rep *replica) copyUserKeys(from, to map[string]string) {
-	own := rep.want.Previous.Config()
-	for key, value := range from {
-		if _, ours := own[key]; !ours && strings.HasPrefix(key, "user.") && !app.OurKey(key) {
-			to[key] = value
-		}
-	}
+	// After a reboot, only the old instance may start. That ends with suspendOld, or in a blue-green rollout with promote.
+	c.NoBoot = slices.Contains(rep.todo, plan.SuspendOld) || slices.Contains(rep.todo, plan.StopOld) && !r.plan.StableNames
+	return c.Post()
 }
 
 func (r *run) start(ctx context.Context, rep *replica) error {
@@ -264,5 +191,30 @@ func (r *run) getHealthy(ctx context.Context, rep *replica) error {
 			"has booted. Set the argument health to check this.", rep.Instance)
 	}
 	rep.stage, rep.healthySince = healthy, since
+	return nil
+}
+
+// checkMounts completes the health gate of a new instance: it returns an error if the instance doesn't see its volumes or files.
+// gate is the result of the health checks. If they have failed, a hidden volume or file may be the cause.
+func (r *run) checkMounts(ctx context.Context, rep *replica, gate error) error {
+	if gate != nil && (!errors.As(gate, new(health.GateError)) || rep.next.Seen == nil) {
+		return gate
+	}
+	if gate != nil && !rep.next.Seen.Running {
+		return r.instances.ExplainExit(ctx, rep.next.Name, gate)
+	}
+	hidden, err := mount.FindWithRetries(ctx, r.Incus, r.Clock, rep.next.Seen, rep.want.Spec.NeededFiles())
+	switch {
+	case len(hidden) > 0:
+		return errors.Join(refusedError{mount.Join(hidden)}, gate)
+	case gate != nil || err == nil:
+		return gate
+	case ctx.Err() != nil:
+		return retry.ExplainCancel(context.Cause(ctx))
+	case retry.Temporary(err):
+		return fmt.Errorf("could not check its mounts: %w", err)
+	}
+	// For example, the client may not be allowed to use SFTP.
+	r.warn(mount.Unchecked, "could not check that %s sees its volumes and files: %s.", rep.next.Name, err)
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/settings"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 )
 
@@ -76,6 +77,12 @@ func (r *run) verifyReload(ctx context.Context, rep *replica) error {
 func (r *run) configureInPlace(ctx context.Context, rep *replica) error {
 	rep.requested.configure = true
 	return r.configure(ctx, rep, rep.want)
+}
+
+// configure writes the App's settings to an instance.
+func (r *run) configure(ctx context.Context, rep *replica, want plan.Rendered) error {
+	change := settings.Change{Want: want, Planned: rep.want, Version: r.want.App.Version, Boot: r.site.Boot, Volumes: rep.volumes.All()}
+	return r.instances.Change(ctx, rep.next.Name, change.Put)
 }
 
 // startInPlace starts a stopped or frozen instance with its new files.

@@ -3,11 +3,13 @@ package rollout
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/upgrade"
 )
 
@@ -71,6 +73,28 @@ func (r *run) problems(ctx context.Context) ([]inventory.Problem, error) {
 		return all, err
 	}
 	return append(all, r.members.SkewProblems(ctx)...), nil
+}
+
+// waitForUpstreams waits until the upstreams are healthy, because new instances would fail without them. Proxies don't wait: a single
+// broken backend must not block their updates.
+func (r *run) waitForUpstreams(ctx context.Context) error {
+	limit := r.want.Rollout.HealthyDeadline
+	deadline := r.Clock.Now().Add(limit)
+	for _, name := range r.want.App.Named() {
+		if !preflight.ConnectsByName(r.kind, r.want.App, r.plan) || slices.Contains(r.group, name) { // an App of the group goes forward first
+			continue
+		}
+		r.log(ctx, "wait until upstream "+name+" is healthy", nil)
+		switch err := preflight.AwaitUpstream(ctx, changeOf(r), name, deadline); {
+		case err != nil && ctx.Err() != nil:
+			return r.unchanged(nil, "start the rollout", err)
+		case err != nil:
+			f := r.unchanged(ErrUpstream, "start the rollout", fmt.Errorf("upstream App %q did not become healthy within %s: %w", name, retry.Text(limit), err))
+			f.Advice = fmt.Sprintf("Fix App %q and apply again.", name)
+			return f
+		}
+	}
+	return nil
 }
 
 func changeOf(r *run) preflight.Change {

@@ -3,15 +3,14 @@ package rollout
 import (
 	"context"
 	"fmt"
-	"strconv"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/boot"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/settings"
 )
 
 // promote makes the new instance the replica's active instance, after a final health check. A cancellation doesn't interrupt the promotion,
@@ -44,8 +43,9 @@ func (r *run) promote(ctx context.Context, rep *replica) error {
 	if err := rep.volumes.SetCopyPhase(ctx, app.Active); err != nil { // tag the copied volumes first, so that an active instance never has volumes tagged as unused
 		return err
 	}
+	tags := settings.Promotion(rep.want.Spec, r.site.Boot, rep.next.Startup())
 	rep.stage = promoted // set first, because Tag can take effect even if it returns an error
-	if err := r.instances.Tag(ctx, rep.next.Name, rep.want.Spec.InPlace.Description, rep.phaseConfig(app.Active, r.site.Boot)); err != nil {
+	if err := r.instances.Tag(ctx, rep.next.Name, rep.want.Spec.InPlace.Description, tags); err != nil {
 		return err
 	}
 	r.router.Reset(rep.next.Name) // the old instance was withdrawn, and may have had the same name
@@ -61,22 +61,6 @@ func (r *run) reread(ctx context.Context, rep *replica) error {
 		}
 	}
 	return r.checker.See(ctx, &rep.next)
-}
-
-// phaseConfig returns the configuration keys to set when the new instance enters a phase. An empty value removes its key. Automatic restarts
-// are off for a candidate, whatever the user or a profile has set: they would run a failing version again.
-func (rep *replica) phaseConfig(phase app.Phase, defaults boot.Defaults) map[string]string {
-	config := map[string]string{app.KeyPhase: string(phase)}
-	if restart := defaults.Restart(rep.want.Spec); defaults.Restarts && phase == app.Candidate {
-		config[renderer.RestartKey] = "false"
-	} else if defaults.Restarts {
-		config[renderer.RestartKey] = restart
-	}
-	if phase == app.Active {
-		config[inventory.BootKey] = rep.want.Spec.Config[inventory.BootKey]
-		config[app.KeyStartup] = strconv.Itoa(int(rep.next.Startup().Seconds()))
-	}
-	return config
 }
 
 // promoteByType calls the App type's Promote, which can make the new instance the leader of its cluster.

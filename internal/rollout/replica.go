@@ -74,16 +74,6 @@ func (r *run) replica(key string) *replica {
 	return r.replicas[slices.IndexFunc(r.replicas, func(rep *replica) bool { return rep.Replica.Key == key })]
 }
 
-// replicaOfNew returns the replica whose new instance has this name; nil for none.
-func (r *run) replicaOfNew(instance string) *replica {
-	for _, rep := range r.replicas {
-		if rep.next.Name == instance {
-			return rep
-		}
-	}
-	return nil
-}
-
 func (r *run) identity(rep *replica) app.Identity {
 	return app.Identity{App: r.want.App.Name, Replica: rep.Replica.Key, Node: rep.node, Instance: rep.Instance, Generation: rep.Generation}
 }

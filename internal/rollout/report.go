@@ -27,7 +27,11 @@ func (r *run) explain(ctx context.Context, cause error) *Failure {
 		f.Instance, f.Output = output.Instance, output.Output
 		return f
 	}
-	f.Output = r.lastOutput(ctx, f.Instance)
+	if r.image.Container && f.Instance != "" {
+		f.Output = r.instances.LastOutput(ctx, f.Instance, false)
+	} else if at >= 0 && r.replicas[at].stage >= started {
+		f.Output = r.instances.LastOutput(ctx, f.Instance, r.replicas[at].next.UsesCloudInit())
+	}
 	if at < 0 {
 		return f
 	}

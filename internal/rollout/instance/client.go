@@ -79,6 +79,20 @@ func (c *Client) Update(ctx context.Context, name string, put incus.InstancePut,
 	return retry.Await(ctx, op, func() (bool, error) { return c.hasConfiguration(ctx, name, put) })
 }
 
+// Change replaces the configuration of an instance with the result of change. It tries again after a conflicting change.
+func (c *Client) Change(ctx context.Context, name string, change func(*incus.Instance) incus.InstancePut) error {
+	const tries = 5
+	for try := 1; ; try++ {
+		raw, etag, err := c.Incus.GetInstance(ctx, name)
+		if err == nil {
+			err = c.Update(ctx, name, change(raw), etag)
+		}
+		if try == tries || !errors.Is(err, incus.ErrPrecondition) {
+			return err
+		}
+	}
+}
+
 // hasConfiguration reports whether an instance already has the configuration in put. It ignores keys that the server adds.
 func (c *Client) hasConfiguration(ctx context.Context, name string, put incus.InstancePut) (bool, error) {
 	now, _, err := c.Incus.GetInstance(ctx, name)

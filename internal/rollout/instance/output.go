@@ -1,4 +1,4 @@
-package rollout
+package instance
 
 import (
 	"context"
@@ -14,31 +14,23 @@ const consoleTries = 5
 // terminalCodes matches carriage returns, and the escape sequences for colors and cursor movements.
 var terminalCodes = regexp.MustCompile(`\r|\x1b\[[0-?]*[ -/]*[@-~]`)
 
-// lastOutput returns the last lines of a new instance's console, or of its cloud-init log if it uses cloud-init. These lines often show
-// why the software failed, and are lost when the instance is deleted.
-func (r *run) lastOutput(ctx context.Context, instance string) string {
-	read := r.Incus.GetInstanceConsole
-	switch rep := r.replicaOfNew(instance); {
-	case r.image.Container:
-	case rep == nil || rep.stage < started:
-		return ""
-	case rep.next.UsesCloudInit():
+// LastOutput returns the last lines of an instance's console, or of its cloud-init log. It returns "" if it can't read them.
+func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool) string {
+	read := c.Incus.GetInstanceConsole
+	if cloudInit {
 		read = func(ctx context.Context, instance string) (string, error) {
-			text, _, err := r.instances.ReadFile(ctx, instance, "/var/log/cloud-init-output.log")
+			text, _, err := c.ReadFile(ctx, instance, "/var/log/cloud-init-output.log")
 			return text, err
 		}
-	}
-	if instance == "" {
-		return ""
 	}
 	ctx, stop := context.WithTimeout(ctx, retry.CheckLimit)
 	defer stop()
 	output, err := read(ctx, instance)
-	for try := 1; err != nil && try < consoleTries && r.Clock.Sleep(ctx, retry.BusyPause) == nil; try++ {
+	for try := 1; err != nil && try < consoleTries && c.Clock.Sleep(ctx, retry.BusyPause) == nil; try++ {
 		output, err = read(ctx, instance)
 	}
 	if err != nil {
-		r.log(ctx, "could not read the output of an instance", map[string]any{"instance": instance, "error": err.Error()})
+		c.Log(ctx, "could not read the output of an instance", map[string]any{"instance": instance, "error": err.Error()})
 		return ""
 	}
 	const lines = 10

@@ -1,8 +1,6 @@
-package rollout
+package settings
 
 import (
-	"context"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -10,64 +8,61 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/boot"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
-// configure writes the App's configuration to an instance, preserving unrelated settings. It retries after a conflicting change.
-func (r *run) configure(ctx context.Context, rep *replica, want plan.Rendered) error {
-	const tries = 5
-	for try := 1; ; try++ {
-		err := r.tryConfigure(ctx, rep, want)
-		if try == tries || !errors.Is(err, incus.ErrPrecondition) {
-			return err
-		}
-	}
+// Change describes an update in place.
+type Change struct {
+	Want    plan.Rendered // what to write: Planned, or in a rollback the previous configuration
+	Planned plan.Rendered
+	Version string // empty to keep the instance's
+	Boot    boot.Defaults
+	Volumes []volume.Volume
 }
 
-func (r *run) tryConfigure(ctx context.Context, rep *replica, want plan.Rendered) error {
-	raw, etag, err := r.Incus.GetInstance(ctx, rep.next.Name)
-	if err != nil {
-		return err
-	}
-	spec := want.Spec
+// Put returns the request that changes an instance. It preserves unrelated settings.
+func (c Change) Put(raw *incus.Instance) incus.InstancePut {
+	spec := c.Want.Spec
 	put := raw.Put()
 	put.Config, put.Devices = maps.Clone(inventory.Given(raw)), maps.Clone(put.Devices)
 	maps.DeleteFunc(put.Config, func(key, _ string) bool {
 		_, wanted := spec.InPlace.Config[key]
 		return !wanted && (app.IsLimit(key) || key == app.KeyUses)
 	})
-	for key := range r.plan.Rendered[rep.Replica.Key].Previous.Config() { // user.* and boot.* keys that the App no longer sets
+	for key := range c.Planned.Previous.Config() { // user.* and boot.* keys that the App no longer sets
 		_, cold := spec.Config[key]
 		if _, wanted := spec.InPlace.Config[key]; !wanted && !cold && key != app.KeyStopTimeout &&
 			(strings.HasPrefix(key, "user.") || renderer.IsBootKey(key)) {
 			delete(put.Config, key)
 		}
 	}
-	if _, set := rep.want.Spec.InPlace.Config[renderer.RestartKey]; set {
+	if _, set := c.Planned.Spec.InPlace.Config[renderer.RestartKey]; set {
 		delete(put.Config, renderer.RestartKey) // a rollback returns to the default
 	}
-	put.Config = inventory.Patched(put.Config, r.site.Boot.Keys(spec, put.Config))
+	put.Config = inventory.Patched(put.Config, c.Boot.Keys(spec, put.Config))
 	maps.Copy(put.Config, spec.Config)
 	if given, set := spec.Config[renderer.SignalKey]; set {
 		put.Config[renderer.SignalKey] = renderer.WithConfiguredLXC(raw.Config[renderer.SignalKey], given)
 	}
 	maps.Copy(put.Config, spec.InPlace.Config)
 	delete(put.Config, app.KeyHeld) // the instance is no longer suspended
-	put.Config[app.KeySpec], put.Config[app.KeyInPlace] = want.Cold, want.InPlace
-	if r.want.App.Version != "" {
-		put.Config[app.KeyVersion] = r.want.App.Version
+	put.Config[app.KeySpec], put.Config[app.KeyInPlace] = c.Want.Cold, c.Want.InPlace
+	if c.Version != "" {
+		put.Config[app.KeyVersion] = c.Version
 	}
 	put.Description, put.Profiles = spec.InPlace.Description, slices.Clone(spec.Profiles)
 	if put.Devices == nil && len(spec.Devices) > 0 {
 		put.Devices = map[string]map[string]string{}
 	}
-	for _, name := range want.Previous.Devices() {
+	for _, name := range c.Want.Previous.Devices() {
 		delete(put.Devices, name) // a profile may provide this device now
 	}
-	all := devices(rep)
+	all := Devices(c.Planned.Spec, c.Volumes)
 	container.KeepWithoutIPv6(raw, put.Config, all)
 	maps.Copy(put.Devices, all)
-	return r.instances.Update(ctx, rep.next.Name, put, etag)
+	return put
 }

@@ -1,0 +1,114 @@
+// Package settings builds the configuration and the devices that the engine writes to an instance. It sends no requests.
+package settings
+
+import (
+	"maps"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/boot"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+// Candidate describes a new instance.
+type Candidate struct {
+	Name       string // at its creation; Identity has the final name
+	Identity   app.Identity
+	Kind       renderer.Renderer
+	Want       plan.Rendered
+	VM         bool
+	Old        *inventory.Instance // the instance that it replaces; nil for none
+	Image      image.Image
+	Containers *container.Setup
+	Boot       boot.Defaults
+	Volumes    []volume.Volume
+	Upstreams  inventory.Upstreams
+	Term       int64             // see app.Tags
+	Tags       map[string]string // further tags; empty values are left out
+	NoBoot     bool              // the instance must not start when the server boots
+}
+
+// Post returns the request that creates the instance.
+func (c Candidate) Post() incus.InstancesPost {
+	spec := c.Want.Spec
+	config, was := map[string]string{}, map[string]string{}
+	if c.Old != nil {
+		was = c.Old.Config
+		config = addedUserKeys(was, c.Want.Previous.Config())
+	}
+	config = inventory.Patched(config, c.Boot.Keys(spec, was))
+	maps.Copy(config, spec.Config)
+	maps.Copy(config, spec.InPlace.Config)
+	maps.Copy(config, plan.IdentityConfig(c.Kind, c.Identity))
+	tags := app.Tags{
+		App: c.Identity.App, Type: c.Kind.Type().Name, Replica: c.Identity.Replica, Generation: c.Identity.Generation,
+		Image: c.Image.Fingerprint, Version: c.Image.Version, Spec: c.Want.Cold, InPlace: c.Want.InPlace, Phase: app.Candidate, Term: c.Term,
+	}
+	maps.Copy(config, tags.Config())
+	maps.Copy(config, c.Image.Tags())
+	maps.Copy(config, health.ImageTags(c.Kind, c.Image.Config, c.Image.Fingerprint, c.Old))
+	maps.Copy(config, traffic.UpstreamTags(spec.InPlace.Binding, c.Upstreams))
+	config = inventory.Patched(config, c.Tags)
+	if c.Boot.Restarts {
+		config[renderer.RestartKey] = "false" // whatever the user or a profile has set: a restart would run a failing version again
+	}
+	if c.NoBoot {
+		config[inventory.BootKey] = inventory.NoBoot
+	}
+	devices := Devices(spec, c.Volumes)
+	c.Containers.Configure(spec, config, devices)
+	instanceType := "container"
+	if c.VM {
+		instanceType = "virtual-machine"
+	}
+	return incus.InstancesPost{
+		Name: c.Name, Type: instanceType, Source: incus.InstanceSource{Type: "image", Fingerprint: c.Image.Fingerprint},
+		InstancePut: incus.InstancePut{Config: config, Devices: devices, Profiles: spec.Profiles, Description: spec.InPlace.Description},
+	}
+}
+
+// Promotion returns the keys that make a candidate active. An empty value removes its key. startup is how long it took to become healthy.
+func Promotion(spec renderer.Spec, defaults boot.Defaults, startup time.Duration) map[string]string {
+	config := map[string]string{
+		app.KeyPhase: string(app.Active), inventory.BootKey: spec.Config[inventory.BootKey], app.KeyStartup: strconv.Itoa(int(startup.Seconds())),
+	}
+	if defaults.Restarts {
+		config[renderer.RestartKey] = defaults.Restart(spec)
+	}
+	return config
+}
+
+// Devices returns the devices in a spec, with the pool and source of each volume filled in.
+func Devices(spec renderer.Spec, volumes []volume.Volume) map[string]map[string]string {
+	all := map[string]map[string]string{}
+	for name, device := range spec.Devices {
+		all[name] = maps.Clone(device)
+	}
+	for _, v := range volumes {
+		if device := all[v.Want.Name]; device != nil {
+			device["pool"], device["source"] = v.Pool, v.Name
+		}
+	}
+	return all
+}
+
+// addedUserKeys returns the user.* keys of an instance that were added outside Terraform. configured is what Terraform has set.
+func addedUserKeys(config, configured map[string]string) map[string]string {
+	added := map[string]string{}
+	for key, value := range config {
+		if _, ours := configured[key]; !ours && strings.HasPrefix(key, "user.") && !app.OurKey(key) {
+			added[key] = value
+		}
+	}
+	return added
+}
