@@ -109,7 +109,7 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 		}
 	}
 	if issues {
-		issued, err := issuer.Issue(rep.next.App, r.identity(rep), r.Clock.Now())
+		issued, err := issuer.Issue(rep.next.App, rep.identity(), r.Clock.Now())
 		if err != nil {
 			return fmt.Errorf("could not generate its files: %w", err)
 		}
@@ -147,7 +147,7 @@ func (r *run) pushFiles(ctx context.Context, rep *replica) error {
 // post returns the request that creates the new instance.
 func (r *run) post(rep *replica) incus.InstancesPost {
 	c := settings.Candidate{
-		Name: rep.next.Name, Identity: r.identity(rep), Kind: r.kind, Want: rep.want, VM: r.want.App.VM, Old: rep.Current,
+		Name: rep.next.Name, Identity: rep.identity(), Kind: r.kind, Want: rep.want, VM: r.want.App.VM, Old: rep.Current,
 		Image: r.image, Containers: r.containers, Boot: r.site.Boot, Volumes: rep.volumes.All(), Upstreams: rep.upstreams, Term: r.terms[r.name],
 		Tags: map[string]string{app.KeyRun: r.id, app.KeyPending: r.pending, app.KeyFound: rep.volumes.Found, app.KeyArguments: r.want.Arguments},
 	}

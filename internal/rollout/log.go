@@ -62,7 +62,7 @@ func (e *Engine) logEnd(ctx context.Context, command string, began time.Time, er
 func (r *run) logStep(ctx context.Context, rep *replica, step plan.Step) {
 	var fields map[string]any
 	switch {
-	case r.isIdle(rep, step):
+	case rep.isIdle(step), step == plan.JoinCluster && r.members == nil:
 		fields = map[string]any{LogSkipped: true}
 	case step == plan.CreateInstance && rep.node != "":
 		fields = map[string]any{"node": rep.node}
@@ -75,14 +75,12 @@ func (r *run) logStep(ctx context.Context, rep *replica, step plan.Step) {
 }
 
 // isIdle reports whether a step has nothing to do that is worth a line in the log.
-func (r *run) isIdle(rep *replica, step plan.Step) bool {
+func (rep *replica) isIdle(step plan.Step) bool {
 	switch step {
 	case plan.PrepareVolumes, plan.SnapshotOld, plan.DeleteOldVolumes:
-		return len(r.want.App.Volumes) == 0
+		return len(rep.next.App.Volumes) == 0
 	case plan.PrepareMove, plan.CopyOld:
 		return len(rep.Data) == 0
-	case plan.JoinCluster:
-		return r.members == nil
 	case plan.Reload, plan.VerifyReload:
 		return !rep.Current.Running || !rep.reloads()
 	case plan.RestoreName:

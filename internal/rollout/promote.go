@@ -125,8 +125,8 @@ func (r *run) restart(ctx context.Context, a renderer.App, i *inventory.Instance
 		}
 	}
 	s := &health.Subject{Name: i.Name, App: a, Started: true, Urgent: true}
-	if r.outdated(i) {
-		s.Previous = new(r.oldApp(i.Tags.Replica))
+	if r.plan.Outdated(i) {
+		s.Previous = new(r.want.OldApp(i.Tags.Replica))
 	}
 	deadline := r.Clock.Now().Add(limit)
 	if r.members != nil {

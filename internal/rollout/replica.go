@@ -74,8 +74,8 @@ func (r *run) replica(key string) *replica {
 	return r.replicas[slices.IndexFunc(r.replicas, func(rep *replica) bool { return rep.Replica.Key == key })]
 }
 
-func (r *run) identity(rep *replica) app.Identity {
-	return app.Identity{App: r.want.App.Name, Replica: rep.Replica.Key, Node: rep.node, Instance: rep.Instance, Generation: rep.Generation}
+func (rep *replica) identity() app.Identity {
+	return app.Identity{App: rep.next.App.Name, Replica: rep.Replica.Key, Node: rep.node, Instance: rep.Instance, Generation: rep.Generation}
 }
 
 // needsRollback reports whether a rollback has to change the replica.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
@@ -185,9 +184,4 @@ func (b *rollback) end(ctx context.Context) {
 		}
 	}
 	b.router.Announce(ctx)
-}
-
-// rollbackLimit returns how long an old instance may take to become healthy again. It can be longer than the limit for new instances.
-func (r *run) rollbackLimit() time.Duration {
-	return max(r.want.Rollout.HealthyDeadline, retry.RollbackHealthLimit)
 }

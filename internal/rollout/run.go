@@ -58,7 +58,7 @@ func (e *Engine) newRun(ctx context.Context, want plan.Request, kind renderer.Re
 	r.instances.StopTimeout = want.App.Lifecycle.StopTimeout
 	r.volumes = volume.NewStore(e.volumeEnv(r.id, r.warn), at, kind, want, p)
 	route := traffic.Route{
-		Before: seen, App: want.App, Type: kind, Endpoint: want.Endpoint, Network: at.Network, DrainTimeout: want.Rollout.DrainTimeout, Outdated: r.outdated,
+		Before: seen, App: want.App, Type: kind, Endpoint: want.Endpoint, Network: at.Network, DrainTimeout: want.Rollout.DrainTimeout, Outdated: p.Outdated,
 	}
 	if want.Prior.Config != nil {
 		route.Previous = want.Prior.Config.Endpoint
@@ -111,23 +111,6 @@ func (r *run) finish(ctx context.Context, result *Result) {
 		r.warn("State may be out of date", "could not read the instances after the run: %s. The next refresh corrects the state.", lost)
 	}
 	result.Warnings = r.warnings
-}
-
-// outdated reports whether i has the previous configuration and is being replaced.
-func (r *run) outdated(i *inventory.Instance) bool {
-	now := r.plan.Rendered[i.Tags.Replica]
-	return now.Previous != nil && i.Tags.Spec == now.Previous.Cold &&
-		slices.ContainsFunc(r.plan.Tasks, func(t plan.Task) bool { return t.Replica.Key == i.Tags.Replica && t.Generation > i.Tags.Generation })
-}
-
-// oldApp returns the App with its previous settings, if they are known.
-func (r *run) oldApp(key string) renderer.App {
-	a := r.want.AppOf(key)
-	if r.want.Prior.Config != nil {
-		was := r.want.Prior.Config.AppOf(key)
-		a.Params, a.Environment, a.Health = was.Params, was.Environment, was.Health // secrets are write-only, so their old values are unknown
-	}
-	return a
 }
 
 // createsApp reports whether the App is new: it is not in Terraform's state, and no earlier apply has promoted any of its instances.

@@ -58,9 +58,9 @@ func (r *run) upgrades() *upgrade.App {
 		return nil
 	}
 	restart := func(ctx context.Context, i *inventory.Instance) (*inventory.Instance, error) {
-		a := r.oldApp(i.Tags.Replica)
+		a := r.want.OldApp(i.Tags.Replica)
 		a.Health = nil // the user's health check may need standbys that haven't started yet
-		now, _, err := r.restart(ctx, a, i, 0, r.rollbackLimit())
+		now, _, err := r.restart(ctx, a, i, 0, r.want.Rollout.RollbackLimit())
 		return now, err
 	}
 	return &upgrade.App{Cluster: r.members, Upgrader: upgrader, Incus: r.Incus, Site: r.site, Restart: restart}

@@ -199,3 +199,10 @@ func (p Plan) Instances() map[string]string {
 	}
 	return all
 }
+
+// Outdated reports whether i has the previous configuration and is being replaced.
+func (p Plan) Outdated(i *inventory.Instance) bool {
+	now := p.Rendered[i.Tags.Replica]
+	return now.Previous != nil && i.Tags.Spec == now.Previous.Cold &&
+		slices.ContainsFunc(p.Tasks, func(t Task) bool { return t.Replica.Key == i.Tags.Replica && t.Generation > i.Tags.Generation })
+}

@@ -1,6 +1,9 @@
 package plan
 
-import "github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+import (
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+)
 
 // Request is what Terraform asks for: the configuration of an App, and what Terraform knows besides.
 type Request struct {
@@ -52,4 +55,14 @@ type Others struct {
 // its node until it is replaced.
 func (r Request) Relocates() bool {
 	return !r.Prior.New && r.FixedName && r.Node != "" && r.Node != r.Prior.Node
+}
+
+// OldApp returns the App with its previous settings, if they are known.
+func (r Request) OldApp(key string) renderer.App {
+	a := r.AppOf(key)
+	if r.Prior.Config != nil {
+		was := r.Prior.Config.AppOf(key)
+		a.Params, a.Environment, a.Health = was.Params, was.Environment, was.Health // secrets are write-only, so their old values are unknown
+	}
+	return a
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
 // DesiredState is the configuration of an App. All values are known.
@@ -105,6 +106,11 @@ func (p Policy) Parallel(replicas app.Replicas, count int) int {
 		return max(count, 1)
 	}
 	return 1
+}
+
+// RollbackLimit returns how long an old instance may take to become healthy again. It can be longer than the limit for new instances.
+func (p Policy) RollbackLimit() time.Duration {
+	return max(p.HealthyDeadline, retry.RollbackHealthLimit)
 }
 
 // HealthChecks says how often instances are checked.
