@@ -103,7 +103,7 @@ func TestOfficialProcessRunsAsInDocker(t *testing.T) {
 	}
 
 	before := s.incus("list", "--format", "csv", "--columns", "np")
-	outputHas(t, run.fails(config("nobody-here")), `the image has no user "nobody-here"`)
+	outputHas(t, run.fails(config("missing")), `the image has no user "missing"`)
 	if after := s.incus("list", "--format", "csv", "--columns", "np"); after != before {
 		t.Errorf("a missing user changed the instances from %q to %q", before, after)
 	}

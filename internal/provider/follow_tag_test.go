@@ -190,7 +190,7 @@ func TestCancelledUpdateOfAFollowedTagIsTriedAgain(t *testing.T) {
 	f.runs(next)
 }
 
-// A killed apply saves no state. Going back to the digest in the state would give converted data to the old build.
+// A killed apply saves no state. Returning to the digest in the state would give converted data to the old build.
 func TestFollowedTagNeverGoesBackAfterALostState(t *testing.T) {
 	t.Parallel()
 	for _, more := range []values{{}, {"environment": values{"LOG": "debug"}}} {

@@ -14,6 +14,7 @@ func checkStableName(r Renderer, a App) []Problem {
 	if !a.StableName || !class.Rolls() {
 		return nil
 	}
-	return []Problem{{"stable_name", "Stable name not supported", fmt.Sprintf("In this App of type %s, a new instance joins the cluster while the old instance "+
-		"runs, so they can't have the same name. Remove stable_name. Let other Apps connect through an App of type haproxy with stable_name.", r.Type().Name)}}
+	return []Problem{{"stable_name", "Stable name not supported", fmt.Sprintf("In this App of type %s, a new instance joins the cluster "+
+		"while the old instance runs, so they can't have the same name. Remove stable_name. "+
+		"Let other Apps connect through an App of type haproxy with stable_name.", r.Type().Name)}}
 }

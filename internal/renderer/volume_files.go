@@ -35,7 +35,7 @@ func checkVolumeFiles(r Renderer, a App) []Problem {
 	_, clustered := r.(Clustered)
 	for _, f := range a.Files {
 		v, inside := a.VolumeAt(f.Path)
-		why := ""
+		var why string
 		switch {
 		case !inside:
 			continue

@@ -13,7 +13,7 @@ import (
 )
 
 // A rollout of several Apps is committed by one write; see inventory.GroupTag. If the apply is killed before that write, the next apply of
-// each App goes back. If it is killed after that write, each App keeps its new instances.
+// each App rolls back. If it is killed after that write, each App keeps its new instances.
 
 // checkGroup returns an error if a plan has steps that can't wait for the other Apps of a group.
 func checkGroup(p plan.Plan, seen inventory.App) error {

@@ -118,7 +118,7 @@ func (g *trio) checkWhole() string {
 func (g *trio) checkSettled(version string) {
 	var got []string
 	for _, i := range g.Server.Instances() {
-		got = append(got, strings.Join([]string{i.Config[app.KeyApp], i.Config[app.KeyVersion], i.Status, i.Config[app.KeyPhase] + i.Config[app.KeyPending]}, " "))
+		got = append(got, i.Config[app.KeyApp]+" "+i.Config[app.KeyVersion]+" "+i.Status+" "+i.Config[app.KeyPhase]+i.Config[app.KeyPending])
 	}
 	is := " " + version + " Running active"
 	if want := []string{"db" + is, "shop" + is, "web" + is, "web" + is}; !slices.Equal(slices.Sorted(slices.Values(got)), want) {

@@ -87,7 +87,7 @@ type rollback struct {
 	left   []string // what could not be undone, apart from the replicas
 }
 
-// beginRollback finds the replicas that have to go back, and deletes the endpoint of a new App.
+// beginRollback finds the replicas that have to be rolled back, and deletes the endpoint of a new App.
 func (r *run) beginRollback(ctx context.Context, inPlace bool) *rollback {
 	b := &rollback{run: r}
 	for _, rep := range slices.Backward(r.replicas) {

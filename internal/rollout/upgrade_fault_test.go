@@ -77,7 +77,7 @@ func upgradeScenarios(name string, replicas int) []scenario {
 		}
 		return then(version)(s, tracked)
 	}
-	anew := func(s *sim, _ bool) error {
+	recreated := func(s *sim, _ bool) error {
 		s.Desired = s.To(s.Database.UsableVersion())
 		err := createAgain(s, true)
 		s.CheckDatabase(s.Desired.App.Version)
@@ -87,7 +87,7 @@ func upgradeScenarios(name string, replicas int) []scenario {
 		{name + ", upgrade", ready, upgradeTo(rollouttest.NewMajor), then(rollouttest.NewMajor), ""},
 		{name + ", failing upgrade, then the old version again", ready, upgradeTo(rollouttest.FailsGate), then(rollouttest.OldMajor), ""},
 		{name + ", upgrade, then the old version again", ready, upgradeTo(rollouttest.NewMajor), back, ""},
-		{name + ", upgrade, then destroyed and created again", ready, upgradeTo(rollouttest.NewMajor), anew, ""},
+		{name + ", upgrade, then destroyed and created again", ready, upgradeTo(rollouttest.NewMajor), recreated, ""},
 	}
 }
 

@@ -34,7 +34,7 @@ var words = []struct{ pattern, instead string }{
 }
 
 // allowed matches phrases that are correct although they contain such a word.
-var allowed = regexp.MustCompile(`(Name|User): "nobody"`)
+var allowed = regexp.MustCompile(`(Name|User): "nobody"|http\.NoBody`)
 
 // skipped contains path prefixes of files that aren't checked.
 var skipped = []string{

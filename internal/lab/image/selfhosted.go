@@ -52,7 +52,8 @@ exec application -port 8096 -data /config -health /health -healthy Healthy -unhe
 	{ // https://github.com/immich-app/immich/blob/main/server/Dockerfile
 		repository: "immich-app/immich-server", tag: "v2.7.5", next: "v2.7.6", broken: "v2.8.0",
 		config: Config{
-			Entrypoint: []string{"/bin/sh", "-c"}, Cmd: []string{"exec start.sh"}, Healthcheck: shellCheck("wget -q -O - http://localhost:2283/api/server/ping"),
+			Entrypoint: []string{"/bin/sh", "-c"}, Cmd: []string{"exec start.sh"},
+			Healthcheck: shellCheck("wget -q -O - http://localhost:2283/api/server/ping"),
 		},
 		volumes: []string{"/data"},
 		scripts: map[string]string{"/usr/local/bin/start.sh": `

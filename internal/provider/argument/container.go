@@ -62,7 +62,8 @@ func (r *Reader) Hosts(l types.List) []renderer.Host {
 			address = address[1 : len(address)-1]
 		}
 		if ip, err := netip.ParseAddr(address); !hostName.MatchString(name) || address != renderer.HostGateway && (err != nil || ip.Zone() != "") {
-			r.Refuse(at, "Invalid host", "%q is not a host name with an address. Write \"nas:192.0.2.7\", \"nas:2001:db8::7\" or \"server:host-gateway\".", text)
+			r.Refuse(at, "Invalid host", "%q is not a host name with an address. "+
+				"Write \"nas:192.0.2.7\", \"nas:2001:db8::7\" or \"server:host-gateway\".", text)
 			return
 		}
 		all = append(all, renderer.Host{Name: name, Address: address})

@@ -82,7 +82,8 @@ func (p *Prober) Exec(ctx context.Context, t renderer.Target, probe renderer.Exe
 		return fmt.Errorf("command %q in %s: %w (checked inside the instance)", strings.Join(probe.Command, " "), t.Instance, fmt.Errorf(format, args...))
 	}
 	as := probe.As
-	result, err := exec(ctx, p.Server, t.Instance, incus.ExecPost{Command: probe.Command, User: as.UID, Group: as.GID, Cwd: as.Dir, Environment: as.Environment})
+	post := incus.ExecPost{Command: probe.Command, User: as.UID, Group: as.GID, Cwd: as.Dir, Environment: as.Environment}
+	result, err := exec(ctx, p.Server, t.Instance, post)
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return fail("did not finish within %s", p.timeout(ctx))

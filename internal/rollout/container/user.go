@@ -57,7 +57,8 @@ func lookUp(all []entry, kind, wanted string) (entry, error) {
 	if len(names) > 0 {
 		has = fmt.Sprintf("%q", names)
 	}
-	return entry{}, fmt.Errorf("the image has no %s %q (it has %s). Set `user` to a name from the image, or to numbers such as \"1000:1000\"", kind, wanted, has)
+	return entry{}, fmt.Errorf("the image has no %s %q (it has %s). "+
+		"Set `user` to a name from the image, or to numbers such as \"1000:1000\"", kind, wanted, has)
 }
 
 // findAccount resolves "USER" or "USER:GROUP" with the content of /etc/passwd and /etc/group. As in Docker, the user has its supplementary

@@ -111,7 +111,8 @@ func ImageNotices(kind renderer.Renderer, a renderer.App, image *app.ImageConfig
 	if !usesImage(kind, a) {
 		return nil
 	}
-	title, text := "Health check from the image", ""
+	title := "Health check from the image"
+	var text string
 	switch c := checkOfImage(image); {
 	case len(c.Command) > 0:
 		text = fmt.Sprintf("an instance is healthy if the image's HEALTHCHECK passes: %q. To use another check, set health", strings.Join(c.Command, " "))

@@ -48,7 +48,7 @@ func CheckStep(policy *version.Policy, from, to string, upgrades bool) error {
 }
 
 // versionProblems compares the version in the image with the configured one, and with those that the App runs. Plans are made from tags and
-// the argument "version", which can be wrong. Labels can be wrong too, so only a version that the App type has read leads to a refusal.
+// the argument "version", which can be wrong. Labels can be wrong too, so only a version that the App type has read causes a refusal.
 func (s *search) versionProblems(ctx context.Context) []inventory.Problem {
 	if !s.image.Container || !s.Plan.Has(plan.Create, plan.Replace) || s.Seen.Upgrading() { // an interrupted upgrade has instances of both versions
 		return nil

@@ -155,9 +155,12 @@ func TestDowntimeMustBeAllowedUnlessTheTypeIsExclusive(t *testing.T) {
 		strategy Strategy
 		reason   string
 	}{
-		"the type is exclusive":                      {nil, false, Recreate, ""},
-		"a volume is exclusive":                      {[]renderer.Volume{{Name: "data", Path: "/data"}}, false, Refused, "this change would stop web-g3, because only one instance can use volume data (at /data). To allow this, set rollout.allow_downtime = true. Reason for the update: image, version or configuration changed"},
-		"a volume is exclusive, downtime is allowed": {[]renderer.Volume{{Name: "data", Path: "/data"}}, true, Recreate, "only one instance can use volume data (at /data)"},
+		"the type is exclusive": {nil, false, Recreate, ""},
+		"a volume is exclusive": {[]renderer.Volume{{Name: "data", Path: "/data"}}, false, Refused,
+			"this change would stop web-g3, because only one instance can use volume data (at /data). " +
+				"To allow this, set rollout.allow_downtime = true. Reason for the update: image, version or configuration changed"},
+		"a volume is exclusive, downtime is allowed": {[]renderer.Volume{{Name: "data", Path: "/data"}}, true, Recreate,
+			"only one instance can use volume data (at /data)"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, rendered := desiredWeb(1, "web/1.1.0", "1GiB")
