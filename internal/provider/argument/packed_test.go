@@ -32,7 +32,8 @@ func written(t *testing.T) tfsdk.Config {
 		"ports": tftypes.NewValue(ty.AttributeTypes["ports"], nil),
 		"files": tftypes.NewValue(files, map[string]tftypes.Value{"/a": tftypes.NewValue(file, nil), "/b": tftypes.NewValue(file, nil), "/c": tftypes.NewValue(file, nil), "/x": tftypes.NewValue(file, map[string]tftypes.Value{
 			"content": tftypes.NewValue(tftypes.String, "hello"), "mode": tftypes.NewValue(tftypes.String, nil),
-			"uid": tftypes.NewValue(tftypes.Number, nil), "gid": tftypes.NewValue(tftypes.Number, 7)})}),
+			"content_base64": tftypes.NewValue(tftypes.String, nil),
+			"uid":            tftypes.NewValue(tftypes.Number, nil), "gid": tftypes.NewValue(tftypes.Number, 7)})}),
 	})}
 }
 
