@@ -91,13 +91,13 @@ func (r *run) replaceIndependent(ctx context.Context) error {
 }
 
 // continuePromoted treats instances that an interrupted apply promoted as if this run had promoted them, so that a rollback covers them
-// too. It skips replicas whose old instance is already deleted.
+// too. It skips replicas whose old instance is already deleted, and those that a group has committed.
 func (r *run) continuePromoted() {
 	for _, rep := range r.replicas {
 		if !r.plan.Has(plan.Replace) || rep.Action != plan.Leave || rep.Current == nil || len(rep.Discard) == 0 {
 			continue
 		}
-		if old := rep.Discard[len(rep.Discard)-1]; old.Tags.Phase == app.Active {
+		if old := rep.Discard[len(rep.Discard)-1]; old.Tags.Phase == app.Active && rep.Current.Config[app.KeyCommitted] == "" {
 			rep.next.Seen, rep.next.Run, rep.next.Started = rep.Current, rep.Current.Config[app.KeyRun], true
 			rep.Current, rep.planned.Current, rep.stage, rep.Steps.Back = old, old, promoted, r.plan.Back(old, plan.Serves)
 		}

@@ -68,7 +68,7 @@ func (g group) decide(ctx context.Context) error {
 		raw, _, unread := r.Incus.GetInstance(ctx, name)
 		switch {
 		case unread == nil && raw.Config[app.KeyCommitted] == r.pending: // only the answer was lost
-		case unread == nil || errors.Is(unread, incus.ErrNotFound):
+		case unread == nil && !retry.Temporary(err), errors.Is(unread, incus.ErrNotFound): // without a refusal, the write may still take effect
 			return g.back(ctx, r, &stepError{instance: name, doing: failure.Doing, err: err})
 		default:
 			failure.Now = []string{"All Apps run their new versions. If the server has not recorded the commit, the next apply rolls them back."}

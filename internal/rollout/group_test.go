@@ -28,6 +28,7 @@ import (
 type trio struct {
 	*sim
 	starts []string // such as "db 1.0.0"
+	whole  bool     // the Apps roll back together, so db must not start while a later version of any App runs
 }
 
 var trioApps = []string{"db", "shop", "web"}
@@ -53,6 +54,11 @@ func (g *trio) started(i incus.Instance) error {
 	g.Mu.Lock()
 	g.starts = append(g.starts, name+" "+version)
 	g.Mu.Unlock()
+	for _, other := range g.Server.Instances() {
+		if is := other.Config[app.KeyVersion]; g.whole && name == "db" && other.Status == "Running" && is > version {
+			g.Violated("db %s starts while %s %s runs", version, other.Name, is)
+		}
+	}
 	if data := g.data(name); i.Devices["data"] != nil && !strings.HasSuffix(data, version) {
 		return g.Server.SetVolumeContentOn("", incustest.DefaultPool, name+"-0-data", strings.TrimSpace(data+" "+version))
 	}
@@ -155,6 +161,7 @@ func TestGroupGoesBackTogether(t *testing.T) {
 	withTrio(t, func(t *testing.T, g *trio) {
 		must(t, g.apply("1.0.0"))
 		var logged []string
+		g.whole = true
 		g.starts, g.Log = nil, func(ctx context.Context, message string, _ map[string]any) {
 			if message == "roll back: restore the data of the old instance db" || strings.Contains(message, "again with its name") {
 				logged = append(logged, rollout.LogPrefix(ctx)+message)
@@ -188,25 +195,79 @@ func TestFailedCreationOfAGroupLeavesNothing(t *testing.T) {
 }
 
 func TestGroupUndoesChangesInPlace(t *testing.T) {
-	withTrio(t, func(t *testing.T, g *trio) {
-		must(t, g.apply("1.0.0"))
-		db := g.request("db", "1.0.0")
-		db.Prior.Config = new(db.DesiredState)
-		db.App.Limits = map[string]string{"limits.memory": "1GiB"}
-		_, err := g.ApplyGroup(t.Context(), []plan.Request{db, g.request("web", "2.0.0")})
-		g.Fails(rollout.Result{}, err).As(rollout.ErrRolledBack, `App "db": All replicas have their previous configuration.`)
-		if i, _ := g.Server.Instance("db"); i.Config["limits.memory"] != "" {
-			t.Errorf("db has kept the limit %s", i.Config["limits.memory"])
-		}
-	})
+	for _, status := range []string{"Running", "Stopped"} {
+		withTrio(t, func(t *testing.T, g *trio) {
+			must(t, g.apply("1.0.0"))
+			must(t, g.Server.Edit("db", func(i *incus.Instance) { i.Status = status }))
+			db := g.request("db", "1.0.0")
+			db.Prior.Config = new(db.DesiredState)
+			db.App.Limits = map[string]string{"limits.memory": "1GiB"}
+			_, err := g.ApplyGroup(t.Context(), []plan.Request{db, g.request("web", "2.0.0")})
+			g.Fails(rollout.Result{}, err).As(rollout.ErrRolledBack, `App "db": All replicas have their previous configuration.`)
+			if i, _ := g.Server.Instance("db"); i.Config["limits.memory"] != "" {
+				t.Errorf("%s: db has kept the limit %s", status, i.Config["limits.memory"])
+			}
+		})
+	}
 }
 
 func TestGroupGoesBackIfTheServerRefusesTheCommit(t *testing.T) {
 	withTrio(t, func(t *testing.T, g *trio) {
 		must(t, g.apply("1.0.0"))
+		g.whole, g.MayStop = true, func(incus.Instance) bool { return true }
 		g.Server.FailNth(1, commitsGroup, 403, "not authorized")
 		g.Fails(rollout.Result{}, g.apply("1.1.0")).As(rollout.ErrRolledBack, "record the commit of the rollout on db")
 		g.checkSettled("1.0.0")
+	})
+}
+
+func TestGroupWaitsForTheNextApplyIfItsCommitIsUnanswered(t *testing.T) {
+	withTrio(t, func(t *testing.T, g *trio) {
+		must(t, g.apply("1.0.0"))
+		for n := range 1000 {
+			g.Server.FailNth(n+1, commitsGroup, http.StatusServiceUnavailable, "database is locked")
+		}
+		if err := g.apply("1.1.0"); err == nil || errors.Is(err, rollout.ErrRolledBack) || !strings.Contains(err.Error(), "the next apply rolls them back") {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
+func TestUncommittedGroupGoesBackEvenWithTheNewConfiguration(t *testing.T) {
+	withTrio(t, func(t *testing.T, g *trio) {
+		must(t, g.apply("1.0.0"))
+		g.Server.Kill(1, commitsGroup, false)
+		g.Killed(rollout.Result{}, g.apply("1.1.0"))
+		must(t, g.Server.SetVolumeContentOn("", incustest.DefaultPool, "db-0-data", "written by shop 1.1.0"))
+		g.Must(g.Apply(t.Context(), g.request("db", "1.1.0")))
+		if got := g.data("db"); got != "1.0.0 1.1.0" {
+			t.Errorf("db has the data %q, want that from before the group", got)
+		}
+	})
+}
+
+func TestLaterFailureNeverUndoesACommittedGroup(t *testing.T) {
+	withTrio(t, func(t *testing.T, g *trio) {
+		must(t, g.apply("1.0.0"))
+		g.Server.Kill(1, incustest.To(http.MethodDelete, "/1.0/instances/web-0-g0"), false)
+		g.Killed(rollout.Result{}, g.apply("1.1.0"))
+		must(t, g.Server.Edit("web-1-g1", func(i *incus.Instance) { i.Config[app.KeySpec] = "outdated" }))
+		g.Unhealthy("web-1-g2")
+		g.Fails(g.Apply(t.Context(), g.request("web", "1.1.0"))).As(rollout.ErrGate)
+		if got := g.checkWhole(); got != "1.1.0" {
+			t.Errorf("the Apps have %q, want the committed version", got)
+		}
+	})
+}
+
+func TestGroupNamesDataThatItHasNotRolledBack(t *testing.T) {
+	withTrio(t, func(t *testing.T, g *trio) {
+		must(t, g.apply("1.0.0"))
+		_, err := g.ApplyGroup(t.Context(), []plan.Request{g.request("db", "1.0.0"), g.request("shop", "1.2.0")})
+		g.Fails(rollout.Result{}, err).As(rollout.ErrRolledBack, "was not rolled back")
+		if err := g.apply("1.2.0"); err == nil || strings.Contains(err.Error(), "was not rolled back") {
+			t.Errorf("with a new instance of db: got %v", err)
+		}
 	})
 }
 

@@ -3,6 +3,7 @@ package rollout
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -23,6 +24,9 @@ func (g group) undoLeftovers(ctx context.Context) error {
 				undos[r] = append(undos[r], leftoverUndos(undo{scope: r.scope, run: r, rep: rep, set: rep.volumes}, r.plan, rep.Task, fate)...)
 			}
 		}
+	}
+	if len(g) > 1 {
+		haltEarly(slices.Concat(slices.Collect(maps.Values(undos))...))
 	}
 	err := inTwoPasses(g, func(r *run, take func(*undo, context.Context) error) error {
 		for _, u := range undos[r] {

@@ -80,7 +80,7 @@ func report(ctx context.Context, failure *Failure, all []*rollback) error {
 		if o.kind != nil && !errors.Is(kind, ErrRollbackFailed) {
 			kind = o.kind
 		}
-		for _, now := range append(o.now, b.upstreamData(ctx, o.kind)...) {
+		for _, now := range append(o.now, b.upstreamData(ctx, o.kind, all)...) {
 			if len(all) > 1 {
 				now = fmt.Sprintf("App %q: %s", b.name, now)
 			}
@@ -167,9 +167,13 @@ func (b *rollback) versions() (all []string) {
 
 // restored describes a complete rollback.
 func (b *rollback) restored() []string {
-	var stopped, deleted, data []string
+	var stopped, died, deleted, data []string
 	for _, u := range slices.Backward(b.undos) {
-		if u.old != nil && (!u.old.Running || u.wasDown && !u.resumed) {
+		switch {
+		case u.old == nil:
+		case !u.old.Running && u.task.Current.Running && !u.wasDown:
+			died = append(died, u.old.Name)
+		case !u.old.Running || u.wasDown && !u.resumed:
 			stopped = append(stopped, u.old.Name)
 		}
 		if u.deleted && (u.old == nil || u.old.Name != u.new.Name) {
@@ -181,6 +185,9 @@ func (b *rollback) restored() []string {
 	}
 	now := "All replicas run as before the update."
 	switch {
+	case len(died) > 0:
+		now = "The new instances were deleted. The following old instances have stopped or disappeared during the update: " +
+			inventory.Joined(died) + ". The next apply repairs this."
 	case len(stopped) > 0:
 		now = "The old instances were restored. The following instances were already stopped before the update and may not be healthy: " +
 			inventory.Joined(stopped) + "."
@@ -192,8 +199,9 @@ func (b *rollback) restored() []string {
 	return append([]string{now}, data...)
 }
 
-// upstreamData says that the new instances of an update that was rolled back may have changed the data of upstreams.
-func (b *rollback) upstreamData(ctx context.Context, kind error) []string {
+// upstreamData says that the new instances of an update that was rolled back may have changed the data of upstreams. In a group, only
+// the Apps that got new instances have their data back.
+func (b *rollback) upstreamData(ctx context.Context, kind error, group []*rollback) []string {
 	ran := slices.ContainsFunc(b.replicas, func(rep *replica) bool { return rep.Action == plan.Replace && rep.next.Started })
 	if !ran || kind == nil || !preflight.ConnectsByName(b.kind, b.want.App, b.plan) {
 		return nil
@@ -204,7 +212,10 @@ func (b *rollback) upstreamData(ctx context.Context, kind error) []string {
 	if unread != nil {
 		stores = b.want.App.Named()
 	}
-	if stores = slices.DeleteFunc(stores, func(name string) bool { return slices.Contains(b.group, name) }); len(stores) == 0 {
+	restored := func(name string) bool {
+		return slices.ContainsFunc(group, func(other *rollback) bool { return other.name == name && other.plan.Has(plan.Create, plan.Replace) })
+	}
+	if stores = slices.DeleteFunc(stores, restored); len(stores) == 0 {
 		return nil
 	}
 	return []string{"The " + preflight.DataOf(stores) + " was not rolled back. If the new version has migrated it, restore it from a backup."}

@@ -39,12 +39,12 @@ func (r *run) commit(ctx context.Context) error {
 	return nil
 }
 
-// drainRemoved drains the replicas that are being removed, in parallel. It can't be cancelled once the run has created or replaced instances.
+// drainRemoved drains the replicas that are being removed, in parallel. It can't be cancelled in a group, or if the run has new instances.
 func (r *run) drainRemoved(ctx context.Context) error {
 	if !r.plan.Has(plan.Remove) {
 		return nil
 	}
-	if r.plan.Has(plan.Create, plan.Replace) || r.pending != "" {
+	if r.plan.Has(plan.Create, plan.Replace) || len(r.group) > 1 {
 		finishing, stop := retry.Detached(ctx, retry.CleanupLimit)
 		defer stop()
 		ctx = finishing

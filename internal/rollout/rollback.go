@@ -29,9 +29,16 @@ func (g group) back(ctx context.Context, failed *run, cause error) error {
 		return failed.keepFailed(ctx, failure)
 	}
 	failed.log(ctx, fmt.Sprintf("roll back: could not %s: %s", failure.Doing, failure.Cause), nil)
-	var all []*rollback
+	var (
+		all   []*rollback
+		undos []*undo
+	)
 	for _, r := range g {
-		all = append(all, r.beginRollback(r.prefix(ctx), inPlace))
+		b := r.beginRollback(r.prefix(ctx), inPlace)
+		all, undos = append(all, b), append(undos, b.undos...)
+	}
+	if len(g) > 1 {
+		haltEarly(undos)
 	}
 	_ = inTwoPasses(all, func(b *rollback, take func(*undo, context.Context) error) error {
 		b.retry(b.prefix(ctx), take)
@@ -96,6 +103,9 @@ func (r *run) beginRollback(ctx context.Context, inPlace bool) *rollback {
 		case rep.needsRollback():
 			u.leftover, u.wasDown = rep.Candidate != nil || !rep.Creates(), rep.StartsFirst()
 			b.undos, b.unseen = append(b.undos, u), append(b.unseen, u)
+		case len(r.group) > 1 && rep.Action == plan.Start && rep.requested.configure && rep.want.Previous != nil:
+			u.requested.reload = u.requested.reload || rep.reloads() && rep.next.Seen != nil // it has started with the new files
+			b.undos = append(b.undos, u)
 		case inPlace && (rep.requested.reload || rep.requested.configure && rep.Action == plan.Update):
 			b.undos = append(b.undos, u)
 		}

@@ -192,3 +192,12 @@ func TestEndpointSwitchesToFirstHealthyReplica(t *testing.T) {
 		s.Must(s.Upgrade("1.1.0"))
 	})
 }
+
+func TestRollbackNamesAnOldInstanceThatStoppedDuringTheUpdate(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, s *sim) {
+		s.MustCreate()
+		s.MayStop = func(incus.Instance) bool { return true }
+		time.AfterFunc(4*time.Second, func() { s.byHand("web-g0", "stop") })
+		s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack, "have stopped or disappeared during the update: web-g0")
+	})
+}

@@ -16,12 +16,13 @@ import (
 // only in how they find the new instance, and in the fate of the old one.
 type undo struct {
 	*scope
-	run  *run     // nil in a destroy
-	rep  *replica // nil in a destroy
-	task plan.Task
-	fate plan.Fate
-	todo []plan.Step
-	set  *volume.Set
+	run   *run     // nil in a destroy
+	rep   *replica // nil in a destroy
+	task  plan.Task
+	fate  plan.Fate
+	todo  []plan.Step
+	early bool // see haltEarly
+	set   *volume.Set
 
 	// The instances as Incus shows them.
 	old      *inventory.Instance // nil if the replica had none
@@ -105,8 +106,26 @@ func (u *undo) oldWaits() bool { return u.old != nil && (u.old.Suspended || u.re
 // any old instance starts, or it could connect to a new one.
 func (u *undo) takeUpToRestart(ctx context.Context) error {
 	return u.takeWhile(ctx, func() bool {
-		return slices.Contains(u.todo, plan.ReleaseNew) || slices.Contains(u.todo, plan.RestoreData)
+		return slices.Contains(u.todo, plan.ReleaseNew) || slices.Contains(u.todo, plan.RestoreData) || u.early && slices.Contains(u.todo, plan.HaltNew)
 	})
+}
+
+// haltEarly is for the undos of several Apps. If one of them restores data, no new instance may run when that data is served again. A
+// stateless App is then down until its old instance has started.
+func haltEarly(undos []*undo) {
+	if !slices.ContainsFunc(undos, func(u *undo) bool {
+		old := u.task.Current
+		return slices.Contains(u.todo, plan.RestoreData) && len(old.Mounts) > 0 && (old.Suspended || u.requested.stop)
+	}) {
+		return
+	}
+	for _, u := range undos {
+		u.early = true
+		if start := slices.Index(u.todo, plan.StartOld); start >= 0 {
+			rest := slices.DeleteFunc(slices.Clone(u.todo), func(s plan.Step) bool { return s == plan.DrainNew || s == plan.HaltNew })
+			u.todo = slices.Insert(rest, start, plan.HaltNew)
+		}
+	}
 }
 
 // takeRest takes all remaining steps.

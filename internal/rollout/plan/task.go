@@ -195,7 +195,9 @@ func (t *Task) resume(seen inventory.App, s Request, want Rendered, class app.Cl
 	hasData := class != app.ExclusiveHolder || t.Current == nil || t.Current.Suspended
 	// A candidate with a temporary name can't be reused if the old instance is gone, because the action Create has no rename step.
 	temporary := t.Current == nil && s.stableNames(class) && c.Name != s.instanceName(class, t.Replica.Key, c.Tags.Generation, c)
-	if !asWanted || !s.Expected.hasImage(c) || !hasData || temporary || c.Tags.Generation < t.Generation || !s.Allows(seen, want.Replica.Node, c.Node) {
+	// A candidate of a group that was not committed is rolled back, like the other Apps of that group.
+	if !asWanted || c.Undecided || !s.Expected.hasImage(c) || !hasData || temporary || c.Tags.Generation < t.Generation ||
+		!s.Allows(seen, want.Replica.Node, c.Node) {
 		t.Discard = append(t.Discard, c)
 		return
 	}
