@@ -154,6 +154,23 @@ func TestRolledBackBuildIsNotTriedAgain(t *testing.T) {
 	}
 }
 
+func TestRefusedBuildIsNotTriedAgain(t *testing.T) {
+	t.Parallel()
+	f := newTracker(t, appType)
+	good := f.push("1.0.0")
+	f.incus.AddContainerImage(followedServer, "web:latest", app.ImageConfig{Entrypoint: []string{"start", "a\nb"}})
+	f.config["args"] = []any{"serve"}
+	says(t, f.carryOut(f.nightly()), "Change refused", "not tried again until the tag moves")
+	delete(f.config, "args")
+	warns(t, f.stays(), "Update held back", "refused")
+	f.runs(good)
+}
+
+func TestRetryWithoutAFollowedTagIsAWarning(t *testing.T) {
+	t.Parallel()
+	warns(t, newWorld(t).app().validate(counted(1, values{"follow_tag_retry": "monday"})), "Argument has no effect", "follow_tag = true")
+}
+
 func TestReplicaWithDataKeepsABuildThatFailedOnAnother(t *testing.T) {
 	t.Parallel()
 	f := newTracker(t, appType, withData, values{"replicas": 2})
@@ -254,13 +271,22 @@ func TestPlannedDigestThatIsGoneFailsWithoutAChange(t *testing.T) {
 
 func TestFollowedTagWaitsForAMajorVersionOnlyWithData(t *testing.T) {
 	t.Parallel()
-	stateless := newTracker(t, appType)
-	next := stateless.push("2.0.0")
-	stateless.update()
-	stateless.runs(next)
+	for _, changes := range []values{{}, stableName} {
+		stateless := newTracker(t, appType, changes)
+		next := stateless.push("2.0.0")
+		stateless.update()
+		stateless.runs(next)
+	}
+
+	client := newTracker(t, appType)
+	client.app().mustApply(counted(1, withData, values{"name": "db"}))
+	client.config["upstreams"] = values{"db": values{"app": "db"}}
+	client.update()
+	client.push("2.0.0")
+	warns(t, client.stays(), "Update held back", "may convert the data")
 
 	f := newTracker(t, appType, withData)
-	f.push("2.0.0")
+	next := f.push("2.0.0")
 	warns(t, f.stays(), "Update held back", "another major version than 1.0.0", "`version`")
 	f.config["version"] = "2"
 	f.update()

@@ -2,6 +2,7 @@ package provider_test
 
 import (
 	"context"
+	"net/http"
 	"strings"
 	"sync"
 	"testing"
@@ -76,6 +77,31 @@ func TestEachInstanceHasTheHealthCheckOfItsImage(t *testing.T) {
 	w.mustNot("refresh", r.refresh())
 	r.mustApply(second)
 	w.checked("web check-2")
+}
+
+func TestUpdateNeverLosesItsCheckToAnUnreadableRegistry(t *testing.T) {
+	t.Parallel()
+	w := newCheckedImages(t)
+	r := w.app()
+	r.mustApply(checkedApp("1"))
+	w.incus.Registry().Fail(http.StatusInternalServerError)
+	says(t, r.apply(checkedApp("bad")), "Change refused", "can't read the new image's configuration", "Nothing was changed")
+	w.has("web-g0")
+	r.mustApply(checkedApp("1", values{"environment": values{"LOG": "debug"}}))
+	w.checked("web-g1 check-1")
+	says(t, r.plan(checkedApp("2", probed, values{"args": []any{"serve"}})).diagnostics, "Change refused", "needs the entrypoint", "set `command`")
+	r.mustApply(checkedApp("2", probed))
+}
+
+func TestPlanWarnsIfTheOnlyHealthCheckIsRemoved(t *testing.T) {
+	t.Parallel()
+	for image, warned := range map[string]bool{"work:web:1": true, "work:checked:1": false} {
+		r, config := newCheckedImages(t).app(), checkedApp("1", values{"image": image})
+		r.mustApply(checkedApp("1", values{"image": image}, probed))
+		if said := texts(r.plan(config).diagnostics); strings.Contains(said, "No health check") != warned {
+			t.Errorf("%s: the plan says %q", image, said)
+		}
+	}
 }
 
 func TestUpstreamHasTheHealthCheckOfItsImage(t *testing.T) {

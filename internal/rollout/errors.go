@@ -28,6 +28,8 @@ var (
 	ErrToken = errors.New("token expires too soon")
 	// ErrImage means that the server can't get the image, or can't use it.
 	ErrImage = errors.New("image not available")
+	// ErrUnfitImage is an inventory.ErrRefused whose cause is the content of the image.
+	ErrUnfitImage = fmt.Errorf("%w", inventory.ErrRefused)
 )
 
 // Failure is the error of a run that failed.

@@ -28,7 +28,7 @@ func getImage(ctx context.Context, r *run) error {
 	if failed := (*image.Error)(nil); errors.As(err, &failed) {
 		f := r.unchanged(ErrImage, failed.Doing, failed.Cause)
 		if f.Advice = failed.Advice; failed.Refused {
-			f.Kind = inventory.ErrRefused
+			f.Kind = ErrUnfitImage
 		}
 		return f
 	}
@@ -42,7 +42,7 @@ func getImage(ctx context.Context, r *run) error {
 	}
 	r.containers, err = container.Prepare(ctx, r.Incus, r.instances, container.Request{Site: r.site, App: r.want.App, Plan: r.plan, Image: found, Run: r.id})
 	if errors.Is(err, inventory.ErrRefused) {
-		return r.unchanged(inventory.ErrRefused, "use its image", err)
+		return r.unchanged(ErrUnfitImage, "use its image", err)
 	} else if err != nil {
 		return r.unchanged(nil, "prepare its containers", err)
 	}

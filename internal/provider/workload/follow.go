@@ -7,14 +7,18 @@ import (
 	"slices"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
+	"github.com/hashicorp/terraform-plugin-framework/path"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
 )
 
 const tagKey = "tag"
@@ -53,6 +57,12 @@ func (r *Resource) source(d *Draft) (follow.Source, bool) {
 func (d *Draft) hasData() bool {
 	class, _ := d.Class()
 	return len(d.Want.App.Volumes) > 0 || !class.Atomic()
+}
+
+// mayConvertData reports whether a new version can change data: its own, or that of an upstream such as its database.
+func (d *Draft) mayConvertData(p plan.Plan) bool {
+	a := d.Want.App
+	return len(a.Volumes) > 0 || app.HasDataDisk(a.Devices) || p.Class.Rolls() || preflight.ConnectsByName(d.Renderer, a, p)
 }
 
 // refreshTag asks the registry about a followed tag, and updates the attributes of the image. Trouble with the registry is a warning.
@@ -111,7 +121,8 @@ func (r *Resource) settleTag(ctx context.Context, to outcome.PrivateSetter, c *C
 // has cancelled says nothing about the build.
 func noteRollback(ctx context.Context, record *follow.Record, d *Draft, result rollout.Result, err error) {
 	var failure *rollout.Failure
-	kinds := []error{rollout.ErrRolledBack, rollout.ErrRollbackFailed, rollout.ErrGate, rollout.ErrSettle} // the last two if some replicas were updated
+	// ErrGate and ErrSettle come without a rollback if some replicas were updated.
+	kinds := []error{rollout.ErrRolledBack, rollout.ErrRollbackFailed, rollout.ErrGate, rollout.ErrSettle, rollout.ErrUnfitImage}
 	failed := slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
 	if !failed || !errors.As(err, &failure) || ctx.Err() != nil || !result.Plan.ChangesDigest(d.Want.Expected) || record.Latest.Digest == "" {
 		return
@@ -121,4 +132,11 @@ func noteRollback(ctx context.Context, record *follow.Record, d *Draft, result r
 	if !errors.Is(err, rollout.ErrRollbackFailed) {
 		failure.Advice = "Wait for a fixed build, or fix the cause and set follow_tag_retry to a new value, such as today's date."
 	}
+}
+
+func warnOfIdleRetry(c *Common) (diags diag.Diagnostics) {
+	if argument.Written(c.FollowTagRetry) && !c.FollowTag.IsUnknown() && !c.FollowTag.ValueBool() {
+		diags.AddAttributeWarning(path.Root("follow_tag_retry"), "Argument has no effect", "follow_tag_retry needs follow_tag = true. Set that, or remove it.")
+	}
+	return diags
 }

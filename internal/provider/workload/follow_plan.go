@@ -71,7 +71,7 @@ func (p *Planning) decideFor(digest string) {
 func (p *Planning) followTag(present follow.Build) bool {
 	d, record := p.Draft, &p.tag.record
 	if record.RolledBack() {
-		p.tag.held = "this build was rolled back. To try it again, set follow_tag_retry to a new value, such as today's date"
+		p.tag.held = "this build was rolled back or refused. To try it again, set follow_tag_retry to a new value, such as today's date"
 		return false
 	}
 	if !record.Moved(present) {
@@ -83,7 +83,7 @@ func (p *Planning) followTag(present follow.Build) bool {
 	update := follow.Update{
 		From: cmp.Or(present.Version, record.Present.Version), To: record.Latest.Version,
 		Tagged: name.VersionFor(without.Versions) != "", Asked: d.Want.App.Version != d.Want.Prior.Version,
-		Data: d.hasData(), Plan: *p.Plan, Without: without,
+		Data: d.mayConvertData(*p.Plan), Plan: *p.Plan, Without: without,
 	}
 	// A workload without instances gets its present build first, so that the update has something to roll back to.
 	if p.Replaces() {
@@ -116,9 +116,9 @@ func (p *Planning) heldBack() diag.Diagnostics {
 		fmt.Sprintf("%s %q is not updated to %s of %q: %s", p.Noun, a.Name, p.tag.record.Latest, a.Image, sentence.End(p.tag.held)))}
 }
 
-// tolerate turns errors into warnings if only a moved tag causes the change. An error in a plan would also block all other resources.
+// tolerate turns errors into warnings if only a moved tag causes new instances. An error in a plan would also block all other resources.
 func (p *Planning) tolerate(diags diag.Diagnostics) diag.Diagnostics {
-	if p.tag.update == nil || !p.tag.update.Without.Empty() || !diags.HasError() {
+	if p.tag.update == nil || p.tag.update.Without.Has(plan.Create, plan.Replace) || !diags.HasError() {
 		return diags
 	}
 	var details []string

@@ -66,5 +66,6 @@ func (r *Resource) ValidateConfig(ctx context.Context, req resource.ValidateConf
 		d := r.kind.Written(ctx, config)
 		resp.Diagnostics.Append(d.Diagnostics()...)
 		resp.Diagnostics.Append(warnOfDeprecated(req.Config, d)...)
+		resp.Diagnostics.Append(warnOfIdleRetry(config.Shared())...)
 	}
 }

@@ -33,7 +33,7 @@ func Problems(where site.Site, spec renderer.Spec, image *app.ImageConfig) []inv
 	case c.Args == nil || len(c.Command) > 0:
 	case image == nil:
 		add("", errors.New("`args` needs the entrypoint of the image, but the provider can't read the image's configuration from a registry. "+
-			"Give the machine that runs Terraform access to the registry, or set `command` to the entrypoint"))
+			"Check that the machine that runs Terraform can reach the registry and that the registry still has this build, or set `command` to the entrypoint"))
 	case len(image.Entrypoint) == 0 && (len(c.Args) == 0 || c.Args[0] == ""):
 		add("", errors.New("the image has no entrypoint, so `args` must begin with a program"))
 	}

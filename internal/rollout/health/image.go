@@ -129,3 +129,21 @@ func ImageNotices(kind renderer.Renderer, a renderer.App, image *app.ImageConfig
 	}
 	return []inventory.Problem{{Notice: title, Err: errors.New(text)}}
 }
+
+// UnreadCheck returns an error if a new instance would lose the check that its predecessor has from its image, only because the
+// registry could not be read. fingerprint is that of the new image.
+func UnreadCheck(kind renderer.Renderer, a renderer.App, fingerprint string, old *inventory.Instance) error {
+	if checkOfInstance(kind, a, old).health() == nil || old.Tags.Image == fingerprint {
+		return nil
+	}
+	return errors.New("the health check comes from the image, but the provider can't read the new image's configuration from its registry. " +
+		"Without it, a broken version would not be rolled back. Apply again when the registry can be reached, or set health")
+}
+
+// RemovedCheck warns if the user removes the health check of an instance whose image has none to take its place.
+func RemovedCheck(kind renderer.Renderer, was, a renderer.App, i *inventory.Instance) []inventory.Problem {
+	if was.Health == nil || i == nil || !unchecked(kind, a, i) {
+		return nil
+	}
+	return ImageNotices(kind, a, nil)
+}

@@ -71,6 +71,11 @@ type Image struct {
 // Downloaded reports whether the server got the image from a remote.
 func (i Image) Downloaded() bool { return i.Source.Protocol != "" }
 
+// Unread reports whether the server has the image from a registry that the provider could not read.
+func (i Image) Unread() bool {
+	return i.Fingerprint != "" && i.Source.Protocol == "oci" && i.Config == nil
+}
+
 // Tags returns the tags that an instance gets from its image, besides those in app.Tags.
 func (i Image) Tags() map[string]string {
 	tags := map[string]string{}

@@ -20,7 +20,7 @@ import (
 // hidden, and what would be lost with the instances that they replace.
 func CheckInstances(ctx context.Context, c Change, img image.Image) []inventory.Problem {
 	if !c.Plan.Has(plan.Create, plan.Replace) {
-		return nil
+		return c.removedCheck()
 	}
 	server := c.Site.Server
 	if img.Container && !c.Site.RunsContainerImages { // Check reports that
@@ -38,12 +38,25 @@ func CheckInstances(ctx context.Context, c Change, img image.Image) []inventory.
 		if img.Container {
 			all = append(all, container.Problems(c.Site, spec, img.Config)...)
 		}
+		if err := health.UnreadCheck(c.Kind, c.Want.App, img.Fingerprint, t.Current); err != nil && img.Unread() {
+			all = append(all, inventory.Problem{Err: err})
+		}
 		all = append(all, mount.ImageNotices(c.Kind.Type(), spec, c.Site.Profiles, img.Config)...)
 		if hidden := mount.Predict(spec, c.Site.Profiles, img.Container); len(hidden) > 0 {
 			all = append(all, inventory.Problem{Err: mount.Join(hidden)})
 		}
 	}
 	return append(once(all), c.dataInMemory(ctx)...)
+}
+
+// removedCheck warns if instances that stay lose their health check.
+func (c Change) removedCheck() (all []inventory.Problem) {
+	if was := c.Want.Prior.Config; was != nil {
+		for _, replica := range c.Seen.Replicas {
+			all = append(all, health.RemovedCheck(c.Kind, was.App, c.Want.App, replica.Active)...)
+		}
+	}
+	return once(all)
 }
 
 // newVolumes returns the volumes that the provider manages, and that the replica's current instance doesn't have.
