@@ -375,10 +375,14 @@ func TestGroupIsNeverHalfUpdated(t *testing.T) {
 				g.Leases = g.NewLeases("ann@desk")
 			}
 			var told []string
+			created := false
 			for _, r := range story {
 				if r.Version == "" {
 					for _, name := range trioApps {
 						g.Must(g.Destroy(t.Context(), name, inventory.App{}))
+						if !created { // a destroy keeps volumes, even those of an interrupted first creation, which have no earlier data
+							g.Server.RemoveVolume(incustest.DefaultPool, name+"-0-data")
+						}
 					}
 					continue
 				}
@@ -392,7 +396,7 @@ func TestGroupIsNeverHalfUpdated(t *testing.T) {
 				g.Server.Revive()
 				time.Sleep(5 * time.Minute) // locks expire
 				told = append(told, fmt.Sprintf("%+v: %v", r, err))
-				g.checkWhole()
+				created = g.checkWhole() != "" || created
 			}
 			if err := g.apply("1.1.0"); err != nil {
 				g.Violated("the apply without faults failed: %v", err)

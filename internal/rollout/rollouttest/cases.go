@@ -37,9 +37,15 @@ func Check(t *testing.T, runs, torture int, property func(rt *rapid.T, count fun
 		defer func() { _ = flag.CommandLine.Lookup(name).Value.Set(before) }()
 	}
 	made, counted := 0, map[string]int{}
+	defer func() {
+		broken := 0
+		if t.Failed() { // rapid stops at the first broken case
+			broken = 1
+		}
+		t.Logf("torture: runs=%d broken=%d %s", made, broken, strings.Trim(fmt.Sprint(counted), "map[]"))
+	}()
 	rapid.Check(t, func(rt *rapid.T) {
 		made++
 		property(rt, func(what string) { counted[what]++ })
 	})
-	t.Logf("torture: runs=%d broken=0 %s", made, strings.Trim(fmt.Sprint(counted), "map[]"))
 }
