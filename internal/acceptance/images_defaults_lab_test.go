@@ -49,14 +49,14 @@ func TestOfficialImageHealthVolumeFilesAndStableName(t *testing.T) {
 	h.must(h.cli.w.Write("override.tf", ""))
 	holds := func(want string) {
 		t.Helper()
-		got := h.inside("vault", "stat -c '%u:%g %a' /data/keys /data/keys/key; base64 /data/keys/key; cat /usr/local/note; ls -A /data/keys")
+		got := h.shows("vault", "stat -c '%u:%g %a' /data/keys /data/keys/key; base64 /data/keys/key; cat /usr/local/note; ls -A /data/keys")
 		if want = "0:0 755\n1000:2000 640\n" + base64.StdEncoding.EncodeToString([]byte(want)) + "\nnotekey"; got != want {
 			t.Errorf("the volumes have %q, want %q", got, want)
 		}
 	}
 	cache := func(want string) (address string) {
 		t.Helper()
-		if got := h.inside("vault", "for n in $(seq 10); do page=$(wget -qO- http://cache 2>&1) && break; sleep 1; done; echo $page"); got != want {
+		if got := h.shows("vault", "for n in $(seq 10); do page=$(wget -qO- http://cache 2>&1) && break; sleep 1; done; echo $page"); got != want {
 			t.Errorf("http://cache returns %q, want %q", got, want)
 		}
 		return h.incus("list", "cache", "--format", "csv", "--columns", "n4")

@@ -42,6 +42,15 @@ func (s *stage) inside(instance, command string) string {
 	return strings.TrimSpace(out)
 }
 
+// shows is inside for a command that changes nothing and prints something. It repeats the command if a busy Incus has lost the output.
+func (s *stage) shows(instance, command string) (out string) {
+	s.t.Helper()
+	for try := 0; try < 3 && out == ""; try++ {
+		out = s.inside(instance, command)
+	}
+	return out
+}
+
 // holds checks the content of a file in an instance. It downloads the file, because Incus 6.0.4 sometimes loses the output of a command.
 func (s *stage) holds(instance, file, want string) error {
 	if got := strings.TrimSpace(s.incus("file", "pull", instance+file, "-")); got != want {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"slices"
 	"testing"
 	"time"
 )
@@ -95,7 +96,7 @@ func listInstances(t *testing.T, c *Cluster) []listed {
 	return instances
 }
 
-// assertReturn starts the member and checks that no instance has the status Error any more.
+// assertReturn starts the member and waits until no instance has the status Error. That can take longer than the member needs to be online.
 func assertReturn(t *testing.T, c *Cluster, member string) {
 	t.Helper()
 	start := time.Now()
@@ -103,9 +104,13 @@ func assertReturn(t *testing.T, c *Cluster, member string) {
 		t.Fatal(err)
 	}
 	t.Logf("online after %s", time.Since(start).Round(100*time.Millisecond))
-	for _, instance := range listInstances(t, c) {
-		if instance.Status == "Error" || instance.Config == nil {
-			t.Errorf("after the member's return, an instance is listed as %+v", instance)
+	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Second) {
+		lost := slices.DeleteFunc(listInstances(t, c), func(i listed) bool { return i.Status != "Error" && i.Config != nil })
+		if len(lost) == 0 {
+			return
+		}
+		if time.Now().After(end) {
+			t.Fatalf("after the member's return, instances are listed as %+v", lost)
 		}
 	}
 }

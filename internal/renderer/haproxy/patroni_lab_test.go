@@ -156,6 +156,18 @@ func ask(address string) string {
 	return string(answer)
 }
 
+// await waits up to a minute until the workers have received an answer n times.
+func (s *sessions) await(answer string, n int) {
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+		s.mu.Lock()
+		got := s.answers[answer]
+		s.mu.Unlock()
+		if got >= n {
+			return
+		}
+	}
+}
+
 func (s *sessions) end() (answers map[string]int, slowest time.Duration) {
 	close(s.stop)
 	s.done.Wait()

@@ -55,6 +55,7 @@ func TestLabPrimaryPortNeverReachesStandby(t *testing.T) {
 			} {
 				load := startSessions(port, 4)
 				phase.do()
+				load.await("primary", 100)
 				answers, slowest := load.end()
 				t.Logf("during %s, %d connections to the writer's port reached the primary, %d reached a standby and %d failed; the slowest took %s",
 					phase.name, answers["primary"], answers["replica"], answers[""], slowest.Round(time.Millisecond))
