@@ -409,7 +409,7 @@ func (w *world) apply(ctx context.Context, c change) (rollout.Result, error) {
 
 // onlyHelperRemains reports whether a failed destroy has deleted all instances except the helper of an upgrade.
 func onlyHelperRemains(seen inventory.App) bool {
-	return len(seen.WithRole(app.Helper)) == len(seen.Instances())
+	return len(seen.Instances()) == 1 && len(seen.WithRole(app.Helper)) == 1
 }
 
 // applyAndSave does the work of apply. If the run was killed, apply restores the old state afterwards.
