@@ -51,6 +51,11 @@ test-lab: setup ## run selected tests on a real Incus and show their logs: make 
 	$(if $(on_incus7),go run ./internal/lab/cmd/lab image official)
 	$(on_incus7) tools/with-lab $(if $(on_incus7),,--cluster) go test -tags lab -count=1 -timeout 60m -v -run '$(or $(RUN),^Test(Smoke|Lab))' $(lab_packages)
 
+.PHONY: test-host
+test-host: setup ## run tests on an emulated server with ZFS, LVM, OVN, reboots and power cuts (RUN=pattern; KVM=1 uses /dev/kvm)
+	go tool -modfile=tools/gotestsum/go.mod gotestsum --version >/dev/null
+	RUN='$(RUN)' tools/with-host tools/test host
+
 .PHONY: torture
 torture: setup ## run the long fault tests: kills, server errors, signals, random configurations
 	tools/torture

@@ -24,6 +24,9 @@ func Attach(t testing.TB) *Lab {
 func AttachAlone(t testing.TB) *Lab {
 	t.Helper()
 	lab := attach(t, exclusive)
+	if lab.record.Emulated {
+		t.Fatal("the daemon of the emulated server can't be stopped from here: use AttachHost")
+	}
 	lab.alone = true
 	t.Cleanup(func() { lab.recover(context.Background(), t) })
 	return lab

@@ -51,7 +51,7 @@ func open(dir string) (*Lab, error) {
 	if err := lab.readCertificates(); err != nil {
 		return nil, err
 	}
-	if lab.server.Pid() == 0 {
+	if !record.Emulated && lab.server.Pid() == 0 {
 		return lab, errStopped
 	}
 	return lab, nil

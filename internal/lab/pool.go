@@ -42,5 +42,8 @@ func (l *Lab) extraPools(ctx context.Context, prefix string) ([]string, error) {
 // this test has created. It omits pools of other tests, which may be deleted at any time.
 func (l *Lab) poolsOf(ctx context.Context, project string) ([]string, error) {
 	extra, err := l.extraPools(ctx, project[:strings.LastIndex(project, "-")+1])
+	if l.record.Emulated {
+		return append(extra, HostZFS, HostLVM), err
+	}
 	return append(extra, l.record.Pool), err
 }

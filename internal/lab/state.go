@@ -49,6 +49,7 @@ type Record struct {
 	PoolDriver   string `json:"pool_driver"`   // btrfs, or dir if btrfs isn't possible
 	PoolReason   string `json:"pool_reason"`   // why the driver isn't btrfs
 	IncusVersion string `json:"incus_version"` // of the daemon that created the lab
+	Emulated     bool   `json:"emulated"`      // the daemon runs in the emulated server; see Host
 }
 
 func (s state) readRecord() (Record, error)     { return readRecord[Record](s.record()) }
