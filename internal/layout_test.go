@@ -42,7 +42,8 @@ var mayImport = map[string][]string{
 	"rollout/volume":        {"app", "incus", "renderer", "fleet", "rollout/inventory", "rollout/retry", "rollout/plan", "rollout/site"},
 	"rollout/site":          {"app", "version", "incus", "renderer", "fleet", "rollout/boot", "rollout/inventory", "rollout/plan", "rollout/project"},
 	"rollout/preflight":     {"app", "version", "incus", "renderer", "fleet", "rollout/"},
-	"rollout/traffic":       {"app", "incus", "renderer", "rollout/inventory", "rollout/health", "rollout/retry"},
+	"rollout/publish":       {"app", "incus", "rollout/inventory", "rollout/retry"},
+	"rollout/traffic":       {"app", "incus", "renderer", "rollout/inventory", "rollout/health", "rollout/retry", "rollout/publish"},
 	"rollout/settings": {
 		"app", "incus", "renderer", "rollout/boot", "rollout/container", "rollout/health", "rollout/image", "rollout/inventory", "rollout/plan",
 		"rollout/traffic", "rollout/volume",

@@ -145,6 +145,7 @@ type App struct {
 	Lifecycle   Lifecycle                    // the user's settings for restarts and stops
 	Health      *Health                      // the user's health check; nil for the type's default
 	Floating    *Floating                    // VRRP address; nil for none
+	Ports       []app.Published              // ports of the server that lead to the App
 	Upstreams   map[string]Upstream          // same keys as in the resource's upstreams argument
 	// Secrets are only known while an App is created or updated, not after a refresh. Rendering must work without them, and
 	// only files marked Secret may contain them.

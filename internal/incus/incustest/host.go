@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
@@ -14,6 +15,8 @@ import (
 type host struct {
 	hardware *incus.Resources // nil if the server doesn't describe its hardware
 	removed  []string         // paths that don't exist; all others do
+	ports    []app.Published  // on which processes listen
+	proxies  int              // number of proxy devices that have started
 }
 
 // SetHardware sets the hardware that the server reports.

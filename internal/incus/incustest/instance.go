@@ -19,6 +19,7 @@ type instance struct {
 	incus.Instance
 	files     map[string]*file
 	addresses map[string]netip.Addr // IP address of each network device
+	proxies   map[string]int        // order in which its proxy devices have started
 	startedAt string
 	pid       int64
 	died      chan struct{} // closed when the running instance stops
@@ -189,6 +190,12 @@ func (s *Server) change(i *instance, put incus.InstancePut) error {
 	}
 	if err := s.checkLive(&changed, config); err != nil {
 		return err
+	}
+	if i.Running() {
+		if err := s.startProxies(&changed, before); err != nil {
+			return err
+		}
+		i.proxies = changed.proxies
 	}
 	for name, device := range changed.Devices {
 		key := "volatile." + name + ".hwaddr"

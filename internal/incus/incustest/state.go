@@ -105,6 +105,9 @@ func (s *Server) startInstance(project, name string) error {
 	if err == nil {
 		err = s.attachVolumes(i)
 	}
+	if err == nil {
+		err = s.startProxies(i, nil)
+	}
 	var shown incus.Instance
 	if err == nil {
 		shown = s.show(i, false)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
@@ -12,6 +13,7 @@ import (
 type Traffic struct {
 	EndpointPorts []int // TCP ports to which the endpoint forwards, at the address of the same IP version as Checker.Listen
 	ProxyPorts    []int // TCP ports to which proxies would connect, at the IPv4 address
+	Published     []app.Published
 	// Proxied reports whether another App is a proxy for this App.
 	Proxied func(ctx context.Context) bool
 }
@@ -24,6 +26,18 @@ func (c *Checker) reachable(ctx context.Context, s *Subject) error {
 	for _, port := range c.Traffic.EndpointPorts {
 		if err := c.listensElsewhere(ctx, s, s.Seen.AddressFor(c.Listen), port); err != nil {
 			return fmt.Errorf("%w, to which the endpoint %s forwards. Configure the software to listen on all addresses", err, c.Listen)
+		}
+	}
+	for _, p := range c.Traffic.Published {
+		used := s.Seen.IPv4
+		if p.Address.Is6() && !p.Address.IsLoopback() {
+			used = s.Seen.IPv6
+		}
+		if p.Protocol != "tcp" {
+			continue
+		}
+		if err := c.listensElsewhere(ctx, s, used, p.Target); err != nil {
+			return fmt.Errorf("%w, to which the port %q leads. Configure the software to listen on all addresses", err, p)
 		}
 	}
 	ports := c.Traffic.ProxyPorts

@@ -92,14 +92,11 @@ func HasCloudInit(config map[string]string) bool {
 	return false
 }
 
-// ownDevices returns an instance's own devices, except network devices that the provider has copied from profiles.
+// ownDevices returns an instance's own devices, except those for published ports and network devices that the provider has copied from profiles.
 func ownDevices(raw *incus.Instance) map[string]map[string]string {
-	copies := raw.Config[app.KeyNICs]
-	if copies == "" {
-		return raw.Devices
-	}
 	own := maps.Clone(raw.Devices)
-	for name := range strings.SplitSeq(copies, ",") {
+	maps.DeleteFunc(own, IsPortDevice)
+	for name := range strings.SplitSeq(raw.Config[app.KeyNICs], ",") {
 		delete(own, name)
 	}
 	return own

@@ -35,7 +35,7 @@ type Plan struct {
 
 	policy  Policy
 	volumes bool // whether the App has volumes
-	udp     bool // whether the App's endpoint forwards UDP
+	udp     bool // whether the App's endpoint or ports forward UDP
 }
 
 // Of returns the plan for an App that was just read from the server. It records in seen what was changed by hand.
@@ -59,6 +59,7 @@ func Decide(kind renderer.Renderer, want Request, seen inventory.App, rendered m
 	_, clustered := kind.(renderer.Clustered)
 	p.Order, p.Forming = orderOf(class), clustered && noneServes(seen)
 	p.udp = want.Endpoint != nil && slices.ContainsFunc(want.Endpoint.Ports, func(port app.Port) bool { return port.Protocol == "udp" })
+	p.udp = p.udp || slices.ContainsFunc(want.App.Ports, func(port app.Published) bool { return port.Protocol == "udp" })
 	wanted := map[string]bool{}
 	for _, r := range want.ReplicaList() {
 		wanted[r.Key] = true

@@ -50,6 +50,9 @@ func Render(r renderer.Renderer, s DesiredState) (map[string]Rendered, error) {
 		if len(a.Upstreams) > 0 {
 			spec.InPlace.Config[app.KeyUses] = app.UsesTag(a.Uses())
 		}
+		if len(a.Ports) > 0 {
+			spec.InPlace.Config[app.KeyPorts] = app.PortsTag(a.Ports)
+		}
 		if r.Type().TracksReplicas() {
 			spec.InPlace.Binding = renderer.BindingOf(a)
 		}
@@ -88,6 +91,7 @@ func IdentityConfig(r renderer.Renderer, id app.Identity) map[string]string {
 // FindDrift records changes made outside Terraform in the Drift and Added fields of each active or candidate instance.
 func FindDrift(a inventory.App, rendered map[string]Rendered) {
 	Recognize(a, rendered)
+	wrongPorts := a.WithWrongPorts()
 	for key, replica := range a.Replicas {
 		want, wanted := rendered[key]
 		if !wanted {
@@ -100,6 +104,9 @@ func FindDrift(a inventory.App, rendered map[string]Rendered) {
 			i.Drift, i.Added = nil, nil
 			if i.Tags.Spec == want.Cold {
 				i.Drift, i.Added = drift(i, want.Spec), added(i, want)
+			}
+			if slices.Contains(wrongPorts, i) {
+				i.Drift = append(i.Drift, "ports")
 			}
 			for _, tag := range i.Invalid {
 				i.Drift = append(i.Drift, tag.Key)

@@ -26,7 +26,7 @@ func (p Plan) Warnings() []Warning {
 	var all []Warning
 	// The kernel keeps sending a client's packets to the address that it first chose, and Incus 7.0 has no way to reset that.
 	if p.udp && p.Has(Replace) && !p.StableNames {
-		all = append(all, Warning{"UDP clients are cut off", "the new instances get new addresses. A UDP client of the endpoint that keeps its socket " +
+		all = append(all, Warning{"UDP clients are cut off", "the new instances get new addresses. A UDP client that keeps its socket " +
 			"gets no more answers, until it opens a new socket or is silent for two minutes. " + udpAdvice[p.Class.Atomic()]})
 	}
 	for _, t := range p.Tasks {

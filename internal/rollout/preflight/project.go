@@ -33,15 +33,21 @@ func (c Change) newcomers() []newcomer {
 		for _, v := range c.Volumes.OfTask(c.Seen, n.task, "").All() {
 			n.Devices[v.Want.Name] = map[string]string{"type": "disk", "path": v.Want.Path, "pool": v.Pool, "source": v.Name}
 		}
-		if c.Site.Mode == fleet.Cluster {
-			n.node = n.task.Replica.Node
-			if old := n.task.Current; n.node == "" && old != nil && c.Want.Allows(c.Seen, "", old.Node) {
-				n.node = old.Node
-			}
-		}
+		n.node = c.expectedNode(n.task)
 		all = append(all, n)
 	}
 	return all
+}
+
+// expectedNode returns the node of a replica after the run; empty if it isn't chosen yet, or if the server is standalone.
+func (c Change) expectedNode(t plan.Task) string {
+	if c.Site.Mode != fleet.Cluster {
+		return ""
+	}
+	if old := t.Current; old != nil && (!t.Creates() || t.Replica.Node == "" && c.Want.Allows(c.Seen, "", old.Node)) {
+		return old.Node
+	}
+	return t.Replica.Node
 }
 
 // newcomerProblems returns the reasons why the project or the hosts would refuse the new instances.

@@ -1,0 +1,76 @@
+package inventory
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+)
+
+// IsPortDevice reports whether the provider has added a device to publish ports.
+func IsPortDevice(name string, device map[string]string) bool {
+	return strings.HasPrefix(name, app.PortDevicePrefix) && device["type"] == "proxy"
+}
+
+// PortDevices returns the devices with which an instance publishes ports.
+func (i *Instance) PortDevices() map[string]map[string]string {
+	all := maps.Clone(i.Devices)
+	maps.DeleteFunc(all, func(name string, device map[string]string) bool { return !IsPortDevice(name, device) })
+	return all
+}
+
+// HasPorts reports whether ports of its node lead to an instance while it runs.
+func (i *Instance) HasPorts() bool { return len(i.PortDevices()) > 0 }
+
+// RelayTarget returns the address to which Incus connects for the clients of a loopback port. It is the instance's own address, because
+// much software asks for no password if the client is 127.0.0.1.
+func (i *Instance) RelayTarget() string { return cmp.Or(i.IPv4, i.IPv6, "127.0.0.1") }
+
+// WithWrongPorts returns an active instance of each node whose ports don't lead to exactly one replica, as that replica's tags say.
+func (a App) WithWrongPorts() []*Instance {
+	nodes := map[string][]*Instance{}
+	for _, key := range a.Keys() {
+		if i := a.Replicas[key].Active; i != nil && !i.Unreachable {
+			nodes[i.Node] = append(nodes[i.Node], i)
+		}
+	}
+	var wrong []*Instance
+	for _, all := range nodes {
+		switch holders := slices.DeleteFunc(slices.Clone(all), func(i *Instance) bool { return !i.HasPorts() }); {
+		case len(holders) == 0 && all[0].Config[app.KeyPorts] != "":
+			wrong = append(wrong, all[0])
+		case len(holders) > 1, len(holders) == 1 && !holders[0].publishesItsPorts():
+			wrong = append(wrong, holders[0])
+		}
+	}
+	return wrong
+}
+
+// publishesItsPorts reports whether the devices of an instance publish the ports in its tag, and no others.
+func (i *Instance) publishesItsPorts() bool {
+	var listeners []app.Published
+	for _, device := range i.PortDevices() {
+		_, target, _ := app.ProxyAddress(device["connect"])
+		if !app.IsTrue(device["nat"]) && len(i.Addresses()) > 0 && !slices.Contains(i.Addresses(), target.String()) {
+			return false
+		}
+		listeners = append(listeners, app.Listeners(device)...)
+	}
+	ports := app.PortsOf(i.Config)
+	serves := func(l, p app.Published) bool {
+		return l.Overlaps(p) && l.Listen == p.Listen && l.Target == p.Target && l.Count == p.Count
+	}
+	for _, p := range ports {
+		has := func(loopback bool) bool {
+			return slices.ContainsFunc(listeners, func(l app.Published) bool { return serves(l, p) && l.Address.IsLoopback() == loopback })
+		}
+		if _, relayed := p.Loopback(); relayed && !i.VM && !has(true) || !p.Address.IsLoopback() && !has(false) {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(listeners, func(l app.Published) bool {
+		return !slices.ContainsFunc(ports, func(p app.Published) bool { return serves(l, p) })
+	})
+}

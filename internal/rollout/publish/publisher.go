@@ -1,0 +1,229 @@
+package publish
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+)
+
+// Instances changes the configuration of instances.
+type Instances interface {
+	Change(ctx context.Context, name string, change func(*incus.Instance) incus.InstancePut) error
+}
+
+// Env has the clients of a Publisher.
+type Env struct {
+	Incus     Incus
+	Instances Instances
+	Reader    inventory.Reader
+	Log       func(ctx context.Context, message string, fields map[string]any)
+}
+
+// Publisher decides which instance of an App the ports of each node lead to, during one apply. An instance publishes the ports in its own
+// tag, so an old one keeps the ports of its configuration. Each method reads the instances first, and can be repeated.
+type Publisher struct {
+	env   Env
+	name  string
+	want  []app.Published
+	stays func(replica string) bool
+	used  bool // the App has ports, or had some
+
+	mu        sync.Mutex
+	server    *server
+	closed    bool                       // see Close
+	own       map[string][]app.Published // the ports that are known to be free for the App, by node
+	opened    map[string]time.Time       // when an instance last got NAT devices, by node
+	served    map[string]bool            // the instances that may have got ports
+	retracted map[app.Tags]bool
+}
+
+// New returns the Publisher for an App that will have the ports in want. stays reports whether a replica is still configured.
+func New(env Env, before inventory.App, want []app.Published, stays func(replica string) bool) *Publisher {
+	p := &Publisher{
+		env: env, name: before.Name, want: want, stays: stays, used: len(want) > 0, server: newServer(env.Incus),
+		own: map[string][]app.Published{}, opened: map[string]time.Time{}, served: map[string]bool{}, retracted: map[app.Tags]bool{},
+	}
+	for _, i := range before.Instances() {
+		p.used = p.used || i.HasPorts() || i.Config[app.KeyPorts] != ""
+		p.own[i.Node] = append(p.own[i.Node], devices(i.Devices).listeners()...)
+	}
+	return p
+}
+
+// node is the App's instances on one node: the replicas in order, each with its newest instance first.
+type node []*inventory.Instance
+
+func (n node) find(match func(*inventory.Instance) bool) *inventory.Instance {
+	if at := slices.IndexFunc(n, match); at >= 0 {
+		return n[at]
+	}
+	return nil
+}
+
+func (n node) named(name string) *inventory.Instance {
+	return n.find(func(i *inventory.Instance) bool { return i.Name == name })
+}
+
+// eachNode calls do for each node on which the App has instances. It holds the lock.
+func (p *Publisher) eachNode(ctx context.Context, do func(node) error) error {
+	if !p.used {
+		return nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	reader := p.env.Reader
+	reader.States = inventory.NoStates
+	a, err := reader.List(ctx, p.name)
+	if err != nil {
+		return err
+	}
+	var nodes []node
+	for _, key := range a.Keys() {
+		instances := a.Replicas[key].Instances()
+		slices.SortFunc(instances, func(a, b *inventory.Instance) int { return b.Tags.Generation - a.Tags.Generation })
+		for _, i := range instances {
+			at := slices.IndexFunc(nodes, func(n node) bool { return n[0].Node == i.Node })
+			if at < 0 {
+				at, nodes = len(nodes), append(nodes, nil)
+			}
+			nodes[at] = append(nodes[at], i)
+		}
+	}
+	for _, n := range nodes {
+		if err := do(n); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// mayServe reports whether ports may lead to an instance.
+func (p *Publisher) mayServe(i *inventory.Instance) bool {
+	return !p.closed && i.Running && i.Promoted() && !p.retracted[i.Tags]
+}
+
+// choose returns the instance that the ports of a node should lead to; nil for none. The ports stay with their replica if it can serve.
+func (p *Publisher) choose(n node, leaving *inventory.Instance) *inventory.Instance {
+	fits := func(i *inventory.Instance) bool { return i != leaving && p.mayServe(i) && p.stays(i.Tags.Replica) }
+	for _, holder := range n {
+		if !holder.HasPorts() {
+			continue
+		}
+		if next := n.find(func(i *inventory.Instance) bool { return fits(i) && i.Tags.Replica == holder.Tags.Replica }); next != nil {
+			return next
+		}
+	}
+	return n.find(fits)
+}
+
+// Point makes the ports of an instance's node lead to it, unless they lead to a running instance other than from. from keeps its NAT
+// devices until Release, because Incus sets up those of the new instance in the background.
+func (p *Publisher) Point(ctx context.Context, from, to *inventory.Instance) error {
+	return p.eachNode(ctx, func(n node) error {
+		next := n.named(to.Name)
+		third := n.find(func(i *inventory.Instance) bool {
+			return i != next && i.Running && i.HasPorts() && (from == nil || i.Name != from.Name)
+		})
+		if next == nil || !p.mayServe(next) || third != nil {
+			return nil
+		}
+		_, err := p.open(ctx, n, next)
+		return err
+	})
+}
+
+// Release moves the ports from an instance to another on its node, if there is one.
+func (p *Publisher) Release(ctx context.Context, i *inventory.Instance) error {
+	return p.eachNode(ctx, func(n node) error {
+		_, err := p.vacate(ctx, n, n.named(i.Name))
+		return err
+	})
+}
+
+// Retract is Release for an instance that is being rolled back, and that never gets ports again. If its data will be discarded, the ports
+// close even if no other instance can take them.
+func (p *Publisher) Retract(ctx context.Context, i *inventory.Instance, discards bool) error {
+	return p.eachNode(ctx, func(n node) error {
+		leaving := n.named(i.Name)
+		if leaving == nil {
+			return nil
+		}
+		p.retracted[leaving.Tags] = true
+		if moved, err := p.vacate(ctx, n, leaving); moved || err != nil || !discards {
+			return err
+		}
+		return p.remove(ctx, leaving, leaving.PortDevices())
+	})
+}
+
+func (p *Publisher) vacate(ctx context.Context, n node, leaving *inventory.Instance) (moved bool, err error) {
+	if leaving == nil || !leaving.HasPorts() {
+		return false, nil
+	}
+	next := p.choose(n, leaving)
+	if next == nil {
+		return false, nil
+	}
+	return true, p.lead(ctx, n, next)
+}
+
+// Open makes the ports of each node lead to exactly one running instance, and ends Close.
+func (p *Publisher) Open(ctx context.Context) error {
+	p.mu.Lock()
+	p.closed = false
+	p.mu.Unlock()
+	return p.eachNode(ctx, func(n node) error {
+		if next := p.choose(n, nil); next != nil {
+			return p.lead(ctx, n, next)
+		}
+		return nil
+	})
+}
+
+// Close closes the ports on all nodes, and keeps them closed until Open.
+func (p *Publisher) Close(ctx context.Context) error {
+	return p.eachNode(ctx, func(n node) error {
+		p.closed = true
+		for _, i := range n {
+			if err := p.remove(ctx, i, i.PortDevices()); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// Try returns an error if a process of a node has one of the App's new ports. It needs a running container of the App on that node;
+// without one, the check happens when the ports open.
+func (p *Publisher) Try(ctx context.Context) error {
+	return p.eachNode(ctx, func(n node) error {
+		i := n.find(func(i *inventory.Instance) bool { return p.mayServe(i) && p.stays(i.Tags.Replica) && !i.VM })
+		if i == nil {
+			return nil
+		}
+		// The old instance may be on a network without NAT. Then only the new one can tell.
+		if bindings, err := p.bindings(ctx, i, p.want); err == nil {
+			return p.claim(ctx, i, bindings)
+		}
+		return nil
+	})
+}
+
+// Served reports whether this apply may have made ports lead to an instance.
+func (p *Publisher) Served(instance string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.served[instance]
+}
+
+// Switched reports whether this apply has opened ports.
+func (p *Publisher) Switched() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.served) > 0
+}

@@ -1,0 +1,185 @@
+package publish
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+)
+
+// This file has the writes of a Publisher. The caller holds the lock.
+
+// natDelay is how long an instance keeps its NAT devices after its successor got them. Incus 7.0 looks for the address of an instance at
+// once and then every 5 seconds, and doesn't tell when it has found it.
+const natDelay = 6 * time.Second
+
+// lead makes the ports of a node lead to one instance and no other.
+func (p *Publisher) lead(ctx context.Context, n node, next *inventory.Instance) error {
+	want, err := p.open(ctx, n, next)
+	if err != nil {
+		return err
+	}
+	for _, i := range n {
+		stale := devices(i.PortDevices())
+		if i == next {
+			stale = stale.without(want)
+		}
+		clock := p.env.Reader.Clock
+		if wait := p.opened[i.Node].Add(natDelay).Sub(clock.Now()); wait > 0 && i.Running && overlap(stale.only(isNAT).listeners(), want.listeners()) {
+			if err := clock.Sleep(ctx, wait); err != nil {
+				return err
+			}
+		}
+		if !i.Suspended { // a rollback starts a suspended instance with the devices that it had
+			if err := p.remove(ctx, i, stale); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// open gives an instance the devices for its ports, and returns them. From other instances it takes only the relays that are in the way.
+func (p *Publisher) open(ctx context.Context, n node, next *inventory.Instance) (devices, error) {
+	full, err := p.env.Reader.Instance(ctx, p.name, next.Name)
+	if err == nil && full == nil {
+		err = incus.ErrNotFound
+	}
+	if err != nil {
+		return nil, fmt.Errorf("could not read %s: %w", next.Name, err)
+	}
+	bindings, err := p.bindings(ctx, next, app.PortsOf(next.Config))
+	if err == nil {
+		err = p.claim(ctx, next, bindings)
+	}
+	if err != nil {
+		return nil, err
+	}
+	want := devicesOf(bindings, full.RelayTarget())
+	missing := want.without(next.PortDevices())
+	if nat := missing.only(isNAT); len(nat) > 0 {
+		if err := p.add(ctx, next, nat); err != nil {
+			return nil, err
+		}
+		p.opened[next.Node] = p.env.Reader.Clock.Now()
+	}
+	relays := missing.only(isRelay)
+	for _, i := range n {
+		if i.Suspended {
+			continue
+		}
+		// If ports replaces a proxy device of the user, the relay has to wait until the old instance has stopped.
+		theirs := devices(i.Devices).without(i.PortDevices()).only(isRelay).listeners()
+		relays = relays.only(func(_ string, device map[string]string) bool {
+			return !i.Running || !overlap(app.Listeners(device), theirs)
+		})
+		inTheWay := devices(i.PortDevices()).only(func(name string, device map[string]string) bool {
+			return isRelay(name, device) && overlap(app.Listeners(device), relays.listeners())
+		})
+		if err := p.remove(ctx, i, inTheWay); err != nil {
+			return nil, err
+		}
+	}
+	return want, p.add(ctx, next, relays)
+}
+
+func (p *Publisher) subject(i *inventory.Instance) Subject {
+	return Subject{App: p.name, Node: i.Node, VM: i.VM, Devices: i.Devices}
+}
+
+func (p *Publisher) bindings(ctx context.Context, i *inventory.Instance, ports []app.Published) ([]app.Published, error) {
+	var all []app.Published
+	for _, port := range ports {
+		bindings, err := p.server.bindings(ctx, p.subject(i), port)
+		if err != nil {
+			return nil, cannotPublish(port, err)
+		}
+		all = append(all, bindings...)
+	}
+	return all, nil
+}
+
+// claim returns an error if another instance or a process has a port that is new to the App on the node of i.
+func (p *Publisher) claim(ctx context.Context, i *inventory.Instance, bindings []app.Published) error {
+	own := p.own[i.Node]
+	fresh := slices.DeleteFunc(slices.Clone(bindings), func(b app.Published) bool {
+		return slices.ContainsFunc(own, func(o app.Published) bool {
+			return o.Overlaps(b) && o.Listen <= b.Listen && o.Has(b.Protocol, b.Listen+b.Count-1)
+		})
+	})
+	if len(fresh) == 0 {
+		return nil
+	}
+	if err := p.server.checkInstances(ctx, p.subject(i), fresh, func(string, map[string]string) bool { return true }); err != nil {
+		return fmt.Errorf("a port can't be published: %w", err)
+	}
+	probes := probesOf(slices.DeleteFunc(slices.Clone(fresh), func(b app.Published) bool { return !canProbe(b, i.VM) }), own)
+	if len(probes) > 0 {
+		p.env.Log(ctx, "check that no process of the server has the ports", nil)
+		ctx, stop := retry.Detached(ctx, retry.SwitchLimit) // a cancellation must not leave the probes behind
+		defer stop()
+		if err := errors.Join(p.write(ctx, i, probes, nil), p.write(ctx, i, nil, probes)); err != nil {
+			return err
+		}
+	}
+	p.own[i.Node] = append(own, fresh...)
+	return nil
+}
+
+func (p *Publisher) add(ctx context.Context, i *inventory.Instance, add devices) error {
+	if len(add) == 0 {
+		return nil
+	}
+	p.env.Log(ctx, "open ports of "+i.Name, map[string]any{"devices": slices.Sorted(maps.Keys(add))})
+	p.served[i.Name] = true // set first, because the request can take effect even if it returns an error
+	return p.write(ctx, i, add, nil)
+}
+
+func (p *Publisher) remove(ctx context.Context, i *inventory.Instance, remove devices) error {
+	if len(remove) == 0 {
+		return nil
+	}
+	p.env.Log(ctx, "close ports of "+i.Name, map[string]any{"devices": slices.Sorted(maps.Keys(remove))})
+	if err := p.write(ctx, i, nil, remove); !errors.Is(err, incus.ErrNotFound) {
+		return err
+	}
+	return nil
+}
+
+// bindFailure matches the error of a relay that can't listen.
+var bindFailure = regexp.MustCompile(`listen (tcp|udp) (\S+): bind: ([a-z ]+)`)
+
+// write adds and removes devices of an instance, and keeps i.Devices up to date.
+func (p *Publisher) write(ctx context.Context, i *inventory.Instance, add, remove devices) error {
+	changed := func(before devices) devices {
+		after := devices{}
+		maps.Copy(after, before.only(func(name string, _ map[string]string) bool { return remove[name] == nil }))
+		maps.Copy(after, add)
+		return after
+	}
+	err := p.env.Instances.Change(ctx, i.Name, func(raw *incus.Instance) incus.InstancePut {
+		put := raw.Put()
+		put.Devices = changed(raw.Devices)
+		return put
+	})
+	if err == nil {
+		i.Devices = changed(i.Devices)
+		return nil
+	}
+	switch found := bindFailure.FindStringSubmatch(err.Error()); {
+	case found == nil:
+		return fmt.Errorf("could not change the ports of %s: %w", i.Name, err)
+	case found[3] == "address already in use":
+		return fmt.Errorf("a process of the server already listens on %s/%s. Choose another port in ports, or stop that process", found[2], found[1])
+	default:
+		return fmt.Errorf("the server can't listen on %s/%s: %s. Choose another address in ports", found[2], found[1], found[3])
+	}
+}
