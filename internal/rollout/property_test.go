@@ -322,7 +322,7 @@ func (w *world) checkVolume(instance string, mounted map[string]bool) {
 	if !there || !formsCluster(w.story.Kind) && content != expectedData(key) {
 		w.Violated("the volume %s of %s contains %q (exists: %t)", name, instance, content, there)
 	}
-	snapshots, err := w.Incus.UseTarget(replica).GetStoragePoolVolumeSnapshots(w.T.Context(), pool, name)
+	snapshots, err := rollouttest.WithoutInterrupted(w.Incus.UseTarget(replica).GetStoragePoolVolumeSnapshots(w.T.Context(), pool, name))
 	if err != nil || len(snapshots) > 0 {
 		w.Violated("the volume %s of %s has snapshots %v (%v)", name, instance, snapshots, err)
 	}

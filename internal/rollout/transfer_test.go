@@ -222,7 +222,7 @@ func TestKilledMoveThenDestroyedKeepsTheData(t *testing.T) {
 				if _, err := s.Destroy(t.Context(), "web", inventory.App{}); err != nil {
 					t.Fatalf("%s: the destroy failed: %v", what, err)
 				}
-				all := s.Server.Volumes()
+				all := s.Volumes()
 				if len(all) != 1 || all[0].Name != "web-0-data" {
 					t.Fatalf("%s: the volumes are %+v, want only web-0-data", what, all)
 				}

@@ -69,6 +69,7 @@ var backActions = map[plan.Step]struct {
 	plan.DrainNew:       {func(u *undo) bool { return u.rerouted && u.new != nil && u.new.Running }, (*undo).drainNew},
 	plan.RemoveMember:   {(*undo).hasNew, (*undo).removeMember},
 	plan.HaltNew:        {(*undo).hasNew, (*undo).haltNew},
+	plan.KeepData:       {func(u *undo) bool { return u.leftover && u.new != nil && u.restored() != "" }, (*undo).keepData},
 	plan.RestoreFound:   {func(u *undo) bool { return u.old == nil && !u.taken && u.found() != "" }, (*undo).restoreFound},
 	plan.ReleaseNew:     {(*undo).hasNew, (*undo).releaseNew},
 	plan.RestoreData:    {(*undo).oldWaits, (*undo).restoreData},

@@ -8,8 +8,10 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
 // This file has the steps of Back that act on the new instance.
@@ -119,6 +121,22 @@ func (u *undo) found() string {
 		return u.set.Found
 	}
 	return cmp.Or(u.set.Found, u.new.Config[app.KeyFound])
+}
+
+// restored returns the name of the snapshots that the rollback restores; empty for none.
+func (u *undo) restored() string {
+	switch {
+	case u.old == nil:
+		return u.found()
+	case u.oldWaits() && len(u.old.Mounts) > 0:
+		return volume.UpdateSnapshot(u.old.Tags)
+	}
+	return ""
+}
+
+// keepData saves what the candidate of an interrupted apply has written. Nobody has watched it, and it may have served clients.
+func (u *undo) keepData(ctx context.Context) error {
+	return u.volumes.KeepData(ctx, volume.Abandoned{Candidate: u.new, Old: u.old, Restored: u.restored(), Destroy: u.fate == plan.Destroyed})
 }
 
 // restoreFound restores the data that a new replica has inherited, unless the replica has received traffic in this apply. It comes before

@@ -9,6 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 func appWithVolume(t *testing.T, l *lab.Lab) *testApp {
@@ -55,7 +56,8 @@ func (p *testApp) checkData(t *testing.T) []string {
 	if i.Mounts["data"].Pool != pool {
 		faults = append(faults, fmt.Sprintf("the data is in %v, want it in pool %s", i.Mounts["data"], pool))
 	}
-	if snapshots, err := p.client.GetStoragePoolVolumeSnapshots(t.Context(), pool, i.Mounts["data"].Volume); err != nil || len(snapshots) > 0 {
+	snapshots, err := rollouttest.WithoutInterrupted(p.client.GetStoragePoolVolumeSnapshots(t.Context(), pool, i.Mounts["data"].Volume))
+	if err != nil || len(snapshots) > 0 {
 		faults = append(faults, fmt.Sprintf("the remaining snapshots are %v (%v), want none", snapshots, err))
 	}
 	return faults

@@ -5,6 +5,7 @@ package labtest_test
 import (
 	"errors"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -32,7 +33,7 @@ func volumesIn(t *testing.T, client *incus.Client, pools ...string) []string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, v := range volumes {
+		for _, v := range slices.DeleteFunc(volumes, rollouttest.KeepsInterrupted) {
 			all = append(all, pool+"/"+v.Name)
 		}
 	}

@@ -22,7 +22,11 @@ func (p Plan) Steps() []string {
 			all = append(all, fmt.Sprintf("update %s in place", t.Instance))
 		case Start:
 			if t.Restores() {
-				all = append(all, fmt.Sprintf("restore the volumes of %s to their state before the interrupted update (data written since then is lost)", t.Current.Name))
+				newer := "a snapshot keeps newer data"
+				if len(t.Discard) == 0 { // the candidate is gone
+					newer = "data written since then is lost"
+				}
+				all = append(all, fmt.Sprintf("restore the volumes of %s to their state before the interrupted update (%s)", t.Current.Name, newer))
 			}
 			all = append(all, "start "+t.Instance)
 		case Remove:

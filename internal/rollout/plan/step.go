@@ -101,6 +101,7 @@ var (
 	DrainNew       = Step{text: "drain %s", upTo: Removed}
 	RemoveMember   = Step{text: "remove %s from its cluster", upTo: Removed}
 	HaltNew        = Step{text: "stop %s", upTo: Destroyed}
+	KeepData       = Step{text: "keep the data that %s has written", upTo: Destroyed}
 	RestoreFound   = Step{text: "restore the data that %s found in its volumes", upTo: Destroyed}
 	ReleaseNew     = Step{text: "free the name, volumes and addresses of %s", upTo: Removed}
 	RestoreData    = Step{text: "restore the data of %s", old: true, upTo: Destroyed}

@@ -28,7 +28,7 @@ var (
 	}
 	creation = Steps{
 		Forward: []Step{PrepareVolumes, CreateInstance, StartInstance, JoinCluster, GetHealthy, Promote},
-		Back:    []Step{WithdrawNew, DrainNew, HaltNew, RestoreFound, DeleteNew},
+		Back:    []Step{WithdrawNew, DrainNew, HaltNew, KeepData, RestoreFound, DeleteNew},
 	}
 	// creationOnData is creation for a replica that may inherit the volumes of a deleted App or instance.
 	creationOnData = Steps{
@@ -59,7 +59,7 @@ var (
 			GetHealthy, Promote, SwitchTraffic, Settle,
 		},
 		Commit: []Step{DeleteOld, DeleteOldSnapshots},
-		Back:   []Step{Demote, WithdrawNew, DrainNew, HaltNew, ReleaseNew, RestoreData, ResumeOld, RouteToOld, DeleteSnapshot, DeleteNew},
+		Back:   []Step{Demote, WithdrawNew, DrainNew, HaltNew, KeepData, ReleaseNew, RestoreData, ResumeOld, RouteToOld, DeleteSnapshot, DeleteNew},
 	}
 	// RecreateLate creates the new instance after the old one has stopped. This is necessary if both can't have their devices at the same
 	// time, or if a volume has to be copied.

@@ -264,10 +264,10 @@ func (s *Sim) CheckData(what string) {
 	if got, _ := s.Server.VolumeContentOn(replica, pool, s.Volume()); got != s.Data {
 		s.T.Errorf("%s: the volume contains %q, want %q", what, got, s.Data)
 	}
-	if all := s.Server.Volumes(); len(all) != 1 {
+	if all := s.Volumes(); len(all) != 1 {
 		s.T.Errorf("%s: %d volumes exist, want 1: %+v", what, len(all), all)
 	}
-	snapshots, err := s.Incus.UseTarget(replica).GetStoragePoolVolumeSnapshots(s.T.Context(), pool, s.Volume())
+	snapshots, err := WithoutInterrupted(s.Incus.UseTarget(replica).GetStoragePoolVolumeSnapshots(s.T.Context(), pool, s.Volume()))
 	if err != nil || len(snapshots) > 0 {
 		s.T.Errorf("%s: snapshots %v remain (error: %v)", what, snapshots, err)
 	}
@@ -283,7 +283,7 @@ func (s *Sim) CheckVolumes(what string) {
 			mounted[device["source"]] = true
 		}
 	}
-	for _, v := range s.Server.Volumes() {
+	for _, v := range s.Volumes() {
 		if !mounted[v.Name] && !s.Database.IsOldData(v) {
 			s.T.Errorf("%s: no instance uses volume %s", what, v.Name)
 		}

@@ -48,7 +48,7 @@ func (s *Store) restoreByExchange(ctx context.Context, at Incus, pool, volume, s
 		return errors.New("the pool restores only the latest snapshot, but another tool has taken a later one (see `zfs list -t snapshot`). " +
 			"Delete it and apply again. The provider can't replace the volume instead, because it isn't only this App's")
 	}
-	x := exchange{Pool: pool, Volume: volume, Clone: s.copyName(volume), Spare: s.spareName(volume)}
+	x := exchange{Pool: pool, Volume: volume, Clone: s.copyName(volume), Spare: s.spareName(volume, "")}
 	if err := s.cloneSnapshot(ctx, at, have, x, snapshot); err != nil {
 		return fmt.Errorf("the pool restores only the latest snapshot, and the provider could not copy the snapshot to a new volume: %w", err)
 	}

@@ -42,6 +42,6 @@ func (s *Store) copyName(volume string) string {
 
 // spareName returns the name of a volume that keeps the later snapshots of a restored volume. It includes the time, so that a retry never
 // reuses an incomplete copy.
-func (s *Store) spareName(volume string) string {
-	return withSuffix(volume, "-"+s.Clock.Now().UTC().Format("20060102-150405"))
+func (s *Store) spareName(volume, label string) string {
+	return withSuffix(volume, "-"+label+s.Clock.Now().UTC().Format("20060102-150405"))
 }

@@ -19,7 +19,7 @@ func (s *Store) moveLaterSnapshots(ctx context.Context, at Incus, pool, volume s
 	if len(later) == 0 {
 		return nil
 	}
-	if p, err := s.Incus.GetStoragePool(ctx, pool); err != nil || !(fleet.Pool{Driver: p.Driver}).RestoresOnlyLatest() {
+	if blocks, err := s.restoresOnlyLatest(ctx, pool); err != nil || !blocks {
 		return err
 	}
 	have, _, err := at.GetStoragePoolVolume(ctx, pool, volume)
@@ -32,8 +32,8 @@ func (s *Store) moveLaterSnapshots(ctx context.Context, at Incus, pool, volume s
 	if have.Config[app.KeyApp] != s.App {
 		return fmt.Errorf("%s. The provider doesn't delete these snapshots, because this App doesn't manage the volume", blocked)
 	}
-	name, err := s.backUp(ctx, at, pool, have)
-	if err != nil {
+	name := s.spareName(volume, "")
+	if err := backUp(ctx, at, pool, have, name); err != nil {
 		return fmt.Errorf("%s. The provider could not move them to a new volume: %w", blocked, err)
 	}
 	s.Warn("Snapshots moved", "the pool restores only the latest snapshot, so the later snapshots of volume %s (%s) were moved to the new volume %s. "+
@@ -44,6 +44,11 @@ func (s *Store) moveLaterSnapshots(ctx context.Context, at Incus, pool, volume s
 		}
 	}
 	return nil
+}
+
+func (s *Store) restoresOnlyLatest(ctx context.Context, pool string) (bool, error) {
+	p, err := s.Incus.GetStoragePool(ctx, pool)
+	return err == nil && fleet.Pool{Driver: p.Driver}.RestoresOnlyLatest(), err
 }
 
 // CheckExisting warns about each volume configured with `existing` whose rollback a later snapshot would block.
@@ -59,15 +64,15 @@ func (s *Set) CheckExisting() []inventory.Problem {
 	return all
 }
 
-// backUp copies a volume and its snapshots to a new volume outside the App, and returns the new name.
-func (s *Store) backUp(ctx context.Context, at Incus, pool string, have *incus.StorageVolume) (string, error) {
-	name, spare := s.spareName(have.Name), spareOf(have.Name, have.Config)
+// backUp copies a volume and its snapshots to a new volume outside the App.
+func backUp(ctx context.Context, at Incus, pool string, have *incus.StorageVolume, name string) error {
+	spare := spareOf(have.Name, have.Config)
 	op, err := at.CopyStoragePoolVolume(ctx, pool, incus.StorageVolumeSource{Pool: pool, Name: have.Name},
 		incus.StorageVolume{Name: name, Description: spare.Description, Config: spare.Config})
 	if err != nil {
-		return "", err
+		return err
 	}
-	return name, op.Wait(ctx)
+	return op.Wait(ctx)
 }
 
 // spareOf returns the settings of a volume outside the App that keeps the snapshots of another volume.
