@@ -68,6 +68,12 @@ var textKinds = []struct {
 	{"in port specification", ErrInvalid},
 	{"invalid option", ErrInvalid},
 	{"forward listen address", ErrInvalid},
+	{"load balancer listen address", ErrInvalid},
+	{"in backend specification", ErrInvalid},
+	{"subnet for backend", ErrInvalid},
+	{"missing vip target", ErrInvalid},
+	{"find a logical switch port", ErrInvalid},
+	{"restricted uplink subnets", ErrRestricted},
 	{"not clustered", ErrInvalid},
 	{"unsupported protocol", ErrInvalid},
 }

@@ -169,6 +169,7 @@ func (n *foreignObjects) wrong(r incustest.Request, ours []string) string {
 	kind, rest, _ := strings.Cut(strings.TrimPrefix(path, "/1.0/"), "/")
 	switch kind {
 	case "profiles":
+		ours = append(slices.Clone(ours), lease.NameOf("address", "10.99.1.1"))
 		if project != lease.DefaultProject || !slices.ContainsFunc(ours, func(app string) bool { return strings.HasPrefix(rest, "lease-"+app+"-") }) {
 			return "it changes a profile that is not a lock of these Apps"
 		}
@@ -229,7 +230,7 @@ func TestUnmanagedObjectsAreNotTouchedByAnApp(t *testing.T) {
 	n.untouched("scaling out and in", "web")
 
 	for _, listen := range []string{"10.99.1.2", "10.99.1.3", "10.99.1.4"} {
-		endpoint := values{"image": "web/1.1.0", "replicas": 1, "endpoint": values{"listen_address": listen, "ports": []any{values{"listen": 80, "target": 8080}}}}
+		endpoint := values{"image": "web/1.1.0", "replicas": 1, "endpoint": values{"listen_address": listen, "ports": []any{values{"listen": 8443, "target": 8080}}}}
 		says(t, r.plan(web(endpoint)).diagnostics, "Change refused", "the listen address "+listen+" on network", "choose another")
 	}
 	n.untouched("a foreign address", "web")

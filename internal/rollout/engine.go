@@ -94,6 +94,7 @@ func (e *Engine) newInstances() *instance.Client {
 func (e *Engine) newUpstreams() *traffic.Upstreams {
 	return &traffic.Upstreams{
 		Incus: e.Incus, Reader: e.reader(), Clock: e.Clock, Log: e.log, Types: e.Types, Look: e.Look, Machine: e.newInstances(), Process: &e.Locks.upstreams,
+		Locks: e.Leases,
 	}
 }
 

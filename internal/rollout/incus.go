@@ -20,6 +20,7 @@ type Incus interface {
 	volume.Incus
 	traffic.Incus
 	traffic.Networks
+	traffic.Uplinks
 	// Guard returns a client that calls check before each write, and doesn't write if check returns an error.
 	Guard(check func(context.Context) error) *incus.Client
 	CopyInstanceFiles(ctx context.Context, source, target string, paths map[string]string) error

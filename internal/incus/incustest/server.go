@@ -70,6 +70,7 @@ type Server struct {
 	remotes    map[remoteKey]*remoteImage
 	configs    map[string]*app.ImageConfig // of pulled container images, by fingerprint
 	networks   []*network
+	balancers  map[balancerKey]incus.NetworkLoadBalancer
 	pools      []incus.StoragePool
 	host       host
 	volumes    []*volume
@@ -258,6 +259,7 @@ func (s *Server) routes() *http.ServeMux {
 	} {
 		mux.Handle(pattern, s.answering(handle))
 	}
+	s.routeLoadBalancers(mux)
 	mux.Handle("/", s.answering(func(*http.Request) (reply, error) { return nil, fail(http.StatusNotFound, "not found") }))
 	return mux
 }

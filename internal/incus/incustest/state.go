@@ -157,6 +157,9 @@ func (s *Server) assignAddresses(i *instance) {
 		if device["type"] != "nic" || n == nil || !n.subnet.IsValid() {
 			continue
 		}
+		if n.Type == "ovn" {
+			defer func() { i.Config["volatile."+name+".last_state.ip_addresses"] = i.addresses[name].String() }()
+		}
 		if static, err := netip.ParseAddr(device["ipv4.address"]); err == nil {
 			i.addresses[name] = static
 			continue

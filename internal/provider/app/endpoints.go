@@ -35,7 +35,7 @@ func observedEndpoints(d *workload.Draft, o inventory.App) []string {
 	}
 	var found []string
 	for _, f := range o.Forwards {
-		if forwardsToReplica(f, o) {
+		if f.Serves(o) {
 			found = append(found, endpointTexts(&app.Endpoint{ListenAddress: f.ListenAddress, Ports: f.Ports})...)
 		}
 	}
@@ -47,15 +47,6 @@ func observedEndpoints(d *workload.Draft, o inventory.App) []string {
 		return []string{} // the right addresses, but the wrong target ports
 	}
 	return sorted(found)
-}
-
-func forwardsToReplica(f inventory.Forward, o inventory.App) bool {
-	for _, m := range o.Replicas {
-		if m.Active != nil && m.Active.Running && f.Target != "" && slices.Contains(m.Active.Addresses(), f.Target) {
-			return true
-		}
-	}
-	return false
 }
 
 func samePorts(a, b []app.Port) bool {

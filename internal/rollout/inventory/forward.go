@@ -1,73 +1,135 @@
 package inventory
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// Forward is an endpoint on the server: a network forward from an address to an instance.
+// Forward is an endpoint on the server: an App's ports of a network forward or a load balancer.
 type Forward struct {
 	Network       string
 	ListenAddress string
 	Ports         []app.Port
-	Target        string // address; empty if the ports have different targets
+	Target        string // address; empty if the ports have different targets, and for a load balancer
+
+	Balanced bool     // a load balancer
+	Backends []string // addresses that all ports of a load balancer have as targets
+}
+
+// Listener identifies the forward or the load balancer of the endpoint.
+func (f Forward) Listener() ListenerID { return ListenerID{f.Network, f.ListenAddress, f.Balanced} }
+
+// Serves reports whether the endpoint works as it should: a forward points to a running replica, and a load balancer to all of them.
+func (f Forward) Serves(a App) bool {
+	reached, missed := false, false
+	for _, r := range a.Replicas {
+		if r.Active == nil || !r.Active.Running {
+			continue
+		}
+		if f.Target != "" && slices.Contains(r.Active.Addresses(), f.Target) {
+			return true
+		}
+		if address := r.Active.AddressFor(f.ListenAddress); slices.Contains(f.Backends, address) {
+			reached = true
+		} else if address != "" {
+			missed = true
+		}
+	}
+	return reached && !missed
 }
 
 // Forwards lists the endpoints of an App on a network.
 func (r Reader) Forwards(ctx context.Context, network, name string) ([]Forward, error) {
-	list, err := r.RawForwards(ctx, network, name)
-	var ours []Forward
-	for _, raw := range list {
-		ours = append(ours, ReadForward(network, raw))
-	}
-	return ours, err
+	return r.endpoints(ctx, network, name, true)
 }
 
-// RawForwards is like Forwards, but returns the Incus API objects.
-func (r Reader) RawForwards(ctx context.Context, network, name string) ([]incus.NetworkForward, error) {
-	list, err := r.Incus.GetNetworkForwards(ctx, network)
+// mayUseOVN reports false if the instances show that their network has no load balancers, which saves a request in each plan. Incus 6.0
+// and 7.0 record the addresses of a network device when they start it, but only on OVN.
+func (a App) mayUseOVN() bool {
+	running := false
+	for _, i := range a.Instances() {
+		running = running || i.Running
+		for key := range i.Config {
+			if strings.HasSuffix(key, ".last_state.ip_addresses") {
+				return true
+			}
+		}
+	}
+	return !running
+}
+
+func (r Reader) endpoints(ctx context.Context, network, name string, mayUseOVN bool) ([]Forward, error) {
+	all, err := r.forwards(ctx, network)
+	owner := r.Owner(name)
+	if err == nil && mayUseOVN && !slices.ContainsFunc(all, func(l Listener) bool { return l.Has(owner) }) { // on one network, an App has only one kind
+		all, err = r.loadBalancers(ctx, network)
+	}
 	if errors.Is(err, incus.ErrNotFound) || errors.Is(err, incus.ErrInvalid) {
 		return nil, nil // networks of this type have no forwards
 	}
 	if err != nil {
 		return nil, fmt.Errorf("could not list the forwards of network %q: %w", network, err)
 	}
-	list = slices.DeleteFunc(list, func(raw incus.NetworkForward) bool { return !r.Owns(raw, name) })
-	for _, raw := range list {
-		if err := app.CheckFormatTag("the endpoint "+raw.ListenAddress, raw.Config); err != nil {
+	var ours []Forward
+	for _, l := range all {
+		if !l.Has(owner) {
+			continue
+		}
+		if err := app.CheckFormatTag("the endpoint "+l.Address, l.Config); err != nil {
 			return nil, err
 		}
+		ours = append(ours, l.Forward(owner))
 	}
-	return list, nil
+	return ours, nil
 }
 
-// Owns reports whether a forward is an endpoint of an App. It also compares the project, because Apps of different projects may have the
-// same name and share a network.
-func (r Reader) Owns(f incus.NetworkForward, name string) bool {
-	return f.Config[app.KeyApp] == name && f.Config[app.KeyProject] == r.Project()
+func (r Reader) forwards(ctx context.Context, network string) (all []Listener, err error) {
+	list, err := r.Incus.GetNetworkForwards(ctx, network)
+	for _, raw := range list {
+		all = append(all, OfForward(network, raw))
+	}
+	return all, err
 }
 
-// ReadForward converts an Incus network forward to a Forward.
-func ReadForward(network string, raw incus.NetworkForward) Forward {
-	f := Forward{Network: network, ListenAddress: raw.ListenAddress}
-	for n, port := range raw.Ports {
-		listen, _ := strconv.Atoi(port.ListenPort)
-		target, _ := strconv.Atoi(port.TargetPort)
-		if target == 0 {
-			target = listen
+func (r Reader) loadBalancers(ctx context.Context, network string) (all []Listener, err error) {
+	list, err := r.Incus.GetNetworkLoadBalancers(ctx, network)
+	for _, raw := range list {
+		all = append(all, OfLoadBalancer(network, raw))
+	}
+	return all, err
+}
+
+// Forward returns an App's part of the listener.
+func (l Listener) Forward(owner Owner) Forward {
+	f := Forward{Network: l.Network, ListenAddress: l.Address, Balanced: l.Balanced}
+	var common []string
+	for n, rule := range l.Of(owner) {
+		var addresses []string
+		for _, t := range rule.Targets {
+			listen, _ := strconv.Atoi(rule.Port)
+			target, _ := strconv.Atoi(t.Port)
+			if port := (app.Port{Protocol: rule.Protocol, Listen: listen, Target: cmp.Or(target, listen)}); !slices.Contains(f.Ports, port) {
+				f.Ports = append(f.Ports, port)
+			}
+			addresses = append(addresses, t.Address)
 		}
-		f.Ports = append(f.Ports, app.Port{Protocol: port.Protocol, Listen: listen, Target: target})
 		if n == 0 {
-			f.Target = port.TargetAddress
-		} else if f.Target != port.TargetAddress {
-			f.Target = ""
+			common = addresses
 		}
+		common = slices.DeleteFunc(common, func(address string) bool { return n > 0 && !slices.Contains(addresses, address) })
+	}
+	if l.Balanced {
+		f.Backends = slices.Sorted(slices.Values(common))
+	} else if len(common) > 0 {
+		f.Target = common[0]
 	}
 	return f
 }

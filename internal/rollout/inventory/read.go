@@ -22,6 +22,7 @@ type Incus interface {
 	GetInstances(ctx context.Context, filter incus.InstancesFilter) ([]incus.Instance, error)
 	GetInstanceFull(ctx context.Context, name string) (*incus.Instance, error)
 	GetNetworkForwards(ctx context.Context, network string) ([]incus.NetworkForward, error)
+	GetNetworkLoadBalancers(ctx context.Context, network string) ([]incus.NetworkLoadBalancer, error)
 }
 
 // Reader reads Apps from a server.
@@ -79,7 +80,7 @@ func (r Reader) Read(ctx context.Context, name string, prior App) (App, error) {
 		a.Network = prior.Forwards[0].Network // an endpoint can outlive the App's instances
 	}
 	if a.Network != "" {
-		a.Forwards, err = r.Forwards(ctx, a.Network, name)
+		a.Forwards, err = r.endpoints(ctx, a.Network, name, a.mayUseOVN())
 	}
 	return a, err
 }

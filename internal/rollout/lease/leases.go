@@ -165,8 +165,8 @@ func (l *Leases) notCreated(ctx context.Context, lease *Lease, own term, cause e
 	switch {
 	case last.valid(now):
 		return held{last, now}, ErrHeld
-	case errors.Is(cause, incus.ErrAlreadyExists) && last.ours() && last.Number >= own.Number:
-		return l.try(ctx, lease) // another run has taken and released the lock meanwhile
+	case errors.Is(cause, incus.ErrAlreadyExists) && (last.Number == 0 || last.ours() && last.Number >= own.Number):
+		return l.try(ctx, lease) // another run has taken the lock meanwhile, and released or deleted it
 	}
 	return held{last, now}, fmt.Errorf("could not create the Incus profile that stores the lock: %w", cause)
 }

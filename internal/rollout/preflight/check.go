@@ -24,6 +24,7 @@ type Incus interface {
 	mount.Incus
 	traffic.Forwards
 	traffic.Networks
+	traffic.Uplinks
 	UseTarget(member string) *incus.Client
 	CheckNetworkInterface(ctx context.Context, name string) error
 	GetProjectState(ctx context.Context, name string) (*incus.ProjectState, error)
@@ -92,7 +93,7 @@ func (c Change) endpointProblems(ctx context.Context) ([]inventory.Problem, erro
 	if c.Want.Endpoint == nil {
 		return nil, nil
 	}
-	endpoint := traffic.Endpoint{Incus: c.Incus, Reader: c.Reader, Want: c.Want.Endpoint, Network: c.Site.Network, Before: c.Seen}
+	endpoint := traffic.Endpoint{Incus: c.Incus, Reader: c.Reader, Want: c.Want.Endpoint, Network: c.Site.Network, Attached: c.Site.Attached, Before: c.Seen}
 	return endpoint.Check(ctx, c.Incus, c.Site.Mode == fleet.Cluster, c.Plan.Has(plan.Replace))
 }
 

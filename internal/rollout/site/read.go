@@ -49,6 +49,11 @@ func Read(ctx context.Context, server Incus, want plan.Request, p plan.Plan, see
 			return Site{}, err
 		}
 	}
+	if want.Endpoint != nil && s.Network != "" && s.Attached == nil {
+		if s.Attached, err = server.GetNetwork(ctx, s.Network); err != nil && !errors.Is(err, incus.ErrNotFound) {
+			return Site{}, err
+		}
+	}
 	stopTimeout := boots && a.Lifecycle.StopTimeout != 0
 	if stopTimeout || creates && len(s.Missing) == 0 {
 		read, err := server.GetProject(ctx, s.Project)
@@ -124,7 +129,8 @@ func (s *Site) readNetworkAndPools(ctx context.Context, server Incus, a renderer
 	}
 	if a.Network != "" {
 		s.Network = a.Network
-		if _, err := server.GetNetwork(ctx, a.Network); errors.Is(err, incus.ErrNotFound) {
+		network, err := server.GetNetwork(ctx, a.Network)
+		if s.Attached = network; errors.Is(err, incus.ErrNotFound) {
 			s.Missing = append(s.Missing, fmt.Errorf("network %q does not exist", a.Network))
 		} else if err != nil {
 			return err

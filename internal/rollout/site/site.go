@@ -33,6 +33,7 @@ type Site struct {
 	Attaches    bool
 	Profiles    []incus.Profile // those that exist, in the App's order
 	Network     string          // managed network of the instances; empty for none
+	Attached    *incus.Network  // the network named Network; read if the App names it or has an endpoint
 	DefaultPool string          // for volumes without a configured pool
 	Pools       []fleet.Pool    // read if the App has volumes
 	// Missing has an error for each profile, network or pool that the App names and the server lacks. If there is one, Pools and Rules

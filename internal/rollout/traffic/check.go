@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -20,32 +21,29 @@ type Networks interface {
 }
 
 // Check returns the problems that would keep the endpoint from working. Set replaces if the apply will replace instances.
-func (e *Endpoint) Check(ctx context.Context, networks Networks, cluster, replaces bool) ([]inventory.Problem, error) {
+func (e *Endpoint) Check(ctx context.Context, uplinks Uplinks, cluster, replaces bool) ([]inventory.Problem, error) {
 	problem := func(format string, args ...any) ([]inventory.Problem, error) {
 		return []inventory.Problem{{Err: fmt.Errorf(format, args...)}}, nil
 	}
-	listen := app.CanonicalAddress(e.Want.ListenAddress)
 	for _, f := range e.Before.Forwards {
 		if e.Network != "" && f.Network != e.Network && replaces {
 			return problem("%w: endpoint %s can't move from network %q to %q while instances are replaced. "+
 				"Remove endpoint and apply, change network and apply, then add endpoint again", inventory.ErrRefused, f.ListenAddress, f.Network, e.Network)
 		}
 	}
-	if e.Network == "" {
-		return problem("endpoint needs a managed bridge: set the argument network to a managed bridge, or use a profile whose network device is on such a network")
-	}
-	if cluster {
-		return problem("%w: endpoint is not supported on network %q: in a cluster, a bridge forwards only to instances on the same node. Remove endpoint, or use endpoint.vrrp with an App of type haproxy", inventory.ErrRefused, e.Network)
-	}
-	network, err := networks.GetNetwork(ctx, e.Network)
-	if errors.Is(err, incus.ErrNotFound) {
+	network, at := e.Attached, e.id()
+	switch {
+	case e.Network == "":
+		return problem("endpoint needs a managed bridge or an OVN network: set the argument network to one, " +
+			"or use a profile whose network device is on such a network")
+	case network == nil:
 		return []inventory.Problem{{Missing: true, Err: fmt.Errorf("endpoint needs network %q, which does not exist", e.Network)}}, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	if !network.Managed || network.Type != "bridge" {
-		return problem("endpoint needs a managed bridge, but network %q (type %s) is not one: choose another network, or remove endpoint", e.Network, network.Type)
+	case cluster && !at.Balanced:
+		return problem("%w: endpoint is not supported on network %q: in a cluster, a bridge forwards only to instances on the same node. "+
+			"Use an OVN network, remove endpoint, or use endpoint.vrrp with an App of type haproxy", inventory.ErrRefused, e.Network)
+	case !at.Balanced && (!network.Managed || network.Type != "bridge"):
+		return problem("endpoint needs a managed bridge or an OVN network, but network %q has the type %s: choose another network, or remove endpoint",
+			e.Network, network.Type)
 	}
 	if len(network.Config) == 0 {
 		// Every managed bridge has a configuration. The server hides it from clients that aren't allowed to change the network.
@@ -53,26 +51,45 @@ func (e *Endpoint) Check(ctx context.Context, networks Networks, cluster, replac
 			"its certificate is restricted and doesn't include the network's project. Use an unrestricted client certificate, or remove endpoint",
 			incus.ErrForbidden, e.Network)
 	}
-	if f, there := e.current(); there && f.Network == e.Network {
+	switch f, there := e.current(); {
+	case there && f.Listener() == at && slices.Equal(f.Ports, e.Want.Ports):
 		return nil, nil
-	}
-	if err := listenable(listen, network); err != nil {
-		return problem("%w", err)
-	}
-	have, _, err := e.Incus.GetNetworkForward(ctx, e.Network, listen)
-	switch {
-	case errors.Is(err, incus.ErrNotFound):
-		return nil, nil
-	case err != nil:
-		return nil, err
-	case !e.Reader.Owns(*have, e.Before.Name):
-		p := inventory.Problem{Err: ForeignForward(listen, e.Network, *have)}
-		if have.Config[app.KeyProject] == e.Reader.Project() {
-			p.Holder = have.Config[app.KeyApp]
+	case there && f.Listener() == at:
+	case at.Balanced:
+		why, err := checkUplink(ctx, uplinks, network, at.Address)
+		if err != nil {
+			return nil, err
 		}
-		return []inventory.Problem{p}, nil
+		if why != "" {
+			return problem("%s", why)
+		}
+	default:
+		if err := listenable(at.Address, network); err != nil {
+			return problem("%w", err)
+		}
 	}
-	return nil, nil
+	return e.conflicts(ctx)
+}
+
+// conflicts returns a problem if the address, or one of the configured ports, is in use.
+func (e *Endpoint) conflicts(ctx context.Context) ([]inventory.Problem, error) {
+	s := listeners{incus: e.Incus, owner: e.Reader.Owner(e.Before.Name)}
+	have, err := s.read(ctx, e.id())
+	if err == nil && have.Balanced && !have.Exists() { // a forward would be in the way too
+		have, err = s.read(ctx, inventory.ListenerID{Network: have.Network, Address: have.Address})
+	}
+	if err != nil {
+		return nil, err
+	}
+	holder, err := s.conflict(have, rulesFor(e.Want.Ports, ""))
+	if err == nil {
+		return nil, nil
+	}
+	p := inventory.Problem{Err: err}
+	if project, name := holder.Split(); project == e.Reader.Project() {
+		p.Holder = name
+	}
+	return []inventory.Problem{p}, nil
 }
 
 // CheckFloating returns the reasons why the App's replicas can't share a VRRP address on a network.
@@ -178,6 +195,11 @@ func leases(network *incus.Network, subnet netip.Prefix, ip netip.Addr) bool {
 	case ranges == "":
 		return ip.Is4() && subnet.Contains(ip)
 	}
+	return inRanges(ranges, ip)
+}
+
+// inRanges reports whether ip is in a list such as "10.0.0.2-10.0.0.9,10.0.0.20".
+func inRanges(ranges string, ip netip.Addr) bool {
 	for span := range strings.SplitSeq(ranges, ",") {
 		first, last, _ := strings.Cut(strings.TrimSpace(span), "-")
 		from, err := netip.ParseAddr(first)

@@ -23,8 +23,7 @@ func (r *Router) Drain(ctx context.Context, i *inventory.Instance) error {
 	if err := r.awaitIdle(ctx, clock, i); err != nil || clock.Now().Sub(began) < retry.LateForward {
 		return err
 	}
-	r.endpoint.unconfirmed() // during the drain, another process may have made Incus apply outdated forwards
-	return r.endpoint.confirm(ctx)
+	return r.switcher.drained(ctx)
 }
 
 // awaitIdle waits until an instance has no open connections, or until the drain timeout has passed.

@@ -14,16 +14,17 @@ func FuzzForward(f *testing.F) {
 	f.Add("2001:db8::7", "80-90", "80,81", "10.0.0.5", "-1", "99999", "10.0.0.6")
 	f.Add("::ffff:203.0.113.7", "", "0", "", "x", "+80", "")
 	f.Fuzz(func(t *testing.T, listen, port, target, to, port2, target2, to2 string) {
-		raw := incus.NetworkForward{ListenAddress: listen, Ports: []incus.NetworkForwardPort{
+		const web = inventory.Owner("default/web")
+		raw := incus.NetworkForward{ListenAddress: listen, Config: map[string]string{app.KeyApp: "web", app.KeyProject: "default"}}
+		raw.Ports = []incus.NetworkForwardPort{
 			{Protocol: "tcp", ListenPort: port, TargetPort: target, TargetAddress: to}, {Protocol: "udp", ListenPort: port2, TargetPort: target2, TargetAddress: to2},
-		}}
-		read := inventory.ReadForward("br0", raw)
+		}
+		read := inventory.OfForward("br0", raw).Forward(web)
 		if len(read.Ports) != 2 || to != to2 && read.Target != "" || to == to2 && read.Target != to {
 			t.Errorf("%+v was read as %+v", raw, read)
 		}
-		e := &Endpoint{Reader: inventory.Reader{Incus: fixedProject{}}, Want: &app.Endpoint{ListenAddress: listen, Ports: read.Ports}}
-		written := e.forward(read.Target, e.Want.Ports)
-		if again := inventory.ReadForward("br0", written); !slices.Equal(again.Ports, read.Ports) || again.Target != read.Target {
+		written := inventory.Listener{}.With(web, rulesFor(read.Ports, read.Target)).AsForward()
+		if again := inventory.OfForward("br0", written).Forward(web); !slices.Equal(again.Ports, read.Ports) || again.Target != read.Target {
 			t.Errorf("%+v was read as %+v, written as %+v and read as %+v", raw, read, written, again)
 		}
 		if once := app.CanonicalAddress(listen); app.CanonicalAddress(once) != once {
@@ -31,8 +32,3 @@ func FuzzForward(f *testing.F) {
 		}
 	})
 }
-
-// fixedProject is an Incus client for the default project.
-type fixedProject struct{ inventory.Incus }
-
-func (fixedProject) Project() string { return "" }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
@@ -24,6 +25,7 @@ type Route struct {
 	Endpoint     *app.Endpoint // nil for none
 	Previous     *app.Endpoint // the endpoint in the previous configuration; nil for none
 	Network      string
+	Attached     *incus.Network // see Endpoint.Attached
 	DrainTimeout time.Duration
 	// Outdated reports whether an instance has the previous configuration and is being replaced.
 	Outdated func(*inventory.Instance) bool
@@ -46,6 +48,7 @@ type Router struct {
 	route      Route
 	incus      Incus
 	endpoint   *Endpoint
+	switcher   endpoint // the forward or the load balancer of endpoint
 	addresses  []address
 	dependents *announcer
 	warn       func(title, format string, args ...any)
@@ -54,14 +57,15 @@ type Router struct {
 // NewRouter returns the Router for one apply or destroy.
 func NewRouter(server Incus, u *Upstreams, route Route, warn func(title, format string, args ...any)) *Router {
 	endpoint := &Endpoint{
-		Incus: server, Reader: u.Reader, Log: u.Log,
+		Incus: server, Reader: u.Reader, Attached: route.Attached, listeners: listeners{u, server, u.Reader.Owner(route.Before.Name), warn},
 		Want: route.Endpoint, Previous: route.Previous, Network: route.Network, Before: route.Before, Outdated: route.Outdated,
 	}
 	r := &Router{route: route, incus: server, endpoint: endpoint, warn: warn, dependents: &announcer{Upstreams: u, App: route.Before.Name, Warn: warn}}
 	if yielder, ok := route.Type.(renderer.Yielder); ok {
 		r.addresses = append(r.addresses, floating{yielder, route.App, u})
 	}
-	r.addresses = append(r.addresses, endpoint)
+	r.switcher = endpoint.kind()
+	r.addresses = append(r.addresses, r.switcher)
 	return r
 }
 
@@ -104,8 +108,11 @@ func (r *Router) Add(ctx context.Context, i *inventory.Instance) error {
 	return r.dependents.Announce(ctx, []*inventory.Instance{i}, nil)
 }
 
-// Withdraw makes dependent Apps stop using instances. After an error, the instances may still be in use.
+// Withdraw makes a load balancer and dependent Apps stop using instances. After an error, the instances may still be in use.
 func (r *Router) Withdraw(ctx context.Context, instances ...*inventory.Instance) error {
+	if err := r.switcher.withdraw(ctx, instances); err != nil {
+		return err
+	}
 	return r.dependents.Announce(ctx, nil, instances)
 }
 
@@ -121,36 +128,11 @@ func (r *Router) Hide(i *inventory.Instance) { r.dependents.Exclude(i) }
 // Reset undoes Add, Withdraw, Keep and Hide: from the next announcement on, dependent Apps use the instances only if they are active.
 func (r *Router) Reset(instances ...string) { r.dependents.ByTags(instances...) }
 
-// Repair switches the endpoint to a running instance of a if its target is gone or stopped.
-func (r *Router) Repair(ctx context.Context, a inventory.App) error {
-	f, there := r.endpoint.current()
-	if !there {
-		return nil
-	}
-	var first *inventory.Instance
-	for _, key := range a.Keys() {
-		active := a.Replicas[key].Active
-		if active == nil || !active.Running || active.AddressFor(f.ListenAddress) == "" {
-			continue
-		}
-		if active.AddressFor(f.ListenAddress) == f.Target {
-			return nil
-		}
-		if first == nil {
-			first = active
-		}
-	}
-	if first == nil {
-		return nil
-	}
-	if err := r.Point(ctx, first); err != nil {
-		return err
-	}
-	return r.Confirm(ctx) // the previous target may be a leftover candidate that is about to be deleted
-}
+// Repair makes the endpoint use running instances of a if its targets are gone or stopped.
+func (r *Router) Repair(ctx context.Context, a inventory.App) error { return r.switcher.repair(ctx, a) }
 
 // Confirm makes sure that the latest switch is in force.
-func (r *Router) Confirm(ctx context.Context) error { return r.endpoint.confirmSwitch(ctx) }
+func (r *Router) Confirm(ctx context.Context) error { return r.switcher.confirmSwitch(ctx) }
 
 // Commit deletes the addresses that are no longer configured, and makes sure that the latest switch is in force.
 func (r *Router) Commit(ctx context.Context) error {
@@ -173,7 +155,7 @@ func (r *Router) Served(instance string) bool { return r.endpoint.hasServed(inst
 
 // LeadsTo reports whether an endpoint of the App points to an instance.
 func (r *Router) LeadsTo(ctx context.Context, i *inventory.Instance) (bool, error) {
-	return r.endpoint.leadsTo(ctx, i)
+	return r.switcher.leadsTo(ctx, i)
 }
 
 // Refresh updates one of the App's own instances if the replicas of its upstreams have changed.

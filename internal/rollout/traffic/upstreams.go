@@ -40,6 +40,7 @@ type Upstreams struct {
 	Look    renderer.Look
 	Machine renderer.Machine
 	Process *Process
+	Locks   Locks // for the endpoints of a Router
 }
 
 // snapshot describes several Apps as they are on the server at one moment.

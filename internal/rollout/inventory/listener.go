@@ -1,0 +1,172 @@
+package inventory
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+)
+
+// ListenerID identifies a Listener.
+type ListenerID struct {
+	Network  string
+	Address  string
+	Balanced bool // a load balancer, not a network forward
+}
+
+// Listener is a network forward or a load balancer, with the ports of all Apps that share its address.
+type Listener struct {
+	ListenerID
+	Description string
+	Config      map[string]string // nil if the listener doesn't exist
+	Rules       []Rule
+}
+
+// Rule is a port of a Listener.
+type Rule struct {
+	Owner       Owner // empty if a user has added the rule
+	Protocol    string
+	Port        string // users may also write lists and ranges
+	Description string
+	Targets     []Target // one in a forward; none if the port is only reserved for its owner
+}
+
+// Target is where a Rule sends connections. Only the backends of a load balancer have a name and a description.
+type Target struct{ Name, Description, Address, Port string }
+
+// Owner is "<project>/<App>". Apps of different projects may have the same name and share a network.
+type Owner string
+
+// Owner returns the owner of an App's rules.
+func (r Reader) Owner(name string) Owner { return Owner(r.Project() + "/" + name) }
+
+// Split returns the project and the name of the App.
+func (o Owner) Split() (project, name string) {
+	project, name, _ = strings.Cut(string(o), "/")
+	return project, name
+}
+
+// Text names the App for a message.
+func (o Owner) Text() string {
+	project, name := o.Split()
+	return fmt.Sprintf("App %q in project %q", name, project)
+}
+
+func (r Rule) key() string { return r.Protocol + "/" + r.Port }
+
+// Covers reports whether the rule applies to a port.
+func (r Rule) Covers(protocol, port string) bool {
+	number, _ := strconv.Atoi(port)
+	return r.Protocol == protocol && slices.ContainsFunc(strings.Split(r.Port, ","), func(span string) bool {
+		first, last, _ := strings.Cut(strings.TrimSpace(span), "-")
+		from, _ := strconv.Atoi(first)
+		to, _ := strconv.Atoi(cmp.Or(last, first))
+		return 0 < from && from <= number && number <= to
+	})
+}
+
+// Exists reports whether the server has the listener.
+func (l Listener) Exists() bool { return l.Config != nil }
+
+// Foreign reports whether the listener exists, and something else than the provider has created it.
+func (l Listener) Foreign() bool {
+	return l.Exists() && l.Config[app.KeyApp] == "" && l.Config[app.KeyOwners] == ""
+}
+
+// soleOwner returns the owner of all rules if the tags name one.
+func (l Listener) soleOwner() Owner {
+	if l.Config[app.KeyApp] == "" {
+		return ""
+	}
+	return Owner(l.Config[app.KeyProject] + "/" + l.Config[app.KeyApp])
+}
+
+// Has reports whether the listener is an endpoint of an App.
+func (l Listener) Has(owner Owner) bool { return l.soleOwner() == owner || len(l.Of(owner)) > 0 }
+
+// Of returns a copy of an App's rules.
+func (l Listener) Of(owner Owner) []Rule {
+	var ours []Rule
+	for _, r := range l.Rules {
+		if r.Owner == owner {
+			r.Targets = slices.Clone(r.Targets)
+			ours = append(ours, r)
+		}
+	}
+	return ours
+}
+
+// withOwners sets the owners of the rules from the tags.
+func (l Listener) withOwners() Listener {
+	if l.Config == nil {
+		l.Config = map[string]string{}
+	}
+	owners := map[string]Owner{}
+	if l.soleOwner() == "" {
+		_ = json.Unmarshal([]byte(l.Config[app.KeyOwners]), &owners) // if the tag was damaged by hand, no App may change the rules
+	}
+	for n, r := range l.Rules {
+		l.Rules[n].Owner = cmp.Or(l.soleOwner(), owners[r.key()])
+		delete(owners, r.key())
+	}
+	for _, key := range slices.Sorted(maps.Keys(owners)) {
+		protocol, port, _ := strings.Cut(key, "/")
+		l.Rules = append(l.Rules, Rule{Owner: owners[key], Protocol: protocol, Port: port})
+	}
+	return l
+}
+
+// With returns a patch that replaces an App's rules. Its Config has only the tags to change.
+func (l Listener) With(owner Owner, rules []Rule) Listener {
+	next := Listener{ListenerID: l.ListenerID, Description: "endpoint of several Apps", Config: map[string]string{app.KeyFormat: app.FormatTag}}
+	next.Rules = slices.DeleteFunc(slices.Clone(l.Rules), func(r Rule) bool { return r.Owner == owner })
+	for _, r := range rules {
+		r.Owner = owner
+		next.Rules = append(next.Rules, r)
+	}
+	for _, key := range []string{app.KeyApp, app.KeyProject, app.KeyOwners} {
+		if l.Config[key] != "" {
+			next.Config[key] = ""
+		}
+	}
+	owners := map[string]Owner{}
+	for _, r := range next.Rules {
+		if r.Owner != "" {
+			owners[r.key()] = r.Owner
+		}
+	}
+	if len(owners) == 0 {
+		next.Description = "" // the remaining rules belong to a user
+		return next
+	}
+	if first := next.Rules[0].Owner; len(next.Of(first)) == len(next.Rules) {
+		project, name := first.Split()
+		if next.Description = "endpoint of App " + name; !l.Balanced { // a load balancer has reserved ports, which only KeyOwners can list
+			next.Config[app.KeyApp], next.Config[app.KeyProject] = name, project
+			return next
+		}
+	}
+	text, _ := json.Marshal(owners) // strings can always be marshaled
+	next.Config[app.KeyOwners] = string(text)
+	return next
+}
+
+// SameRules reports whether two lists of rules have the same ports and targets, in any order.
+func SameRules(a, b []Rule) bool {
+	lines := func(rules []Rule) (all []string) {
+		for _, r := range rules {
+			all = append(all, r.key())
+			for _, t := range r.Targets {
+				all = append(all, fmt.Sprint(r.key(), t))
+			}
+		}
+		slices.Sort(all)
+		return all
+	}
+	return slices.Equal(lines(a), lines(b))
+}

@@ -1,0 +1,210 @@
+package traffic
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+)
+
+// forward is an endpoint on a bridge. It sends all connections to one instance.
+type forward struct {
+	*Endpoint
+	confirmed bool             // whether confirm has succeeded since the latest switch
+	latest    []inventory.Rule // of the latest switch of the configured endpoint; nil if there was none, or if it failed
+}
+
+func (e *forward) point(ctx context.Context, from, to *inventory.Instance) error {
+	if from == nil {
+		return e.switchTo(ctx, to)
+	}
+	return e.follow(ctx, from, to)
+}
+
+func (e *forward) release(ctx context.Context, _ *inventory.Instance) error { return e.confirm(ctx) }
+
+func (*forward) withdraw(context.Context, []*inventory.Instance) error { return nil }
+
+func (e *forward) commit(ctx context.Context) error {
+	if err := e.deleteFormer(ctx); err != nil {
+		return err
+	}
+	return e.confirmSwitch(ctx)
+}
+
+func (e *forward) delete(ctx context.Context) error {
+	e.latest = nil
+	return e.Endpoint.delete(ctx)
+}
+
+// repair switches the endpoint to a running instance if its target is gone or stopped.
+func (e *forward) repair(ctx context.Context, a inventory.App) error {
+	f, there := e.current()
+	if !there || f.Serves(a) {
+		return nil
+	}
+	for _, key := range a.Keys() {
+		if active := a.Replicas[key].Active; active != nil && active.Running && active.AddressFor(f.ListenAddress) != "" {
+			if err := e.switchTo(ctx, active); err != nil {
+				return err
+			}
+			return e.confirmSwitch(ctx) // the previous target may be a leftover candidate that is about to be deleted
+		}
+	}
+	return nil
+}
+
+// switchTo switches the endpoint to an instance. It creates the endpoint if it is missing.
+func (e *forward) switchTo(ctx context.Context, to *inventory.Instance) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if !e.mayCreate(to) {
+		return nil
+	}
+	address, err := e.addressOf(to)
+	if err != nil {
+		return err
+	}
+	doing := "switch endpoint " + e.id().Address + " to " + to.Name
+	if _, existed := e.current(); !existed && !e.created {
+		doing = "create endpoint " + e.id().Address + " for " + to.Name
+	}
+	return e.set(ctx, doing, rulesFor(e.ports(to), address), to)
+}
+
+// set replaces the rules of the configured endpoint. The caller holds e.mu.
+func (e *forward) set(ctx context.Context, doing string, rules []inventory.Rule, serving ...*inventory.Instance) error {
+	sent, err := e.edit(ctx, e.id(), doing, func([]inventory.Rule) []inventory.Rule { return rules }, serving...)
+	if sent {
+		e.confirmed, e.latest = false, nil
+	}
+	if err == nil && (sent || e.latest != nil) {
+		e.latest = rules
+	}
+	return err
+}
+
+// rulesFor returns the rules that forward ports to an address.
+func rulesFor(ports []app.Port, address string) (all []inventory.Rule) {
+	for _, port := range ports {
+		to := inventory.Target{Address: address, Port: strconv.Itoa(port.Target)}
+		all = append(all, inventory.Rule{Protocol: port.Protocol, Port: strconv.Itoa(port.Listen), Targets: []inventory.Target{to}})
+	}
+	return all
+}
+
+// follow switches the endpoint from a replaced instance to its successor, unless the endpoint points to a third, running instance. Endpoints
+// that were removed from the configuration are switched too, because they must work until the rollout is complete.
+func (e *forward) follow(ctx context.Context, from, to *inventory.Instance) error {
+	for _, f := range e.former() {
+		if err := e.followFormer(ctx, f.Listener(), from, to); err != nil {
+			return fmt.Errorf("could not update the previous endpoint %s: %w", f.ListenAddress, err)
+		}
+	}
+	if e.Want == nil {
+		return nil
+	}
+	have, err := e.listeners.read(ctx, e.id())
+	if err != nil || !have.Has(e.listeners.owner) {
+		return err // a missing endpoint is created at the end of the apply
+	}
+	if target := have.Forward(e.listeners.owner).Target; !e.isOf(from, target, have.Address) && e.holder(target, have.Address) != "" {
+		return nil
+	}
+	return e.switchTo(ctx, to)
+}
+
+// holder returns the name of the instance that had an address when the apply began or switched to it; empty for none.
+func (e *forward) holder(target, listen string) string {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if name := e.served[target]; name != "" {
+		return name
+	}
+	for _, i := range e.Before.Instances() {
+		if i.Running && i.AddressFor(listen) == target {
+			return i.Name
+		}
+	}
+	return ""
+}
+
+// isOf reports whether target is the address of an instance. Incus shows no address for an instance that has crashed.
+func (e *forward) isOf(i *inventory.Instance, target, listen string) bool {
+	return target != "" && (target == i.AddressFor(listen) || i.AddressFor(listen) == "" && e.holder(target, listen) == i.Name)
+}
+
+func (e *forward) followFormer(ctx context.Context, at inventory.ListenerID, from, to *inventory.Instance) error {
+	have, err := e.listeners.read(ctx, at)
+	address := to.AddressFor(at.Address)
+	if err != nil || address == "" || !e.isOf(from, have.Forward(e.listeners.owner).Target, at.Address) {
+		return err
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.confirmed = false
+	_, err = e.edit(ctx, at, "switch former endpoint "+at.Address+" to "+to.Name, func(ours []inventory.Rule) []inventory.Rule {
+		for _, rule := range ours {
+			for n := range rule.Targets {
+				rule.Targets[n].Address = address
+			}
+		}
+		return ours
+	})
+	return err
+}
+
+func (e *forward) confirmSwitch(ctx context.Context) error {
+	if !e.wasSwitched() {
+		return nil
+	}
+	return e.confirm(ctx)
+}
+
+// drained confirms again, because another process may have made Incus apply outdated forwards during the drain.
+func (e *forward) drained(ctx context.Context) error {
+	e.mu.Lock()
+	e.confirmed = false
+	e.mu.Unlock()
+	return e.confirm(ctx)
+}
+
+// confirm makes sure that a switch takes effect. If two forwards of a network change concurrently, Incus 6.0.4 may store a change but not
+// apply it until the next write. confirm triggers that write, after a pause to avoid the same race.
+func (e *forward) confirm(ctx context.Context) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.confirmed {
+		return nil
+	}
+	if err := e.awaitSwitch(ctx, retry.LateForward); err != nil || e.confirmed {
+		return err
+	}
+	if e.latest != nil { // a configuration with another lock_project doesn't see the lock, and may have written the previous rules back
+		if err := e.set(ctx, "switch endpoint "+e.id().Address+" again", e.latest); err != nil {
+			return err
+		}
+	}
+	all, err := e.all(ctx)
+	for _, f := range slices.CompactFunc(all, func(a, b inventory.Forward) bool { return a.Network == b.Network }) {
+		if err == nil && !f.Balanced {
+			err = e.listeners.reapply(ctx, f.Listener())
+		}
+	}
+	if err != nil && !errors.Is(err, incus.ErrNotFound) {
+		return fmt.Errorf("could not update the endpoint's network forward: %w", err)
+	}
+	e.confirmed = true
+	return nil
+}
+
+func (e *forward) leadsTo(ctx context.Context, i *inventory.Instance) (bool, error) {
+	all, err := e.all(ctx)
+	return slices.ContainsFunc(all, func(f inventory.Forward) bool { return e.isOf(i, f.Target, f.ListenAddress) }), err
+}
