@@ -4,11 +4,11 @@ package acceptance_test
 
 import (
 	"os"
-	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/load"
 )
 
@@ -45,13 +45,11 @@ func (c *cli) rollsBackCommand(config, command string) {
 // TestOfficialReadme follows README.md. It needs Incus 7, see tools/incus7.
 func TestOfficialReadme(t *testing.T) {
 	config, run := newStage(t).tutorial("README.md")
-	const address = "203.0.113.7" // from the README; safe to route, because tools/incus7 has its own network namespace
-	if out, err := exec.CommandContext(t.Context(), "ip", "route", "replace", "local", address, "dev", "lo").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	other := lab.NewNeighbour(t)
 	run.apply(config)
 	run.settled()
-	requests := load.Start(t.Context(), "http://"+address+"/", 2)
+	answers(t, nil, "http://localhost:8080/", "Welcome to nginx 1.28.0")
+	requests := load.StartFrom(t.Context(), other.Dial, "http://"+other.Server+":8080/", 2)
 	config = strings.ReplaceAll(config, "1.28.0", "1.28.1")
 	run.apply(config)
 	run.rollsBackCommand(config, `["nginx", "-x"]`)

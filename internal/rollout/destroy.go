@@ -61,7 +61,8 @@ func (e *Engine) destroy(ctx context.Context, name string, prior inventory.App) 
 		}
 	}
 	d := &destruction{scope: e.newScope(name), app: seen}
-	d.volumes, d.router = e.newVolumes(seen, d.warn), traffic.NewRouter(e.Incus, e.newUpstreams(), traffic.Route{Before: seen}, d.warn)
+	route := traffic.Route{Before: seen, Ports: d.newPublisher(seen, nil, nil)}
+	d.volumes, d.router = e.newVolumes(seen, d.warn), traffic.NewRouter(e.Incus, e.newUpstreams(), route, d.warn)
 	defer d.router.Close()
 	d.router.Abandon(ctx)
 	err = d.run(ctx)

@@ -31,13 +31,20 @@ func (r *run) forward(ctx context.Context) error {
 	if r.plan.Order == plan.Members {
 		replace = r.replaceMembers
 	}
-	if err := replace(ctx); err != nil || !r.plan.Has(plan.Create, plan.Replace) {
+	if err := replace(ctx); err != nil {
 		return err
 	}
-	if len(r.replicas) > 1 {
+	creates := r.plan.Has(plan.Create, plan.Replace)
+	if creates && len(r.replicas) > 1 {
 		if err := r.checkStillRunning(ctx); err != nil {
 			return err
 		}
+	}
+	if err := r.router.OpenPorts(ctx); err != nil {
+		return &stepError{doing: "publish the ports", err: err, inPlace: !creates}
+	}
+	if !creates {
+		return nil
 	}
 	if err := r.switchToFirst(ctx); err != nil {
 		return &stepError{doing: "switch the endpoint to an instance", err: err}

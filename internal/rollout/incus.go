@@ -8,6 +8,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/publish"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
@@ -19,6 +20,7 @@ type Incus interface {
 	instance.Incus
 	volume.Incus
 	traffic.Incus
+	publish.Incus
 	traffic.Networks
 	traffic.Uplinks
 	// Guard returns a client that calls check before each write, and doesn't write if check returns an error.

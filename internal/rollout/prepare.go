@@ -52,6 +52,9 @@ func (r *run) prepare(ctx context.Context) error {
 	if err := r.checkHostPaths(ctx); err != nil {
 		return err
 	}
+	if err := r.tryPorts(ctx); err != nil {
+		return err
+	}
 	if err := r.router.Repair(ctx, r.seen); err != nil {
 		return r.stopped("switch the endpoint to a running instance", "", err)
 	}

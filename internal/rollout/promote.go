@@ -91,8 +91,8 @@ func (r *run) switchTraffic(ctx context.Context, rep *replica) error {
 		return err
 	}
 	up := rep.healthySince
-	if r.want.Endpoint != nil {
-		up = r.Clock.Now() // the endpoint switched to the new instance just now
+	if r.want.Endpoint != nil || len(r.want.App.Ports) > 0 {
+		up = r.Clock.Now() // they switched to the new instance just now
 	}
 	if !rep.stopped.IsZero() && !up.Before(rep.stopped) {
 		r.noteDowntime(rep.Replica.Key, up.Sub(rep.stopped))

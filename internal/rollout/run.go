@@ -59,7 +59,7 @@ func (e *Engine) newRun(ctx context.Context, want plan.Request, kind renderer.Re
 	r.volumes = volume.NewStore(e.volumeEnv(r.id, r.warn), at, kind, want, p)
 	route := traffic.Route{
 		Before: seen, App: want.App, Type: kind, Endpoint: want.Endpoint, Network: at.Network, DrainTimeout: want.Rollout.DrainTimeout, Outdated: p.Outdated,
-		Attached: at.Attached,
+		Attached: at.Attached, Ports: r.newPublisher(seen, want.App.Ports, p.Instances()),
 	}
 	if want.Prior.Config != nil {
 		route.Previous = want.Prior.Config.Endpoint

@@ -20,6 +20,9 @@ import (
 // the active instance. Dependent Apps keep using it until the old instance serves again.
 func (u *undo) demote(ctx context.Context) error {
 	if u.new.Promoted() {
+		if err := u.router.Retract(ctx, u.new, slices.Contains(u.todo, plan.ReleaseNew)); err != nil {
+			return err
+		}
 		u.router.Keep(u.new)
 		if err := u.instances.Demote(ctx, u.new, u.run.site.Boot.Restarts); err != nil {
 			return err

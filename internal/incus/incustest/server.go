@@ -221,7 +221,7 @@ func (s *Server) routes() *http.ServeMux {
 		"GET /1.0/images/aliases/{name...}":                   s.getAlias,
 		"GET /1.0/networks":                                   s.listNetworks,
 		"GET /1.0/networks/{network}":                         s.getNetwork,
-		"GET /1.0/networks/{network}/state":                   s.getNetwork, // the client reads only the status
+		"GET /1.0/networks/{network}/state":                   s.getNetworkState,
 		"GET /1.0/networks/{network}/forwards":                s.listForwards,
 		"POST /1.0/networks/{network}/forwards":               s.postForward,
 		"GET /1.0/networks/{network}/forwards/{listen...}":    s.getForward,

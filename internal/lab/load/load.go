@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"sort"
 	"strings"
@@ -42,10 +43,15 @@ const timeout = 5 * time.Second
 // Start sends requests from several workers until Stop is called. Half of the workers open a connection for each
 // request, as new users do. The others reuse connections, as proxies do.
 func Start(ctx context.Context, url string, workers int) *Load {
+	return StartFrom(ctx, nil, url, workers)
+}
+
+// StartFrom is Start for clients that connect with dial.
+func StartFrom(ctx context.Context, dial func(ctx context.Context, network, address string) (net.Conn, error), url string, workers int) *Load {
 	ctx, stop := context.WithCancel(ctx)
 	l := &Load{url: url, stop: stop, result: Result{Bodies: map[string]int{}, First: map[string]time.Time{}, Errors: map[string]int{}}}
 	for n := range workers {
-		transport := &http.Transport{DisableKeepAlives: n%2 == 0}
+		transport := &http.Transport{DisableKeepAlives: n%2 == 0, DialContext: dial}
 		l.done.Go(func() {
 			defer transport.CloseIdleConnections()
 			l.work(ctx, &http.Client{Transport: transport, Timeout: timeout})

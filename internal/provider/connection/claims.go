@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"sync"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
 // Claims records the nodes of the per-node Apps in a configuration, because two such Apps of the same type can't share a node.
@@ -14,6 +16,7 @@ type Claims struct {
 	apps     map[string]claim
 	versions map[string]string   // planned version of each App
 	uses     map[string][]string // planned upstreams of each App
+	ports    map[string][]app.Published
 }
 
 // claim lists an App's planned nodes. It is empty if the App is being deleted, isn't per-node or hasn't been planned yet.
@@ -101,4 +104,22 @@ func (c *Claims) PlannedUpstreams() map[string][]string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return maps.Clone(c.uses)
+}
+
+// TakePorts records the ports that an App will publish. If another App has claimed one of them, TakePorts returns that App and the port.
+func (c *Claims) TakePorts(name string, ports []app.Published) (rival string, port app.Published) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.ports == nil {
+		c.ports = map[string][]app.Published{}
+	}
+	c.ports[name] = ports
+	for _, other := range slices.Sorted(maps.Keys(c.ports)) {
+		for _, p := range ports {
+			if other != name && slices.ContainsFunc(c.ports[other], p.Overlaps) {
+				return other, p
+			}
+		}
+	}
+	return "", app.Published{}
 }

@@ -34,7 +34,7 @@ var renderArguments = []string{
 	"config", "profiles", "command", "user", "working_dir", "stop_signal", "volumes", "devices", "network", "static_ip", "mac", "security", "storage_pool", "upstreams", "health", "rollout",
 	"secrets_wo_version", "secrets_uid", "restart", "stop_timeout",
 	"stable_name", "follow_tag", "follow_tag_retry",
-	"args", "init", "extra_hosts", "tmpfs", "shm_size",
+	"args", "init", "extra_hosts", "tmpfs", "shm_size", "ports",
 	"vrrp", // field of endpoint
 }
 
@@ -79,6 +79,7 @@ func (d *Draft) Read(ctx context.Context, c *Common, taken map[string]string) {
 		}
 	}
 	a.Devices = d.Devices(c.Devices, a.Volumes, devices)
+	a.Ports = d.Ports(c.Ports, a.Devices)
 	a.Tmpfs = d.Tmpfs(c.Tmpfs, c.ShmSize, *a)
 	a.Health, w.Health = d.Health(ctx, c.Health)
 	a.HealthTimeoutSet = argument.HasTimeout(c.Health)

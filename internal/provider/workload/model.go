@@ -46,6 +46,7 @@ type Common struct {
 	StopTimeout  types.String   `tfsdk:"stop_timeout"`
 	Volumes      types.Map      `tfsdk:"volumes"`
 	Devices      types.Map      `tfsdk:"devices"`
+	Ports        types.List     `tfsdk:"ports"`
 	Network      types.String   `tfsdk:"network"`
 	StoragePool  types.String   `tfsdk:"storage_pool"`
 	Health       types.Object   `tfsdk:"health"`

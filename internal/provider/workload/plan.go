@@ -105,6 +105,7 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 		return
 	}
 	resp.Diagnostics.Append(r.kind.Check(p)...)
+	resp.Diagnostics.Append(p.claimPorts(ctx)...)
 	if p.Plan != nil && !p.New() {
 		resp.Diagnostics.Append(p.heldBack()...)
 		resp.Diagnostics.Append(outcome.Downtime(r.Noun, *p.Plan)...)

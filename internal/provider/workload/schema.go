@@ -86,6 +86,7 @@ func (r *Resource) Attributes(ctx context.Context, own map[string]schema.Attribu
 			Validators:          []validator.String{stringvalidator.RegexMatches(signalPattern, "must be the name of a signal, such as \"SIGINT\"")},
 		},
 		"devices": argument.DevicesAttribute(),
+		"ports":   argument.PortsAttribute(),
 		"network": schema.StringAttribute{
 			Optional:            true,
 			MarkdownDescription: "Incus network of `eth0`. Defaults to the network in `profiles`.",

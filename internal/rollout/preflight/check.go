@@ -13,6 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/mount"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/publish"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/site"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
@@ -24,6 +25,7 @@ type Incus interface {
 	mount.Incus
 	traffic.Forwards
 	traffic.Networks
+	publish.Incus
 	traffic.Uplinks
 	UseTarget(member string) *incus.Client
 	CheckNetworkInterface(ctx context.Context, name string) error
@@ -63,7 +65,7 @@ func Check(ctx context.Context, c Change) ([]inventory.Problem, error) {
 		return append(all, found...), nil
 	}
 	for _, check := range []func(context.Context) ([]inventory.Problem, error){
-		c.volumeProblems, c.writerProblems, c.newcomerProblems, c.floatingProblems, c.endpointProblems,
+		c.volumeProblems, c.writerProblems, c.newcomerProblems, c.floatingProblems, c.endpointProblems, c.portProblems,
 	} {
 		found, err := check(ctx)
 		if err != nil {

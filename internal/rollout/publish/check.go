@@ -18,7 +18,7 @@ import (
 )
 
 // Check returns the reasons why instances can't publish ports. It only reads, so it can't find the ports of the server's processes; see
-// Publisher.Try. before is the App as it is now.
+// Publisher.Try. before is the App as it is now; its Forwards are the endpoints that the apply deletes.
 func Check(ctx context.Context, client Incus, before inventory.App, subjects []Subject, ports []app.Published) ([]inventory.Problem, error) {
 	s := newServer(client)
 	var all []inventory.Problem
@@ -26,7 +26,7 @@ func Check(ctx context.Context, client Incus, before inventory.App, subjects []S
 		for _, p := range ports {
 			bindings, err := s.bindings(ctx, to, p)
 			if err == nil && !publishes(before, to.Node, p) {
-				err = s.checkFree(ctx, to, p, bindings)
+				err = s.checkFree(ctx, to, p, bindings, before.Forwards)
 			}
 			problem := inventory.Problem{Err: cannotPublish(p, err), Missing: errors.Is(err, incus.ErrNotFound)}
 			if taken := (takenError{}); errors.As(err, &taken) {
@@ -84,12 +84,14 @@ type takenError struct {
 	app string // set if it is an App of the same project
 }
 
+func (takenError) Is(target error) bool { return target == inventory.ErrRefused }
+
 func (e takenError) Error() string {
 	return e.by + " has it. Choose another port, or free this one first"
 }
 
 // checkFree returns an error if Incus knows of another use of a port.
-func (s *server) checkFree(ctx context.Context, to Subject, p app.Published, bindings []app.Published) error {
+func (s *server) checkFree(ctx context.Context, to Subject, p app.Published, bindings []app.Published, former []inventory.Forward) error {
 	info, err := s.GetServer(ctx)
 	if err != nil {
 		return err
@@ -112,7 +114,7 @@ func (s *server) checkFree(ctx context.Context, to Subject, p app.Published, bin
 	if err := s.checkInstances(ctx, to, bindings, func(string, map[string]string) bool { return true }); err != nil {
 		return err
 	}
-	return s.checkForwards(ctx, info, to.Node, bindings)
+	return s.checkForwards(ctx, info, to.Node, bindings, former)
 }
 
 func nodeText(info *incus.Server, node string) string {
@@ -191,7 +193,7 @@ func (s *server) checkInstances(ctx context.Context, to Subject, bindings []app.
 }
 
 // checkForwards returns a refusal if a network forward is in the way.
-func (s *server) checkForwards(ctx context.Context, info *incus.Server, node string, bindings []app.Published) error {
+func (s *server) checkForwards(ctx context.Context, info *incus.Server, node string, bindings []app.Published, former []inventory.Forward) error {
 	networks, err := s.GetNetworks(ctx)
 	if err != nil {
 		return fmt.Errorf("could not list the networks: %w", err)
@@ -212,7 +214,7 @@ func (s *server) checkForwards(ctx context.Context, info *incus.Server, node str
 			if slices.ContainsFunc(bindings, func(b app.Published) bool { return b.Address == address }) {
 				return refuse("network %s has a forward on %s, and Incus allows no other ports on such an address. Use the argument endpoint", network.Name, address)
 			}
-			if !overlap(forwarded(f), bindings) {
+			if !overlap(forwarded(f, former), bindings) {
 				continue
 			}
 			if local, _, err := s.has(ctx, node, address); err != nil || local {
@@ -223,9 +225,16 @@ func (s *server) checkForwards(ctx context.Context, info *incus.Server, node str
 	return nil
 }
 
-// forwarded returns the ports that a network forward takes.
-func forwarded(f incus.NetworkForward) []app.Published {
-	ports := f.Ports
+// forwarded returns the ports that a network forward takes, except those of former endpoints.
+func forwarded(f incus.NetworkForward, former []inventory.Forward) []app.Published {
+	ports := slices.DeleteFunc(slices.Clone(f.Ports), func(port incus.NetworkForwardPort) bool {
+		same := func(own app.Port) bool {
+			return own.Protocol == port.Protocol && strconv.Itoa(own.Listen) == port.ListenPort
+		}
+		return slices.ContainsFunc(former, func(e inventory.Forward) bool {
+			return e.ListenAddress == f.ListenAddress && slices.ContainsFunc(e.Ports, same)
+		})
+	})
 	if f.Config["target_address"] != "" {
 		ports = []incus.NetworkForwardPort{{Protocol: "tcp", ListenPort: "1-65535"}, {Protocol: "udp", ListenPort: "1-65535"}}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -33,20 +34,21 @@ type Publisher struct {
 	stays func(replica string) bool
 	used  bool // the App has ports, or had some
 
-	mu        sync.Mutex
+	turn      chan struct{} // holds a value while a method runs; a mutex couldn't be cancelled
 	server    *server
-	closed    bool                       // see Close
 	own       map[string][]app.Published // the ports that are known to be free for the App, by node
 	opened    map[string]time.Time       // when an instance last got NAT devices, by node
-	served    map[string]bool            // the instances that may have got ports
 	retracted map[app.Tags]bool
+
+	closed atomic.Bool // see Close
+	served sync.Map    // the names of the instances that may have got ports
 }
 
 // New returns the Publisher for an App that will have the ports in want. stays reports whether a replica is still configured.
 func New(env Env, before inventory.App, want []app.Published, stays func(replica string) bool) *Publisher {
 	p := &Publisher{
-		env: env, name: before.Name, want: want, stays: stays, used: len(want) > 0, server: newServer(env.Incus),
-		own: map[string][]app.Published{}, opened: map[string]time.Time{}, served: map[string]bool{}, retracted: map[app.Tags]bool{},
+		env: env, name: before.Name, want: want, stays: stays, used: len(want) > 0, server: newServer(env.Incus), turn: make(chan struct{}, 1),
+		own: map[string][]app.Published{}, opened: map[string]time.Time{}, retracted: map[app.Tags]bool{},
 	}
 	for _, i := range before.Instances() {
 		p.used = p.used || i.HasPorts() || i.Config[app.KeyPorts] != ""
@@ -69,13 +71,17 @@ func (n node) named(name string) *inventory.Instance {
 	return n.find(func(i *inventory.Instance) bool { return i.Name == name })
 }
 
-// eachNode calls do for each node on which the App has instances. It holds the lock.
+// eachNode calls do for each node on which the App has instances. Only one call runs at a time.
 func (p *Publisher) eachNode(ctx context.Context, do func(node) error) error {
 	if !p.used {
 		return nil
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	select {
+	case p.turn <- struct{}{}:
+		defer func() { <-p.turn }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 	reader := p.env.Reader
 	reader.States = inventory.NoStates
 	a, err := reader.List(ctx, p.name)
@@ -104,7 +110,7 @@ func (p *Publisher) eachNode(ctx context.Context, do func(node) error) error {
 
 // mayServe reports whether ports may lead to an instance.
 func (p *Publisher) mayServe(i *inventory.Instance) bool {
-	return !p.closed && i.Running && i.Promoted() && !p.retracted[i.Tags]
+	return !p.closed.Load() && i.Running && i.Promoted() && !p.retracted[i.Tags]
 }
 
 // choose returns the instance that the ports of a node should lead to; nil for none. The ports stay with their replica if it can serve.
@@ -145,16 +151,16 @@ func (p *Publisher) Release(ctx context.Context, i *inventory.Instance) error {
 	})
 }
 
-// Retract is Release for an instance that is being rolled back, and that never gets ports again. If its data will be discarded, the ports
-// close even if no other instance can take them.
-func (p *Publisher) Retract(ctx context.Context, i *inventory.Instance, discards bool) error {
+// Retract is Release for an instance that is being rolled back, and that never gets ports again. If it stops before the old instance
+// returns, the ports close even if no other instance can take them.
+func (p *Publisher) Retract(ctx context.Context, i *inventory.Instance, stopsFirst bool) error {
 	return p.eachNode(ctx, func(n node) error {
 		leaving := n.named(i.Name)
 		if leaving == nil {
 			return nil
 		}
 		p.retracted[leaving.Tags] = true
-		if moved, err := p.vacate(ctx, n, leaving); moved || err != nil || !discards {
+		if moved, err := p.vacate(ctx, n, leaving); moved || err != nil || !stopsFirst {
 			return err
 		}
 		return p.remove(ctx, leaving, leaving.PortDevices())
@@ -174,9 +180,7 @@ func (p *Publisher) vacate(ctx context.Context, n node, leaving *inventory.Insta
 
 // Open makes the ports of each node lead to exactly one running instance, and ends Close.
 func (p *Publisher) Open(ctx context.Context) error {
-	p.mu.Lock()
-	p.closed = false
-	p.mu.Unlock()
+	p.closed.Store(false)
 	return p.eachNode(ctx, func(n node) error {
 		if next := p.choose(n, nil); next != nil {
 			return p.lead(ctx, n, next)
@@ -187,8 +191,8 @@ func (p *Publisher) Open(ctx context.Context) error {
 
 // Close closes the ports on all nodes, and keeps them closed until Open.
 func (p *Publisher) Close(ctx context.Context) error {
+	p.closed.Store(true)
 	return p.eachNode(ctx, func(n node) error {
-		p.closed = true
 		for _, i := range n {
 			if err := p.remove(ctx, i, i.PortDevices()); err != nil {
 				return err
@@ -216,14 +220,14 @@ func (p *Publisher) Try(ctx context.Context) error {
 
 // Served reports whether this apply may have made ports lead to an instance.
 func (p *Publisher) Served(instance string) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.served[instance]
+	_, served := p.served.Load(instance)
+	return served
 }
 
 // Switched reports whether this apply has opened ports.
 func (p *Publisher) Switched() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return len(p.served) > 0
+	for range p.served.Range {
+		return true
+	}
+	return false
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
 // Incus is the part of Incus's API that tells where ports can be published.
@@ -37,6 +38,8 @@ type Subject struct {
 
 // refusal is a reason why ports can't be published, unlike a failure to ask the server.
 type refusal struct{ error }
+
+func (refusal) Is(target error) bool { return target == inventory.ErrRefused }
 
 func refuse(format string, args ...any) error { return refusal{fmt.Errorf(format, args...)} }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
-// This file has the writes of a Publisher. The caller holds the lock.
+// This file has the writes of a Publisher. They run within eachNode.
 
 // natDelay is how long an instance keeps its NAT devices after its successor got them. Incus 7.0 looks for the address of an instance at
 // once and then every 5 seconds, and doesn't tell when it has found it.
@@ -139,7 +139,7 @@ func (p *Publisher) add(ctx context.Context, i *inventory.Instance, add devices)
 		return nil
 	}
 	p.env.Log(ctx, "open ports of "+i.Name, map[string]any{"devices": slices.Sorted(maps.Keys(add))})
-	p.served[i.Name] = true // set first, because the request can take effect even if it returns an error
+	p.served.Store(i.Name, true) // set first, because the request can take effect even if it returns an error
 	return p.write(ctx, i, add, nil)
 }
 
@@ -155,7 +155,7 @@ func (p *Publisher) remove(ctx context.Context, i *inventory.Instance, remove de
 }
 
 // bindFailure matches the error of a relay that can't listen.
-var bindFailure = regexp.MustCompile(`listen (tcp|udp) (\S+): bind: ([a-z ]+)`)
+var bindFailure = regexp.MustCompile(`listen (tcp|udp) (\S+): bind: ([a-z ]*[a-z])`)
 
 // write adds and removes devices of an instance, and keeps i.Devices up to date.
 func (p *Publisher) write(ctx context.Context, i *inventory.Instance, add, remove devices) error {
@@ -178,8 +178,8 @@ func (p *Publisher) write(ctx context.Context, i *inventory.Instance, add, remov
 	case found == nil:
 		return fmt.Errorf("could not change the ports of %s: %w", i.Name, err)
 	case found[3] == "address already in use":
-		return fmt.Errorf("a process of the server already listens on %s/%s. Choose another port in ports, or stop that process", found[2], found[1])
+		return refuse("a process of the server already listens on %s/%s. Choose another port in ports, or stop that process", found[2], found[1])
 	default:
-		return fmt.Errorf("the server can't listen on %s/%s: %s. Choose another address in ports", found[2], found[1], found[3])
+		return refuse("the server can't listen on %s/%s: %s. Choose another address in ports", found[2], found[1], found[3])
 	}
 }

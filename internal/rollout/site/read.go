@@ -35,7 +35,7 @@ func Read(ctx context.Context, server Incus, want plan.Request, p plan.Plan, see
 	}
 	a := want.App
 	creates, boots := p.Has(plan.Create, plan.Replace), p.Has(plan.Create, plan.Replace, plan.Update, plan.Start)
-	s.Attaches, s.KnownPools = creates || want.Endpoint != nil || len(a.Volumes) > 0, seen.MountedPools()
+	s.Attaches, s.KnownPools = creates || want.Endpoint != nil || len(a.Volumes)+len(a.Ports) > 0, seen.MountedPools()
 	if !boots && !s.Attaches {
 		return s, nil
 	}
@@ -55,7 +55,7 @@ func Read(ctx context.Context, server Incus, want plan.Request, p plan.Plan, see
 		}
 	}
 	stopTimeout := boots && a.Lifecycle.StopTimeout != 0
-	if stopTimeout || creates && len(s.Missing) == 0 {
+	if stopTimeout || (creates || len(a.Ports) > 0) && len(s.Missing) == 0 {
 		read, err := server.GetProject(ctx, s.Project)
 		if err != nil {
 			return Site{}, fmt.Errorf("could not read project %s: %w", s.Project, err)

@@ -14,7 +14,7 @@ import (
 
 // Ports tells the health gate where the App's instances get their connections.
 func (r *Router) Ports() health.Traffic {
-	return health.Traffic{EndpointPorts: r.route.targetPorts(), ProxyPorts: r.route.typePorts(), Proxied: r.dependents.Proxied}
+	return health.Traffic{EndpointPorts: r.route.targetPorts(), Published: r.route.App.Ports, ProxyPorts: r.route.typePorts(), Proxied: r.dependents.Proxied}
 }
 
 // ports returns the TCP ports on which the App's instances serve.
@@ -22,6 +22,10 @@ func (r Route) ports() []int {
 	all := slices.Concat(r.typePorts(), r.targetPorts())
 	for _, f := range r.Before.Forwards { // old instances have connections on the previous ports
 		all = append(all, tcpTargets(f.Ports)...)
+	}
+	all = append(all, app.PublishedTargets(r.App.Ports)...)
+	for _, i := range r.Before.Instances() {
+		all = append(all, app.PublishedTargets(app.PortsOf(i.Config))...)
 	}
 	return slices.Compact(slices.Sorted(slices.Values(all)))
 }
@@ -50,18 +54,25 @@ func tcpTargets(ports []app.Port) (all []int) {
 	return all
 }
 
-// WarnOfClosedTargets warns if an instance doesn't listen on a target port after the endpoint was switched. It skips the App type's own
-// ports and the health check port.
+// WarnOfClosedTargets warns if an instance doesn't listen on a target port after the endpoint or the published ports were switched. It skips
+// the App type's own ports, the health check port, and ranges, of which software uses only a part.
 func (r *Router) WarnOfClosedTargets(ctx context.Context, instance string) {
-	if !r.Switched() {
-		return
-	}
-	for _, port := range r.route.targetPorts() {
+	check := func(port int, title, advice string) {
 		if port == r.route.App.Health.Port() || slices.Contains(r.route.typePorts(), port) {
-			continue
+			return
 		}
 		for _, hint := range r.ClosedPort(ctx, instance, port) {
-			r.warn("Endpoint port is closed", "%s Set target in endpoint.ports to the port that the software listens on.", hint)
+			r.warn(title, "%s %s the port that the software listens on.", hint, advice)
+		}
+	}
+	for _, port := range r.route.targetPorts() {
+		if r.Switched() {
+			check(port, "Endpoint port is closed", "Set target in endpoint.ports to")
+		}
+	}
+	for _, p := range r.route.App.Ports {
+		if p.Protocol == "tcp" && p.Count == 1 && r.route.Ports.Switched() {
+			check(p.Target, "Published port is closed", fmt.Sprintf("In the entry %q of ports, the last number must be", p))
 		}
 	}
 }

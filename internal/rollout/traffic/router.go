@@ -9,6 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/publish"
 )
 
 // Incus is the part of Incus's API that a Router uses.
@@ -17,7 +18,7 @@ type Incus interface {
 	Files
 }
 
-// Route says how clients reach an App. For an App that is being destroyed, only Before is set.
+// Route says how clients reach an App. For an App that is being destroyed, only Before and Ports are set.
 type Route struct {
 	Before       inventory.App // the App when the apply began
 	App          renderer.App
@@ -26,6 +27,7 @@ type Route struct {
 	Previous     *app.Endpoint // the endpoint in the previous configuration; nil for none
 	Network      string
 	Attached     *incus.Network // see Endpoint.Attached
+	Ports        *publish.Publisher
 	DrainTimeout time.Duration
 	// Outdated reports whether an instance has the previous configuration and is being replaced.
 	Outdated func(*inventory.Instance) bool
@@ -65,7 +67,7 @@ func NewRouter(server Incus, u *Upstreams, route Route, warn func(title, format 
 		r.addresses = append(r.addresses, floating{yielder, route.App, u})
 	}
 	r.switcher = endpoint.kind()
-	r.addresses = append(r.addresses, r.switcher)
+	r.addresses = append(r.addresses, r.switcher, published{route.Ports})
 	return r
 }
 
@@ -150,8 +152,10 @@ func (r *Router) Abandon(ctx context.Context) { r.dependents.Withdraw(ctx, r.rou
 // Switched reports whether this apply has switched an endpoint.
 func (r *Router) Switched() bool { return r.endpoint.wasSwitched() }
 
-// Served reports whether this apply may have pointed the endpoint at an instance.
-func (r *Router) Served(instance string) bool { return r.endpoint.hasServed(instance) }
+// Served reports whether this apply may have pointed the endpoint or published ports at an instance.
+func (r *Router) Served(instance string) bool {
+	return r.endpoint.hasServed(instance) || r.route.Ports.Served(instance)
+}
 
 // LeadsTo reports whether an endpoint of the App points to an instance.
 func (r *Router) LeadsTo(ctx context.Context, i *inventory.Instance) (bool, error) {

@@ -1,0 +1,29 @@
+package workload
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/hashicorp/terraform-plugin-framework/diag"
+	"github.com/hashicorp/terraform-plugin-framework/path"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
+)
+
+// claimPorts refuses a port that another workload of the same configuration publishes too. In a cluster the two may get different nodes,
+// so only the apply can tell.
+func (p *Planning) claimPorts(ctx context.Context) diag.Diagnostics {
+	if !p.Connection.Known() || !p.Draft.Known("name") {
+		return nil
+	}
+	a := p.Draft.Want.App
+	rival, port := p.Connection.Claims.TakePorts(a.Name, a.Ports)
+	if rival == "" {
+		return nil
+	}
+	if server, err := p.Connection.Client.GetServer(ctx); err != nil || server.Environment.ServerClustered {
+		return nil
+	}
+	return diag.Diagnostics{diag.NewAttributeErrorDiagnostic(path.Root("ports"), outcome.Refused, fmt.Sprintf(
+		"%s %q: the port %q can't be published, because %q in this configuration needs it too. Choose another port for one of them.", p.Noun, a.Name, port, rival))}
+}

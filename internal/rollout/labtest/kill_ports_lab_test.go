@@ -1,0 +1,56 @@
+//go:build lab
+
+package labtest_test
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+)
+
+var killedPorts atomic.Int32
+
+// TestOfficialKilledPortSwitchConverges kills a blue-green update before each write from the promotion to the stop of the old instance, and
+// after the last one. No request may fail. It needs Incus 7.
+func TestOfficialKilledPortSwitchConverges(t *testing.T) {
+	points := []int{6, 8, 10, 12, 14, 16, 17}
+	killTable{strategy: "ports", lanes: 1, usual: points, torture: points, open: func(t *testing.T, _ int) *testApp {
+		l := lab.Attach(t)
+		p := newTestApp(t, newBench(t, l, 1), l.Socket(), 1)
+		port := 18500 + int(killedPorts.Add(1))
+		p.desired.Endpoint, p.desired.App.Ports = nil, []app.Published{{Protocol: "tcp", Listen: port, Target: 8080, Count: 1}}
+		p.listen, p.loaded = fmt.Sprint(lab.NewNeighbour(t).Server, ":", port), true
+		p.checkKilled, p.checkConverged = p.checkPort, p.checkPort
+		p.make(t)
+		waitFor(t, "the port to open", func() bool { return len(p.checkPort(t)) == 0 })
+		return p
+	}}.run(t)
+}
+
+// checkPort returns a fault unless the published port leads to a promoted instance.
+func (p *testApp) checkPort(t *testing.T) []string {
+	t.Helper()
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 10 * time.Second}
+	response, err := client.Get("http://" + p.listen + "/")
+	if err != nil {
+		return []string{err.Error()}
+	}
+	defer response.Body.Close()
+	version, _ := io.ReadAll(response.Body)
+	now, err := p.Observe(t.Context(), "web", inventory.App{})
+	must(t, err)
+	for _, i := range now.Instances() {
+		if i.Promoted() && i.Tags.Version == strings.TrimSpace(string(version)) {
+			return nil
+		}
+	}
+	return []string{fmt.Sprintf("the port leads to version %s, and the App has %s", version, state(now))}
+}

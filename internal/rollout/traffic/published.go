@@ -1,0 +1,49 @@
+package traffic
+
+import (
+	"context"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/publish"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+)
+
+// published is the ports of the server that lead to the App.
+type published struct{ *publish.Publisher }
+
+func (p published) point(ctx context.Context, from, to *inventory.Instance) error {
+	return p.Point(ctx, from, to)
+}
+
+func (p published) release(ctx context.Context, i *inventory.Instance) error {
+	return p.Release(ctx, i)
+}
+
+func (p published) commit(ctx context.Context) error { return p.Open(ctx) }
+
+// delete does nothing, because the ports end with the instances.
+func (published) delete(context.Context) error { return nil }
+
+// TryPorts returns an error if a process of the server has a port that is new to the App. It changes nothing for clients.
+func (r *Router) TryPorts(ctx context.Context) error { return r.route.Ports.Try(ctx) }
+
+// OpenPorts makes the published ports of each node lead to one promoted instance. It ends ClosePorts.
+func (r *Router) OpenPorts(ctx context.Context) error {
+	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	defer stop()
+	return r.route.Ports.Open(ctx)
+}
+
+// ClosePorts closes the published ports, and keeps them closed until OpenPorts.
+func (r *Router) ClosePorts(ctx context.Context) error { return r.route.Ports.Close(ctx) }
+
+// Retract takes the published ports from an instance that is about to be demoted. If no other instance of its node can have them, they close
+// only if it stops before the old instance returns. A lasting failure is a warning, because the rollback must go on.
+func (r *Router) Retract(ctx context.Context, i *inventory.Instance, stopsFirst bool) error {
+	err := r.route.Ports.Retract(ctx, i, stopsFirst)
+	if err == nil || retry.Temporary(err) {
+		return err
+	}
+	r.warn("Ports not switched", "could not take the ports from %s before its rollback: %s. The next plan shows whether they need repair.", i.Name, err)
+	return nil
+}
