@@ -70,6 +70,7 @@ func newHome(t *testing.T, folder string) *home {
 		"example.net", "localhost", // Caddy signs these certificates itself
 		"codeberg.org/", "docker.io/", // the lab's registry
 		"/srv/media", w.Dir,
+		`"5432:5432"`, `"15432:5432"`, "${local.server_address}:5432/${local.database}", h.listen+":15432/${local.database}", // postgres-ha has 5432
 		`source = "/dev/dri/renderD128"`, `source = "/dev/zero"`, `"/dev/ttyUSB0" #`, `"/dev/zero" #`,
 	).Replace(string(text))
 

@@ -41,7 +41,7 @@ resource "homelabops_app" "forgejo" {
   }
 
   volumes = { data = { path = "/data", size = "20GiB", uid = 1000, mode = "0755" } }
-  devices = { ssh = { type = "proxy", listen = "tcp:0.0.0.0:2222", connect = "tcp:127.0.0.1:22" } }
+  ports   = ["2222:22"]
   health  = { http = { port = 3000, path = "/api/healthz" } }
 
   secrets_wo         = { secret_key = var.secret_key }

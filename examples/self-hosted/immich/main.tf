@@ -41,7 +41,7 @@ resource "homelabops_app" "immich" {
   }
 
   volumes = { data = { path = "/data", size = local.library_size } }
-  devices = { web = { type = "proxy", listen = "tcp:0.0.0.0:2283", connect = "tcp:127.0.0.1:2283" } }
+  ports   = ["2283:2283"]
   rollout = { healthy_deadline = "15m" }
 
   secrets_wo         = { database = var.database_password }

@@ -20,6 +20,7 @@ resource "homelabops_app" "jellyfin" {
   image    = "jellyfin/jellyfin:10.11.11"
   replicas = 1
   user     = "1000:1000"
+  ports    = ["8096:8096"]
 
   volumes = {
     config = { path = "/config", size = "20GiB" }
@@ -31,7 +32,6 @@ resource "homelabops_app" "jellyfin" {
   rollout = { healthy_deadline = "15m" }
 
   devices = {
-    web   = { type = "proxy", listen = "tcp:0.0.0.0:8096", connect = "tcp:127.0.0.1:8096" }
     media = { type = "disk", source = local.media_folder, path = "/media", readonly = "true" }
 
     # An Intel or AMD GPU. With required = "false", Jellyfin also starts without it.

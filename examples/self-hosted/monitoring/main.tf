@@ -35,7 +35,7 @@ resource "homelabops_app" "grafana" {
   environment = { GF_SECURITY_ADMIN_PASSWORD__FILE = "/etc/homelab-ops/secrets/admin" }
   upstreams   = { prometheus = { app = homelabops_app.prometheus.id } }
   volumes     = { data = { path = "/var/lib/grafana", size = "5GiB" } }
-  devices     = { web = { type = "proxy", listen = "tcp:0.0.0.0:3000", connect = "tcp:127.0.0.1:3000" } }
+  ports       = ["3000:3000"]
   health      = { http = { port = 3000, path = "/api/health" } }
 
   files = {

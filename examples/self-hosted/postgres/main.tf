@@ -34,7 +34,7 @@ resource "homelabops_app" "postgres" {
   volumes     = { data = { path = "/var/lib/postgresql/data", size = "20GiB" } }
 
   # Remove this line if only other Apps need the database. They reach it as postgres:5432.
-  devices = { sql = { type = "proxy", listen = "tcp:0.0.0.0:5432", connect = "tcp:127.0.0.1:5432" } }
+  ports = ["5432:5432"]
 
   secrets_wo         = { superuser = var.database_password }
   secrets_wo_version = 1
