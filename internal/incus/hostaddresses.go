@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net/netip"
 	"net/url"
+	"path"
+	"slices"
 )
 
 // HostAddress is a global address of a server.
@@ -16,27 +18,33 @@ type HostAddress struct {
 // GetHostAddresses returns the global addresses of the server, or of the cluster member selected with UseTarget. It lacks those of the
 // interfaces that Incus doesn't show: all whose names begin with "veth", and most others if the client is restricted.
 func (c *Client) GetHostAddresses(ctx context.Context) ([]HostAddress, error) {
-	var networks []Network
-	err := listed(func() error {
-		_, err := c.get(ctx, call{path: apiPath("networks"), query: url.Values{"recursion": {"1"}}, target: true}, &networks)
-		return err
-	})
+	networks, err := c.GetNetworks(ctx)
 	if err != nil {
 		return nil, err
 	}
+	var links []string // unlike the recursive list, they include veth interfaces, such as those of a server that runs in a container
+	if _, err := c.get(ctx, call{path: apiPath("networks"), target: true}, &links); err != nil {
+		return nil, err
+	}
 	var all []HostAddress
-	for _, network := range networks {
-		if network.Managed && network.Type != "bridge" {
+	for _, link := range links {
+		parsed, err := url.Parse(link)
+		if err != nil {
+			return nil, err
+		}
+		name := path.Base(parsed.Path)
+		at := slices.IndexFunc(networks, func(n Network) bool { return n.Name == name && n.Managed })
+		if at >= 0 && networks[at].Type != "bridge" {
 			continue // it is no interface, or its parent is listed too
 		}
 		var state InstanceStateNetwork
-		_, err := c.get(ctx, call{path: apiPath("networks", network.Name, "state"), target: true}, &state)
+		_, err = c.get(ctx, call{path: apiPath("networks", name, "state"), target: true}, &state)
 		if err != nil && !errors.Is(err, ErrNotFound) {
 			return nil, err
 		}
 		for _, a := range state.Addresses {
 			if ip, err := netip.ParseAddr(a.Address); err == nil && a.Scope == "global" {
-				all = append(all, HostAddress{ip, network.Managed})
+				all = append(all, HostAddress{ip, at >= 0})
 			}
 		}
 	}

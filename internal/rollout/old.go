@@ -53,6 +53,9 @@ func (r *run) stopOld(ctx context.Context, rep *replica) error {
 	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
 	defer stop()
 	rep.stopping(r.Clock.Now())
+	if err := r.router.Vacate(ctx, rep.Current); err != nil {
+		return err
+	}
 	if err := r.instances.Stop(ctx, rep.Current.Name, r.want.App.VM); err != nil {
 		return err
 	}

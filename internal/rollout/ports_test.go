@@ -141,6 +141,27 @@ func TestPortsReturnWithoutClosingIfALaterReplicaFails(t *testing.T) {
 	}, incustest.WithDynamicNAT())
 }
 
+// A client that connects while the old instance stops would reach the new one before its gate, because that gets the same address.
+func TestPortsCloseBeforeAnInstanceStops(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, s *sim) {
+		s.Exclusive()
+		s.publish("80:8080")
+		s.MustCreate()
+		s.failsAfterPromotion("0")
+		stops := 0
+		s.Server.OnStop = func(i incus.Instance, _ incus.InstanceStatePut) error {
+			stops++
+			s.leadsTo("at the stop of version "+i.Config[app.KeyVersion], 80, "")
+			return nil
+		}
+		s.Fails(s.Upgrade("1.2.0")).As(rollout.ErrRolledBack)
+		s.leadsTo("after the rollback", 80, "web")
+		if stops != 2 {
+			t.Errorf("%d instances stopped, want 2", stops)
+		}
+	}, incustest.WithDynamicNAT())
+}
+
 func TestPortsChangeInPlace(t *testing.T) {
 	bubble(t, 2, func(t *testing.T, s *sim) {
 		s.publish("80:8080")

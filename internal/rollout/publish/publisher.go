@@ -145,37 +145,38 @@ func (p *Publisher) Point(ctx context.Context, from, to *inventory.Instance) err
 
 // Release moves the ports from an instance to another on its node, if there is one.
 func (p *Publisher) Release(ctx context.Context, i *inventory.Instance) error {
-	return p.eachNode(ctx, func(n node) error {
-		_, err := p.vacate(ctx, n, n.named(i.Name))
-		return err
-	})
+	return p.eachNode(ctx, func(n node) error { return p.leave(ctx, n, n.named(i.Name), false) })
 }
 
-// Retract is Release for an instance that is being rolled back, and that never gets ports again. If it stops before the old instance
-// returns, the ports close even if no other instance can take them.
+// Vacate is like Release, but closes the ports if no other instance can take them. It must come before a stop: Incus removes NAT only after
+// the instance is gone, and a client that connects in between keeps trying the instance's address until its successor has it.
+func (p *Publisher) Vacate(ctx context.Context, i *inventory.Instance) error {
+	return p.eachNode(ctx, func(n node) error { return p.leave(ctx, n, n.named(i.Name), true) })
+}
+
+// Retract is for an instance that is being rolled back, and that never gets ports again. It is Vacate if the instance stops before the old
+// one returns, and Release otherwise.
 func (p *Publisher) Retract(ctx context.Context, i *inventory.Instance, stopsFirst bool) error {
 	return p.eachNode(ctx, func(n node) error {
 		leaving := n.named(i.Name)
-		if leaving == nil {
-			return nil
+		if leaving != nil {
+			p.retracted[leaving.Tags] = true
 		}
-		p.retracted[leaving.Tags] = true
-		if moved, err := p.vacate(ctx, n, leaving); moved || err != nil || !stopsFirst {
-			return err
-		}
-		return p.remove(ctx, leaving, leaving.PortDevices())
+		return p.leave(ctx, n, leaving, stopsFirst)
 	})
 }
 
-func (p *Publisher) vacate(ctx context.Context, n node, leaving *inventory.Instance) (moved bool, err error) {
+func (p *Publisher) leave(ctx context.Context, n node, leaving *inventory.Instance, mayClose bool) error {
 	if leaving == nil || !leaving.HasPorts() {
-		return false, nil
+		return nil
 	}
-	next := p.choose(n, leaving)
-	if next == nil {
-		return false, nil
+	if next := p.choose(n, leaving); next != nil {
+		return p.lead(ctx, n, next)
 	}
-	return true, p.lead(ctx, n, next)
+	if !mayClose {
+		return nil
+	}
+	return p.remove(ctx, leaving, leaving.PortDevices())
 }
 
 // Open makes the ports of each node lead to exactly one running instance, and ends Close.

@@ -37,6 +37,11 @@ func (r *Router) OpenPorts(ctx context.Context) error {
 // ClosePorts closes the published ports, and keeps them closed until OpenPorts.
 func (r *Router) ClosePorts(ctx context.Context) error { return r.route.Ports.Close(ctx) }
 
+// Vacate takes the published ports from an instance that is about to stop.
+func (r *Router) Vacate(ctx context.Context, i *inventory.Instance) error {
+	return r.route.Ports.Vacate(ctx, i)
+}
+
 // Retract takes the published ports from an instance that is about to be demoted. If no other instance of its node can have them, they close
 // only if it stops before the old instance returns. A lasting failure is a warning, because the rollback must go on.
 func (r *Router) Retract(ctx context.Context, i *inventory.Instance, stopsFirst bool) error {
