@@ -204,7 +204,7 @@ func TestPortOfAProcessIsRefusedBeforeTheOldInstanceStops(t *testing.T) {
 		s.Server.SetHostPorts(published(t, "22:22")...)
 		s.watchPort(false)
 		s.publish("80:8080", "22:22")
-		s.Fails(s.Upgrade("1.1.0")).As(inventory.ErrRefused, "a process of the server already listens on 0.0.0.0:22/tcp", "Nothing was changed")
+		s.Fails(s.Upgrade("1.1.0")).As(inventory.ErrRefused, "a process of the server already listens on TCP port 22", "Nothing was changed")
 		s.leadsTo("SSH", 22, "")
 	}, incustest.WithDynamicNAT())
 }
@@ -219,7 +219,7 @@ func TestCreationIsUndoneIfAProcessHasThePort(t *testing.T) {
 			}
 			return true
 		})
-		s.Fails(s.Create()).As(inventory.ErrRefused, "already listens on 0.0.0.0:22/tcp", "Everything that was created has been removed")
+		s.Fails(s.Create()).As(inventory.ErrRefused, "already listens on TCP port 22", "Everything that was created has been removed")
 		s.Expect("after the failure", " → nothing")
 	}, incustest.WithDynamicNAT())
 }

@@ -2,11 +2,9 @@ package incustest
 
 import (
 	"maps"
-	"net"
 	"net/http"
 	"net/netip"
 	"slices"
-	"strconv"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -89,11 +87,9 @@ func (s *Server) cannotListen(i *instance, name string, device map[string]string
 			}
 		}
 	}
-	_, address, _ := app.ProxyAddress(device["listen"])
-	at := net.JoinHostPort(address.String(), strconv.Itoa(l.Listen))
-	failed := "Error occurred when starting proxy device: Error: Failed to listen on " + at + ": listen " + l.Protocol + " " + at + ": bind: "
 	if slices.ContainsFunc(taken, l.Overlaps) {
-		return failed + "address already in use"
+		return "Error occurred when starting proxy device: Error: Failed to receive fd from listener process: " +
+			"Failed to receive file descriptor via abstract unix socket"
 	}
 	return ""
 }

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -154,9 +154,6 @@ func (p *Publisher) remove(ctx context.Context, i *inventory.Instance, remove de
 	return nil
 }
 
-// bindFailure matches the error of a relay that can't listen.
-var bindFailure = regexp.MustCompile(`listen (tcp|udp) (\S+): bind: ([a-z ]*[a-z])`)
-
 // write adds and removes devices of an instance, and keeps i.Devices up to date.
 func (p *Publisher) write(ctx context.Context, i *inventory.Instance, add, remove devices) error {
 	changed := func(before devices) devices {
@@ -174,12 +171,23 @@ func (p *Publisher) write(ctx context.Context, i *inventory.Instance, add, remov
 		i.Devices = changed(i.Devices)
 		return nil
 	}
-	switch found := bindFailure.FindStringSubmatch(err.Error()); {
-	case found == nil:
-		return fmt.Errorf("could not change the ports of %s: %w", i.Name, err)
-	case found[3] == "address already in use":
-		return refuse("a process of the server already listens on %s/%s. Choose another port in ports, or stop that process", found[2], found[1])
-	default:
-		return refuse("the server can't listen on %s/%s: %s. Choose another address in ports", found[2], found[1], found[3])
+	for name, device := range add {
+		// Incus 7.0 doesn't say why a relay can't listen, only that it has got no socket.
+		if strings.Contains(err.Error(), name+`": Error occurred when starting proxy device`) {
+			return cannotListen(device)
+		}
 	}
+	return fmt.Errorf("could not change the ports of %s: %w", i.Name, err)
+}
+
+func cannotListen(relay map[string]string) error {
+	protocol, address, ranges := app.ProxyAddress(relay["listen"])
+	ports, or := "port "+ranges[0], ""
+	if len(app.Listeners(relay)) > 1 || strings.Contains(ports, "-") {
+		ports = "one of the ports " + strings.Join(ranges, ", ")
+	}
+	if !address.IsUnspecified() {
+		or = fmt.Sprintf(" of %s, or the server lacks that address", address)
+	}
+	return refuse("a process of the server already listens on %s %s%s. Change ports, or stop that process", strings.ToUpper(protocol), ports, or)
 }
