@@ -51,6 +51,9 @@ var mayImport = map[string][]string{
 	"rollout/members": {
 		"app", "renderer", "rollout/health", "rollout/instance", "rollout/inventory", "rollout/plan", "rollout/retry", "rollout/traffic", "rollout/volume",
 	},
+	"rollout/restore": {
+		"app", "version", "incus", "renderer", "fleet", "rollout/instance", "rollout/inventory", "rollout/plan", "rollout/volume",
+	},
 	"rollout/upgrade": {
 		"app", "incus", "renderer", "fleet", "rollout/instance", "rollout/inventory", "rollout/members", "rollout/mount", "rollout/plan", "rollout/retry",
 		"rollout/site", "rollout/traffic", "rollout/volume",

@@ -89,8 +89,9 @@ type Tags struct {
 	Phase      Phase
 	Term       int64 // sequence number of the App's lock when the instance was created; 0 for none
 
-	Digest  string      // see KeyDigest; not included in the result of Tags.Config
-	Upgrade UpgradeRole // role in a major upgrade; not included in the result of Tags.Config
+	Digest   string      // see KeyDigest; not included in the result of Tags.Config
+	Restored string      // see KeyRestored; not included in the result of Tags.Config
+	Upgrade  UpgradeRole // role in a major upgrade; not included in the result of Tags.Config
 }
 
 // Config returns the tags as configuration keys.
@@ -129,7 +130,7 @@ func ParseTags(config map[string]string) (tags Tags, ok bool, err error) {
 	tags = Tags{
 		App: config[KeyApp], Type: config[KeyType], Replica: config[KeyReplica], Image: config[KeyImage],
 		Version: config[KeyVersion], Spec: config[KeySpec], InPlace: config[KeyInPlace], Phase: Phase(config[KeyPhase]),
-		Digest: config[KeyDigest], Upgrade: UpgradeRole(config[KeyUpgrade]),
+		Digest: config[KeyDigest], Restored: config[KeyRestored], Upgrade: UpgradeRole(config[KeyUpgrade]),
 	}
 	tags.Generation, _ = strconv.Atoi(config[KeyGeneration])
 	tags.Term, _ = strconv.ParseInt(config[KeyTerm], 10, 64) // 0 if there is none

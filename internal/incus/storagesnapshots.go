@@ -41,6 +41,12 @@ func (c *Client) KeepStoragePoolVolumeSnapshot(ctx context.Context, pool, volume
 	return c.write(ctx, call{method: http.MethodPatch, path: volumesPath(pool, volume, "snapshots", name), body: body, target: true})
 }
 
+// DescribeStoragePoolVolumeSnapshot sets the description of a snapshot. Its configuration can't be changed.
+func (c *Client) DescribeStoragePoolVolumeSnapshot(ctx context.Context, pool, volume, name, description string) error {
+	body := map[string]string{"description": description}
+	return c.write(ctx, call{method: http.MethodPatch, path: volumesPath(pool, volume, "snapshots", name), body: body, target: true})
+}
+
 // RestoreStoragePoolVolumeSnapshot restores the content of a custom volume and waits until the restore is complete.
 // Description and configuration don't change. It returns ErrInUse if a running instance uses the volume, and
 // ErrNotFound if the snapshot doesn't exist.

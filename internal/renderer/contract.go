@@ -147,6 +147,10 @@ type App struct {
 	Floating    *Floating                    // VRRP address; nil for none
 	Ports       []app.Published              // ports of the server that lead to the App
 	Upstreams   map[string]Upstream          // same keys as in the resource's upstreams argument
+	// Restore has the argument restore of each upstream that sets it, by the name of that App.
+	Restore map[string]bool
+	// Stack is the name of the Apps that have their restore points together with this one; empty for none.
+	Stack string
 	// Secrets are only known while an App is created or updated, not after a refresh. Rendering must work without them, and
 	// only files marked Secret may contain them.
 	Secrets        map[string]string

@@ -22,13 +22,13 @@ func (e *Engine) ApplyGroup(ctx context.Context, wants []plan.Request) ([]Result
 	for _, want := range wants {
 		names = append(names, want.App.Name)
 	}
-	locked, ctx, release, err := e.lockAll(ctx, names)
+	locked, ctx, release, err := e.lockGroup(ctx, names, wants)
 	if err != nil {
 		return results, adviseRetry(ctx, err)
 	}
 	defer release()
 	began := e.Clock.Now()
-	g, err := locked.observe(ctx, names, wants, results) // reads, plans and checks; changes nothing
+	g, err := locked.observeResolved(ctx, names, wants, results) // reads, plans and checks
 	if err == nil {
 		err = g.beforeExpiry(ctx, g.rollOut)
 		for n, r := range g {
@@ -44,6 +44,12 @@ type group []*run
 
 // rollOut is the main flow. After an interrupted apply, each stage does only what is still missing.
 func (g group) rollOut(ctx context.Context) error {
+	if err := g.joinLockstep(ctx); err != nil { // if the data of several instances goes back together
+		return err
+	}
+	if err := g.resumeUpstreams(ctx); err != nil {
+		return err
+	}
 	if _, err := g.each(ctx, (*run).prepare); err != nil { // gets images and chooses nodes
 		return err
 	}
@@ -76,6 +82,9 @@ func (g group) each(ctx context.Context, do func(*run, context.Context) error) (
 // forward takes the steps that can be undone. A cancellation is no failure once the last replica is promoted.
 func (g group) forward(ctx context.Context) (*run, error) {
 	g.markPending()
+	if l := g[0].lockstep; l != nil {
+		return l.forward(ctx)
+	}
 	r, err := g.each(ctx, (*run).forward)
 	if err == nil && len(g) > 1 {
 		r, err = g.each(ctx, (*run).checkStillRunning)
@@ -84,6 +93,12 @@ func (g group) forward(ctx context.Context) (*run, error) {
 	if err == nil || !cancelled(ctx, err) || errors.As(err, new(*Failure)) || slices.ContainsFunc(g, unfinished) {
 		return r, err
 	}
+	g.skipSettling(r)
+	return nil, nil
+}
+
+// skipSettling ends the settle time after a cancellation, which r has noticed.
+func (g group) skipSettling(r *run) {
 	for _, other := range g {
 		for _, rep := range other.replicas {
 			rep.todo = slices.DeleteFunc(rep.todo, func(s plan.Step) bool { return s == plan.Settle })
@@ -91,18 +106,25 @@ func (g group) forward(ctx context.Context) (*run, error) {
 	}
 	r.warn(finished, "the apply stopped after the last replica was promoted. The rollout is complete, "+
 		"but the new instances were not monitored for the full settle_time.")
-	return nil, nil
 }
 
 // commit deletes what the Apps no longer need. A failure in one App doesn't hold up the others.
 func (g group) commit(ctx context.Context) error {
+	if l := g[0].lockstep; l != nil {
+		if err := l.closeJournal(ctx); err != nil {
+			return g[0].stopped("record the end of the rollout", "", err)
+		}
+	}
 	var errs []error
 	for _, r := range g {
 		if err := r.commit(r.prefix(ctx)); err != nil {
 			errs = append(errs, err)
 		}
 	}
-	if len(errs) == 1 {
+	switch len(errs) {
+	case 0:
+		return g.prune(ctx)
+	case 1:
 		return errs[0]
 	}
 	return errors.Join(errs...)

@@ -151,11 +151,12 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 		Image: r.image, Containers: r.containers, Boot: r.site.Boot, Volumes: rep.volumes.All(), Upstreams: rep.upstreams, Term: r.terms[r.name],
 		Tags: map[string]string{app.KeyRun: r.id, app.KeyPending: r.pending, app.KeyFound: rep.volumes.Found, app.KeyArguments: r.want.Arguments},
 	}
+	c.Tags[app.KeyRestored] = r.plan.RestorePoint
 	if r.want.Prior.New && rep == r.replicas[0] {
 		c.Tags[app.KeyCreating] = "true"
 	}
 	// After a reboot, only the old instance may start. That ends with suspendOld, or in a blue-green rollout with promote.
-	c.NoBoot = slices.Contains(rep.todo, plan.SuspendOld) || slices.Contains(rep.todo, plan.StopOld) && !r.plan.StableNames
+	c.NoBoot = r.lockstep != nil || slices.Contains(rep.todo, plan.SuspendOld) || slices.Contains(rep.todo, plan.StopOld) && !r.plan.StableNames
 	return c.Post()
 }
 

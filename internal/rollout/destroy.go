@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"golang.org/x/sync/errgroup"
@@ -65,12 +66,14 @@ func (e *Engine) destroy(ctx context.Context, name string, prior inventory.App) 
 	d.volumes, d.router = e.newVolumes(seen, d.warn), traffic.NewRouter(e.Incus, e.newUpstreams(), route, d.warn)
 	defer d.router.Close()
 	d.router.Abandon(ctx)
+	images, _ := d.points().ImagesOf(ctx, seen) // after an error, an image stays on the server
+	maps.Copy(images, image.DownloadedFor(seen))
 	err = d.run(ctx)
 	if err == nil {
 		if slices.ContainsFunc(seen.Instances(), func(i *inventory.Instance) bool { return i.Config[app.KeyUses] != "" }) {
 			e.arrangeBoot(ctx, seen, d.warn)
 		}
-		e.images(nil).DeleteUnused(ctx, image.DownloadedFor(seen))
+		e.images(nil).DeleteUnused(ctx, images)
 		return Result{App: inventory.App{Name: name, Replicas: map[string]*inventory.Replica{}}, Warnings: d.warnings}, nil
 	}
 	after, stop := retry.Detached(ctx, retry.ReadBackLimit)
@@ -99,6 +102,9 @@ func (d *destruction) run(ctx context.Context) error {
 		return err
 	}
 	if err := d.volumes.RenameFormat0Snapshots(ctx, d.app); err != nil {
+		return err
+	}
+	if err := d.rollBackJournal(ctx); err != nil {
 		return err
 	}
 	if err := d.finishCommit(ctx, d.app); err != nil {

@@ -26,11 +26,11 @@ func checkGroup(p plan.Plan, seen inventory.App) error {
 	return nil
 }
 
-// newcomers returns the replicas that get a new instance in a group of several Apps, each with its App.
+// newcomers returns the replicas that get a new instance in a group of several Apps or in lockstep, each with its App.
 func (g group) newcomers() (runs []*run, replicas []*replica) {
 	for _, r := range g {
 		for _, rep := range r.replicas {
-			if rep.Creates() && len(g) > 1 {
+			if rep.Creates() && (len(g) > 1 || r.lockstep != nil) {
 				runs, replicas = append(runs, r), append(replicas, rep)
 			}
 		}

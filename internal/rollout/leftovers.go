@@ -30,6 +30,9 @@ func (g group) undoLeftovers(ctx context.Context) error {
 	}
 	err := inTwoPasses(g, func(r *run, take func(*undo, context.Context) error) error {
 		for _, u := range undos[r] {
+			if err := g.startBefore(ctx, u, undos); err != nil {
+				return err
+			}
 			err := take(u, r.prefix(ctx))
 			switch {
 			case err != nil && u.undeletable && u.todo[0] == plan.DeleteNew:
@@ -48,6 +51,26 @@ func (g group) undoLeftovers(ctx context.Context) error {
 		_, err = g.each(ctx, (*run).freeNames)
 	}
 	return err
+}
+
+// startBefore starts the stopped instances of a stack that come before an old instance that is about to resume. It may need them.
+func (g group) startBefore(ctx context.Context, u *undo, undos map[*run][]*undo) error {
+	if u.run.want.App.Stack == "" || !slices.Contains(u.todo, plan.ResumeOld) || slices.Contains(u.todo, plan.RestoreData) {
+		return nil
+	}
+	for _, r := range g[:slices.Index(g, u.run)] {
+		for _, rep := range r.replicas {
+			if rep.Action != plan.Start || rep.Current.Running || len(undos[r]) > 0 {
+				continue
+			}
+			now, _, err := r.restart(r.prefix(ctx), rep.next.App, rep.Current, 0, r.want.Rollout.RollbackLimit())
+			if err != nil {
+				return r.stopped("undo what an earlier apply left behind", rep.Current.Name, err)
+			}
+			rep.resume(now)
+		}
+	}
+	return nil
 }
 
 // fateOfOld decides whether the rollback of a leftover candidate returns the old instance to service. candidate is nil if it is gone.

@@ -3,7 +3,6 @@ package rollout
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -22,6 +21,8 @@ type Locks struct {
 	upstreams traffic.Process
 }
 
+var errBusyHere = errors.New("another resource of this configuration is changing an App with this name")
+
 // take locks an App. It returns an error at once if another run of this process has locked the App.
 func (l *Locks) take(name string) (release func(), err error) {
 	l.mu.Lock()
@@ -29,7 +30,7 @@ func (l *Locks) take(name string) (release func(), err error) {
 	if l.held[name] {
 		return nil, &Failure{
 			Kind: lease.ErrHeld, App: name, Doing: "start the rollout",
-			Cause:  fmt.Errorf("another resource of this configuration is changing an App with this name"),
+			Cause:  errBusyHere,
 			Now:    []string{"This resource changed nothing."},
 			Advice: "Two resources have the same name in one Incus project. Rename or remove one of them.",
 		}

@@ -18,6 +18,9 @@ import (
 // new instance serves.
 func (r *run) routeAway(ctx context.Context, rep *replica) error {
 	other := r.another(rep)
+	if r.lockstep != nil {
+		other = nil // all replicas stop
+	}
 	if other != nil {
 		if err := r.router.Redirect(ctx, rep.Current, other); err != nil {
 			return err
@@ -77,7 +80,10 @@ func (r *run) snapshotOld(ctx context.Context, rep *replica) error {
 	case rep.Candidate != nil:
 		return nil // the volumes have the data of the candidate, which this run reuses
 	}
-	return rep.volumes.Snapshot(ctx, volume.UpdateSnapshot(rep.Current.Tags))
+	if err := rep.volumes.Snapshot(ctx, volume.UpdateSnapshot(rep.Current.Tags)); err != nil || rep.Current.Tags.Image == r.image.Fingerprint {
+		return err
+	}
+	return r.points().Record(ctx, restoreChange(r), rep.Current, rep.volumes)
 }
 
 // copyOld copies the data that moves to another pool or node. It may take long and can be cancelled.
@@ -89,11 +95,14 @@ func (r *run) suspendOld(ctx context.Context, rep *replica) error {
 	ctx, stop := retry.Detached(ctx, retry.SwitchLimit)
 	defer stop()
 	volumes := instance.Volumes{Untouched: rep.volumes.Untouched(rep.Current), Detach: rep.travellingVolumes()}
+	if l := r.lockstep; l != nil {
+		volumes.Untouched, volumes.Point = slices.Sorted(maps.Keys(rep.Current.Mounts)), l.Point.Name
+	}
 	if err := r.instances.Suspend(ctx, rep.Current.Name, r.site.ProtectsStart, volumes); err != nil {
 		return err
 	}
 	rep.deadline = r.Clock.Now().Add(r.want.Rollout.HealthyDeadline)
-	if rep.stage < created {
+	if rep.stage < created || r.lockstep != nil { // in lockstep, the data is not ready yet; promote sets the key
 		return nil
 	}
 	return r.instances.SetBoot(ctx, rep.next.Name, rep.want.Spec.Config[inventory.BootKey])
@@ -172,7 +181,7 @@ func (r *run) deleteOld(ctx context.Context, rep *replica) error {
 	return nil
 }
 
-// deleteOldSnapshots deletes the snapshots from before the update, unless it has changed the image. retireReplica prunes those that stay.
+// deleteOldSnapshots deletes the snapshots from before the update, unless it has changed the image. group.prune prunes those that stay.
 func (r *run) deleteOldSnapshots(ctx context.Context, rep *replica) error {
 	if rep.planned.Current.Tags.Image != r.image.Fingerprint {
 		return nil

@@ -37,7 +37,11 @@ func (e *Engine) Preflight(ctx context.Context, want plan.Request, seen inventor
 	if r.members != nil && err == nil {
 		notices = append(notices, r.members.RecoveryNotices(ctx)...)
 	}
-	return slices.Concat(problems, ofImage, ofInstances, notices, upgrade.Check(ctx, p, r.members)), err
+	var ofPoints []inventory.Problem
+	if err == nil {
+		ofPoints, err = r.points().Notices(ctx, restoreChange(r))
+	}
+	return slices.Concat(problems, ofImage, ofInstances, notices, ofPoints, upgrade.Check(ctx, p, r.members)), err
 }
 
 // preflight returns an error if a problem would stop the run. It is called before the first change.
@@ -69,7 +73,11 @@ func (r *run) preflight(ctx context.Context) error {
 // problems returns all problems that would stop the run, and notices for the user.
 func (r *run) problems(ctx context.Context) ([]inventory.Problem, error) {
 	all, err := preflight.Check(ctx, changeOf(r))
-	if err != nil || r.members == nil {
+	if err != nil {
+		return nil, err
+	}
+	ofData, err := r.points().Check(ctx, restoreChange(r))
+	if all = append(all, ofData...); err != nil || r.members == nil {
 		return all, err
 	}
 	return append(all, r.members.SkewProblems(ctx)...), nil
@@ -82,6 +90,9 @@ func (r *run) waitForUpstreams(ctx context.Context) error {
 	deadline := r.Clock.Now().Add(limit)
 	for _, name := range r.want.App.Named() {
 		if !preflight.ConnectsByName(r.kind, r.want.App, r.plan) || slices.Contains(r.group, name) { // an App of the group goes forward first
+			continue
+		}
+		if r.lockstep.covers(name) { // it may be broken by data that the rollout restores
 			continue
 		}
 		r.log(ctx, "wait until upstream "+name+" is healthy", nil)

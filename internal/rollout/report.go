@@ -191,7 +191,7 @@ func (b *rollback) restored() []string {
 	case len(stopped) > 0:
 		now = "The old instances were restored. The following instances were already stopped before the update and may not be healthy: " +
 			inventory.Joined(stopped) + "."
-	case b.plan.Has(plan.Update) && len(b.group) == 1:
+	case b.plan.Has(plan.Update) && len(b.group) == 1 && b.lockstep == nil:
 		now = "The new instances were deleted. Changes that were made in place were not undone."
 	case len(deleted) > 0:
 		now += " The provider deleted " + inventory.Joined(deleted) + "."
@@ -213,7 +213,9 @@ func (b *rollback) upstreamData(ctx context.Context, kind error, group []*rollba
 		stores = b.want.App.Named()
 	}
 	restored := func(name string) bool {
-		return slices.ContainsFunc(group, func(other *rollback) bool { return other.name == name && other.plan.Has(plan.Create, plan.Replace) })
+		return b.lockstep.covers(name) || slices.ContainsFunc(group, func(other *rollback) bool {
+			return other.name == name && other.plan.Has(plan.Create, plan.Replace)
+		})
 	}
 	if stores = slices.DeleteFunc(stores, restored); len(stores) == 0 {
 		return nil

@@ -146,7 +146,7 @@ func (r *run) retireReplica(ctx context.Context, rep *replica) error {
 	if rep.Action == plan.Skip || rep.Action == plan.Remove {
 		return nil
 	}
-	if err := rep.volumes.PruneSnapshots(ctx, r.want.Rollout.KeepSnapshots, rep.Generation); err != nil {
+	if err := rep.volumes.PruneSnapshots(ctx, rep.Generation); err != nil {
 		return r.stopped("remove the snapshots of "+rep.next.Name, rep.next.Name, err)
 	}
 	return nil
@@ -186,10 +186,13 @@ func (r *run) noteArguments(ctx context.Context) error {
 		if rep.Action == plan.Remove || rep.Action == plan.Skip || rep.Current == nil {
 			continue
 		}
-		if rep.Current.Config[app.KeyArguments] == r.want.Arguments {
+		tags := map[string]string{app.KeyArguments: r.want.Arguments}
+		if restored := rep.Current.Tags.Restored; restored != "" && restored != r.want.RestorePoint {
+			tags[app.KeyRestored] = "" // from now on, that restore point acts again
+		} else if rep.Current.Config[app.KeyArguments] == r.want.Arguments {
 			return nil
 		}
-		return r.instances.Tag(ctx, rep.Instance, rep.want.Spec.InPlace.Description, map[string]string{app.KeyArguments: r.want.Arguments})
+		return r.instances.Tag(ctx, rep.Instance, rep.want.Spec.InPlace.Description, tags)
 	}
 	return nil
 }

@@ -25,10 +25,15 @@ func (g group) back(ctx context.Context, failed *run, cause error) error {
 		return failed.lost(failure, lost)
 	case !goesBack:
 		return failed.stopped(failure.Doing, failure.Instance, failure.Cause)
-	case failed.createsApp() && failed.want.OnFailure == plan.Keep && len(g) == 1:
+	case failed.createsApp() && failed.want.OnFailure == plan.Keep && len(g) == 1 && failed.lockstep == nil:
 		return failed.keepFailed(ctx, failure)
 	}
 	failed.log(ctx, fmt.Sprintf("roll back: could not %s: %s", failure.Doing, failure.Cause), nil)
+	if err := failed.lockstep.revoke(ctx); err != nil {
+		failure.Kind, failure.Advice = ErrRollbackFailed, fixAndApply
+		failure.Now = append(failure.Now, fmt.Sprintf("The new version still runs with its data, because the rollback could not begin: %s.", err))
+		return failure
+	}
 	var (
 		all   []*rollback
 		undos []*undo
@@ -37,13 +42,19 @@ func (g group) back(ctx context.Context, failed *run, cause error) error {
 		b := r.beginRollback(r.prefix(ctx), inPlace)
 		all, undos = append(all, b), append(undos, b.undos...)
 	}
-	if len(g) > 1 {
-		haltEarly(undos)
+	if l := failed.lockstep; l != nil {
+		if err := l.back(ctx, failed, failure, all); err != nil {
+			return err
+		}
+	} else {
+		if len(g) > 1 {
+			haltEarly(undos)
+		}
+		_ = inTwoPasses(all, func(b *rollback, take func(*undo, context.Context) error) error {
+			b.retry(b.prefix(ctx), take)
+			return nil // an App that is stuck doesn't hold up the others
+		})
 	}
-	_ = inTwoPasses(all, func(b *rollback, take func(*undo, context.Context) error) error {
-		b.retry(b.prefix(ctx), take)
-		return nil // an App that is stuck doesn't hold up the others
-	})
 	for _, b := range all {
 		if slices.ContainsFunc(b.undos, func(u *undo) bool { return errors.Is(u.err, lease.ErrLost) }) {
 			return failed.lost(failure, cause)
@@ -58,7 +69,7 @@ func (g group) back(ctx context.Context, failed *run, cause error) error {
 func (r *run) goesBack(ctx context.Context, cause error) (back, inPlace bool) {
 	var step *stepError
 	switch {
-	case len(r.group) > 1:
+	case len(r.group) > 1, r.lockstep != nil:
 		return true, true
 	case errors.As(cause, new(*Failure)):
 		return false, false
@@ -101,7 +112,7 @@ func (r *run) beginRollback(ctx context.Context, inPlace bool) *rollback {
 		u := &undo{scope: r.scope, run: r, rep: rep, task: rep.planned, todo: rep.Steps.Back, set: rep.volumes, requested: rep.requested}
 		switch {
 		case rep.needsRollback():
-			u.leftover, u.wasDown = rep.Candidate != nil || !rep.Creates(), rep.StartsFirst()
+			u.leftover, u.wasDown = rep.Candidate != nil || !rep.Creates(), rep.WasStopped()
 			b.undos, b.unseen = append(b.undos, u), append(b.unseen, u)
 		case len(r.group) > 1 && rep.Action == plan.Start && rep.requested.configure && rep.want.Previous != nil:
 			u.requested.reload = u.requested.reload || rep.reloads() && rep.next.Seen != nil // it has started with the new files

@@ -38,7 +38,8 @@ type run struct {
 	unlock     []func(deleted bool) // releases the locks of existing volumes
 	begun      bool                 // instances may have been created or deleted
 
-	pending string // value of app.KeyPending for the new instances; empty in a group of one
+	pending  string    // value of app.KeyPending for the new instances; empty if each replica commits on its own
+	lockstep *lockstep // nil unless all instances stop for one restore point
 }
 
 // newRun reads what a plan needs to know about the server.

@@ -45,9 +45,12 @@ func (u *undo) restoreData(ctx context.Context) error {
 		return fmt.Errorf("could not stop %s: %w", u.old.Name, err)
 	}
 	raw, _, err := u.Incus.GetInstance(ctx, u.old.Name)
-	switch {
-	case err != nil:
+	if err != nil {
 		return fmt.Errorf("could not read %s: %w", u.old.Name, err)
+	}
+	switch held, _, _ := inventory.SuspensionOf(raw); {
+	case held.Point != "":
+		return nil // the journal of a lockstep rollout restores all volumes at once
 	case !inventory.IsSuspended(raw):
 		return nil // no new instance has had the volumes, or the old instance has run since
 	case u.fate >= plan.Removed:

@@ -52,6 +52,7 @@ func (d *DataSource) Schema(_ context.Context, _ datasource.SchemaRequest, resp 
 				MarkdownDescription: "Instances, keyed by ordinal (`\"0\"`, `\"1\"`, …) or node name.",
 				NestedObject:        schema.NestedAttributeObject{Attributes: replica.DataAttributes()},
 			},
+			"restore_points": restorePointsAttribute(),
 			"lock": schema.SingleNestedAttribute{
 				Computed:            true,
 				MarkdownDescription: "Lock that prevents concurrent applies. Null unless an apply is changing the App.",

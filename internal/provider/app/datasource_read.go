@@ -34,6 +34,8 @@ type dataModel struct {
 	Upstreams types.Map    `tfsdk:"upstreams"`
 	Instances types.Map    `tfsdk:"instances"`
 	Lock      *lockModel   `tfsdk:"lock"`
+
+	RestorePoints []restorePointModel `tfsdk:"restore_points"`
 }
 
 // ValidateConfig implements datasource.DataSourceWithValidateConfig.
@@ -94,6 +96,7 @@ func (d *DataSource) Read(ctx context.Context, req datasource.ReadRequest, resp 
 		upstreams[alias] = types.StringValue(project + "/" + other)
 	}
 	m.Upstreams = types.MapValueMust(types.StringType, upstreams)
+	resp.Diagnostics.Append(d.readRestorePoints(ctx, &m)...)
 	m.Lock, err = d.lock(ctx, name)
 	switch {
 	case errors.Is(err, incus.ErrForbidden):

@@ -42,6 +42,9 @@ func (r *Resource) Check(p *workload.Planning) diag.Diagnostics {
 	if a := p.Draft.Want.App; r.Connection.Known() && p.Draft.Known("name") {
 		r.Connection.Claims.PlanVersion(a.Name, cmp.Or(a.Version, "unknown"))
 		r.Connection.Claims.PlanUpstreams(a.Name, a.Named())
+		if p.Draft.Complete() {
+			r.Connection.Claims.PlanConfig(p.Draft.Want.DesiredState)
+		}
 	}
 	return r.claim(p.Draft)
 }
@@ -52,6 +55,8 @@ func (r *Resource) Look(ctx context.Context, p *workload.Planning) diag.Diagnost
 	if diags.HasError() {
 		return diags
 	}
+	diags.Append(r.describeOwned(ctx, p)...)
+	diags.Append(warnOfIdleRestorePoint(p)...)
 	diags.Append(r.checkGroup(ctx, p)...)
 	diags.Append(warnNotOnManager(p)...)
 	diags.Append(r.checkNodeConflicts(ctx, p.Draft)...)

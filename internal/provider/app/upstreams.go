@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/schema/validator"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
@@ -20,7 +21,8 @@ import (
 )
 
 type upstreamModel struct {
-	App types.String `tfsdk:"app"`
+	App     types.String `tfsdk:"app"`
+	Restore types.Bool   `tfsdk:"restore"`
 }
 
 func upstreamsAttribute() schema.Attribute {
@@ -32,6 +34,11 @@ func upstreamsAttribute() schema.Attribute {
 				Required:            true,
 				MarkdownDescription: "`id` or name of an App in the same project.",
 				Validators:          []validator.String{stringvalidator.LengthAtLeast(1)},
+			},
+			"restore": schema.BoolAttribute{
+				Optional: true,
+				MarkdownDescription: "Whether the upstream's data belongs to this App, and is [restored with it](../guides/backup.md). " +
+					"Updates then stop both Apps. `false` only turns off the warning that the data is not restored.",
 			},
 		}},
 	}
@@ -46,7 +53,7 @@ func (d *draft) readUpstreams(ctx context.Context, m *model) {
 		return
 	}
 	d.Want.App.Upstreams = map[string]renderer.Upstream{}
-	d.projects = map[string]string{}
+	d.projects, d.Want.App.Restore = map[string]string{}, map[string]bool{}
 	for _, name := range slices.Sorted(maps.Keys(elements)) {
 		at := path.Root("upstreams").AtMapKey(name)
 		object, ok := elements[name].(types.Object)
@@ -62,8 +69,13 @@ func (d *draft) readUpstreams(ctx context.Context, m *model) {
 		if project, rest, is := strings.Cut(other, "/"); is {
 			d.projects[name], other = project, rest
 		}
-		if !one.App.IsUnknown() {
-			d.Want.App.Upstreams[name] = renderer.Upstream{App: other}
+		restore := d.Bool("upstreams", one.Restore, false)
+		if one.App.IsUnknown() {
+			continue
+		}
+		d.Want.App.Upstreams[name] = renderer.Upstream{App: other}
+		if argument.Written(one.Restore) {
+			d.Want.App.Restore[other] = d.Want.App.Restore[other] || restore // several upstreams may name one App
 		}
 	}
 }
@@ -84,7 +96,7 @@ func (r *Resource) checkProjects(d *draft) {
 // describeUpstreams adds the desired state of each upstream App to the draft, so that the apply can run that App's health check. It
 // reads the configuration that is stored on the upstream's instances.
 func (r *Resource) describeUpstreams(ctx context.Context, d *workload.Draft) diag.Diagnostics {
-	if d.Renderer.Type().TracksReplicas() {
+	if d.Renderer.Type().TracksReplicas() && len(d.Want.App.Owned()) == 0 {
 		return nil
 	}
 	d.Want.Others.Upstreams = map[string]plan.DesiredState{}

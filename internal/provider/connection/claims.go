@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
 // Claims records the nodes of the per-node Apps in a configuration, because two such Apps of the same type can't share a node.
@@ -16,6 +17,7 @@ type Claims struct {
 	apps     map[string]claim
 	versions map[string]string   // planned version of each App
 	uses     map[string][]string // planned upstreams of each App
+	configs  map[string]plan.DesiredState
 	ports    map[string][]app.Published
 }
 
@@ -122,4 +124,22 @@ func (c *Claims) TakePorts(name string, ports []app.Published) (rival string, po
 		}
 	}
 	return "", app.Published{}
+}
+
+// PlanConfig records the configuration that an App will have after the apply.
+func (c *Claims) PlanConfig(want plan.DesiredState) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.configs == nil {
+		c.configs = map[string]plan.DesiredState{}
+	}
+	c.configs[want.App.Name] = want
+}
+
+// PlannedConfig returns the recorded configuration of an App, and whether there is one.
+func (c *Claims) PlannedConfig(app string) (plan.DesiredState, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	want, planned := c.configs[app]
+	return want, planned
 }

@@ -56,6 +56,7 @@ type storedTags struct {
 	Phase      app.Phase       `json:"Phase"`
 	Term       int64           `json:"Term"`
 	Digest     string          `json:"Digest,omitempty"`
+	Restored   string          `json:"Restored,omitempty"`
 	Upgrade    app.UpgradeRole `json:"Upgrade,omitempty"`
 }
 

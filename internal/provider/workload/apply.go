@@ -115,6 +115,9 @@ func (r *Resource) Update(ctx context.Context, req resource.UpdateRequest, resp 
 	default:
 		next.SetReplicas(replica.Settled(next.Replicas(), result.App))
 		r.settle(next, result, false)
+		if left := prior.Shared().ImageDigest.ValueString(); result.Plan.RestorePoint != "" && left != "" {
+			record.Reject(left, d.retry) // or the next plan would follow the tag again
+		}
 		resp.Diagnostics.Append(r.settleTag(ctx, resp.Private, next.Shared(), d, record, result.App)...)
 	}
 	resp.Diagnostics.Append(resp.State.Set(ctx, now)...)

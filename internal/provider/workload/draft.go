@@ -33,7 +33,7 @@ var renderArguments = []string{
 	"name", "type", "description", "image", "version", "replicas", "nodes", "node", "cluster_group", "params", "overrides", "environment", "files", "limits",
 	"config", "profiles", "command", "user", "working_dir", "stop_signal", "volumes", "devices", "network", "static_ip", "mac", "security", "storage_pool", "upstreams", "health", "rollout",
 	"secrets_wo_version", "secrets_uid", "restart", "stop_timeout",
-	"stable_name", "follow_tag", "follow_tag_retry",
+	"stable_name", "restore_point", "follow_tag", "follow_tag_retry",
 	"args", "init", "extra_hosts", "tmpfs", "shm_size", "ports",
 	"vrrp", // field of endpoint
 }
@@ -138,13 +138,17 @@ func (d *Draft) Class() (app.Class, bool) {
 		return 0, false
 	}
 	class, _ := plan.ClassOf(d.Renderer, d.Want.App)
-	return class, !class.Atomic() || d.Known("volumes", "devices", "static_ip", "mac", "security", "type", "stable_name")
+	return class, !class.Atomic() || d.Known("volumes", "devices", "static_ip", "mac", "security", "type", "stable_name", "upstreams")
 }
 
 // follow records in d what Terraform's state says. before is the previous configuration, and seen is the workload at the last refresh.
 func (d *Draft) follow(state Model, before *Draft, seen inventory.App) {
 	d.Want.Prior = plan.Prior{
 		App: seen, Generations: replica.Generations(state.Replicas()), Version: state.Shared().Version.ValueString(), Node: before.Want.Node,
+		RestorePoint: before.Want.RestorePoint,
+	}
+	if state.Shared().RolloutPlan.IsNull() { // imported, and never applied since: a forgotten line must not rewind the data
+		d.Want.Prior.RestorePoint = d.Want.RestorePoint
 	}
 	if before.Complete() {
 		d.Want.Prior.Config = d.respelled(before.Want.DesiredState)

@@ -24,6 +24,10 @@ type tagPlan struct {
 
 // decideImage plans the rollout and the attributes of its image.
 func (p *Planning) decideImage(c *Common) {
+	if p.Draft.Want.GoesBackTo(p.seen) != "" {
+		p.decide(p.seen) // the apply takes the build from the restore point
+		return
+	}
 	present := p.presentBuild()
 	p.decideFor(present.Digest)
 	build := present

@@ -70,7 +70,7 @@ func (p *Planning) findProblems(ctx context.Context, name string) ([]inventory.P
 		p.decide(inventory.App{Name: name, Nodes: now.Nodes})
 	}
 	want := p.Draft.Want
-	want.Others = plan.Others{Versions: p.Connection.Claims.PlannedVersions(), Uses: p.Connection.Claims.PlannedUpstreams()}
+	want.Others.Versions, want.Others.Uses = p.Connection.Claims.PlannedVersions(), p.Connection.Claims.PlannedUpstreams()
 	if !p.Draft.Known("endpoint") {
 		want.Endpoint = nil
 	}

@@ -35,7 +35,9 @@ type Finder struct {
 	Project  string
 	// Architectures are those of all nodes. The first is that of the node that downloads images.
 	Architectures []string
-	Log           func(ctx context.Context, message string, fields map[string]any)
+	// Needed returns the images that must stay although no instance uses them. It is optional.
+	Needed func(context.Context) (map[string]bool, error)
+	Log    func(ctx context.Context, message string, fields map[string]any)
 }
 
 // Request says which image is needed, and for what.

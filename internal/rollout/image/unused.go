@@ -3,6 +3,8 @@ package image
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -22,7 +24,7 @@ func DownloadedFor(a inventory.App) map[string]bool {
 }
 
 // DeleteUnused deletes the given images, so that updates don't leave old images behind. It keeps an image if an existing instance was
-// created from it, or if a user has given it an alias. Errors are only logged.
+// created from it, if a restore point needs it, or if a user has given it an alias. Errors are only logged.
 func (f Finder) DeleteUnused(ctx context.Context, images map[string]bool) {
 	if len(images) == 0 {
 		return
@@ -30,6 +32,11 @@ func (f Finder) DeleteUnused(ctx context.Context, images map[string]bool) {
 	ctx, stop := retry.Detached(ctx, retry.ReadBackLimit)
 	defer stop()
 	used, err := f.Incus.GetUsedImages(ctx)
+	if unused := func(image string) bool { return !used[image] }; err == nil && f.Needed != nil && slices.ContainsFunc(slices.Collect(maps.Keys(images)), unused) {
+		var needed map[string]bool
+		needed, err = f.Needed(ctx)
+		maps.Copy(used, needed)
+	}
 	for fingerprint := range images {
 		if err != nil {
 			break

@@ -74,7 +74,7 @@ func (s *search) versionProblems(ctx context.Context) []inventory.Problem {
 		return problem(true, fmt.Errorf("it contains version %s, but `version` is %q. Correct `version`, or choose another image", has, s.App.Version))
 	}
 	for _, from := range s.replacedVersions(ctx) {
-		if err := CheckStep(s.Kind.Type().Versions, from, has, s.Plan.Strategy == plan.MajorUpgrade); err != nil {
+		if err := CheckStep(s.Kind.Type().Versions, from, has, s.Plan.Strategy == plan.MajorUpgrade); err != nil && s.Plan.RestorePoint == "" {
 			return problem(certain, err)
 		}
 	}

@@ -13,10 +13,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
-// Volumes says what a suspension does with the volumes of an instance. Both fields list devices.
+// Volumes says what a suspension does with the volumes of an instance. The lists contain devices.
 type Volumes struct {
 	Untouched []string // see inventory.Suspension
 	Detach    []string // for a replacement on another node
+	Point     string   // see inventory.Suspension
 }
 
 // Suspend frees a stopped instance's volumes and addresses for its replacement. It removes the addresses, disables autostart, and saves the
@@ -32,7 +33,7 @@ func (c *Client) Suspend(ctx context.Context, name string, noStart bool, volumes
 		s = inventory.Suspension{Devices: raw.Devices, LastUsed: raw.LastUsedAt, Config: inventory.HardwareAddresses(before)}
 		s.Config[inventory.BootKey], s.Config[inventory.CloudInitKey] = before[inventory.BootKey], before[inventory.CloudInitKey]
 	}
-	s.Untouched = volumes.Untouched
+	s.Untouched, s.Point = volumes.Untouched, volumes.Point
 	text, err := json.Marshal(s)
 	if err != nil {
 		return err

@@ -68,7 +68,8 @@ func newInstance(raw *incus.Instance, tags app.Tags, server *incus.Server) *Inst
 		Config: Given(raw), Description: raw.Description, OwnDevices: ownDevices(raw), Profiles: raw.Profiles, Status: raw.Status,
 		VM: raw.Type == "virtual-machine", CloudInit: HasCloudInit(raw.ExpandedConfig),
 	}
-	if i.Suspended {
+	maps.Copy(i.Mounts, MountsOf(withExchangedVolumes(raw, nil)))
+	if i.OwnDevices = withExchangedVolumes(raw, i.OwnDevices); i.Suspended {
 		i.OwnDevices = withDetachedVolumes(raw, i.OwnDevices)
 	}
 	i.Invalid, i.Format0 = invalidTags(raw), app.IsFormat0(raw.Config)

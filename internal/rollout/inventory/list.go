@@ -124,6 +124,7 @@ func (l List) App(name string) (App, error) {
 		instances = append(instances, newInstance(raw, tags, l.server))
 	}
 	l.readGroups(&a, instances)
+	a.Journal = l.journalOf(name)
 	a.arrange(instances)
 	return a, nil
 }

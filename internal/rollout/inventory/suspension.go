@@ -23,6 +23,8 @@ type Suspension struct {
 	Config map[string]string `json:"config"`
 	// Untouched lists the devices whose volumes a rollback needs no snapshot of, because no new instance has written to them.
 	Untouched []string `json:"untouched,omitempty"`
+	// Point is the restore point of a lockstep rollout. Package restore then restores the volumes, together with those of other instances.
+	Point string `json:"point,omitempty"`
 }
 
 // CloudInitKey is the instance ID that cloud-init sees. If it changes, cloud-init sets up the instance again.

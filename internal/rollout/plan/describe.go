@@ -17,7 +17,9 @@ func (p Plan) Steps() []string {
 		}
 		switch t.Action {
 		case Create, Replace:
-			all = append(all, p.texts(t)...)
+			if !p.Lockstep {
+				all = append(all, p.texts(t)...)
+			}
 		case Update:
 			all = append(all, fmt.Sprintf("update %s in place", t.Instance))
 		case Start:
@@ -34,6 +36,9 @@ func (p Plan) Steps() []string {
 				all = append(all, "scale down: delete "+t.Current.Name)
 			}
 		}
+	}
+	if p.Lockstep {
+		return append(all, p.lockstepTexts()...)
 	}
 	return all
 }

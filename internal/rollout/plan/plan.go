@@ -30,6 +30,11 @@ type Plan struct {
 	Forming bool
 	// StableNames reports whether instances keep their names through updates.
 	StableNames bool
+	// Lockstep reports whether all instances stop for one restore point, together with those of the upstream Apps in Owned.
+	Lockstep bool
+	Owned    []string
+	// RestorePoint is the restore point that the data returns to; empty for none.
+	RestorePoint string
 	// Rendered has the spec of each desired replica, by replica key.
 	Rendered map[string]Rendered
 
@@ -60,6 +65,7 @@ func Decide(kind renderer.Renderer, want Request, seen inventory.App, rendered m
 	p.Order, p.Forming = orderOf(class), clustered && noneServes(seen)
 	p.udp = want.Endpoint != nil && slices.ContainsFunc(want.Endpoint.Ports, func(port app.Port) bool { return port.Protocol == "udp" })
 	p.udp = p.udp || slices.ContainsFunc(want.App.Ports, func(port app.Published) bool { return port.Protocol == "udp" })
+	p.Owned, p.RestorePoint = want.App.Owned(), want.GoesBackTo(seen)
 	wanted := map[string]bool{}
 	for _, r := range want.ReplicaList() {
 		wanted[r.Key] = true
@@ -83,9 +89,12 @@ func Decide(kind renderer.Renderer, want Request, seen inventory.App, rendered m
 	}
 	p.classify(want, exclusive)
 	p.checkUpgrade(seen, want.DesiredState)
+	p.Lockstep = p.Strategy == Recreate && p.Has(Replace) && want.inLockstep(seen)
 	for n := range p.Tasks {
 		t := &p.Tasks[n]
-		t.Steps = p.stepsOf(*t)
+		if t.Steps = p.stepsOf(*t); p.Lockstep {
+			t.Steps, t.lockstep = t.Steps.InLockstep(), true
+		}
 	}
 	if p.StableNames && p.Strategy == BlueGreen && p.Has(Replace) {
 		p.Downtime = "a few seconds"
@@ -117,6 +126,9 @@ func (p *Plan) classify(want Request, exclusive []string) {
 		p.Caution = version.CheckStep(p.Versions, p.From, p.To).WithImages(p.Versions, before.Image, want.App.Image).Caution
 		if why := p.twoChanges(want); why != "" && p.Strategy != Refused && p.Strategy != MajorUpgrade { // a major upgrade is exempt: it may need new settings
 			p.Strategy, p.Reason = Refused, why
+		}
+		if p.RestorePoint != "" && p.Class == app.ExclusiveHolder { // the version gets its own data, so no version rule applies
+			p.Strategy, p.Reason, p.Caution = Recreate, "", ""
 		}
 		if p.Strategy == Recreate {
 			p.recreate(exclusive)

@@ -53,6 +53,9 @@ func Render(r renderer.Renderer, s DesiredState) (map[string]Rendered, error) {
 		if len(a.Ports) > 0 {
 			spec.InPlace.Config[app.KeyPorts] = app.PortsTag(a.Ports)
 		}
+		if owned := a.Owned(); len(owned) > 0 {
+			spec.InPlace.Config[app.KeyRestores] = strings.Join(owned, ",")
+		}
 		if r.Type().TracksReplicas() {
 			spec.InPlace.Binding = renderer.BindingOf(a)
 		}

@@ -27,6 +27,8 @@ type Prior struct {
 	Version string
 	// Node is the previous value of DesiredState.Node. It is known even if Config is nil.
 	Node string
+	// RestorePoint is the previous value of DesiredState.RestorePoint. If the argument must not act, as after an import, it is the new value.
+	RestorePoint string
 }
 
 // Expected is what Terraform's plan has promised.

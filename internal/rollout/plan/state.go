@@ -36,6 +36,8 @@ type DesiredState struct {
 	FollowTag bool
 	// Spellings are the other names of App.Image. An instance that was created under any of them has the right image.
 	Spellings []string
+	// RestorePoint is the argument restore_point; see Request.GoesBackTo.
+	RestorePoint string
 	// Overrides are the per-replica overrides, keyed by ordinal or node name.
 	Overrides map[string]Override
 	// Arguments is an opaque encoding of the resource's arguments, without secrets. It is saved on an instance for `terraform import`.

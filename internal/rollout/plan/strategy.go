@@ -34,7 +34,7 @@ func ClassOf(r renderer.Renderer, a renderer.App) (app.Class, []string) {
 	if c, ok := r.(renderer.Classer); ok {
 		class = c.Class(a)
 	}
-	if exclusive := exclusiveOf(a); class.Atomic() && (len(exclusive) > 0 || a.StableName) {
+	if exclusive := exclusiveOf(a); class.Atomic() && (len(exclusive) > 0 || a.StableName || a.SharesRestorePoints()) {
 		return app.ExclusiveHolder, exclusive
 	}
 	return class, nil

@@ -40,7 +40,8 @@ type Task struct {
 	Steps      Steps
 	Reasons    []string
 
-	role string // what messages call the instances if their names are unknown until the apply
+	lockstep bool   // see Plan.Lockstep
+	role     string // what messages call the instances if their names are unknown until the apply
 }
 
 // Creates reports whether the replica gets a new instance.
@@ -51,9 +52,13 @@ func (t Task) Restores() bool {
 	return t.Action == Start && t.Current != nil && t.Current.Suspended && t.Current.Tags.Upgrade == ""
 }
 
-// StartsFirst reports whether the run must start a manually stopped instance before replacing it, to have something to roll back to. It is
-// false if the run reuses a candidate from an earlier apply.
-func (t Task) StartsFirst() bool {
+// StartsFirst reports whether the run must start a stopped instance before replacing it, to have something to roll back to. A lockstep
+// rollout would only stop it again.
+func (t Task) StartsFirst() bool { return t.WasStopped() && !t.lockstep }
+
+// WasStopped reports whether the task replaces an instance that no update has stopped. It is false if the run reuses a candidate from an
+// earlier apply.
+func (t Task) WasStopped() bool {
 	return t.Action == Replace && t.Current != nil && !t.Current.Running && !t.Current.Suspended && t.Candidate == nil && t.Current.Tags.Upgrade == ""
 }
 
@@ -111,13 +116,18 @@ func taskOf(seen inventory.App, s Request, want Rendered, class app.Class) Task 
 			t.Generation = known + 1
 			t.Reasons = append(t.Reasons, "its instance is gone")
 		}
-	case !want.runs(r.Active) || !s.Expected.hasImage(r.Active) || relocates:
+	case !want.runs(r.Active) || !s.Expected.hasImage(r.Active) || relocates || s.GoesBackTo(seen) != "":
 		if why := nodeOffline(seen, node); why != "" {
 			return skip(t, why)
 		}
 		t.Action, t.Generation = Replace, r.Active.Tags.Generation+1
 		t.Reasons = []string{want.changes(s.App.Image)}
+		if s.inLockstep(seen) {
+			t.Generation = seen.NewestGeneration() + 1 // the restore point is named after the newest one
+		}
 		switch {
+		case s.GoesBackTo(seen) != "":
+			t.Reasons = []string{"returns to restore point " + s.RestorePoint}
 		case !want.runs(r.Active):
 		case relocates:
 			t.Reasons = []string{"moves to node " + node}
@@ -196,7 +206,8 @@ func (t *Task) resume(seen inventory.App, s Request, want Rendered, class app.Cl
 	// A candidate with a temporary name can't be reused if the old instance is gone, because the action Create has no rename step.
 	temporary := t.Current == nil && s.stableNames(class) && c.Name != s.instanceName(class, t.Replica.Key, c.Tags.Generation, c)
 	// A candidate of a group that was not committed is rolled back, like the other Apps of that group.
-	if !asWanted || c.Undecided || !s.Expected.hasImage(c) || !hasData || temporary || c.Tags.Generation < t.Generation ||
+	undecided := c.Undecided || t.Action == Replace && s.inLockstep(seen)
+	if !asWanted || undecided || !s.Expected.hasImage(c) || !hasData || temporary || c.Tags.Generation < t.Generation ||
 		!s.Allows(seen, want.Replica.Node, c.Node) {
 		t.Discard = append(t.Discard, c)
 		return

@@ -3,6 +3,7 @@ package preflight
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
@@ -29,9 +30,14 @@ func UpstreamNotices(ctx context.Context, c Change) (all []inventory.Problem, er
 		return all, err
 	}
 	stores, err := c.Upstreams.WithData(ctx, c.Want.App)
+	stores = slices.DeleteFunc(stores, func(name string) bool {
+		_, decided := c.Want.App.Restore[name]
+		return decided || c.Want.App.Stack != ""
+	})
 	if len(stores) > 0 {
 		all = append(all, inventory.Problem{Notice: "Upstream data is not rolled back", Err: fmt.Errorf("a rollback of this update does not restore the %s. "+
-			"If the new version migrates that data and then fails, the old version may no longer work. Back up the data before you apply", DataOf(stores))})
+			"If the new version migrates that data and then fails, the old version may no longer work. "+
+			"If the data belongs to this App, set restore = true in upstreams. Back up other data before you apply, and set restore = false", DataOf(stores))})
 	}
 	return all, err
 }

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -19,7 +20,7 @@ import (
 // provider then clones its snapshot and exchanges the volume for the clone. The original keeps all its snapshots, under a spare name.
 
 // keyExchange is the tag of an instance from which a volume is detached for an exchange. It holds an exchange as JSON.
-const keyExchange = app.TagPrefix + "exchange"
+const keyExchange = inventory.ExchangeKey
 
 // exchange has all that is needed to finish an exchange after an interruption.
 type exchange struct {
@@ -48,16 +49,30 @@ func (s *Store) restoreByExchange(ctx context.Context, at Incus, pool, volume, s
 		return errors.New("the pool restores only the latest snapshot, but another tool has taken a later one (see `zfs list -t snapshot`). " +
 			"Delete it and apply again. The provider can't replace the volume instead, because it isn't only this App's")
 	}
+	return s.exchange(ctx, at, pool, volume, Source{Holder: volume, Snapshot: snapshot})
+}
+
+// exchange replaces a volume with a clone of a snapshot.
+func (s *Store) exchange(ctx context.Context, at Incus, pool, volume string, from Source) error {
+	have, _, err := at.GetStoragePoolVolume(ctx, pool, volume)
+	if err != nil {
+		return err
+	}
+	if _, _, err := at.GetStoragePoolVolume(ctx, pool, s.spareName(volume, "")); err == nil { // of an exchange in this second
+		if err := s.Clock.Sleep(ctx, time.Second); err != nil {
+			return err
+		}
+	}
 	x := exchange{Pool: pool, Volume: volume, Clone: s.copyName(volume), Spare: s.spareName(volume, "")}
-	if err := s.cloneSnapshot(ctx, at, have, x, snapshot); err != nil {
+	if err := s.cloneSnapshot(ctx, at, have, x, from); err != nil {
 		return fmt.Errorf("the pool restores only the latest snapshot, and the provider could not copy the snapshot to a new volume: %w", err)
 	}
 	return s.finishExchange(ctx, at, x, nil)
 }
 
 // cloneSnapshot creates the clone. It is tagged as an incomplete copy, so that a later apply deletes it if the exchange never begins.
-func (s *Store) cloneSnapshot(ctx context.Context, at Incus, have *incus.StorageVolume, x exchange, snapshot string) error {
-	all, err := at.GetStoragePoolVolumeSnapshots(ctx, x.Pool, x.Volume)
+func (s *Store) cloneSnapshot(ctx context.Context, at Incus, have *incus.StorageVolume, x exchange, from Source) error {
+	all, err := at.GetStoragePoolVolumeSnapshots(ctx, x.Pool, from.Holder)
 	if err != nil {
 		return err
 	}
@@ -65,7 +80,7 @@ func (s *Store) cloneSnapshot(ctx context.Context, at Incus, have *incus.Storage
 	maps.DeleteFunc(config, func(key, _ string) bool { return strings.HasPrefix(key, "volatile.") })
 	for _, one := range all {
 		for key, value := range one.Config {
-			if one.Name == snapshot && strings.HasPrefix(key, "volatile.idmap.") { // the owners of the files at that time
+			if one.Name == from.Snapshot && strings.HasPrefix(key, "volatile.idmap.") { // the owners of the files at that time
 				config[key] = value
 			}
 		}
@@ -74,7 +89,7 @@ func (s *Store) cloneSnapshot(ctx context.Context, at Incus, have *incus.Storage
 	if err := s.delete(ctx, at, x.Pool, x.Clone); err != nil { // of an earlier attempt
 		return err
 	}
-	source := incus.StorageVolumeSource{Pool: x.Pool, Name: x.Volume + "/" + snapshot, VolumeOnly: true}
+	source := incus.StorageVolumeSource{Pool: x.Pool, Name: from.Holder + "/" + from.Snapshot, VolumeOnly: true}
 	op, err := at.CopyStoragePoolVolume(ctx, x.Pool, source, incus.StorageVolume{Name: x.Clone, Description: have.Description, Config: config})
 	if err == nil {
 		err = op.Wait(ctx)
@@ -82,7 +97,7 @@ func (s *Store) cloneSnapshot(ctx context.Context, at Incus, have *incus.Storage
 	if err != nil {
 		return err
 	}
-	return takeSnapshot(ctx, at, x.Pool, x.Clone, snapshot) // a repeated rollback needs it
+	return takeSnapshot(ctx, at, x.Pool, x.Clone, from.Snapshot) // a repeated rollback needs it
 }
 
 // FinishExchanges completes the exchanges of an interrupted rollback. Call it before anything else uses the volumes:
@@ -127,8 +142,8 @@ func (s *Store) finishExchange(ctx context.Context, at Incus, x exchange, detach
 	if err != nil {
 		return err
 	}
-	s.Warn("Snapshots moved", "volume %s has a later snapshot of another tool, so it could not be restored in place. It was replaced with a copy of "+
-		"the provider's snapshot. The original is now the volume %s, with all its snapshots. Delete that volume if you don't need them.", x.Volume, x.Spare)
+	s.Warn("Snapshots moved", "the pool restores only the latest snapshot, so volume %s was replaced with a copy of the provider's snapshot. "+
+		"The original is now the volume %s, with all its snapshots and restore points. Delete that volume if you don't need them.", x.Volume, x.Spare)
 	return nil
 }
 
@@ -195,7 +210,7 @@ func reattach(put *incus.InstancePut) error {
 // swapTags makes the clone the App's volume, and then removes the original from the App.
 func (s *Store) swapTags(ctx context.Context, at Incus, x exchange) error {
 	spare, _, err := at.GetStoragePoolVolume(ctx, x.Pool, x.Spare)
-	if err != nil || spare.Config[app.KeyApp] == "" {
+	if err != nil || spare.Config[spareKey] == x.Volume {
 		_, err = retry.Gone(err)
 		return err
 	}

@@ -289,16 +289,16 @@ func (s *Set) DeleteUpdateSnapshots(ctx context.Context, old *inventory.Instance
 	return s.deleteSnapshots(ctx, func(_, snapshot string) bool { return snapshot == name || snapshot == snapshotName(name) })
 }
 
-// PruneSnapshots deletes the provider's snapshots after a successful apply, except for the newest `keep` pre-update snapshots of each volume.
-// Snapshots of the running generation are always deleted, because they are left over from a rollback or a destroyed App.
-func (s *Set) PruneSnapshots(ctx context.Context, keep, generation int) error {
+// PruneSnapshots deletes the snapshots that only a rollback needs, after a successful apply. Snapshots of the running generation are left over
+// from a rollback or a destroyed App. Package restore prunes those of earlier generations.
+func (s *Set) PruneSnapshots(ctx context.Context, generation int) error {
 	updates := regexp.MustCompile("^" + regexp.QuoteMeta(s.store.App) + "-g[0-9]+(-.*)?$")
 	kept := map[string][]string{} // by volume
 	err := s.deleteSnapshots(ctx, func(volume, snapshot string) bool {
 		switch {
 		case !updates.MatchString(snapshot):
 			return strings.HasPrefix(snapshot, s.store.foundPrefix()) || isFormat0(snapshot)
-		case strings.HasPrefix(snapshot+"-", app.WithGeneration(s.store.App, generation)+"-"), len(kept[volume]) >= keep:
+		case strings.HasPrefix(snapshot+"-", app.WithGeneration(s.store.App, generation)+"-"):
 			return true
 		}
 		kept[volume] = append(kept[volume], snapshot)

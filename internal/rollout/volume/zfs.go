@@ -79,6 +79,6 @@ func backUp(ctx context.Context, at Incus, pool string, have *incus.StorageVolum
 func spareOf(volume string, config map[string]string) incus.StorageVolumePut {
 	config = maps.Clone(config)
 	maps.DeleteFunc(config, func(key, _ string) bool { return app.OurKey(key) || key == "snapshots.schedule" })
-	config["user.copy-of"] = volume // if config were empty, a copy would get the source's, including the App's tags
+	config[spareKey] = volume // if config were empty, a copy would get the source's, including the App's tags
 	return incus.StorageVolumePut{Description: "volume " + volume + " before a rollback", Config: config}
 }

@@ -1,0 +1,106 @@
+package app
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	dataschema "github.com/hashicorp/terraform-plugin-framework/datasource/schema"
+	"github.com/hashicorp/terraform-plugin-framework/diag"
+	"github.com/hashicorp/terraform-plugin-framework/path"
+	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
+	"github.com/hashicorp/terraform-plugin-framework/types"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
+)
+
+func restorePointAttribute() schema.Attribute {
+	return schema.StringAttribute{
+		Optional: true,
+		MarkdownDescription: "[Restore point](../guides/backup.md#return-to-an-earlier-version) to return to, together with its `image`. " +
+			"It acts once, when you set or change it on an existing App.",
+		Validators: workload.NotEmpty,
+	}
+}
+
+// describeOwned adds the configuration of each upstream with restore = true to the draft: the planned one, or else the stored one.
+func (r *Resource) describeOwned(ctx context.Context, p *workload.Planning) diag.Diagnostics {
+	want := &p.Draft.Want
+	if p.Plan == nil || len(want.App.Owned()) == 0 {
+		return nil
+	}
+	diags := r.describeUpstreams(ctx, p.Draft)
+	for _, name := range want.App.Owned() {
+		if planned, there := r.Connection.Claims.PlannedConfig(name); there {
+			want.Others.Upstreams[name] = planned
+		}
+	}
+	return diags
+}
+
+// warnOfIdleRestorePoint warns if restore_point is only recorded, because the App is created or was just imported.
+func warnOfIdleRestorePoint(p *workload.Planning) (diags diag.Diagnostics) {
+	want := p.Draft.Want
+	if want.RestorePoint == "" || !p.New() && (want.RestorePoint == p.Before.Want.RestorePoint || want.RestorePoint != want.Prior.RestorePoint) {
+		return nil
+	}
+	diags.AddAttributeWarning(path.Root("restore_point"), "Argument has no effect", fmt.Sprintf("App %q: restore_point is only recorded when an App "+
+		"is created or imported. No data is restored. To return to %s, apply without restore_point and with the App's present image, then set both.",
+		want.App.Name, want.RestorePoint))
+	return diags
+}
+
+type restorePointModel struct {
+	Name    string       `tfsdk:"name"`
+	Time    string       `tfsdk:"time"`
+	Image   types.String `tfsdk:"image"`
+	Version types.String `tfsdk:"version"`
+	Apps    []string     `tfsdk:"apps"`
+	Volumes []string     `tfsdk:"volumes"`
+}
+
+func restorePointsAttribute() dataschema.Attribute {
+	text := func(description string) dataschema.Attribute {
+		return dataschema.StringAttribute{Computed: true, MarkdownDescription: description}
+	}
+	texts := func(description string) dataschema.Attribute {
+		return dataschema.ListAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: description}
+	}
+	return dataschema.ListNestedAttribute{
+		Computed:            true,
+		MarkdownDescription: "[Restore points](../guides/backup.md), newest first.",
+		NestedObject: dataschema.NestedAttributeObject{Attributes: map[string]dataschema.Attribute{
+			"name":    text("Value for `restore_point`, and name of the snapshots."),
+			"time":    text("Time of the data, in RFC 3339 format."),
+			"image":   text("Image of the App at that time. Null if unknown."),
+			"version": text("Version of the App at that time. Null if unknown."),
+			"apps":    texts("Names of the Apps whose data it has."),
+			"volumes": texts("Volumes of which it has a snapshot, as `<pool>/<name>`."),
+		}},
+	}
+}
+
+// readRestorePoints sets the attribute restore_points. An offline node is only a warning, as for the instances.
+func (d *DataSource) readRestorePoints(ctx context.Context, m *dataModel) (diags diag.Diagnostics) {
+	name := m.Name.ValueString()
+	points, err := d.connection.Engine.RestorePoints(ctx, name)
+	if err != nil {
+		diags.AddAttributeWarning(path.Root("restore_points"), "Restore points are not available",
+			fmt.Sprintf("Could not read the restore points of App %q: %s", name, outcome.Cause(err)))
+		return diags
+	}
+	m.RestorePoints = []restorePointModel{}
+	for _, p := range points {
+		own, _ := p.App(name)
+		one := restorePointModel{Name: p.Name, Time: p.Time.UTC().Format(time.RFC3339), Image: outcome.Text(own.Image), Version: outcome.Text(own.Version)}
+		for _, a := range p.Apps {
+			one.Apps = append(one.Apps, a.Name)
+		}
+		for _, v := range p.Volumes {
+			one.Volumes = append(one.Volumes, v.Pool+"/"+v.Name)
+		}
+		m.RestorePoints = append(m.RestorePoints, one)
+	}
+	return nil
+}

@@ -1,0 +1,67 @@
+package plan
+
+import (
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+)
+
+// In a lockstep rollout, all instances that belong together stop, one restore point is taken, and they start again. It is used if an App
+// shares its restore points with other Apps, and to return to a restore point.
+
+// GoesBackTo returns the restore point that the request returns to; empty for none. The argument acts once: when it has changed, and the
+// instances are not from an apply that has done that but could not save Terraform's state.
+func (r Request) GoesBackTo(seen inventory.App) string {
+	if r.RestorePoint == "" || r.Prior.New || r.RestorePoint == r.Prior.RestorePoint {
+		return ""
+	}
+	for _, replica := range seen.Replicas {
+		if replica.Active == nil || replica.Active.Tags.Restored != r.RestorePoint {
+			return r.RestorePoint
+		}
+	}
+	if len(seen.Replicas) == 0 {
+		return r.RestorePoint
+	}
+	return ""
+}
+
+// inLockstep reports whether the request replaces instances in a lockstep rollout.
+func (r Request) inLockstep(seen inventory.App) bool {
+	return r.App.SharesRestorePoints() || r.GoesBackTo(seen) != ""
+}
+
+// InLockstep returns the steps without those that take or delete snapshots of one replica. The restore point takes their place.
+func (s Steps) InLockstep() Steps {
+	own := func(step Step) bool {
+		return step == SnapshotOld || step == SnapshotFound || step == DeleteOldSnapshots
+	}
+	return Steps{Forward: slices.DeleteFunc(slices.Clone(s.Forward), own), Commit: slices.DeleteFunc(slices.Clone(s.Commit), own), Back: s.Back}
+}
+
+// lockstepTexts describes the new instances of a lockstep rollout.
+func (p Plan) lockstepTexts() []string {
+	var before, after []string
+	for _, t := range p.Tasks {
+		if t.Action == Create {
+			after = append(after, p.texts(t)...)
+		} else if t.Action == Replace {
+			steps := t.Steps.All()
+			at := slices.Index(steps, SuspendOld)
+			t.Steps = Steps{Forward: steps[:at]}
+			before = append(before, p.texts(t)...)
+			t.Steps = Steps{Forward: steps[at:]}
+			after = append(after, p.texts(t)...)
+		}
+	}
+	var starts []string
+	for _, name := range p.Owned {
+		before, starts = append(before, "stop upstream App "+name), append(starts, "start upstream App "+name)
+	}
+	whose := inventory.Joined(append([]string{p.App}, p.Owned...))
+	before = append(before, "take a restore point of the volumes of "+whose)
+	if p.RestorePoint != "" {
+		before = append(before, "restore the data of "+whose+" from restore point "+p.RestorePoint)
+	}
+	return slices.Concat(before, starts, after)
+}

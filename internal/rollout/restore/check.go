@@ -1,0 +1,207 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/version"
+)
+
+func refusal(format string, args ...any) inventory.Problem {
+	return inventory.Problem{Err: fmt.Errorf("%w: %s", inventory.ErrRefused, fmt.Sprintf(format, args...))}
+}
+
+func notice(title, format string, args ...any) inventory.Problem {
+	return inventory.Problem{Notice: title, Err: fmt.Errorf(format, args...)}
+}
+
+// Check returns what would keep a change from taking or restoring a restore point, and says whose data goes back.
+func (s *Store) Check(ctx context.Context, c Change) ([]inventory.Problem, error) {
+	if on := c.Seen.Journal; on != nil { // volumes may have other names now; the apply checks again after the rollback
+		return []inventory.Problem{notice("Interrupted update", "an apply was interrupted while it changed %s. If its new instances were not "+
+			"all healthy yet, this apply first stops these Apps and restores their data. What was written since then is kept as a restore point",
+			inventory.Joined(inventory.JournalApps(on)))}, nil
+	}
+	all, err := s.sharingProblems(ctx, c)
+	if err != nil || !c.Want.App.SharesRestorePoints() && c.Plan.RestorePoint == "" {
+		return all, err
+	}
+	if found := c.strategyProblems(); len(found) > 0 {
+		return append(all, found...), nil
+	}
+	volumes, upstreams, err := s.volumesAfter(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	for _, a := range upstreams {
+		found, err := s.upstreamProblems(ctx, c, a)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, found...)
+	}
+	if c.Plan.RestorePoint == "" {
+		return all, nil
+	}
+	found, err := s.targetProblems(ctx, c, volumes, upstreams)
+	return append(all, found...), err
+}
+
+// strategyProblems returns why the instances of the App itself can't all be stopped.
+func (c Change) strategyProblems() []inventory.Problem {
+	offline := slices.IndexFunc(c.Plan.Tasks, func(t plan.Task) bool { return t.Action == plan.Skip })
+	switch {
+	case c.Plan.Class.Rolls():
+		return []inventory.Problem{refusal("the instances of this App form a cluster, which snapshots can't restore. Remove restore_point, and restore from upstreams")}
+	case c.Plan.Strategy == plan.MajorUpgrade && c.Want.App.Stack == "":
+		return []inventory.Problem{refusal("a major upgrade can't restore the data of upstreams. Remove restore from upstreams for this apply")}
+	case offline >= 0 && (c.Plan.Lockstep || c.Plan.RestorePoint != ""):
+		t := c.Plan.Tasks[offline]
+		return []inventory.Problem{refusal("all replicas must stop for a restore point, but for replica %q, %s. Bring the node back", t.Replica.Key, t.Reasons[0])}
+	case c.Plan.RestorePoint == "" || c.Plan.Lockstep || c.Want.App.Stack != "":
+		return nil
+	case !c.Plan.Has(plan.Replace):
+		return []inventory.Problem{refusal("restore_point needs an existing instance. Apply without restore_point, then set it")}
+	}
+	return []inventory.Problem{refusal("this App has no restore points, because it has no volumes of its own and no upstream with restore = true. Remove restore_point")}
+}
+
+// targetProblems checks the restore point that a change returns to.
+func (s *Store) targetProblems(ctx context.Context, c Change, volumes []Volume, upstreams []inventory.App) ([]inventory.Problem, error) {
+	all, err := s.read(ctx, c.Owner(), volumes)
+	if err != nil {
+		return nil, err
+	}
+	p := named(all, c.Plan.RestorePoint)
+	switch {
+	case p == nil && len(volumes) == 0 && c.Want.App.Stack != "":
+		return nil, nil // only the volumes of the stack's other Apps have its restore points
+	case p == nil:
+		return []inventory.Problem{refusal("restore point %q does not exist. %s", c.Plan.RestorePoint, choices(all))}, nil
+	}
+	if found := s.versionProblems(c, *p, upstreams); len(found) > 0 {
+		return found, nil
+	}
+	volumes = slices.DeleteFunc(volumes, p.spares)
+	if found := p.volumeProblems(c, volumes); len(found) > 0 {
+		return found, nil
+	}
+	pools, err := fleet.Pools(ctx, s.Volumes.Incus, poolsOf(volumes)...)
+	if err != nil {
+		return nil, err
+	}
+	whose := []string{c.Want.App.Name}
+	for _, v := range volumes {
+		if pool := fleet.Find(pools, v.Pool); v.Existing && pool.RestoresOnlyLatest() {
+			return []inventory.Problem{refusal("pool %q (%s) restores only the latest snapshot, and the provider never replaces the existing volume %s. "+
+				"Copy the snapshot with `incus storage volume copy %[1]s/%[3]s/%[4]s %[1]s/NAME`, and set existing = \"NAME\" instead of restore_point",
+				v.Pool, pool.Driver, v.Name, p.Name)}, nil
+		}
+		if !slices.Contains(whose, v.App) {
+			whose = append(whose, v.App)
+		}
+	}
+	return []inventory.Problem{notice("Data goes back", "the data of %s returns to %s (restore point %s). "+
+		"The present data first becomes restore point %s, so that you can undo this", inventory.Joined(whose), p.When(), p.Name, nextName(c, all))}, nil
+}
+
+func poolsOf(volumes []Volume) []string {
+	var names []string
+	for _, v := range volumes {
+		names = append(names, v.Pool)
+	}
+	return names
+}
+
+func choices(all []Point) string {
+	var names []string
+	for _, p := range all {
+		if p.usable() {
+			names = append(names, fmt.Sprintf("%s (%s)", p.Name, p.When()))
+		}
+	}
+	if len(names) == 0 {
+		return "There are no restore points. Remove restore_point"
+	}
+	return "Choose one of: " + inventory.Joined(names)
+}
+
+// versionProblems returns a problem for each App whose version can't use the data of a restore point.
+func (s *Store) versionProblems(c Change, p Point, upstreams []inventory.App) []inventory.Problem {
+	var all []inventory.Problem
+	if same, known := p.hasImage(c.Want.DesiredState); known && !same {
+		then, _ := p.App(c.Want.App.Name)
+		advice := fmt.Sprintf("Set image = %q", then.Image)
+		if then.Image == "" {
+			advice = "Set image to that version"
+		}
+		all = append(all, refusal("restore point %s has the data of %s, but image is %q. %s",
+			p.Name, cmp.Or(then.Image, "version "+then.Version), c.Want.App.Image, advice))
+	}
+	for _, a := range upstreams {
+		then, there := p.App(a.Name)
+		i := newest(a)
+		if !there || i == nil {
+			continue
+		}
+		kind, err := s.Types.Get(i.Tags.Type)
+		if err != nil {
+			continue
+		}
+		now := cmp.Or(c.Want.Others.Versions[a.Name], i.Tags.Version)
+		if v := version.CheckStep(kind.Type().Versions, then.Version, now); !v.Allowed || v.Upgrade {
+			all = append(all, refusal("restore point %[1]s has the data of version %[2]s of upstream App %[3]q, which version %[4]s can't open. "+
+				"To go back, copy the snapshot with `incus storage volume copy POOL/VOLUME/%[1]s POOL/NAME`. Then create an App of version %[2]s "+
+				"with existing = \"NAME\", connect this App to it, and set restore = false together with restore_point", p.Name, then.Version, a.Name, now))
+		}
+	}
+	return all
+}
+
+// volumeProblems returns why the volumes can't all return to the restore point.
+func (p Point) volumeProblems(c Change, volumes []Volume) []inventory.Problem {
+	if moves := c.Plan.Data(); len(moves) > 0 {
+		return []inventory.Problem{refusal("an apply can't both return to a restore point and move %s. Apply these changes separately", moves[0])}
+	}
+	for _, v := range volumes {
+		_, there := p.source(v)
+		_, hadApp := p.App(v.App)
+		switch {
+		case there:
+		case slices.ContainsFunc(p.Volumes, v.is):
+			return []inventory.Problem{refusal("restore point %s is incomplete: its snapshot of volume %s was deleted. Choose another restore point", p.Name, v.Name)}
+		case !hadApp && v.App != c.Want.App.Name:
+			return []inventory.Problem{refusal("restore point %s lacks the data of upstream App %q, because restore = true was not set at that time. "+
+				"Choose another restore point. To restore only this App's own data, set restore = false", p.Name, v.App)}
+		default:
+			return []inventory.Problem{refusal("restore point %s lacks volume %s of App %q. "+
+				"Choose another restore point, or return to the volumes and replicas of that time", p.Name, v.Name, v.App)}
+		}
+	}
+	return nil
+}
+
+// Notices names the restore point of an image to which a plan returns without it.
+func (s *Store) Notices(ctx context.Context, c Change) ([]inventory.Problem, error) {
+	before := c.Want.Prior.Config
+	if c.Plan.Strategy != plan.Recreate || !c.Plan.Has(plan.Replace) || c.Plan.RestorePoint != "" || before == nil || c.Want.HasImage(before.App.Image) {
+		return nil, nil
+	}
+	volumes, _, err := s.volumesAfter(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	all, err := s.read(ctx, c.Owner(), volumes)
+	for _, p := range all {
+		if same, _ := p.hasImage(c.Want.DesiredState); same && p.usable() {
+			return []inventory.Problem{notice("Restore point available", "image %q gets the present data, which another version has changed. "+
+				"To also return to the data from %s, set restore_point = %q", c.Want.App.Image, p.When(), p.Name)}, nil
+		}
+	}
+	return nil, err
+}

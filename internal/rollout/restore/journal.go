@@ -1,0 +1,180 @@
+package restore
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+)
+
+// A journal says that the data of several Apps may have left a restore point. It is one tag on one instance, written after the restore point
+// is complete and before any data changes. It is removed after the rollout is committed, or after all volumes are restored. The next apply or
+// destroy of any of the Apps resolves a journal before it does anything else.
+
+// Journal is the value of app.KeyJournal.
+type Journal struct {
+	Name      string            `json:"name"`                // of the restore point
+	Point     Point             `json:"point"`               // to which a rollback returns
+	Group     string            `json:"group"`               // the value of app.KeyPending on the new instances
+	Images    map[string]string `json:"images"`              // the names of the new images, by App
+	Replaces  bool              `json:"replaces"`            // the rollout has suspended old instances
+	Restoring bool              `json:"restoring,omitempty"` // a rollback has begun to restore volumes
+
+	Apps []string `json:"-"` // in the order in which they start
+}
+
+// Open writes a journal on an instance that outlasts the rollout's way forward.
+func (s *Store) Open(ctx context.Context, instance string, j Journal) error {
+	raw, _, err := s.Incus.UseTarget("").GetInstance(ctx, instance)
+	if err != nil {
+		return fmt.Errorf("could not read %s: %w", instance, err)
+	}
+	j.Name, j.Point.Format, j.Point.Time = j.Point.Name, app.Format, s.Volumes.Clock.Now().UTC()
+	return s.write(ctx, instance, raw.Description, j)
+}
+
+func (s *Store) write(ctx context.Context, instance, description string, j Journal) error {
+	text, _ := json.Marshal(j) // can't fail for strings, numbers and the present time
+	tags := map[string]string{app.KeyJournal: string(text), app.KeyJournalApps: strings.Join(j.Apps, ",")}
+	if err := s.Instances.Tag(ctx, instance, description, tags); err != nil {
+		return fmt.Errorf("could not update the provider's metadata on %s: %w", instance, err)
+	}
+	return nil
+}
+
+// Close removes the journal that concerns an App, if there is one.
+func (s *Store) Close(ctx context.Context, name string) error {
+	a, err := s.readApp(ctx, name)
+	if err != nil || a.Journal == nil {
+		return err
+	}
+	return s.close(ctx, a.Journal)
+}
+
+func (s *Store) close(ctx context.Context, on *incus.Instance) error {
+	if err := s.Instances.Tag(ctx, on.Name, on.Description, map[string]string{app.KeyJournal: "", app.KeyJournalApps: ""}); err != nil {
+		return fmt.Errorf("could not update the provider's metadata on %s: %w", on.Name, err)
+	}
+	return nil
+}
+
+// Outcome is what Resolve has done.
+type Outcome struct {
+	Point    Point                 // the restore point of the rollout
+	Restored []string              // the Apps whose data was restored; all their instances are stopped
+	Stopped  []*inventory.Instance // the instances that ran until then and were not being replaced, in the order in which they start
+}
+
+// Resolve ends the rollout whose journal concerns an App. Unless it is committed, Resolve stops all its instances and restores their data.
+// If keep is set, the data of a new version that has run becomes a restore point first. The caller must have the locks of all Apps.
+func (s *Store) Resolve(ctx context.Context, name string, keep bool) (Outcome, error) {
+	a, err := s.readApp(ctx, name)
+	if err != nil || a.Journal == nil {
+		return Outcome{}, err
+	}
+	on := a.Journal
+	j, apps, err := s.readJournal(ctx, on)
+	if err != nil {
+		return Outcome{}, err
+	}
+	var instances []*inventory.Instance
+	for _, one := range apps {
+		instances = append(instances, one.Instances()...)
+	}
+	switch {
+	case !j.Restoring && slices.ContainsFunc(instances, func(i *inventory.Instance) bool { return i.Config[app.KeyCommitted] == j.Group }):
+		return Outcome{}, s.close(ctx, on)
+	case !j.awaited(instances):
+		if err := s.setAside(ctx, j); err != nil {
+			return Outcome{}, err
+		}
+		return Outcome{}, s.close(ctx, on)
+	}
+	done := Outcome{Point: j.Point, Restored: j.Apps}
+	if done.Stopped, err = s.stopAll(ctx, j, apps, instances); err != nil {
+		return done, err
+	}
+	if !j.Restoring {
+		if keep {
+			err = s.keepInterrupted(ctx, j, apps)
+		}
+		if j.Restoring = true; err == nil {
+			err = s.write(ctx, on.Name, on.Description, j)
+		}
+	}
+	if err == nil {
+		err = s.Restore(ctx, j.Point, j.Point.Volumes)
+	}
+	if err != nil {
+		return done, err
+	}
+	return done, s.close(ctx, on)
+}
+
+func (s *Store) readJournal(ctx context.Context, on *incus.Instance) (Journal, []inventory.App, error) {
+	var j Journal
+	if err := json.Unmarshal([]byte(on.Config[app.KeyJournal]), &j); err != nil {
+		return j, nil, fmt.Errorf("could not read %s of %s: %w", app.KeyJournal, on.Name, err)
+	}
+	if err := app.CheckFormat("the journal on "+on.Name, j.Point.Format); err != nil {
+		return j, nil, err
+	}
+	j.Apps, j.Point.Name = inventory.JournalApps(on), j.Name
+	var apps []inventory.App
+	for _, name := range j.Apps {
+		a, err := s.readApp(ctx, name)
+		if err != nil {
+			return j, nil, err
+		}
+		if offline := a.Unreachable(); len(offline) > 0 {
+			return j, nil, fmt.Errorf("%w: the provider can't read %s", inventory.ErrOffline, inventory.Joined(offline))
+		}
+		apps = append(apps, a)
+	}
+	return j, apps, nil
+}
+
+// awaited reports whether the old instances still wait for their data. If a user has started one, or has deleted all, the volumes have data
+// that must not be overwritten.
+func (j Journal) awaited(instances []*inventory.Instance) bool {
+	old := slices.DeleteFunc(slices.Clone(instances), func(i *inventory.Instance) bool { return !j.replaces(i) })
+	return (len(old) > 0 || !j.Replaces) && !slices.ContainsFunc(old, (*inventory.Instance).WasSuspended)
+}
+
+func (j Journal) replaces(i *inventory.Instance) bool {
+	held, _, _ := inventory.SuspensionOf(&incus.Instance{Config: i.Config})
+	return held.Point == j.Name
+}
+
+func (j Journal) created(i *inventory.Instance) bool { return i.Config[app.KeyPending] == j.Group }
+
+// stopAll stops the instances in reverse order, and gives each its volumes. It returns those that ran and are neither old nor new.
+func (s *Store) stopAll(ctx context.Context, j Journal, apps []inventory.App, instances []*inventory.Instance) ([]*inventory.Instance, error) {
+	var kept []*inventory.Instance
+	for _, i := range slices.Backward(instances) {
+		var err error
+		if j.created(i) {
+			err = s.Instances.SetBoot(ctx, i.Name, inventory.NoBoot) // it must never run on the restored data
+		} else if i.Running {
+			kept = slices.Insert(kept, 0, i)
+		}
+		if err == nil && !i.Suspended {
+			s.Volumes.Log(ctx, "roll back: stop "+i.Name, nil)
+			err = s.Instances.Stop(ctx, i.Name, i.VM)
+		}
+		if err != nil {
+			return kept, fmt.Errorf("could not stop %s: %w", i.Name, err)
+		}
+	}
+	for _, a := range apps {
+		if err := s.Volumes.FinishExchanges(ctx, a); err != nil {
+			return kept, err
+		}
+	}
+	return kept, nil
+}

@@ -1,0 +1,84 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+// Incus is the part of Incus's API that this package uses itself.
+type Incus interface {
+	UseTarget(member string) *incus.Client
+}
+
+// Types finds App types.
+type Types interface {
+	Get(name string) (renderer.Renderer, error)
+}
+
+// Store has the restore points of a project.
+type Store struct {
+	Incus     Incus
+	Reader    inventory.Reader
+	Types     Types
+	Instances *instance.Client
+	Volumes   *volume.Store // of any App; it also has the clock, the log and the warnings
+}
+
+// listing reads the volumes of each pool once.
+type listing struct {
+	volumes *volume.Store
+	pools   map[string][]volume.Stored
+}
+
+func (s *Store) newListing() *listing { return &listing{s.Volumes, map[string][]volume.Stored{}} }
+
+// holders returns a volume and its spares, as far as they exist. A volume without a node may be on any node.
+func (l *listing) holders(ctx context.Context, v Volume) ([]volume.Stored, error) {
+	all, listed := l.pools[v.Pool]
+	if !listed {
+		var err error
+		if all, err = l.volumes.InPool(ctx, v.Pool); err != nil {
+			return nil, err
+		}
+		l.pools[v.Pool] = all
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(have volume.Stored) bool {
+		return have.Name != v.Name && !have.SpareOf(v.Name) || v.Node != "" && have.Node != v.Node
+	}), nil
+}
+
+// find returns a volume as the server has it; nil if it doesn't exist.
+func (l *listing) find(ctx context.Context, v Volume) (*volume.Stored, error) {
+	all, err := l.holders(ctx, v)
+	if at := slices.IndexFunc(all, func(have volume.Stored) bool { return have.Name == v.Name }); at >= 0 {
+		return &all[at], nil
+	}
+	return nil, err
+}
+
+func (s *Store) snapshotsOf(ctx context.Context, v volume.Stored) ([]incus.StorageVolumeSnapshot, error) {
+	all, err := s.Incus.UseTarget(v.Node).GetStoragePoolVolumeSnapshots(ctx, v.Pool, v.Name)
+	if err != nil && !errors.Is(err, incus.ErrNotFound) {
+		return nil, fmt.Errorf("could not list the snapshots of volume %s: %w", v.Name, err)
+	}
+	return all, nil
+}
+
+// readApp reads an App without the addresses of its instances.
+func (s *Store) readApp(ctx context.Context, name string) (inventory.App, error) {
+	reader := s.Reader
+	reader.States = inventory.NoStates
+	a, err := reader.Read(ctx, name, inventory.App{})
+	if err != nil {
+		return a, fmt.Errorf("could not read App %q: %w", name, err)
+	}
+	return a, nil
+}
