@@ -63,7 +63,10 @@ func (s *stage) addCategory(title string) bool {
 }
 
 // whileWriting adds rows to Miniflux during a change, and fails the test if a confirmed row is lost.
-func (s *stage) whileWriting(what string, change func()) {
+func (s *stage) whileWriting(what string, change func()) { s.whileWritingTo("miniflux-db", what, change) }
+
+// whileWritingTo is whileWriting for a database in another instance.
+func (s *stage) whileWritingTo(db, what string, change func()) {
 	ctx, stop := context.WithCancel(s.t.Context())
 	defer stop()
 	var (
@@ -87,7 +90,7 @@ func (s *stage) whileWriting(what string, change func()) {
 	change()
 	stop()
 	<-done
-	stored, lost := s.inside("miniflux-db", "psql -U postgres -Atc 'select title from categories'"), 0
+	stored, lost := s.inside(db, "psql -U postgres -Atc 'select title from categories'"), 0
 	for _, title := range rows {
 		if !strings.Contains(stored, title) {
 			lost++

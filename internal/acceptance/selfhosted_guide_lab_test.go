@@ -21,22 +21,16 @@ func (h *home) guideBlocks(language string) (blocks []string) {
 	return blocks
 }
 
-// restoreDatabase changes Immich's database, and restores it with the commands in the guide.
+// restoreDatabase changes Immich's database, and returns both Apps to the restore point from before the update.
 func restoreDatabase(h *home) {
-	follow := func(block int) {
-		for line := range strings.Lines(h.guideBlocks("shell")[block]) {
-			h.incus(strings.Fields(line)[1:]...)
-		}
-	}
-	sql := func(statement string) {
-		h.incus("exec", "immich-db", "--", "psql", "-U", "postgres", "immich", "-c", statement)
+	sql := func(statement string) string {
+		return strings.TrimSpace(h.incus("exec", "immich-db", "--", "psql", "-U", "postgres", "immich", "-Atc", statement))
 	}
 	sql("create table albums ()")
-	follow(0)
-	sql("drop table albums")
-	follow(1)
-	h.cli.apply("")
-	sql("select from albums")
+	h.cli.apply(strings.Replace(h.config, "  upstreams = {", "  restore_point = \"immich-g0-2.7.5\"\n  upstreams = {", 1))
+	if found := sql("select count(*) from pg_tables where tablename = 'albums'"); found != "0" {
+		h.t.Errorf("the database has %s tables from after the restore point", found)
+	}
 	h.get(h.url() + "/api/server/ping")
 }
 

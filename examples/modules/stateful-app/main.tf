@@ -6,10 +6,12 @@ resource "homelabops_app" "app" {
   config   = { "boot.autorestart" = "true" }
 
   environment = var.environment
-  upstreams   = { database = { app = homelabops_app.database.id } }
+  upstreams   = { database = { app = homelabops_app.database.id, restore = true } }
   volumes     = var.volumes
   health      = var.health_path == null ? null : { http = { port = var.port, path = var.health_path } }
   rollout     = var.rollout
+
+  restore_point = var.restore_point
 
   secrets_wo         = merge(var.secrets, { database = var.database_password })
   secrets_wo_version = var.secrets_version

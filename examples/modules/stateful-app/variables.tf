@@ -8,6 +8,12 @@ variable "image" {
   type        = string
 }
 
+variable "restore_point" {
+  description = "Restore point to which the application and its database return. Set it together with the image of that time."
+  type        = string
+  default     = null
+}
+
 variable "port" {
   description = "HTTP port of the application."
   type        = number

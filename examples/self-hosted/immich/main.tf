@@ -30,7 +30,7 @@ resource "homelabops_app" "immich" {
   replicas = 1
 
   upstreams = {
-    database = { app = homelabops_app.database.id }
+    database = { app = homelabops_app.database.id, restore = true }
     cache    = { app = homelabops_app.cache.id }
   }
 

@@ -55,7 +55,7 @@ resource "homelabops_app" "nextcloud" {
     OVERWRITECLIURL           = "https://${local.domain}"
   }
 
-  upstreams = { database = { app = homelabops_app.database.id } }
+  upstreams = { database = { app = homelabops_app.database.id, restore = true } }
   volumes   = { data = { path = "/var/www/html", size = "100GiB" } }
   rollout   = { healthy_deadline = "15m" }
 
