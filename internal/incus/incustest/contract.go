@@ -29,10 +29,8 @@ type Target struct {
 // RunContract checks behaviour that the in-memory server must share with real Incus servers. Tests run it against both. The
 // function connect is called once for each subtest. The returned clients must not share a project.
 func RunContract(t *testing.T, connect func(t *testing.T) Target) {
-	for _, part := range []struct {
-		name  string
-		check func(*contract)
-	}{
+	RunPoolContract(t, connect)
+	runParts(t, connect, []part{
 		{"server", (*contract).server},
 		{"projects", (*contract).projects},
 		{"life of an instance", (*contract).life},
@@ -54,21 +52,36 @@ func RunContract(t *testing.T, connect func(t *testing.T) Target) {
 		{"networks and pools", (*contract).networks},
 		{"forwards", (*contract).forwards},
 		{"refused forwards", (*contract).refusedForwards},
-		{"volumes", (*contract).volumes},
-		{"sizes of volumes", (*contract).volumeSizes},
-		{"volumes in use", (*contract).volumesInUse},
-		{"snapshots of volumes", (*contract).volumeSnapshots},
-		{"copies of volumes", (*contract).volumeCopies},
-		{"copies between pools", (*contract).copiesBetweenPools},
 		{"refused volume devices", (*contract).refusedDevices},
 		{"taken addresses", (*contract).takenAddresses},
 		{"moved MAC address", (*contract).movedHardwareAddress},
 		{"profiles", (*contract).profiles},
 		{"cluster", (*contract).cluster},
 		{"operations", (*contract).operations},
-	} {
+	})
+}
+
+// RunPoolContract is the part of RunContract that depends on the driver of the pool.
+func RunPoolContract(t *testing.T, connect func(t *testing.T) Target) {
+	runParts(t, connect, []part{
+		{"volumes", (*contract).volumes},
+		{"sizes of volumes", (*contract).volumeSizes},
+		{"volumes in use", (*contract).volumesInUse},
+		{"snapshots of volumes", (*contract).volumeSnapshots},
+		{"copies of volumes", (*contract).volumeCopies},
+		{"copies between pools", (*contract).copiesBetweenPools},
+	})
+}
+
+type part struct {
+	name  string
+	check func(*contract)
+}
+
+func runParts(t *testing.T, connect func(t *testing.T) Target, parts []part) {
+	for _, part := range parts {
 		t.Run(part.name, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 			t.Cleanup(cancel)
 			part.check(&contract{T: t, Target: connect(t), ctx: ctx})
 		})

@@ -18,6 +18,13 @@ func (c *contract) volumeSnapshotNames(volume string) []string {
 	return names
 }
 
+func (c *contract) driver() string {
+	c.Helper()
+	pool, err := c.Client.GetStoragePool(c.ctx, c.Pool)
+	c.must(err)
+	return pool.Driver
+}
+
 func (c *contract) volumeSnapshots() {
 	name := c.volume()
 	instance := c.instance(c.with(name))
@@ -40,22 +47,32 @@ func (c *contract) volumeSnapshots() {
 	c.holds(instance, name, "two")
 	c.set(instance, "stop")
 	c.must(c.Client.UpdateStoragePoolVolume(c.ctx, c.Pool, name, incus.StorageVolumePut{Description: "kept", Config: map[string]string{"user.kept": "1"}}, ""))
+	remove := func(volume, snapshot string) error {
+		return c.done(c.Client.DeleteStoragePoolVolumeSnapshot(c.ctx, c.Pool, volume, snapshot))
+	}
+	left, latestOnly := []string{"first", "second"}, slices.Contains(latestOnlyDrivers, c.driver())
+	if latestOnly {
+		c.wants(restore(name, "first"), incus.ErrLaterSnapshot)
+		c.must(remove(name, "second"))
+		left = left[:1]
+	}
 	c.must(restore(name, "first"))
 	got := c.getVolume(name)
 	same(c, "key after the restore", got.Config["user.kept"], "1")
 	same(c, "description after the restore", got.Description, "kept")
-	equal(c, "snapshots after the restore", c.volumeSnapshotNames(name), []string{"first", "second"})
+	equal(c, "snapshots after the restore", c.volumeSnapshotNames(name), left)
 	c.set(instance, "start")
 	c.holds(instance, name, "one")
+	if latestOnly {
+		c.fill(instance, name, "two")
+		c.must(snapshot(name, "second"))
+	}
 	c.set(instance, "stop")
 	c.must(restore(name, "second")) // still possible after an older snapshot was restored
 	c.set(instance, "start")
 	c.holds(instance, name, "two")
 	c.set(instance, "stop")
 
-	remove := func(volume, snapshot string) error {
-		return c.done(c.Client.DeleteStoragePoolVolumeSnapshot(c.ctx, c.Pool, volume, snapshot))
-	}
 	c.must(c.done(c.Client.RenameStoragePoolVolumeSnapshot(c.ctx, c.Pool, name, "first", "renamed")))
 	equal(c, "snapshots after the rename", c.volumeSnapshotNames(name), []string{"renamed", "second"})
 	c.must(remove(name, "renamed"))

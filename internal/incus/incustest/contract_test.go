@@ -19,6 +19,21 @@ func TestInMemoryServerContract(t *testing.T) {
 	}
 }
 
+func TestInMemoryPoolContract(t *testing.T) {
+	for _, driver := range []string{"zfs", "lvm"} {
+		t.Run(driver, func(t *testing.T) {
+			incustest.RunPoolContract(t, func(t *testing.T) incustest.Target {
+				server := incustest.New(incustest.WithPool("tank", driver), incustest.WithPool("other", "dir"))
+				server.AddImage("busybox/1", "1")
+				return incustest.Target{
+					Client: server.Client(t), Image: "busybox/1", Network: incustest.DefaultNetwork, Pool: "tank", Other: "other",
+					Content: server.VolumeContent, SetContent: server.SetVolumeContent,
+				}
+			})
+		})
+	}
+}
+
 func TestInMemoryClusterContract(t *testing.T) {
 	members := []string{"n1", "n2", "n3"}
 	incustest.RunClusterContract(t, func(t *testing.T) incustest.ClusterTarget {

@@ -321,6 +321,7 @@ func (c *contract) volumeCopies() {
 	pool, err := c.Client.GetStoragePool(c.ctx, c.Pool)
 	c.must(err)
 	same(c, "the driver reports the used space", c.usage(copied) >= 0, pool.Driver != "dir")
+	same(c, "the driver reports it without a mount", c.usage(bare) >= 0, pool.Driver != "dir" && pool.Driver != "lvm")
 	_, err = c.Client.GetStoragePoolVolumeState(c.ctx, c.Pool, unique("no"))
 	c.wants(err, incus.ErrNotFound)
 

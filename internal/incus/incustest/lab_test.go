@@ -40,3 +40,21 @@ func TestLabClusterContract(t *testing.T) {
 		return incustest.ClusterTarget{Members: members, Target: incustest.Target{Client: client, Image: image, Network: cluster.Network(), Pool: cluster.Pool()}}
 	})
 }
+
+func TestOnHostContract(t *testing.T) {
+	server := lab.AttachHost(t)
+	image := server.Image(t, "web/1.0.0")
+	for driver, pool := range map[string]string{"zfs": lab.HostZFS, "lvm": lab.HostLVM} {
+		t.Run(driver, func(t *testing.T) {
+			other := server.ExtraPool(t, "dir")
+			incustest.RunPoolContract(t, func(t *testing.T) incustest.Target {
+				client, err := incus.New(incus.Config{Address: "unix://" + server.Socket(), Project: server.Project(t), UserAgent: "incustest"})
+				if err != nil {
+					t.Fatal(err)
+				}
+				t.Cleanup(client.Close)
+				return incustest.Target{Client: client, Image: image, Network: server.Network(), Pool: pool, Other: other}
+			})
+		})
+	}
+}

@@ -242,7 +242,7 @@ func (s *Server) getVolumeState(r *http.Request) (reply, error) {
 		return nil, err
 	}
 	state := incus.StorageVolumeState{}
-	if pool, err := s.poolOf(r); err == nil && pool.Driver != "dir" {
+	if driver := s.driverOf(v); driver != "dir" && (driver != "lvm" || s.usedWhileRunning(v)) { // LVM asks the mounted file system
 		state.Usage = &incus.StorageVolumeUsage{Used: int64(len(v.content))}
 	}
 	return object(state), nil
