@@ -16,9 +16,10 @@ import (
 // writer inserts numbered rows one after the other, and records the rows that the database has acknowledged. After an error, it reconnects like an
 // application.
 type writer struct {
-	dsn  string
-	stop context.CancelFunc
-	done chan struct{}
+	dsn   string
+	pause time.Duration // after each row
+	stop  context.CancelFunc
+	done  chan struct{}
 
 	mu           sync.Mutex
 	acknowledged []int
@@ -32,7 +33,12 @@ type writer struct {
 // startWriter creates the table and starts to write.
 func startWriter(t *testing.T, dsn string) *writer {
 	t.Helper()
-	w := &writer{dsn: dsn, done: make(chan struct{})}
+	return startWriterWith(t, dsn, 5*time.Millisecond)
+}
+
+func startWriterWith(t *testing.T, dsn string, pause time.Duration) *writer {
+	t.Helper()
+	w := &writer{dsn: dsn, pause: pause, done: make(chan struct{})}
 	for start := time.Now(); ; time.Sleep(500 * time.Millisecond) {
 		_, err := query(t.Context(), dsn, "create table if not exists numbers (n bigint primary key)")
 		if err == nil {
@@ -58,7 +64,7 @@ func (w *writer) run(ctx context.Context) {
 			w.failed++
 			w.lastError = err
 			w.mu.Unlock()
-			time.Sleep(20 * time.Millisecond)
+			time.Sleep(4 * w.pause)
 		}
 	}
 }
@@ -94,7 +100,7 @@ func (w *writer) session(ctx context.Context, n *int) error {
 			return err
 		}
 		w.acknowledge(*n)
-		time.Sleep(5 * time.Millisecond)
+		time.Sleep(w.pause)
 	}
 	return nil
 }
