@@ -17,13 +17,20 @@ import (
 
 // back undoes a lockstep rollout. The restore point comes between the two passes of the Apps' own steps of Back.
 func (l *lockstep) back(ctx context.Context, failed *run, failure *Failure, all []*rollback) error {
+	for _, b := range all {
+		if l.committed { // the ports of instances that stay are open too; rollback.end opens them again
+			_ = b.router.ClosePorts(b.prefix(ctx)) // their instances stop anyway
+		}
+	}
 	for _, b := range slices.Backward(all) {
 		b.retry(b.prefix(ctx), (*undo).takeUpToRestart)
 	}
 	var restored []string
 	err := retry.WhileTemporary(ctx, failed.Clock, func() error {
 		done, err := l.points.Resolve(ctx, failed.name, false)
-		restored = append(restored, done.Restored...)
+		if done.Restored != nil { // a retry may find the journal closed
+			restored = done.Restored
+		}
 		return err
 	})
 	if errors.Is(err, lease.ErrLost) {
@@ -36,7 +43,7 @@ func (l *lockstep) back(ctx context.Context, failed *run, failure *Failure, all 
 		return failure
 	}
 	if len(restored) > 0 {
-		failure.Now = append(failure.Now, fmt.Sprintf("The data of %s is as it was before this apply.", inventory.Joined(slices.Compact(slices.Sorted(slices.Values(restored))))))
+		failure.Now = append(failure.Now, fmt.Sprintf("The data of %s is as it was before this apply.", inventory.Joined(restored)))
 	}
 	if err := l.group.startUpstreams(ctx, l.Upstreams); err != nil {
 		all[0].left = append(all[0].left, fmt.Sprintf("Could not %s.", err))

@@ -237,11 +237,17 @@ func TestFailureInTheSettleTimeRestoresTheDatabase(t *testing.T) {
 func (w *wiki) failLate(version string) {
 	health := w.Health
 	w.Health = func(instance, is string, age time.Duration) error {
-		if i, _ := w.Server.Instance(instance); is == version && i.Config[app.KeyCommitted] != "" {
+		if i, _ := w.Server.Instance(instance); is == version && instance == "wiki" && w.committed(i) {
 			return errors.New("500")
 		}
 		return health(instance, is, age)
 	}
+}
+
+// committed reports whether the rollout that has created an instance is committed.
+func (w *wiki) committed(i incus.Instance) bool {
+	group := i.Config[app.KeyCommitted] + i.Config[app.KeyPending]
+	return group != "" && slices.ContainsFunc(w.Server.Instances(), func(other incus.Instance) bool { return other.Config[app.KeyCommitted] == group })
 }
 
 func TestRestorePointGoesBackAndForwardAgain(t *testing.T) {
@@ -506,5 +512,24 @@ func TestAllReplicasStopForARestorePoint(t *testing.T) {
 		w.Unhealthy("none")
 		w.Must(w.apply(scaled("1.1.0", 1)))
 		w.expect("1.1.0", "1.0.0 a 1.1.0")
+	})
+}
+
+func TestRestorePointFromBeforeAMajorUpgradeOfTheDatabaseIsRefused(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, s *sim) {
+		stateless := s.Desired
+		s.MustCreateDatabase(1)
+		s.Health = func(string, string, time.Duration) error { return nil }
+		wiki := func(version, point string) plan.Request {
+			want := stateless
+			want.App.Name, want.App.Image, want.App.Version, want.Endpoint, want.RestorePoint = "wiki", "web/"+version, version, nil, point
+			want.App.Upstreams, want.App.Restore = map[string]renderer.Upstream{"db": {App: "web"}}, map[string]bool{"web": true}
+			want.Rollout.KeepSnapshots = 1
+			return want
+		}
+		s.Must(s.Apply(t.Context(), rollouttest.ToCreate(wiki("1.0.0", ""))))
+		s.Must(s.Apply(t.Context(), wiki("1.1.0", "")))
+		s.Must(s.Upgrade(rollouttest.NewMajor))
+		s.Fails(s.Apply(t.Context(), wiki("1.0.0", "wiki-g0-1.0.0"))).As(inventory.ErrRefused, "which version 17.2 can't open", "To go back by hand")
 	})
 }

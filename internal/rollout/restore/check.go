@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -156,8 +157,9 @@ func (s *Store) versionProblems(c Change, p Point, upstreams []inventory.App) []
 		now := cmp.Or(c.Want.Others.Versions[a.Name], i.Tags.Version)
 		if v := version.CheckStep(kind.Type().Versions, then.Version, now); !v.Allowed || v.Upgrade {
 			all = append(all, refusal("restore point %[1]s has the data of version %[2]s of upstream App %[3]q, which version %[4]s can't open. "+
-				"To go back, copy the snapshot with `incus storage volume copy POOL/VOLUME/%[1]s POOL/NAME`. Then create an App of version %[2]s "+
-				"with existing = \"NAME\", connect this App to it, and set restore = false together with restore_point", p.Name, then.Version, a.Name, now))
+				"To go back by hand, run `incus storage volume copy POOL/VOLUME/%[1]s POOL/NAME` and `incus storage volume unset POOL NAME %[5]s`. "+
+				"Create an App of version %[2]s with existing = \"NAME\", and connect this App to it with the previous image. "+
+				"If this App has volumes, also set restore_point with restore = false", p.Name, then.Version, a.Name, now, app.KeyApp))
 		}
 	}
 	return all

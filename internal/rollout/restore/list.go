@@ -67,6 +67,7 @@ func (s *Store) read(ctx context.Context, owner string, present []Volume) ([]Poi
 		if err != nil {
 			return nil, err
 		}
+		volumes = withVolumes(volumes, list.replaced(volumes[n]))
 		for _, holder := range holders {
 			snapshots, err := s.snapshotsOf(ctx, holder)
 			if err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
@@ -53,6 +54,17 @@ func (l *listing) holders(ctx context.Context, v Volume) ([]volume.Stored, error
 	return slices.DeleteFunc(slices.Clone(all), func(have volume.Stored) bool {
 		return have.Name != v.Name && !have.SpareOf(v.Name) || v.Node != "" && have.Node != v.Node
 	}), nil
+}
+
+// replaced returns the volumes that a major upgrade has left of a volume's App. It needs an earlier call of holders.
+func (l *listing) replaced(v Volume) []Volume {
+	var all []Volume
+	for _, have := range l.pools[v.Pool] {
+		if have.Config[app.KeyApp] == v.App && have.Config[app.KeyReplacedAt] != "" && have.Node == v.Node {
+			all = append(all, Volume{App: v.App, Name: have.Name, Pool: have.Pool, Node: have.Node})
+		}
+	}
+	return all
 }
 
 // find returns a volume as the server has it; nil if it doesn't exist.

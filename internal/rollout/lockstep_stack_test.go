@@ -1,0 +1,98 @@
+package rollout_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
+)
+
+// asStack returns the requests for db and wiki as the stack "docs", in which db keeps its version.
+func (w *wiki) asStack(version, point string) []plan.Request {
+	db, wiki := w.db("1.0.0"), w.request(version, point)
+	db.Prior.Config, db.Prior.RestorePoint, db.RestorePoint = new(db.DesiredState), wiki.Prior.RestorePoint, point
+	db.App.Stack, wiki.App.Stack, wiki.App.Restore = "docs", "docs", nil
+	return []plan.Request{db, wiki}
+}
+
+func (w *wiki) applyStack(wants []plan.Request) (rollout.Result, error) {
+	results, err := w.ApplyGroup(w.Context(), wants)
+	if err == nil {
+		w.state = wants[1].DesiredState
+	}
+	return results[1], err
+}
+
+func TestStackHasOneRestorePoint(t *testing.T) {
+	onEachPool(t, func(t *testing.T, w *wiki) {
+		w.Fails(w.applyStack(w.asStack("2.0.0", ""))).As(rollout.ErrRolledBack, "The data of db, wiki is as it was before this apply.")
+		w.expect("1.0.0", "1.0.0 a")
+		w.Must(w.applyStack(w.asStack("1.1.0", "")))
+		w.write("b")
+		w.Must(w.applyStack(w.asStack("1.0.0", "docs-g0")))
+		w.expect("1.0.0", "1.0.0 a")
+		w.Must(w.applyStack(w.asStack("1.1.0", "docs-g1")))
+		w.expect("1.1.0", dataBefore)
+		w.Must(w.applyStack(w.asStack("1.2.0", "docs-g1")))
+		if got, want := w.allSnapshots(), []string{"db-0-data/docs-g3", "wiki-0-data/docs-g3"}; !slices.Equal(got, want) {
+			t.Errorf("the snapshots are %q, want %q", got, want)
+		}
+	})
+}
+
+func TestFailedCreationOfAStackRestoresTheVolumesThatItFound(t *testing.T) {
+	withWiki(t, incustest.DefaultPool, func(t *testing.T, w *wiki) {
+		wants := w.asStack("2.0.0", "")
+		for n, want := range wants {
+			w.Must(w.Destroy(t.Context(), want.App.Name, inventory.App{}))
+			wants[n].Prior = plan.Prior{New: true}
+		}
+		w.Fails(w.applyStack(wants)).As(rollout.ErrGate)
+		if left := append(w.Server.Names(), w.allSnapshots()...); len(left) > 0 || w.data("db") != "1.0.0 a" || w.data("wiki") != "1.0.0 a" {
+			t.Errorf("%q remain, db has the data %q, and wiki has %q", left, w.data("db"), w.data("wiki"))
+		}
+	})
+}
+
+// TestStackKilledAtEachWrite is TestLockstepKilledAtEachWrite for a group in which one App keeps its instance.
+func TestStackKilledAtEachWrite(t *testing.T) {
+	for _, c := range lockstepCases {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			if c.point != "" {
+				c.point = "docs-g0"
+			}
+			kills := 0
+			for n, apart := rollouttest.Stride(t, 17); !t.Failed(); n += apart {
+				killed := false
+				withWiki(t, incustest.DefaultPool, func(t *testing.T, w *wiki) {
+					w.Must(w.applyStack(w.asStack("1.1.0", "")))
+					w.write("b")
+					healthy := w.Health
+					c.fault(w)
+					w.Server.Kill(n+1, incustest.Mutating, true)
+					_, err := w.ApplyGroup(t.Context(), w.asStack(c.version, c.point))
+					killed, w.Health, w.broken = w.Server.Killed(), healthy, ""
+					w.Server.Revive()
+					version, point, want := "1.1.0", "", dataBefore
+					if w.active() == c.version {
+						version, point, want = c.version, c.point, c.after
+					}
+					w.Must(w.applyStack(w.asStack(version, point)))
+					if w.expect(version, want); t.Failed() || len(w.Violations) > 0 {
+						t.Errorf("killed after write %d: %v", n+1, err)
+					}
+				})
+				if !killed {
+					break
+				}
+				kills++
+			}
+			t.Logf("torture: kills=%d", kills)
+		})
+	}
+}

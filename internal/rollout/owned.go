@@ -1,0 +1,84 @@
+package rollout
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+)
+
+// An App owns the upstreams for which it sets restore = true. Its applies lock, stop and start them.
+
+// lockedApps returns the Apps of a rollout, and the upstreams whose data it may restore.
+func lockedApps(wants []plan.Request) []string {
+	var all []string
+	for _, want := range wants {
+		all = append(all, want.App.Name)
+	}
+	for _, want := range wants {
+		if !want.Prior.New {
+			all = append(all, slices.DeleteFunc(want.App.Owned(), func(name string) bool { return slices.Contains(all, name) })...)
+		}
+	}
+	return all
+}
+
+// lockGroup is lockAll for lockedApps. names are those of the requests.
+func (e *Engine) lockGroup(ctx context.Context, names []string, wants []plan.Request) (*Engine, context.Context, func(), error) {
+	locked, whileLocked, release, err := e.lockAll(ctx, lockedApps(wants))
+	if f := (*Failure)(nil); errors.As(err, &f) && !slices.Contains(names, f.App) {
+		f.Doing, f.App = fmt.Sprintf("take the lock of its upstream App %q", f.App), names[0]
+		if errors.Is(f.Cause, errBusyHere) {
+			f.Advice = "Refer to the upstream by its id, so that Terraform changes it first."
+		}
+	}
+	return locked, withLogPrefix(whileLocked, strings.Join(names, ", ")), release, err
+}
+
+// resumeUpstreams starts the stopped upstreams that the Apps own. An interrupted apply may have stopped them.
+func (g group) resumeUpstreams(ctx context.Context) error {
+	for _, r := range g {
+		if r.lockstep != nil || r.want.Prior.New || r.plan.Empty() {
+			continue
+		}
+		stopped, err := r.points().Stopped(ctx, slices.DeleteFunc(r.want.App.Owned(), func(name string) bool { return slices.Contains(r.group, name) }))
+		if err == nil {
+			err = g.startUpstreams(ctx, stopped)
+		}
+		if err != nil {
+			f := r.failure(err)
+			return r.stopped(f.Doing, "", f.Cause)
+		}
+	}
+	return nil
+}
+
+// upstreamPause is the pause between the health checks of an upstream that has just been started. The App is down meanwhile.
+const upstreamPause = 250 * time.Millisecond
+
+// startUpstreams starts owned upstreams, and waits until they are healthy.
+func (g group) startUpstreams(ctx context.Context, upstreams []inventory.App) error {
+	for _, a := range upstreams {
+		r := g[slices.IndexFunc(g, func(r *run) bool { return r.want.App.Restore[a.Name] })]
+		r.log(ctx, "start upstream App "+a.Name, nil)
+		change, limit := changeOf(r), r.want.Rollout.RollbackLimit()
+		change.Want.Health.Interval = min(change.Want.Health.Interval, upstreamPause)
+		err := retry.WhileTemporary(ctx, r.Clock, func() error { return r.points().Start(ctx, a) })
+		if err == nil {
+			if err = preflight.AwaitUpstream(ctx, change, a.Name, r.Clock.Now().Add(limit)); err != nil && ctx.Err() == nil {
+				err = fmt.Errorf("it did not become healthy within %s: %w", retry.Text(limit), err)
+			}
+		}
+		if err != nil {
+			return failedTo("start upstream App "+a.Name, err)
+		}
+	}
+	return nil
+}
