@@ -3,6 +3,7 @@
 package acceptance_test
 
 import (
+	"bufio"
 	"context"
 	"fmt"
 	"io"
@@ -192,30 +193,20 @@ func TestOfficialPortsOfAllKinds(t *testing.T) {
 	}
 	works("after the creation")
 
+	const tells = `,fork 'SYSTEM:read line; echo $SOCAT_PEERADDR' >/dev/null 2>&1 </dev/null &`
+	s.inside("web-g0", "setsid socat TCP6-LISTEN:8079,ipv6only=0"+tells+" setsid socat UDP4-RECVFROM:53"+tells+" sleep 2")
 	for _, c := range []struct {
-		dial            dialer
-		address, client string
-	}{{other.Dial, other.Server, other.Address}, {other.Dial, other.Server6, other.Address6}, {new(net.Dialer).DialContext, "127.0.0.1", "198.18.81."}} {
-		conn, err := c.dial(t.Context(), "tcp", net.JoinHostPort(c.address, "18200"))
-		if err != nil {
-			t.Fatal(err)
+		dial                      dialer
+		protocol, address, client string
+	}{
+		{other.Dial, "tcp", other.Server + ":18209", other.Address},
+		{other.Dial, "tcp", "[" + other.Server6 + "]:18209", other.Address6},
+		{other.Dial, "udp", other.Server + ":53", other.Address},
+		{new(net.Dialer).DialContext, "tcp", "127.0.0.1:18209", s.addresses("web-g0")["web-g0"]},
+	} {
+		if seen := seenAs(t, c.dial, c.protocol, c.address); seen != c.client {
+			t.Errorf("a %s client of %s appears as %s, want %s", c.protocol, c.address, seen, c.client)
 		}
-		seen := s.shows("web-g0", `sleep 1; netstat -tnW | awk '$4 ~ /:8080$/ && $6 == "ESTABLISHED" { print $5 }'`)
-		if _ = conn.Close(); !strings.Contains(seen, c.client) {
-			t.Errorf("a client of %s appears as %q, want %s", c.address, seen, c.client)
-		}
-	}
-	s.inside("web-g0", `setsid socat UDP4-RECVFROM:53,fork 'SYSTEM:read line; echo $SOCAT_PEERADDR' >/dev/null 2>&1 </dev/null & sleep 1`)
-	conn, err := other.Dial(t.Context(), "udp", other.Server+":53")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(30 * time.Second))
-	_, _ = conn.Write([]byte("who am I\n"))
-	answer := make([]byte, 100)
-	if n, err := conn.Read(answer); strings.TrimSpace(string(answer[:n])) != other.Address {
-		t.Errorf("a UDP client appears as %q (%v)", answer[:n], err)
 	}
 
 	process, err := net.Listen("tcp", other.Server+":18222")
@@ -244,6 +235,23 @@ func TestOfficialPortsOfAllKinds(t *testing.T) {
 	works("after a start on a server that has forgotten the instance's addresses")
 	run.settled()
 	run.destroy()
+}
+
+// seenAs returns the answer of a server that tells its clients their address.
+func seenAs(t *testing.T, dial dialer, protocol, address string) string {
+	t.Helper()
+	conn, err := dial(t.Context(), protocol, address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(30 * time.Second))
+	_, _ = conn.Write([]byte("who am I\n"))
+	line, err := bufio.NewReader(conn).ReadString('\n')
+	if err != nil {
+		t.Fatal(err)
+	}
+	return net.ParseIP(strings.Trim(line, "[]\n")).String()
 }
 
 func (s *stage) refusesPort(port, text string) {

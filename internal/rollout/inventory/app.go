@@ -33,6 +33,8 @@ type App struct {
 	Taken map[string]bool
 	// Others lists the instances that have this App's name in their tags, but a different App type.
 	Others []string
+	// PortsNearby reports whether any App of the project publishes ports.
+	PortsNearby bool
 	// Network is the managed network of the App's instances; empty if unknown.
 	Network string
 	// Pending are the instances, also of other Apps, on which a committed rollout of this App has not recorded the commit yet.

@@ -100,6 +100,7 @@ func (l List) App(name string) (App, error) {
 	var instances []*Instance
 	for n := range l.instances {
 		raw := &l.instances[n]
+		a.PortsNearby = a.PortsNearby || raw.Config[app.KeyPorts] != ""
 		if raw.Name != name && !strings.HasPrefix(raw.Name, prefix) {
 			continue
 		}
