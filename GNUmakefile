@@ -23,8 +23,13 @@ help: ## list these targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: demo
-demo: setup ## deploy, update and roll back an App under load on a private Incus server (KEEP=1 keeps the App and the server)
+demo: setup ## deploy, update and roll back Apps and a stack on a private Incus server (KEEP=1 keeps the App and the server)
 	@TF_ACC_TERRAFORM_PATH="$$(tools/cli)" $(on_incus7) go run ./internal/lab/cmd/demo
+	@TF_ACC_TERRAFORM_PATH="$$(tools/cli)" KEEP= HOMELABOPS_IMAGES='^official-(service/|postgres/17.6$$)' tools/incus7 go run ./internal/lab/cmd/demo stack
+
+.PHONY: compose-check
+compose-check: ## plan each DIR/*/compose.yaml as a stack, with server and registries in memory (DIR defaults to examples/stacks)
+	COMPOSE_DIR='$(abspath $(DIR))' go test -count=1 -v -run '^TestComposeFolder$$' ./internal/provider
 
 .PHONY: install
 install: ## build the provider and install it for terraform init and tofu init (MIRROR=folder, defaults to ~/.terraform.d/plugins)

@@ -26,6 +26,8 @@ var mayImport = map[string][]string{
 	"renderer/renderertest": {"app", "incus", "renderer", "renderer/probe", "lab"},
 	"registry":              {"app"},
 	"rollout/image":         {"app", "version", "incus", "registry", "renderer", "rollout/inventory", "rollout/plan", "rollout/retry"},
+	"compose":               {"app", "version", "renderer"},
+	"rollout/network":       {"app", "incus", "rollout/inventory"},
 	"fleet":                 {"app", "incus"},
 	"rollout":               {"app", "version", "incus", "renderer", "fleet", "registry", "rollout/"},
 	"rollout/rollouttest":   {"app", "version", "incus", "incus/incustest", "renderer", "rollout", "rollout/"},
@@ -58,7 +60,7 @@ var mayImport = map[string][]string{
 		"app", "incus", "renderer", "fleet", "rollout/instance", "rollout/inventory", "rollout/members", "rollout/mount", "rollout/plan", "rollout/retry",
 		"rollout/site", "rollout/traffic", "rollout/volume",
 	},
-	"provider": {"provider", "app", "version", "incus", "renderer", "renderer/", "fleet", "registry", "rollout", "rollout/", "provider/"},
+	"provider": {"provider", "app", "compose", "version", "incus", "renderer", "renderer/", "fleet", "registry", "rollout", "rollout/", "provider/"},
 	"lab":      {"lab", "lab/"},
 }
 

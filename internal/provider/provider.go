@@ -15,6 +15,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/nodes"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/server"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/stack"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/agent"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/alloy"
@@ -100,6 +101,7 @@ func (p *Provider) Resources(context.Context) []func() resource.Resource {
 	return []func() resource.Resource{
 		func() resource.Resource { return app.NewResource(p.types) },
 		instance.NewResource,
+		stack.NewResource,
 	}
 }
 

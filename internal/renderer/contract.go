@@ -157,6 +157,11 @@ type App struct {
 	SecretsVersion string // changes whenever the secrets change; empty for none
 	SecretsUID     int    // user ID that owns the files in SecretsPath
 
+	// Variables has the value of each SecretPlaceholder in a service of a stack. Like Secrets, it is known only during an apply.
+	Variables map[string]string
+
+	IgnoresImageCheck bool // without Health, an instance is healthy if it keeps running, whatever its image says
+
 	HealthTimeoutSet bool // the user has set health.timeout, which then also applies to the check of the image
 
 	// Unknown lists the arguments that Terraform doesn't fully know yet. In the other fields of App, the unknown values are
@@ -208,6 +213,8 @@ type Volume struct {
 	Existing  string // name of an externally managed volume to mount; empty if the provider creates the volume
 	Owner     string // owner of a new volume, as "UID:GID"; empty for the image's user
 	Mode      string // permissions of a new volume, such as "0750"; empty for the default
+	ReadOnly  bool
+	Stack     *StackVolume // nil unless the volume belongs to a stack
 }
 
 // Spec describes the instance that a replica should have. Changing any field except InPlace replaces the instance.
@@ -217,6 +224,8 @@ type Spec struct {
 	Profiles []string
 	Files    []File // written before the first start
 	Secrets  string // value of secrets_wo_version; the secrets themselves are never hashed
+	// Hidden has the environment variables that only a new instance gets, and that are not compared with it; see Reveal.
+	Hidden map[string]string
 	// Container applies only if the image is a container image.
 	Container Container
 	InPlace   InPlace

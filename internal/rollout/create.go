@@ -45,6 +45,7 @@ func (r *run) prepareVolumes(ctx context.Context, rep *replica) error {
 	rep.stage = attempted
 	if r.image.Container {
 		rep.volumes.Owner, rep.volumes.Open = r.containers.Owner(rep.want.Spec), true
+		rep.volumes.UID, rep.volumes.GID = r.containers.User(rep.want.Spec)
 	}
 	return rep.volumes.Provide(ctx)
 }
@@ -198,7 +199,7 @@ func (r *run) getHealthy(ctx context.Context, rep *replica) error {
 // checkMounts completes the health gate of a new instance: it returns an error if the instance doesn't see its volumes or files.
 // gate is the result of the health checks. If they have failed, a hidden volume or file may be the cause.
 func (r *run) checkMounts(ctx context.Context, rep *replica, gate error) error {
-	if gate != nil && (!errors.As(gate, new(health.GateError)) || rep.next.Seen == nil) {
+	if gate != nil && (!errors.As(gate, new(health.GateError)) || rep.next.Seen == nil) || gate == nil && rep.next.App.Config[app.KeyEnds] != "" {
 		return gate
 	}
 	if gate != nil && !rep.next.Seen.Running {

@@ -5,9 +5,11 @@ import (
 	"net"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/publish"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
@@ -19,6 +21,8 @@ type Incus interface {
 	inventory.Incus
 	instance.Incus
 	volume.Incus
+	health.Instances
+	network.Incus
 	traffic.Incus
 	publish.Incus
 	traffic.Networks

@@ -87,7 +87,7 @@ func (r *run) configure(ctx context.Context, rep *replica, want plan.Rendered) e
 
 // startInPlace starts a stopped or frozen instance with its new files.
 func (r *run) startInPlace(ctx context.Context, rep *replica) error {
-	if rep.Current.Running {
+	if rep.Current.Running || r.want.Ended && rep.Action != plan.Start {
 		return nil
 	}
 	afterwards := rep.hasUpstreams(rep.want) && rep.Current.Frozen // a frozen instance can't reload files

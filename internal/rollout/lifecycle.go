@@ -20,6 +20,7 @@ func (e *Engine) arrangeBoot(ctx context.Context, before inventory.App, warn fun
 	for _, i := range before.Instances() {
 		former = slices.AppendSeq(former, maps.Values(app.Uses(i.Config)))
 	}
+	e.revokeAccess(ctx, before, former, warn)
 	if err := retry.WhileTemporary(ctx, e.Clock, func() error { return boot.Arrange(ctx, e.Incus, before.Name, former) }); err != nil {
 		warn("Start order not updated", "%s. When the server boots, Apps may start before their upstreams. "+
 			"The next apply that changes the App retries this.", err)

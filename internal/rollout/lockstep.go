@@ -39,9 +39,6 @@ func (g group) joinLockstep(ctx context.Context) error {
 	if l.Rollout, err = l.points.Prepare(ctx, g.changes()); err != nil {
 		return lead.unchanged(nil, "prepare a restore point", err)
 	}
-	if len(l.Point.Apps)+len(l.Point.Volumes) == 0 {
-		return nil // a new stack without data
-	}
 	l.Upstreams = slices.DeleteFunc(l.Upstreams, func(a inventory.App) bool { return slices.Contains(lead.group, a.Name) })
 	for _, r := range g {
 		if r.lockstep = l; l.Target == nil {
@@ -62,20 +59,21 @@ func (l *lockstep) forward(ctx context.Context) (*run, error) {
 	backward := slices.Clone(g)
 	slices.Reverse(backward)
 	for _, stage := range []struct {
-		apps group
+		each func(context.Context, func(*run, context.Context) error) (*run, error)
 		do   func(*run, context.Context) error
 	}{
-		{g, l.create},
-		{backward, l.closePorts},
-		{backward, l.stop},
-		{g, l.suspend},
-		{lead, l.takePoint},
-		{g, l.start},
-		{g, (*run).checkStillRunning},
-		{lead, l.commit},
-		{g, l.open},
+		{g.each, l.create},
+		{backward.each, l.closePorts},
+		{backward.each, l.stop},
+		{g.each, l.suspend},
+		{lead.each, l.takePoint},
+		{g.each, copyFolders},
+		{g.alongUpstreams, l.start},
+		{g.each, (*run).checkStillRunning},
+		{lead.each, l.commit},
+		{g.each, l.open},
 	} {
-		if r, err := stage.apps.each(ctx, stage.do); err != nil {
+		if r, err := stage.each(ctx, stage.do); err != nil {
 			return r, err
 		}
 	}

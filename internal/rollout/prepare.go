@@ -55,6 +55,9 @@ func (r *run) prepare(ctx context.Context) error {
 	if err := r.tryPorts(ctx); err != nil {
 		return err
 	}
+	if err := admit(ctx, r); err != nil {
+		return r.unchanged(nil, "get access to its upstreams", err)
+	}
 	if err := r.router.Repair(ctx, r.seen); err != nil {
 		return r.stopped("switch the endpoint to a running instance", "", err)
 	}

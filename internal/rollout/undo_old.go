@@ -69,6 +69,10 @@ func (u *undo) resumeOld(ctx context.Context) error {
 	if err := u.instances.EndSuspension(ctx, u.old.Name); err != nil {
 		return fmt.Errorf("could not restore its devices: %w", err)
 	}
+	if u.run.want.Ended {
+		u.old.Running, u.resumed = false, true
+		return nil
+	}
 	if u.wasDown {
 		if err := u.instances.Start(ctx, u.old.Name); err != nil {
 			u.log(ctx, "could not start "+u.old.Name, map[string]any{"error": err.Error()})

@@ -48,6 +48,8 @@ type Server struct {
 	OnMount func(instance incus.Instance) []Tmpfs
 	// OnConsole returns the console output of an instance. If the hook is nil, the output is empty.
 	OnConsole func(instance string) string
+	// OnLog returns the file lxc.log of an instance. If the hook is nil, there is none.
+	OnLog func(instance string) string
 	// OnConnect connects to a port in an instance. If it is set, the server has the API extension
 	// instance_port_forward.
 	OnConnect func(instance, address string, port int) (net.Conn, error)
@@ -70,6 +72,7 @@ type Server struct {
 	remotes    map[remoteKey]*remoteImage
 	configs    map[string]*app.ImageConfig // of pulled container images, by fingerprint
 	networks   []*network
+	acls       map[string]incus.NetworkACL
 	balancers  map[balancerKey]incus.NetworkLoadBalancer
 	pools      []incus.StoragePool
 	host       host
@@ -156,6 +159,7 @@ func New(options ...Option) *Server {
 		aliases:     map[key]incus.ImageAlias{},
 		remotes:     map[remoteKey]*remoteImage{},
 		configs:     map[string]*app.ImageConfig{},
+		acls:        map[string]incus.NetworkACL{},
 		networks:    []*network{newNetwork(DefaultNetwork, "bridge", "10.99.0.1/24")},
 		pools:       []incus.StoragePool{{Name: DefaultPool, Driver: "btrfs", Status: "Created", Config: map[string]string{}}},
 		profiles:    map[key]*incus.Profile{},
@@ -219,6 +223,12 @@ func (s *Server) routes() *http.ServeMux {
 		"GET /1.0/images/{fingerprint}/{part...}":             s.exportImage,
 		"DELETE /1.0/images/{fingerprint}":                    s.deleteImage,
 		"GET /1.0/images/aliases/{name...}":                   s.getAlias,
+		"POST /1.0/networks":                                  s.postNetwork,
+		"PATCH /1.0/networks/{network}":                       s.patchNetwork,
+		"DELETE /1.0/networks/{network}":                      s.deleteNetwork,
+		"POST /1.0/network-acls":                              s.serveACL,
+		"/1.0/network-acls/{acl}":                             s.serveACL,
+		"GET /1.0/instances/{name}/logs/lxc.log":              s.getLog,
 		"GET /1.0/networks":                                   s.listNetworks,
 		"GET /1.0/networks/{network}":                         s.getNetwork,
 		"GET /1.0/networks/{network}/state":                   s.getNetworkState,

@@ -9,6 +9,7 @@ func Officials() []Recipe {
 		reporter("1.0", "SIGQUIT"),
 		reporter("1.1", ""),
 		officialBusybox("library", ""),
+		officialService(),
 		officialBusybox("s390x", "s390x"),
 		officialNginx("1.28.0", ""),
 		officialNginx("1.28.1", ""),

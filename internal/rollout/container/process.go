@@ -48,19 +48,21 @@ var shellVariable = regexp.MustCompile(`^[A-Za-z_]\w*$`)
 // the variables that dash drops, such as "discovery.type".
 func (s *Setup) command(spec renderer.Spec) []string {
 	command := s.arguments(spec)
-	if !lxc.NeedsShell(command) {
+	hidden, passed := hiddenVariables(spec)
+	if !lxc.NeedsShell(command) && len(passed) == 0 {
 		return command
 	}
 	variables := map[string]string{}
 	if s.Image.Config != nil {
 		maps.Copy(variables, s.Image.Config.Env)
 	}
-	for key, value := range spec.Config {
+	maps.Copy(hidden, spec.Config)
+	for key, value := range hidden {
 		if name, ok := strings.CutPrefix(key, "environment."); ok {
 			variables[name] = value
 		}
 	}
-	var dropped []string
+	dropped := passed
 	for _, name := range slices.Sorted(maps.Keys(variables)) {
 		if !shellVariable.MatchString(name) {
 			dropped = append(dropped, name+"="+variables[name])

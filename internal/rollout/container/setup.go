@@ -89,6 +89,8 @@ func (s *Setup) Configure(spec renderer.Spec, config map[string]string, devices 
 	for key, value := range own.Config() {
 		config[key] = cmp.Or(spec.Config[key], value)
 	}
+	hidden, _ := hiddenVariables(spec)
+	maps.Copy(config, hidden)
 	if home := s.home(spec); home != "" {
 		config[renderer.HomeKey] = home
 	}

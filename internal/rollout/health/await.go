@@ -34,7 +34,13 @@ func (c *Checker) Await(ctx context.Context, s *Subject, minHealthy, limit time.
 			return min(interval, retry.DowntimeCheckPause)
 		}
 		return min(interval, retry.CheckPause, max(retry.CheckPause/4, waited)) // short pauses at first, for software that starts quickly
-	}, func(ctx context.Context) error { return c.Check(ctx, s) })
+	}, func(ctx context.Context) error {
+		unhealthy := c.Check(ctx, s)
+		if s.ended {
+			gate.MinHealthy = 0
+		}
+		return unhealthy
+	})
 	switch {
 	case err == nil:
 		c.Log(ctx, s.Name+" passed its health gate", nil)

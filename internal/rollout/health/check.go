@@ -55,6 +55,7 @@ type Subject struct {
 
 	process      process
 	stoppedSince time.Time
+	ended        bool // the main process has ended as app.KeyEnds allows
 	setup        setup
 }
 
@@ -112,6 +113,20 @@ func (c *Checker) See(ctx context.Context, s *Subject) error {
 
 // Check runs one health check. It returns an error if the instance is unhealthy.
 func (c *Checker) Check(ctx context.Context, s *Subject) error {
+	decided, unhealthy := c.ending(ctx, s)
+	if !decided {
+		if unhealthy = c.running(ctx, s); unhealthy != nil {
+			if decided, ending := c.ending(ctx, s); decided { // it has ended during the check
+				unhealthy = ending
+			}
+		}
+	}
+	s.History.Add(c.Reader.Clock.Now(), unhealthy)
+	return unhealthy
+}
+
+// running checks an instance that should be running.
+func (c *Checker) running(ctx context.Context, s *Subject) error {
 	unhealthy := c.check(ctx, s, s.App)
 	if s.Previous != nil && (unhealthy != nil || unchecked(c.Type, s.App, s.Seen)) {
 		unhealthy = c.check(ctx, s, *s.Previous)
@@ -119,7 +134,6 @@ func (c *Checker) Check(ctx context.Context, s *Subject) error {
 	if !IsTerminal(unhealthy) {
 		unhealthy = cmp.Or(c.sameProcess(ctx, s, unhealthy == nil), unhealthy)
 	}
-	s.History.Add(c.Reader.Clock.Now(), unhealthy)
 	return unhealthy
 }
 

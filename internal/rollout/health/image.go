@@ -43,7 +43,7 @@ func checkOfImage(image *app.ImageConfig) imageCheck {
 // checkOfInstance returns the check of an instance's image, or the zero value if the App has another check.
 func checkOfInstance(kind renderer.Renderer, a renderer.App, i *inventory.Instance) imageCheck {
 	var c imageCheck
-	if !usesImage(kind, a) || i == nil || json.Unmarshal([]byte(i.Config[app.KeyHealth]), &c) != nil {
+	if !usesImage(kind, a) || a.IgnoresImageCheck || i == nil || json.Unmarshal([]byte(i.Config[app.KeyHealth]), &c) != nil {
 		return imageCheck{}
 	}
 	return c
@@ -108,7 +108,7 @@ func Probe(ctx context.Context, look renderer.Look, kind renderer.Renderer, a re
 
 // ImageNotices says how new instances are checked, if that depends on their image. image is nil if its configuration is unknown.
 func ImageNotices(kind renderer.Renderer, a renderer.App, image *app.ImageConfig) []inventory.Problem {
-	if !usesImage(kind, a) {
+	if !usesImage(kind, a) || a.Config[app.KeyStack] != "" { // a stack names the checks of all its services at once
 		return nil
 	}
 	title := "Health check from the image"

@@ -13,6 +13,7 @@ import (
 // Instances reads an instance without its runtime state, which is four times faster on Incus 6.0.4.
 type Instances interface {
 	GetInstance(ctx context.Context, name string) (*incus.Instance, string, error)
+	GetInstanceExit(ctx context.Context, name string) (failure string, known bool, err error)
 }
 
 // process is what the health checks know about one start of an instance.
@@ -63,6 +64,9 @@ func (c *Checker) StillRuns(ctx context.Context, s *Subject) error {
 	raw, _, err := c.Instances.GetInstance(ctx, s.Name)
 	if err != nil || s.process.started.IsZero() || raw.Running() && s.process.started.Equal(raw.LastUsedAt) {
 		return nil // a failed request proves nothing about an instance that has passed all its checks
+	}
+	if raw.Config[app.KeyEnds] != "" && c.exitStatus(ctx, s.Name) == nil {
+		return nil
 	}
 	return fmt.Errorf("instance %s has stopped or restarted while other replicas were updated", s.Name)
 }

@@ -60,8 +60,10 @@ func Render(r renderer.Renderer, s DesiredState) (map[string]Rendered, error) {
 			spec.InPlace.Binding = renderer.BindingOf(a)
 		}
 		// The hash leaves out the version, which may be unknown until the image has been read.
+		cold := spec.ColdHash(s.App.Image, "")
+		spec.Reveal(a)
 		all[replica.Key] = Rendered{
-			Replica: replica, Spec: spec, Cold: spec.ColdHash(s.App.Image, ""), InPlace: spec.InPlaceHash(),
+			Replica: replica, Spec: spec, Cold: cold, InPlace: spec.InPlaceHash(),
 			identity: IdentityConfig(r, app.Identity{}), kind: r, app: a, spellings: s.Spellings,
 		}
 	}

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
@@ -11,6 +12,8 @@ type Request struct {
 	Prior    Prior
 	Expected Expected
 	Others   Others
+	// Ended is set if the main processes have ended as app.KeyEnds allows. The instances then stay stopped.
+	Ended bool
 }
 
 // Prior is what Terraform's state says about an App.
@@ -65,6 +68,9 @@ func (r Request) OldApp(key string) renderer.App {
 	if r.Prior.Config != nil {
 		was := r.Prior.Config.AppOf(key)
 		a.Params, a.Environment, a.Health = was.Params, was.Environment, was.Health // secrets are write-only, so their old values are unknown
+		if was.Config[app.KeyStack] != "" {
+			a.Config, a.IgnoresImageCheck = was.Config, was.IgnoresImageCheck
+		}
 	}
 	return a
 }

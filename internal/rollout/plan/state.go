@@ -83,6 +83,9 @@ func (s DesiredState) VolumeName(key string, v renderer.Volume) string {
 	if v.Existing != "" {
 		return v.Existing
 	}
+	if v.Stack != nil {
+		return v.Stack.Name()
+	}
 	return app.VolumeName(s.App.Name, key, v.Name, v.Shared || s.FixedName)
 }
 

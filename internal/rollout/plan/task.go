@@ -59,7 +59,8 @@ func (t Task) StartsFirst() bool { return t.WasStopped() && !t.lockstep }
 // WasStopped reports whether the task replaces an instance that no update has stopped. It is false if the run reuses a candidate from an
 // earlier apply.
 func (t Task) WasStopped() bool {
-	return t.Action == Replace && t.Current != nil && !t.Current.Running && !t.Current.Suspended && t.Candidate == nil && t.Current.Tags.Upgrade == ""
+	return t.Action == Replace && t.Current != nil && !t.Current.Running && !t.Current.Suspended && t.Candidate == nil && t.Current.Tags.Upgrade == "" &&
+		t.Current.Config[app.KeyEnds] == ""
 }
 
 func skip(t Task, reason string) Task {
@@ -176,7 +177,7 @@ func keep(s Request, want Rendered, class app.Class, r *inventory.Replica, t Tas
 		t.InPlace = true
 		because(Update, now.StaleText())
 	}
-	if !now.Running {
+	if !now.Running && (!s.Ended || now.Suspended) {
 		t.InPlace = t.InPlace || len(now.Drift) > 0
 		because(Start, "not running")
 	}

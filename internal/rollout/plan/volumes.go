@@ -22,6 +22,9 @@ func addVolumes(spec *renderer.Spec, s DesiredState, key string, perGeneration b
 		if v.Pool != "" {
 			device["pool"] = v.Pool
 		}
+		if v.ReadOnly {
+			device["readonly"] = "true"
+		}
 		spec.Devices[v.Name] = device
 		if spec.InPlace.Volumes == nil {
 			spec.InPlace.Volumes = map[string]string{}

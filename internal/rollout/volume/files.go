@@ -7,6 +7,8 @@ import (
 	"path"
 	"strings"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
@@ -23,16 +25,49 @@ func (s *Set) WriteFiles(ctx context.Context, files []renderer.File) error {
 				inside = append(inside, incus.VolumeFile{Path: at, Content: f.Content, Mode: f.Permissions(), UID: f.UID, GID: f.GID})
 			}
 		}
-		if len(inside) == 0 {
+		if err := s.write(ctx, v, inside); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// CopyFolders writes the files that the volumes of a stack get from folders. It has the same requirements as WriteFiles.
+func (s *Set) CopyFolders(ctx context.Context) error {
+	for _, v := range s.Own() {
+		if v.Want.Stack == nil {
 			continue
 		}
-		err := s.here().WriteStoragePoolVolumeFiles(ctx, v.Pool, v.Name, inside)
-		if errors.Is(err, incus.ErrBusy) && s.store.Clock.Sleep(ctx, retry.FileServerPause) == nil {
-			err = s.here().WriteStoragePoolVolumeFiles(ctx, v.Pool, v.Name, inside)
+		var inside []incus.VolumeFile
+		for _, f := range v.Want.Stack.Files {
+			inside = append(inside, incus.VolumeFile{Path: f.Path, Content: f.Content, Mode: f.Permissions(), UID: s.UID, GID: s.GID})
 		}
-		if err != nil {
-			return fmt.Errorf("could not write to volume %s, which is mounted at %s: %w", v.Name, v.Want.Path, err)
+		if err := s.write(ctx, v, inside); err != nil {
+			return err
 		}
+	}
+	return nil
+}
+
+// writing is held during a write to the volume of a stack. Its services start at the same time, and each write uses the same temporary file.
+var writing = semaphore.NewWeighted(1)
+
+func (s *Set) write(ctx context.Context, v Volume, files []incus.VolumeFile) error {
+	if len(files) == 0 {
+		return nil
+	}
+	if v.Want.Stack != nil {
+		if err := writing.Acquire(ctx, 1); err != nil {
+			return err
+		}
+		defer writing.Release(1)
+	}
+	err := s.here().WriteStoragePoolVolumeFiles(ctx, v.Pool, v.Name, files)
+	if errors.Is(err, incus.ErrBusy) && s.store.Clock.Sleep(ctx, retry.FileServerPause) == nil {
+		err = s.here().WriteStoragePoolVolumeFiles(ctx, v.Pool, v.Name, files)
+	}
+	if err != nil {
+		return fmt.Errorf("could not write to volume %s, which is mounted at %s: %w", v.Name, v.Want.Path, err)
 	}
 	return nil
 }

@@ -27,6 +27,7 @@ type Replica struct {
 	Stays      bool                // whether the replica keeps its current instance
 	Owner      string              // "UID" or "UID:GID" that owns new volumes; empty for root
 	Open       bool                // make new root-owned volumes world-writable, because the software may not run as root
+	UID, GID   int                 // own the files that are copied into the volume of a stack
 }
 
 // Volume is a custom volume of a replica.
@@ -71,12 +72,18 @@ func (s *Set) pool(v renderer.Volume) string {
 	if s.Current != nil {
 		now = s.Current.Mounts[v.Name].Pool
 	}
+	if v.Stack != nil {
+		now = cmp.Or(v.Stack.Pool, now)
+	}
 	return cmp.Or(v.Pool, now, s.store.DefaultPool)
 }
 
 func (s *Set) name(v renderer.Volume) string {
 	if v.Existing != "" {
 		return v.Existing
+	}
+	if v.Stack != nil {
+		return v.Stack.Name()
 	}
 	name := app.VolumeName(s.store.App, s.Key, v.Name, v.Shared || s.store.FixedName)
 	if !s.store.perGeneration(v) {
@@ -200,8 +207,12 @@ func (s *Set) create(ctx context.Context, v Volume) error {
 	if s.store.perGeneration(v.Want) {
 		config[app.KeyPhase] = string(app.Candidate)
 	}
+	description := fmt.Sprintf("volume %s of App %s", v.Want.Name, s.store.App)
+	if of := v.Want.Stack; of != nil {
+		description = fmt.Sprintf("volume %s of stack %s", of.Key, of.Stack)
+	}
 	return s.here().CreateStoragePoolVolume(ctx, v.Pool, incus.StorageVolume{
-		Name: v.Name, Description: fmt.Sprintf("volume %s of App %s", v.Want.Name, s.store.App), Config: config,
+		Name: v.Name, Description: description, Config: config,
 	})
 }
 
@@ -216,7 +227,10 @@ const usedKey = "volatile.idmap.last"
 // copying files to volumes nor OCI images.
 func (s *Set) Fill(ctx context.Context, instance string) error {
 	for _, v := range s.unused {
-		owner := v.Want.Owner == "" && v.Want.Mode == "" && s.Owner == ""
+		owner := v.Want.Owner == "" && v.Want.Mode == "" && (s.Owner == "" || v.Want.Stack != nil) // the services of a stack may have different users
+		if v.Want.Stack != nil && v.Want.Stack.Empty {
+			continue
+		}
 		err := s.here().FillStoragePoolVolume(ctx, v.Pool, v.Name, instance, v.Want.Path, owner)
 		if err != nil && !errors.Is(err, incus.ErrUnsupported) {
 			return fmt.Errorf("could not copy the image's files at %s to volume %s: %w", v.Want.Path, v.Name, err)
@@ -227,6 +241,9 @@ func (s *Set) Fill(ctx context.Context, instance string) error {
 
 // tags returns the configuration of a volume: its tags and its size.
 func (s *Set) tags(v Volume) map[string]string {
+	if of := v.Want.Stack; of != nil {
+		return map[string]string{app.KeyFormat: app.FormatTag, app.KeyStack: of.Stack, app.KeyVolume: of.Key}
+	}
 	config := map[string]string{app.KeyFormat: app.FormatTag, app.KeyApp: s.store.App, app.KeyVolume: v.Want.Name, app.KeyRetain: fmt.Sprint(!v.Want.Discard)}
 	if !v.Want.Shared {
 		config[app.KeyReplica] = s.Key
@@ -250,7 +267,7 @@ func (s *Set) Undo(ctx context.Context) error {
 		if err == nil {
 			err = s.store.delete(ctx, s.here(), v.Pool, v.Name)
 		}
-		if v.Want.Shared && errors.Is(err, incus.ErrInUse) {
+		if (v.Want.Shared || v.Want.Stack != nil) && errors.Is(err, incus.ErrInUse) {
 			continue // still in use; the last replica to roll back deletes it
 		}
 		if err != nil {

@@ -1,6 +1,6 @@
 // Command demo demonstrates the provider on a private Incus server with one stateful and one stateless App. It updates each App
 // while clients use it, first to a good version and then to a bad one, which is rolled back. It deletes everything afterwards,
-// unless KEEP=1 is set.
+// unless KEEP=1 is set. With the argument "stack", it shows the rollback of a stack instead, which needs tools/incus7.
 package main
 
 import (
@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -46,6 +47,9 @@ func run(ctx context.Context) (err error) {
 				err = down
 			}
 		}()
+	}
+	if slices.Contains(os.Args[1:], "stack") {
+		return stackStory(ctx, l)
 	}
 	for _, alias := range []string{"notes/1.0.0", "notes/1.1.0", "notes/2.0.0-corrupt", "web/1.0.0", "web/1.1.0", "web/2.0.0-bad"} {
 		if err := l.Import(ctx, alias, os.Stderr); err != nil {

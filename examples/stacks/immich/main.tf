@@ -1,0 +1,22 @@
+terraform {
+  required_providers {
+    homelabops = { source = "homelabops/homelabops" }
+  }
+}
+
+variable "database_password" {
+  description = "Password of the database. Use only letters and digits."
+  type        = string
+  sensitive   = true
+  ephemeral   = true
+}
+
+resource "homelabops_stack" "immich" {
+  name  = "immich"
+  files = ["${path.module}/compose.yaml"]
+
+  rollout = { healthy_deadline = "15m" }
+
+  secrets_wo         = { DB_PASSWORD = var.database_password }
+  secrets_wo_version = 1
+}

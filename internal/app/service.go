@@ -1,0 +1,16 @@
+package app
+
+// Keys of the tags of a stack's instances, volumes and network.
+const (
+	KeyStack   = TagPrefix + "stack"   // name of the stack
+	KeyService = TagPrefix + "service" // name of the service in the Compose file
+	KeyEnds    = TagPrefix + "ends"    // MayEnd or MustEnd; without it, the main process must keep running
+	KeyContent = TagPrefix + "content" // digest of the files that the service gets. Unlike other tags, it changes only with a new instance.
+	KeyCopied  = TagPrefix + "copied"  // for volumes: digests of the files that were copied from a folder, by path, as JSON
+)
+
+// Values of KeyEnds.
+const (
+	MayEnd  = "may"  // the instance is also healthy if its main process has ended with status 0
+	MustEnd = "must" // the instance is healthy only then
+)

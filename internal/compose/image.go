@@ -1,0 +1,118 @@
+package compose
+
+import (
+	"fmt"
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/version"
+)
+
+// Image is what a stack needs to know about the image of a service. Its JSON names are part of app.Format.
+type Image struct {
+	Digest   string   `json:"digest"`
+	Volumes  []string `json:"volumes,omitempty"`
+	Checked  bool     `json:"checked,omitempty"`  // it has a HEALTHCHECK
+	Port     int      `json:"port,omitempty"`     // its first TCP port
+	Software string   `json:"software,omitempty"` // a key of policies
+	Version  string   `json:"version,omitempty"`  // of Software
+}
+
+// policies has the databases whose data only one major version can use.
+var policies = map[string]*version.Policy{"PostgreSQL": version.PostgreSQL, "MariaDB": version.MariaDB}
+
+var release = regexp.MustCompile(`\d+(\.\d+)+|^\d+$`)
+
+// ImageOf summarizes the configuration of an image.
+func ImageOf(config *app.ImageConfig) Image {
+	i := Image{Digest: config.Digest, Volumes: config.Volumes, Checked: config.Health != nil}
+	if len(config.TCPPorts) > 0 {
+		i.Port = config.TCPPorts[0]
+	}
+	switch env := config.Env; {
+	case env["PGDATA"] != "" && env["PG_MAJOR"] != "":
+		i.Software, i.Version = "PostgreSQL", release.FindString(env["PG_MAJOR"])
+	case env["MARIADB_VERSION"] != "":
+		i.Software, i.Version = "MariaDB", release.FindString(env["MARIADB_VERSION"])
+	}
+	return i
+}
+
+// CheckStep returns an error if a database gets another major version than its data has. accepted is the version in overrides.
+func (i Image) CheckStep(service string, next Image, accepted string) error {
+	policy := policies[i.Software]
+	if policy == nil || next.Software != i.Software || version.SameMajor(policy, i.Version, next.Version) ||
+		accepted != "" && version.SameMajor(policy, accepted, next.Version) {
+		return nil
+	}
+	steps := "Dump the database, and give the service a new volume in a further Compose file. Then set %s, apply, and load the dump"
+	if i.Software == "MariaDB" {
+		steps = "Take a dump. For an upgrade, give the service the variable MARIADB_AUTO_UPGRADE=1. For a downgrade, give it a new volume. Then set %s and apply"
+	}
+	return fmt.Errorf("the image has %s %s, but the data is from %s. "+steps, i.Software, next.Version, i.Version,
+		fmt.Sprintf("overrides = { %q = { version = %q } }", service, next.Version))
+}
+
+// WithImage returns the service's App with what depends on its image: a volume for each VOLUME, and the health check. gate describes the latter.
+func (s Service) WithImage(image Image) (a renderer.App, gate string) {
+	a = s.App
+	a.Volumes, a.Config = slices.Clone(a.Volumes), maps.Clone(a.Config)
+	for _, folder := range image.Volumes {
+		if covered(a, folder) || renderer.CheckPath(folder) != nil {
+			continue
+		}
+		v := renderer.Volume{Name: deviceName(a, anonymous(s.Name, folder)), Path: folder}
+		if a.Replicas == 1 { // otherwise each replica has its own
+			v.Stack = &renderer.StackVolume{Stack: s.stack, Key: anonymous(s.Name, folder)}
+		}
+		a.Volumes = append(a.Volumes, v)
+	}
+	switch {
+	case s.Ends == app.MustEnd:
+		a.Health, a.IgnoresImageCheck, gate = nil, true, "it ends with status 0"
+	case a.Health != nil:
+		gate = "its health check passes"
+	case s.unchecked:
+		a.IgnoresImageCheck, gate = true, "it keeps running"
+	case image.Checked:
+		gate = "the image's HEALTHCHECK passes"
+	case s.port != 0:
+		a.Health, gate = &renderer.Health{TCP: &renderer.TCPProbe{Port: s.port}}, fmt.Sprintf("it listens on the published port %d", s.port)
+	case image.Port != 0 && !a.Container.ChangesCommand():
+		gate = fmt.Sprintf("it listens on the image's port %d", image.Port)
+	default:
+		a.IgnoresImageCheck, gate = true, "it keeps running"
+	}
+	if s.Ends == app.MayEnd {
+		gate += ", or ends with status 0"
+	}
+	return a, gate
+}
+
+// covered reports whether a folder is on a mount of the App.
+func covered(a renderer.App, folder string) bool {
+	return slices.ContainsFunc(mountPaths(a), func(at string) bool { return strings.HasPrefix(folder+"/", at+"/") })
+}
+
+func mountPaths(a renderer.App) (mounts []string) {
+	for _, v := range a.Volumes {
+		mounts = append(mounts, v.Path)
+	}
+	for _, t := range a.Tmpfs {
+		mounts = append(mounts, t.Path)
+	}
+	for _, f := range a.Files {
+		mounts = append(mounts, f.Path)
+	}
+	for _, device := range a.Devices {
+		if device["type"] == "disk" {
+			mounts = append(mounts, path.Clean(device["path"]))
+		}
+	}
+	return mounts
+}

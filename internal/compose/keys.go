@@ -1,0 +1,130 @@
+package compose
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// Treatment is what the provider does with a key of a service.
+type Treatment string
+
+// The treatments.
+const (
+	Honoured Treatment = "honoured"
+	Warned   Treatment = "ignored"
+	Refused  Treatment = "refused"
+)
+
+var honoured = []string{
+	"command", "configs", "container_name", "cpu_count", "cpus", "cpuset", "depends_on", "deploy", "devices", "dns", "dns_search", "domainname", "entrypoint",
+	"env_file", "environment", "expose", "extends", "extra_hosts", "healthcheck", "hostname", "image", "init", "links", "mem_limit", "network_mode", "networks",
+	"pids_limit", "ports", "profiles", "restart", "scale", "secrets", "shm_size", "stop_grace_period", "stop_signal", "sysctls", "tmpfs", "ulimits", "user",
+	"volumes", "volumes_from", "working_dir",
+}
+
+// refusals has the reason for each key without which an application can't work.
+var refusals = map[string]string{
+	"credential_spec": "is for Windows containers",
+	"gpus":            `names Docker's GPU drivers. Add the GPU with devices = { gpu = { type = "gpu" } } in overrides`,
+	"models":          "needs Docker's model runner",
+	"pid":             "shares processes with the host or another service, which Incus can't do",
+	"post_start":      "is a hook, which the provider doesn't run. Put the command into a service that ends",
+	"pre_start":       "is a hook, which the provider doesn't run. Put the command into a service that ends",
+	"pre_stop":        "is a hook, which the provider doesn't run",
+	"provider":        "needs a plugin of Docker",
+	"use_api_socket":  "needs Docker's socket, and Incus has none",
+}
+
+// hints say what to do about a key that has no effect.
+var hints = map[string]string{
+	"build":       "the image is pulled",
+	"cap_add":     "root has all capabilities inside its container, and none on the server",
+	"group_add":   "put the group into user",
+	"labels":      "no proxy reads them",
+	"mac_address": "Incus chooses it",
+	"privileged":  `if the service needs it, set config = { "security.privileged" = "true" } in overrides`,
+	"pull_policy": "see follow_tags",
+	"read_only":   "the root disk is writable",
+}
+
+// TreatmentOf returns what the provider does with a key of a service. Some values of an honoured key are ignored or refused.
+func TreatmentOf(key string) Treatment {
+	switch {
+	case slices.Contains(honoured, key):
+		return Honoured
+	case refusals[key] != "":
+		return Refused
+	}
+	return Warned
+}
+
+// checkKeys refuses or notes the keys of a service that the provider doesn't honour.
+func (c *converter) checkKeys() {
+	for _, key := range slices.Sorted(maps.Keys(c.written)) {
+		switch v := reflect.ValueOf(c.written[key]); {
+		case strings.HasPrefix(key, "x-"), !v.IsValid(), v.IsZero():
+		case TreatmentOf(key) == Refused:
+			c.rejectKey(key, key, key+" "+refusals[key])
+		case TreatmentOf(key) == Warned:
+			c.ignore(key, hints[key])
+		}
+	}
+}
+
+// ignoreOthers notes the keys of an object that are not among the honoured ones.
+func (r *reader) ignoreOthers(owner, prefix string, v any, honoured ...string) {
+	for _, key := range slices.Sorted(maps.Keys(object(v))) {
+		if value := reflect.ValueOf(object(v)[key]); !slices.Contains(honoured, key) && !strings.HasPrefix(key, "x-") && value.IsValid() && !value.IsZero() {
+			r.ignoreIn(owner, prefix+key, "")
+		}
+	}
+}
+
+func (r *reader) ignoreIn(owner, key, hint string) {
+	if hint != "" {
+		key += "\x00" + hint
+	}
+	if !slices.Contains(r.ignored[key], owner) {
+		r.ignored[key] = append(r.ignored[key], owner)
+	}
+}
+
+// checkProjectKeys refuses or notes the top-level keys that the provider doesn't honour.
+func (r *reader) checkProjectKeys() error {
+	if len(object(r.model["jobs"])) > 0 {
+		r.ignoreIn("the project", "jobs", "they never run")
+	}
+	used := map[string]bool{}
+	for _, config := range r.project.Services {
+		for name := range config.Networks {
+			used[name] = true
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(used)) {
+		if driver := r.project.Networks[name].Driver; driver != "" && driver != "bridge" && driver != "overlay" {
+			return &Error{r.where("networks." + name + ".driver"), fmt.Sprintf("network %q has the driver %s, but a stack has one bridge or overlay. "+
+				`Set ignore = ["networks"] in the overrides of its services, and add a device of type "nic" there`, name, driver)}
+		}
+		r.ignoreOthers("network "+name, "", object(r.model["networks"])[name], "name", "driver")
+		if len(used) > 1 {
+			r.ignoreIn("network "+name, "networks", "all services share one network, and reach each other")
+		}
+	}
+	return nil
+}
+
+func (r *reader) ignoredNotes() []Note {
+	var all []Note
+	for _, entry := range slices.Sorted(maps.Keys(r.ignored)) {
+		key, hint, hinted := strings.Cut(entry, "\x00")
+		text := fmt.Sprintf("%s of %s", key, strings.Join(slices.Sorted(slices.Values(r.ignored[entry])), ", "))
+		if hinted {
+			text += ": " + hint
+		}
+		all = append(all, Note{Ignored, text + "."})
+	}
+	return all
+}

@@ -1,0 +1,271 @@
+package compose
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/loader"
+	"github.com/compose-spec/compose-go/v2/template"
+	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+)
+
+// reader converts one project.
+type reader struct {
+	Input
+	*scanner
+	folder   string // of the first file: the base of relative paths
+	includes bool
+	project  *types.Project
+	model    map[string]any    // the project as the files write it, merged
+	keys     map[string]string // what each volume stands for, by its key
+	ignored  map[string][]string
+	notes    []Note
+}
+
+// Load reads a project. The error has an *Error for each problem.
+func Load(ctx context.Context, in Input) (*Project, error) {
+	if len(in.Files) == 0 {
+		return nil, &Error{Text: "no Compose file is given"}
+	}
+	files, err := newSource(in.Root, in.Files)
+	if err != nil {
+		return nil, err
+	}
+	r := &reader{
+		Input: in, folder: filepath.Dir(under(files.root, in.Files[0])), keys: map[string]string{}, ignored: map[string][]string{},
+		scanner: &scanner{source: files, places: map[string]string{}, seen: map[string]bool{}},
+	}
+	if err := r.parse(ctx); err != nil {
+		return nil, err
+	}
+	services, err := r.services()
+	if err != nil {
+		return nil, err
+	}
+	if err := r.checkUsed(services); err != nil {
+		return nil, err
+	}
+	p := &Project{Services: services, Notes: append(r.ignoredNotes(), r.notes...)}
+	var all []any
+	for _, s := range services {
+		all = append(all, s.Name, s.Keys, s.Aliases)
+	}
+	p.Digest = digest(all...)
+	return p, nil
+}
+
+func (r *reader) note(title, format string, args ...any) {
+	if n := (Note{title, fmt.Sprintf(format, args...)}); !slices.Contains(r.notes, n) {
+		r.notes = append(r.notes, n)
+	}
+}
+
+// readVariables combines the variables of the stack with those of .env.
+func (r *reader) readVariables() error {
+	r.variables = map[string]string{}
+	maps.Copy(r.variables, r.Variables)
+	for _, name := range r.Secrets {
+		r.variables[name] = renderer.SecretPlaceholder(name)
+	}
+	all, err := r.readEnv(filepath.Join(r.folder, ".env"), "", r.lookUp)
+	if errors.As(err, new(missingError)) {
+		return nil
+	}
+	if err == nil {
+		maps.Copy(all, r.variables)
+		r.variables = all
+	}
+	return err
+}
+
+// parse sets r.model and r.project.
+func (r *reader) parse(ctx context.Context) (err error) {
+	if err := r.readVariables(); err != nil {
+		return err
+	}
+	details := types.ConfigDetails{WorkingDir: r.folder, Environment: r.variables}
+	for _, name := range r.Files {
+		file := under(r.root, name)
+		content, err := r.scan(file, r.folder)
+		if err != nil {
+			return at("", err)
+		}
+		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: file, Content: content})
+	}
+	r.includes = r.places["include"] != ""
+	if err := r.checkCount(); err != nil {
+		return err
+	}
+	defer func() {
+		if cause := recover(); cause != nil { // compose-go 2.16 asserts the types of values that it hasn't validated yet
+			err = &Error{r.Files[0], fmt.Sprintf("a key has a value of the wrong type: %v", cause)}
+		}
+	}()
+	if r.model, err = loader.LoadModelWithContext(ctx, details, r.configure); err != nil {
+		return r.explain(err)
+	}
+	if err := r.override(); err != nil {
+		return err
+	}
+	// ModelToProject changes its argument.
+	if r.project, err = loader.ModelToProject(cloned(r.model).(map[string]any), loader.ToOptions(&details, []func(*loader.Options){r.configure}), details); err != nil {
+		return r.explain(err)
+	}
+	return r.checkUnset(func(name string) bool { return r.project.Services[name].Name != "" })
+}
+
+// checkCount refuses too many services before compose-go spends time on them.
+func (r *reader) checkCount() error {
+	names := map[string]bool{}
+	for _, v := range r.values {
+		if len(v.path) > 1 && v.path[0] == "services" {
+			if names[v.path[1]] = true; len(names) > MaxServices {
+				return &Error{v.where, fmt.Sprintf("the project exceeds the limit of %d services. Split it into several stacks", MaxServices)}
+			}
+		}
+	}
+	return nil
+}
+
+func (r *reader) configure(o *loader.Options) {
+	o.SetProjectName(r.Name, true)
+	o.ResolvePaths, o.SkipResolveEnvironment, o.SkipResolveLabels = false, true, true
+	o.Profiles = strings.FieldsFunc(r.variables["COMPOSE_PROFILES"], func(c rune) bool { return c == ',' || c == ' ' })
+	size := 0
+	o.Interpolate.Substitute = func(text string, lookUp template.Mapping) (string, error) {
+		text, err := template.SubstituteWithOptions(text, func(name string) (string, bool) {
+			value, set := lookUp(name)
+			if size += len(value); size > MaxExpansion {
+				return "", set
+			}
+			return value, set
+		}, template.WithoutLogging)
+		if size > MaxExpansion {
+			err = fmt.Errorf("the values of the variables exceed the limit of %d MiB", MaxExpansion>>20)
+		}
+		return text, err
+	}
+}
+
+func cloned(v any) any {
+	switch v := v.(type) {
+	case map[string]any:
+		all := make(map[string]any, len(v))
+		for key, item := range v {
+			all[key] = cloned(item)
+		}
+		return all
+	case []any:
+		all := make([]any, len(v))
+		for n, item := range v {
+			all[n] = cloned(item)
+		}
+		return all
+	}
+	return v
+}
+
+var (
+	errorPath = regexp.MustCompile(`\b(?:services|volumes|networks|configs|secrets)(?:\.[\w.-]+|\[[\w.-]+\])+|service "[^"]+"|cycle detected: [\w.-]+`)
+	errorKey  = regexp.MustCompile(`additional properties '([^']+)'`)
+	errorText = regexp.MustCompile(`: ([^:\s]\S*)$`)
+	asPath    = strings.NewReplacer("[", ".", "]", "", `service "`, "services.", `"`, "", "cycle detected: ", "services.")
+)
+
+// explain adds the file and the line to an error of compose-go.
+func (r *reader) explain(err error) error {
+	text := strings.TrimSuffix(strings.ReplaceAll(err.Error(), r.root+string(filepath.Separator), ""), ": invalid compose project")
+	key := asPath.Replace(errorPath.FindString(text))
+	if m := errorKey.FindStringSubmatch(text); m != nil {
+		key = strings.TrimPrefix(key+"."+m[1], ".")
+	}
+	where := r.where(key)
+	if m := errorText.FindStringSubmatch(text); where == "" && m != nil { // the message has only the value
+		if n := slices.IndexFunc(r.values, func(v value) bool {
+			return strings.Contains(strings.ToLower(r.substituted(v.text)), strings.ToLower(m[1]))
+		}); n >= 0 {
+			where = r.values[n].where
+		}
+	}
+	if where == "" {
+		where = r.shown(under(r.root, r.Files[0]))
+	}
+	switch {
+	case renderer.HasPlaceholder(text):
+		text = renderer.NamePlaceholders(text) + ". " + secretAdvice
+	case strings.HasSuffix(text, " false schema"):
+		text = "Compose has no key " + key + ". Check its spelling and its indentation"
+	case strings.Contains(text, "required variable"):
+		text += ". Set it in `variables`, `secrets_wo` or .env"
+	}
+	return &Error{where, text}
+}
+
+const secretAdvice = "A secret works only in environment, command, entrypoint, healthcheck, configs and secrets. Move this value to `variables`"
+
+func object(v any) map[string]any {
+	m, _ := v.(map[string]any)
+	return m
+}
+
+// override removes from the model what the overrides leave out.
+func (r *reader) override() error {
+	services := object(r.model["services"])
+	names := slices.Sorted(maps.Keys(services))
+	for _, name := range slices.Sorted(maps.Keys(r.Overrides)) {
+		service := object(services[name])
+		if service == nil {
+			return &Error{Text: fmt.Sprintf("overrides has %q, but the services are: %s", name, strings.Join(names, ", "))}
+		}
+		for _, key := range r.Overrides[name].Ignore {
+			mounts, _ := service["volumes"].([]any)
+			n := slices.IndexFunc(mounts, func(m any) bool { return object(m)["target"] == path.Clean(key) })
+			switch _, has := service[key]; {
+			case n >= 0:
+				service["volumes"] = slices.Delete(mounts, n, n+1)
+			case has, key == "healthcheck":
+				delete(service, key)
+			default:
+				return &Error{r.where("services." + name), fmt.Sprintf("overrides.%s.ignore has %q, but the service has no such key, and no mount at this path", name, key)}
+			}
+		}
+	}
+	for name, o := range r.Overrides {
+		if o.Skip {
+			delete(services, name)
+			for _, other := range services {
+				delete(object(object(other)["depends_on"]), name)
+			}
+		}
+	}
+	return nil
+}
+
+// checkUsed refuses a secret that has no effect, because the service would run with a default password. An unused variable is only a note.
+func (r *reader) checkUsed(services []Service) error {
+	text, err := json.Marshal(services)
+	if err != nil {
+		return err
+	}
+	for _, name := range slices.Sorted(slices.Values(r.Secrets)) {
+		if !strings.Contains(string(text), renderer.SecretPlaceholder(name)) {
+			return &Error{Text: fmt.Sprintf("no service uses the secret %[1]s. Write ${%[1]s} in a Compose file or an env file, or remove it from secrets_wo", name)}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.Variables)) {
+		if name != "COMPOSE_PROFILES" && !r.mentions(name) {
+			r.note(Variables, "no file uses the variable %[1]s. To pass it to a service, list it under `environment` in a further Compose file.", name)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,209 @@
+package compose
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/docker/go-units"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+)
+
+// mount is an entry of a service's volumes.
+type mount struct {
+	types.ServiceVolumeConfig
+	service string // in which the file writes it
+	key     string // its path below that service
+}
+
+// mountsOf returns the mounts of a service, with those of volumes_from.
+func (c *converter) mountsOf(config types.ServiceConfig) []mount {
+	var all []mount
+	add := func(m mount) {
+		all = append(slices.DeleteFunc(all, func(other mount) bool { return other.Target == m.Target }), m)
+	}
+	for _, from := range config.VolumesFrom {
+		name, mode, _ := strings.Cut(from, ":")
+		other, known := c.project.Services[name]
+		if !known {
+			c.rejectKey("volumes_from", "volumes_from", fmt.Sprintf("volumes_from has %q, which is not a service of the stack", from))
+		}
+		for _, m := range c.mountsOf(other) {
+			m.ReadOnly, m.key = m.ReadOnly || mode == "ro", "volumes_from"
+			add(m)
+		}
+		c.ignore("volumes_from", "it shares only the volumes in the file, not those that an image declares")
+	}
+	for n, v := range config.Volumes {
+		add(mount{v, config.Name, fmt.Sprint("volumes.", n)})
+	}
+	return all
+}
+
+var dockerSocket = regexp.MustCompile(`/(docker|podman|containerd)\.sock$|^/var/lib/docker(/|$)`)
+
+func (c *converter) readMounts() {
+	for _, m := range c.mountsOf(c.config) {
+		written := m.Target
+		m.Target = withoutLink(m.Target)
+		host := m.Type == types.VolumeTypeBind && path.IsAbs(m.Source)
+		switch err := renderer.CheckPath(m.Target); {
+		case host && dockerSocket.MatchString(m.Source):
+			c.rejectKey(m.key, written, "it needs Docker's socket, and Incus has none")
+		case m.Target == "/etc/localtime" || m.Target == "/etc/timezone": // a link in most images, and LXC mounts nothing on a link
+			c.ignore("the mount at "+m.Target, "set the variable TZ")
+		case m.Type == types.VolumeTypeTmpfs:
+			t := renderer.Tmpfs{Path: m.Target, Options: map[string]string{}}
+			if o := m.Tmpfs; o != nil {
+				if t.Size = int64(o.Size); o.Mode != 0 {
+					t.Options["mode"] = fmt.Sprintf("%04o", o.Mode)
+				}
+			}
+			c.addTmpfs(m.key, t)
+		case host:
+			c.addHostPath(m, m.Source)
+		case err != nil:
+			c.reject(m.key, "%s", err)
+		case m.Type == types.VolumeTypeBind:
+			c.addRelative(m)
+		case m.Type != types.VolumeTypeVolume || m.Volume != nil && m.Volume.Subpath != "":
+			c.rejectKey(m.key, written, "the provider mounts only whole volumes, folders, files and tmpfs")
+		case m.Source == "":
+			c.addVolume(m, anonymous(m.service, m.Target), "the volume of "+m.service+" at "+m.Target, renderer.StackVolume{})
+		default:
+			c.addNamed(m)
+		}
+	}
+	c.readTmpfs()
+	c.readFiles()
+	c.keepRun()
+	c.Keys["files"] = digest(contentOf(c.App))
+	c.App.Config[app.KeyContent] = digest(c.Keys["files"], c.Keys["ulimits"]) // unlike other limits, they act only at a start
+	if c.App.Replicas > 1 && (len(c.App.Volumes) > 0 || app.HasDataDisk(c.App.Devices)) {
+		c.reject("volumes", "several replicas can't share volumes. Run one replica")
+	}
+}
+
+// anonymous returns the key of a volume without a name.
+func anonymous(service, target string) string { return shortLabel(service + "-" + target) }
+
+func (c *converter) addNamed(m mount) {
+	v := c.project.Volumes[m.Source]
+	options := v.DriverOpts
+	switch {
+	case bool(v.External):
+		c.App.Volumes = append(c.App.Volumes, renderer.Volume{
+			Name: deviceName(c.App, shortLabel(m.Source)), Path: m.Target, Existing: v.Name, Shared: true, ReadOnly: m.ReadOnly,
+		})
+		c.note(NotRestored, "rollbacks don't restore the external volume %s. It is the Incus volume of that name.", v.Name)
+	case slices.Contains(strings.Split(options["o"], ","), "bind") && path.IsAbs(options["device"]):
+		c.addHostPath(m, options["device"])
+	case len(options) > 0 || v.Driver != "" && v.Driver != "local":
+		c.reject(m.key, "volume %q has a driver or options of Docker. Mount the storage on the Incus server, and write its absolute path", m.Source)
+	default:
+		c.ignoreOthers("volume "+m.Source, "", object(c.model["volumes"])[m.Source], "name", "driver")
+		if v.Name != c.Input.Name+"_"+m.Source {
+			c.ignoreIn("volume "+m.Source, "name", "the volume belongs to this stack alone")
+		}
+		c.addVolume(m, shortLabel(m.Source), "the volume "+m.Source, renderer.StackVolume{Empty: m.Volume != nil && m.Volume.NoCopy})
+	}
+}
+
+// addVolume mounts a volume of the stack. what identifies the volume, because different ones could get the same key.
+func (c *converter) addVolume(m mount, key, what string, v renderer.StackVolume) {
+	if c.keys[key] = cmp.Or(c.keys[key], what); c.keys[key] != what {
+		c.reject(m.key, "%s and %s would both be the Incus volume %s-%s. Rename one of the two", c.keys[key], what, c.stack, key)
+	}
+	v.Stack, v.Key = c.stack, key
+	mode := ""
+	if strings.HasPrefix(what, folderPrefix) {
+		mode = "0777" // no image says who owns it
+	}
+	c.App.Volumes = append(c.App.Volumes, renderer.Volume{Name: deviceName(c.App, key), Path: m.Target, ReadOnly: m.ReadOnly, Stack: &v, Mode: mode})
+}
+
+// deviceName returns a name for the device of a volume that the App doesn't use yet.
+func deviceName(a renderer.App, key string) string {
+	for n, name := 2, key; ; n, name = n+1, fmt.Sprintf("%s.%d", key, n) {
+		if _, taken := a.Volume(name); !taken && a.Devices[name] == nil && name != "root" && name != "eth0" {
+			return name
+		}
+	}
+}
+
+func (c *converter) addHostPath(m mount, source string) {
+	if hasControl(source+m.Target) || !path.IsAbs(m.Target) || m.Target == "/" {
+		c.reject(m.key, "%q can't be mounted at %q", source, m.Target)
+	}
+	device := map[string]string{"type": "disk", "source": path.Clean(source), "path": m.Target}
+	top, _, _ := strings.Cut(source[1:], "/")
+	switch {
+	case m.ReadOnly:
+		device["readonly"] = "true"
+	case !slices.Contains([]string{"dev", "proc", "sys"}, top):
+		device["shift"] = "true" // without it, root in the container couldn't write
+		c.note(NotRestored, "%s is a path of the Incus server, and must exist there. Rollbacks don't restore it.", source)
+	}
+	c.App.Devices["host."+shortLabel(m.Target)+"."+digest(m.Target)[:4]] = device
+}
+
+var tmpfsOption = regexp.MustCompile(`^(mode=[0-7]{3,4}|[ug]id=[0-9]{1,9})$`)
+
+func (c *converter) readTmpfs() {
+	for _, text := range c.config.Tmpfs {
+		folder, options, _ := strings.Cut(text, ":")
+		t := renderer.Tmpfs{Path: path.Clean(folder), Options: map[string]string{}}
+		for option := range strings.SplitSeq(options, ",") {
+			switch name, value, _ := strings.Cut(option, "="); {
+			case name == "size":
+				var err error
+				if t.Size, err = units.RAMInBytes(value); err != nil {
+					c.reject("tmpfs", "%q is not a size such as 64m", value)
+				}
+			case tmpfsOption.MatchString(option):
+				t.Options[name] = value
+			case !slices.Contains([]string{"", "rw", "exec"}, option):
+				c.ignore("the tmpfs option "+name, "")
+			}
+		}
+		c.addTmpfs("tmpfs", t)
+	}
+	if size := c.config.ShmSize; size > 0 {
+		c.addTmpfs("shm_size", renderer.Tmpfs{Path: renderer.SharedMemoryPath, Size: int64(size)})
+	}
+}
+
+func (c *converter) addTmpfs(key string, t renderer.Tmpfs) {
+	t.Path = withoutLink(t.Path)
+	if err := renderer.CheckPath(t.Path); err != nil && t.Path != renderer.SharedMemoryPath {
+		c.reject(key, "%s", err)
+	}
+	if t.Options != nil {
+		t.Options["mode"] = cmp.Or(t.Options["mode"], "1777") // as in Docker
+	}
+	if slices.ContainsFunc(c.App.Volumes, func(v renderer.Volume) bool { return v.Path == t.Path }) {
+		c.reject(key, "%s is both a volume and a tmpfs. Remove one of the two", t.Path)
+	}
+	c.App.Tmpfs = append(slices.DeleteFunc(c.App.Tmpfs, func(other renderer.Tmpfs) bool { return other.Path == t.Path }), t)
+}
+
+// withoutLink replaces /var/run, which is a link in nearly all images. LXC mounts nothing through a link.
+func withoutLink(target string) string {
+	if rest, below := strings.CutPrefix(target+"/", "/var/run/"); below {
+		return path.Join("/run", rest)
+	}
+	return target
+}
+
+// keepRun puts a file into /run if there is a mount below it. Incus 7.0.2 covers an empty /run with a tmpfs, which would hide that mount.
+func (c *converter) keepRun() {
+	if !covered(c.App, "/run") && slices.ContainsFunc(mountPaths(c.App), func(at string) bool { return strings.HasPrefix(at, "/run/") }) {
+		c.App.Files = append(c.App.Files, renderer.File{Path: "/run/.homelab-ops", Secret: true})
+	}
+}

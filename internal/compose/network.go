@@ -1,0 +1,167 @@
+package compose
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+)
+
+// hostName matches the names that are safe in /etc/hosts and in the configuration of dnsmasq.
+var hostName = regexp.MustCompile(`^\w[\w-]{0,62}(\.\w[\w-]{0,62}){0,10}$`)
+
+func (c *converter) readNetwork() {
+	config := c.config
+	switch mode := config.NetworkMode; mode {
+	case "", "bridge", "default":
+	case "host":
+		c.rejectKey("network_mode", "network_mode", "it needs the network of the host, which Incus doesn't share. "+
+			"Publish its ports in a further Compose file, or add a device of type \"nic\" in overrides")
+	default:
+		c.rejectKey("network_mode", "network_mode", fmt.Sprintf("network_mode is %q, but each service has its own address on the stack's network", mode))
+	}
+	c.alias("", config.Name)
+	c.alias("container_name", config.ContainerName)
+	if name := config.Hostname; name != "" {
+		if config.DomainName != "" {
+			name += "." + config.DomainName
+		}
+		c.alias("hostname", config.Hostname, name)
+		c.lxc = append(c.lxc, "lxc.uts.name = "+name)
+		if strings.Contains(name, ".") { // otherwise `hostname -f` would find the name of the instance
+			c.App.Container.Hosts = append(c.App.Container.Hosts, renderer.Host{Name: name, Address: "127.0.1.1"})
+		}
+	} else if config.DomainName != "" {
+		c.ignore("domainname", "it needs hostname")
+	}
+	for name, network := range config.Networks {
+		if network != nil {
+			c.alias("networks", network.Aliases...)
+			c.ignoreOthers(config.Name, "networks.*.", object(c.written["networks"])[name], "aliases")
+		}
+	}
+	for _, other := range c.project.Services {
+		for _, link := range other.Links {
+			if service, name, _ := strings.Cut(link, ":"); service == config.Name {
+				c.alias("", name)
+			}
+		}
+	}
+	slices.Sort(c.Aliases)
+	c.Aliases = slices.Compact(c.Aliases)
+	c.readResolver()
+}
+
+func (c *converter) alias(key string, names ...string) {
+	for _, name := range names {
+		if name != "" && !hostName.MatchString(name) {
+			c.reject(key, "%q is not a host name. Use letters, digits, dashes, underscores and dots", name)
+		} else if name != "" {
+			c.Aliases = append(c.Aliases, strings.ToLower(name))
+		}
+	}
+}
+
+func (c *converter) readResolver() {
+	config := c.config
+	for _, name := range slices.Sorted(maps.Keys(config.ExtraHosts)) {
+		for _, address := range config.ExtraHosts[name] {
+			if ip, err := netip.ParseAddr(address); !hostName.MatchString(name) || address != renderer.HostGateway && (err != nil || ip.Zone() != "") {
+				c.reject("extra_hosts", "%q and %q are not a host name and an address", name, address)
+			}
+			c.App.Container.Hosts = append(c.App.Container.Hosts, renderer.Host{Name: name, Address: address})
+		}
+	}
+	if len(c.project.Services) > 1 {
+		for key, values := range map[string][]string{"dns": config.DNS, "dns_search": config.DNSSearch} {
+			if len(values) > 0 {
+				c.ignore(key, "the service asks the stack's network, which knows the other services")
+			}
+		}
+		return
+	}
+	for _, server := range config.DNS {
+		if ip, err := netip.ParseAddr(server); err != nil || ip.Zone() != "" {
+			c.reject("dns", "%q is not an address", server)
+		}
+		c.App.Config["oci.dns.nameservers"] = strings.Join(config.DNS, ",")
+	}
+	for _, domain := range config.DNSSearch {
+		if !hostName.MatchString(domain) {
+			c.reject("dns_search", "%q is not a domain", domain)
+		}
+		c.App.Config["oci.dns.search"] = strings.Join(config.DNSSearch, ",")
+	}
+}
+
+func (c *converter) readPorts() {
+	for _, port := range c.config.Ports {
+		listen, _, _ := strings.Cut(port.Published, "-") // of a range, Docker takes a free port
+		if listen == "" || listen == "0" {
+			c.ignore("ports", "the provider publishes no random port. Write HOST:CONTAINER")
+			continue
+		}
+		text := fmt.Sprintf("%s:%d/%s", listen, port.Target, cmp.Or(port.Protocol, "tcp"))
+		if ip, err := netip.ParseAddr(port.HostIP); err == nil && ip.Is6() && !ip.IsUnspecified() {
+			text = "[" + port.HostIP + "]:" + text
+		} else if port.HostIP != "" && !ip.IsUnspecified() {
+			text = port.HostIP + ":" + text
+		}
+		p, err := app.ParsePublished(text)
+		if err != nil {
+			c.reject("ports", "%s", err)
+			continue
+		}
+		if c.port == 0 && p.Protocol == "tcp" {
+			c.port = p.Target
+		}
+		all := c.App.Ports
+		if n := len(all) - 1; n >= 0 && all[n].Address == p.Address && all[n].Protocol == p.Protocol &&
+			all[n].Listen+all[n].Count == p.Listen && all[n].Target+all[n].Count == p.Target { // compose-go expands ranges
+			all[n].Count++
+		} else if !slices.Contains(all, p) {
+			c.App.Ports = append(all, p)
+		}
+	}
+	if len(c.App.Ports) > 0 && c.App.Replicas > 1 {
+		c.reject("ports", "several replicas can't publish the same port. Put a proxy in front of them, or run one replica")
+	}
+}
+
+// checkNetwork refuses ports and names that two services claim.
+func (r *reader) checkNetwork(services []Service) (errs []error) {
+	for n, s := range services {
+		for _, other := range services[:n] {
+			for _, p := range s.App.Ports {
+				if slices.ContainsFunc(other.App.Ports, p.Overlaps) {
+					errs = append(errs, &Error{r.where("services." + s.Name + ".ports"),
+						fmt.Sprintf("services %q and %q both publish %s port %d. Change one of the two", other.Name, s.Name, p.Protocol, p.Listen)})
+				}
+			}
+			if s.App.Name == other.App.Name {
+				errs = append(errs, &Error{r.where("services." + s.Name),
+					fmt.Sprintf("services %q and %q would both be the App %s. Rename one of the two", other.Name, s.Name, s.App.Name)})
+			}
+		}
+	}
+	owners := map[string]string{}
+	for _, s := range services {
+		owners[strings.ToLower(s.Name)] = s.Name
+	}
+	for n, s := range services {
+		services[n].Aliases = slices.DeleteFunc(s.Aliases, func(name string) bool {
+			owners[name] = cmp.Or(owners[name], s.Name)
+			if owners[name] != s.Name {
+				r.ignoreIn(s.Name, "the name "+name, "it resolves only to "+owners[name])
+			}
+			return owners[name] != s.Name
+		})
+	}
+	return errs
+}

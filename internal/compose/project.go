@@ -1,0 +1,115 @@
+// Package compose reads a Compose project, and returns an App for each of its services. It reads files, but neither the network nor the
+// environment of the process.
+package compose
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+)
+
+// The limits of a project.
+const (
+	MaxFileSize   = 1 << 20  // of a Compose file or an env file, in bytes
+	MaxFiles      = 1000     // of all kinds, mounted files too
+	MaxTotalSize  = 16 << 20 // of all files, in bytes
+	MaxServices   = 50
+	MaxReplicas   = 20       // of a service
+	MaxYAMLValues = 50_000   // in a file, after its aliases are expanded
+	MaxExpansion  = 16 << 20 // of the text of a file after its aliases are expanded, and of all values of variables, in bytes
+	MaxStackName  = 30
+)
+
+// Input names a project.
+type Input struct {
+	Name      string   // of the stack
+	Files     []string // later files override earlier ones
+	Root      string   // the folder of the configuration. Only files in it, or in the folder of one of Files, are read.
+	Variables map[string]string
+	Secrets   []string // names of variables that get a renderer.SecretPlaceholder as their value
+	Overrides map[string]Override
+}
+
+// Override leaves out a service, or parts of it.
+type Override struct {
+	Skip   bool
+	Ignore []string // keys of the service, or the paths of mounts in the container
+}
+
+// Project is what a stack runs.
+type Project struct {
+	Services []Service // each follows the services that it depends on
+	Digest   string    // of all that was read
+	Notes    []Note
+}
+
+// Service is a service of a project.
+type Service struct {
+	Name     string
+	App      renderer.App      // complete except for what WithImage adds
+	Aliases  []string          // all names under which other services reach it, sorted
+	Keys     map[string]string // a digest of each key's value, and of the files that it names
+	Ends     string            // value of app.KeyEnds
+	Deadline time.Duration     // after which Compose would give up on its healthcheck; 0 without one
+	// CheckTimeout is the timeout of its healthcheck; 0 without one.
+	CheckTimeout time.Duration
+
+	stack     string
+	unchecked bool // the file turns the health check off
+	port      int  // the first TCP port of the container that the file publishes
+	database  bool
+}
+
+// Note is something that the user should know about a project.
+type Note struct{ Title, Text string }
+
+// The titles of notes.
+const (
+	Ignored     = "Compose keys without effect"
+	NotRestored = "Data outside restore points"
+	Variables   = "Check the variables"
+)
+
+// Error is a problem in a project.
+type Error struct {
+	Where string // "FILE:LINE" or "FILE"; may be empty
+	Text  string
+}
+
+func (e *Error) Error() string {
+	if e.Where == "" {
+		return e.Text
+	}
+	return e.Where + ": " + e.Text
+}
+
+// Service returns the service with a name.
+func (p *Project) Service(name string) (Service, bool) {
+	n := slices.IndexFunc(p.Services, func(s Service) bool { return s.Name == name })
+	if n < 0 {
+		return Service{}, false
+	}
+	return p.Services[n], true
+}
+
+// AppName returns the name of a service's App.
+func AppName(stack, service string) string { return stack + "-" + label(service) }
+
+// label converts a name to lower-case letters and digits, separated by dashes.
+func label(name string) string {
+	words := strings.FieldsFunc(strings.ToLower(name), func(r rune) bool { return (r < 'a' || r > 'z') && (r < '0' || r > '9') })
+	return cmp.Or(strings.Join(words, "-"), digest(name)[:6])
+}
+
+// shortLabel is label with at most 32 characters.
+func shortLabel(name string) string {
+	text := label(name)
+	if len(text) <= 32 {
+		return text
+	}
+	return fmt.Sprintf("%s-%.6s", strings.TrimRight(text[:25], "-"), digest(text))
+}

@@ -1,0 +1,115 @@
+package compose
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+)
+
+var (
+	cpuSet     = regexp.MustCompile(`^[0-9][0-9,-]*$`)
+	settingKey = regexp.MustCompile(`^[a-z][\w.-]*$`)
+	settingIs  = regexp.MustCompile(`^[\w \t.:,-]*$`)
+)
+
+func (c *converter) readResources() {
+	config, limits := c.config, c.App.Limits
+	own := types.Resource{NanoCPUs: types.NanoCPUs(config.CPUS), MemoryBytes: config.MemLimit, Pids: config.PidsLimit}
+	if d := config.Deploy; d != nil {
+		deploy := object(c.written["deploy"])
+		c.ignoreOthers(config.Name, "deploy.", deploy, "replicas", "resources", "restart_policy")
+		c.ignoreOthers(config.Name, "deploy.restart_policy.", deploy["restart_policy"], "condition")
+		c.ignoreOthers(config.Name, "deploy.resources.reservations.", object(deploy["resources"])["reservations"], "devices")
+		if l := d.Resources.Limits; l != nil {
+			own = types.Resource{NanoCPUs: cmp.Or(l.NanoCPUs, own.NanoCPUs), MemoryBytes: cmp.Or(l.MemoryBytes, own.MemoryBytes), Pids: cmp.Or(l.Pids, own.Pids)}
+		}
+		if r := d.Resources.Reservations; r != nil && len(r.Devices) > 0 {
+			c.rejectKey("deploy", "deploy", "deploy.resources.reservations.devices "+refusals["gpus"])
+		}
+	}
+	if own.NanoCPUs > 0 {
+		limits["limits.cpu.allowance"] = fmt.Sprintf("%.0fms/100ms", max(math.Round(float64(own.NanoCPUs)*100), 1))
+	}
+	if own.MemoryBytes > 0 {
+		limits["limits.memory"] = fmt.Sprintf("%dB", own.MemoryBytes)
+	}
+	if own.Pids > 0 {
+		limits["limits.processes"] = fmt.Sprint(own.Pids)
+	}
+	switch set := config.CPUSet; {
+	case set != "" && !cpuSet.MatchString(set):
+		c.reject("cpuset", `cpuset is %q. Write CPUs such as "0-3" or "0,1"`, set)
+	case strings.ContainsAny(set, ",-"):
+		limits["limits.cpu"] = set
+	case set != "": // for Incus, a single number is a count
+		limits["limits.cpu"] = set + "-" + set
+	case config.CPUCount > 0:
+		limits["limits.cpu"] = fmt.Sprint(config.CPUCount)
+	}
+	if c.App.Replicas > MaxReplicas {
+		c.reject("deploy", "it exceeds the limit of %d replicas", MaxReplicas)
+	}
+	c.readKernel()
+}
+
+func (c *converter) readKernel() {
+	for _, name := range slices.Sorted(maps.Keys(c.config.Sysctls)) {
+		value := c.config.Sysctls[name]
+		if !settingKey.MatchString(name) || !settingIs.MatchString(value) {
+			c.reject("sysctls", "%q = %q is not a kernel setting", name, value)
+		}
+		c.App.Config["linux.sysctl."+name] = value
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.config.Ulimits)) {
+		if !settingKey.MatchString(name) {
+			c.reject("ulimits", "%q is not a limit", name)
+		}
+		u := c.config.Ulimits[name]
+		text := func(n int) string {
+			if n = cmp.Or(u.Single, n); n < 0 {
+				return "unlimited"
+			}
+			return strconv.Itoa(n)
+		}
+		c.App.Limits["limits.kernel."+name] = text(u.Soft) + ":" + text(u.Hard)
+	}
+}
+
+var blockDevice = regexp.MustCompile(`^/dev/(sd[a-z]|vd[a-z]|nvme\d+n|mmcblk|sr\d|loop\d|md\d|dm-|mapper/|disk/)`)
+
+func (c *converter) readDevices() {
+	for _, d := range c.config.Devices {
+		source := path.Clean(d.Source)
+		device := map[string]string{"type": "unix-char", "source": source, "path": path.Clean(cmp.Or(d.Target, source)), "mode": "0666"}
+		switch {
+		case !strings.HasPrefix(source, "/dev/") || !strings.HasPrefix(device["path"], "/") || hasControl(source+d.Target):
+			c.rejectKey("devices", "devices", fmt.Sprintf("the device %q is not a path in /dev. Add an Incus device to devices in overrides", d.Source))
+		case source == "/dev/net/tun", source == "/dev/fuse": // each container has them
+			continue
+		case source == "/dev/dri":
+			device = map[string]string{"type": "gpu", "mode": "0666"}
+		case source == "/dev/bus/usb":
+			device = map[string]string{"type": "usb", "mode": "0666"}
+		case slices.Contains([]string{"/dev/snd", "/dev/accel", "/dev/dvb", "/dev/input", "/dev/serial"}, source):
+			device = map[string]string{"type": "disk", "source": source, "path": device["path"]}
+		case blockDevice.MatchString(source):
+			device["type"] = "unix-block"
+		}
+		if device["mode"] != "" && d.Permissions != "" && !strings.Contains(d.Permissions, "w") {
+			device["mode"] = "0444"
+		}
+		c.App.Devices["dev-"+shortLabel(strings.TrimPrefix(cmp.Or(device["path"], source), "/dev/"))] = device
+	}
+}
+
+func hasControl(text string) bool {
+	return strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r == 0x7f })
+}

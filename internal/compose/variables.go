@@ -1,0 +1,126 @@
+package compose
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/dotenv"
+	"github.com/compose-spec/compose-go/v2/template"
+	"github.com/compose-spec/compose-go/v2/types"
+)
+
+var (
+	envLine = regexp.MustCompile(`^line (\d+): `)
+	// envValue matches the part of an error that quotes the file, which may have passwords.
+	envValue      = regexp.MustCompile(`(?s)(unterminated quoted value|in variable name).*`)
+	plainVariable = regexp.MustCompile(`\$\$|\$([A-Za-z_]\w*)|\$\{(\w+)\}`)
+)
+
+// readEnv parses an env file. Its values may refer to the variables that lookUp knows, and to earlier lines.
+func (s *scanner) readEnv(file, format string, lookUp dotenv.LookupFn) (map[string]string, error) {
+	content, err := s.text(file)
+	if err != nil {
+		return nil, err
+	}
+	all := map[string]string{}
+	if format == "raw" {
+		for line := range strings.SplitSeq(string(content), "\n") {
+			if name, text, set := strings.Cut(strings.TrimLeft(line, " \t"), "="); set && !strings.HasPrefix(name, "#") {
+				all[name] = text
+			}
+		}
+		return all, nil
+	}
+	size := 0 // lines that each repeat the one before grow exponentially
+	err = dotenv.ParseWithFormat(bytes.NewReader(content), "", all, func(name string) (string, bool) {
+		text, set := lookUp(name)
+		if size += len(text) + len(all[name]); size > MaxExpansion {
+			return "", true
+		}
+		return text, set
+	}, format)
+	if size > MaxExpansion {
+		return nil, &Error{s.shown(file), fmt.Sprintf("the values of the variables exceed the limit of %d MiB", MaxExpansion>>20)}
+	}
+	if err == nil {
+		return all, nil
+	}
+	where, text := s.shown(file), strings.TrimPrefix(err.Error(), "failed to read : ")
+	if m := envLine.FindStringSubmatch(text); m != nil {
+		line, _ := strconv.Atoi(m[1])
+		if _, value, open := strings.Cut(text, "unterminated quoted value "); open { // the parser names the last line
+			line = 1 + bytes.Count(content[:max(bytes.LastIndex(content, []byte(value)), 0)], []byte("\n"))
+		}
+		where, text = fmt.Sprintf("%s:%d", where, line), text[len(m[0]):]
+	}
+	return nil, &Error{where, envValue.ReplaceAllString(text, "$1") + ". Write each line as NAME=value"}
+}
+
+// environment returns the variables of a service: those of its env files, overridden by its own.
+func (r *reader) environment(config types.ServiceConfig) (map[string]string, error) {
+	own, all := config.Environment.Resolve(r.lookUp).ToMapping(), map[string]string{}
+	for _, file := range config.EnvFiles {
+		read, err := r.readEnv(under(r.folder, file.Path), file.Format, func(name string) (string, bool) {
+			for _, known := range []map[string]string{r.variables, own, all} {
+				if text, set := known[name]; set {
+					return text, true
+				}
+			}
+			return "", false
+		})
+		if err != nil && (bool(file.Required) || !errors.As(err, new(missingError))) {
+			return nil, err
+		}
+		maps.Copy(all, read)
+	}
+	maps.Copy(all, own)
+	return all, nil
+}
+
+// unset returns the variables in a text that have neither a value nor a default.
+func (s *scanner) unset(text string) []string {
+	asked := map[string]bool{}
+	_, _ = template.SubstituteWithOptions(text, func(name string) (string, bool) { // compose-go reports the error
+		_, set := s.variables[name]
+		asked[name] = !set
+		return s.variables[name], set
+	}, template.WithoutLogging)
+	var names []string
+	for _, m := range plainVariable.FindAllStringSubmatch(text, -1) {
+		if name := m[1] + m[2]; asked[name] && !strings.Contains(text, "${"+name+":") && !strings.Contains(text, "${"+name+"+") {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// checkUnset refuses an unset variable in the image, ports or volumes of a service, where Compose would take another image or folder.
+// Elsewhere the variable is empty, as in Compose.
+func (r *reader) checkUnset(runs func(service string) bool) error {
+	empty := map[string]bool{}
+	for _, v := range r.values {
+		if len(v.path) < 3 || v.path[0] != "services" || !runs(v.path[1]) || slices.Contains(r.Overrides[v.path[1]].Ignore, v.path[2]) {
+			continue
+		}
+		for _, name := range r.unset(v.text) {
+			if !slices.Contains([]string{"image", "ports", "volumes"}, v.path[2]) {
+				empty[name] = true
+			} else if !r.includes || !r.definedInEnvFile(name) {
+				return &Error{v.where, fmt.Sprintf("the variable %s is not set. Set it in `variables` or in .env", name)}
+			}
+		}
+	}
+	if names := slices.DeleteFunc(slices.Sorted(maps.Keys(empty)), func(n string) bool { return r.includes && r.definedInEnvFile(n) }); len(names) > 0 {
+		r.note(Variables, "these variables are not set, so they are empty: %s. Set them in `variables`, `secrets_wo` or .env.", strings.Join(names, ", "))
+	}
+	return nil
+}
+
+// definedInEnvFile reports whether any file sets a variable. An included project has its own .env.
+func (r *reader) definedInEnvFile(name string) bool { return r.mentions(name + "=") }

@@ -1,0 +1,122 @@
+package incustest
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+)
+
+// ACL returns a network ACL.
+func (s *Server) ACL(name string) (incus.NetworkACL, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	acl, there := s.acls[name]
+	return acl, there
+}
+
+// Network returns a managed network.
+func (s *Server) Network(name string) (incus.Network, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if n := s.network(name); n != nil {
+		return n.Network, true
+	}
+	return incus.Network{}, false
+}
+
+func (s *Server) postNetwork(r *http.Request) (reply, error) {
+	var post incus.Network
+	if err := read(r, &post); err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, hasACL := s.acls[post.Config["security.acls"]]
+	switch {
+	case s.network(post.Name) != nil:
+		return nil, fail(http.StatusConflict, fmt.Sprintf("Network %q already exists", post.Name))
+	case post.Type == "bridge" && len(post.Name) > 15:
+		return nil, fail(http.StatusBadRequest, "Network interface is too long (maximum 15 characters)")
+	case post.Config["security.acls"] != "" && !hasACL:
+		return nil, fail(http.StatusBadRequest, fmt.Sprintf("Network ACL %q does not exist", post.Config["security.acls"]))
+	case post.Config["ipv4.address"] == "auto":
+		post.Config["ipv4.address"] = fmt.Sprintf("10.150.%d.1/24", len(s.networks))
+	}
+	n := newNetwork(post.Name, post.Type, post.Config["ipv4.address"])
+	maps.Copy(n.Config, post.Config)
+	s.networks = append(s.networks, n)
+	return created("/1.0/networks/" + n.Name), nil
+}
+
+func (s *Server) patchNetwork(r *http.Request) (reply, error) {
+	var patch incus.Network
+	if err := read(r, &patch); err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	n := s.network(r.PathValue("network"))
+	if n == nil {
+		return nil, fail(http.StatusNotFound, "Network not found")
+	}
+	n.Config = maps.Clone(n.Config)
+	maps.Copy(n.Config, patch.Config)
+	return object(struct{}{}), nil
+}
+
+func (s *Server) deleteNetwork(r *http.Request) (reply, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	n := s.network(r.PathValue("network"))
+	if n == nil {
+		return nil, fail(http.StatusNotFound, "Network not found")
+	}
+	for _, i := range s.instances {
+		for _, device := range i.Devices {
+			if device["network"] == n.Name {
+				return nil, fail(http.StatusBadRequest, "The network is currently in use")
+			}
+		}
+	}
+	s.networks = slices.DeleteFunc(s.networks, func(other *network) bool { return other == n })
+	return object(struct{}{}), nil
+}
+
+// serveACL handles all requests for ACLs. The rules have no effect.
+func (s *Server) serveACL(r *http.Request) (reply, error) {
+	sent := incus.NetworkACL{Name: r.PathValue("acl")}
+	if r.Method == http.MethodPost || r.Method == http.MethodPut {
+		if err := read(r, &sent); err != nil {
+			return nil, err
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	have, there := s.acls[sent.Name]
+	switch {
+	case there && r.Method == http.MethodPost:
+		return nil, fail(http.StatusBadRequest, "The network ACL already exists")
+	case !there && r.Method != http.MethodPost:
+		return nil, fail(http.StatusNotFound, "Network ACL not found")
+	case r.Method == http.MethodGet:
+		return objectWithETag(have, etagOf(have)), nil
+	case r.Method != http.MethodDelete:
+		s.acls[sent.Name] = sent
+	case slices.ContainsFunc(s.networks, func(n *network) bool { return n.Config["security.acls"] == sent.Name }):
+		return nil, fail(http.StatusInternalServerError, "Cannot delete an ACL that is in use")
+	default:
+		delete(s.acls, sent.Name)
+	}
+	return object(struct{}{}), nil
+}
+
+// getLog sends the log of LXC.
+func (s *Server) getLog(r *http.Request) (reply, error) {
+	if s.OnLog == nil {
+		return nil, fail(http.StatusNotFound, "Log file not found")
+	}
+	return export{"application/octet-stream", []byte(s.OnLog(r.PathValue("name")))}, nil
+}

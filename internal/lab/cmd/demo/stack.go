@@ -1,0 +1,87 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/terraform"
+)
+
+const stackConfiguration = `terraform {
+  required_providers {
+    homelabops = { source = "homelabops/homelabops" }
+  }
+}
+
+provider "homelabops" {
+  address = "unix://%s"
+}
+
+resource "homelabops_stack" "shop" {
+  name    = "shop"
+  files   = ["compose.yaml"]
+  rollout = { min_healthy_time = "2s", settle_time = "1s" }
+}
+`
+
+// composeFile needs the release of the service web, and its migration. Release 3 fails after it has started.
+const composeFile = `services:
+  web:
+    image: example/service:%s
+    restart: always
+    ports: ["8000:8080"]
+    environment: {STANDIN_FAILS: 1}
+    depends_on: {migrate: {condition: service_completed_successfully}}
+  migrate:
+    image: postgres:17.6
+    command: [psql, "postgres://postgres:demo@db", -c, %q]
+  db:
+    image: postgres:17.6
+    restart: always
+    environment: {POSTGRES_PASSWORD: demo}
+    volumes: [db:/var/lib/postgresql/data]
+volumes: {db: }
+`
+
+// stackStory updates a stack to a release that migrates the database and then fails. The server ends with the demo, so it cleans up nothing there.
+func stackStory(ctx context.Context, l *lab.Lab) error {
+	w, err := terraform.New(ctx, ".", filepath.Join(os.TempDir(), "homelabops-demo-stack"))
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(w.Dir)
+	var t table
+	apply := func(step, release, migration string, code int) (string, error) {
+		fmt.Fprintf(os.Stderr, "$ terraform apply   # %s\n", step)
+		err := errors.Join(w.Write("main.tf", fmt.Sprintf(stackConfiguration, l.Socket())), w.Write("compose.yaml", fmt.Sprintf(composeFile, release, migration)))
+		if err != nil {
+			return "", err
+		}
+		out, err := w.Apply(ctx)
+		if err != nil || out.Code != code {
+			return "", errors.Join(err, fmt.Errorf("terraform apply ended with %d:\n%s", out.Code, out.Text))
+		}
+		rows, err := l.Incus(ctx, "exec", "shop-db", "--", "psql", "-U", "postgres", "-Atc", "select count(price) from orders")
+		if rows = strings.TrimSpace(rows); err != nil || rows != "1000" {
+			return "", errors.Join(err, fmt.Errorf("the database has %q prices instead of 1000", rows))
+		}
+		t.row(step, out.Took, "", "the database has all "+rows+" prices")
+		return out.Text, nil
+	}
+	if _, err := apply("create a stack from compose.yaml", "1", "create table if not exists orders as select generate_series(1, 1000) as price", 0); err != nil {
+		return err
+	}
+	failed, err := apply("drop the column price, then fail", "3", "alter table orders drop column price", 1)
+	if err != nil {
+		return err
+	}
+	fmt.Println()
+	t.print(os.Stdout)
+	fmt.Printf("\nTerraform's error for the stack:\n%s\n", indent(errorText(failed)))
+	return nil
+}

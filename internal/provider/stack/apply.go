@@ -1,0 +1,187 @@
+package stack
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/hashicorp/terraform-plugin-framework/attr"
+	"github.com/hashicorp/terraform-plugin-framework/diag"
+	"github.com/hashicorp/terraform-plugin-framework/resource"
+	"github.com/hashicorp/terraform-plugin-framework/tfsdk"
+	"github.com/hashicorp/terraform-plugin-framework/types"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/identity"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+)
+
+// Create implements resource.Resource. A stack that fails is saved to state only if instances of it are left.
+func (r *Resource) Create(ctx context.Context, req resource.CreateRequest, resp *resource.CreateResponse) {
+	var next model
+	if resp.Diagnostics.Append(req.Plan.Get(ctx, &next)...); resp.Diagnostics.HasError() {
+		return
+	}
+	var known memory
+	begun, diags := r.apply(ctx, "create", workload.Applied(req.Config, req.Plan), &next, nil, &known)
+	if resp.Diagnostics.Append(diags...); diags.HasError() && (!begun || known.Services.empty()) {
+		return
+	}
+	resp.Diagnostics.Append(resp.State.Set(ctx, &next)...)
+	resp.Diagnostics.Append(identity.Set(ctx, resp.Identity, r.connection.Project, next.Name)...)
+	resp.Diagnostics.Append(known.remember(ctx, resp.Private)...)
+}
+
+// Update implements resource.Resource. If it fails, state keeps the old arguments, so that the next plan shows the same change.
+func (r *Resource) Update(ctx context.Context, req resource.UpdateRequest, resp *resource.UpdateResponse) {
+	var next, state model
+	known, diags := recall(ctx, req.Private)
+	if resp.Diagnostics.Append(slices.Concat(diags, req.Plan.Get(ctx, &next), req.State.Get(ctx, &state))...); resp.Diagnostics.HasError() {
+		return
+	}
+	_, diags = r.apply(ctx, "update", workload.Applied(req.Config, req.Plan), &next, &state, &known)
+	if resp.Diagnostics.Append(diags...); diags.HasError() {
+		next = state
+	}
+	resp.Diagnostics.Append(resp.State.Set(ctx, &next)...)
+	resp.Diagnostics.Append(identity.Set(ctx, resp.Identity, r.connection.ProjectOr(next.ID.ValueString()), next.Name)...)
+	resp.Diagnostics.Append(known.remember(ctx, resp.Private)...)
+}
+
+// prepare reads the files again, and the server.
+func (r *Resource) prepare(ctx context.Context, written tfsdk.Config, next, state *model, known memory) (*live, diag.Diagnostics) {
+	var config model
+	diags := written.Get(ctx, &config)
+	d := readArguments(ctx, &config)
+	if diags.Append(d.Diagnostics()...); diags.HasError() {
+		return nil, diags
+	}
+	if diags.Append(d.load(ctx, r.network(&config))...); diags.HasError() {
+		return nil, diags
+	}
+	name := d.input.Name
+	if !next.Digest.IsUnknown() && next.Digest.ValueString() != d.project.Digest {
+		diags.AddError("Plan is stale", fmt.Sprintf("Stack %q: its files have changed since the plan was created. Nothing was changed. "+
+			"Run `terraform plan` again.", name))
+		return nil, diags
+	}
+	l := &live{change: newChange(d, state, known), connection: r.connection, engine: r.connection.Engine, arguments: argument.Pack(written)}
+	if err := l.read(ctx); err != nil {
+		diags.Append(r.refusal(ctx, name, err))
+	} else if len(l.unread) > 0 {
+		diags.AddError("Image not available", fmt.Sprintf("Stack %q: %s\n\nNothing was changed.\n\n%s", name, outcome.Cause(errors.Join(l.unread...)), unreadAdvice))
+	}
+	return l, diags
+}
+
+// apply runs the rollout. It completes next, or after a failure updates state. begun is true if the rollout has left something to destroy.
+func (r *Resource) apply(ctx context.Context, verb string, written tfsdk.Config, next, state *model, known *memory) (begun bool, diags diag.Diagnostics) {
+	bounded, stop, diags := workload.WithTimeout(ctx, verb, next.Timeouts)
+	defer stop()
+	if diags.Append(r.ready(verb, next)...); diags.HasError() {
+		return false, diags
+	}
+	l, diags := r.prepare(bounded, written, next, state, *known)
+	if diags.HasError() {
+		return false, diags
+	}
+	results, err := r.connection.Engine.ApplyStack(bounded, l.stack)
+	var warnings []plan.Warning
+	for _, result := range results {
+		warnings = append(warnings, slices.DeleteFunc(result.Warnings, func(w plan.Warning) bool { return slices.Contains(covered, w.Title) })...)
+		begun = begun || result.Remains(err)
+	}
+	if diags.Append(outcome.Warnings(noun, l.input.Name, warnings)...); err != nil {
+		l.noteRollback(ctx, err)
+		subject := fmt.Sprintf("Stack %q, App", l.input.Name)
+		if f := (*rollout.Failure)(nil); errors.As(err, &f) && f.App == l.input.Name {
+			subject = noun
+		} else if errors.Is(err, rollout.ErrGate) && state == nil && f.Advice == "" {
+			f.Advice = "Fix the cause and apply again. If the check doesn't suit the service, set its health in overrides."
+		}
+		diags.Append(outcome.Failure(ctx, r.connection, subject, err))
+	} else {
+		known.Services = nil // without the removed ones
+	}
+	ctx, stop = retry.Detached(ctx, retry.ReadBackLimit)
+	defer stop()
+	now := *next
+	if err != nil && state != nil {
+		now = *state
+	}
+	for _, unread := range r.refresh(ctx, r.connection.Engine, &now, known) {
+		diags.AddWarning("State may be out of date", unread.Detail())
+	}
+	switch {
+	case err == nil:
+		next.settle(l.change, now)
+	case state != nil:
+		*state = now
+	default:
+		next.settle(l.change, now)
+		next.Services, next.Digest = now.Services, types.StringNull()
+		next.settle(l.change, *next)
+	}
+	return begun, diags
+}
+
+// settle sets the attributes that were unknown in the plan.
+func (m *model) settle(c *change, now model) {
+	planned := *m
+	c.fill(&planned)
+	for to, value := range map[*types.String]types.String{
+		&m.ID: planned.ID, &m.Digest: planned.Digest, &m.Network: planned.Network, &m.NetworkStatus: planned.NetworkStatus,
+	} {
+		if to.IsUnknown() {
+			*to = value
+		}
+	}
+	if m.Services.IsUnknown() {
+		m.Services, m.Endpoints = planned.Services, planned.Endpoints
+		m.RolloutPlan, _ = c.rolloutPlan()
+	}
+	if m.RestorePoints.IsUnknown() {
+		m.RestorePoints = types.ListValueMust(types.StringType, append([]attr.Value{}, now.RestorePoints.Elements()...))
+	}
+	entries, seen := entriesOf(m.Services), entriesOf(now.Services)
+	for name, one := range entries {
+		for key, value := range one {
+			if value.IsUnknown() {
+				text, _ := seen[name][key].(types.String)
+				one[key] = outcome.KnownOrNull(text)
+			}
+		}
+	}
+	m.Services = servicesValue(entries)
+}
+
+// Delete implements resource.Resource. It reads no files. If it fails, the stack stays in state, and the next attempt deletes the rest.
+func (r *Resource) Delete(ctx context.Context, req resource.DeleteRequest, resp *resource.DeleteResponse) {
+	var state model
+	resp.Diagnostics.Append(req.State.Get(ctx, &state)...)
+	bounded, stop, diags := workload.WithTimeout(ctx, "delete", state.Timeouts)
+	defer stop()
+	if resp.Diagnostics.Append(append(diags, r.ready("delete", &state)...)...); resp.Diagnostics.HasError() {
+		return
+	}
+	name := state.Name.ValueString()
+	all, err := observe(bounded, r.connection.Engine, name, nil)
+	if err != nil {
+		resp.Diagnostics.Append(r.connection.Diagnose(ctx, fmt.Sprintf("read stack %q", name), err))
+		return
+	}
+	var apps []inventory.App
+	for _, s := range all.sorted() {
+		apps = append(apps, s.seen)
+	}
+	warnings, err := r.connection.Engine.DestroyStack(bounded, r.network(&state), apps)
+	if resp.Diagnostics.Append(outcome.Warnings(noun, name, warnings)...); err != nil {
+		resp.Diagnostics.Append(outcome.Failure(ctx, r.connection, noun, err))
+	}
+}

@@ -1,0 +1,110 @@
+package stack
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"net"
+	"slices"
+
+	"github.com/hashicorp/terraform-plugin-framework/attr"
+	"github.com/hashicorp/terraform-plugin-framework/types"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+)
+
+// Statuses that replicas of an App don't have.
+const (
+	completed = "completed"
+	ready     = "ready"
+)
+
+var (
+	serviceType = servicesAttribute().GetType().(types.MapType).ElemType.(types.ObjectType)
+	planType    = map[string]attr.Type{"strategy": types.StringType, "services": types.MapType{ElemType: types.StringType}}
+)
+
+// entry is an element of the attribute "services".
+type entry map[string]attr.Value
+
+func entriesOf(m types.Map) map[string]entry {
+	all := map[string]entry{}
+	for name, value := range m.Elements() {
+		if object, _ := value.(types.Object); !object.IsNull() && !object.IsUnknown() {
+			all[name] = object.Attributes()
+		}
+	}
+	return all
+}
+
+func servicesValue(all map[string]entry) types.Map {
+	elements := map[string]attr.Value{}
+	for name, one := range all {
+		elements[name] = types.ObjectValueMust(serviceType.AttrTypes, one)
+	}
+	return types.MapValueMust(serviceType, elements)
+}
+
+// status returns the first problem of the service's replicas, if there is one.
+func (s *service) status() string {
+	replicas := replica.Observed(nil, s.seen, s.rendered)
+	if len(replicas) == 0 || s.record != nil && len(replicas) < s.record.Config.Replicas.Count {
+		return replica.Missing
+	}
+	status := replica.Running
+	for _, key := range slices.Sorted(maps.Keys(replicas)) {
+		switch one := replicas[key].Status.ValueString(); {
+		case one == replica.Stopped && s.Ended:
+			status = completed
+		case one != replica.Running:
+			return one
+		}
+	}
+	return status
+}
+
+// entries returns the attribute "services" as the server shows it.
+func (all services) entries(project string) map[string]entry {
+	entries := map[string]entry{}
+	for name, s := range all {
+		var instance, address, digest, version string
+		if i := replica.First(s.seen); i != nil {
+			instance, address, digest, version = i.Name, i.IPv4, i.Tags.Digest, i.Tags.Version
+		}
+		entries[s.Name] = entry{
+			"id": types.StringValue(project + "/" + name), "image": outcome.Text(s.Image), "digest": outcome.Text(cmp.Or(digest, s.Facts.Digest)),
+			"version": outcome.Text(version), "instance": outcome.Text(instance), "address": outcome.Text(address), "status": types.StringValue(s.status()),
+		}
+	}
+	return entries
+}
+
+// endpointsOf returns the published ports of a service.
+func endpointsOf(want plan.DesiredState) []string {
+	var all []string
+	for _, p := range want.App.Ports {
+		address := "0.0.0.0"
+		if p.Address.IsValid() {
+			address = p.Address.String()
+		}
+		all = append(all, p.Protocol+"://"+net.JoinHostPort(address, p.ListenText()))
+	}
+	if e := want.Endpoint; e != nil {
+		for _, p := range e.Ports {
+			all = append(all, p.Protocol+"://"+net.JoinHostPort(e.ListenAddress, app.Published{Listen: p.Listen, Count: 1}.ListenText()))
+		}
+	}
+	return all
+}
+
+func sortedTexts(texts []string) types.List {
+	return outcome.Texts(append([]string{}, slices.Sorted(slices.Values(texts))...))
+}
+
+func planValue(strategy string, changes map[string]string) types.Object {
+	services, _ := types.MapValueFrom(context.Background(), types.StringType, changes) // can't fail for strings
+	return types.ObjectValueMust(planType, map[string]attr.Value{"strategy": types.StringValue(strategy), "services": services})
+}

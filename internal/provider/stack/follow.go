@@ -1,0 +1,90 @@
+package stack
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/hashicorp/terraform-plugin-framework/diag"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/follow"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+)
+
+// refreshTags asks the registries about the tags of the services. Trouble with a registry is a warning.
+func (r *Resource) refreshTags(ctx context.Context, m *model, known memory) diag.Diagnostics {
+	var warnings []plan.Warning
+	reader, asked := r.connection.Reader, map[string]bool{}
+	for _, s := range known.Services.sorted() {
+		name, ok := image.RegistryName(s.Image, r.connection.Remotes)
+		i := replica.First(s.seen)
+		if !m.FollowTags.ValueBool() || !ok || reader.Registry == nil || i == nil || asked[s.Image] {
+			continue
+		}
+		asked[s.Image], known.Tags[s.Image] = true, cmp.Or(known.Tags[s.Image], &follow.Record{})
+		source := follow.Source{Registry: reader.Registry, Name: name, Kind: kind, Server: reader.Incus}
+		if err := known.Tags[s.Image].Refresh(ctx, source, i.Tags.Digest, i.Tags.Image); err != nil {
+			warnings = append(warnings, plan.Warning{Title: "Tag not checked", Text: fmt.Sprintf("could not look for a new build of %q: %s", s.Image, outcome.Cause(err))})
+		}
+	}
+	maps.DeleteFunc(known.Tags, func(image string, _ *follow.Record) bool { return !asked[image] })
+	return outcome.Warnings(noun, m.Name.ValueString(), warnings)
+}
+
+// followTags plans the updates that moved tags call for. The services of one image move together, or not at all.
+func (c *change) followTags() {
+	if !c.FollowTags.ValueBool() || c.restores() {
+		return
+	}
+	data := slices.ContainsFunc(c.steps, func(s *step) bool { return len(s.want.App.Volumes) > 0 })
+	for _, name := range slices.Sorted(maps.Keys(c.known.Tags)) {
+		record := c.known.Tags[name]
+		record.Retry(c.FollowRetry.ValueString())
+		users := slices.DeleteFunc(slices.Clone(c.steps), func(s *step) bool { return s.removed() || s.want.App.Image != name })
+		if len(users) == 0 || !record.Moved(record.Present) {
+			continue
+		}
+		held := ""
+		if record.RolledBack() {
+			held = "this build was rolled back. To try it again, set follow_tags_retry to a new value, such as today's date"
+		}
+		for _, s := range users {
+			update := follow.Update{From: record.Present.Version, To: record.Latest.Version, Data: data, Plan: s.plan, Without: s.plan}
+			update.Plan.To = c.overrides[s.name].version
+			if why := update.Objection(); why != "" {
+				held = cmp.Or(held, fmt.Sprintf("%s. In a stack, `version` is in overrides[%q]", why, s.name))
+			}
+		}
+		if held != "" {
+			c.warn("Update held back", "%q is not updated to %s: %s", name, record.Latest, sentence.End(held))
+			continue
+		}
+		for _, s := range users {
+			s.moved, s.want.Expected = record, plan.Expected{Digest: record.Latest.Digest}
+			c.decide(s)
+		}
+	}
+}
+
+// noteRollback records that the builds of a failed update are not tried again. An apply that the user has cancelled says nothing about them.
+func (c *change) noteRollback(ctx context.Context, err error) {
+	var failure *rollout.Failure
+	if ctx.Err() != nil || !errors.As(err, &failure) || !errors.Is(err, rollout.ErrRolledBack) && !errors.Is(err, rollout.ErrRollbackFailed) {
+		return
+	}
+	for _, s := range c.steps {
+		if s.moved != nil && !s.moved.Rejects(s.want.Expected.Digest) {
+			s.moved.Reject(s.want.Expected.Digest, c.FollowRetry.ValueString())
+			failure.Now = append(failure.Now, fmt.Sprintf("The build %s of %s is not tried again until its tag moves, or follow_tags_retry changes.",
+				s.moved.Latest, s.want.App.Image))
+		}
+	}
+}

@@ -1,0 +1,95 @@
+package stack
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/hashicorp/terraform-plugin-framework/diag"
+	"github.com/hashicorp/terraform-plugin-framework/resource"
+	"github.com/hashicorp/terraform-plugin-framework/types"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/identity"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+)
+
+// Read implements resource.Resource. It reads no files, so a refresh works without them.
+func (r *Resource) Read(ctx context.Context, req resource.ReadRequest, resp *resource.ReadResponse) {
+	var state model
+	if resp.Diagnostics.Append(req.State.Get(ctx, &state)...); resp.Diagnostics.HasError() {
+		return
+	}
+	name := state.Name.ValueString()
+	resp.Diagnostics.Append(identity.Set(ctx, resp.Identity, r.connection.ProjectOr(state.ID.ValueString()), state.Name)...)
+	if !r.connection.Known() {
+		resp.Diagnostics.AddWarning("Stack not refreshed",
+			fmt.Sprintf("Stack %q was not read from the server, because some values in the provider configuration are not known yet.", name))
+		return
+	}
+	ctx, stop, diags := workload.WithTimeout(ctx, "read", state.Timeouts)
+	defer stop()
+	known, more := recall(ctx, req.Private)
+	if resp.Diagnostics.Append(slices.Concat(diags, more, r.ready("refresh", &state))...); resp.Diagnostics.HasError() {
+		return
+	}
+	if resp.Diagnostics.Append(r.refresh(ctx, r.connection.Reader, &state, &known)...); resp.Diagnostics.HasError() {
+		return
+	}
+	if known.Services.empty() {
+		if have, err := r.network(&state).Get(ctx, r.connection.Client); err == nil && have == nil {
+			resp.State.RemoveResource(ctx)
+			return
+		}
+	}
+	resp.Diagnostics.Append(r.refreshTags(ctx, &state, known)...)
+	resp.Diagnostics.Append(resp.State.Set(ctx, &state)...)
+	resp.Diagnostics.Append(known.remember(ctx, resp.Private)...)
+}
+
+// refresh updates the computed attributes and the memory from the server.
+func (r *Resource) refresh(ctx context.Context, e *rollout.Engine, m *model, known *memory) diag.Diagnostics {
+	name, n := m.Name.ValueString(), r.network(m)
+	failed := func(err error) diag.Diagnostics {
+		return diag.Diagnostics{r.connection.Diagnose(ctx, fmt.Sprintf("refresh stack %q", name), err)}
+	}
+	all, err := observe(ctx, e, name, known.Services)
+	if err != nil {
+		return failed(err)
+	}
+	matches, err := n.Matches(ctx, e.Incus, all.names())
+	if err != nil && !errors.Is(err, incus.ErrNotFound) {
+		return failed(err)
+	}
+	points, err := restorePoints(ctx, e, name, all)
+	if err != nil {
+		return failed(err)
+	}
+	var endpoints []string
+	for s := range maps.Values(all) {
+		if s.record != nil {
+			endpoints = append(endpoints, endpointsOf(s.record.Config)...)
+		}
+	}
+	known.Services = all
+	m.ID, m.Network, m.NetworkStatus = types.StringValue(r.connection.Project+"/"+name), types.StringValue(n.Name()), types.StringValue(ready)
+	if !matches {
+		m.NetworkStatus = types.StringValue(replica.Drifted)
+	}
+	m.Services, m.Endpoints, m.RestorePoints = servicesValue(all.entries(r.connection.Project)), sortedTexts(endpoints), outcome.Texts(points)
+	return nil
+}
+
+func restorePoints(ctx context.Context, e *rollout.Engine, stack string, all services) ([]string, error) {
+	points, err := e.RestorePoints(ctx, stack, slices.Sorted(maps.Keys(all))...)
+	names := []string{}
+	for _, p := range points {
+		names = append(names, p.Name)
+	}
+	return names, err
+}

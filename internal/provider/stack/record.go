@@ -1,0 +1,105 @@
+package stack
+
+import (
+	"bytes"
+	"compress/gzip"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+)
+
+// summary is what a plan needs to know about a service. Private state has it, so it contains no values from the files.
+// Its JSON names are part of app.Format.
+type summary struct {
+	Name    string            `json:"name"`
+	Order   int               `json:"order"` // position in the order of start
+	Image   string            `json:"image"`
+	Version string            `json:"version,omitempty"`
+	Secrets string            `json:"secrets,omitempty"` // secrets_wo_version, if it uses a secret
+	Facts   compose.Image     `json:"facts"`
+	Keys    map[string]string `json:"keys"` // see shortDigests
+	Volumes []string          `json:"volumes,omitempty"`
+}
+
+// record is stored on the instances of a service, in app.KeyArguments. It is written and rolled back with them.
+type record struct {
+	Format    int      `json:"format"`
+	Arguments string   `json:"arguments"` // of the stack, for an import
+	Digest    string   `json:"digest"`    // of the project
+	Summary   summary  `json:"summary"`
+	Aliases   []string `json:"aliases"`
+	// Copied has the digest of each file that was copied from a folder, by volume and path.
+	Copied map[string]map[string]string `json:"copied,omitempty"`
+	// Config has neither secrets nor the contents of files. It counts only if it gives the hashes that the instance has.
+	Config plan.DesiredState `json:"config"`
+}
+
+const recordPrefix = "stack:"
+
+// shortDigests shortens the digests of a service's keys. They still tell which key has changed, but don't identify a password.
+func shortDigests(keys map[string]string) map[string]string {
+	all := map[string]string{}
+	for key, digest := range keys {
+		all[key] = digest[:4]
+	}
+	return all
+}
+
+func newRecord(d *draft, s compose.Service, order int, facts compose.Image, want plan.DesiredState) *record {
+	r := &record{
+		Format: app.Format, Digest: d.project.Digest, Aliases: s.Aliases, Copied: map[string]map[string]string{}, Config: want,
+		Summary: summary{Name: s.Name, Order: order, Image: want.App.Image, Version: want.App.Version, Facts: facts, Keys: shortDigests(s.Keys)},
+	}
+	a := &r.Config.App
+	r.Summary.Secrets = a.SecretsVersion
+	a.Files, a.Volumes = slices.Clone(a.Files), slices.Clone(a.Volumes)
+	for n := range a.Files {
+		a.Files[n].Content = ""
+	}
+	for n, v := range a.Volumes {
+		if v.Stack == nil {
+			continue
+		}
+		name := v.Stack.Name()
+		r.Summary.Volumes = append(r.Summary.Volumes, name)
+		if len(v.Stack.Files) > 0 {
+			r.Copied[name] = map[string]string{}
+		}
+		for _, f := range v.Stack.Files {
+			r.Copied[name][f.Path] = compose.FileDigest(f)
+		}
+		a.Volumes[n].Stack = &renderer.StackVolume{Stack: v.Stack.Stack, Key: v.Stack.Key, Empty: v.Stack.Empty}
+	}
+	return r
+}
+
+func (r *record) text() string {
+	var packed bytes.Buffer
+	w := gzip.NewWriter(&packed)
+	if err := json.NewEncoder(w).Encode(r); err != nil || w.Close() != nil {
+		panic(fmt.Sprintf("stack: a record can't be written as JSON: %v", err)) // can't happen: it has only strings, numbers and addresses
+	}
+	return recordPrefix + base64.RawStdEncoding.EncodeToString(packed.Bytes())
+}
+
+// parseRecord returns nil if the text is no record, as after a change by hand. The only error is app.ErrNewerFormat.
+func parseRecord(text string) (*record, error) {
+	unpacked, err := gzip.NewReader(base64.NewDecoder(base64.RawStdEncoding, strings.NewReader(strings.TrimPrefix(text, recordPrefix))))
+	if err != nil {
+		return nil, nil
+	}
+	var r record
+	err = json.NewDecoder(io.LimitReader(unpacked, 4*compose.MaxExpansion)).Decode(&r)
+	if newer := app.CheckFormat("the record of a service", r.Format); newer != nil || err != nil {
+		return nil, newer
+	}
+	return &r, nil
+}

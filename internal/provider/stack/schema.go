@@ -1,0 +1,169 @@
+package stack
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/hashicorp/terraform-plugin-framework-timeouts/resource/timeouts"
+	"github.com/hashicorp/terraform-plugin-framework-validators/int64validator"
+	"github.com/hashicorp/terraform-plugin-framework-validators/listvalidator"
+	"github.com/hashicorp/terraform-plugin-framework-validators/mapvalidator"
+	"github.com/hashicorp/terraform-plugin-framework-validators/stringvalidator"
+	"github.com/hashicorp/terraform-plugin-framework/path"
+	"github.com/hashicorp/terraform-plugin-framework/resource"
+	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
+	"github.com/hashicorp/terraform-plugin-framework/resource/schema/planmodifier"
+	"github.com/hashicorp/terraform-plugin-framework/resource/schema/stringplanmodifier"
+	"github.com/hashicorp/terraform-plugin-framework/schema/validator"
+	"github.com/hashicorp/terraform-plugin-framework/types"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
+)
+
+type model struct {
+	Name           types.String   `tfsdk:"name"`
+	Files          types.List     `tfsdk:"files"`
+	Variables      types.Map      `tfsdk:"variables"`
+	Secrets        types.Map      `tfsdk:"secrets_wo"`
+	SecretsVersion types.Int64    `tfsdk:"secrets_wo_version"`
+	FollowTags     types.Bool     `tfsdk:"follow_tags"`
+	FollowRetry    types.String   `tfsdk:"follow_tags_retry"`
+	Overrides      types.Map      `tfsdk:"overrides"`
+	Rollout        types.Object   `tfsdk:"rollout"`
+	RestorePoint   types.String   `tfsdk:"restore_point"`
+	StoragePool    types.String   `tfsdk:"storage_pool"`
+	Profiles       types.List     `tfsdk:"profiles"`
+	Uplink         types.String   `tfsdk:"uplink"`
+	ListenAddress  types.String   `tfsdk:"listen_address"`
+	Timeouts       timeouts.Value `tfsdk:"timeouts"`
+
+	ID            types.String `tfsdk:"id"`
+	Digest        types.String `tfsdk:"digest"`
+	Network       types.String `tfsdk:"network"`
+	NetworkStatus types.String `tfsdk:"network_status"`
+	Services      types.Map    `tfsdk:"services"`
+	Endpoints     types.List   `tfsdk:"endpoints"`
+	RestorePoints types.List   `tfsdk:"restore_points"`
+	RolloutPlan   types.Object `tfsdk:"rollout_plan"`
+}
+
+type overrideModel struct {
+	Skip    types.Bool   `tfsdk:"skip"`
+	Ignore  types.List   `tfsdk:"ignore"`
+	Version types.String `tfsdk:"version"`
+	Health  types.Object `tfsdk:"health"`
+	Config  types.Map    `tfsdk:"config"`
+	Devices types.Map    `tfsdk:"devices"`
+}
+
+func text(description string) schema.StringAttribute {
+	return schema.StringAttribute{Optional: true, MarkdownDescription: description, Validators: workload.NotEmpty}
+}
+
+func computed(description string) schema.Attribute {
+	return schema.StringAttribute{Computed: true, MarkdownDescription: description}
+}
+
+// Schema implements resource.Resource.
+func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *resource.SchemaResponse) {
+	uplink := text("Uplink network. If it is set, the stack's network is an [OVN overlay](../guides/stacks.md#on-an-ovn-overlay) instead of a bridge. " +
+		"Changing this forces a new resource.")
+	uplink.PlanModifiers = []planmodifier.String{stringplanmodifier.RequiresReplace()}
+	listen := text("With `uplink`: the address on which the ports are published. It must be in the uplink's `ipv4.routes`.")
+	listen.Validators = []validator.String{stringvalidator.AlsoRequires(path.MatchRoot("uplink"))}
+	rollout := argument.RolloutAttribute(false).(schema.SingleNestedAttribute)
+	delete(rollout.Attributes, "allow_downtime")
+	resp.Schema = schema.Schema{
+		Version:             app.Format,
+		MarkdownDescription: "Runs a Compose file. If an update fails, all services and their data are rolled back.",
+		Attributes: map[string]schema.Attribute{
+			"name": schema.StringAttribute{
+				Required: true, PlanModifiers: []planmodifier.String{argument.ReplaceIfKnown("")},
+				MarkdownDescription: fmt.Sprintf("Stack name, at most %d characters. Changing this forces a new resource, with new volumes.", compose.MaxStackName),
+			},
+			"files": schema.ListAttribute{
+				Required: true, ElementType: types.StringType, Validators: []validator.List{listvalidator.SizeAtLeast(1)},
+				MarkdownDescription: "Paths of the Compose files. Later files override earlier ones, as with `docker compose -f`.",
+			},
+			"variables": schema.MapAttribute{
+				Optional: true, ElementType: types.StringType, MarkdownDescription: "Values for `${NAME}` in the files. They override `.env`.",
+			},
+			"secrets_wo": schema.MapAttribute{
+				Optional: true, WriteOnly: true, ElementType: types.StringType,
+				MarkdownDescription: "Like `variables`, but [in neither plan nor state](../guides/stacks.md#variables-and-secrets).",
+				Validators:          []validator.Map{mapvalidator.AlsoRequires(path.MatchRoot("secrets_wo_version"))},
+			},
+			"secrets_wo_version": schema.Int64Attribute{
+				Optional: true, MarkdownDescription: "Increase this to roll out changed secrets.",
+				Validators: []validator.Int64{int64validator.AlsoRequires(path.MatchRoot("secrets_wo"))},
+			},
+			"follow_tags": schema.BoolAttribute{
+				Optional: true, MarkdownDescription: "Plan an [update when a tag moves](../guides/automatic-updates.md). Defaults to `false`.",
+			},
+			"follow_tags_retry": text("Change this to try builds again that were rolled back."),
+			"overrides":         overridesAttribute(),
+			"rollout":           rollout,
+			"restore_point":     text("One of `restore_points` to [return to](../guides/stacks.md#return-to-an-earlier-version). It acts once, when it is set or changed."),
+			"storage_pool":      text("Storage pool of root disks and new volumes. Defaults to the profiles' pool."),
+			"profiles": schema.ListAttribute{
+				Optional: true, ElementType: types.StringType,
+				MarkdownDescription: "Incus profiles, in order. Defaults to `[\"default\"]`. For Compose's profiles, set the variable `COMPOSE_PROFILES`.",
+			},
+			"uplink":         uplink,
+			"listen_address": listen,
+			"timeouts":       workload.TimeoutsAttribute(ctx),
+
+			"id":             computed("`<project>/<name>`."),
+			"digest":         computed("Digest of the files and variables."),
+			"network":        computed("Name of the stack's network."),
+			"network_status": computed("`ready`, or `drifted` if the names or the firewall of the network need a repair."),
+			"services":       servicesAttribute(),
+			"endpoints":      schema.ListAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "Published ports, such as `tcp://0.0.0.0:8000`."},
+			"restore_points": schema.ListAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "Names of the restore points, newest first."},
+			"rollout_plan": schema.SingleNestedAttribute{
+				Computed: true, MarkdownDescription: "Planned or most recent change.",
+				Attributes: map[string]schema.Attribute{
+					"strategy": computed("`create`, `in-place`, or `recreate` if all services stop."),
+					"services": schema.MapAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "What changes in each service."},
+				},
+			},
+		},
+	}
+}
+
+func overridesAttribute() schema.Attribute {
+	return schema.MapNestedAttribute{
+		Optional: true, MarkdownDescription: "What Compose can't say, by service.",
+		NestedObject: schema.NestedAttributeObject{Attributes: map[string]schema.Attribute{
+			"skip": schema.BoolAttribute{Optional: true, MarkdownDescription: "Run the stack without this service. Defaults to `false`."},
+			"ignore": schema.ListAttribute{
+				Optional: true, ElementType: types.StringType,
+				MarkdownDescription: "Keys to leave out, such as `network_mode`, or paths of mounts in the container, such as `/var/run/docker.sock`.",
+			},
+			"version": text("Software version. Set it to accept a new major version."),
+			"health":  argument.HealthAttribute("the service's [own check](../guides/stacks.md#health-checks)"),
+			"config":  schema.MapAttribute{Optional: true, ElementType: types.StringType, MarkdownDescription: "Additional Incus configuration."},
+			"devices": schema.MapAttribute{
+				Optional: true, ElementType: types.MapType{ElemType: types.StringType}, MarkdownDescription: "Additional [Incus devices](../guides/devices.md).",
+			},
+		}},
+	}
+}
+
+func servicesAttribute() schema.Attribute {
+	return schema.MapNestedAttribute{
+		Computed: true, MarkdownDescription: "Services, by their name in the Compose file.",
+		NestedObject: schema.NestedAttributeObject{Attributes: map[string]schema.Attribute{
+			"id":       computed("ID of the service's App, for the `upstreams` of other Apps."),
+			"image":    computed("Full name of the image."),
+			"digest":   computed("Digest of the image."),
+			"version":  computed("Software version. Null if unknown."),
+			"instance": computed("Name of the first instance."),
+			"address":  computed("IPv4 address of the first instance."),
+			"status":   computed("`running`, `completed`, or a [problem](../guides/updates.md#drift) such as `stopped`."),
+		}},
+	}
+}

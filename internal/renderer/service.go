@@ -1,0 +1,68 @@
+package renderer
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+)
+
+// StackVolume describes a volume that belongs to a stack instead of an App. All services that name it mount the same volume.
+type StackVolume struct {
+	Stack, Key string
+	Pool       string // in which the volume exists; empty if it doesn't. It is not hashed.
+	Empty      bool   // a new volume doesn't get the files that the image has at its path
+	Files      []File // written before each new instance starts. Their paths begin at the volume, and they are not hashed.
+}
+
+// Name returns the name of the volume in Incus.
+func (v StackVolume) Name() string { return v.Stack + "-" + v.Key }
+
+// LogExitStatus is the line of raw.lxc with which LXC logs how the main process has ended. Incus 7.0 reports no exit status.
+const LogExitStatus = "lxc.log.level = INFO"
+
+// SecretPlaceholder returns the text that stands for a secret of App.Variables until the hashes are computed. It is one word for any shell.
+func SecretPlaceholder(name string) string { return "homelabops_secret_" + name + "_homelabops" }
+
+var secretPlaceholder = regexp.MustCompile(`homelabops_secret_(\w+?)_homelabops`)
+
+// HasPlaceholder reports whether a text contains a SecretPlaceholder.
+func HasPlaceholder(text string) bool { return secretPlaceholder.MatchString(text) }
+
+// NamePlaceholders replaces each SecretPlaceholder with ${NAME}, for messages.
+func NamePlaceholders(text string) string { return secretPlaceholder.ReplaceAllString(text, "$${$1}") }
+
+// Reveal returns texts with the values of the App's secrets in place of their placeholders.
+func (a App) Reveal(texts ...string) []string {
+	texts = slices.Clone(texts)
+	for n := range texts {
+		texts[n] = secretPlaceholder.ReplaceAllStringFunc(texts[n], func(match string) string {
+			if value, known := a.Variables[secretPlaceholder.FindStringSubmatch(match)[1]]; known {
+				return value
+			}
+			return match
+		})
+	}
+	return texts
+}
+
+// Reveal completes the spec of a stack's service after its hashes are computed. It fills in the secrets. Variables with a secret or a line
+// break move from Config to Hidden.
+func (s *Spec) Reveal(a App) {
+	if a.Config[app.KeyStack] == "" {
+		return
+	}
+	s.Hidden = map[string]string{}
+	for key, value := range maps.Clone(s.Config) {
+		if name, is := strings.CutPrefix(key, "environment."); is && (HasPlaceholder(value) || strings.ContainsAny(value, "\r\n")) {
+			s.Hidden[name] = a.Reveal(value)[0]
+			delete(s.Config, key)
+		}
+	}
+	s.Container.Command, s.Container.Args = a.Reveal(s.Container.Command...), a.Reveal(s.Container.Args...)
+	for n := range s.Files {
+		s.Files[n].Content = a.Reveal(s.Files[n].Content)[0]
+	}
+}
