@@ -125,7 +125,7 @@ func TestOnHostLoadBalancer(t *testing.T) {
 func TestOnHostOverlayNamesAndUpstreams(t *testing.T) {
 	h := lab.AttachHost(t)
 	s := newStageOn(t, h.Lab, "web/1.0.0", "web/1.1.0", "web/2.0.0-bad", "haproxy/trixie")
-	run, listen := s.cli(), h.OverlayAddress(t, 22).String()
+	run, listen := s.cli(), "10.83.17.22" // in the uplink's subnet, so it needs no route
 	config := func(image string) string {
 		return s.provider() +
 			overlayApp("wiki", "generic-stateful", image, 1, listen, 81, 8080, slowHealth, `volumes = { data = { path = "/data", retain = false } }`) +

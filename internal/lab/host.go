@@ -55,6 +55,8 @@ func (h Host) OverlayAddress(t testing.TB, i byte) netip.Addr {
 	}
 	remove() // left by a killed test
 	t.Cleanup(remove)
+	// OVN 25.03 answers ARP only for listen addresses in the uplink's subnet.
+	h.Shell(t, "ip route replace "+address.String()+" via $(incus network get "+HostOverlay+" volatile.network.ipv4.address)")
 	return address
 }
 

@@ -1,6 +1,7 @@
 package provider_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
@@ -11,10 +12,23 @@ func onPort(name string, port int, more ...values) values {
 	return web(append(more, values{"name": name, "endpoint": endpoint})...)
 }
 
+func TestTwoAppsOfAConfigurationCannotPlanTheSamePort(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.nextCommand()
+	w.oneCommand = true
+	w.mustNot("plan", w.app().plan(onPort("web", 80)).diagnostics)
+	w.mustNot("plan", w.app().plan(onPort("api", 81)).diagnostics)
+	says(t, w.app().plan(onPort("shop", 80)).diagnostics, "Change refused", `tcp://10.99.1.1:80 is also an endpoint of App "web"`)
+}
+
 func TestPlanShowsAReplicaThatTheLoadBalancerLacks(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, incustest.WithOverlay())
 	r, config := w.app(), onPort("web", 80, values{"network": incustest.OverlayNetwork, "replicas": 2})
+	if got := r.plan(config).diagnostics; len(got) != 1 || got[0].Summary != "Endpoint needs a route" || !strings.Contains(got[0].Detail, "10.99.0.250") {
+		t.Errorf("the plan of an address outside the uplink's subnet says %v", got)
+	}
 	r.mustApply(config)
 	r.mustBeSettled(config)
 

@@ -129,6 +129,27 @@ func TestLoadBalancerConvergesAfterAKill(t *testing.T) {
 	}
 }
 
+func TestLoadBalancerOfAStackConvergesAfterAKill(t *testing.T) {
+	for _, first := range []string{"1.1.0", "2.0.0"} {
+		atEachWrite(t, 23, func(kill func(*sim)) (killed bool) {
+			onNetwork(t, incustest.OverlayNetwork, 2, func(t *testing.T, s *sim) {
+				s.Desired.App.Stack = "shop"
+				s.MustCreate()
+				s.watchBackends(0)
+				kill(s)
+				_, _ = s.Upgrade(first)
+				killed = s.Server.Killed()
+				s.Server.Revive()
+				time.Sleep(lease.DefaultDuration)
+				s.watchBackends(0)
+				s.Must(s.Upgrade("1.0.0"))
+				s.expectAllReplicas("after the next apply", 2, "1.0.0")
+			})
+			return killed
+		})
+	}
+}
+
 func TestOnlyReplicaWithDataGetsNoConnectionsBeforeItsGate(t *testing.T) {
 	onNetwork(t, incustest.OverlayNetwork, 1, func(t *testing.T, s *sim) {
 		strategiesOnOVN["recreate"](s)

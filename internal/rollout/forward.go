@@ -57,6 +57,11 @@ func (r *run) forward(ctx context.Context) error {
 func (r *run) startStopped(ctx context.Context) error {
 	started := false
 	for _, rep := range r.replicas {
+		if rep.Action == plan.Start && rep.next.Seen != nil && r.plan.Has(plan.Replace) { // it must serve before another replica stops
+			if err := r.router.Rejoin(ctx, rep.next.Seen); err != nil {
+				return r.stopped("add "+rep.next.Name+" to the endpoint", rep.next.Name, err)
+			}
+		}
 		if !rep.StartsFirst() {
 			continue
 		}

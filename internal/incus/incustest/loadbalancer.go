@@ -22,7 +22,7 @@ const (
 func WithOverlay() Option {
 	return func(s *Server) {
 		n := newNetwork(OverlayNetwork, "ovn", "10.98.0.1/24")
-		n.Config["network"] = DefaultNetwork
+		n.Config["network"], n.Config["volatile.network.ipv4.address"] = DefaultNetwork, "10.99.0.250"
 		s.network(DefaultNetwork).Config["ipv4.routes"] = OverlayRoutes
 		s.networks = append(s.networks, n)
 	}

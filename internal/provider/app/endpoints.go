@@ -1,11 +1,16 @@
 package app
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
 
+	"github.com/hashicorp/terraform-plugin-framework/diag"
+	"github.com/hashicorp/terraform-plugin-framework/path"
+
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
@@ -24,6 +29,20 @@ func endpointTexts(endpoint *app.Endpoint) []string {
 		texts = append(texts, port.Protocol+"://"+netip.AddrPortFrom(ip.Unmap(), uint16(port.Listen)).String())
 	}
 	return texts
+}
+
+// claimEndpoints returns an error if another App of this configuration has a port of the App's endpoint. The server can't tell that
+// before one of them exists.
+func (r *Resource) claimEndpoints(d *workload.Draft) diag.Diagnostics {
+	if !r.Connection.Known() || !d.Known("name", "endpoint") {
+		return nil
+	}
+	rival, taken := r.Connection.Claims.TakeEndpoints(d.Want.App.Name, endpointTexts(d.Want.Endpoint))
+	if rival == "" {
+		return nil
+	}
+	return diag.Diagnostics{diag.NewAttributeErrorDiagnostic(path.Root("endpoint"), outcome.Refused, fmt.Sprintf(
+		"App %q: %s is also an endpoint of App %q in this configuration. Choose another port or address for one of them.", d.Want.App.Name, taken, rival))}
 }
 
 // observedEndpoints returns the addresses that the server forwards to running replicas. If they match the configured endpoint, it

@@ -46,7 +46,7 @@ func (r *Resource) Check(p *workload.Planning) diag.Diagnostics {
 			r.Connection.Claims.PlanConfig(p.Draft.Want.DesiredState)
 		}
 	}
-	return r.claim(p.Draft)
+	return append(r.claim(p.Draft), r.claimEndpoints(p.Draft)...)
 }
 
 // Look implements workload.Kind.

@@ -137,8 +137,9 @@ var interfaceName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9._-]{0,14}$`)
 
 func endpointAttribute() schema.Attribute {
 	return schema.SingleNestedAttribute{
-		Optional:            true,
-		MarkdownDescription: "[Stable address](../guides/networking.md) of the App.",
+		Optional: true,
+		MarkdownDescription: "[Stable address](../guides/networking.md#endpoints) of the App: a network forward on a bridge, or a load balancer on OVN. " +
+			"Apps can share an address on different ports.",
 		Attributes: map[string]schema.Attribute{
 			"vrrp": schema.SingleNestedAttribute{
 				Optional:            true,

@@ -19,6 +19,8 @@ type Claims struct {
 	uses     map[string][]string // planned upstreams of each App
 	configs  map[string]plan.DesiredState
 	ports    map[string][]app.Published
+
+	endpoints map[string][]string // planned endpoints of each App, such as "tcp://203.0.113.7:80"
 }
 
 // claim lists an App's planned nodes. It is empty if the App is being deleted, isn't per-node or hasn't been planned yet.

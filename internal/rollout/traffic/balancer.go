@@ -80,13 +80,8 @@ func (b balancer) repair(ctx context.Context, a inventory.App) error {
 	return b.await(ctx) // a leftover candidate may be deleted next
 }
 
-// confirmSwitch also adds the old instances again that a rollout has withdrawn, but not stopped.
-func (b balancer) confirmSwitch(ctx context.Context) error {
-	if !b.wasSwitched() {
-		return nil
-	}
-	return b.refill(ctx, nil)
-}
+// confirmSwitch ends a rollback. It adds the instances again that the rollout has only withdrawn, or has stopped and started.
+func (b balancer) confirmSwitch(ctx context.Context) error { return b.refill(ctx, nil) }
 
 // refill is fill with the instances as they are now.
 func (b balancer) refill(ctx context.Context, also *inventory.Instance) error {
@@ -154,6 +149,10 @@ func (b balancer) withdraw(ctx context.Context, instances []*inventory.Instance)
 		return err
 	}
 	return b.await(ctx)
+}
+
+func (b balancer) rejoin(ctx context.Context, i *inventory.Instance) error {
+	return b.change(ctx, "add "+i.Name, false, []*inventory.Instance{i}, func(s side, ours []inventory.Rule) []inventory.Rule { return b.with(s, ours, i) })
 }
 
 func (b balancer) release(ctx context.Context, i *inventory.Instance) error {

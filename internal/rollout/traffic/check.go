@@ -56,13 +56,12 @@ func (e *Endpoint) Check(ctx context.Context, uplinks Uplinks, cluster, replaces
 		return nil, nil
 	case there && f.Listener() == at:
 	case at.Balanced:
-		why, err := checkUplink(ctx, uplinks, network, at.Address)
+		ofAddress, err := checkUplink(ctx, uplinks, network, at.Address)
 		if err != nil {
 			return nil, err
 		}
-		if why != "" {
-			return problem("%s", why)
-		}
+		ofPorts, err := e.conflicts(ctx)
+		return append(ofAddress, ofPorts...), err
 	default:
 		if err := listenable(at.Address, network); err != nil {
 			return problem("%w", err)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -33,12 +32,18 @@ type Endpoint struct {
 
 	listeners listeners
 
-	mu       sync.Mutex
+	mu       turn
 	created  bool              // whether this apply created the endpoint
 	switched time.Time         // when this apply last switched an endpoint; zero if it hasn't
 	found    bool              // whether delete has found an endpoint
 	served   map[string]string // the instances that this apply may have sent traffic to, by address
 }
+
+// turn is a mutex that may be held during a pause. The fake clock of the tests stands still while a goroutine waits for a sync.Mutex.
+type turn chan struct{}
+
+func (t turn) Lock()   { t <- struct{}{} }
+func (t turn) Unlock() { <-t }
 
 // endpoint is an address that Incus provides.
 type endpoint interface {
@@ -47,7 +52,9 @@ type endpoint interface {
 	repair(ctx context.Context, a inventory.App) error
 	// withdraw takes instances out of service if the endpoint needs no other instance in their place.
 	withdraw(ctx context.Context, instances []*inventory.Instance) error
-	// confirmSwitch makes sure that the latest switch is in force, if this apply has made one.
+	// rejoin is the reverse of withdraw.
+	rejoin(ctx context.Context, i *inventory.Instance) error
+	// confirmSwitch makes sure that the latest switch is in force.
 	confirmSwitch(ctx context.Context) error
 	// drained is called after a drain that took some time.
 	drained(ctx context.Context) error

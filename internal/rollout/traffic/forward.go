@@ -31,6 +31,8 @@ func (e *forward) release(ctx context.Context, _ *inventory.Instance) error { re
 
 func (*forward) withdraw(context.Context, []*inventory.Instance) error { return nil }
 
+func (*forward) rejoin(context.Context, *inventory.Instance) error { return nil }
+
 func (e *forward) commit(ctx context.Context) error {
 	if err := e.deleteFormer(ctx); err != nil {
 		return err

@@ -60,7 +60,7 @@ type Router struct {
 func NewRouter(server Incus, u *Upstreams, route Route, warn func(title, format string, args ...any)) *Router {
 	endpoint := &Endpoint{
 		Incus: server, Reader: u.Reader, Attached: route.Attached, listeners: listeners{u, server, u.Reader.Owner(route.Before.Name), warn},
-		Want: route.Endpoint, Previous: route.Previous, Network: route.Network, Before: route.Before, Outdated: route.Outdated,
+		Want: route.Endpoint, Previous: route.Previous, Network: route.Network, Before: route.Before, Outdated: route.Outdated, mu: make(turn, 1),
 	}
 	r := &Router{route: route, incus: server, endpoint: endpoint, warn: warn, dependents: &announcer{Upstreams: u, App: route.Before.Name, Warn: warn}}
 	if yielder, ok := route.Type.(renderer.Yielder); ok {
@@ -116,6 +116,11 @@ func (r *Router) Withdraw(ctx context.Context, instances ...*inventory.Instance)
 		return err
 	}
 	return r.dependents.Announce(ctx, nil, instances)
+}
+
+// Rejoin adds an instance that was started again to a load balancer.
+func (r *Router) Rejoin(ctx context.Context, i *inventory.Instance) error {
+	return r.switcher.rejoin(ctx, i)
 }
 
 // Announce tells dependent Apps which instances serve now. A failure is only a warning.
