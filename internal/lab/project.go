@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// cleanupTimeout limits the cleanup of one project after a test. 50 instances take about 10 s.
-const cleanupTimeout = 90 * time.Second
+// cleanupTimeout limits the cleanup of one project after a test. 50 instances take about 10 s, and far longer on the emulated server.
+const cleanupTimeout = 5 * time.Minute
 
 // Project creates an Incus project for the test and returns its name. The project shares the lab's images and network.
 // Its default profile has a root disk, and eth0 on the lab's bridge. The project and everything in it are deleted after
