@@ -137,7 +137,16 @@ func TestOnHostRollbackBesideSanoid(t *testing.T) {
 
 	n.incus("storage", "volume", "delete", n.Pool(), original) // as the warning suggests; the App's volume is its clone
 	n.add(t)
-	n.serves(t, "without the original", "1.0.0")
+	n.apply(n.version("1.1.0"))
+	n.serves(t, "update of the clone", "1.1.0")
+
+	h.Shell(t, "zfs snapshot "+datasets+"notes-0-data@later")
+	if _, err := n.ask("/rows", "0"); err != nil {
+		t.Fatal(err)
+	}
+	n.apply(strings.Replace(n.version("1.0.0"), "replicas = 1", "replicas = 1\nrestore_point = \"notes-g0-1.0.0\"", 1))
+	n.serves(t, "return to a restore point", "1.0.0")
+	says(t, h.Shell(t, "zfs list -t snapshot -o name"), "@later")
 	n.settled()
 }
 

@@ -141,30 +141,26 @@ func TestOnHostAppsWorkAgainAfterABoot(t *testing.T) {
 	works("after a reboot", "1.0.0")
 	run.settled()
 
-	h.CutPower(t)
-	h.Boot(t)
-	works("after a power cut", "1.0.0")
-	run.settled()
-
 	run.diesAt(s.shop("1.1.0", database), "replica 1 of 2: check that .* stays healthy", func() { h.CutPower(t) })
 	h.Boot(t)
 	works("after a power cut in a blue-green update", "1.0.0", "1.1.0")
 	run.apply(s.shop("1.1.0", database))
 	works("after the next apply", "1.1.0")
 	run.settled()
-	w.check(t, "after three boots")
+	w.check(t, "after two boots")
 }
 
 // powerCut is an update from version 1.0.0 to 1.1.0 that loses power, and the apply after the boot.
 type powerCut struct {
 	pool   string
-	step   string // a part of the log line with which the step begins
+	step   string // a part of the log line with which the step begins; empty for an App that is not updated
 	moveTo string // pool to which the update moves the volume; empty for none
 	next   string // version of the next apply
 }
 
 // One boot serves all Apps: their applies are killed one after the other, and the power is cut during the step of the last.
 var powerCuts = []powerCut{
+	{pool: lab.HostLVM, next: "1.0.0"},
 	{pool: lab.HostLVM, step: "snapshot the volumes", next: "1.0.0"},
 	{pool: lab.HostZFS, step: "its final name", next: "1.1.0"},
 	{pool: lab.HostZFS, step: "wait until the new instance", next: "1.0.0"},
@@ -182,6 +178,9 @@ func TestOnHostPowerCutDuringUpdates(t *testing.T) {
 		apps = append(apps, n)
 		n.apply(n.version("1.0.0"))
 		n.add(t)
+		if cut.step == "" {
+			continue
+		}
 		n.volume = fmt.Sprintf("pool = %q", cmp.Or(cut.moveTo, cut.pool))
 		n.diesAt(n.version("1.1.0"), cut.step, func() {
 			if at == len(powerCuts)-1 {
@@ -192,7 +191,7 @@ func TestOnHostPowerCutDuringUpdates(t *testing.T) {
 	}
 	h.Boot(t)
 	for at, cut := range powerCuts {
-		t.Run(cut.pool+" "+cut.step, func(t *testing.T) { apps[at].in(t).recovers(t, cut) })
+		t.Run(cut.pool+" "+cmp.Or(cut.step, "idle"), func(t *testing.T) { apps[at].in(t).recovers(t, cut) })
 	}
 }
 
@@ -203,7 +202,7 @@ func (n *notes) recovers(t *testing.T, cut powerCut) {
 	if len(running) > 1 {
 		t.Fatalf("%s: two instances use one volume", scenario)
 	}
-	if len(running) == 1 {
+	if len(running) == 1 || cut.step == "" {
 		soon(t, scenario, func() error { _, err := n.ask("/", ""); return err })
 		n.add(t)
 	}

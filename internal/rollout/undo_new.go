@@ -137,7 +137,7 @@ func (u *undo) restored() string {
 	return ""
 }
 
-// keepData saves what the candidate of an interrupted apply has written. Nobody has watched it, and it may have served clients.
+// keepData saves what the candidate of an interrupted apply has written. It may have served clients since.
 func (u *undo) keepData(ctx context.Context) error {
 	return u.volumes.KeepData(ctx, volume.Abandoned{Candidate: u.new, Old: u.old, Restored: u.restored(), Destroy: u.fate == plan.Destroyed})
 }
