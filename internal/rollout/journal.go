@@ -60,7 +60,8 @@ func (e *Engine) observeResolved(ctx context.Context, names []string, wants []pl
 		g, err = e.observeResolved(ctx, names, wants, results)
 	}
 	if f := (*Failure)(nil); errors.As(err, &f) && g == nil && len(done.Restored) > 0 {
-		f.Now = []string{fmt.Sprintf("An interrupted update was rolled back: %s have their data from before it, and are stopped.", inventory.Joined(done.Restored))}
+		f.Now = []string{"An interrupted update was rolled back. These Apps have their data from before it, and are stopped: " +
+			inventory.Joined(done.Restored) + "."}
 	}
 	if err != nil {
 		results[at].Warnings = append(r.warnings, results[at].Warnings...)

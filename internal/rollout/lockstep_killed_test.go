@@ -3,7 +3,6 @@ package rollout_test
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -115,7 +114,8 @@ func TestAppAndDatabaseAreNeverFromDifferentMoments(t *testing.T) {
 		Cancel time.Duration
 	}
 	rounds := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) round {
-		r := round{Do: rapid.SampledFrom([]string{"update", "fail", "return", "return", "same", "db"}).Draw(t, "do"), Point: rapid.IntRange(0, 3).Draw(t, "point")}
+		r := round{Do: rapid.SampledFrom([]string{"update", "fail", "return", "return", "same", "db"}).Draw(t, "do")}
+		r.Point = rapid.IntRange(0, 3).Draw(t, "point")
 		r.Faults = rapid.SliceOfN(anyCallFault(), 0, 2).Draw(t, "faults")
 		if rapid.Bool().Draw(t, "killed") {
 			r.Faults = append(r.Faults, callFault{What: "killed late", Call: "write", N: rapid.IntRange(1, 60).Draw(t, "write")})
@@ -140,7 +140,7 @@ func TestAppAndDatabaseAreNeverFromDifferentMoments(t *testing.T) {
 				case want.App.Version == "":
 					want = w.request(w.active(), "")
 				}
-				if !slices.Contains([]string{"1.0.0", "1.1.0", "1.2.0", "2.0.0"}, want.App.Version) || want.RestorePoint == w.state.RestorePoint && r.Do == "return" {
+				if !strings.Contains(want.App.Version, ".") || want.RestorePoint != "" && want.RestorePoint == w.state.RestorePoint {
 					continue // the data of an interrupted update, or a restore point that has acted
 				}
 				for _, f := range r.Faults {

@@ -133,7 +133,8 @@ func (w *wiki) expect(version, data string) {
 		left := i.Config[app.KeyPending] + i.Config[app.KeyJournal] + i.Config[app.KeyHeld] + i.Config[app.KeyPaused] + i.Config[inventory.ExchangeKey]
 		got = append(got, strings.TrimSpace(i.Name+" "+i.Status+" "+left))
 	}
-	if i, _ := w.Server.Instance("wiki"); i.Config[app.KeyVersion] != version || !slices.Equal(slices.Sorted(slices.Values(got)), []string{"db Running", "wiki Running"}) {
+	slices.Sort(got)
+	if i, _ := w.Server.Instance("wiki"); i.Config[app.KeyVersion] != version || !slices.Equal(got, []string{"db Running", "wiki Running"}) {
 		w.T.Errorf("the instances are %q, and wiki has version %q; want %s", got, i.Config[app.KeyVersion], version)
 	}
 	if w.data("wiki") != data || w.data("db") != data && !w.ownOnly {
@@ -333,7 +334,7 @@ func TestFailedReturnKeepsThePresentData(t *testing.T) {
 		"unhealthy": func(w *wiki) { w.broken = "1.0.0" },
 		"half-way": func(w *wiki) { // the volume of wiki is restored, and then that of db is not
 			w.Server.FailNth(1, func(r incustest.Request) bool {
-				return strings.Contains(string(r.Body), "db-0-data/wiki-g0") || strings.HasSuffix(r.Path, "/db-0-data") && strings.Contains(string(r.Body), "wiki-g0")
+				return strings.Contains(r.Path+string(r.Body), "db-0-data") && strings.Contains(string(r.Body), `wiki-g0-1.0.0"`)
 			}, http.StatusBadRequest, "input/output error")
 		},
 	} {
@@ -506,7 +507,8 @@ func TestAllReplicasStopForARestorePoint(t *testing.T) {
 		}
 		w.Unhealthy("wiki-1-g1")
 		w.Fails(w.apply(scaled("1.1.0", 2))).As(rollout.ErrRolledBack)
-		if running := slices.DeleteFunc(w.Server.Instances(), func(i incus.Instance) bool { return !i.Running() }); len(running) != 4 || w.data("db") != "1.0.0 a" {
+		running := slices.DeleteFunc(w.Server.Instances(), func(i incus.Instance) bool { return !i.Running() })
+		if len(running) != 4 || w.data("db") != "1.0.0 a" {
 			t.Errorf("%d instances run, and db has %q", len(running), w.data("db"))
 		}
 		w.Unhealthy("none")

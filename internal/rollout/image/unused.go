@@ -32,7 +32,8 @@ func (f Finder) DeleteUnused(ctx context.Context, images map[string]bool) {
 	ctx, stop := retry.Detached(ctx, retry.ReadBackLimit)
 	defer stop()
 	used, err := f.Incus.GetUsedImages(ctx)
-	if unused := func(image string) bool { return !used[image] }; err == nil && f.Needed != nil && slices.ContainsFunc(slices.Collect(maps.Keys(images)), unused) {
+	unused := func(image string) bool { return !used[image] }
+	if err == nil && f.Needed != nil && slices.ContainsFunc(slices.Collect(maps.Keys(images)), unused) {
 		var needed map[string]bool
 		needed, err = f.Needed(ctx)
 		maps.Copy(used, needed)

@@ -58,18 +58,21 @@ func (c Change) strategyProblems() []inventory.Problem {
 	offline := slices.IndexFunc(c.Plan.Tasks, func(t plan.Task) bool { return t.Action == plan.Skip })
 	switch {
 	case c.Plan.Class.Rolls():
-		return []inventory.Problem{refusal("the instances of this App form a cluster, which snapshots can't restore. Remove restore_point, and restore from upstreams")}
+		return []inventory.Problem{refusal("the instances of this App form a cluster, which snapshots can't restore. "+
+			"Remove restore_point and restore = true")}
 	case c.Plan.Strategy == plan.MajorUpgrade && c.Want.App.Stack == "":
-		return []inventory.Problem{refusal("a major upgrade can't restore the data of upstreams. Remove restore from upstreams for this apply")}
+		return []inventory.Problem{refusal("a major upgrade can't restore the data of upstreams. Set restore = false for this apply")}
 	case offline >= 0 && (c.Plan.Lockstep || c.Plan.RestorePoint != ""):
 		t := c.Plan.Tasks[offline]
-		return []inventory.Problem{refusal("all replicas must stop for a restore point, but for replica %q, %s. Bring the node back", t.Replica.Key, t.Reasons[0])}
+		return []inventory.Problem{refusal("all replicas must stop for a restore point, but for replica %q, %s. Bring the node back",
+			t.Replica.Key, t.Reasons[0])}
 	case c.Plan.RestorePoint == "" || c.Plan.Lockstep || c.Want.App.Stack != "":
 		return nil
 	case !c.Plan.Has(plan.Replace):
 		return []inventory.Problem{refusal("restore_point needs an existing instance. Apply without restore_point, then set it")}
 	}
-	return []inventory.Problem{refusal("this App has no restore points, because it has no volumes of its own and no upstream with restore = true. Remove restore_point")}
+	return []inventory.Problem{refusal("this App has no restore points, because it has no volumes of its own and no upstream with restore = true. "+
+		"Remove restore_point")}
 }
 
 // targetProblems checks the restore point that a change returns to.
@@ -176,7 +179,8 @@ func (p Point) volumeProblems(c Change, volumes []Volume) []inventory.Problem {
 		switch {
 		case there:
 		case slices.ContainsFunc(p.Volumes, v.is):
-			return []inventory.Problem{refusal("restore point %s is incomplete: its snapshot of volume %s was deleted. Choose another restore point", p.Name, v.Name)}
+			return []inventory.Problem{refusal("restore point %s is incomplete: its snapshot of volume %s was deleted. "+
+				"Choose another restore point", p.Name, v.Name)}
 		case !hadApp && v.App != c.Want.App.Name:
 			return []inventory.Problem{refusal("restore point %s lacks the data of upstream App %q, because restore = true was not set at that time. "+
 				"Choose another restore point. To restore only this App's own data, set restore = false", p.Name, v.App)}
