@@ -158,3 +158,19 @@ func TestRestorePointKeepsItsImageAndHoldsBackTheTag(t *testing.T) {
 		t.Error("the image has outlived its restore points")
 	}
 }
+
+func TestInstanceReturnsToARestorePoint(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	r := w.machine()
+	r.mustApply(nas(withData, probed, values{"image": "web/1.0.0"}))
+	w.must(w.incus.SetVolumeContent(incustest.DefaultPool, "nas-data", "old"))
+	r.mustApply(nas(withData, probed, values{"image": "web/1.1.0"}))
+	w.must(w.incus.SetVolumeContent(incustest.DefaultPool, "nas-data", "new"))
+	back := nas(withData, probed, values{"image": "web/1.0.0", "restore_point": "nas-g0-1.0.0"})
+	r.mustApply(back)
+	r.mustBeSettled(back)
+	if got, _ := w.incus.VolumeContent(incustest.DefaultPool, "nas-data"); got != "old" {
+		t.Errorf("the volume has the data %q", got)
+	}
+}

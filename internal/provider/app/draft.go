@@ -44,7 +44,6 @@ func (r *Resource) newDraft(ctx context.Context, m *model) *draft {
 	d.Want.App.Type = d.Text("type", m.Type)
 	d.Read(ctx, &m.Common, nil)
 	d.Want.App.StableName = d.Bool("stable_name", m.StableName, false)
-	d.Want.RestorePoint = d.Text("restore_point", m.RestorePoint)
 	d.readReplicas(m)
 	d.readPlacement(m)
 	d.readSecrets(m)

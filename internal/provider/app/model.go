@@ -21,7 +21,6 @@ type model struct {
 	Upstreams    types.Map     `tfsdk:"upstreams"`
 	Endpoint     types.Object  `tfsdk:"endpoint"`
 	StableName   types.Bool    `tfsdk:"stable_name"`
-	RestorePoint types.String  `tfsdk:"restore_point"`
 
 	// Secrets is write-only: it is null in plans and state.
 	Secrets        types.Map   `tfsdk:"secrets_wo"`

@@ -56,7 +56,6 @@ func (r *Resource) Look(ctx context.Context, p *workload.Planning) diag.Diagnost
 		return diags
 	}
 	diags.Append(r.describeOwned(ctx, p)...)
-	diags.Append(warnOfIdleRestorePoint(p)...)
 	diags.Append(r.checkGroup(ctx, p)...)
 	diags.Append(warnNotOnManager(p)...)
 	diags.Append(r.checkNodeConflicts(ctx, p.Draft)...)

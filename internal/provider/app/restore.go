@@ -5,24 +5,14 @@ import (
 	"fmt"
 	"time"
 
-	dataschema "github.com/hashicorp/terraform-plugin-framework/datasource/schema"
+	"github.com/hashicorp/terraform-plugin-framework/datasource/schema"
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/path"
-	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 )
-
-func restorePointAttribute() schema.Attribute {
-	return schema.StringAttribute{
-		Optional: true,
-		MarkdownDescription: "[Restore point](../guides/backup.md#return-to-an-earlier-version) to return to, together with its `image`. " +
-			"It acts once, when you set or change it on an existing App.",
-		Validators: workload.NotEmpty,
-	}
-}
 
 // describeOwned adds the configuration of each upstream with restore = true to the draft: the planned one, or else the stored one.
 func (r *Resource) describeOwned(ctx context.Context, p *workload.Planning) diag.Diagnostics {
@@ -39,18 +29,6 @@ func (r *Resource) describeOwned(ctx context.Context, p *workload.Planning) diag
 	return diags
 }
 
-// warnOfIdleRestorePoint warns if restore_point is only recorded, because the App is created or was just imported.
-func warnOfIdleRestorePoint(p *workload.Planning) (diags diag.Diagnostics) {
-	want := p.Draft.Want
-	if want.RestorePoint == "" || !p.New() && (want.RestorePoint == p.Before.Want.RestorePoint || want.RestorePoint != want.Prior.RestorePoint) {
-		return nil
-	}
-	diags.AddAttributeWarning(path.Root("restore_point"), "Argument has no effect", fmt.Sprintf("App %q: restore_point is only recorded when an App "+
-		"is created or imported. No data is restored. To return to %s, apply without restore_point and with the App's present image, then set both.",
-		want.App.Name, want.RestorePoint))
-	return diags
-}
-
 type restorePointModel struct {
 	Name    string       `tfsdk:"name"`
 	Time    string       `tfsdk:"time"`
@@ -60,17 +38,17 @@ type restorePointModel struct {
 	Volumes []string     `tfsdk:"volumes"`
 }
 
-func restorePointsAttribute() dataschema.Attribute {
-	text := func(description string) dataschema.Attribute {
-		return dataschema.StringAttribute{Computed: true, MarkdownDescription: description}
+func restorePointsAttribute() schema.Attribute {
+	text := func(description string) schema.Attribute {
+		return schema.StringAttribute{Computed: true, MarkdownDescription: description}
 	}
-	texts := func(description string) dataschema.Attribute {
-		return dataschema.ListAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: description}
+	texts := func(description string) schema.Attribute {
+		return schema.ListAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: description}
 	}
-	return dataschema.ListNestedAttribute{
+	return schema.ListNestedAttribute{
 		Computed:            true,
 		MarkdownDescription: "[Restore points](../guides/backup.md), newest first.",
-		NestedObject: dataschema.NestedAttributeObject{Attributes: map[string]dataschema.Attribute{
+		NestedObject: schema.NestedAttributeObject{Attributes: map[string]schema.Attribute{
 			"name":    text("Value for `restore_point`, and name of the snapshots."),
 			"time":    text("Time of the data, in RFC 3339 format."),
 			"image":   text("Image of the App at that time. Null if unknown."),

@@ -70,7 +70,6 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			MarkdownDescription: "Keep the [names and addresses](../guides/networking.md#names-between-apps) of a stateless App's instances. " +
 				"An update then stops each instance before it starts the new one. Defaults to `false`.",
 		},
-		"restore_point": restorePointAttribute(),
 		"overrides": schema.DynamicAttribute{
 			Optional:            true,
 			MarkdownDescription: "Per-replica `environment`, `params` and `files`, keyed by [ordinal or node name](../guides/clusters.md).",

@@ -48,6 +48,7 @@ func (d *Draft) Read(ctx context.Context, c *Common, taken map[string]string) {
 	a.Name = d.Name(c.Name)
 	a.Image, a.Version = d.Image(c.Image, c.Version)
 	w.FollowTag, d.retry = d.Bool("follow_tag", c.FollowTag, false), d.Text("follow_tag_retry", c.FollowTagRetry)
+	w.RestorePoint = d.Text("restore_point", c.RestorePoint)
 	a.Description = d.Text("description", c.Description)
 	a.Network = d.Text("network", c.Network)
 	a.StoragePool = d.Text("storage_pool", c.StoragePool)

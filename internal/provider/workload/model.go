@@ -54,6 +54,7 @@ type Common struct {
 	OnFailure    types.String   `tfsdk:"on_failure"`
 	Timeouts     timeouts.Value `tfsdk:"timeouts"`
 
+	RestorePoint   types.String `tfsdk:"restore_point"`
 	FollowTag      types.Bool   `tfsdk:"follow_tag"`
 	FollowTagRetry types.String `tfsdk:"follow_tag_retry"`
 

@@ -102,6 +102,7 @@ func (r *Resource) Attributes(ctx context.Context, own map[string]schema.Attribu
 			MarkdownDescription: "If creation fails: `undo` deletes the instances (default), `keep` leaves them for debugging.",
 			Validators:          []validator.String{stringvalidator.OneOf(string(plan.Undo), string(plan.Keep))},
 		},
+		"restore_point":     restorePointAttribute(),
 		"restart":           argument.RestartAttribute(),
 		"stop_timeout":      argument.StopTimeoutAttribute(),
 		"timeouts":          timeoutsAttribute(ctx),

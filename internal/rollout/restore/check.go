@@ -58,7 +58,7 @@ func (c Change) strategyProblems() []inventory.Problem {
 	offline := slices.IndexFunc(c.Plan.Tasks, func(t plan.Task) bool { return t.Action == plan.Skip })
 	switch {
 	case c.Plan.Class.Rolls():
-		return []inventory.Problem{refusal("the instances of this App form a cluster, which snapshots can't restore. "+
+		return []inventory.Problem{refusal("the instances of this App form a cluster, which snapshots can't restore. " +
 			"Remove restore_point and restore = true")}
 	case c.Plan.Strategy == plan.MajorUpgrade && c.Want.App.Stack == "":
 		return []inventory.Problem{refusal("a major upgrade can't restore the data of upstreams. Set restore = false for this apply")}
@@ -71,7 +71,7 @@ func (c Change) strategyProblems() []inventory.Problem {
 	case !c.Plan.Has(plan.Replace):
 		return []inventory.Problem{refusal("restore_point needs an existing instance. Apply without restore_point, then set it")}
 	}
-	return []inventory.Problem{refusal("this App has no restore points, because it has no volumes of its own and no upstream with restore = true. "+
+	return []inventory.Problem{refusal("this App has no restore points, because it has no volumes of its own and no upstream with restore = true. " +
 		"Remove restore_point")}
 }
 

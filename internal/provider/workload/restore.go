@@ -1,0 +1,30 @@
+package workload
+
+import (
+	"fmt"
+
+	"github.com/hashicorp/terraform-plugin-framework/diag"
+	"github.com/hashicorp/terraform-plugin-framework/path"
+	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
+)
+
+func restorePointAttribute() schema.Attribute {
+	return schema.StringAttribute{
+		Optional: true,
+		MarkdownDescription: "[Restore point](../guides/backup.md#return-to-an-earlier-version) to return to, together with its `image`. " +
+			"It acts once, when you set or change it on an existing resource.",
+		Validators: NotEmpty,
+	}
+}
+
+// warnOfIdleRestorePoint warns if restore_point is only recorded, because the workload is created or was just imported.
+func (p *Planning) warnOfIdleRestorePoint() (diags diag.Diagnostics) {
+	want := p.Draft.Want
+	if want.RestorePoint == "" || !p.New() && (want.RestorePoint == p.Before.Want.RestorePoint || want.RestorePoint != want.Prior.RestorePoint) {
+		return nil
+	}
+	diags.AddAttributeWarning(path.Root("restore_point"), "Argument has no effect", fmt.Sprintf("%s %q: restore_point is only recorded by a "+
+		"creation, and by the first apply after an import. No data is restored. To return to %s, first apply a change without restore_point "+
+		"and with the present image. Then set both.", p.Noun, want.App.Name, want.RestorePoint))
+	return diags
+}

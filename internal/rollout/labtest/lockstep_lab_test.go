@@ -1,0 +1,212 @@
+//go:build lab
+
+package labtest_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
+)
+
+// pair is the App wiki with its own database, db. Both have a volume with one file, and each write goes to both files.
+type pair struct {
+	*bench
+	t     *testing.T
+	state plan.DesiredState // what Terraform's state has of wiki
+}
+
+func newPair(t *testing.T, l *lab.Lab, b *bench) *pair {
+	t.Helper()
+	b.desired.Endpoint, b.desired.Rollout.AllowDowntime, b.desired.Rollout.KeepSnapshots = nil, true, 1
+	b.desired.Rollout.MinHealthyTime, b.desired.Rollout.SettleTime = 0, 0
+	b.desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data", Discard: true, Pool: l.Pool()}}
+	p := &pair{bench: b, t: t}
+	p.must(rollouttest.ToCreate(p.db()))
+	p.must(rollouttest.ToCreate(p.wiki("1.0.0", "")))
+	p.write("first")
+	return p
+}
+
+func (p *pair) db() plan.Request {
+	want := p.to("1.0.0")
+	want.App.Name = "db"
+	return want
+}
+
+func (p *pair) wiki(version, point string) plan.Request {
+	want := p.to(version)
+	want.App.Name, want.RestorePoint = "wiki", point
+	want.App.Upstreams, want.App.Restore = map[string]renderer.Upstream{"db": {App: "db"}}, map[string]bool{"db": true}
+	want.Others.Upstreams = map[string]plan.DesiredState{"db": p.db().DesiredState}
+	if p.state.App.Name != "" {
+		want.Prior = plan.Prior{Config: new(p.state), RestorePoint: p.state.RestorePoint}
+	}
+	return want
+}
+
+func (p *pair) must(want plan.Request) rollout.Result {
+	p.t.Helper()
+	result, err := p.Apply(p.t.Context(), want)
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	if want.App.Name == "wiki" {
+		p.state = want.DesiredState
+	}
+	return result
+}
+
+func (p *pair) write(data string) { p.writeTo(data, "wiki", "db") }
+
+func (p *pair) writeTo(data string, instances ...string) {
+	for _, name := range instances {
+		if err := p.client.CreateInstanceFile(p.t.Context(), name, "/data/file", incus.File{Content: strings.NewReader(data), Mode: 0o644}); err != nil {
+			p.t.Errorf("write to %s: %v", name, err)
+		}
+	}
+}
+
+// expect checks that only db and a version of wiki exist, and that both run with the data.
+func (p *pair) expect(when, version, data string) {
+	p.t.Helper()
+	for name, is := range map[string]string{"db": "1.0.0", "wiki": version} {
+		seen, err := p.Observe(p.t.Context(), name, inventory.App{})
+		if want := name + " active " + is + " running"; err != nil || state(seen) != want || seen.Journal != nil {
+			p.t.Fatalf("%s: %s (%v), with a journal: %t; want %s", when, state(seen), err, seen.Journal != nil, want)
+		}
+		if got, _, err := p.client.GetInstanceFile(p.t.Context(), name, "/data/file"); err != nil || string(got) != data {
+			p.t.Fatalf("%s: %s has the data %q (%v), want %q", when, name, got, err, data)
+		}
+	}
+}
+
+// killed applies a request of which only the first writes reach the server. It reports whether there were more. The new instance migrates
+// the database as soon as it starts, and its own volume once it is healthy.
+func (p *pair) killed(want plan.Request, writes int, migrated string) (bool, error) {
+	var sent atomic.Int64
+	engine := *p.Engine
+	engine.Incus = p.client.Guard(func(context.Context) error {
+		if sent.Add(1) > int64(writes) {
+			return lease.ErrLost
+		}
+		return nil
+	})
+	engine.Log = func(_ context.Context, message string, _ map[string]any) {
+		switch {
+		case sent.Load() > int64(writes) || migrated == "":
+		case message == "start the new instance wiki":
+			p.writeTo(migrated, "db")
+		case strings.HasPrefix(message, "promote the new instance"):
+			p.writeTo(migrated, "wiki")
+		}
+	}
+	_, err := engine.Apply(p.t.Context(), want)
+	return sent.Load() > int64(writes), err
+}
+
+// TestLabKilledLockstepKeepsAppAndDatabaseTogether kills an update, a failing update and a return to a restore point at each write. The
+// next apply is that of the App, or every other time that of its database.
+func TestLabKilledLockstepKeepsAppAndDatabaseTogether(t *testing.T) {
+	for _, strategy := range []string{"update", "rollback", "return"} {
+		t.Run(strategy, func(t *testing.T) {
+			t.Parallel()
+			l := lab.Attach(t)
+			p := newPair(t, l, newBench(t, l, 1))
+			p.must(p.wiki("1.1.0", ""))
+			p.write("second")
+			data := map[string]string{"1.0.0": "first", "1.1.0": "second"} // the latest of each version
+			kills := 0
+			for n, apart := rollouttest.Stride(t, 13); ; n += apart {
+				began, version := time.Now(), p.state.App.Version
+				other := map[string]string{"1.0.0": "1.1.0", "1.1.0": "1.0.0"}[version]
+				want, migrated := p.wiki(other, ""), fmt.Sprint("migrated ", n)
+				switch strategy {
+				case "rollback":
+					want = p.wiki("2.0.1-dead", "")
+					want.Rollout.HealthyDeadline = 2 * time.Second
+				case "return":
+					want, migrated = p.wiki(other, p.newestPoint(other)), ""
+				}
+				killed, err := p.killed(want, n, migrated)
+				if !killed && (err != nil) != (strategy == "rollback") || !killed && err != nil && !errors.Is(err, rollout.ErrRolledBack) {
+					t.Fatalf("without a kill: %v", err)
+				}
+				seen, err := p.Observe(t.Context(), "wiki", inventory.App{})
+				if err != nil {
+					t.Fatal(err)
+				}
+				point := p.state.RestorePoint
+				if seen.Replicas["0"].Active.Tags.Version == other {
+					if version, point = other, want.RestorePoint; migrated != "" {
+						data[version] = migrated
+					}
+				}
+				if n%2 == 1 {
+					p.must(p.db())
+				}
+				p.must(p.wiki(version, point))
+				p.expect(fmt.Sprintf("killed after %d writes", n), version, data[version])
+				if !killed {
+					break
+				}
+				kills++
+				t.Logf("killed after %2d writes: version %s with the data %q; %.1f s", n, version, data[version], time.Since(began).Seconds())
+			}
+			t.Logf("torture: strategy=lockstep-%s kills=%d", strategy, kills)
+		})
+	}
+}
+
+// newestPoint returns the newest restore point of a version that an update or a return has taken.
+func (p *pair) newestPoint(version string) string {
+	p.t.Helper()
+	all, err := p.RestorePoints(p.t.Context(), "wiki")
+	for _, one := range all {
+		if strings.HasSuffix(one.Name, "-"+version) {
+			return one.Name
+		}
+	}
+	p.t.Fatalf("version %s has no restore point in %+v (%v)", version, all, err)
+	return ""
+}
+
+// TestOnHostRestorePointOnZFS goes back and forward again. ZFS restores only the latest snapshot, so each step replaces the volumes with clones.
+func TestOnHostRestorePointOnZFS(t *testing.T) {
+	h := lab.AttachHost(t)
+	b := newBench(t, h.Lab, 1)
+	b.desired.Rollout.HealthyDeadline, b.desired.Health = 5*time.Minute, plan.HealthChecks{Interval: 2 * time.Second, Timeout: 10 * time.Second}
+	p := newPair(t, h.Lab, b)
+	p.must(p.wiki("1.1.0", ""))
+	p.write("second")
+	h.Shell(t, "zfs snapshot default/custom/"+p.client.Project()+"_db-0-data@sanoid")
+
+	t.Log(p.must(p.wiki("1.0.0", "wiki-g0-1.0.0")).Warnings)
+	p.expect("after going back", "1.0.0", "first")
+	p.must(p.wiki("1.1.0", "wiki-g1-1.1.0"))
+	p.expect("after going forward again", "1.1.0", "second")
+	if all, err := p.RestorePoints(t.Context(), "wiki"); err != nil || len(all) != 3 {
+		t.Errorf("the restore points are %+v (%v), want three", all, err)
+	}
+
+	p.must(p.wiki("1.0.0", "wiki-g1-1.1.0")) // an update, which deletes the snapshots that the clones come from
+	p.expect("after the next update", "1.0.0", "second")
+	if all, err := p.RestorePoints(t.Context(), "wiki"); err != nil || len(all) != 1 {
+		t.Errorf("the restore points are %+v (%v), want one", all, err)
+	}
+	if out := h.Shell(t, "zfs list -H -t snapshot -o name"); !strings.Contains(out, "@sanoid") {
+		t.Errorf("the snapshot of another tool is lost:\n%s", out)
+	}
+}
