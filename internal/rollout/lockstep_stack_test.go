@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
@@ -95,4 +97,19 @@ func TestStackKilledAtEachWrite(t *testing.T) {
 			t.Logf("torture: kills=%d", kills)
 		})
 	}
+}
+
+func TestStackRefusesARestorePointForAnotherImageOfAnAppWithoutVolumes(t *testing.T) {
+	withWiki(t, incustest.DefaultPool, func(_ *testing.T, w *wiki) {
+		w.Server.OnStart = func(incus.Instance) error { return nil }
+		stack := func(version, point string) []plan.Request {
+			wants := w.asStack(version, point)
+			wants[0].App.Config, wants[1].App.Volumes = map[string]string{app.KeyStack: "docs"}, nil
+			return wants
+		}
+		w.Must(w.applyStack(stack("1.0.0", "")))
+		w.Must(w.applyStack(stack("1.1.0", "")))
+		w.Fails(w.applyStack(stack("1.1.0", "docs-g0"))).As(inventory.ErrRefused, `App "wiki"`, `Set image = "web/1.0.0"`)
+		w.Must(w.applyStack(stack("1.0.0", "docs-g0")))
+	})
 }

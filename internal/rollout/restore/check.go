@@ -46,7 +46,7 @@ func (s *Store) Check(ctx context.Context, c Change) ([]inventory.Problem, error
 		}
 		all = append(all, found...)
 	}
-	if c.Plan.RestorePoint == "" {
+	if c.Plan.RestorePoint == "" || !c.Plan.Has(plan.Create, plan.Replace) { // a stack may also remove an App
 		return all, nil
 	}
 	found, err := s.targetProblems(ctx, c, volumes, upstreams)
@@ -77,15 +77,16 @@ func (c Change) strategyProblems() []inventory.Problem {
 
 // targetProblems checks the restore point that a change returns to.
 func (s *Store) targetProblems(ctx context.Context, c Change, volumes []Volume, upstreams []inventory.App) ([]inventory.Problem, error) {
-	all, err := s.read(ctx, c.Owner(), volumes)
+	others, err := s.stackVolumes(ctx, c.Want.App.Stack) // a service without volumes must have the right image too
+	if err != nil {
+		return nil, err
+	}
+	all, err := s.read(ctx, c.Owner(), withVolumes(slices.Clone(volumes), others))
 	if err != nil {
 		return nil, err
 	}
 	p := named(all, c.Plan.RestorePoint)
-	switch {
-	case p == nil && len(volumes) == 0 && c.Want.App.Stack != "":
-		return nil, nil // only the volumes of the stack's other Apps have its restore points
-	case p == nil:
+	if p == nil {
 		return []inventory.Problem{refusal("restore point %q does not exist. %s", c.Plan.RestorePoint, choices(all))}, nil
 	}
 	if found := s.versionProblems(c, *p, upstreams); len(found) > 0 {

@@ -48,6 +48,26 @@ func mountsOf(a inventory.App) []Volume {
 	return all
 }
 
+// stackVolumes returns the custom volumes of all instances of a stack. It returns none if stack is empty.
+func (s *Store) stackVolumes(ctx context.Context, stack string) ([]Volume, error) {
+	if stack == "" {
+		return nil, nil
+	}
+	instances, err := s.Reader.Incus.GetInstances(ctx, incus.InstancesFilter{NoState: true})
+	if err != nil {
+		return nil, fmt.Errorf("could not list the instances: %w", err)
+	}
+	var all []Volume
+	for _, raw := range instances {
+		for _, m := range inventory.MountsOf(raw.Devices) {
+			if raw.Config[app.KeyStack] == stack {
+				all = append(all, Volume{App: raw.Config[app.KeyApp], Name: m.Volume, Pool: m.Pool})
+			}
+		}
+	}
+	return all, nil
+}
+
 func mounted(i *inventory.Instance, device string) Volume {
 	at := i.PlaceOf(device)
 	return Volume{App: i.Tags.App, Name: i.Mounts[device].Volume, Pool: at.Pool, Node: at.Node}
