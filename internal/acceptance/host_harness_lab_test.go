@@ -43,9 +43,7 @@ const (
 	slowRows   = 200 * time.Millisecond
 )
 
-func (n *notes) version(version string) string { return n.versionWithin(version, "5m") }
-
-func (n *notes) versionWithin(version, deadline string) string {
+func (n *notes) version(version string) string {
 	return n.patientProvider() + fmt.Sprintf(`
 resource "homelabops_app" "notes" {
   name     = %q
@@ -55,9 +53,9 @@ resource "homelabops_app" "notes" {
   volumes  = { data = { path = "/var/lib/app", %s } }
   endpoint = { listen_address = %q, ports = [{ listen = 80, target = 8080 }] }
   health   = { http = { port = 8080 }, %s }
-  rollout  = { min_healthy_time = "2s", healthy_deadline = %q, settle_time = "2s" }
+  rollout  = { min_healthy_time = "2s", settle_time = "2s" }
 }
-`, n.name, version, n.volume, n.address, slowChecks, deadline)
+`, n.name, version, n.volume, n.address, slowChecks)
 }
 
 // applies applies a configuration, and returns the output.

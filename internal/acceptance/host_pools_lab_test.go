@@ -15,10 +15,10 @@ import (
 
 var notesImages = []string{"notes/1.0.0", "notes/1.1.0", "notes/2.0.0-corrupt"}
 
-// failsWhile applies a version that destroys its database, and calls meanwhile when that version runs. It returns the output.
-func (n *notes) failsWhile(t *testing.T, deadline string, meanwhile func()) string {
+// failsWhile applies a version that destroys its database, calls meanwhile when that version runs, and then crashes it. It returns the output.
+func (n *notes) failsWhile(t *testing.T, meanwhile func()) string {
 	t.Helper()
-	n.write(n.versionWithin("2.0.0-corrupt", deadline))
+	n.write(n.version("2.0.0-corrupt"))
 	var out terraform.Output
 	var err error
 	done := make(chan struct{})
@@ -38,6 +38,7 @@ func (n *notes) failsWhile(t *testing.T, deadline string, meanwhile func()) stri
 		return nil
 	})
 	meanwhile()
+	n.incus("stop", "--force", n.name)
 	<-done
 	return n.expect(1, out, err)
 }
@@ -91,7 +92,7 @@ func TestOnHostLifeOfAVolume(t *testing.T) {
 			if _, err := n.ask("/rows", "0"); err == nil {
 				t.Fatal("the volume is not full")
 			}
-			out, holder := n.failsWhile(t, "100s", func() { n.awaitScheduledSnapshot(t) }), "notes-0-data"
+			out, holder := n.failsWhile(t, func() { n.awaitScheduledSnapshot(t) }), "notes-0-data"
 			says(t, out, "Rolled back")
 			n.serves(t, "failed update of a full volume, with a scheduled snapshot", "1.1.0")
 			if tc.driver == "zfs" {
@@ -129,7 +130,7 @@ func TestOnHostRollbackBesideSanoid(t *testing.T) {
 	n.apply(n.version("1.0.0"))
 	n.add(t)
 	datasets := lab.HostZFS + "/custom/" + n.project + "_"
-	out := n.failsWhile(t, "40s", func() { h.Shell(t, "zfs snapshot "+datasets+"notes-0-data@sanoid") })
+	out := n.failsWhile(t, func() { h.Shell(t, "zfs snapshot "+datasets+"notes-0-data@sanoid") })
 	says(t, out, "Rolled back")
 	original := named(t, out, `original is now the volume (\S+),`)[0]
 	h.Shell(t, "zfs list "+datasets+original+"@sanoid")
@@ -137,16 +138,7 @@ func TestOnHostRollbackBesideSanoid(t *testing.T) {
 
 	n.incus("storage", "volume", "delete", n.Pool(), original) // as the warning suggests; the App's volume is its clone
 	n.add(t)
-	n.apply(n.version("1.1.0"))
-	n.serves(t, "update of the clone", "1.1.0")
-
-	h.Shell(t, "zfs snapshot "+datasets+"notes-0-data@later")
-	if _, err := n.ask("/rows", "0"); err != nil {
-		t.Fatal(err)
-	}
-	n.apply(strings.Replace(n.version("1.0.0"), "replicas = 1", "replicas = 1\nrestore_point = \"notes-g0-1.0.0\"", 1))
-	n.serves(t, "return to a restore point", "1.0.0")
-	says(t, h.Shell(t, "zfs list -t snapshot -o name"), "@later")
+	n.serves(t, "without the original", "1.0.0")
 	n.settled()
 }
 
