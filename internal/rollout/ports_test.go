@@ -209,6 +209,23 @@ func TestPortOfAProcessIsRefusedBeforeTheOldInstanceStops(t *testing.T) {
 	}, incustest.WithDynamicNAT())
 }
 
+func TestPortOfAProcessIsRefusedIfOnlyItsAddressChanges(t *testing.T) {
+	for _, change := range [][2]string{{"127.0.0.1:22:22", "22:22"}, {"127.0.0.1:22:22", "192.0.2.10:22:22"}, {"10.99.0.1:22:22", "22:22"}} {
+		bubble(t, 1, func(t *testing.T, s *sim) {
+			s.Server.SetHostPorts(published(t, "192.0.2.10:22:22")...)
+			s.publish(change[0])
+			s.MustCreate()
+			s.publish(change[1])
+			s.Fails(s.Upgrade("1.0.0")).As(inventory.ErrRefused, "already listens on TCP port 22")
+			s.Server.SetHostPorts()
+			s.Must(s.Upgrade("1.0.0"))
+			if got := s.Server.PortLeadsTo("", "tcp", incustest.HostAddress, 22); got != "web-g0" {
+				t.Errorf("%s: the free port leads to %q", change, got)
+			}
+		}, incustest.WithDynamicNAT())
+	}
+}
+
 func TestCreationIsUndoneIfAProcessHasThePort(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
 		s.publish("22:22")

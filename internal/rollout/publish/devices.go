@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
 // devices are proxy devices by name. The name follows from the content, so a changed device is another one, and can be added first.
@@ -87,18 +88,31 @@ func devicesOf(bindings []app.Published, relayTarget string) devices {
 // canProbe reports whether a probe can tell that the ports of p are free.
 func canProbe(p app.Published, vm bool) bool { return !vm && p.Count <= app.MaxRelayed && !p.HasDHCP() }
 
-// probesOf returns devices that lead nowhere, and that start only if no process has their ports. NAT would take such a port silently. It
-// leaves out the ports in own, on whichever address.
-func probesOf(bindings, own []app.Published) devices {
+// probesOf returns devices that lead nowhere, and that start only if no process has their ports. NAT would take such a port silently.
+// relays are the App's own sockets. Where one of them is in the way of a wildcard, the probes use the server's addresses instead.
+func probesOf(bindings, relays []app.Published, server []incus.HostAddress) devices {
 	ports := map[socket][]string{}
+	probe := func(protocol string, address netip.Addr, port int) (possible bool) {
+		at, text, p := socket{protocol, address}, fmt.Sprint(port), app.Published{Protocol: protocol, Listen: port, Count: 1}
+		if !address.IsUnspecified() { // a wildcard socket conflicts with all others, of both IP versions
+			p.Address = address
+		}
+		if slices.ContainsFunc(relays, p.Overlaps) {
+			return false
+		}
+		if !slices.Contains(ports[at], text) {
+			ports[at] = append(ports[at], text)
+		}
+		return true
+	}
 	for _, b := range bindings {
 		for port := b.Listen; port < b.Listen+b.Count; port++ {
-			at, text := socket{b.Protocol, b.Address}, fmt.Sprint(port)
-			if slices.ContainsFunc(bindings, func(other app.Published) bool { return other.Wildcard() && other.Has(b.Protocol, port) }) {
-				at.address = netip.IPv4Unspecified() // this socket conflicts with all others, of both IP versions
-			}
-			if !slices.Contains(ports[at], text) && !slices.ContainsFunc(own, func(p app.Published) bool { return p.Has(b.Protocol, port) }) {
-				ports[at] = append(ports[at], text)
+			if !slices.ContainsFunc(bindings, func(other app.Published) bool { return other.Wildcard() && other.Has(b.Protocol, port) }) {
+				probe(b.Protocol, b.Address, port)
+			} else if !probe(b.Protocol, netip.IPv4Unspecified(), port) {
+				for _, a := range server {
+					probe(b.Protocol, a.Address, port)
+				}
 			}
 		}
 	}

@@ -213,7 +213,7 @@ func (p *Publisher) Try(ctx context.Context) error {
 		}
 		// The old instance may be on a network without NAT. Then only the new one can tell.
 		if bindings, err := p.bindings(ctx, i, p.want); err == nil {
-			return p.claim(ctx, i, bindings)
+			return p.claim(ctx, n, i, bindings)
 		}
 		return nil
 	})

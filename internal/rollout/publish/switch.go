@@ -58,7 +58,7 @@ func (p *Publisher) open(ctx context.Context, n node, next *inventory.Instance) 
 	}
 	bindings, err := p.bindings(ctx, next, app.PortsOf(next.Config))
 	if err == nil {
-		err = p.claim(ctx, next, bindings)
+		err = p.claim(ctx, n, next, bindings)
 	}
 	if err != nil {
 		return nil, err
@@ -108,11 +108,11 @@ func (p *Publisher) bindings(ctx context.Context, i *inventory.Instance, ports [
 }
 
 // claim returns an error if another instance or a process has a port that is new to the App on the node of i.
-func (p *Publisher) claim(ctx context.Context, i *inventory.Instance, bindings []app.Published) error {
+func (p *Publisher) claim(ctx context.Context, n node, i *inventory.Instance, bindings []app.Published) error {
 	own := p.own[i.Node]
 	fresh := slices.DeleteFunc(slices.Clone(bindings), func(b app.Published) bool {
 		return slices.ContainsFunc(own, func(o app.Published) bool {
-			return o.Overlaps(b) && o.Listen <= b.Listen && o.Has(b.Protocol, b.Listen+b.Count-1)
+			return o.Overlaps(b) && (o.Wildcard() || !b.Wildcard()) && o.Listen <= b.Listen && o.Has(b.Protocol, b.Listen+b.Count-1)
 		})
 	})
 	if len(fresh) == 0 {
@@ -121,7 +121,20 @@ func (p *Publisher) claim(ctx context.Context, i *inventory.Instance, bindings [
 	if err := p.server.checkInstances(ctx, p.subject(i), fresh, func(string, map[string]string) bool { return true }); err != nil {
 		return fmt.Errorf("a port can't be published: %w", err)
 	}
-	probes := probesOf(slices.DeleteFunc(slices.Clone(fresh), func(b app.Published) bool { return !canProbe(b, i.VM) }), own)
+	var relays []app.Published
+	for _, other := range n {
+		if other.Running {
+			relays = append(relays, devices(other.Devices).only(isRelay).listeners()...)
+		}
+	}
+	var addresses []incus.HostAddress
+	if len(relays) > 0 {
+		var err error
+		if addresses, err = p.server.addressesOf(ctx, i.Node); err != nil {
+			return err
+		}
+	}
+	probes := probesOf(slices.DeleteFunc(slices.Clone(fresh), func(b app.Published) bool { return !canProbe(b, i.VM) }), relays, addresses)
 	if len(probes) > 0 {
 		p.env.Log(ctx, "check that no process of the server has the ports", nil)
 		ctx, stop := retry.Detached(ctx, retry.SwitchLimit) // a cancellation must not leave the probes behind
