@@ -90,8 +90,24 @@ if [ -z "$point" ]; then
 	printf %s "$versions" >"$folder.partial/versions.txt"
 fi
 
+# holder prints the name of the volume that has the snapshot. After a return on ZFS, that can be a spare volume.
+holder() {
+	spares=$(incus storage volume list --format csv --columns n "$1" type=custom "config.user.copy-of=$2" | grep -v / | sort -r)
+	for name in "$2" $spares; do
+		if incus storage volume snapshot show "$1" "$name" "$snapshot" >/dev/null 2>&1; then
+			echo "$name"
+			return
+		fi
+	done
+	fail "volume $2 has no snapshot $snapshot"
+}
+
 for volume in $volumes; do
-	incus storage volume copy --quiet --target-project "$scratch" "$volume/$snapshot" "$volume"
+	from=$(holder "${volume%/*}" "${volume#*/}")
+	if [ -n "$point" ]; then # the description of the snapshot has the images and versions
+		incus storage volume snapshot show "${volume%/*}" "$from" "$point" >"$folder.partial/versions.txt"
+	fi
+	incus storage volume copy --quiet --target-project "$scratch" "${volume%/*}/$from/$snapshot" "$volume"
 	incus storage volume export --quiet --project "$scratch" "${volume%/*}" "${volume#*/}" "$folder.partial/${volume#*/}.tar.gz"
 	incus storage volume delete --quiet --project "$scratch" "${volume%/*}" "${volume#*/}"
 done

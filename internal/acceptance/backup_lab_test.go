@@ -68,7 +68,9 @@ func (r *follower) must(commands string) {
 	}
 }
 
-func (r *follower) sql(query string) string { return r.shows("db", `psql -U postgres -Atc "`+query+`"`) }
+func (r *follower) sql(query string) string {
+	return r.shows("db", `psql -U postgres -Atc "`+query+`"`)
+}
 
 func (r *follower) add(titles ...string) {
 	r.t.Helper()
@@ -129,10 +131,14 @@ func TestOfficialBackupGuide(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.must("cp " + strconv.Quote(script) + " .")
+	// As after a return on ZFS, only a spare volume has the restore point that the guide exports.
+	r.must(`incus storage volume copy default/db-0-data-g0 default/spare; incus storage volume unset default spare user.homelab-ops.app
+		incus storage volume set default spare user.copy-of=db-0-data-g0; incus storage volume snapshot delete default db-0-data-g0 miniflux-g0-2.3.5`)
 	r.add("row-4")
 	confirmed := strings.Split(r.sql("select title from categories"), "\n")
 	r.whileWritingTo("db", "backup", func() { r.must(r.block("shell", 0) + r.block("shell", 1)) })
 	r.cli.settled()
+	r.must("grep 2.3.6 backups/today/versions.txt; grep miniflux/miniflux:2.3.5 backups/before-update/versions.txt")
 	r.refusesBadBackups()
 
 	old := r.cli.w.Dir
@@ -168,7 +174,7 @@ func (r *follower) refusesBadBackups() {
 		"backups/today miniflux db":         "already exists",
 		"'backups/a b' miniflux 'no such'":  "there is no App named no such",
 		"'backups/a b' miniflux":            "have no volumes",
-		"-r none 'backups/a b' miniflux db": "not found",
+		"-r none 'backups/a b' miniflux db": "has no snapshot none",
 	} {
 		if out, err := r.shell("./backup.sh " + arguments); err == nil || !strings.Contains(out, want) {
 			r.t.Errorf("backup.sh %s: %v, want an error with %q:\n%s", arguments, err, want, out)

@@ -28,12 +28,13 @@ func (e *Engine) ApplyGroup(ctx context.Context, wants []plan.Request) ([]Result
 	}
 	defer release()
 	began := e.Clock.Now()
-	g, err := locked.observeResolved(ctx, names, wants, results) // reads, plans and checks
+	g, restored, err := locked.observeResolved(ctx, names, wants, results) // reads, plans and checks
 	if err == nil {
 		err = g.beforeExpiry(ctx, g.rollOut)
-		for n, r := range g {
-			r.finish(r.prefix(ctx), &results[n])
-		}
+	}
+	locked.revive(ctx, g, wants, restored, err)
+	for n, r := range g {
+		r.finish(r.prefix(ctx), &results[n])
 	}
 	e.logEnd(ctx, "apply", began, err)
 	return results, adviseRetry(ctx, err)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
@@ -47,28 +48,80 @@ func (s *scope) resolveJournal(ctx context.Context, seen inventory.App, held []s
 	return done, nil
 }
 
-// observeResolved is observe, after it has ended any interrupted lockstep rollout. That changes the Apps, so it plans them again.
-func (e *Engine) observeResolved(ctx context.Context, names []string, wants []plan.Request, results []Result) (group, error) {
+// observeResolved is observe, after it has ended any interrupted lockstep rollout. That changes the Apps, so it plans them again. It also
+// returns the Apps whose data it has restored, and which are now stopped.
+func (e *Engine) observeResolved(ctx context.Context, names []string, wants []plan.Request, results []Result) (group, []string, error) {
 	g, err := e.observe(ctx, names, wants, results)
 	at := slices.IndexFunc(g, func(r *run) bool { return r.seen.Journal != nil })
 	if at < 0 {
-		return g, err
+		return g, nil, err
 	}
 	r := g[at]
 	done, err := r.resolveJournal(ctx, r.seen, lockedApps(wants))
-	if err == nil {
-		g, err = e.observeResolved(ctx, names, wants, results)
+	if err != nil {
+		results[at].Warnings = r.warnings
+		return nil, nil, err
 	}
-	if f := (*Failure)(nil); errors.As(err, &f) && g == nil && len(done.Restored) > 0 {
-		f.Now = []string{"An interrupted update was rolled back. These Apps have their data from before it, and are stopped: " +
-			inventory.Joined(done.Restored) + "."}
-	}
+	g, restored, err := e.observeResolved(ctx, names, wants, results)
 	if err != nil {
 		results[at].Warnings = append(r.warnings, results[at].Warnings...)
-		return nil, err
+	} else {
+		g[at].warnings = append(r.warnings, g[at].warnings...)
 	}
-	g[at].warnings = append(r.warnings, g[at].warnings...)
-	return g, nil
+	return g, append(restored, done.Restored...), err
+}
+
+// revive starts the old instances again if an apply has restored their data, and then fails before its own first step. g is nil if it has
+// failed to observe the Apps.
+func (e *Engine) revive(ctx context.Context, g group, wants []plan.Request, restored []string, cause error) {
+	var f *Failure
+	if len(restored) == 0 || !errors.As(cause, &f) || g != nil && g[len(g)-1].begun {
+		return
+	}
+	f.Now = []string{"An interrupted update was rolled back: the data of " + inventory.Joined(restored) + " is as it was before that update."}
+	if err := uninterrupted(ctx, func(ctx context.Context) error { return e.startAsBefore(ctx, wants) }); err != nil {
+		f.Now = append(f.Now, fmt.Sprintf("These Apps may be stopped until an apply succeeds: %s.", strings.SplitN(err.Error(), "\n", 2)[0]))
+		return
+	}
+	f.Now = append(f.Now, "The previous version runs again.")
+}
+
+// startAsBefore brings the active instances of the Apps into service, whatever the requests would change.
+func (e *Engine) startAsBefore(ctx context.Context, wants []plan.Request) error {
+	var g group
+	for _, want := range wants {
+		r, err := e.observeApp(ctx, want, &Result{})
+		if err != nil {
+			return err
+		}
+		defer r.router.Close()
+		r.addReplicas(nil)
+		for _, rep := range r.replicas {
+			if rep.Steps = (plan.Steps{}); rep.Current != nil && rep.Action != plan.Skip && !want.Ended {
+				rep.Action = plan.Start
+			}
+		}
+		g = append(g, r)
+	}
+	if err := g.resumeUpstreams(ctx); err != nil {
+		return err
+	}
+	if err := g.undoLeftovers(ctx); err != nil {
+		return err
+	}
+	_, err := g.each(ctx, func(r *run, ctx context.Context) error {
+		for _, rep := range r.replicas {
+			if rep.Action != plan.Start || rep.Current.Running {
+				continue
+			}
+			if _, _, err := r.restart(ctx, r.want.OldApp(rep.Replica.Key), rep.Current, 0, r.want.Rollout.RollbackLimit()); err != nil {
+				return err
+			}
+		}
+		r.router.Announce(ctx)
+		return r.router.OpenPorts(ctx)
+	})
+	return err
 }
 
 // rollBackJournal ends an interrupted lockstep rollout before a destroy, so that the volumes that stay have the data of one moment.

@@ -73,7 +73,7 @@ func (r *run) snapshotOld(ctx context.Context, rep *replica) error {
 	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
 	defer stop()
 	switch {
-	case !rep.Current.Suspended:
+	case !rep.Current.Suspended, rep.Current.SuspendedFor() != "":
 		if err := rep.volumes.DeleteUpdateSnapshots(ctx, rep.Current); err != nil { // the snapshots are outdated, because the instance has run since they were taken
 			return err
 		}

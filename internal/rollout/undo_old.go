@@ -98,6 +98,9 @@ func (u *undo) routeToOld(ctx context.Context) error {
 
 func (u *undo) deleteSnapshots(ctx context.Context) error {
 	u.set.DeleteCopies(ctx)
+	if u.run.lockstep != nil || u.task.Current.SuspendedFor() != "" {
+		return nil // a snapshot of that name may belong to an earlier restore point
+	}
 	return u.set.DeleteUpdateSnapshots(ctx, u.old)
 }
 

@@ -54,7 +54,7 @@ func restorePointsAttribute() schema.Attribute {
 			"image":   text("Image of the App at that time. Null if unknown."),
 			"version": text("Version of the App at that time. Null if unknown."),
 			"apps":    texts("Names of the Apps whose data it has."),
-			"volumes": texts("Volumes of which it has a snapshot, as `<pool>/<name>`."),
+			"volumes": texts("Volumes that have its snapshots, as `<pool>/<name>`."),
 		}},
 	}
 }
@@ -75,9 +75,7 @@ func (d *DataSource) readRestorePoints(ctx context.Context, m *dataModel) (diags
 		for _, a := range p.Apps {
 			one.Apps = append(one.Apps, a.Name)
 		}
-		for _, v := range p.Volumes {
-			one.Volumes = append(one.Volumes, v.Pool+"/"+v.Name)
-		}
+		one.Volumes = p.Holders()
 		m.RestorePoints = append(m.RestorePoints, one)
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -50,6 +51,7 @@ type Instance struct {
 	NICs       map[string]incus.InstanceStateNetwork
 	Status     string
 	VM         bool
+	Created    time.Time
 	// CloudInit reports whether the instance or its profiles have configuration for cloud-init.
 	CloudInit bool
 	// Agent reports whether the agent of a virtual machine responds. It is also true if security.agent.metrics keeps Incus from asking.
@@ -66,7 +68,7 @@ func newInstance(raw *incus.Instance, tags app.Tags, server *incus.Server) *Inst
 		Name: raw.Name, Node: raw.Location, Tags: tags, Running: raw.Running(), Frozen: raw.Status == incus.StatusFrozen,
 		Suspended: IsSuspended(raw), Mounts: MountsOf(withDetachedVolumes(raw, raw.Devices)), Devices: raw.ExpandedDevices,
 		Config: Given(raw), Description: raw.Description, OwnDevices: ownDevices(raw), Profiles: raw.Profiles, Status: raw.Status,
-		VM: raw.Type == "virtual-machine", CloudInit: HasCloudInit(raw.ExpandedConfig),
+		VM: raw.Type == "virtual-machine", CloudInit: HasCloudInit(raw.ExpandedConfig), Created: raw.CreatedAt,
 	}
 	maps.Copy(i.Mounts, MountsOf(withExchangedVolumes(raw, nil)))
 	if i.OwnDevices = withExchangedVolumes(raw, i.OwnDevices); i.Suspended {

@@ -62,6 +62,12 @@ func IsSuspended(raw *incus.Instance) bool {
 	return there && err == nil && !raw.Running() && raw.LastUsedAt.Equal(s.LastUsed)
 }
 
+// SuspendedFor returns the restore point of the lockstep rollout that has suspended an instance; empty for none.
+func (i *Instance) SuspendedFor() string {
+	s, _, _ := SuspensionOf(&incus.Instance{Config: i.Config})
+	return s.Point
+}
+
 // WasSuspended reports whether an instance has run since it was suspended. Its Suspension is then out of date.
 func (i *Instance) WasSuspended() bool {
 	_, there := i.Config[app.KeyHeld]

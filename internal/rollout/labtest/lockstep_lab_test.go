@@ -201,10 +201,10 @@ func TestOnHostRestorePointOnZFS(t *testing.T) {
 		t.Errorf("the restore points are %+v (%v), want three", all, err)
 	}
 
-	p.must(p.wiki("1.0.0", "wiki-g1-1.1.0")) // an update, which deletes the snapshots that the clones come from
-	p.expect("after the next update", "1.0.0", "second")
-	if all, err := p.RestorePoints(t.Context(), "wiki"); err != nil || len(all) != 1 {
-		t.Errorf("the restore points are %+v (%v), want one", all, err)
+	p.desired.Rollout.KeepSnapshots = 0 // deletes the snapshot that the first clones come from
+	p.must(p.wiki("1.1.0", ""))
+	if all, err := p.RestorePoints(t.Context(), "wiki"); err != nil || len(all) != 2 {
+		t.Errorf("the restore points are %+v (%v), want the two from before the returns", all, err)
 	}
 	if out := h.Shell(t, "zfs list -H -t snapshot -o name"); !strings.Contains(out, "@sanoid") {
 		t.Errorf("the snapshot of another tool is lost:\n%s", out)

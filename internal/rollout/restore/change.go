@@ -215,7 +215,11 @@ func named(all []Point, name string) *Point {
 // nextName returns the name of a new restore point. That of an App has its generation and version, and those of a stack are numbered.
 func nextName(c Change, existing []Point) string {
 	if i := newest(c.Seen); c.Want.App.Stack == "" && i != nil {
-		return nameOf(i.Tags.App, i.Tags.Generation, i.Tags.Version)
+		name := nameOf(i.Tags.App, i.Tags.Generation, i.Tags.Version)
+		for n := 2; named(existing, name) != nil; n++ { // a destroyed App of the same name has taken it
+			name = nameOf(i.Tags.App, i.Tags.Generation, strings.TrimSuffix(fmt.Sprintf("%d-%s", n, i.Tags.Version), "-"))
+		}
+		return name
 	}
 	next := 0
 	for _, p := range existing {

@@ -92,6 +92,12 @@ func (s *Store) targetProblems(ctx context.Context, c Change, volumes []Volume, 
 	if found := s.versionProblems(c, *p, upstreams); len(found) > 0 {
 		return found, nil
 	}
+	stay := ""
+	for _, v := range withVolumes(nil, volumes) {
+		if p.spares(v) {
+			stay += fmt.Sprintf(". The shared volume %s is not part of the restore point, and keeps its present data", v.Name)
+		}
+	}
 	volumes = slices.DeleteFunc(volumes, p.spares)
 	if found := p.volumeProblems(c, volumes); len(found) > 0 {
 		return found, nil
@@ -112,7 +118,8 @@ func (s *Store) targetProblems(ctx context.Context, c Change, volumes []Volume, 
 		}
 	}
 	return []inventory.Problem{notice("Data goes back", "the data of %s returns to %s (restore point %s). "+
-		"The present data first becomes restore point %s, so that you can undo this", inventory.Joined(whose), p.When(), p.Name, nextName(c, all))}, nil
+		"The present data first becomes restore point %s, so that you can undo this%s",
+		inventory.Joined(whose), p.When(), p.Name, nextName(c, all), stay)}, nil
 }
 
 func poolsOf(volumes []Volume) []string {
@@ -138,6 +145,10 @@ func choices(all []Point) string {
 
 // versionProblems returns a problem for each App whose version can't use the data of a restore point.
 func (s *Store) versionProblems(c Change, p Point, upstreams []inventory.App) []inventory.Problem {
+	if then, _ := p.App(c.Want.App.Name); version.CheckStep(c.Plan.Versions, then.Version, c.Plan.From).Upgrade {
+		return []inventory.Problem{refusal("restore point %s is from before the major upgrade to version %s, which has new volumes. "+
+			"Remove restore_point, and follow \"Return to the old version\" in the guide to major upgrades", p.Name, c.Plan.From)}
+	}
 	var all []inventory.Problem
 	if same, known := p.hasImage(c.Want.DesiredState); known && !same {
 		then, _ := p.App(c.Want.App.Name)
@@ -205,7 +216,8 @@ func (s *Store) Notices(ctx context.Context, c Change) ([]inventory.Problem, err
 	}
 	all, err := s.read(ctx, c.Owner(), volumes)
 	for _, p := range all {
-		if same, _ := p.hasImage(c.Want.DesiredState); same && p.usable() {
+		fits := p.usable() && len(p.lacks(slices.DeleteFunc(slices.Clone(volumes), p.spares))) == 0
+		if same, _ := p.hasImage(c.Want.DesiredState); same && fits {
 			return []inventory.Problem{notice("Restore point available", "image %q gets the present data, which another version has changed. "+
 				"To also return to the data from %s, set restore_point = %q", c.Want.App.Image, p.When(), p.Name)}, nil
 		}

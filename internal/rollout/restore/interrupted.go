@@ -4,7 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
@@ -15,36 +18,54 @@ import (
 // KeptTitle is the title of the warning about such a restore point.
 const KeptTitle = "Restore point kept"
 
-// asideName is the same in each attempt to resolve a journal.
-func (j Journal) asideName(word string) string {
-	suffix := "-" + word + "-" + j.Point.Time.Format("20060102-150405")
+// asideName is the same in each attempt to resolve a journal, as long as the time is.
+func (j Journal) asideName(word string, at time.Time) string {
+	suffix := "-" + word + "-" + at.UTC().Format("20060102-150405")
 	return j.Point.Owner[:min(len(j.Point.Owner), volume.MaxName-len(suffix))] + suffix
 }
 
-// keepInterrupted takes a restore point of the stopped Apps, if a new instance has run.
-func (s *Store) keepInterrupted(ctx context.Context, j Journal, apps []inventory.App) error {
-	p, ran := j.Point, false
-	p.Name, p.Reason, p.Apps = j.asideName("interrupted"), Interrupted, slices.Clone(p.Apps)
+// starts has the time of the latest start of instances, by their names.
+type starts map[string]time.Time
+
+func (s starts) latest() (latest time.Time) {
+	for _, at := range s {
+		if at.After(latest) {
+			latest = at
+		}
+	}
+	return latest
+}
+
+func (s *Store) lastStarts(ctx context.Context, apps []string) (starts, error) {
+	instances, err := s.Reader.Incus.GetInstances(ctx, incus.InstancesFilter{NoState: true})
+	if err != nil {
+		return nil, fmt.Errorf("could not list the instances: %w", err)
+	}
+	all := starts{}
+	for _, raw := range instances {
+		if slices.Contains(apps, raw.Config[app.KeyApp]) {
+			all[raw.Name] = raw.LastUsedAt
+		}
+	}
+	return all, nil
+}
+
+// keepInterrupted takes a restore point of the stopped Apps. An App has its new version there if that has run, or if the data was for it.
+func (s *Store) keepInterrupted(ctx context.Context, j Journal, apps []inventory.App, started starts) error {
+	p := j.Point
+	p.Name, p.Reason, p.Apps = j.asideName("interrupted", started.latest()), Interrupted, slices.Clone(p.Apps)
 	for _, a := range apps {
 		for _, i := range a.Instances() {
 			at := slices.IndexFunc(p.Apps, func(one App) bool { return one.Name == a.Name })
-			if !j.created(i) || at < 0 {
-				continue
+			if at >= 0 && j.created(i) && (started[i.Name].After(j.LastStart) || j.Point.Reason == Return && !j.Restoring) {
+				p.Apps[at] = appOf(i, j.Images[a.Name])
 			}
-			raw, _, err := s.Incus.UseTarget("").GetInstance(ctx, i.Name)
-			if err != nil {
-				return fmt.Errorf("could not read %s: %w", i.Name, err)
-			}
-			p.Apps[at], ran = appOf(i, j.Images[a.Name]), ran || raw.LastUsedAt.Unix() > 0
 		}
-	}
-	if !ran {
-		return nil
 	}
 	if err := s.take(ctx, p); err != nil {
 		return err
 	}
-	s.Volumes.Warn(KeptTitle, "an earlier apply was interrupted after the new version had started. The data of %s returns to %s. "+
+	s.Volumes.Warn(KeptTitle, "an earlier apply was interrupted, and instances have run since. The data of %s returns to %s. "+
 		"What was written since then is in restore point %s. Delete its snapshots if you don't need it.", inventory.Joined(j.Apps), j.Point.When(), p.Name)
 	return nil
 }
@@ -55,9 +76,9 @@ func (s *Store) setAside(ctx context.Context, j Journal) error {
 	if err != nil {
 		return err
 	}
-	name := j.asideName("before")
+	name := j.asideName("before", j.Point.Time)
 	for _, one := range found.snapshots {
-		op, err := s.Incus.UseTarget(one.Node).RenameStoragePoolVolumeSnapshot(ctx, one.Pool, one.holder, j.Name, name)
+		op, err := s.Incus.UseTarget(one.Node).RenameStoragePoolVolumeSnapshot(ctx, one.Pool, one.holder, one.name, name)
 		if err == nil {
 			err = op.Wait(ctx)
 		}

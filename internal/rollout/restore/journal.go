@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -18,12 +19,14 @@ import (
 
 // Journal is the value of app.KeyJournal.
 type Journal struct {
-	Name      string            `json:"name"`                // of the restore point
-	Point     Point             `json:"point"`               // to which a rollback returns
-	Group     string            `json:"group"`               // the value of app.KeyPending on the new instances
-	Images    map[string]string `json:"images"`              // the names of the new images, by App
-	Replaces  bool              `json:"replaces"`            // the rollout has suspended old instances
-	Restoring bool              `json:"restoring,omitempty"` // a rollback has begun to restore volumes
+	Name     string            `json:"name"`     // of the restore point
+	Point    Point             `json:"point"`    // to which a rollback returns
+	Group    string            `json:"group"`    // the value of app.KeyPending on the new instances
+	Images   map[string]string `json:"images"`   // the names of the new images, by App
+	Replaces bool              `json:"replaces"` // the rollout has suspended old instances
+	// LastStart is the latest start of any instance of the Apps when the journal was written, by the server's clock.
+	LastStart time.Time `json:"last_start"`
+	Restoring bool      `json:"restoring,omitempty"` // a rollback has begun to restore volumes
 
 	Apps []string `json:"-"` // in the order in which they start
 }
@@ -35,6 +38,11 @@ func (s *Store) Open(ctx context.Context, instance string, j Journal) error {
 		return fmt.Errorf("could not read %s: %w", instance, err)
 	}
 	j.Name, j.Point.Format, j.Point.Time = j.Point.Name, app.Format, s.Volumes.Clock.Now().UTC()
+	starts, err := s.lastStarts(ctx, j.Apps)
+	if err != nil {
+		return err
+	}
+	j.LastStart = starts.latest()
 	return s.write(ctx, instance, raw.Description, j)
 }
 
@@ -71,7 +79,8 @@ type Outcome struct {
 }
 
 // Resolve ends the rollout whose journal concerns an App. Unless it is committed, Resolve stops all its instances and restores their data.
-// If keep is set, the data of a new version that has run becomes a restore point first. The caller must have the locks of all Apps.
+// If keep is set, and any instance has run since the journal was written, the present data becomes a restore point first. The caller must
+// have the locks of all Apps.
 func (s *Store) Resolve(ctx context.Context, name string, keep bool) (Outcome, error) {
 	a, err := s.readApp(ctx, name)
 	if err != nil || a.Journal == nil {
@@ -99,13 +108,14 @@ func (s *Store) Resolve(ctx context.Context, name string, keep bool) (Outcome, e
 	if done.Stopped, err = s.stopAll(ctx, j, apps, instances); err != nil {
 		return done, err
 	}
-	if !j.Restoring {
-		if keep {
-			err = s.keepInterrupted(ctx, j, apps)
-		}
-		if j.Restoring = true; err == nil {
-			err = s.write(ctx, on.Name, on.Description, j)
-		}
+	starts, err := s.lastStarts(ctx, j.Apps)
+	ran := starts.latest().After(j.LastStart)
+	if err == nil && keep && ran {
+		err = s.keepInterrupted(ctx, j, apps, starts)
+	}
+	if err == nil && (ran || !j.Restoring) {
+		j.Restoring, j.LastStart = true, starts.latest()
+		err = s.write(ctx, on.Name, on.Description, j)
 	}
 	if err == nil {
 		err = s.Restore(ctx, j.Point, j.Point.Volumes)
@@ -142,13 +152,8 @@ func (s *Store) readJournal(ctx context.Context, on *incus.Instance) (Journal, [
 // awaited reports whether the old instances still wait for their data. If a user has started one, or has deleted all, the volumes have data
 // that must not be overwritten.
 func (j Journal) awaited(instances []*inventory.Instance) bool {
-	old := slices.DeleteFunc(slices.Clone(instances), func(i *inventory.Instance) bool { return !j.replaces(i) })
+	old := slices.DeleteFunc(slices.Clone(instances), func(i *inventory.Instance) bool { return i.SuspendedFor() != j.Name })
 	return (len(old) > 0 || !j.Replaces) && !slices.ContainsFunc(old, (*inventory.Instance).WasSuspended)
-}
-
-func (j Journal) replaces(i *inventory.Instance) bool {
-	held, _, _ := inventory.SuspensionOf(&incus.Instance{Config: i.Config})
-	return held.Point == j.Name
 }
 
 func (j Journal) created(i *inventory.Instance) bool { return i.Config[app.KeyPending] == j.Group }

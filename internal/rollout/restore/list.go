@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -96,7 +97,7 @@ func (s *Store) read(ctx context.Context, owner string, present []Volume) ([]Poi
 			v := volumes[n]
 			v.Node = holder.Node
 			for _, one := range snapshots {
-				named, err := found.add(snapshot{v, holder.Name, one.CreatedAt}, one)
+				named, err := found.add(snapshot{v, holder.Name, one.Name, one.CreatedAt}, one)
 				if err != nil {
 					return nil, err
 				}
@@ -157,7 +158,7 @@ func (c collection) points() []Point {
 		if p.Name = name; !p.recorded() {
 			generation, version, _ := parseName(c.owner, name)
 			p.Owner, p.Reason, p.Apps = c.owner, Update, []App{{Name: c.owner, Generation: generation, Version: version}}
-			p.Time = slices.MinFunc(p.snapshots, func(a, b snapshot) int { return a.created.Compare(b.created) }).created
+			p.Time = p.taken()
 			for _, one := range p.snapshots {
 				p.Volumes = withVolumes(p.Volumes, []Volume{one.Volume})
 			}
@@ -165,7 +166,25 @@ func (c collection) points() []Point {
 		all = append(all, *p)
 	}
 	slices.SortFunc(all, func(a, b Point) int { return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(b.Name, a.Name)) })
-	return all
+	return byUpdate(all)
+}
+
+// byUpdate joins the restore points that one update has taken of replicas with different generations. The highest one gives the name.
+func byUpdate(all []Point) []Point {
+	var joined []Point
+	for _, p := range all {
+		at := slices.IndexFunc(joined, func(other Point) bool { return p.Run != "" && other.Run == p.Run })
+		if at < 0 {
+			joined = append(joined, p)
+			continue
+		}
+		first := &joined[at]
+		first.Volumes, first.snapshots = withVolumes(first.Volumes, p.Volumes), append(first.snapshots, p.snapshots...)
+		if len(p.Apps) > 0 && len(first.Apps) > 0 && p.Apps[0].Generation > first.Apps[0].Generation {
+			first.Name, first.Apps = p.Name, p.Apps
+		}
+	}
+	return joined
 }
 
 func (p Point) recorded() bool { return p.Format > 0 }
@@ -176,7 +195,8 @@ func (p Point) automatic() bool {
 	return named
 }
 
-// markLeftovers finds the restore points whose instances are still the active ones.
+// markLeftovers finds the restore points whose instances are still the active ones. After a destroy, a new instance can have the generation
+// of an earlier one, but is younger than its restore points.
 func (s *Store) markLeftovers(ctx context.Context, all []Point) ([]Point, error) {
 	if len(all) == 0 {
 		return nil, nil
@@ -185,19 +205,25 @@ func (s *Store) markLeftovers(ctx context.Context, all []Point) ([]Point, error)
 	if err != nil {
 		return nil, fmt.Errorf("could not list the instances: %w", err)
 	}
-	newest := map[string]int{}
+	type active struct {
+		generation int
+		created    time.Time
+	}
+	newest := map[string]active{}
 	for _, raw := range instances {
-		if tags, ours, _ := app.ParseTags(raw.Config); ours && tags.Phase == app.Active && raw.Config[app.KeyPending] == "" {
-			newest[tags.App] = max(newest[tags.App], tags.Generation)
+		tags, ours, _ := app.ParseTags(raw.Config)
+		serves := ours && tags.Phase == app.Active && raw.Config[app.KeyPending] == ""
+		if other, there := newest[tags.App]; serves && (!there || tags.Generation > other.generation) {
+			newest[tags.App] = active{tags.Generation, raw.CreatedAt}
 		}
 	}
 	for n, p := range all {
 		all[n].leftover = p.automatic() && !slices.ContainsFunc(p.Apps, func(a App) bool {
-			generation, exists := newest[a.Name]
+			i, exists := newest[a.Name]
 			if !exists { // without a record, these are the first snapshots of a stack's restore point
 				return !a.Upstream && p.recorded()
 			}
-			return !a.Upstream && generation != a.Generation
+			return !a.Upstream && (i.generation != a.Generation || p.taken().Before(i.created))
 		})
 	}
 	return all, nil

@@ -22,6 +22,7 @@ type Point struct {
 	Reason  Reason    `json:"reason"`
 	Time    time.Time `json:"time"`
 	Joint   bool      `json:"joint,omitempty"` // all instances were stopped at once; otherwise each replica has its own record
+	Run     string    `json:"run,omitempty"`   // the apply that has updated the replicas one by one
 	Apps    []App     `json:"apps"`
 	Volumes []Volume  `json:"volumes"`
 
@@ -73,6 +74,7 @@ func (v Volume) is(other Volume) bool {
 type snapshot struct {
 	Volume
 	holder  string // the volume, or one of its spares
+	name    string // that of the restore point, unless replicas had different generations
 	created time.Time
 }
 
@@ -106,7 +108,21 @@ func (p Point) source(v Volume) (volume.Source, bool) {
 	if newest == nil {
 		return volume.Source{}, false
 	}
-	return volume.Source{Holder: newest.holder, Snapshot: p.Name}, true
+	return volume.Source{Holder: newest.holder, Snapshot: newest.name}, true
+}
+
+// Holders returns the volumes that have a snapshot of the restore point, as "<pool>/<name>". On ZFS, these may be spare volumes.
+func (p Point) Holders() []string {
+	var all []string
+	for _, one := range p.snapshots {
+		all = append(all, one.Pool+"/"+one.holder)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(all)))
+}
+
+// taken returns when the first snapshot was taken, by the server's clock.
+func (p Point) taken() time.Time {
+	return slices.MinFunc(p.snapshots, func(a, b snapshot) int { return a.created.Compare(b.created) }).created
 }
 
 // lacks returns the names of the volumes of which the restore point has no snapshot.

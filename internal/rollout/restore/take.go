@@ -41,7 +41,8 @@ func (s *Store) describe(ctx context.Context, p Point) error {
 
 // Record makes a restore point of the snapshots that were just taken of one replica, for an update to another image.
 func (s *Store) Record(ctx context.Context, c Change, old *inventory.Instance, volumes *volume.Set) error {
-	p := Point{Name: nameOf(old.Tags.App, old.Tags.Generation, old.Tags.Version), Owner: old.Tags.App, Reason: Update, Apps: []App{c.appOf(old)}}
+	p := Point{Name: nameOf(old.Tags.App, old.Tags.Generation, old.Tags.Version), Owner: old.Tags.App, Reason: Update, Run: s.Volumes.Run}
+	p.Apps = []App{c.appOf(old)}
 	untouched := volumes.Untouched(old)
 	for _, v := range c.Want.App.Volumes {
 		if _, has := old.Mounts[v.Name]; has && !slices.Contains(untouched, v.Name) {
@@ -80,7 +81,7 @@ func (s *Store) delete(ctx context.Context, p Point, snapshots []snapshot) error
 		if one.holder != one.Name && !p.recorded() {
 			continue // earlier releases have promised to leave their spare volumes alone
 		}
-		if err := s.Volumes.DeleteSnapshot(ctx, one.place(), one.holder, p.Name); err != nil {
+		if err := s.Volumes.DeleteSnapshot(ctx, one.place(), one.holder, one.name); err != nil {
 			return err
 		}
 	}

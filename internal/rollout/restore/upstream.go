@@ -27,7 +27,7 @@ func (s *Store) sharingProblems(ctx context.Context, c Change) ([]inventory.Prob
 	if before := c.Want.Prior.Config; before != nil {
 		added = slices.DeleteFunc(added, func(name string) bool { return slices.Contains(before.App.Named(), name) })
 	}
-	if len(added) == 0 && len(c.Want.App.Owned()) == 0 {
+	if len(added) == 0 && len(c.Want.App.Owned()) == 0 && c.Plan.RestorePoint == "" {
 		return nil, nil
 	}
 	instances, err := s.Reader.Incus.GetInstances(ctx, incus.InstancesFilter{NoState: true})
@@ -52,6 +52,16 @@ func (s *Store) sharingProblems(ctx context.Context, c Change) ([]inventory.Prob
 				"Give each App its own upstream, or set restore = false", upstream, inventory.Joined(users))))
 		}
 	}
+	if owner := owners[self]; slices.Contains(uses[owner], self) {
+		if c.Plan.RestorePoint != "" {
+			all = append(all, refusal("the data of this App belongs to App %[1]q (restore = true), and must not go back without it. "+
+				"Set restore_point on App %[1]q instead, or first apply that App with restore = false", owner))
+		}
+		for _, upstream := range c.Want.App.Owned() {
+			all = append(all, c.binding(upstream, refusal("upstream App %q has restore = true, but this App belongs to App %q, "+
+				"whose rollback would restore only this App's own data. Set restore = false in one of them", upstream, owner)))
+		}
+	}
 	for _, upstream := range added {
 		if owner := owners[upstream]; slices.Contains(uses[owner], upstream) && !c.Want.App.Restore[upstream] {
 			all = append(all, refusal("upstream App %q belongs to App %[2]q (restore = true), whose rollback would discard this App's data. "+
@@ -68,12 +78,16 @@ func (s *Store) upstreamProblems(ctx context.Context, c Change, a inventory.App)
 	}
 	i, wanted := newest(a), c.dataOf(a)
 	_, planned := c.Want.Others.Versions[a.Name] // the same apply may change it first, and this App's apply checks again
-	_, configured := c.Want.Others.Upstreams[a.Name]
+	planning, configured := c.Want.Others.Upstreams[a.Name]
 	switch {
 	case len(a.Unreachable()) > 0:
 		return refuse("the node of %s is offline. Bring the node back", inventory.Joined(a.Unreachable()))
 	case s.clustered(c, a):
 		return refuse("its instances form a cluster, whose data no snapshot can restore. Set restore = false, and use the backups of that software")
+	case len(planning.App.Owned()) > 0 || !configured && i != nil && i.Config[app.KeyRestores] != "":
+		return refuse("it has such an upstream itself, whose data would not go back. Set restore = false in one of them")
+	case i != nil && i.Config[app.KeyStack] != "":
+		return refuse("its data goes back only with its stack %q. Set restore = false", i.Config[app.KeyStack])
 	case len(wanted) == 0 && (configured || i != nil):
 		return refuse("it has no volumes. Add volumes to that App, or set restore = false")
 	case unfinished(a) && !planned:
@@ -104,6 +118,10 @@ func (s *Store) upstreamProblems(ctx context.Context, c Change, a inventory.App)
 		devices = append(devices, v.Name)
 	}
 	all := append(s.Volumes.CheckSpaceOf(ctx, pools, i, devices), uncovered(i, devices)...)
+	if i.Config[app.KeyPorts] != "" || len(a.Forwards) > 0 {
+		all = append(all, notice("Upstream has other clients", "its ports and its endpoint stay open while the new version is checked. "+
+			"A rollback discards what other clients write in that time. Stop them before you apply"))
+	}
 	for n := range all {
 		all[n].Err = fmt.Errorf("upstream App %q: %w", a.Name, all[n].Err)
 	}

@@ -290,7 +290,7 @@ func (s *Set) DeleteUpdateSnapshots(ctx context.Context, old *inventory.Instance
 }
 
 // PruneSnapshots deletes the snapshots that only a rollback needs, after a successful apply. Snapshots of the running generation are left over
-// from a rollback or a destroyed App. Package restore prunes those of earlier generations.
+// from a rollback, unless a destroyed App of the same name has taken them. Package restore prunes the others.
 func (s *Set) PruneSnapshots(ctx context.Context, generation int) error {
 	updates := regexp.MustCompile("^" + regexp.QuoteMeta(s.store.App) + "-g[0-9]+(-.*)?$")
 	kept := map[string][]string{} // by volume
@@ -298,7 +298,7 @@ func (s *Set) PruneSnapshots(ctx context.Context, generation int) error {
 		switch {
 		case !updates.MatchString(snapshot):
 			return strings.HasPrefix(snapshot, s.store.foundPrefix()) || isFormat0(snapshot)
-		case strings.HasPrefix(snapshot+"-", app.WithGeneration(s.store.App, generation)+"-"):
+		case strings.HasPrefix(snapshot+"-", app.WithGeneration(s.store.App, generation)+"-") && s.Stays && s.isOfCurrent(ctx, volume, snapshot):
 			return true
 		}
 		kept[volume] = append(kept[volume], snapshot)
@@ -310,6 +310,16 @@ func (s *Set) PruneSnapshots(ctx context.Context, generation int) error {
 		}
 	}
 	return err
+}
+
+// isOfCurrent reports whether a snapshot was taken since the replica's instance exists. It returns false after an error.
+func (s *Set) isOfCurrent(ctx context.Context, volume, snapshot string) bool {
+	own := s.Own()
+	at, pool := s.source(own[slices.IndexFunc(own, func(v Volume) bool { return v.Name == volume })])
+	all, _ := at.GetStoragePoolVolumeSnapshots(ctx, pool, volume)
+	return s.Current != nil && slices.ContainsFunc(all, func(one incus.StorageVolumeSnapshot) bool {
+		return one.Name == snapshot && !one.CreatedAt.Before(s.Current.Created)
+	})
 }
 
 // deleteSnapshots visits the snapshots of each unshared volume, newest first, and deletes those for which unneeded returns true.
