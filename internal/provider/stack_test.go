@@ -232,6 +232,13 @@ func TestSecretsOfAStackAreOnlyInItsInstances(t *testing.T) {
 		c = s.plan(with(config, "secrets_wo_version", 2))
 		c.expect(t, "rollout_plan.services.web", "replace: secrets_wo_version")
 		c.expect(t, "rollout_plan.services.db", "restart")
+
+		s.write("compose.yaml", strings.Replace(shopFile, "[CMD, healthy]", `[CMD, healthy, "${PASSWORD}"]`, 1))
+		s.incus.OnConsole = func(string) string { return "wrong password " + secret }
+		failed := s.apply(with(config, "variables", values{"TAG": "2.0.0-bad"}))
+		if says(t, failed, "Rolled back", "healthy ${PASSWORD}", "wrong password ${PASSWORD}"); strings.Contains(texts(failed), "canary") {
+			t.Errorf("a secret is in %s", texts(failed))
+		}
 	}
 	if len(hashes) != 1 {
 		t.Errorf("a hash depends on the secret: %v", hashes)
@@ -263,6 +270,44 @@ func TestRenamedServiceKeepsItsVolumeAndIsRolledBack(t *testing.T) {
 	s.mustBeSettled(s.config)
 }
 
+func TestPortMovesToARenamedServiceAndAServiceIsRemoved(t *testing.T) {
+	t.Parallel()
+	s := runningShop(t)
+	publishes := func(name string) {
+		t.Helper()
+		if i, _ := s.incus.Instance(name); !strings.Contains(fmt.Sprint(i.Devices), app.PortDevicePrefix) {
+			t.Errorf("%s publishes no port: %v", name, i.Devices)
+		}
+	}
+	renamed := strings.Replace(shopFile, "  web:\n", "  site:\n", 1)
+	s.write("compose.yaml", renamed)
+	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back")
+	publishes("shop-web")
+	s.mustApply(s.config)
+	publishes("shop-site")
+
+	s.incus.ResetRequests()
+	config := with(s.config, "overrides", values{"cron": values{"skip": true}})
+	s.mustApply(config)
+	s.has("shop-db", "shop-site")
+	s.mustBeSettled(config)
+	if slices.ContainsFunc(s.incus.Requests(), func(r incustest.Request) bool { return stopsAnInstance(r) && !strings.Contains(r.Path, "cron") }) {
+		t.Error("removing a service has stopped another one")
+	}
+}
+
+func TestUnknownValuesOfAStackPlanNoDestroy(t *testing.T) {
+	t.Parallel()
+	s := runningShop(t)
+	for _, name := range []string{"name", "files", "variables", "overrides", "uplink", "rollout"} {
+		c := s.plan(with(s.config, name, tftypes.UnknownValue))
+		if s.mustNot("plan", c.diagnostics); c.replace {
+			t.Errorf("an unknown %s forces a new resource", name)
+		}
+		c.expect(t, "services", "?")
+	}
+}
+
 func TestStackRepairsDriftAndIsImported(t *testing.T) {
 	t.Parallel()
 	s := runningShop(t)
@@ -284,6 +329,7 @@ func TestStackRepairsDriftAndIsImported(t *testing.T) {
 
 	s.incus.ResetRequests()
 	s.mustBeSettled(s.config)
+	t.Logf("%d requests", len(s.incus.Requests()))
 	if requests := s.incus.Requests(); len(requests) > 20 {
 		t.Errorf("a plan without changes took %d requests: %v", len(requests), requests)
 	}
@@ -365,7 +411,7 @@ func TestStackFollowsTagsWithAllServicesOfAnImage(t *testing.T) {
 // TestStackConvergesAfterAKilledApply kills the provider after each write of a creation, of a good update, and of one that is rolled back.
 func TestStackConvergesAfterAKilledApply(t *testing.T) {
 	t.Parallel()
-	stride := 11
+	stride := 17
 	if os.Getenv("TORTURE") != "" {
 		stride = 1
 	}

@@ -37,7 +37,7 @@ func (h Health) Probe(ctx context.Context, look Look, t Target) error {
 	case h.TCP != nil:
 		return look.TCP(ctx, t, *h.TCP)
 	case h.Exec != nil:
-		return look.Exec(ctx, t, ExecProbe{Command: h.Exec.Command, As: t.Process})
+		return look.Exec(ctx, t, ExecProbe{Command: h.Exec.Command, Shown: h.Exec.Shown, As: t.Process})
 	}
 	return Terminal(errors.New("no health check is defined"))
 }

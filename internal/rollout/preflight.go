@@ -59,6 +59,9 @@ func (r *run) preflight(ctx context.Context) error {
 		if p.Notice != "" || slices.Contains(r.group, p.Upstream) { // the rollout creates that upstream first
 			continue
 		}
+		if r.want.App.Stack != "" && r.plan.Has(plan.Create, plan.Replace) && slices.Contains(r.group, p.Holder) { // all ports close first
+			continue
+		}
 		all = append(all, p.Err)
 		if errors.Is(p.Err, inventory.ErrExists) {
 			kind = inventory.ErrExists

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	"github.com/hashicorp/terraform-plugin-framework/attr"
 	"github.com/hashicorp/terraform-plugin-framework/diag"
@@ -105,7 +107,7 @@ func (r *Resource) apply(ctx context.Context, verb string, written tfsdk.Config,
 		} else if errors.Is(err, rollout.ErrGate) && state == nil && f.Advice == "" {
 			f.Advice = "Fix the cause and apply again. If the check doesn't suit the service, set its health in overrides."
 		}
-		diags.Append(outcome.Failure(ctx, r.connection, subject, err))
+		diags.Append(l.masked(outcome.Failure(ctx, r.connection, subject, err)))
 	} else {
 		known.Services = nil // without the removed ones
 	}
@@ -129,6 +131,15 @@ func (r *Resource) apply(ctx context.Context, verb string, written tfsdk.Config,
 		next.settle(l.change, *next)
 	}
 	return begun, diags
+}
+
+// masked hides the secrets in an error, which may quote what a service has printed.
+func (d *draft) masked(failure diag.Diagnostic) diag.Diagnostic {
+	var pairs []string
+	for _, name := range slices.SortedFunc(maps.Keys(d.secrets), func(a, b string) int { return len(d.secrets[b]) - len(d.secrets[a]) }) {
+		pairs = append(pairs, d.secrets[name], "${"+name+"}")
+	}
+	return diag.NewErrorDiagnostic(failure.Summary(), strings.NewReplacer(pairs...).Replace(failure.Detail()))
 }
 
 // settle sets the attributes that were unknown in the plan.

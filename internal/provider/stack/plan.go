@@ -118,10 +118,6 @@ func (r *Resource) look(ctx context.Context, c *change) (diags diag.Diagnostics)
 	for _, gate := range l.gates {
 		c.warn("Health checks", "%s", gate)
 	}
-	var apps []string
-	for _, want := range l.stack.Services {
-		apps = append(apps, want.App.Name)
-	}
 	for _, want := range l.stack.Services {
 		problems, err := l.problems(ctx, want)
 		if err != nil {
@@ -130,7 +126,7 @@ func (r *Resource) look(ctx context.Context, c *change) (diags diag.Diagnostics)
 		for _, p := range problems {
 			text := fmt.Sprintf("%s: %s", want.App.Name, outcome.Cause(p.Err))
 			switch {
-			case slices.Contains(apps, p.Upstream), slices.Contains(apps, p.Holder), slices.Contains(covered, p.Notice):
+			case slices.Contains(covered, p.Notice):
 			case len(l.stack.Former) == 0 && strings.Contains(text, "NAT needs a network"): // the stack brings its own
 			case p.Notice != "":
 				c.warn(p.Notice, "%s", text)
@@ -162,5 +158,8 @@ func (l *live) problems(ctx context.Context, want plan.Request) ([]inventory.Pro
 	if err != nil {
 		return nil, err
 	}
-	return l.engine.Preflight(ctx, want, seen, p)
+	all, err := l.engine.Preflight(ctx, want, seen, p)
+	return slices.DeleteFunc(all, func(problem inventory.Problem) bool { // a port can move to a new instance, because all ports close first
+		return l.now[problem.Holder] != nil && p.Has(plan.Create, plan.Replace)
+	}), err
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
@@ -141,7 +142,8 @@ func (l *live) add(ctx context.Context, order int, s *step, architectures []stri
 
 func (l *live) withSecrets(a renderer.App) renderer.App {
 	if a.Variables = l.secrets; a.Health != nil && a.Health.Exec != nil {
-		a.Health = &renderer.Health{Exec: &renderer.ExecProbe{Command: a.Reveal(a.Health.Exec.Command...)}}
+		command := a.Health.Exec.Command
+		a.Health = &renderer.Health{Exec: &renderer.ExecProbe{Command: a.Reveal(command...), Shown: renderer.NamePlaceholders(strings.Join(command, " "))}}
 	}
 	return a
 }
@@ -157,17 +159,15 @@ func (l *live) placeVolumes(a *renderer.App, next *record) {
 			text, _ := json.Marshal(files) // can't fail for strings
 			l.stack.Copied[name] = string(text)
 		}
-		if have, exists := l.volumes[name]; exists {
-			var copied map[string]string
-			_ = json.Unmarshal([]byte(have.Config[app.KeyCopied]), &copied) // without the tag, nothing was copied
-			for _, other := range l.now.sorted() {
-				if other.record != nil && other.record.Copied[name] != nil {
-					copied = other.record.Copied[name] // the tag is written later, and is not rolled back
-				}
+		var copied map[string]string
+		_ = json.Unmarshal([]byte(l.volumes[name].Config[app.KeyCopied]), &copied) // without the volume or the tag, nothing was copied
+		for _, other := range l.now.sorted() {
+			if other.record != nil && other.record.Copied[name] != nil {
+				copied = other.record.Copied[name] // the tag is written later, and is not rolled back
 			}
-			own.Pool = have.Pool
-			own.Files = slices.DeleteFunc(slices.Clone(own.Files), func(f renderer.File) bool { return copied[f.Path] == compose.FileDigest(f) })
 		}
+		own.Pool = l.volumes[name].Pool
+		own.Files = slices.DeleteFunc(slices.Clone(own.Files), func(f renderer.File) bool { return copied[f.Path] == compose.FileDigest(f) })
 		a.Volumes[n].Stack = &own
 	}
 }

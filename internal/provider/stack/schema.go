@@ -13,7 +13,6 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema/planmodifier"
-	"github.com/hashicorp/terraform-plugin-framework/resource/schema/stringplanmodifier"
 	"github.com/hashicorp/terraform-plugin-framework/schema/validator"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
@@ -71,7 +70,7 @@ func computed(description string) schema.Attribute {
 func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *resource.SchemaResponse) {
 	uplink := text("Uplink network. If it is set, the stack's network is an [OVN overlay](../guides/stacks.md#on-an-ovn-overlay) instead of a bridge. " +
 		"Changing this forces a new resource.")
-	uplink.PlanModifiers = []planmodifier.String{stringplanmodifier.RequiresReplace()}
+	uplink.PlanModifiers = []planmodifier.String{argument.ReplaceIfKnown("")}
 	listen := text("With `uplink`: the address on which the ports are published. It must be in the uplink's `ipv4.routes`.")
 	listen.Validators = []validator.String{stringvalidator.AlsoRequires(path.MatchRoot("uplink"))}
 	rollout := argument.RolloutAttribute(false).(schema.SingleNestedAttribute)

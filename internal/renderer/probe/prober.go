@@ -79,7 +79,8 @@ func (p *Prober) Exec(ctx context.Context, t renderer.Target, probe renderer.Exe
 	ctx, cancel := context.WithTimeout(ctx, p.timeout(ctx))
 	defer cancel()
 	fail := func(format string, args ...any) error {
-		return fmt.Errorf("command %q in %s: %w (checked inside the instance)", strings.Join(probe.Command, " "), t.Instance, fmt.Errorf(format, args...))
+		command := cmp.Or(probe.Shown, strings.Join(probe.Command, " "))
+		return fmt.Errorf("command %q in %s: %w (checked inside the instance)", command, t.Instance, fmt.Errorf(format, args...))
 	}
 	as := probe.As
 	post := incus.ExecPost{Command: probe.Command, User: as.UID, Group: as.GID, Cwd: as.Dir, Environment: as.Environment}

@@ -1,0 +1,100 @@
+//go:build lab
+
+package acceptance_test
+
+import (
+	"bufio"
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
+)
+
+// twoServices has a database that release 3 of web damages through a shared volume, and a volume of its own.
+const twoServices = `services:
+  db: {image: "example/service:1", restart: always, volumes: [db:/data]}
+  web:
+    image: example/service:${TAG}
+    restart: always
+    ports: ["39080:8080"]
+    environment: {STANDIN_DATA: /db /media, STANDIN_FAILS: 1}
+    volumes: [db:/db, media:/media]
+    depends_on: [db]
+volumes: {db: , media: }
+`
+
+// killAt applies, and kills the CLI and the provider when the log has a text.
+func (c *cli) killAt(text string) {
+	c.t.Helper()
+	cmd := c.w.Command(c.t.Context(), "apply", "-auto-approve", "-lock=false")
+	cmd.Env, cmd.SysProcAttr = append(cmd.Env, "TF_LOG_PROVIDER=INFO"), &syscall.SysProcAttr{Setpgid: true}
+	log, err := cmd.StderrPipe()
+	if err != nil || cmd.Start() != nil {
+		c.t.Fatalf("could not start the CLI: %v", err)
+	}
+	defer func() { _ = cmd.Wait() }() // it is killed
+	for lines := bufio.NewScanner(log); lines.Scan(); {
+		if strings.Contains(lines.Text(), text) {
+			_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // if that fails, the checks of the test do too
+			return
+		}
+	}
+	c.t.Fatalf("the apply never logged %q", text)
+}
+
+// TestOfficialStackConvergesAfterAKill kills an update that damages the data. The unit tests kill it after each write.
+func TestOfficialStackConvergesAfterAKill(t *testing.T) {
+	for n, text := range []string{"take restore point", "shop-db passed its health gate", "roll back: could not", "restore volume shop-media"} {
+		t.Run(text, func(t *testing.T) {
+			s := newStage(t)
+			run := s.cli()
+			run.file("shop/compose.yaml", strings.Replace(twoServices, "39080", fmt.Sprint(39080+n), 1))
+			config := func(tag int) string {
+				return strings.Replace(s.provider(), "  project", "  lock_timeout = \"3m\"\n  project", 1) + stack("shop", fmt.Sprintf("variables = { TAG = %d }", tag))
+			}
+			run.apply(config(1))
+			s.inside("shop-web", "echo row >/db/rows; echo row >/media/rows")
+			run.write(config(3))
+			run.killAt(text)
+			release := 1 + n%2
+			run.apply(config(release))
+			s.prints("shop-web", "cat /db/rows /media/rows; echo $RELEASE; "+fetch("db:8080/name"), fmt.Sprintf("row\nrow\n%d\nshop-db", release))
+			run.settled()
+			run.destroy()
+		})
+	}
+}
+
+// TestOnHostStack runs a stack on OVN and ZFS.
+func TestOnHostStack(t *testing.T) {
+	h := lab.AttachHost(t)
+	s := newStageOn(t, h.Lab)
+	run, listen := s.cli(), h.OverlayAddress(t, 39).String()
+	run.file("shop/compose.yaml", twoServices)
+	config := func(tag int, more ...string) string {
+		return s.provider() + strings.Replace(stack("shop", append(more,
+			fmt.Sprintf("variables = { TAG = %d }", tag), `uplink = "incusbr0"`, fmt.Sprintf("listen_address = %q", listen))...), `"3m"`, `"10m"`, 1)
+	}
+	serves := func(release, rows string) {
+		t.Helper()
+		s.awaitAnswers("http://"+listen+":39080/release", 1)
+		s.prints("shop-web", "cat /db/rows /media/rows; echo $RELEASE; "+fetch("db:8080/name"), rows+"\n"+rows+"\n"+release+"\nshop-db")
+	}
+	run.apply(config(1))
+	s.inside("shop-web", "echo old >/db/rows; echo old >/media/rows")
+	serves("1", "old")
+	run.settled()
+	run.apply(config(2))
+	s.inside("shop-web", "echo new >/db/rows; echo new >/media/rows")
+	if out := run.fails(config(3)); !words("Error: Rolled back").MatchString(out) {
+		t.Errorf("want a rollback:\n%s", out)
+	}
+	serves("2", "new")
+	point, _, _ := strings.Cut(s.incus("storage", "volume", "snapshot", "list", "default", "shop-db", "--format", "csv"), ",")
+	run.apply(config(1, fmt.Sprintf("restore_point = %q", point)))
+	serves("1", "old")
+	run.settled()
+	run.destroy()
+}
