@@ -39,12 +39,12 @@ func (s *stage) copyProject(run *cli, name string) *compose.Project {
 
 // standIn returns the keys that replace a service's software. A service with a command and without ports or a check never listens, and one
 // that is named like a job ends.
-func standIn(s compose.Service, fails bool) (keys map[string]any, folders []string) {
+func standIn(s compose.Service, fails bool, port *int) (keys map[string]any, folders []string) {
 	ports, ends := strings.Trim(fmt.Sprint(app.PublishedTargets(s.App.Ports)), "[]"), ""
 	keys = map[string]any{"image": "example/service:${STANDIN}"}
 	var published []string
 	for _, p := range s.App.Ports {
-		p.Listen = 40000 + p.Listen%20000 // other tests publish the usual ports
+		p.Listen, *port = *port, *port+p.Count // other tests publish the usual ports
 		published = append(published, p.String())
 		keys["ports"] = published
 	}
@@ -75,23 +75,25 @@ func standIn(s compose.Service, fails bool) (keys map[string]any, folders []stri
 	return keys, folders
 }
 
-// TestOfficialComposeFolder applies the projects in composeFolder with stand-ins for their images. They run one after the other, because they
-// publish the same ports.
+// TestOfficialComposeFolder applies the projects in composeFolder with stand-ins for their images.
 func TestOfficialComposeFolder(t *testing.T) {
 	all, _ := filepath.Glob(filepath.Join(composeFolder(), "*", "compose.yaml"))
 	lab := newStage(t).Lab
-	for _, file := range all {
+	for n, file := range all {
 		name := filepath.Base(filepath.Dir(file))
-		t.Run(name, func(t *testing.T) { newStageOn(t, lab).runStandIns(name) })
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			newStageOn(t, lab).runStandIns(name, 20000+100*n)
+		})
 	}
 }
 
-func (s *stage) runStandIns(name string) {
+func (s *stage) runStandIns(name string, port int) {
 	run := s.cli()
 	p := s.copyProject(run, name)
 	services, folders := map[string]any{}, map[string][]string{}
 	for n, service := range p.Services {
-		services[service.Name], folders[service.App.Name] = standIn(service, n == len(p.Services)-1)
+		services[service.Name], folders[service.App.Name] = standIn(service, n == len(p.Services)-1, &port)
 	}
 	text, _ := json.Marshal(map[string]any{"services": services})
 	run.file(name+"/stand-ins.yaml", strings.ReplaceAll(string(text), `"ports":`, `"ports": !override `))

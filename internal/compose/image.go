@@ -75,6 +75,9 @@ func (s Service) WithImage(image Image) (a renderer.App, gate string) {
 	switch {
 	case s.Ends == app.MustEnd:
 		a.Health, a.IgnoresImageCheck, gate = nil, true, "it ends with status 0"
+	case a.Health != nil && a.Health.Exec != nil && s.initializesOnSocket(image):
+		a.Health = &renderer.Health{Exec: &renderer.ExecProbe{Command: a.Health.Exec.Command, Listens: image.Port}}
+		gate = fmt.Sprintf("its health check passes, and it listens on port %d", image.Port)
 	case a.Health != nil:
 		gate = "its health check passes"
 	case s.unchecked:
@@ -92,6 +95,17 @@ func (s Service) WithImage(image Image) (a renderer.App, gate string) {
 		gate += ", or ends with status 0"
 	}
 	return a, gate
+}
+
+var changesPort = regexp.MustCompile(`(?i)port| -p\b|skip.networking|listen_addresses`)
+
+// initializesOnSocket reports whether the service is PostgreSQL or MySQL on its usual port. Their images first start a server without TCP,
+// which passes checks such as pg_isready. Docker then restarts the application until the real server is there.
+func (s Service) initializesOnSocket(image Image) bool {
+	a := s.App
+	configured := slices.ContainsFunc(mountPaths(a), func(at string) bool { return strings.HasPrefix(at, "/etc/") })
+	return s.database && (image.Port == 5432 || image.Port == 3306) && !configured &&
+		!changesPort.MatchString(fmt.Sprint(a.Container.Command, a.Container.Args, slices.Collect(maps.Keys(a.Environment))))
 }
 
 // covered reports whether a folder is on a mount of the App.

@@ -277,6 +277,14 @@ func TestTheGateFollowsFileAndImage(t *testing.T) {
 	}
 }
 
+func TestADatabaseMustAlsoListenUnlessItsPortIsChanged(t *testing.T) {
+	for command, want := range map[string]int{"postgres -c fsync=on": 5432, "postgres -p 5433": 0} {
+		p := load(t, input(t, files{"compose.yaml": "services: {db: {image: postgres, healthcheck: {test: pg_isready}, command: " + command + "}}"}))
+		a, _ := p.Services[0].WithImage(Image{Port: 5432})
+		equal(t, command, a.Health.Exec.Listens, want)
+	}
+}
+
 func TestEachVolumeOfTheImageIsKept(t *testing.T) {
 	s := load(t, input(t, web("volumes: [./a:/a]", "tmpfs: /t"))).Services[0]
 	a, _ := s.WithImage(Image{Volumes: []string{"/a/b", "/ab", "/t"}})

@@ -300,7 +300,7 @@ func TestUnknownValuesOfAStackPlanNoDestroy(t *testing.T) {
 	t.Parallel()
 	s := runningShop(t)
 	for _, name := range []string{"name", "files", "variables", "overrides", "uplink", "rollout"} {
-		c := s.plan(with(s.config, name, tftypes.UnknownValue))
+		c := s.plan(with(s.config, name, later{}))
 		if s.mustNot("plan", c.diagnostics); c.replace {
 			t.Errorf("an unknown %s forces a new resource", name)
 		}
@@ -376,6 +376,15 @@ func TestStackReturnsToARestorePoint(t *testing.T) {
 	s.mustApply(back)
 	s.holds("1.0.0 1.0.0")
 	s.mustBeSettled(back)
+
+	s.mustApply(s.tag("1.1.0"))
+	s.testResource = s.stack()
+	s.mustNot("import", s.importBy("shop", nil))
+	s.mustNot("refresh", s.refresh())
+	forgotten := with(s.tag("1.1.0"), "restore_point", point)
+	mentions(t, s.plan(forgotten).diagnostics, "is only recorded")
+	s.mustApply(forgotten)
+	s.holds("1.0.0 1.0.0 1.1.0")
 }
 
 func TestStackFollowsTagsWithAllServicesOfAnImage(t *testing.T) {

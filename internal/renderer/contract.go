@@ -290,6 +290,7 @@ type TCPProbe struct{ Port int }
 // ExecProbe passes if the command exits with 0 in the instance.
 type ExecProbe struct {
 	Command []string
+	Listens int     // a TCP port that must also accept connections; 0 for none
 	Shown   string  // how messages write a Command that contains a secret
 	As      Process // zero for root, in its home folder
 }

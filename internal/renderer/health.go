@@ -37,6 +37,11 @@ func (h Health) Probe(ctx context.Context, look Look, t Target) error {
 	case h.TCP != nil:
 		return look.TCP(ctx, t, *h.TCP)
 	case h.Exec != nil:
+		if h.Exec.Listens != 0 {
+			if err := look.TCP(ctx, t, TCPProbe{Port: h.Exec.Listens}); err != nil {
+				return err
+			}
+		}
 		return look.Exec(ctx, t, ExecProbe{Command: h.Exec.Command, Shown: h.Exec.Shown, As: t.Process})
 	}
 	return Terminal(errors.New("no health check is defined"))

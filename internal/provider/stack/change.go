@@ -53,8 +53,11 @@ func (c *change) warn(title, format string, args ...any) {
 
 // restores reports whether the change returns to a restore point.
 func (c *change) restores() bool {
-	return c.state != nil && !c.RestorePoint.IsNull() && !c.RestorePoint.Equal(c.state.RestorePoint)
+	return c.applied() && !c.RestorePoint.IsNull() && !c.RestorePoint.Equal(c.state.RestorePoint)
 }
+
+// applied is false for a new stack, and for one that was just imported. A forgotten restore_point must not rewind their data.
+func (c *change) applied() bool { return c.state != nil && !c.state.RolloutPlan.IsNull() }
 
 func newChange(d *draft, state *model, known memory) *change {
 	c := &change{draft: d, state: state, known: known}
@@ -99,7 +102,7 @@ func (c *change) pin(s *step) {
 func (c *change) decide(s *step) {
 	want := &s.want
 	want.Prior = plan.Prior{New: replica.First(s.seen()) == nil, App: s.seen(), RestorePoint: c.RestorePoint.ValueString()}
-	if want.RestorePoint = c.RestorePoint.ValueString(); c.state != nil {
+	if want.RestorePoint = c.RestorePoint.ValueString(); c.applied() {
 		want.Prior.RestorePoint = c.state.RestorePoint.ValueString()
 	}
 	if s.before != nil {
@@ -226,6 +229,10 @@ func (c *change) notices() []plan.Warning {
 	if c.stops() {
 		all = append(all, plan.Warning{Title: fmt.Sprintf("Stack %q will be down", c.input.Name), Text: "the update stops all services, " +
 			"takes a restore point, and starts them again. If a service fails its health check, all versions and all data are restored."})
+	}
+	if !c.applied() && !c.RestorePoint.IsNull() && (c.state == nil || !c.RestorePoint.Equal(c.state.RestorePoint)) {
+		all = append(all, plan.Warning{Title: "Argument has no effect", Text: "restore_point is only recorded, because the stack is new or imported. " +
+			"To return to it, remove it and apply. Then set it again."})
 	}
 	mounted := map[string]bool{}
 	for _, s := range c.steps {

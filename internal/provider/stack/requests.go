@@ -142,8 +142,9 @@ func (l *live) add(ctx context.Context, order int, s *step, architectures []stri
 
 func (l *live) withSecrets(a renderer.App) renderer.App {
 	if a.Variables = l.secrets; a.Health != nil && a.Health.Exec != nil {
-		command := a.Health.Exec.Command
-		a.Health = &renderer.Health{Exec: &renderer.ExecProbe{Command: a.Reveal(command...), Shown: renderer.NamePlaceholders(strings.Join(command, " "))}}
+		probe := *a.Health.Exec
+		probe.Command, probe.Shown = a.Reveal(probe.Command...), renderer.NamePlaceholders(strings.Join(probe.Command, " "))
+		a.Health = &renderer.Health{Exec: &probe}
 	}
 	return a
 }
