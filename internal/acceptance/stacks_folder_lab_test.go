@@ -105,7 +105,7 @@ func (s *stage) runStandIns(name string, port int) {
 	client, rows := p.Services[len(p.Services)-1].App.Name, 0
 	for _, service := range p.Services {
 		for _, folder := range folders[service.App.Name] {
-			s.inside(service.App.Name, fmt.Sprintf("echo row >%[1]s/rows; chmod 666 %[1]s/rows", folder))
+			s.prints(service.App.Name, fmt.Sprintf("echo row | tee %[1]s/rows; chmod 666 %[1]s/rows", folder), "row")
 			rows++
 		}
 		for _, alias := range service.Aliases {

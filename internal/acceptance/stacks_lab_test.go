@@ -3,11 +3,13 @@
 package acceptance_test
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
 const quickStack = `rollout = { min_healthy_time = "1s", settle_time = "1s", healthy_deadline = "3m" }`
@@ -31,8 +33,17 @@ func (c *cli) file(name, content string) {
 // prints fails unless a command in an instance has this output.
 func (s *stage) prints(instance, command, want string) {
 	s.t.Helper()
-	if got := s.shows(instance, command); got != want {
-		s.t.Errorf("%s in %s prints %q, want %q", command, instance, got, want)
+	var (
+		got string
+		err error
+	)
+	for try := 0; try < 3 && (got == "" || err != nil); try++ { // on a busy machine, `incus exec` 7.0.2 may lose the output or never end
+		ctx, stop := context.WithTimeout(s.t.Context(), time.Minute)
+		got, err = s.Incus(ctx, "exec", "--project", s.project, instance, "--", "sh", "-c", command)
+		stop()
+	}
+	if got = strings.TrimSpace(got); got != want || err != nil {
+		s.t.Errorf("%s in %s prints %q, want %q (%v)", command, instance, got, want, err)
 	}
 }
 
