@@ -98,7 +98,8 @@ func (s *stage) runStandIns(name string, port int) {
 	text, _ := json.Marshal(map[string]any{"services": services})
 	run.file(name+"/stand-ins.yaml", strings.ReplaceAll(string(text), `"ports":`, `"ports": !override `))
 	config := func(release int) string {
-		return s.provider() + strings.Replace(stack(name, fmt.Sprintf("variables = { STANDIN = %d }", release)), `.yaml"]`, `.yaml", "`+name+`/stand-ins.yaml"]`, 1)
+		return s.provider() + strings.Replace(stack(name, fmt.Sprintf("variables = { STANDIN = %d }", release)),
+			`.yaml"]`, `.yaml", "`+name+`/stand-ins.yaml"]`, 1)
 	}
 	run.apply(config(1))
 	run.settled()

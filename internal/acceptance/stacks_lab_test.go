@@ -194,8 +194,13 @@ func TestOfficialStackMiniflux(t *testing.T) {
 	s.copyProject(run, "miniflux")
 	s.listen = "127.0.0.39:8039"
 	config := func(version, more string) string {
-		run.file("miniflux/ours.yaml", `services:
-  db: {image: "postgres:17.6", environment: {POSTGRES_USER: miniflux, POSTGRES_PASSWORD: secret}}
+		run.file("miniflux/ours.yaml", `configs: {hba: {content: "local all all trust\nhost all all all scram-sha-256\n"}}
+services:
+  db:
+    image: postgres:17.6
+    environment: {POSTGRES_USER: miniflux, POSTGRES_PASSWORD: secret}
+    command: [postgres, -c, "listen_addresses=*", -c, hba_file=/hba] # what the official image sets, and the lab's doesn't
+    configs: [hba]
   miniflux:
     image: miniflux/miniflux:`+version+`
     ports: !override ["`+s.listen+`:8080"]

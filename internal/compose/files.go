@@ -126,7 +126,8 @@ func (c *converter) addObject(key, folder string, ref types.FileReferenceConfig,
 	case errors.Join(errs[:]...) != nil:
 		c.reject(key, "uid and gid of %s must be numbers", ref.Source)
 	case bool(o.External) || o.Driver != "" || o.TemplateDriver != "":
-		c.reject(key, "%s is external or has a driver, which needs Docker Swarm. In a further Compose file, give it a file or an environment variable", ref.Source)
+		c.reject(key, "%s is external or has a driver, which needs Docker Swarm. "+
+			"In a further Compose file, give it a file or an environment variable", ref.Source)
 	case o.File != "":
 		c.addFile(key, under(c.folder, o.File), f)
 	case o.Environment != "" && !set:

@@ -52,7 +52,8 @@ func (i Image) CheckStep(service string, next Image, accepted string) error {
 	}
 	steps := "Dump the database, and give the service a new volume in a further Compose file. Then set %s, apply, and load the dump"
 	if i.Software == "MariaDB" {
-		steps = "Take a dump. For an upgrade, give the service the variable MARIADB_AUTO_UPGRADE=1. For a downgrade, give it a new volume. Then set %s and apply"
+		steps = "Take a dump. For an upgrade, give the service the variable MARIADB_AUTO_UPGRADE=1. " +
+			"For a downgrade, give it a new volume. Then set %s and apply"
 	}
 	return fmt.Errorf("the image has %s %s, but the data is from %s. "+steps, i.Software, next.Version, i.Version,
 		fmt.Sprintf("overrides = { %q = { version = %q } }", service, next.Version))

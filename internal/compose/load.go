@@ -118,7 +118,8 @@ func (r *reader) parse(ctx context.Context) (err error) {
 		return err
 	}
 	// ModelToProject changes its argument.
-	if r.project, err = loader.ModelToProject(cloned(r.model).(map[string]any), loader.ToOptions(&details, []func(*loader.Options){r.configure}), details); err != nil {
+	options := loader.ToOptions(&details, []func(*loader.Options){r.configure})
+	if r.project, err = loader.ModelToProject(cloned(r.model).(map[string]any), options, details); err != nil {
 		return r.explain(err)
 	}
 	return r.checkUnset(func(name string) bool { return r.project.Services[name].Name != "" })
@@ -236,7 +237,8 @@ func (r *reader) override() error {
 			case has, key == "healthcheck":
 				delete(service, key)
 			default:
-				return &Error{r.where("services." + name), fmt.Sprintf("overrides.%s.ignore has %q, but the service has no such key, and no mount at this path", name, key)}
+				return &Error{r.where("services." + name),
+					fmt.Sprintf("overrides.%s.ignore has %q, but the service has no such key, and no mount at this path", name, key)}
 			}
 		}
 	}
@@ -259,7 +261,8 @@ func (r *reader) checkUsed(services []Service) error {
 	}
 	for _, name := range slices.Sorted(slices.Values(r.Secrets)) {
 		if !strings.Contains(string(text), renderer.SecretPlaceholder(name)) {
-			return &Error{Text: fmt.Sprintf("no service uses the secret %[1]s. Write ${%[1]s} in a Compose file or an env file, or remove it from secrets_wo", name)}
+			return &Error{Text: fmt.Sprintf("no service uses the secret %[1]s. "+
+				"Write ${%[1]s} in a Compose file or an env file, or remove it from secrets_wo", name)}
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Variables)) {

@@ -90,6 +90,27 @@ func shopFiles() files {
 	return files{"compose.yaml": shop, ".env": "TAG=1.2\n", "web.env": "URL=https://shop.example\nWORKERS=1\n", "nginx.conf": "a", "config/a/b.ini": "b"}
 }
 
+func TestAServiceStartsAfterThoseThatItCalls(t *testing.T) {
+	const waits, doesNot = "shop-z", ""
+	for _, c := range []struct{ a, z, want string }{
+		{`environment: {SEARCH: "http://z/v1"}`, "", waits},
+		{`environment: {QUEUE: "amqp://me:pw@z"}`, "", waits},
+		{`environment: {S3_HOST: z}`, "", waits},
+		{`environment: {S3_HOST: "z:9000"}`, "", waits},
+		{`environment: {S3_HOST: store}`, "container_name: store", waits},
+		{`command: [--peer, "z:80"]`, "", waits},
+		{`volumes: ["./nginx.conf:/etc/nginx.conf"]`, "", waits},
+		{`environment: {USER: z, URL: "https://z.example"}`, "", doesNot},
+		{`environment: {S3_HOST: z}`, "depends_on: [a]", doesNot},
+		{`environment: {S3_HOST: z}`, `environment: {CALLBACK: "http://a"}`, doesNot},
+	} {
+		file := "services:\n  a: {image: a, " + c.a + "}\n  z: {image: z, " + c.z + "}"
+		p := load(t, input(t, files{"nginx.conf": "upstream app { server z:80; }", "compose.yaml": file}))
+		a := p.Services[slices.IndexFunc(p.Services, func(s Service) bool { return s.Name == "a" })]
+		equal(t, c.a+" "+c.z, strings.Join(a.App.Named(), " "), c.want)
+	}
+}
+
 func TestServicesBecomeAppsInTheOrderOfTheirStart(t *testing.T) {
 	p := load(t, input(t, shopFiles()))
 	var names []string
@@ -165,6 +186,9 @@ func TestBadInputNamesFileLineAndCause(t *testing.T) {
 	}{
 		{files{"other.yaml": ""}, "the file app/compose.yaml does not exist"},
 		{web("ports: [80", "user: a"), "app/compose.yaml:3: invalid YAML"},
+		{files{"compose.yaml": "services:\n\tweb: {image: a}"}, "Line 2 is indented with a tab"},
+		{files{"compose.yaml": "```yaml\nservices: {}\n```"}, "Line 1 has the backticks"},
+		{files{"compose.yaml": "services:\n  web:\n    image:\u00a0a\n    user: b"}, "Line 3 has a non-breaking space"},
 		{web("image: caddy"), `app/compose.yaml:4: the key "image" is already in line 3`},
 		{web("user: a", "prots: []"), "app/compose.yaml:5: Compose has no key services.web.prots"},
 		{web("user: caf\xe9"), "app/compose.yaml:4: the text is not UTF-8"},
@@ -181,7 +205,7 @@ func TestBadInputNamesFileLineAndCause(t *testing.T) {
 		{files{"compose.yaml": "include: [oci://registry.example/a]"}, "is a remote file"},
 		{web("extends: {file: ../../a.yaml, service: a}"), "app/compose.yaml:4: ../a.yaml is outside"},
 		{web("depends_on: [web]"), "app/compose.yaml:2: dependency cycle detected: web -> web"},
-		{web("volumes: [/var/run/docker.sock:/sock]"), `needs Docker's socket, and Incus has none. To run the service without it, set overrides = { "web" = { ignore = ["/sock"] } }`},
+		{web("volumes: [/var/run/docker.sock:/sock]"), `Incus has none. To run the service without it, set overrides = { "web" = { ignore = ["/sock"] } }`},
 		{web("network_mode: host"), `app/compose.yaml:4: service "web": it needs the network of the host`},
 		{files{"compose.yaml": "services:\n  web:\n    build: ."}, "it has build, but no image"},
 		{web(`hostname: "a\nlxc.hook.start = x"`), "is not a host name"},
@@ -189,7 +213,7 @@ func TestBadInputNamesFileLineAndCause(t *testing.T) {
 		{web(`sysctls: {a.b: "1\n2"}`), "is not a kernel setting"},
 		{web("volumes: [./a:/a, ./a/b:/b]"), "the folder a/b is inside the folder a"},
 		{web("volumes: [./a_b:/a, ./a-b:/b]"), "would both be the Incus volume shop-dir-a-b"},
-		{files{"compose.yaml": "services:\n  a: {image: a, ports: ['80:80']}\n  b: {image: b, ports: ['80:81']}"}, `app/compose.yaml:3: services "a" and "b" both publish`},
+		{files{"compose.yaml": "services:\n  a: {image: a, ports: ['80:80']}\n  b: {image: b, ports: ['80:81']}"}, `yaml:3: services "a" and "b" both publish`},
 		{files{"compose.yaml": bomb}, "with its aliases expanded, the file exceeds the limit"},
 		{files{"compose.yaml": "a: &a [*a]"}, "with its aliases expanded"},
 		{files{"compose.yaml": many}, "exceeds the limit of 50 services"},

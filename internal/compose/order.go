@@ -3,7 +3,9 @@ package compose
 import (
 	"errors"
 	"maps"
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
 
@@ -23,8 +25,10 @@ func (r *reader) services() ([]Service, error) {
 		byName[name], errs = s, append(errs, found...)
 	}
 	if len(names) == 0 {
-		return nil, &Error{r.shown(under(r.root, r.Files[0])), "the project has no service to run. If its services have profiles, set the variable COMPOSE_PROFILES"}
+		return nil, &Error{r.shown(under(r.root, r.Files[0])),
+			"the project has no service to run. If its services have profiles, set the variable COMPOSE_PROFILES"}
 	}
+	after := r.order(byName)
 	var all []Service
 	added := map[string]bool{}
 	var add func(name string)
@@ -35,11 +39,9 @@ func (r *reader) services() ([]Service, error) {
 		added[name] = true
 		s := byName[name]
 		s.App.Upstreams = map[string]renderer.Upstream{}
-		for _, other := range names {
-			if r.waitsFor(s, byName[other]) {
-				add(other)
-				s.App.Upstreams[label(other)] = renderer.Upstream{App: byName[other].App.Name}
-			}
+		for _, other := range slices.Sorted(slices.Values(after[name])) {
+			add(other)
+			s.App.Upstreams[label(other)] = renderer.Upstream{App: byName[other].App.Name}
 		}
 		all = append(all, s)
 	}
@@ -50,9 +52,71 @@ func (r *reader) services() ([]Service, error) {
 	return all, errors.Join(errs...)
 }
 
-// waitsFor reports whether a service starts after another one. Many files leave out depends_on for their database, because Docker restarts the
-// application until the database is ready. A new instance gets only one try.
-func (r *reader) waitsFor(s, other Service) bool {
-	_, declared := r.project.Services[s.Name].DependsOn[other.Name]
-	return declared || other.database && !s.database && len(r.project.Services[other.Name].DependsOn) == 0
+// order returns for each service those that start before it. Many files leave out depends_on, because Docker restarts a service until the others
+// are ready. A new instance gets only one try, so it also waits for well-known databases, and for services whose address it has.
+func (r *reader) order(byName map[string]Service) map[string][]string {
+	names := slices.Sorted(maps.Keys(byName))
+	after, hosts := map[string][]string{}, map[string]map[string]bool{}
+	for _, name := range names {
+		hosts[name] = hostsIn(byName[name].App)
+		for other := range r.project.Services[name].DependsOn {
+			if _, runs := byName[other]; runs {
+				after[name] = append(after[name], other)
+			}
+		}
+	}
+	calls := func(s, other Service) bool {
+		return slices.ContainsFunc(other.Aliases, func(alias string) bool { return hosts[s.Name][strings.ToLower(alias)] })
+	}
+	for _, waits := range []func(s, other Service) bool{
+		func(s, other Service) bool { return other.database && !s.database },
+		func(s, other Service) bool { return calls(s, other) && !calls(other, s) },
+	} {
+		for _, name := range names {
+			for _, other := range names {
+				if waits(byName[name], byName[other]) && !slices.Contains(after[name], other) && !reaches(after, other, name, map[string]bool{}) {
+					after[name] = append(after[name], other)
+				}
+			}
+		}
+	}
+	return after
+}
+
+func reaches(edges map[string][]string, from, to string, seen map[string]bool) bool {
+	if seen[from] {
+		return false
+	}
+	seen[from] = true
+	return from == to || slices.ContainsFunc(edges[from], func(next string) bool { return reaches(edges, next, to, seen) })
+}
+
+// address matches a host in a URL, before a port, or as the value of a setting such as DB_HOST.
+var address = regexp.MustCompile(`(?i)://(?:[^/\s]*@)?([\w.-]+)|` +
+	`(?:host|hostname|server|addr|address)["']?[ \t]*[=: ][ \t]*["']?([\w.-]+)(?:[\s"';,]|$)|([\w.-]+):\d`)
+
+// hostsIn returns, in lower case, the names that an App's variables, command and configuration files seem to use as hosts.
+func hostsIn(a renderer.App) map[string]bool {
+	const largestConfiguration = 64 << 10
+	texts, files := []string{strings.Join(a.Container.Args, " ")}, slices.Clone(a.Files)
+	for name, value := range a.Environment {
+		texts = append(texts, name+"="+value)
+	}
+	for _, v := range a.Volumes {
+		if v.Stack != nil {
+			files = append(files, v.Stack.Files...)
+		}
+	}
+	for _, f := range files {
+		if len(f.Content) <= largestConfiguration {
+			texts = append(texts, f.Content)
+		}
+	}
+	hosts := map[string]bool{}
+	for _, text := range texts {
+		for _, m := range address.FindAllStringSubmatch(text, -1) {
+			hosts[strings.ToLower(m[1]+m[2]+m[3])] = true
+		}
+	}
+	return hosts
 }

@@ -29,7 +29,9 @@ func (c *converter) readResources() {
 		c.ignoreOthers(config.Name, "deploy.restart_policy.", deploy["restart_policy"], "condition")
 		c.ignoreOthers(config.Name, "deploy.resources.reservations.", object(deploy["resources"])["reservations"], "devices")
 		if l := d.Resources.Limits; l != nil {
-			own = types.Resource{NanoCPUs: cmp.Or(l.NanoCPUs, own.NanoCPUs), MemoryBytes: cmp.Or(l.MemoryBytes, own.MemoryBytes), Pids: cmp.Or(l.Pids, own.Pids)}
+			own = types.Resource{
+				NanoCPUs: cmp.Or(l.NanoCPUs, own.NanoCPUs), MemoryBytes: cmp.Or(l.MemoryBytes, own.MemoryBytes), Pids: cmp.Or(l.Pids, own.Pids),
+			}
 		}
 		if r := d.Resources.Reservations; r != nil && len(r.Devices) > 0 {
 			c.rejectKey("deploy", "deploy", "deploy.resources.reservations.devices "+refusals["gpus"])

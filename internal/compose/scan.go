@@ -31,6 +31,30 @@ type value struct {
 
 var yamlLine = regexp.MustCompile(`(?s)^yaml: (?:unmarshal errors:\s+)?line (\d+): (.*)`)
 
+// pasted lists what copying from a web page or an editor's setting leaves in a file, and YAML's own errors don't name.
+var pasted = []struct {
+	pattern *regexp.Regexp
+	advice  string
+}{
+	{regexp.MustCompile("(?m)^```"), "has the backticks of a Markdown block. Remove it"},
+	{regexp.MustCompile(`(?m)^ *\t[ \t]*[^\s#]`), "is indented with a tab. Use spaces"},
+	{regexp.MustCompile(`(?m)^[^#\n]*\x{a0}`), "has a non-breaking space. Replace it with a normal one"},
+}
+
+func invalidYAML(file string, content []byte, err error) error {
+	e := &Error{file, "invalid YAML: " + strings.TrimPrefix(err.Error(), "yaml: ")}
+	if m := yamlLine.FindStringSubmatch(err.Error()); m != nil {
+		e = &Error{file + ":" + m[1], "invalid YAML: " + m[2]}
+	}
+	for _, p := range pasted {
+		if found := p.pattern.FindIndex(content); found != nil {
+			e.Text += fmt.Sprintf(". Line %d %s", 1+bytes.Count(content[:found[0]], []byte("\n")), p.advice)
+			break
+		}
+	}
+	return e
+}
+
 // scan checks a file and the files that it names. folder is the base of its relative paths.
 func (s *scanner) scan(file, folder string) ([]byte, error) {
 	content, err := s.text(file)
@@ -46,10 +70,7 @@ func (s *scanner) scan(file, folder string) ([]byte, error) {
 			break
 		}
 		if err != nil {
-			if m := yamlLine.FindStringSubmatch(err.Error()); m != nil {
-				return nil, &Error{w.file + ":" + m[1], "invalid YAML: " + m[2]}
-			}
-			return nil, &Error{w.file, "invalid YAML: " + strings.TrimPrefix(err.Error(), "yaml: ")}
+			return nil, invalidYAML(w.file, content, err)
 		}
 		if err := w.visit(&document, nil, 0); err != nil {
 			return nil, err

@@ -391,7 +391,8 @@ func TestStackFollowsTagsWithAllServicesOfAnImage(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	push := func(version string) string {
-		_, digest := s.incus.AddContainerImage(followedServer, "web:latest", app.ImageConfig{Labels: map[string]string{"org.opencontainers.image.version": version}})
+		labels := map[string]string{"org.opencontainers.image.version": version}
+		_, digest := s.incus.AddContainerImage(followedServer, "web:latest", app.ImageConfig{Labels: labels})
 		s.configure(values{})
 		return digest
 	}

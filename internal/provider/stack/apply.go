@@ -77,7 +77,8 @@ func (r *Resource) prepare(ctx context.Context, written tfsdk.Config, next, stat
 	if err := l.read(ctx); err != nil {
 		diags.Append(r.refusal(ctx, name, err))
 	} else if len(l.unread) > 0 {
-		diags.AddError("Image not available", fmt.Sprintf("Stack %q: %s\n\nNothing was changed.\n\n%s", name, outcome.Cause(errors.Join(l.unread...)), unreadAdvice))
+		diags.AddError("Image not available",
+			fmt.Sprintf("Stack %q: %s\n\nNothing was changed.\n\n%s", name, outcome.Cause(errors.Join(l.unread...)), unreadAdvice))
 	}
 	return l, diags
 }

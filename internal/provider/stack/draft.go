@@ -152,7 +152,8 @@ func (d *draft) load(ctx context.Context, n network.Network) (diags diag.Diagnos
 		for n := range lines {
 			lines[n] = sentence.End(lines[n])
 		}
-		diags.AddAttributeError(path.Root("files"), invalidProject, fmt.Sprintf("Stack %q:\n%s\n\nNothing was changed.", d.input.Name, strings.Join(lines, "\n")))
+		diags.AddAttributeError(path.Root("files"), invalidProject,
+			fmt.Sprintf("Stack %q:\n%s\n\nNothing was changed.", d.input.Name, strings.Join(lines, "\n")))
 	}
 	return diags
 }

@@ -32,7 +32,8 @@ func (r *Resource) refreshTags(ctx context.Context, m *model, known memory) diag
 		asked[s.Image], known.Tags[s.Image] = true, cmp.Or(known.Tags[s.Image], &follow.Record{})
 		source := follow.Source{Registry: reader.Registry, Name: name, Kind: kind, Server: reader.Incus}
 		if err := known.Tags[s.Image].Refresh(ctx, source, i.Tags.Digest, i.Tags.Image); err != nil {
-			warnings = append(warnings, plan.Warning{Title: "Tag not checked", Text: fmt.Sprintf("could not look for a new build of %q: %s", s.Image, outcome.Cause(err))})
+			text := fmt.Sprintf("could not look for a new build of %q: %s", s.Image, outcome.Cause(err))
+			warnings = append(warnings, plan.Warning{Title: "Tag not checked", Text: text})
 		}
 	}
 	maps.DeleteFunc(known.Tags, func(image string, _ *follow.Record) bool { return !asked[image] })

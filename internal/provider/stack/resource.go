@@ -89,7 +89,8 @@ func (r *Resource) ImportState(ctx context.Context, req resource.ImportStateRequ
 	}
 	n := slices.IndexFunc(all.sorted(), func(s *service) bool { return s.record != nil })
 	if n < 0 {
-		resp.Diagnostics.AddError("No such stack", fmt.Sprintf("Project %q has no stack %q, or the stack is still being created. Check the name and the project.",
+		resp.Diagnostics.AddError("No such stack", fmt.Sprintf("Project %q has no stack %q, or the stack is still being created. "+
+			"Check the name and the project.",
 			r.connection.Project, name))
 		return
 	}

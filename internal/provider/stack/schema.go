@@ -81,7 +81,8 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 		Attributes: map[string]schema.Attribute{
 			"name": schema.StringAttribute{
 				Required: true, PlanModifiers: []planmodifier.String{argument.ReplaceIfKnown("")},
-				MarkdownDescription: fmt.Sprintf("Stack name, at most %d characters. Changing this forces a new resource, with new volumes.", compose.MaxStackName),
+				MarkdownDescription: fmt.Sprintf("Stack name, at most %d characters. Changing this forces a new resource, with new volumes.",
+					compose.MaxStackName),
 			},
 			"files": schema.ListAttribute{
 				Required: true, ElementType: types.StringType, Validators: []validator.List{listvalidator.SizeAtLeast(1)},
@@ -105,8 +106,9 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			"follow_tags_retry": text("Change this to try builds again that were rolled back."),
 			"overrides":         overridesAttribute(),
 			"rollout":           rollout,
-			"restore_point":     text("One of `restore_points` to [return to](../guides/stacks.md#return-to-an-earlier-version). It acts once, when it is set or changed."),
-			"storage_pool":      text("Storage pool of root disks and new volumes. Defaults to the profiles' pool."),
+			"restore_point": text("One of `restore_points` to [return to](../guides/stacks.md#return-to-an-earlier-version). " +
+				"It acts once, when it is set or changed."),
+			"storage_pool": text("Storage pool of root disks and new volumes. Defaults to the profiles' pool."),
 			"profiles": schema.ListAttribute{
 				Optional: true, ElementType: types.StringType,
 				MarkdownDescription: "Incus profiles, in order. Defaults to `[\"default\"]`. For Compose's profiles, set the variable `COMPOSE_PROFILES`.",
@@ -120,8 +122,12 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			"network":        computed("Name of the stack's network."),
 			"network_status": computed("`ready`, or `drifted` if the names or the firewall of the network need a repair."),
 			"services":       servicesAttribute(),
-			"endpoints":      schema.ListAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "Published ports, such as `tcp://0.0.0.0:8000`."},
-			"restore_points": schema.ListAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "Names of the restore points, newest first."},
+			"endpoints": schema.ListAttribute{
+				Computed: true, ElementType: types.StringType, MarkdownDescription: "Published ports, such as `tcp://0.0.0.0:8000`.",
+			},
+			"restore_points": schema.ListAttribute{
+				Computed: true, ElementType: types.StringType, MarkdownDescription: "Names of the restore points, newest first.",
+			},
 			"rollout_plan": schema.SingleNestedAttribute{
 				Computed: true, MarkdownDescription: "Planned or most recent change.",
 				Attributes: map[string]schema.Attribute{
@@ -146,7 +152,8 @@ func overridesAttribute() schema.Attribute {
 			"health":  argument.HealthAttribute("the service's [own check](../guides/stacks.md#health-checks)"),
 			"config":  schema.MapAttribute{Optional: true, ElementType: types.StringType, MarkdownDescription: "Additional Incus configuration."},
 			"devices": schema.MapAttribute{
-				Optional: true, ElementType: types.MapType{ElemType: types.StringType}, MarkdownDescription: "Additional [Incus devices](../guides/devices.md).",
+				Optional: true, ElementType: types.MapType{ElemType: types.StringType},
+				MarkdownDescription: "Additional [Incus devices](../guides/devices.md).",
 			},
 		}},
 	}

@@ -45,7 +45,10 @@ const composeFile = `services:
     restart: always
     environment: {POSTGRES_PASSWORD: demo}
     volumes: [db:/var/lib/postgresql/data]
+    command: [postgres, -c, "listen_addresses=*", -c, hba_file=/hba] # what the official image sets, and the lab's doesn't
+    configs: [hba]
 volumes: {db: }
+configs: {hba: {content: "local all all trust\nhost all all all scram-sha-256\n"}}
 `
 
 // stackStory updates a stack to a release that migrates the database and then fails. The server ends with the demo, so it cleans up nothing there.
@@ -58,7 +61,8 @@ func stackStory(ctx context.Context, l *lab.Lab) error {
 	var t table
 	apply := func(step, release, migration string, code int) (string, error) {
 		fmt.Fprintf(os.Stderr, "$ terraform apply   # %s\n", step)
-		err := errors.Join(w.Write("main.tf", fmt.Sprintf(stackConfiguration, l.Socket())), w.Write("compose.yaml", fmt.Sprintf(composeFile, release, migration)))
+		err := errors.Join(w.Write("main.tf", fmt.Sprintf(stackConfiguration, l.Socket())),
+			w.Write("compose.yaml", fmt.Sprintf(composeFile, release, migration)))
 		if err != nil {
 			return "", err
 		}
@@ -73,7 +77,8 @@ func stackStory(ctx context.Context, l *lab.Lab) error {
 		t.row(step, out.Took, "", "the database has all "+rows+" prices")
 		return out.Text, nil
 	}
-	if _, err := apply("create a stack from compose.yaml", "1", "create table if not exists orders as select generate_series(1, 1000) as price", 0); err != nil {
+	const orders = "create table if not exists orders as select generate_series(1, 1000) as price"
+	if _, err := apply("create a stack from compose.yaml", "1", orders, 0); err != nil {
 		return err
 	}
 	failed, err := apply("drop the column price, then fail", "3", "alter table orders drop column price", 1)
