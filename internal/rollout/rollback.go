@@ -203,7 +203,7 @@ func (b *rollback) end(ctx context.Context) {
 		if err := retry.WhileTemporary(ctx, b.Clock, func() error { return b.router.Confirm(ctx) }); err != nil {
 			b.left = append(b.left, fmt.Sprintf("The endpoint was switched back, but the server may not have applied the change: %s.", err))
 		}
-		if err := retry.WhileTemporary(ctx, b.Clock, func() error { return b.router.OpenPorts(ctx) }); err != nil {
+		if err := retry.WhileTemporary(ctx, b.Clock, func() error { return b.router.ReopenPorts(ctx) }); err != nil {
 			b.left = append(b.left, fmt.Sprintf("The published ports may be closed: %s.", err))
 		}
 	}

@@ -190,6 +190,9 @@ func (p *Publisher) Open(ctx context.Context) error {
 	})
 }
 
+// KeepAll is for a rollback, after which the replicas that the apply was to remove serve again.
+func (p *Publisher) KeepAll() { p.stays = func(string) bool { return true } }
+
 // Close closes the ports on all nodes, and keeps them closed until Open.
 func (p *Publisher) Close(ctx context.Context) error {
 	p.closed.Store(true)

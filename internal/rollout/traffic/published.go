@@ -34,6 +34,12 @@ func (r *Router) OpenPorts(ctx context.Context) error {
 	return r.route.Ports.Open(ctx)
 }
 
+// ReopenPorts is OpenPorts at the end of a rollback.
+func (r *Router) ReopenPorts(ctx context.Context) error {
+	r.route.Ports.KeepAll()
+	return r.OpenPorts(ctx)
+}
+
 // ClosePorts closes the published ports, and keeps them closed until OpenPorts.
 func (r *Router) ClosePorts(ctx context.Context) error { return r.route.Ports.Close(ctx) }
 
