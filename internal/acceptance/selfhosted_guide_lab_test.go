@@ -27,7 +27,7 @@ func restoreDatabase(h *home) {
 		return strings.TrimSpace(h.incus("exec", "immich-db", "--", "psql", "-U", "postgres", "immich", "-Atc", statement))
 	}
 	sql("create table albums ()")
-	h.cli.apply(strings.Replace(h.config, "  upstreams = {", "  restore_point = \"immich-g0-2.7.5\"\n  upstreams = {", 1))
+	h.cli.apply(strings.Replace(h.config, "  upstreams = {", "  restore_point = \"immich-g0-v2.7.5\"\n  upstreams = {", 1))
 	if found := sql("select count(*) from pg_tables where tablename = 'albums'"); found != "0" {
 		h.t.Errorf("the database has %s tables from after the restore point", found)
 	}
