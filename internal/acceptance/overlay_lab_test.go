@@ -90,7 +90,7 @@ func TestOnHostLoadBalancer(t *testing.T) {
 	identity := "http://" + listen + "/identity"
 	s.awaitAnswers(identity, 2)
 
-	stream := load.Start(t.Context(), "http://"+listen+"/", 1)
+	stream := load.Start(t.Context(), "http://"+listen+"/", 2) // one of the workers keeps its connection open
 	run.apply(config("web/1.1.0", listen))
 	result := stream.Stop()
 	t.Logf("update: %s; %v", result, result.Bodies)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -102,6 +103,36 @@ func TestLoadBalancerFollowsUpdatesAndRollbacks(t *testing.T) {
 	}
 }
 
+// OVN cuts off the open connections of an instance that is no backend of any port.
+func TestOldInstanceStaysABackendOfAnUnusedPortUntilItHasStopped(t *testing.T) {
+	for name, prepare := range strategiesOnOVN {
+		t.Run(name, func(t *testing.T) {
+			onNetwork(t, incustest.OverlayNetwork, 3, func(t *testing.T, s *sim) {
+				s.Must(s.Apply(t.Context(), rollouttest.ToCreate(s.neighbour("api", 65535, "1.0.0"))))
+				prepare(s)
+				s.MustCreate()
+				stops, stopped := s.Server.OnStop, 0
+				s.Server.OnStop = func(i incus.Instance, how incus.InstanceStatePut) error {
+					if !slices.ContainsFunc(s.listener().Rules, func(r inventory.Rule) bool {
+						return r.Port == "65534" && slices.ContainsFunc(r.Targets, func(to inventory.Target) bool { return to.Address == s.Server.Address(i.Name) })
+					}) {
+						s.Violated("%s left the load balancer before it stopped: %+v", i.Name, s.listener().Rules)
+					}
+					stopped++
+					return stops(i, how)
+				}
+				s.Must(s.Upgrade("1.1.0"))
+				s.Scaled(2)
+				s.Must(s.Apply(t.Context(), rollouttest.ToUpdateFrom("1.1.0", s.To("1.1.0"))))
+				s.expectRoutes("afterwards", "65535 → api-g0; 80 → "+strings.Join(s.Names(), " "))
+				if stopped != 4 {
+					t.Errorf("%d instances were stopped, want 4", stopped)
+				}
+			})
+		})
+	}
+}
+
 func TestLoadBalancerConvergesAfterAKill(t *testing.T) {
 	for name, prepare := range strategiesOnOVN {
 		for _, versions := range [][2]string{{"1.1.0", "1.1.0"}, {"1.1.0", "1.0.0"}, {"1.2.0", "1.0.0"}} {
@@ -156,7 +187,9 @@ func TestOnlyReplicaWithDataGetsNoConnectionsBeforeItsGate(t *testing.T) {
 		s.MustCreate()
 		before := s.listener().Rules
 		s.Server.Meanwhile(1, incustest.To(http.MethodPost, "/1.0/storage-pools/*/volumes/custom/*/snapshots"), func(context.Context) bool {
-			s.expectRoutes("during the downtime", "80 →")
+			if now := s.routes(); now != "80 →" {
+				t.Errorf("during the downtime: %s", now)
+			}
 			s.Fails(s.process("second", "").Apply(t.Context(), rollouttest.ToCreate(s.neighbour("api", 80, "1.0.0")))).As(inventory.ErrRefused)
 			return true
 		})

@@ -22,6 +22,11 @@ func (r *run) commit(ctx context.Context) error {
 		return err
 	}
 	err := r.retire(ctx)
+	if err == nil {
+		if cause := uninterrupted(ctx, r.router.Confirm); cause != nil {
+			err = r.stopped("remove the old instances from the endpoint", "", cause)
+		}
+	}
 	if failure := (*Failure)(nil); r.want.Prior.New && errors.As(err, &failure) && !errors.Is(err, lease.ErrLost) {
 		// A returned error would make Terraform taint and recreate the App.
 		r.warn("Cleanup incomplete", "the App was created, but the provider could not %s: %s. The next apply that changes the App retries this.",

@@ -37,7 +37,7 @@ func onNetwork(t *testing.T, network string, replicas int, test func(t *testing.
 		s.Server.OnStop = func(i incus.Instance, how incus.InstanceStatePut) error {
 			for _, rule := range s.listener().Rules {
 				uses := slices.ContainsFunc(rule.Targets, func(to inventory.Target) bool { return to.Address == s.Server.Address(i.Name) })
-				if uses && (s.MayStop == nil || !s.MayStop(i)) {
+				if uses && rule.Description != inventory.Draining && (s.MayStop == nil || !s.MayStop(i)) {
 					s.Violated("%s was stopped while port %s led to it", i.Name, rule.Port)
 				}
 			}
@@ -61,6 +61,9 @@ func (s *sim) listener() inventory.Listener {
 func (s *sim) routes() string {
 	var all []string
 	for _, rule := range s.listener().Rules {
+		if rule.Description == inventory.Draining {
+			continue
+		}
 		var names []string
 		for _, to := range rule.Targets {
 			name := "?"
@@ -80,6 +83,9 @@ func (s *sim) expectRoutes(what, want string) {
 	s.T.Helper()
 	if got := s.routes(); got != want {
 		s.T.Errorf("%s:\n got %s\nwant %s", what, got, want)
+	}
+	if rules := s.listener().Rules; len(rules) != strings.Count(want, "→") {
+		s.T.Errorf("%s: the address still drains instances: %+v", what, rules)
 	}
 }
 

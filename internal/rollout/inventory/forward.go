@@ -111,7 +111,7 @@ func (r Reader) loadBalancers(ctx context.Context, network string) (all []Listen
 func (l Listener) Forward(owner Owner) Forward {
 	f := Forward{Network: l.Network, ListenAddress: l.Address, Balanced: l.Balanced}
 	var common []string
-	for n, rule := range l.Of(owner) {
+	for n, rule := range slices.DeleteFunc(l.Of(owner), func(r Rule) bool { return r.Description == Draining }) {
 		var addresses []string
 		for _, t := range rule.Targets {
 			listen, _ := strconv.Atoi(rule.Port)

@@ -59,6 +59,10 @@ func (o Owner) Text() string {
 
 func (r Rule) key() string { return r.Protocol + "/" + r.Port }
 
+// Draining is the description of a rule that has the instances which an App is draining, on a port that no client uses. OVN 25.03 translates
+// the replies of an instance only while it is a backend of some port, so removing it at once would cut off its open connections.
+const Draining = "homelabops: instances that are being drained"
+
 // Covers reports whether the rule applies to a port.
 func (r Rule) Covers(protocol, port string) bool {
 	number, _ := strconv.Atoi(port)
@@ -68,6 +72,16 @@ func (r Rule) Covers(protocol, port string) bool {
 		to, _ := strconv.Atoi(cmp.Or(last, first))
 		return 0 < from && from <= number && number <= to
 	})
+}
+
+// FreePort returns the highest TCP port that neither the listener nor the given rules have.
+func (l Listener) FreePort(more []Rule) string {
+	for number := 65535; ; number-- {
+		port := strconv.Itoa(number)
+		if !slices.ContainsFunc(slices.Concat(l.Rules, more), func(r Rule) bool { return r.Covers("tcp", port) }) {
+			return port
+		}
+	}
 }
 
 // Exists reports whether the server has the listener.

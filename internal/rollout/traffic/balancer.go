@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -34,12 +32,17 @@ func (b balancer) sides() (all []side) {
 	return all
 }
 
-// change edits the rules of all sides. It creates the configured endpoint only if create is set.
+// change edits the rules of all sides. It creates the configured endpoint only if create is set. An instance that loses its ports is
+// drained until it has stopped; see inventory.Draining.
 func (b balancer) change(
 	ctx context.Context, doing string, create bool, serving []*inventory.Instance, change func(side, []inventory.Rule) []inventory.Rule,
 ) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	runs, err := b.running(ctx)
+	if err != nil {
+		return err
+	}
 	for _, s := range b.sides() {
 		_, existed := b.current()
 		create := create && s.ListenerID == b.id()
@@ -50,13 +53,22 @@ func (b balancer) change(
 			if len(ours) == 0 && !create {
 				return nil
 			}
-			return change(s, ours)
+			return withDraining(ours, runs, func(ours []inventory.Rule) []inventory.Rule { return change(s, ours) })
 		}, serving...)
 		if err != nil {
 			return fmt.Errorf("could not update the load balancer %s: %w", s.Address, err)
 		}
 	}
 	return nil
+}
+
+// running returns a function that reports whether the instance of a target runs, or may run on an offline node.
+func (b balancer) running(ctx context.Context) (func(inventory.Target) bool, error) {
+	reader := b.Reader
+	reader.States = inventory.NoStates
+	a, err := reader.List(ctx, b.Before.Name)
+	all := slices.DeleteFunc(a.Instances(), func(i *inventory.Instance) bool { return !i.Running })
+	return backendOf(append(all, unreachable(a)...)...), err
 }
 
 func (b balancer) point(ctx context.Context, from, to *inventory.Instance) error {
@@ -80,7 +92,7 @@ func (b balancer) repair(ctx context.Context, a inventory.App) error {
 	return b.await(ctx) // a leftover candidate may be deleted next
 }
 
-// confirmSwitch ends a rollback. It adds the instances again that the rollout has only withdrawn, or has stopped and started.
+// confirmSwitch ends a rollout. It removes the drained instances, and adds those again that a failed rollout has only withdrawn.
 func (b balancer) confirmSwitch(ctx context.Context) error { return b.refill(ctx, nil) }
 
 // refill is fill with the instances as they are now.
@@ -114,10 +126,7 @@ func (b balancer) fill(ctx context.Context, a inventory.App, also *inventory.Ins
 			staying = append(staying, slices.DeleteFunc(r.Instances(), func(i *inventory.Instance) bool { return !usable(i) })...)
 		}
 	}
-	for _, name := range a.Unreachable() {
-		staying = append(staying, &inventory.Instance{Name: name})
-	}
-	stays := backendOf(staying...)
+	stays := backendOf(append(staying, unreachable(a)...)...)
 	b.mu.Lock()
 	create := also != nil && b.mayCreate(also)
 	b.mu.Unlock()
@@ -177,51 +186,4 @@ func (b balancer) await(ctx context.Context) error {
 func (b balancer) leadsTo(ctx context.Context, i *inventory.Instance) (bool, error) {
 	all, err := b.all(ctx)
 	return slices.ContainsFunc(all, func(f inventory.Forward) bool { return slices.Contains(f.Backends, i.AddressFor(f.ListenAddress)) }), err
-}
-
-// with adds an instance to the rules for its ports.
-func (b balancer) with(s side, rules []inventory.Rule, i *inventory.Instance) []inventory.Rule {
-	address, id := i.AddressFor(s.Address), withGeneration(i)
-	if address == "" {
-		return rules
-	}
-	for _, port := range s.ports(i) {
-		listen := strconv.Itoa(port.Listen)
-		at := slices.IndexFunc(rules, func(r inventory.Rule) bool { return r.Protocol == port.Protocol && r.Port == listen })
-		if at < 0 {
-			at, rules = len(rules), append(rules, inventory.Rule{Protocol: port.Protocol, Port: listen})
-		}
-		name := fmt.Sprintf("%s/%s:%d", b.listeners.owner, id, port.Target)
-		rules[at].Targets = slices.DeleteFunc(rules[at].Targets, func(t inventory.Target) bool { return t.Name == name })
-		rules[at].Targets = append(rules[at].Targets, inventory.Target{Name: name, Description: id, Address: address, Port: strconv.Itoa(port.Target)})
-	}
-	return rules
-}
-
-// without removes targets from rules. The rules stay, so that no other App can take their ports.
-func without(rules []inventory.Rule, remove func(inventory.Target) bool) []inventory.Rule {
-	for n := range rules {
-		rules[n].Targets = slices.DeleteFunc(rules[n].Targets, remove)
-	}
-	return rules
-}
-
-// backendOf returns a function that reports whether a target is one of the instances. An instance without tags stands for all generations
-// with its name.
-func backendOf(instances ...*inventory.Instance) func(inventory.Target) bool {
-	return func(t inventory.Target) bool {
-		return slices.ContainsFunc(instances, func(i *inventory.Instance) bool {
-			if i.Tags.App == "" {
-				return t.Description == i.Name || strings.HasPrefix(t.Description, i.Name+"-g")
-			}
-			return t.Description == withGeneration(i)
-		})
-	}
-}
-
-// withGeneration identifies an instance through renames. It also makes the backend of a new instance differ from that of an old one with
-// the same name and address: Incus ties a health check to an instance only when the load balancer changes.
-func withGeneration(i *inventory.Instance) string {
-	suffix := app.WithGeneration("", i.Tags.Generation)
-	return strings.TrimSuffix(i.Name, suffix) + suffix
 }

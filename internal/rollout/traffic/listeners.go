@@ -83,10 +83,13 @@ func (s listeners) locked(ctx context.Context, at inventory.ListenerID, write fu
 }
 
 // edit replaces the App's rules with the result of change, which it may call twice. It creates a listener that is missing, and deletes one
-// that has no rules left. sent reports whether it has asked Incus for a change.
+// that has no rules left. A rule without a port gets a free one. sent reports whether it has asked Incus for a change.
 func (s listeners) edit(ctx context.Context, at inventory.ListenerID, doing string, change func(ours []inventory.Rule) []inventory.Rule) (sent bool, err error) {
 	next := func(have inventory.Listener) (want []inventory.Rule, differs bool) {
 		want = change(have.Of(s.owner))
+		if at := slices.IndexFunc(want, func(r inventory.Rule) bool { return r.Port == "" }); at >= 0 {
+			want[at].Port = have.FreePort(want)
+		}
 		return want, !inventory.SameRules(want, have.Of(s.owner)) || len(want) == 0 && have.Has(s.owner)
 	}
 	have, err := s.read(ctx, at)
@@ -169,7 +172,10 @@ func (s listeners) patchBalancer(ctx context.Context, have, next inventory.Liste
 		if gone == "" {
 			return err
 		}
-		if s.Clock.Now().Before(end) {
+		serves := func(r inventory.Rule) bool {
+			return !draining(r) && slices.ContainsFunc(r.Targets, func(t inventory.Target) bool { return t.Address == gone })
+		}
+		if slices.ContainsFunc(next.Rules, serves) && s.Clock.Now().Before(end) {
 			if err := s.Clock.Sleep(ctx, retry.PollPause); err != nil {
 				return err
 			}
@@ -188,7 +194,7 @@ func (s listeners) drop(have, next inventory.Listener, address string) (dropped 
 			if t.Address != address || !slices.ContainsFunc(have.Rules, func(r inventory.Rule) bool { return slices.Contains(r.Targets, t) }) {
 				return false
 			}
-			if dropped = true; rule.Owner != s.owner {
+			if dropped = true; rule.Owner != s.owner && !draining(rule) {
 				s.warn("Backend removed", "the load balancer %s had the backend %s, whose instance is stopped or deleted. Incus accepts no change of "+
 					"such a load balancer, so the provider has removed the backend. Apply the App of that instance to add it again.", have.Address, t.Name)
 			}
