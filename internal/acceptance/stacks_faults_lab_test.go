@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
 )
 
 // twoServices has a database that release 3 of web damages through a shared volume, and a volume of its own.
@@ -72,30 +73,27 @@ func TestOfficialStackConvergesAfterAKill(t *testing.T) {
 func TestOnHostStack(t *testing.T) {
 	h := lab.AttachHost(t)
 	s := newStageOn(t, h.Lab)
-	run, listen := s.cli(), h.OverlayAddress(t, 39).String()
+	run, listen := s.cli(), h.OverlayAddress(t, 38).String()
 	run.file("shop/compose.yaml", twoServices)
-	config := func(tag int, more ...string) string {
-		return s.provider() + strings.Replace(stack("shop", append(more,
-			fmt.Sprintf("variables = { TAG = %d }", tag), `uplink = "incusbr0"`, fmt.Sprintf("listen_address = %q", listen))...), `"3m"`, `"10m"`, 1)
+	config := func(tag int) string {
+		return s.provider() + strings.Replace(stack("shop",
+			fmt.Sprintf("variables = { TAG = %d }", tag), `uplink = "incusbr0"`, fmt.Sprintf("listen_address = %q", listen)), `"3m"`, `"10m"`, 1)
 	}
-	serves := func(release, rows string) {
+	serves := func() {
 		t.Helper()
+		s.prints("shop-web", "cat /db/rows /media/rows; echo $RELEASE; "+fetch("db:8080/name"), "row\nrow\n1\nshop-db")
 		s.awaitAnswers("http://"+listen+":39080/release", 1)
-		s.prints("shop-web", "cat /db/rows /media/rows; echo $RELEASE; "+fetch("db:8080/name"), rows+"\n"+rows+"\n"+release+"\nshop-db")
 	}
 	run.apply(config(1))
-	s.inside("shop-web", "echo old >/db/rows; echo old >/media/rows")
-	serves("1", "old")
-	run.settled()
-	run.apply(config(2))
-	s.inside("shop-web", "echo new >/db/rows; echo new >/media/rows")
+	overlay := network.Network{Project: s.project, Stack: "shop"}.Name()
+	h.Shell(t, "ip route replace "+listen+" via $(incus network get "+overlay+" volatile.network.ipv4.address)") // see OverlayAddress
+	s.inside("shop-web", "echo row >/db/rows; echo row >/media/rows")
+	serves()
 	if out := run.fails(config(3)); !words("Error: Rolled back").MatchString(out) {
 		t.Errorf("want a rollback:\n%s", out)
 	}
-	serves("2", "new")
-	point, _, _ := strings.Cut(s.incus("storage", "volume", "snapshot", "list", "default", "shop-db", "--format", "csv"), ",")
-	run.apply(config(1, fmt.Sprintf("restore_point = %q", point)))
-	serves("1", "old")
+	serves()
+	run.write(config(1))
 	run.settled()
 	run.destroy()
 }

@@ -79,7 +79,7 @@ services:
     command: cron
     user: "1000:1000"
     environment: {STANDIN_PORTS: "", STANDIN_DATA: /media}
-    volumes: [media:/media]
+    volumes: [media:/media, ./motd.txt:/etc/motd]
     read_only: true
     tmpfs: /var/run/cron
     sysctls: [net.ipv4.ip_forward=1]
@@ -93,7 +93,7 @@ services:
       PASSWORD: ${PASSWORD:-none}
       LINES: "a 'b\n\"c"
     secrets: [token]
-    volumes: [media:/media, ./config:/config, ./motd.txt:/etc/motd:ro]
+    volumes: [media:/media, ./config:/config, ./motd.txt:/etc/motd:ro, ./sites:/sites:ro]
     depends_on: {migrate: {condition: service_completed_successfully}}
 volumes: {db: , media: }
 secrets: {token: {environment: PASSWORD}}
@@ -107,7 +107,7 @@ func TestOfficialStack(t *testing.T) {
 		return s.provider() + stack("shop", `variables = { LISTEN = "127.0.0.39", `+variables+` }`,
 			fmt.Sprintf("secrets_wo = { PASSWORD = %q }", secret), "secrets_wo_version = 1")
 	}
-	for name, content := range map[string]string{"compose.yaml": standIns, "motd.txt": "hello", "config/a.ini": "a", "config/b/b.ini": "b"} {
+	for name, content := range map[string]string{"compose.yaml": standIns, "motd.txt": "hello", "config/a.ini": "a", "config/b/b.ini": "b", "sites/old": "1"} {
 		run.file("shop/"+name, content)
 	}
 	run.apply(config(""))
@@ -119,6 +119,7 @@ func TestOfficialStack(t *testing.T) {
 	s.prints("shop-web", `cat /etc/motd /config/b/b.ini /run/secrets/token; echo "$PASSWORD"`, "hellob"+secret+secret)
 	s.prints("shop-web", `tr '\0\n' '\n|' </proc/1/environ | grep ^LINES=`, `LINES=a 'b|"c`)
 	s.prints("shop-cron", `cat /proc/sys/net/ipv4/ip_forward; awk '/open files/ {print $4}' /proc/1/limits`, "1\n1000")
+	s.prints("shop-cron", `tr '\0' '\n' </proc/1/environ | grep ^HOME=; stat -c %u /etc/motd`, "HOME=/\n1000")
 	s.inside("shop-db-main", "echo row >/data/rows; echo row >/cache/rows")
 	s.inside("shop-web", "echo row >/media/rows; chmod 666 /media/rows; echo row >/cache/rows; echo changed >/config/a.ini; echo own >/config/own")
 	intact := func(release string) {
@@ -129,9 +130,13 @@ func TestOfficialStack(t *testing.T) {
 	}
 
 	run.file("shop/config/b/b.ini", "edited")
+	if err := os.Rename(filepath.Join(run.w.Dir, "shop/sites/old"), filepath.Join(run.w.Dir, "shop/sites/new")); err != nil {
+		t.Fatal(err)
+	}
 	run.plans(config(`TAG = "2"`), "recreate")
 	run.apply("")
 	intact("2")
+	s.prints("shop-web", "ls /sites", "new")
 	run.file("shop/config/b/b.ini", "edited again")
 	for variables, cause := range map[string]string{`TAG = "3"`: "the migration failed", `TAG = "3", STATUS = "7"`: "ended on error (7)"} {
 		if out := run.fails(config(variables)); !words("Error: Rolled back").MatchString(out) || !words(cause).MatchString(out) {
@@ -223,9 +228,9 @@ services:
 	out := run.fails(config("2.3.6", `    depends_on: {migrate: {condition: service_completed_successfully}}
   migrate:
     image: postgres:17.6
-    command: [psql, "postgres://miniflux:secret@db/miniflux", -c, "delete from categories; alter table schema_version rename version to v"]
+    entrypoint: [psql, "postgres://miniflux:secret@db/miniflux", -c, "delete from categories; alter table schema_version rename version to v"]
 `))
-	if !words("Error: Rolled back").MatchString(out) || !words("miniflux-miniflux").MatchString(out) {
+	if !words("Error: Rolled back").MatchString(out) || !words("Last output of miniflux-miniflux").MatchString(out) {
 		t.Errorf("want a rollback because of Miniflux:\n%s", out)
 	}
 	rows(3)

@@ -23,7 +23,7 @@ var (
 	// fileName matches names that are meant to be files. For a missing path, Docker would create a folder.
 	fileName = regexp.MustCompile(`(?i)(\.(ya?ml|json|toml|ini|conf|cnf|cfg|xml|env|sh|sql|js|php|py|rb|txt|pem|crt|key|db|sqlite3?|html)|/[a-z]+file)$`)
 	// private matches what is never copied from a folder.
-	private = regexp.MustCompile(`^(\.git|\.terraform.*|.*\.tfstate(\..*)?|.*\.tfvars(\.json)?|\.DS_Store)$`)
+	private = regexp.MustCompile(`^(\.git|\.terraform.*|.*\.tfstate(\..*)?|.*\.tfvars(\.json)?|(.*\.)?tfplan(\..*)?|\.DS_Store)$`)
 )
 
 const folderPrefix = "the folder "
@@ -42,7 +42,7 @@ func (c *converter) addRelative(m mount) {
 		case errors.Is(err, fs.ErrNotExist):
 			err = nil
 		case err == nil && !info.IsDir():
-			c.addFile(m.key, local, renderer.File{Path: m.Target})
+			c.addFile(m.key, local, renderer.File{Path: m.Target, ForUser: !m.ReadOnly})
 			if !m.ReadOnly && !strings.HasPrefix(m.Target, "/docker-entrypoint") {
 				c.note(NotRestored, "%s is copied into service %s. If the service changes its copy, the next update undoes that.", m.Source, c.config.Name)
 			}

@@ -73,10 +73,13 @@ func (s Service) WithImage(image Image) (a renderer.App, gate string) {
 		}
 		a.Volumes = append(a.Volumes, v)
 	}
+	if a.Health != nil || s.unchecked { // as in Compose, another check makes a new instance, so that no check is recorded before it has passed
+		a.Config[app.KeyContent] = digest(a.Config[app.KeyContent], a.Health)
+	}
 	switch {
 	case s.Ends == app.MustEnd:
 		a.Health, a.IgnoresImageCheck, gate = nil, true, "it ends with status 0"
-	case a.Health != nil && a.Health.Exec != nil && s.initializesOnSocket(image):
+	case a.Health != nil && a.Health.Exec != nil && s.hasUsualPort(image, initializeOnSocket...):
 		a.Health = &renderer.Health{Exec: &renderer.ExecProbe{Command: a.Health.Exec.Command, Listens: image.Port}}
 		gate = fmt.Sprintf("its health check passes, and it listens on port %d", image.Port)
 	case a.Health != nil:
@@ -89,6 +92,8 @@ func (s Service) WithImage(image Image) (a renderer.App, gate string) {
 		a.Health, gate = &renderer.Health{TCP: &renderer.TCPProbe{Port: s.port}}, fmt.Sprintf("it listens on the published port %d", s.port)
 	case image.Port != 0 && !a.Container.ChangesCommand():
 		gate = fmt.Sprintf("it listens on the image's port %d", image.Port)
+	case s.hasUsualPort(image, databasePorts...):
+		a.Health, gate = &renderer.Health{TCP: &renderer.TCPProbe{Port: image.Port}}, fmt.Sprintf("it listens on the image's port %d", image.Port)
 	default:
 		a.IgnoresImageCheck, gate = true, "it keeps running"
 	}
@@ -98,14 +103,19 @@ func (s Service) WithImage(image Image) (a renderer.App, gate string) {
 	return a, gate
 }
 
-var changesPort = regexp.MustCompile(`(?i)port| -p\b|skip.networking|listen_addresses`)
+var (
+	changesPort   = regexp.MustCompile(`(?i)port| -p\b|skip.networking|listen_addresses|\.co?nf\b`)
+	databasePorts = []int{3306, 5432, 6379, 27017}
+	// initializeOnSocket has the ports of MySQL and PostgreSQL. Their images first start a server without TCP, which passes checks such as
+	// pg_isready. Docker then restarts the application until the real server is there.
+	initializeOnSocket = []int{3306, 5432}
+)
 
-// initializesOnSocket reports whether the service is PostgreSQL or MySQL on its usual port. Their images first start a server without TCP,
-// which passes checks such as pg_isready. Docker then restarts the application until the real server is there.
-func (s Service) initializesOnSocket(image Image) bool {
+// hasUsualPort reports whether the service is a database that listens on its image's port, and that is one of ports.
+func (s Service) hasUsualPort(image Image, ports ...int) bool {
 	a := s.App
 	configured := slices.ContainsFunc(mountPaths(a), func(at string) bool { return strings.HasPrefix(at, "/etc/") })
-	return s.database && (image.Port == 5432 || image.Port == 3306) && !configured &&
+	return s.database && slices.Contains(ports, image.Port) && !configured &&
 		!changesPort.MatchString(fmt.Sprint(a.Container.Command, a.Container.Args, slices.Collect(maps.Keys(a.Environment))))
 }
 

@@ -309,6 +309,26 @@ func TestADatabaseMustAlsoListenUnlessItsPortIsChanged(t *testing.T) {
 	}
 }
 
+func TestADatabaseWithACommandMustListenUnlessItIsAClient(t *testing.T) {
+	for command, want := range map[string]string{
+		"--character-set-server=utf8": "it listens on the image's port 3306", "mariadbd --skip-name-resolve": "it listens on the image's port 3306",
+		"--port=3307": "it keeps running", "mariadb-dump -h db": "it keeps running, or ends with status 0",
+	} {
+		_, gate := load(t, input(t, files{"compose.yaml": "services: {db: {image: mariadb, command: " + command + "}}"})).Services[0].WithImage(Image{Port: 3306})
+		equal(t, command, gate, want)
+	}
+}
+
+func TestVariablesOverrideDotEnvAlsoAsAnEnvFile(t *testing.T) {
+	all := web("env_file: [.env, other.env]")
+	all[".env"], all["other.env"] = "PASSWORD=postgres\nTZ=UTC\nKEPT=1", "LANG=C"
+	in := input(t, all)
+	in.Secrets, in.Variables = []string{"PASSWORD"}, files{"TZ": "CET", "LANG": "de", "UNUSED": "1"}
+	p := load(t, in)
+	equal(t, "environment", p.Services[0].App.Environment, files{"PASSWORD": renderer.SecretPlaceholder("PASSWORD"), "TZ": "CET", "KEPT": "1", "LANG": "C"})
+	equal(t, notes(p), strings.Contains(notes(p), "other.env sets LANG itself"), true)
+}
+
 func TestEachVolumeOfTheImageIsKept(t *testing.T) {
 	s := load(t, input(t, web("volumes: [./a:/a]", "tmpfs: /t"))).Services[0]
 	a, _ := s.WithImage(Image{Volumes: []string{"/a/b", "/ab", "/t"}})

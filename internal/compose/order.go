@@ -98,7 +98,7 @@ var address = regexp.MustCompile(`(?i)://(?:[^/\s]*@)?([\w.-]+)|` +
 // hostsIn returns, in lower case, the names that an App's variables, command and configuration files seem to use as hosts.
 func hostsIn(a renderer.App) map[string]bool {
 	const largestConfiguration = 64 << 10
-	texts, files := []string{strings.Join(a.Container.Args, " ")}, slices.Clone(a.Files)
+	texts, files := []string{strings.Join(slices.Concat(a.Container.Command, a.Container.Args), " ")}, slices.Clone(a.Files)
 	for name, value := range a.Environment {
 		texts = append(texts, name+"="+value)
 	}

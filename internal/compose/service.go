@@ -88,10 +88,14 @@ func (c *converter) readImage() {
 	host, repository := version.SplitRegistry(parsed.Alias)
 	parsed.Alias = host + "/" + repository
 	c.App.Image, c.App.Version, c.database = parsed.String(), parsed.Version, databases.MatchString(repository)
+	if command := strings.Join(slices.Concat(c.config.Entrypoint, c.config.Command), " "); command != "" && !runsServer.MatchString(command) {
+		c.database = false // a client, for a dump or a migration
+	}
 }
 
 var (
 	databases   = regexp.MustCompile(`(^|/)(postgres(ql)?|postgis|pgvector|pgvecto-rs|timescaledb|mariadb|mysql|mongo|redis|valkey|memcached|rabbitmq)$`)
+	runsServer  = regexp.MustCompile(`^-|(^|bin/|-c |exec |\.sh |[;&\n]\s*)(postgres|mysqld|mariadbd|mongod|(redis|valkey|rabbitmq)-server|memcached)(\s|$)`)
 	userPattern = regexp.MustCompile(`^\w[\w.@$-]*(:\w[\w.@$-]*)?$`)
 	signal      = regexp.MustCompile(`^SIG[A-Z0-9]+([+-][0-9]+)?$`)
 	// signalNames has the signals that have the same number on all architectures.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -77,10 +78,25 @@ func (r *reader) environment(config types.ServiceConfig) (map[string]string, err
 		if err != nil && (bool(file.Required) || !errors.As(err, new(missingError))) {
 			return nil, err
 		}
+		r.overrideEnv(under(r.folder, file.Path), read)
 		maps.Copy(all, read)
 	}
 	maps.Copy(all, own)
 	return all, nil
+}
+
+// overrideEnv applies the stack's variables to .env if it is also an env file. Otherwise a database would get the new password through
+// ${NAME}, and its client the old one.
+func (r *reader) overrideEnv(file string, read map[string]string) {
+	for _, name := range slices.Concat(slices.Sorted(maps.Keys(r.Variables)), r.Secrets) {
+		switch text, has := read[name]; {
+		case !has || text == r.variables[name]:
+		case file == filepath.Join(r.folder, ".env"):
+			read[name] = r.variables[name]
+		default:
+			r.note(Variables, "%s sets %s itself, and its services get that value. To use the stack's, write %[2]s=${%[2]s} there.", r.shown(file), name)
+		}
+	}
 }
 
 // unset returns the variables in a text that have neither a value nor a default.

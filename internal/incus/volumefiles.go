@@ -17,7 +17,8 @@ type VolumeFile struct {
 	Path     string // absolute, from the root of the volume
 	Content  string
 	Mode     int
-	UID, GID int // as instances see them
+	UID, GID int  // as instances see them
+	Remove   bool // the file is deleted, if it exists
 }
 
 // partialFile is the name of a file until it is complete.
@@ -114,6 +115,12 @@ func createPartial(client *sftp.Client, folder string) (*sftp.File, error) {
 }
 
 func writeVolumeFile(client *sftp.Client, f VolumeFile, shift idMap) error {
+	if f.Remove {
+		if err := client.Remove(f.Path); !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		return nil
+	}
 	uid, gid, err := shift.onHost(f.UID, f.GID)
 	if err != nil {
 		return err

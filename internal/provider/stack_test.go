@@ -232,17 +232,55 @@ func TestSecretsOfAStackAreOnlyInItsInstances(t *testing.T) {
 		c = s.plan(with(config, "secrets_wo_version", 2))
 		c.expect(t, "rollout_plan.services.web", "replace: secrets_wo_version")
 		c.expect(t, "rollout_plan.services.db", "restart")
+		if strings.Contains(texts(c.diagnostics), "outside Terraform") {
+			t.Errorf("a secret counts as a manual change: %s", texts(c.diagnostics))
+		}
 
 		s.write("compose.yaml", strings.Replace(shopFile, "[CMD, healthy]", `[CMD, healthy, "${PASSWORD}"]`, 1))
 		s.incus.OnConsole = func(string) string { return "wrong password " + secret }
 		failed := s.apply(with(config, "variables", values{"TAG": "2.0.0-bad"}))
-		if says(t, failed, "Rolled back", "healthy ${PASSWORD}", "wrong password ${PASSWORD}"); strings.Contains(texts(failed), "canary") {
+		if says(t, failed, "Rolled back", `command "healthcheck"`, "wrong password ${PASSWORD}"); strings.Contains(texts(failed), "canary") {
 			t.Errorf("a secret is in %s", texts(failed))
 		}
 	}
 	if len(hashes) != 1 {
 		t.Errorf("a hash depends on the secret: %v", hashes)
 	}
+}
+
+func TestStackRollsBackAChangedHealthCheckAndARotatedSecret(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	exec := s.incus.OnExec
+	s.incus.OnExec = func(ctx context.Context, c incustest.Command) (incus.ExecResult, error) {
+		if slices.Contains(c.Command, "wrong") {
+			return incus.ExecResult{ExitCode: 1}, nil
+		}
+		c.Command = c.Command[:1]
+		return exec(ctx, c)
+	}
+	secret := func(password string, version int) values {
+		return with(with(s.config, "secrets_wo", values{"PASSWORD": password}), "secrets_wo_version", version)
+	}
+	check := func(argument string) {
+		s.write("compose.yaml", strings.Replace(shopFile, "[CMD, healthy]", "[CMD, healthy, "+argument+"]", 1))
+	}
+	check(`"${PASSWORD}"`)
+	s.mustApply(secret("right", 1))
+	says(t, s.apply(secret("wrong", 2)), "Rolled back")
+
+	check("wrong")
+	s.plan(secret("right", 1)).expect(t, "rollout_plan.services.web", "replace: healthcheck")
+	says(t, s.apply(secret("right", 1)), "Rolled back")
+	s.holds("1.0.0")
+	mentions(t, s.plan(with(secret("right", 1), "name", "store")).diagnostics, `Stack "store" gets new, empty volumes`)
+}
+
+func TestStackWaitsWhileIncusCleansUpAfterAServiceThatEnded(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.incus.FailNth(1, incustest.To("PATCH", "/1.0/instances/shop-cron"), 500, `Instance is busy running a "stop" operation`)
+	s.mustApply(s.config)
 }
 
 func TestRenamedServiceKeepsItsVolumeAndIsRolledBack(t *testing.T) {

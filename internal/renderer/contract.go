@@ -250,6 +250,8 @@ type File struct {
 	// Secret marks content that must be stored only in the instance. It is not hashed, so changing it doesn't trigger an
 	// update.
 	Secret bool
+	// ForUser makes the user of a container the owner, unless UID is set. It is not hashed.
+	ForUser bool `json:",omitempty"`
 	// Volume is the name of the volume that contains the file; empty for the root disk. The engine sets it.
 	Volume string
 }
@@ -291,7 +293,7 @@ type TCPProbe struct{ Port int }
 type ExecProbe struct {
 	Command []string
 	Listens int     // a TCP port that must also accept connections; 0 for none
-	Shown   string  // how messages write a Command that contains a secret
+	Shown   string  // how messages write a Command that may contain a password
 	As      Process // zero for root, in its home folder
 }
 

@@ -12,9 +12,10 @@ import (
 // StackVolume describes a volume that belongs to a stack instead of an App. All services that name it mount the same volume.
 type StackVolume struct {
 	Stack, Key string
-	Pool       string // in which the volume exists; empty if it doesn't. It is not hashed.
-	Empty      bool   // a new volume doesn't get the files that the image has at its path
-	Files      []File // written before each new instance starts. Their paths begin at the volume, and they are not hashed.
+	Pool       string   // in which the volume exists; empty if it doesn't. It is not hashed.
+	Empty      bool     // a new volume doesn't get the files that the image has at its path
+	Files      []File   // written before each new instance starts. Their paths begin at the volume, and they are not hashed.
+	Removed    []string `json:",omitempty"` // paths of files that are deleted before Files are written
 }
 
 // Name returns the name of the volume in Incus.
@@ -65,4 +66,11 @@ func (s *Spec) Reveal(a App) {
 	for n := range s.Files {
 		s.Files[n].Content = a.Reveal(s.Files[n].Content)[0]
 	}
+}
+
+// SetsForService reports whether the provider sets a key on a stack's service, although Config lacks it.
+func (s Spec) SetsForService(key string) bool {
+	name, isVariable := strings.CutPrefix(key, "environment.")
+	_, hidden := s.Hidden[name]
+	return isVariable && hidden || key == HomeKey && s.Hidden != nil && s.Container.User != ""
 }

@@ -41,6 +41,10 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 		return
 	}
 	replaced := state != nil && (!config.Name.Equal(state.Name) || !config.Uplink.Equal(state.Uplink)) // Terraform then plans again, without a state
+	if replaced && !config.Name.IsUnknown() && !config.Name.Equal(state.Name) {
+		resp.Diagnostics.AddWarning("The renamed stack starts without data", fmt.Sprintf("Stack %s gets new, empty volumes. Those of stack %s are kept. "+
+			"To keep using them, keep the name.", config.Name, state.Name))
+	}
 	if d.known(ctx) && !replaced {
 		n := network.Network{Stack: d.input.Name, Uplink: config.Uplink.ValueString()}
 		if r.connection.Known() {

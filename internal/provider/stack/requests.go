@@ -122,7 +122,7 @@ func (l *live) add(ctx context.Context, order int, s *step, architectures []stri
 	want.App = l.withSecrets(want.App)
 	if now.rendered != nil {
 		want.Prior.Config = new(now.record.Config)
-		want.Prior.Config.App = l.withSecrets(want.Prior.Config.App)
+		want.Prior.Config.App = l.withFormerSecrets(want.Prior.Config.App)
 	}
 	if want.Expected.Fingerprint == "" && !l.restores() {
 		want.Expected.Digest = cmp.Or(want.Expected.Digest, facts.Digest) // the tag may move at any time
@@ -143,10 +143,46 @@ func (l *live) add(ctx context.Context, order int, s *step, architectures []stri
 func (l *live) withSecrets(a renderer.App) renderer.App {
 	if a.Variables = l.secrets; a.Health != nil && a.Health.Exec != nil {
 		probe := *a.Health.Exec
-		probe.Command, probe.Shown = a.Reveal(probe.Command...), renderer.NamePlaceholders(strings.Join(probe.Command, " "))
+		probe.Command, probe.Shown = a.Reveal(probe.Command...), "healthcheck" // a value from .env may be a password too
 		a.Health = &renderer.Health{Exec: &probe}
 	}
 	return a
+}
+
+// withFormerSecrets is withSecrets for an instance that exists. Its check can't run if it needs a secret that has changed since.
+func (l *live) withFormerSecrets(a renderer.App) renderer.App {
+	if a.Variables = l.secrets; a.Health == nil || a.Health.Exec == nil {
+		return a
+	}
+	probe := a.Health.Exec
+	command, rotated := strings.Join(probe.Command, " "), a.SecretsVersion != "" && a.SecretsVersion != fmt.Sprint(l.SecretsVersion.ValueInt64())
+	switch {
+	case !renderer.HasPlaceholder(command) || !rotated && !renderer.HasPlaceholder(a.Reveal(command)[0]):
+	case probe.Listens != 0:
+		a.Health = &renderer.Health{TCP: &renderer.TCPProbe{Port: probe.Listens}}
+	default:
+		a.Health, a.IgnoresImageCheck = nil, true
+	}
+	return l.withSecrets(a)
+}
+
+// removedFiles returns the copies to delete from a volume because its folder no longer has them. They stay if a service can write there.
+// A folder without any file is more likely missing than emptied.
+func (l *live) removedFiles(volumeName string, copied, now map[string]string) []string {
+	gone := slices.DeleteFunc(slices.Sorted(maps.Keys(copied)), func(name string) bool { return now[name] != "" })
+	if len(gone) == 0 || len(now) == 0 {
+		return nil
+	}
+	writes := func(v renderer.Volume) bool { return v.Stack != nil && v.Stack.Name() == volumeName && !v.ReadOnly }
+	if !slices.ContainsFunc(l.steps, func(s *step) bool { return slices.ContainsFunc(s.want.App.Volumes, writes) }) {
+		return gone
+	}
+	w := plan.Warning{Title: "Deleted files are kept", Text: fmt.Sprintf("volume %s keeps %s, because a service can write to it. "+
+		"Delete them in the instance, or mount the folder with :ro.", volumeName, inventory.Joined(gone))}
+	if !slices.Contains(l.warnings, w) {
+		l.warnings = append(l.warnings, w)
+	}
+	return nil
 }
 
 // placeVolumes tells an App where its volumes exist. It leaves out the files that they already got, which the software may have changed since.
@@ -167,7 +203,7 @@ func (l *live) placeVolumes(a *renderer.App, next *record) {
 				copied = other.record.Copied[name] // the tag is written later, and is not rolled back
 			}
 		}
-		own.Pool = l.volumes[name].Pool
+		own.Pool, own.Removed = l.volumes[name].Pool, l.removedFiles(name, copied, next.Copied[name])
 		own.Files = slices.DeleteFunc(slices.Clone(own.Files), func(f renderer.File) bool { return copied[f.Path] == compose.FileDigest(f) })
 		a.Volumes[n].Stack = &own
 	}
@@ -191,7 +227,7 @@ func (l *live) addRemoved() error {
 		if s.record != nil {
 			want.DesiredState = s.record.Config
 			l.placeVolumes(&want.App, &record{})
-			want.App = l.withSecrets(want.App)
+			want.App = l.withFormerSecrets(want.App)
 			want.Prior.Config = new(want.DesiredState)
 		}
 		want.Replicas, want.App.Replicas, want.Rollout, want.Endpoint, want.App.Ports, want.App.Upstreams = app.Replicas{}, 0, l.policy, nil, nil, nil

@@ -1,12 +1,14 @@
 package container
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -28,7 +30,8 @@ type contents struct {
 func (s *Setup) inspect(ctx context.Context, instances *instance.Client) error {
 	c := s.specs[0].Container
 	needsShell := slices.ContainsFunc(s.specs, func(spec renderer.Spec) bool { return lxc.NeedsShell(s.command(spec)) })
-	if !c.NamesUser() && !needsShell {
+	needsHome := s.App.Config[app.KeyStack] != "" && c.UID() != 0 // Compose files expect the HOME that Docker sets
+	if !c.NamesUser() && !needsHome && !needsShell {
 		return nil
 	}
 	found, err := readImage(ctx, instances, s.reader())
@@ -43,6 +46,11 @@ func (s *Setup) inspect(ctx context.Context, instances *instance.Client) error {
 		if s.account, err = findAccount(c.User, found.passwd, found.group); err != nil {
 			return fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 		}
+		s.userHome = s.account.home
+	}
+	if needsHome {
+		user, _ := lookUp(entries(found.passwd), "user", strconv.Itoa(c.UID())) // a number needs no entry
+		s.userHome = cmp.Or(user.rest[2], "/")
 	}
 	return nil
 }

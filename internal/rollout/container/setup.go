@@ -46,6 +46,7 @@ type Setup struct {
 	networks networks
 	process  process
 	account  *account // the user whom the specs name; nil if they have no user, or a numeric one
+	userHome string   // empty if the user is the image's, or unknown
 }
 
 // Prepare reads the image and the networks, and leaves nothing on the server. It returns nil if the plan creates no instance of a container

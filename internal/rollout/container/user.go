@@ -92,13 +92,13 @@ func (s *Setup) Owner(spec renderer.Spec) string {
 	return fmt.Sprintf("%d:%d", s.account.uid, s.account.gid)
 }
 
-// home returns the home folder of a named user, unless something else sets HOME. Incus would use that of the image's user.
+// home returns the home folder of the user, unless something else sets HOME. Incus would use that of the image's user.
 func (s *Setup) home(spec renderer.Spec) string {
 	_, given := spec.Config[renderer.HomeKey]
-	if s.account == nil || given || fromProfiles(s.Site, renderer.HomeKey) != "" || s.Image.Config != nil && s.Image.Config.Env["HOME"] != "" {
+	if given || fromProfiles(s.Site, renderer.HomeKey) != "" || s.Image.Config != nil && s.Image.Config.Env["HOME"] != "" {
 		return ""
 	}
-	return s.account.home
+	return s.userHome
 }
 
 // groups returns the supplementary groups of the main process. It leaves out those of root, who needs none.
@@ -115,7 +115,7 @@ func (s *Setup) groups(spec renderer.Spec) []int {
 
 // GiveSecrets makes the user of a new container the owner of the secret files that have no other owner.
 func (s *Setup) GiveSecrets(ctx context.Context, server Incus, instance string, files []renderer.File) error {
-	unowned := func(f renderer.File) bool { return renderer.IsUserSecret(f) && f.UID == 0 }
+	unowned := func(f renderer.File) bool { return (renderer.IsUserSecret(f) || f.ForUser) && f.UID == 0 }
 	if s == nil || !slices.ContainsFunc(files, unowned) {
 		return nil
 	}

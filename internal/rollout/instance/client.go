@@ -53,7 +53,14 @@ func (c *Client) Exec(ctx context.Context, name string, post incus.ExecPost) (in
 
 // Tag writes tags on an instance. description must be the instance's current description, because the request overwrites it.
 func (c *Client) Tag(ctx context.Context, name, description string, tags map[string]string) error {
-	return c.Incus.PatchInstance(ctx, name, incus.InstancePatch{Config: tags, Description: &description}, "")
+	for end := c.Clock.Now().Add(retry.SwitchLimit); ; {
+		err := c.Incus.PatchInstance(ctx, name, incus.InstancePatch{Config: tags, Description: &description}, "")
+		// After a container's process has ended by itself, Incus 7.0.2 shows it as stopped while it still cleans up.
+		ending := errors.Is(err, incus.ErrBusy) && strings.Contains(err.Error(), `"stop" operation`)
+		if !ending || !c.Clock.Now().Before(end) || c.Clock.Sleep(ctx, retry.BusyPause) != nil {
+			return err
+		}
+	}
 }
 
 // Demote tags an instance as a candidate again. It also turns off automatic restarts if the server has them. It succeeds if the instance is gone.

@@ -195,6 +195,9 @@ func added(i *inventory.Instance, want Rendered) []string {
 		if prefix == "environment" && i.HasImageVariables() || key == renderer.HomeKey && want.Spec.Container.NamesUser() {
 			continue
 		}
+		if want.Spec.SetsForService(key) {
+			continue
+		}
 		if _, identity := want.identity[key]; !identity && !slices.Contains([]string{"user", "limits", "volatile", "image", "oci"}, prefix) {
 			names = append(names, key)
 		}

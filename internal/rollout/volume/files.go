@@ -39,6 +39,9 @@ func (s *Set) CopyFolders(ctx context.Context) error {
 			continue
 		}
 		var inside []incus.VolumeFile
+		for _, name := range v.Want.Stack.Removed {
+			inside = append(inside, incus.VolumeFile{Path: name, Remove: true})
+		}
 		for _, f := range v.Want.Stack.Files {
 			inside = append(inside, incus.VolumeFile{Path: f.Path, Content: f.Content, Mode: f.Permissions(), UID: s.UID, GID: s.GID})
 		}

@@ -39,7 +39,7 @@ const composeFile = `services:
     depends_on: {migrate: {condition: service_completed_successfully}}
   migrate:
     image: postgres:17.6
-    command: [psql, "postgres://postgres:demo@db", -c, %q]
+    entrypoint: [psql, "postgres://postgres:demo@db", -c, %q]
   db:
     image: postgres:17.6
     restart: always
