@@ -110,7 +110,7 @@ func (s *stage) runStandIns(name string, port int) {
 			rows++
 		}
 		for _, alias := range service.Aliases {
-			if service.Ends == "" {
+			if service.Ends == "" && alias != client { // Incus gives an instance's own name a loopback address
 				s.prints(client, "ping -c 1 "+alias+" | sed -n '1s/.*(\\(.*\\)).*/\\1/p'", s.addressOf(service.App.Name))
 			}
 		}

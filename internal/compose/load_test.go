@@ -314,7 +314,8 @@ func TestADatabaseWithACommandMustListenUnlessItIsAClient(t *testing.T) {
 		"--character-set-server=utf8": "it listens on the image's port 3306", "mariadbd --skip-name-resolve": "it listens on the image's port 3306",
 		"--port=3307": "it keeps running", "mariadb-dump -h db": "it keeps running, or ends with status 0",
 	} {
-		_, gate := load(t, input(t, files{"compose.yaml": "services: {db: {image: mariadb, command: " + command + "}}"})).Services[0].WithImage(Image{Port: 3306})
+		p := load(t, input(t, files{"compose.yaml": "services: {db: {image: mariadb, command: " + command + "}}"}))
+		_, gate := p.Services[0].WithImage(Image{Port: 3306})
 		equal(t, command, gate, want)
 	}
 }
