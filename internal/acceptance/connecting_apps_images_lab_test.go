@@ -63,7 +63,9 @@ func (s *stage) addCategory(title string) bool {
 }
 
 // whileWriting adds rows to Miniflux during a change, and fails the test if a confirmed row is lost.
-func (s *stage) whileWriting(what string, change func()) { s.whileWritingTo("miniflux-db", what, change) }
+func (s *stage) whileWriting(what string, change func()) {
+	s.whileWritingTo("miniflux-db", what, change)
+}
 
 // whileWritingTo is whileWriting for a database in another instance.
 func (s *stage) whileWritingTo(db, what string, change func()) {
