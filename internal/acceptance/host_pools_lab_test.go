@@ -13,6 +13,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/terraform"
 )
 
+// filler is the file that fills a volume.
+const filler = "/var/lib/app/rest"
+
 var notesImages = []string{"notes/1.0.0", "notes/1.1.0", "notes/2.0.0-corrupt"}
 
 // failsWhile applies a version that destroys its database, calls meanwhile when that version runs, and then crashes it. It returns the output.
@@ -26,11 +29,16 @@ func (n *notes) failsWhile(t *testing.T, meanwhile func()) string {
 		defer close(done)
 		out, err = n.w.Apply(t.Context())
 	}()
+	freed := false // a full ZFS volume refuses even to overwrite a file
 	soon(t, "wait until the new version has destroyed the database", func() error {
 		select {
 		case <-done:
 			t.Fatalf("the apply ended before the new version ran (%v):\n%s", err, out.Text)
 		default:
+		}
+		if !freed && slices.ContainsFunc(n.running(n.name), func(i string) bool { return strings.HasPrefix(i, "candidate") }) {
+			_, err := n.Incus(t.Context(), "exec", "--project", n.project, n.name, "--", "rm", "-f", filler)
+			freed = err == nil
 		}
 		if answer, _ := n.ask("/", ""); !strings.Contains(answer, "is broken") {
 			return fmt.Errorf("the answer is %q", answer)
@@ -88,7 +96,7 @@ func TestOnHostLifeOfAVolume(t *testing.T) {
 			}
 			n.inside("notes", "rm /var/lib/app/half && sync && "+half) // the snapshot's copy must not count
 
-			n.inside("notes", "! dd if=/dev/urandom of=/var/lib/app/rest bs=4k count=16k conv=fsync; sync")
+			n.inside("notes", "! dd if=/dev/urandom of="+filler+" bs=1M count=64 conv=fsync; sync")
 			if _, err := n.ask("/rows", "0"); err == nil {
 				t.Fatal("the volume is not full")
 			}
