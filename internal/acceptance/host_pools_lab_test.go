@@ -106,7 +106,9 @@ func TestOnHostLifeOfAVolume(t *testing.T) {
 			if tc.driver == "zfs" {
 				holder = named(t, out, `moved to the new volume (\S+)\.`)[0]
 			}
-			n.incus("storage", "volume", "snapshot", "show", tc.pool, holder, "snap0")
+			if got := n.snapshots(tc.pool, holder); !slices.Contains(got, "snap0") {
+				t.Errorf("the scheduled snapshot is lost: %s has %v", holder, got)
+			}
 
 			started := n.instance("notes").LastUsedAt
 			n.volume = `size = "96MiB"`
@@ -147,6 +149,7 @@ func TestOnHostRollbackBesideSanoid(t *testing.T) {
 	n.incus("storage", "volume", "delete", n.Pool(), original) // as the warning suggests; the App's volume is its clone
 	n.add(t)
 	n.serves(t, "without the original", "1.0.0")
+	n.write(n.version("1.0.0"))
 	n.settled()
 }
 

@@ -44,8 +44,8 @@ func TestLabClusterContract(t *testing.T) {
 func TestOnHostContract(t *testing.T) {
 	server := lab.AttachHost(t)
 	image := server.Image(t, "web/1.0.0")
-	for driver, pool := range map[string]string{"zfs": lab.HostZFS, "lvm": lab.HostLVM} {
-		t.Run(driver, func(t *testing.T) {
+	for _, pool := range []string{lab.HostLVM, lab.HostZFS} {
+		t.Run(server.OnPool(pool).Record().PoolDriver, func(t *testing.T) {
 			other := server.ExtraPool(t, "dir")
 			incustest.RunPoolContract(t, func(t *testing.T) incustest.Target {
 				client, err := incus.New(incus.Config{Address: "unix://" + server.Socket(), Project: server.Project(t), UserAgent: "incustest"})
