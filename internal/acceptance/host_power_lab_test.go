@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -122,7 +123,7 @@ func TestOnHostAppsWorkAgainAfterABoot(t *testing.T) {
 			}
 			for range 4 { // the proxy alternates between the replicas
 				if answer, err := call("http://"+s.listen, ""); err != nil || !slices.Contains(versions, answer) {
-					return fmt.Errorf("the proxy answers %q (%v), want one of %v", answer, err, versions)
+					return errors.Join(fmt.Errorf("the proxy answers %q, want one of %v", answer, versions), err)
 				}
 			}
 			return nil

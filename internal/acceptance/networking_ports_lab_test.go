@@ -244,7 +244,7 @@ func seenAs(t *testing.T, dial dialer, protocol, address string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	_ = conn.SetDeadline(time.Now().Add(30 * time.Second))
 	_, _ = conn.Write([]byte("who am I\n"))
 	line, err := bufio.NewReader(conn).ReadString('\n')

@@ -59,7 +59,8 @@ func (s *stage) awaitAnswers(url string, different int) (failed int, last time.T
 		seen := map[string]bool{}
 		var err error
 		for n := 0; n < 20 && err == nil; n++ {
-			sent, body := time.Now(), ""
+			var body string
+			sent := time.Now()
 			if body, err = answer(s.t.Context(), url, 900*time.Millisecond); err != nil { // a repeated SYN would hide the failure
 				failed, last = failed+1, sent
 			}

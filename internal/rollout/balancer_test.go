@@ -114,7 +114,8 @@ func TestOldInstanceStaysABackendOfAnUnusedPortUntilItHasStopped(t *testing.T) {
 				stops, stopped := s.Server.OnStop, 0
 				s.Server.OnStop = func(i incus.Instance, how incus.InstanceStatePut) error {
 					if !slices.ContainsFunc(s.listener().Rules, func(r inventory.Rule) bool {
-						return r.Port == "65534" && slices.ContainsFunc(r.Targets, func(to inventory.Target) bool { return to.Address == s.Server.Address(i.Name) })
+						own := func(to inventory.Target) bool { return to.Address == s.Server.Address(i.Name) }
+						return r.Port == "65534" && slices.ContainsFunc(r.Targets, own)
 					}) {
 						s.Violated("%s left the load balancer before it stopped: %+v", i.Name, s.listener().Rules)
 					}

@@ -104,7 +104,8 @@ func TestPlanSaysThatItRestoresSnapshots(t *testing.T) {
 		s.killDuringGate()
 		s.Fill("written by the new version")
 		result := s.Must(s.Upgrade("1.0.0"))
-		if p := result.Plan; p.Strategy != plan.Recreate || p.Downtime == "" || !slices.Contains(p.Steps(), "restore the volumes of web-g0 to their state before the interrupted update (a snapshot keeps newer data)") {
+		if p := result.Plan; p.Strategy != plan.Recreate || p.Downtime == "" ||
+			!slices.Contains(p.Steps(), "restore the volumes of web-g0 to their state before the interrupted update (a snapshot keeps newer data)") {
 			t.Errorf("the plan is %s with downtime %q and steps %v, want recreate with a downtime and a step that restores", p.Strategy, p.Downtime, p.Steps())
 		}
 		s.Data = "before"

@@ -188,7 +188,9 @@ func TestPortsLeaveARemovedReplicaAndAStoppedOne(t *testing.T) {
 		s.Desired.Replicas.Count = 3
 		s.Must(s.Upgrade("1.0.0"))
 		must(t, s.Server.Edit("web-2", func(i *incus.Instance) {
-			i.Devices = map[string]map[string]string{app.PortDevicePrefix + "x": {"type": "proxy", "nat": "true", "listen": "tcp:0.0.0.0:80", "connect": "tcp:0.0.0.0:1"}}
+			i.Devices = map[string]map[string]string{
+				app.PortDevicePrefix + "x": {"type": "proxy", "nat": "true", "listen": "tcp:0.0.0.0:80", "connect": "tcp:0.0.0.0:1"},
+			}
 		}))
 		s.Desired.Replicas.Count = 1
 		s.Must(s.Upgrade("1.0.0"))
@@ -295,7 +297,9 @@ func TestEachNodeHasThePortsOfItsReplica(t *testing.T) {
 }
 
 func TestPortsThatCannotWorkAreRefused(t *testing.T) {
-	modern := []incustest.Option{incustest.WithDynamicNAT(), incustest.WithNetwork("flat", "bridge", ""), incustest.WithNetwork("overlay", "ovn", "10.98.0.1/24")}
+	modern := []incustest.Option{
+		incustest.WithDynamicNAT(), incustest.WithNetwork("flat", "bridge", ""), incustest.WithNetwork("overlay", "ovn", "10.98.0.1/24"),
+	}
 	second := map[string]map[string]string{"eth1": {"type": "nic", "network": "flat"}}
 	for _, c := range []struct {
 		port, want string

@@ -225,7 +225,8 @@ func TestPortsThatAUserHasAddedToASharedForwardStay(t *testing.T) {
 		f := s.listener().AsForward()
 		f.Ports = append(f.Ports, incus.NetworkForwardPort{Protocol: "tcp", ListenPort: "22,9000-9010", TargetAddress: "10.99.0.200"})
 		must(t, s.Incus.PatchNetworkForward(t.Context(), incustest.DefaultNetwork, rollouttest.Listen, f))
-		s.Fails(s.Apply(t.Context(), rollouttest.ToCreate(s.neighbour("new", 9005, "1.0.0")))).As(inventory.ErrRefused, "a rule that the provider has not created")
+		s.Fails(s.Apply(t.Context(), rollouttest.ToCreate(s.neighbour("new", 9005, "1.0.0")))).
+			As(inventory.ErrRefused, "a rule that the provider has not created")
 		s.Must(s.Destroy(t.Context(), "api", inventory.App{}))
 		s.Must(s.Upgrade("1.1.0"))
 		s.expectRoutes("after an update", "22,9000-9010 → ?; 80 → web-g1")

@@ -177,7 +177,9 @@ func (s *Server) checkBalancer(n *network, balancer incus.NetworkLoadBalancer) e
 				return refuse("Failed applying OVN load balancer: Couldn't find a logical switch port for %q", backend.TargetAddress)
 			}
 		}
-		rules.Ports = append(rules.Ports, incus.NetworkForwardPort{Protocol: port.Protocol, ListenPort: port.ListenPort, TargetAddress: n.subnet.Addr().String()})
+		rules.Ports = append(rules.Ports, incus.NetworkForwardPort{
+			Protocol: port.Protocol, ListenPort: port.ListenPort, TargetAddress: n.subnet.Addr().String(),
+		})
 	}
 	return n.check(rules)
 }

@@ -25,5 +25,6 @@ func (p *Planning) claimPorts(ctx context.Context) diag.Diagnostics {
 		return nil
 	}
 	return diag.Diagnostics{diag.NewAttributeErrorDiagnostic(path.Root("ports"), outcome.Refused, fmt.Sprintf(
-		"%s %q: the port %q can't be published, because %q in this configuration needs it too. Choose another port for one of them.", p.Noun, a.Name, port, rival))}
+		"%s %q: the port %q can't be published, because %q in this configuration needs it too. Choose another port for one of them.",
+		p.Noun, a.Name, port, rival))}
 }

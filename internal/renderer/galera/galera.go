@@ -69,7 +69,8 @@ func (Renderer) Type() renderer.Type {
 		Name: "galera", Versions: version.MariaDB, Description: strings.TrimSpace(description), Class: app.QuorumMember,
 		Image: "Use the official container image of MariaDB 10.11 or later, such as `mariadb:10.11.18`. " +
 			"Its entrypoint does not run, so create databases and users with SQL. " +
-			"A system image must include Debian's packages `mariadb-server` and `mariadb-backup`. Without systemd, it must run `" + scriptPath + " run` as a service.",
+			"A system image must include Debian's packages `mariadb-server` and `mariadb-backup`. " +
+			"Without systemd, it must run `" + scriptPath + " run` as a service.",
 		Params: []renderer.Param{{
 			Name: "cluster_name", Kind: renderer.String, Check: checkClusterName,
 			Description: "Value of `wsrep_cluster_name`. Defaults to the first 31 characters of the App's name. Galera can't rename a running cluster, so the apply refuses a change.",

@@ -43,9 +43,10 @@ func (s Steps) InLockstep() Steps {
 func (p Plan) lockstepTexts() []string {
 	var before, after []string
 	for _, t := range p.Tasks {
-		if t.Action == Create {
+		switch t.Action {
+		case Create:
 			after = append(after, p.texts(t)...)
-		} else if t.Action == Replace {
+		case Replace:
 			steps := t.Steps.All()
 			at := slices.Index(steps, SuspendOld)
 			t.Steps = Steps{Forward: steps[:at]}

@@ -100,7 +100,8 @@ func (s *server) checkFree(ctx context.Context, to Subject, p app.Published, bin
 		return refuse("Incus itself listens there (%s). Choose another port", key)
 	}
 	if p.Wildcard() && p.Has("tcp", 22) && !canProbe(p, to.VM) {
-		return refuse("it would take over SSH on all addresses, and the provider can't check whether the server uses that port. Choose another, or name one address")
+		return refuse("it would take over SSH on all addresses, and the provider can't check whether the server uses that port. " +
+			"Choose another, or name one address")
 	}
 	if info.Environment.ServerClustered && to.Node == "" {
 		return nil // the apply checks again when the node is known
@@ -212,7 +213,8 @@ func (s *server) checkForwards(ctx context.Context, info *incus.Server, node str
 			}
 			address, _ := netip.ParseAddr(f.ListenAddress)
 			if slices.ContainsFunc(bindings, func(b app.Published) bool { return b.Address == address }) {
-				return refuse("network %s has a forward on %s, and Incus allows no other ports on such an address. Use the argument endpoint", network.Name, address)
+				return refuse("network %s has a forward on %s, and Incus allows no other ports on such an address. Use the argument endpoint",
+					network.Name, address)
 			}
 			if !overlap(forwarded(f, former), bindings) {
 				continue
