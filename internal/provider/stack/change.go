@@ -182,7 +182,9 @@ func (c *change) fill(next *model) {
 		endpoints []string
 	)
 	if next.RestorePoints = types.ListUnknown(types.StringType); c.state != nil {
-		if prior = entriesOf(c.state.Services); !c.stops() {
+		// Finishing a killed apply may keep its data as a restore point.
+		resumes := slices.ContainsFunc(c.steps, func(s *step) bool { return s.seen().Unfinished() })
+		if prior = entriesOf(c.state.Services); !c.stops() && !resumes {
 			next.RestorePoints = c.state.RestorePoints
 		}
 	}
