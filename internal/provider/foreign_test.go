@@ -230,7 +230,9 @@ func TestUnmanagedObjectsAreNotTouchedByAnApp(t *testing.T) {
 	n.untouched("scaling out and in", "web")
 
 	for _, listen := range []string{"10.99.1.2", "10.99.1.3", "10.99.1.4"} {
-		endpoint := values{"image": "web/1.1.0", "replicas": 1, "endpoint": values{"listen_address": listen, "ports": []any{values{"listen": 8443, "target": 8080}}}}
+		endpoint := values{
+			"image": "web/1.1.0", "replicas": 1, "endpoint": values{"listen_address": listen, "ports": []any{values{"listen": 8443, "target": 8080}}},
+		}
 		says(t, r.plan(web(endpoint)).diagnostics, "Change refused", "the listen address "+listen+" on network", "choose another")
 	}
 	n.untouched("a foreign address", "web")

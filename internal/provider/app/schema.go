@@ -142,7 +142,7 @@ func endpointAttribute() schema.Attribute {
 		Attributes: map[string]schema.Attribute{
 			"vrrp": schema.SingleNestedAttribute{
 				Optional:            true,
-				MarkdownDescription: "Floating IP address ([VRRP](../guides/networking.md#vrrp)), only for `haproxy`.",
+				MarkdownDescription: "Floating IP address ([VRRP](../guides/clusters.md#vrrp)), only for `haproxy`.",
 				Attributes: map[string]schema.Attribute{
 					"router_id":     schema.Int64Attribute{Required: true, MarkdownDescription: "Virtual router ID (VRID), unique on the network.", Validators: []validator.Int64{int64validator.Between(1, 255)}},
 					"prefix_length": schema.Int64Attribute{Required: true, MarkdownDescription: "Prefix length of `listen_address`, such as `24`.", Validators: []validator.Int64{int64validator.Between(1, 128)}},

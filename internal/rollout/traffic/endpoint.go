@@ -75,7 +75,8 @@ func (e *Endpoint) id() inventory.ListenerID {
 	if e.Want == nil {
 		return inventory.ListenerID{}
 	}
-	return inventory.ListenerID{Network: e.Network, Address: app.CanonicalAddress(e.Want.ListenAddress), Balanced: e.Attached != nil && e.Attached.Type == "ovn"}
+	balanced := e.Attached != nil && e.Attached.Type == "ovn"
+	return inventory.ListenerID{Network: e.Network, Address: app.CanonicalAddress(e.Want.ListenAddress), Balanced: balanced}
 }
 
 // wasSwitched reports whether this apply has switched an endpoint.

@@ -84,7 +84,9 @@ func (s listeners) locked(ctx context.Context, at inventory.ListenerID, write fu
 
 // edit replaces the App's rules with the result of change, which it may call twice. It creates a listener that is missing, and deletes one
 // that has no rules left. A rule without a port gets a free one. sent reports whether it has asked Incus for a change.
-func (s listeners) edit(ctx context.Context, at inventory.ListenerID, doing string, change func(ours []inventory.Rule) []inventory.Rule) (sent bool, err error) {
+func (s listeners) edit(
+	ctx context.Context, at inventory.ListenerID, doing string, change func(ours []inventory.Rule) []inventory.Rule,
+) (sent bool, err error) {
 	next := func(have inventory.Listener) (want []inventory.Rule, differs bool) {
 		want = change(have.Of(s.owner))
 		if at := slices.IndexFunc(want, func(r inventory.Rule) bool { return r.Port == "" }); at >= 0 {
