@@ -121,7 +121,7 @@ func TestOfficialBackupGuide(t *testing.T) {
 
 	r.cli.apply(r.with(r.block("hcl", 1)))
 	r.cli.settled()
-	r.expect("after going back", "2.3.5", "row-1")
+	r.expect("after a return", "2.3.5", "row-1")
 	r.add("row-3")
 	r.cli.apply(r.with(next + `restore_point = "miniflux-g1-2.3.6"`))
 	r.expect("after going forward again", "2.3.6", "row-1 row-2")

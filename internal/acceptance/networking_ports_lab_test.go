@@ -305,7 +305,7 @@ func TestLabClusterPortsAreOnTheNodeOfEachReplica(t *testing.T) {
 		for _, member := range s.Members() {
 			answers(t, member.Dial, "http://127.0.0.1:18400", version)
 			if identity, err := ask(t.Context(), member.Dial, "http://127.0.0.1:18400/identity", ""); !strings.Contains(identity, "NODE="+member.Name) {
-				t.Errorf("the port of %s leads to %q (%v)", member.Name, identity, err)
+				t.Errorf("the port of %s routes to %q (%v)", member.Name, identity, err)
 			}
 		}
 	}

@@ -11,13 +11,13 @@ import (
 	"strings"
 )
 
-// KeyPorts lists the ports that an instance publishes if it is the one that its node's ports lead to; see PortsTag.
+// KeyPorts lists the ports that an instance publishes if it is the one that its node's ports route to; see PortsTag.
 const KeyPorts = TagPrefix + "ports"
 
 // MaxRelayed is the length of the longest range that is published on a loopback address. Incus opens a socket for each of its ports.
 const MaxRelayed = 256
 
-// Published is a range of ports of a server that leads to ports of an instance.
+// Published is a range of ports of a server that routes to ports of an instance.
 type Published struct {
 	Address  netip.Addr // zero for all addresses; unspecified for all addresses of one IP version
 	Protocol string     // "tcp" or "udp"

@@ -12,7 +12,7 @@ func ports(texts ...any) values { return values{"ports": texts} }
 func (w *world) portLeadsTo(port int, want string) {
 	w.t.Helper()
 	if got := w.incus.PortLeadsTo("", "tcp", incustest.HostAddress, port); got != want {
-		w.t.Errorf("port %d leads to %q, want %q", port, got, want)
+		w.t.Errorf("port %d routes to %q, want %q", port, got, want)
 	}
 }
 

@@ -175,7 +175,10 @@ func TestAppliesThatEarlierReleasesLeftUnfinished(t *testing.T) {
 					t.Errorf("the volume has %q, want %q", got, want)
 				}
 				snapshots, err := w.incus.Client(t).GetStoragePoolVolumeSnapshots(t.Context(), incustest.DefaultPool, volume.Name)
-				if err != nil || slices.ContainsFunc(snapshots, func(s incus.StorageVolumeSnapshot) bool { return !strings.HasPrefix(s.Name, "notes-g") }) {
+				ofFormat0 := func(s incus.StorageVolumeSnapshot) bool { // the rollback keeps what the interrupted candidate has written
+					return !strings.HasPrefix(s.Name, "notes-g") && !strings.HasPrefix(s.Name, "interrupted-")
+				}
+				if err != nil || slices.ContainsFunc(snapshots, ofFormat0) {
 					t.Errorf("a snapshot of format 0 is left: %v, %v", snapshots, err)
 				}
 			})

@@ -91,7 +91,7 @@ func TestRestorePointActsOnce(t *testing.T) {
 	wiki.plan(owner("1.0.0", values{"restore_point": later{}})).expect(t, "id", "default/wiki")
 
 	c := wiki.plan(owner("1.0.0", firstPoint))
-	warns(t, c.diagnostics, "Data goes back", "the data of db, wiki returns to 2027-01-15", "wiki-g1-1.1.0")
+	warns(t, c.diagnostics, "Data will be restored", "the data of db, wiki returns to 2027-01-15", "wiki-g1-1.1.0")
 	state, private := wiki.state, wiki.private
 	w.mustNot("apply", wiki.carryOut(c))
 	w.expectDB("old")

@@ -145,7 +145,7 @@ type App struct {
 	Lifecycle   Lifecycle                    // the user's settings for restarts and stops
 	Health      *Health                      // the user's health check; nil for the type's default
 	Floating    *Floating                    // VRRP address; nil for none
-	Ports       []app.Published              // ports of the server that lead to the App
+	Ports       []app.Published              // ports of the server that route to the App
 	Upstreams   map[string]Upstream          // same keys as in the resource's upstreams argument
 	// Restore has the argument restore of each upstream that sets it, by the name of that App.
 	Restore map[string]bool

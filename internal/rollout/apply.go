@@ -45,7 +45,7 @@ type group []*run
 
 // rollOut is the main flow. After an interrupted apply, each stage does only what is still missing.
 func (g group) rollOut(ctx context.Context) error {
-	if err := g.joinLockstep(ctx); err != nil { // if the data of several instances goes back together
+	if err := g.joinLockstep(ctx); err != nil { // if the data of several instances is restored together
 		return err
 	}
 	if err := g.resumeUpstreams(ctx); err != nil {

@@ -23,7 +23,7 @@ type lockstep struct {
 	committed bool              // the first new instance may have the record of the commit
 }
 
-// needsLockstep reports whether the group replaces instances whose data goes back together, or adds an instance to a stack.
+// needsLockstep reports whether the group replaces instances whose data is restored together, or adds an instance to a stack.
 func (g group) needsLockstep() bool {
 	return slices.ContainsFunc(g, func(r *run) bool { return r.plan.Lockstep || r.want.App.Stack != "" && r.plan.Has(plan.Create) })
 }

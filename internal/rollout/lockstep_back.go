@@ -66,7 +66,7 @@ func adviceOnRestore(err error) string {
 	return fixAndApply
 }
 
-// revoke takes back the commit, so that the apply after an interrupted rollback continues to roll back.
+// revoke undoes the commit, so that the apply after an interrupted rollback continues to roll back.
 func (l *lockstep) revoke(ctx context.Context) error {
 	if l == nil || !l.committed {
 		return nil

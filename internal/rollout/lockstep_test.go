@@ -262,7 +262,7 @@ func TestRestorePointGoesBackAndForwardAgain(t *testing.T) {
 		}
 		const says = "the data of db, wiki returns to 2000-01-01 00:00:"
 		if found := w.plans(w.request("1.0.0", "wiki-g0-1.0.0")); !strings.Contains(found, says) || !strings.Contains(found, "wiki-g1-1.1.0") {
-			t.Errorf("the plan doesn't say whose data goes back, to when, and how to undo that:\n%s", found)
+			t.Errorf("the plan doesn't say whose data is restored, to when, and how to undo that:\n%s", found)
 		}
 
 		w.Must(w.to("1.0.0", "wiki-g0-1.0.0"))
@@ -532,6 +532,6 @@ func TestRestorePointFromBeforeAMajorUpgradeOfTheDatabaseIsRefused(t *testing.T)
 		s.Must(s.Apply(t.Context(), rollouttest.ToCreate(wiki("1.0.0", ""))))
 		s.Must(s.Apply(t.Context(), wiki("1.1.0", "")))
 		s.Must(s.Upgrade(rollouttest.NewMajor))
-		s.Fails(s.Apply(t.Context(), wiki("1.0.0", "wiki-g0-1.0.0"))).As(inventory.ErrRefused, "which version 17.2 can't open", "To go back by hand")
+		s.Fails(s.Apply(t.Context(), wiki("1.0.0", "wiki-g0-1.0.0"))).As(inventory.ErrRefused, "which version 17.2 can't open", "To restore it by hand")
 	})
 }

@@ -38,17 +38,17 @@ func (s *sim) leadsTo(what string, port int, want string) {
 	s.T.Helper()
 	for _, address := range []string{incustest.HostAddress, "127.0.0.1"} {
 		if got := s.Server.PortLeadsTo("", "tcp", address, port); got != want {
-			s.T.Errorf("%s: %s:%d leads to %q, want %q", what, address, port, got, want)
+			s.T.Errorf("%s: %s:%d routes to %q, want %q", what, address, port, got, want)
 		}
 	}
 }
 
-// watchPort checks before each request that port 80 leads to a promoted instance. If it may close, it may also lead to none.
+// watchPort checks before each request that port 80 routes to a promoted instance. If it may close, it may also route to none.
 func (s *sim) watchPort(mayClose bool) {
 	s.Server.Meanwhile(0, incustest.Any, func(context.Context) bool {
 		name := s.Server.PortLeadsTo("", "tcp", incustest.HostAddress, 80)
 		if i, _ := s.Server.Instance(name); name == "" && !mayClose || name != "" && i.Config[app.KeyPhase] != string(app.Active) {
-			s.Violated("the port leads to %q: %s", name, s.Has())
+			s.Violated("the port routes to %q: %s", name, s.Has())
 		}
 		return true
 	})
@@ -99,7 +99,7 @@ func portScenarios() []scenario {
 				s.leadsTo("after the next apply", 80, holder)
 				again, err := s.Upgrade(version)
 				if holder == "" || !again.Plan.Empty() {
-					s.Violated("the port leads to %q, and another apply does %v", holder, again.Plan.Steps())
+					s.Violated("the port routes to %q, and another apply does %v", holder, again.Plan.Steps())
 				}
 				return err
 			}
@@ -222,7 +222,7 @@ func TestPortOfAProcessIsRefusedIfOnlyItsAddressChanges(t *testing.T) {
 			s.Server.SetHostPorts()
 			s.Must(s.Upgrade("1.0.0"))
 			if got := s.Server.PortLeadsTo("", "tcp", incustest.HostAddress, 22); got != "web-g0" {
-				t.Errorf("%s: the free port leads to %q", change, got)
+				t.Errorf("%s: the free port routes to %q", change, got)
 			}
 		}, incustest.WithDynamicNAT())
 	}
@@ -263,7 +263,7 @@ func TestDNSAndDHCPOfBridgesAreNeverTakenOver(t *testing.T) {
 		for _, p := range published(t, "53:53", "53:53/udp", "67:67/udp") {
 			outer, bridge := s.Server.PortLeadsTo("", p.Protocol, incustest.HostAddress, p.Listen), s.Server.PortLeadsTo("", p.Protocol, "10.99.0.1", p.Listen)
 			if outer != "web-g0" || bridge != "" {
-				t.Errorf("%s leads to %q from outside, and to %q on the bridge", p, outer, bridge)
+				t.Errorf("%s routes to %q from outside, and to %q on the bridge", p, outer, bridge)
 			}
 		}
 	}, incustest.WithDynamicNAT())
@@ -276,7 +276,7 @@ func TestNoWildcardOnReleasesThatCaptureRoutedTraffic(t *testing.T) {
 		s.MustCreate()
 		s.leadsTo("the server's addresses", 443, "web-g0")
 		if got := s.Server.PortLeadsTo("", "tcp", "198.51.100.1", 443); got != "" {
-			t.Errorf("connections to another machine lead to %s", got)
+			t.Errorf("connections to another machine route to %s", got)
 		}
 	}, incustest.WithExtensions("oci_network_config"))
 }
@@ -290,7 +290,7 @@ func TestEachNodeHasThePortsOfItsReplica(t *testing.T) {
 		s.Must(s.Upgrade("1.1.0"))
 		for _, node := range nodes {
 			if got := s.Server.PortLeadsTo(node, "tcp", incustest.HostAddress, 80); got != "web-"+node+"-g1" {
-				t.Errorf("the port of %s leads to %q", node, got)
+				t.Errorf("the port of %s routes to %q", node, got)
 			}
 		}
 	}, incustest.WithDynamicNAT(), incustest.WithMembers(nodes...))

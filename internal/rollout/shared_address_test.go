@@ -38,7 +38,7 @@ func onNetwork(t *testing.T, network string, replicas int, test func(t *testing.
 			for _, rule := range s.listener().Rules {
 				uses := slices.ContainsFunc(rule.Targets, func(to inventory.Target) bool { return to.Address == s.Server.Address(i.Name) })
 				if uses && rule.Description != inventory.Draining && (s.MayStop == nil || !s.MayStop(i)) {
-					s.Violated("%s was stopped while port %s led to it", i.Name, rule.Port)
+					s.Violated("%s was stopped while port %s routed to it", i.Name, rule.Port)
 				}
 			}
 			return stops(i, how)

@@ -21,14 +21,14 @@ func (i *Instance) PortDevices() map[string]map[string]string {
 	return all
 }
 
-// HasPorts reports whether ports of its node lead to an instance while it runs.
+// HasPorts reports whether ports of its node route to an instance while it runs.
 func (i *Instance) HasPorts() bool { return len(i.PortDevices()) > 0 }
 
 // RelayTarget returns the address to which Incus connects for the clients of a loopback port. It is the instance's own address, because
 // much software asks for no password if the client is 127.0.0.1.
 func (i *Instance) RelayTarget() string { return cmp.Or(i.IPv4, i.IPv6, "127.0.0.1") }
 
-// WithWrongPorts returns an active instance of each node whose ports don't lead to exactly one replica, as that replica's tags say.
+// WithWrongPorts returns an active instance of each node whose ports don't route to exactly one replica, as that replica's tags say.
 func (a App) WithWrongPorts() []*Instance {
 	nodes := map[string][]*Instance{}
 	for _, key := range a.Keys() {

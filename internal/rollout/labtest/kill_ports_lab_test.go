@@ -35,7 +35,7 @@ func TestOfficialKilledPortSwitchConverges(t *testing.T) {
 	}}.run(t)
 }
 
-// checkPort returns a fault unless the published port leads to a promoted instance.
+// checkPort returns a fault unless the published port routes to a promoted instance.
 func (p *testApp) checkPort(t *testing.T) []string {
 	t.Helper()
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 10 * time.Second}
@@ -52,5 +52,5 @@ func (p *testApp) checkPort(t *testing.T) []string {
 			return nil
 		}
 	}
-	return []string{fmt.Sprintf("the port leads to version %s, and the App has %s", version, state(now))}
+	return []string{fmt.Sprintf("the port routes to version %s, and the App has %s", version, state(now))}
 }

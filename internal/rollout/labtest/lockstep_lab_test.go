@@ -183,7 +183,7 @@ func (p *pair) newestPoint(version string) string {
 	return ""
 }
 
-// TestOnHostRestorePointOnZFS goes back and forward again. ZFS restores only the latest snapshot, so each step replaces the volumes with clones.
+// TestOnHostRestorePointOnZFS returns to a restore point, and undoes that. ZFS restores only the latest snapshot, so each step makes clones.
 func TestOnHostRestorePointOnZFS(t *testing.T) {
 	h := lab.AttachHost(t)
 	b := newBench(t, h.Lab, 1)
@@ -194,7 +194,7 @@ func TestOnHostRestorePointOnZFS(t *testing.T) {
 	h.Shell(t, "zfs snapshot default/custom/"+p.client.Project()+"_db-0-data@sanoid")
 
 	t.Log(p.must(p.wiki("1.0.0", "wiki-g0-1.0.0")).Warnings)
-	p.expect("after going back", "1.0.0", "first")
+	p.expect("after a return", "1.0.0", "first")
 	p.must(p.wiki("1.1.0", "wiki-g1-1.1.0"))
 	p.expect("after going forward again", "1.1.0", "second")
 	if all, err := p.RestorePoints(t.Context(), "wiki"); err != nil || len(all) != 3 {

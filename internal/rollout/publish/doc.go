@@ -1,4 +1,4 @@
-// Package publish makes ports of a server lead to an instance, with proxy devices that only promoted instances get.
+// Package publish makes ports of a server route to an instance, with proxy devices that only promoted instances get.
 //
 // A device with NAT keeps the address of the client, and two instances can have it at once: the newer one gets the new connections. NAT
 // doesn't work on loopback addresses. There, a device without NAT relays the connections, and only one running instance can have it.

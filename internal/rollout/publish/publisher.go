@@ -25,7 +25,7 @@ type Env struct {
 	Log       func(ctx context.Context, message string, fields map[string]any)
 }
 
-// Publisher decides which instance of an App the ports of each node lead to, during one apply. An instance publishes the ports in its own
+// Publisher decides which instance of an App the ports of each node route to, during one apply. An instance publishes the ports in its own
 // tag, so an old one keeps the ports of its configuration. Each method reads the instances first, and can be repeated.
 type Publisher struct {
 	env   Env
@@ -108,12 +108,12 @@ func (p *Publisher) eachNode(ctx context.Context, do func(node) error) error {
 	return nil
 }
 
-// mayServe reports whether ports may lead to an instance.
+// mayServe reports whether ports may route to an instance.
 func (p *Publisher) mayServe(i *inventory.Instance) bool {
 	return !p.closed.Load() && i.Running && i.Promoted() && !p.retracted[i.Tags]
 }
 
-// choose returns the instance that the ports of a node should lead to; nil for none. The ports stay with their replica if it can serve.
+// choose returns the instance that the ports of a node should route to; nil for none. The ports stay with their replica if it can serve.
 func (p *Publisher) choose(n node, leaving *inventory.Instance) *inventory.Instance {
 	fits := func(i *inventory.Instance) bool { return i != leaving && p.mayServe(i) && p.stays(i.Tags.Replica) }
 	for _, holder := range n {
@@ -127,7 +127,7 @@ func (p *Publisher) choose(n node, leaving *inventory.Instance) *inventory.Insta
 	return n.find(fits)
 }
 
-// Point makes the ports of an instance's node lead to it, unless they lead to a running instance other than from. from keeps its NAT
+// Point makes the ports of an instance's node route to it, unless they route to a running instance other than from. from keeps its NAT
 // devices until Release, because Incus sets up those of the new instance in the background.
 func (p *Publisher) Point(ctx context.Context, from, to *inventory.Instance) error {
 	return p.eachNode(ctx, func(n node) error {
@@ -179,7 +179,7 @@ func (p *Publisher) leave(ctx context.Context, n node, leaving *inventory.Instan
 	return p.remove(ctx, leaving, leaving.PortDevices())
 }
 
-// Open makes the ports of each node lead to exactly one running instance, and ends Close.
+// Open makes the ports of each node route to exactly one running instance, and ends Close.
 func (p *Publisher) Open(ctx context.Context) error {
 	p.closed.Store(false)
 	return p.eachNode(ctx, func(n node) error {
@@ -222,7 +222,7 @@ func (p *Publisher) Try(ctx context.Context) error {
 	})
 }
 
-// Served reports whether this apply may have made ports lead to an instance.
+// Served reports whether this apply may have made ports route to an instance.
 func (p *Publisher) Served(instance string) bool {
 	_, served := p.served.Load(instance)
 	return served

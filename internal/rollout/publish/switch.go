@@ -21,7 +21,7 @@ import (
 // once and then every 5 seconds, and doesn't tell when it has found it.
 const natDelay = 6 * time.Second
 
-// lead makes the ports of a node lead to one instance and no other.
+// lead makes the ports of a node route to one instance and no other.
 func (p *Publisher) lead(ctx context.Context, n node, next *inventory.Instance) error {
 	want, err := p.open(ctx, n, next)
 	if err != nil {

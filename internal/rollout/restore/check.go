@@ -21,7 +21,7 @@ func notice(title, format string, args ...any) inventory.Problem {
 	return inventory.Problem{Notice: title, Err: fmt.Errorf(format, args...)}
 }
 
-// Check returns what would keep a change from taking or restoring a restore point, and says whose data goes back.
+// Check returns what would keep a change from taking or restoring a restore point, and says whose data is restored.
 func (s *Store) Check(ctx context.Context, c Change) ([]inventory.Problem, error) {
 	if on := c.Seen.Journal; on != nil { // volumes may have other names now; the apply checks again after the rollback
 		return []inventory.Problem{notice("Interrupted update", "an apply was interrupted while it changed %s. If its new instances were not "+
@@ -117,7 +117,7 @@ func (s *Store) targetProblems(ctx context.Context, c Change, volumes []Volume, 
 			whose = append(whose, v.App)
 		}
 	}
-	return []inventory.Problem{notice("Data goes back", "the data of %s returns to %s (restore point %s). "+
+	return []inventory.Problem{notice("Data will be restored", "the data of %s returns to %s (restore point %s). "+
 		"The present data first becomes restore point %s, so that you can undo this%s",
 		inventory.Joined(whose), p.When(), p.Name, nextName(c, all), stay)}, nil
 }
@@ -172,7 +172,7 @@ func (s *Store) versionProblems(c Change, p Point, upstreams []inventory.App) []
 		now := cmp.Or(c.Want.Others.Versions[a.Name], i.Tags.Version)
 		if v := version.CheckStep(kind.Type().Versions, then.Version, now); !v.Allowed || v.Upgrade {
 			all = append(all, refusal("restore point %[1]s has the data of version %[2]s of upstream App %[3]q, which version %[4]s can't open. "+
-				"To go back by hand, run `incus storage volume copy POOL/VOLUME/%[1]s POOL/NAME` and `incus storage volume unset POOL NAME %[5]s`. "+
+				"To restore it by hand, run `incus storage volume copy POOL/VOLUME/%[1]s POOL/NAME` and `incus storage volume unset POOL NAME %[5]s`. "+
 				"Create an App of version %[2]s with existing = \"NAME\", and connect this App to it with the previous image. "+
 				"If this App has volumes, also set restore_point with restore = false", p.Name, then.Version, a.Name, now, app.KeyApp))
 		}

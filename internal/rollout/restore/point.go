@@ -50,7 +50,7 @@ type App struct {
 	Fingerprint string `json:"fingerprint,omitempty"`
 	Digest      string `json:"digest,omitempty"`
 	Downloaded  bool   `json:"downloaded,omitempty"`
-	Upstream    bool   `json:"upstream,omitempty"` // only its data goes back, so it has no image here
+	Upstream    bool   `json:"upstream,omitempty"` // only its data is restored, so it has no image here
 }
 
 // Volume is a custom volume.

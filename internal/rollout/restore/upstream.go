@@ -54,7 +54,7 @@ func (s *Store) sharingProblems(ctx context.Context, c Change) ([]inventory.Prob
 	}
 	if owner := owners[self]; slices.Contains(uses[owner], self) {
 		if c.Plan.RestorePoint != "" {
-			all = append(all, refusal("the data of this App belongs to App %[1]q (restore = true), and must not go back without it. "+
+			all = append(all, refusal("the data of this App belongs to App %[1]q (restore = true), and must not be restored without it. "+
 				"Set restore_point on App %[1]q instead, or first apply that App with restore = false", owner))
 		}
 		for _, upstream := range c.Want.App.Owned() {
@@ -85,9 +85,9 @@ func (s *Store) upstreamProblems(ctx context.Context, c Change, a inventory.App)
 	case s.clustered(c, a):
 		return refuse("its instances form a cluster, whose data no snapshot can restore. Set restore = false, and use the backups of that software")
 	case len(planning.App.Owned()) > 0 || !configured && i != nil && i.Config[app.KeyRestores] != "":
-		return refuse("it has such an upstream itself, whose data would not go back. Set restore = false in one of them")
+		return refuse("it has such an upstream itself, whose data would not be restored. Set restore = false in one of them")
 	case i != nil && i.Config[app.KeyStack] != "":
-		return refuse("its data goes back only with its stack %q. Set restore = false", i.Config[app.KeyStack])
+		return refuse("its data is restored only with its stack %q. Set restore = false", i.Config[app.KeyStack])
 	case len(wanted) == 0 && (configured || i != nil):
 		return refuse("it has no volumes. Add volumes to that App, or set restore = false")
 	case unfinished(a) && !planned:

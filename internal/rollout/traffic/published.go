@@ -8,7 +8,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
-// published is the ports of the server that lead to the App.
+// published is the ports of the server that route to the App.
 type published struct{ *publish.Publisher }
 
 func (p published) point(ctx context.Context, from, to *inventory.Instance) error {
@@ -27,7 +27,7 @@ func (published) delete(context.Context) error { return nil }
 // TryPorts returns an error if a process of the server has a port that is new to the App. It changes nothing for clients.
 func (r *Router) TryPorts(ctx context.Context) error { return r.route.Ports.Try(ctx) }
 
-// OpenPorts makes the published ports of each node lead to one promoted instance. It ends ClosePorts.
+// OpenPorts makes the published ports of each node route to one promoted instance. It ends ClosePorts.
 func (r *Router) OpenPorts(ctx context.Context) error {
 	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
 	defer stop()
