@@ -53,8 +53,8 @@ func TestSmokeExamples(t *testing.T) {
 		}
 		for _, example := range examples {
 			name := filepath.Base(filepath.Dir(example))
-			if strings.HasPrefix(name, "k8s-") {
-				continue // see TestSmokeKubernetesExamples
+			if strings.HasPrefix(name, "k8s-") || name == "homelabops_stack" {
+				continue // see TestSmokeKubernetesExamples; stacks need Incus 7, see TestOfficialComposeFolder
 			}
 			t.Run(name, func(t *testing.T) {
 				text, err := os.ReadFile(example)
@@ -68,6 +68,7 @@ func TestSmokeExamples(t *testing.T) {
 				run := s.cli()
 				// Replace the listen address with an address that is routed to this machine.
 				config = s.provider() + strings.ReplaceAll(config, "203.0.113.7", s.listen)
+				config = strings.ReplaceAll(config, `"8080:80"`, `"127.0.0.1:`+freePort(t)+`:80"`) // on Incus 6.0, others need a static address
 				run.apply(s.withImages(config))
 				run.settled()
 				if updated {
