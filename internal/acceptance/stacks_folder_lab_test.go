@@ -78,6 +78,9 @@ func standIn(s compose.Service, fails bool, port *int) (keys map[string]any, fol
 // TestOfficialComposeFolder applies the projects in composeFolder with stand-ins for their images.
 func TestOfficialComposeFolder(t *testing.T) {
 	all, _ := filepath.Glob(filepath.Join(composeFolder(), "*", "compose.yaml"))
+	if len(all) == 0 {
+		t.Fatalf("%s has no projects. tools/incus7 sees only folders in the repository", composeFolder())
+	}
 	lab := newStage(t).Lab
 	for n, file := range all {
 		name := filepath.Base(filepath.Dir(file))
