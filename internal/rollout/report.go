@@ -19,7 +19,8 @@ import (
 func (r *run) explain(ctx context.Context, cause error) *Failure {
 	f := r.failure(cause)
 	at := slices.IndexFunc(r.replicas, func(rep *replica) bool { return rep.next.Name == f.Instance })
-	if at >= 0 && r.replicas[at].staysInPlace() {
+	service := r.want.App.Stack != "" // it has a container image, and an update restarts it even if it keeps its instance
+	if at >= 0 && r.replicas[at].staysInPlace() && !service {
 		return f
 	}
 	var output *renderer.OutputError
@@ -27,7 +28,7 @@ func (r *run) explain(ctx context.Context, cause error) *Failure {
 		f.Instance, f.Output = output.Instance, output.Output
 		return f
 	}
-	if r.image.Container && f.Instance != "" {
+	if (r.image.Container || service) && f.Instance != "" {
 		f.Output = r.instances.LastOutput(ctx, f.Instance, false)
 	} else if at >= 0 && r.replicas[at].stage >= started {
 		f.Output = r.instances.LastOutput(ctx, f.Instance, r.replicas[at].next.UsesCloudInit())
