@@ -29,7 +29,7 @@ func (n *notes) failsWhile(t *testing.T, meanwhile func()) string {
 		defer close(done)
 		out, err = n.w.Apply(t.Context())
 	}()
-	freed := false // a full ZFS volume refuses even to overwrite a file
+	freed := false // the new version needs space to do damage
 	soon(t, "wait until the new version has destroyed the database", func() error {
 		select {
 		case <-done:
@@ -100,9 +100,13 @@ func TestOnHostLifeOfAVolume(t *testing.T) {
 			if _, err := n.ask("/rows", "0"); err == nil {
 				t.Fatal("the volume is not full")
 			}
+			if tc.driver == "zfs" { // it can't restore a snapshot that exceeds the size, so follow the guide to volumes
+				n.volume = `size = "40MiB"`
+				n.apply(n.version("1.1.0"))
+			}
 			out, holder := n.failsWhile(t, func() { n.awaitScheduledSnapshot(t) }), "notes-0-data"
 			says(t, out, "Rolled back")
-			n.serves(t, "failed update of a full volume, with a scheduled snapshot", "1.1.0")
+			n.serves(t, "failed update with a scheduled snapshot", "1.1.0")
 			if tc.driver == "zfs" {
 				holder = named(t, out, `moved to the new volume (\S+)\.`)[0]
 			}
