@@ -179,7 +179,7 @@ func (s *Store) restore(ctx context.Context, at Incus, pool, volume, name string
 		err = s.restoreByExchange(ctx, at, pool, volume, name)
 	}
 	if err != nil {
-		return name, fmt.Errorf("could not restore volume %s from snapshot %s: %w", volume, name, err)
+		return name, fmt.Errorf("could not restore volume %s from snapshot %s: %w", volume, name, explainFull(err, pool, volume))
 	}
 	return name, nil
 }
