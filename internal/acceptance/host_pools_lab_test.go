@@ -100,15 +100,12 @@ func TestOnHostLifeOfAVolume(t *testing.T) {
 			if _, err := n.ask("/rows", "0"); err == nil {
 				t.Fatal("the volume is not full")
 			}
-			if tc.driver == "zfs" { // it can't restore a snapshot that exceeds the size, so follow the guide to volumes
-				n.volume = `size = "40MiB"`
-				n.apply(n.version("1.1.0"))
-			}
 			out, holder := n.failsWhile(t, func() { n.awaitScheduledSnapshot(t) }), "notes-0-data"
 			says(t, out, "Rolled back")
-			n.serves(t, "failed update with a scheduled snapshot", "1.1.0")
+			n.serves(t, "failed update of the full volume, with a scheduled snapshot", "1.1.0")
 			if tc.driver == "zfs" {
 				holder = named(t, out, `moved to the new volume (\S+)\.`)[0]
+				t.Log("the size is now", n.incus("storage", "volume", "get", tc.pool, "notes-0-data", "size"))
 			}
 			if got := n.snapshots(tc.pool, holder); !slices.Contains(got, "snap0") {
 				t.Errorf("the scheduled snapshot is lost: %s has %v", holder, got)

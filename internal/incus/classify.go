@@ -36,6 +36,7 @@ var textKinds = []struct {
 	{"certificate is restricted", ErrForbidden},
 	{"instance not found", ErrNotFound},
 	{"cannot be restored due to subsequent", ErrLaterSnapshot},
+	{"size is less than current used or reserved space", ErrOverSize},
 	// The server returns status 500 for the rules of a project.
 	{" is forbidden", ErrRestricted},
 	{" are forbidden", ErrRestricted},
@@ -112,6 +113,9 @@ func kindOf(status int, text string) error {
 // classified only by message.
 func kindOfText(text string) error {
 	lower := strings.ToLower(text)
+	if strings.Contains(lower, "cannot rollback") && strings.Contains(lower, "out of space") {
+		return ErrOverSize
+	}
 	for _, known := range textKinds {
 		if strings.Contains(lower, known.part) {
 			return known.kind

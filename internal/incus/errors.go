@@ -19,6 +19,8 @@ var (
 	ErrRestricted = errors.New("forbidden by the project")
 	// ErrLaterSnapshot means that a pool can't restore a snapshot, because the volume has a later one. Incus may not list that snapshot.
 	ErrLaterSnapshot = errors.New("volume has a later snapshot")
+	// ErrOverSize means that ZFS refuses a restore, a copy or a new size, because the data exceeds the size of the volume.
+	ErrOverSize = errors.New("data exceeds the size of the volume")
 	// ErrInvalid means that the server rejects the request (400).
 	ErrInvalid = errors.New("invalid request")
 	// ErrInUse means that an object can't be deleted or restored because an instance uses it.

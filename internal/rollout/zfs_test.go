@@ -102,13 +102,3 @@ func TestRollbackOnZFSNamesLaterSnapshotsOfAnExistingVolume(t *testing.T) {
 		s.Must(s.Upgrade("1.0.0"))
 	})
 }
-
-func TestRollbackOfAFullVolumeOnZFSSaysWhatToDo(t *testing.T) {
-	onZFS(t, "", func(_ *testing.T, s *sim) {
-		restores := func(r incustest.Request) bool { return strings.Contains(string(r.Body), `"restore"`) }
-		s.Server.FailNth(0, restores, http.StatusInternalServerError, "cannot rollback 'tank/custom/default_web-0-data': out of space")
-		s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRollbackFailed, "incus storage volume set tank web-0-data size=SIZE")
-		s.Server.Revive()
-		s.Must(s.Upgrade("1.0.0"))
-	})
-}

@@ -336,7 +336,11 @@ func (v *volume) setConfig(config map[string]string) error {
 	switch {
 	case v.ContentType == incus.ContentBlock && kept["size"] != "" && size < before:
 		return refuse("Block volumes cannot be shrunk: Cannot be shrunk")
-	case kept["size"] != "" && size < int64(len(v.content)):
+	case kept["zfs.use_refquota"] == "true" && size != before:
+		if err := v.checkRefQuota(kept); err != nil {
+			return err
+		}
+	case size != before && size > 0 && size < int64(len(v.content)):
 		return refuse("Failed to run: btrfs qgroup limit -e none 0/1 /%s: exit status 1 (ERROR: unable to limit requested quota group: Disk quota exceeded)", v.Name)
 	}
 	v.Config = kept

@@ -34,16 +34,17 @@ func (s *Server) fillVolume(v *volume, at volumePlace, source volumeSource) erro
 	s.mu.Lock()
 	from, op, err := s.sourceOf(v, at, source)
 	switch {
-	case err != nil, !slices.Contains(s.volumes, v): // v was deleted during the copy
-		if err == nil {
-			err = fail(http.StatusInternalServerError, "Create custom volume from copy failed: [Rsync receive failed]")
-		}
-		// Like Incus 6.0.4, delete by name. If the new volume was replaced during the copy, this deletes its replacement.
+	case err != nil:
+	case !slices.Contains(s.volumes, v): // v was deleted during the copy
+		err = fail(http.StatusInternalServerError, "Create custom volume from copy failed: [Rsync receive failed]")
+	default:
+		v.becomeCopy(from, source)
+		err = v.checkRefQuota(v.Config)
+	}
+	if err != nil { // Like Incus 6.0.4, delete by name. If the new volume was replaced during the copy, this deletes its replacement.
 		s.volumes = slices.DeleteFunc(s.volumes, func(o *volume) bool {
 			return o.pool == v.pool && o.Project == v.Project && o.Name == v.Name && o.Location == v.Location
 		})
-	default:
-		v.becomeCopy(from, source)
 	}
 	s.mu.Unlock()
 	if err == nil && op != nil {

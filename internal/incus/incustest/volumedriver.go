@@ -34,6 +34,20 @@ func (s *Server) checkNameLength(name string) error {
 	return nil
 }
 
+// exceedsRefQuota reports whether content is more than a ZFS volume with the given configuration may have.
+func exceedsRefQuota(content string, config map[string]string) bool {
+	size, _ := bytesOf(config["size"])
+	return config["zfs.use_refquota"] == "true" && size > 0 && size < int64(len(content))
+}
+
+func (v *volume) checkRefQuota(config map[string]string) error {
+	if !exceedsRefQuota(v.content, config) {
+		return nil
+	}
+	return refuse("Failed to run: zfs set refquota=%s: exit status 1 (cannot set property for '%s': size is less than current used or reserved space)",
+		config["size"], v.Name)
+}
+
 // SetVersion changes the release of Incus that the server reports, as an upgrade does.
 func (s *Server) SetVersion(version string) {
 	s.mu.Lock()

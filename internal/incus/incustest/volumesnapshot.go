@@ -150,6 +150,9 @@ func (s *Server) restoreVolume(v *volume, name string) error {
 	if driver := s.driverOf(v); slices.Contains(latestOnlyDrivers, driver) && at < len(v.snapshots)-1 {
 		return refuse("Snapshot %q cannot be restored due to subsequent snapshot(s). Set %s.remove_snapshots to override", name, driver)
 	}
+	if exceedsRefQuota(v.snapshots[at].content, v.Config) {
+		return refuse("Failed to run: zfs rollback %s@snapshot-%s: exit status 1 (cannot rollback '%[1]s': out of space)", v.Name, name)
+	}
 	v.content = v.snapshots[at].content
 	return nil
 }

@@ -187,7 +187,7 @@ func (s *Set) copyConfig(c *dataCopy, source *incus.StorageVolume) (map[string]s
 			config[key] = value
 		}
 	}
-	grows, err := c.Want.Grows(source.Config["size"])
+	grows, err := c.Want.Grows(configuredSize(source.Config))
 	if err != nil {
 		return nil, err
 	}

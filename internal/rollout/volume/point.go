@@ -63,17 +63,19 @@ type Source struct {
 func (s *Store) Return(ctx context.Context, place inventory.Place, volume string, from Source, managed bool) error {
 	at := s.at(place)
 	s.Log(ctx, "restore volume "+volume+" from snapshot "+from.Snapshot, nil)
-	inPlace, err := s.restoresInPlace(ctx, place, volume, from)
-	if inPlace {
-		err = at.RestoreStoragePoolVolumeSnapshot(ctx, place.Pool, volume, from.Snapshot)
-	}
-	switch {
-	case err != nil && !errors.Is(err, incus.ErrLaterSnapshot), err == nil && inPlace:
-	case managed:
-		err = s.exchange(ctx, at, place.Pool, volume, from)
-	default:
-		err = errors.New("the pool restores only the latest snapshot, and the provider never replaces an existing volume. Delete its later snapshots")
-	}
+	err := s.despiteSize(ctx, at, place.Pool, volume, func() error {
+		inPlace, err := s.restoresInPlace(ctx, place, volume, from)
+		if inPlace {
+			err = at.RestoreStoragePoolVolumeSnapshot(ctx, place.Pool, volume, from.Snapshot)
+		}
+		switch {
+		case err != nil && !errors.Is(err, incus.ErrLaterSnapshot), err == nil && inPlace:
+			return err
+		case managed:
+			return s.exchange(ctx, at, place.Pool, volume, from)
+		}
+		return errors.New("the pool restores only the latest snapshot, and the provider never replaces an existing volume. Delete its later snapshots")
+	})
 	if err != nil {
 		return fmt.Errorf("could not restore volume %s from snapshot %s: %w", volume, from.Snapshot, err)
 	}

@@ -173,13 +173,15 @@ func (s *Store) restore(ctx context.Context, at Incus, pool, volume, name string
 	name = all[n]
 	if err = s.moveLaterSnapshots(ctx, at, pool, volume, all[n+1:]); err == nil {
 		s.Log(ctx, "restore volume "+volume+" from snapshot "+name, nil)
-		err = at.RestoreStoragePoolVolumeSnapshot(ctx, pool, volume, name)
-	}
-	if errors.Is(err, incus.ErrLaterSnapshot) {
-		err = s.restoreByExchange(ctx, at, pool, volume, name)
+		err = s.despiteSize(ctx, at, pool, volume, func() error {
+			if err := at.RestoreStoragePoolVolumeSnapshot(ctx, pool, volume, name); !errors.Is(err, incus.ErrLaterSnapshot) {
+				return err
+			}
+			return s.restoreByExchange(ctx, at, pool, volume, name)
+		})
 	}
 	if err != nil {
-		return name, fmt.Errorf("could not restore volume %s from snapshot %s: %w", volume, name, explainFull(err, pool, volume))
+		return name, fmt.Errorf("could not restore volume %s from snapshot %s: %w", volume, name, err)
 	}
 	return name, nil
 }

@@ -51,15 +51,6 @@ func (s *Store) restoresOnlyLatest(ctx context.Context, pool string) (bool, erro
 	return err == nil && fleet.Pool{Driver: p.Driver}.RestoresOnlyLatest(), err
 }
 
-// explainFull adds advice to the error of ZFS 2.3 for a snapshot that exceeds its volume's size. A full volume exceeds it a little.
-func explainFull(err error, pool, volume string) error {
-	if text := err.Error(); !strings.Contains(text, "cannot rollback") || !strings.Contains(text, "out of space") {
-		return err
-	}
-	return fmt.Errorf("%w. ZFS can't restore the snapshot of a full volume. Run `incus storage volume set %s %s size=SIZE` with a larger size, "+
-		"and set that size in the configuration", err, pool, volume)
-}
-
 // CheckExisting warns about each volume configured with `existing` whose rollback a later snapshot would block.
 func (s *Set) CheckExisting() []inventory.Problem {
 	var all []inventory.Problem
@@ -88,6 +79,9 @@ func backUp(ctx context.Context, at Incus, pool string, have *incus.StorageVolum
 func spareOf(volume string, config map[string]string) incus.StorageVolumePut {
 	config = maps.Clone(config)
 	maps.DeleteFunc(config, func(key, _ string) bool { return app.OurKey(key) || key == "snapshots.schedule" })
+	if config["size"] != "" && config[refQuotaKey] == "true" && config["block.filesystem"] == "" {
+		config["size"] = unlimited // the volume may be full
+	}
 	config[spareKey] = volume // if config were empty, a copy would get the source's, including the App's tags
 	return incus.StorageVolumePut{Description: "volume " + volume + " before a rollback", Config: config}
 }
