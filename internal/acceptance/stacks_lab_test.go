@@ -120,6 +120,7 @@ func TestOfficialStack(t *testing.T) {
 	s.prints("shop-web", `tr '\0\n' '\n|' </proc/1/environ | grep ^LINES=`, `LINES=a 'b|"c`)
 	s.prints("shop-cron", `cat /proc/sys/net/ipv4/ip_forward; awk '/open files/ {print $4}' /proc/1/limits`, "1\n1000")
 	s.prints("shop-cron", `tr '\0' '\n' </proc/1/environ | grep ^HOME=; stat -c %u /etc/motd`, "HOME=/\n1000")
+	s.prints("shop-cron", `touch /new 2>&1 | grep -o Read-only; touch /var/run/cron/new && echo tmpfs`, "Read-only\ntmpfs")
 	s.inside("shop-db-main", "echo row >/data/rows; echo row >/cache/rows")
 	s.inside("shop-web", "echo row >/media/rows; chmod 666 /media/rows; echo row >/cache/rows; echo changed >/config/a.ini; echo own >/config/own")
 	intact := func(release string) {

@@ -21,8 +21,8 @@ const (
 var honoured = []string{
 	"command", "configs", "container_name", "cpu_count", "cpus", "cpuset", "depends_on", "deploy", "devices", "dns", "dns_search", "domainname", "entrypoint",
 	"env_file", "environment", "expose", "extends", "extra_hosts", "healthcheck", "hostname", "image", "init", "links", "mem_limit", "network_mode", "networks",
-	"pids_limit", "ports", "profiles", "restart", "scale", "secrets", "shm_size", "stop_grace_period", "stop_signal", "sysctls", "tmpfs", "ulimits", "user",
-	"volumes", "volumes_from", "working_dir",
+	"pids_limit", "ports", "profiles", "read_only", "restart", "scale", "secrets", "shm_size", "stop_grace_period", "stop_signal", "sysctls", "tmpfs",
+	"ulimits", "user", "volumes", "volumes_from", "working_dir",
 }
 
 // refusals has the reason for each key without which an application can't work.
@@ -47,7 +47,6 @@ var hints = map[string]string{
 	"mac_address": "Incus chooses it",
 	"privileged":  `if the service needs it, set config = { "security.privileged" = "true" } in overrides`,
 	"pull_policy": "see follow_tags",
-	"read_only":   "the root disk is writable",
 }
 
 // TreatmentOf returns what the provider does with a key of a service. Some values of an honoured key are ignored or refused.
