@@ -2,11 +2,27 @@ package incus
 
 import (
 	"context"
+	"errors"
 	"net/http"
 )
 
-// CreateNetwork creates a managed network on a standalone server.
+// CreateNetwork creates a managed network. In a cluster, it first defines a bridge on each member. If that is interrupted, a network with the
+// status "Pending" and without configuration remains.
 func (c *Client) CreateNetwork(ctx context.Context, name, kind string, config map[string]string) error {
+	server, err := c.GetServer(ctx)
+	var members []ClusterMember
+	if err == nil && server.Environment.ServerClustered && kind == "bridge" {
+		members, err = c.GetClusterMembers(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	define := call{method: http.MethodPost, path: apiPath("networks"), target: true, body: map[string]any{"name": name, "type": kind}}
+	for _, member := range members {
+		if err := c.UseTarget(member.ServerName).write(ctx, define); err != nil && !errors.Is(err, ErrAlreadyExists) {
+			return err
+		}
+	}
 	return c.write(ctx, call{method: http.MethodPost, path: apiPath("networks"), body: map[string]any{"name": name, "type": kind, "config": config}})
 }
 

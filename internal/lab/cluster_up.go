@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
 	"text/template"
 	"time"
 
@@ -235,8 +234,8 @@ func (c *Cluster) makeGroups(ctx context.Context) error {
 			return err
 		}
 	}
-	for i, groups := range [][]string{{"default", "web", "manager"}, {"default", "web"}} {
-		if _, err := c.lab.server.Run(ctx, "cluster", "group", "assign", FoundingMembers[i], strings.Join(groups, ",")); err != nil {
+	for _, member := range [][2]string{{FoundingMembers[0], "web"}, {FoundingMembers[0], "manager"}, {FoundingMembers[1], "web"}} {
+		if _, err := c.lab.server.Run(ctx, "cluster", "group", "add", member[0], member[1]); err != nil {
 			return err
 		}
 	}

@@ -83,9 +83,9 @@ func (m Member) isolate(ctx context.Context) error {
 // preserves the cgroup mounts below /sys.
 const mountScript = `
 	grep ' - [^ ]* /dev/loop' /proc/self/mountinfo | tac | while read -r _ _ _ _ point _; do
-		umount --lazy "$(printf %b "$point")"
+		umount -l "$(printf %b "$point")"
 	done
-	umount --lazy "$2"
+	umount -l "$2"
 	mount --rbind /sys/fs/cgroup "$1"
 	mount -t sysfs sysfs /sys
 	mount --move "$1" /sys/fs/cgroup`

@@ -57,10 +57,15 @@ func (m Member) Dial(ctx context.Context, network, address string) (net.Conn, er
 	return dialIn(ctx, m.networkNamespace(), network, address)
 }
 
-func dialIn(ctx context.Context, namespace, network, address string) (conn net.Conn, err error) {
+func dialIn(ctx context.Context, namespace, network, address string) (net.Conn, error) {
+	return openIn(namespace, func() (net.Conn, error) { return new(net.Dialer).DialContext(ctx, network, address) })
+}
+
+// openIn opens a socket in a network namespace.
+func openIn[Socket any](namespace string, open func() (Socket, error)) (socket Socket, err error) {
 	theirs, err := os.Open(namespace)
 	if err != nil {
-		return nil, err
+		return socket, err
 	}
 	defer theirs.Close()
 	runtime.LockOSThread()
@@ -71,11 +76,11 @@ func dialIn(ctx context.Context, namespace, network, address string) (conn net.C
 	}
 	if err != nil {
 		runtime.UnlockOSThread()
-		return nil, err
+		return socket, err
 	}
-	conn, err = new(net.Dialer).DialContext(ctx, network, address)
+	socket, err = open()
 	if unix.Setns(int(ours.Fd()), unix.CLONE_NEWNET) == nil { // otherwise the thread must end with the goroutine
 		runtime.UnlockOSThread()
 	}
-	return conn, err
+	return socket, err
 }

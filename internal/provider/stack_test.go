@@ -55,9 +55,9 @@ func (w *world) stack() *testResource {
 	return &testResource{world: w, kind: stackType, state: tftypes.NewValue(w.schema.ResourceSchemas[stackType].ValueType(), nil)}
 }
 
-func newStackWorld(t *testing.T) *world {
+func newStackWorld(t *testing.T, options ...incustest.Option) *world {
 	t.Helper()
-	w := newWorld(t, stackIncus)
+	w := newWorld(t, append(options, stackIncus)...)
 	for _, tag := range []string{"1.0.0", "1.1.0", "2.0.0-bad"} {
 		w.incus.AddContainerImage(followedServer, "web:"+tag, app.ImageConfig{Command: []string{"web"}, Labels: map[string]string{"tag": tag}})
 	}
@@ -78,9 +78,9 @@ func newStackWorld(t *testing.T) *world {
 	return w
 }
 
-func newShop(t *testing.T) *shop {
+func newShop(t *testing.T, options ...incustest.Option) *shop {
 	t.Helper()
-	s := &shop{testResource: newStackWorld(t).stack(), folder: t.TempDir()}
+	s := &shop{testResource: newStackWorld(t, options...).stack(), folder: t.TempDir()}
 	s.config = values{
 		"name": "shop", "files": []any{filepath.Join(s.folder, "compose.yaml")},
 		"rollout": values{"min_healthy_time": "2s", "healthy_deadline": "15s", "settle_time": "1s"},
@@ -504,7 +504,10 @@ func stackConverges(t *testing.T, to string, step int) (over bool) {
 		diagnostics = s.apply(then)
 	}
 	s.mustNot("the next apply", diagnostics)
-	s.mustBeSettled(then)
+	points := fields(s.state)["restore_points"]
+	if s.mustBeSettled(then); !points.Equal(fields(s.state)["restore_points"]) {
+		t.Errorf("the apply has saved the restore points %s, but a refresh finds %s", points, fields(s.state)["restore_points"])
+	}
 	s.has("shop-cron", "shop-db", "shop-web")
 	data, _ := s.incus.VolumeContent("default", "shop-db")
 	data = strings.TrimSpace(data)

@@ -20,6 +20,7 @@ type network struct {
 	forwards map[netip.Addr]*incus.NetworkForward
 	inForce  map[netip.Addr]incus.NetworkForward // forwards that are applied, see putInForce
 	leases   map[string]netip.Addr               // IP address of each MAC address
+	defined  []string                            // cluster members on which a pending network is defined
 }
 
 // newNetwork returns a managed network. It has no addresses if subnet is empty.

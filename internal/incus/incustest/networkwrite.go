@@ -35,9 +35,15 @@ func (s *Server) postNetwork(r *http.Request) (reply, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	_, hasACL := s.acls[post.Config["security.acls"]]
+	if target := r.URL.Query().Get("target"); target != "" {
+		return s.defineNetwork(post, target)
+	}
+	have := s.network(post.Name)
 	switch {
-	case s.network(post.Name) != nil:
+	case have != nil && have.Status != "Pending":
 		return nil, fail(http.StatusConflict, fmt.Sprintf("Network %q already exists", post.Name))
+	case post.Type == "bridge" && len(s.members) > 1 && (have == nil || len(have.defined) < len(s.members)):
+		return nil, refuse("Network not pending on all members (use --target <node> first)")
 	case post.Type == "bridge" && len(post.Name) > 15:
 		return nil, fail(http.StatusBadRequest, "Network interface is too long (maximum 15 characters)")
 	case post.Config["security.acls"] != "" && !hasACL:
@@ -47,7 +53,21 @@ func (s *Server) postNetwork(r *http.Request) (reply, error) {
 	}
 	n := newNetwork(post.Name, post.Type, post.Config["ipv4.address"])
 	maps.Copy(n.Config, post.Config)
-	s.networks = append(s.networks, n)
+	s.networks = append(slices.DeleteFunc(s.networks, func(other *network) bool { return other == have }), n)
+	return created("/1.0/networks/" + n.Name), nil
+}
+
+// defineNetwork adds a cluster member to a pending network. The caller holds the lock.
+func (s *Server) defineNetwork(post incus.Network, member string) (reply, error) {
+	n := s.network(post.Name)
+	if n == nil {
+		n = &network{Network: incus.Network{Name: post.Name, Type: post.Type, Managed: true, Status: "Pending", Config: map[string]string{}}}
+		s.networks = append(s.networks, n)
+	}
+	if n.Status != "Pending" || slices.Contains(n.defined, member) {
+		return nil, fail(http.StatusConflict, fmt.Sprintf("Network %q is already defined on member %q", post.Name, member))
+	}
+	n.defined = append(n.defined, member)
 	return created("/1.0/networks/" + n.Name), nil
 }
 

@@ -181,12 +181,8 @@ func (c *change) fill(next *model) {
 		prior     map[string]entry
 		endpoints []string
 	)
-	if next.RestorePoints = types.ListUnknown(types.StringType); c.state != nil {
-		// Finishing a killed apply may keep its data as a restore point.
-		resumes := slices.ContainsFunc(c.steps, func(s *step) bool { return s.seen().Unfinished() })
-		if prior = entriesOf(c.state.Services); !c.stops() && !resumes {
-			next.RestorePoints = c.state.RestorePoints
-		}
+	if c.state != nil {
+		prior, next.RestorePoints = entriesOf(c.state.Services), c.state.RestorePoints
 	}
 	all := map[string]entry{}
 	for _, s := range c.steps {

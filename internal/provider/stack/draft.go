@@ -131,7 +131,7 @@ func (d *draft) known(ctx context.Context) bool {
 	m := d.model
 	return !m.Secrets.IsUnknown() && !slices.ContainsFunc([]attr.Value{
 		m.Name, m.Files, m.Variables, m.SecretsVersion, m.FollowTags, m.FollowRetry, m.Overrides, m.Rollout, m.RestorePoint, m.StoragePool, m.Profiles,
-		m.Uplink, m.ListenAddress,
+		m.Node, m.Uplink, m.ListenAddress,
 	}, func(v attr.Value) bool {
 		raw, err := v.ToTerraformValue(ctx)
 		return err != nil || !raw.IsFullyKnown()
@@ -177,6 +177,9 @@ func (d *draft) desired(s compose.Service, image compose.Image) (plan.DesiredSta
 	s.App.Health, s.App.Devices = cmp.Or(o.health, s.App.Health), maps.Clone(s.App.Devices)
 	maps.Copy(s.App.Devices, o.devices)
 	a, gate := s.WithImage(image)
+	if !d.Node.IsNull() {
+		a.Config["cluster.evacuate"] = "stop" // on another node, a service would lack its volumes and the other services
+	}
 	for key, value := range o.config {
 		if key == renderer.SignalKey && a.Config[key] != "" {
 			value = a.Config[key] + "\n" + value
@@ -189,7 +192,7 @@ func (d *draft) desired(s compose.Service, image compose.Image) (plan.DesiredSta
 	}
 	want := plan.DesiredState{
 		App: a, Replicas: app.Replicas{Count: a.Replicas}, Rollout: d.policy, OnFailure: plan.Undo, OfflineNodes: plan.FailOffline,
-		FollowTag: d.FollowTags.ValueBool(), Health: o.checks,
+		FollowTag: d.FollowTags.ValueBool(), Health: o.checks, Node: d.Node.ValueString(),
 	}
 	if want.Health == (plan.HealthChecks{}) {
 		_, want.Health = defaultChecks()

@@ -66,9 +66,8 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 	}
 	resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)
 	if shown, changes := c.rolloutPlan(); changes || !resp.Plan.Raw.Equal(req.State.Raw) {
-		if next.RolloutPlan = shown; changes && resp.Plan.Raw.Equal(req.State.Raw) {
-			next.NetworkStatus = types.StringUnknown() // the last change may have had the same description
-		}
+		// Any apply may prune restore points, or keep the data of a killed apply as one.
+		next.RolloutPlan, next.RestorePoints = shown, types.ListUnknown(types.StringType)
 		resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)
 		c.warnings = append(c.warnings, c.notices()...)
 		resp.Diagnostics.Append(r.look(ctx, c)...)

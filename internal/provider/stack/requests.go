@@ -39,11 +39,8 @@ type live struct {
 // read sets l.stack. It returns inventory.ErrRefused or inventory.ErrExists for a change that must not be applied.
 func (l *live) read(ctx context.Context) (err error) {
 	server, err := l.engine.Incus.GetServer(ctx)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case server.Environment.ServerClustered:
-		return fmt.Errorf("%w: a stack needs a server that is not clustered. On a cluster, run each service as a homelabops_app", inventory.ErrRefused)
 	}
 	if l.now, err = observe(ctx, l.engine, l.input.Name, nil); err != nil {
 		return err
@@ -59,6 +56,11 @@ func (l *live) read(ctx context.Context) (err error) {
 	}
 	if l.volumes, err = l.engine.StackVolumes(ctx, l.input.Name, pools); err != nil {
 		return err
+	}
+	if server.Environment.ServerClustered {
+		if err := l.checkNode(ctx); err != nil {
+			return err
+		}
 	}
 	l.stack = rollout.Stack{Network: l.network, Names: map[string]string{}, Former: l.now.names(), Copied: map[string]string{}}
 	for n, s := range l.steps {

@@ -35,6 +35,7 @@ type model struct {
 	RestorePoint   types.String   `tfsdk:"restore_point"`
 	StoragePool    types.String   `tfsdk:"storage_pool"`
 	Profiles       types.List     `tfsdk:"profiles"`
+	Node           types.String   `tfsdk:"node"`
 	Uplink         types.String   `tfsdk:"uplink"`
 	ListenAddress  types.String   `tfsdk:"listen_address"`
 	Timeouts       timeouts.Value `tfsdk:"timeouts"`
@@ -113,6 +114,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 				Optional: true, ElementType: types.StringType,
 				MarkdownDescription: "Incus profiles, in order. Defaults to `[\"default\"]`. For Compose's profiles, set the variable `COMPOSE_PROFILES`.",
 			},
+			"node":           text("Node that runs all services. Required [on a cluster](../guides/stacks.md#on-a-cluster)."),
 			"uplink":         uplink,
 			"listen_address": listen,
 			"timeouts":       workload.TimeoutsAttribute(ctx),

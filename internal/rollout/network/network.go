@@ -76,6 +76,12 @@ func (n Network) check(kind string, config map[string]string) error {
 	return app.CheckFormatTag(kind+" "+n.Name(), config)
 }
 
+// In a cluster, a network has one of these statuses if its creation was interrupted or has failed on a node.
+const (
+	pending = "Pending"
+	errored = "Errored"
+)
+
 // Get returns the network, or nil if it doesn't exist.
 func (n Network) Get(ctx context.Context, server Incus) (*incus.Network, error) {
 	have, err := server.GetNetwork(ctx, n.Name())
@@ -84,6 +90,9 @@ func (n Network) Get(ctx context.Context, server Incus) (*incus.Network, error) 
 	}
 	if err != nil {
 		return nil, fmt.Errorf("could not read network %s: %w", n.Name(), err)
+	}
+	if have.Status == pending && len(have.Config) == 0 { // it can't have tags yet
+		return have, nil
 	}
 	return have, n.check("network", have.Config)
 }
@@ -112,6 +121,9 @@ func differs(have, want map[string]string) bool {
 // Provide creates the network if it is missing, and makes the names resolve.
 func (n Network) Provide(ctx context.Context, server Incus, names map[string]string) error {
 	have, err := n.Get(ctx, server)
+	if err == nil && have != nil && (have.Status == pending || have.Status == errored) {
+		have, err = nil, n.Delete(ctx, server)
+	}
 	if err != nil {
 		return err
 	}

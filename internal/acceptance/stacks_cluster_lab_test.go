@@ -1,0 +1,63 @@
+//go:build lab
+
+package acceptance_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// TestOfficialStackOnACluster runs a stack on another node than the one that the provider connects to.
+func TestOfficialStackOnACluster(t *testing.T) {
+	t.Parallel()
+	s := newPrivateScene(t)
+	s.ShareRegistry(t)
+	run := &cli{t, s.w}
+	run.file("shop/compose.yaml", twoServices)
+	config := func(node string, tag int) string {
+		return s.block() + stack("shop", fmt.Sprintf("variables = { TAG = %d }", tag), node)
+	}
+	incus := func(arguments ...string) string {
+		t.Helper()
+		out, err := s.Incus(t.Context(), arguments...)
+		s.do(err)
+		return strings.TrimSpace(out)
+	}
+	m2, err := s.Member("m2")
+	s.do(err)
+	serves := func(release int) {
+		t.Helper()
+		command := "cat /db/rows /media/rows; " + fetch("db:8080/name") + "; " + fetch(m2.IP().String()+":39080/release")
+		got := strings.Fields(incus("exec", "shop-db", "--", "sh", "-c", "cat /data/rows") + " " + incus("exec", "shop-web", "--", "sh", "-c", command))
+		if want := fmt.Sprint("row row row shop-db ", release); strings.Join(got, " ") != want {
+			t.Errorf("the services print %q, want %q", got, want)
+		}
+		if nodes := incus("list", "--format", "csv", "--columns", "L"); nodes != "m2\nm2" {
+			t.Errorf("the instances are on %q", nodes)
+		}
+	}
+	const node = `node = "m2"`
+	run.write(config("", 1))
+	s.refused("Set node to the node that runs the stack")
+	run.apply(config(node, 1))
+	run.settled()
+	incus("exec", "shop-web", "--", "sh", "-c", "echo row >/db/rows; echo row >/media/rows")
+	serves(1)
+	run.apply(config(node, 2))
+	serves(2)
+	says(t, run.fails(config(node, 3)), "Error: Rolled back")
+	serves(2)
+	run.write(config(node, 2))
+	run.settled()
+
+	run.destroy()
+	run.write(config(`node = "m3"`, 2))
+	s.refused("is on node m2")
+	run.apply(config(node, 2))
+	serves(2)
+	run.destroy()
+	if left := incus("network", "list", "--format", "csv") + incus("network", "acl", "list", "--format", "csv"); strings.Contains(left, "shop-") {
+		t.Errorf("left: %s", left)
+	}
+}
