@@ -34,7 +34,7 @@ func (c *Client) FillStoragePoolVolume(ctx context.Context, pool, volume, instan
 	if err == nil {
 		var to *sftp.Client
 		var closeTo func()
-		if to, closeTo, err = c.connectFiles(ctx, call{path: volumesPath(pool, volume, "sftp"), target: true}); err != nil {
+		if to, closeTo, err = c.connectVolume(ctx, pool, volume); err != nil {
 			return err
 		}
 		defer closeTo()
@@ -53,7 +53,7 @@ func (c *Client) StatStoragePoolVolume(ctx context.Context, pool, volume string)
 	if err := c.require(ctx, "custom_volume_sftp", "access to the files of a volume"); err != nil {
 		return FileInfo{}, err
 	}
-	files, done, err := c.connectFiles(ctx, call{path: volumesPath(pool, volume, "sftp"), target: true})
+	files, done, err := c.connectVolume(ctx, pool, volume)
 	if err != nil {
 		return FileInfo{}, err
 	}

@@ -36,7 +36,7 @@ func (c *Client) WriteStoragePoolVolumeFiles(ctx context.Context, pool, volume s
 	if err != nil {
 		return err
 	}
-	client, done, err := c.connectFiles(ctx, call{path: volumesPath(pool, volume, "sftp"), target: true})
+	client, done, err := c.connectVolume(ctx, pool, volume)
 	if err != nil {
 		return err
 	}
@@ -54,6 +54,17 @@ func (c *Client) WriteStoragePoolVolumeFiles(ctx context.Context, pool, volume s
 		}
 	}
 	return nil
+}
+
+// connectVolume opens the files of a custom volume. Incus 7.0.2 refuses another member as the target. Without a target, it finds the volume
+// if only one member has that name.
+func (c *Client) connectVolume(ctx context.Context, pool, volume string) (client *sftp.Client, closeClient func(), err error) {
+	k := call{path: volumesPath(pool, volume, "sftp"), target: true}
+	if client, closeClient, err = c.connectFiles(ctx, k); c.target == "" || !errors.Is(err, ErrInvalid) {
+		return client, closeClient, err
+	}
+	k.target = false
+	return c.connectFiles(ctx, k)
 }
 
 // idMap maps the user and group IDs of a container to those of the host. An empty map changes no ID.
