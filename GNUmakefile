@@ -65,9 +65,17 @@ test-host: setup ## run tests on an emulated server with ZFS, LVM, OVN, reboots 
 torture: setup ## run the long fault tests: kills, server errors, signals, random configurations
 	tools/torture
 
+# Benchmarks run on Incus 7.0, which has no network to build a missing image.
+run_bench = go run ./internal/lab/cmd/lab image official >/dev/null && COMMIT="$$(git rev-parse --short HEAD)" \
+	tools/incus7 tools/with-lab go test -vet=off -tags lab -v -run '^$$' -benchtime 1x -timeout 60m ./bench
+
 .PHONY: bench
 bench: setup ## compare the provider with the bare Incus API, and write bench/RESULTS.md (BENCH=pattern)
-	tools/with-lab go test -tags lab -run '^$$' -bench '$(BENCH)' -benchtime 1x -timeout 30m ./bench/...
+	$(run_bench) -bench '$(BENCH)' $(if $(findstring Data,$(BENCH)),,-skip '^BenchmarkData')
+
+.PHONY: bench-data
+bench-data: setup ## the same for the downtime with gigabytes of data
+	$(run_bench) -bench '^BenchmarkData'
 
 .PHONY: vet
 vet: ## run go vet, also on the tests that need a real Incus

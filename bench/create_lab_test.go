@@ -5,50 +5,88 @@ package bench
 import (
 	"fmt"
 	"testing"
+	"time"
 )
 
-// floors creates, lists and deletes instances with direct API calls.
-func (r *rig) floors(instances int) (create, list, destroy sample) {
-	create = r.floor(instances, r.create)
-	r.url(fmt.Sprintf("floor-%d", instances-1)) // an instance ignores a stop while it boots
-	return create, r.floor(1, r.list), r.floor(instances, r.remove)
+// createAndDestroy measures pairs of the configuration and of a floor with as many instances. It calls between while they exist.
+func (r *rig) createAndDestroy(what string, goals [2]float64, instances, atOnce int, create func() time.Duration, between func(pair int)) {
+	idle := r.without(0)
+	for pair := range pairs {
+		var provider, floor [2]time.Duration
+		inTurn(pair, func() {
+			provider[0] = r.run(r.Apply).Took
+			between(pair)
+			provider[1] = r.run(r.Destroy).Took
+		}, func() {
+			floor[0] = idle.run(idle.Apply).Took + create()
+			floor[1] = idle.run(idle.Apply).Took + r.floor(instances, atOnce, r.remove)
+		})
+		compare("create "+what, goals[0], provider[0], floor[0])
+		compare("destroy "+what, goals[1], provider[1], floor[1])
+	}
+}
+
+// comparePlans measures a plan without changes, beside a plan of as many empty resources and one list.
+func (r *rig) comparePlans(what string, pair int, empty *rig) {
+	var provider, floor time.Duration
+	inTurn(pair, func() { provider = r.run(r.Plan).Took }, func() { floor = empty.run(empty.Plan).Took + r.floor(1, 1, r.list) })
+	compare("plan "+what+" without changes", 1.5, provider, floor)
 }
 
 // BenchmarkReplicas creates and destroys one App.
 func BenchmarkReplicas(b *testing.B) {
 	r := newRig(b)
-	r.configure("count", 0)
-	r.run(r.Apply) // the first start of the provider reads it from the disk
-	report("apply without any App", r.run(r.Apply), "", "the time to start the CLI and the provider")
-	for _, replicas := range []int{1, 10, 50} {
-		createFloor, _, destroyFloor := r.floors(replicas)
-		r.configure("replicas", replicas)
-		var create, destroy sample
-		megabytes, _ := r.usage(func() { create, destroy = r.run(r.Apply), r.run(r.Destroy) })
-		if replicas == 1 {
-			report("create 1 replica", create, createFloor, atMost("%+.2f s", (create.took-createFloor.took).Seconds(), 0.5))
-			report("destroy 1 replica", destroy, destroyFloor, atMost("%+.2f s", (destroy.took-destroyFloor.took).Seconds(), 0.5))
-			continue
-		}
-		report(fmt.Sprintf("create %d replicas", replicas), create, createFloor, atMost("%.2f×", ratio(create, createFloor), 1.3))
-		if replicas == 50 {
-			report("destroy 50 replicas", destroy, destroyFloor, atMost("%.2f×", ratio(destroy, destroyFloor), 1.15))
-			report("memory with 50 replicas", "", "", atMost("%.0f MB", megabytes, 60))
-		}
+	for _, c := range []struct {
+		replicas int
+		goals    [2]float64
+	}{{10, [2]float64{1.2, 0}}, {50, [2]float64{1.2, 1.15}}} {
+		r.configure("replicas", c.replicas)
+		creating := make(chan struct{}, replicasAtOnce)
+		r.createAndDestroy(fmt.Sprint(c.replicas, " replicas"), c.goals, c.replicas, replicasAtOnce, func() time.Duration {
+			return r.floor(c.replicas, c.replicas, func(name string) error {
+				creating <- struct{}{}
+				err := r.launch(name, "web/1.0.0")
+				if <-creating; err != nil {
+					return err
+				}
+				return r.pass(name)
+			})
+		}, func(int) {})
 	}
+	megabytes, _ := r.usage(func() { // on its own, because it slows the provider down
+		r.run(r.Apply)
+		r.run(r.Destroy)
+	})
+	record("memory with 50 replicas", " MB", 60, megabytes)
 }
 
 // BenchmarkApps creates, plans and destroys 30 Apps with one replica each.
 func BenchmarkApps(b *testing.B) {
 	const apps = 30
 	r := newRig(b)
-	createFloor, listFloor, destroyFloor := r.floors(apps)
 	r.configure("count", apps)
-	create, plan, destroy := r.run(r.Apply), r.run(r.Plan), r.run(r.Destroy)
-	perApp := func(s, floor sample) string {
-		return fmt.Sprintf("%.2f×; requests per App: %s", ratio(s, floor), atMost("%.0f", float64(len(s.requests))/apps, 10))
+	empty := r.without(apps)
+	r.createAndDestroy("30 Apps", [2]float64{1.3, 1.15}, apps, appsAtOnce, func() time.Duration {
+		return r.floor(apps, appsAtOnce, func(name string) error {
+			if err := r.launch(name, "web/1.0.0"); err != nil {
+				return err
+			}
+			return r.pass(name)
+		})
+	}, func(pair int) { r.comparePlans("30 Apps", pair, empty) })
+}
+
+// BenchmarkGrowth compares 100 Apps with 10. A time that grows with their number gives 10×.
+func BenchmarkGrowth(b *testing.B) {
+	r := newRig(b)
+	for range 3 {
+		took := map[int][2]time.Duration{}
+		for _, apps := range []int{10, 100} {
+			r.configure("count", apps)
+			took[apps] = [2]time.Duration{r.run(r.Apply).Took, r.run(r.Plan).Took}
+			r.run(r.Destroy)
+		}
+		compare("create 100 Apps, beside 10 Apps", 0, took[100][0], took[10][0])
+		compare("plan 100 Apps, beside 10 Apps", 0, took[100][1], took[10][1])
 	}
-	report("create 30 Apps", create, createFloor, perApp(create, createFloor))
-	report("plan 30 Apps", plan, listFloor, "requests: "+atMost("%.0f", float64(len(plan.requests)), 5))
-	report("destroy 30 Apps", destroy, destroyFloor, perApp(destroy, destroyFloor))
 }

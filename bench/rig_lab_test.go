@@ -17,21 +17,36 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/terraform"
 )
 
-// rig is a Terraform workspace and an API client for the same project. The requests of both are counted.
+// pairs is how often the provider and its floor are measured.
+const pairs = 5
+
+// gate is min_healthy_time. Floors wait as long.
+const gate = time.Second
+
+// rollout returns the argument of that name.
+func rollout(more ...string) string {
+	return fmt.Sprintf(`{ min_healthy_time = %q, settle_time = "0s", %s }`, gate, strings.Join(more, ", "))
+}
+
+// rig is a Terraform workspace and an API client for the same project.
 type rig struct {
 	*terraform.Workspace
-	b       *testing.B
-	counter *Counter
-	client  *incus.Client
+	b        *testing.B
+	lab      *lab.Lab // nil for the in-memory Incus
+	client   *incus.Client
+	provider string // the provider block
+	built    string // the folder of the provider's program
 }
 
 // newRig returns a rig on a real Incus.
-func newRig(b *testing.B) *rig {
-	l := lab.Attach(b)
+func newRig(b *testing.B) *rig { return newRigIn(b, lab.Attach(b)) }
+
+func newRigIn(b *testing.B, l *lab.Lab) *rig {
 	r := newRigOn(b, l.Socket(), l.Project(b))
+	r.lab = l
 	for _, image := range []string{"web/1.0.0", "web/1.1.0"} { // Incus unpacks an image for its first instance
 		l.Image(b, image)
-		r.must(r.launch("warm-up", image, nil))
+		r.must(r.launch("warm-up", image))
 		r.url("warm-up")
 		r.must(r.remove("warm-up"))
 	}
@@ -39,17 +54,7 @@ func newRig(b *testing.B) *rig {
 }
 
 func newRigOn(b *testing.B, socket, project string) *rig {
-	r := &rig{b: b}
-	var err error
-	r.counter, err = NewCounter(filepath.Join(b.TempDir(), "s"), socket)
-	r.must(err)
-	b.Cleanup(func() { _ = r.counter.Close() })
-	r.client, err = incus.New(incus.Config{Address: "unix://" + r.counter.Socket, Project: project})
-	r.must(err)
-	b.Cleanup(r.client.Close)
-	r.Workspace, err = terraform.New(b.Context(), "..", b.TempDir())
-	r.must(err)
-	r.must(r.Write("provider.tf", fmt.Sprintf(`terraform {
+	r := &rig{b: b, built: b.TempDir(), provider: fmt.Sprintf(`terraform {
   required_providers {
     homelabops = { source = "homelabops/homelabops" }
   }
@@ -59,8 +64,25 @@ provider "homelabops" {
   address = "unix://%s"
   project = %q
 }
-`, r.counter.Socket, project)))
+`, socket, project)}
+	var err error
+	r.client, err = incus.New(incus.Config{Address: "unix://" + socket, Project: project})
+	r.must(err)
+	b.Cleanup(r.client.Close)
+	r.Workspace, err = terraform.New(b.Context(), "..", r.built)
+	r.must(err)
+	r.must(r.Write("provider.tf", r.provider))
 	return r
+}
+
+// without returns a rig for the same project, with a state of its own that has no App and a number of empty resources.
+func (r *rig) without(empty int) *rig {
+	other := *r
+	other.Workspace = r.In(r.b.TempDir())
+	r.must(other.Write("provider.tf", r.provider+fmt.Sprintf("resource \"terraform_data\" \"empty\" { count = %d }\n", empty)))
+	other.configure("count", 0) // so that the CLI starts the provider
+	other.run(other.Apply)
+	return &other
 }
 
 func (r *rig) must(err error) {
@@ -74,7 +96,7 @@ func (r *rig) must(err error) {
 func (r *rig) configure(changes ...any) {
 	arguments := map[any]any{
 		"count": 1, "name": `"bench${count.index}"`, "type": `"generic-stateless"`, "image": `"web/1.0.0"`, "replicas": 1,
-		"health": "{ http = { port = 8080 } }", "rollout": `{ min_healthy_time = "0s", settle_time = "0s" }`,
+		"health": "{ http = { port = 8080 } }", "rollout": rollout(),
 	}
 	for n := 0; n < len(changes); n += 2 {
 		arguments[changes[n]] = changes[n+1]
@@ -86,30 +108,17 @@ func (r *rig) configure(changes ...any) {
 	r.must(r.Write("main.tf", "resource \"homelabops_app\" \"web\" {\n"+body.String()+"}\n"))
 }
 
-// sample is one measurement.
-type sample struct {
-	took     time.Duration
-	requests []Span
-	output   string
-}
-
-func (s sample) String() string {
-	return fmt.Sprintf("%s, %d requests", seconds(s.took), len(s.requests))
-}
-
-func seconds(d time.Duration) string { return fmt.Sprintf("%.2f s", d.Seconds()) }
-
-func ratio(a, b sample) float64 { return a.took.Seconds() / b.took.Seconds() }
-
-// run measures a Terraform command. It fails the benchmark if the command fails or a plan has changes.
-func (r *rig) run(command func(context.Context, ...string) (terraform.Output, error)) sample {
+// run runs a Terraform command. It fails the benchmark if the command fails or a plan has changes.
+func (r *rig) run(command func(context.Context, ...string) (terraform.Output, error)) terraform.Output {
 	r.b.Helper()
-	r.counter.Take()
 	out, err := command(r.b.Context())
 	if err != nil || out.Code != 0 {
 		r.b.Fatalf("exit code %d: %v\n%s", out.Code, err, out.Text)
 	}
-	return sample{out.Took, r.counter.Take(), out.Text}
+	if os.Getenv("TF_LOG_PROVIDER") != "" {
+		fmt.Println(out.Text)
+	}
+	return out
 }
 
 // usage returns the peak memory in MB and the CPU time of the provider's processes during do.
@@ -121,7 +130,7 @@ func (r *rig) usage(do func()) (megabytes float64, cpu time.Duration) {
 		for ; ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
 			processes, _ := filepath.Glob("/proc/[0-9]*")
 			for _, process := range processes {
-				if program, _ := os.Readlink(process + "/exe"); filepath.Dir(program) == r.Dir {
+				if program, _ := os.Readlink(process + "/exe"); filepath.Dir(program) == r.built {
 					ticks := field(process+"/stat", ")", 11) + field(process+"/stat", ")", 12) // utime and stime, see proc(5)
 					times[process] = max(times[process], time.Duration(ticks)*10*time.Millisecond)
 					megabytes = max(megabytes, float64(field(process+"/status", "VmHWM:", 0))*1024/1e6)

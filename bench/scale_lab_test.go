@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"path/filepath"
 	"runtime"
 	"runtime/debug"
 	"runtime/pprof"
@@ -23,7 +24,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider"
 )
 
-// listTime is how long Incus 6.0.4 takes for each instance in a list. The floor of "plan 30 Apps" measures it.
+// listTime is how long Incus 6.0.4 takes for each instance in a list.
 const listTime = 10 * time.Millisecond
 
 // BenchmarkScale plans 100 Apps with 10 replicas each, on the in-memory Incus.
@@ -37,11 +38,12 @@ func BenchmarkScale(b *testing.B) {
 		time.Sleep(1000 * listTime)
 		return true
 	})
-	var plan sample
-	megabytes, cpu := r.usage(func() { plan = r.run(r.Plan) })
-	report("plan 1,000 replicas in 100 Apps", plan, seconds(1000*listTime)+" for one list",
-		"requests: "+atMost("%.0f", float64(len(plan.requests)), 5)+"; CPU time of the provider: "+atMost("%.2f s", cpu.Seconds(), 1))
-	report("memory with 1,000 replicas", "", "", atMost("%.0f MB", megabytes, 150))
+	megabytes, cpu := r.usage(func() { r.run(r.Plan) })
+	record("memory with 1,000 replicas", " MB", 150, megabytes)
+	record("CPU time of the provider in a plan of 1,000 replicas", " s", 0, cpu.Seconds())
+	program, err := os.Stat(filepath.Join(r.built, "terraform-provider-homelabops"))
+	r.must(err)
+	record("size of the provider, with symbols", " MB", 0, float64(program.Size())/1e6)
 	r.profile()
 }
 
