@@ -15,6 +15,7 @@ type StorageVolumeSource struct {
 	Location   string // cluster member that has the volume; empty if all members share the pool
 	Project    string // project of the source; empty for the client's project
 	VolumeOnly bool   // without snapshots
+	Refresh    bool   // the copy exists, and gets only what differs; see ForgetRecentFiles
 }
 
 // volumeSource is the wire format of StorageVolumeSource.
@@ -24,6 +25,7 @@ type volumeSource struct {
 	Pool       string `json:"pool,omitempty"`
 	Project    string `json:"project,omitempty"`
 	VolumeOnly bool   `json:"volume_only,omitempty"`
+	Refresh    bool   `json:"refresh,omitempty"`
 
 	Mode        string            `json:"mode,omitempty"`
 	Operation   string            `json:"operation,omitempty"`
@@ -63,7 +65,7 @@ func (c *Client) CopyStoragePoolVolume(ctx context.Context, pool string, source 
 	if source.Location != "" && source.Location != noMember && source.Location != c.target {
 		return c.pullVolume(ctx, k, source, post)
 	}
-	post.Source = volumeSource{Type: "copy", Name: source.Name, Pool: source.Pool, VolumeOnly: source.VolumeOnly}
+	post.Source = volumeSource{Type: "copy", Name: source.Name, Pool: source.Pool, VolumeOnly: source.VolumeOnly, Refresh: source.Refresh}
 	if source.Project != c.project {
 		post.Source.Project = source.Project
 	}
@@ -101,7 +103,7 @@ func (c *Client) pullVolume(ctx context.Context, k call, source StorageVolumeSou
 	}
 	post.Source = volumeSource{
 		Type: "migration", Mode: "pull", Operation: member.URL + apiPath("operations", offered.ID()), Certificate: server.Environment.Certificate,
-		VolumeOnly: source.VolumeOnly,
+		VolumeOnly: source.VolumeOnly, Refresh: source.Refresh,
 	}
 	if err := json.Unmarshal(offered.state.Metadata, &post.Source.Secrets); err != nil {
 		return nil, fmt.Errorf("could not copy volume %s of pool %s: invalid migration secrets in the server's response: %w", source.Name, source.Pool, err)

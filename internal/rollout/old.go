@@ -86,6 +86,14 @@ func (r *run) snapshotOld(ctx context.Context, rep *replica) error {
 	return r.points().Record(ctx, restoreChange(r), rep.Current, rep.volumes)
 }
 
+// copyAhead makes a first copy of the data that moves. That is of no use if the replica is already down.
+func copyAhead(_ *run, ctx context.Context, rep *replica) error {
+	if !rep.Current.Running {
+		return nil
+	}
+	return rep.volumes.CopyAhead(ctx)
+}
+
 // copyOld copies the data that moves to another pool or node. It may take long and can be cancelled.
 func (r *run) copyOld(ctx context.Context, rep *replica) error { return rep.volumes.Copy(ctx) }
 

@@ -31,6 +31,7 @@ var actions = map[plan.Step]func(*run, context.Context, *replica) error{
 	plan.Settle:         (*run).settle,
 	plan.AcceptClients:  (*run).acceptClients,
 
+	plan.CopyAhead:          copyAhead,
 	plan.RouteAway:          (*run).routeAway,
 	plan.DrainOld:           (*run).drainOld,
 	plan.StopOld:            (*run).stopOld,

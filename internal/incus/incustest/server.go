@@ -257,6 +257,7 @@ func (s *Server) routes() *http.ServeMux {
 		"PUT " + volumePattern:                                s.putVolume,
 		"POST " + volumePattern:                               s.postNamedVolume,
 		"DELETE " + volumePattern:                             s.deleteVolume,
+		"GET " + volumePattern + "/sftp":                      s.getVolumeSFTP,
 		"GET " + volumePattern + "/state":                     s.getVolumeState,
 		"GET " + volumePattern + "/snapshots":                 s.listVolumeSnapshots,
 		"POST " + volumePattern + "/snapshots":                s.postVolumeSnapshot,

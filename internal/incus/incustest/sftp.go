@@ -31,9 +31,22 @@ func (s *Server) getSFTP(r *http.Request) (reply, error) {
 	return sftpReply{s, i}, nil
 }
 
+// getVolumeSFTP serves an empty folder, because a volume has no files here.
+func (s *Server) getVolumeSFTP(r *http.Request) (reply, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if target := r.URL.Query().Get("target"); target != "" && target != s.members[0].ServerName { // as Incus 7.0.2
+		return nil, fail(http.StatusBadRequest, "Targeting another cluster member isn't supported on this endpoint")
+	}
+	if _, err := s.volumeOf(r); err != nil {
+		return nil, err
+	}
+	return sftpReply{s: s}, nil
+}
+
 type sftpReply struct {
 	s *Server
-	i *instance
+	i *instance // nil for a volume
 }
 
 func (u sftpReply) write(w http.ResponseWriter) {
@@ -41,10 +54,14 @@ func (u sftpReply) write(w http.ResponseWriter) {
 	if err != nil {
 		return
 	}
+	handlers := sftp.Handlers{FileGet: u, FilePut: u, FileCmd: u, FileList: u}
+	if u.i == nil {
+		handlers = sftp.InMemHandler()
+	}
 	server := sftp.NewRequestServer(struct {
 		io.Reader
 		io.WriteCloser
-	}{buffered, client}, sftp.Handlers{FileGet: u, FilePut: u, FileCmd: u, FileList: u})
+	}{buffered, client}, handlers)
 	served := make(chan struct{})
 	u.s.work.Go(func() {
 		_ = server.Serve()

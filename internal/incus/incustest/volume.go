@@ -259,7 +259,9 @@ func (s *Server) postVolume(r *http.Request) (reply, error) {
 	}
 	s.mu.Lock()
 	v, at, err := s.newVolume(r, post.StorageVolume)
-	if err == nil && scriptedOf(r).operationError == "" {
+	if have, missing := s.volumeAt(at, post.Name); post.Source.Refresh && missing == nil {
+		v, err = have, nil
+	} else if err == nil && scriptedOf(r).operationError == "" {
 		s.volumes = append(s.volumes, v) // a copy is visible before it is complete
 	}
 	s.mu.Unlock()

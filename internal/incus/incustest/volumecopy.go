@@ -17,6 +17,7 @@ type volumeSource struct {
 	Project    string            `json:"project"`
 	Location   string            `json:"location"`
 	VolumeOnly bool              `json:"volume_only"`
+	Refresh    bool              `json:"refresh"`
 	Operation  string            `json:"operation"`
 	Secrets    map[string]string `json:"secrets"`
 }

@@ -66,6 +66,7 @@ var (
 
 // The steps that act on the old instance.
 var (
+	CopyAhead          = Step{text: "make a first copy of the data of %s", old: true, detail: true}
 	RouteAway          = Step{text: "switch traffic away from %s", old: true, detail: true}
 	DrainOld           = Step{text: "drain %s", old: true, detail: true}
 	StopOld            = Step{text: "stop %s", old: true}

@@ -65,8 +65,8 @@ var (
 	// time, or if a volume has to be copied.
 	RecreateLate = Steps{
 		Forward: []Step{
-			PrepareMove, PrepareVolumes, RouteAway, StopOld, SnapshotOld, CopyOld, SuspendOld, CreateInstance, RenameNew, StartInstance,
-			JoinCluster, GetHealthy, Promote, SwitchTraffic, Settle,
+			PrepareMove, PrepareVolumes, CopyAhead, RouteAway, StopOld, SnapshotOld, CopyOld, SuspendOld, CreateInstance, RenameNew,
+			StartInstance, JoinCluster, GetHealthy, Promote, SwitchTraffic, Settle,
 		},
 		Commit: recreate.Commit,
 		Back:   recreate.Back,

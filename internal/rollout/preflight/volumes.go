@@ -209,7 +209,12 @@ func (c Change) moveNotices(ctx context.Context, t plan.Task) []inventory.Proble
 		if used := c.Volumes.Usage(ctx, d.From, t.Current.Mounts[d.Volume].Volume); used >= 0 {
 			size = " (" + humanize.IBytes(uint64(used)) + ")"
 		}
-		all = append(all, inventory.Problem{Notice: "Data moves", Err: fmt.Errorf("the data of volume %s of replica %q%s is copied %s while the replica is stopped. The old volume is deleted after the rollout", d.Volume, t.Replica.Key, size, d.Route())})
+		when := "while the replica is stopped"
+		if c.Volumes.CopiesAhead {
+			when = "while the replica runs, and what has changed meanwhile after its stop"
+		}
+		all = append(all, inventory.Problem{Notice: "Data moves", Err: fmt.Errorf("the data of volume %s of replica %q%s is copied %s %s. "+
+			"The old volume is deleted after the rollout", d.Volume, t.Replica.Key, size, d.Route(), when)})
 	}
 	return all
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
-// If a replica moves to another pool or node, its volumes are copied there while no instance uses them. A copy has a temporary name until
+// If a replica moves to another pool or node, its volumes are copied there; see also CopyAhead. A copy has a temporary name until
 // it is complete, and its tags record its source and progress. The source stays intact for a rollback, and is deleted once the new instance
 // has proved healthy.
 
@@ -25,6 +25,8 @@ type dataCopy struct {
 	complete bool   // copied by an earlier apply, and no instance has used the source since
 	under    string // temporary name of the copy; empty until this apply starts copying
 	lost     bool   // the answer to the copy request was lost
+	ahead    bool   // CopyAhead has made a first copy
+	based    bool   // the source and the copy may have baseSnapshot
 }
 
 // FindMoves finds the volumes that have to be copied for the replica's next instance.
@@ -113,20 +115,7 @@ func (s *Set) Copy(ctx context.Context) error {
 }
 
 func (s *Set) copy(ctx context.Context, c *dataCopy) error {
-	source, etag, err := s.store.at(c.from).GetStoragePoolVolume(ctx, c.from.Pool, c.Name)
-	if err != nil {
-		return err
-	}
-	if !s.store.owns(source, c.Volume) {
-		return s.store.foreign()
-	}
-	if put, tagged := withoutCopyTags(source); tagged {
-		// Remove the tags that an earlier move left on the source.
-		if err := s.store.at(c.from).UpdateStoragePoolVolume(ctx, c.from.Pool, c.Name, put, etag); err != nil {
-			return err
-		}
-	}
-	config, err := s.copyConfig(c, source)
+	source, err := s.readSource(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -134,24 +123,56 @@ func (s *Set) copy(ctx context.Context, c *dataCopy) error {
 	if err != nil {
 		return err
 	}
-	c.under = s.store.copyName(c.Name)
-	s.store.Log(ctx, "copy volume "+c.Name, map[string]any{"from": c.from.String(), "to": c.to.String(), "under": c.under})
-	op, err := s.copier(c).CopyStoragePoolVolume(ctx, c.Pool, incus.StorageVolumeSource{Pool: c.from.Pool, Name: c.Name, Location: c.from.Node, Project: s.store.Project},
-		incus.StorageVolume{Name: c.under, Description: source.Description, Config: config})
-	if err == nil {
-		err = op.Wait(ctx)
+	if err = s.send(ctx, c, source, c.ahead); err == nil {
+		if err = s.store.verify(ctx, c, source, before); err != nil {
+			err = fmt.Errorf("the copy may differ from its source: %w", err)
+		}
+	}
+	if err != nil && c.ahead && ctx.Err() == nil && !errors.Is(err, incus.ErrOutcomeUnknown) {
+		s.store.Log(ctx, "could not update the first copy of volume "+c.Name, map[string]any{"error": err.Error()})
+		if err = s.discard(ctx, c); err == nil {
+			return s.copy(ctx, c)
+		}
 	}
 	if err != nil {
-		c.lost = errors.Is(err, incus.ErrOutcomeUnknown)
 		return err
-	}
-	if err := s.store.verify(ctx, c, source, before); err != nil {
-		return fmt.Errorf("the copy may differ from its source: %w", err)
 	}
 	if err := s.store.setCopyPhase(ctx, c.to, c.under, app.Candidate); err != nil {
 		return err
 	}
 	return s.renameCopy(ctx, c)
+}
+
+// readSource returns the volume to copy. It removes the tags that an earlier move has left on it.
+func (s *Set) readSource(ctx context.Context, c *dataCopy) (*incus.StorageVolume, error) {
+	source, etag, err := s.store.at(c.from).GetStoragePoolVolume(ctx, c.from.Pool, c.Name)
+	if err != nil {
+		return nil, err
+	}
+	if !s.store.owns(source, c.Volume) {
+		return nil, s.store.foreign()
+	}
+	if put, tagged := withoutCopyTags(source); tagged {
+		err = s.store.at(c.from).UpdateStoragePoolVolume(ctx, c.from.Pool, c.Name, put, etag)
+	}
+	return source, err
+}
+
+// send copies a volume under its temporary name, or refreshes that copy.
+func (s *Set) send(ctx context.Context, c *dataCopy, source *incus.StorageVolume, refresh bool) error {
+	config, err := s.copyConfig(c, source)
+	if err != nil {
+		return err
+	}
+	c.under = s.store.copyName(c.Name)
+	s.store.Log(ctx, "copy volume "+c.Name, map[string]any{"from": c.from.String(), "to": c.to.String(), "under": c.under, "only_changes": refresh})
+	from := incus.StorageVolumeSource{Pool: c.from.Pool, Name: c.Name, Location: c.from.Node, Project: s.store.Project, Refresh: refresh}
+	op, err := s.copier(c).CopyStoragePoolVolume(ctx, c.Pool, from, incus.StorageVolume{Name: c.under, Description: source.Description, Config: config})
+	if err == nil {
+		err = op.Wait(ctx)
+	}
+	c.lost = errors.Is(err, incus.ErrOutcomeUnknown)
+	return err
 }
 
 func (s *Set) renameCopy(ctx context.Context, c *dataCopy) error {
@@ -231,6 +252,9 @@ func withoutCopyTags(v *incus.StorageVolume) (incus.StorageVolumePut, bool) {
 // DeleteCopies deletes the copied volumes during a rollback. If a deletion fails, a later apply finds the copy by its tags and deletes it.
 func (s *Set) DeleteCopies(ctx context.Context) {
 	for _, c := range s.copies {
+		if c.based {
+			_ = deleteSnapshot(ctx, s.store.at(c.from), c.from.Pool, c.Name, baseSnapshot) // or else PruneSnapshots does
+		}
 		names := []string{c.Name}
 		if c.under != "" {
 			names = append(names, c.under)

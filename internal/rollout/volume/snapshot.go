@@ -299,7 +299,7 @@ func (s *Set) PruneSnapshots(ctx context.Context, generation int) error {
 	err := s.deleteSnapshots(ctx, func(volume, snapshot string) bool {
 		switch {
 		case !updates.MatchString(snapshot):
-			return strings.HasPrefix(snapshot, s.store.foundPrefix()) || isFormat0(snapshot)
+			return strings.HasPrefix(snapshot, s.store.foundPrefix()) || snapshot == baseSnapshot || isFormat0(snapshot)
 		case strings.HasPrefix(snapshot+"-", app.WithGeneration(s.store.App, generation)+"-") && s.Stays && s.isOfCurrent(ctx, volume, snapshot):
 			return true
 		}

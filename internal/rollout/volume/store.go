@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
@@ -33,6 +34,7 @@ type Incus interface {
 	UpdateStoragePoolVolume(ctx context.Context, pool, name string, put incus.StorageVolumePut, etag string) error
 	DeleteStoragePoolVolume(ctx context.Context, pool, name string) error
 	FillStoragePoolVolume(ctx context.Context, pool, volume, instance, directory string, owner bool) error
+	ForgetRecentFiles(ctx context.Context, pool, volume string, since time.Time) error
 	WriteStoragePoolVolumeFiles(ctx context.Context, pool, volume string, files []incus.VolumeFile) error
 	StatStoragePoolVolume(ctx context.Context, pool, volume string) (incus.FileInfo, error)
 	GetStoragePoolVolumeSnapshots(ctx context.Context, pool, volume string) ([]incus.StorageVolumeSnapshot, error)
@@ -62,6 +64,7 @@ type Store struct {
 	Volumes       []renderer.Volume // as configured
 	FixedName     bool              // the App has one instance; see plan.DesiredState
 	PerGeneration bool              // each generation of a replica has volumes of its own; see generation.go
+	CopiesAhead   bool              // the server has what Set.CopyAhead needs
 	DefaultPool   string            // for volumes without a configured pool
 	Pools         []fleet.Pool      // all pools of the server
 	KnownPools    []string          // pools to search if the client isn't allowed to list all pools
@@ -79,7 +82,7 @@ func NewStore(env Env, at site.Site, kind renderer.Renderer, want plan.Request, 
 	return &Store{
 		Env: env, App: want.App.Name, Project: at.Project, Cluster: at.Mode == fleet.Cluster,
 		Volumes: want.App.Volumes, FixedName: want.FixedName, PerGeneration: clustered,
-		DefaultPool: at.DefaultPool, Pools: at.Pools, KnownPools: at.KnownPools,
+		DefaultPool: at.DefaultPool, Pools: at.Pools, KnownPools: at.KnownPools, CopiesAhead: at.Server.HasExtension("custom_volume_sftp"),
 		forming: p.Forming, rolls: p.Order == plan.Members,
 	}
 }

@@ -1,0 +1,87 @@
+package volume
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+)
+
+// A move copies each volume twice: whole while the old instance serves, and after its stop only what has changed.
+
+// baseSnapshot lets btrfs and ZFS send only changed blocks to a pool of the same driver. The source and the copy have it between both copies.
+const baseSnapshot = "homelab-ops-move"
+
+// recentlyWritten is how long after its time a file may still change. Linux writes back a mapped page within 35 s. The rest is for slow
+// disks, and for the clocks of two nodes.
+const recentlyWritten = 5 * time.Minute
+
+// CopyAhead makes a first copy of the volumes found by FindMoves. It can take a long time and can be cancelled.
+func (s *Set) CopyAhead(ctx context.Context) error {
+	if !s.store.CopiesAhead {
+		return nil
+	}
+	opened := false
+	for _, c := range s.copies {
+		if c.complete {
+			continue
+		}
+		if err := s.copyAhead(ctx, c); err != nil {
+			return fmt.Errorf("could not copy volume %s from %s to %s: %w", c.Name, c.from, c.to, err)
+		}
+		opened = opened || c.under != ""
+	}
+	if !opened {
+		return nil
+	}
+	return s.store.Clock.Sleep(ctx, retry.FileServerPause) // ZFS and LVM can't rename a mounted volume
+}
+
+func (s *Set) copyAhead(ctx context.Context, c *dataCopy) error {
+	source, err := s.readSource(ctx, c)
+	if err != nil {
+		return err
+	}
+	skip := func(cause error) error {
+		if ctx.Err() != nil {
+			return cause
+		}
+		s.store.Log(ctx, "volume "+c.Name+" is copied during the downtime", map[string]any{"error": cause.Error()})
+		return s.discard(ctx, c)
+	}
+	from, driver := s.store.at(c.from), fleet.Find(s.store.Pools, c.Pool).Driver
+	if c.based = driver == fleet.Find(s.store.Pools, c.from.Pool).Driver && (driver == "btrfs" || driver == "zfs"); c.based {
+		if err = deleteSnapshot(ctx, from, c.from.Pool, c.Name, baseSnapshot); err == nil { // of an interrupted apply
+			err = takeSnapshot(ctx, from, c.from.Pool, c.Name, baseSnapshot)
+		}
+		if err != nil {
+			return skip(err)
+		}
+	}
+	if err := s.send(ctx, c, source, false); err != nil {
+		if strings.Contains(err.Error(), "exit status 24") { // of rsync: the software has deleted a file in a dir pool meanwhile
+			return skip(err)
+		}
+		return err
+	}
+	made, _, err := s.store.at(c.to).GetStoragePoolVolume(ctx, c.Pool, c.under)
+	if err == nil {
+		err = s.store.at(c.to).ForgetRecentFiles(ctx, c.Pool, c.under, made.CreatedAt.Add(-recentlyWritten))
+	}
+	if err != nil {
+		return skip(err)
+	}
+	c.ahead = true
+	return nil
+}
+
+// discard deletes a first copy that can't be completed.
+func (s *Set) discard(ctx context.Context, c *dataCopy) error {
+	if c.ahead = false; c.under == "" {
+		return nil
+	}
+	return s.deleteCopy(ctx, c, c.under)
+}
