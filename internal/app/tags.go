@@ -51,6 +51,9 @@ const (
 	KeyOrder       = TagPrefix + "order"        // <key>=<value> pairs: the boot.* keys that the provider has derived from upstreams
 )
 
+// KeyHandover is how long the update that created an instance took from the stop of the old one to the start of the new one, such as "1.2s".
+const KeyHandover = TagPrefix + "handover"
+
 // KeyHealth has the health check and the ports of an instance's image, as JSON. Without it, the image has none or they are unknown.
 const KeyHealth = TagPrefix + "health"
 

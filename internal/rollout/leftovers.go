@@ -60,7 +60,8 @@ func (g group) startBefore(ctx context.Context, u *undo, undos map[*run][]*undo)
 	}
 	for _, r := range g[:slices.Index(g, u.run)] {
 		for _, rep := range r.replicas {
-			if rep.Action != plan.Start || rep.Current.Running || len(undos[r]) > 0 {
+			resumed := slices.ContainsFunc(undos[r], func(u *undo) bool { return u.rep == rep && u.resumed })
+			if rep.Action != plan.Start || rep.Current.Running || resumed {
 				continue
 			}
 			now, _, err := r.restart(r.prefix(ctx), rep.next.App, rep.Current, 0, r.want.Rollout.RollbackLimit())

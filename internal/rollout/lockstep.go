@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -19,8 +20,8 @@ type lockstep struct {
 	group  group
 	points *restore.Store
 
-	stopped   map[*replica]bool // replicas that keep their instance, which this apply may have stopped
-	committed bool              // the first new instance may have the record of the commit
+	began     time.Time // when the downtime began
+	committed bool      // the first new instance may have the record of the commit
 }
 
 // needsLockstep reports whether the group replaces instances whose data is restored together, or adds an instance to a stack.
@@ -34,7 +35,7 @@ func (g group) joinLockstep(ctx context.Context) error {
 		return nil
 	}
 	lead := g[0]
-	l := &lockstep{group: g, points: lead.points(), stopped: map[*replica]bool{}}
+	l := &lockstep{group: g, points: lead.points()}
 	var err error
 	if l.Rollout, err = l.points.Prepare(ctx, g.changes()); err != nil {
 		return lead.unchanged(nil, "prepare a restore point", err)
@@ -56,20 +57,21 @@ func (g group) joinLockstep(ctx context.Context) error {
 // written from then on. A failure during the settle time revokes the commit.
 func (l *lockstep) forward(ctx context.Context) (*run, error) {
 	g, lead := l.group, l.group[:1]
-	backward := slices.Clone(g)
-	slices.Reverse(backward)
 	for _, stage := range []struct {
 		each func(context.Context, func(*run, context.Context) error) (*run, error)
 		do   func(*run, context.Context) error
 	}{
 		{g.each, l.create},
-		{backward.each, l.closePorts},
-		{backward.each, l.stop},
-		{g.each, l.suspend},
+		{lead.each, l.clearPoint},
+		{g.backward().each, l.closePorts},
+		{g.againstUpstreams, l.stop},
+		{g.together, l.suspend},
 		{lead.each, l.takePoint},
 		{g.each, copyFolders},
+		{g.together, l.rename},
+		{lead.each, l.noteHandover},
 		{g.alongUpstreams, l.start},
-		{g.each, (*run).checkStillRunning},
+		{g.together, (*run).checkStillRunning},
 		{lead.each, l.commit},
 		{g.each, l.open},
 	} {
@@ -93,6 +95,13 @@ func (l *lockstep) create(r *run, ctx context.Context) error {
 	return r.each(ctx, createParallel, plan.Create, func(ctx context.Context, rep *replica) error { return r.takeBefore(ctx, rep, plan.StartInstance) })
 }
 
+// clearPoint deletes what an interrupted apply has left under the name of the restore point. It is the last step before the downtime.
+func (l *lockstep) clearPoint(r *run, ctx context.Context) error {
+	err := l.points.Delete(ctx, l.Point)
+	l.began = r.Clock.Now()
+	return failedTo("prepare restore point "+l.Point.Name, err)
+}
+
 func (l *lockstep) closePorts(r *run, ctx context.Context) error {
 	return failedTo("close its ports", r.router.ClosePorts(ctx))
 }
@@ -108,7 +117,7 @@ func (l *lockstep) stop(r *run, ctx context.Context) error {
 		}
 		r.log(r.withReplica(ctx, rep), "stop "+rep.Current.Name, nil)
 		stopped := *rep.Current
-		stopped.Running, stopped.Frozen, l.stopped[rep] = false, false, true
+		stopped.Running, stopped.Frozen, rep.paused = false, false, true
 		err := r.router.Withdraw(ctx, rep.Current)
 		if rep.Current = &stopped; err == nil {
 			err = uninterrupted(ctx, func(ctx context.Context) error { return r.instances.Stop(ctx, stopped.Name, stopped.VM) })
@@ -122,6 +131,11 @@ func (l *lockstep) stop(r *run, ctx context.Context) error {
 
 func (l *lockstep) suspend(r *run, ctx context.Context) error {
 	return r.each(ctx, 1, plan.Replace, through(r, plan.SuspendOld))
+}
+
+// rename takes the last steps before the start, so that no service waits for those of its upstreams.
+func (l *lockstep) rename(r *run, ctx context.Context) error {
+	return r.each(ctx, 1, plan.Replace, through(r, plan.RenameNew))
 }
 
 // takePoint stops the upstreams, takes the restore point, changes the data if the rollout returns to another one, and starts the upstreams.
@@ -189,6 +203,17 @@ func (l *lockstep) openJournal(ctx context.Context) error {
 		}
 	}
 	return l.points.Open(ctx, append(existing, created...)[0], j)
+}
+
+func (l *lockstep) noteHandover(r *run, _ context.Context) error {
+	for _, other := range l.group {
+		for _, rep := range other.replicas {
+			if rep.Creates() && !rep.volumes.Moves() {
+				rep.handover = r.Clock.Now().Sub(l.began)
+			}
+		}
+	}
+	return nil
 }
 
 // start starts the instances of an App, each behind its health gate.

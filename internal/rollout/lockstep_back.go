@@ -85,7 +85,7 @@ func (l *lockstep) revoke(ctx context.Context) error {
 // startKept starts the instances of an App that the rollout has stopped without replacing them.
 func (l *lockstep) startKept(ctx context.Context, b *rollback) {
 	for _, rep := range b.replicas {
-		if !l.stopped[rep] || b.want.Ended { // the restored data has what a service that had ended has done
+		if !rep.paused || b.want.Ended { // the restored data has what a service that had ended has done
 			continue
 		}
 		if (rep.Action == plan.Start || rep.Action == plan.Remove) && !rep.planned.Current.Running && rep.next.Seen == nil {

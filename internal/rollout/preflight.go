@@ -44,6 +44,30 @@ func (e *Engine) Preflight(ctx context.Context, want plan.Request, seen inventor
 	return slices.Concat(problems, ofImage, ofInstances, notices, ofPoints, upgrade.Check(ctx, p, r.members)), err
 }
 
+// Planned is the plan of an App, with the App as it was just read.
+type Planned struct {
+	Want plan.Request
+	Seen inventory.App
+	Plan plan.Plan
+}
+
+// EstimateDowntime returns the expected downtime of an App, or of the services of a stack. It changes nothing.
+func (e *Engine) EstimateDowntime(ctx context.Context, apps ...Planned) (preflight.Estimate, error) {
+	var changes []preflight.Change
+	for _, a := range apps {
+		kind, err := e.Types.Get(a.Want.App.Type)
+		if err != nil {
+			return preflight.Estimate{}, err
+		}
+		r, err := e.newRun(ctx, a.Want, kind, a.Plan, a.Seen)
+		if err != nil {
+			return preflight.Estimate{}, err
+		}
+		changes = append(changes, changeOf(r))
+	}
+	return preflight.Downtime(ctx, changes), nil
+}
+
 // preflight returns an error if a problem would stop the run. It is called before the first change.
 func (r *run) preflight(ctx context.Context) error {
 	problems, err := r.problems(ctx)

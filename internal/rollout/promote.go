@@ -44,6 +44,9 @@ func (r *run) promote(ctx context.Context, rep *replica) error {
 		return err
 	}
 	tags := settings.Promotion(rep.want.Spec, r.site.Boot, rep.next.Startup())
+	if rep.handover > 0 {
+		tags[app.KeyHandover] = rep.handover.Round(time.Millisecond).String()
+	}
 	rep.stage = promoted // set first, because Tag can take effect even if it returns an error
 	if err := r.instances.Tag(ctx, rep.next.Name, rep.want.Spec.InPlace.Description, tags); err != nil {
 		return err

@@ -47,6 +47,8 @@ type replica struct {
 	deadline     time.Time           // time by which the new instance must be healthy
 	healthySince time.Time           // when the new instance last became healthy
 	stopped      time.Time           // when the downtime began; zero if this apply hasn't stopped the old instance
+	handover     time.Duration       // see app.KeyHandover; zero if this apply tells nothing about later ones
+	paused       bool                // it keeps its instance, which a lockstep rollout may have stopped
 }
 
 // addReplicas sets r.replicas. nodes has the chosen node of each new instance that isn't pinned to one.

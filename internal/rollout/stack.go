@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
@@ -176,47 +175,4 @@ func copyFolders(r *run, ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// alongUpstreams is like each, but an App waits only for those of its upstreams that precede it. As in Compose, a service may need another
-// one without saying so, and keep trying until that is there. The first failure cancels the other calls.
-func (g group) alongUpstreams(ctx context.Context, do func(*run, context.Context) error) (failed *run, err error) {
-	if g[0].want.App.Stack == "" {
-		return g.each(ctx, do)
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	var (
-		calls sync.WaitGroup
-		mu    sync.Mutex
-	)
-	done := map[string]chan struct{}{}
-	for _, r := range g {
-		own := make(chan struct{})
-		var upstreams []chan struct{}
-		for _, name := range r.want.App.Named() {
-			if done[name] != nil {
-				upstreams = append(upstreams, done[name])
-			}
-		}
-		done[r.name] = own
-		calls.Go(func() {
-			defer close(own)
-			for _, upstream := range upstreams {
-				<-upstream
-			}
-			mine := failedTo("start it", retry.ExplainCancel(context.Cause(ctx)))
-			if mine == nil {
-				mine = do(r, r.prefix(ctx))
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			if mine != nil && err == nil {
-				failed, err = r, mine
-				cancel()
-			}
-		})
-	}
-	calls.Wait()
-	return failed, err
 }

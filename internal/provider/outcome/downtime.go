@@ -12,23 +12,26 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
 )
 
 // Downtime returns a warning for a planned rollout with downtime. The title names the App, because the CLI shows only the first of several
-// warnings with the same title.
-func Downtime(noun string, p plan.Plan) diag.Diagnostics {
+// warnings with the same title. estimate is nil if the server was not asked.
+func Downtime(noun string, p plan.Plan, estimate *preflight.Estimate) diag.Diagnostics {
 	if p.Downtime == "" {
 		return nil
 	}
-	reason := ""
+	reason, duration, expected := "", p.Downtime, ""
 	if p.Reason != "" {
 		reason = " because " + p.Reason
 	}
-	if slices.ContainsFunc(p.Steps(), func(step string) bool { return strings.Contains(step, " the volumes of ") }) {
+	if estimate != nil {
+		duration, expected = estimate.About(), estimate.String()+"\n\n"
+	} else if slices.ContainsFunc(p.Steps(), func(step string) bool { return strings.Contains(step, " the volumes of ") }) {
 		reason += ". This time excludes snapshots of volumes, which in some pools take longer with more data"
 	}
-	return diag.Diagnostics{diag.NewWarningDiagnostic(fmt.Sprintf("%s %q will be down for %s", noun, p.App, p.Downtime),
-		fmt.Sprintf("The update causes downtime%s. Steps:\n- %s", reason, strings.Join(p.Steps(), "\n- ")))}
+	return diag.Diagnostics{diag.NewWarningDiagnostic(fmt.Sprintf("%s %q will be down for %s", noun, p.App, duration),
+		fmt.Sprintf("%sThe update causes downtime%s. Steps:\n- %s", expected, reason, strings.Join(p.Steps(), "\n- ")))}
 }
 
 // Measured returns a warning with the measured downtime of each replica.

@@ -224,10 +224,6 @@ func (c *change) notices() []plan.Warning {
 	for _, note := range c.project.Notes {
 		all = append(all, plan.Warning{Title: note.Title, Text: note.Text})
 	}
-	if c.stops() {
-		all = append(all, plan.Warning{Title: fmt.Sprintf("Stack %q will be down", c.input.Name), Text: "the update stops all services, " +
-			"takes a restore point, and starts them again. If a service fails its health check, all versions and all data are restored."})
-	}
 	if !c.applied() && !c.RestorePoint.IsNull() && (c.state == nil || !c.RestorePoint.Equal(c.state.RestorePoint)) {
 		all = append(all, plan.Warning{Title: "Argument has no effect", Text: "restore_point is only recorded, because the stack is new or imported. " +
 			"To return to it, remove it and apply. Then set it again."})

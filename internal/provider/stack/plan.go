@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -118,6 +119,9 @@ func (r *Resource) look(ctx context.Context, c *change) (diags diag.Diagnostics)
 	for _, err := range l.unread {
 		c.warn("Update will fail", "%s %s", outcome.Cause(err), unreadAdvice)
 	}
+	if err := l.warnOfDowntime(ctx); err != nil {
+		return diag.Diagnostics{r.refusal(ctx, name, err)}
+	}
 	for _, gate := range l.gates {
 		c.warn("Health checks", "%s", gate)
 	}
@@ -141,6 +145,33 @@ func (r *Resource) look(ctx context.Context, c *change) (diags diag.Diagnostics)
 		}
 	}
 	return diags
+}
+
+func (l *live) warnOfDowntime(ctx context.Context) error {
+	if !l.stops() {
+		return nil
+	}
+	var services []rollout.Planned
+	for _, want := range l.stack.Services {
+		p, err := plan.Of(kind, want, l.seenOf(want))
+		if err != nil {
+			return err
+		}
+		services = append(services, rollout.Planned{Want: want, Seen: l.seenOf(want), Plan: p})
+	}
+	estimate, err := l.engine.EstimateDowntime(ctx, services...)
+	if err == nil {
+		l.warn(fmt.Sprintf("Stack %q will be down for %s", l.input.Name, estimate.About()), "the update stops all services, takes a restore point, "+
+			"and starts them again. If a service fails its health check, all versions and all data are restored.\n\n%s", estimate)
+	}
+	return err
+}
+
+func (l *live) seenOf(want plan.Request) inventory.App {
+	if now := l.now[want.App.Name]; now != nil {
+		return now.seen
+	}
+	return inventory.App{Name: want.App.Name}
 }
 
 // problems runs the engine's checks for one service.

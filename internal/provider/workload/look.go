@@ -12,8 +12,10 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
 )
 
 // look queries the server for problems that would fail the apply. Missing objects are only warnings, because the same apply may create them.
@@ -75,4 +77,20 @@ func (p *Planning) findProblems(ctx context.Context, name string) ([]inventory.P
 		want.Endpoint = nil
 	}
 	return p.Connection.Reader.Preflight(ctx, want, now, *p.Plan)
+}
+
+// estimate returns the expected downtime. It returns nil if there is none, or after an error, which look then reports.
+func (p *Planning) estimate(ctx context.Context) *preflight.Estimate {
+	if p.Plan.Downtime == "" || !p.Connection.Known() {
+		return nil
+	}
+	now, err := p.Connection.Reader.Observe(ctx, p.Draft.Want.App.Name, p.seen)
+	if err != nil {
+		return nil
+	}
+	estimate, err := p.Connection.Reader.EstimateDowntime(ctx, rollout.Planned{Want: p.Draft.Want, Seen: now, Plan: *p.Plan})
+	if err != nil {
+		return nil
+	}
+	return &estimate
 }

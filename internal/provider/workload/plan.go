@@ -108,7 +108,7 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 	resp.Diagnostics.Append(p.claimPorts(ctx)...)
 	if p.Plan != nil && !p.New() {
 		resp.Diagnostics.Append(p.heldBack()...)
-		resp.Diagnostics.Append(outcome.Downtime(r.Noun, *p.Plan)...)
+		resp.Diagnostics.Append(outcome.Downtime(r.Noun, *p.Plan, p.estimate(ctx))...)
 		resp.Diagnostics.Append(outcome.Caution(r.Noun, *p.Plan)...)
 		resp.Diagnostics.Append(outcome.Warnings(r.Noun, p.Plan.App, append(p.Plan.ManualChanges(), p.Plan.Warnings()...))...)
 	}

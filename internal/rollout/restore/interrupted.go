@@ -62,7 +62,7 @@ func (s *Store) keepInterrupted(ctx context.Context, j Journal, apps []inventory
 			}
 		}
 	}
-	if err := s.take(ctx, p); err != nil {
+	if err := s.Take(ctx, p); err != nil {
 		return err
 	}
 	s.Volumes.Warn(KeptTitle, "an earlier apply was interrupted, and instances have run since. The data of %s returns to %s. "+

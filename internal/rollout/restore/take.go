@@ -6,37 +6,43 @@ import (
 	"fmt"
 	"slices"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
-// Take takes a restore point. All instances that use its volumes must be stopped.
+// Take takes a restore point, whose name must be free; see Delete. All instances that use its volumes must be stopped. It writes the record
+// last, so that a record implies that all snapshots were taken.
 func (s *Store) Take(ctx context.Context, p Point) error {
-	if err := s.Delete(ctx, p); err != nil { // what an interrupted apply has left under this name
+	if err := p.eachVolume(func(v Volume) error { return s.Volumes.TakeSnapshot(ctx, v.place(), v.Name, p.Name) }); err != nil {
 		return err
-	}
-	return s.take(ctx, p)
-}
-
-// take writes the record last, so that a record implies that all snapshots were taken.
-func (s *Store) take(ctx context.Context, p Point) error {
-	for _, v := range p.Volumes {
-		if err := s.Volumes.TakeSnapshot(ctx, v.place(), v.Name, p.Name); err != nil {
-			return err
-		}
 	}
 	return s.describe(ctx, p)
 }
 
 func (s *Store) describe(ctx context.Context, p Point) error {
 	p.Time = s.Volumes.Clock.Now().UTC()
-	for _, v := range p.Volumes {
+	return p.eachVolume(func(v Volume) error {
 		if err := s.Incus.UseTarget(v.Node).DescribeStoragePoolVolumeSnapshot(ctx, v.Pool, v.Name, p.Name, p.record()); err != nil {
 			return fmt.Errorf("could not describe snapshot %s of volume %s: %w", p.Name, v.Name, err)
 		}
+		return nil
+	})
+}
+
+// volumesAtOnce limits the snapshots that are taken at the same time.
+const volumesAtOnce = 4
+
+// eachVolume waits for all calls, also after an error: a rollback must not overlap with them.
+func (p Point) eachVolume(do func(Volume) error) error {
+	var calls errgroup.Group
+	calls.SetLimit(volumesAtOnce)
+	for _, v := range p.Volumes {
+		calls.Go(func() error { return do(v) })
 	}
-	return nil
+	return calls.Wait()
 }
 
 // Record makes a restore point of the snapshots that were just taken of one replica, for an update to another image.

@@ -1,0 +1,166 @@
+package preflight
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+)
+
+// What an estimate assumes where no earlier update has measured it.
+const (
+	usualHandover = 2 * time.Second
+	usualLaunch   = time.Second      // Incus starts an instance; this also covers the fraction that app.KeyStartup lacks
+	usualUpgrade  = 10 * time.Second // pg_upgrade --link and the statistics of a small catalog
+	bytesPerSec   = 100 << 20        // of a copy
+)
+
+// Estimate is the expected downtime of a rollout that succeeds.
+type Estimate struct {
+	Time     time.Duration
+	Deadline time.Duration // the longest rollout.healthy_deadline
+
+	parts   []string
+	unknown []string // what Time leaves out
+}
+
+func (e *Estimate) add(d time.Duration, format string, args ...any) {
+	if d > 0 {
+		e.Time, e.parts = e.Time+d, append(e.parts, inSeconds(d)+" "+fmt.Sprintf(format, args...))
+	}
+}
+
+func inSeconds(d time.Duration) string { return retry.Text(max(d.Round(time.Second), time.Second)) }
+
+// About returns the time for a title, such as "about 14s".
+func (e Estimate) About() string {
+	if len(e.unknown) > 0 {
+		return "more than " + inSeconds(e.Time)
+	}
+	return "about " + inSeconds(e.Time)
+}
+
+// String explains the estimate.
+func (e Estimate) String() string {
+	lines := slices.Clone(e.parts)
+	for _, text := range slices.Compact(slices.Sorted(slices.Values(e.unknown))) {
+		lines = append(lines, "an unknown time "+text)
+	}
+	return fmt.Sprintf("Expected downtime:\n- %s\nA new version that migrates its data needs longer. It has %s to become healthy, or else it is rolled back.",
+		strings.Join(lines, "\n- "), retry.Text(e.Deadline))
+}
+
+// Downtime estimates how long clients can't use an App, or the Apps of a stack in the order in which they start. For an App whose replicas stop
+// one after the other, it is the time of the slowest.
+func Downtime(ctx context.Context, changes []Change) Estimate {
+	var e Estimate
+	handover, measured := lastHandover(changes)
+	if measured {
+		e.add(handover, "to stop and to take snapshots, as in the last update")
+	} else {
+		e.add(usualHandover, "to stop and to take snapshots")
+	}
+	var slowest start
+	starts := map[string]start{}
+	for _, c := range changes {
+		c.addData(ctx, &e, measured)
+		var s start
+		for _, name := range c.Want.App.Named() {
+			if starts[name].total() > s.total() {
+				s = starts[name]
+			}
+		}
+		own := c.start()
+		s.software, s.gate = s.software+own.software, s.gate+own.gate
+		if starts[c.Want.App.Name] = s; s.total() > slowest.total() {
+			slowest = s
+		}
+		e.Deadline = max(e.Deadline, c.Want.Rollout.HealthyDeadline)
+		if !measured && len(c.Plan.Owned) > 0 {
+			e.unknown = append(e.unknown, "to restart "+inventory.Joined(c.Plan.Owned))
+		}
+	}
+	e.add(slowest.software, "to start, going by the last start")
+	e.add(slowest.gate, "for rollout.min_healthy_time")
+	return e
+}
+
+// start is how long it takes until an App and its upstreams get clients.
+type start struct{ software, gate time.Duration }
+
+func (s start) total() time.Duration { return s.software + s.gate }
+
+func (c Change) start() start {
+	s, count := start{software: usualLaunch}, 0
+	for _, t := range c.Plan.Tasks {
+		if t = c.refreshed(t); t.Action != plan.Remove {
+			count++
+		}
+		if t.Current != nil {
+			seconds, _ := strconv.Atoi(t.Current.Config[app.KeyStartup]) // earlier releases have not measured it
+			s.software = max(s.software, usualLaunch+time.Duration(seconds)*time.Second)
+		}
+	}
+	a, rounds := c.Want.App, min(count, 1)
+	if c.Want.Endpoint != nil || len(a.Ports) > 0 || c.Plan.Strategy == plan.MajorUpgrade || a.Stack != "" && a.Config[app.KeyEnds] != app.MustEnd {
+		s.gate = c.Want.Rollout.MinHealthyTime // other clients reach the instance as soon as it listens
+	}
+	if parallel := max(c.Want.Rollout.Parallel(c.Want.Replicas, count), 1); c.Plan.Lockstep || a.Stack != "" {
+		rounds = (count + parallel - 1) / parallel
+	}
+	return start{s.software * time.Duration(rounds), s.gate * time.Duration(rounds)}
+}
+
+// lastHandover returns app.KeyHandover of the newest instance that has it.
+func lastHandover(changes []Change) (handover time.Duration, measured bool) {
+	var newest time.Time
+	for _, c := range changes {
+		for _, i := range c.Seen.Instances() {
+			if d, err := time.ParseDuration(i.Config[app.KeyHandover]); err == nil && d > 0 && !i.Created.Before(newest) {
+				handover, newest, measured = d, i.Created, true
+			}
+		}
+	}
+	return handover, measured
+}
+
+// addData adds the copies and the upgrade of the replica with the most data. measured reports whether the estimate has the snapshots.
+func (c Change) addData(ctx context.Context, e *Estimate, measured bool) {
+	var most int64
+	upgrades := c.Plan.Strategy == plan.MajorUpgrade
+	for _, t := range c.Plan.Tasks {
+		if t = c.refreshed(t); t.Current == nil {
+			continue
+		}
+		var bytes int64
+		for device, mounted := range t.Current.Mounts {
+			slow, moves := fleet.Find(c.Site.Pools, mounted.Pool).Driver == "dir", t.MovesData(device)
+			switch {
+			case moves && c.Volumes.CopiesAhead:
+				e.unknown = append(e.unknown, "to copy what changes during the first copy")
+			case moves, upgrades && slow:
+				used := c.Volumes.Usage(ctx, t.Current.PlaceOf(device), mounted.Volume)
+				if bytes += max(used, 0); used < 0 {
+					e.unknown = append(e.unknown, "to copy volume "+mounted.Volume+", whose pool reports no size")
+				}
+			case slow && !measured:
+				e.unknown = append(e.unknown, "to copy volume "+mounted.Volume+" into its snapshot")
+			}
+		}
+		most = max(most, bytes)
+	}
+	e.add(time.Duration(float64(most)/bytesPerSec*float64(time.Second)), "to copy %s at 100 MiB/s", humanize.IBytes(uint64(most)))
+	if upgrades {
+		e.add(usualUpgrade, "to upgrade the data, and longer with many tables or with indexes to rebuild. The apply logs the time of its rehearsal")
+	}
+}
