@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -67,6 +68,24 @@ func (n *notes) awaitScheduledSnapshot(t *testing.T) {
 	n.incus("storage", "volume", "unset", n.Pool(), "notes-0-data", "snapshots.schedule")
 }
 
+// fill fills a volume of 32 MiB.
+func (n *notes) fill(t *testing.T) {
+	t.Helper()
+	n.inside("notes", "! dd if=/dev/urandom of="+filler+" bs=1M count=64 conv=fsync; sync")
+	if _, err := n.ask("/rows", "0"); err == nil {
+		t.Fatal("the volume is not full")
+	}
+}
+
+// hasALimit checks that a volume on ZFS is still limited to little more than 32 MiB.
+func (n *notes) hasALimit(t *testing.T) {
+	t.Helper()
+	size, _ := strconv.Atoi(n.shows("notes", "df -m /var/lib/app | awk 'END { print $(NF-4) }'"))
+	if t.Logf("the volume has %d MiB", size); size < 32 || size > 48 {
+		t.Error("want a little more than 32 MiB")
+	}
+}
+
 // named returns what the groups of a regular expression match in the output of the CLI. A space also matches a line break.
 func named(t *testing.T, output, pattern string) []string {
 	t.Helper()
@@ -96,16 +115,13 @@ func TestOnHostLifeOfAVolume(t *testing.T) {
 			}
 			n.inside("notes", "rm /var/lib/app/half && sync && "+half) // the snapshot's copy must not count
 
-			n.inside("notes", "! dd if=/dev/urandom of="+filler+" bs=1M count=64 conv=fsync; sync")
-			if _, err := n.ask("/rows", "0"); err == nil {
-				t.Fatal("the volume is not full")
-			}
+			n.fill(t)
 			out, holder := n.failsWhile(t, func() { n.awaitScheduledSnapshot(t) }), "notes-0-data"
 			says(t, out, "Rolled back")
 			n.serves(t, "failed update of the full volume, with a scheduled snapshot", "1.1.0")
 			if tc.driver == "zfs" {
 				holder = named(t, out, `moved to the new volume (\S+)\.`)[0]
-				t.Log("the size is now", n.incus("storage", "volume", "get", tc.pool, "notes-0-data", "size"))
+				n.hasALimit(t)
 			}
 			if got := n.snapshots(tc.pool, holder); !slices.Contains(got, "snap0") {
 				t.Errorf("the scheduled snapshot is lost: %s has %v", holder, got)
@@ -137,15 +153,18 @@ func TestOnHostLifeOfAVolume(t *testing.T) {
 // TestOnHostRollbackBesideSanoid takes a ZFS snapshot that Incus doesn't know, after the provider's own.
 func TestOnHostRollbackBesideSanoid(t *testing.T) {
 	h := lab.AttachHost(t)
-	n := newStageOn(t, h.Lab, notesImages...).notes("notes", "")
+	n := newStageOn(t, h.Lab, notesImages...).notes("notes", `size = "32MiB"`)
 	n.apply(n.version("1.0.0"))
 	n.add(t)
+	n.fill(t)
 	datasets := lab.HostZFS + "/custom/" + n.project + "_"
 	out := n.failsWhile(t, func() { h.Shell(t, "zfs snapshot "+datasets+"notes-0-data@sanoid") })
 	says(t, out, "Rolled back")
 	original := named(t, out, `original is now the volume (\S+),`)[0]
 	h.Shell(t, "zfs list "+datasets+original+"@sanoid")
-	n.serves(t, "failed update", "1.0.0")
+	n.serves(t, "failed update of a full volume", "1.0.0")
+	n.hasALimit(t)
+	n.inside("notes", "rm "+filler+"; sync")
 
 	n.incus("storage", "volume", "delete", n.Pool(), original) // as the warning suggests; the App's volume is its clone
 	n.add(t)

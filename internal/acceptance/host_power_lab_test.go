@@ -159,22 +159,33 @@ type powerCut struct {
 	next   string // version of the next apply
 }
 
-// One boot serves all Apps: their applies are killed one after the other, and the power is cut during the step of the last.
-var powerCuts = []powerCut{
+// A boot takes minutes, so the Apps of a list share one. Their applies are killed one after the other, and the power is cut during the step
+// of the last.
+var powerCuts = [][]powerCut{{
 	{pool: lab.HostLVM, next: "1.0.0"},
-	{pool: lab.HostLVM, step: "snapshot the volumes", next: "1.0.0"},
 	{pool: lab.HostZFS, step: "its final name", next: "1.1.0"},
-	{pool: lab.HostZFS, step: "wait until the new instance", next: "1.0.0"},
-	{pool: lab.HostLVM, step: "wait until the new instance", next: "1.0.0"},
+	{pool: lab.HostLVM, step: "snapshot the volumes", next: "1.0.0"},
+}, {
+	{pool: lab.HostLVM, step: atTheGate, next: "1.0.0"},
+	{pool: lab.HostZFS, step: atTheGate, next: "1.0.0"},
+}, {
 	{pool: lab.HostZFS, step: "stays healthy", next: "1.1.0"},
-	{pool: lab.HostZFS, step: "copy volume", moveTo: lab.HostLVM, next: "1.1.0"},
-}
+	{pool: lab.HostZFS, step: "only_changes=true", moveTo: lab.HostLVM, next: "1.1.0"},
+}}
+
+const atTheGate = "wait until the new instance"
 
 func TestOnHostPowerCutDuringUpdates(t *testing.T) {
+	for _, cuts := range powerCuts {
+		t.Run("cut at "+cuts[len(cuts)-1].step, func(t *testing.T) { cutPower(t, cuts) })
+	}
+}
+
+func cutPower(t *testing.T, cuts []powerCut) {
 	h := lab.AttachHost(t)
 	s := newStageOn(t, h.Lab, notesImages...)
 	var apps []*notes
-	for at, cut := range powerCuts {
+	for at, cut := range cuts {
 		n := s.notes(fmt.Sprint("notes", at), fmt.Sprintf("pool = %q", cut.pool))
 		apps = append(apps, n)
 		n.apply(n.version("1.0.0"))
@@ -184,14 +195,14 @@ func TestOnHostPowerCutDuringUpdates(t *testing.T) {
 		}
 		n.volume = fmt.Sprintf("pool = %q", cmp.Or(cut.moveTo, cut.pool))
 		n.diesAt(n.version("1.1.0"), cut.step, func() {
-			if at == len(powerCuts)-1 {
-				time.Sleep(2 * time.Second) // the server has begun the step
+			if at == len(cuts)-1 {
+				time.Sleep(time.Second) // the server has begun the step
 				h.CutPower(t)
 			}
 		})
 	}
 	h.Boot(t)
-	for at, cut := range powerCuts {
+	for at, cut := range cuts {
 		t.Run(cut.pool+" "+cmp.Or(cut.step, "idle"), func(t *testing.T) { apps[at].in(t).recovers(t, cut) })
 	}
 }
@@ -202,6 +213,9 @@ func (n *notes) recovers(t *testing.T, cut powerCut) {
 	scenario := fmt.Sprintf("%q ran after the boot, then %s was applied", running, cut.next)
 	if len(running) > 1 {
 		t.Fatalf("%s: two instances use one volume", scenario)
+	}
+	if cut.step == atTheGate && cut.pool == lab.HostLVM && !slices.Contains(running, "candidate 1.1.0") { // its server had time to flush
+		t.Fatalf("%s: the test needs a candidate that has run", scenario)
 	}
 	if len(running) == 1 || cut.step == "" {
 		soon(t, scenario, func() error { _, err := n.ask("/", ""); return err })

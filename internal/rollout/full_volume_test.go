@@ -72,6 +72,8 @@ func TestFullVolumeOnZFSIsRolledBack(t *testing.T) {
 					t.Errorf("the warnings are %v", result.Warnings)
 				}
 				s.Must(s.Upgrade("1.1.0")) // the configured size is still valid
+				s.Desired.App.Volumes[0].Size = "6B"
+				s.Must(s.Upgrade("1.1.0"))
 				s.expectSize("1MiB")
 				s.Desired.App.Volumes[0].Size = "2MiB"
 				s.Must(s.Upgrade("1.0.0"))
@@ -85,7 +87,7 @@ func TestFullVolumeOnZFSIsRolledBack(t *testing.T) {
 
 func TestKilledRollbackOfAFullVolumeLeavesItALimit(t *testing.T) {
 	writes := incustest.To(http.MethodPut, "/1.0/storage-pools/tank/volumes/custom/*")
-	for n := 1; n <= 4; n++ { // restore, remove the limit, restore, set a limit
+	for n := 1; n <= 5; n++ { // restore, remove the limit, restore, try two limits
 		for _, after := range []bool{false, true} {
 			onFullZFS(t, renderer.Volume{Size: "4B"}, func(s *sim) { s.Server.Kill(n, writes, after) }, func(_ *testing.T, s *sim) {
 				s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRollbackFailed)
@@ -96,6 +98,22 @@ func TestKilledRollbackOfAFullVolumeLeavesItALimit(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestRefusedLimitDoesNotKeepTheAppDown(t *testing.T) {
+	onFullZFS(t, renderer.Volume{Size: "4B"}, func(s *sim) {
+		limits := func(r incustest.Request) bool { return strings.Contains(string(r.Body), `"size":"1MiB"`) }
+		s.Server.FailNth(0, limits, http.StatusInternalServerError, "Failed checking if volume update allowed: Reached maximum aggregate value")
+	}, func(t *testing.T, s *sim) {
+		result, err := s.Upgrade("2.0.0")
+		if s.Fails(result, err).As(rollout.ErrRolledBack); !warned(result, "now has no limit") {
+			t.Errorf("the warnings are %v", result.Warnings)
+		}
+		s.Server.Revive()
+		s.Desired.App.Volumes[0].Size = "1MiB"
+		s.Must(s.Upgrade("1.0.0"))
+		s.expectSize("1MiB")
+	})
 }
 
 func TestRollbackOfAFullExistingVolumeSaysWhatToDo(t *testing.T) {

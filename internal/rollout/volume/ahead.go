@@ -54,7 +54,7 @@ func (s *Set) copyAhead(ctx context.Context, c *dataCopy) error {
 	}
 	from, driver := s.store.at(c.from), fleet.Find(s.store.Pools, c.Pool).Driver
 	if c.based = driver == fleet.Find(s.store.Pools, c.from.Pool).Driver && (driver == "btrfs" || driver == "zfs"); c.based {
-		if err = deleteSnapshot(ctx, from, c.from.Pool, c.Name, baseSnapshot); err == nil { // of an interrupted apply
+		if err = s.deleteBase(ctx, c); err == nil { // of an interrupted apply
 			err = takeSnapshot(ctx, from, c.from.Pool, c.Name, baseSnapshot)
 		}
 		if err != nil {
@@ -84,4 +84,13 @@ func (s *Set) discard(ctx context.Context, c *dataCopy) error {
 		return nil
 	}
 	return s.deleteCopy(ctx, c, c.under)
+}
+
+// deleteBase deletes baseSnapshot from the source. It looks first, because a cluster answers the deletion of a missing snapshot with status 500.
+func (s *Set) deleteBase(ctx context.Context, c *dataCopy) error {
+	at := s.store.at(c.from)
+	if there, err := hasSnapshot(ctx, at, c.from.Pool, c.Name, baseSnapshot); err != nil || !there {
+		return err
+	}
+	return deleteSnapshot(ctx, at, c.from.Pool, c.Name, baseSnapshot)
 }

@@ -208,7 +208,7 @@ func (s *Set) copyConfig(c *dataCopy, source *incus.StorageVolume) (map[string]s
 			config[key] = value
 		}
 	}
-	grows, err := c.Want.Grows(configuredSize(source.Config))
+	grows, err := outgrows(c.Want, source.Config)
 	if err != nil {
 		return nil, err
 	}
@@ -253,7 +253,7 @@ func withoutCopyTags(v *incus.StorageVolume) (incus.StorageVolumePut, bool) {
 func (s *Set) DeleteCopies(ctx context.Context) {
 	for _, c := range s.copies {
 		if c.based {
-			_ = deleteSnapshot(ctx, s.store.at(c.from), c.from.Pool, c.Name, baseSnapshot) // or else PruneSnapshots does
+			_ = s.deleteBase(ctx, c) // or else PruneSnapshots does
 		}
 		names := []string{c.Name}
 		if c.under != "" {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
 // ZFS 2.3 lets a full volume exceed its size a little. It then refuses to restore a snapshot of that volume, and to give the size to a clone.
@@ -28,7 +30,16 @@ func configuredSize(config map[string]string) string {
 	return config["size"]
 }
 
-// despiteSize calls restore. If the data exceeds the volume's size, it repeats that without the limit, and then sets the smallest one that fits.
+// outgrows reports whether a volume must get its configured size. That is also the case if an interrupted restore has left it without a limit.
+func outgrows(want renderer.Volume, config map[string]string) (bool, error) {
+	if _, err := want.Grows(configuredSize(config)); err != nil {
+		return false, err
+	}
+	larger, _ := want.Grows(config["size"]) // a raised limit may exceed the configured size
+	return larger, nil
+}
+
+// despiteSize calls restore. If the data exceeds the volume's size, it repeats that without the limit, and then sets one that fits.
 func (s *Store) despiteSize(ctx context.Context, at Incus, pool, volume string, restore func() error) error {
 	failed := restore()
 	if failed != nil && !errors.Is(failed, incus.ErrOverSize) {
@@ -62,15 +73,23 @@ func (s *Store) despiteSize(ctx context.Context, at Incus, pool, volume string, 
 			return err
 		}
 	}
-	state, err := at.GetStoragePoolVolumeState(ctx, pool, volume)
-	if err != nil {
+	// The usage that Incus 7.0 reports is of no use here: it includes snapshots, and leaves out what a clone shares.
+	fitting := size
+	err = resize(fitting)
+	for more := uint64(1); errors.Is(err, incus.ErrOverSize) && more < 1<<30; more *= 2 {
+		fitting = fmt.Sprintf("%dMiB", limit>>20+more)
+		err = resize(fitting)
+	}
+	switch {
+	case retry.Temporary(err):
 		return err
+	case err != nil:
+		s.Warn(full, "volume %s was restored, but now has no limit: %s. Run `incus storage volume set %s %[1]s size=SIZE`.", volume, err, pool)
+	case fitting != size:
+		s.Warn(full, "volume %s has more data than its size of %s. ZFS can restore it only with a larger size, so it now has %s. "+
+			"Increase size beyond that, or delete files.", volume, size, fitting)
 	}
-	if state.Usage == nil || state.Usage.Used <= int64(limit) {
-		return resize(size)
-	}
-	fitting := fmt.Sprintf("%dMiB", state.Usage.Used>>20+1)
-	s.Warn("Volume is full", "volume %s has more data than its size of %s. ZFS can restore it only with a larger size, so it now has %s. "+
-		"Increase size, or delete files.", volume, size, fitting)
-	return resize(fitting)
+	return nil
 }
+
+const full = "Volume is full"

@@ -24,7 +24,7 @@ func grows(want renderer.Volume, have *incus.StorageVolume) (bool, error) {
 			return false, fmt.Errorf("%w. In this pool, a volume without size has %s", err, defaultBlockSize)
 		}
 	}
-	return want.Grows(configuredSize(have.Config))
+	return outgrows(want, have.Config)
 }
 
 // refQuotaKey makes the size of a ZFS volume count only its files. Otherwise a kept snapshot can fill the volume.
