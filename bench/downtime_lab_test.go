@@ -3,61 +3,85 @@
 package bench
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
 	"testing"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/load"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
-// restart stops instances in reverse order, takes a snapshot of their volumes, and calls started after the start of each. It returns a
-// function that deletes the snapshots.
-func (r *rig) restart(names []string, started func(name string) error) (cleanUp func()) {
-	var mounts []inventory.Mount
-	for _, name := range names {
+// restart stops instances in the reverse order of their stages, takes a snapshot of their volumes, and calls started after the start of each.
+// The instances of a stage go at the same time. It returns a function that deletes the snapshots.
+func (r *rig) restart(stages [][]string, started func(name string) error) (cleanUp func()) {
+	mounts := map[string]map[string]inventory.Mount{}
+	for _, name := range slices.Concat(stages...) {
 		raw, _, err := r.client.GetInstance(r.b.Context(), name)
 		r.must(err)
-		for _, m := range inventory.MountsOf(raw.Devices) {
-			mounts = append(mounts, m)
+		mounts[name] = inventory.MountsOf(raw.Devices)
+	}
+	each := func(names []string, do func(name string) error) {
+		var group errgroup.Group
+		for _, name := range names {
+			group.Go(func() error { return do(name) })
+		}
+		r.must(group.Wait())
+	}
+	eachVolume := func(call func(ctx context.Context, pool, volume, snapshot string) (incus.Operation, error)) {
+		for _, own := range mounts {
+			for _, m := range own {
+				r.must(r.wait(call(r.b.Context(), m.Pool, m.Volume, "floor")))
+			}
 		}
 	}
-	for _, name := range slices.Backward(names) {
-		r.must(r.setState(name, "stop"))
+	for _, names := range slices.Backward(stages) {
+		each(names, func(name string) error { return r.setState(name, "stop") })
 	}
-	for _, m := range mounts {
-		r.must(r.wait(r.client.CreateStoragePoolVolumeSnapshot(r.b.Context(), m.Pool, m.Volume, "floor")))
+	eachVolume(r.client.CreateStoragePoolVolumeSnapshot)
+	for _, names := range stages {
+		each(names, func(name string) error { return errors.Join(r.setState(name, "start"), started(name)) })
 	}
-	for _, name := range names {
-		r.must(r.setState(name, "start"))
-		r.must(started(name))
-	}
-	return func() {
-		for _, m := range mounts {
-			r.must(r.wait(r.client.DeleteStoragePoolVolumeSnapshot(r.b.Context(), m.Pool, m.Volume, "floor")))
-		}
-	}
+	return func() { eachVolume(r.client.DeleteStoragePoolVolumeSnapshot) }
 }
 
-// compareUpdates measures the downtime of updates, beside restart. The floor has gates, if clients wait for those of the provider.
-func (r *rig) compareUpdates(what string, goal float64, url string, names []string, gated bool, configure func(pair int)) {
+// sequence is a floor of an update.
+type sequence struct {
+	what   string
+	goal   float64
+	stages [][]string
+}
+
+// compareUpdates measures the downtime of updates, beside restarts. They have gates if clients wait for those of the provider.
+func (r *rig) compareUpdates(what, url string, gated bool, configure func(pair int), floors ...sequence) {
 	up := func() bool { return answers(url) }
 	started, last := func(string) error { return nil }, time.Duration(0)
 	if gated {
 		started, last = r.pass, gate // clients of the floor reach the last instance before its gate
 	}
 	for pair := range pairs {
-		var provider, floor time.Duration
-		var output string
+		var (
+			provider time.Duration
+			took     []time.Duration
+			output   string
+		)
 		configure(pair)
 		inTurn(pair, func() { provider = r.downtime(up, func() { output = r.run(r.Apply).Text }) }, func() {
-			var cleanUp func()
-			floor = last + r.downtime(up, func() { cleanUp = r.restart(names, started) })
-			cleanUp()
+			for _, floor := range floors {
+				var cleanUp func()
+				took = append(took, last+r.downtime(up, func() { cleanUp = r.restart(floor.stages, started) }))
+				cleanUp()
+			}
 		})
-		compare("downtime of "+what, goal, provider, floor)
+		for n, floor := range floors {
+			compare("downtime of "+what+floor.what, floor.goal, provider, took[n])
+		}
 		if found := estimate.FindStringSubmatch(output); found != nil {
 			planned, err := time.ParseDuration(found[1])
 			r.must(err)
@@ -80,7 +104,7 @@ func BenchmarkRecreate(b *testing.B) {
 	r := newRig(b)
 	r.withData(-1, r.lab.Pool())
 	r.run(r.Apply)
-	r.compareUpdates("an App with data", 1.15, r.url("bench0"), []string{"bench0"}, false, func(pair int) { r.withData(pair, r.lab.Pool()) })
+	r.compareUpdates("an App with data", r.url("bench0"), false, func(pair int) { r.withData(pair, r.lab.Pool()) }, sequence{"", 1.15, [][]string{{"bench0"}}})
 }
 
 // stacks configures stacks of three services. The first publishes port 39000.
@@ -106,7 +130,9 @@ func BenchmarkStack(b *testing.B) {
 	r.stacks(1, 1)
 	r.run(r.Apply)
 	url := fmt.Sprintf("http://%s:39000", r.lab.Record().Subnet.Gateway())
-	r.compareUpdates("a stack of three", 1.2, url, []string{"shop0-db", "shop0-cache", "shop0-web"}, true, func(pair int) { r.stacks(1, 2-pair%2) })
+	r.compareUpdates("a stack of three", url, true, func(pair int) { r.stacks(1, 2-pair%2) },
+		sequence{", beside one service after the other", 1.2, [][]string{{"shop0-db"}, {"shop0-cache"}, {"shop0-web"}}},
+		sequence{", beside two of them at the same time", 0, [][]string{{"shop0-db", "shop0-cache"}, {"shop0-web"}}})
 }
 
 // BenchmarkPlanOfStacks plans 10 stacks.
