@@ -65,6 +65,38 @@ func TestMoveCopiesEverythingAfterTheStopIfTheFirstCopyIsOfNoUse(t *testing.T) {
 	}
 }
 
+func TestFilesAreForgottenAgainIfASnapshotPassesThroughTheFirstCopy(t *testing.T) {
+	moving(t, func(t *testing.T, s *sim) {
+		s.Desired.App.Volumes[0].Pool = "plain"
+		forgets := incustest.To(http.MethodGet, "/1.0/storage-pools/plain/volumes/custom/*/sftp")
+		s.Server.Meanwhile(1, forgets, func(ctx context.Context) bool {
+			op, err := s.Incus.CreateStoragePoolVolumeSnapshot(ctx, incustest.DefaultPool, "web-0-data", "hourly")
+			return err == nil && op.Wait(ctx) == nil
+		})
+		s.Must(s.Upgrade("1.1.0"))
+		snapshots, err := s.Incus.GetStoragePoolVolumeSnapshots(t.Context(), "plain", "web-0-data")
+		if must(t, err); len(snapshots) != 1 || s.Server.Count(forgets) != 2 {
+			t.Errorf("the files were forgotten %d times, and the snapshots are %v", s.Server.Count(forgets), snapshots)
+		}
+	}, copiesAhead, incustest.WithPool("plain", "dir"))
+}
+
+func TestFirstCopyOfAKilledMoveIsDeletedBeforeTheNextOne(t *testing.T) {
+	moving(t, func(t *testing.T, s *sim) {
+		s.Server.Kill(1, copying, true)
+		s.Fails(s.Upgrade("1.1.0"))
+		s.Server.Revive()
+		s.Server.Meanwhile(1, copying, func(context.Context) bool {
+			if all := s.Server.Volumes(); len(all) != 1 {
+				t.Errorf("the next copy begins beside %v", all)
+			}
+			return true
+		})
+		s.Must(s.Upgrade("1.1.0"))
+		s.expectMoved("afterwards")
+	}, copiesAhead)
+}
+
 // TestEveryCallOfAMoveWithAFirstCopyMayFail is TestEveryCallOfAMoveToAnotherPoolMayFail on a server that can copy ahead.
 func TestEveryCallOfAMoveWithAFirstCopyMayFail(t *testing.T) {
 	k := relocation{"App", (*sim).Exclusive, (*sim).toPool, "web active 1.0.0 Running → nothing", "web active 1.1.0 Running → nothing"}

@@ -3,10 +3,12 @@ package volume
 import (
 	"context"
 	"fmt"
-	"strings"
+	"regexp"
+	"slices"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
@@ -62,20 +64,48 @@ func (s *Set) copyAhead(ctx context.Context, c *dataCopy) error {
 		}
 	}
 	if err := s.send(ctx, c, source, false); err != nil {
-		if strings.Contains(err.Error(), "exit status 24") { // of rsync: the software has deleted a file in a dir pool meanwhile
-			return skip(err)
+		if c.lost || outOfSpace.MatchString(err.Error()) { // another copy would only add downtime
+			return err
 		}
-		return err
+		return skip(err) // rsync fails if the software deletes or truncates a file in a dir pool meanwhile
 	}
-	made, _, err := s.store.at(c.to).GetStoragePoolVolume(ctx, c.Pool, c.under)
-	if err == nil {
-		err = s.store.at(c.to).ForgetRecentFiles(ctx, c.Pool, c.under, made.CreatedAt.Add(-recentlyWritten))
-	}
-	if err != nil {
+	if err := s.forgetRecent(ctx, c); err != nil {
 		return skip(err)
 	}
 	c.ahead = true
 	return nil
+}
+
+var outOfSpace = regexp.MustCompile(`(?i)no space left|out of space|quota exceeded`)
+
+func (s *Set) forgetRecent(ctx context.Context, c *dataCopy) error {
+	made, _, err := s.store.at(c.to).GetStoragePoolVolume(ctx, c.Pool, c.under)
+	if err != nil {
+		return err
+	}
+	return s.store.at(c.to).ForgetRecentFiles(ctx, c.Pool, c.under, made.CreatedAt.Add(-recentlyWritten))
+}
+
+// refresh updates the first copy from the stopped source. rsync passes each new snapshot through the copy, and so undoes forgetRecent.
+func (s *Set) refresh(ctx context.Context, c *dataCopy, source *incus.StorageVolume) error {
+	has, err := snapshotNames(ctx, s.store.at(c.to), c.Pool, c.under)
+	if err != nil {
+		return err
+	}
+	needs, err := snapshotNames(ctx, s.store.at(c.from), c.from.Pool, c.Name)
+	if err != nil {
+		return err
+	}
+	if err := s.send(ctx, c, source, true); err != nil || c.based || slices.Equal(has, needs) {
+		return err
+	}
+	if err := s.forgetRecent(ctx, c); err != nil {
+		return err
+	}
+	if err := s.store.Clock.Sleep(ctx, retry.FileServerPause); err != nil {
+		return err
+	}
+	return s.send(ctx, c, source, true)
 }
 
 // discard deletes a first copy that can't be completed.

@@ -65,6 +65,9 @@ func tag(p inventory.Place) string {
 // ClearCopies deletes the copies that earlier applies left at the destination. It returns an error if a name is taken by a volume that
 // isn't such a copy.
 func (s *Set) ClearCopies(ctx context.Context, old *inventory.Instance) error {
+	if err := s.store.sweepCopies(ctx, func(v Stored) bool { return v.Config[app.KeyPhase] == string(app.Copying) && s.hasElsewhere(v) }); err != nil {
+		return err
+	}
 	for _, c := range s.copies {
 		if c.complete {
 			continue
@@ -123,7 +126,12 @@ func (s *Set) copy(ctx context.Context, c *dataCopy) error {
 	if err != nil {
 		return err
 	}
-	if err = s.send(ctx, c, source, c.ahead); err == nil {
+	if c.ahead {
+		err = s.refresh(ctx, c, source)
+	} else {
+		err = s.send(ctx, c, source, false)
+	}
+	if err == nil {
 		if err = s.store.verify(ctx, c, source, before); err != nil {
 			err = fmt.Errorf("the copy may differ from its source: %w", err)
 		}

@@ -88,12 +88,18 @@ func (s *Store) SweepCopies(ctx context.Context, sets []*Set) error {
 	if !slices.ContainsFunc(sets, func(set *Set) bool { return len(set.Own()) > 0 }) {
 		return nil
 	}
+	return s.sweepCopies(ctx, func(v Stored) bool {
+		return slices.ContainsFunc(sets, func(set *Set) bool { return set.hasElsewhere(v) })
+	})
+}
+
+func (s *Store) sweepCopies(ctx context.Context, unneeded func(Stored) bool) error {
 	all, err := s.List(ctx)
 	if err != nil {
 		return err
 	}
 	for _, v := range all {
-		if v.Config[app.KeyCopyOf] == "" || len(v.UsedBy) > 0 || !slices.ContainsFunc(sets, func(set *Set) bool { return set.hasElsewhere(v) }) {
+		if v.Config[app.KeyCopyOf] == "" || len(v.UsedBy) > 0 || !unneeded(v) {
 			continue
 		}
 		if err := s.deleteCopy(ctx, v.Place, &v.StorageVolume); err != nil && !errors.Is(err, incus.ErrInUse) {
