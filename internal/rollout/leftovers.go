@@ -20,7 +20,12 @@ func (g group) undoLeftovers(ctx context.Context) error {
 	for _, r := range g {
 		for _, rep := range r.replicas {
 			if rep.Action != plan.Skip {
-				fate := func(candidate *inventory.Instance) plan.Fate { return r.fateOfOld(rep, candidate) }
+				fate := func(candidate *inventory.Instance) plan.Fate {
+					if fate := r.fateOfOld(rep, candidate); fate != plan.Waits || !g.resumesAfter(r) {
+						return fate
+					}
+					return plan.Serves
+				}
 				undos[r] = append(undos[r], leftoverUndos(undo{scope: r.scope, run: r, rep: rep, set: rep.volumes}, r.plan, rep.Task, fate)...)
 			}
 		}
@@ -53,6 +58,15 @@ func (g group) undoLeftovers(ctx context.Context) error {
 	return err
 }
 
+// resumesAfter reports whether a suspended instance of a later service returns to service. It may need the instances of r.
+func (g group) resumesAfter(r *run) bool {
+	return r.want.App.Stack != "" && slices.ContainsFunc(g[slices.Index(g, r)+1:], func(later *run) bool {
+		return slices.ContainsFunc(later.replicas, func(rep *replica) bool {
+			return rep.Current != nil && rep.Current.Suspended && later.fateOfOld(rep, nil) == plan.Serves
+		})
+	})
+}
+
 // startBefore starts the stopped instances of a stack that come before an old instance that is about to resume. It may need them.
 func (g group) startBefore(ctx context.Context, u *undo, undos map[*run][]*undo) error {
 	if u.run.want.App.Stack == "" || !slices.Contains(u.todo, plan.ResumeOld) || slices.Contains(u.todo, plan.RestoreData) {
@@ -60,11 +74,10 @@ func (g group) startBefore(ctx context.Context, u *undo, undos map[*run][]*undo)
 	}
 	for _, r := range g[:slices.Index(g, u.run)] {
 		for _, rep := range r.replicas {
-			resumed := slices.ContainsFunc(undos[r], func(u *undo) bool { return u.rep == rep && u.resumed })
-			if rep.Action != plan.Start || rep.Current.Running || resumed {
+			if rep.Action != plan.Start && rep.Action != plan.Replace || rep.Current.Running || len(undos[r]) > 0 {
 				continue
 			}
-			now, _, err := r.restart(r.prefix(ctx), rep.next.App, rep.Current, 0, r.want.Rollout.RollbackLimit())
+			now, _, err := r.restart(r.prefix(ctx), r.want.OldApp(rep.Replica.Key), rep.Current, 0, r.want.Rollout.RollbackLimit())
 			if err != nil {
 				return r.stopped("undo what an earlier apply left behind", rep.Current.Name, err)
 			}

@@ -1,6 +1,7 @@
 package rollout_test
 
 import (
+	"net/http"
 	"slices"
 	"testing"
 
@@ -97,6 +98,21 @@ func TestStackKilledAtEachWrite(t *testing.T) {
 			t.Logf("torture: kills=%d", kills)
 		})
 	}
+}
+
+func TestKilledStackConvergesIfOnlyOneServiceKeepsItsNewVersion(t *testing.T) {
+	withWiki(t, incustest.DefaultPool, func(_ *testing.T, w *wiki) {
+		newDatabase := func(version string) []plan.Request {
+			wants := w.asStack(version, "")
+			wants[0].App.Image, wants[0].App.Version = "web/1.1.0", "1.1.0"
+			return wants
+		}
+		w.Server.Kill(1, incustest.To(http.MethodPost, "/1.0/storage-pools/*/volumes/custom/*/snapshots"), true)
+		w.Fails(w.applyStack(newDatabase("1.1.0")))
+		w.Server.Revive()
+		w.Must(w.applyStack(newDatabase("1.0.0")))
+		w.expect("1.0.0", "1.0.0 a")
+	})
 }
 
 func TestStackRefusesARestorePointForAnotherImageOfAnAppWithoutVolumes(t *testing.T) {
