@@ -81,10 +81,10 @@ func (l *Lab) emptyAndDelete(ctx context.Context, project string) error {
 			return err
 		}
 		volumes = slices.DeleteFunc(volumes, func(name string) bool { return strings.Contains(name, "/") }) // snapshots are deleted with their volume
-		if err := l.deleteAll(ctx, volumes, func(name string) []string {
-			return in("storage", "volume", "delete", pool, name)
-		}); err != nil {
-			return err
+		for _, name := range volumes {                                                                      // Incus 7.0.2 may fail to delete a ZFS clone and its origin at the same time
+			if _, err := l.server.Run(ctx, in("storage", "volume", "delete", pool, name)...); err != nil {
+				return err
+			}
 		}
 	}
 	profiles, err := l.names(ctx, in("profile", "list", "--columns", "n")...)

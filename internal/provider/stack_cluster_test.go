@@ -30,6 +30,15 @@ func TestStackOnAClusterStaysOnItsNode(t *testing.T) {
 	says(t, s.stack().apply(moved), "Change refused", "volume shop-", "is on node m2")
 }
 
+func TestAppOnAnotherNodeCanNotUseAServiceAsItsUpstream(t *testing.T) {
+	t.Parallel()
+	s := newShop(t, incustest.WithMembers("m1", "m2"), incustest.WithGroup("beside", "m2"))
+	s.mustApply(with(s.config, "node", "m2"))
+	client := counted(1, values{"upstreams": values{"db": values{"app": "shop-db"}}})
+	says(t, s.app().apply(client), "Change refused", "only instances on node m2 reach")
+	s.app().mustApply(with(client, "cluster_group", "beside"))
+}
+
 func TestStackIsCreatedAfterAKillWhileItsNetworkWasPending(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

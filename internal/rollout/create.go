@@ -168,7 +168,7 @@ func (r *run) start(ctx context.Context, rep *replica) error {
 	if err := rep.volumes.WriteFiles(ctx, rep.want.Spec.AllFiles()); err != nil {
 		return err
 	}
-	if r.lockstep == nil && r.plan.Strategy != plan.MajorUpgrade && !rep.stopped.IsZero() && !rep.volumes.Moves() {
+	if r.lockstep == nil && r.plan.Strategy != plan.MajorUpgrade && rep.measuresHandover() {
 		rep.handover = r.Clock.Now().Sub(rep.stopped)
 	}
 	err := retry.WhileBusy(ctx, r.Clock, rep.deadline, func() error { return r.instances.Start(ctx, rep.next.Name) })

@@ -208,7 +208,7 @@ func (l *lockstep) openJournal(ctx context.Context) error {
 func (l *lockstep) noteHandover(r *run, _ context.Context) error {
 	for _, other := range l.group {
 		for _, rep := range other.replicas {
-			if rep.Creates() && !rep.volumes.Moves() {
+			if rep.measuresHandover() && l.Target == nil {
 				rep.handover = r.Clock.Now().Sub(l.began)
 			}
 		}

@@ -101,6 +101,11 @@ func (rep *replica) serving() *inventory.Instance {
 	return rep.next.Seen
 }
 
+// measuresHandover reports whether this apply stops the replica as a later update would.
+func (rep *replica) measuresHandover() bool {
+	return !rep.stopped.IsZero() && rep.planned.Current != nil && rep.planned.Current.Running && !rep.volumes.Moves()
+}
+
 // stopping records that the old instance is being stopped. Call it first, because a stop can take effect even if it returns an error.
 func (rep *replica) stopping(now time.Time) {
 	rep.stopped, rep.requested.stop, rep.next.Urgent = cmp.Or(rep.stopped, now), true, true

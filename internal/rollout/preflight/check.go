@@ -56,7 +56,11 @@ func Check(ctx context.Context, c Change) ([]inventory.Problem, error) {
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, found...)
+		ofStacks, err := c.stackProblems(ctx)
+		if err != nil {
+			return nil, err
+		}
+		all = slices.Concat(all, found, ofStacks)
 	}
 	if !c.Site.Attaches {
 		return all, nil

@@ -155,6 +155,8 @@ func (c Change) addData(ctx context.Context, e *Estimate, measured bool) {
 				}
 			case slow && !measured:
 				e.unknown = append(e.unknown, "to copy volume "+mounted.Volume+" into its snapshot")
+			case slow:
+				e.unknown = append(e.unknown, "to copy what volume "+mounted.Volume+" has gained since the last update")
 			}
 		}
 		most = max(most, bytes)

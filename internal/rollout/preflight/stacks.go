@@ -1,0 +1,49 @@
+package preflight
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+)
+
+// stackProblems returns a problem for each upstream in a stack on another node. Each node has a bridge of its own for that stack.
+func (c Change) stackProblems(ctx context.Context) ([]inventory.Problem, error) {
+	if c.Site.Mode != fleet.Cluster || c.Want.App.Stack != "" {
+		return nil, nil
+	}
+	instances, err := c.Reader.Incus.GetInstances(ctx, incus.InstancesFilter{NoState: true})
+	if err != nil {
+		return nil, err
+	}
+	var all []inventory.Problem
+	for _, name := range c.Want.App.Named() {
+		at := slices.IndexFunc(instances, func(i incus.Instance) bool { return i.Config[app.KeyApp] == name && i.Config[app.KeyStack] != "" })
+		if at < 0 || !c.mayLeave(instances[at].Location) {
+			continue
+		}
+		network, err := c.Incus.GetNetwork(ctx, inventory.ManagedNetwork(instances[at].ExpandedDevices))
+		if err != nil {
+			return nil, err
+		}
+		if network.Type == "bridge" {
+			all = append(all, inventory.Problem{Err: fmt.Errorf("%w: upstream %s is on the bridge of its stack, which only instances on node %s reach. "+
+				"Set cluster_group to a group with only that node, or use a port that the stack publishes", inventory.ErrRefused, name, instances[at].Location)})
+		}
+	}
+	return all, nil
+}
+
+// mayLeave reports whether a replica may run on another node.
+func (c Change) mayLeave(node string) bool {
+	anywhere := slices.ContainsFunc(c.Site.Candidates(c.Want.Group), func(n fleet.Node) bool { return n.Name != node })
+	return slices.ContainsFunc(c.Plan.Tasks, func(t plan.Task) bool {
+		expected := c.expectedNode(c.refreshed(t))
+		return t.Action != plan.Remove && expected != node && (expected != "" || anywhere)
+	})
+}
