@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
 )
 
 const quickStack = `rollout = { min_healthy_time = "1s", settle_time = "1s", healthy_deadline = "3m" }`
@@ -237,5 +239,41 @@ services:
 	rows(3)
 	run.write(config("2.3.6", ""))
 	run.settled()
+	run.destroy()
+}
+
+func TestOfficialStackIsRepairedImportedAndReturns(t *testing.T) {
+	s := newStage(t)
+	run := s.cli()
+	run.file("shop/compose.yaml", strings.Replace(twoServices, "39080", "39070", 1))
+	config := func(tag int, more ...string) string {
+		return s.provider() + stack("shop", append(more, fmt.Sprintf("variables = { TAG = %d }", tag))...)
+	}
+	has := func(want string) {
+		t.Helper()
+		run.settled()
+		s.prints("shop-web", "cat /db/rows; echo $RELEASE; "+fetch("db:8080/name"), want+"\nshop-db")
+	}
+	terraform := func(arguments ...string) {
+		t.Helper()
+		out, err := run.w.Run(t.Context(), arguments...)
+		run.expect(0, out, err)
+	}
+	run.apply(config(1))
+	s.inside("shop-web", "echo a >/db/rows")
+	run.apply(config(2))
+	s.inside("shop-web", "echo b >>/db/rows")
+
+	s.incus("delete", "--force", "shop-db")
+	s.incus("network", "unset", network.Network{Project: s.project, Stack: "shop"}.Name(), "raw.dnsmasq")
+	run.apply("")
+	has("a\nb\n2")
+
+	terraform("state", "rm", "homelabops_stack.shop")
+	terraform("import", "homelabops_stack.shop", "shop")
+	has("a\nb\n2")
+	run.apply(config(2, "follow_tags = true")) // a stack that was just imported only records restore_point
+	run.apply(config(1, `restore_point = "shop-g0"`))
+	has("a\n1")
 	run.destroy()
 }

@@ -111,6 +111,9 @@ func (r *Resource) apply(ctx context.Context, verb string, written tfsdk.Config,
 		diags.Append(l.masked(outcome.Failure(ctx, r.connection, subject, err)))
 	} else {
 		known.Services = nil // without the removed ones
+		if !next.FollowTags.ValueBool() {
+			known.Tags = nil
+		}
 	}
 	ctx, stop = retry.Detached(ctx, retry.ReadBackLimit)
 	defer stop()
