@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
 
@@ -27,12 +28,15 @@ const (
 // writeFiles writes every nth file of the volume, as of a time.
 func (r *rig) writeFiles(pool string, nth int, at time.Time) {
 	root := filepath.Join(r.lab.Server().Dir, "storage-pools", pool, "custom", r.client.Project()+"_"+volume)
-	content := make([]byte, fileSize)
+	info, err := os.Stat(root)
+	r.must(err)
+	owner, content := info.Sys().(*syscall.Stat_t), make([]byte, fileSize)
 	for n := 0; n < files; n += nth {
 		file := filepath.Join(root, fmt.Sprint(n/1000), fmt.Sprint(n))
 		_, _ = rand.Read(content) // never fails
 		r.must(os.MkdirAll(filepath.Dir(file), 0o777))
 		r.must(os.WriteFile(file, content, 0o666))
+		r.must(os.Chown(file, int(owner.Uid), int(owner.Gid))) // as if the App had written it
 		r.must(os.Chtimes(file, at, at))
 	}
 }

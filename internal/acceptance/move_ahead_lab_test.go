@@ -14,7 +14,7 @@ import (
 // The file "old" is never written again.
 const counter = `cd /data; trap 'exit 0' TERM
 [ -e plain ] && { cat mapped plain >/found; httpd -p 8080; while :; do sleep 3600 & wait; done; }
-echo old >old; touch -d 2020-01-01 old; touch then; httpd -p 8080; n=10000000
+echo old >old; touch -d 2020-01-01 old; touch then mapped; chown 999 mapped; chmod 600 mapped; httpd -p 8080; n=10000000
 while :; do n=$((n+1)); echo $n 1<>mapped; touch -r then mapped; echo $n 1<>plain; sleep 0.2; done`
 
 func moverConfig(more string) string {

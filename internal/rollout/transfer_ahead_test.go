@@ -56,9 +56,9 @@ func TestMoveCopiesEverythingAfterTheStopIfTheFirstCopyIsOfNoUse(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			moving(t, func(t *testing.T, s *sim) {
 				fault(s.Server)
-				s.Must(s.Upgrade("1.1.0"))
-				if s.expectMoved("afterwards"); s.Server.Count(wholeCopy) != 2 {
-					t.Errorf("the volume was copied %d times", s.Server.Count(wholeCopy))
+				result := s.Must(s.Upgrade("1.1.0"))
+				if s.expectMoved("afterwards"); s.Server.Count(wholeCopy) != 2 || !warned(result, "had to be copied during the downtime") {
+					t.Errorf("the volume was copied %d times, with the warnings %v", s.Server.Count(wholeCopy), result.Warnings)
 				}
 			}, copiesAhead)
 		})

@@ -51,8 +51,7 @@ func (s *Set) copyAhead(ctx context.Context, c *dataCopy) error {
 		if ctx.Err() != nil {
 			return cause
 		}
-		s.store.Log(ctx, "volume "+c.Name+" is copied during the downtime", map[string]any{"error": cause.Error()})
-		return s.discard(ctx, c)
+		return s.discard(ctx, c, cause)
 	}
 	from, driver := s.store.at(c.from), fleet.Find(s.store.Pools, c.Pool).Driver
 	if c.based = driver == fleet.Find(s.store.Pools, c.from.Pool).Driver && (driver == "btrfs" || driver == "zfs"); c.based {
@@ -109,7 +108,8 @@ func (s *Set) refresh(ctx context.Context, c *dataCopy, source *incus.StorageVol
 }
 
 // discard deletes a first copy that can't be completed.
-func (s *Set) discard(ctx context.Context, c *dataCopy) error {
+func (s *Set) discard(ctx context.Context, c *dataCopy, cause error) error {
+	s.store.Warn("Data moves", "all of volume %s had to be copied during the downtime, because its first copy was of no use: %s.", c.Name, cause)
 	if c.ahead = false; c.under == "" {
 		return nil
 	}

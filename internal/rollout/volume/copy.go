@@ -137,8 +137,7 @@ func (s *Set) copy(ctx context.Context, c *dataCopy) error {
 		}
 	}
 	if err != nil && c.ahead && ctx.Err() == nil && !errors.Is(err, incus.ErrOutcomeUnknown) {
-		s.store.Log(ctx, "could not update the first copy of volume "+c.Name, map[string]any{"error": err.Error()})
-		if err = s.discard(ctx, c); err == nil {
+		if err = s.discard(ctx, c, err); err == nil {
 			return s.copy(ctx, c)
 		}
 	}
