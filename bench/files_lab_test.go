@@ -45,7 +45,8 @@ func (r *rig) writeFiles(pool string, nth int, at time.Time) {
 func (r *rig) refreshFloor(from, to string, up func() bool) time.Duration {
 	send := func(refresh bool) {
 		source := incus.StorageVolumeSource{Pool: from, Name: volume, VolumeOnly: true, Refresh: refresh}
-		r.must(r.wait(r.client.CopyStoragePoolVolume(r.b.Context(), to, source, incus.StorageVolume{Name: "floor", Config: map[string]string{"user.floor": "1"}})))
+		copied := incus.StorageVolume{Name: "floor", Config: map[string]string{"user.floor": "1"}} // without the App's tags
+		r.must(r.wait(r.client.CopyStoragePoolVolume(r.b.Context(), to, source, copied)))
 	}
 	send(false)
 	r.writeFiles(from, 100, time.Now())

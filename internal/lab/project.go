@@ -81,7 +81,8 @@ func (l *Lab) emptyAndDelete(ctx context.Context, project string) error {
 			return err
 		}
 		volumes = slices.DeleteFunc(volumes, func(name string) bool { return strings.Contains(name, "/") }) // snapshots are deleted with their volume
-		for _, name := range volumes {                                                                      // Incus 7.0.2 may fail to delete a ZFS clone and its origin at the same time
+		// Incus 7.0.2 may fail to delete a ZFS clone and its origin at the same time.
+		for _, name := range volumes {
 			if _, err := l.server.Run(ctx, in("storage", "volume", "delete", pool, name)...); err != nil {
 				return err
 			}

@@ -48,7 +48,7 @@ func TestStackIsCreatedAfterAKillWhileItsNetworkWasPending(t *testing.T) {
 		s.incus.Kill(2, incustest.To(http.MethodPost, "/1.0/networks"), true)
 		says(t, s.apply(config), "Server is not reachable")
 		s.incus.Revive()
-		s.testResource.state, s.private = s.stack().state, nil
+		s.state, s.private = s.stack().state, nil
 		s.mustApply(config)
 		s.mustBeSettled(config)
 	})

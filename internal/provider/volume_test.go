@@ -56,7 +56,8 @@ func volumeMakesAnAppExclusive(t *testing.T) {
 	to = keeper(allowed, values{"image": "web/1.1.0"})
 	c = r.plan(to)
 	w.mustNot("plan", c.diagnostics)
-	warns(t, c.diagnostics, `App "web" will be down for about `, "It has 5m to become healthy", "only one instance can use volume data (at /data)", "- stop the old instance web\n- snapshot the volumes of the old instance web\n- start the new instance web\n")
+	warns(t, c.diagnostics, `App "web" will be down for about `, "It has 5m to become healthy", "only one instance can use volume data (at /data)",
+		"- stop the old instance web\n- snapshot the volumes of the old instance web\n- start the new instance web\n")
 	c.expect(t, "rollout_plan.strategy", "recreate")
 	c.expect(t, "instances.0.instance", "web")
 	c.expect(t, "instances.0.generation", "1")

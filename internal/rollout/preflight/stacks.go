@@ -33,7 +33,8 @@ func (c Change) stackProblems(ctx context.Context) ([]inventory.Problem, error) 
 		}
 		if network.Type == "bridge" {
 			all = append(all, inventory.Problem{Err: fmt.Errorf("%w: upstream %s is on the bridge of its stack, which only instances on node %s reach. "+
-				"Set cluster_group to a group with only that node, or use a port that the stack publishes", inventory.ErrRefused, name, instances[at].Location)})
+				"Set cluster_group to a group with only that node, or use a port that the stack publishes",
+				inventory.ErrRefused, name, instances[at].Location)})
 		}
 	}
 	return all, nil
