@@ -57,7 +57,7 @@ test-lab: setup ## run selected tests on a real Incus and show their logs: make 
 	$(on_incus7) tools/with-lab $(if $(on_incus7),,--cluster) go test -tags lab -count=1 -timeout 60m -v -run '$(or $(RUN),^Test(Smoke|Lab))' $(lab_packages)
 
 .PHONY: test-host
-test-host: setup ## run tests on an emulated server with ZFS, LVM, reboots and power cuts (RUN=pattern; KVM=1 uses /dev/kvm)
+test-host: setup ## run tests on an emulated server with ZFS, LVM and power cuts (RUN=pattern; KVM=1 uses /dev/kvm)
 	go tool -modfile=tools/gotestsum/go.mod gotestsum --version >/dev/null
 	RUN='$(RUN)' tools/with-host tools/test host
 

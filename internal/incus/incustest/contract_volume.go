@@ -200,7 +200,7 @@ func (c *contract) volumeSizes() {
 }
 
 func (c *contract) volumesInUse() {
-	name := c.volume()
+	name := c.volume(func(v *incus.StorageVolume) { v.Config["size"] = "20MiB" })
 	first, second := c.instance(c.with(name)), c.instance(c.with(name))
 	users := c.getVolume(name).UsedBy
 	same(c, "users", len(users), 2)
@@ -215,6 +215,8 @@ func (c *contract) volumesInUse() {
 	c.holds(second, name, "one")
 	c.wants(c.Client.DeleteStoragePoolVolume(c.ctx, c.Pool, name), incus.ErrInUse)
 	c.must(c.Client.UpdateStoragePoolVolume(c.ctx, c.Pool, name, incus.StorageVolumePut{Config: map[string]string{"size": "30MiB"}}, ""))
+	shrunk := c.Client.UpdateStoragePoolVolume(c.ctx, c.Pool, name, incus.StorageVolumePut{Config: map[string]string{"size": "16MiB"}}, "")
+	same(c, "refusal to shrink a mounted volume", shrunk != nil, slices.Contains(blockDrivers, c.driver()))
 	same(c, "volatile.idmap.last is kept", c.getVolume(name).Config["volatile.idmap.last"] != "", true)
 	c.set(first, "stop")
 	c.set(second, "stop")

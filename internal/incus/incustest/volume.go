@@ -388,6 +388,10 @@ func (s *Server) putVolume(r *http.Request) (reply, error) {
 	if err != nil || (put.Restore != "" && put.Config == nil) {
 		return empty(), err
 	}
+	before, _ := bytesOf(cmp.Or(v.Config["size"], "10GiB"))
+	if size, _ := bytesOf(put.Config["size"]); size > 0 && size < before && v.Config["block.filesystem"] != "" && s.usedWhileRunning(v) {
+		return nil, refuse("In use")
+	}
 	if err := v.setConfig(put.Config); err != nil {
 		return nil, err
 	}
