@@ -389,7 +389,7 @@ func (s *Server) putVolume(r *http.Request) (reply, error) {
 		return empty(), err
 	}
 	before, _ := bytesOf(cmp.Or(v.Config["size"], "10GiB"))
-	if size, _ := bytesOf(put.Config["size"]); size > 0 && size < before && v.Config["block.filesystem"] != "" && s.usedWhileRunning(v) {
+	if size, _ := bytesOf(put.Config["size"]); size > 0 && size < before && slices.Contains(blockDrivers, s.driverOf(v)) && s.usedWhileRunning(v) {
 		return nil, refuse("In use")
 	}
 	if err := v.setConfig(put.Config); err != nil {
