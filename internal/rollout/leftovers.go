@@ -74,7 +74,7 @@ func (g group) startBefore(ctx context.Context, u *undo, undos map[*run][]*undo)
 	}
 	for _, r := range g[:slices.Index(g, u.run)] {
 		for _, rep := range r.replicas {
-			if rep.Action != plan.Start && rep.Action != plan.Replace || rep.Current.Running || len(undos[r]) > 0 {
+			if rep.Action != plan.Start && rep.Action != plan.Replace || rep.Current.Running || r.want.Ended || len(undos[r]) > 0 {
 				continue
 			}
 			now, _, err := r.restart(r.prefix(ctx), r.want.OldApp(rep.Replica.Key), rep.Current, 0, r.want.Rollout.RollbackLimit())
