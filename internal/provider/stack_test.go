@@ -396,7 +396,11 @@ func TestServiceThatEndsRunsInEachUpdate(t *testing.T) {
 		t.Errorf("the job ran %d times", runs)
 	}
 	log = "lxc a 1 INFO     error - Child <7> ended on error (3)\n" + log
-	says(t, s.apply(s.config), "Rolled back", "shop-job ended on error (3)")
+	failed := s.apply(s.config)
+	says(t, failed, "Rolled back", "shop-job ended on error (3)")
+	if strings.Contains(texts(failed), "may not be healthy") {
+		t.Errorf("the old job has completed, but:\n%s", texts(failed))
+	}
 	s.holds("1.0.0 1.1.0")
 	s.mustBeSettled(s.tag("1.1.0"))
 }

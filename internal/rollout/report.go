@@ -171,7 +171,7 @@ func (b *rollback) restored() []string {
 	var stopped, died, deleted, data []string
 	for _, u := range slices.Backward(b.undos) {
 		switch {
-		case u.old == nil:
+		case u.old == nil, b.want.Ended:
 		case !u.old.Running && u.task.Current.Running && !u.wasDown:
 			died = append(died, u.old.Name)
 		case !u.old.Running || u.wasDown && !u.resumed:
