@@ -50,7 +50,7 @@ func BenchmarkScale(b *testing.B) {
 // profile writes the pprof profiles of a plan. For this, the provider runs in the benchmark's own process.
 func (r *rig) profile() {
 	r.b.Setenv("TF_LOG_SDK", "off") // as in provider.Serve
-	defer debug.SetGCPercent(debug.SetGCPercent(200))
+	defer debug.SetGCPercent(debug.SetGCPercent(150))
 	served, err := provider.NewServer(provider.Options{Version: "bench"})
 	r.must(err)
 	const name = "registry.terraform.io/homelabops/homelabops"

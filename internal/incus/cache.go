@@ -27,6 +27,12 @@ func (c *Client) collection(k call) string {
 	return c.project + " " + kind
 }
 
+// wrote forgets the responses that a write has outdated.
+func (c *Client) wrote(k call) {
+	c.link.cache.drop(c.collection(k))
+	c.listed.drop()
+}
+
 // cache stores successful responses, grouped by collection. Each write request drops the responses of its collection.
 type cache struct {
 	mu          sync.Mutex

@@ -1,6 +1,7 @@
 package incus
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"sync/atomic"
@@ -19,6 +20,7 @@ type Client struct {
 	project string
 	target  string
 	guard   func(context.Context) error
+	listed  *lastList
 	aside   bool             // requests don't count towards MaxConcurrency
 	now     func() time.Time // set by Cached
 }
@@ -106,7 +108,7 @@ func (c *Client) UseTarget(member string) *Client {
 // holds one of the MaxConcurrency slots.
 func (c *Client) Guard(may func(context.Context) error) *Client {
 	copied := *c
-	copied.guard = may
+	copied.guard, copied.listed = may, cmp.Or(c.listed, &lastList{})
 	return &copied
 }
 

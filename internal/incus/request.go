@@ -159,7 +159,7 @@ func (c *Client) attempt(ctx context.Context, k call) (*answer, error) {
 	began := time.Now()
 	got, err := c.exchange(req, k, location)
 	if k.method != http.MethodGet {
-		c.link.cache.drop(c.collection(k))
+		c.wrote(k)
 	}
 	c.log(ctx, k, location, began, got, err)
 	return got, err

@@ -37,7 +37,7 @@ func NewServer(options Options) (tfprotov6.ProviderServer, error) {
 // exitDelay.
 func Serve(options Options, debugger bool) error {
 	disableFrameworkLog()
-	debug.SetGCPercent(200) // uses more memory to save CPU time
+	debug.SetGCPercent(150) // uses more memory to save CPU time
 	served, err := NewServer(options)
 	if err != nil {
 		return fmt.Errorf("could not serve the provider: %w", err)

@@ -34,7 +34,7 @@ func (e *Engine) ApplyGroup(ctx context.Context, wants []plan.Request) ([]Result
 	}
 	locked.revive(ctx, g, wants, restored, err)
 	for n, r := range g {
-		r.finish(r.prefix(ctx), &results[n])
+		r.finish(r.prefix(ctx), &results[n], err == nil)
 	}
 	e.logEnd(ctx, "apply", began, err)
 	return results, adviseRetry(ctx, err)

@@ -71,7 +71,11 @@ func (r Result) Remains(err error) bool {
 
 // Observe reads an App. prior is the last known state of the App; see inventory.Reader.Read.
 func (e *Engine) Observe(ctx context.Context, name string, prior inventory.App) (inventory.App, error) {
-	a, err := e.reader().Read(ctx, name, prior)
+	return e.readWith(ctx, e.reader(), name, prior)
+}
+
+func (e *Engine) readWith(ctx context.Context, reader inventory.Reader, name string, prior inventory.App) (inventory.App, error) {
+	a, err := reader.Read(ctx, name, prior)
 	if err != nil {
 		return a, err
 	}

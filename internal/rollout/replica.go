@@ -157,11 +157,12 @@ func (r *run) lastKnown() inventory.App {
 }
 
 // readBack reads the App after the run, for Terraform's state. It retries errors for up to retry.ReadBackLimit.
-func (r *run) readBack(ctx context.Context) (inventory.App, error) {
+func (r *run) readBack(ctx context.Context, succeeded bool) (inventory.App, error) {
 	ctx, stop := retry.Detached(ctx, retry.ReadBackLimit)
 	defer stop()
-	for {
-		a, err := r.Observe(ctx, r.want.App.Name, r.lastKnown())
+	reader := r.reader()
+	for reader.Reuse = succeeded; ; reader.Reuse = false { // a commit ends with a list
+		a, err := r.readWith(ctx, reader, r.want.App.Name, r.lastKnown())
 		if err == nil || r.Clock.Sleep(ctx, retry.RetryPause) != nil {
 			return a, err
 		}

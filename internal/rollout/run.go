@@ -91,7 +91,7 @@ func (r *run) newMembers() *members.Cluster {
 }
 
 // finish releases what the run holds, and completes its result with the App as it is now.
-func (r *run) finish(ctx context.Context, result *Result) {
+func (r *run) finish(ctx context.Context, result *Result, succeeded bool) {
 	for _, release := range r.unlock {
 		release(true)
 	}
@@ -103,7 +103,7 @@ func (r *run) finish(ctx context.Context, result *Result) {
 		unused[r.image.Fingerprint] = true // if the rollout failed, no instance uses this image
 	}
 	r.images(nil).DeleteUnused(ctx, unused)
-	after, lost := r.readBack(ctx)
+	after, lost := r.readBack(ctx, succeeded)
 	switch {
 	case lost == nil:
 		plan.FindDrift(after, r.plan.Rendered)

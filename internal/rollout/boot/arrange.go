@@ -22,7 +22,7 @@ type Incus interface {
 //
 // Arrange doesn't hold the locks of the other Apps. It skips those that are being changed or stopped, whose own apply ends with Arrange.
 func Arrange(ctx context.Context, server Incus, name string, former []string) error {
-	list, err := server.GetInstances(ctx, incus.InstancesFilter{NoState: true})
+	list, err := server.GetInstances(ctx, incus.InstancesFilter{NoState: true, Reuse: true})
 	if err != nil {
 		return fmt.Errorf("could not list the instances: %w", err)
 	}

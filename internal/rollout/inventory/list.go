@@ -58,7 +58,7 @@ func (r Reader) listFor(ctx context.Context, name string) (List, error) {
 	if r.States == AllStates {
 		return r.ListAll(ctx)
 	}
-	l, err := r.list(ctx, incus.InstancesFilter{NoState: true})
+	l, err := r.list(ctx, incus.InstancesFilter{NoState: true, Reuse: r.Reuse})
 	if err != nil || r.States == NoStates {
 		return l, err
 	}

@@ -30,6 +30,7 @@ type Reader struct {
 	Incus  Incus
 	Clock  retry.Clock
 	States States
+	Reuse  bool // see incus.InstancesFilter
 }
 
 // States selects the instances for which Reader fetches runtime state, such as IP addresses. On Incus 6.0.4, including the state makes listing
@@ -99,6 +100,7 @@ func (r Reader) settled(ctx context.Context, name string) (App, fleet.Fleet, err
 		if err != nil || !a.settling(nodes) || try == settleTries {
 			return a, nodes, err
 		}
+		r.Reuse = false
 		if err := r.Clock.Sleep(ctx, retry.BusyPause); err != nil {
 			return a, nodes, err
 		}

@@ -58,7 +58,7 @@ func (u user) nameOf(name string) string {
 // dependencies reads the upstreams of all Apps with one request.
 func (u *Upstreams) dependencies(ctx context.Context) (dependencies, error) {
 	d := dependencies{apps: map[string]summary{}, instances: map[string][]user{}, hidden: map[string]string{}}
-	list, err := u.Reader.Incus.GetInstances(ctx, incus.InstancesFilter{NoState: true})
+	list, err := u.Reader.Incus.GetInstances(ctx, incus.InstancesFilter{NoState: true, Reuse: u.Reader.Reuse})
 	if err != nil {
 		return d, fmt.Errorf("list the instances of all Apps: %w", err)
 	}
