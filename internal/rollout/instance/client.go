@@ -123,7 +123,8 @@ func (c *Client) hasConfiguration(ctx context.Context, name string, put incus.In
 // Rename renames a stopped instance and overwrites its generated MAC addresses with the given ones. It succeeds if the instance is
 // already renamed. Even on error, it returns the instance's current name.
 //
-// When Incus renames an instance, it changes the instance ID that cloud-init sees. Rename restores the ID if the project allows that.
+// When Incus renames an instance, it changes the instance ID that cloud-init sees. Rename restores the ID if cloud-init may know it, and
+// if the project allows that.
 func (c *Client) Rename(ctx context.Context, from, to string, addresses map[string]string) (string, error) {
 	limited, stop := context.WithTimeout(ctx, retry.OperationLimit)
 	defer stop()
@@ -142,7 +143,7 @@ func (c *Client) Rename(ctx context.Context, from, to string, addresses map[stri
 			return from, fmt.Errorf("could not rename %s to %s: %w", from, to, err)
 		}
 	}
-	if before == nil {
+	if before == nil || !inventory.MayHaveRunCloudInit(before) {
 		return to, nil
 	}
 	return to, c.restoreCloudInitID(limited, to, before, before.Config[inventory.CloudInitKey])

@@ -30,6 +30,11 @@ type Suspension struct {
 // CloudInitKey is the instance ID that cloud-init sees. If it changes, cloud-init sets up the instance again.
 const CloudInitKey = "volatile.cloud-init.instance-id"
 
+// MayHaveRunCloudInit reports whether an instance of a system image has ever been started.
+func MayHaveRunCloudInit(raw *incus.Instance) bool {
+	return raw.LastUsedAt.Unix() > 0 && !(&Instance{Config: raw.Config}).IsContainerImage()
+}
+
 // withDetachedVolumes returns the devices of an instance, including volumes that were detached since its suspension.
 func withDetachedVolumes(raw *incus.Instance, devices map[string]map[string]string) map[string]map[string]string {
 	s, there, err := SuspensionOf(raw)
