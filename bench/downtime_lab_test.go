@@ -107,7 +107,7 @@ func BenchmarkRecreate(b *testing.B) {
 	r.compareUpdates("an App with data", r.url("bench0"), false, func(pair int) { r.withData(pair, r.lab.Pool()) }, sequence{"", 1.15, [][]string{{"bench0"}}})
 }
 
-// stacks configures stacks of three services. The first publishes port 39000.
+// stacks configures stacks of three services. The first publishes port 29000, which is below the ports of outgoing connections.
 func (r *rig) stacks(count, tag int) {
 	r.must(r.Write("compose.yaml", `services:
   db: {image: "example/service:${TAG}", restart: always}
@@ -118,7 +118,7 @@ func (r *rig) stacks(count, tag int) {
   count     = %d
   name      = "shop${count.index}"
   files     = ["compose.yaml"]
-  variables = { TAG = %d, PORT = 39000 + count.index }
+  variables = { TAG = %d, PORT = 29000 + count.index }
   rollout   = %s
 }
 `, count, tag, rollout())))
@@ -129,7 +129,7 @@ func BenchmarkStack(b *testing.B) {
 	r := newRig(b)
 	r.stacks(1, 1)
 	r.run(r.Apply)
-	url := fmt.Sprintf("http://%s:39000", r.lab.Record().Subnet.Gateway())
+	url := fmt.Sprintf("http://%s:29000", r.lab.Record().Subnet.Gateway())
 	r.compareUpdates("a stack of three", url, true, func(pair int) { r.stacks(1, 2-pair%2) },
 		sequence{", beside one service after the other", 1.2, [][]string{{"shop0-db"}, {"shop0-cache"}, {"shop0-web"}}},
 		sequence{", beside two of them at the same time", 0, [][]string{{"shop0-db", "shop0-cache"}, {"shop0-web"}}})

@@ -99,7 +99,8 @@ func (r *rig) pass(name string) error {
 
 // answers accepts any status: the stand-in of a service has no page at /.
 func answers(url string) bool {
-	client := http.Client{Timeout: 100 * time.Millisecond, Transport: &http.Transport{DisableKeepAlives: true}}
+	dialer := net.Dialer{Timeout: 15 * time.Millisecond} // a stopped instance sends no reset, so this is the resolution of a downtime
+	client := http.Client{Timeout: 100 * time.Millisecond, Transport: &http.Transport{DisableKeepAlives: true, DialContext: dialer.DialContext}}
 	response, err := client.Get(url)
 	if err == nil {
 		_ = response.Body.Close()
