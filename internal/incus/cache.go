@@ -24,6 +24,9 @@ func (c *Client) Cached(now func() time.Time) *Client {
 // collection returns the project and the kind of object that a call is about, such as "default instances".
 func (c *Client) collection(k call) string {
 	kind, _, _ := strings.Cut(strings.TrimPrefix(k.path, "/1.0/"), "/")
+	if kind == "storage-pools" { // a volume lists the instances that use it
+		kind = "instances"
+	}
 	return c.project + " " + kind
 }
 

@@ -64,7 +64,8 @@ func (c *Client) GetStoragePoolVolumes(ctx context.Context, pool string, filter 
 		query.Set("filter", filter.Filter)
 	}
 	var volumes []StorageVolume
-	if _, err := c.get(ctx, call{path: volumesPath(pool), query: query, target: true}, &volumes); err != nil {
+	// Incus 7.0 reads all instances again for each volume that it returns, so concurrent callers share an unfiltered list.
+	if _, err := c.get(ctx, call{path: volumesPath(pool), query: query, target: true, shared: filter.Filter == ""}, &volumes); err != nil {
 		return nil, err
 	}
 	// The list also contains snapshots, as <volume>/<snapshot>.

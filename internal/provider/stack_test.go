@@ -405,6 +405,19 @@ func TestServiceThatEndsRunsInEachUpdate(t *testing.T) {
 	s.mustBeSettled(s.tag("1.1.0"))
 }
 
+func TestRefreshesOfOneCommandShareTheListOfVolumes(t *testing.T) {
+	t.Parallel()
+	s := runningShop(t)
+	s.nextCommand()
+	s.oneCommand = true
+	s.incus.ResetRequests()
+	s.mustBeSettled(s.config)
+	s.mustBeSettled(s.config)
+	if lists := s.incus.Count(incustest.To("GET", "/1.0/storage-pools/default/volumes/custom")); lists != 1 {
+		t.Errorf("the volumes were listed %d times", lists)
+	}
+}
+
 func TestStackReturnsToARestorePoint(t *testing.T) {
 	t.Parallel()
 	s := runningShop(t)
