@@ -108,10 +108,10 @@ func (r *rig) compareUpgrade(listen string, replicas int) {
 	}
 	r.must(query(r.b.Context(), listen, oneGigabyte))
 	r.must(query(r.b.Context(), listen, "checkpoint"))
-	restart := r.downtime(up, r.restartDatabase)
 	r.postgres(listen, replicas, true)
 	var output string
 	down := r.downtime(up, func() { output = r.run(r.Apply).Text })
+	restart := r.downtime(up, r.restartDatabase) // last, because a cluster answers before it has elected a primary again
 	found := lastUpgrade.FindStringSubmatch(output)
 	if found == nil {
 		r.b.Fatalf("the log lacks the time of pg_upgrade:\n%s", output)
