@@ -21,7 +21,6 @@ type process struct {
 	firstSeen time.Time     // when the instance was first seen running
 	startup   time.Duration // from firstSeen to the first check that passed
 	started   time.Time     // when Incus started the process that passed that check, by the server's clock; zero until then
-	listens   []string      // addresses with ports that traffic uses, and that have accepted a connection
 }
 
 // Startup returns how long the instance took to pass its first health check. It returns 0 if that includes an installation by cloud-init.

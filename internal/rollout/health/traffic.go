@@ -3,9 +3,7 @@ package health
 import (
 	"context"
 	"fmt"
-	"net"
 	"slices"
-	"strconv"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
@@ -60,15 +58,7 @@ func (c *Checker) listensElsewhere(ctx context.Context, s *Subject, used string,
 	open := func(address string) bool {
 		ctx, stop := context.WithTimeout(ctx, c.Timeout)
 		defer stop()
-		at := net.JoinHostPort(address, strconv.Itoa(port))
-		if address == used && slices.Contains(s.process.listens, at) { // Incus 7.0 starts a process for each connection
-			return true
-		}
-		err := c.Look.TCP(ctx, renderer.Target{Instance: s.Name, Addresses: []string{address}}, renderer.TCPProbe{Port: port})
-		if err == nil && address == used {
-			s.process.listens = append(s.process.listens, at)
-		}
-		return err == nil
+		return c.Look.TCP(ctx, renderer.Target{Instance: s.Name, Addresses: []string{address}}, renderer.TCPProbe{Port: port}) == nil
 	}
 	other := slices.DeleteFunc(s.Seen.Addresses(), func(address string) bool { return address == used })[0]
 	if open(used) || !open(other) || open(used) { // the port may have opened between the first two attempts
