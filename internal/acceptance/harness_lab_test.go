@@ -77,7 +77,13 @@ func factories() map[string]func() (tfprotov6.ProviderServer, error) {
 // incus runs the Incus CLI in the stage's project.
 func (s *stage) incus(arguments ...string) string {
 	s.t.Helper()
-	out, err := s.Incus(context.Background(), append([]string{"--project", s.project}, arguments...)...)
+	return s.onServer(append([]string{"--project", s.project}, arguments...)...)
+}
+
+// onServer runs the incus command without selecting the test's project.
+func (s *stage) onServer(arguments ...string) string {
+	s.t.Helper()
+	out, err := s.Incus(context.Background(), arguments...)
 	if err != nil {
 		s.t.Fatal(err)
 	}

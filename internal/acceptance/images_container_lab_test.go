@@ -163,26 +163,72 @@ cp /usr/sbin/nginx /tmp/other && /tmp/other -e /tmp/log -c /tmp/conf`)
 	run.destroy()
 }
 
-// TestOfficialImportOfAContainer imports the command and the user of a container, but not the working directory that it has from its image.
-func TestOfficialImportOfAContainer(t *testing.T) {
-	s := newStage(t)
-	run := s.cli()
+// busyboxDigest returns the digest of library/busybox:1.37 in the lab's registries.
+func busyboxDigest(t *testing.T) string {
+	t.Helper()
+	digest, err := os.Readlink(filepath.Join(officialDirectories()["library/busybox:1.37"], image.ManifestFile))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return digest
+}
+
+// officialDirectories returns the directories of the lab's container images, by name and tag.
+func officialDirectories() map[string]string {
+	images := map[string]string{}
+	for _, recipe := range image.Officials() {
+		images[recipe.Official.Repository+":"+recipe.Official.Tag] = image.Builder{}.Directory(recipe)
+	}
+	return images
+}
+
+// launchBusybox starts the container "it" without the provider.
+func (s *stage) launchBusybox() {
+	s.t.Helper()
 	s.query("POST", "/1.0/instances", `{"name": "it", "start": true,
 		"source": {"type": "image", "mode": "pull", "server": "https://docker.io", "protocol": "oci", "alias": "library/busybox:1.37"},
 		"config": {"oci.entrypoint": "sh -c 'exec sleep 1d'", "oci.uid": "1000"}}`)
-	config := func(arguments string) string {
-		return s.provider() + `
+}
+
+// busyboxProcess are the arguments that match launchBusybox.
+const busyboxProcess = `command = ["sh", "-c", "exec sleep 1d"]` + "\n" + `user = "1000"`
+
+// importBusybox returns a configuration that imports the container of launchBusybox.
+func (s *stage) importBusybox(suffix, arguments string) string {
+	return s.provider() + `
 import {
   to = homelabops_instance.it
   id = "it"
 }
 resource "homelabops_instance" "it" {
   name  = "it"
-  image = "docker:library/busybox:1.37"
+  image = "docker:library/busybox:1.37` + suffix + `"
   ` + arguments + "\n}\n"
-	}
-	outputHas(t, run.fails(config("")), `command (instance: ["sh" "-c" "exec sleep 1d"], configuration: not set), user (instance: "1000"`)
-	run.apply(config(`command = ["sh", "-c", "exec sleep 1d"]` + "\n" + `user = "1000"`))
+}
+
+// TestOfficialImportOfAContainer imports the command and the user of a container, but not the working directory that it has from its image.
+func TestOfficialImportOfAContainer(t *testing.T) {
+	s := newStage(t)
+	s.ownImages(s.project)
+	s.launchBusybox()
+	run := s.cli()
+	outputHas(t, run.fails(s.importBusybox("", "")), `command (instance: ["sh" "-c" "exec sleep 1d"], configuration: not set), user (instance: "1000"`)
+	run.apply(s.importBusybox("", busyboxProcess))
+	run.settled()
+	run.destroy()
+}
+
+// TestOfficialImportNeedsTheDigestOfAnImageWithoutATag covers a project that got the image by its digest, as the provider downloads it.
+func TestOfficialImportNeedsTheDigestOfAnImageWithoutATag(t *testing.T) {
+	s := newStage(t)
+	s.ownImages(s.project)
+	digest := "@" + busyboxDigest(t)
+	s.query("POST", "/1.0/images",
+		`{"source": {"type": "image", "mode": "pull", "server": "https://docker.io", "protocol": "oci", "alias": "library/busybox`+digest+`"}}`)
+	s.launchBusybox()
+	run := s.cli()
+	outputHas(t, run.fails(s.importBusybox("", busyboxProcess)), "image (instance: docker:library/busybox"+digest)
+	run.apply(s.importBusybox(digest, busyboxProcess))
 	run.settled()
 	run.destroy()
 }
@@ -191,12 +237,8 @@ resource "homelabops_instance" "it" {
 func TestOfficialLoginWithSpecialCharacters(t *testing.T) {
 	s := newStage(t)
 	run := s.cli()
-	images := map[string]string{}
-	for _, recipe := range image.Officials() {
-		images[recipe.Official.Repository+":"+recipe.Official.Tag] = image.Builder{}.Directory(recipe)
-	}
 	const password = "p@ss/w:o#r%41d! ä"
-	server := httptest.NewServer(registry.Registry{Images: images, Username: "ci@example.net", Password: password})
+	server := httptest.NewServer(registry.Registry{Images: officialDirectories(), Username: "ci@example.net", Password: password})
 	t.Cleanup(server.Close)
 	address := server.Listener.Addr().String()
 	insecure := filepath.Join("/etc/containers/registries.conf.d", strings.ReplaceAll(address, ":", "-")+".conf") // private to tools/incus7
@@ -204,11 +246,7 @@ func TestOfficialLoginWithSpecialCharacters(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.Remove(insecure) })
-	digest, err := os.Readlink(filepath.Join(images["library/busybox:1.37"], image.ManifestFile))
-	if err != nil {
-		t.Fatal(err)
-	}
 	provider := strings.NewReplacer("127.0.0.1:5001", address, `"ci"`, `"ci@example.net"`).Replace(s.privateRegistry(password))
-	run.apply(provider + busybox("private:library/busybox:1.37@"+digest))
+	run.apply(provider + busybox("private:library/busybox:1.37@"+busyboxDigest(t)))
 	run.destroy()
 }

@@ -3,7 +3,6 @@
 package acceptance_test
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -85,28 +84,22 @@ func TestOfficialImageErrors(t *testing.T) {
 func TestOfficialImageOfOtherProject(t *testing.T) {
 	s := newStage(t)
 	other := s.Project(t)
-	incus := func(arguments ...string) string {
-		t.Helper()
-		out, err := s.Incus(context.Background(), arguments...)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return strings.TrimSpace(out)
-	}
-	images := func(project string) []string {
-		return strings.Fields(incus("image", "list", "--project", project, "--format", "csv", "--columns", "F"))
-	}
-	for _, project := range []string{s.project, other} {
-		incus("project", "set", project, "features.images=true")
-		t.Cleanup(func() {
-			for _, image := range images(project) {
-				incus("image", "delete", image, "--project", project)
-			}
-		})
-	}
-	incus("query", "--wait", "-X", "POST", "/1.0/images?project="+other, "-d",
+	s.ownImages(s.project)
+	s.ownImages(other)
+	s.onServer("query", "--wait", "-X", "POST", "/1.0/images?project="+other, "-d",
 		`{"source": {"type": "image", "mode": "pull", "server": "https://docker.io", "protocol": "oci", "alias": "library/busybox:1.37"}}`)
 	run := s.cli()
 	run.apply(s.confined(s.Confined(t, s.project)) + busybox("docker:busybox:1.37"))
 	run.destroy()
+}
+
+// ownImages separates the images of an empty project from those of other tests. Incus keeps only the name of an image's first download.
+func (s *stage) ownImages(project string) {
+	s.t.Helper()
+	s.onServer("project", "set", project, "features.images=true")
+	s.t.Cleanup(func() {
+		for _, image := range strings.Fields(s.onServer("image", "list", "--project", project, "--format", "csv", "--columns", "F")) {
+			s.onServer("image", "delete", image, "--project", project)
+		}
+	})
 }
