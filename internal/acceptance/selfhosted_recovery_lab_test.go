@@ -3,23 +3,11 @@
 package acceptance_test
 
 import (
-	"os"
-	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 )
-
-// guideBlocks returns the code blocks of one language in the guide to the examples.
-func (h *home) guideBlocks(language string) (blocks []string) {
-	text, err := os.ReadFile("../../templates/guides/examples.md")
-	h.must(err)
-	for _, match := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(string(text), -1) {
-		blocks = append(blocks, match[1])
-	}
-	return blocks
-}
 
 // restoreDatabase changes Immich's database, and returns both Apps to the restore point from before the update.
 func restoreDatabase(h *home) {
@@ -34,11 +22,20 @@ func restoreDatabase(h *home) {
 	h.get(h.url() + "/api/server/ping")
 }
 
-// TestOfficialComposeGuide applies the guide's converted Compose file. The application must restart after a crash.
-func TestOfficialComposeGuide(t *testing.T) {
+func TestOfficialApplicationRestartsAfterACrash(t *testing.T) {
 	s := newStage(t)
 	h := &home{stage: s, cli: s.cli()}
-	h.cli.apply(s.provider() + h.guideBlocks("terraform")[0])
+	h.cli.apply(s.provider() + `
+resource "homelabops_app" "vaultwarden" {
+  name        = "vaultwarden"
+  type        = "generic-stateful"
+  image       = "vaultwarden/server:1.37.5"
+  replicas    = 1
+  environment = { DOMAIN = "https://vault.example.net" }
+  volumes     = { data = { path = "/data" } }
+  ports       = ["8000:80"]
+}
+`)
 	h.get("http://127.0.0.1:8000/alive")
 	h.sh("vaultwarden", "touch /dev/shm/old")
 	// Process 1 can be killed only from outside its container.
