@@ -22,6 +22,8 @@ var textKinds = []struct {
 	{"used by running instances", ErrInUse},
 	{"instance is busy", ErrBusy},
 	{"forkfile.sock: connect", ErrBusy}, // the server's helper for file access was exiting: nothing was written
+	// The first forward of a bridge changes each port, and is undone if a stopping instance has just detached its port.
+	{"error enabling hairpin mode on bridge port", ErrBusy},
 	{"no available cowsql leader", ErrNoQuorum},
 	{"no available dqlite leader", ErrNoQuorum},
 	{"failed to get leader address", ErrNoQuorum},

@@ -104,6 +104,15 @@ func (s *sim) process(name, project string) *rollout.Engine {
 	return &e
 }
 
+func TestFirstForwardOfABridgeWaitsForAnInstanceThatStops(t *testing.T) {
+	onNetwork(t, incustest.DefaultNetwork, 1, func(t *testing.T, s *sim) {
+		s.Server.FailNth(1, incustest.To(http.MethodPost, "/1.0/networks/"+incustest.DefaultNetwork+"/forwards"), http.StatusInternalServerError,
+			`Failed creating forward: Error enabling hairpin mode on bridge port "veth1a6fdceb": operation not supported`)
+		s.MustCreate()
+		s.expectRoutes("after the creation", "80 → web-g0")
+	})
+}
+
 func TestAppsShareAnAddressUntilTheLastIsDestroyed(t *testing.T) {
 	onBothNetworks(t, func(t *testing.T, network string) {
 		onNetwork(t, network, 1, func(t *testing.T, s *sim) {

@@ -37,6 +37,8 @@ const (
 	VMStopLimit = time.Minute
 	// DeleteLimit is how long a deletion waits for a busy instance or volume.
 	DeleteLimit = time.Minute
+	// ForwardLimit is how long the creation of a network forward waits for a busy bridge.
+	ForwardLimit = 15 * time.Second
 	// LateAnswer is how long to wait for an instance or volume to appear if the response to the create request was lost.
 	LateAnswer = 10 * time.Second
 	// StateLimit is how long to keep polling an instance after a failed start or stop request. An earlier request may still be in progress.

@@ -162,7 +162,9 @@ func (s listeners) write(ctx context.Context, have, next inventory.Listener) err
 	case have.Exists():
 		return s.incus.PatchNetworkForward(ctx, have.Network, have.Address, next.AsForward())
 	}
-	return s.incus.CreateNetworkForward(ctx, have.Network, next.AsForward())
+	return retry.WhileBusy(ctx, s.Clock, s.Clock.Now().Add(retry.ForwardLimit), func() error {
+		return s.incus.CreateNetworkForward(ctx, have.Network, next.AsForward())
+	})
 }
 
 // patchBalancer leaves out the backends whose instances are gone, of any App, because Incus refuses the whole change otherwise. It gives a
