@@ -163,7 +163,11 @@ func (s *sim) leaveData(volumes ...string) {
 func TestExistingDataIsRestoredIfEndpointWasNeverCreated(t *testing.T) {
 	makes := incustest.To(http.MethodPost, "/1.0/networks/*/forwards")
 	for name, fails := range map[string]func(s *sim){
-		"busy":         func(s *sim) { s.Server.FailNth(1, makes, 503, "busy") },
+		"busy": func(s *sim) {
+			for n := range 100 { // more than the attempts within retry.ForwardLimit
+				s.Server.FailNth(n+1, makes, 503, "busy")
+			}
+		},
 		"request lost": func(s *sim) { s.Server.LoseNth(1, makes) },
 	} {
 		t.Run(name, func(t *testing.T) {
