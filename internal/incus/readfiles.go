@@ -35,10 +35,15 @@ func (c *Client) ReadInstanceFiles(ctx context.Context, instance string, paths .
 	return all, nil
 }
 
-// connectFiles opens an SFTP connection to an instance or volume. The connection closes when ctx is done.
+// connectFiles opens an SFTP connection to an instance or volume, with the retries of any read. The connection closes when ctx is done.
 func (c *Client) connectFiles(ctx context.Context, k call) (client *sftp.Client, closeClient func(), err error) {
 	k.method = http.MethodGet
-	tunnel, cut, err := c.upgrade(ctx, k, "sftp")
+	var tunnel io.ReadWriteCloser
+	var cut context.CancelFunc
+	_, err = c.repeat(ctx, k, func() (_ *answer, err error) {
+		tunnel, cut, err = c.upgrade(ctx, k, "sftp")
+		return nil, err
+	})
 	if err != nil {
 		return nil, nil, err
 	}
