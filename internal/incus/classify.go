@@ -53,7 +53,7 @@ var textKinds = []struct {
 	{"failed checking if volume update allowed", ErrRestricted},
 	// Invalid requests, for which the server returns 500 or 404 as often as 400.
 	{"failed creating instance record", ErrInvalid},
-	{"image not provided", ErrInvalid},
+	{"image not provided", ErrNoImage},
 	{"requested profile", ErrInvalid},
 	{"invalid config", ErrInvalid},
 	{"invalid devices", ErrInvalid},

@@ -23,6 +23,8 @@ var (
 	ErrOverSize = errors.New("data exceeds the size of the volume")
 	// ErrInvalid means that the server rejects the request (400).
 	ErrInvalid = errors.New("invalid request")
+	// ErrNoImage means that the server doesn't have the image of a new instance. It wraps ErrInvalid.
+	ErrNoImage = fmt.Errorf("no such image: %w", ErrInvalid)
 	// ErrInUse means that an object can't be deleted or restored because an instance uses it.
 	ErrInUse = errors.New("in use")
 	// ErrAddressTaken means that another instance on the same network has the IP or MAC address, even if it is stopped.

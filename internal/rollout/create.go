@@ -90,12 +90,6 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 	devices := settings.Devices(rep.want.Spec, rep.volumes.All())
 	var err error
 	rep.requested.creation, err = container.Create(ctx, r.instances, node, post, devices, rep.deadline)
-	if errors.Is(err, incus.ErrNotFound) && r.image.Downloaded() {
-		// Another App's rollout may have deleted the image as unused. Download it again.
-		if again, failed := r.Incus.EnsureImage(ctx, r.image.Source, post.Type); failed == nil && again == r.image.Fingerprint {
-			rep.requested.creation, err = container.Create(ctx, r.instances, node, post, devices, rep.deadline)
-		}
-	}
 	if err != nil {
 		return err
 	}

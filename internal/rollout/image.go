@@ -27,7 +27,8 @@ func imageRequest(r *run) image.Request {
 
 // getImage gets the image for new instances, and runs the checks that depend on it.
 func getImage(ctx context.Context, r *run) error {
-	found, warnings, err := r.images(r.site.Architectures).Get(ctx, imageRequest(r))
+	images := r.images(r.site.Architectures)
+	found, warnings, err := images.Get(ctx, imageRequest(r))
 	if failed := (*image.Error)(nil); errors.As(err, &failed) {
 		f := r.unchanged(ErrImage, failed.Doing, failed.Cause)
 		if f.Advice = failed.Advice; failed.Refused {
@@ -36,6 +37,9 @@ func getImage(ctx context.Context, r *run) error {
 		return f
 	}
 	r.image = found
+	if found.Downloaded() {
+		r.instances.Download = func(ctx context.Context, instanceType string) error { return images.GetAgain(ctx, found, instanceType) }
+	}
 	for _, w := range warnings {
 		r.warn(w.Title, "%s", w.Text)
 	}

@@ -1,11 +1,15 @@
 package rollout_test
 
 import (
+	"context"
 	"errors"
+	"net/http"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
@@ -45,4 +49,43 @@ func TestDownloadedImagesAreDeletedWhenUnused(t *testing.T) {
 		s.Must(s.DestroyApp())
 		expect("after the destroy")
 	})
+}
+
+func TestImageThatAnotherAppHasDeletedIsDownloadedAgain(t *testing.T) {
+	const remote = "https://images.example.net"
+	for name, one := range map[string]struct {
+		meanwhile func(*incustest.Server)
+		refusal   string
+	}{
+		"same image": {meanwhile: func(*incustest.Server) {}},
+		"name has moved": {
+			func(s *incustest.Server) { s.AddRemoteImage(remote, "simplestreams", "web", "2.0.0") }, `"web" now refers to another image`,
+		},
+		"remote refuses": {
+			func(s *incustest.Server) { s.RefuseRemote(remote, "simplestreams", "web", "try later") }, "could not download it again",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, 1, func(t *testing.T, s *sim) {
+				s.Remotes = map[string]plan.ImageRemote{"r": {Server: remote, Protocol: "simplestreams"}}
+				fingerprint := s.Server.AddRemoteImage(remote, "simplestreams", "web", "1.1.0")
+				s.MustCreate()
+				s.Server.Meanwhile(1, incustest.To(http.MethodPost, "/1.0/instances"), func(context.Context) bool {
+					s.Server.RemoveImage(fingerprint)
+					one.meanwhile(s.Server)
+					return true
+				})
+				want := s.To("1.1.0")
+				want.App.Image = "r:web"
+				result, err := s.Apply(s.Context(), rollouttest.ToUpdate(want))
+				all := result.App.Instances()
+				if len(all) != 1 || !all[0].Running || (all[0].Tags.Image == fingerprint) != (one.refusal == "") {
+					t.Errorf("after the update (%v), the App has %+v", err, all)
+				}
+				if (err == nil) != (one.refusal == "") || err != nil && !strings.Contains(err.Error(), one.refusal) {
+					t.Errorf("the update returned %v, want %q", err, one.refusal)
+				}
+			})
+		})
+	}
 }

@@ -149,7 +149,7 @@ func (c *contract) refusedCreates() {
 		{name: "image", change: func(p *incus.InstancesPost) { p.Source.Alias = unique("no") }, kind: incus.ErrInvalid},
 		{name: "fingerprint", change: func(p *incus.InstancesPost) {
 			p.Source = incus.InstanceSource{Type: "image", Fingerprint: strings.Repeat("0", 64)}
-		}, kind: incus.ErrInvalid},
+		}, kind: incus.ErrNoImage},
 		{name: "name", change: func(p *incus.InstancesPost) { p.Name = "not_a_name" }, kind: incus.ErrInvalid},
 		{name: "profile", change: func(p *incus.InstancesPost) { p.Profiles = []string{"nosuch"} }, kind: incus.ErrInvalid},
 		{name: "network", change: func(p *incus.InstancesPost) { p.Devices["eth0"]["network"] = "nosuch" }, kind: incus.ErrInvalid},

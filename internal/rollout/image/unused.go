@@ -3,6 +3,7 @@ package image
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -21,6 +22,20 @@ func DownloadedFor(a inventory.App) map[string]bool {
 		}
 	}
 	return images
+}
+
+// GetAgain downloads an image that was deleted after Get had returned it. Until its first instance exists, other Apps take it for unused.
+func (f Finder) GetAgain(ctx context.Context, i Image, instanceType string) error {
+	f.Log(ctx, "get image "+i.Source.Alias+" again, because it was deleted", nil)
+	fingerprint, err := f.Incus.EnsureImage(ctx, i.Source, instanceType)
+	if err != nil {
+		return fmt.Errorf("its image was deleted from the server, which could not download it again: %w", err)
+	}
+	if fingerprint != i.Fingerprint {
+		f.DeleteUnused(ctx, map[string]bool{fingerprint: true})
+		return fmt.Errorf("its image %.12s was deleted from the server, and %q now refers to another image, %.12s", i.Fingerprint, i.Source.Alias, fingerprint)
+	}
+	return nil
 }
 
 // DeleteUnused deletes the given images, so that updates don't leave old images behind. It keeps an image if an existing instance was

@@ -44,6 +44,8 @@ type Client struct {
 
 	StopTimeout time.Duration                           // time for a clean stop; if 0, each instance's own setting or the default
 	Warn        func(title, format string, args ...any) // optional
+	// Download makes the server get the image of new instances again. It is nil if that image has no remote.
+	Download func(ctx context.Context, instanceType string) error
 }
 
 // Exec runs a command inside an instance. It is part of renderer.Machine, which App types use.

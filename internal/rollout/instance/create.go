@@ -24,7 +24,15 @@ type Creation struct {
 // retries until the deadline if the server is busy.
 func (c *Client) Create(ctx context.Context, node string, post incus.InstancesPost, deadline time.Time) (*Creation, error) {
 	creation := &Creation{Started: post.Start}
-	err := retry.WhileBusy(ctx, c.Clock, deadline, func() error { return c.create(ctx, node, post, creation) })
+	try := func() error {
+		return retry.WhileBusy(ctx, c.Clock, deadline, func() error { return c.create(ctx, node, post, creation) })
+	}
+	err := try()
+	if errors.Is(err, incus.ErrNoImage) && c.Download != nil { // the rollout or destroy of another App has deleted the image as unused
+		if err = c.Download(ctx, post.Type); err == nil {
+			err = try()
+		}
+	}
 	if err == nil {
 		return creation, nil
 	}
