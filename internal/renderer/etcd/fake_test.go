@@ -60,6 +60,7 @@ type host struct {
 	cluster uint64
 	down    bool // etcd or the instance has stopped
 	frozen  bool // etcd accepts connections but doesn't respond
+	misled  bool // etcd takes a healthy peer for inactive
 	config  *configuration
 	pushed  []renderer.File
 	server  *grpc.Server

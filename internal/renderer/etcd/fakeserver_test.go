@@ -95,7 +95,7 @@ func (s clusterServer) MemberAdd(_ context.Context, r *pb.MemberAddRequest) (*pb
 			return nil, rpctypes.ErrGRPCTooManyLearners
 		}
 	}
-	if f.unhealthy > 0 || alive < voters {
+	if f.unhealthy > 0 || alive < voters || s.h.misled {
 		f.unhealthy--
 		return nil, rpctypes.ErrGRPCUnhealthy
 	}

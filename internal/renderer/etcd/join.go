@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
@@ -146,11 +148,7 @@ func (j *joining) add(ctx context.Context, v view) error {
 			return j.session.remove(ctx, v, m)
 		}
 	}
-	c, err := j.session.changeClient(v)
-	if err != nil {
-		return err
-	}
-	return change(ctx, "add a learner", func(ctx context.Context) error {
+	return j.session.changeMembers(ctx, v, "add a learner", func(ctx context.Context, c *clientv3.Client) error {
 		_, err := c.MemberAddAsLearner(ctx, []string{peerURL(j.App, j.Self.Addresses[0])})
 		return err
 	})
@@ -232,11 +230,7 @@ func (j *joining) move(ctx context.Context, v view, m member, url string) error 
 	if err := v.checkQuorum(); err != nil {
 		return err
 	}
-	c, err := j.session.changeClient(v)
-	if err != nil {
-		return err
-	}
-	return change(ctx, "change the address of "+m.label()+" to "+url, func(ctx context.Context) error {
+	return j.session.changeMembers(ctx, v, "change the address of "+m.label()+" to "+url, func(ctx context.Context, c *clientv3.Client) error {
 		_, err := c.MemberUpdate(ctx, m.id, []string{url})
 		return err
 	})

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
@@ -81,11 +83,7 @@ func (s *session) remove(ctx context.Context, v view, m member) error {
 		}
 		return s.moveLeader(ctx, v, m, *next)
 	}
-	c, err := s.changeClient(v)
-	if err != nil {
-		return err
-	}
-	return change(ctx, "remove member "+m.label(), func(ctx context.Context) error {
+	return s.changeMembers(ctx, v, "remove member "+m.label(), func(ctx context.Context, c *clientv3.Client) error {
 		_, err := c.MemberRemove(ctx, m.id)
 		return err
 	})

@@ -40,11 +40,7 @@ func (s *session) promote(ctx context.Context, v view, h renderer.Handover) (boo
 		if err := v.toleratesVote(*green); err != nil {
 			return false, err
 		}
-		c, err := s.changeClient(v)
-		if err != nil {
-			return false, err
-		}
-		return false, change(ctx, "promote", func(ctx context.Context) error {
+		return false, s.changeMembers(ctx, v, "promote", func(ctx context.Context, c *clientv3.Client) error {
 			_, err := c.MemberPromote(ctx, green.id)
 			return err
 		})

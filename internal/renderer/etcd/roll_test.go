@@ -229,6 +229,16 @@ func TestTemporaryErrorsAreRetried(t *testing.T) {
 	})
 }
 
+func TestAnotherVoterIsAskedIfTheLeaderTakesAPeerForInactive(t *testing.T) {
+	withCluster(t, 3, func(t *testing.T, s *stage) {
+		for _, h := range s.hosts {
+			h.misled = h.id == s.leader
+		}
+		s.must(replace(t.Context(), s))
+		s.expectMembers("dcs-0-g1 dcs-1-g0 dcs-2-g0", "")
+	})
+}
+
 func TestPermanentErrorsTimeOut(t *testing.T) {
 	withCluster(t, 3, func(t *testing.T, s *stage) {
 		s.unhealthy = 1 << 20

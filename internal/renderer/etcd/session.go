@@ -37,6 +37,7 @@ type session struct {
 	dialer  renderer.Dialer
 	machine renderer.Machine // may be nil
 	nodes   []*node
+	refused int // number of changes that a member has refused because it found the cluster unhealthy
 }
 
 // node is the connection to etcd in one instance. It is unrelated to the Incus node in Peer.Node.
@@ -239,26 +240,6 @@ func (s *session) respondsAt(ctx context.Context, m member) string {
 		}
 	}
 	return ""
-}
-
-// changeClient returns the client of a healthy voter, for changing the membership. It prefers the leader, which knows best
-// which members are reachable.
-func (s *session) changeClient(v view) (*clientv3.Client, error) {
-	var best *clientv3.Client
-	for _, n := range s.nodes {
-		m := v.find(n.Instance)
-		switch {
-		case n.client == nil || m == nil || m.learner || v.unhealthy(*m) != "":
-		case m.id == v.leader:
-			return n.client, nil
-		default:
-			best = n.client
-		}
-	}
-	if best == nil {
-		return nil, fmt.Errorf("no healthy voter is available for the change: %s", v.summary())
-	}
-	return best, nil
 }
 
 // describeError makes an etcd client error readable. If ctx has expired, the message states the timeout. Errors from the

@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
 )
 
@@ -44,6 +47,31 @@ func (s *session) until(ctx context.Context, timeout time.Duration, act func(ctx
 		case <-time.After(pause):
 		}
 	}
+}
+
+// changeMembers asks a healthy voter to change the membership: first the leader, which knows best which members are reachable. Each
+// refusal for an unhealthy cluster passes the turn to the next voter, because a member can take a restarted peer for inactive
+// indefinitely (https://github.com/etcd-io/etcd/issues/14523).
+func (s *session) changeMembers(ctx context.Context, v view, what string, send func(context.Context, *clientv3.Client) error) error {
+	var voters []*clientv3.Client
+	for _, n := range s.nodes {
+		m := v.find(n.Instance)
+		switch {
+		case n.client == nil || m == nil || m.learner || v.unhealthy(*m) != "":
+		case m.id == v.leader:
+			voters = slices.Insert(voters, 0, n.client)
+		default:
+			voters = append(voters, n.client)
+		}
+	}
+	if len(voters) == 0 {
+		return fmt.Errorf("no healthy voter is available for the change: %s", v.summary())
+	}
+	err := change(ctx, what, func(ctx context.Context) error { return send(ctx, voters[s.refused%len(voters)]) })
+	if errors.Is(err, rpctypes.ErrUnhealthy) {
+		s.refused++
+	}
+	return err
 }
 
 // change sends one request that changes the cluster. Permanent errors have the type final. After any other error, the change
