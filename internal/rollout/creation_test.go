@@ -160,6 +160,20 @@ func TestStartingCandidateIsReplaced(t *testing.T) {
 	})
 }
 
+func TestOldInstanceIsDeletedAlthoughALateRestartUndoesItsStop(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, s *sim) {
+		s.MustCreate()
+		for n := 1; n <= 2; n++ { // the first deletion comes before any stop of Delete
+			s.Server.Meanwhile(n, incustest.To(http.MethodDelete, "/1.0/instances/web-g0"), func(context.Context) bool {
+				s.byHand("web-g0", "start")
+				return true
+			})
+		}
+		s.Must(s.Upgrade("1.1.0"))
+		s.Expect("after the update", "web-g1 active 1.1.0 Running → web-g1")
+	})
+}
+
 // gateway is an HTTP proxy in front of Incus. It returns an error for the first request that creates an instance, but still
 // forwards that request after a delay.
 type gateway struct {

@@ -30,16 +30,19 @@ func (c *Client) Delete(ctx context.Context, i *inventory.Instance) error {
 	whileBusy := func(do func() error) error {
 		return retry.WhileBusy(ctx, c.Clock, c.Clock.Now().Add(retry.DeleteLimit), do)
 	}
-	if !i.Running && !i.Frozen {
-		// The server answers ErrInvalid ("Instance is running") if the instance was only between two automatic restarts.
-		if err := whileBusy(func() error { return c.deleteStopped(ctx, i.Name) }); !errors.Is(err, incus.ErrInvalid) {
+	for stops, runs := 0, i.Running || i.Frozen; ; runs = true {
+		if runs {
+			if err := whileBusy(func() error { return c.Stop(ctx, i.Name, i.VM) }); err != nil {
+				return fmt.Errorf("could not stop %s: %w", i.Name, err)
+			}
+			stops++
+		}
+		// The server answers ErrInvalid ("Instance is running") if the instance was only between two automatic restarts. The first
+		// stop turns these off, but can miss one that has begun.
+		if err := whileBusy(func() error { return c.deleteStopped(ctx, i.Name) }); !errors.Is(err, incus.ErrInvalid) || stops == 2 {
 			return err
 		}
 	}
-	if err := whileBusy(func() error { return c.Stop(ctx, i.Name, i.VM) }); err != nil {
-		return fmt.Errorf("could not stop %s: %w", i.Name, err)
-	}
-	return whileBusy(func() error { return c.deleteStopped(ctx, i.Name) })
 }
 
 func (c *Client) deleteStopped(ctx context.Context, name string) error {
