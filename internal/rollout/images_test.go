@@ -11,6 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
@@ -64,6 +65,13 @@ func TestImageThatAnotherAppHasDeletedIsDownloadedAgain(t *testing.T) {
 		"remote refuses": {
 			func(s *incustest.Server) { s.RefuseRemote(remote, "simplestreams", "web", "try later") }, "could not download it again",
 		},
+		"conflict of the download is no conflict of instances": {
+			func(s *incustest.Server) {
+				for n := 1; n <= 10; n++ { // more than the client's own attempts
+					s.FailNth(n, incustest.To(http.MethodPost, "/1.0/images"), http.StatusConflict, "Image already exists")
+				}
+			}, "could not download it again",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
@@ -84,6 +92,9 @@ func TestImageThatAnotherAppHasDeletedIsDownloadedAgain(t *testing.T) {
 				}
 				if (err == nil) != (one.refusal == "") || err != nil && !strings.Contains(err.Error(), one.refusal) {
 					t.Errorf("the update returned %v, want %q", err, one.refusal)
+				}
+				if errors.Is(err, inventory.ErrExists) {
+					t.Errorf("the error blames the name of the instance: %v", err)
 				}
 			})
 		})

@@ -29,9 +29,10 @@ func (c *Client) Create(ctx context.Context, node string, post incus.InstancesPo
 	}
 	err := try()
 	if errors.Is(err, incus.ErrNoImage) && c.Download != nil { // the rollout or destroy of another App has deleted the image as unused
-		if err = c.Download(ctx, post.Type); err == nil {
-			err = try()
+		if err := c.Download(ctx, post.Type); err != nil {
+			return creation, err
 		}
+		err = try()
 	}
 	if err == nil {
 		return creation, nil
