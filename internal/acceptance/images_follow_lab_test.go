@@ -37,7 +37,7 @@ func newMovingTag(t *testing.T) *movingTag {
 	m.now.Store(&registry.Registry{Images: map[string]string{}})
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { m.now.Load().ServeHTTP(w, r) }))
 	t.Cleanup(server.Close)
-	const trusted = "/etc/ssl/certs/moving-tag.pem"
+	trusted := "/etc/ssl/certs/" + t.Name() + ".pem"
 	m.must(os.WriteFile(trusted, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
 	t.Cleanup(func() { _ = os.Remove(trusted) })
 	m.address = server.Listener.Addr().String()

@@ -56,6 +56,7 @@ type upgrade struct {
 	*stage
 	release      string
 	earlier, now *cli
+	registries   []string // addresses of a movingTag
 }
 
 func newUpgrade(s *stage, release string) *upgrade {
@@ -152,11 +153,17 @@ func (u *upgrade) read() recording.Stored {
 	for _, v := range all {
 		name, snapshot, isSnapshot := strings.Cut(v.Name, "/")
 		if !isSnapshot {
-			r.Volumes = append(r.Volumes, recording.Volume{Name: name, Config: withoutVolatile(v.Config)})
+			r.Volumes = append(r.Volumes, recording.Volume{Name: name, Config: withoutVolatile(v.Config), Descriptions: map[string]string{}})
 			continue
 		}
 		of := &r.Volumes[slices.IndexFunc(r.Volumes, func(v recording.Volume) bool { return v.Name == name })]
 		of.Snapshots = append(of.Snapshots, snapshot)
+		if v.Description != "" {
+			of.Descriptions[snapshot] = v.Description
+		}
+	}
+	if r.Networks = u.readNetworks(); len(r.Networks) > 0 {
+		r.Images = u.readImages()
 	}
 	forwards, err := u.Incus(context.Background(), "query", "/1.0/networks/"+u.Network()+"/forwards?recursion=1")
 	u.must(err)

@@ -96,7 +96,10 @@ func (u *upgrade) lostRows(name string) int {
 
 // withProvider adds the provider block, with the name that the release has for lock_timeout.
 func (u *upgrade) withProvider(socket, config string) string {
-	wait := map[string]string{"f085d6d": "lease_wait", "abcba76": "lock_timeout"}[u.release]
+	wait := "lock_timeout"
+	if u.release == "f085d6d" {
+		wait = "lease_wait"
+	}
 	return strings.NewReplacer(u.Socket(), socket, "  project = ", "  "+wait+" = \"0s\"\n  project = ").Replace(u.provider()) + config
 }
 
@@ -220,6 +223,7 @@ func TestLabUpgradeAfterKilledApply(t *testing.T) {
 		{"f085d6d", "instance", "1.1.0", "1.1.0"},
 		{"f085d6d", "instance", "2.0.0-corrupt", "1.0.0"},
 		{"abcba76", "app", "2.0.0-corrupt", "1.0.0"},
+		{"4a513180", "app", "2.0.0-corrupt", "1.0.0"},
 	} {
 		t.Run(fmt.Sprint(c.release, "-", c.resource, "-", c.image), func(t *testing.T) {
 			u := newUpgrade(newStage(t, "notes/1.0.0", "notes/"+c.image), c.release)
@@ -316,7 +320,7 @@ func (u *upgrade) expireLock() {
 	u.t.Helper()
 	names, err := u.Incus(u.t.Context(), "profile", "list", "--project", lease.DefaultProject, "--format", "csv")
 	u.must(err)
-	for _, name := range regexp.MustCompile(`lease-`+regexp.QuoteMeta(u.project)+`\.notes-[0-9]+`).FindAllString(names, -1) {
+	for _, name := range regexp.MustCompile(`lease-`+regexp.QuoteMeta(u.project)+`\.[a-z-]+-[0-9]+`).FindAllString(names, -1) {
 		_, err := u.Incus(u.t.Context(), "profile", "set", "--project", lease.DefaultProject, name, "user.homelab-ops.expires=2020-01-01T00:00:00Z")
 		u.must(err)
 	}

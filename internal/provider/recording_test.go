@@ -1,9 +1,11 @@
 package provider_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"maps"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +16,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/recording"
+	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
 )
 
 // Contents of the volumes of a replayed recording.
@@ -32,12 +35,20 @@ func replay(t *testing.T, file string) (*world, map[string]*testResource) {
 	}
 	var options []incustest.Option
 	for _, i := range r.Instances {
-		if network := i.Devices["eth0"]["network"]; network != "" {
+		if network := i.Devices["eth0"]["network"]; network != "" && len(r.Networks) == 0 {
 			options = append(options, incustest.WithNetwork(network, "bridge", i.Address[:strings.LastIndex(i.Address, ".")]+".1/24"))
 		}
 	}
+	if len(r.Images) > 0 {
+		options = append(options, stackIncus, incustest.WithExtensions("instance_protection_start"))
+	}
 	w := newWorld(t, options...)
 	client := w.incus.Client(t)
+	for _, n := range r.Networks {
+		w.must(client.CreateNetworkACL(t.Context(), n.ACL))
+		w.must(client.CreateNetwork(t.Context(), n.Name, "bridge", n.Config))
+	}
+	containers := w.replayImages(client, r.Images)
 	for _, v := range r.Volumes {
 		w.replayVolume(client, v)
 	}
@@ -45,15 +56,18 @@ func replay(t *testing.T, file string) (*world, map[string]*testResource) {
 	server, err := client.GetServer(t.Context())
 	w.must(err)
 	others := []string{`"server"`, `"` + server.Environment.ServerName + `"`}
-	images := map[string]string{}
+	images, addresses := map[string]string{}, map[string]string{}
 	for _, version := range []string{"1.0.0", "1.1.0", "2.0.0-corrupt"} {
 		images[version] = w.incus.AddImage("notes/"+version, version)
 	}
 	for _, i := range r.Instances {
 		image := images[i.Config[app.KeyVersion]]
-		if image == "" || !strings.HasPrefix(i.Name, "n") {
+		switch {
+		case slices.Contains(containers, i.Config[app.KeyImage]):
+			image = i.Config[app.KeyImage]
+		case image == "" || !strings.HasPrefix(i.Name, "n"):
 			image = images["1.0.0"]
-		} else {
+		default:
 			others = append(others, i.Config[app.KeyImage], image)
 		}
 		post := incus.InstancesPost{Name: i.Name, Source: incus.InstanceSource{Type: "image", Fingerprint: image}}
@@ -61,18 +75,20 @@ func replay(t *testing.T, file string) (*world, map[string]*testResource) {
 		w.await(client.CreateInstance(t.Context(), post))
 		if i.Running {
 			w.await(client.UpdateInstanceState(t.Context(), i.Name, incus.InstanceStatePut{Action: "start"}))
-			others = append(others, i.Address+`"`, w.incus.Address(i.Name)+`"`, i.Address+`\"`, w.incus.Address(i.Name)+`\"`)
+			addresses[i.Address] = w.incus.Address(i.Name)
 		}
 	}
-	if i := slices.Index(others, `"`); i >= 0 { // an instance that had no address yet
-		others = slices.Delete(others, i, i+4)
-	}
+	moved := ipv4.ReplaceAllStringFunc(string(text), func(was string) string { return cmp.Or(addresses[was], was) })
 	r = recording.Stored{}
-	w.must(json.Unmarshal([]byte(strings.NewReplacer(others...).Replace(string(text))), &r))
+	w.must(json.Unmarshal([]byte(strings.NewReplacer(others...).Replace(moved)), &r))
+	for _, n := range r.Networks {
+		w.must(client.UpdateNetworkACL(t.Context(), n.ACL, ""))
+	}
 	for _, i := range r.Instances {
 		w.must(w.incus.Edit(i.Name, func(is *incus.Instance) {
 			maps.Copy(is.Config, i.Config)
 			is.Description, is.LastUsedAt = i.Description, i.LastUsed
+			maps.Copy(is.Devices, i.Devices)
 		}))
 	}
 	for _, f := range r.Forwards {
@@ -99,8 +115,30 @@ func (w *world) replayVolume(client *incus.Client, v recording.Volume) {
 	w.must(w.incus.SetVolumeContent(incustest.DefaultPool, v.Name, ownData))
 	for _, name := range v.Snapshots {
 		w.await(client.CreateStoragePoolVolumeSnapshot(w.t.Context(), incustest.DefaultPool, v.Name, name))
+		w.must(client.DescribeStoragePoolVolumeSnapshot(w.t.Context(), incustest.DefaultPool, v.Name, name, v.Descriptions[name]))
 	}
 }
+
+// replayImages adds container images to the registries and to the server. It returns their fingerprints.
+func (w *world) replayImages(client *incus.Client, images []recording.Image) (fingerprints []string) {
+	w.t.Helper()
+	registries := w.incus.Registry()
+	for _, i := range images {
+		registries.AddFile(i.Server, i.Name, i.File)
+		registries.AddManifest(i.Server, i.Name, i.Manifest)
+		repository, tag, _ := strings.Cut(i.Name, ":")
+		name := registry.Name{Remote: registry.Remote{Server: i.Server}, Repository: repository, Reference: tag}
+		config, err := registry.New(registries, "test").Config(w.t.Context(), name, "x86_64")
+		w.must(err)
+		fingerprint, _ := w.incus.AddContainerImage(i.Server, i.Name, *config)
+		_, err = client.EnsureImage(w.t.Context(), incus.ImageSource{Server: i.Server, Protocol: "oci", Alias: i.Name}, "container")
+		w.must(err)
+		fingerprints = append(fingerprints, fingerprint)
+	}
+	return fingerprints
+}
+
+var ipv4 = regexp.MustCompile(`\d+\.\d+\.\d+\.\d+`)
 
 // upgraded reads a recorded state as Terraform does.
 func (w *world) upgraded(one recording.Resource) *testResource {
@@ -129,7 +167,13 @@ func (r *testResource) arguments() values {
 			config[a.Name] = state[a.Name]
 		}
 	}
-	if !strings.HasSuffix(text(state["image"]), text(state["version"])) {
+	if r.kind == stackType {
+		if config["secrets_wo_version"] != nil {
+			config["secrets_wo"] = values{"PASSWORD": "not-a-real-secret"}
+		}
+		return config
+	}
+	if config["follow_tag"] == nil && !strings.HasSuffix(text(state["image"]), text(state["version"])) {
 		config["version"] = state["version"]
 	}
 	if config["secrets_wo_version"] != nil {

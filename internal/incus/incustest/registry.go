@@ -20,7 +20,7 @@ import (
 func (s *Server) Registry() *registrytest.Registry { return &s.registry }
 
 // AddContainerImage adds an image to a registry, or moves its tag. name is REPOSITORY:TAG. The image stays available by its digest.
-// As in Incus 7.0.2, the fingerprint is a hash of the digest and the layers.
+// If config has a digest, the registry must already have the image. As in Incus 7.0.2, the fingerprint is a hash of the digest and the layers.
 func (s *Server) AddContainerImage(server, name string, config app.ImageConfig) (fingerprint, digest string) {
 	return s.addContainerImage(server, name, "", config)
 }
@@ -29,7 +29,9 @@ func (s *Server) addContainerImage(server, name, version string, config app.Imag
 	if config.Layers == nil {
 		config.Layers = []string{"sha256:" + fingerprintOf(server, name, version)}
 	}
-	digest = s.registry.Add(server, name, config)
+	if digest = config.Digest; digest == "" {
+		digest = s.registry.Add(server, name, config)
+	}
 	fingerprint = fmt.Sprintf("%x", sha256.Sum256([]byte(digest+strings.Join(config.Layers, ""))))
 	repository, _, _ := strings.Cut(strings.Replace(name, "@", ":", 1), ":")
 	s.mu.Lock()

@@ -8,6 +8,7 @@ func Incus7() Recipe {
 		Packages: []string{
 			"incus-base", "incus-client", "dnsmasq-base", "btrfs-progs", "e2fsprogs", "iproute2", "libbpf1", "libelf1t64", "libaudit1", "libpam0g", "tar",
 			"bash", "coreutils", "util-linux", "mount", "findutils", "grep", "sed", "gzip", "procps", "sqlite3",
+			"git", // tests build earlier releases
 		},
 		Without: []string{"containernetworking-plugins", "gnupg*", "gpg*", "dirmngr", "pinentry-*", "iptables", "openssl", "kmod"},
 		Users:   []User{{Name: "incus", ID: 998, Home: "/nonexistent"}, {Name: "incus-admin", ID: 999, Home: "/nonexistent"}},

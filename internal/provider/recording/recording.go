@@ -9,7 +9,7 @@ import (
 )
 
 // Releases are the commits that users may have deployed with, oldest first. Each has a folder in provider/testdata/releases.
-var Releases = []string{"f085d6d", "abcba76"}
+var Releases = []string{"f085d6d", "abcba76", "4a513180"}
 
 // Stored is what an earlier release has stored in Terraform's state and on a real Incus.
 type Stored struct {
@@ -17,6 +17,8 @@ type Stored struct {
 	Instances []Instance
 	Volumes   []Volume
 	Forwards  []incus.NetworkForward
+	Networks  []Network `json:",omitempty"`
+	Images    []Image   `json:",omitempty"`
 }
 
 // Resource is a resource in Terraform's state.
@@ -41,4 +43,19 @@ type Volume struct {
 	Name      string
 	Config    map[string]string
 	Snapshots []string
+	// Descriptions has the description of each snapshot, such as the record of a restore point.
+	Descriptions map[string]string `json:",omitempty"`
+}
+
+// Network is the bridge of a stack.
+type Network struct {
+	Name   string
+	Config map[string]string
+	ACL    incus.NetworkACL
+}
+
+// Image is a container image in a registry.
+type Image struct {
+	Server, Name   string
+	Manifest, File json.RawMessage // byte for byte, so that they keep their digests
 }

@@ -90,7 +90,7 @@ func (s *service) complete(ctx context.Context, e *rollout.Engine) (err error) {
 	}
 	if s.record != nil {
 		s.summary = s.record.Summary
-		rendered, err := plan.Render(kind, s.record.Config)
+		rendered, err := plan.Render(kind, s.record.Config.load())
 		if now := rendered[first.Tags.Replica]; err == nil && now.Cold == first.Tags.Spec && now.InPlace == first.Tags.InPlace {
 			s.rendered = rendered
 			plan.FindDrift(s.seen, rendered)

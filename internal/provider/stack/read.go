@@ -73,7 +73,7 @@ func (r *Resource) refresh(ctx context.Context, e *rollout.Engine, m *model, kno
 	var endpoints []string
 	for s := range maps.Values(all) {
 		if s.record != nil {
-			endpoints = append(endpoints, endpointsOf(s.record.Config)...)
+			endpoints = append(endpoints, endpointsOf(s.record.Config.load())...)
 		}
 	}
 	known.Services = all

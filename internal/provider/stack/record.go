@@ -7,12 +7,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
@@ -38,8 +36,8 @@ type record struct {
 	Aliases   []string `json:"aliases"`
 	// Copied has the digest of each file that was copied from a folder, by volume and path.
 	Copied map[string]map[string]string `json:"copied,omitempty"`
-	// Config has neither secrets nor the contents of files. It counts only if it gives the hashes that the instance has.
-	Config plan.DesiredState `json:"config"`
+	// Config counts only if it gives the hashes that the instance has.
+	Config storedConfig `json:"config"`
 }
 
 const recordPrefix = "stack:"
@@ -55,16 +53,11 @@ func shortDigests(keys map[string]string) map[string]string {
 
 func newRecord(d *draft, s compose.Service, order int, facts compose.Image, want plan.DesiredState) *record {
 	r := &record{
-		Format: app.Format, Digest: d.project.Digest, Aliases: s.Aliases, Copied: map[string]map[string]string{}, Config: want,
+		Format: app.Format, Digest: d.project.Digest, Aliases: s.Aliases, Copied: map[string]map[string]string{}, Config: storeConfig(want),
 		Summary: summary{Name: s.Name, Order: order, Image: want.App.Image, Version: want.App.Version, Facts: facts, Keys: shortDigests(s.Keys)},
 	}
-	a := &r.Config.App
-	r.Summary.Secrets = a.SecretsVersion
-	a.Files, a.Volumes = slices.Clone(a.Files), slices.Clone(a.Volumes)
-	for n := range a.Files {
-		a.Files[n].Content = ""
-	}
-	for n, v := range a.Volumes {
+	r.Summary.Secrets = want.App.SecretsVersion
+	for _, v := range want.App.Volumes {
 		if v.Stack == nil {
 			continue
 		}
@@ -76,7 +69,6 @@ func newRecord(d *draft, s compose.Service, order int, facts compose.Image, want
 		for _, f := range v.Stack.Files {
 			r.Copied[name][f.Path] = compose.FileDigest(f)
 		}
-		a.Volumes[n].Stack = &renderer.StackVolume{Stack: v.Stack.Stack, Key: v.Stack.Key, Empty: v.Stack.Empty}
 	}
 	return r
 }

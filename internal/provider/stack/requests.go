@@ -123,7 +123,7 @@ func (l *live) add(ctx context.Context, order int, s *step, architectures []stri
 	l.placeVolumes(&want.App, record)
 	want.App = l.withSecrets(want.App)
 	if now.rendered != nil {
-		want.Prior.Config = new(now.record.Config)
+		want.Prior.Config = new(now.record.Config.load())
 		want.Prior.Config.App = l.withFormerSecrets(want.Prior.Config.App)
 	}
 	if want.Expected.Fingerprint == "" && !l.restores() {
@@ -227,7 +227,7 @@ func (l *live) addRemoved() error {
 		want.App = renderer.App{Name: name, Type: compose.AppType, Stack: l.input.Name}
 		_, want.Health = defaultChecks()
 		if s.record != nil {
-			want.DesiredState = s.record.Config
+			want.DesiredState = s.record.Config.load()
 			l.placeVolumes(&want.App, &record{})
 			want.App = l.withFormerSecrets(want.App)
 			want.Prior.Config = new(want.DesiredState)

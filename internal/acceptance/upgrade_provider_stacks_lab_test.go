@@ -1,0 +1,111 @@
+//go:build lab
+
+package acceptance_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
+)
+
+// firstWithStacks is the first release with stacks, restore points, ports and followed tags.
+const firstWithStacks = "4a513180"
+
+// newStackUpgrade returns an upgrade whose directory has the Compose projects of the release, at the paths at which the unit tests find them.
+func newStackUpgrade(t *testing.T) *upgrade {
+	t.Helper()
+	s := newStageOn(t, lab.Attach(t))
+	if *record {
+		s.project = "default" // as in memory. The name of a stack's network depends on it, and with that all hashes.
+	}
+	u := newUpgrade(s, firstWithStacks)
+	u.must(os.CopyFS(filepath.Join(u.now.w.Dir, "testdata/releases", u.release), os.DirFS(filepath.Join(recordings, u.release))))
+	return u
+}
+
+// TestOfficialUpgradeWithStacksAndRestorePoints lets an earlier provider update a stack and Apps, and roll back a build of a followed tag. The
+// present provider must plan no change, and then return to the restore points of that update.
+func TestOfficialUpgradeWithStacksAndRestorePoints(t *testing.T) {
+	u, tag := newStackUpgrade(t), newMovingTag(t)
+	text, err := os.ReadFile(filepath.Join(recordings, u.release, "containers.tf"))
+	u.must(err)
+	config := u.withProvider(u.Socket(), string(text))
+	set := func(variables string) { u.now.file("terraform.tfvars", fmt.Sprintf("registry = %q\n%s\n", tag.address, variables)) }
+	withRows := map[string]string{"shop-db-main": "/data/rows", "shop-web": "/config/rows", "wiki": "/cache/rows", "store": "/cache/rows"}
+	write := func(row string) {
+		for instance, file := range withRows {
+			u.inside(instance, "echo "+row+" >>"+file)
+		}
+	}
+	server := lab.NewNeighbour(t).Server
+	serves := func(release, rows string) {
+		t.Helper()
+		for instance, file := range withRows {
+			u.prints(instance, "cat "+file, rows)
+		}
+		for _, port := range []int{39120, 39121} {
+			if got, err := call(fmt.Sprintf("http://%s:%d/release", server, port), ""); got != release {
+				t.Errorf("port %d serves release %q (%v), want %s", port, got, err, release)
+			}
+		}
+	}
+
+	tag.push("1.34.3")
+	set("")
+	u.earlier.apply(config)
+	write("first")
+	tag.push("1.35.0")
+	set("release = 2")
+	u.earlier.apply(config)
+	write("second")
+	tag.push("1.36.0")
+	set("release = 2\ndeadline = \"5s\"")
+	says(t, u.earlier.fails(config), "not tried again")
+	set("release = 2")
+	u.registries = append(u.registries, tag.address)
+	u.record("containers")
+	before := u.identities()
+
+	out, err := u.now.w.Plan(t.Context(), "-refresh=false")
+	u.now.expect(0, out, err)
+	says(t, u.now.applies(config), "was rolled back")
+	if after := u.identities(); !reflect.DeepEqual(before, after) {
+		t.Errorf("the instances have changed from %v to %v", before, after)
+	}
+	serves("2", "first\nsecond")
+
+	set("returns = true")
+	u.now.apply("")
+	serves("1", "first")
+	u.now.destroy()
+	u.must(u.has())
+}
+
+// TestOfficialUpgradeAfterKilledStack kills an earlier provider in an update that damages the data. The present provider must undo that update.
+func TestOfficialUpgradeAfterKilledStack(t *testing.T) {
+	u := newStackUpgrade(t)
+	config := func(tag int) string {
+		return u.withProvider(u.Socket(), fmt.Sprintf(`resource "homelabops_stack" "pair" {
+  name      = "pair"
+  files     = ["testdata/releases/%s/pair/compose.yaml"]
+  variables = { TAG = %d }
+  %s
+}`, u.release, tag, quickStack))
+	}
+	u.earlier.apply(config(1))
+	u.inside("pair-web", "echo row >/db/rows; echo row >/media/rows")
+	for n, line := range []string{"take restore point", "pair-db passed its health gate", "restore volume pair-media"} {
+		u.earlier.write(config(3))
+		u.earlier.killAt(line)
+		u.record(fmt.Sprint("stack-killed-", n+1))
+		u.expireLock()
+		u.now.apply(config(1))
+		u.prints("pair-web", "cat /db/rows /media/rows; echo $RELEASE; "+fetch("db:8080/name"), "row\nrow\n1\npair-db")
+		u.now.settled()
+	}
+	u.now.destroy()
+}

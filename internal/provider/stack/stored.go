@@ -1,0 +1,164 @@
+package stack
+
+import (
+	"net/netip"
+	"time"
+)
+
+// storedConfig is the configuration of a service in its record. It has neither secrets nor the contents of files.
+// The JSON names in this file are part of app.Format.
+type storedConfig struct {
+	App          storedApp       `json:"App"`
+	Replicas     storedReplicas  `json:"Replicas"`
+	Endpoint     *storedEndpoint `json:"Endpoint,omitzero"`
+	Rollout      storedPolicy    `json:"Rollout"`
+	Health       storedChecks    `json:"Health"`
+	OnFailure    string          `json:"OnFailure"`
+	Node         string          `json:"Node,omitzero"`
+	OfflineNodes string          `json:"OfflineNodes"`
+	FollowTag    bool            `json:"FollowTag,omitzero"`
+}
+
+type storedApp struct {
+	Name              string                       `json:"Name"`
+	Type              string                       `json:"Type"`
+	Image             string                       `json:"Image"`
+	Version           string                       `json:"Version,omitzero"`
+	Replicas          int                          `json:"Replicas"`
+	Environment       map[string]string            `json:"Environment,omitzero"`
+	Files             []storedFile                 `json:"Files,omitzero"`
+	Limits            map[string]string            `json:"Limits,omitzero"`
+	Config            map[string]string            `json:"Config,omitzero"`
+	Profiles          []string                     `json:"Profiles,omitzero"`
+	Devices           map[string]map[string]string `json:"Devices,omitzero"`
+	Volumes           []storedVolume               `json:"Volumes,omitzero"`
+	Network           string                       `json:"Network"`
+	StoragePool       string                       `json:"StoragePool,omitzero"`
+	Container         storedContainer              `json:"Container,omitzero"`
+	Tmpfs             []storedTmpfs                `json:"Tmpfs,omitzero"`
+	Lifecycle         storedLifecycle              `json:"Lifecycle,omitzero"`
+	Health            *storedHealth                `json:"Health,omitzero"`
+	Ports             []storedPublished            `json:"Ports,omitzero"`
+	Upstreams         map[string]storedUpstream    `json:"Upstreams,omitzero"`
+	Stack             string                       `json:"Stack"`
+	SecretsVersion    string                       `json:"SecretsVersion,omitzero"`
+	IgnoresImageCheck bool                         `json:"IgnoresImageCheck,omitzero"`
+	HealthTimeoutSet  bool                         `json:"HealthTimeoutSet,omitzero"`
+}
+
+type storedReplicas struct {
+	Count int `json:"Count"`
+}
+
+type storedEndpoint struct {
+	ListenAddress string       `json:"ListenAddress"`
+	Ports         []storedPort `json:"Ports"`
+}
+
+type storedPort struct {
+	Protocol string `json:"Protocol"`
+	Listen   int    `json:"Listen"`
+	Target   int    `json:"Target"`
+}
+
+type storedPolicy struct {
+	MinHealthyTime  time.Duration `json:"MinHealthyTime"`
+	HealthyDeadline time.Duration `json:"HealthyDeadline"`
+	SettleTime      time.Duration `json:"SettleTime"`
+	DrainTimeout    time.Duration `json:"DrainTimeout"`
+	MaxParallel     int           `json:"MaxParallel,omitzero"`
+	AllowDowntime   bool          `json:"AllowDowntime"`
+	KeepSnapshots   int           `json:"KeepSnapshots"`
+	KeepOldFor      time.Duration `json:"KeepOldFor,omitzero"`
+}
+
+type storedChecks struct {
+	Interval time.Duration `json:"Interval"`
+	Timeout  time.Duration `json:"Timeout"`
+}
+
+type storedFile struct {
+	Path    string `json:"Path"`
+	Mode    int    `json:"Mode,omitzero"`
+	UID     int    `json:"UID,omitzero"`
+	GID     int    `json:"GID,omitzero"`
+	Secret  bool   `json:"Secret,omitzero"`
+	ForUser bool   `json:"ForUser,omitzero"`
+}
+
+type storedVolume struct {
+	Name     string             `json:"Name"`
+	Path     string             `json:"Path"`
+	Shared   bool               `json:"Shared,omitzero"`
+	Existing string             `json:"Existing,omitzero"`
+	Mode     string             `json:"Mode,omitzero"`
+	ReadOnly bool               `json:"ReadOnly,omitzero"`
+	Stack    *storedStackVolume `json:"Stack,omitzero"`
+}
+
+type storedStackVolume struct {
+	Stack string `json:"Stack"`
+	Key   string `json:"Key"`
+	Empty bool   `json:"Empty,omitzero"`
+}
+
+type storedContainer struct {
+	Command    []string     `json:"Command,omitzero"`
+	Args       []string     `json:"Args,omitzero"` // an empty list clears the image's command
+	User       string       `json:"User,omitzero"`
+	WorkingDir string       `json:"WorkingDir,omitzero"`
+	StopSignal string       `json:"StopSignal,omitzero"`
+	Hosts      []storedHost `json:"Hosts,omitzero"`
+	Init       bool         `json:"Init,omitzero"`
+}
+
+type storedHost struct {
+	Name    string `json:"name"`
+	Address string `json:"address"`
+}
+
+type storedTmpfs struct {
+	Path    string            `json:"Path"`
+	Size    int64             `json:"Size,omitzero"`
+	Options map[string]string `json:"Options,omitzero"`
+}
+
+type storedLifecycle struct {
+	Restart     *bool         `json:"Restart,omitzero"`
+	StopTimeout time.Duration `json:"StopTimeout,omitzero"`
+}
+
+type storedHealth struct {
+	HTTP *storedHTTP `json:"HTTP,omitzero"`
+	TCP  *storedTCP  `json:"TCP,omitzero"`
+	Exec *storedExec `json:"Exec,omitzero"`
+}
+
+type storedHTTP struct {
+	Port     int    `json:"Port"`
+	Path     string `json:"Path,omitzero"`
+	Host     string `json:"Host,omitzero"`
+	Status   []int  `json:"Status,omitzero"`
+	Loopback bool   `json:"Loopback,omitzero"`
+}
+
+type storedTCP struct {
+	Port int `json:"Port"`
+}
+
+type storedExec struct {
+	Command []string `json:"Command"`
+	Listens int      `json:"Listens,omitzero"`
+}
+
+type storedPublished struct {
+	Address  netip.Addr `json:"Address,omitzero"`
+	Protocol string     `json:"Protocol"`
+	Listen   int        `json:"Listen"`
+	Target   int        `json:"Target"`
+	Count    int        `json:"Count"`
+}
+
+type storedUpstream struct {
+	App string `json:"app"`
+}
