@@ -3,6 +3,7 @@ package rollout_test
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
@@ -109,4 +110,25 @@ func TestEveryReadOfAMajorUpgradeMayFail(t *testing.T) {
 	}
 	reads := func(r incustest.Request) bool { return !r.Mutating() }
 	faultTable{calls: reads, faults: []fault{failsWithError}, usualStride: 47}.run(t, all)
+}
+
+func TestNewMajorVersionIsRefusedAfterADestroyThatLeftOnlyTheHelper(t *testing.T) {
+	for name, replicas := range databases {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, replicas, func(t *testing.T, s *sim) {
+				s.MustCreateDatabase(replicas)
+				old := s.Names()
+				s.Server.Kill(1, func(r incustest.Request) bool { return strings.Contains(string(r.Body), `"convert"`) }, true)
+				_, _ = s.Upgrade(rollouttest.NewMajor)
+				s.Server.Revive()
+				for _, name := range old {
+					s.Server.Remove(name)
+				}
+				s.Fails(s.Upgrade(rollouttest.NewMajor)).As(inventory.ErrRefused, "data of the old version")
+				s.Must(s.Upgrade(rollouttest.OldMajor))
+				s.Must(s.Upgrade(rollouttest.NewMajor))
+				s.CheckDatabase(rollouttest.NewMajor)
+			})
+		})
+	}
 }

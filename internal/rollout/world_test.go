@@ -407,17 +407,12 @@ func (w *world) apply(ctx context.Context, c change) (rollout.Result, error) {
 	return result, err
 }
 
-// onlyHelperRemains reports whether a failed destroy has deleted all instances except the helper of an upgrade.
-func onlyHelperRemains(seen inventory.App) bool {
-	return len(seen.Instances()) == 1 && len(seen.WithRole(app.Helper)) == 1
-}
-
 // applyAndSave does the work of apply. If the run was killed, apply restores the old state afterwards.
 func (w *world) applyAndSave(ctx context.Context, c change) (rollout.Result, error) {
 	if err := w.refresh(ctx); err != nil {
 		return rollout.Result{}, err
 	}
-	if isDatabase(w.story.Kind) && (w.state == nil || w.state.tainted || onlyHelperRemains(w.state.observed)) {
+	if isDatabase(w.story.Kind) && (w.state == nil || w.state.tainted) {
 		c.Version = w.Database.UsableVersion() // a new App doesn't convert the data that it finds
 	}
 	desired := w.desiredOf(c)

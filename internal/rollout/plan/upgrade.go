@@ -57,7 +57,7 @@ func (p Plan) upgradeSteps() Steps {
 
 // checkUpgrade sets the downtime of a major upgrade. It refuses changes that are not safe together with an upgrade.
 func (p *Plan) checkUpgrade(seen inventory.App, want DesiredState) {
-	why := ""
+	why, helpers := "", seen.WithRole(app.Helper)
 	switch upgraded := seen.Upgraded(); {
 	case seen.Upgrading() && p.Has(Skip):
 		why = "a major upgrade is unfinished, and the node of a replica is offline. Bring the node back and apply again"
@@ -70,6 +70,9 @@ func (p *Plan) checkUpgrade(seen inventory.App, want DesiredState) {
 	case len(seen.WithRole(app.OldStandby)) > 0 && len(seen.WithRole(app.OldWriter)) == 0:
 		why = "a major upgrade is unfinished, and the old primary is gone. The remaining standbys may lack the latest data. " +
 			"If a destroy was interrupted, destroy again. To use the standbys anyway, run `incus config unset INSTANCE " + app.KeyUpgrade + "` for each of them"
+	case len(helpers) > 0 && len(seen.WithRole(app.OldWriter)) == 0 && p.Has(Create) && version.CheckStep(p.Versions, helpers[0].Tags.Version, p.To).Allowed:
+		why = fmt.Sprintf("the upgrade to version %s is unfinished, and the old primary is gone. Its volumes still have the data of the old version. "+
+			"If a destroy was interrupted, destroy again. Otherwise first apply the configuration with the previous image and version", helpers[0].Tags.Version)
 	case p.Strategy == MajorUpgrade:
 		p.Downtime = "the time to upgrade the data, plus up to " + retry.Text(p.policy.HealthyDeadline)
 		why = p.upgradeRefusal(seen, want)
