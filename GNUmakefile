@@ -17,6 +17,8 @@ INCUS ?=
 lab_packages := $(PKG) $(if $(filter ./internal/provider ./internal/provider/ ./internal/provider/...,$(PKG)),./internal/acceptance)
 lab_packages += $(if $(filter ./internal/rollout ./internal/rollout/,$(PKG)),./internal/rollout/labtest)
 on_incus7 := $(if $(filter 7,$(INCUS)),tools/incus7)
+# GOGC=400 saves a quarter of the CPU time. Git refuses to read another user's clone as root, so builds don't ask it.
+suite := go mod download && RUN='$(RUN)' GOGC=400 GOFLAGS="$${GOFLAGS:-} -buildvcs=false" go run ./tools/suite
 
 .PHONY: help
 help: ## list these targets
@@ -36,16 +38,20 @@ install: ## build the provider and install it for terraform init and tofu init (
 	@tools/install
 
 .PHONY: test
-test: setup ## run what CI runs: unit tests, and one test of each App type and strategy on a real Incus
-	tools/suite checks,quick-images,unit,unit-provider smoke-provider,smoke-rest,smoke7
+test: setup ## run what CI runs: unit tests, and the main flows on a real Incus
+	@$(suite) $@
 
 .PHONY: test-all
-test-all: setup ## run all tests except torture
-	tools/suite checks,all-images,unit,unit-provider lab-provider,lab-rollout,lab-renderers,lab-rest,lab7,tofu
+test-all: setup ## run all tests except those of torture and test-host
+	@$(suite) $@
+
+.PHONY: test-status
+test-status: ## tell which suites haven't passed on the present code
+	@$(suite) status
 
 .PHONY: test-tofu
 test-tofu: setup ## run a selection of the acceptance tests with OpenTofu
-	tools/suite tofu
+	@$(suite) $@
 
 .PHONY: test-unit
 test-unit: ## run the tests that need no Incus, without the race detector
@@ -58,12 +64,11 @@ test-lab: setup ## run selected tests on a real Incus and show their logs: make 
 
 .PHONY: test-host
 test-host: setup ## run tests on an emulated server with ZFS, LVM and power cuts (RUN=pattern; KVM=1 uses /dev/kvm)
-	go tool -modfile=tools/gotestsum/go.mod gotestsum --version >/dev/null
-	RUN='$(RUN)' tools/with-host tools/test host
+	@$(suite) $@
 
 .PHONY: torture
 torture: setup ## run the long fault tests: kills, server errors, signals, random configurations
-	tools/torture
+	@$(suite) $@
 
 # Benchmarks run on Incus 7.0, which has no network to build a missing image.
 run_bench = go run ./internal/lab/cmd/lab image official >/dev/null && COMMIT="$$(git rev-parse --short HEAD)" \

@@ -18,7 +18,7 @@ func TestSmokePlanAfterAnApplyIsEmpty(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	run := &cli{t, built.In(t.TempDir())}
+	run := &cli{t: t, w: built.In(t.TempDir())}
 	for _, version := range []string{"1.0.0", "1.1.0"} {
 		server.AddImage("web/"+version, version)
 		run.apply(fmt.Sprintf(`
@@ -52,6 +52,7 @@ resource "homelabops_instance" "nas" {
 
 output "strategies" { value = [homelabops_app.web.rollout_plan.strategy, homelabops_instance.nas.rollout_plan.strategy] }
 `, address, version))
+		run.refreshed = false
 		run.settled()
 	}
 }

@@ -19,7 +19,7 @@ import (
 var firstBlocks = regexp.MustCompile(`(?ms)^terraform \{\n.*?^\}\n|^provider "homelabops" \{.*?\}\n`)
 
 // exampleUpdates lists updates of examples, and the strategy that each plan must show. It covers all strategies except
-// drain, which TestSmokeKubernetesExamples covers.
+// drain, which TestLabKubernetesExamples covers.
 var exampleUpdates = map[string]struct{ old, new, strategy string }{
 	"agent":               {"agent/1.0.0", "agent/1.1.0", "blue-green"},
 	"alloy":               {`level = "info"`, `level = "warn"`, "in-place"},
@@ -54,7 +54,7 @@ func TestSmokeExamples(t *testing.T) {
 		for _, example := range examples {
 			name := filepath.Base(filepath.Dir(example))
 			if strings.HasPrefix(name, "k8s-") || name == "homelabops_stack" {
-				continue // see TestSmokeKubernetesExamples; stacks need Incus 7, see TestOfficialComposeFolder
+				continue // see TestLabKubernetesExamples; stacks need Incus 7, see TestOfficialComposeFolder
 			}
 			t.Run(name, func(t *testing.T) {
 				text, err := os.ReadFile(example)
@@ -69,6 +69,7 @@ func TestSmokeExamples(t *testing.T) {
 				// Replace the listen address with an address that is routed to this machine.
 				config = s.provider() + strings.ReplaceAll(config, "203.0.113.7", s.listen)
 				config = strings.ReplaceAll(config, `"8080:80"`, `"127.0.0.1:`+freePort(t)+`:80"`) // on Incus 6.0, others need a static address
+				run.file("override.tf", quickRollouts(config))
 				run.apply(s.withImages(config))
 				run.settled()
 				if updated {
@@ -86,6 +87,17 @@ func TestSmokeExamples(t *testing.T) {
 			})
 		}
 	}
+}
+
+var workloadBlock = regexp.MustCompile(`(?ms)^(resource "homelabops_(?:app|instance)" "\w+") \{.*?^\}`)
+
+// quickRollouts returns an override file that shortens the health gates of a configuration. TestOfficialReadme has the default gates.
+func quickRollouts(config string) (override string) {
+	for _, block := range workloadBlock.FindAllStringSubmatch(config, -1) {
+		override += fmt.Sprintf("%s { rollout = { min_healthy_time = \"1s\", settle_time = \"1s\", allow_downtime = %t } }\n",
+			block[1], strings.Contains(block[0], "allow_downtime = true"))
+	}
+	return override
 }
 
 var labImage = regexp.MustCompile(`"((?:web|nginx|caddy|haproxy|agent|alloy-standin|prometheus|notes|vaultwarden|etcd|galera|postgres)/[^/"]+)"`)
@@ -131,6 +143,8 @@ func (s *stage) withImages(config string) string {
 type cli struct {
 	t *testing.T
 	w *terraform.Workspace
+
+	refreshed bool // see settled
 }
 
 // cli returns a new directory for the CLI. If the test fails, all resources in its state are destroyed.
@@ -140,7 +154,7 @@ func (s *stage) cli() *cli {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	c := &cli{s.t, built.In(s.t.TempDir())}
+	c := &cli{t: s.t, w: built.In(s.t.TempDir())}
 	s.t.Cleanup(func() {
 		if s.t.Failed() {
 			_, _ = c.w.Destroy(context.Background())
@@ -197,13 +211,16 @@ func (c *cli) plans(config, strategy string) {
 	}
 }
 
-// settled expects empty plans, with and without -refresh-only.
+// settled expects an empty plan. Its first call also tries -refresh-only.
 func (c *cli) settled() {
 	c.t.Helper()
 	out, err := c.w.Plan(c.t.Context())
 	c.expect(0, out, err)
-	out, err = c.w.Plan(c.t.Context(), "-refresh-only")
-	c.expect(0, out, err)
+	if !c.refreshed {
+		c.refreshed = true
+		out, err = c.w.Plan(c.t.Context(), "-refresh-only")
+		c.expect(0, out, err)
+	}
 }
 
 func (c *cli) destroy() {

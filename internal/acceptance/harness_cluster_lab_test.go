@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -18,18 +17,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/terraform"
 )
 
-// builtProvider builds the provider and returns a directory in which the CLI uses it. All tests share one build, because it takes seconds.
-var builtProvider = sync.OnceValues(func() (*terraform.Workspace, error) {
-	dir, err := os.MkdirTemp("", "provider-")
-	if err != nil {
-		return nil, err
-	}
-	cleanups = append(cleanups, func() { _ = os.RemoveAll(dir) })
-	return terraform.New(context.Background(), "../..", dir)
-})
-
-// cleanups run after all tests.
-var cleanups []func()
+// builtProvider returns a directory in which the CLI uses the provider.
+var builtProvider = sync.OnceValues(func() (*terraform.Workspace, error) { return terraform.Shared(context.Background(), "../..") })
 
 // scene is a project on a real cluster for one test, with a working directory for the CLI. The provider connects to m1.
 type scene struct {

@@ -19,6 +19,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider"
 	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
 )
 
 // TestMain sets the registry namespace of the provider. The test framework defaults to HashiCorp's namespace.
@@ -26,11 +27,7 @@ func TestMain(m *testing.M) {
 	if err := os.Setenv("TF_ACC_PROVIDER_NAMESPACE", "homelabops"); err != nil {
 		panic(err)
 	}
-	code := m.Run()
-	for _, clean := range cleanups {
-		clean()
-	}
-	os.Exit(code)
+	m.Run()
 }
 
 // stage is a project on a real Incus server for one test.
@@ -88,6 +85,17 @@ func (s *stage) onServer(arguments ...string) string {
 		s.t.Fatal(err)
 	}
 	return out
+}
+
+// expireLocks saves the minute that the locks of a killed apply last.
+func (s *stage) expireLocks() {
+	s.t.Helper()
+	prefix := "lease-" + strings.TrimPrefix(s.project[:min(len(s.project), 33)], "default") // longer names end with a hash
+	for name := range strings.FieldsSeq(s.onServer("profile", "list", "--project", lease.DefaultProject, "--format", "csv", "--columns", "n")) {
+		if strings.HasPrefix(name, prefix) {
+			s.onServer("profile", "set", "--project", lease.DefaultProject, name, "user.homelab-ops.expires=2020-01-01T00:00:00Z")
+		}
+	}
 }
 
 func (s *stage) provider() string {

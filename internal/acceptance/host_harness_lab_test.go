@@ -28,7 +28,7 @@ func (s *stage) notes(name, volume string) *notes {
 // in returns the App for use in a subtest.
 func (n *notes) in(t *testing.T) *notes {
 	copied, stage := *n, *n.stage
-	stage.t, copied.stage, copied.cli = t, &stage, &cli{t, n.w}
+	stage.t, copied.stage, copied.cli = t, &stage, &cli{t: t, w: n.w}
 	return &copied
 }
 

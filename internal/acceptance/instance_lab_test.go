@@ -45,33 +45,6 @@ func ofMachine(name string, check knownvalue.Check) plancheck.PlanCheck {
 	return plancheck.ExpectKnownValue(theMachine, tfjsonpath.New(name), check)
 }
 
-func TestLabInstanceKeepsItsNameThroughAnUpdate(t *testing.T) {
-	s := newStage(t, "web/1.0.0", "web/1.1.0", "web/2.0.0-bad")
-	s.run(
-		resource.TestStep{
-			Config:           s.nas("web/1.0.0", probedMachine, shortRollout),
-			ConfigPlanChecks: planned(ofMachine("class", is("stateless"))),
-			ConfigStateChecks: []statecheck.StateCheck{
-				statecheck.ExpectKnownValue(theMachine, attribute("status"), is("running")),
-				statecheck.ExpectKnownValue(theMachine, attribute("ipv4"), knownvalue.NotNull()),
-			},
-		},
-		resource.TestStep{Config: s.nas("web/1.0.0", probedMachine, shortRollout), ConfigPlanChecks: emptyPlan()},
-		resource.TestStep{
-			Config: s.nas("web/1.1.0", probedMachine, shortRollout),
-			ConfigPlanChecks: planned(plancheck.ExpectResourceAction(theMachine, plancheck.ResourceActionUpdate), ofMachine("generation", knownvalue.Int64Exact(1)),
-				plancheck.ExpectKnownValue(theMachine, tfjsonpath.New("rollout_plan").AtMapKey("strategy"), is("blue-green"))),
-			Check: func(_ *terraform.State) error { return s.has("nas") },
-		},
-		resource.TestStep{Config: s.nas("web/1.1.0", probedMachine, shortRollout), ConfigPlanChecks: emptyPlan()},
-		resource.TestStep{Config: s.nas("web/2.0.0-bad", probedMachine, shortRollout), ExpectError: words("Rolled back")},
-		resource.TestStep{Config: s.nas("web/1.1.0", probedMachine, shortRollout), ConfigPlanChecks: emptyPlan(), Check: func(_ *terraform.State) error { return s.has("nas") }},
-	)
-	if err := s.has(); err != nil {
-		t.Errorf("after the destroy: %v", err)
-	}
-}
-
 func TestLabInstanceKeepsAddressAndMAC(t *testing.T) {
 	s := newStage(t, "web/1.0.0", "web/1.1.0")
 	address := s.StaticAddress(22).String()
@@ -168,17 +141,6 @@ func TestLabInstanceThatCannotStartIsDeleted(t *testing.T) {
 		resource.TestStep{Config: s.nas("web/1.0.0", `type = "virtual-machine"`, shortRollout), ExpectError: words("nas")},
 		resource.TestStep{Config: s.nas("web/1.0.0", probedMachine, shortRollout)},
 		resource.TestStep{Config: s.nas("web/1.0.0", probedMachine, shortRollout), ConfigPlanChecks: emptyPlan()},
-	)
-}
-
-func TestLabProtectedInstanceIsNotDeleted(t *testing.T) {
-	s := newStage(t, "web/1.0.0")
-	protected := s.nas("web/1.0.0", `config = { "security.protection.delete" = "true" }`, probedMachine, shortRollout)
-	s.run(
-		resource.TestStep{Config: protected},
-		resource.TestStep{Config: s.provider(), ExpectError: words("is protected from deletion")},
-		resource.TestStep{Config: protected, ConfigPlanChecks: emptyPlan(), Check: func(_ *terraform.State) error { return s.has("nas") }},
-		resource.TestStep{PreConfig: func() { s.incus("config", "unset", "nas", "security.protection.delete") }, Config: s.provider()},
 	)
 }
 

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// TestSmokeKubernetesExamples applies both examples with one replica per App. The lab's images replace the installation of k3s.
-func TestSmokeKubernetesExamples(t *testing.T) {
+// TestLabKubernetesExamples applies both examples with one replica per App. The lab's images replace the installation of k3s.
+func TestLabKubernetesExamples(t *testing.T) {
 	k := newKube(t)
 	example := func(name string, images ...string) string {
 		text, err := os.ReadFile("../../examples/apps/" + name + "/main.tf")

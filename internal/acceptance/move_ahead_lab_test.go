@@ -74,7 +74,7 @@ func TestOfficialMoveCopiesAhead(t *testing.T) {
 		t.Parallel()
 		s := newPrivateScene(t)
 		s.ShareRegistry(t)
-		run := &cli{t, s.w}
+		run := &cli{t: t, w: s.w}
 		on := func(node string) string {
 			return s.block() + moverConfig(fmt.Sprintf("node = %q\nvolumes = { data = { path = \"/data\" } }", node))
 		}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/terraform"
 )
 
@@ -318,7 +319,7 @@ func TestTortureMajorUpgradeOfOneGigabyte(t *testing.T) {
 		d.mustApply("created")
 		d.write("etcd/trixie", "postgres/trixie", "haproxy/trixie")
 		size := "1e8" // each replica writes it several times
-		if lab.AllCases() {
+		if sample.All() {
 			size = "1e9"
 		}
 		measureUpgrade(t, d.w, size, d.writer(), d.readers())

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
@@ -26,16 +25,13 @@ type home struct {
 // homePassword is the value of all secret variables.
 const homePassword = "s3cret"
 
-var (
-	homes     atomic.Int32
-	appBlocks = regexp.MustCompile(`(?m)^(resource "homelabops_app"|module) "\w+"`)
-)
+var appBlocks = regexp.MustCompile(`(?m)^(resource "homelabops_app"|module) "\w+"`)
 
 // newHome copies the examples, and edits the given folder as a user would.
 func newHome(t *testing.T, folder string) *home {
 	t.Helper()
 	t.Parallel()
-	l, n := lab.Attach(t), homes.Add(1)
+	l, n := lab.Attach(t), lab.Number(t)
 	bridge, subnet := fmt.Sprint("home", n), fmt.Sprint("192.168.", n)
 	l.ExtraNetwork(t, bridge, "ipv4.address="+subnet+".1/24", "ipv4.dhcp.ranges="+subnet+".100-"+subnet+".200", "ipv6.address=none")
 	h := &home{stage: newStageOn(t, l), subnet: subnet}

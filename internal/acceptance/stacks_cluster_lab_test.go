@@ -13,7 +13,7 @@ func TestOfficialStackOnACluster(t *testing.T) {
 	t.Parallel()
 	s := newPrivateScene(t)
 	s.ShareRegistry(t)
-	run := &cli{t, s.w}
+	run := &cli{t: t, w: s.w}
 	run.file("shop/compose.yaml", twoServices)
 	config := func(node string, tag int) string {
 		return s.block() + stack("shop", fmt.Sprintf("variables = { TAG = %d }", tag), node)

@@ -53,13 +53,13 @@ func TestOfficialStackConvergesAfterAKill(t *testing.T) {
 			run := s.cli()
 			run.file("shop/compose.yaml", strings.Replace(twoServices, "39080", fmt.Sprint(39080+n), 1))
 			config := func(tag int) string {
-				return strings.Replace(s.provider(), "  project", "  lock_timeout = \"3m\"\n  project", 1) +
-					stack("shop", fmt.Sprintf("variables = { TAG = %d }", tag))
+				return s.provider() + stack("shop", fmt.Sprintf("variables = { TAG = %d }", tag))
 			}
 			run.apply(config(1))
 			s.inside("shop-web", "echo row >/db/rows; echo row >/media/rows")
 			run.write(config(3))
 			run.killAt(text)
+			s.expireLocks()
 			release := 1 + n%2
 			run.apply(config(release))
 			s.prints("shop-web", "cat /db/rows /media/rows; echo $RELEASE; "+fetch("db:8080/name"), fmt.Sprintf("row\nrow\n%d\nshop-db", release))

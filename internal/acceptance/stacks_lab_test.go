@@ -127,6 +127,7 @@ func TestOfficialStack(t *testing.T) {
 	s.inside("shop-web", "echo row >/media/rows; chmod 666 /media/rows; echo row >/cache/rows; echo changed >/config/a.ini; echo own >/config/own")
 	intact := func(release string) {
 		t.Helper()
+		answers(t, nil, "http://127.0.0.39/release", release)
 		s.prints("shop-db-main", "cat /data/rows /cache/rows", "row\nrow")
 		s.prints("shop-cron", "cat /media/rows; "+fetch("web:8080/release"), "row\n"+release)
 		s.prints("shop-web", "cat /cache/rows /config/a.ini /config/own /config/b/b.ini", "row\nchanged\nown\nedited")

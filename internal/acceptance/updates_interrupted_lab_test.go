@@ -9,7 +9,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"syscall"
@@ -17,8 +16,8 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/load"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/terraform"
 )
 
@@ -38,8 +37,6 @@ type interruption struct {
 	verb, when string
 	reached    func(d *terminal, now map[string]tagged) bool
 	finishes   bool // all replicas are already promoted, so the run completes
-	presses    int  // how many times to press Ctrl-C if TORTURE is not set; 0 skips this case
-	applyAgain bool // without TORTURE, also apply again before the next interruption
 }
 
 // candidate returns a condition that is true once the replica has a new instance that matches the predicate.
@@ -59,13 +56,13 @@ func runs(i tagged) bool     { return i.status == "Running" }
 func promoted(i tagged) bool { return i.phase == "active" }
 
 var interruptions = []interruption{
-	{"create", "while the first instance is created", candidate("0", created), false, 0, true},
-	{"create", "during the health checks of the instances", candidate("1", runs), false, 1, true},
-	{"upgrade", "while the first candidate is created", candidate("0", created), false, 0, false},
-	{"upgrade", "after the promotion of the first replica", candidate("0", promoted), false, 0, false},
-	{"upgrade", "during the health checks of the second candidate", candidate("1", runs), false, 1, false},
-	{"upgrade", "after the promotion of the last replica", candidate("1", promoted), true, 1, true},
-	{"upgrade", "during the health checks of the first candidate", candidate("0", runs), false, 2, true},
+	{"create", "while the first instance is created", candidate("0", created), false},
+	{"create", "during the health checks of the instances", candidate("1", runs), false},
+	{"upgrade", "while the first candidate is created", candidate("0", created), false},
+	{"upgrade", "after the promotion of the first replica", candidate("0", promoted), false},
+	{"upgrade", "during the health checks of the second candidate", candidate("1", runs), false},
+	{"upgrade", "after the promotion of the last replica", candidate("1", promoted), true},
+	{"upgrade", "during the health checks of the first candidate", candidate("0", runs), false},
 	{"destroy", "while instances stop", func(_ *terminal, now map[string]tagged) bool {
 		for _, i := range now {
 			if runs(i) {
@@ -73,26 +70,24 @@ var interruptions = []interruption{
 			}
 		}
 		return true
-	}, false, 1, true},
+	}, false},
 }
 
-// TestLabInterruptedCLI presses Ctrl-C in the terminal of the CLI, so that both the CLI and the provider get the signal. After one Ctrl-C,
+// TestTortureInterruptedCLI presses Ctrl-C in the terminal of the CLI, so that both the CLI and the provider get the signal. After one Ctrl-C,
 // the provider cancels its change; after two, the CLI exits immediately. In both cases the state is saved, no request fails, and the next
-// apply continues. With TORTURE, it tests all interruptions with one Ctrl-C, and a sample with two.
-func TestLabInterruptedCLI(t *testing.T) {
+// apply continues. It tests all interruptions with one Ctrl-C, and a sample with two.
+func TestTortureInterruptedCLI(t *testing.T) {
 	s := newStage(t, "web/1.0.0", "web/1.1.0")
 	built, err := builtProvider()
 	if err != nil {
 		t.Fatal(err)
 	}
 	d := &terminal{configuration: s.configuration(built)}
-	torture := os.Getenv("TORTURE") != ""
-	for n, i := range interruptions {
-		for presses := 1; presses <= 2; presses++ {
-			// After two Ctrl-C, the next apply may wait a minute for the lock.
-			if i.presses == presses || torture && (presses == 1 || lab.InSample(n, 3)) {
-				d.interrupt(i, presses, torture)
-			}
+	twice := sample.Of(t, 1, interruptions) // after two Ctrl-C, the next apply may wait a minute for the lock
+	for _, i := range interruptions {
+		d.interrupt(i, 1)
+		if slices.ContainsFunc(twice, func(other interruption) bool { return other.when == i.when }) {
+			d.interrupt(i, 2)
 		}
 	}
 	t.Logf("when | Ctrl-C | exit code | error | instances\n%s", strings.Join(d.rows, "\n"))
@@ -107,7 +102,7 @@ func (d *terminal) write(version, gate string) {
 	d.wished = version
 }
 
-func (d *terminal) interrupt(i interruption, presses int, torture bool) {
+func (d *terminal) interrupt(i interruption, presses int) {
 	d.t.Helper()
 	const longGate = "10s" // the run must still be at the same moment when the signal arrives, even on a busy machine
 	verb := "apply"
@@ -144,9 +139,6 @@ func (d *terminal) interrupt(i interruption, presses int, torture bool) {
 		d.stopped(i, out, state, left)
 	case i.verb == "upgrade" && !slices.Equal(state, slices.Sorted(maps.Keys(d.before))): // the exit code doesn't show whether the state was saved
 		d.t.Errorf("%s %s, two Ctrl-C: state has %v, want the old instances\n%s", i.verb, i.when, state, out.Text)
-	}
-	if !torture && !i.applyAgain {
-		return
 	}
 	d.write(d.wished, "1s")
 	again := d.w.Apply

@@ -12,10 +12,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/terraform"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/recording"
 )
@@ -24,32 +24,20 @@ const recordings = "../provider/testdata/releases"
 
 var record = flag.Bool("record", false, "write what earlier releases store to "+recordings)
 
-// earlierProviders builds each release from Git history, once. All get the dependencies of the latest release, so that these compile only once.
-var earlierProviders = func() map[string]func() (*terraform.Workspace, error) {
-	all := map[string]func() (*terraform.Workspace, error){}
-	var mu sync.Mutex
-	for _, release := range recording.Releases {
-		all[release] = sync.OnceValues(func() (*terraform.Workspace, error) {
-			mu.Lock()
-			defer mu.Unlock()
-			dir, err := os.MkdirTemp("", "release-")
-			if err != nil {
-				return nil, err
-			}
-			defer os.RemoveAll(filepath.Join(dir, "source"))
-			cleanups = append(cleanups, func() { _ = os.RemoveAll(dir) })
-			latest := recording.Releases[len(recording.Releases)-1]
-			const script = `mkdir "$1" && git archive "$2" | tar -xC "$1" && git archive "$3" go.mod go.sum | tar -xC "$1"`
-			unpack := exec.Command("bash", "-o", "pipefail", "-c", script, "unpack", filepath.Join(dir, "source"), release, latest)
-			unpack.Dir = "../.."
-			if out, err := unpack.CombinedOutput(); err != nil {
-				return nil, fmt.Errorf("could not read %s from Git history (a shallow clone needs `git fetch --unshallow`): %w\n%s", release, err, out)
-			}
-			return terraform.New(context.Background(), filepath.Join(dir, "source"), dir)
-		})
+// earlierProvider builds a release from Git history into the lab's cache. All get the dependencies of the latest release, so that these
+// compile only once.
+func earlierProvider(ctx context.Context, release string) (*terraform.Workspace, error) {
+	latest := recording.Releases[len(recording.Releases)-1]
+	dir := filepath.Join(image.CacheDir(), "provider-"+release+"-"+latest)
+	const script = `[ -d "$1" ] || { mkdir -p "$1.$$" && git archive "$2" | tar -xC "$1.$$" && git archive "$3" go.mod go.sum | tar -xC "$1.$$" &&
+		{ mv -T "$1.$$" "$1" || rm -r "$1.$$"; }; }` // another test may have been faster
+	unpack := exec.CommandContext(ctx, "bash", "-o", "pipefail", "-c", script, "unpack", dir, release, latest)
+	unpack.Dir = "../.."
+	if out, err := unpack.CombinedOutput(); err != nil {
+		return nil, fmt.Errorf("could not read %s from Git history (a shallow clone needs `git fetch --unshallow`): %w\n%s", release, err, out)
 	}
-	return all
-}()
+	return terraform.New(ctx, dir, filepath.Join(dir, "bin"))
+}
 
 // upgrade is a directory with a configuration and a state, in which both an earlier provider and the present one run.
 type upgrade struct {
@@ -61,7 +49,7 @@ type upgrade struct {
 
 func newUpgrade(s *stage, release string) *upgrade {
 	s.t.Helper()
-	built, err := earlierProviders[release]()
+	built, err := earlierProvider(s.t.Context(), release)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -151,16 +139,17 @@ func (u *upgrade) read() recording.Stored {
 	var all []incus.StorageVolume
 	u.query(volumes, &all)
 	for _, v := range all {
-		name, snapshot, isSnapshot := strings.Cut(v.Name, "/")
-		if !isSnapshot {
-			r.Volumes = append(r.Volumes, recording.Volume{Name: name, Config: withoutVolatile(v.Config), Descriptions: map[string]string{}})
+		if strings.Contains(v.Name, "/") { // Incus 6.0 also lists snapshots
 			continue
 		}
-		of := &r.Volumes[slices.IndexFunc(r.Volumes, func(v recording.Volume) bool { return v.Name == name })]
-		of.Snapshots = append(of.Snapshots, snapshot)
-		if v.Description != "" {
-			of.Descriptions[snapshot] = v.Description
+		one := recording.Volume{Name: v.Name, Config: withoutVolatile(v.Config), Descriptions: map[string]string{}}
+		var snapshots []incus.StorageVolumeSnapshot
+		u.query(volumes+"/"+v.Name+"/snapshots", &snapshots)
+		for _, snapshot := range snapshots {
+			name := strings.TrimPrefix(snapshot.Name, v.Name+"/")
+			one.Snapshots, one.Descriptions[name] = append(one.Snapshots, name), snapshot.Description
 		}
+		r.Volumes = append(r.Volumes, one)
 	}
 	if r.Networks = u.readNetworks(); len(r.Networks) > 0 {
 		r.Images = u.readImages()

@@ -3,6 +3,7 @@
 package acceptance_test
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"maps"
@@ -19,8 +20,8 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/faultproxy"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/recording"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
 )
 
 // rowsEach is the number of rows that the tests write to each App with data.
@@ -235,16 +236,16 @@ func TestLabUpgradeAfterKilledApply(t *testing.T) {
 				}
 				return u.withProvider(proxy.Socket(), fmt.Sprintf(interruptedConfigs[c.resource], "notes/"+version, deadline))
 			}
-			first, step, kills := 6+n%2, 100, 0 // the candidate is about to start, or runs
-			if *record || os.Getenv("TORTURE") == "all" {
-				first, step = 1, 1
+			from, first, step, kills := startsAnInstance, 1+(n+sample.Seed())%2, 100, 0 // the candidate is about to start, or runs
+			if *record || sample.All() {
+				from, first, step = regexp.MustCompile(""), 1, 1
 			}
 			for write := first; write < 100; write += step {
 				u.earlier.apply(config("1.0.0"))
 				u.writeRows("notes")
 				before := u.identities()["notes"]
 				u.earlier.write(config(c.image))
-				if !u.killBefore(proxy, write) {
+				if !u.killBefore(proxy, from, write) {
 					break
 				}
 				kills++
@@ -254,7 +255,7 @@ func TestLabUpgradeAfterKilledApply(t *testing.T) {
 				if text := u.now.fails(config("1.1.0")); kills == 1 && !words("Error: App is locked").MatchString(text) {
 					t.Errorf("the lock of the earlier provider must hold:\n%s", text)
 				}
-				u.expireLock()
+				u.expireLocks()
 				u.now.apply(config(c.then))
 				u.now.settled()
 				u.must(u.has(u.serving("notes").Name))
@@ -281,18 +282,23 @@ func (u *upgrade) hasSuspended() bool {
 	return false
 }
 
-// killBefore runs an apply of the earlier provider, and kills it before its nth write to the project. It returns false if the apply ends first.
-func (u *upgrade) killBefore(proxy *faultproxy.Proxy, n int) bool {
+var startsAnInstance = regexp.MustCompile(`"action":"start"|"start":true`)
+
+// killBefore runs an apply of the earlier provider, and kills it before its nth write to the project. The first write that counts has a body
+// that matches from. killBefore returns false if the apply ends first.
+func (u *upgrade) killBefore(proxy *faultproxy.Proxy, from *regexp.Regexp, n int) bool {
 	u.t.Helper()
 	var writes atomic.Int64
 	reached := make(chan struct{})
 	proxy.Set(func(w http.ResponseWriter, r *http.Request, next http.Handler) {
-		if r.Method != http.MethodGet && r.URL.Query().Get("project") == u.project && !strings.HasSuffix(r.URL.Path, "/exec") {
+		body, _ := io.ReadAll(r.Body) // the server notices the end of a connection only after that
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		isWrite := r.Method != http.MethodGet && r.URL.Query().Get("project") == u.project && !strings.HasSuffix(r.URL.Path, "/exec")
+		if isWrite && (writes.Load() > 0 || from.Match(body)) {
 			if count := writes.Add(1); count >= int64(n) {
 				if count == int64(n) {
 					close(reached)
 				}
-				_, _ = io.Copy(io.Discard, r.Body) // the server notices the end of a connection only after that
 				<-r.Context().Done()
 				return
 			}
@@ -312,16 +318,5 @@ func (u *upgrade) killBefore(proxy *faultproxy.Proxy, n int) bool {
 		return true
 	case <-ended:
 		return false
-	}
-}
-
-// expireLock saves the minute that the lock of a killed apply lasts.
-func (u *upgrade) expireLock() {
-	u.t.Helper()
-	names, err := u.Incus(u.t.Context(), "profile", "list", "--project", lease.DefaultProject, "--format", "csv")
-	u.must(err)
-	for _, name := range regexp.MustCompile(`lease-`+regexp.QuoteMeta(u.project)+`\.[a-z-]+-[0-9]+`).FindAllString(names, -1) {
-		_, err := u.Incus(u.t.Context(), "profile", "set", "--project", lease.DefaultProject, name, "user.homelab-ops.expires=2020-01-01T00:00:00Z")
-		u.must(err)
 	}
 }

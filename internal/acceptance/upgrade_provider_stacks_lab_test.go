@@ -34,7 +34,9 @@ func TestOfficialUpgradeWithStacksAndRestorePoints(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join(recordings, u.release, "containers.tf"))
 	u.must(err)
 	config := u.withProvider(u.Socket(), string(text))
-	set := func(variables string) { u.now.file("terraform.tfvars", fmt.Sprintf("registry = %q\n%s\n", tag.address, variables)) }
+	set := func(variables string) {
+		u.now.file("terraform.tfvars", fmt.Sprintf("registry = %q\n%s\n", tag.address, variables))
+	}
 	withRows := map[string]string{"shop-db-main": "/data/rows", "shop-web": "/config/rows", "wiki": "/cache/rows", "store": "/cache/rows"}
 	write := func(row string) {
 		for instance, file := range withRows {
@@ -96,16 +98,19 @@ func TestOfficialUpgradeAfterKilledStack(t *testing.T) {
   %s
 }`, u.release, tag, quickStack))
 	}
-	u.earlier.apply(config(1))
-	u.inside("pair-web", "echo row >/db/rows; echo row >/media/rows")
 	for n, line := range []string{"take restore point", "pair-db passed its health gate", "restore volume pair-media"} {
+		u.earlier.apply(config(1))
+		u.inside("pair-web", "echo row >/db/rows; echo row >/media/rows")
 		u.earlier.write(config(3))
 		u.earlier.killAt(line)
 		u.record(fmt.Sprint("stack-killed-", n+1))
-		u.expireLock()
+		u.expireLocks()
 		u.now.apply(config(1))
 		u.prints("pair-web", "cat /db/rows /media/rows; echo $RELEASE; "+fetch("db:8080/name"), "row\nrow\n1\npair-db")
 		u.now.settled()
+		u.now.destroy()
+		for _, volume := range []string{"pair-db", "pair-media", "pair-db-cache", "pair-web-cache"} {
+			u.incus("storage", "volume", "delete", u.Pool(), volume)
+		}
 	}
-	u.now.destroy()
 }

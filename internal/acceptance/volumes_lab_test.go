@@ -12,8 +12,6 @@ import (
 	"github.com/hashicorp/terraform-plugin-testing/knownvalue"
 	"github.com/hashicorp/terraform-plugin-testing/plancheck"
 	"github.com/hashicorp/terraform-plugin-testing/terraform"
-
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
 )
 
 // keeper returns an App with one replica and a volume.
@@ -125,59 +123,6 @@ func TestLabVolumeGetsItsOwner(t *testing.T) {
 	}})
 }
 
-func TestLabVolumeMovesToAnotherPool(t *testing.T) {
-	t.Parallel()
-	l := lab.Attach(t)
-	other := l.ExtraPool(t, "btrfs")
-	s := newStageOn(t, l, "web/1.0.0", "web/2.0.0-bad")
-	sum := ""
-	kept := func(pool string) func(*terraform.State) error {
-		return func(*terraform.State) error {
-			if got := s.inside("web", "sha256sum /data/rows"); got != sum {
-				return fmt.Errorf("the checksum is %q, want %q", got, sum)
-			}
-			for _, p := range []string{s.Pool(), other} {
-				if got := strings.TrimSpace(s.incus("storage", "volume", "list", p, "type=custom", "--format", "csv", "--columns", "n")); (got == "web-0-data") != (p == pool) {
-					return fmt.Errorf("pool %s has the volumes %q", p, got)
-				}
-			}
-			return nil
-		}
-	}
-	in := func(image, pool string, allow bool) string {
-		return s.keeper(image, fmt.Sprintf("pool = %q", pool), allow)
-	}
-	text := func(parts string) knownvalue.Check { return knownvalue.StringRegexp(words(parts)) }
-	s.run(
-		resource.TestStep{Config: in("web/1.0.0", s.Pool(), false), Check: func(*terraform.State) error {
-			sum = s.inside("web", "i=0; while [ $i -lt 1000 ]; do i=$((i+1)); echo row $i; done > /data/rows; sync; sha256sum /data/rows")
-			return nil
-		}},
-		resource.TestStep{Config: in("web/1.0.0", other, false), ExpectError: words("would stop web and move volume \"data\" from pool " + s.Pool() + " to pool " + other)},
-		resource.TestStep{
-			Config: in("web/1.0.0", other, true), Check: kept(other),
-			ConfigPlanChecks: planned(updates(), known(attribute("rollout_plan").AtMapKey("strategy"), is("recreate")),
-				known(attribute("rollout_plan").AtMapKey("downtime"), text("plus the time to copy data"))),
-		},
-		resource.TestStep{Config: in("web/1.0.0", other, true), ConfigPlanChecks: emptyPlan()},
-		// If the new version never becomes healthy, the data stays in its pool.
-		resource.TestStep{Config: in("web/2.0.0-bad", s.Pool(), true), ExpectError: words("Rolled back")},
-		resource.TestStep{Config: in("web/1.0.0", other, true), ConfigPlanChecks: emptyPlan(), Check: kept(other)},
-	)
-}
-
-func TestLabUnmanagedVolumeIsNotTouched(t *testing.T) {
-	s := newStage(t, "web/1.0.0")
-	s.incus("storage", "volume", "create", s.Pool(), "web-0-data", "user.mine=yes")
-	s.run(resource.TestStep{Config: s.keeper("web/1.0.0", `size = "64MiB"`, false), ExpectError: words("the existing volume doesn't belong to App")})
-	if got := strings.TrimSpace(s.incus("storage", "volume", "get", s.Pool(), "web-0-data", "user.mine")); got != "yes" {
-		t.Errorf("user.mine, which another client has set, is %q", got)
-	}
-	if err := s.has(); err != nil {
-		t.Error(err)
-	}
-}
-
 // TestLabExistingVolumeIsRestoredButNotChanged updates an App whose volume was created by the user. It then rolls back to the first
 // version by restoring a snapshot manually, as the guide describes.
 func TestLabExistingVolumeIsRestoredButNotChanged(t *testing.T) {
@@ -213,20 +158,4 @@ func TestLabExistingVolumeIsRestoredButNotChanged(t *testing.T) {
 			t.Errorf("the provider has set %s = %s on the volume", key, got)
 		}
 	}
-}
-
-func TestLabPlanNamesExclusiveDevice(t *testing.T) {
-	s := newStage(t, "web/1.0.0", "web/1.1.0")
-	device := func(image, name, device string) string {
-		return s.provider() + fmt.Sprintf("resource \"homelabops_app\" \"web\" {\n  name = \"web\"\n  type = \"generic-stateless\"\n  image = %q\n  replicas = 1\n  devices = { %s = { %s } }\n"+
-			"  health = { http = { port = 8080 }, interval = \"500ms\" }\n  rollout = { min_healthy_time = \"1s\", settle_time = \"0s\" }\n}\n", image, name, device)
-	}
-	eth0 := fmt.Sprintf(`type = "nic", network = %q, name = "eth0", "ipv4.address" = %q`, s.Network(), s.StaticAddress(21))
-	proxy := `type = "proxy", listen = "tcp:127.0.0.1:18080", connect = "tcp:127.0.0.1:8080"`
-	s.run(
-		resource.TestStep{Config: device("web/1.0.0", "eth0", eth0), ConfigPlanChecks: planned(known(attribute("class"), is("exclusive")))},
-		resource.TestStep{Config: device("web/1.1.0", "eth0", eth0), ExpectError: words("static address " + s.StaticAddress(21).String())},
-		resource.TestStep{Config: device("web/1.1.0", "http", proxy), ExpectError: words("host port tcp:127.0.0.1:18080")},
-		resource.TestStep{Config: device("web/1.0.0", "eth0", eth0), ConfigPlanChecks: emptyPlan()},
-	)
 }

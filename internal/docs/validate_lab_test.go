@@ -27,7 +27,7 @@ var (
 
 // TestSmokeCodeBlocksAreValid validates each code block that is marked "terraform". Blocks marked "hcl" are fragments, so it checks only their syntax.
 func TestSmokeCodeBlocksAreValid(t *testing.T) {
-	built, err := terraform.New(t.Context(), root, t.TempDir())
+	built, err := terraform.Shared(t.Context(), root)
 	if err != nil {
 		t.Fatal(err)
 	}

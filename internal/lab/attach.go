@@ -48,7 +48,6 @@ func (l *Lab) recover(ctx context.Context, t testing.TB) {
 
 func attach(t testing.TB, mode lockMode) *Lab {
 	t.Helper()
-	awaitTurn(t)
 	dir := StateDir()
 	ctx, cancel := context.WithTimeout(context.Background(), useTimeout)
 	defer cancel()

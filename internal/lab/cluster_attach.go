@@ -33,7 +33,6 @@ func AttachClusterAlone(t testing.TB) *Cluster {
 
 func attachCluster(t testing.TB, mode lockMode) *Cluster {
 	t.Helper()
-	awaitTurn(t)
 	dir := ClusterDir()
 	ctx, cancel := context.WithTimeout(context.Background(), useTimeout)
 	defer cancel()

@@ -14,7 +14,6 @@ import (
 // seconds and has no images.
 func PrivateCluster(t testing.TB) *Cluster {
 	t.Helper()
-	awaitTurn(t)
 	dir := fmt.Sprintf("/var/tmp/homelabops-test-%d-%s", os.Getpid(), rand.Text()[:8]) // short, because Unix socket paths have a length limit
 	t.Cleanup(func() {
 		if err := ClusterDown(context.Background(), dir, true); err != nil {

@@ -225,7 +225,7 @@ func removeFiles(dir string) error {
 	s := state(dir)
 	locks, _ := filepath.Glob(filepath.Join(dir, "forward-*"))
 	log := newServer(dir).Log
-	ours := append(locks, s.daemon(), s.cli(), s.clientCertificate(), s.clientKey(), s.use(), s.useGate(), s.images(),
+	ours := append(locks, s.numbers(), s.daemon(), s.cli(), s.clientCertificate(), s.clientKey(), s.use(), s.useGate(), s.images(),
 		log, log+".out", s.record()+".new", s.record())
 	for _, path := range ours {
 		if err := os.RemoveAll(path); err != nil {

@@ -7,7 +7,6 @@ import (
 	"os"
 	"runtime"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -20,15 +19,13 @@ type Neighbour struct {
 	name              string
 }
 
-var neighbours atomic.Int32
-
 // NewNeighbour connects another machine to this one until the test ends. It needs the isolated network of tools/incus7.
 func NewNeighbour(t testing.TB) Neighbour {
 	t.Helper()
 	if os.Getenv("HOMELABOPS_LAB_ISOLATED") == "" {
 		t.Fatal("this test publishes ports on all addresses, so it must run in tools/incus7")
 	}
-	count := neighbours.Add(1)
+	count := Number(t)
 	four, six := fmt.Sprintf("198.19.%d.", count), fmt.Sprintf("fd42:19:%d::", count)
 	n := Neighbour{Server: four + "1", Server6: six + "1", Address: four + "2", Address6: six + "2", name: fmt.Sprint("lan", count)}
 	t.Cleanup(func() {

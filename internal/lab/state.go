@@ -32,6 +32,7 @@ func (s state) clientKey() string         { return filepath.Join(string(s), "cli
 func (s state) use() string               { return filepath.Join(string(s), "use") }
 func (s state) useGate() string           { return filepath.Join(string(s), "use-gate") }
 func (s state) images() string            { return filepath.Join(string(s), "images") }
+func (s state) numbers() string           { return filepath.Join(string(s), "numbers") }
 func (s state) forward(i int) string      { return filepath.Join(string(s), fmt.Sprintf("forward-%d", i)) }
 
 // lock returns the path of the file that is locked while a lab is started or deleted. It is outside the state

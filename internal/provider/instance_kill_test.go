@@ -2,22 +2,18 @@ package provider_test
 
 import (
 	"fmt"
-	"os"
 	"testing"
 	"testing/synctest"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 )
 
 // TestInstanceConvergesAfterAKilledUpdate kills the provider during an update of an instance that keeps its name. Each subtest kills it after
 // a different number of writes. The next apply uses the new or the old image. The result must be one instance with the configured name.
 func TestInstanceConvergesAfterAKilledUpdate(t *testing.T) {
 	t.Parallel()
-	stride := 13
-	if os.Getenv("TORTURE") != "" {
-		stride = 1
-	}
 	for name, one := range map[string]killed{
 		"blue-green": {(*world).machine, "nas", nas(probed)},
 		"recreate": {(*world).machine, "nas", nas(probed, values{
@@ -25,13 +21,19 @@ func TestInstanceConvergesAfterAKilledUpdate(t *testing.T) {
 		})},
 		"App with a volume": {(*world).app, "web", keeper(allowed)},
 	} {
-		for step, over := 1, false; !over; step += stride {
-			t.Run(fmt.Sprintf("%s, step %d", name, step), func(t *testing.T) {
-				over = true // ends the loop if the step fails
-				synctest.Test(t, func(t *testing.T) { over = one.converges(t, step) })
-			})
-		}
+		t.Run(name, func(t *testing.T) { afterEachWrite(t, 13, one.converges) })
 	}
+}
+
+// afterEachWrite runs a story for one in `usual` writes of an apply. The story returns true if the apply needs fewer writes.
+func afterEachWrite(t *testing.T, usual int, story func(t *testing.T, write int) (over bool)) {
+	kills := sample.Each(t, usual, func(n int) (killed bool) {
+		t.Run(fmt.Sprint("write ", n+1), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { killed = !story(t, n+1) })
+		})
+		return killed
+	})
+	t.Logf("torture: kills=%d", kills)
 }
 
 // killed describes a resource whose update is interrupted by killing the provider.

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
 	"github.com/hashicorp/terraform-plugin-go/tftypes"
@@ -476,17 +475,10 @@ func TestStackFollowsTagsWithAllServicesOfAnImage(t *testing.T) {
 // TestStackConvergesAfterAKilledApply kills the provider after each write of a creation, of a good update, and of one that is rolled back.
 func TestStackConvergesAfterAKilledApply(t *testing.T) {
 	t.Parallel()
-	stride := 17
-	if os.Getenv("TORTURE") != "" {
-		stride = 1
-	}
 	for _, to := range []string{"1.0.0", "1.1.0", "2.0.0-bad"} {
-		for step, over := 1, false; !over; step += stride {
-			t.Run(fmt.Sprintf("to %s, step %d", to, step), func(t *testing.T) {
-				over = true // ends the loop if the step fails
-				synctest.Test(t, func(t *testing.T) { over = stackConverges(t, to, step) })
-			})
-		}
+		t.Run("to "+to, func(t *testing.T) {
+			afterEachWrite(t, 17, func(t *testing.T, write int) bool { return stackConverges(t, to, write) })
+		})
 	}
 }
 

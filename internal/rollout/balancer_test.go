@@ -48,12 +48,20 @@ func (s *sim) checkBackends(atLeast int) {
 			s.Violated("the candidate %s is a backend", name)
 		}
 	}
-	if up := strings.Count(s.Has(), "Running"); up <= atLeast { // a killed apply has left a replica stopped, and the next one replaces another
-		atLeast = min(atLeast, max(1, up-1))
-	}
 	if running < atLeast {
 		s.Violated("the load balancer has too few running backends: %s of %s", s.routes(), s.Has())
 	}
+}
+
+// servingReplicas returns the number of replicas that have a promoted instance that runs.
+func (s *sim) servingReplicas() int {
+	serving := map[string]bool{}
+	for _, i := range s.Server.Instances() {
+		if i.Running() && i.Config[app.KeyPhase] == string(app.Active) {
+			serving[i.Config[app.KeyReplica]] = true
+		}
+	}
+	return len(serving)
 }
 
 // expectAllReplicas checks that the App has only instances of one version, and that these are the backends.
@@ -150,7 +158,7 @@ func TestLoadBalancerConvergesAfterAKill(t *testing.T) {
 						killed = s.Server.Killed()
 						s.Server.Revive()
 						time.Sleep(lease.DefaultDuration)
-						s.watchBackends(2)
+						s.watchBackends(s.servingReplicas() - 1) // the kill may have taken a replica out, and the next apply replaces another
 						s.Must(s.Upgrade(versions[1]))
 						s.expectAllReplicas("after the next apply", 3, versions[1])
 					})

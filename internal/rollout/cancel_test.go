@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
@@ -126,7 +126,7 @@ func TestRunMayBeCancelledDuringEachAPICall(t *testing.T) {
 	}
 	for i, sc := range scenarios {
 		for j, e := range endings {
-			if os.Getenv("TORTURE") == "" && (i+j)%len(endings) != 0 {
+			if !sample.Torture() && (i+j+sample.Seed())%len(endings) != 0 {
 				continue // without TORTURE, test one ending per scenario
 			}
 			t.Run(sc.name+"/"+e.name, func(t *testing.T) {
@@ -135,10 +135,12 @@ func TestRunMayBeCancelledDuringEachAPICall(t *testing.T) {
 				var goal string
 				synctest.Test(t, func(t *testing.T) { calls, goal = uninterrupted(t, sc, e) })
 				rolledBack, finished, longest := 0, 0, time.Duration(0)
-				first, apart := rollouttest.Stride(t, 97)
-				for n := 1 + first%len(calls); n <= len(calls) && !t.Failed(); n += apart {
+				sample.Each(t, 97, func(n int) bool {
+					if n >= len(calls) {
+						return false
+					}
 					synctest.Test(t, func(t *testing.T) {
-						took, err := cancelAt(t, sc, e, n, calls[n-1], goal)
+						took, err := cancelAt(t, sc, e, n+1, calls[n], goal)
 						longest = max(longest, took)
 						if err != nil {
 							rolledBack++
@@ -146,7 +148,8 @@ func TestRunMayBeCancelledDuringEachAPICall(t *testing.T) {
 							finished++
 						}
 					})
-				}
+					return true
+				})
 				if !t.Failed() {
 					t.Logf("%d runs were interrupted: %d failed, %d succeeded; the slowest ended %s after its interruption", rolledBack+finished, rolledBack, finished, longest)
 				}

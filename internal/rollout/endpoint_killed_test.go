@@ -9,6 +9,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
@@ -18,13 +19,15 @@ func TestEndpointPointsToRunningInstanceAfterKill(t *testing.T) {
 	for _, replicas := range []int{1, 2} {
 		for _, next := range []string{"1.0.0", "1.1.0", "1.2.0"} {
 			t.Run(fmt.Sprintf("%d replicas, then version %s", replicas, next), func(t *testing.T) {
-				_, apart := rollouttest.Stride(t, 7)
-				for change, killed := 1, true; killed; change++ {
-					for request, arrived := 0, true; arrived && killed; request += apart {
-						bubble(t, replicas, func(t *testing.T, s *sim) {
-							killed, arrived = s.killedAtSwitch(change, request, next)
-						})
+				try := func(change, request int) (killed, arrived bool) {
+					bubble(t, replicas, func(_ *testing.T, s *sim) { killed, arrived = s.killedAtSwitch(change, request, next) })
+					return killed, arrived
+				}
+				for change := 1; ; change++ {
+					if killed, _ := try(change, 0); !killed {
+						break
 					}
+					sample.Each(t, 7, func(n int) bool { _, arrived := try(change, n+1); return arrived })
 				}
 			})
 		}

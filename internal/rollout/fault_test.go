@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
@@ -34,7 +35,7 @@ var (
 type faultTable struct {
 	calls       incustest.Match
 	faults      []fault
-	usualStride int // see rollouttest.Stride
+	usualStride int // see sample.Each
 }
 
 // scenario is a run that a test interrupts, followed by another apply. Afterwards the instances must match want.
@@ -152,24 +153,14 @@ func (table faultTable) run(t *testing.T, scenarios []scenario, options ...incus
 	for _, sc := range scenarios {
 		t.Run(sc.name, func(t *testing.T) {
 			t.Parallel()
-			tried, failed := 0, 0
-			first, apart := rollouttest.Stride(t, table.usualStride)
-			for n := first; !t.Failed(); n += apart { // n counts all combinations of a call and a fault
-				reached := false
+			failed := 0
+			tried := sample.Each(t, table.usualStride, func(n int) (reached bool) { // n counts all combinations of a call and a fault
 				synctest.Test(t, func(t *testing.T) {
 					reached = runWithFault(t, sc, table.calls, faults[n%len(faults)], 1+n/len(faults), &failed, options...)
 				})
-				if !reached {
-					break
-				}
-				tried++
-			}
-			if tried == 0 {
-				t.Errorf("no fault was tested, because the run makes fewer than %d API calls", 1+first/len(faults))
-			}
-			if !t.Failed() {
-				t.Logf("%d faults tested: %d runs failed, and each next apply converged", tried, failed)
-			}
+				return reached
+			})
+			t.Logf("torture: faults=%d failed_applies=%d", tried, failed)
 		})
 	}
 }

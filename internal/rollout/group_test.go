@@ -16,11 +16,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // trio is a group of three Apps that always get the same version: db and shop have data, and web is stateless. Each version appends its
@@ -323,9 +323,7 @@ func TestGroupKilledAtEachWrite(t *testing.T) {
 	for _, version := range []string{"1.1.0", "2.0.0"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			kills := 0
-			for n, apart := rollouttest.Stride(t, 11); !t.Failed(); n += apart {
-				killed := false
+			kills := sample.Each(t, 11, func(n int) (killed bool) {
 				withTrio(t, func(t *testing.T, g *trio) {
 					must(t, g.apply("1.0.0"))
 					wants := g.requests(version)
@@ -341,11 +339,8 @@ func TestGroupKilledAtEachWrite(t *testing.T) {
 						t.Errorf("killed after write %d (%v): the data has survived %q, want %q", n+1, err, g.data("db"), want)
 					}
 				})
-				if !killed {
-					break
-				}
-				kills++
-			}
+				return killed
+			})
 			t.Logf("torture: kills=%d", kills)
 		})
 	}
@@ -367,7 +362,7 @@ func TestGroupIsNeverHalfUpdated(t *testing.T) {
 		r.Cancel = time.Duration(rapid.IntRange(1, 200).Draw(t, "cancel")) * time.Second
 		return r
 	}), 1, 4)
-	rollouttest.Check(t, 6, 200, func(rt *rapid.T, _ func(string)) {
+	sample.Check(t, 6, 200, func(rt *rapid.T, _ func(string)) {
 		story, leases := rounds.Draw(rt, "rounds"), rapid.Bool().Draw(rt, "leases")
 		var broken []string
 		withTrio(t, func(t *testing.T, g *trio) {

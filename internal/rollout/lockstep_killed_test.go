@@ -11,8 +11,8 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // lockstepCase is an apply of wiki, which runs version 1.1.0 with dataBefore.
@@ -40,10 +40,7 @@ func TestLockstepKilledAtEachWrite(t *testing.T) {
 			for _, next := range []string{"wiki", "db first", "destroy"} {
 				t.Run(c.name+"/"+pool+"/"+next, func(t *testing.T) {
 					t.Parallel()
-					kills := 0
-					for n, apart := rollouttest.Stride(t, 23); !t.Failed() && c.killAt(t, n+1, pool, next); n += apart {
-						kills++
-					}
+					kills := sample.Each(t, 23, func(n int) bool { return c.killAt(t, n+1, pool, next) })
 					t.Logf("torture: kills=%d", kills)
 				})
 			}
@@ -123,7 +120,7 @@ func TestAppAndDatabaseAreNeverFromDifferentMoments(t *testing.T) {
 		r.Cancel = time.Duration(rapid.IntRange(1, 100).Draw(t, "cancel")) * time.Second
 		return r
 	}), 1, 5)
-	rollouttest.Check(t, 10, 400, func(rt *rapid.T, _ func(string)) {
+	sample.Check(t, 10, 400, func(rt *rapid.T, _ func(string)) {
 		story, pool := rounds.Draw(rt, "rounds"), rapid.SampledFrom([]string{incustest.DefaultPool, "tank"}).Draw(rt, "pool")
 		var broken []string
 		withWiki(t, pool, func(t *testing.T, w *wiki) {

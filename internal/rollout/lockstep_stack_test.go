@@ -8,10 +8,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // asStack returns the requests for db and wiki as the stack "docs", in which db keeps its version.
@@ -69,9 +69,7 @@ func TestStackKilledAtEachWrite(t *testing.T) {
 			if c.point != "" {
 				c.point = "docs-g0"
 			}
-			kills := 0
-			for n, apart := rollouttest.Stride(t, 17); !t.Failed(); n += apart {
-				killed := false
+			kills := sample.Each(t, 17, func(n int) (killed bool) {
 				withWiki(t, incustest.DefaultPool, func(t *testing.T, w *wiki) {
 					w.Must(w.applyStack(w.asStack("1.1.0", "")))
 					w.write("b")
@@ -90,11 +88,8 @@ func TestStackKilledAtEachWrite(t *testing.T) {
 						t.Errorf("killed after write %d: %v", n+1, err)
 					}
 				})
-				if !killed {
-					break
-				}
-				kills++
-			}
+				return killed
+			})
 			t.Logf("torture: kills=%d", kills)
 		})
 	}

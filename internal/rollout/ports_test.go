@@ -122,7 +122,7 @@ func TestPortLeadsToAPromotedInstanceWhateverCallFails(t *testing.T) {
 
 func TestPortLeadsToAPromotedInstanceAfterAKillAtEachSwitch(t *testing.T) {
 	switches := func(r incustest.Request) bool { return r.Method == http.MethodPut || r.Method == http.MethodPatch }
-	faultTable{calls: switches, faults: []fault{killedBefore, killedAfter}, usualStride: 7}.run(t, portScenarios(), incustest.WithDynamicNAT())
+	faultTable{calls: switches, faults: []fault{killedBefore, killedAfter}, usualStride: 1}.run(t, portScenarios(), incustest.WithDynamicNAT())
 }
 
 func TestPortsReturnWithoutClosingIfALaterReplicaFails(t *testing.T) {

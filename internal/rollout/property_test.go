@@ -17,6 +17,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -34,7 +35,7 @@ func TestNextApplyConvergesAfterMajorUpgrades(t *testing.T) { checkStories(t, 6,
 
 func checkStories(t *testing.T, runs, torture int, kinds []string) {
 	var first sync.Once
-	rollouttest.Check(t, runs, torture, func(rt *rapid.T, count func(string)) {
+	sample.Check(t, runs, torture, func(rt *rapid.T, count func(string)) {
 		s := stories(kinds).Draw(rt, "story")
 		var broken, told []string
 		refused := false

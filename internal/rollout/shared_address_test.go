@@ -14,6 +14,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
@@ -315,15 +316,12 @@ func TestKilledApplyNeverDisturbsTheOtherAppsOfItsAddress(t *testing.T) {
 // atEachWrite repeats a story until it ends without a kill. The story's next run is killed at its first write, then at the second, and so
 // on, both before and after the server has executed it.
 func atEachWrite(t *testing.T, usual int, story func(kill func(*sim)) (killed bool)) {
-	first, apart := rollouttest.Stride(t, usual)
-	n := first
-	for ; story(func(s *sim) { s.Server.Kill(n/2+1, incustest.Mutating, n%2 == 1) }); n += apart {
+	kills := sample.Each(t, usual, func(n int) bool {
+		killed := story(func(s *sim) { s.Server.Kill(n/2+1, incustest.Mutating, n%2 == 1) })
 		if t.Failed() {
 			t.Fatalf("killed at write %d, executed: %t", n/2+1, n%2 == 1)
 		}
-	}
-	if n == first {
-		t.Error("no run was killed")
-	}
-	t.Logf("%d kills", (n-first)/apart)
+		return killed
+	})
+	t.Logf("torture: kills=%d", kills)
 }

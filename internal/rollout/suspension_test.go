@@ -10,6 +10,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -76,9 +77,8 @@ func TestServerRestartNeverStartsTwoWriters(t *testing.T) {
 			}} {
 				t.Run(name+", to "+version+machine, func(t *testing.T) {
 					t.Parallel()
-					killed := true
-					first, apart := rollouttest.Stride(t, 31)
-					for n := 1 + first; killed && !t.Failed(); n += apart {
+					sample.Each(t, 31, func(n int) (killed bool) {
+						n++
 						synctest.Test(t, func(t *testing.T) {
 							s := newSim(t, 1, incustest.WithExtensions(extensions[version]...))
 							prepare(s)
@@ -99,7 +99,8 @@ func TestServerRestartNeverStartsTwoWriters(t *testing.T) {
 								t.Errorf("killed at change %d: after the next update, the plan is %v (%v), want none", n, result.Plan.Steps(), err)
 							}
 						})
-					}
+						return killed
+					})
 				})
 			}
 		}

@@ -50,6 +50,9 @@ func (b Builder) cache() string {
 	return defaultCache
 }
 
+// CacheDir returns the cache directory. Tests also see it in tools/incus7.
+func CacheDir() string { return Builder{}.cache() }
+
 // Directory returns the directory of an image in the cache. It exists only after the image was built.
 func (b Builder) Directory(recipe Recipe) string {
 	return filepath.Join(b.cache(), fmt.Sprintf("%s-%s-%s", recipe.Name, filepath.Base(recipe.Alias()), recipe.key()))

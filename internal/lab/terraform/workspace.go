@@ -36,8 +36,8 @@ func New(ctx context.Context, root, dir string, flags ...string) (*Workspace, er
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
-	arguments := slices.Concat([]string{"build"}, flags, []string{"-o", filepath.Join(dir, "terraform-provider-homelabops"), "."})
-	build := exec.CommandContext(ctx, "go", arguments...)
+	arguments := slices.Concat([]string{dir, "go", "build", "-buildvcs=false"}, flags, []string{"-o", filepath.Join(dir, "terraform-provider-homelabops"), "."})
+	build := exec.CommandContext(ctx, "flock", arguments...) // other processes may share the directory
 	build.Dir = root
 	build.Env = append(os.Environ(), "CGO_ENABLED=0") // as in a release
 	if slices.Contains(flags, "-race") {
@@ -47,7 +47,20 @@ func New(ctx context.Context, root, dir string, flags ...string) (*Workspace, er
 		return nil, fmt.Errorf("build the provider: %w\n%s", err, out)
 	}
 	w := &Workspace{Dir: dir, CLI: cli, rc: filepath.Join(dir, rcName)}
-	return w, w.Write(rcName, fmt.Sprintf("provider_installation {\n  dev_overrides { \"homelabops/homelabops\" = %q }\n  direct {}\n}\n", dir))
+	rc := fmt.Sprintf("provider_installation {\n  dev_overrides { \"homelabops/homelabops\" = %q }\n  direct {}\n}\n", dir)
+	if have, _ := os.ReadFile(w.rc); string(have) == rc { // a CLI may be reading it
+		return w, nil
+	}
+	return w, w.Write(rcName, rc)
+}
+
+// Shared is New for a directory that all tests share, so that the provider is only linked after a change. Tests use it with In.
+func Shared(ctx context.Context, root string) (*Workspace, error) {
+	dir, err := filepath.Abs(filepath.Join(root, "bin", "test"))
+	if err != nil {
+		return nil, err
+	}
+	return New(ctx, root, dir)
 }
 
 // In returns a workspace in another directory that uses the same provider.

@@ -9,6 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
@@ -63,12 +64,14 @@ func (p *testApp) checkData(t *testing.T) []string {
 	return faults
 }
 
-func TestLabKilledRecreateUpdateKeepsItsData(t *testing.T) {
-	killTable{strategy: "recreate", lanes: 3, eachCall: true, usual: []int{12, 17}, open: func(t *testing.T, lane int) *testApp {
+func TestTortureKilledRecreateUpdateKeepsItsData(t *testing.T) {
+	points := inSteps(0,
+		plan.StopOld, plan.SnapshotOld, plan.SuspendOld, plan.CreateInstance, plan.RenameNew, plan.StartInstance, plan.Promote, plan.DeleteOld)
+	killTable{strategy: "recreate", points: points, sample: 6, open: func(t *testing.T) *testApp {
 		l := lab.Attach(t)
 		p := appWithVolume(t, l)
 		p.desired.App.Devices = map[string]map[string]string{
-			"eth0": {"type": "nic", "network": l.Network(), "name": "eth0", "ipv4.address": l.StaticAddress(9 + lane).String()},
+			"eth0": {"type": "nic", "network": l.Network(), "name": "eth0", "ipv4.address": l.StaticAddress(9).String()},
 		}
 		p.pools = []string{l.Pool()}
 		p.fill(t)
@@ -76,26 +79,28 @@ func TestLabKilledRecreateUpdateKeepsItsData(t *testing.T) {
 	}}.run(t)
 }
 
-// TestLabKilledMoveKeepsItsData kills updates that also move the volume to another storage pool.
-func TestLabKilledMoveKeepsItsData(t *testing.T) {
-	killTable{strategy: "move", lanes: 3, usual: []int{15, 26}, open: func(t *testing.T, _ int) *testApp {
+// TestTortureKilledMoveKeepsItsData kills updates that also move the volume to another storage pool.
+func TestTortureKilledMoveKeepsItsData(t *testing.T) {
+	points := inSteps(0, plan.CopyAhead, plan.StopOld, plan.CopyOld, plan.SuspendOld, plan.StartInstance, plan.Promote, plan.DeleteOld)
+	killTable{strategy: "move", points: points, sample: 4, open: func(t *testing.T) *testApp {
 		l := lab.Attach(t)
 		pools := []string{l.Pool(), l.ExtraPool(t, "dir")}
 		p := appWithVolume(t, l)
 		p.pools = pools
 		p.fill(t)
-		p.next = func(t *testing.T, point int) (killed, then work) {
+		p.next = func(t *testing.T, turn int) (killed, then work) {
 			p.setPool(p.pools[map[string]int{"1.0.0": 1, "1.1.0": 0}[p.at]])
-			return p.upgrade(t, point)
+			return p.upgrade(t, turn)
 		}
 		return p
 	}}.run(t)
 }
 
-// TestLabKilledUpdateOfAnInstanceKeepsItsName kills updates of an instance with a fixed name and without a volume. The engine
+// TestTortureKilledUpdateOfAnInstanceKeepsItsName kills updates of an instance with a fixed name and without a volume. The engine
 // renames the new instance.
-func TestLabKilledUpdateOfAnInstanceKeepsItsName(t *testing.T) {
-	killTable{strategy: "machine", lanes: 2, usual: []int{12, 17}, open: func(t *testing.T, _ int) *testApp {
+func TestTortureKilledUpdateOfAnInstanceKeepsItsName(t *testing.T) {
+	points := inSteps(0, plan.StopNew, plan.StopOld, plan.RenameNew, plan.Promote, plan.DeleteOld)
+	killTable{strategy: "machine", points: points, sample: 3, open: func(t *testing.T) *testApp {
 		l := lab.Attach(t)
 		b := newBench(t, l, 1)
 		b.machine(t)

@@ -21,8 +21,8 @@ func kubernetesApp(t *testing.T, of renderer.Renderer, image string, replicas in
 	p := clusterApp(t, l, of, renderer.App{Name: "node", Image: l.Image(t, image), Version: "1.34.3", Secrets: map[string]string{"token": "secret"}}, nil)
 	p.replicas, p.desired.App.Replicas, p.desired.Replicas.Count, p.volumes = replicas, replicas, replicas, 0
 	p.desired.Health.Interval = time.Second
-	p.next = func(t *testing.T, point int) (killed, then work) {
-		p.desired.App.Environment = map[string]string{"POINT": fmt.Sprint(point)}
+	p.next = func(t *testing.T, turn int) (killed, then work) {
+		p.desired.App.Environment = map[string]string{"TURN": fmt.Sprint(turn)}
 		w := work{Desired: rollouttest.ToUpdateFrom(p.at, p.desired)}
 		return w, w
 	}
@@ -53,8 +53,8 @@ func (p *testApp) nodeFaults(t *testing.T, want ...string) (faults []string) {
 	return faults
 }
 
-func TestLabKilledDrainConverges(t *testing.T) {
-	killTable{strategy: "drain", lanes: 1, usual: []int{37}, torture: []int{16, 32, 35, 37, 38, 41}, open: func(t *testing.T, _ int) *testApp {
+func TestTortureKilledDrainConverges(t *testing.T) {
+	killTable{strategy: "drain", points: inMemberSteps(0), sample: 2, open: func(t *testing.T) *testApp {
 		p := kubernetesApp(t, k8s.Worker{}, "k8s-agent/1.34.3", 1)
 		servers := p.desired
 		servers.App.Name, servers.App.Type, servers.App.Image = "cp", "k8s-control-plane", p.lab.Image(t, "k8s-server/1.34.3")
@@ -69,7 +69,7 @@ func TestLabKilledDrainConverges(t *testing.T) {
 
 // TestTortureKilledControlPlaneKeepsItsData uses one replica, so that etcd loses its quorum if an instance stops while it is a member.
 func TestTortureKilledControlPlaneKeepsItsData(t *testing.T) {
-	killTable{strategy: "control-plane", lanes: 1, torture: []int{23, 35, 37, 38, 41}, open: func(t *testing.T, _ int) *testApp {
+	killTable{strategy: "control-plane", points: inMemberSteps(0), sample: 2, open: func(t *testing.T) *testApp {
 		p := kubernetesApp(t, k8s.ControlPlane{}, "k8s-server/1.34.3", 1)
 		p.make(t)
 		const read = "/usr/local/bin/kubelet get /api/v1/namespaces/kube-system"

@@ -6,31 +6,26 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/load"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
-// killTable kills a run's process at each API call that changes something, either before the server receives the call or after
-// the server has responded. The next run must repair the App. Unless TORTURE is "all", a third of the points for TORTURE is tested.
+// killTable kills a run's process at named points. The next run must repair the App. The tables in memory cover every API call.
 type killTable struct {
 	strategy string
-	lanes    int   // number of Apps tested in parallel with TORTURE=all; the kill points are split among them
-	usual    []int // kill points without TORTURE: 2n is before call n, 2n+1 is after it; nil for the same points as with TORTURE
-	torture  []int // kill points with TORTURE; nil for every third point
-	eachCall bool  // with TORTURE, test the point before each call instead of every third point
-	open     func(t *testing.T, lane int) *testApp
+	points   []killPoint
+	sample   int // number of points that run, unless TORTURE is "all"
+	open     func(t *testing.T) *testApp
 }
 
 // testApp is an App in its own project. A killTable updates it and kills the updating process.
@@ -45,10 +40,9 @@ type testApp struct {
 	guarded  bool     // old instances must not be changed before new ones are promoted
 	alone    bool     // two instances must not run at the same time
 	loaded   bool     // send requests to the endpoint; all must succeed
-	fails    bool     // a run that isn't killed may return an error
 
 	// next returns two operations: an apply or destroy that is killed, and the next apply or destroy.
-	next func(t *testing.T, point int) (killed, then work)
+	next func(t *testing.T, turn int) (killed, then work)
 	// Optional checks that return the problems they find: checkKilled runs right after the kill, checkConverged after the second run.
 	checkConverged, checkKilled func(t *testing.T) []string
 }
@@ -87,7 +81,7 @@ func (p *testApp) apply(t *testing.T, version string) work {
 
 // outcome is the result of one kill.
 type outcome struct {
-	call  string // API call at which the process was killed; empty if it finished first
+	at    string // last log line of the killed process, and the API call after which it was killed
 	now   string // the instances after the second run
 	took  time.Duration
 	sent  load.Result
@@ -96,20 +90,16 @@ type outcome struct {
 
 // tally counts the outcomes of a killTable.
 type tally struct {
-	strategy string
-
-	mu                                          sync.Mutex
+	strategy                                    string
 	kills, failed, unconverged, untracked, sent int
 	requests                                    int // failed requests
 }
 
 // add counts one outcome and logs it.
-func (a *tally) add(t *testing.T, point int, o outcome) {
+func (a *tally) add(t *testing.T, o outcome) {
 	t.Helper()
-	where := fmt.Sprintf("%s %2d %-6s %-40s", a.strategy, point/2, map[bool]string{false: "before", true: "after"}[point%2 == 1], o.call)
-	if o.call != "" {
-		t.Logf("%s → %s; %.1f s", where, cmp.Or(o.now, "nothing"), o.took.Seconds())
-	}
+	where := a.strategy + ", killed at " + o.at
+	t.Logf("%s → %s; %.1f s", where, cmp.Or(o.now, "nothing"), o.took.Seconds())
 	if o.sent.Failed > 0 {
 		o.wrong.other = append(o.wrong.other, o.sent.String())
 	}
@@ -117,18 +107,14 @@ func (a *tally) add(t *testing.T, point int, o outcome) {
 	for _, fault := range faults {
 		t.Errorf("%s: %s", where, fault)
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if o.call != "" {
-		a.kills++
-	}
+	a.kills++
 	a.failed += min(len(faults), 1)
 	a.unconverged += min(len(o.wrong.converged), 1)
 	a.untracked += min(len(o.wrong.tracked), 1)
 	a.sent, a.requests = a.sent+o.sent.Sent, a.requests+o.sent.Failed
 }
 
-// log writes the totals. The script tools/torture reads the lines that begin with "torture:".
+// log writes the totals. `make torture` adds up the lines that begin with "torture:".
 func (a *tally) log(t *testing.T) {
 	t.Helper()
 	requests := ""
@@ -142,57 +128,24 @@ func (a *tally) log(t *testing.T) {
 func (k killTable) run(t *testing.T) {
 	t.Helper()
 	t.Parallel()
-	points, lanes, every := k.usual, 1, 1
-	if os.Getenv("TORTURE") != "" || points == nil {
-		points, every = k.torture, min(3, cmp.Or(len(k.torture), 3))
-	}
-	if lab.AllCases() {
-		lanes = k.lanes
-	}
-	all := tally{strategy: k.strategy}
-	t.Run("kills", func(t *testing.T) {
-		for lane := range lanes {
-			t.Run(fmt.Sprint(lane), func(t *testing.T) {
-				t.Parallel()
-				p := k.open(t, lane)
-				for n := lane; points == nil || n < len(points); n += lanes {
-					if !lab.InSample(n, every) {
-						continue
-					}
-					point := 2 + 3*n // an odd stride alternates between kills before and after a call; the in-memory tests cover every point
-					if k.eachCall {
-						point = 2 + 2*n
-					}
-					if points != nil {
-						point = points[n]
-					}
-					o := p.killAt(t, point)
-					all.add(t, point, o)
-					if o.call == "" && points != nil {
-						t.Errorf("point %d was not reached, because the run makes fewer calls", point)
-					}
-					if o.call == "" || len(o.wrong.converged) > 0 {
-						break
-					}
-				}
-			})
+	all, p := tally{strategy: k.strategy}, k.open(t)
+	for n, point := range sample.Of(t, k.sample, k.points) {
+		o := p.killAt(t, n, point)
+		if all.add(t, o); len(o.wrong.converged) > 0 {
+			break
 		}
-	})
+	}
 	all.log(t)
 }
 
-// killAt kills a run at one point, completes the next run, and checks the result.
-func (p *testApp) killAt(t *testing.T, point int) (o outcome) {
+// killAt kills a run at one point, completes the next run, and checks the result. turn counts the kills of the App, from 0.
+func (p *testApp) killAt(t *testing.T, turn int, point killPoint) (o outcome) {
 	t.Helper()
-	killed, then := p.next(t, point)
+	killed, then := p.next(t, turn)
 	p.guard(t)
 	requests, writers := p.load(t), p.watchWriters(t)
-	cmd, stderr := process(t, p.killer.socket, p.client.Project(), killed)
-	var err error
-	o.call, err = p.killer.killAt(cmd, point/2, point%2 == 1)
-	if fine := err == nil || p.fails; o.call == "" && !fine {
-		o.wrong.other = append(o.wrong.other, fmt.Sprintf("a run that was not killed failed: %v %s", err, stderr))
-	}
+	line, call := p.killIn(t, killed, point, func(string) {})
+	o.at = strings.TrimSpace(fmt.Sprintf("%q %s", line, call))
 	if p.checkKilled != nil {
 		o.wrong.other = append(o.wrong.other, p.checkKilled(t)...)
 	}

@@ -50,6 +50,14 @@ func clusterApp(t *testing.T, l *lab.Lab, of renderer.Renderer, a renderer.App, 
 	return p
 }
 
+// inMemberSteps returns the points at which the membership of a cluster changes, for the replicas that are replaced as the nth.
+func inMemberSteps(nth ...int) (points []killPoint) {
+	for _, n := range nth {
+		points = append(points, inSteps(n, plan.JoinCluster, plan.Promote, plan.RemoveOldMember, plan.DeleteOld)...)
+	}
+	return points
+}
+
 // validParams returns the parameters of an App type with their defaults, and ends the test if they are invalid.
 func validParams(t *testing.T, of renderer.Renderer, params map[string]any) renderer.Params {
 	t.Helper()
@@ -94,10 +102,10 @@ func (p *testApp) tryExec(t *testing.T, instance, command string) (string, error
 	return strings.TrimSpace(string(result.Stdout)), err
 }
 
-// TestLabKilledRolloutOfAQuorumConverges kills the rollout of three etcd members. The cluster must always keep its quorum and
+// TestTortureKilledRolloutOfAQuorumConverges kills the rollout of three etcd members. The cluster must always keep its quorum and
 // its data, and at most one membership change may be incomplete.
-func TestLabKilledRolloutOfAQuorumConverges(t *testing.T) {
-	killTable{strategy: "quorum", lanes: 2, usual: []int{23}, torture: []int{9, 16, 23, 30, 37, 44, 51, 58, 65, 72}, open: func(t *testing.T, _ int) *testApp {
+func TestTortureKilledRolloutOfAQuorumConverges(t *testing.T) {
+	killTable{strategy: "quorum", points: inMemberSteps(0, 2), sample: 3, open: func(t *testing.T) *testApp {
 		l := lab.Attach(t)
 		p := clusterApp(t, l, etcd.Renderer{}, renderer.App{
 			Name: "dcs", Image: l.Image(t, "etcd/trixie"), Version: "3.5.16", Volumes: []renderer.Volume{{Name: "data", Path: etcd.DataPath, Discard: true}},
@@ -169,7 +177,7 @@ func memberFault(list string, names []string) string {
 
 // TestTortureKilledGaleraRolloutKeepsEveryRow kills the rollout of three Galera members. Three members must always have all rows.
 func TestTortureKilledGaleraRolloutKeepsEveryRow(t *testing.T) {
-	killTable{strategy: "quorum-galera", lanes: 1, torture: []int{45, 131}, open: func(t *testing.T, _ int) *testApp {
+	killTable{strategy: "quorum-galera", points: inMemberSteps(0, 2), sample: 1, open: func(t *testing.T) *testApp {
 		l := lab.Attach(t)
 		p := clusterApp(t, l, galera.Renderer{}, renderer.App{
 			Name: "db", Image: l.Image(t, "galera/bookworm"), Version: "10.11.18", Secrets: map[string]string{"root": "secret"},
@@ -208,7 +216,7 @@ func TestTortureKilledGaleraRolloutKeepsEveryRow(t *testing.T) {
 // TestTortureKilledSwitchoverKeepsEveryRow kills the rollout of three PostgreSQL replicas. At most one of them may accept writes
 // at any time, and no row may be lost.
 func TestTortureKilledSwitchoverKeepsEveryRow(t *testing.T) {
-	killTable{strategy: "switchover", lanes: 1, torture: []int{21, 40, 59, 78}, open: func(t *testing.T, _ int) *testApp {
+	killTable{strategy: "switchover", points: inMemberSteps(0, 2), sample: 2, open: func(t *testing.T) *testApp {
 		l := lab.Attach(t)
 		quick := func(buffers string) map[string]any {
 			return map[string]any{"ttl": "20s", "loop_wait": "2s", "retry_timeout": "8s", "postgresql": map[string]any{"shared_buffers": buffers}}
@@ -234,9 +242,9 @@ func TestTortureKilledSwitchoverKeepsEveryRow(t *testing.T) {
 		}
 		p.sh(t, writer(), p.psql("create table rows (n int primary key)"))
 		next := p.next
-		p.next = func(t *testing.T, point int) (killed, then work) {
+		p.next = func(t *testing.T, turn int) (killed, then work) {
 			insert()
-			return next(t, point)
+			return next(t, turn)
 		}
 		p.checkKilled = func(t *testing.T) []string {
 			if who, said := p.writers(t); len(who) > 1 {

@@ -6,26 +6,25 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
-var killedPorts atomic.Int32
-
-// TestOfficialKilledPortSwitchConverges kills a blue-green update before each write from the promotion to the stop of the old instance, and
-// after the last one. No request may fail. It needs Incus 7.
-func TestOfficialKilledPortSwitchConverges(t *testing.T) {
-	points := []int{6, 8, 10, 12, 14, 16, 17}
-	killTable{strategy: "ports", lanes: 1, usual: points, torture: points, open: func(t *testing.T, _ int) *testApp {
+// TestTortureOfficialKilledPortSwitchConverges kills a blue-green update between the promotion and the stop of the old instance. No request
+// may fail.
+func TestTortureOfficialKilledPortSwitchConverges(t *testing.T) {
+	points := slices.Concat(inSteps(0, plan.Promote), during("^open ports of", "^close ports of"), inSteps(0, plan.StopOld))
+	killTable{strategy: "ports", points: points, sample: len(points), open: func(t *testing.T) *testApp {
 		l := lab.Attach(t)
 		p := newTestApp(t, newBench(t, l, 1), l.Socket(), 1)
-		port := 18500 + int(killedPorts.Add(1))
+		const port = 18501
 		p.desired.Endpoint, p.desired.App.Ports = nil, []app.Published{{Protocol: "tcp", Listen: port, Target: 8080, Count: 1}}
 		p.listen, p.loaded = fmt.Sprint(lab.NewNeighbour(t).Server, ":", port), true
 		p.checkKilled, p.checkConverged = p.checkPort, p.checkPort

@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"log"
 	"net"
@@ -14,30 +13,25 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// killer is a proxy in front of an Incus server. It kills the client's process at one of the API calls that change something:
-// either before the server receives the call, or after the server has responded and before the client reads the response.
+// killer is a proxy in front of an Incus server. It kills the client's process at an API call that changes something: after
+// the server has responded, and before the client reads the response.
 type killer struct {
 	socket string
 	server *httputil.ReverseProxy
 
 	mu      sync.Mutex
 	process *os.Process    // process to kill; nil for none
-	n       int            // number of the call at which to kill it, from 1
-	after   bool           // kill it after the server's response
-	seen    int            // number of calls so far
-	only    *regexp.Regexp // if set, only matching calls count
+	only    *regexp.Regexp // matches the call at which to kill it
 	struck  string         // call at which the process was killed; empty for none
 
 	blue    map[string]bool // old instances that must not be changed before new ones are promoted
@@ -82,30 +76,11 @@ func newKiller(t *testing.T, server string) *killer {
 	return k
 }
 
-// killAt runs a process and kills it at API call n, unless it finishes first. It returns the call at which it killed the process.
-func (k *killer) killAt(cmd *exec.Cmd, n int, after bool) (struck string, err error) {
-	k.mu.Lock()
-	err = cmd.Start()
-	k.process, k.n, k.after, k.seen, k.struck = cmd.Process, n, after, 0, ""
-	k.mu.Unlock()
-	if err != nil {
-		return "", err
-	}
-	err = cmd.Wait()
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.process = nil
-	if status, _ := cmd.ProcessState.Sys().(syscall.WaitStatus); k.struck != "" && status.Signal() != syscall.SIGKILL {
-		return "", fmt.Errorf("the process should have been killed at %s, but ended with signal %s", k.struck, status.Signal())
-	}
-	return k.struck, err
-}
-
 // killAfterCall kills a running process after the next call whose method and path match a pattern. end returns that call.
 func (k *killer) killAfterCall(process *os.Process, pattern string) (end func() string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.process, k.only, k.n, k.after, k.seen, k.struck = process, regexp.MustCompile(pattern), 1, true, 0, ""
+	k.process, k.only, k.struck = process, regexp.MustCompile(pattern), ""
 	return func() string {
 		k.mu.Lock()
 		defer k.mu.Unlock()
@@ -123,15 +98,8 @@ func (k *killer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return // the client's process is dead
 	}
 	r.Body = io.NopCloser(bytes.NewReader(body))
-	if changes(r, body) {
-		last, after := k.count(r, body)
-		if last && !after {
-			k.kill()
-			panic(http.ErrAbortHandler)
-		}
-		if last {
-			r = r.WithContext(context.WithValue(r.Context(), killAfter{}, true))
-		}
+	if changes(r, body) && k.isLast(r, body) {
+		r = r.WithContext(context.WithValue(r.Context(), killAfter{}, true))
 	}
 	k.server.ServeHTTP(w, r)
 }
@@ -154,8 +122,7 @@ func (k *killer) kill() {
 	}
 }
 
-// changes reports whether an API call changes something. Lock renewals don't count: their timing varies, so counting them would number
-// the other calls differently in each run.
+// changes reports whether an API call changes something. Lock renewals don't count: they belong to no step.
 func changes(r *http.Request, body []byte) bool {
 	switch {
 	case r.Method == http.MethodGet, strings.HasSuffix(r.URL.Path, "/port-forward"):
@@ -168,21 +135,16 @@ func changes(r *http.Request, body []byte) bool {
 
 var names = regexp.MustCompile(`(instances|volumes/custom|snapshots|backups|storage-pools|forwards|networks|profiles)/[^/]+`)
 
-// count counts a call that changes something. It reports whether to kill the process at this call, and whether to do so after
-// the response.
-func (k *killer) count(r *http.Request, body []byte) (last, after bool) {
+// isLast sees each call that changes something. It reports whether to kill the process after the response.
+func (k *killer) isLast(r *http.Request, body []byte) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.process != nil && (k.only == nil || k.only.MatchString(r.Method+" "+r.URL.Path)) {
-		if k.seen++; k.seen == k.n {
-			k.struck = r.Method + " " + names.ReplaceAllString(strings.TrimPrefix(r.URL.Path, "/1.0/"), "$1/*") + r.URL.Query().Get("path")
-			last = true
-		}
+	k.watch(r, body)
+	if k.process == nil || k.struck != "" || !k.only.MatchString(r.Method+" "+r.URL.Path) {
+		return false
 	}
-	if !last || k.after {
-		k.watch(r, body)
-	}
-	return last, k.after
+	k.struck = r.Method + " " + names.ReplaceAllString(strings.TrimPrefix(r.URL.Path, "/1.0/"), "$1/*") + r.URL.Query().Get("path")
+	return true
 }
 
 // guard sets the old instances that must not be changed before new ones are promoted.

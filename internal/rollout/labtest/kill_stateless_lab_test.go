@@ -3,16 +3,18 @@
 package labtest_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
 // appWithEndpoint returns an App with two replicas and an endpoint.
-func appWithEndpoint(t *testing.T, _ int) *testApp {
+func appWithEndpoint(t *testing.T) *testApp {
 	l := lab.Attach(t)
 	p := newTestApp(t, newBench(t, l, 2), l.Socket(), 2)
 	p.loaded, p.guarded = true, true
@@ -20,30 +22,31 @@ func appWithEndpoint(t *testing.T, _ int) *testApp {
 	return p
 }
 
-func TestLabKilledBlueGreenUpgradeConverges(t *testing.T) {
-	killTable{strategy: "blue-green", lanes: 3, usual: []int{9, 14}, open: appWithEndpoint}.run(t)
+func TestTortureKilledBlueGreenUpgradeConverges(t *testing.T) {
+	points := slices.Concat(
+		inSteps(0, plan.CreateInstance, plan.GetHealthy, plan.Promote, plan.SwitchTraffic, plan.StopOld), inSteps(1, plan.Promote, plan.DeleteOld))
+	killTable{strategy: "blue-green", points: points, sample: 5, open: appWithEndpoint}.run(t)
 }
 
-// TestLabKilledRollbackConverges kills runs that roll back, because the new version fails its health gate or fails after its
+// TestTortureKilledRollbackConverges kills runs that roll back, because the new version fails its health gate or fails after its
 // promotion. The next run applies either the previous version or another healthy one.
-func TestLabKilledRollbackConverges(t *testing.T) {
+func TestTortureKilledRollbackConverges(t *testing.T) {
 	for version, k := range map[string]killTable{
-		"2.0.0-bad":  {strategy: "rollback-of-candidate", lanes: 1, usual: []int{9}},
-		"2.0.2-late": {strategy: "rollback-of-promoted", lanes: 2, usual: []int{15}},
+		"2.0.0-bad":  {strategy: "rollback-of-candidate", points: inRollback(plan.HaltNew, plan.DeleteNew), sample: 2},
+		"2.0.2-late": {strategy: "rollback-of-promoted", points: inRollback(plan.Demote, plan.RouteBack, plan.DeleteNew), sample: 2},
 	} {
 		t.Run(version, func(t *testing.T) {
-			k.open = func(t *testing.T, lane int) *testApp {
-				p := appWithEndpoint(t, lane)
-				p.fails = true
+			k.open = func(t *testing.T) *testApp {
+				p := appWithEndpoint(t)
 				p.loaded = version == "2.0.0-bad" // the version 2.0.2-late fails some requests after its promotion
-				p.next = func(t *testing.T, point int) (killed, then work) {
+				p.next = func(t *testing.T, turn int) (killed, then work) {
 					killed, then = p.apply(t, version), p.apply(t, p.at)
 					if version == "2.0.0-bad" {
 						killed.Desired.Rollout.HealthyDeadline = 2 * time.Second
 					} else {
 						killed.Desired.Rollout.SettleTime = 8 * time.Second
 					}
-					if point%4 > 1 {
+					if turn%2 == 1 {
 						then = p.apply(t, other(p.at))
 					}
 					return killed, then
@@ -55,18 +58,19 @@ func TestLabKilledRollbackConverges(t *testing.T) {
 	}
 }
 
-// TestLabKilledDestroyIsCompleted kills a destroy. The next run either destroys the App again or creates it.
-func TestLabKilledDestroyIsCompleted(t *testing.T) {
-	killTable{strategy: "destroy", lanes: 1, usual: []int{7, 10}, open: func(t *testing.T, lane int) *testApp {
-		p := appWithEndpoint(t, lane)
+// TestTortureKilledDestroyIsCompleted kills a destroy. The next run either destroys the App again or creates it.
+func TestTortureKilledDestroyIsCompleted(t *testing.T) {
+	points := []killPoint{{call: "/forwards/"}, {call: "PUT .*/state"}, {call: "DELETE .*/instances/"}, {line: "^deleted "}}
+	killTable{strategy: "destroy", points: points, sample: 2, open: func(t *testing.T) *testApp {
+		p := appWithEndpoint(t)
 		p.loaded, p.guarded = false, false
-		p.next = func(t *testing.T, point int) (killed, then work) {
+		p.next = func(t *testing.T, turn int) (killed, then work) {
 			if p.at == "" {
 				p.make(t)
 			}
 			killed, then = p.apply(t, p.at), p.apply(t, p.at)
 			killed.Destroy = true
-			if then.Desired.Prior.Generations = map[string]int{"0": 0, "1": 0}; point%2 == 0 {
+			if then.Desired.Prior.Generations = map[string]int{"0": 0, "1": 0}; turn%2 == 0 {
 				then = killed
 			}
 			return killed, then
@@ -75,9 +79,10 @@ func TestLabKilledDestroyIsCompleted(t *testing.T) {
 	}}.run(t)
 }
 
-// TestLabKilledCreationConverges kills a create, so that the App is not in state.
-func TestLabKilledCreationConverges(t *testing.T) {
-	killTable{strategy: "create", lanes: 1, usual: []int{9}, open: func(t *testing.T, _ int) *testApp {
+// TestTortureKilledCreationConverges kills a create, so that the App is not in state.
+func TestTortureKilledCreationConverges(t *testing.T) {
+	points := slices.Concat(inSteps(0, plan.CreateInstance, plan.GetHealthy), inSteps(1, plan.Promote))
+	killTable{strategy: "create", points: points, sample: 2, open: func(t *testing.T) *testApp {
 		l := lab.Attach(t)
 		p := newTestApp(t, newBench(t, l, 2), l.Socket(), 2)
 		p.next = func(t *testing.T, _ int) (killed, then work) {
@@ -94,10 +99,11 @@ func TestLabKilledCreationConverges(t *testing.T) {
 	}}.run(t)
 }
 
-// TestLabClusterKilledPerNodeUpgradeConverges updates an App with one replica per node. All replicas are updated at the same
+// TestTortureKilledPerNodeUpgradeConverges updates an App with one replica per node. All replicas are updated at the same
 // time.
-func TestLabClusterKilledPerNodeUpgradeConverges(t *testing.T) {
-	killTable{strategy: "per-node", lanes: 3, usual: []int{15}, open: func(t *testing.T, _ int) *testApp {
+func TestTortureKilledPerNodeUpgradeConverges(t *testing.T) {
+	points := inSteps(1, plan.CreateInstance, plan.Promote, plan.StopOld, plan.DeleteOld)
+	killTable{strategy: "per-node", points: points, sample: 2, open: func(t *testing.T) *testApp {
 		c := lab.AttachCluster(t)
 		b := clusterBench(t, c)
 		b.desired.App.Volumes = nil

@@ -13,10 +13,40 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
-// killPoint specifies when to kill a run. Both fields are regular expressions.
+// killPoint specifies when to kill a run.
 type killPoint struct {
-	line string // log line to wait for
-	call string // method and path of a later API call, after which the run is killed; empty to kill it at the line
+	line string // regular expression for the log line to wait for
+	call string // regular expression for the method and path of a later write, after which the run is killed; empty to kill it at the line
+	skip int    // number of earlier lines that match, such as those of other replicas
+}
+
+const anyWrite = "."
+
+// during returns two points for each log line: at the line, and after the next write.
+func during(lines ...string) (points []killPoint) {
+	for _, line := range lines {
+		points = append(points, killPoint{line: line}, killPoint{line: line, call: anyWrite})
+	}
+	return points
+}
+
+// inSteps returns the points of steps of the replica that takes them as the nth, counted from 0.
+func inSteps(nth int, steps ...plan.Step) (points []killPoint) {
+	for _, step := range steps {
+		points = append(points, during(lineOf(step))...)
+	}
+	for n := range points {
+		points[n].skip = nth
+	}
+	return points
+}
+
+// inRollback returns the points of steps of a rollback.
+func inRollback(steps ...plan.Step) (points []killPoint) {
+	for _, step := range steps {
+		points = append(points, during("^roll back: "+strings.TrimPrefix(lineOf(step), "^"))...)
+	}
+	return points
 }
 
 // lineOf returns a regular expression for the log line with which a step begins.
@@ -64,11 +94,16 @@ func (p *testApp) killIn(t *testing.T, w work, at killPoint, onLine func(string)
 		t.Fatal(err)
 	}
 	var end func() string
+	if at.line == "" {
+		end = p.killer.killAfterCall(cmd.Process, at.call)
+	}
 	for lines := bufio.NewScanner(log); lines.Scan(); {
 		line = lines.Text()
 		onLine(line)
 		switch {
 		case end != nil || !regexp.MustCompile(at.line).MatchString(line):
+		case at.skip > 0:
+			at.skip--
 		case at.call == "":
 			_ = cmd.Process.Kill()
 		default:

@@ -12,6 +12,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/postgres"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
@@ -128,7 +129,7 @@ func (u *killedUpgrade) kill(t *testing.T, at killPoint) (last plan.Step) {
 func (u *killedUpgrade) killSteps(t *testing.T, steps ...plan.Step) {
 	t.Helper()
 	for _, step := range steps {
-		if last := u.kill(t, killPoint{lineOf(step), upgradeCalls[step]}); last != step {
+		if last := u.kill(t, killPoint{line: lineOf(step), call: upgradeCalls[step]}); last != step {
 			t.Fatalf("the apply was killed in step %s, want %s", lineOf(last), lineOf(step))
 		}
 	}
@@ -153,17 +154,17 @@ func (u *killedUpgrade) destroy(t *testing.T) {
 	}
 }
 
-// killUntilPromoted kills an apply in each step up to the first step that can't be rolled back. With several replicas, it uses a sample
-// of the steps.
+// killUntilPromoted kills an apply in a sample of the steps up to the first step that can't be rolled back.
 func (u *killedUpgrade) killUntilPromoted(t *testing.T) {
 	t.Helper()
 	promoted := slices.Index(u.steps, plan.Promote) + 1
 	if rest := u.steps[promoted:]; !slices.Equal(rest, []plan.Step{plan.SwitchTraffic, plan.AcceptClients}) {
 		t.Fatalf("each of the steps %v needs a test with its own App, because later applies don't repeat them", rest)
 	}
+	chosen := sample.Of(t, map[bool]int{true: 6, false: 3}[u.replicas == 1], u.steps[:promoted])
 	for n, step := range u.steps[:promoted] {
 		u.upgraded.Skips = skippedConversions{Rehearsal: n > slices.Index(u.steps, plan.Rehearse), Upgrade: n < slices.Index(u.steps, plan.GetHealthy)}
-		if u.replicas > 1 && step != plan.StopWriter && !lab.InSample(n, 3) {
+		if step != plan.StopWriter && !slices.Contains(chosen, step) {
 			continue
 		}
 		u.killSteps(t, step)
@@ -209,7 +210,7 @@ func clusterUpgrade(t *testing.T) *killedUpgrade {
 	return newKilledUpgrade(t, newTestApp(t, clusterBench(t, c), c.Socket("m2"), 3), c.Pool(), c.Image)
 }
 
-func TestLabKilledMajorUpgradeKeepsEveryRow(t *testing.T) {
+func TestTortureKilledMajorUpgradeKeepsEveryRow(t *testing.T) {
 	u := singleUpgrade(t)
 	u.killSteps(t, plan.AcceptClients)
 	u.converge(t, u.upgraded, 1)

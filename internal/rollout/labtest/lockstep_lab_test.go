@@ -4,8 +4,9 @@ package labtest_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
@@ -93,34 +95,47 @@ func (p *pair) expect(when, version, data string) {
 	}
 }
 
-// killed applies a request of which only the first writes reach the server. It reports whether there were more. The new instance migrates
-// the database as soon as it starts, and its own volume once it is healthy.
-func (p *pair) killed(want plan.Request, writes int, migrated string) (bool, error) {
-	var sent atomic.Int64
+// kill applies a request of which no write after a point reaches the server. The new instance migrates the database as soon as it starts,
+// and its own volume once it is healthy.
+func (p *pair) kill(want plan.Request, at killPoint, migrated string) {
+	var reached, dead atomic.Bool
 	engine := *p.Engine
 	engine.Incus = p.client.Guard(func(context.Context) error {
-		if sent.Add(1) > int64(writes) {
+		if dead.Load() {
 			return lease.ErrLost
 		}
+		dead.Store(reached.Load())
 		return nil
 	})
 	engine.Log = func(_ context.Context, message string, _ map[string]any) {
+		if regexp.MustCompile(at.line).MatchString(message) && !reached.Swap(true) {
+			dead.Store(at.call == "")
+		}
 		switch {
-		case sent.Load() > int64(writes) || migrated == "":
+		case dead.Load() || migrated == "":
 		case message == "start the new instance wiki":
 			p.writeTo(migrated, "db")
 		case strings.HasPrefix(message, "promote the new instance"):
 			p.writeTo(migrated, "wiki")
 		}
 	}
-	_, err := engine.Apply(p.t.Context(), want)
-	return sent.Load() > int64(writes), err
+	if _, err := engine.Apply(p.t.Context(), want); !dead.Load() {
+		p.t.Fatalf("the run ended before %+v: %v", at, err)
+	}
 }
 
-// TestLabKilledLockstepKeepsAppAndDatabaseTogether kills an update, a failing update and a return to a restore point at each write. The
-// next apply is that of the App, or every other time that of its database.
-func TestLabKilledLockstepKeepsAppAndDatabaseTogether(t *testing.T) {
-	for _, strategy := range []string{"update", "rollback", "return"} {
+var lockstepPoints = map[string][]killPoint{
+	"update": slices.Concat(
+		during("^stop upstream App", "^take restore point", "^record how to return"), inSteps(0, plan.RenameNew, plan.StartInstance, plan.Promote),
+		during("^commit the rollout"), inSteps(0, plan.DeleteOld)),
+	"rollback": slices.Concat(during("^roll back: could not", "^restore volume db", "^restore volume wiki"), inRollback(plan.ResumeOld, plan.DeleteNew)),
+	"return":   during("^record how to return", "^restore volume db", "^restore volume wiki", "^commit the rollout"),
+}
+
+// TestTortureKilledLockstepKeepsAppAndDatabaseTogether kills an update, a failing update and a return to a restore point. The next apply
+// is that of the App, or every other time that of its database.
+func TestTortureKilledLockstepKeepsAppAndDatabaseTogether(t *testing.T) {
+	for strategy, points := range lockstepPoints {
 		t.Run(strategy, func(t *testing.T) {
 			t.Parallel()
 			l := lab.Attach(t)
@@ -128,8 +143,8 @@ func TestLabKilledLockstepKeepsAppAndDatabaseTogether(t *testing.T) {
 			p.must(p.wiki("1.1.0", ""))
 			p.write("second")
 			data := map[string]string{"1.0.0": "first", "1.1.0": "second"} // the latest of each version
-			kills := 0
-			for n, apart := rollouttest.Stride(t, 13); ; n += apart {
+			points = sample.Of(t, 3, points)
+			for n, at := range points {
 				began, version := time.Now(), p.state.App.Version
 				other := map[string]string{"1.0.0": "1.1.0", "1.1.0": "1.0.0"}[version]
 				want, migrated := p.wiki(other, ""), fmt.Sprint("migrated ", n)
@@ -140,10 +155,7 @@ func TestLabKilledLockstepKeepsAppAndDatabaseTogether(t *testing.T) {
 				case "return":
 					want, migrated = p.wiki(other, p.newestPoint(other)), ""
 				}
-				killed, err := p.killed(want, n, migrated)
-				if !killed && (err != nil) != (strategy == "rollback") || !killed && err != nil && !errors.Is(err, rollout.ErrRolledBack) {
-					t.Fatalf("without a kill: %v", err)
-				}
+				p.kill(want, at, migrated)
 				seen, err := p.Observe(t.Context(), "wiki", inventory.App{})
 				if err != nil {
 					t.Fatal(err)
@@ -158,14 +170,10 @@ func TestLabKilledLockstepKeepsAppAndDatabaseTogether(t *testing.T) {
 					p.must(p.db())
 				}
 				p.must(p.wiki(version, point))
-				p.expect(fmt.Sprintf("killed after %d writes", n), version, data[version])
-				if !killed {
-					break
-				}
-				kills++
-				t.Logf("killed after %2d writes: version %s with the data %q; %.1f s", n, version, data[version], time.Since(began).Seconds())
+				p.expect(fmt.Sprintf("killed at %+v", at), version, data[version])
+				t.Logf("killed at %+v: version %s with the data %q; %.1f s", at, version, data[version], time.Since(began).Seconds())
 			}
-			t.Logf("torture: strategy=lockstep-%s kills=%d", strategy, kills)
+			t.Logf("torture: strategy=lockstep-%s kills=%d", strategy, len(points))
 		})
 	}
 }

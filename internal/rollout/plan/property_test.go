@@ -13,10 +13,10 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
@@ -63,7 +63,7 @@ var appKinds = []appKind{
 // TestPlansAreValidAndConverge plans and executes random changes of random Apps. Runs are killed, candidates fail, instances are
 // changed by hand and nodes go offline. Afterwards, two runs without faults must reach the desired state.
 func TestPlansAreValidAndConverge(t *testing.T) {
-	rollouttest.Check(t, 500, 100000, func(rt *rapid.T, count func(string)) {
+	sample.Check(t, 500, 100000, func(rt *rapid.T, count func(string)) {
 		d := &fakeApp{kind: rapid.SampledFrom(appKinds).Draw(rt, "kind"), instances: map[string]*inventory.Instance{}, known: map[string]int{}}
 		clustered := rapid.Bool().Draw(rt, "clustered")
 		if clustered {

@@ -1,29 +1,19 @@
-package rollouttest
+package sample
 
 import (
 	"flag"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
 )
 
-// Stride returns the index of the first case to run and the step between cases. `make torture` runs all cases. Otherwise the step is
-// `usual`, and the first index depends on the length of the test's name, so that different tests sample different cases.
-func Stride(t *testing.T, usual int) (first, apart int) {
-	if os.Getenv("TORTURE") != "" {
-		return 0, 1
-	}
-	return len(t.Name()) % usual, usual
-}
-
-// Check tests a property with random cases. The cases are always the same unless -rapid.seed or -rapid.checks is set. TORTURE=1
+// Check tests a property with random cases. The cases are always the same unless -rapid.seed or -rapid.checks is set. For Torture, it
 // tests more of them. If a case fails, Check prints the smallest failing case with its seed.
 func Check(t *testing.T, runs, torture int, property func(rt *rapid.T, count func(what string))) {
 	t.Helper()
-	if os.Getenv("TORTURE") != "" {
+	if Torture() {
 		runs = torture
 	}
 	asked := map[string]bool{}
@@ -32,9 +22,12 @@ func Check(t *testing.T, runs, torture int, property func(rt *rapid.T, count fun
 		if asked[name] {
 			continue
 		}
-		before := flag.Lookup(name).Value.String()
-		must(t, flag.CommandLine.Lookup(name).Value.Set(value))
-		defer func() { _ = flag.CommandLine.Lookup(name).Value.Set(before) }()
+		setting := flag.Lookup(name).Value
+		before := setting.String()
+		if err := setting.Set(value); err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = setting.Set(before) }()
 	}
 	made, counted := 0, map[string]int{}
 	defer func() {

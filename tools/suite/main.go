@@ -1,0 +1,139 @@
+// Command suite runs a suite of tests for make, without the jobs that have passed on the present code:
+//
+//	go run ./tools/suite test|test-all|test-tofu|test-host|torture    RUN=pattern runs only the jobs with such a test, even if they have passed
+//	go run ./tools/suite status                                       tells which suites haven't seen the present code
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log"
+	"maps"
+	"os"
+	"os/exec"
+	"os/signal"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
+)
+
+func main() {
+	log.SetFlags(0)
+	if len(os.Args) == 3 && os.Args[1] == "worker" {
+		work(os.Args[2])
+		return
+	}
+	name := os.Args[len(os.Args)-1]
+	if _, err := strconv.Atoi(os.Getenv("TORTURE")); err == nil && os.Getenv("SEED") == "" { // its earlier spelling
+		check(os.Setenv("SEED", os.Getenv("TORTURE")))
+	}
+	check(os.MkdirAll(ledger, 0o755))
+	all := suites(readSource())
+	for _, j := range slices.Concat(slices.Collect(maps.Values(all))...) {
+		j.load()
+	}
+	switch {
+	case name == "status":
+		status(all)
+	case all[name] == nil:
+		log.Fatalf("usage: suite status|%s", strings.Join(slices.Sorted(maps.Keys(all)), "|"))
+	case !run(name, all[name]):
+		os.Exit(1)
+	}
+}
+
+// run reports whether all jobs have passed.
+func run(name string, jobs []*job) bool {
+	began := time.Now()
+	due := slices.DeleteFunc(slices.Clone(jobs), func(j *job) bool { return j.passed() && os.Getenv("SEED") == "" && !sample.All() })
+	if pattern, _, _ := strings.Cut(os.Getenv("RUN"), "/"); pattern != "" {
+		jobs = slices.DeleteFunc(jobs, func(j *job) bool { return !named(pattern)(j) })
+		if due = jobs; len(jobs) == 0 {
+			log.Fatalf("%s has no test that matches %s", name, pattern)
+		}
+	}
+	fmt.Printf("%s: %d of %d jobs are due; SEED=%d\n", name, len(due), len(jobs), sample.Seed())
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
+	defer stop()
+	ran := runJobs(ctx, due)
+
+	fmt.Printf("\n%s took %s%s\n", name, time.Since(began).Round(time.Second), figures(jobs))
+	listProblems(jobs)
+	if ran < len(due) {
+		fmt.Printf("%d jobs have not run. `make %s` continues with them.\n", len(due)-ran, name)
+	}
+	passed := count(jobs, (*job).passed)
+	fmt.Printf("%d passed, %d failed\n", passed, count(jobs, (*job).failed))
+	return passed == len(jobs) && ran == len(due)
+}
+
+func status(all map[string][]*job) {
+	var problems []*job
+	for _, name := range []string{"test", "test-all", "torture", "test-host"} {
+		jobs := all[name]
+		if missing := len(jobs) - count(jobs, (*job).passed); missing > 0 {
+			fmt.Printf("make %-10s %d of %d jobs have not passed on this code\n", name, missing, len(jobs))
+		} else {
+			fmt.Printf("make %-10s all %d jobs have passed on this code\n", name, len(jobs))
+		}
+		if name != "test" { // test-all includes it
+			problems = append(problems, jobs...)
+		}
+	}
+	listProblems(problems)
+}
+
+func listProblems(jobs []*job) {
+	for _, j := range jobs {
+		if j.failed() || j.flaky() {
+			fmt.Printf("%-6s %s (SEED=%d): %s\n", j.verdict(), j, j.last.Seed, j.file(".failed.log"))
+		}
+	}
+}
+
+var (
+	isProgress = regexp.MustCompile(`^\s*(=== |--- PASS)|SEED=\d+ repeats|torture: `)
+	figure     = regexp.MustCompile(`(\w+)=(\d+)\b`)
+)
+
+// figures adds up what the torture tests log in lines such as "torture: kills=3".
+func figures(jobs []*job) (text string) {
+	sums := map[string]int{}
+	for _, j := range jobs {
+		log, _ := os.ReadFile(j.file(".log"))
+		for line := range strings.Lines(string(log)) {
+			if _, rest, found := strings.Cut(line, "torture: "); found && j.variant == "torture" && j.seen() {
+				for _, m := range figure.FindAllStringSubmatch(rest, -1) {
+					sums[m[1]] += must(strconv.Atoi(m[2]))
+				}
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(sums)) {
+		text = fmt.Sprintf("%s %s=%d", cmp.Or(text, ";"), name, sums[name])
+	}
+	return text
+}
+
+func output(name string, arguments ...string) []byte {
+	cmd := exec.Command(name, arguments...)
+	cmd.Stderr = os.Stderr
+	return must(cmd.Output())
+}
+
+func check(err error) {
+	if err != nil {
+		log.Fatal("suite: ", err)
+	}
+}
+
+func must[T any](value T, err error) T {
+	check(err)
+	return value
+}

@@ -1,0 +1,72 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestEveryRealTestIsInASuite(t *testing.T) {
+	t.Chdir("../..")
+	code := readSource()
+	var jobs []*job
+	for _, some := range suites(code) {
+		jobs = append(jobs, some...)
+	}
+	for _, p := range code.packages {
+		for _, test := range p.realTests {
+			if !slices.ContainsFunc(jobs, named("^"+test+"$")) {
+				t.Errorf("no suite runs %s of %s: see the names in CONTRIBUTING.md", test, p.Dir)
+			}
+		}
+	}
+	for _, name := range regexp.MustCompile(`\w{6,}`).FindAllString(strings.ReplaceAll(quickOn7+dependOnCLI, "Test", ""), -1) {
+		if !slices.ContainsFunc(jobs, named(name)) {
+			t.Errorf("suites.go lists the test %s, which doesn't exist", name)
+		}
+	}
+}
+
+func TestSuiteContinuesAndReportsFlakyTests(t *testing.T) {
+	program, root, broken := filepath.Join(t.TempDir(), "suite"), t.TempDir(), filepath.Join(t.TempDir(), "broken")
+	output("go", "build", "-buildvcs=false", "-o", program, ".")
+	t.Chdir(root)
+	write := func(name, text string) {
+		check(os.MkdirAll(filepath.Dir(name), 0o755))
+		check(os.WriteFile(name, []byte(text), 0o600))
+	}
+	const header = "package p\n\nimport (\n\"os\"\n\"testing\"\n)\n\n"
+	write("go.mod", "module example\n")
+	write(".gitignore", "/bin/\n")
+	write("Makefile", "vet docs-check:\n\t@true\n")
+	write("a/a_test.go", header+"func TestA(*testing.T) { os.ReadFile(\"../input\") }\n")
+	write("b/b_test.go", header+"func TestB(t *testing.T) {\nif _, err := os.Stat(`"+broken+"`); err == nil { t.Error(\"seed\", os.Getenv(\"SEED\")) }\n}\n")
+	output("git", "init", "-q")
+	expect := func(command, seed string, passes bool, want ...string) {
+		t.Helper()
+		cmd := exec.CommandContext(t.Context(), program, command)
+		cmd.Env = append(os.Environ(), "RUN=", "TORTURE=", "SEED="+seed)
+		out, err := cmd.CombinedOutput()
+		if (err == nil) != passes || slices.ContainsFunc(want, func(part string) bool { return !strings.Contains(string(out), part) }) {
+			t.Fatalf("want success: %t, and %q. Got %v:\n%s", passes, want, err, out)
+		}
+	}
+
+	write(broken, "")
+	expect("test", "7", false, "4 of 4 jobs are due", "FAILED memory b", "3 passed, 1 failed")
+	expect("test", "", false, "1 of 4 jobs are due", "seed 7")
+	expect("status", "", true, "1 of 4 jobs have not passed")
+	check(os.Remove(broken))
+	expect("test", "", true, "1 of 4 jobs are due", "FLAKY  memory b", "4 passed, 0 failed")
+	expect("test-all", "", true, "0 of 4 jobs are due", "FLAKY  memory b")
+
+	write("input", "changed")
+	expect("test", "", true, "3 of 4 jobs are due", "s  memory a")
+	write("b/b.go", "package p\n")
+	expect("status", "", true, "3 of 4 jobs have not passed")
+	expect("test", "", true, "s  memory b\n", "4 passed, 0 failed")
+}
