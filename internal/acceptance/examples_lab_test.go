@@ -43,8 +43,21 @@ var exampleImages = map[string][]string{
 	"homelabops_instance": {"images:debian/13", "web/1.0.0"},
 }
 
-// TestSmokeExamples creates, updates and destroys each example with the real CLI. All plans in between must be empty.
-func TestSmokeExamples(t *testing.T) {
+// The examples are split among three tests, which run at the same time.
+var (
+	quickExample   = regexp.MustCompile(`apps/(generic-|nginx)|homelabops_instance|data-sources/|functions/`)
+	clusterExample = regexp.MustCompile(`apps/(etcd|galera|postgres)/`)
+)
+
+func TestSmokeExamples(t *testing.T)         { runExamples(t, quickExample.MatchString) }
+func TestLabExamplesOfClusters(t *testing.T) { runExamples(t, clusterExample.MatchString) }
+
+func TestLabOtherExamples(t *testing.T) {
+	runExamples(t, func(file string) bool { return !quickExample.MatchString(file) && !clusterExample.MatchString(file) })
+}
+
+// runExamples creates, updates and destroys examples with the real CLI. All plans in between must be empty.
+func runExamples(t *testing.T, chosen func(file string) bool) {
 	t.Parallel()
 	for _, pattern := range []string{"apps/*/main.tf", "resources/*/resource.tf", "data-sources/*/data-source.tf", "functions/*/function.tf"} {
 		examples, err := filepath.Glob("../../examples/" + pattern)
@@ -53,7 +66,7 @@ func TestSmokeExamples(t *testing.T) {
 		}
 		for _, example := range examples {
 			name := filepath.Base(filepath.Dir(example))
-			if strings.HasPrefix(name, "k8s-") || name == "homelabops_stack" {
+			if !chosen(example) || strings.HasPrefix(name, "k8s-") || name == "homelabops_stack" {
 				continue // see TestLabKubernetesExamples; stacks need Incus 7, see TestOfficialComposeFolder
 			}
 			t.Run(name, func(t *testing.T) {

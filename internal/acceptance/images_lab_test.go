@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/load"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 )
 
 // official is an App with an official container image.
@@ -164,11 +165,11 @@ var officials = map[string]official{
 	},
 }
 
-// TestOfficialImages deploys official container images as they are: create, change, update, and an update to a broken release. It needs Incus 7,
-// see tools/incus7.
+// TestOfficialImages deploys a sample of official container images as they are: create, change, update, and an update to a broken release.
+// It needs Incus 7, see tools/incus7.
 func TestOfficialImages(t *testing.T) {
 	t.Parallel()
-	for _, name := range slices.Sorted(maps.Keys(officials)) {
+	for _, name := range sample.Of(t, 4, slices.Sorted(maps.Keys(officials))) {
 		t.Run(name, func(t *testing.T) {
 			o := officials[name]
 			s := newStage(t)

@@ -121,7 +121,7 @@ func hasMajor(t *testing.T, dsn, want string) {
 	}
 }
 
-func TestSmokeMajorUpgrade(t *testing.T) {
+func TestLabMajorUpgrade(t *testing.T) {
 	p := newSinglePostgres(t, "etcd/trixie", "postgres/bookworm", "postgres/trixie")
 	p.apply(p.debian("postgres/bookworm"))
 	w := startWriter(t, p.dsn)

@@ -4,12 +4,15 @@ package acceptance_test
 
 import (
 	"io"
+	"maps"
 	"net"
-	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 )
 
 // selfHosted says how to test an example. internal/lab/image/selfhosted.go has the images.
@@ -91,34 +94,23 @@ var selfHostedExamples = map[string]selfHosted{
 	"vaultwarden": {tag: "1.37.5", next: "1.37.6", broken: "1.38.0", brokenOutput: failedMigration},
 }
 
-// quickExamples also run in `make test`.
-var quickExamples = []string{"jellyfin", "pihole"}
-
-func TestOfficialSelfHostedQuick(t *testing.T) {
-	t.Parallel()
-	for _, name := range quickExamples {
-		t.Run(name, func(t *testing.T) { selfHostedExamples[name].run(newHome(t, "self-hosted/"+name)) })
-	}
-}
-
-// TestOfficialSelfHosted runs the examples that are not in quickExamples. Like all tests of official images, it needs Incus 7.
+// TestOfficialSelfHosted runs a sample of the examples. Like all tests of official images, it needs Incus 7.
 func TestOfficialSelfHosted(t *testing.T) {
 	t.Parallel()
-	folders, err := os.ReadDir("../../examples/self-hosted")
-	if err != nil {
-		t.Fatal(err)
+	files, err := filepath.Glob("../../examples/self-hosted/*/main.tf")
+	if err != nil || len(files) != len(selfHostedExamples) {
+		t.Fatalf("selfHostedExamples must have each of %v (%v)", files, err)
 	}
-	for _, folder := range folders {
-		if name := folder.Name(); folder.IsDir() && !slices.Contains(quickExamples, name) {
-			t.Run(name, func(t *testing.T) { selfHostedExamples[name].run(newHome(t, "self-hosted/"+name)) })
-		}
+	module := selfHostedExamples["monitoring"]
+	module.url = func(*home) string { return "https://grafana.localhost" }
+	module.check = func(h *home) { h.checkLogin("grafana") }
+	examples := map[string]selfHosted{"modules/stateful-app/example": module}
+	for name, example := range selfHostedExamples {
+		examples["self-hosted/"+name] = example
 	}
-	t.Run("module", func(t *testing.T) {
-		example := selfHostedExamples["monitoring"]
-		example.url = func(*home) string { return "https://grafana.localhost" }
-		example.check = func(h *home) { h.checkLogin("grafana") }
-		example.run(newHome(t, "modules/stateful-app/example"))
-	})
+	for _, folder := range sample.Of(t, 4, slices.Sorted(maps.Keys(examples))) {
+		t.Run(filepath.Base(folder), func(t *testing.T) { examples[folder].run(newHome(t, folder)) })
+	}
 }
 
 // run creates an example, updates it, tries a broken release, and destroys it. A client writes rows during the updates.

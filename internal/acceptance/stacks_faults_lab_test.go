@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
 )
 
@@ -47,7 +48,8 @@ func (c *cli) killAt(text string) {
 
 // TestOfficialStackConvergesAfterAKill kills an update that damages the data. The unit tests kill it after each write.
 func TestOfficialStackConvergesAfterAKill(t *testing.T) {
-	for n, text := range []string{"take restore point", "shop-db passed its health gate", "roll back: could not", "restore volume shop-media"} {
+	lines := []string{"take restore point", "shop-db passed its health gate", "roll back: could not", "restore volume shop-media"}
+	for n, text := range sample.Of(t, 2, lines) {
 		t.Run(text, func(t *testing.T) {
 			s := newStage(t)
 			run := s.cli()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 )
 
 func composeFolder() string { return cmp.Or(os.Getenv("COMPOSE_DIR"), "../../examples/stacks") }
@@ -80,6 +81,9 @@ func TestOfficialComposeFolder(t *testing.T) {
 	all, _ := filepath.Glob(filepath.Join(composeFolder(), "*", "compose.yaml"))
 	if len(all) == 0 {
 		t.Fatalf("%s has no projects. tools/incus7 sees only folders in the repository", composeFolder())
+	}
+	if os.Getenv("COMPOSE_DIR") == "" {
+		all = sample.Of(t, 1, all)
 	}
 	lab := newStage(t).Lab
 	for n, file := range all {

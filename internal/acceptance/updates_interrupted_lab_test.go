@@ -75,7 +75,7 @@ var interruptions = []interruption{
 
 // TestTortureInterruptedCLI presses Ctrl-C in the terminal of the CLI, so that both the CLI and the provider get the signal. After one Ctrl-C,
 // the provider cancels its change; after two, the CLI exits immediately. In both cases the state is saved, no request fails, and the next
-// apply continues. It tests all interruptions with one Ctrl-C, and a sample with two.
+// apply continues.
 func TestTortureInterruptedCLI(t *testing.T) {
 	s := newStage(t, "web/1.0.0", "web/1.1.0")
 	built, err := builtProvider()
@@ -83,12 +83,11 @@ func TestTortureInterruptedCLI(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := &terminal{configuration: s.configuration(built)}
-	twice := sample.Of(t, 1, interruptions) // after two Ctrl-C, the next apply may wait a minute for the lock
-	for _, i := range interruptions {
+	for _, i := range sample.Of(t, 4, interruptions) {
 		d.interrupt(i, 1)
-		if slices.ContainsFunc(twice, func(other interruption) bool { return other.when == i.when }) {
-			d.interrupt(i, 2)
-		}
+	}
+	for _, i := range sample.Of(t, 1, interruptions) { // the next apply may wait a minute for the lock
+		d.interrupt(i, 2)
 	}
 	t.Logf("when | Ctrl-C | exit code | error | instances\n%s", strings.Join(d.rows, "\n"))
 }
@@ -106,6 +105,11 @@ func (d *terminal) interrupt(i interruption, presses int) {
 	d.t.Helper()
 	const longGate = "10s" // the run must still be at the same moment when the signal arrives, even on a busy machine
 	verb := "apply"
+	if d.is == "" && i.verb != "create" {
+		d.write("1.0.0", "1s")
+		d.mustRun("created", d.w.Apply)
+		d.is = d.wished
+	}
 	switch i.verb {
 	case "create":
 		if d.is != "" {
@@ -119,9 +123,6 @@ func (d *terminal) interrupt(i interruption, presses int) {
 		}
 		d.write(map[string]string{"1.0.0": "1.1.0", "1.1.0": "1.0.0"}[d.is], longGate)
 	case "destroy":
-		if d.is == "" {
-			d.mustRun("created again", d.w.Apply)
-		}
 		verb = "destroy"
 		d.checkVisitors("before the destroy")
 	}

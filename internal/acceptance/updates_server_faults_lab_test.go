@@ -15,6 +15,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/faultproxy"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/terraform"
 )
 
@@ -347,7 +348,7 @@ func TestTortureServerFaults(t *testing.T) {
 		}, false, false},
 		websockets, bursts, clock, slow,
 	}
-	o.updateDuringEach(faults...)
+	o.updateDuringEach(sample.Of(t, 3, faults)...)
 }
 
 // roles returns the leader of the cluster, and the nodes that are neither the leader nor connected to the provider. If the provider is connected to

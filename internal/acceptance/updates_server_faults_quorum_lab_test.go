@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 )
 
 // clusteredApps have one replica each. During an update, Galera and etcd then need both instances for a quorum.
@@ -75,5 +77,5 @@ func TestTortureServerFaultsWithGaleraAndKubernetes(t *testing.T) {
 		return all
 	}
 	o.roles() // the provider must not be connected to the leader
-	o.updateDuringEach(bursts, leaderKilled)
+	o.updateDuringEach(sample.Of(t, 1, []serverFault{bursts, leaderKilled})...)
 }

@@ -110,7 +110,7 @@ var imageInConfig = regexp.MustCompile(`"((?:web|notes|agent|alloy-standin|nginx
 // and destroy them.
 func TestLabUpgradeFromEarlierReleases(t *testing.T) {
 	t.Parallel()
-	for _, release := range recording.Releases {
+	for _, release := range sample.Of(t, 1, recording.Releases) { // the tests in memory replay all of them
 		t.Run(release, func(t *testing.T) {
 			v := newVRRPStage(t, "web/1.1.0", "notes/1.1.0")
 			u := newUpgrade(v.stage, release)
@@ -215,17 +215,17 @@ var interruptedConfigs = map[string]string{
 }
 
 // TestLabUpgradeAfterKilledApply kills an earlier provider before one of its writes. The present provider finishes a good update, and undoes
-// an update that destroys the data. With TORTURE=all or -record, the test kills it before each write.
+// an update that destroys the data. With TORTURE=all, the test kills it before each write.
 func TestLabUpgradeAfterKilledApply(t *testing.T) {
 	t.Parallel()
-	for n, c := range []struct{ release, resource, image, then string }{
+	for n, c := range sample.Of(t, 2, []struct{ release, resource, image, then string }{
 		{"f085d6d", "app", "1.1.0", "1.1.0"},
 		{"f085d6d", "app", "2.0.0-corrupt", "1.0.0"},
 		{"f085d6d", "instance", "1.1.0", "1.1.0"},
 		{"f085d6d", "instance", "2.0.0-corrupt", "1.0.0"},
 		{"abcba76", "app", "2.0.0-corrupt", "1.0.0"},
 		{"4a513180", "app", "2.0.0-corrupt", "1.0.0"},
-	} {
+	}) {
 		t.Run(fmt.Sprint(c.release, "-", c.resource, "-", c.image), func(t *testing.T) {
 			u := newUpgrade(newStage(t, "notes/1.0.0", "notes/"+c.image), c.release)
 			proxy := faultproxy.Start(t, u.Socket())
@@ -237,7 +237,7 @@ func TestLabUpgradeAfterKilledApply(t *testing.T) {
 				return u.withProvider(proxy.Socket(), fmt.Sprintf(interruptedConfigs[c.resource], "notes/"+version, deadline))
 			}
 			from, first, step, kills := startsAnInstance, 1+(n+sample.Seed())%2, 100, 0 // the candidate is about to start, or runs
-			if *record || sample.All() {
+			if sample.All() {
 				from, first, step = regexp.MustCompile(""), 1, 1
 			}
 			for write := first; write < 100; write += step {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 )
 
 // firstWithStacks is the first release with stacks, restore points, ports and followed tags.
@@ -98,7 +99,7 @@ func TestOfficialUpgradeAfterKilledStack(t *testing.T) {
   %s
 }`, u.release, tag, quickStack))
 	}
-	for n, line := range []string{"take restore point", "pair-db passed its health gate", "restore volume pair-media"} {
+	for n, line := range sample.Of(t, 1, []string{"take restore point", "pair-db passed its health gate", "restore volume pair-media"}) {
 		u.earlier.apply(config(1))
 		u.inside("pair-web", "echo row >/db/rows; echo row >/media/rows")
 		u.earlier.write(config(3))

@@ -29,9 +29,6 @@ type queue struct {
 	workers          map[string]*rpc.Client // of the servers that are ready
 }
 
-// A real test mostly waits, and a test in memory never does.
-var mostReal, mostInMemory = 2 * runtime.NumCPU(), max(1, runtime.NumCPU()/2)
-
 // runJobs returns the number of jobs that have run to their end.
 func runJobs(ctx context.Context, jobs []*job) int {
 	q := &queue{folder: must(os.MkdirTemp(ledger, "run-")), waiting: slices.Clone(jobs), workers: map[string]*rpc.Client{}}
@@ -85,25 +82,23 @@ func (q *queue) connect(ctx context.Context, first *job, ended func()) {
 }
 
 // next takes a job that can start now; nil if there is none. A job that needs its server alone comes after the others of that server.
+// A real test needs about a third of a core, and a job in memory at least a whole one.
 func (q *queue) next() (next *job, worker *rpc.Client, more bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	inMemory := func(j *job) bool { return j.server.name == memory.name }
-	limit := mostInMemory
-	if count(q.running, inMemory) == len(q.running) {
-		limit = runtime.NumCPU()
-	}
+	onServers := len(q.running) - count(q.running, inMemory)
 	at := slices.IndexFunc(q.waiting, func(j *job) bool {
 		before := func(other *job) bool { return j.sharesServer(other) && !other.alone }
 		switch {
 		case q.workers[j.server.name] == nil:
 			return false
 		case inMemory(j):
-			return count(q.running, inMemory) < limit
+			return count(q.running, inMemory) < max(1, runtime.NumCPU()-onServers/3)
 		case j.alone && count(q.running, j.sharesServer)+count(q.waiting, before) > 0:
 			return false
 		}
-		return len(q.running)-count(q.running, inMemory) < mostReal
+		return onServers < 2*runtime.NumCPU()
 	})
 	if at < 0 {
 		return nil, nil, len(q.waiting) > 0
@@ -155,6 +150,10 @@ func (q *queue) command(ctx context.Context, j *job, seed int) ([]string, error)
 		flags, run = []string{"-tags", "lab"}, append(run, "-test.parallel=1") // only the queue decides how many tests run at once
 	}
 	switch j.variant {
+	case "":
+		if sample.All() && j.server.name != memory.name {
+			variables = append(variables, "TORTURE=all")
+		}
 	case "race":
 		flags, variables = []string{"-race"}, append(variables, "CGO_ENABLED=1", "GORACE=atexit_sleep_ms=0")
 	case "torture":

@@ -22,9 +22,9 @@ var (
 )
 
 const (
-	quickOn7 = `^Test(SmokeRealServerContract|Official(Readme|SelfHostedQuick|Stack|StackIsRepairedImportedAndReturns|PortsOpenOnlyAfterTheGate))$`
+	quickOn7 = `^Test(LabRealServerContract|Official(Readme|Stack|StackIsRepairedImportedAndReturns|PortsOpenOnlyAfterTheGate))$`
 	// quickImages are the images of quickOn7.
-	quickImages = `^(web|notes|official-nginx|official-service)/|jellyfin/|pihole/`
+	quickImages = `^(web|notes|official-nginx|official-service)/`
 	// dependOnCLI are the tests of features that Terraform and OpenTofu implement in their own ways.
 	dependOnCLI = `^TestLab(CreateUpgradeAndDestroy|LogShowsEachStep|ImportBlockGivesAnEmptyPlan|MissingAppIsPlannedAgain|SecretsAreOnlyInTheirFiles|` +
 		`ConfigurationOfAnImportIsGenerated|InstanceIsMovedFromAnIncusInstance)$`
@@ -64,7 +64,7 @@ func suites(code *source) map[string][]*job {
 	return map[string][]*job{
 		"test": slices.Concat(quick, code.onServer(incus6, `^TestSmoke`), code.onServer(quickIncus7, quickOn7)),
 		"test-all": slices.Concat(quick, code.inMemory(concurrentProvider), tofu,
-			code.onServer(cluster, `^Test(Smoke|Lab)`), code.onServer(incus7, `^Test(Official|SmokeRealServerContract)`)),
+			code.onServer(cluster, `^Test(Smoke|Lab)`), code.onServer(incus7, `^Test(Official|LabRealServerContract)`)),
 		"test-tofu": tofu,
 		"torture":   torture,
 		"test-host": code.onServer(host, `^TestOnHost`),

@@ -10,7 +10,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
 )
 
-func TestSmokeRealServerContract(t *testing.T) {
+func TestLabRealServerContract(t *testing.T) {
 	server := lab.Attach(t)
 	image := server.Image(t, "web/1.0.0")
 	incustest.RunContract(t, func(t *testing.T) incustest.Target {

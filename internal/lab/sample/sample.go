@@ -38,12 +38,18 @@ func offset(t testing.TB, limit int) int {
 	return (Seed()%limit + int(crc32.ChecksumIEEE([]byte(t.Name()))>>1)%limit) % limit
 }
 
-// Each calls try with one in `usual` of the numbers from 0, or with all of them for Torture. It ends when the test has failed, or when try
+// tortureFactor is how many more cases Torture tries.
+const tortureFactor = 33
+
+// Each calls try with one in `usual` of the numbers from 0, or with more of them for Torture. It ends when the test has failed, or when try
 // reports that the table has no such case. It returns the number of cases, which is at least 1.
 func Each(t testing.TB, usual int, try func(n int) (exists bool)) (cases int) {
 	t.Helper()
-	if Torture() {
+	switch {
+	case All():
 		usual = 1
+	case Torture():
+		usual = (usual + tortureFactor - 1) / tortureFactor
 	}
 	first := offset(t, usual)
 	for !try(first) && !t.Failed() { // the table is shorter than the distance between two cases

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/renderertest"
 )
@@ -80,7 +81,7 @@ func (s *stage) reload(p renderer.Peer) error {
 
 func TestLabReloadDoesNotRestartPostgreSQL(t *testing.T) {
 	t.Parallel()
-	for _, image := range []string{"postgres/trixie", "postgres/bookworm"} {
+	for _, image := range sample.Of(t, 1, []string{"postgres/trixie", "postgres/bookworm"}) {
 		t.Run(strings.ReplaceAll(image, "/", " "), func(t *testing.T) {
 			t.Parallel()
 			s := newStage(t, 2, nil)

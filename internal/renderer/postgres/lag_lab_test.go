@@ -7,13 +7,14 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/renderertest"
 )
 
 func TestLabDisconnectedStandbyIsNeverPromoted(t *testing.T) {
 	t.Parallel()
-	for _, image := range []string{"postgres/trixie", "postgres/bookworm"} {
+	for _, image := range sample.Of(t, 1, []string{"postgres/trixie", "postgres/bookworm"}) {
 		t.Run(strings.ReplaceAll(image, "/", " "), func(t *testing.T) {
 			t.Parallel()
 			s := newStage(t, 2, map[string]any{"synchronous": false})

@@ -16,6 +16,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/probe"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/renderertest"
@@ -362,7 +363,8 @@ func (w *writer) check() {
 
 func TestLabUpdateOfThreeServersLosesNoRow(t *testing.T) {
 	t.Parallel()
-	for from, to := range map[string]string{"postgres/trixie": "postgres/trixie", "postgres/bookworm": "postgres/bookworm-security"} {
+	for _, images := range sample.Of(t, 1, [][2]string{{"postgres/trixie", "postgres/trixie"}, {"postgres/bookworm", "postgres/bookworm-security"}}) {
+		from, to := images[0], images[1]
 		t.Run(strings.ReplaceAll(from, "/", " "), func(t *testing.T) {
 			t.Parallel()
 			s := newStage(t, 3, nil)

@@ -320,7 +320,7 @@ func TestLabPrometheusIsRecreated(t *testing.T) {
 	p.waitForSamples(t, "2.53.3", before["2.53.3"]+3) // Prometheus must continue to collect samples
 }
 
-func TestSmokeWebAppIsRecreated(t *testing.T) {
+func TestLabWebAppIsRecreated(t *testing.T) {
 	r := generic.WebApp{}
 	params, problems := renderer.CheckParams(r.Type().Params, nil)
 	if len(problems) > 0 {
