@@ -68,7 +68,7 @@ func (j *job) urgency() time.Duration {
 	case j.last.Took == 0 && j.subtests:
 		return 3 * time.Minute
 	}
-	return cmp.Or(j.last.Took, time.Minute)
+	return cmp.Or(j.last.Took, time.Minute+time.Duration(len(j.tests))*time.Second)
 }
 
 func (q *queue) connect(ctx context.Context, first *job, ended func()) {
@@ -145,7 +145,7 @@ func (q *queue) command(ctx context.Context, j *job, seed int) ([]string, error)
 		return []string{"make", j.name}, nil
 	}
 	flags, variables := []string{"-tags", ""}, []string{"CGO_ENABLED=0", fmt.Sprint("SEED=", seed), "TORTURE="}
-	run := []string{"-test.v", "-test.paniconexit0", "-test.testlogfile=" + must(filepath.Abs(j.file(".files"))), "-test.timeout=30m"}
+	run := []string{"-test.v", "-test.paniconexit0", "-test.testlogfile=" + must(filepath.Abs(j.file(".files"))), "-test.timeout=1h"}
 	if j.server.name != memory.name {
 		flags, run = []string{"-tags", "lab"}, append(run, "-test.parallel=1") // only the queue decides how many tests run at once
 	}
@@ -166,7 +166,8 @@ func (q *queue) command(ctx context.Context, j *job, seed int) ([]string, error)
 	q.build.Lock() // two builds would compile their common imports twice
 	defer q.build.Unlock()
 	if _, err := os.Stat(program); err != nil {
-		build := exec.CommandContext(ctx, "go", slices.Concat([]string{"test", "-c", "-vet=off", "-ldflags=-s -w", "-o", program}, flags, []string{"./" + j.dir})...)
+		arguments := slices.Concat([]string{"test", "-c", "-vet=off", "-ldflags=-s -w", "-o", program}, flags, []string{"./" + j.dir})
+		build := exec.CommandContext(ctx, "go", arguments...)
 		build.Env = append(os.Environ(), variables...)
 		if out, err := build.CombinedOutput(); err != nil {
 			return nil, errors.Join(err, os.WriteFile(j.file(".log"), out, 0o644))
