@@ -115,6 +115,16 @@ func (c *Client) warnOfKill(raw *incus.Instance, limit time.Duration) {
 		raw.Name, retry.Text(limit), lost, orInit)
 }
 
+// ExpectExit prepares an instance whose software is about to exit for good. If Incus 7.0 restarts an instance while it deletes it, a folder
+// remains, and no instance of that name can be created any more.
+func (c *Client) ExpectExit(ctx context.Context, i *inventory.Instance) error {
+	if i.Unreachable {
+		return nil
+	}
+	_, err := c.endRestarts(ctx, i.Name)
+	return err
+}
+
 // endRestarts makes sure that Incus won't start an instance by itself after its next stop. It returns the instance, or nil if it is gone.
 func (c *Client) endRestarts(ctx context.Context, name string) (*incus.Instance, error) {
 	raw, _, err := c.Incus.GetInstance(ctx, name)

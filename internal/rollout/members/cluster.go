@@ -132,6 +132,9 @@ func (m *Cluster) Leave(ctx context.Context, key string, i *inventory.Instance) 
 			c.Self = p
 		}
 	}
+	if err := m.Instances.ExpectExit(ctx, i); err != nil { // etcd exits when its member is removed
+		return err
+	}
 	if err := m.Type.Leave(ctx, c); err != nil || m.Plan.Forming { // while the cluster is forming, no other member has the data
 		return err
 	}

@@ -174,6 +174,9 @@ func (q *Quorum) Leave(_ context.Context, c renderer.Cluster) error {
 	if !in || len(q.Voters) == 1 {
 		return nil
 	}
+	if i, _ := q.s.Server.Instance(c.Self.Instance); i.Running() && app.IsTrue(i.ExpandedConfig[renderer.RestartKey]) {
+		q.s.Violated("%s leaves the cluster, but Incus would restart it when its software exits", c.Self.Instance)
+	}
 	if err := q.injectedError("leave", c.Self.Instance); err != nil {
 		return err
 	}
