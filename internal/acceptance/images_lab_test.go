@@ -86,7 +86,7 @@ var officials = map[string]official{
 		old: "docker:vaultwarden/server:1.34.3", new: "docker:vaultwarden/server:1.35.0", bad: "docker:vaultwarden/server:1.36.0", badOutput: "500 Internal Server Error",
 		write:  []string{"curl", "-sS", "-d", "42", "http://127.0.0.1/rows"},
 		read:   []string{"curl", "-sS", "http://127.0.0.1/sum"},
-		change: [2]string{"128MiB", "256MiB"}, strategy: "in-place", hasDowntime: true, path: "/alive",
+		change: [2]string{"128MiB", "256MiB"}, strategy: "in-place", hasDowntime: true,
 	},
 	"nginx": {
 		config: `
@@ -108,7 +108,7 @@ var officials = map[string]official{
   volumes  = { data = { path = "/prometheus", size = "256MiB" } }
   endpoint = { listen_address = "LISTEN", ports = [{ listen = 80, target = 9090 }] }`,
 		old: "docker:prom/prometheus:v3.5.0", new: "docker:prom/prometheus:v3.5.1", bad: "docker:prom/prometheus:v3.6.0", badOutput: "unsupported format",
-		change: [2]string{"15s", "30s"}, strategy: "in-place", hasDowntime: true, path: "/-/ready",
+		change: [2]string{"15s", "30s"}, strategy: "in-place", hasDowntime: true,
 	},
 	"postgres": {
 		config: `
@@ -123,7 +123,7 @@ var officials = map[string]official{
 		old: "docker:postgres:17.5", new: "docker:postgres:17.6", bad: "docker:postgres:17.7", badOutput: "incompatible with server",
 		write:  []string{"psql", "-U", "postgres", "-c", "create table kept as select 42 as n"},
 		read:   []string{"psql", "-U", "postgres", "-Atc", "select n from kept"},
-		change: [2]string{"5MB", "6MB"}, strategy: "in-place", hasDowntime: true, noHTTP: true,
+		change: [2]string{"5MB", "6MB"}, strategy: "in-place", hasDowntime: true,
 	},
 	"etcd": {
 		config: `
@@ -185,7 +185,7 @@ func TestOfficialImages(t *testing.T) {
 			}
 			var row []string
 			step := func(what string, act func()) {
-				if o.noHTTP {
+				if o.noHTTP || o.hasDowntime {
 					began := time.Now()
 					act()
 					row = append(row, fmt.Sprintf("%s %.1f s", what, time.Since(began).Seconds()))
@@ -196,7 +196,7 @@ func TestOfficialImages(t *testing.T) {
 				act()
 				took := time.Since(began)
 				result := requests.Stop()
-				if result.Failed > 0 && !o.hasDowntime {
+				if result.Failed > 0 {
 					t.Errorf("%s: %s", what, result)
 				}
 				row = append(row, fmt.Sprintf("%s %.1f s, %d requests, %d failed", what, took.Seconds(), result.Sent, result.Failed))
@@ -222,7 +222,11 @@ func TestOfficialImages(t *testing.T) {
 			step("update", func() { run.apply(config(o.new, true)) })
 			run.settled()
 			step("bad update", func() {
-				text := run.fails(config(o.bad, true))
+				bad := config(o.bad, true)
+				if strings.HasPrefix(o.badOutput, "500") { // it keeps running, so its update ends at the deadline
+					bad = strings.Replace(bad, `"60s"`, `"25s"`, 1)
+				}
+				text := run.fails(bad)
 				if !words(o.badOutput).MatchString(text) {
 					t.Errorf("the error does not contain %q:\n%s", o.badOutput, text)
 				}

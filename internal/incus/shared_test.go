@@ -112,15 +112,15 @@ func TestListIsNeverOlderThanRequest(t *testing.T) {
 		server := incustest.New()
 		answered := make(chan struct{})
 		client := server.Client(t, func(cfg *incus.Config) { cfg.Transport = lateAnswers{cfg.Transport, answered} })
-		seen := make(chan int, 2)
-		list := func() {
+		first, second := make(chan int, 1), make(chan int, 1)
+		list := func(seen chan<- int) {
 			all, err := client.GetInstances(t.Context(), incus.InstancesFilter{})
 			if err != nil {
 				t.Error(err)
 			}
 			seen <- len(all)
 		}
-		go list()
+		go list(first)
 		time.Sleep(time.Second)
 		op, err := client.CreateInstance(t.Context(), post)
 		if err == nil {
@@ -129,10 +129,10 @@ func TestListIsNeverOlderThanRequest(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		go list()
+		go list(second)
 		time.Sleep(time.Second)
 		close(answered)
-		if before, after := <-seen, <-seen; before != 0 || after != 1 {
+		if before, after := <-first, <-second; before != 0 || after != 1 {
 			t.Errorf("the list before the change has %d instances, want 0, and the list after it %d, want 1", before, after)
 		}
 	})
