@@ -108,8 +108,13 @@ func (q *queue) next() (next *job, worker *rpc.Client, more bool) {
 	return next, q.workers[next.server.name], true
 }
 
-func count(jobs []*job, matches func(*job) bool) int {
-	return len(slices.DeleteFunc(slices.Clone(jobs), func(j *job) bool { return !matches(j) }))
+func count(jobs []*job, matches func(*job) bool) (n int) {
+	for _, j := range jobs {
+		if matches(j) {
+			n++
+		}
+	}
+	return n
 }
 
 func (q *queue) run(ctx context.Context, j *job, worker *rpc.Client) {
