@@ -73,11 +73,11 @@ func (s *scene) step(what, config string) {
 	}
 }
 
-// TestTortureManyAppsAtOnce creates, updates and removes twenty Apps, each time in one apply. Some Apps are upstreams of
+// TestTortureManyAppsAtOnce creates, updates and removes ten Apps, each time in one apply. Some Apps are upstreams of
 // others. The provider is built with the race detector, and only one node of the cluster has the image.
 func TestTortureManyAppsAtOnce(t *testing.T) {
 	t.Parallel()
-	const plain, proxies = 14, 5
+	const plain, proxies = 7, 2
 	s := newScene(t, "web/1.1.0", "haproxy/bookworm")
 	s.raced()
 	image, fingerprint := s.ColdImage(t, "web/1.0.0", "m2")

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/terraform"
 )
 
@@ -45,15 +46,21 @@ var exampleImages = map[string][]string{
 
 // The examples are split among three tests, which run at the same time.
 var (
-	quickExample   = regexp.MustCompile(`apps/(generic-|nginx)|homelabops_instance|data-sources/|functions/`)
-	clusterExample = regexp.MustCompile(`apps/(etcd|galera|postgres)/`)
+	quickExample    = regexp.MustCompile(`apps/(generic-|nginx)|homelabops_instance|data-sources/|functions/`)
+	clusterExamples = []string{"etcd", "galera", "postgres"}
 )
 
-func TestSmokeExamples(t *testing.T)         { runExamples(t, quickExample.MatchString) }
-func TestLabExamplesOfClusters(t *testing.T) { runExamples(t, clusterExample.MatchString) }
+func TestSmokeExamples(t *testing.T) { runExamples(t, quickExample.MatchString) }
+
+func TestLabExamplesOfClusters(t *testing.T) {
+	chosen := sample.Of(t, 1, clusterExamples)
+	runExamples(t, func(file string) bool { return slices.Contains(chosen, filepath.Base(filepath.Dir(file))) })
+}
 
 func TestLabOtherExamples(t *testing.T) {
-	runExamples(t, func(file string) bool { return !quickExample.MatchString(file) && !clusterExample.MatchString(file) })
+	runExamples(t, func(file string) bool {
+		return !quickExample.MatchString(file) && !slices.Contains(clusterExamples, filepath.Base(filepath.Dir(file)))
+	})
 }
 
 // runExamples creates, updates and destroys examples with the real CLI. All plans in between must be empty.

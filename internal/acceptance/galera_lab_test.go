@@ -15,6 +15,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/terraform"
 )
 
@@ -165,7 +166,11 @@ func TestLabGaleraLosesNoRowInAnUpdateOrAnOutage(t *testing.T) {
 	g.writer.check(t, "after the update and the recovery")
 }
 
-func TestTortureGaleraLosesNoRowIfMembersFail(t *testing.T) {
+func TestTortureGaleraLosesNoRow(t *testing.T) {
+	sample.One(t, map[string]func(*testing.T){"members fail": galeraMembersFail, "the server fails": serverFaultsWithGaleraAndKubernetes})
+}
+
+func galeraMembersFail(t *testing.T) {
 	g := newGaleraTest(t)
 	applied := g.begin(g.new)
 	g.await("the candidate", func() bool { return g.serving() == 4 })

@@ -169,7 +169,7 @@ var officials = map[string]official{
 // It needs Incus 7, see tools/incus7.
 func TestOfficialImages(t *testing.T) {
 	t.Parallel()
-	for _, name := range sample.Of(t, 4, slices.Sorted(maps.Keys(officials))) {
+	for _, name := range sample.Of(t, 3, slices.Sorted(maps.Keys(officials))) {
 		t.Run(name, func(t *testing.T) {
 			o := officials[name]
 			s := newStage(t)

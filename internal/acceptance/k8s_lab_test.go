@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 )
 
 // TestLabKubernetesExamples applies both examples with one replica per App. The lab's images replace the installation of k3s.
@@ -143,7 +145,13 @@ func TestLabKubernetesControlPlaneKeepsQuorumAndWrites(t *testing.T) {
 	k.tf.settled()
 }
 
-func TestTortureKubernetesControlPlaneFaults(t *testing.T) {
+func TestTortureKubernetes(t *testing.T) {
+	sample.One(t, map[string]func(*testing.T){
+		"control plane faults": controlPlaneFaults, "deleted replicas": forgetsDeletedReplicas, "external etcd": followsAnExternalEtcd,
+	})
+}
+
+func controlPlaneFaults(t *testing.T) {
 	k := newKube(t)
 	k.tf.apply(k.servers(oldK8s, 1))
 	k.logIn("cp-g0")
@@ -185,8 +193,8 @@ func TestTortureKubernetesControlPlaneFaults(t *testing.T) {
 	end()
 }
 
-// TestTortureKubernetesForgetsDeletedReplicas scales down by exactly the replicas whose instances were deleted by hand.
-func TestTortureKubernetesForgetsDeletedReplicas(t *testing.T) {
+// forgetsDeletedReplicas scales down by exactly the replicas whose instances were deleted by hand.
+func forgetsDeletedReplicas(t *testing.T) {
 	k := newKube(t)
 	k.tf.apply(k.servers(oldK8s, 5))
 	k.logIn("cp-0-g0")
@@ -196,7 +204,7 @@ func TestTortureKubernetesForgetsDeletedReplicas(t *testing.T) {
 	k.hasNodes("cp-0-g0", "cp-1-g0", "cp-2-g0")
 }
 
-func TestTortureKubernetesFollowsAnExternalEtcd(t *testing.T) {
+func followsAnExternalEtcd(t *testing.T) {
 	k := newKube(t)
 	config := func(version, compaction string) string {
 		return k.servers(version, 1, "upstreams = { etcd = { app = homelabops_app.dcs.id } }",

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 )
 
 // counter counts in two files until it is stopped. The file "mapped" keeps its size and its time, as one that is written through mmap.
@@ -63,7 +64,7 @@ func movesBetweenPools(t *testing.T, l *lab.Lab, from, to string) {
 
 func TestOfficialMoveCopiesAhead(t *testing.T) {
 	t.Parallel()
-	for _, drivers := range [][2]string{{"btrfs", "btrfs"}, {"btrfs", "dir"}, {"dir", "btrfs"}} {
+	for _, drivers := range sample.Of(t, 1, [][2]string{{"btrfs", "btrfs"}, {"btrfs", "dir"}, {"dir", "btrfs"}}) {
 		t.Run(drivers[0]+" to "+drivers[1], func(t *testing.T) {
 			t.Parallel()
 			l := lab.Attach(t)

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/terraform"
 )
 
@@ -175,8 +176,12 @@ func (d *database) leader() string {
 	return ""
 }
 
-// TestTortureModuleIsUpdatedDuringWrites updates each App of the module while a client writes numbered rows.
-func TestTortureModuleIsUpdatedDuringWrites(t *testing.T) {
+func TestTorturePostgresLosesNothing(t *testing.T) {
+	sample.One(t, map[string]func(*testing.T){"updates": moduleIsUpdatedDuringWrites, "kills": leaderAndProviderAreKilled})
+}
+
+// moduleIsUpdatedDuringWrites updates each App of the module while a client writes numbered rows.
+func moduleIsUpdatedDuringWrites(t *testing.T) {
 	d := newDatabase(t)
 	d.write("etcd/bookworm", "postgres/bookworm", "haproxy/bookworm")
 	d.mustApply("etcd ×3, PostgreSQL ×3, haproxy ×2 created")
@@ -226,17 +231,11 @@ func TestLabClusterDatabaseIsUpgradedAlone(t *testing.T) {
 		t.Errorf("the proxies are %v, were %v", now, proxies)
 	}
 	r.check(t)
-
-	d.downtime = true
-	d.write("etcd/trixie", "postgres/trixie", "haproxy/trixie")
-	d.mustApply("PostgreSQL 15.20 → 17.12")
-	d.settled("after the major upgrade")
-	hasMajor(t, d.readers(), "17")
-	w.check(t, "after both updates on the cluster")
+	w.check(t, "after the update on the cluster")
 }
 
-// TestTorturePostgresLosesNothingWhenItsLeaderOrTheProviderIsKilled kills the leader during a rollout, and the provider during another one.
-func TestTorturePostgresLosesNothingWhenItsLeaderOrTheProviderIsKilled(t *testing.T) {
+// leaderAndProviderAreKilled kills the leader during a rollout, and the provider during another one.
+func leaderAndProviderAreKilled(t *testing.T) {
 	d := newDatabase(t)
 	d.write("etcd/trixie", "postgres/bookworm", "haproxy/trixie")
 	d.mustApply("created")

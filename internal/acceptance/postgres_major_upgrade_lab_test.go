@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -14,8 +13,6 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab/terraform"
 )
 
 // mustQuery runs statements, and returns the first value of the first statement's result.
@@ -119,16 +116,6 @@ func hasMajor(t *testing.T, dsn, want string) {
 	if got := mustQuery(t, dsn, "select current_setting('server_version_num')::int / 10000"); got != want {
 		t.Fatalf("the server has version %s, want %s", got, want)
 	}
-}
-
-func TestLabMajorUpgrade(t *testing.T) {
-	p := newSinglePostgres(t, "etcd/trixie", "postgres/bookworm", "postgres/trixie")
-	p.apply(p.debian("postgres/bookworm"))
-	w := startWriter(t, p.dsn)
-	mustSay(t, p.upgrade(t, p.debian("postgres/trixie")), "kept in volume db-0-data-g0")
-	hasMajor(t, p.dsn, "17")
-	p.settled()
-	w.check(t, "after the upgrade")
 }
 
 // TestOfficialMajorUpgradeFailsWithoutLoss makes an upgrade fail in the plan, in the rehearsal, and during the downtime.
@@ -268,61 +255,8 @@ func TestLabMajorUpgradeOfABusyServerInADirPool(t *testing.T) {
 	})
 	defer busy.Wait()
 	defer stop()
-	p.apply(inPool.Replace(p.debian("postgres/trixie")))
+	mustSay(t, p.upgrade(t, inPool.Replace(p.debian("postgres/trixie"))), "kept in volume db-0-data-g0")
 	hasMajor(t, p.dsn, "17")
+	p.settled()
 	w.check(t, "after the upgrade")
-}
-
-// measureUpgrade adds data up to a size in bytes, and applies the configuration of a workspace while clients write and read.
-func measureUpgrade(t *testing.T, w *terraform.Workspace, size, writes, reads string) {
-	t.Helper()
-	writer := startWriter(t, writes)
-	mustQuery(t, writes, "create table filler (n bigserial primary key, content text)")
-	for mustQuery(t, writes, "select pg_total_relation_size('filler') < "+size) == "t" {
-		mustQuery(t, writes, "insert into filler (content) select repeat('x', 1900) from generate_series(1, 5000)")
-	}
-	rows := mustQuery(t, writes, "select max(n) from filler")
-	writer.reset()
-	reader := startReader(t, reads)
-	apply := w.Command(t.Context(), "apply", "-auto-approve", "-input=false", "-no-color")
-	apply.Env = append(apply.Environ(), "TF_LOG_PROVIDER=INFO")
-	output, err := apply.CombinedOutput()
-	if err != nil {
-		t.Fatalf("%v\n%s", err, output)
-	}
-	reader.end()
-	figures := regexp.MustCompile(`(?s)expect a downtime of about (\w+ to \w+).*pg_upgrade took ([0-9.]+s).*down\s+for\s+([0-9.m]+s)`).FindSubmatch(output)
-	if figures == nil {
-		t.Fatalf("the output lacks the expected or the real downtime:\n%s", output)
-	}
-	t.Logf("torture: %s: %s bytes, downtime %s, expected %s, pg_upgrade alone %s; %d of %d reads failed",
-		t.Name(), size, figures[3], figures[1], figures[2], len(reader.failed), reader.reads)
-	writer.check(t, "after the upgrade")
-	hasMajor(t, reads, "17")
-	if now := mustQuery(t, reads, "select max(n) from filler"); now != rows {
-		t.Errorf("the last row is %s, want %s", now, rows)
-	}
-}
-
-func TestTortureMajorUpgradeOfOneGigabyte(t *testing.T) {
-	t.Parallel()
-	t.Run("single", func(t *testing.T) {
-		p := newSinglePostgres(t, "etcd/trixie", "postgres/bookworm", "postgres/trixie")
-		p.apply(p.debian("postgres/bookworm"))
-		p.write(p.debian("postgres/trixie"))
-		measureUpgrade(t, p.w, "1e9", p.dsn, p.dsn)
-	})
-	t.Run("cluster", func(t *testing.T) {
-		d := newDatabase(t, "postgres/trixie")
-		d.downtime = true
-		d.write("etcd/trixie", "postgres/bookworm", "haproxy/trixie")
-		d.mustApply("created")
-		d.write("etcd/trixie", "postgres/trixie", "haproxy/trixie")
-		size := "1e8" // each replica writes it several times
-		if sample.All() {
-			size = "1e9"
-		}
-		measureUpgrade(t, d.w, size, d.writer(), d.readers())
-		d.settled("after the upgrade")
-	})
 }

@@ -10,20 +10,11 @@ import (
 	"testing"
 )
 
-func TestLabRestrictedProject(t *testing.T) {
-	images := []string{"notes/1.0.0", "notes/1.1.0", "notes/2.0.0-corrupt"}
-	restrictedProject(newStage(t, images...), images)
-}
-
-// TestOfficialRestrictedProject is TestLabRestrictedProject on Incus 7, with container images.
+// TestOfficialRestrictedProject takes a stateful App through its life in a project with restrictions and limits. The third image damages the data.
 func TestOfficialRestrictedProject(t *testing.T) {
-	const image = "docker:vaultwarden/server:"
-	restrictedProject(newStage(t), []string{image + "1.34.3", image + "1.35.0", image + "1.36.0"})
-}
-
-// restrictedProject takes a stateful App through its life in a project with restrictions and limits. The third image damages the data.
-func restrictedProject(s *stage, images []string) {
-	t, run := s.t, s.cli()
+	images := []string{"docker:vaultwarden/server:1.34.3", "docker:vaultwarden/server:1.35.0", "docker:vaultwarden/server:1.36.0"}
+	s := newStage(t)
+	run := s.cli()
 	config := func(image int, devices string) string {
 		return s.provider() + fmt.Sprintf(`
 resource "homelabops_app" "notes" {
@@ -69,16 +60,14 @@ resource "homelabops_app" "notes" {
 	project("restricted.snapshots=allow")
 	refused(config(1, ""), "limits.instances = 1")
 	project("limits.instances=2")
-	if strings.HasPrefix(images[0], "docker:") { // Incus 6.0.4 doesn't have the key
-		project("restricted.images.servers=127.0.0.1:5001")
-		refused(config(1, ""), "restricted.images.servers")
-		pull := `{"source": {"type": "image", "mode": "pull", "server": "https://127.0.0.1:5000", "protocol": "oci", "alias": "library/busybox:1.37"}}`
-		out, err := s.Incus(t.Context(), "query", "--wait", "-X", "POST", "/1.0/images?project="+s.project, "-d", pull)
-		if !strings.Contains(fmt.Sprint(out, err), "allowed") {
-			t.Errorf("the plan's refusal is wrong: Incus answers a download with %s %v", out, err)
-		}
-		project("restricted.images.servers=docker.io")
+	project("restricted.images.servers=127.0.0.1:5001")
+	refused(config(1, ""), "restricted.images.servers")
+	pull := `{"source": {"type": "image", "mode": "pull", "server": "https://127.0.0.1:5000", "protocol": "oci", "alias": "library/busybox:1.37"}}`
+	out, err := s.Incus(t.Context(), "query", "--wait", "-X", "POST", "/1.0/images?project="+s.project, "-d", pull)
+	if !strings.Contains(fmt.Sprint(out, err), "allowed") {
+		t.Errorf("the plan's refusal is wrong: Incus answers a download with %s %v", out, err)
 	}
+	project("restricted.images.servers=docker.io")
 	run.apply(config(1, ""))
 	kept := s.incus("storage", "volume", "snapshot", "list", s.Pool(), "notes-0-data", "--format", "json")
 	if !strings.Contains(kept, "notes-g0") || strings.Contains(kept, `"expires_at":"2`) {

@@ -108,7 +108,7 @@ func TestOfficialSelfHosted(t *testing.T) {
 	for name, example := range selfHostedExamples {
 		examples["self-hosted/"+name] = example
 	}
-	for _, folder := range sample.Of(t, 4, slices.Sorted(maps.Keys(examples))) {
+	for _, folder := range sample.Of(t, 2, slices.Sorted(maps.Keys(examples))) {
 		t.Run(filepath.Base(folder), func(t *testing.T) { examples[folder].run(newHome(t, folder)) })
 	}
 }

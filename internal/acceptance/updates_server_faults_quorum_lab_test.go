@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 )
 
 // clusteredApps have one replica each. During an update, Galera and etcd then need both instances for a quorum.
@@ -52,8 +50,8 @@ resource "homelabops_app" "w" {
 }
 `
 
-// TestTortureServerFaultsWithGaleraAndKubernetes uses the faults that can interrupt a change of membership.
-func TestTortureServerFaultsWithGaleraAndKubernetes(t *testing.T) {
+// serverFaultsWithGaleraAndKubernetes uses the faults that can interrupt a change of membership.
+func serverFaultsWithGaleraAndKubernetes(t *testing.T) {
 	t.Parallel()
 	s := newPrivateScene(t, "galera/bookworm", "k8s-server/"+newK8s, "k8s-agent/"+newK8s)
 	o := deployForFaults(t, s, "m1", clusteredApps, map[string]int{"db": 1, "cp": 1, "w": 1})
@@ -77,5 +75,5 @@ func TestTortureServerFaultsWithGaleraAndKubernetes(t *testing.T) {
 		return all
 	}
 	o.roles() // the provider must not be connected to the leader
-	o.updateDuringEach(sample.Of(t, 1, []serverFault{bursts, leaderKilled})...)
+	o.updateDuringEach(bursts, leaderKilled)
 }

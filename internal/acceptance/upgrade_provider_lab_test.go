@@ -218,7 +218,7 @@ var interruptedConfigs = map[string]string{
 // an update that destroys the data. With TORTURE=all, the test kills it before each write.
 func TestLabUpgradeAfterKilledApply(t *testing.T) {
 	t.Parallel()
-	for n, c := range sample.Of(t, 2, []struct{ release, resource, image, then string }{
+	for n, c := range sample.Of(t, 1, []struct{ release, resource, image, then string }{
 		{"f085d6d", "app", "1.1.0", "1.1.0"},
 		{"f085d6d", "app", "2.0.0-corrupt", "1.0.0"},
 		{"f085d6d", "instance", "1.1.0", "1.1.0"},

@@ -161,7 +161,7 @@ func (s *source) onServer(on server, pattern string) (jobs []*job) {
 			if j := p.job(on, test, test); named(pattern)(j) {
 				j.code = hash(j.code, s.lab)
 				j.alone = on.name == host.name || strings.Contains(p.functions[test], "Alone(t)")
-				j.subtests = strings.Contains(p.functions[test], "t.Run(")
+				j.subtests = strings.Contains(p.functions[test], "t.Run(") || strings.Contains(p.functions[test], "sample.One(")
 				jobs = append(jobs, j)
 			}
 		}

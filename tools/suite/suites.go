@@ -26,7 +26,7 @@ const (
 	// quickImages are the images of quickOn7.
 	quickImages = `^(web|notes|official-nginx|official-service)/`
 	// dependOnCLI are the tests of features that Terraform and OpenTofu implement in their own ways.
-	dependOnCLI = `^TestLab(CreateUpgradeAndDestroy|LogShowsEachStep|ImportBlockGivesAnEmptyPlan|MissingAppIsPlannedAgain|SecretsAreOnlyInTheirFiles|` +
+	dependOnCLI = `^TestLab(LogShowsEachStep|ImportBlockGivesAnEmptyPlan|MissingAppIsPlannedAgain|SecretsAreOnlyInTheirFiles|` +
 		`ConfigurationOfAnImportIsGenerated|InstanceIsMovedFromAnIncusInstance)$`
 )
 

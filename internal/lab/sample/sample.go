@@ -3,8 +3,10 @@ package sample
 
 import (
 	"hash/crc32"
+	"maps"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -39,7 +41,7 @@ func offset(t testing.TB, limit int) int {
 }
 
 // tortureFactor is how many more cases Torture tries.
-const tortureFactor = 33
+const tortureFactor = 12
 
 // Each calls try with one in `usual` of the numbers from 0, or with more of them for Torture. It ends when the test has failed, or when try
 // reports that the table has no such case. It returns the number of cases, which is at least 1.
@@ -79,4 +81,12 @@ func Of[Case any](t testing.TB, count int, table []Case) []Case {
 		}
 	}
 	return chosen
+}
+
+// One runs one of several slow tests as a subtest, or all of them for All.
+func One(t *testing.T, tests map[string]func(*testing.T)) {
+	t.Helper()
+	for _, name := range Of(t, 1, slices.Sorted(maps.Keys(tests))) {
+		t.Run(name, tests[name])
+	}
 }

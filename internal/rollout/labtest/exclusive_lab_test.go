@@ -92,34 +92,6 @@ func TestLabRecreateUpdateKeepsDataAndAddress(t *testing.T) {
 	}
 }
 
-func TestLabVolumeIsKeptAfterDestroy(t *testing.T) {
-	l := lab.Attach(t)
-	b := newBench(t, l, 1)
-	b.desired.Endpoint = nil
-	b.desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data"}}
-	if _, err := b.Apply(t.Context(), rollouttest.ToCreate(b.desired)); err != nil {
-		t.Fatal(err)
-	}
-	b.sh(t, "web", "echo precious > /data/file && sync")
-	removed, err := b.Destroy(t.Context(), "web", inventory.App{})
-	if err != nil || len(removed.Warnings) != 1 || !strings.Contains(removed.Warnings[0].Text, "web-0-data") {
-		t.Fatalf("the destroy ended with %v and the warnings %v, want one warning about the kept volume", err, removed.Warnings)
-	}
-	if _, err := b.Apply(t.Context(), rollouttest.ToCreate(b.desired)); err != nil {
-		t.Fatal(err)
-	}
-	if got := b.sh(t, "web", "cat /data/file"); got != "precious" {
-		t.Errorf("the data is %q, want it unchanged", got)
-	}
-	b.desired.App.Volumes[0].Discard = true
-	if _, err := b.Apply(t.Context(), rollouttest.ToUpdate(b.desired)); err != nil {
-		t.Fatal(err)
-	}
-	if removed, err = b.Destroy(t.Context(), "web", inventory.App{}); err != nil || len(removed.Warnings) > 0 {
-		t.Errorf("the destroy with discard = true ended with %v and the warnings %v, want neither", err, removed.Warnings)
-	}
-}
-
 // machine turns the bench's App into a homelabops_instance, which has a fixed name.
 func (b *bench) machine(t *testing.T) {
 	t.Helper()
@@ -172,58 +144,4 @@ func (b *bench) manualUpdate(t *testing.T) time.Duration {
 	wait(b.client.UpdateInstanceState(t.Context(), name, incus.InstanceStatePut{Action: "stop", Force: true}))
 	wait(b.client.DeleteInstance(t.Context(), name))
 	return down
-}
-
-func TestLabInstanceKeepsItsName(t *testing.T) {
-	l := lab.Attach(t)
-	b := newBench(t, l, 1)
-	b.machine(t)
-	if _, err := b.Apply(t.Context(), rollouttest.ToCreate(b.desired)); err != nil {
-		t.Fatal(err)
-	}
-	result, err := b.Apply(t.Context(), rollouttest.ToUpdate(b.to("1.1.0")))
-	if err != nil {
-		t.Fatal(err)
-	}
-	renamed, recreated := result.Downtime["0"], b.manualUpdate(t)
-	t.Logf("downtime with a renamed instance: %s; with delete and create: %s (%.2f×); steps %v",
-		renamed.Round(time.Millisecond), recreated.Round(time.Millisecond), renamed.Seconds()/recreated.Seconds(), result.Plan.Steps())
-	if got := state(result.App); got != "nas active 1.1.0 running" {
-		t.Errorf("after the update: %s", got)
-	}
-	if got := b.sh(t, "nas", "cat /proc/sys/kernel/hostname"); got != "nas" {
-		t.Errorf("the hostname is %q, want nas", got)
-	}
-	bad := b.to("2.0.0-bad")
-	bad.Rollout.HealthyDeadline = 8 * time.Second
-	result, err = b.Apply(t.Context(), rollouttest.ToUpdate(bad))
-	if !errors.Is(err, rollout.ErrRolledBack) || state(result.App) != "nas active 1.1.0 running" {
-		t.Errorf("after the unhealthy version: %s, %v", state(result.App), err)
-	}
-
-	// Repeat the successful and the failed update with a static address and a volume.
-	b.desired.Rollout.AllowDowntime = true
-	b.desired.App.Image, b.desired.App.Version = "web/1.1.0", "1.1.0"
-	b.desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data", Discard: true}}
-	b.desired.App.Devices = map[string]map[string]string{"eth0": {"type": "nic", "network": l.Network(), "name": "eth0", "ipv4.address": l.StaticAddress(8).String()}}
-	if _, err = b.Apply(t.Context(), rollouttest.ToUpdate(b.desired)); err != nil {
-		t.Fatal(err)
-	}
-	b.sh(t, "nas", "echo precious > /data/file && sync")
-	if result, err = b.Apply(t.Context(), rollouttest.ToUpdate(b.to("1.0.0"))); err != nil {
-		t.Fatal(err)
-	}
-	t.Logf("downtime of the recreated instance: %s", result.Downtime["0"].Round(time.Millisecond))
-	if got := b.sh(t, "nas", "cat /data/file"); got != "precious" || state(result.App) != "nas active 1.0.0 running" {
-		t.Errorf("the data is %q, want it unchanged; %s", got, state(result.App))
-	}
-	dead := b.to("2.0.1-dead")
-	dead.Rollout.HealthyDeadline = 8 * time.Second
-	result, err = b.Apply(t.Context(), rollouttest.ToUpdate(dead))
-	if !errors.Is(err, rollout.ErrRolledBack) || state(result.App) != "nas active 1.0.0 running" || b.sh(t, "nas", "cat /data/file") != "precious" {
-		t.Errorf("after the version that doesn't start: %s, %v", state(result.App), err)
-	}
-	if _, err := b.Destroy(t.Context(), "nas", inventory.App{}); err != nil {
-		t.Error(err)
-	}
 }

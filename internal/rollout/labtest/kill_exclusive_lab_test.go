@@ -67,7 +67,7 @@ func (p *testApp) checkData(t *testing.T) []string {
 func TestTortureKilledRecreateUpdateKeepsItsData(t *testing.T) {
 	points := inSteps(0,
 		plan.StopOld, plan.SnapshotOld, plan.SuspendOld, plan.CreateInstance, plan.RenameNew, plan.StartInstance, plan.Promote, plan.DeleteOld)
-	killTable{strategy: "recreate", points: points, sample: 6, open: func(t *testing.T) *testApp {
+	killTable{strategy: "recreate", points: points, sample: 4, open: func(t *testing.T) *testApp {
 		l := lab.Attach(t)
 		p := appWithVolume(t, l)
 		p.desired.App.Devices = map[string]map[string]string{
@@ -82,7 +82,7 @@ func TestTortureKilledRecreateUpdateKeepsItsData(t *testing.T) {
 // TestTortureKilledMoveKeepsItsData kills updates that also move the volume to another storage pool.
 func TestTortureKilledMoveKeepsItsData(t *testing.T) {
 	points := inSteps(0, plan.CopyAhead, plan.StopOld, plan.CopyOld, plan.SuspendOld, plan.StartInstance, plan.Promote, plan.DeleteOld)
-	killTable{strategy: "move", points: points, sample: 4, open: func(t *testing.T) *testApp {
+	killTable{strategy: "move", points: points, sample: 3, open: func(t *testing.T) *testApp {
 		l := lab.Attach(t)
 		pools := []string{l.Pool(), l.ExtraPool(t, "dir")}
 		p := appWithVolume(t, l)

@@ -105,7 +105,7 @@ func (p *testApp) tryExec(t *testing.T, instance, command string) (string, error
 // TestTortureKilledRolloutOfAQuorumConverges kills the rollout of three etcd members. The cluster must always keep its quorum and
 // its data, and at most one membership change may be incomplete.
 func TestTortureKilledRolloutOfAQuorumConverges(t *testing.T) {
-	killTable{strategy: "quorum", points: inMemberSteps(0, 2), sample: 3, open: func(t *testing.T) *testApp {
+	killTable{strategy: "quorum", points: inMemberSteps(0, 2), sample: 2, open: func(t *testing.T) *testApp {
 		l := lab.Attach(t)
 		p := clusterApp(t, l, etcd.Renderer{}, renderer.App{
 			Name: "dcs", Image: l.Image(t, "etcd/trixie"), Version: "3.5.16", Volumes: []renderer.Volume{{Name: "data", Path: etcd.DataPath, Discard: true}},

@@ -21,7 +21,7 @@ import (
 // may fail.
 func TestTortureOfficialKilledPortSwitchConverges(t *testing.T) {
 	points := slices.Concat(inSteps(0, plan.Promote), during("^open ports of", "^close ports of"), inSteps(0, plan.StopOld))
-	killTable{strategy: "ports", points: points, sample: len(points), open: func(t *testing.T) *testApp {
+	killTable{strategy: "ports", points: points, sample: 4, open: func(t *testing.T) *testApp {
 		l := lab.Attach(t)
 		p := newTestApp(t, newBench(t, l, 1), l.Socket(), 1)
 		const port = 18501

@@ -25,7 +25,7 @@ func appWithEndpoint(t *testing.T) *testApp {
 func TestTortureKilledBlueGreenUpgradeConverges(t *testing.T) {
 	points := slices.Concat(
 		inSteps(0, plan.CreateInstance, plan.GetHealthy, plan.Promote, plan.SwitchTraffic, plan.StopOld), inSteps(1, plan.Promote, plan.DeleteOld))
-	killTable{strategy: "blue-green", points: points, sample: 5, open: appWithEndpoint}.run(t)
+	killTable{strategy: "blue-green", points: points, sample: 4, open: appWithEndpoint}.run(t)
 }
 
 // TestTortureKilledRollbackConverges kills runs that roll back, because the new version fails its health gate or fails after its

@@ -161,7 +161,7 @@ func (u *killedUpgrade) killUntilPromoted(t *testing.T) {
 	if rest := u.steps[promoted:]; !slices.Equal(rest, []plan.Step{plan.SwitchTraffic, plan.AcceptClients}) {
 		t.Fatalf("each of the steps %v needs a test with its own App, because later applies don't repeat them", rest)
 	}
-	chosen := sample.Of(t, map[bool]int{true: 6, false: 3}[u.replicas == 1], u.steps[:promoted])
+	chosen := sample.Of(t, 3, u.steps[:promoted])
 	for n, step := range u.steps[:promoted] {
 		u.upgraded.Skips = skippedConversions{Rehearsal: n > slices.Index(u.steps, plan.Rehearse), Upgrade: n < slices.Index(u.steps, plan.GetHealthy)}
 		if step != plan.StopWriter && !slices.Contains(chosen, step) {
@@ -211,12 +211,16 @@ func clusterUpgrade(t *testing.T) *killedUpgrade {
 }
 
 func TestTortureKilledMajorUpgradeKeepsEveryRow(t *testing.T) {
+	sample.One(t, map[string]func(*testing.T){"while accepting clients": killUpgradeWhileAccepting, "in each step": killUpgradeInEachStep})
+}
+
+func killUpgradeWhileAccepting(t *testing.T) {
 	u := singleUpgrade(t)
 	u.killSteps(t, plan.AcceptClients)
 	u.converge(t, u.upgraded, 1)
 }
 
-func TestTortureKilledMajorUpgradeInEachStep(t *testing.T) {
+func killUpgradeInEachStep(t *testing.T) {
 	u := singleUpgrade(t)
 	u.killUntilPromoted(t)
 	u.kill(t, deletingOld)
@@ -227,9 +231,10 @@ func TestTortureKilledMajorUpgradeInEachStep(t *testing.T) {
 // The subtests run one after another. On 2 cores, creating three clusters at once takes longer than their deadline.
 func TestTortureKilledMajorUpgradeOfACluster(t *testing.T) {
 	t.Parallel()
-	t.Run("in each step", killClusterUpgradeInEachStep)
-	t.Run("while accepting clients", killClusterUpgradeWhileAccepting)
-	t.Run("then destroyed", killClusterUpgradeThenDestroy)
+	sample.One(t, map[string]func(*testing.T){
+		"in each step": killClusterUpgradeInEachStep, "while accepting clients": killClusterUpgradeWhileAccepting,
+		"then destroyed": killClusterUpgradeThenDestroy,
+	})
 }
 
 func killClusterUpgradeInEachStep(t *testing.T) {

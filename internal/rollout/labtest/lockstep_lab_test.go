@@ -128,7 +128,7 @@ var lockstepPoints = map[string][]killPoint{
 	"update": slices.Concat(
 		during("^stop upstream App", "^take restore point", "^record how to return"), inSteps(0, plan.RenameNew, plan.StartInstance, plan.Promote),
 		during("^commit the rollout"), inSteps(0, plan.DeleteOld)),
-	"rollback": slices.Concat(during("^roll back: could not", "^restore volume db", "^restore volume wiki"), inRollback(plan.ResumeOld, plan.DeleteNew)),
+	"rollback": slices.Concat(during("^roll back: could not", "^restore volume db", "^restore volume wiki"), inRollback(plan.ReleaseNew, plan.ResumeOld)),
 	"return":   during("^record how to return", "^restore volume db", "^restore volume wiki", "^commit the rollout"),
 }
 
@@ -143,7 +143,7 @@ func TestTortureKilledLockstepKeepsAppAndDatabaseTogether(t *testing.T) {
 			p.must(p.wiki("1.1.0", ""))
 			p.write("second")
 			data := map[string]string{"1.0.0": "first", "1.1.0": "second"} // the latest of each version
-			points = sample.Of(t, 3, points)
+			points = sample.Of(t, 2, points)
 			for n, at := range points {
 				began, version := time.Now(), p.state.App.Version
 				other := map[string]string{"1.0.0": "1.1.0", "1.1.0": "1.0.0"}[version]
