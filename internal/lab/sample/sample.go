@@ -41,7 +41,7 @@ func offset(t testing.TB, limit int) int {
 }
 
 // tortureFactor is how many more cases Torture tries.
-const tortureFactor = 12
+const tortureFactor = 33
 
 // Each calls try with one in `usual` of the numbers from 0, or with more of them for Torture. It ends when the test has failed, or when try
 // reports that the table has no such case. It returns the number of cases, which is at least 1.
