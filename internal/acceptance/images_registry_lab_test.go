@@ -89,7 +89,14 @@ func TestOfficialImageOfOtherProject(t *testing.T) {
 	s.onServer("query", "--wait", "-X", "POST", "/1.0/images?project="+other, "-d",
 		`{"source": {"type": "image", "mode": "pull", "server": "https://docker.io", "protocol": "oci", "alias": "library/busybox:1.37"}}`)
 	run := s.cli()
-	run.apply(s.confined(s.Confined(t, s.project)) + busybox("docker:busybox:1.37"))
+	run.write(s.confined(s.Confined(t, s.project)) + busybox("docker:busybox:1.37"))
+	// Whether one of the provider's downloads succeeds is chance: see incus.ErrImageHidden. If none does, the advice of the error must work.
+	if out, err := run.w.Apply(t.Context()); err != nil || out.Code != 0 {
+		says(t, run.expect(1, out, err), "incus image copy <fingerprint> local: --project <other project> --target-project "+s.project)
+		fingerprint := named(t, out.Text, `Image "([0-9a-f]{64})"`)[0]
+		s.onServer("image", "copy", fingerprint, "local:", "--project", other, "--target-project", s.project)
+		run.apply("")
+	}
 	run.destroy()
 }
 

@@ -2,6 +2,7 @@ package rollout_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -27,6 +28,25 @@ func TestFailedGateShowsTimeLeftChecksAndConsole(t *testing.T) {
 		const waiting = "web, replica 2 of 2: web-1-g1 is not healthy yet, "
 		if want := []string{waiting + "9s", waiting + "4s"}; !slices.Equal(waits, want) {
 			t.Errorf("logged %q, want %q", waits, want)
+		}
+	})
+}
+
+func TestOutputIsReadAgainIfARestartHasEmptiedTheConsole(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, s *sim) {
+		s.MustCreate()
+		s.Desired.Rollout.SettleTime = 20 * time.Second
+		s.failsWhileSettling("1.2.0")
+		reads := 0
+		s.Server.OnConsole = func(string) string {
+			if reads++; reads == 1 {
+				return ""
+			}
+			return "the schema is too new"
+		}
+		var failure *rollout.Failure
+		if _, err := s.Upgrade("1.2.0"); !errors.As(err, &failure) || failure.Output != "the schema is too new" {
+			t.Errorf("want an error with the output, got %v", err)
 		}
 	})
 }

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
@@ -26,7 +28,11 @@ func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool
 	ctx, stop := context.WithTimeout(ctx, retry.CheckLimit)
 	defer stop()
 	output, err := read(ctx, instance)
-	for try := 1; err != nil && try < consoleTries && c.Clock.Sleep(ctx, retry.BusyPause) == nil; try++ {
+	mayCome := func() bool { // each automatic restart empties the console
+		raw, _, err := c.Incus.GetInstance(ctx, instance)
+		return err == nil && app.IsTrue(raw.ExpandedConfig[renderer.RestartKey])
+	}
+	for try := 1; (err != nil || output == "" && mayCome()) && try < consoleTries && c.Clock.Sleep(ctx, retry.BusyPause) == nil; try++ {
 		output, err = read(ctx, instance)
 	}
 	if err != nil {
