@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
@@ -524,4 +525,32 @@ func stackConverges(t *testing.T, to string, step int) (over bool) {
 		t.Errorf("web runs %s on the data %q", at(s.state, "services.web.version"), data)
 	}
 	return false
+}
+
+func TestPortsOfAStackOpenOnlyAfterTheGate(t *testing.T) {
+	t.Parallel()
+	for name, edit := range map[string][2]string{
+		"the service is replaced": {"${TAG:-1.0.0}", "1.1.0"},
+		"the service stays":       {"    volumes: [db:/data]\n", "    volumes: [db:/data]\n    environment: {A: b}\n"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := runningShop(t)
+			leadsTo := func() string { return s.incus.PortLeadsTo("", "tcp", incustest.HostAddress, 8000) }
+			var started, checked atomic.Bool
+			s.incus.OnStart = func(i incus.Instance) error {
+				started.CompareAndSwap(false, i.Name == "shop-web")
+				return nil
+			}
+			s.incus.OnExec = func(_ context.Context, c incustest.Command) (incus.ExecResult, error) {
+				if c.Instance == "shop-web" && c.Command[0] == "healthy" && started.Load() && !checked.Swap(true) && leadsTo() != "" {
+					t.Error("the port is open before the first health check")
+				}
+				return incus.ExecResult{}, nil
+			}
+			s.write("compose.yaml", strings.ReplaceAll(shopFile, edit[0], edit[1]))
+			if s.mustApply(s.config); !checked.Load() || leadsTo() != "shop-web" {
+				t.Errorf("checked: %t; the port leads to %q", checked.Load(), leadsTo())
+			}
+		})
+	}
 }
