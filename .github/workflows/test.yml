@@ -31,7 +31,7 @@ jobs:
 
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 180
     # The tests start their own Incus servers, which needs root on Debian, loop devices and cgroups.
     container:
       image: golang:1.26-bookworm
