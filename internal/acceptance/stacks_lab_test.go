@@ -156,7 +156,8 @@ func TestOfficialStack(t *testing.T) {
 	run.apply("")
 	intact("2")
 	run.destroy()
-	if networks := s.incus("network", "list", "--format", "csv") + s.incus("network", "acl", "list", "--format", "csv"); strings.Contains(networks, "shop-") {
+	own := network.Network{Project: s.project, Stack: "shop"}.Name() // the lists also have those of other tests
+	if networks := s.incus("network", "list", "--format", "csv") + s.incus("network", "acl", "list", "--format", "csv"); strings.Contains(networks, own) {
 		t.Errorf("left: %s", networks)
 	}
 }
