@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 )
 
 // ledger is the folder with the last result and the last log of each job.
@@ -35,6 +37,7 @@ type result struct {
 	Passed bool
 	Flaky  bool // it has also failed on this code
 	Seed   int
+	Whole  bool // with TORTURE=all
 	Took   time.Duration
 }
 
@@ -58,6 +61,19 @@ func (j *job) passed() bool { return j.last.Passed && j.seen() }
 func (j *job) failed() bool { return !j.last.Passed && j.seen() }
 func (j *job) flaky() bool  { return j.last.Flaky && j.seen() }
 
+// due reports whether a suite has to run the job.
+func (j *job) due() bool {
+	return !j.passed() || os.Getenv("SEED") != "" || sample.All() && !j.last.Whole
+}
+
+// nextRun returns the seed and the extent of the job's tables. After a failure they stay, also on new code: another sample would hide it.
+func (j *job) nextRun() result {
+	if j.last.Code == "" || j.last.Passed || os.Getenv("SEED") != "" {
+		return result{Seed: sample.Seed(), Whole: sample.All()}
+	}
+	return result{Seed: j.last.Seed, Whole: sample.All() || j.last.Whole}
+}
+
 func (j *job) verdict() string {
 	switch {
 	case !j.last.Passed:
@@ -69,7 +85,7 @@ func (j *job) verdict() string {
 }
 
 func (j *job) record(r result) {
-	r.Code, r.Flaky = j.code, j.flaky() || j.seen() && j.last.Seed == r.Seed && j.last.Passed != r.Passed
+	r.Code, r.Flaky = j.code, j.flaky() || j.seen() && j.last.Seed == r.Seed && j.last.Whole == r.Whole && j.last.Passed != r.Passed
 	r.Files = j.filesRead()
 	r.Inputs = hashFiles(r.Files)
 	j.last = r

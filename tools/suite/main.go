@@ -51,7 +51,7 @@ func main() {
 // run reports whether all jobs have passed.
 func run(name string, jobs []*job) bool {
 	began := time.Now()
-	due := slices.DeleteFunc(slices.Clone(jobs), func(j *job) bool { return j.passed() && os.Getenv("SEED") == "" && !sample.All() })
+	due := slices.DeleteFunc(slices.Clone(jobs), func(j *job) bool { return !j.due() })
 	if pattern, _, _ := strings.Cut(os.Getenv("RUN"), "/"); pattern != "" {
 		jobs = slices.DeleteFunc(jobs, func(j *job) bool { return !named(pattern)(j) })
 		if due = jobs; len(jobs) == 0 {

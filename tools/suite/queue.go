@@ -14,8 +14,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 )
 
 // queue runs jobs as soon as their server is ready and there is room.
@@ -118,11 +116,8 @@ func count(jobs []*job, matches func(*job) bool) (n int) {
 }
 
 func (q *queue) run(ctx context.Context, j *job, worker *rpc.Client) {
-	seed := sample.Seed()
-	if j.failed() && os.Getenv("SEED") == "" {
-		seed = j.last.Seed // another sample would hide the failure
-	}
-	arguments, err := q.command(ctx, j, seed)
+	r := j.nextRun()
+	arguments, err := q.command(ctx, j, r)
 	began := time.Now()
 	if err == nil {
 		err = worker.Call("Worker.Run", Command{arguments, j.file(".log")}, new(bool))
@@ -134,7 +129,8 @@ func (q *queue) run(ctx context.Context, j *job, worker *rpc.Client) {
 		return
 	}
 	q.ended++
-	j.record(result{Passed: err == nil, Seed: seed, Took: time.Since(began)})
+	r.Passed, r.Took = err == nil, time.Since(began)
+	j.record(r)
 	if err != nil {
 		log, _ := os.ReadFile(j.file(".log"))
 		check(os.WriteFile(j.file(".failed.log"), log, 0o644))
@@ -145,27 +141,23 @@ func (q *queue) run(ctx context.Context, j *job, worker *rpc.Client) {
 }
 
 // command compiles a job, unless an earlier one needed the same program, and returns its command.
-func (q *queue) command(ctx context.Context, j *job, seed int) ([]string, error) {
+func (q *queue) command(ctx context.Context, j *job, r result) ([]string, error) {
 	if j.tests == nil {
 		return []string{"make", j.name}, nil
 	}
-	flags, variables := []string{"-tags", ""}, []string{"CGO_ENABLED=0", fmt.Sprint("SEED=", seed), "TORTURE="}
+	flags, variables := []string{"-tags", ""}, []string{"CGO_ENABLED=0", fmt.Sprint("SEED=", r.Seed), "TORTURE="}
 	run := []string{"-test.v", "-test.paniconexit0", "-test.testlogfile=" + must(filepath.Abs(j.file(".files"))), "-test.timeout=1h"}
 	if j.server.name != memory.name {
 		flags, run = []string{"-tags", "lab"}, append(run, "-test.parallel=1") // only the queue decides how many tests run at once
 	}
 	switch j.variant {
-	case "":
-		if sample.All() && j.server.name != memory.name {
-			variables = append(variables, "TORTURE=all")
-		}
 	case "race":
 		flags, variables = []string{"-race"}, append(variables, "CGO_ENABLED=1", "GORACE=atexit_sleep_ms=0")
 	case "torture":
-		variables = append(variables, "TORTURE="+cmp.Or(os.Getenv("TORTURE"), "1"))
+		variables = append(variables, "TORTURE=1")
 	}
-	if sample.All() {
-		run = append(run, "-test.timeout=0")
+	if r.Whole && (j.variant == "torture" || j.variant == "" && j.server.name != memory.name) {
+		variables, run = append(variables, "TORTURE=all"), append(run, "-test.timeout=0")
 	}
 	program := must(filepath.Abs(filepath.Join(q.folder, hash(append(flags, j.dir)...)+".test")))
 	q.build.Lock() // two builds would compile their common imports twice

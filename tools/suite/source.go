@@ -20,6 +20,7 @@ type source struct {
 	packages   []*goPackage
 	everything string // hash of all files
 	lab        string // hash of what a real test needs besides its imports
+	provider   string // hash of the main package
 }
 
 type goPackage struct {
@@ -54,14 +55,19 @@ func readSource() *source {
 			}
 		}
 		p.hash = hash(runtime.Version(), hashFiles(slices.Sorted(maps.Keys(files))), p.readTests())
+		if p.Dir == "." {
+			code.provider = p.hash
+		}
 	}
 	tracked := func(paths ...string) string {
 		list := output("git", append([]string{"-c", "safe.directory=*", "ls-files", "--cached", "--others", "--exclude-standard"}, paths...)...)
 		return hashFiles(slices.Sorted(slices.Values(strings.Fields(string(list)))))
 	}
-	versions, _ := exec.Command("sh", "-c", `incus --version; echo $TF_ACC_TERRAFORM_PATH; terraform version || tofu version`).Output() // may be missing
+	const ask = `export CHECKPOINT_DISABLE=1; incus --version; "${TF_ACC_TERRAFORM_PATH:-terraform}" version || tofu version`
+	versions, _ := exec.Command("sh", "-c", ask).Output() // they may be missing
 	code.everything = tracked()
-	code.lab = hash(string(versions), tracked("main.go", "examples", "tools/with-*", "tools/incus7", "tools/host", "internal/lab/cmd/lab"))
+	code.lab = hash(string(versions),
+		tracked("examples", "tools/with-*", "tools/incus7", "tools/host", "tools/get", "tools/cli", "tools/tofu", "internal/lab/cmd/lab"))
 	return code
 }
 
@@ -135,6 +141,9 @@ func (s *source) inMemory(patterns map[string]string) (jobs []*job) {
 			j = p.job(memory, "", slices.DeleteFunc(slices.Clone(p.tests), skipped)...)
 			j.variant = "race"
 		}
+		if p.Dir == "tools/suite" { // it checks the tests of all packages
+			j.code = s.everything
+		}
 		if len(j.tests) > 0 {
 			jobs = append(jobs, j)
 		}
@@ -159,7 +168,9 @@ func (s *source) onServer(on server, pattern string) (jobs []*job) {
 	for _, p := range s.packages {
 		for _, test := range p.realTests {
 			if j := p.job(on, test, test); named(pattern)(j) {
-				j.code = hash(j.code, s.lab)
+				if j.code = hash(j.code, s.lab); slices.ContainsFunc(slices.Concat(p.TestImports, p.XTestImports), runsCLI) {
+					j.code = hash(j.code, s.provider) // the CLI gets a build of it
+				}
 				j.alone = on.name == host.name || strings.Contains(p.functions[test], "Alone(t)")
 				j.subtests = strings.Contains(p.functions[test], "t.Run(") || strings.Contains(p.functions[test], "sample.One(")
 				jobs = append(jobs, j)
@@ -168,6 +179,8 @@ func (s *source) onServer(on server, pattern string) (jobs []*job) {
 	}
 	return jobs
 }
+
+func runsCLI(importPath string) bool { return strings.HasSuffix(importPath, "/lab/terraform") }
 
 func hash(parts ...string) string {
 	return fmt.Sprintf("%.8x", sha256.Sum256(fmt.Appendf(nil, "%q", parts)))

@@ -59,6 +59,8 @@ func TestSuiteContinuesAndReportsFlakyTests(t *testing.T) {
 	write(broken, "")
 	expect("test", "7", false, "4 of 4 jobs are due", "FAILED memory b", "3 passed, 1 failed")
 	expect("test", "", false, "1 of 4 jobs are due", "seed 7")
+	write("b/wrong_fix.go", "package p\n")
+	expect("test", "", false, "3 of 4 jobs are due", "seed 7")
 	expect("status", "", true, "1 of 4 jobs have not passed")
 	check(os.Remove(broken))
 	expect("test", "", true, "1 of 4 jobs are due", "FLAKY  memory b", "4 passed, 0 failed")
