@@ -99,11 +99,17 @@ holder() {
 			return
 		fi
 	done
-	fail "volume $2 has no snapshot $snapshot"
 }
 
+exported=
+missing=
 for volume in $volumes; do
 	from=$(holder "${volume%/*}" "${volume#*/}")
+	if [ -z "$from" ]; then
+		missing="$missing ${volume#*/}"
+		continue
+	fi
+	exported="$exported $volume"
 	if [ -n "$point" ]; then # the description of the snapshot has the images and versions
 		incus storage volume snapshot show "${volume%/*}" "$from" "$point" >"$folder.partial/versions.txt"
 	fi
@@ -111,5 +117,12 @@ for volume in $volumes; do
 	incus storage volume export --quiet --project "$scratch" "${volume%/*}" "${volume#*/}" "$folder.partial/${volume#*/}.tar.gz"
 	incus storage volume delete --quiet --project "$scratch" "${volume%/*}" "${volume#*/}"
 done
+for name in $missing; do # a restore point lists its volumes. It has no external ones, and none that were added later.
+	if [ -z "$exported" ] || ! grep -qF '"volumes":' "$folder.partial/versions.txt" ||
+		grep -qF "\"name\":\"$name\",\"pool\"" "$folder.partial/versions.txt"; then
+		fail "volume $name has no snapshot $snapshot"
+	fi
+	echo "backup.sh: volume $name is not part of $snapshot" >&2
+done
 mv -- "$folder.partial" "$folder"
-echo "Exported$volumes to $folder"
+echo "Exported$exported to $folder"

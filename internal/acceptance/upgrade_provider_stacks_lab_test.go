@@ -29,7 +29,7 @@ func newStackUpgrade(t *testing.T) *upgrade {
 }
 
 // TestOfficialUpgradeWithStacksAndRestorePoints lets an earlier provider update a stack and Apps, and roll back a build of a followed tag. The
-// present provider must plan no change, and then return to the restore points of that update.
+// present provider must plan no change, and then return to the restore points of that update. That moves a writable file to a volume.
 func TestOfficialUpgradeWithStacksAndRestorePoints(t *testing.T) {
 	u, tag := newStackUpgrade(t), newMovingTag(t)
 	text, err := os.ReadFile(filepath.Join(recordings, u.release, "containers.tf"))
@@ -81,9 +81,11 @@ func TestOfficialUpgradeWithStacksAndRestorePoints(t *testing.T) {
 	}
 	serves("2", "first\nsecond")
 
+	u.inside("shop-web", "printf 'of the service' >/etc/motd")
 	set("returns = true")
 	u.now.apply("")
 	serves("1", "first")
+	u.prints("shop-web", "cat /etc/motd; stat -c ' %u' /etc/motd; grep -c /etc/motd /proc/mounts", "of the service 1000\n1")
 	u.now.destroy()
 	u.must(u.has())
 }

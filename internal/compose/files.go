@@ -42,10 +42,7 @@ func (c *converter) addRelative(m mount) {
 		case errors.Is(err, fs.ErrNotExist):
 			err = nil
 		case err == nil && !info.IsDir():
-			c.addFile(m.key, local, renderer.File{Path: m.Target, ForUser: !m.ReadOnly})
-			if !m.ReadOnly && !strings.HasPrefix(m.Target, "/docker-entrypoint") {
-				c.note(NotRestored, "%s is copied into service %s. If the service changes its copy, the next update undoes that.", m.Source, c.config.Name)
-			}
+			c.addMountedFile(m, name, local)
 			return
 		case err == nil:
 			volume.Files, err = c.readFolder(local)
@@ -54,7 +51,7 @@ func (c *converter) addRelative(m mount) {
 			c.reject(m.key, "%s", err)
 		}
 	}
-	c.addVolume(m, shortLabel("dir-"+strings.NewReplacer("..", "up", "~", "home").Replace(name)), folderPrefix+name, volume)
+	c.addVolume(m, relativeKey("dir-", name), folderPrefix+name, volume)
 }
 
 // readFolder returns the files in a folder. Their paths begin at that folder.
@@ -136,25 +133,30 @@ func (c *converter) addObject(key, folder string, ref types.FileReferenceConfig,
 		f.Content = cmp.Or(value, f.Content)
 		c.App.Files = append(c.App.Files, f)
 	}
+	if n := len(c.App.Files); key == "secrets" && n > 0 && c.App.Files[n-1].Path == f.Path {
+		c.private = append(c.private, Private{Name: ref.Source, Text: c.App.Files[n-1].Content, Secret: true})
+	}
 }
 
-// FileDigest returns a hash of a file's content and permissions.
-func FileDigest(f renderer.File) string {
-	return digest([]byte(f.Content), f.Permissions(), f.UID, f.GID)[:16]
-}
+// ContentDigest returns the digest of a service's files, from the result of ContentOf.
+func ContentDigest(content map[string]string) string { return digest(content) }
 
-// contentOf returns a digest of each file of an App, by its path in the instance.
-func contentOf(a renderer.App) map[string]string {
+// ContentOf returns a digest of each file of an App, by its path in the instance.
+func ContentOf(a renderer.App) map[string]string {
 	all := map[string]string{}
 	for _, v := range a.Volumes {
-		if v.Stack != nil {
-			for _, f := range v.Stack.Files {
-				all[v.Path+f.Path] = FileDigest(f)
+		if v.Stack == nil {
+			continue
+		}
+		for _, f := range v.Stack.Files {
+			if v.IsFile() {
+				f.Path = ""
 			}
+			all[v.Path+f.Path] = f.Digest()
 		}
 	}
 	for _, f := range a.Files {
-		all[f.Path] = FileDigest(f)
+		all[f.Path] = f.Digest()
 	}
 	return all
 }
@@ -164,6 +166,10 @@ func (r *reader) checkFolders() (errs []error) {
 	all := slices.Sorted(maps.Values(r.keys))
 	for _, outer := range all {
 		for _, inner := range all {
+			if name, is := strings.CutPrefix(inner, filePrefix); is && (strings.HasPrefix(folderPrefix+name, outer+"/") || outer == folderPrefix+".") {
+				r.note(Ignored, "%s is inside %s, and both are mounted. "+
+					"They are two volumes, so a service's changes to one don't show in the other.", inner, outer)
+			}
 			if strings.HasPrefix(outer, folderPrefix) && strings.HasPrefix(inner, outer+"/") ||
 				outer == folderPrefix+"." && inner != outer && strings.HasPrefix(inner, folderPrefix) && !strings.HasPrefix(inner, folderPrefix+"~") {
 				errs = append(errs, &Error{r.shown(under(r.root, r.Files[0])), fmt.Sprintf("%s is inside %s, and both are mounted. "+

@@ -55,7 +55,7 @@ func Load(ctx context.Context, in Input) (*Project, error) {
 	if err := r.checkUsed(services); err != nil {
 		return nil, err
 	}
-	p := &Project{Services: services, Notes: append(r.ignoredNotes(), r.notes...)}
+	p := &Project{Services: services, Notes: append(r.ignoredNotes(), r.notes...), Private: r.private}
 	var all []any
 	for _, s := range services {
 		all = append(all, s.Name, s.Keys, s.Aliases)

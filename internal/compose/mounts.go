@@ -83,12 +83,15 @@ func (c *converter) readMounts() {
 	c.readTmpfs()
 	c.readFiles()
 	c.keepRun()
-	c.Keys["files"] = digest(contentOf(c.App))
+	c.Keys["files"] = ContentDigest(ContentOf(c.App))
 	c.App.Config[app.KeyContent] = digest(c.Keys["files"], c.Keys["ulimits"]) // unlike other limits, they act only at a start
 	if c.App.Replicas > 1 && (len(c.App.Volumes) > 0 || app.HasDataDisk(c.App.Devices)) {
 		c.reject("volumes", "several replicas can't share volumes. Run one replica")
 	}
 }
+
+// VolumeKey returns the end of the name in Incus for a key under `volumes`.
+func VolumeKey(key string) string { return shortLabel(key) }
 
 // anonymous returns the key of a volume without a name.
 func anonymous(service, target string) string { return shortLabel(service + "-" + target) }
@@ -108,10 +111,10 @@ func (c *converter) addNamed(m mount) {
 		c.reject(m.key, "volume %q has a driver or options of Docker. Mount the storage on the Incus server, and write its absolute path", m.Source)
 	default:
 		c.ignoreOthers("volume "+m.Source, "", object(c.model["volumes"])[m.Source], "name", "driver")
-		if v.Name != c.Input.Name+"_"+m.Source {
-			c.ignoreIn("volume "+m.Source, "name", "the volume belongs to this stack alone")
+		if !strings.HasPrefix(v.Name, c.Input.Name+"_") {
+			c.note(Ignored, "the name of volume %s counts only in this stack. Another stack gets its own volume for that name.", m.Source)
 		}
-		c.addVolume(m, shortLabel(m.Source), "the volume "+m.Source, renderer.StackVolume{Empty: m.Volume != nil && m.Volume.NoCopy})
+		c.addVolume(m, VolumeKey(m.Source), "the volume "+m.Source, renderer.StackVolume{Named: v.Name, Empty: m.Volume != nil && m.Volume.NoCopy})
 	}
 }
 

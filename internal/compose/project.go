@@ -32,6 +32,8 @@ type Input struct {
 	Variables map[string]string
 	Secrets   []string // names of variables that get a renderer.SecretPlaceholder as their value
 	Overrides map[string]Override
+	// FilesInInstances gives each service its own copy of a writable file, as 4a513180 did.
+	FilesInInstances bool
 }
 
 // Override leaves out a service, or parts of it.
@@ -45,6 +47,20 @@ type Project struct {
 	Services []Service // each follows the services that it depends on
 	Digest   string    // of all that was read
 	Notes    []Note
+	Private  []Private
+}
+
+// Private is a value that no message may show: one of an env file, or a secret.
+type Private struct {
+	Name, Text string
+	Secret     bool
+}
+
+// Mounts reports whether a service mounts the volume of the stack with a name in Incus.
+func (p *Project) Mounts(name string) bool {
+	return slices.ContainsFunc(p.Services, func(s Service) bool {
+		return slices.ContainsFunc(s.App.Volumes, func(v renderer.Volume) bool { return v.Stack != nil && v.Stack.Name() == name })
+	})
 }
 
 // Service is a service of a project.

@@ -24,6 +24,7 @@ type source struct {
 	folders  []string // in which files may be read, without symbolic links
 	contents map[string][]byte
 	size     int
+	private  []Private
 }
 
 func newSource(root string, files []string) (*source, error) {

@@ -25,6 +25,14 @@ var (
 
 // readEnv parses an env file. Its values may refer to the variables that lookUp knows, and to earlier lines.
 func (s *scanner) readEnv(file, format string, lookUp dotenv.LookupFn) (map[string]string, error) {
+	all, err := s.parseEnv(file, format, lookUp)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		s.private = append(s.private, Private{Name: name, Text: all[name]})
+	}
+	return all, err
+}
+
+func (s *scanner) parseEnv(file, format string, lookUp dotenv.LookupFn) (map[string]string, error) {
 	content, err := s.text(file)
 	if err != nil {
 		return nil, err

@@ -11,17 +11,18 @@ import (
 )
 
 // The troubleshooting guide may list a title as a heading, in a table, or by its first word, such as `Invalid …`.
-func TestTroubleshootingHasEachErrorTitle(t *testing.T) {
+func TestTroubleshootingHasEachTitle(t *testing.T) {
 	guide := read(t, "templates/guides/troubleshooting.md")
 	titles := errorTitles(t)
 	for _, title := range titles {
 		first, _, _ := strings.Cut(title, " ")
 		entries := []string{"### " + title + "\n", "`" + title + "`", "`" + first + " …`"}
 		if !slices.ContainsFunc(entries, func(entry string) bool { return strings.Contains(guide, entry) }) {
-			t.Errorf("templates/guides/troubleshooting.md has no entry for the error %q", title)
+			t.Errorf("templates/guides/troubleshooting.md has no entry for %q", title)
 		}
 	}
-	for _, title := range []string{"Rolled back", "Not permitted", "No such App", "File below a volume", "Shared volume", "Unused upstream"} {
+	known := []string{"Rolled back", "Not permitted", "No such App", "File below a volume", "Shared volume", "Unused upstream", "Data not restored"}
+	for _, title := range known {
 		if !slices.Contains(titles, title) {
 			t.Errorf("errorTitles no longer finds titles like %q", title)
 		}
@@ -29,16 +30,18 @@ func TestTroubleshootingHasEachErrorTitle(t *testing.T) {
 	t.Logf("%d titles", len(titles))
 }
 
-// titleArgument maps each function that reports errors to the index of its title argument.
+// titleArgument maps each function that reports errors or warnings to the index of its title argument.
 var titleArgument = map[string]int{
 	"AddError": 0, "NewErrorDiagnostic": 0, "AddAttributeError": 1, "NewAttributeErrorDiagnostic": 1, "Refuse": 1, "refuse": 1,
+	"AddWarning": 0, "NewWarningDiagnostic": 0, "AddAttributeWarning": 1, "warn": 0, "Warn": 0, "notice": 0, "note": 0,
 }
 
-// errorTitles returns the constant titles of errors in the source code.
+// errorTitles returns the constant titles of errors and warnings in the source code.
 func errorTitles(t *testing.T) []string {
 	var found []ast.Expr
 	declared := map[string]ast.Expr{} // by package and name
-	for _, file := range files(t, "internal/provider/*.go", "internal/provider/*/*.go", "internal/renderer/*.go", "internal/renderer/*/*.go", "internal/rollout/*.go", "internal/rollout/*/*.go") {
+	for _, file := range files(t, "internal/provider/*.go", "internal/provider/*/*.go", "internal/renderer/*.go", "internal/renderer/*/*.go",
+		"internal/rollout/*.go", "internal/rollout/*/*.go", "internal/compose/*.go") {
 		if strings.HasSuffix(file, "_test.go") {
 			continue
 		}
@@ -63,7 +66,8 @@ func errorTitles(t *testing.T) []string {
 	}
 	var titles []string
 	for _, e := range found {
-		if title := text(e, declared); title != "" && !strings.HasSuffix(title, ".") { // skip sentences: some refuse() helpers take a message, not a title
+		title := text(e, declared) // some helpers take a sentence or the name of an argument in its place
+		if isName := title == strings.ToLower(title) && !strings.Contains(title, " "); !isName && !strings.Contains(title+" ", ". ") {
 			titles = append(titles, strings.ToUpper(title[:1])+title[1:])
 		}
 	}
@@ -79,13 +83,13 @@ func titlesIn(node ast.Node) (titles []ast.Expr) {
 			return n.Args[at : at+1]
 		}
 	case *ast.CompositeLit:
-		if name(n.Type) != "Problem" {
+		if name(n.Type) == "Definition" || name(n.Type) == "Capabilities" {
 			return nil
 		}
 		for at, field := range n.Elts {
-			if keyed, ok := field.(*ast.KeyValueExpr); ok && name(keyed.Key) == "Summary" {
+			if keyed, ok := field.(*ast.KeyValueExpr); ok && slices.Contains([]string{"Summary", "Notice", "notice", "Title"}, name(keyed.Key)) {
 				titles = append(titles, keyed.Value)
-			} else if at == 1 {
+			} else if at == 1 && name(n.Type) == "Problem" || at == 0 && name(n.Type) == "Warning" {
 				titles = append(titles, field)
 			}
 		}

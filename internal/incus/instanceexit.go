@@ -11,6 +11,8 @@ var (
 	lxcEnded = regexp.MustCompile(`Child <\d+> ended on (error \(\d+\)|signal .*)`)
 	// lxcStopped matches the start of Incus's hooks, which run after that line would have been logged.
 	lxcStopped = regexp.MustCompile(` INFO .*Executing script ".* stop(ns)?" for container`)
+	// lxcStarted matches the line after the main process has begun to run. The hooks also run if LXC could not set up the container.
+	lxcStarted = regexp.MustCompile(` NOTICE .*Started ".*" with pid`)
 )
 
 // GetInstanceExit returns how the main process of a stopped container has failed, such as "error (3)"; empty if it has ended with status 0.
@@ -23,5 +25,9 @@ func (c *Client) GetInstanceExit(ctx context.Context, name string) (failure stri
 	if match := lxcEnded.FindSubmatch(got.raw); match != nil {
 		return string(match[1]), true, nil
 	}
-	return "", lxcStopped.Match(got.raw), nil
+	known = lxcStopped.Match(got.raw)
+	if known && !lxcStarted.Match(got.raw) {
+		return "a failed start", true, nil
+	}
+	return "", known, nil
 }

@@ -2,6 +2,8 @@ package incus
 
 import (
 	"context"
+	"errors"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -60,7 +62,44 @@ func (c *Client) RestoreStoragePoolVolumeSnapshot(ctx context.Context, pool, vol
 	if _, err := c.get(ctx, call{path: volumesPath(pool, volume, "snapshots", snapshot), target: true}, &found); err != nil {
 		return err
 	}
-	return c.write(ctx, call{method: http.MethodPut, path: volumesPath(pool, volume), body: map[string]string{"restore": snapshot}, target: true, noTimeout: true})
+	have, _, err := c.GetStoragePoolVolume(ctx, pool, volume)
+	if err != nil {
+		return err
+	}
+	body := map[string]any{"restore": snapshot}
+	// Incus 6.0 and 7.0 restore the owners of the files, but not the map that says how they are shifted.
+	if then := found.Config[LastIDMapKey]; then != have.Config[LastIDMapKey] {
+		config := map[string]string{}
+		maps.Copy(config, have.Config)
+		config[LastIDMapKey] = then
+		body["config"], body["description"] = config, have.Description
+	}
+	return c.write(ctx, call{method: http.MethodPut, path: volumesPath(pool, volume), body: body, target: true, noTimeout: true})
+}
+
+// GetAllStoragePoolVolumeSnapshots lists the snapshots of all custom volumes of a pool, in all projects that the client can access.
+func (c *Client) GetAllStoragePoolVolumeSnapshots(ctx context.Context, pool string) ([]StorageVolumeSnapshot, error) {
+	var volumes []StorageVolume
+	k := call{path: volumesPath(pool), query: url.Values{"recursion": {"1"}, "all-projects": {"true"}}, global: true}
+	if _, err := c.get(ctx, k, &volumes); err != nil {
+		return nil, err
+	}
+	var all []StorageVolumeSnapshot
+	for _, v := range volumes {
+		if strings.Contains(v.Name, "/") { // Incus 6.0 also lists the snapshots
+			continue
+		}
+		at := c.UseProject(v.Project)
+		if v.Location != "none" {
+			at = at.UseTarget(v.Location)
+		}
+		snapshots, err := at.GetStoragePoolVolumeSnapshots(ctx, pool, v.Name)
+		if err != nil && !errors.Is(err, ErrNotFound) {
+			return nil, err
+		}
+		all = append(all, snapshots...)
+	}
+	return all, nil
 }
 
 // DeleteStoragePoolVolumeSnapshot deletes a snapshot of a custom volume.

@@ -1,13 +1,15 @@
 package incus
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path"
+	"strings"
 
 	"github.com/pkg/sftp"
 )
@@ -19,7 +21,24 @@ type VolumeFile struct {
 	Mode     int
 	UID, GID int  // as instances see them
 	Remove   bool // the file is deleted, if it exists
+	// IfFound decides what happens if the path exists. Without it, the file is replaced.
+	IfFound func(FoundFile) Fate
+
+	stream io.Reader // in place of Content
 }
+
+// Fate is what happens to a file that is in the way of a VolumeFile.
+type Fate int
+
+// The fates.
+const (
+	Replace  Fate = iota
+	Keep          // the VolumeFile has no effect
+	SetAside      // it gets AsideSuffix, and a number if that name is taken
+)
+
+// AsideSuffix ends the name of a file that was set aside.
+const AsideSuffix = ".homelab-ops-old"
 
 // partialFile is the name of a file until it is complete.
 const partialFile = ".homelab-ops.partial"
@@ -41,7 +60,7 @@ func (c *Client) WriteStoragePoolVolumeFiles(ctx context.Context, pool, volume s
 		return err
 	}
 	defer done()
-	shift, err := shiftOf(client, have.Config["volatile.idmap.last"])
+	shift, err := shiftOf(client, have.Config[LastIDMapKey])
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%w: %w", ErrBusy, err)
 	}
@@ -67,40 +86,12 @@ func (c *Client) connectVolume(ctx context.Context, pool, volume string) (client
 	return c.connectFiles(ctx, k)
 }
 
-// idMap maps the user and group IDs of a container to those of the host. An empty map changes no ID.
-type idMap []struct {
-	Isuid, Isgid           bool
-	Hostid, Nsid, Maprange int
-}
-
-// onHost returns the IDs that the host sees.
-func (m idMap) onHost(uid, gid int) (hostUID, hostGID int, err error) {
-	if len(m) == 0 {
-		return uid, gid, nil
-	}
-	hostUID, hostGID = -1, -1
-	for _, r := range m {
-		if r.Isuid && uid >= r.Nsid && uid < r.Nsid+r.Maprange {
-			hostUID = uid - r.Nsid + r.Hostid
-		}
-		if r.Isgid && gid >= r.Nsid && gid < r.Nsid+r.Maprange {
-			hostGID = gid - r.Nsid + r.Hostid
-		}
-	}
-	if hostUID < 0 || hostGID < 0 {
-		return 0, 0, fmt.Errorf("the owner %d:%d is outside the IDs of the instance", uid, gid)
-	}
-	return hostUID, hostGID, nil
-}
-
 // shiftOf returns the map that the client must apply to owners. idmap is the map with which Incus has shifted the volume. The file server of
 // Incus 7.0.2 uses the IDs of the host, and that of later releases the IDs of the container. Only the former accepts the host's highest ID.
 func shiftOf(client *sftp.Client, idmap string) (idMap, error) {
-	var shift idMap
-	if idmap != "" {
-		if err := json.Unmarshal([]byte(idmap), &shift); err != nil {
-			return nil, fmt.Errorf("could not read the ID map of the volume: %w", err)
-		}
+	shift, err := parseIDMap(idmap)
+	if err != nil {
+		return nil, err
 	}
 	highest := 0
 	for _, r := range shift {
@@ -125,7 +116,31 @@ func createPartial(client *sftp.Client, folder string) (*sftp.File, error) {
 	return client.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL)
 }
 
+// makeRoom reports whether a file may be written or removed.
+func makeRoom(client *sftp.Client, f VolumeFile) (bool, error) {
+	if f.IfFound == nil {
+		return true, nil
+	}
+	found, err := findFile(client, f.Path)
+	if err != nil || found == nil {
+		return err == nil, err
+	}
+	if fate := f.IfFound(*found); fate != SetAside {
+		return fate == Replace, nil
+	}
+	for n, name := 2, f.Path+AsideSuffix; ; n, name = n+1, fmt.Sprintf("%s%s.%d", f.Path, AsideSuffix, n) {
+		if _, err := client.Lstat(name); errors.Is(err, fs.ErrNotExist) {
+			return true, client.PosixRename(f.Path, name)
+		} else if err != nil {
+			return false, err
+		}
+	}
+}
+
 func writeVolumeFile(client *sftp.Client, f VolumeFile, shift idMap) error {
+	if free, err := makeRoom(client, f); err != nil || !free {
+		return err
+	}
 	if f.Remove {
 		if err := client.Remove(f.Path); !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -147,7 +162,7 @@ func writeVolumeFile(client *sftp.Client, f VolumeFile, shift idMap) error {
 		return err
 	}
 	if err = out.Chmod(0o600); err == nil {
-		_, err = out.Write([]byte(f.Content))
+		_, err = io.Copy(out, cmp.Or(f.stream, io.Reader(strings.NewReader(f.Content))))
 	}
 	if err == nil {
 		err = errors.Join(out.Chown(uid, gid), out.Chmod(fs.FileMode(f.Mode))) // in this order, because chown clears the setuid bit

@@ -3,7 +3,9 @@ package provider
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/user"
 
@@ -15,6 +17,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
 	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/probe"
@@ -80,7 +83,7 @@ func (p *Provider) connect(ctx context.Context, m model) (*connection.Connection
 		Address: s.address, TrustToken: s.trustToken, OIDCToken: s.oidcToken, Project: s.project, MaxConcurrency: s.maxConcurrency,
 		UserAgent: fmt.Sprintf("terraform-provider-homelabops/%s", p.options.Version),
 		Transport: p.options.Transport,
-		Logger:    func(ctx context.Context, message string, fields map[string]any) { tflog.Debug(ctx, message, fields) },
+		Logger:    logRequest,
 	}
 	for _, one := range []struct {
 		to   *string
@@ -110,9 +113,13 @@ func (p *Provider) connect(ctx context.Context, m model) (*connection.Connection
 		Profiles:      lease.ProfilesOf(client),
 		CreateProject: client.CreateProject, Project: s.lockProject, Wait: s.lockTimeout, Holder: holder(),
 	}
+	look := &probe.Prober{Server: client}
+	if p.options.Transport != nil { // the addresses of its instances may belong to anyone on the real network
+		look.Direct = func(context.Context, string, string) (net.Conn, error) { return nil, errors.ErrUnsupported }
+	}
 	engine := &rollout.Engine{
 		Leases: leases,
-		Incus:  client, Types: runnable{p.types}, Look: &probe.Prober{Server: client}, Clock: p.options.Clock, Locks: &rollout.Locks{},
+		Incus:  client, Types: runnable{p.types}, Look: look, Clock: p.options.Clock, Locks: &rollout.Locks{},
 		Log: logRollout, TokenExpiry: client.TokenExpiry(), Remotes: remotes,
 	}
 	if p.options.Registries != nil {
@@ -126,6 +133,11 @@ func (p *Provider) connect(ctx context.Context, m model) (*connection.Connection
 	}, diags
 }
 
+func logRequest(ctx context.Context, message string, fields map[string]any) {
+	message, fields = mask.Log(ctx, message, fields)
+	tflog.Debug(ctx, message, fields)
+}
+
 // logRollout logs a message from the engine. It uses a tflog subsystem to omit the framework's fields, such as the request ID.
 func logRollout(ctx context.Context, message string, fields map[string]any) {
 	const subsystem = "rollout"
@@ -133,6 +145,7 @@ func logRollout(ctx context.Context, message string, fields map[string]any) {
 	if fields[rollout.LogSkipped] != nil {
 		write = tflog.SubsystemDebug
 	}
+	message, fields = mask.Log(ctx, message, fields)
 	write(tflog.NewSubsystem(ctx, subsystem), subsystem, rollout.LogPrefix(ctx)+message, fields)
 }
 

@@ -86,9 +86,10 @@ func TestFileInAVolumeIsWrittenAfterTheSnapshot(t *testing.T) {
 	r, config := w.app(), counted(1, storing("/data"))
 	r.mustApply(config)
 	writes := func(r incustest.Request) bool { return strings.HasSuffix(r.Path, "/web-0-data/sftp") }
+	c := r.plan(counted(1, storing("/data"), fileAt("/data/a")))
 	w.incus.FailNth(1, writes, http.StatusForbidden, "not authorized")
 	before := len(w.incus.Requests())
-	says(t, r.apply(counted(1, storing("/data"), fileAt("/data/a"))), "Rolled back", "could not write to volume web-0-data")
+	says(t, r.carryOut(c), "Rolled back", "could not write to volume web-0-data")
 	requests := w.incus.Requests()[before:]
 	snapshot := slices.IndexFunc(requests, func(r incustest.Request) bool { return r.Mutating() && strings.HasSuffix(r.Path, "/snapshots") })
 	if write := slices.IndexFunc(requests, writes); snapshot < 0 || write < snapshot {

@@ -43,6 +43,12 @@ func replay(t *testing.T, file string) (*world, map[string]*testResource) {
 		options = append(options, stackIncus, incustest.WithExtensions("instance_protection_start"))
 	}
 	w := newWorld(t, options...)
+	w.incus.OnRead = func(_, path string) []byte { // the recorded services listen on 80 or 8080
+		if path != "/proc/1/net/tcp" || len(r.Images) == 0 {
+			return nil
+		}
+		return []byte("sl local_address rem_address st\n0: 00000000:0050 00000000:0000 0A\n1: 00000000:1F90 00000000:0000 0A\n")
+	}
 	client := w.incus.Client(t)
 	for _, n := range r.Networks {
 		w.must(client.CreateNetworkACL(t.Context(), n.ACL))

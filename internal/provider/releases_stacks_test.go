@@ -77,11 +77,26 @@ func TestEarlierRestorePointsAreRestored(t *testing.T) {
 	}
 }
 
+func TestWritableFileOfAnEarlierStackMovesToAVolume(t *testing.T) {
+	t.Parallel()
+	w, resources := replay(t, withStacks)
+	w.endsAtOnce("shop-migrate")
+	w.appends("shop-web", "/etc/motd", "written by the service")
+	shop := resources["shop"]
+	config := with(with(shop.arguments(), "secrets_wo_version", 2), "overrides", nil)
+	shop.mustApply(config)
+	shop.mustBeSettled(config)
+	w.sees("shop-web", "/etc/motd", "written by the service")
+	for _, volume := range []string{"shop-file-motd-txt", "shop-file-motd-txt/shop-g1"} {
+		if got := w.incus.VolumeFiles(incustest.DefaultPool, volume)["/file"]; got != "written by the service" {
+			t.Errorf("%s has %q", volume, got)
+		}
+	}
+}
+
 // endsAtOnce makes an instance end with status 0 after each start.
 func (w *world) endsAtOnce(name string) {
-	w.incus.OnLog = func(string) string {
-		return `lxc a 1 INFO     utils - Executing script "incusd callhook stop" for container "a"`
-	}
+	w.incus.OnLog = func(string) string { return lxcStarted + lxcStopped }
 	w.incus.OnStart = func(i incus.Instance) error {
 		if i.Name == name {
 			w.incus.Meanwhile(1, incustest.To("GET", "/1.0/instances/"+name), func(context.Context) bool { w.incus.Crash(name); return true })

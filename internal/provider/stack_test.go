@@ -20,7 +20,7 @@ import (
 
 const stackType = "homelabops_stack"
 
-var stackIncus = incustest.WithExtensions("instance_oci", "oci_network_config", incus.RecommendedExtension)
+var stackIncus = incustest.WithExtensions("instance_oci", "oci_network_config", "custom_volume_sftp", incus.RecommendedExtension)
 
 const shopFile = `services:
   web:
@@ -373,12 +373,18 @@ func TestStackRepairsDriftAndIsImported(t *testing.T) {
 	}
 }
 
+// Lines of lxc.log.
+const (
+	lxcStarted = `lxc a 1 NOTICE   start - ../src/lxc/start.c:post_start:2216 - Started "/job" with pid "7"` + "\n"
+	lxcStopped = `lxc a 1 INFO     utils - Executing script "incusd callhook stop" for container "a"`
+)
+
 func TestServiceThatEndsRunsInEachUpdate(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	s.write("compose.yaml", strings.Replace(shopFile, "    depends_on: [db]\n",
 		"    depends_on: {job: {condition: service_completed_successfully}}\n  job: {image: 'registry.example.net/web:1.0.0'}\n", 1))
-	runs, log := 0, `lxc a 1 INFO     utils - Executing script "incusd callhook stop" for container "a"`
+	runs, log := 0, lxcStarted+lxcStopped
 	s.incus.OnLog = func(string) string { return log }
 	start := s.incus.OnStart
 	s.incus.OnStart = func(i incus.Instance) error {
@@ -395,7 +401,9 @@ func TestServiceThatEndsRunsInEachUpdate(t *testing.T) {
 	if s.mustBeSettled(s.tag("1.1.0")); runs != 2 {
 		t.Errorf("the job ran %d times", runs)
 	}
-	log = "lxc a 1 INFO     error - Child <7> ended on error (3)\n" + log
+	log = lxcStopped
+	says(t, s.apply(s.config), "Rolled back", "shop-job ended on a failed start")
+	log = lxcStarted + "lxc a 1 INFO     error - Child <7> ended on error (3)\n" + lxcStopped
 	failed := s.apply(s.config)
 	says(t, failed, "Rolled back", "shop-job ended on error (3)")
 	if strings.Contains(texts(failed), "may not be healthy") {
@@ -549,7 +557,7 @@ func TestPortsOfAStackOpenOnlyAfterTheGate(t *testing.T) {
 			}
 			s.write("compose.yaml", strings.ReplaceAll(shopFile, edit[0], edit[1]))
 			if s.mustApply(s.config); !checked.Load() || leadsTo() != "shop-web" {
-				t.Errorf("checked: %t; the port leads to %q", checked.Load(), leadsTo())
+				t.Errorf("checked: %t; the port routes to %q", checked.Load(), leadsTo())
 			}
 		})
 	}

@@ -1,6 +1,9 @@
 package renderer
 
 import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -15,7 +18,35 @@ type StackVolume struct {
 	Pool       string   // in which the volume exists; empty if it doesn't. It is not hashed.
 	Empty      bool     // a new volume doesn't get the files that the image has at its path
 	Files      []File   // written before each new instance starts. Their paths begin at the volume, and they are not hashed.
-	Removed    []string `json:",omitempty"` // paths of files that are deleted before Files are written
+	Removed    []string // paths of files that are deleted before Files are written
+	// Copied has the File.Digest of each file that earlier applies have copied, by its path. The software may have changed the file since.
+	Copied map[string]string
+	// Named is the name of a named volume in Docker. It stays if the volume gets another key in the Compose file.
+	Named string
+	// File is set if only the volume's file at OnlyFile is mounted.
+	File bool
+	// Adopts is a path in the volume. The file that the old instance has at the mount's path is copied there; empty for none.
+	Adopts string
+}
+
+// OnlyFile is the path of the mounted file in a volume with StackVolume.File.
+const OnlyFile = "/file"
+
+// Source returns the source of the disk device that mounts v from the Incus volume with the given name.
+func (v Volume) Source(name string) string {
+	if v.IsFile() {
+		return name + OnlyFile
+	}
+	return name
+}
+
+// IsFile reports whether a single file is mounted.
+func (v Volume) IsFile() bool { return v.Stack != nil && v.Stack.File }
+
+// Digest returns a hash of a file's content, permissions and owner. It is part of app.Format.
+func (f File) Digest() string {
+	text, _ := json.Marshal([]any{[]byte(f.Content), f.Permissions(), f.UID, f.GID}) // can't fail for bytes and numbers
+	return fmt.Sprintf("%.8x", sha256.Sum256(text))
 }
 
 // Name returns the name of the volume in Incus.

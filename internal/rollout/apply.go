@@ -48,6 +48,9 @@ func (g group) rollOut(ctx context.Context) error {
 	if err := g.joinLockstep(ctx); err != nil { // if the data of several instances is restored together
 		return err
 	}
+	if err := g.planPruning(ctx); err != nil {
+		return g[0].unchanged(nil, "read its restore points", err)
+	}
 	if err := g.resumeUpstreams(ctx); err != nil {
 		return err
 	}
@@ -62,6 +65,9 @@ func (g group) rollOut(ctx context.Context) error {
 	}
 	if failed, err := g.forward(ctx); err != nil {
 		return g.back(ctx, failed, err)
+	}
+	if _, err := g.each(ctx, (*run).checkUnsettled); err != nil {
+		return err
 	}
 	if err := g.decide(ctx); err != nil {
 		return err
@@ -124,7 +130,7 @@ func (g group) commit(ctx context.Context) error {
 	}
 	switch len(errs) {
 	case 0:
-		return g.prune(ctx)
+		return g.prune(ctx, true)
 	case 1:
 		return errs[0]
 	}

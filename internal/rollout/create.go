@@ -82,7 +82,7 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 	post := r.post(rep)
 	fills := r.image.Container && rep.volumes.Unused()
 	// Create and start the instance in one request if nothing has to be done in between.
-	post.Start = r.site.StartsOnCreate && len(files) == 0 && !issues && !fills && rep.node != "" && r.plan.Strategy != plan.Recreate
+	post.Start = r.site.StartsOnCreate && len(files) == 0 && !issues && !fills && rep.node != "" && r.plan.Strategy != plan.Recreate && r.lockstep == nil
 	node := ""
 	if r.site.Mode == fleet.Cluster {
 		node = rep.node
@@ -127,6 +127,15 @@ func (rep *replica) pushesAfterRename() bool {
 }
 
 func (r *run) pushFiles(ctx context.Context, rep *replica) error {
+	paths := map[string]string{}
+	for _, v := range rep.next.App.Volumes {
+		if r.want.App.Stack != "" { // the paths in a Compose file are for Docker
+			paths[v.Name] = v.Path
+		}
+	}
+	if err := r.instances.FollowLinks(ctx, rep.next.Name, paths); err != nil {
+		return fmt.Errorf("could not look for links at the paths of its volumes: %w", err)
+	}
 	for _, file := range rep.files {
 		if err := r.instances.PushFile(ctx, rep.next.Name, file); err != nil {
 			return fmt.Errorf("could not push %s: %w", file.Path, err)

@@ -22,6 +22,8 @@ type lockstep struct {
 
 	began     time.Time // when the downtime began
 	committed bool      // the first new instance may have the record of the commit
+	opened    bool      // ports may be open again
+	kept      string    // name of the restore point with the data that the rollback discards; empty for none
 }
 
 // needsLockstep reports whether the group replaces instances whose data is restored together, or adds an instance to a stack.
@@ -66,6 +68,7 @@ func (l *lockstep) forward(ctx context.Context) (*run, error) {
 		{g.backward().each, l.closePorts},
 		{g.againstUpstreams, l.stop},
 		{g.together, l.suspend},
+		{g.each, l.adoptFiles},
 		{lead.each, l.takePoint},
 		{g.each, copyFolders},
 		{g.together, l.rename},
@@ -85,7 +88,9 @@ func (l *lockstep) forward(ctx context.Context) (*run, error) {
 // create creates the new instances while the old ones still serve.
 func (l *lockstep) create(r *run, ctx context.Context) error {
 	for _, rep := range r.replicas {
-		rep.Steps = rep.Steps.InLockstep()
+		if rep.Steps = rep.Steps.InLockstep(); rep.Action == plan.Create && len(l.Point.Apps) > 0 { // there is something to return to
+			rep.Steps.Forward = append(rep.Steps.Forward, plan.Settle)
+		}
 		rep.todo = rep.Steps.All()
 	}
 	err := r.each(ctx, createParallel, plan.Replace, func(ctx context.Context, rep *replica) error { return r.takeBefore(ctx, rep, plan.RouteAway) })
@@ -140,8 +145,7 @@ func (l *lockstep) rename(r *run, ctx context.Context) error {
 
 // takePoint stops the upstreams, takes the restore point, changes the data if the rollout returns to another one, and starts the upstreams.
 func (l *lockstep) takePoint(r *run, ctx context.Context) error {
-	l.Point.Reason = l.reason()
-	steps := []namedStep{{"take restore point " + l.Point.Name, func(ctx context.Context) error { return l.points.Take(ctx, l.Point) }}}
+	steps := []namedStep{{"take restore point " + l.Point.Name, l.snapshot}}
 	for _, a := range l.Upstreams {
 		steps = slices.Insert(steps, 0, namedStep{"stop upstream App " + a.Name, func(ctx context.Context) error { return l.points.Stop(ctx, a) }})
 	}
@@ -168,41 +172,59 @@ type namedStep struct {
 	do   func(context.Context) error
 }
 
-func (l *lockstep) reason() restore.Reason {
-	if l.Target != nil {
-		return restore.Return
-	}
+// adoptFiles moves files out of old instances into volumes, which then belong to the restore point.
+func (l *lockstep) adoptFiles(r *run, ctx context.Context) error {
+	return r.each(ctx, 1, plan.Replace, func(ctx context.Context, rep *replica) error {
+		volumes, err := rep.volumes.AdoptFiles(ctx, rep.Current)
+		for _, v := range volumes {
+			l.Point.Include(r.want.App, v)
+		}
+		return failedTo("move its writable files to volumes", err)
+	})
+}
+
+func (l *lockstep) snapshot(ctx context.Context) error {
 	for _, r := range l.group {
 		if slices.ContainsFunc(r.replicas, func(rep *replica) bool {
 			return rep.Action == plan.Replace && rep.Current.Tags.Image != r.image.Fingerprint
 		}) {
-			return restore.Update
+			l.Point.Leaves(r.name, nextImage(r))
 		}
 	}
-	return restore.SameImage
+	existing, _ := l.instances()
+	return l.points.Instances.WhileStopped(ctx, existing,
+		func() error { return l.points.Take(ctx, l.Point) }, func() error { return l.points.Delete(ctx, l.Point) })
 }
 
-// openJournal writes the journal on the instance that starts first. An upstream then has it even if the App's own node is offline.
-func (l *lockstep) openJournal(ctx context.Context) error {
-	j := restore.Journal{Point: l.Point, Group: l.group[0].pending, Images: map[string]string{}}
-	var existing, created []string
+// instances returns the names of the instances from before the rollout, and of the new ones that replace none, in the order in which they start.
+func (l *lockstep) instances() (existing, added []string) {
 	for _, a := range l.Upstreams {
-		j.Apps = append(j.Apps, a.Name)
 		for _, key := range a.Keys() {
 			existing = append(existing, a.Replicas[key].Active.Name)
 		}
 	}
 	for _, r := range l.group {
-		j.Apps, j.Images[r.name], j.Replaces = append(j.Apps, r.name), r.want.App.Image, j.Replaces || r.plan.Has(plan.Replace)
 		for _, rep := range r.replicas {
 			if rep.Current != nil {
 				existing = append(existing, rep.Current.Name)
 			} else if rep.Creates() {
-				created = append(created, rep.next.Name)
+				added = append(added, rep.next.Name)
 			}
 		}
 	}
-	return l.points.Open(ctx, append(existing, created...)[0], j)
+	return existing, added
+}
+
+// openJournal writes the journal on the instance that starts first. An upstream then has it even if the App's own node is offline.
+func (l *lockstep) openJournal(ctx context.Context) error {
+	j := restore.Journal{Point: l.Point, Group: l.group[0].pending, Images: map[string]string{}}
+	for _, a := range l.Upstreams {
+		j.Apps = append(j.Apps, a.Name)
+	}
+	for _, r := range l.group {
+		j.Apps, j.Images[r.name], j.Replaces = append(j.Apps, r.name), r.want.App.Image, j.Replaces || r.plan.Has(plan.Replace)
+	}
+	return l.points.Open(ctx, slices.Concat(l.instances())[0], j)
 }
 
 func (l *lockstep) noteHandover(r *run, _ context.Context) error {
@@ -256,6 +278,7 @@ func (l *lockstep) commit(_ *run, ctx context.Context) error {
 
 // open switches the traffic of an App to its instances.
 func (l *lockstep) open(r *run, ctx context.Context) error {
+	l.opened = true
 	return uninterrupted(ctx, func(ctx context.Context) error {
 		if err := r.each(ctx, 1, plan.Replace, through(r, plan.SwitchTraffic)); err != nil {
 			return err
@@ -278,6 +301,9 @@ func (l *lockstep) settle(ctx context.Context) (*run, error) {
 	for n, r := range l.group {
 		calls.Go(func() error {
 			errs[n] = r.each(r.prefix(watching), len(r.replicas), plan.Replace, r.takeForward)
+			if errs[n] == nil {
+				errs[n] = r.each(r.prefix(watching), len(r.replicas), plan.Create, r.takeForward)
+			}
 			return errs[n]
 		})
 	}

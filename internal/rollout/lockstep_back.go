@@ -43,7 +43,7 @@ func (l *lockstep) back(ctx context.Context, failed *run, failure *Failure, all 
 		return failure
 	}
 	if len(restored) > 0 {
-		failure.Now = append(failure.Now, fmt.Sprintf("The data of %s is as it was before this apply.", inventory.Joined(restored)))
+		failure.Now = append(failure.Now, l.dataTexts(restored)...)
 	}
 	if err := l.group.startUpstreams(ctx, l.Upstreams); err != nil {
 		all[0].left = append(all[0].left, fmt.Sprintf("Could not %s.", err))
@@ -58,6 +58,51 @@ func (l *lockstep) back(ctx context.Context, failed *run, failure *Failure, all 
 	return nil
 }
 
+// dataTexts says what a rollback has done with the data of Apps.
+func (l *lockstep) dataTexts(restored []string) (all []string) {
+	outside := slices.Clone(l.Outside)
+	for _, r := range l.group {
+		for name, device := range r.want.App.Devices {
+			if app.HasDataDisk(map[string]map[string]string{name: device}) {
+				outside = append(outside, device["source"])
+			}
+		}
+	}
+	switch outside = slices.Compact(slices.Sorted(slices.Values(outside))); {
+	case len(outside) > 0:
+		all = append(all, fmt.Sprintf("The rollback has not restored %s, which the new version may have changed. "+
+			"The other data of %s is as it was before this apply.", inventory.Joined(outside), inventory.Joined(restored)))
+	default:
+		all = append(all, fmt.Sprintf("The data of %s is as it was before this apply.", inventory.Joined(restored)))
+	}
+	if l.kept != "" {
+		all = append(all, restore.KeptText(l.kept))
+	}
+	return all
+}
+
+// beginBack records that the rollback must keep the present data if clients could write, and revokes the commit.
+func (l *lockstep) beginBack(ctx context.Context) error {
+	if l == nil {
+		return nil
+	}
+	var failing []restore.Failing
+	served := l.opened
+	runs, replicas := l.group.newcomers()
+	for n, rep := range replicas {
+		if served = served || runs[n].mayHaveClients(rep); rep.next.Seen != nil {
+			failing = append(failing, restore.Failing{Change: restoreChange(runs[n]), Instance: rep.next.Seen, Volumes: rep.volumes})
+		}
+	}
+	if p := l.points.AfterFailure(l.Point, failing...); served && len(l.Point.Apps) > 0 && len(p.Volumes) > 0 {
+		if err := retry.WhileTemporary(ctx, runs[0].Clock, func() error { return l.points.NoteServed(ctx, runs[0].name, p) }); err != nil {
+			return err
+		}
+		l.kept = p.Name
+	}
+	return l.revoke(ctx)
+}
+
 func adviceOnRestore(err error) string {
 	if errors.Is(err, restore.ErrMissing) {
 		return "Restore each such volume from a backup, or decide to keep its data. Then give it a snapshot with the name of the restore point " +
@@ -68,7 +113,7 @@ func adviceOnRestore(err error) string {
 
 // revoke undoes the commit, so that the apply after an interrupted rollback continues to roll back.
 func (l *lockstep) revoke(ctx context.Context) error {
-	if l == nil || !l.committed {
+	if !l.committed {
 		return nil
 	}
 	runs, replicas := l.group.newcomers()

@@ -306,12 +306,17 @@ func TestRestorePointActsAgainAfterItsRemoval(t *testing.T) {
 	})
 }
 
-func TestChangeWithoutANewImageKeepsNoRestorePoint(t *testing.T) {
+func TestLatestChangeWithoutANewImageKeepsItsRestorePoint(t *testing.T) {
 	withWiki(t, incustest.DefaultPool, func(t *testing.T, w *wiki) {
-		w.Must(w.to("1.1.0", ""))
-		w.Desired.App.Environment = map[string]string{"LOG": "debug"}
-		w.Must(w.to("1.1.0", ""))
-		if got, want := w.allSnapshots(), []string{"db-0-data/wiki-g0-1.0.0", "wiki-0-data/wiki-g0-1.0.0"}; !slices.Equal(got, want) {
+		fingerprint := w.Must(w.to("1.1.0", "")).Fingerprint
+		for _, level := range []string{"debug", "trace"} {
+			w.Desired.App.Environment = map[string]string{"LOG": level}
+			want := w.request("1.1.0", "")
+			want.Expected.Fingerprint = fingerprint
+			w.Must(w.apply(want))
+		}
+		want := []string{"db-0-data/wiki-g0-1.0.0", "db-0-data/wiki-g2-1.1.0", "wiki-0-data/wiki-g0-1.0.0", "wiki-0-data/wiki-g2-1.1.0"}
+		if got := w.allSnapshots(); !slices.Equal(got, want) {
 			t.Errorf("the snapshots are %q, want %q", got, want)
 		}
 	})

@@ -86,5 +86,5 @@ func (rep *replica) isIdle(step plan.Step) bool {
 	case plan.RestoreName:
 		return rep.next.Name == rep.Instance
 	}
-	return step == plan.SnapshotFound || step == plan.DeleteOldSnapshots || step == plan.ResizeVolumes || step == plan.StartStopped
+	return step == plan.SnapshotFound || step == plan.ResizeVolumes || step == plan.StartStopped
 }

@@ -80,10 +80,15 @@ func (r *run) snapshotOld(ctx context.Context, rep *replica) error {
 	case rep.Candidate != nil:
 		return nil // the volumes have the data of the candidate, which this run reuses
 	}
-	if err := rep.volumes.Snapshot(ctx, volume.UpdateSnapshot(rep.Current.Tags)); err != nil || rep.Current.Tags.Image == r.image.Fingerprint {
+	if len(rep.Current.Mounts) == 0 && !rep.volumes.HasOldData() {
+		return nil
+	}
+	take := func() error { return rep.volumes.Snapshot(ctx, volume.UpdateSnapshot(rep.Current.Tags)) }
+	discard := func() error { return rep.volumes.DeleteUpdateSnapshots(ctx, rep.Current) }
+	if err := r.instances.WhileStopped(ctx, []string{rep.Current.Name}, take, discard); err != nil {
 		return err
 	}
-	return r.points().Record(ctx, restoreChange(r), rep.Current, rep.volumes)
+	return r.points().Record(ctx, restoreChange(r), rep.Current, rep.volumes, nextImage(r))
 }
 
 // copyAhead makes a first copy of the data that moves. That is of no use if the replica is already down.
@@ -187,14 +192,6 @@ func (r *run) deleteOld(ctx context.Context, rep *replica) error {
 	rep.volumes.Settled()
 	rep.Current = nil
 	return nil
-}
-
-// deleteOldSnapshots deletes the snapshots from before the update, unless it has changed the image. group.prune prunes those that stay.
-func (r *run) deleteOldSnapshots(ctx context.Context, rep *replica) error {
-	if rep.planned.Current.Tags.Image != r.image.Fingerprint {
-		return nil
-	}
-	return rep.volumes.DeleteUpdateSnapshots(ctx, rep.planned.Current)
 }
 
 // deleteWithSources deletes an old instance, and the originals of its volumes that were copied to another pool or node. The originals go

@@ -43,26 +43,52 @@ func (g group) changes() []restore.Change {
 	return all
 }
 
-// prune deletes the restore points that the Apps no longer keep, and their images. A return to a restore point deletes none.
-func (g group) prune(ctx context.Context) error {
+func nextImage(r *run) restore.Next {
+	return restore.Next{Version: r.image.Version, Image: r.want.App.Image, Fingerprint: r.image.Fingerprint}
+}
+
+// planPruning finds the restore points that the rollout makes surplus. The first App of each owner gets the result.
+func (g group) planPruning(ctx context.Context) error {
 	byOwner := map[string]group{}
 	for _, r := range g {
-		if a := r.want.App; r.plan.RestorePoint == "" && r.plan.Order != plan.Members && (len(a.Volumes) > 0 || a.SharesRestorePoints()) {
+		if a := r.want.App; r.plan.Order != plan.Members && (len(a.Volumes) > 0 || a.SharesRestorePoints()) {
 			owner := restoreChange(r).Owner()
 			byOwner[owner] = append(byOwner[owner], r)
 		}
 	}
+	for _, apps := range byOwner {
+		var err error
+		if apps[0].pruning, err = apps[0].points().PlanPruning(ctx, apps.changes()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Pruned names the restore points that the apply of an App, or of the services of a stack, will delete. It changes nothing.
+func (e *Engine) Pruned(ctx context.Context, apps ...Planned) ([]inventory.Problem, error) {
+	g, err := e.plannedGroup(ctx, apps)
+	if err == nil {
+		err = g.planPruning(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return g[0].pruning.Notices(), nil
+}
+
+// prune deletes the restore points that the Apps no longer keep, and their images.
+func (g group) prune(ctx context.Context, succeeded bool) error {
 	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
 	defer stop()
-	for _, apps := range byOwner {
-		r := apps[0]
-		images, err := r.points().Prune(ctx, apps.changes(), r.want.Rollout.KeepSnapshots)
+	for _, r := range g {
+		images, err := r.points().Prune(ctx, r.pruning, succeeded)
 		r.images(nil).DeleteUnused(ctx, images)
-		if err != nil && !r.want.Prior.New {
+		if err != nil && succeeded && !r.want.Prior.New {
 			return r.stopped("delete old restore points", "", err)
 		}
-		if err != nil { // an error would make Terraform taint the App
-			r.warn("Cleanup incomplete", "the App was created, but the provider could not delete old restore points: %s.", err)
+		if err != nil { // an error would make Terraform taint a new App, or hide the failure
+			r.warn("Cleanup incomplete", "the provider could not delete old restore points: %s.", err)
 		}
 	}
 	return nil

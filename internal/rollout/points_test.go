@@ -129,7 +129,7 @@ func TestUpdateOfReplicasWithDifferentGenerationsHasOneRestorePoint(t *testing.T
 		w.expectPoints("wiki-g1-1.1.0")
 
 		back := scaled("1.1.0", "wiki-g1-1.1.0", 2)
-		if found := w.plans(back); !strings.Contains(found, "The shared volume wiki-files is not part of the restore point") {
+		if found := w.plans(back); !strings.Contains(found, "The volume wiki-files is not part of the restore point") {
 			t.Errorf("the plan reports %q", found)
 		}
 		w.Must(w.apply(back))

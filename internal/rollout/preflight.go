@@ -32,7 +32,7 @@ func (e *Engine) Preflight(ctx context.Context, want plan.Request, seen inventor
 	if err != nil {
 		return nil, err
 	}
-	ofInstances := preflight.CheckInstances(ctx, changeOf(r), found)
+	ofInstances := append(preflight.CheckInstances(ctx, changeOf(r), found), preflight.OverwriteNotices(ctx, changeOf(r))...)
 	notices, err := preflight.UpstreamNotices(ctx, changeOf(r))
 	if r.members != nil && err == nil {
 		notices = append(notices, r.members.RecoveryNotices(ctx)...)
@@ -41,7 +41,10 @@ func (e *Engine) Preflight(ctx context.Context, want plan.Request, seen inventor
 	if err == nil {
 		ofPoints, err = r.points().Notices(ctx, restoreChange(r))
 	}
-	return slices.Concat(problems, ofImage, ofInstances, notices, ofPoints, upgrade.Check(ctx, p, r.members)), err
+	if err == nil && want.App.Stack == "" {
+		err = group{r}.planPruning(ctx)
+	}
+	return slices.Concat(problems, ofImage, ofInstances, notices, ofPoints, r.pruning.Notices(), upgrade.Check(ctx, p, r.members)), err
 }
 
 // Planned is the plan of an App, with the App as it was just read.
@@ -51,18 +54,29 @@ type Planned struct {
 	Plan plan.Plan
 }
 
-// EstimateDowntime returns the expected downtime of an App, or of the services of a stack. It changes nothing.
-func (e *Engine) EstimateDowntime(ctx context.Context, apps ...Planned) (preflight.Estimate, error) {
-	var changes []preflight.Change
+func (e *Engine) plannedGroup(ctx context.Context, apps []Planned) (g group, err error) {
 	for _, a := range apps {
 		kind, err := e.Types.Get(a.Want.App.Type)
 		if err != nil {
-			return preflight.Estimate{}, err
+			return nil, err
 		}
 		r, err := e.newRun(ctx, a.Want, kind, a.Plan, a.Seen)
 		if err != nil {
-			return preflight.Estimate{}, err
+			return nil, err
 		}
+		g = append(g, r)
+	}
+	return g, nil
+}
+
+// EstimateDowntime returns the expected downtime of an App, or of the services of a stack. It changes nothing.
+func (e *Engine) EstimateDowntime(ctx context.Context, apps ...Planned) (preflight.Estimate, error) {
+	g, err := e.plannedGroup(ctx, apps)
+	if err != nil {
+		return preflight.Estimate{}, err
+	}
+	var changes []preflight.Change
+	for _, r := range g {
 		changes = append(changes, changeOf(r))
 	}
 	return preflight.Downtime(ctx, changes), nil

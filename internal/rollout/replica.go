@@ -85,6 +85,12 @@ func (rep *replica) needsRollback() bool { return rep.stage != untouched && rep.
 
 func (rep *replica) staysInPlace() bool { return rep.Action == plan.Update || rep.Action == plan.Start }
 
+// mayHaveClients reports whether clients could reach a replica's new instance. It has the address of the old one from its start. Only in a stack,
+// a firewall keeps them out until the ports open.
+func (r *run) mayHaveClients(rep *replica) bool {
+	return rep.next.Answered() && (r.want.App.Stack == "" || r.want.Endpoint != nil)
+}
+
 // unfinished reports whether the replica doesn't serve its new configuration yet.
 func (rep *replica) unfinished() bool {
 	return rep.Creates() && rep.stage < promoted || rep.staysInPlace() && len(rep.todo) > 0

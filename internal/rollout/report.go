@@ -11,6 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
@@ -182,6 +183,9 @@ func (b *rollback) restored() []string {
 		}
 		if u.resumed && u.rep.Steps.Has(plan.SnapshotOld) && u.rep.requested.stop && u.set.HasOldData() {
 			data = append(data, fmt.Sprintf("The volumes of %s have their data from before the update.", u.old.Name))
+		}
+		if u.kept != "" {
+			data = append(data, restore.KeptText(u.kept))
 		}
 	}
 	now := "All replicas run as before the update."

@@ -29,7 +29,7 @@ func (g group) back(ctx context.Context, failed *run, cause error) error {
 		return failed.keepFailed(ctx, failure)
 	}
 	failed.log(ctx, fmt.Sprintf("roll back: could not %s: %s", failure.Doing, failure.Cause), nil)
-	if err := failed.lockstep.revoke(ctx); err != nil {
+	if err := failed.lockstep.beginBack(ctx); err != nil {
 		failure.Kind, failure.Advice = ErrRollbackFailed, fixAndApply
 		failure.Now = append(failure.Now, fmt.Sprintf("The new version still runs with its data, because the rollback could not begin: %s.", err))
 		return failure
@@ -61,6 +61,7 @@ func (g group) back(ctx context.Context, failed *run, cause error) error {
 		}
 		b.end(b.prefix(ctx))
 	}
+	_ = g.prune(ctx, false) // it only warns
 	return report(ctx, failure, all)
 }
 

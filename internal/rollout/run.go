@@ -12,6 +12,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/members"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/site"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
@@ -38,6 +39,7 @@ type run struct {
 	unlock     []func(deleted bool) // releases the locks of existing volumes
 	begun      bool                 // instances may have been created or deleted
 
+	pruning  restore.Pruning
 	pending  string    // value of app.KeyPending for the new instances; empty if each replica commits on its own
 	lockstep *lockstep // nil unless all instances stop for one restore point
 }

@@ -44,9 +44,9 @@ func TestSnapshotsOfLastUpdatesAreKept(t *testing.T) {
 		s.Desired = s.To("1.1.0")
 		s.Desired.App.Environment = map[string]string{"LOG": "debug"}
 		s.Must(s.Upgrade("1.1.0"))
-		expect("after a change without a new image", "web-g0-1.0.0")
+		expect("after a change without a new image", "web-g0-1.0.0 web-g1-1.1.0")
 		s.Fails(s.Upgrade("2.0.0"))
-		expect("after a failed update", "web-g0-1.0.0")
+		expect("after a failed update", "web-g0-1.0.0 web-g1-1.1.0")
 
 		s.Server.Remove("web")
 		must(t, s.Incus.RestoreStoragePoolVolumeSnapshot(t.Context(), "default", s.Volume(), "web-g0-1.0.0"))
@@ -54,9 +54,7 @@ func TestSnapshotsOfLastUpdatesAreKept(t *testing.T) {
 		s.Must(s.Upgrade("1.0.0"))
 		s.expectContent(s.Volume(), "of 1.0.0")
 		s.Must(s.Upgrade("1.2.0"))
-		if got := s.snapshots(); !strings.HasSuffix(got, "-1.0.0") || strings.Contains(got, " ") {
-			t.Errorf("after the next update, the snapshots are %q", got)
-		}
+		expect("after the next update", "web-g1-1.1.0 web-g0-1.0.0")
 	})
 }
 

@@ -18,10 +18,10 @@ import (
 // Stack is a group of Apps with a network and volumes of its own.
 type Stack struct {
 	Network  network.Network
-	Services []plan.Request    // in the order in which they start. One without replicas is removed.
-	Names    map[string]string // the instance for each name on the network
-	Former   map[string]string // Names before this apply
-	Copied   map[string]string // the value of app.KeyCopied for each volume with files from a folder
+	Services []plan.Request               // in the order in which they start. One without replicas is removed.
+	Names    map[string]string            // the instance for each name on the network
+	Former   map[string]string            // Names before this apply
+	Tags     map[string]map[string]string // what each volume gets after a success
 }
 
 // StackVolumes returns the volumes of a stack by name. pools are searched if the client can't list all pools.
@@ -108,8 +108,8 @@ func (s Stack) finish(ctx context.Context, e *Engine, names map[string]string, r
 	for name, v := range volumes {
 		if !done {
 			errs = append(errs, store.DeleteUnused(ctx, v))
-		} else if s.Copied[name] != "" {
-			errs = append(errs, store.NoteCopied(ctx, v, s.Copied[name]))
+		} else {
+			errs = append(errs, store.Tag(ctx, v, s.Tags[name]))
 		}
 	}
 	return errors.Join(append(errs, err)...)

@@ -35,10 +35,11 @@ type undo struct {
 	wasDown   bool // the old instance was stopped before the update, and didn't become healthy when the apply started it
 
 	// What the steps have done.
-	rerouted    bool // another instance has the connections of the new instance
-	resumed     bool // the old instance was started again
-	deleted     bool // the new instance is deleted
-	undeletable bool // the server refuses to delete the new instance, so it is disabled
+	rerouted    bool   // another instance has the connections of the new instance
+	resumed     bool   // the old instance was started again
+	deleted     bool   // the new instance is deleted
+	kept        string // name of the restore point with what the new instance has written
+	undeletable bool   // the server refuses to delete the new instance, so it is disabled
 	err         error
 }
 
@@ -69,7 +70,7 @@ var backActions = map[plan.Step]struct {
 	plan.DrainNew:       {func(u *undo) bool { return u.rerouted && u.new != nil && u.new.Running }, (*undo).drainNew},
 	plan.RemoveMember:   {(*undo).hasNew, (*undo).removeMember},
 	plan.HaltNew:        {(*undo).hasNew, (*undo).haltNew},
-	plan.KeepData:       {func(u *undo) bool { return u.leftover && u.new != nil && u.restored() != "" }, (*undo).keepData},
+	plan.KeepData:       {func(u *undo) bool { return u.new != nil && u.restored() != "" && (u.leftover || u.written()) }, (*undo).keepData},
 	plan.RestoreFound:   {func(u *undo) bool { return u.old == nil && !u.taken && u.found() != "" }, (*undo).restoreFound},
 	plan.ReleaseNew:     {(*undo).hasNew, (*undo).releaseNew},
 	plan.RestoreData:    {(*undo).oldWaits, (*undo).restoreData},
@@ -87,6 +88,17 @@ func (u *undo) hasNew() bool { return u.new != nil }
 
 // served reports whether the new instance is or was promoted.
 func (u *undo) served() bool { return u.new != nil && u.new.HasServed() }
+
+// written reports whether clients may have written to a new instance of this apply, whose data the rollback discards.
+func (u *undo) written() bool {
+	switch {
+	case u.leftover || u.run == nil:
+		return false
+	case u.run.lockstep != nil:
+		return u.run.lockstep.kept != ""
+	}
+	return u.oldWaits() && len(u.old.Mounts) > 0 && u.run.mayHaveClients(u.rep)
+}
 
 // mayHaveServed also covers an instance whose history this apply doesn't know, or that was deleted by hand.
 func (u *undo) mayHaveServed() bool { return u.served() || u.requested.promotion || u.leftover }

@@ -9,6 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
@@ -110,9 +111,9 @@ func (u *undo) removeMember(ctx context.Context) error {
 	return u.run.members.Leave(ctx, u.new.Tags.Replica, u.new)
 }
 
-// haltNew stops the new instance: cleanly if it has served and its work stays, and otherwise at once.
+// haltNew stops the new instance: cleanly if its work stays or is kept, and otherwise at once.
 func (u *undo) haltNew(ctx context.Context) error {
-	if u.new.Running && u.served() && !u.oldWaits() && (u.run == nil || !u.run.createsApp()) {
+	if u.new.Running && (u.written() || u.served() && !u.oldWaits() && (u.run == nil || !u.run.createsApp())) {
 		return u.instances.Stop(ctx, u.new.Name, u.new.VM)
 	}
 	return retry.WhileBusy(ctx, u.Clock, u.Clock.Now().Add(retry.DeleteLimit), func() error { return u.instances.Kill(ctx, u.new.Name) })
@@ -137,9 +138,24 @@ func (u *undo) restored() string {
 	return ""
 }
 
-// keepData saves what the candidate of an interrupted apply has written. It may have served clients since.
+// keepData saves what clients may have written to the new instance.
 func (u *undo) keepData(ctx context.Context) error {
-	return u.volumes.KeepData(ctx, volume.Abandoned{Candidate: u.new, Old: u.old, Restored: u.restored(), Destroy: u.fate == plan.Destroyed})
+	switch {
+	case u.leftover, u.set.Moves(): // the rollback deletes the copy of a volume that moves, with its snapshots
+		return u.volumes.KeepData(ctx, volume.Abandoned{
+			Candidate: u.new, Old: u.old, Restored: u.restored(), Destroy: u.fate == plan.Destroyed, Failed: !u.leftover,
+		})
+	case u.run.lockstep != nil:
+		return nil // its journal keeps the data of all instances at once
+	}
+	points := u.run.points()
+	p := points.AfterFailure(restore.Point{Owner: u.name}, restore.Failing{Change: restoreChange(u.run), Instance: u.new, Volumes: u.set})
+	if len(p.Volumes) == 0 {
+		return nil
+	}
+	u.kept = cmp.Or(u.kept, p.Name) // a retry completes the same one
+	p.Name = u.kept
+	return points.Keep(ctx, p)
 }
 
 // restoreFound restores the data that a new replica has inherited, unless the replica has received traffic in this apply. It comes before

@@ -74,7 +74,8 @@ func (s *Server) volumeFor(i *instance, device map[string]string) *volume {
 	if err != nil {
 		return nil
 	}
-	found := s.volumesAt(volumePlace{pool: incus.StoragePool{Name: device["pool"]}, project: home, target: i.Location}, device["source"])
+	name, _, _ := strings.Cut(device["source"], "/")
+	found := s.volumesAt(volumePlace{pool: incus.StoragePool{Name: device["pool"]}, project: home, target: i.Location}, name)
 	if len(found) == 0 {
 		return nil
 	}

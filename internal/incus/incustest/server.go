@@ -130,6 +130,7 @@ func WithNetwork(name, kind, subnet string) Option {
 // WithPool adds a storage pool.
 func WithPool(name, driver string) Option {
 	return func(s *Server) {
+		s.pools = slices.DeleteFunc(s.pools, func(p incus.StoragePool) bool { return p.Name == name })
 		s.pools = append(s.pools, incus.StoragePool{Name: name, Driver: driver, Status: "Created", Config: map[string]string{}})
 	}
 }

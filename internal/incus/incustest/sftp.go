@@ -28,25 +28,26 @@ func (s *Server) getSFTP(r *http.Request) (reply, error) {
 	if err != nil {
 		return nil, err
 	}
-	return sftpReply{s, i}, nil
+	return sftpReply{s: s, i: i}, nil
 }
 
-// getVolumeSFTP serves an empty folder, because a volume has no files here.
 func (s *Server) getVolumeSFTP(r *http.Request) (reply, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if target := r.URL.Query().Get("target"); target != "" && target != s.members[0].ServerName { // as Incus 7.0.2
 		return nil, fail(http.StatusBadRequest, "Targeting another cluster member isn't supported on this endpoint")
 	}
-	if _, err := s.volumeOf(r); err != nil {
+	v, err := s.volumeOf(r)
+	if err != nil {
 		return nil, err
 	}
-	return sftpReply{s: s}, nil
+	return sftpReply{s: s, v: v}, nil
 }
 
 type sftpReply struct {
 	s *Server
 	i *instance // nil for a volume
+	v *volume
 }
 
 func (u sftpReply) write(w http.ResponseWriter) {
@@ -56,7 +57,8 @@ func (u sftpReply) write(w http.ResponseWriter) {
 	}
 	handlers := sftp.Handlers{FileGet: u, FilePut: u, FileCmd: u, FileList: u}
 	if u.i == nil {
-		handlers = sftp.InMemHandler()
+		files := volumeFiles{u.s, u.v}
+		handlers = sftp.Handlers{FileGet: files, FilePut: files, FileCmd: files, FileList: files}
 	}
 	server := sftp.NewRequestServer(struct {
 		io.Reader
@@ -109,7 +111,11 @@ func (sftpReply) Filewrite(*sftp.Request) (io.WriterAt, error) { return nil, err
 func (sftpReply) Filecmd(*sftp.Request) error { return errReadOnly }
 
 // Filelist implements sftp.FileLister.
-func (sftpReply) Filelist(*sftp.Request) (sftp.ListerAt, error) { return nil, errReadOnly }
+func (u sftpReply) Filelist(request *sftp.Request) (sftp.ListerAt, error) {
+	u.s.mu.Lock()
+	defer u.s.mu.Unlock()
+	return tree(u.i.files).list(request)
+}
 
 // Readlink implements sftp.ReadlinkFileLister.
 func (u sftpReply) Readlink(name string) (string, error) {

@@ -18,7 +18,8 @@ import (
 type volume struct {
 	incus.StorageVolume
 	pool      string
-	content   string // stands in for the volume's files, see VolumeContent
+	content   string // stands in for the volume's data, see VolumeContent
+	files     tree   // see VolumeFiles
 	snapshots []volumeSnapshot
 	foreign   bool // it has a snapshot that Incus doesn't know, see TakeForeignSnapshot
 }
@@ -26,6 +27,7 @@ type volume struct {
 type volumeSnapshot struct {
 	incus.StorageVolumeSnapshot
 	content       string
+	files         tree
 	beforeForeign bool // a snapshot that Incus doesn't know was taken later
 }
 
@@ -56,7 +58,7 @@ func (s *Server) poolOf(r *http.Request) (incus.StoragePool, error) {
 // volumePlace selects volumes by pool, project and cluster member.
 type volumePlace struct {
 	pool    incus.StoragePool
-	project string
+	project string // empty for all
 	target  string // target member; may be empty
 }
 
@@ -85,7 +87,8 @@ func (s *Server) placeOf(r *http.Request) (volumePlace, error) {
 func (s *Server) volumesAt(at volumePlace, name string) []*volume {
 	var found []*volume
 	for _, v := range s.volumes {
-		if v.pool == at.pool.Name && v.Project == at.project && (name == "" || v.Name == name) && (at.target == "" || v.Location == "" || v.Location == at.target) {
+		there := at.target == "" || v.Location == "" || v.Location == at.target
+		if v.pool == at.pool.Name && (v.Project == at.project || at.project == "") && (name == "" || v.Name == name) && there {
 			found = append(found, v)
 		}
 	}
@@ -144,7 +147,7 @@ func (s *Server) usersOf(v *volume) []*instance {
 // namesVolume reports whether one of the devices mounts the given volume.
 func namesVolume(devices map[string]map[string]string, v *volume) bool {
 	for _, device := range devices {
-		if isVolumeDevice(device) && device["pool"] == v.pool && device["source"] == v.Name {
+		if isVolumeDevice(device) && device["pool"] == v.pool && strings.HasPrefix(device["source"]+"/", v.Name+"/") {
 			return true
 		}
 	}
@@ -193,6 +196,9 @@ func (s *Server) listVolumes(r *http.Request) (reply, error) {
 	at, err := s.placeOf(r)
 	if err != nil {
 		return nil, err
+	}
+	if r.URL.Query().Get("all-projects") == "true" {
+		at.project = ""
 	}
 	all := []incus.StorageVolume{}
 	for _, v := range s.volumesAt(at, "") {
@@ -283,7 +289,7 @@ func (s *Server) newVolume(r *http.Request, post incus.StorageVolume) (*volume, 
 	if err := cmp.Or(checkVolumeName(post.Name), s.checkNameLength(post.Name)); err != nil {
 		return nil, at, err
 	}
-	v := &volume{StorageVolume: post, pool: at.pool.Name}
+	v := &volume{StorageVolume: post, pool: at.pool.Name, files: tree{}}
 	v.Type, v.ContentType, v.Project, v.CreatedAt = "custom", orDefault(post.ContentType, incus.ContentFilesystem), at.project, time.Now()
 	switch {
 	case slices.Contains(remoteDrivers, at.pool.Driver):

@@ -56,7 +56,7 @@ func (s *Server) fillVolume(v *volume, at volumePlace, source volumeSource) erro
 
 // becomeCopy copies content, configuration and snapshots from another volume.
 func (v *volume) becomeCopy(from *volume, source volumeSource) {
-	v.content, v.ContentType = from.content, from.ContentType
+	v.content, v.files, v.ContentType = from.content, from.files.clone(), from.ContentType
 	if source.Type == "copy" { // a migrated volume gets only the description and configuration in the request
 		v.Description = orDefault(v.Description, from.Description)
 		if len(v.Config) == 0 {
@@ -98,7 +98,8 @@ func (s *Server) sourceOf(v *volume, at volumePlace, source volumeSource) (*volu
 		if from.snapshot(snapshot) < 0 {
 			err = fail(http.StatusNotFound, "Storage volume not found")
 		} else {
-			from = &volume{StorageVolume: from.StorageVolume, content: from.snapshots[from.snapshot(snapshot)].content}
+			then := from.snapshots[from.snapshot(snapshot)]
+			from = &volume{StorageVolume: from.StorageVolume, content: then.content, files: then.files}
 		}
 	}
 	if err != nil {

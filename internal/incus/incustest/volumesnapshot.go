@@ -110,7 +110,7 @@ func (s *Server) postVolumeSnapshot(r *http.Request) (reply, error) {
 			StorageVolumeSnapshot: incus.StorageVolumeSnapshot{
 				Name: name, Config: maps.Clone(v.Config), CreatedAt: time.Now(), ExpiresAt: v.expiry(post.ExpiresAt),
 			},
-			content: v.content,
+			content: v.content, files: v.files.clone(),
 		})
 		return nil, nil
 	}), nil
@@ -153,7 +153,7 @@ func (s *Server) restoreVolume(v *volume, name string) error {
 	if exceedsRefQuota(v.snapshots[at].content, v.Config) {
 		return refuse("Failed to run: zfs rollback %s@snapshot-%s: exit status 1 (cannot rollback '%[1]s': out of space)", v.Name, name)
 	}
-	v.content = v.snapshots[at].content
+	v.content, v.files = v.snapshots[at].content, v.snapshots[at].files.clone()
 	return nil
 }
 

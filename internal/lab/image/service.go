@@ -19,9 +19,11 @@ while :; do sleep 3600 & wait; done
 `
 
 // officialService has the releases 1, 2 and 3. Like many images, it declares a VOLUME, and a port on which only some of its services listen.
+// It has the symbolic link /link.
 func officialService() Recipe {
 	return Recipe{
-		Name: "official-service", Version: "1", Description: "Any service of a stack", Directories: []Directory{{Path: "/cache", Mode: 0o777}},
+		Links: map[string]string{"/link": "/srv/target"},
+		Name:  "official-service", Version: "1", Description: "Any service of a stack", Directories: []Directory{{Path: "/cache", Mode: 0o777}},
 		Official: &Official{
 			Repository: "example/service", Tag: "1", Busybox: true, Programs: map[string]string{"/usr/local/bin/service": serviceScript},
 			Config: Config{

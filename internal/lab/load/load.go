@@ -8,9 +8,12 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptrace"
+	"os"
 	"sort"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -74,7 +77,19 @@ func (l *Load) work(ctx context.Context, client *http.Client) {
 
 // get sends one request. It doesn't use the load's context, so that Stop lets open requests finish.
 func (l *Load) get(client *http.Client) (string, error) {
-	resp, err := client.Get(l.url)
+	var from atomic.Value // tells a lost connection attempt from a lost answer
+	from.Store("no connection")
+	trace := &httptrace.ClientTrace{GotConn: func(c httptrace.GotConnInfo) {
+		from.Store(fmt.Sprintf("from %s, reused: %t", c.Conn.LocalAddr(), c.Reused))
+	}}
+	req, err := http.NewRequestWithContext(httptrace.WithClientTrace(context.Background(), trace), http.MethodGet, l.url, nil)
+	if err != nil {
+		return "", err
+	}
+	resp, err := client.Do(req)
+	if os.IsTimeout(err) {
+		return "", fmt.Errorf("%w (%s)", err, from.Load())
+	}
 	if err != nil {
 		return "", err
 	}

@@ -60,7 +60,7 @@ func RolloutAttribute(replicas bool) schema.Attribute {
 		},
 		"keep_snapshots": schema.Int64Attribute{
 			Optional: true, Validators: []validator.Int64{int64validator.AtLeast(0)},
-			MarkdownDescription: "Number of pre-update [volume snapshots](../guides/volumes.md#return-to-an-earlier-version) to keep." + defaults("1"),
+			MarkdownDescription: "Number of updates to another image whose [restore points](../guides/data.md#restore-points) are kept." + defaults("1"),
 		},
 	}
 	if replicas {

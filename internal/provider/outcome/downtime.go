@@ -15,6 +15,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
 )
 
+// EarlyWrites is the part of a plan's warning about the only writes that a rollback doesn't keep.
+const EarlyWrites = "Some clients can reach the new version before it is healthy. " +
+	"If it never passes a health check, the rollback discards what they have written."
+
 // Downtime returns a warning for a planned rollout with downtime. The title names the App, because the CLI shows only the first of several
 // warnings with the same title. estimate is nil if the server was not asked.
 func Downtime(noun string, p plan.Plan, estimate *preflight.Estimate) diag.Diagnostics {
@@ -27,11 +31,14 @@ func Downtime(noun string, p plan.Plan, estimate *preflight.Estimate) diag.Diagn
 	}
 	if estimate != nil {
 		duration, expected = estimate.About(), estimate.String()+"\n\n"
-	} else if slices.ContainsFunc(p.Steps(), func(step string) bool { return strings.Contains(step, " the volumes of ") }) {
+	} else if p.TakesPoint() {
 		reason += ". This time excludes snapshots of volumes, which in some pools take longer with more data"
 	}
-	return diag.Diagnostics{diag.NewWarningDiagnostic(fmt.Sprintf("%s %q will be down for %s", noun, p.App, duration),
-		fmt.Sprintf("%sThe update causes downtime%s. Steps:\n- %s", expected, reason, strings.Join(p.Steps(), "\n- ")))}
+	text := fmt.Sprintf("%sThe update causes downtime%s. Steps:\n- %s", expected, reason, strings.Join(p.Steps(), "\n- "))
+	if p.TakesPoint() {
+		text += "\n\n" + EarlyWrites
+	}
+	return diag.Diagnostics{diag.NewWarningDiagnostic(fmt.Sprintf("%s %q will be down for %s", noun, p.App, duration), text)}
 }
 
 // Measured returns a warning with the measured downtime of each replica.

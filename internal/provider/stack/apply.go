@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 
 	"github.com/hashicorp/terraform-plugin-framework/attr"
 	"github.com/hashicorp/terraform-plugin-framework/diag"
@@ -22,6 +20,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
 // Create implements resource.Resource. A stack that fails is saved to state only if instances of it are left.
@@ -94,10 +93,17 @@ func (r *Resource) apply(ctx context.Context, verb string, written tfsdk.Config,
 	if diags.HasError() {
 		return false, diags
 	}
-	results, err := r.connection.Engine.ApplyStack(bounded, l.stack)
+	secrets := l.mask()
+	defer func() { diags = secrets.Diagnostics(diags) }()
+	results, err := r.connection.Engine.ApplyStack(secrets.In(bounded), l.stack)
 	var warnings []plan.Warning
 	for _, result := range results {
-		warnings = append(warnings, slices.DeleteFunc(result.Warnings, func(w plan.Warning) bool { return slices.Contains(covered, w.Title) })...)
+		for _, w := range result.Warnings {
+			undone := errors.Is(err, rollout.ErrRolledBack) && w.Title == volume.FileReplaced
+			if !slices.Contains(covered, w.Title) && !slices.Contains(warnings, w) && !undone {
+				warnings = append(warnings, w)
+			}
+		}
 		begun = begun || result.Remains(err)
 	}
 	if diags.Append(outcome.Warnings(noun, l.input.Name, warnings)...); err != nil {
@@ -108,8 +114,9 @@ func (r *Resource) apply(ctx context.Context, verb string, written tfsdk.Config,
 		} else if errors.Is(err, rollout.ErrGate) && state == nil && f.Advice == "" {
 			f.Advice = "Fix the cause and apply again. If the check doesn't suit the service, set its health in overrides."
 		}
-		diags.Append(l.masked(outcome.Failure(ctx, r.connection, subject, err)))
+		diags.Append(outcome.Failure(ctx, r.connection, subject, err))
 	} else {
+		l.noteReturn()
 		known.Services = nil // without the removed ones
 		if !next.FollowTags.ValueBool() {
 			known.Tags = nil
@@ -135,15 +142,6 @@ func (r *Resource) apply(ctx context.Context, verb string, written tfsdk.Config,
 		next.settle(l.change, *next)
 	}
 	return begun, diags
-}
-
-// masked hides the secrets in an error, which may quote what a service has printed.
-func (d *draft) masked(failure diag.Diagnostic) diag.Diagnostic {
-	var pairs []string
-	for _, name := range slices.SortedFunc(maps.Keys(d.secrets), func(a, b string) int { return len(d.secrets[b]) - len(d.secrets[a]) }) {
-		pairs = append(pairs, d.secrets[name], "${"+name+"}")
-	}
-	return diag.NewErrorDiagnostic(failure.Summary(), strings.NewReplacer(pairs...).Replace(failure.Detail()))
 }
 
 // settle sets the attributes that were unknown in the plan.

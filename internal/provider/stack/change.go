@@ -48,7 +48,9 @@ func (s *step) seen() inventory.App {
 }
 
 func (c *change) warn(title, format string, args ...any) {
-	c.warnings = append(c.warnings, plan.Warning{Title: title, Text: fmt.Sprintf(format, args...)})
+	if w := (plan.Warning{Title: title, Text: fmt.Sprintf(format, args...)}); !slices.Contains(c.warnings, w) {
+		c.warnings = append(c.warnings, w)
+	}
 }
 
 // restores reports whether the change returns to a restore point.
@@ -60,6 +62,18 @@ func (c *change) restores() bool {
 func (c *change) applied() bool { return c.state != nil && !c.state.RolloutPlan.IsNull() }
 
 func newChange(d *draft, state *model, known memory) *change {
+	d.keys = knownVolumes(d.input.Name, known.Services)
+	if state != nil && d.keepsFilesInInstances(known) {
+		former := *d
+		former.project = d.former
+		if c := planSteps(&former, state, known); !c.stops() {
+			return c
+		}
+	}
+	return planSteps(d, state, known)
+}
+
+func planSteps(d *draft, state *model, known memory) *change {
 	c := &change{draft: d, state: state, known: known}
 	left := maps.Clone(known.Services)
 	for _, one := range d.project.Services {

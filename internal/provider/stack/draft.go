@@ -37,11 +37,15 @@ type draft struct {
 
 	// Set by load.
 	project *compose.Project
+	former  *compose.Project // with compose.Input.FilesInInstances; nil if that makes no difference
 	network network.Network
+
+	keys volumeKeys // set by newChange
 }
 
 type override struct {
 	version    string
+	empty      []string // start_empty
 	health     *renderer.Health
 	checks     plan.HealthChecks
 	hasTimeout bool
@@ -113,6 +117,7 @@ func (d *draft) readSecrets() {
 func (d *draft) readOverride(ctx context.Context, name string, m overrideModel) {
 	var r argument.Reader // its paths are those of an App
 	o := override{version: m.Version.ValueString(), config: r.Texts("config", m.Config), hasTimeout: argument.HasTimeout(m.Health)}
+	o.empty = r.List("start_empty", m.StartEmpty)
 	o.health, o.checks = r.Health(ctx, m.Health)
 	o.devices = r.Devices(m.Devices, nil, map[string]string{"eth0": "name", "root": "storage_pool"})
 	d.overrides[name], d.input.Overrides[name] = o, compose.Override{Skip: m.Skip.ValueBool(), Ignore: r.List("ignore", m.Ignore)}
@@ -147,6 +152,10 @@ func (d *draft) load(ctx context.Context, n network.Network) (diags diag.Diagnos
 	if d.project, err = compose.Load(ctx, d.input); err == nil {
 		err = d.checkOverlay()
 	}
+	if in := d.input; err == nil && len(d.project.FileVolumes()) > 0 {
+		in.FilesInInstances = true
+		d.former, _ = compose.Load(ctx, in) // if that fails, the stack has never run that way
+	}
 	if err != nil {
 		lines := slices.Compact(strings.Split(err.Error(), "\n"))
 		for n := range lines {
@@ -177,6 +186,7 @@ func (d *draft) desired(s compose.Service, image compose.Image) (plan.DesiredSta
 	s.App.Health, s.App.Devices = cmp.Or(o.health, s.App.Health), maps.Clone(s.App.Devices)
 	maps.Copy(s.App.Devices, o.devices)
 	a, gate := s.WithImage(image)
+	d.keys.identify(&a, d.project)
 	if !d.Node.IsNull() {
 		a.Config["cluster.evacuate"] = "stop" // on another node, a service would lack its volumes and the other services
 	}

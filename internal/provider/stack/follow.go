@@ -89,3 +89,12 @@ func (c *change) noteRollback(ctx context.Context, err error) {
 		}
 	}
 }
+
+// noteReturn records that the builds which a return to a restore point has left are not installed again.
+func (c *change) noteReturn() {
+	for _, s := range c.known.Services {
+		if record, i := c.known.Tags[s.Image], replica.First(s.seen); c.restores() && record != nil && i != nil && i.Tags.Digest != "" {
+			record.Reject(i.Tags.Digest, c.FollowRetry.ValueString())
+		}
+	}
+}

@@ -119,9 +119,10 @@ func (r *Resource) look(ctx context.Context, c *change) (diags diag.Diagnostics)
 	for _, err := range l.unread {
 		c.warn("Update will fail", "%s %s", outcome.Cause(err), unreadAdvice)
 	}
-	if err := l.warnOfDowntime(ctx); err != nil {
+	if err := l.warnOfEffects(ctx); err != nil {
 		return diag.Diagnostics{r.refusal(ctx, name, err)}
 	}
+	l.warnOfConflicts(ctx)
 	for _, gate := range l.gates {
 		c.warn("Health checks", "%s", gate)
 	}
@@ -147,22 +148,35 @@ func (r *Resource) look(ctx context.Context, c *change) (diags diag.Diagnostics)
 	return diags
 }
 
-func (l *live) warnOfDowntime(ctx context.Context) error {
-	if !l.stops() {
+// warnOfEffects names the downtime, and the restore points that the apply deletes.
+func (l *live) warnOfEffects(ctx context.Context) error {
+	if l.state == nil && len(l.volumes) == 0 {
 		return nil
 	}
 	var services []rollout.Planned
 	for _, want := range l.stack.Services {
+		want = l.checkable(want)
 		p, err := plan.Of(kind, want, l.seenOf(want))
 		if err != nil {
 			return err
 		}
 		services = append(services, rollout.Planned{Want: want, Seen: l.seenOf(want), Plan: p})
 	}
+	pruned, err := l.engine.Pruned(ctx, services...)
+	for _, p := range pruned {
+		l.warn(p.Notice, "%s", outcome.Cause(p.Err))
+	}
+	if err != nil || !l.stops() {
+		return err
+	}
 	estimate, err := l.engine.EstimateDowntime(ctx, services...)
+	early := ""
+	if slices.ContainsFunc(l.stack.Services, func(want plan.Request) bool { return want.Endpoint != nil }) {
+		early = "\n\n" + outcome.EarlyWrites
+	}
 	if err == nil {
 		l.warn(fmt.Sprintf("Stack %q will be down for %s", l.input.Name, estimate.About()), "the update stops all services, takes a restore point, "+
-			"and starts them again. If a service fails its health check, all versions and all data are restored.\n\n%s", estimate)
+			"and starts them again. If a service fails its health check, all versions and the volumes of the stack are restored.\n\n%s%s", estimate, early)
 	}
 	return err
 }
@@ -174,16 +188,22 @@ func (l *live) seenOf(want plan.Request) inventory.App {
 	return inventory.App{Name: want.App.Name}
 }
 
+// checkable returns a request without the stack's network if that doesn't exist yet. The engine would otherwise check nothing else.
+func (l *live) checkable(want plan.Request) plan.Request {
+	if len(l.stack.Former) == 0 {
+		want.App.Network, want.Endpoint = "", nil
+		delete(want.App.Devices, "eth0")
+	}
+	return want
+}
+
 // problems runs the engine's checks for one service.
 func (l *live) problems(ctx context.Context, want plan.Request) ([]inventory.Problem, error) {
 	seen, err := l.engine.Observe(ctx, want.App.Name, inventory.App{})
 	if err != nil {
 		return nil, err
 	}
-	if len(l.stack.Former) == 0 { // without a network, the engine would check nothing else
-		want.App.Network, want.Endpoint = "", nil
-		delete(want.App.Devices, "eth0")
-	}
+	want = l.checkable(want)
 	if len(l.unread) > 0 {
 		want.App.Container.Args = nil // they need the image, and look has warned about that
 	}

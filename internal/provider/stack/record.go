@@ -25,6 +25,7 @@ type summary struct {
 	Facts   compose.Image     `json:"facts"`
 	Keys    map[string]string `json:"keys"` // see shortDigests
 	Volumes []string          `json:"volumes,omitempty"`
+	Named   map[string]string `json:"named,omitempty"` // the name of each named volume in Incus, by its name in Docker
 }
 
 // record is stored on the instances of a service, in app.KeyArguments. It is written and rolled back with them.
@@ -56,18 +57,21 @@ func newRecord(d *draft, s compose.Service, order int, facts compose.Image, want
 		Format: app.Format, Digest: d.project.Digest, Aliases: s.Aliases, Copied: map[string]map[string]string{}, Config: storeConfig(want),
 		Summary: summary{Name: s.Name, Order: order, Image: want.App.Image, Version: want.App.Version, Facts: facts, Keys: shortDigests(s.Keys)},
 	}
-	r.Summary.Secrets = want.App.SecretsVersion
+	r.Summary.Secrets, r.Summary.Named = want.App.SecretsVersion, map[string]string{}
 	for _, v := range want.App.Volumes {
 		if v.Stack == nil {
 			continue
 		}
 		name := v.Stack.Name()
 		r.Summary.Volumes = append(r.Summary.Volumes, name)
+		if v.Stack.Named != "" {
+			r.Summary.Named[v.Stack.Named] = name
+		}
 		if len(v.Stack.Files) > 0 {
 			r.Copied[name] = map[string]string{}
 		}
 		for _, f := range v.Stack.Files {
-			r.Copied[name][f.Path] = compose.FileDigest(f)
+			r.Copied[name][f.Path] = f.Digest()
 		}
 	}
 	return r

@@ -3,12 +3,10 @@ package stack
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
@@ -31,6 +29,8 @@ type live struct {
 
 	now     services
 	volumes map[string]volume.Stored
+	moved   map[string]*movedFile // by the name of the volume
+	majors  map[string]bool       // the services whose database gets another major version
 	stack   rollout.Stack
 	gates   []string // the health check of each service that gets a new instance
 	unread  []error  // images whose configuration is unknown
@@ -62,7 +62,10 @@ func (l *live) read(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	l.stack = rollout.Stack{Network: l.network, Names: map[string]string{}, Former: l.now.names(), Copied: map[string]string{}}
+	l.stack = rollout.Stack{Network: l.network, Names: map[string]string{}, Former: l.now.names(), Tags: map[string]map[string]string{}}
+	l.majors = map[string]bool{}
+	l.keys.addKept(l.volumes)
+	l.findMovedFiles(ctx)
 	for n, s := range l.steps {
 		if !s.removed() {
 			if err := l.add(ctx, n, s, server.Environment.Architectures); err != nil {
@@ -70,7 +73,10 @@ func (l *live) read(ctx context.Context) (err error) {
 			}
 		}
 	}
-	return l.addRemoved()
+	if err := l.addRemoved(ctx); err != nil {
+		return err
+	}
+	return l.checkVolumes(ctx)
 }
 
 // facts returns what the image of a service says. Only a new image needs the registry.
@@ -108,19 +114,19 @@ func (l *live) add(ctx context.Context, order int, s *step, architectures []stri
 	if err != nil {
 		l.unread = append(l.unread, fmt.Errorf("service %q: could not read the configuration of image %q: %w", s.name, want.App.Image, err))
 	}
-	if s.before != nil && !l.restores() {
-		if err := s.before.Facts.CheckStep(s.name, facts, l.overrides[s.name].version); err != nil {
-			return fmt.Errorf("%w: %w", inventory.ErrRefused, err)
-		}
-	}
 	var gate string
 	if want.DesiredState, gate = l.desired(*s.service, facts); s.plan.Has(plan.Create, plan.Replace) && facts.Digest != "" {
 		l.gates = append(l.gates, fmt.Sprintf("%s is healthy if %s.", s.name, gate))
 	}
+	if err := l.checkVersion(s, want.App, facts); err != nil {
+		return fmt.Errorf("%w: %w", inventory.ErrRefused, err)
+	}
 	record := newRecord(l.draft, *s.service, order, facts, want.DesiredState)
 	record.Arguments, want.RestorePoint = l.arguments, s.want.RestorePoint
 	want.Arguments, want.Ended, want.Prior.New = record.text(), now.Ended, replica.First(now.seen) == nil
-	l.placeVolumes(&want.App, record)
+	if err := l.placeVolumes(ctx, &want.App, record); err != nil {
+		return err
+	}
 	want.App = l.withSecrets(want.App)
 	if now.rendered != nil {
 		want.Prior.Config = new(now.record.Config.load())
@@ -142,78 +148,9 @@ func (l *live) add(ctx context.Context, order int, s *step, architectures []stri
 	return nil
 }
 
-func (l *live) withSecrets(a renderer.App) renderer.App {
-	if a.Variables = l.secrets; a.Health != nil && a.Health.Exec != nil {
-		probe := *a.Health.Exec
-		probe.Command, probe.Shown = a.Reveal(probe.Command...), "healthcheck" // a value from .env may be a password too
-		a.Health = &renderer.Health{Exec: &probe}
-	}
-	return a
-}
-
-// withFormerSecrets is withSecrets for an instance that exists. Its check can't run if it needs a secret that has changed since.
-func (l *live) withFormerSecrets(a renderer.App) renderer.App {
-	if a.Variables = l.secrets; a.Health == nil || a.Health.Exec == nil {
-		return a
-	}
-	probe := a.Health.Exec
-	command, rotated := strings.Join(probe.Command, " "), a.SecretsVersion != "" && a.SecretsVersion != fmt.Sprint(l.SecretsVersion.ValueInt64())
-	switch {
-	case !renderer.HasPlaceholder(command) || !rotated && !renderer.HasPlaceholder(a.Reveal(command)[0]):
-	case probe.Listens != 0:
-		a.Health = &renderer.Health{TCP: &renderer.TCPProbe{Port: probe.Listens}}
-	default:
-		a.Health, a.IgnoresImageCheck = nil, true
-	}
-	return l.withSecrets(a)
-}
-
-// removedFiles returns the copies to delete from a volume because its folder no longer has them. They stay if a service can write there.
-// A folder without any file is more likely missing than emptied.
-func (l *live) removedFiles(volumeName string, copied, now map[string]string) []string {
-	gone := slices.DeleteFunc(slices.Sorted(maps.Keys(copied)), func(name string) bool { return now[name] != "" })
-	if len(gone) == 0 || len(now) == 0 {
-		return nil
-	}
-	writes := func(v renderer.Volume) bool { return v.Stack != nil && v.Stack.Name() == volumeName && !v.ReadOnly }
-	if !slices.ContainsFunc(l.steps, func(s *step) bool { return slices.ContainsFunc(s.want.App.Volumes, writes) }) {
-		return gone
-	}
-	w := plan.Warning{Title: "Deleted files are kept", Text: fmt.Sprintf("volume %s keeps %s, because a service can write to it. "+
-		"Delete them in the instance, or mount the folder with :ro.", volumeName, inventory.Joined(gone))}
-	if !slices.Contains(l.warnings, w) {
-		l.warnings = append(l.warnings, w)
-	}
-	return nil
-}
-
-// placeVolumes tells an App where its volumes exist. It leaves out the files that they already got, which the software may have changed since.
-func (l *live) placeVolumes(a *renderer.App, next *record) {
-	for n, v := range a.Volumes {
-		if v.Stack == nil {
-			continue
-		}
-		name, own := v.Stack.Name(), *v.Stack
-		if files := next.Copied[name]; files != nil {
-			text, _ := json.Marshal(files) // can't fail for strings
-			l.stack.Copied[name] = string(text)
-		}
-		var copied map[string]string
-		_ = json.Unmarshal([]byte(l.volumes[name].Config[app.KeyCopied]), &copied) // without the volume or the tag, nothing was copied
-		for _, other := range l.now.sorted() {
-			if other.record != nil && other.record.Copied[name] != nil {
-				copied = other.record.Copied[name] // the tag is written later, and is not rolled back
-			}
-		}
-		own.Pool, own.Removed = l.volumes[name].Pool, l.removedFiles(name, copied, next.Copied[name])
-		own.Files = slices.DeleteFunc(slices.Clone(own.Files), func(f renderer.File) bool { return copied[f.Path] == compose.FileDigest(f) })
-		a.Volumes[n].Stack = &own
-	}
-}
-
 // addRemoved adds a request without replicas for each service that the files no longer have. It precedes the services that have depended on
 // it, because a rollback starts them in this order.
-func (l *live) addRemoved() error {
+func (l *live) addRemoved(ctx context.Context) error {
 	all := maps.Clone(l.now)
 	for _, want := range l.stack.Services {
 		delete(all, want.App.Name)
@@ -228,7 +165,9 @@ func (l *live) addRemoved() error {
 		_, want.Health = defaultChecks()
 		if s.record != nil {
 			want.DesiredState = s.record.Config.load()
-			l.placeVolumes(&want.App, &record{})
+			if err := l.placeVolumes(ctx, &want.App, &record{}); err != nil {
+				return err
+			}
 			want.App = l.withFormerSecrets(want.App)
 			want.Prior.Config = new(want.DesiredState)
 		}

@@ -51,12 +51,13 @@ type model struct {
 }
 
 type overrideModel struct {
-	Skip    types.Bool   `tfsdk:"skip"`
-	Ignore  types.List   `tfsdk:"ignore"`
-	Version types.String `tfsdk:"version"`
-	Health  types.Object `tfsdk:"health"`
-	Config  types.Map    `tfsdk:"config"`
-	Devices types.Map    `tfsdk:"devices"`
+	Skip       types.Bool   `tfsdk:"skip"`
+	Ignore     types.List   `tfsdk:"ignore"`
+	Version    types.String `tfsdk:"version"`
+	StartEmpty types.List   `tfsdk:"start_empty"`
+	Health     types.Object `tfsdk:"health"`
+	Config     types.Map    `tfsdk:"config"`
+	Devices    types.Map    `tfsdk:"devices"`
 }
 
 func text(description string) schema.StringAttribute {
@@ -149,6 +150,11 @@ func overridesAttribute() schema.Attribute {
 			"ignore": schema.ListAttribute{
 				Optional: true, ElementType: types.StringType,
 				MarkdownDescription: "Keys to leave out, such as `network_mode`, or paths of mounts in the container, such as `/var/run/docker.sock`.",
+			},
+			"start_empty": schema.ListAttribute{
+				Optional: true, ElementType: types.StringType,
+				MarkdownDescription: "Paths in the container that may get an [empty volume](../guides/data.md#a-path-gets-another-volume), " +
+					"although they have data.",
 			},
 			"version": text("Software version. Set it to accept a new major version."),
 			"health":  argument.HealthAttribute("the service's [own check](../guides/stacks.md#health-checks)"),

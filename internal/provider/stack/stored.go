@@ -100,6 +100,8 @@ type storedStackVolume struct {
 	Stack string `json:"Stack"`
 	Key   string `json:"Key"`
 	Empty bool   `json:"Empty,omitzero"`
+	Named string `json:"Named,omitzero"`
+	File  bool   `json:"File,omitzero"`
 }
 
 type storedContainer struct {

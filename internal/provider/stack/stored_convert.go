@@ -71,7 +71,7 @@ func (f storedFile) load() renderer.File {
 func storeVolume(v renderer.Volume) storedVolume {
 	s := storedVolume{Name: v.Name, Path: v.Path, Shared: v.Shared, Existing: v.Existing, Mode: v.Mode, ReadOnly: v.ReadOnly}
 	if v.Stack != nil {
-		s.Stack = &storedStackVolume{Stack: v.Stack.Stack, Key: v.Stack.Key, Empty: v.Stack.Empty}
+		s.Stack = &storedStackVolume{Stack: v.Stack.Stack, Key: v.Stack.Key, Empty: v.Stack.Empty, Named: v.Stack.Named, File: v.Stack.File}
 	}
 	return s
 }
@@ -79,7 +79,7 @@ func storeVolume(v renderer.Volume) storedVolume {
 func (s storedVolume) load() renderer.Volume {
 	v := renderer.Volume{Name: s.Name, Path: s.Path, Shared: s.Shared, Existing: s.Existing, Mode: s.Mode, ReadOnly: s.ReadOnly}
 	if s.Stack != nil {
-		v.Stack = &renderer.StackVolume{Stack: s.Stack.Stack, Key: s.Stack.Key, Empty: s.Stack.Empty}
+		v.Stack = &renderer.StackVolume{Stack: s.Stack.Stack, Key: s.Stack.Key, Empty: s.Stack.Empty, Named: s.Stack.Named, File: s.Stack.File}
 	}
 	return v
 }

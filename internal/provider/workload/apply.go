@@ -187,14 +187,15 @@ func within(ctx context.Context, argument string, limit time.Duration) (context.
 
 // apply runs the rollout. The `bounded` context has the user's timeout and may expire, so failures are diagnosed with ctx.
 func (r *Resource) apply(ctx, bounded context.Context, d *Draft, tag *follow.Record) (rollout.Result, diag.Diagnostics, error) {
-	result, err := r.Connection.Engine.Apply(bounded, d.Want)
+	secrets := maskOf(d.Want)
+	result, err := r.Connection.Engine.Apply(secrets.In(bounded), d.Want)
 	noteRollback(ctx, tag, d, result, err)
 	diags := outcome.Warnings(r.Noun, d.Want.App.Name, result.Warnings)
 	diags.Append(outcome.Measured(r.Noun, result)...)
 	if err != nil {
 		diags.Append(outcome.Failure(ctx, r.Connection, r.Noun, err))
 	}
-	return result, diags, err
+	return result, secrets.Diagnostics(diags), err
 }
 
 // observed updates the computed attributes, given the previous and current observations of the workload.

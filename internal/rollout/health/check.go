@@ -57,6 +57,7 @@ type Subject struct {
 	stoppedSince time.Time
 	ended        bool // the main process has ended as app.KeyEnds allows
 	setup        setup
+	misses       int
 }
 
 // Reset clears the observed state of an instance after it has been stopped.
@@ -189,7 +190,21 @@ func (c *Checker) HasAddress(ctx context.Context, s *Subject) error {
 	return nil
 }
 
-// Stays verifies that an instance stays healthy for the given duration. It returns the error of the first failed check.
+// allowedMisses is the number of failed checks that Confirm forgives in the life of a Subject. A check may time out on a busy server.
+const allowedMisses = 2
+
+// Confirm is Check for an instance that has passed its gate. It repeats a failed check soon, unless the instance has missed too many.
+func (c *Checker) Confirm(ctx context.Context, s *Subject) error {
+	for {
+		err := c.Check(ctx, s)
+		if err == nil || IsTerminal(err) || s.misses == allowedMisses || c.Reader.Clock.Sleep(ctx, retry.CheckPause) != nil {
+			return err
+		}
+		s.misses++
+	}
+}
+
+// Stays verifies that an instance stays healthy for the given duration; see Confirm.
 func (c *Checker) Stays(ctx context.Context, s *Subject, healthy, interval time.Duration) error {
 	clock := c.Reader.Clock
 	end := clock.Now().Add(healthy)
@@ -197,7 +212,7 @@ func (c *Checker) Stays(ctx context.Context, s *Subject, healthy, interval time.
 		if err := clock.Sleep(ctx, min(interval, end.Sub(now))); err != nil {
 			return err
 		}
-		if err := c.Check(ctx, s); err != nil {
+		if err := c.Confirm(ctx, s); err != nil {
 			if cause := context.Cause(ctx); cause != nil {
 				return cause
 			}

@@ -31,6 +31,9 @@ func (s *Subject) Startup() time.Duration {
 	return s.process.startup
 }
 
+// Answered reports whether the instance has passed a check since it was last stopped.
+func (s *Subject) Answered() bool { return !s.process.started.IsZero() }
+
 // sameProcess returns an error if the instance was restarted since it first passed a check. Software that comes back between two checks
 // would otherwise look healthy.
 func (c *Checker) sameProcess(ctx context.Context, s *Subject, passed bool) error {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // Mount is a custom volume of an instance.
@@ -31,10 +32,18 @@ func MountsOf(devices map[string]map[string]string) map[string]Mount {
 	mounts := map[string]Mount{}
 	for name, device := range devices {
 		if device["type"] == "disk" && device["pool"] != "" && device["source"] != "" {
-			mounts[name] = Mount{Volume: device["source"], Pool: device["pool"]}
+			mounts[name] = Mount{Volume: volumeOf(device), Pool: device["pool"]}
 		}
 	}
 	return mounts
+}
+
+// volumeOf returns the volume of a disk device, without the path in it.
+func volumeOf(device map[string]string) string {
+	if name, _, inside := strings.Cut(device["source"], "/"); inside && device["pool"] != "" {
+		return name
+	}
+	return device["source"]
 }
 
 // PlaceOf returns the location of a device's volume.
@@ -51,7 +60,7 @@ func (i *Instance) VolumeAt(device string) string {
 	if i == nil || i.OwnDevices[device]["type"] != "disk" {
 		return ""
 	}
-	return i.OwnDevices[device]["source"]
+	return volumeOf(i.OwnDevices[device])
 }
 
 // MountedPools returns the storage pools of the App's mounted volumes, including the pools remembered in a.Pools.

@@ -43,6 +43,11 @@ func (p Plan) Steps() []string {
 	return all
 }
 
+// TakesPoint reports whether the update takes a restore point.
+func (p Plan) TakesPoint() bool {
+	return p.Lockstep || p.volumes && slices.ContainsFunc(p.Tasks, func(t Task) bool { return t.Steps.Has(SnapshotOld) })
+}
+
 // texts describes a task for the plan: step by step for an update with downtime, otherwise in one line.
 func (p Plan) texts(t Task) []string {
 	if t.Action == Create {

@@ -31,12 +31,10 @@ func (r Request) inLockstep(seen inventory.App) bool {
 	return r.App.SharesRestorePoints() || r.GoesBackTo(seen) != ""
 }
 
-// InLockstep returns the steps without those that take or delete snapshots of one replica. The restore point takes their place.
+// InLockstep returns the steps without those that take snapshots of one replica. The restore point takes their place.
 func (s Steps) InLockstep() Steps {
-	own := func(step Step) bool {
-		return step == SnapshotOld || step == SnapshotFound || step == DeleteOldSnapshots
-	}
-	return Steps{Forward: slices.DeleteFunc(slices.Clone(s.Forward), own), Commit: slices.DeleteFunc(slices.Clone(s.Commit), own), Back: s.Back}
+	s.Forward = slices.DeleteFunc(slices.Clone(s.Forward), func(step Step) bool { return step == SnapshotOld || step == SnapshotFound })
+	return s
 }
 
 // lockstepTexts describes the new instances of a lockstep rollout.

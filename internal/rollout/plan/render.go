@@ -165,7 +165,7 @@ func drift(i *inventory.Instance, want renderer.Spec) []string {
 
 // sameDevice reports whether a device matches the configuration. A disk's pool and source count only if they are configured.
 func sameDevice(have, want map[string]string) bool {
-	have = app.CanonicalDevice(have)
+	have = app.CanonicalDevice(app.AsWritten(have))
 	for _, key := range []string{"pool", "source"} {
 		if _, given := want[key]; !given && want["type"] == "disk" {
 			delete(have, key)

@@ -66,17 +66,16 @@ var (
 
 // The steps that act on the old instance.
 var (
-	CopyAhead          = Step{text: "make a first copy of the data of %s", old: true, detail: true}
-	RouteAway          = Step{text: "switch traffic away from %s", old: true, detail: true}
-	DrainOld           = Step{text: "drain %s", old: true, detail: true}
-	StopOld            = Step{text: "stop %s", old: true}
-	SnapshotOld        = Step{text: "snapshot the volumes of %s", old: true}
-	CopyOld            = Step{text: "copy the data of %s", old: true}
-	SuspendOld         = Step{text: "release the volumes and addresses of %s", old: true, detail: true}
-	RemoveOldMember    = Step{text: "remove %s from its cluster", old: true, detail: true}
-	DeleteOld          = Step{text: "delete %s", old: true}
-	DeleteOldVolumes   = Step{text: "delete the volumes of %s", old: true, detail: true}
-	DeleteOldSnapshots = Step{text: "delete the snapshots of %s unless the image has changed", failure: "delete the snapshots of %s", old: true, detail: true}
+	CopyAhead        = Step{text: "make a first copy of the data of %s", old: true, detail: true}
+	RouteAway        = Step{text: "switch traffic away from %s", old: true, detail: true}
+	DrainOld         = Step{text: "drain %s", old: true, detail: true}
+	StopOld          = Step{text: "stop %s", old: true}
+	SnapshotOld      = Step{text: "snapshot the volumes of %s", old: true}
+	CopyOld          = Step{text: "copy the data of %s", old: true}
+	SuspendOld       = Step{text: "release the volumes and addresses of %s", old: true, detail: true}
+	RemoveOldMember  = Step{text: "remove %s from its cluster", old: true, detail: true}
+	DeleteOld        = Step{text: "delete %s", old: true}
+	DeleteOldVolumes = Step{text: "delete the volumes of %s", old: true, detail: true}
 )
 
 // The steps of an update in place.

@@ -58,7 +58,7 @@ var (
 			PrepareMove, PrepareVolumes, CreateInstance, RouteAway, StopOld, SnapshotOld, SuspendOld, RenameNew, StartInstance, JoinCluster,
 			GetHealthy, Promote, SwitchTraffic, Settle,
 		},
-		Commit: []Step{DeleteOld, DeleteOldSnapshots},
+		Commit: []Step{DeleteOld},
 		Back:   []Step{Demote, WithdrawNew, DrainNew, HaltNew, KeepData, ReleaseNew, RestoreData, ResumeOld, RouteToOld, DeleteSnapshot, DeleteNew},
 	}
 	// RecreateLate creates the new instance after the old one has stopped. This is necessary if both can't have their devices at the same

@@ -17,7 +17,7 @@ func addVolumes(spec *renderer.Spec, s DesiredState, key string, perGeneration b
 	for _, v := range s.App.Volumes {
 		device := map[string]string{"type": "disk", "path": v.Path}
 		if v.Shared || v.Existing != "" || !perGeneration {
-			device["source"] = s.VolumeName(key, v)
+			device["source"] = v.Source(s.VolumeName(key, v))
 		}
 		if v.Pool != "" {
 			device["pool"] = v.Pool

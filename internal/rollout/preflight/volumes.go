@@ -29,7 +29,11 @@ func (c Change) volumeProblems(ctx context.Context) ([]inventory.Problem, error)
 	var notices []inventory.Problem
 	for _, planned := range c.Plan.Tasks {
 		t := c.refreshed(planned)
-		all = append(all, c.dataProblems(t)...)
+		emptied, err := c.emptiedProblems(ctx, t)
+		if err != nil {
+			return nil, err
+		}
+		all = slices.Concat(all, c.dataProblems(t), emptied)
 		if t.Action == plan.Create && !c.Plan.Class.Rolls() {
 			found, err := c.dataElsewhere(ctx, t)
 			if err != nil {

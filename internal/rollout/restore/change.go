@@ -49,8 +49,9 @@ func newest(a inventory.App) *inventory.Instance {
 	return nil
 }
 
-func configured(v Volume, want renderer.Volume) Volume {
+func configured(v Volume, a renderer.App, want renderer.Volume) Volume {
 	v.Existing, v.Shared = want.Existing != "", want.Shared
+	v.external, v.file = v.Existing && a.Stack != "", want.IsFile()
 	return v
 }
 
@@ -59,16 +60,16 @@ func (c Change) volumesBefore() []Volume {
 	if c.Want.Prior.Config == nil {
 		return nil
 	}
-	return volumesOf(c.Seen, c.Want.Prior.Config.App.Volumes)
+	return volumesOf(c.Seen, c.Want.Prior.Config.App)
 }
 
 // volumesOf returns the configured volumes that the active instances of an App have.
-func volumesOf(a inventory.App, wanted []renderer.Volume) []Volume {
+func volumesOf(a inventory.App, wanted renderer.App) []Volume {
 	var all []Volume
 	for _, key := range a.Keys() {
-		for _, v := range wanted {
+		for _, v := range wanted.Volumes {
 			if i := a.Replicas[key].Active; i != nil && i.Mounts[v.Name].Volume != "" {
-				all = append(all, configured(mounted(i, v.Name), v))
+				all = append(all, configured(mounted(i, v.Name), wanted, v))
 			}
 		}
 	}
@@ -88,7 +89,7 @@ func (s *Store) volumesAfter(ctx context.Context, c Change) (all []Volume, upstr
 			if set.Current != nil && set.Current.Mounts[v.Want.Name].Volume == v.Name {
 				one = mounted(set.Current, v.Want.Name)
 			}
-			all = append(all, configured(one, v.Want))
+			all = append(all, configured(one, c.Want.App, v.Want))
 		}
 	}
 	for _, name := range c.Want.App.Owned() {
@@ -96,7 +97,7 @@ func (s *Store) volumesAfter(ctx context.Context, c Change) (all []Volume, upstr
 		if err != nil {
 			return nil, nil, err
 		}
-		all, upstreams = append(all, volumesOf(a, c.dataOf(a))...), append(upstreams, a)
+		all, upstreams = append(all, volumesOf(a, renderer.App{Volumes: c.dataOf(a)})...), append(upstreams, a)
 	}
 	return all, upstreams, nil
 }
@@ -140,15 +141,16 @@ func outsiders(v *volume.Stored, apps []inventory.App) []string {
 
 // Rollout is what a lockstep rollout does with the data.
 type Rollout struct {
-	Point     Point           // the restore point to take; its Reason is for the caller to set
+	Point     Point           // the restore point to take; see Point.Leaves
 	Upstreams []inventory.App // the Apps outside the rollout that must stop for it
 	Target    *Point          // the restore point to return to; nil for none
 	Restores  []Volume        // the volumes that return to Target
+	Outside   []string        // the volumes that the restore point leaves out
 }
 
 // Prepare reads what a lockstep rollout of the given Apps needs. It changes nothing.
 func (s *Store) Prepare(ctx context.Context, changes []Change) (Rollout, error) {
-	r := Rollout{Point: Point{Owner: changes[0].Owner(), Joint: true}}
+	r := Rollout{Point: Point{Owner: changes[0].Owner(), Joint: true, Reason: SameImage}}
 	var (
 		after, before []Volume
 		apps          []inventory.App
@@ -164,6 +166,7 @@ func (s *Store) Prepare(ctx context.Context, changes []Change) (Rollout, error) 
 		if i := newest(c.Seen); i != nil {
 			r.Point.Apps = append(r.Point.Apps, c.appOf(i))
 		}
+		r.Point.Adds = r.Point.Adds || c.Want.App.Stack != "" && c.Plan.Has(plan.Create)
 	}
 	for _, a := range r.Upstreams {
 		if i := newest(a); i != nil {
@@ -176,7 +179,11 @@ func (s *Store) Prepare(ctx context.Context, changes []Change) (Rollout, error) 
 		if err != nil {
 			return r, err
 		}
-		if have != nil && (!v.Shared || len(outsiders(have, slices.Concat(apps, r.Upstreams))) == 0) {
+		switch {
+		case have == nil:
+		case v.external, v.Shared && len(outsiders(have, slices.Concat(apps, r.Upstreams))) > 0:
+			r.Outside = append(r.Outside, v.Name)
+		default:
 			v.Node = have.Node
 			r.Point.Volumes = append(r.Point.Volumes, v)
 		}
@@ -188,7 +195,7 @@ func (s *Store) Prepare(ctx context.Context, changes []Change) (Rollout, error) 
 	if r.Point.Name = nextName(changes[0], all); target == "" {
 		return r, nil
 	}
-	if r.Target = named(all, target); r.Target == nil {
+	if r.Point.Reason, r.Target = Return, named(all, target); r.Target == nil {
 		return r, fmt.Errorf("restore point %q does not exist", target)
 	}
 	r.Restores = slices.DeleteFunc(slices.Clone(r.Point.Volumes), func(v Volume) bool { return !slices.ContainsFunc(after, v.is) || r.Target.spares(v) })
@@ -199,9 +206,9 @@ func (s *Store) Prepare(ctx context.Context, changes []Change) (Rollout, error) 
 }
 
 // spares reports whether a return to the restore point leaves a volume as it is: an update of single replicas takes no snapshot of a shared
-// volume, and no update takes one of a volume that other instances use.
+// volume, and no update takes one of a volume that other instances use. Earlier releases had no volumes for single files.
 func (p Point) spares(v Volume) bool {
-	return v.Shared && (v.Existing || !p.Joint) && !slices.ContainsFunc(p.Volumes, v.is)
+	return v.external || (v.file || v.Shared && (v.Existing || !p.Joint)) && !slices.ContainsFunc(p.Volumes, v.is)
 }
 
 // named returns the restore point with a name, even an incomplete one; nil for none.

@@ -95,7 +95,7 @@ func (s *Store) targetProblems(ctx context.Context, c Change, volumes []Volume, 
 	stay := ""
 	for _, v := range withVolumes(nil, volumes) {
 		if p.spares(v) {
-			stay += fmt.Sprintf(". The shared volume %s is not part of the restore point, and keeps its present data", v.Name)
+			stay += fmt.Sprintf(". The volume %s is not part of the restore point, and keeps its present data", v.Name)
 		}
 	}
 	volumes = slices.DeleteFunc(volumes, p.spares)

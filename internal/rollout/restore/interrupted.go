@@ -9,7 +9,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
 // After an interrupted apply, an App can run for days before the next one. Whichever data the provider does not continue with becomes a
@@ -17,12 +16,6 @@ import (
 
 // KeptTitle is the title of the warning about such a restore point.
 const KeptTitle = "Restore point kept"
-
-// asideName is the same in each attempt to resolve a journal, as long as the time is.
-func (j Journal) asideName(word string, at time.Time) string {
-	suffix := "-" + word + "-" + at.UTC().Format("20060102-150405")
-	return j.Point.Owner[:min(len(j.Point.Owner), volume.MaxName-len(suffix))] + suffix
-}
 
 // starts has the time of the latest start of instances, by their names.
 type starts map[string]time.Time
@@ -53,7 +46,7 @@ func (s *Store) lastStarts(ctx context.Context, apps []string) (starts, error) {
 // keepInterrupted takes a restore point of the stopped Apps. An App has its new version there if that has run, or if the data was for it.
 func (s *Store) keepInterrupted(ctx context.Context, j Journal, apps []inventory.App, started starts) error {
 	p := j.Point
-	p.Name, p.Reason, p.Apps = j.asideName("interrupted", started.latest()), Interrupted, slices.Clone(p.Apps)
+	p.Name, p.Reason, p.Apps = asideName(p.Owner, "interrupted", started.latest()), Interrupted, slices.Clone(p.Apps)
 	for _, a := range apps {
 		for _, i := range a.Instances() {
 			at := slices.IndexFunc(p.Apps, func(one App) bool { return one.Name == a.Name })
@@ -62,7 +55,7 @@ func (s *Store) keepInterrupted(ctx context.Context, j Journal, apps []inventory
 			}
 		}
 	}
-	if err := s.Take(ctx, p); err != nil {
+	if err := s.Keep(ctx, p); err != nil {
 		return err
 	}
 	s.Volumes.Warn(KeptTitle, "an earlier apply was interrupted, and instances have run since. The data of %s returns to %s. "+
@@ -76,7 +69,7 @@ func (s *Store) setAside(ctx context.Context, j Journal) error {
 	if err != nil {
 		return err
 	}
-	name := j.asideName("before", j.Point.Time)
+	name := asideName(j.Point.Owner, "before", j.Point.Time)
 	for _, one := range found.snapshots {
 		op, err := s.Incus.UseTarget(one.Node).RenameStoragePoolVolumeSnapshot(ctx, one.Pool, one.holder, one.name, name)
 		if err == nil {

@@ -27,6 +27,9 @@ type Journal struct {
 	// LastStart is the latest start of any instance of the Apps when the journal was written, by the server's clock.
 	LastStart time.Time `json:"last_start"`
 	Restoring bool      `json:"restoring,omitempty"` // a rollback has begun to restore volumes
+	// Served is the restore point that a rollback takes first, because clients could write; nil for none.
+	Served     *Point `json:"served,omitempty"`
+	ServedName string `json:"served_name,omitempty"`
 
 	Apps []string `json:"-"` // in the order in which they start
 }
@@ -113,6 +116,11 @@ func (s *Store) Resolve(ctx context.Context, name string, keep bool) (Outcome, e
 	if err == nil && keep && ran {
 		err = s.keepInterrupted(ctx, j, apps, starts)
 	}
+	if err == nil && j.Served != nil && !j.Restoring {
+		if err = s.Keep(ctx, *j.Served); err == nil && keep {
+			s.Volumes.Warn(KeptTitle, "an earlier apply was interrupted in its rollback. %s", KeptText(j.ServedName))
+		}
+	}
 	if err == nil && (ran || !j.Restoring) {
 		j.Restoring, j.LastStart = true, starts.latest()
 		err = s.write(ctx, on.Name, on.Description, j)
@@ -126,15 +134,22 @@ func (s *Store) Resolve(ctx context.Context, name string, keep bool) (Outcome, e
 	return done, s.close(ctx, on)
 }
 
-func (s *Store) readJournal(ctx context.Context, on *incus.Instance) (Journal, []inventory.App, error) {
+func parseJournal(on *incus.Instance) (Journal, error) {
 	var j Journal
 	if err := json.Unmarshal([]byte(on.Config[app.KeyJournal]), &j); err != nil {
-		return j, nil, fmt.Errorf("could not read %s of %s: %w", app.KeyJournal, on.Name, err)
+		return j, fmt.Errorf("could not read %s of %s: %w", app.KeyJournal, on.Name, err)
 	}
-	if err := app.CheckFormat("the journal on "+on.Name, j.Point.Format); err != nil {
+	if j.Apps, j.Point.Name = inventory.JournalApps(on), j.Name; j.Served != nil {
+		j.Served.Name = j.ServedName
+	}
+	return j, app.CheckFormat("the journal on "+on.Name, j.Point.Format)
+}
+
+func (s *Store) readJournal(ctx context.Context, on *incus.Instance) (Journal, []inventory.App, error) {
+	j, err := parseJournal(on)
+	if err != nil {
 		return j, nil, err
 	}
-	j.Apps, j.Point.Name = inventory.JournalApps(on), j.Name
 	var apps []inventory.App
 	for _, name := range j.Apps {
 		a, err := s.readApp(ctx, name)

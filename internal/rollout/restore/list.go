@@ -165,7 +165,10 @@ func (c collection) points() []Point {
 		}
 		all = append(all, *p)
 	}
-	slices.SortFunc(all, func(a, b Point) int { return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(b.Name, a.Name)) })
+	// The server's clock comes first, because each apply may come from another computer.
+	slices.SortFunc(all, func(a, b Point) int {
+		return cmp.Or(b.taken().Compare(a.taken()), b.Time.Compare(a.Time), cmp.Compare(b.Name, a.Name))
+	})
 	return byUpdate(all)
 }
 
@@ -218,7 +221,7 @@ func (s *Store) markLeftovers(ctx context.Context, all []Point) ([]Point, error)
 		}
 	}
 	for n, p := range all {
-		all[n].leftover = p.automatic() && !slices.ContainsFunc(p.Apps, func(a App) bool {
+		all[n].leftover = p.automatic() && (!p.Adds || len(p.Apps) == 0) && !slices.ContainsFunc(p.Apps, func(a App) bool {
 			i, exists := newest[a.Name]
 			if !exists { // without a record, these are the first snapshots of a stack's restore point
 				return !a.Upstream && p.recorded()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
@@ -23,6 +24,7 @@ type Point struct {
 	Time    time.Time `json:"time"`
 	Joint   bool      `json:"joint,omitempty"` // all instances were stopped at once; otherwise each replica has its own record
 	Run     string    `json:"run,omitempty"`   // the apply that has updated the replicas one by one
+	Adds    bool      `json:"adds,omitempty"`  // the update has given a stack a new instance, which replaced none
 	Apps    []App     `json:"apps"`
 	Volumes []Volume  `json:"volumes"`
 
@@ -36,9 +38,10 @@ type Reason string
 // The reasons.
 const (
 	Update      Reason = "update"      // an update to another image
-	SameImage   Reason = "same-image"  // a replacement with the same image; only its rollback needs the restore point
+	SameImage   Reason = "same-image"  // an update that kept its images
 	Return      Reason = "return"      // a return to another restore point
 	Interrupted Reason = "interrupted" // the rollback of an interrupted apply, whose new version had run
+	Failed      Reason = "failed"      // the rollback of a version to which clients could write
 )
 
 // App is an App at the time of a restore point. Empty texts are unknown.
@@ -51,6 +54,14 @@ type App struct {
 	Digest      string `json:"digest,omitempty"`
 	Downloaded  bool   `json:"downloaded,omitempty"`
 	Upstream    bool   `json:"upstream,omitempty"` // only its data is restored, so it has no image here
+	Next        *Next  `json:"next,omitempty"`     // nil unless the update has given it another image
+}
+
+// Next is the image that an App got after a restore point.
+type Next struct {
+	Version     string `json:"version,omitempty"`
+	Image       string `json:"image,omitempty"`
+	Fingerprint string `json:"fingerprint,omitempty"`
 }
 
 // Volume is a custom volume.
@@ -61,6 +72,9 @@ type Volume struct {
 	Node     string `json:"node,omitempty"`
 	Existing bool   `json:"existing,omitempty"` // the provider doesn't manage it
 	Shared   bool   `json:"shared,omitempty"`
+
+	external bool // an external volume of a stack
+	file     bool // see renderer.StackVolume.File
 }
 
 func (v Volume) place() inventory.Place { return inventory.Place{Pool: v.Pool, Node: v.Node} }
@@ -92,6 +106,21 @@ func (p Point) App(name string) (App, bool) {
 		return p.Apps[at], true
 	}
 	return App{}, false
+}
+
+// Leaves records that an App gets another image after the restore point.
+func (p *Point) Leaves(name string, next Next) {
+	if at := slices.IndexFunc(p.Apps, func(a App) bool { return a.Name == name }); at >= 0 {
+		p.Apps[at].Next = &next
+	}
+	if p.Reason == SameImage {
+		p.Reason = Update
+	}
+}
+
+// Include adds a volume of an App that was created after Prepare.
+func (p *Point) Include(a renderer.App, v volume.Placed) {
+	p.Volumes = withVolumes(p.Volumes, []Volume{configured(Volume{App: a.Name, Name: v.Name, Pool: v.Pool, Node: v.Node}, a, v.Want)})
 }
 
 // When returns the time of the restore point for a message.

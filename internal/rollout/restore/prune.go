@@ -3,34 +3,141 @@ package restore
 import (
 	"context"
 	"slices"
+	"strings"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
-// Prune deletes restore points after a successful apply, so that each volume keeps `keep` of them. It returns the downloaded images
-// that they needed, also after an error.
-func (s *Store) Prune(ctx context.Context, changes []Change, keep int) (map[string]bool, error) {
-	var present []Volume
+// keptFailures is the number of restore points with the reason Failed that an apply leaves. Its own rollback may add one.
+const keptFailures = 3
+
+// Pruning is what an apply may delete. It is found before the apply changes anything, and in the same way for the plan.
+type Pruning struct {
+	Named []Point // the existing restore points that are deleted if the apply succeeds
+
+	changes []Change
+	spared  []string // the names of the other ones
+}
+
+// PlanPruning finds what the changes of one owner's Apps will make surplus.
+func (s *Store) PlanPruning(ctx context.Context, changes []Change) (Pruning, error) {
+	result := Pruning{changes: changes}
+	all, present, err := s.readFor(ctx, changes)
+	if err != nil {
+		return result, err
+	}
+	all = slices.DeleteFunc(all, func(p Point) bool { return p.leftover })
+	after := map[string]App{}
 	for _, c := range changes {
-		var err error
-		if c.Seen, err = s.readApp(ctx, c.Want.App.Name); err != nil { // volumes may have moved
-			return nil, err
+		after[c.Want.App.Name] = c.expected()
+	}
+	gone := surplus(slices.Concat(expectedPoint(changes, present), all), changes[0].Want.Rollout.KeepSnapshots, after)
+	for n, snapshots := range gone[len(gone)-len(all):] {
+		if len(snapshots) > 0 && (!result.returns() || all[n].Reason == Failed) || changes[0].reuses(all[n].Name) {
+			result.Named = append(result.Named, all[n])
+		} else {
+			result.spared = append(result.spared, all[n].Name)
 		}
+	}
+	return result, nil
+}
+
+// returns reports whether the apply returns to a restore point. The user may want to try another one next.
+func (p Pruning) returns() bool {
+	return slices.ContainsFunc(p.changes, func(c Change) bool { return c.Plan.RestorePoint != "" })
+}
+
+// Notices names the restore points for the plan.
+func (p Pruning) Notices() []inventory.Problem {
+	if len(p.Named) == 0 {
+		return nil
+	}
+	var names []string
+	more := ""
+	for _, one := range p.Named {
+		if one.Reason == Update || one.Reason == Return {
+			more = ". To keep more from before new images, increase rollout.keep_snapshots"
+		}
+		names = append(names, one.Name+" ("+one.When()+")")
+	}
+	return []inventory.Problem{notice("Restore points will be deleted", "this apply deletes %s. Export what you need first%s", strings.Join(names, ", "), more)}
+}
+
+// reuses reports whether the update of a single replica needs the name of a restore point. A destroyed App of the same name may have taken it.
+func (c Change) reuses(name string) bool {
+	return !c.Plan.Lockstep && c.Plan.Strategy == plan.Recreate && slices.ContainsFunc(c.Plan.Tasks, func(t plan.Task) bool {
+		return t.Action == plan.Replace && t.Current.Tags.Generation == c.Seen.NewestGeneration() &&
+			name == nameOf(t.Current.Tags.App, t.Current.Tags.Generation, t.Current.Tags.Version)
+	})
+}
+
+// expected describes an App after a change, as far as a plan can tell.
+func (c Change) expected() App {
+	i, want := newest(c.Seen), c.Want
+	if i != nil && !c.Plan.Has(plan.Replace) {
+		return appOf(i, want.App.Image)
+	}
+	return App{Name: want.App.Name, Version: want.App.Version, Image: want.App.Image, Fingerprint: want.Expected.Fingerprint, Digest: want.Expected.Digest}
+}
+
+// expectedPoint returns the restore point that the changes will take, if any.
+func expectedPoint(changes []Change, volumes []Volume) []Point {
+	p := Point{Name: nameOf(changes[0].Owner(), 0, ""), Owner: changes[0].Owner(), Reason: SameImage}
+	takes := false
+	for _, c := range changes {
+		i, then := newest(c.Seen), c.expected()
+		takes = takes || c.Plan.Has(plan.Replace) || c.Want.App.Stack != "" && c.Plan.Has(plan.Create)
+		if i != nil && c.Plan.Has(plan.Replace) && then.Fingerprint != i.Tags.Image && (then.Digest == "" || then.Digest != i.Tags.Digest) {
+			p.Reason = Update
+		}
+	}
+	if !takes {
+		return nil
+	}
+	for _, v := range withVolumes(nil, volumes) {
+		p.Volumes, p.snapshots = append(p.Volumes, v), append(p.snapshots, snapshot{Volume: v})
+	}
+	return []Point{p}
+}
+
+// readFor returns the restore points of the changes' owner, and the volumes that its Apps use after the changes.
+func (s *Store) readFor(ctx context.Context, changes []Change) (all []Point, present []Volume, err error) {
+	for _, c := range changes {
 		volumes, _, err := s.volumesAfter(ctx, c)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		present = append(present, volumes...)
 	}
-	all, err := s.read(ctx, changes[0].Owner(), present)
+	all, err = s.read(ctx, changes[0].Owner(), present)
+	return all, present, err
+}
+
+// Prune deletes the surplus restore points after an apply, except those that its plan has not named. After a failure or a return, it deletes only
+// those with the reason Failed. It returns the downloaded images that they needed, also after an error.
+func (s *Store) Prune(ctx context.Context, p Pruning, succeeded bool) (map[string]bool, error) {
+	deletesAll := succeeded && len(p.changes) > 0 && !p.returns()
+	if !deletesAll && !slices.ContainsFunc(p.Named, func(one Point) bool { return one.Reason == Failed }) {
+		return nil, nil
+	}
+	changes, running := slices.Clone(p.changes), map[string]App{}
+	for n, c := range changes {
+		seen, err := s.readApp(ctx, c.Want.App.Name) // volumes may have moved
+		if err != nil {
+			return nil, err
+		}
+		if changes[n].Seen = seen; newest(seen) != nil {
+			running[seen.Name] = appOf(newest(seen), c.Want.App.Image)
+		}
+	}
+	all, _, err := s.readFor(ctx, changes)
 	if err != nil {
 		return nil, err
 	}
 	images := map[string]bool{}
-	for n, snapshots := range surplus(all, keep) {
-		if len(snapshots) == 0 {
+	for n, snapshots := range surplus(all, changes[0].Want.Rollout.KeepSnapshots, running) {
+		if len(snapshots) == 0 || slices.Contains(p.spared, all[n].Name) || !deletesAll && all[n].Reason != Failed {
 			continue
 		}
 		for _, fingerprint := range all[n].images() {
@@ -38,86 +145,6 @@ func (s *Store) Prune(ctx context.Context, changes []Change, keep int) (map[stri
 		}
 		if err := s.delete(ctx, all[n], snapshots); err != nil {
 			return images, err
-		}
-	}
-	return images, nil
-}
-
-// surplus returns the snapshots to delete, for each of the restore points, which are sorted newest first. A restore point from before a
-// return doesn't count until an update follows it. An incomplete one never counts.
-func surplus(all []Point, keep int) [][]snapshot {
-	var (
-		result  = make([][]snapshot, len(all))
-		kept    []Volume // once for each restore point that counts
-		updated bool
-	)
-	full := func(one snapshot) bool {
-		return len(slices.DeleteFunc(slices.Clone(kept), func(v Volume) bool { return !v.is(one.Volume) })) >= keep
-	}
-	for n, p := range all {
-		switch {
-		case !p.automatic():
-			continue
-		case p.leftover, p.Reason == SameImage:
-			result[n] = p.snapshots
-			continue
-		case p.Reason == Return && !updated:
-			continue
-		}
-		updated = true
-		if p.Joint && slices.ContainsFunc(p.snapshots, full) {
-			result[n] = p.snapshots
-			continue
-		}
-		result[n] = slices.DeleteFunc(slices.Clone(p.snapshots), func(one snapshot) bool { return !full(one) })
-		if p.complete() {
-			kept = append(kept, p.Volumes...)
-		}
-	}
-	return result
-}
-
-// NeededImages returns the downloaded images that the restore points of any App in the project need.
-func (s *Store) NeededImages(ctx context.Context) (map[string]bool, error) {
-	pools, err := fleet.Pools(ctx, s.Volumes.Incus, s.Volumes.KnownPools...)
-	if err != nil {
-		return nil, err
-	}
-	var all []volume.Stored
-	for _, pool := range pools {
-		volumes, err := s.Volumes.InPool(ctx, pool.Name)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, volumes...)
-	}
-	return s.imagesOn(ctx, all)
-}
-
-// ImagesOf returns the downloaded images of the restore points that have a snapshot on a volume of an App.
-func (s *Store) ImagesOf(ctx context.Context, a inventory.App) (map[string]bool, error) {
-	var all []volume.Stored
-	for _, v := range withVolumes(nil, mountsOf(a)) {
-		one := volume.Stored{Place: v.place()}
-		one.Name = v.Name
-		all = append(all, one)
-	}
-	return s.imagesOn(ctx, all)
-}
-
-func (s *Store) imagesOn(ctx context.Context, volumes []volume.Stored) (map[string]bool, error) {
-	images := map[string]bool{}
-	for _, v := range volumes {
-		snapshots, err := s.snapshotsOf(ctx, v)
-		if err != nil {
-			return images, err
-		}
-		for _, one := range snapshots {
-			if p, _ := parseRecord(one.Description); p != nil {
-				for _, fingerprint := range p.images() {
-					images[fingerprint] = true
-				}
-			}
 		}
 	}
 	return images, nil

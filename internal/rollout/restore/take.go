@@ -45,14 +45,17 @@ func (p Point) eachVolume(do func(Volume) error) error {
 	return calls.Wait()
 }
 
-// Record makes a restore point of the snapshots that were just taken of one replica, for an update to another image.
-func (s *Store) Record(ctx context.Context, c Change, old *inventory.Instance, volumes *volume.Set) error {
-	p := Point{Name: nameOf(old.Tags.App, old.Tags.Generation, old.Tags.Version), Owner: old.Tags.App, Reason: Update, Run: s.Volumes.Run}
+// Record makes a restore point of the snapshots that were just taken of one replica.
+func (s *Store) Record(ctx context.Context, c Change, old *inventory.Instance, volumes *volume.Set, next Next) error {
+	p := Point{Name: nameOf(old.Tags.App, old.Tags.Generation, old.Tags.Version), Owner: old.Tags.App, Reason: SameImage, Run: s.Volumes.Run}
 	p.Apps = []App{c.appOf(old)}
+	if next.Fingerprint != old.Tags.Image {
+		p.Leaves(old.Tags.App, next)
+	}
 	untouched := volumes.Untouched(old)
 	for _, v := range c.Want.App.Volumes {
 		if _, has := old.Mounts[v.Name]; has && !slices.Contains(untouched, v.Name) {
-			p.Volumes = append(p.Volumes, configured(mounted(old, v.Name), v))
+			p.Volumes = append(p.Volumes, configured(mounted(old, v.Name), c.Want.App, v))
 		}
 	}
 	err := s.describe(ctx, p)

@@ -9,6 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
@@ -95,7 +96,7 @@ func (s *Store) upstreamProblems(ctx context.Context, c Change, a inventory.App)
 	case i == nil || unfinished(a):
 		return nil, nil // another check reports a missing upstream
 	}
-	volumes, list := volumesOf(a, wanted), s.newListing()
+	volumes, list := volumesOf(a, renderer.App{Volumes: wanted}), s.newListing()
 	for _, v := range volumes {
 		have, err := list.find(ctx, v)
 		if err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
-// The rollback of an interrupted apply keeps the data of its candidate on purpose. Checks for leftovers don't count that data.
+// A rollback keeps the data of a candidate on purpose if clients could write, as after an interrupted apply. Checks for leftovers don't count that data.
 
 // Volumes returns the server's volumes, except those that only keep the data of an interrupted apply.
 func (s *Sim) Volumes() []incus.StorageVolume {
@@ -21,7 +21,9 @@ func KeepsInterrupted(v incus.StorageVolume) bool {
 	return source != "" && volume.IsInterrupted(strings.TrimPrefix(v.Name, source+"-"))
 }
 
-// WithoutInterrupted removes the snapshots that keep the data of an interrupted apply.
+// WithoutInterrupted removes the snapshots that keep such data.
 func WithoutInterrupted(all []incus.StorageVolumeSnapshot, err error) ([]incus.StorageVolumeSnapshot, error) {
-	return slices.DeleteFunc(all, func(one incus.StorageVolumeSnapshot) bool { return volume.IsInterrupted(one.Name) }), err
+	return slices.DeleteFunc(all, func(one incus.StorageVolumeSnapshot) bool {
+		return volume.IsInterrupted(one.Name) || strings.Contains(one.Name, "-"+volume.FailedWord+"-")
+	}), err
 }

@@ -96,7 +96,7 @@ func Devices(spec renderer.Spec, volumes []volume.Volume) map[string]map[string]
 	}
 	for _, v := range volumes {
 		if device := all[v.Want.Name]; device != nil {
-			device["pool"], device["source"] = v.Pool, v.Name
+			device["pool"], device["source"] = v.Pool, v.Want.Source(v.Name)
 		}
 	}
 	return all

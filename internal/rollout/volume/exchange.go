@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -33,23 +34,30 @@ type exchange struct {
 
 // restoreByExchange restores a volume from a snapshot that the pool refuses to restore in place.
 func (s *Store) restoreByExchange(ctx context.Context, at Incus, pool, volume, snapshot string) error {
-	have, _, err := at.GetStoragePoolVolume(ctx, pool, volume)
+	ours, err := s.exchangeable(ctx, at, pool, volume)
 	if err != nil {
 		return err
-	}
-	users, err := s.users(ctx, have)
-	if err != nil {
-		return err
-	}
-	ours := have.Config[app.KeyApp] == s.App && len(users) == len(have.UsedBy)
-	for _, user := range users {
-		ours = ours && user.Config[app.KeyApp] == s.App
 	}
 	if !ours {
 		return errors.New("the pool restores only the latest snapshot, but another tool has taken a later one (see `zfs list -t snapshot`). " +
 			"Delete it and apply again. The provider can't replace the volume instead, because it isn't only this App's")
 	}
 	return s.exchange(ctx, at, pool, volume, Source{Holder: volume, Snapshot: snapshot})
+}
+
+// exchangeable reports whether a volume belongs to an App or a stack, and only the instances of that owner have it.
+func (s *Store) exchangeable(ctx context.Context, at Incus, pool, volume string) (bool, error) {
+	have, _, err := at.GetStoragePoolVolume(ctx, pool, volume)
+	if err != nil {
+		return false, err
+	}
+	users, err := s.users(ctx, have)
+	owner := func(config map[string]string) string { return cmp.Or(config[app.KeyStack], config[app.KeyApp]) }
+	ours := owner(have.Config) != "" && len(users) == len(have.UsedBy)
+	for _, user := range users {
+		ours = ours && owner(user.Config) == owner(have.Config)
+	}
+	return ours, err
 }
 
 // exchange replaces a volume with a clone of a snapshot.

@@ -32,26 +32,6 @@ func (s *Set) WriteFiles(ctx context.Context, files []renderer.File) error {
 	return nil
 }
 
-// CopyFolders writes the files that the volumes of a stack get from folders. It has the same requirements as WriteFiles.
-func (s *Set) CopyFolders(ctx context.Context) error {
-	for _, v := range s.Own() {
-		if v.Want.Stack == nil {
-			continue
-		}
-		var inside []incus.VolumeFile
-		for _, name := range v.Want.Stack.Removed {
-			inside = append(inside, incus.VolumeFile{Path: name, Remove: true})
-		}
-		for _, f := range v.Want.Stack.Files {
-			inside = append(inside, incus.VolumeFile{Path: f.Path, Content: f.Content, Mode: f.Permissions(), UID: s.UID, GID: s.GID})
-		}
-		if err := s.write(ctx, v, inside); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // writing is held during a write to the volume of a stack. Its services start at the same time, and each write uses the same temporary file.
 var writing = semaphore.NewWeighted(1)
 

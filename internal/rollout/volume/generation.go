@@ -84,7 +84,7 @@ func (s *Store) generationOf(i *inventory.Instance) []Volume {
 	var all []Volume
 	for _, v := range s.Volumes {
 		if device := i.OwnDevices[v.Name]; !v.Shared && device["type"] == "disk" && device["source"] != "" {
-			all = append(all, Volume{Want: v, Name: device["source"], Pool: device["pool"]})
+			all = append(all, Volume{Want: v, Name: i.VolumeAt(v.Name), Pool: device["pool"]})
 		}
 	}
 	return all
@@ -150,7 +150,7 @@ func (s *Store) DeleteCreatedFor(ctx context.Context, candidate *inventory.Insta
 			continue
 		}
 		if err == nil {
-			err = s.delete(ctx, at, mounted.Pool, mounted.Volume)
+			err = s.deleteNew(ctx, at, mounted.Pool, mounted.Volume)
 		}
 		if err != nil && !errors.Is(err, incus.ErrInUse) {
 			return err

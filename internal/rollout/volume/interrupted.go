@@ -24,6 +24,7 @@ type Abandoned struct {
 	Old       *inventory.Instance // nil if the replica had no instance
 	Restored  string              // the snapshot that the rollback restores
 	Destroy   bool                // the App is being destroyed
+	Failed    bool                // this apply has created the candidate, and moved volumes for it
 }
 
 // KeepData takes a snapshot of each volume whose data the rollback discards, and names it in a warning.
@@ -47,9 +48,13 @@ func (s *Store) KeepData(ctx context.Context, a Abandoned) error {
 			return fmt.Errorf("could not take a snapshot of volume %s: %w. To roll back without keeping what the new version wrote, delete instance %s",
 				mounted.Volume, err, a.Candidate.Name)
 		}
-		s.Warn("Data of the interrupted update kept", "instance %s of an interrupted apply has run on volume %s, and clients may have written to it. "+
+		title, whose := "Data of the interrupted update kept", "an interrupted"
+		if a.Failed {
+			title, whose = "Changed data kept", "this"
+		}
+		s.Warn(title, "instance %s of %s apply has run on volume %s, and clients may have written to it. "+
 			"The rollback returns to the data from before that apply. The newer data is in snapshot %s of volume %s in pool %s. "+
-			"Delete the snapshot when you no longer need it.", a.Candidate.Name, mounted.Volume, name, holder, mounted.Pool)
+			"Delete the snapshot when you no longer need it.", a.Candidate.Name, whose, mounted.Volume, name, holder, mounted.Pool)
 		return nil
 	})
 }
@@ -71,7 +76,12 @@ func (s *Store) keep(ctx context.Context, at Incus, pool string, have *incus.Sto
 	if blocks, err := s.restoresOnlyLatest(ctx, pool); err != nil || !blocks && !deleted {
 		return have.Name, err
 	}
-	spare := s.spareName(have.Name, interruptedPrefix)
+	return s.moveSnapshot(ctx, at, pool, have, name, interruptedPrefix)
+}
+
+// moveSnapshot moves a snapshot to a new volume, and returns the name of that volume.
+func (s *Store) moveSnapshot(ctx context.Context, at Incus, pool string, have *incus.StorageVolume, name, label string) (string, error) {
+	spare := s.spareName(have.Name, label)
 	if err := backUp(ctx, at, pool, have, spare); err != nil {
 		return "", err
 	}

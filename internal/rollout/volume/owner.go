@@ -2,7 +2,6 @@ package volume
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"strconv"
 
@@ -20,7 +19,7 @@ func (s *Set) Unwritable(ctx context.Context, i *inventory.Instance) []string {
 	for _, v := range s.All() {
 		root, err := s.here().StatStoragePoolVolume(ctx, v.Pool, v.Name)
 		if have, _, err := s.here().GetStoragePoolVolume(ctx, v.Pool, v.Name); err == nil {
-			root.UID, root.GID = insideIDs(have.Config[usedKey], root.UID, root.GID)
+			root.UID, root.GID = have.InsideIDs(root.UID, root.GID)
 		}
 		write := 0o002
 		switch {
@@ -35,24 +34,4 @@ func (s *Set) Unwritable(ctx context.Context, i *inventory.Instance) []string {
 		}
 	}
 	return all
-}
-
-// insideIDs converts the owner of a file to the IDs that a container sees. idmap is the map with which Incus has shifted the volume's files.
-// Incus 7.0.2 reports the IDs of the host, and later releases those of the container, so IDs outside the host's range stay as they are.
-func insideIDs(idmap string, uid, gid int) (insideUID, insideGID int) {
-	var ranges []struct {
-		Isuid, Isgid           bool
-		Hostid, Nsid, Maprange int
-	}
-	_ = json.Unmarshal([]byte(idmap), &ranges) // without a map, the files are not shifted
-	insideUID, insideGID = uid, gid
-	for _, r := range ranges {
-		if r.Isuid && uid >= r.Hostid && uid < r.Hostid+r.Maprange {
-			insideUID = uid - r.Hostid + r.Nsid
-		}
-		if r.Isgid && gid >= r.Hostid && gid < r.Hostid+r.Maprange {
-			insideGID = gid - r.Hostid + r.Nsid
-		}
-	}
-	return insideUID, insideGID
 }

@@ -34,6 +34,21 @@ func (s *Store) InPool(ctx context.Context, pool string) ([]Stored, error) {
 	return all, nil
 }
 
+// Placed is a volume of a replica, with its node. Node is empty if all nodes share the pool.
+type Placed struct {
+	Volume
+	Node string
+}
+
+// Stored returns the replica's volumes where its new instance has them.
+func (s *Set) Stored() []Placed {
+	var all []Placed
+	for _, v := range s.All() {
+		all = append(all, Placed{v, s.place(v).Node})
+	}
+	return all
+}
+
 // SpareOf reports whether v keeps earlier snapshots of the named volume.
 func (v Stored) SpareOf(name string) bool {
 	return v.Config[spareKey] == name && v.Config[app.KeyApp] == ""

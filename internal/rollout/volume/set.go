@@ -161,7 +161,7 @@ func (s *Set) provide(ctx context.Context, v Volume) error {
 	} else if deleted {
 		return s.create(ctx, v)
 	}
-	if have.Config[usedKey] == "" && !v.Want.Shared { // an earlier apply was interrupted after it had created the volume
+	if have.Config[incus.LastIDMapKey] == "" && !v.Want.Shared { // an earlier apply was interrupted after it had created the volume
 		s.unused = append(s.unused, v)
 	}
 	put := have.Put()
@@ -219,9 +219,6 @@ func (s *Set) create(ctx context.Context, v Volume) error {
 // Unused reports whether any volume has never been used and so needs Fill.
 func (s *Set) Unused() bool { return len(s.unused) > 0 }
 
-// usedKey is the configuration key that Incus sets when an instance first uses a volume.
-const usedKey = "volatile.idmap.last"
-
 // Fill initializes each new volume with the image's files at its mount path, as Docker does. The volume also gets the owner and mode of the
 // image's directory, unless they are configured. The instance must be stopped. Fill does nothing on Incus 6.0, which supports neither
 // copying files to volumes nor OCI images.
@@ -242,7 +239,11 @@ func (s *Set) Fill(ctx context.Context, instance string) error {
 // tags returns the configuration of a volume: its tags and its size.
 func (s *Set) tags(v Volume) map[string]string {
 	if of := v.Want.Stack; of != nil {
-		return map[string]string{app.KeyFormat: app.FormatTag, app.KeyStack: of.Stack, app.KeyVolume: of.Key}
+		config := map[string]string{app.KeyFormat: app.FormatTag, app.KeyStack: of.Stack, app.KeyVolume: of.Key}
+		if of.Named != "" {
+			config[app.KeyNamed] = of.Named
+		}
+		return config
 	}
 	config := map[string]string{app.KeyFormat: app.FormatTag, app.KeyApp: s.store.App, app.KeyVolume: v.Want.Name, app.KeyRetain: fmt.Sprint(!v.Want.Discard)}
 	if !v.Want.Shared {
@@ -257,7 +258,7 @@ func (s *Set) tags(v Volume) map[string]string {
 // HasNewVolumes reports whether this apply may have created a volume.
 func (s *Set) HasNewVolumes() bool { return len(s.created) > 0 }
 
-// Undo deletes the volumes that this apply created. This is safe because only a failed candidate has written to them.
+// Undo deletes the volumes that this apply created, unless clients may have written to them.
 func (s *Set) Undo(ctx context.Context) error {
 	for _, v := range s.created {
 		have, _, err := s.here().GetStoragePoolVolume(ctx, v.Pool, v.Name)
@@ -265,7 +266,7 @@ func (s *Set) Undo(ctx context.Context) error {
 			continue // never created, or replaced by another volume
 		}
 		if err == nil {
-			err = s.store.delete(ctx, s.here(), v.Pool, v.Name)
+			err = s.store.deleteNew(ctx, s.here(), v.Pool, v.Name)
 		}
 		if (v.Want.Shared || v.Want.Stack != nil) && errors.Is(err, incus.ErrInUse) {
 			continue // still in use; the last replica to roll back deletes it

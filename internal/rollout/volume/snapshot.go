@@ -171,7 +171,9 @@ func (s *Store) restore(ctx context.Context, at Incus, pool, volume, name string
 		return "", err
 	}
 	name = all[n]
-	if err = s.moveLaterSnapshots(ctx, at, pool, volume, all[n+1:]); err == nil {
+	if blocks, _ := s.blockedByFailure(ctx, pool, all[n+1:]); blocks {
+		err = s.restoreByExchange(ctx, at, pool, volume, name)
+	} else if err = s.moveLaterSnapshots(ctx, at, pool, volume, all[n+1:]); err == nil {
 		s.Log(ctx, "restore volume "+volume+" from snapshot "+name, nil)
 		err = s.despiteSize(ctx, at, pool, volume, func() error {
 			if err := at.RestoreStoragePoolVolumeSnapshot(ctx, pool, volume, name); !errors.Is(err, incus.ErrLaterSnapshot) {

@@ -30,7 +30,8 @@ func (gauges) StatStoragePoolVolume(context.Context, string, string) (incus.File
 }
 
 func (gauges) GetStoragePoolVolume(context.Context, string, string) (*incus.StorageVolume, string, error) {
-	return &incus.StorageVolume{Config: map[string]string{usedKey: `[{"Isuid":true,"Isgid":true,"Hostid":1000000,"Nsid":0,"Maprange":65536}]`}}, "", nil
+	const shifted = `[{"Isuid":true,"Isgid":true,"Hostid":1000000,"Nsid":0,"Maprange":65536}]`
+	return &incus.StorageVolume{Config: map[string]string{incus.LastIDMapKey: shifted}}, "", nil
 }
 
 func setOn(server gauges, pool string) *Set {

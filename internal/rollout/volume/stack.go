@@ -9,6 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
 // OfStack returns the volumes of a stack, by name.
@@ -41,14 +42,12 @@ func (s *Store) OfStack(ctx context.Context, stack string) (map[string]Stored, e
 	return all, nil
 }
 
-// NoteCopied sets app.KeyCopied on a volume.
-func (s *Store) NoteCopied(ctx context.Context, v Stored, copied string) error {
-	if v.Config[app.KeyCopied] == copied {
+// Tag sets tags of a volume.
+func (s *Store) Tag(ctx context.Context, v Stored, tags map[string]string) error {
+	put := v.Put()
+	if put.Config = inventory.Patched(put.Config, tags); maps.Equal(put.Config, v.Config) {
 		return nil
 	}
-	put := v.Put()
-	put.Config = maps.Clone(put.Config)
-	put.Config[app.KeyCopied] = copied
 	return s.at(v.Place).UpdateStoragePoolVolume(ctx, v.Pool, v.Name, put, "")
 }
 
@@ -57,5 +56,5 @@ func (s *Store) DeleteUnused(ctx context.Context, v Stored) error {
 	if len(v.UsedBy) > 0 || v.Config[app.KeyRun] != s.Run {
 		return nil
 	}
-	return s.delete(ctx, s.at(v.Place), v.Pool, v.Name)
+	return s.deleteNew(ctx, s.at(v.Place), v.Pool, v.Name)
 }

@@ -1,0 +1,133 @@
+package incus
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+
+	"github.com/pkg/sftp"
+)
+
+// FoundFile is what a path in a volume or an instance has.
+type FoundFile struct {
+	Content string
+	Other   bool // it is no regular file, or larger than any file that the provider writes. Content is empty.
+}
+
+// findFile returns nil if the path doesn't exist. It follows no link at its end.
+func findFile(client *sftp.Client, name string) (*FoundFile, error) {
+	info, err := client.Lstat(name)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	case !info.Mode().IsRegular() || info.Size() > maxFileSize:
+		return &FoundFile{Other: true}, nil
+	}
+	content, err := readRemote(client, name)
+	return &FoundFile{Content: string(content)}, err
+}
+
+// FileTree is the files of an instance, or else those of a custom volume. A stopped instance has only the files of its root disk.
+type FileTree struct {
+	Instance     string
+	Pool, Volume string
+	Member       string // the cluster member that has the volume; empty if there is no choice
+}
+
+func (t FileTree) String() string {
+	if t.Instance != "" {
+		return "instance " + t.Instance
+	}
+	return "volume " + t.Volume
+}
+
+// inTree calls use with a connection to a tree. For a volume, it returns ErrUnsupported with Incus 6.0.
+func (c *Client) inTree(ctx context.Context, t FileTree, use func(*sftp.Client) error) (err error) {
+	var (
+		client *sftp.Client
+		done   func()
+	)
+	if t.Instance != "" {
+		client, done, err = c.connectFiles(ctx, call{path: apiPath("instances", t.Instance, "sftp")})
+	} else if err = c.require(ctx, "custom_volume_sftp", "access to the files of a volume"); err == nil {
+		client, done, err = c.UseTarget(t.Member).connectVolume(ctx, t.Pool, t.Volume)
+	}
+	if err != nil {
+		return err
+	}
+	defer done()
+	if err := use(client); err != nil {
+		return errors.Join(context.Cause(ctx), err)
+	}
+	return nil
+}
+
+// FindFiles returns what the paths have. It leaves out those that don't exist.
+func (c *Client) FindFiles(ctx context.Context, t FileTree, paths []string) (map[string]*FoundFile, error) {
+	all := map[string]*FoundFile{}
+	return all, c.inTree(ctx, t, func(client *sftp.Client) error {
+		for _, name := range paths {
+			found, err := findFile(client, name)
+			if err != nil {
+				return fmt.Errorf("could not read %s in %s: %w", name, t, err)
+			}
+			if found != nil {
+				all[name] = found
+			}
+		}
+		return nil
+	})
+}
+
+// FindAnyFile returns the path of a file in or below a folder for which counts returns true; empty if there is none.
+func (c *Client) FindAnyFile(ctx context.Context, t FileTree, folder string, counts func(path string) bool) (found string, err error) {
+	err = c.inTree(ctx, t, func(client *sftp.Client) error {
+		for walk := client.Walk(folder); found == "" && walk.Step(); {
+			switch err := walk.Err(); {
+			case errors.Is(err, fs.ErrNotExist):
+			case err != nil:
+				return fmt.Errorf("could not read %s in %s: %w", walk.Path(), t, err)
+			case !walk.Stat().IsDir() && path.Base(walk.Path()) != partialFile && counts(walk.Path()):
+				found = walk.Path()
+			}
+		}
+		return nil
+	})
+	return found, err
+}
+
+// CopyFileToVolume copies a file of any size to a path in a custom volume, with its owner and mode. A missing file is not an error.
+func (c *Client) CopyFileToVolume(ctx context.Context, from FileTree, name, pool, volume, target string) error {
+	var shift idMap
+	if from.Instance == "" {
+		have, _, err := c.UseTarget(from.Member).GetStoragePoolVolume(ctx, from.Pool, from.Volume)
+		if err == nil {
+			shift, err = parseIDMap(have.Config[LastIDMapKey])
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return c.inTree(ctx, from, func(client *sftp.Client) error {
+		info, err := client.Stat(name)
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		in, err := client.Open(name)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = in.Close() }()
+		owner := info.Sys().(*sftp.FileStat)
+		f := VolumeFile{Path: target, Mode: int(info.Mode().Perm()), stream: in}
+		f.UID, f.GID = shift.inside(int(owner.UID), int(owner.GID))
+		return c.WriteStoragePoolVolumeFiles(ctx, pool, volume, []VolumeFile{f})
+	})
+}

@@ -1,0 +1,133 @@
+package stack
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+// 4a513180 copied a writable file into each instance that mounts it. Such a stack stays as it is until it next stops. Each file then moves to
+// its volume.
+
+// keepsFilesInInstances reports whether the stack may run without the volumes of its writable files.
+func (d *draft) keepsFilesInInstances(known memory) bool {
+	return d.former != nil && len(known.Services) > 0 && !slices.ContainsFunc(known.Services.sorted(), func(s *service) bool {
+		return slices.ContainsFunc(d.project.FileVolumes(), func(name string) bool { return slices.Contains(s.Volumes, name) })
+	})
+}
+
+// movedFile is a writable file that moves from instances to a volume.
+type movedFile struct {
+	targets map[string]string // the path in the volume for the copy of each App
+	found   *incus.FoundFile  // the copy that the services get; nil if it is unknown
+	copied  map[string]string // see renderer.StackVolume.Copied
+}
+
+// findMovedFiles sets l.moved, and warns of the writable files whose changes end with their instances.
+func (l *live) findMovedFiles(ctx context.Context) {
+	l.moved = map[string]*movedFile{}
+	for _, s := range l.steps {
+		now := l.now[s.want.App.Name]
+		if now == nil || now.record == nil || replica.First(now.seen) == nil || !s.removed() && !s.plan.Has(plan.Replace) {
+			continue
+		}
+		before := now.record.Config.load().App
+		writable := slices.DeleteFunc(slices.Clone(before.Files), func(f renderer.File) bool { return !f.ForUser || !compose.MayBeData(f.Path) })
+		if len(writable) == 0 {
+			continue
+		}
+		found := l.filesOf(ctx, now, before)
+		pushed := pushedDigests(s, now, before, found)
+		for _, f := range writable {
+			at := slices.IndexFunc(s.want.App.Volumes, func(v renderer.Volume) bool { return v.IsFile() && v.Path == f.Path })
+			switch {
+			case at >= 0:
+				l.move(s, s.want.App.Volumes[at], found[f.Path], pushed[f.Path])
+			case found[f.Path] == nil || !volume.Untouched(*found[f.Path], pushed[f.Path]):
+				l.warn("Changes to a file are lost", "service %s has its own copy of %s, which this apply deletes. "+
+					"To keep it, first run `incus file pull %s%[2]s .`", s.name, f.Path, replica.First(now.seen).Name)
+			}
+		}
+	}
+}
+
+// move adds the copy of a service. The first one that its service has changed becomes the file of all services.
+func (l *live) move(s *step, v renderer.Volume, found *incus.FoundFile, pushed string) {
+	name, self := v.Stack.Name(), s.want.App.Name
+	m := cmp.Or(l.moved[name], &movedFile{targets: map[string]string{}})
+	l.moved[name] = m
+	changed := func(f *incus.FoundFile, digest string) bool { return f == nil || !volume.Untouched(*f, digest) }
+	if len(m.targets) > 0 && (!changed(found, pushed) || changed(m.found, m.copied[renderer.OnlyFile])) {
+		if m.targets[self] = renderer.OnlyFile + "." + self; changed(found, pushed) && (found == nil || m.found == nil || *found != *m.found) {
+			l.warn(volume.FileReplaced, "from now on, the services share %s. The version of service %s becomes the file %s of volume %s.",
+				v.Path, s.name, m.targets[self], name)
+		}
+		return
+	}
+	for other := range m.targets {
+		m.targets[other] = renderer.OnlyFile + "." + other
+	}
+	m.targets[self], m.found, m.copied = renderer.OnlyFile, found, map[string]string{}
+	if pushed != "" {
+		m.copied[renderer.OnlyFile] = pushed
+	}
+}
+
+// filesOf reads the files that a service has got. It leaves out those that it can't read.
+func (l *live) filesOf(ctx context.Context, now *service, before renderer.App) map[string]*incus.FoundFile {
+	i, all := replica.First(now.seen), map[string]*incus.FoundFile{}
+	for _, f := range before.Files {
+		tree, inside := volume.TreeAt(i, f.Path)
+		if found, _ := l.connection.Client.FindFiles(ctx, tree, []string{inside}); found[inside] != nil {
+			all[f.Path] = found[inside]
+		}
+	}
+	return all
+}
+
+// maxDoubts limits the files for which pushedDigests tries both possibilities.
+const maxDoubts = 8
+
+// pushedDigests returns the digest of each file as a service has got it, by its path; nil if that is unknown. The record has only a digest of them
+// all. Unless both sides have changed a file, it was either what the instance has now, or what the local file has.
+func pushedDigests(s *step, now *service, before renderer.App, found map[string]*incus.FoundFile) map[string]string {
+	local, digests := compose.ContentOf(s.want.App), map[string]string{}
+	for _, v := range before.Volumes {
+		if v.Stack != nil {
+			for path, digest := range now.record.Copied[v.Stack.Name()] {
+				digests[v.Path+path] = digest
+			}
+		}
+	}
+	guesses := []map[string]string{digests}
+	for _, f := range before.Files {
+		digests := []string{local[f.Path]}
+		if present := found[f.Path]; present != nil {
+			if f.Content = present.Content; f.Digest() != local[f.Path] && len(guesses) < 1<<maxDoubts {
+				digests = append(digests, f.Digest())
+			}
+		}
+		var more []map[string]string
+		for _, guess := range guesses {
+			for _, digest := range digests {
+				more = append(more, maps.Clone(guess))
+				more[len(more)-1][f.Path] = digest
+			}
+		}
+		guesses = more
+	}
+	for _, guess := range guesses {
+		if shortDigests(map[string]string{"files": compose.ContentDigest(guess)})["files"] == now.Keys["files"] {
+			return guess
+		}
+	}
+	return nil
+}

@@ -1,0 +1,163 @@
+package stack
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+// This file decides which local files an apply copies into volumes. Package volume decides what happens to the files that are there.
+
+// gonePrefix begins the digest of a copied file that its folder no longer has. Another clone of the configuration may still have the file.
+const gonePrefix = "gone:"
+
+// copiedTo returns the digests of the files that a volume has got.
+func (l *live) copiedTo(ctx context.Context, name string) (copied map[string]string, err error) {
+	have, exists := l.volumes[name]
+	if !exists {
+		return nil, nil
+	}
+	_ = json.Unmarshal([]byte(have.Config[app.KeyCopied]), &copied) // without the tag, nothing was copied
+	for _, other := range l.now.sorted() {
+		if other.record != nil && other.record.Copied[name] != nil {
+			copied = other.record.Copied[name] // the tag is written later, and is not rolled back
+		}
+	}
+	if !l.restores() || copied == nil {
+		return copied, nil
+	}
+	snapshots, err := l.engine.Incus.UseTarget(have.Node).GetStoragePoolVolumeSnapshots(ctx, have.Pool, name)
+	for _, one := range snapshots {
+		if then := map[string]string{}; one.Name == l.RestorePoint.ValueString() && json.Unmarshal([]byte(one.Config[app.KeyCopied]), &then) == nil {
+			copied = then
+		}
+	}
+	return copied, err
+}
+
+// placeVolumes tells an App where its volumes exist, and which files they need. It completes next.
+func (l *live) placeVolumes(ctx context.Context, a *renderer.App, next *record) error {
+	for n, v := range a.Volumes {
+		if v.Stack == nil {
+			continue
+		}
+		name, own := v.Stack.Name(), *v.Stack
+		copied, err := l.copiedTo(ctx, name)
+		if err != nil {
+			return err
+		}
+		moved, moves := l.moved[name]
+		if moves {
+			copied, own.Adopts = moved.copied, moved.targets[a.Name]
+		}
+		own.Pool, own.Copied = l.volumes[name].Pool, map[string]string{}
+		for path, digest := range copied {
+			own.Copied[path] = strings.TrimPrefix(digest, gonePrefix)
+		}
+		own.Files = slices.DeleteFunc(slices.Clone(own.Files), func(f renderer.File) bool { return own.Copied[f.Path] == f.Digest() && !moves })
+		if v.ReadOnly && l.isWritten(name) {
+			own.Files = nil // they must belong to the service that writes
+		}
+		if next.Copied != nil { // the service stays
+			own.Removed = l.noteCopied(name, copied, next)
+		}
+		a.Volumes[n].Stack = &own
+	}
+	return nil
+}
+
+// isWritten reports whether a service may write to a volume.
+func (l *live) isWritten(name string) bool {
+	writes := func(v renderer.Volume) bool { return v.Stack != nil && v.Stack.Name() == name && !v.ReadOnly }
+	return slices.ContainsFunc(l.steps, func(s *step) bool { return slices.ContainsFunc(s.want.App.Volumes, writes) })
+}
+
+// noteCopied records in next what a volume will have got. It returns the copies to delete because their folder no longer has them. They stay if
+// a service can write there. A folder without any file is more likely missing than emptied.
+func (l *live) noteCopied(name string, copied map[string]string, next *record) (removed []string) {
+	now := map[string]string{}
+	maps.Copy(now, next.Copied[name])
+	gone := slices.DeleteFunc(slices.Sorted(maps.Keys(copied)), func(path string) bool {
+		return now[path] != "" || strings.HasPrefix(copied[path], gonePrefix)
+	})
+	switch missing := len(now) == 0; {
+	case len(gone) == 0:
+	case missing:
+		maps.Copy(now, copied)
+	case !l.isWritten(name):
+		removed = gone
+	default:
+		l.warn("Deleted files are kept", "volume %s keeps %s, because a service can write to it. "+
+			"Delete them in the instance, or mount the folder with :ro.", name, inventory.Joined(gone))
+	}
+	for path, digest := range copied {
+		if now[path] == "" && !slices.Contains(removed, path) {
+			now[path] = gonePrefix + strings.TrimPrefix(digest, gonePrefix)
+		}
+	}
+	if len(now) > 0 {
+		text, _ := json.Marshal(now) // can't fail for strings
+		next.Copied[name] = now
+		l.tagVolume(name, app.KeyCopied, string(text))
+	}
+	return removed
+}
+
+// warnOfConflicts names the files to be copied or deleted that a service has changed.
+func (l *live) warnOfConflicts(ctx context.Context) {
+	seen := map[string]bool{}
+	for _, want := range l.stack.Services {
+		for _, v := range want.App.Volumes {
+			if v.Stack == nil || seen[v.Stack.Name()] || len(v.Stack.Files)+len(v.Stack.Removed) == 0 || l.restores() {
+				continue
+			}
+			name, paths := v.Stack.Name(), slices.Clone(v.Stack.Removed)
+			seen[name] = true
+			for _, f := range v.Stack.Files {
+				paths = append(paths, f.Path)
+			}
+			found, err := l.findFiles(ctx, name, paths)
+			if err != nil {
+				l.warn("Files not compared", "could not look whether a service has changed the files that volume %s gets: %s "+
+					"The apply keeps a copy of each such file.", name, outcome.Cause(err))
+			}
+			l.warnOfChanged(v, found)
+		}
+	}
+}
+
+func (l *live) findFiles(ctx context.Context, name string, paths []string) (map[string]*incus.FoundFile, error) {
+	if moved, moves := l.moved[name]; moves {
+		return map[string]*incus.FoundFile{renderer.OnlyFile: moved.found}, nil
+	}
+	have, exists := l.volumes[name]
+	if !exists || len(paths) == 0 {
+		return nil, nil
+	}
+	return l.connection.Client.FindFiles(ctx, incus.FileTree{Pool: have.Pool, Volume: name, Member: have.Node}, paths)
+}
+
+func (l *live) warnOfChanged(v renderer.Volume, found map[string]*incus.FoundFile) {
+	for _, f := range v.Stack.Files {
+		if found[f.Path] == nil {
+			continue
+		}
+		if w, conflict := volume.Conflict(v, *found[f.Path], f); conflict {
+			l.warn(w.Title, "%s", w.Text)
+		}
+	}
+	for _, path := range v.Stack.Removed {
+		if found[path] != nil && !volume.Untouched(*found[path], v.Stack.Copied[path]) {
+			l.warn("Deleted files are kept", "volume %s keeps %s, because a service has changed it.", v.Stack.Name(), path)
+		}
+	}
+}

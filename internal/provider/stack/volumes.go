@@ -1,0 +1,203 @@
+package stack
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+// volumeKeys tells which Incus volume a named volume of the Compose file is. As in Docker, its name decides, and its key may change.
+type volumeKeys struct {
+	stack  string
+	exists map[string]bool   // by the name in Incus
+	kept   map[string]bool   // no service mounts it now
+	named  map[string]string // the name in Incus, by the name in Docker
+}
+
+func knownVolumes(stack string, all services) volumeKeys {
+	k := volumeKeys{stack, map[string]bool{}, map[string]bool{}, map[string]string{}}
+	for _, s := range all {
+		maps.Copy(k.named, s.Named)
+		for _, name := range s.Volumes {
+			k.exists[name] = true
+		}
+	}
+	return k
+}
+
+// addKept adds the volumes that no service mounts. A service that mounts one gets a new instance anyway, so its plan stays the same.
+func (k volumeKeys) addKept(all map[string]volume.Stored) {
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if named := all[name].Config[app.KeyNamed]; !k.exists[name] && named != "" && k.named[named] == "" {
+			k.named[named] = name
+		}
+		k.kept[name], k.exists[name] = !k.exists[name], true
+	}
+}
+
+// keyOf returns the key in the name of the Incus volume.
+func (k volumeKeys) keyOf(v renderer.StackVolume, project *compose.Project) string {
+	name := k.named[v.Named]
+	if key, usual := strings.CutPrefix(v.Named, k.stack+"_"); name == "" && usual { // Docker's name for a volume with that key
+		name = k.stack + "-" + compose.VolumeKey(key)
+	}
+	// 4a513180 has ignored names. A volume of that time gives way neither to one that stays mounted, nor to one that the stack has left.
+	unnamed := k.exists[v.Name()] && !slices.Contains(slices.Collect(maps.Values(k.named)), v.Name())
+	apart := unnamed && (project.Mounts(name) || k.kept[name] && !k.kept[v.Name()])
+	if v.Named == "" || !k.exists[name] || apart {
+		return v.Key
+	}
+	return strings.TrimPrefix(name, k.stack+"-")
+}
+
+// identify gives the volumes of an App the keys under which they exist.
+func (k volumeKeys) identify(a *renderer.App, project *compose.Project) {
+	for n, v := range a.Volumes {
+		if v.Stack != nil {
+			own := *v.Stack
+			own.Key = k.keyOf(own, project)
+			a.Volumes[n].Stack = &own
+		}
+	}
+}
+
+// checkVolumes returns an error if two volumes of the files would become one, or if a service would find no files where it has data now.
+func (l *live) checkVolumes(ctx context.Context) error {
+	named := map[string]string{}
+	for _, want := range l.stack.Services {
+		for _, v := range want.App.Volumes {
+			if v.Stack == nil {
+				continue
+			}
+			if other, there := named[v.Stack.Name()]; there && other != v.Stack.Named {
+				return fmt.Errorf("%w: the volumes named %q and %q would both be the Incus volume %s, which has the data of the former key. "+
+					"Give the new volume another key", inventory.ErrRefused, other, v.Stack.Named, v.Stack.Name())
+			}
+			named[v.Stack.Name()] = v.Stack.Named
+		}
+	}
+	for _, want := range l.stack.Services {
+		now := l.now[want.App.Name]
+		if now == nil || now.record == nil || l.restores() || len(l.unread) > 0 || want.Replicas.Count == 0 {
+			continue
+		}
+		service := want.App.Config[app.KeyService]
+		if l.majors[service] {
+			continue // a new major version of a database needs a new volume
+		}
+		if err := l.checkPaths(ctx, service, now.record.Config.load().App, want.App); err != nil {
+			return fmt.Errorf("service %q: %w", service, err)
+		}
+	}
+	return nil
+}
+
+// place is a folder or a file in a volume of the stack.
+type place struct {
+	volume renderer.Volume
+	folder string
+}
+
+// placeOf returns where an App has a path. It reports false unless that is in a volume of the stack.
+func placeOf(a renderer.App, at string) (place, bool) {
+	found := place{folder: at + "/"}
+	for _, v := range a.Volumes {
+		if rest, below := strings.CutPrefix(at+"/", v.Path+"/"); below && len(rest) < len(found.folder) {
+			if found = (place{v, path.Join("/", rest)}); v.IsFile() {
+				found.folder = renderer.OnlyFile
+			}
+		}
+	}
+	return found, found.volume.Stack != nil
+}
+
+func (l *live) checkPaths(ctx context.Context, service string, before, after renderer.App) error {
+	for _, v := range slices.Concat(before.Volumes, after.Volumes) {
+		from, had := placeOf(before, v.Path)
+		to, has := placeOf(after, v.Path)
+		if !had || !has || from.volume.ReadOnly || slices.Contains(l.overrides[service].empty, v.Path) ||
+			from.volume.Stack.Name() == to.volume.Stack.Name() && from.folder == to.folder {
+			continue
+		}
+		data, err := l.findData(ctx, from)
+		found := ""
+		if data != "" {
+			found, err = l.findData(ctx, to)
+		}
+		switch {
+		case err != nil && !errors.Is(err, incus.ErrUnsupported):
+			return err
+		case data != "" && found == "" && !l.brings(ctx, from, to, data):
+			return emptiedError(service, v.Path, from, to, data)
+		}
+	}
+	return nil
+}
+
+// brings reports whether a local file gives a place the content that a file has in another place. The user has then carried the data over.
+func (l *live) brings(ctx context.Context, from, to place, data string) bool {
+	found, _ := l.connection.Client.FindFiles(ctx, l.treeOf(from), []string{data})
+	target := path.Join(to.folder, strings.TrimPrefix(data, from.folder))
+	return found[data] != nil && slices.ContainsFunc(to.volume.Stack.Files, func(f renderer.File) bool {
+		return f.Path == target && volume.Untouched(*found[data], f.Digest())
+	})
+}
+
+func (l *live) treeOf(at place) incus.FileTree {
+	have := l.volumes[at.volume.Stack.Name()]
+	return incus.FileTree{Pool: have.Pool, Volume: have.Name, Member: have.Node}
+}
+
+// findData returns a file that is not as the provider has copied it there; empty for none.
+func (l *live) findData(ctx context.Context, at place) (string, error) {
+	name := at.volume.Stack.Name()
+	if _, exists := l.volumes[name]; !exists {
+		return "", nil
+	}
+	copied, err := l.copiedTo(ctx, name)
+	if err != nil {
+		return "", err
+	}
+	var ours []string
+	data, err := l.connection.Client.FindAnyFile(ctx, l.treeOf(at), at.folder, func(path string) bool {
+		ours = append(ours, path)
+		return copied[path] == ""
+	})
+	if err != nil || data != "" || len(ours) == 0 {
+		return data, err
+	}
+	found, err := l.connection.Client.FindFiles(ctx, l.treeOf(at), ours)
+	for _, path := range ours {
+		if found[path] != nil && !volume.Untouched(*found[path], strings.TrimPrefix(copied[path], gonePrefix)) {
+			return path, nil
+		}
+	}
+	return "", err
+}
+
+func emptiedError(service, at string, from, to place, data string) error {
+	old := from.volume.Stack
+	steps := "undo this change, move the files inside the running service to where the new mount expects them, and apply again"
+	if from.volume.IsFile() || to.volume.IsFile() {
+		steps = "copy the file from the running service to its new place beside the Compose file, with `incus file pull`"
+	} else if from.folder == "/" && to.folder == "/" {
+		steps = fmt.Sprintf("mount a named volume at %s, and give it `name: %s_%s` in the Compose file", at, old.Stack, old.Key)
+	} else if old.Name() != to.volume.Stack.Name() {
+		steps = fmt.Sprintf("first mount volume %s at another path, copy the files there inside the running service, and then apply this change",
+			to.volume.Stack.Name())
+	}
+	return fmt.Errorf("%w: %s would be empty, but has data now, such as %s in volume %s. To keep using the data, %s. "+
+		"To start without it, set overrides = { %q = { start_empty = [%q] } }; the old volume is kept",
+		inventory.ErrRefused, at, data, old.Name(), steps, service, at)
+}

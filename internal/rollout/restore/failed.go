@@ -1,0 +1,79 @@
+package restore
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+// Clients may write to a new version before it fails. The rollback then first keeps the present data as a restore point.
+
+// asideName returns the name of a restore point that keep_snapshots doesn't count.
+func asideName(owner, word string, at time.Time) string {
+	suffix := "-" + word + "-" + at.UTC().Format("20060102-150405")
+	return owner[:min(len(owner), volume.MaxName-len(suffix))] + suffix
+}
+
+// Failing is a new instance that is about to be rolled back.
+type Failing struct {
+	Change   Change
+	Instance *inventory.Instance
+	Volumes  *volume.Set
+}
+
+// AfterFailure returns the restore point for what new instances have written. before is the restore point to which they return.
+func (s *Store) AfterFailure(before Point, all ...Failing) Point {
+	p := Point{
+		Name: asideName(before.Owner, volume.FailedWord, s.Volumes.Clock.Now()), Owner: before.Owner, Reason: Failed, Joint: before.Joint,
+		Apps: slices.Clone(before.Apps), Volumes: slices.Clone(before.Volumes),
+	}
+	for n := range p.Apps {
+		p.Apps[n].Next = nil
+	}
+	for _, one := range all {
+		a := one.Change.Want.App
+		p.Apps = append(slices.DeleteFunc(p.Apps, func(other App) bool { return other.Name == a.Name }), appOf(one.Instance, a.Image))
+		for _, v := range one.Volumes.Stored() {
+			if !v.Want.Shared {
+				p.Include(a, v)
+			}
+		}
+	}
+	return p
+}
+
+// Keep takes a restore point of data that is about to return to an earlier one.
+func (s *Store) Keep(ctx context.Context, p Point) error {
+	if err := s.Take(ctx, p); err != nil {
+		return err
+	}
+	for _, v := range p.Volumes {
+		if err := s.Volumes.Unblock(ctx, v.place(), v.Name, p.Name); err != nil {
+			return fmt.Errorf("could not move snapshot %s of volume %s to a new volume: %w", p.Name, v.Name, err)
+		}
+	}
+	return nil
+}
+
+// NoteServed makes the rollback of the journal that concerns an App keep the present data as p.
+func (s *Store) NoteServed(ctx context.Context, name string, p Point) error {
+	a, err := s.readApp(ctx, name)
+	if err != nil || a.Journal == nil {
+		return err
+	}
+	j, err := parseJournal(a.Journal)
+	if err != nil {
+		return err
+	}
+	j.Served, j.ServedName = &p, p.Name
+	return s.write(ctx, a.Journal.Name, a.Journal.Description, j)
+}
+
+// KeptText tells the user where the writes to a failed version are.
+func KeptText(name string) string {
+	return fmt.Sprintf("Clients may have written to the new version. Its last data is kept as restore point %s.", name)
+}
