@@ -58,7 +58,7 @@ var mayImport = map[string][]string{
 	},
 	"rollout/upgrade": {
 		"app", "incus", "renderer", "fleet", "rollout/instance", "rollout/inventory", "rollout/members", "rollout/mount", "rollout/plan", "rollout/retry",
-		"rollout/site", "rollout/traffic", "rollout/volume",
+		"rollout/restore", "rollout/site", "rollout/traffic", "rollout/volume",
 	},
 	"provider": {"provider", "app", "compose", "version", "incus", "renderer", "renderer/", "fleet", "registry", "rollout", "rollout/", "provider/"},
 	"lab":      {"lab", "lab/"},

@@ -43,9 +43,9 @@ func (c *Client) KeepStoragePoolVolumeSnapshot(ctx context.Context, pool, volume
 	return c.write(ctx, call{method: http.MethodPatch, path: volumesPath(pool, volume, "snapshots", name), body: body, target: true})
 }
 
-// DescribeStoragePoolVolumeSnapshot sets the description of a snapshot. Its configuration can't be changed.
+// DescribeStoragePoolVolumeSnapshot sets the description of a snapshot, and removes its expiry date. Its configuration can't be changed.
 func (c *Client) DescribeStoragePoolVolumeSnapshot(ctx context.Context, pool, volume, name, description string) error {
-	body := map[string]string{"description": description}
+	body := map[string]any{"description": description, "expires_at": time.Time{}}
 	return c.write(ctx, call{method: http.MethodPatch, path: volumesPath(pool, volume, "snapshots", name), body: body, target: true})
 }
 

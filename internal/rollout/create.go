@@ -54,14 +54,19 @@ func (r *run) snapshotFound(ctx context.Context, rep *replica) error {
 	if rep.Candidate != nil {
 		return nil // the apply that created the candidate has taken the snapshots
 	}
-	return rep.volumes.SnapshotFound(ctx)
+	p := restoreChange(r).BeforeFirst(rep.volumes)
+	if err := r.points().Take(ctx, p); err != nil {
+		return err
+	}
+	rep.found = p
+	return nil
 }
 
 // create creates the new instance as a candidate and pushes its files. If an earlier run left a candidate, create uses that instead.
 func (r *run) create(ctx context.Context, rep *replica) error {
 	rep.deadline = r.Clock.Now().Add(r.want.Rollout.HealthyDeadline)
 	if c := rep.Candidate; c != nil {
-		rep.next.Seen, rep.node, rep.volumes.Found = c, c.Node, c.Config[app.KeyFound]
+		rep.next.Seen, rep.node, rep.found.Name = c, c.Node, c.Config[app.KeyFound]
 		rep.stage, rep.next.Started = started, true
 		// Adopt the candidate by tagging it with our run ID. If the run that created it is still active, it sees the new ID and stops.
 		tags := map[string]string{app.KeyRun: r.id, app.KeyFirstRun: c.FirstRun(), app.KeyPending: r.pending}
@@ -153,7 +158,7 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 	c := settings.Candidate{
 		Name: rep.next.Name, Identity: rep.identity(), Kind: r.kind, Want: rep.want, VM: r.want.App.VM, Old: rep.Current,
 		Image: r.image, Containers: r.containers, Boot: r.site.Boot, Volumes: rep.volumes.All(), Upstreams: rep.upstreams, Term: r.terms[r.name],
-		Tags: map[string]string{app.KeyRun: r.id, app.KeyPending: r.pending, app.KeyFound: rep.volumes.Found, app.KeyArguments: r.want.Arguments},
+		Tags: map[string]string{app.KeyRun: r.id, app.KeyPending: r.pending, app.KeyFound: rep.found.Name, app.KeyArguments: r.want.Arguments},
 	}
 	c.Tags[app.KeyRestored] = r.plan.RestorePoint
 	if r.want.Prior.New && rep == r.replicas[0] {

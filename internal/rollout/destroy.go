@@ -101,7 +101,7 @@ func (d *destruction) run(ctx context.Context) error {
 	if err := d.volumes.SettleCopies(ctx, d.app); err != nil { // comes first, because it refuses volumes in a newer format
 		return err
 	}
-	if err := d.volumes.RenameFormat0Snapshots(ctx, d.app); err != nil {
+	if err := d.points().Convert(ctx, d.app); err != nil {
 		return err
 	}
 	if err := d.rollBackJournal(ctx); err != nil {

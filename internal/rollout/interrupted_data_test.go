@@ -1,16 +1,16 @@
 package rollout_test
 
 import (
-	"fmt"
 	"net/http"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
 )
 
 // abandonCandidate kills an update after the start of its candidate, to which a client then writes.
@@ -35,7 +35,8 @@ func (s *sim) expectKeptData(result rollout.Result) {
 			all, err := s.Incus.GetStoragePoolVolumeSnapshots(s.T.Context(), pool, v.Name)
 			must(s.T, err)
 			for _, one := range all {
-				if volume.IsInterrupted(one.Name) && warned(result, fmt.Sprintf("snapshot %s of volume %s in pool %s.", one.Name, v.Name, pool)) {
+				if strings.HasPrefix(one.Name, restore.InterruptedPrefix) && warned(result, "snapshots named "+one.Name+".") &&
+					(v.Config[app.KeyApp] != "" || warned(result, "volume "+v.Name)) {
 					must(s.T, s.Incus.RestoreStoragePoolVolumeSnapshot(s.T.Context(), pool, v.Name, one.Name))
 					if got, _ := s.Server.VolumeContent(pool, v.Name); got != "after the reboot" {
 						s.T.Errorf("the kept snapshot contains %q", got)

@@ -91,7 +91,9 @@ func (l *lockstep) create(r *run, ctx context.Context) error {
 		if rep.Steps = rep.Steps.InLockstep(); rep.Action == plan.Create && len(l.Point.Apps) > 0 { // there is something to return to
 			rep.Steps.Forward = append(rep.Steps.Forward, plan.Settle)
 		}
-		rep.todo = rep.Steps.All()
+		if rep.todo = rep.Steps.All(); rep.Action == plan.Replace {
+			rep.point = l.Point
+		}
 	}
 	err := r.each(ctx, createParallel, plan.Replace, func(ctx context.Context, rep *replica) error { return r.takeBefore(ctx, rep, plan.RouteAway) })
 	if err != nil {
@@ -192,8 +194,7 @@ func (l *lockstep) snapshot(ctx context.Context) error {
 		}
 	}
 	existing, _ := l.instances()
-	return l.points.Instances.WhileStopped(ctx, existing,
-		func() error { return l.points.Take(ctx, l.Point) }, func() error { return l.points.Delete(ctx, l.Point) })
+	return l.points.Take(ctx, l.Point, existing...)
 }
 
 // instances returns the names of the instances from before the rollout, and of the new ones that replace none, in the order in which they start.

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
@@ -68,27 +67,22 @@ func (r *run) stopOld(ctx context.Context, rep *replica) error {
 	return nil
 }
 
-// snapshotOld takes snapshots of the stopped old instance's volumes, for a rollback. It keeps those of an interrupted apply.
+// snapshotOld takes the restore point of the stopped old instance. It keeps the snapshots of an interrupted apply.
 func (r *run) snapshotOld(ctx context.Context, rep *replica) error {
 	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
 	defer stop()
+	rep.point = restoreChange(r).Before(rep.Current, rep.volumes, nextImage(r))
 	switch {
-	case !rep.Current.Suspended, rep.Current.SuspendedFor() != "":
-		if err := rep.volumes.DeleteUpdateSnapshots(ctx, rep.Current); err != nil { // the snapshots are outdated, because the instance has run since they were taken
+	case len(rep.Current.Mounts) == 0 && len(rep.point.Volumes) == 0:
+		return nil
+	case !rep.Current.Suspended, rep.Current.SuspendedFor() != "": // the instance has run since any snapshots of this name were taken
+		if err := r.points().DeleteBefore(ctx, rep.Current, rep.volumes); err != nil {
 			return err
 		}
 	case rep.Candidate != nil:
 		return nil // the volumes have the data of the candidate, which this run reuses
 	}
-	if len(rep.Current.Mounts) == 0 && !rep.volumes.HasOldData() {
-		return nil
-	}
-	take := func() error { return rep.volumes.Snapshot(ctx, volume.UpdateSnapshot(rep.Current.Tags)) }
-	discard := func() error { return rep.volumes.DeleteUpdateSnapshots(ctx, rep.Current) }
-	if err := r.instances.WhileStopped(ctx, []string{rep.Current.Name}, take, discard); err != nil {
-		return err
-	}
-	return r.points().Record(ctx, restoreChange(r), rep.Current, rep.volumes, nextImage(r))
+	return r.points().Take(ctx, rep.point, rep.Current.Name)
 }
 
 // copyAhead makes a first copy of the data that moves. That is of no use if the replica is already down.
@@ -107,10 +101,8 @@ func (r *run) copyOld(ctx context.Context, rep *replica) error { return rep.volu
 func (r *run) suspendOld(ctx context.Context, rep *replica) error {
 	ctx, stop := retry.Detached(ctx, retry.SwitchLimit)
 	defer stop()
-	volumes := instance.Volumes{Untouched: rep.volumes.Untouched(rep.Current), Detach: rep.travellingVolumes()}
-	if l := r.lockstep; l != nil {
-		volumes.Untouched, volumes.Point = slices.Sorted(maps.Keys(rep.Current.Mounts)), l.Point.Name
-	}
+	volumes := rep.point.Awaited(rep.Current)
+	volumes.Detach = rep.travellingVolumes()
 	if err := r.instances.Suspend(ctx, rep.Current.Name, r.site.ProtectsStart, volumes); err != nil {
 		return err
 	}

@@ -15,11 +15,11 @@ func (e *Engine) RestorePoints(ctx context.Context, owner string, apps ...string
 	if len(apps) == 0 {
 		apps = []string{owner}
 	}
-	return e.readPoints().List(ctx, owner, apps)
+	return e.Points().List(ctx, owner, apps)
 }
 
-// readPoints returns the restore points for a caller that changes nothing.
-func (e *Engine) readPoints() *restore.Store {
+// Points returns the restore points for a caller that changes no App.
+func (e *Engine) Points() *restore.Store {
 	return e.pointsOn(e.newVolumes(inventory.App{}, func(string, string, ...any) {}))
 }
 

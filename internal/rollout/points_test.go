@@ -13,6 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
@@ -165,5 +166,21 @@ func TestOwnRestorePointFromBeforeAMajorUpgradeIsRefused(t *testing.T) {
 		back := s.To(rollouttest.OldMajor)
 		back.RestorePoint = "web-g0-16.4"
 		s.Fails(s.Apply(t.Context(), back)).As(inventory.ErrRefused, "Return to the old version")
+	})
+}
+
+func TestCloneOfARestorePointHasItsDataAndChangesNothing(t *testing.T) {
+	withWiki(t, incustest.DefaultPool, func(t *testing.T, w *wiki) {
+		w.Must(w.to("1.1.0", ""))
+		w.write("b")
+		points, err := w.RestorePoints(t.Context(), "wiki")
+		must(t, err)
+		must(t, w.Points().Clone(t.Context(), points[0], func(v restore.Volume) incus.StorageVolume {
+			return incus.StorageVolume{Name: "copy-of-" + v.Name, Config: map[string]string{"user.test": "true"}}
+		}))
+		if got, _ := w.Server.VolumeContent(incustest.DefaultPool, "copy-of-db-0-data"); got != "1.0.0 a" {
+			t.Errorf("the clone has %q", got)
+		}
+		w.expect("1.1.0", "1.0.0 a 1.1.0 b")
 	})
 }

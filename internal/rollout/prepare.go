@@ -17,7 +17,7 @@ import (
 // prepare finishes what earlier applies have left half-written, chooses nodes and gets the image. It neither creates nor stops an instance.
 func (r *run) prepare(ctx context.Context) error {
 	r.logStart(ctx)
-	err := r.volumes.RenameFormat0Snapshots(ctx, r.seen) // first, because only the tags show that there is something left to convert
+	err := r.points().Convert(ctx, r.seen) // first, because only the tags show that there is something left to convert
 	if err == nil {
 		err = r.instances.Migrate(ctx, r.seen)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
@@ -36,6 +37,8 @@ type replica struct {
 	node    string         // node of the new instance
 	next    health.Subject // the new instance
 	volumes *volume.Set
+	point   restore.Point // with the data of the old instance
+	found   restore.Point // with the data that a first instance has found; see app.KeyFound
 
 	stage        stage
 	todo         []plan.Step // remaining steps of Forward and Commit

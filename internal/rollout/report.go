@@ -181,10 +181,10 @@ func (b *rollback) restored() []string {
 		if u.deleted && (u.old == nil || u.old.Name != u.new.Name) {
 			deleted = append(deleted, u.new.Name)
 		}
-		if u.resumed && u.rep.Steps.Has(plan.SnapshotOld) && u.rep.requested.stop && u.set.HasOldData() {
+		if u.resumed && u.rep.Steps.Has(plan.SnapshotOld) && u.rep.requested.stop && (len(u.rep.point.Volumes) > 0 || u.set.Moves()) {
 			data = append(data, fmt.Sprintf("The volumes of %s have their data from before the update.", u.old.Name))
 		}
-		if u.kept != "" {
+		if u.kept != "" && !u.set.Moves() { // a warning names the volumes that have it after a move
 			data = append(data, restore.KeptText(u.kept))
 		}
 	}

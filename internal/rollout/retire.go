@@ -135,7 +135,7 @@ func (r *run) retire(ctx context.Context) error {
 	return nil
 }
 
-// retireReplica deletes the old instances and the snapshots of one replica.
+// retireReplica deletes the old instances of one replica.
 func (r *run) retireReplica(ctx context.Context, rep *replica) error {
 	ctx, stop := retry.Detached(r.withReplica(ctx, rep), retry.CleanupLimit)
 	defer stop()
@@ -147,12 +147,6 @@ func (r *run) retireReplica(ctx context.Context, rep *replica) error {
 		if err := r.retireInstance(ctx, rep, i); err != nil {
 			return r.stopped("remove "+i.Name, i.Name, err)
 		}
-	}
-	if rep.Action == plan.Skip || rep.Action == plan.Remove {
-		return nil
-	}
-	if err := rep.volumes.PruneSnapshots(ctx, rep.Generation); err != nil {
-		return r.stopped("remove the snapshots of "+rep.next.Name, rep.next.Name, err)
 	}
 	return nil
 }

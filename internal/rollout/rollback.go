@@ -86,7 +86,7 @@ func (r *run) goesBack(ctx context.Context, cause error) (back, inPlace bool) {
 // keepFailed demotes it to a candidate. The run that later deletes the candidate then also restores the data.
 func (r *run) keepFailed(ctx context.Context, failure *Failure) error {
 	for _, rep := range r.replicas {
-		if rep.volumes.Found == "" || r.router.Served(rep.next.Name) || rep.stage < promoted {
+		if rep.found.Name == "" || r.router.Served(rep.next.Name) || rep.stage < promoted {
 			continue
 		}
 		if err := r.instances.Demote(ctx, rep.next.Seen, r.site.Boot.Restarts); err != nil {
@@ -110,7 +110,7 @@ type rollback struct {
 func (r *run) beginRollback(ctx context.Context, inPlace bool) *rollback {
 	b := &rollback{run: r}
 	for _, rep := range slices.Backward(r.replicas) {
-		u := &undo{scope: r.scope, run: r, rep: rep, task: rep.planned, todo: rep.Steps.Back, set: rep.volumes, requested: rep.requested}
+		u := &undo{scope: r.scope, run: r, rep: rep, task: rep.planned, todo: rep.Steps.Back, set: rep.volumes, found: rep.found, requested: rep.requested}
 		switch {
 		case rep.needsRollback():
 			u.leftover, u.wasDown = rep.Candidate != nil || !rep.Creates(), rep.WasStopped()

@@ -32,11 +32,8 @@ func (e *Engine) newScope(name string) *scope {
 	return s
 }
 
-// Titles of warnings.
-const (
-	finished = "Completed although cancelled"
-	dataKept = "Changed data kept"
-)
+// finished is the title of a warning.
+const finished = "Completed although cancelled"
 
 func (s *scope) warn(title, format string, args ...any) {
 	s.mu.Lock()

@@ -9,6 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
@@ -23,6 +24,7 @@ type undo struct {
 	todo  []plan.Step
 	early bool // see haltEarly
 	set   *volume.Set
+	found restore.Point // see replica.found
 
 	// The instances as Incus shows them.
 	old      *inventory.Instance // nil if the replica had none
@@ -70,8 +72,8 @@ var backActions = map[plan.Step]struct {
 	plan.DrainNew:       {func(u *undo) bool { return u.rerouted && u.new != nil && u.new.Running }, (*undo).drainNew},
 	plan.RemoveMember:   {(*undo).hasNew, (*undo).removeMember},
 	plan.HaltNew:        {(*undo).hasNew, (*undo).haltNew},
-	plan.KeepData:       {func(u *undo) bool { return u.new != nil && u.restored() != "" && (u.leftover || u.written()) }, (*undo).keepData},
-	plan.RestoreFound:   {func(u *undo) bool { return u.old == nil && !u.taken && u.found() != "" }, (*undo).restoreFound},
+	plan.KeepData:       {func(u *undo) bool { return u.new != nil && u.discardsData() && (u.leftover || u.written()) }, (*undo).keepData},
+	plan.RestoreFound:   {func(u *undo) bool { return u.old == nil && !u.taken && u.found.Name != "" }, (*undo).restoreFound},
 	plan.ReleaseNew:     {(*undo).hasNew, (*undo).releaseNew},
 	plan.RestoreData:    {(*undo).oldWaits, (*undo).restoreData},
 	plan.ResumeOld:      {func(u *undo) bool { return !u.oldServes() }, (*undo).resumeOld},
@@ -194,7 +196,7 @@ func leftoverUndos(u undo, p plan.Plan, t plan.Task, fate func(candidate *invent
 		one.old, one.new, one.leftover, one.fate = t.Current, i, true, fate(i)
 		one.task, one.todo = plan.Task{Current: t.Current, Instance: t.Instance}, p.Back(t.Current, one.fate)
 		if i != nil {
-			one.task.Instance = i.Name
+			one.task.Instance, one.found.Name = i.Name, i.Config[app.KeyFound]
 		}
 		if t.Candidate != nil || n < len(candidates)-1 {
 			one.todo = slices.DeleteFunc(one.todo, plan.Step.IsOld)

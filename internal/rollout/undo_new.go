@@ -12,7 +12,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
 // This file has the steps of Back that act on the new instance.
@@ -119,32 +118,16 @@ func (u *undo) haltNew(ctx context.Context) error {
 	return retry.WhileBusy(ctx, u.Clock, u.Clock.Now().Add(retry.DeleteLimit), func() error { return u.instances.Kill(ctx, u.new.Name) })
 }
 
-// found returns the name of the snapshots that were taken before the replica's first instance started; empty for none.
-func (u *undo) found() string {
-	if u.new == nil {
-		return u.set.Found
-	}
-	return cmp.Or(u.set.Found, u.new.Config[app.KeyFound])
-}
-
-// restored returns the name of the snapshots that the rollback restores; empty for none.
-func (u *undo) restored() string {
-	switch {
-	case u.old == nil:
-		return u.found()
-	case u.oldWaits() && len(u.old.Mounts) > 0:
-		return volume.UpdateSnapshot(u.old.Tags)
-	}
-	return ""
+// discardsData reports whether the rollback returns volumes to a restore point.
+func (u *undo) discardsData() bool {
+	return u.old == nil && u.found.Name != "" || u.oldWaits() && len(u.old.Mounts) > 0
 }
 
 // keepData saves what clients may have written to the new instance.
 func (u *undo) keepData(ctx context.Context) error {
 	switch {
-	case u.leftover, u.set.Moves(): // the rollback deletes the copy of a volume that moves, with its snapshots
-		return u.volumes.KeepData(ctx, volume.Abandoned{
-			Candidate: u.new, Old: u.old, Restored: u.restored(), Destroy: u.fate == plan.Destroyed, Failed: !u.leftover,
-		})
+	case u.leftover:
+		return u.points().KeepAbandoned(ctx, u.new, u.old, u.fate == plan.Destroyed)
 	case u.run.lockstep != nil:
 		return nil // its journal keeps the data of all instances at once
 	}
@@ -162,14 +145,14 @@ func (u *undo) keepData(ctx context.Context) error {
 // the deletion of the instance, whose tags tell the next apply the snapshot's name if this one is interrupted.
 func (u *undo) restoreFound(ctx context.Context) error {
 	switch {
-	case u.set.Found == "":
-		return u.volumes.RestoreMounts(ctx, u.new, u.found())
+	case u.rep == nil || u.rep.found.Name == "":
+		return u.points().ReturnFound(ctx, &u.found, u.new, nil)
 	case !u.router.Served(u.leaving().Name):
-		return u.set.RestoreFound(ctx)
-	case u.set.HasOldData():
-		u.warn(dataKept, "replica %q received traffic before the rollback and may have changed data that was already in its volumes. These changes are "+
-			"kept. To get the previous data back, restore snapshot %s of its volumes before you apply again: the next apply deletes the snapshot.",
-			u.set.Key, u.set.Found)
+		return u.points().ReturnFound(ctx, &u.found, u.new, u.set)
+	case len(u.found.Volumes) > 0, u.leftover:
+		u.warn(restore.DataKeptTitle, "replica %q received traffic before the rollback and may have changed data that was already in its volumes. "+
+			"These changes are kept. To get the previous data back, restore snapshot %s of its volumes before you apply again: "+
+			"the next successful apply deletes the snapshot.", u.set.Key, u.found.Name)
 	}
 	return nil
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
 // This file has the steps of Back that act on the old instance.
@@ -44,19 +43,10 @@ func (u *undo) restoreData(ctx context.Context) error {
 	if err := u.instances.Stop(ctx, u.old.Name, u.old.VM); err != nil {
 		return fmt.Errorf("could not stop %s: %w", u.old.Name, err)
 	}
-	raw, _, err := u.Incus.GetInstance(ctx, u.old.Name)
-	if err != nil {
-		return fmt.Errorf("could not read %s: %w", u.old.Name, err)
+	if u.fate >= plan.Removed {
+		return u.points().ReturnOld(ctx, u.old, nil)
 	}
-	switch held, _, _ := inventory.SuspensionOf(raw); {
-	case held.Point != "":
-		return nil // the journal of a lockstep rollout restores all volumes at once
-	case !inventory.IsSuspended(raw):
-		return nil // no new instance has had the volumes, or the old instance has run since
-	case u.fate >= plan.Removed:
-		return u.volumes.RestoreMounts(ctx, u.old, volume.UpdateSnapshot(u.old.Tags))
-	}
-	return u.set.Restore(ctx, u.old)
+	return u.points().ReturnOld(ctx, u.old, u.set)
 }
 
 // resumeOld gives the old instance its name, addresses and devices back, and starts it. It skips the health gate if the instance was already
@@ -98,10 +88,10 @@ func (u *undo) routeToOld(ctx context.Context) error {
 
 func (u *undo) deleteSnapshots(ctx context.Context) error {
 	u.set.DeleteCopies(ctx)
-	if u.run.lockstep != nil || u.task.Current.SuspendedFor() != "" {
-		return nil // a snapshot of that name may belong to an earlier restore point
+	if old := u.task.Current; u.rep.point.Run == "" && (!old.Suspended || old.SuspendedFor() != "") {
+		return nil // no update of this replica alone has taken a snapshot of that name, so it may belong to an earlier restore point
 	}
-	return u.set.DeleteUpdateSnapshots(ctx, u.old)
+	return u.points().DeleteBefore(ctx, u.old, u.set)
 }
 
 var errNoPrevious = errors.New("the previous configuration is unknown")

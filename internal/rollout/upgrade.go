@@ -63,7 +63,7 @@ func (r *run) upgrades() *upgrade.App {
 		now, _, err := r.restart(ctx, a, i, 0, r.want.Rollout.RollbackLimit())
 		return now, err
 	}
-	return &upgrade.App{Cluster: r.members, Upgrader: upgrader, Incus: r.Incus, Site: r.site, Restart: restart}
+	return &upgrade.App{Cluster: r.members, Upgrader: upgrader, Incus: r.Incus, Site: r.site, Points: r.points(), Restart: restart}
 }
 
 func (r *run) beginUpgrade(ctx context.Context) (*upgrade.Upgrade, error) {

@@ -61,7 +61,7 @@ func TestRollbackOnZFSMovesLaterSnapshots(t *testing.T) {
 	onZFS(t, "", func(t *testing.T, s *sim) {
 		result, err := s.Upgrade("2.0.0")
 		s.Fails(result, err).As(rollout.ErrRolledBack)
-		if !warned(result, "(hourly) were moved") {
+		if !warned(result, "The original is now the volume web-0-data-") {
 			t.Errorf("the warnings are %v", result.Warnings)
 		}
 		s.expectMovedSnapshot()
@@ -70,12 +70,12 @@ func TestRollbackOnZFSMovesLaterSnapshots(t *testing.T) {
 
 func TestInterruptedRollbackOnZFSLosesNoSnapshot(t *testing.T) {
 	copies := incustest.To(http.MethodPost, "/1.0/storage-pools/tank/volumes/custom")
-	deletes := incustest.To(http.MethodDelete, "/1.0/storage-pools/tank/volumes/custom/*/snapshots/hourly")
+	renames := incustest.To(http.MethodPost, "/1.0/storage-pools/tank/volumes/custom/web-0-data")
 	for name, fault := range map[string]func(*incustest.Server){
-		"killed during the copy":     func(s *incustest.Server) { s.Kill(1, copies, true) },
-		"no space for the copy":      func(s *incustest.Server) { s.FailOperation(0, copies, "out of space") },
-		"killed before the deletion": func(s *incustest.Server) { s.Kill(1, deletes, false) },
-		"killed after the deletion":  func(s *incustest.Server) { s.Kill(1, deletes, true) },
+		"killed during the copy":   func(s *incustest.Server) { s.Kill(1, copies, true) },
+		"no space for the copy":    func(s *incustest.Server) { s.FailOperation(0, copies, "out of space") },
+		"killed before the rename": func(s *incustest.Server) { s.Kill(1, renames, false) },
+		"killed after the rename":  func(s *incustest.Server) { s.Kill(1, renames, true) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			onZFS(t, "", func(_ *testing.T, s *sim) {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -139,4 +140,19 @@ func (c *Client) Detach(ctx context.Context, i *inventory.Instance, devices []st
 		put.Config = raw.Config
 	}
 	return c.Update(ctx, i.Name, put, etag)
+}
+
+// MarkRestored records that the volumes of a suspended instance are restored, so that their snapshots can be deleted.
+func (c *Client) MarkRestored(ctx context.Context, i *inventory.Instance) error {
+	raw, _, err := c.Incus.GetInstance(ctx, i.Name)
+	if err != nil {
+		return err
+	}
+	s, _, _ := inventory.SuspensionOf(raw)
+	s.Untouched = slices.Sorted(maps.Keys(i.Mounts))
+	text, err := json.Marshal(s)
+	if err != nil {
+		return err
+	}
+	return c.Tag(ctx, i.Name, raw.Description, map[string]string{app.KeyHeld: string(text)})
 }

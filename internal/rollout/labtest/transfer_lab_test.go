@@ -31,7 +31,7 @@ func volumesIn(t *testing.T, client *incus.Client, pools ...string) []string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, v := range slices.DeleteFunc(volumes, rollouttest.KeepsInterrupted) {
+		for _, v := range slices.DeleteFunc(volumes, rollouttest.IsSpare) {
 			all = append(all, pool+"/"+v.Name)
 		}
 	}

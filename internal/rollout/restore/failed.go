@@ -4,19 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
 // Clients may write to a new version before it fails. The rollback then first keeps the present data as a restore point.
-
-// asideName returns the name of a restore point that keep_snapshots doesn't count.
-func asideName(owner, word string, at time.Time) string {
-	suffix := "-" + word + "-" + at.UTC().Format("20060102-150405")
-	return owner[:min(len(owner), volume.MaxName-len(suffix))] + suffix
-}
 
 // Failing is a new instance that is about to be rolled back.
 type Failing struct {
@@ -46,13 +39,22 @@ func (s *Store) AfterFailure(before Point, all ...Failing) Point {
 	return p
 }
 
-// Keep takes a restore point of data that is about to return to an earlier one.
+// Keep takes a restore point of data that is about to return to an earlier one. A snapshot that would block that, or that the rollback would
+// delete with its volume, moves to a spare volume.
 func (s *Store) Keep(ctx context.Context, p Point) error {
 	if err := s.Take(ctx, p); err != nil {
 		return err
 	}
 	for _, v := range p.Volumes {
-		if err := s.Volumes.Unblock(ctx, v.place(), v.Name, p.Name); err != nil {
+		blocks, err := s.Volumes.Blocks(ctx, v.place(), v.Name, !v.Existing)
+		if err == nil && (blocks || v.moved) {
+			var spare string
+			if spare, err = s.Volumes.MoveSnapshot(ctx, v.place(), v.Name, p.Name); err == nil {
+				s.Volumes.Warn(DataKeptTitle, "what the new version has written to volume %s is in snapshot %s of volume %s in pool %s. "+
+					"Delete that volume when you no longer need it.", v.Name, p.Name, spare, v.Pool)
+			}
+		}
+		if err != nil {
 			return fmt.Errorf("could not move snapshot %s of volume %s to a new volume: %w", p.Name, v.Name, err)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
 // NeededImages returns the downloaded images that any restore point needs. Projects may share their images, so it looks at all of them.
@@ -30,7 +29,7 @@ func (s *Store) NeededImages(ctx context.Context) (map[string]bool, error) {
 func (s *Store) ImagesOf(ctx context.Context, a inventory.App) (map[string]bool, error) {
 	images := map[string]bool{}
 	for _, v := range withVolumes(nil, mountsOf(a)) {
-		snapshots, err := s.snapshotsOf(ctx, volume.Stored{StorageVolume: incus.StorageVolume{Name: v.Name}, Place: v.place()})
+		snapshots, err := s.snapshotsOf(ctx, v.place(), v.Name)
 		if err != nil {
 			return images, err
 		}

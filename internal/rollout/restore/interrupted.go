@@ -3,6 +3,7 @@ package restore
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -14,8 +15,14 @@ import (
 // After an interrupted apply, an App can run for days before the next one. Whichever data the provider does not continue with becomes a
 // restore point that only the user deletes.
 
-// KeptTitle is the title of the warning about such a restore point.
-const KeptTitle = "Restore point kept"
+// The titles of the warnings about data that a rollback has left.
+const (
+	KeptTitle     = "Restore point kept"
+	DataKeptTitle = "Changed data kept"
+)
+
+// InterruptedPrefix begins the name of such a restore point of a single replica.
+const InterruptedPrefix = "interrupted-"
 
 // starts has the time of the latest start of instances, by their names.
 type starts map[string]time.Time
@@ -70,19 +77,49 @@ func (s *Store) setAside(ctx context.Context, j Journal) error {
 		return err
 	}
 	name := asideName(j.Point.Owner, "before", j.Point.Time)
-	for _, one := range found.snapshots {
-		op, err := s.Incus.UseTarget(one.Node).RenameStoragePoolVolumeSnapshot(ctx, one.Pool, one.holder, one.name, name)
-		if err == nil {
-			err = op.Wait(ctx)
-		}
-		if err != nil {
-			return fmt.Errorf("could not rename snapshot %s of volume %s: %w", j.Name, one.holder, err)
-		}
+	if err := s.rename(ctx, found, name); err != nil {
+		return err
 	}
 	if len(found.snapshots) > 0 {
 		s.Volumes.Warn(KeptTitle, "an earlier apply was interrupted, and its old instances have since been started or deleted by hand. "+
 			"The data of %s is not restored, and may have been changed by the new version. To return to the data from %s, set restore_point = %q.",
 			inventory.Joined(j.Apps), j.Point.When(), name)
 	}
+	return nil
+}
+
+// KeepAbandoned takes a restore point of what the stopped candidate of an interrupted apply has written, as far as a rollback discards it. old is nil
+// if the replica had no instance. In a destroy, it leaves out the volumes that are deleted.
+func (s *Store) KeepAbandoned(ctx context.Context, candidate, old *inventory.Instance, destroy bool) error {
+	raw, _, err := s.Incus.UseTarget("").GetInstance(ctx, candidate.Name)
+	if err != nil || raw.LastUsedAt.Unix() <= 0 {
+		return err
+	}
+	restored := candidate.Config[app.KeyFound]
+	if old != nil {
+		restored = nameBefore(old)
+	}
+	before, owned, err := s.locate(ctx, restored, candidate, nil)
+	if err != nil {
+		return err
+	}
+	// A retry finds the snapshots, unless the instance has run again.
+	p := Point{Name: InterruptedPrefix + raw.LastUsedAt.UTC().Format(timeInName), Owner: before.Owner, Reason: Interrupted, Apps: []App{appOf(candidate, "")}}
+	for _, device := range slices.Sorted(maps.Keys(owned)) {
+		v := ownedVolume(candidate, device, owned[device])
+		v.moved = old != nil && old.Mounts[device].Volume == v.Name && old.PlaceOf(device) != v.place()
+		if (v.moved || slices.ContainsFunc(before.Volumes, v.is)) && (!destroy || owned[device].Config[app.KeyRetain] != "false") {
+			p.Volumes = append(p.Volumes, v)
+		}
+	}
+	if len(p.Volumes) == 0 {
+		return nil
+	}
+	if err := s.Keep(ctx, p); err != nil {
+		return fmt.Errorf("%w. To roll back without keeping what the new version wrote, delete instance %s", err, candidate.Name)
+	}
+	s.Volumes.Warn("Data of the interrupted update kept", "instance %s of an interrupted apply has run, and clients may have written to it. "+
+		"The rollback returns to the data from before that apply. The newer data is in the snapshots named %s. "+
+		"Delete them when you no longer need them.", candidate.Name, p.Name)
 	return nil
 }

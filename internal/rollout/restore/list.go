@@ -90,14 +90,14 @@ func (s *Store) read(ctx context.Context, owner string, present []Volume) ([]Poi
 		}
 		volumes = withVolumes(volumes, list.replaced(volumes[n]))
 		for _, holder := range holders {
-			snapshots, err := s.snapshotsOf(ctx, holder)
+			snapshots, err := s.snapshotsOf(ctx, holder.Place, holder.Name)
 			if err != nil {
 				return nil, err
 			}
 			v := volumes[n]
 			v.Node = holder.Node
 			for _, one := range snapshots {
-				named, err := found.add(snapshot{v, holder.Name, one.Name, one.CreatedAt}, one)
+				named, err := found.add(snapshot{v, holder.Name, one.Name, one.CreatedAt, one.ExpiresAt.Unix() > 0}, one)
 				if err != nil {
 					return nil, err
 				}
@@ -128,7 +128,7 @@ type collection struct {
 func (c collection) add(found snapshot, raw incus.StorageVolumeSnapshot) ([]Volume, error) {
 	record, err := parseRecord(raw.Description)
 	_, _, named := parseName(c.owner, raw.Name)
-	if record == nil && !named || record != nil && record.Owner != c.owner {
+	if record == nil && !named && !isTemporary(c.owner, raw.Name) || record != nil && record.Owner != c.owner {
 		return nil, nil
 	}
 	if err != nil {
@@ -221,7 +221,7 @@ func (s *Store) markLeftovers(ctx context.Context, all []Point) ([]Point, error)
 		}
 	}
 	for n, p := range all {
-		all[n].leftover = p.automatic() && (!p.Adds || len(p.Apps) == 0) && !slices.ContainsFunc(p.Apps, func(a App) bool {
+		all[n].leftover = isTemporary(p.Owner, p.Name) || p.automatic() && (!p.Adds || len(p.Apps) == 0) && !slices.ContainsFunc(p.Apps, func(a App) bool {
 			i, exists := newest[a.Name]
 			if !exists { // without a record, these are the first snapshots of a stack's restore point
 				return !a.Upstream && p.recorded()

@@ -2,9 +2,7 @@ package restore
 
 import (
 	"encoding/json"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -29,6 +27,7 @@ type Point struct {
 	Volumes []Volume  `json:"volumes"`
 
 	snapshots []snapshot
+	located   bool // snapshots has all that counts; see Store.locate
 	leftover  bool // its update is unfinished or was rolled back
 }
 
@@ -41,6 +40,7 @@ const (
 	SameImage   Reason = "same-image"  // an update that kept its images
 	Return      Reason = "return"      // a return to another restore point
 	Interrupted Reason = "interrupted" // the rollback of an interrupted apply, whose new version had run
+	Found       Reason = "found"       // the first instance of a replica, on the data that a deleted App has left
 	Failed      Reason = "failed"      // the rollback of a version to which clients could write
 )
 
@@ -75,6 +75,7 @@ type Volume struct {
 
 	external bool // an external volume of a stack
 	file     bool // see renderer.StackVolume.File
+	moved    bool // see volume.Placed.Copy
 }
 
 func (v Volume) place() inventory.Place { return inventory.Place{Pool: v.Pool, Node: v.Node} }
@@ -90,6 +91,7 @@ type snapshot struct {
 	holder  string // the volume, or one of its spares
 	name    string // that of the restore point, unless replicas had different generations
 	created time.Time
+	expires bool
 }
 
 // appOf describes the App of an instance. image is the name of its image.
@@ -118,9 +120,13 @@ func (p *Point) Leaves(name string, next Next) {
 	}
 }
 
-// Include adds a volume of an App that was created after Prepare.
+// Include adds a volume of an App.
 func (p *Point) Include(a renderer.App, v volume.Placed) {
-	p.Volumes = withVolumes(p.Volumes, []Volume{configured(Volume{App: a.Name, Name: v.Name, Pool: v.Pool, Node: v.Node}, a, v.Want)})
+	p.Volumes = withVolumes(p.Volumes, []Volume{placed(a.Name, a, v)})
+}
+
+func placed(name string, a renderer.App, v volume.Placed) Volume {
+	return configured(Volume{App: name, Name: v.Name, Pool: v.Pool, Node: v.Node, moved: v.Copy}, a, v.Want)
 }
 
 // When returns the time of the restore point for a message.
@@ -190,24 +196,6 @@ func (p Point) hasImage(want plan.DesiredState) (same, known bool) {
 		return false, false
 	}
 	return a.Version == want.App.Version || p.Name == nameOf(a.Name, a.Generation, want.App.Version), true // the name may lack characters
-}
-
-// nameOf returns the name of the restore point before an update, such as "wiki-g3-2.4.1".
-func nameOf(owner string, generation int, version string) string {
-	return volume.StoredName(volume.UpdateSnapshot(app.Tags{App: owner, Generation: generation, Version: version}))
-}
-
-var afterOwner = regexp.MustCompile(`^-g([0-9]{1,9})(?:-(.*))?$`)
-
-// parseName undoes nameOf. It reports false for all other names.
-func parseName(owner, name string) (generation int, version string, ok bool) {
-	rest, ours := strings.CutPrefix(name, owner)
-	m := afterOwner.FindStringSubmatch(rest)
-	if !ours || m == nil {
-		return 0, "", false
-	}
-	generation, _ = strconv.Atoi(m[1])
-	return generation, m[2], true
 }
 
 const recordPrefix = "homelab-ops restore point: "

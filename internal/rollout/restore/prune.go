@@ -68,7 +68,7 @@ func (p Pruning) Notices() []inventory.Problem {
 func (c Change) reuses(name string) bool {
 	return !c.Plan.Lockstep && c.Plan.Strategy == plan.Recreate && slices.ContainsFunc(c.Plan.Tasks, func(t plan.Task) bool {
 		return t.Action == plan.Replace && t.Current.Tags.Generation == c.Seen.NewestGeneration() &&
-			name == nameOf(t.Current.Tags.App, t.Current.Tags.Generation, t.Current.Tags.Version)
+			name == nameBefore(t.Current)
 	})
 }
 
@@ -138,6 +138,9 @@ func (s *Store) Prune(ctx context.Context, p Pruning, succeeded bool) (map[strin
 	images := map[string]bool{}
 	for n, snapshots := range surplus(all, changes[0].Want.Rollout.KeepSnapshots, running) {
 		if len(snapshots) == 0 || slices.Contains(p.spared, all[n].Name) || !deletesAll && all[n].Reason != Failed {
+			if err := s.removeExpiry(ctx, all[n]); err != nil {
+				return images, err
+			}
 			continue
 		}
 		for _, fingerprint := range all[n].images() {

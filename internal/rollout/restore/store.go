@@ -76,10 +76,10 @@ func (l *listing) find(ctx context.Context, v Volume) (*volume.Stored, error) {
 	return nil, err
 }
 
-func (s *Store) snapshotsOf(ctx context.Context, v volume.Stored) ([]incus.StorageVolumeSnapshot, error) {
-	all, err := s.Incus.UseTarget(v.Node).GetStoragePoolVolumeSnapshots(ctx, v.Pool, v.Name)
+func (s *Store) snapshotsOf(ctx context.Context, at inventory.Place, name string) ([]incus.StorageVolumeSnapshot, error) {
+	all, err := s.Incus.UseTarget(at.Node).GetStoragePoolVolumeSnapshots(ctx, at.Pool, name)
 	if err != nil && !errors.Is(err, incus.ErrNotFound) {
-		return nil, fmt.Errorf("could not list the snapshots of volume %s: %w", v.Name, err)
+		return nil, fmt.Errorf("could not list the snapshots of volume %s: %w", name, err)
 	}
 	return all, nil
 }

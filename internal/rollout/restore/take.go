@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"golang.org/x/sync/errgroup"
 
@@ -13,22 +12,23 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
-// Take takes a restore point, whose name must be free; see Delete. All instances that use its volumes must be stopped. It writes the record
-// last, so that a record implies that all snapshots were taken.
-func (s *Store) Take(ctx context.Context, p Point) error {
-	if err := p.eachVolume(func(v Volume) error { return s.Volumes.TakeSnapshot(ctx, v.place(), v.Name, p.Name) }); err != nil {
-		return err
-	}
-	return s.describe(ctx, p)
-}
-
-func (s *Store) describe(ctx context.Context, p Point) error {
-	p.Time = s.Volumes.Clock.Now().UTC()
-	return p.eachVolume(func(v Volume) error {
-		if err := s.Incus.UseTarget(v.Node).DescribeStoragePoolVolumeSnapshot(ctx, v.Pool, v.Name, p.Name, p.record()); err != nil {
-			return fmt.Errorf("could not describe snapshot %s of volume %s: %w", p.Name, v.Name, err)
+// Take takes a restore point, and keeps those of its snapshots that exist; see Delete. It makes sure that the named instances are stopped
+// meanwhile. It writes the record last, so that a record implies that all snapshots were taken.
+func (s *Store) Take(ctx context.Context, p Point, stopped ...string) error {
+	take := func() error {
+		if err := p.eachVolume(func(v Volume) error { return s.Volumes.TakeSnapshot(ctx, v.place(), v.Name, p.Name) }); err != nil {
+			return err
 		}
-		return nil
+		p.Time = s.Volumes.Clock.Now().UTC()
+		return p.eachVolume(func(v Volume) error {
+			if err := s.Incus.UseTarget(v.Node).DescribeStoragePoolVolumeSnapshot(ctx, v.Pool, v.Name, p.Name, p.record()); err != nil {
+				return fmt.Errorf("could not describe snapshot %s of volume %s: %w", p.Name, v.Name, err)
+			}
+			return nil
+		})
+	}
+	return s.Instances.WhileStopped(ctx, stopped, take, func() error {
+		return p.eachVolume(func(v Volume) error { return s.Volumes.DeleteSnapshot(ctx, v.place(), v.Name, p.Name) })
 	})
 }
 
@@ -45,26 +45,6 @@ func (p Point) eachVolume(do func(Volume) error) error {
 	return calls.Wait()
 }
 
-// Record makes a restore point of the snapshots that were just taken of one replica.
-func (s *Store) Record(ctx context.Context, c Change, old *inventory.Instance, volumes *volume.Set, next Next) error {
-	p := Point{Name: nameOf(old.Tags.App, old.Tags.Generation, old.Tags.Version), Owner: old.Tags.App, Reason: SameImage, Run: s.Volumes.Run}
-	p.Apps = []App{c.appOf(old)}
-	if next.Fingerprint != old.Tags.Image {
-		p.Leaves(old.Tags.App, next)
-	}
-	untouched := volumes.Untouched(old)
-	for _, v := range c.Want.App.Volumes {
-		if _, has := old.Mounts[v.Name]; has && !slices.Contains(untouched, v.Name) {
-			p.Volumes = append(p.Volumes, configured(mounted(old, v.Name), c.Want.App, v))
-		}
-	}
-	err := s.describe(ctx, p)
-	if errors.Is(err, incus.ErrNotFound) {
-		return nil // earlier releases took snapshots with longer names, and a resumed update keeps them
-	}
-	return err
-}
-
 // Delete deletes all snapshots that have the name of a restore point.
 func (s *Store) Delete(ctx context.Context, p Point) error {
 	found, err := s.find(ctx, p)
@@ -76,6 +56,9 @@ func (s *Store) Delete(ctx context.Context, p Point) error {
 
 // find returns the restore point with the snapshots that exist now. They may be none.
 func (s *Store) find(ctx context.Context, p Point) (Point, error) {
+	if p.located {
+		return p, nil
+	}
 	all, err := s.read(ctx, p.Owner, p.Volumes)
 	for _, one := range all {
 		if one.Name == p.Name {
@@ -102,7 +85,22 @@ var ErrMissing = errors.New("a snapshot is missing")
 
 // Restore returns volumes to a restore point. All instances that use them must be stopped.
 func (s *Store) Restore(ctx context.Context, p Point, volumes []Volume) error {
-	found, err := s.find(ctx, Point{Name: p.Name, Owner: p.Owner, Volumes: volumes})
+	return s.eachSource(ctx, p, volumes, func(v Volume, from volume.Source) error {
+		return s.Volumes.Return(ctx, v.place(), v.Name, from, !v.Existing)
+	})
+}
+
+// Clone creates a volume with the data that each volume had at a restore point. clone returns its name and its settings.
+func (s *Store) Clone(ctx context.Context, p Point, clone func(Volume) incus.StorageVolume) error {
+	return s.eachSource(ctx, p, p.Volumes, func(v Volume, from volume.Source) error {
+		return s.Volumes.CloneSnapshot(ctx, v.place(), from, clone(v))
+	})
+}
+
+// eachSource calls do with the snapshot of each volume, or for none if one is missing.
+func (s *Store) eachSource(ctx context.Context, p Point, volumes []Volume, do func(Volume, volume.Source) error) error {
+	p.Volumes = volumes
+	found, err := s.find(ctx, p)
 	if err != nil {
 		return err
 	}
@@ -111,8 +109,21 @@ func (s *Store) Restore(ctx context.Context, p Point, volumes []Volume) error {
 	}
 	for _, v := range volumes {
 		from, _ := found.source(v)
-		if err := s.Volumes.Return(ctx, v.place(), v.Name, from, !v.Existing); err != nil {
+		if err := do(v, from); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+func (s *Store) rename(ctx context.Context, found Point, name string) error {
+	for _, one := range found.snapshots {
+		op, err := s.Incus.UseTarget(one.Node).RenameStoragePoolVolumeSnapshot(ctx, one.Pool, one.holder, one.name, name)
+		if err == nil {
+			err = op.Wait(ctx)
+		}
+		if err != nil {
+			return fmt.Errorf("could not rename snapshot %s of volume %s: %w", one.name, one.holder, err)
 		}
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/members"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/mount"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/site"
 )
 
@@ -28,6 +29,7 @@ type App struct {
 	Upgrader renderer.Upgrader
 	Incus    Incus
 	Site     site.Site
+	Points   *restore.Store
 	// Restart starts an instance of the old version, and waits until the App type finds it healthy.
 	Restart func(context.Context, *inventory.Instance) (*inventory.Instance, error)
 }

@@ -100,7 +100,7 @@ func (u *Upgrade) prepare(ctx context.Context) error {
 	// Delete the snapshots of earlier updates. Destroy restores a suspended instance's volumes from such snapshots, so destroying the App
 	// after an interrupted upgrade would bring back stale data.
 	for _, t := range a.Plan.Tasks {
-		if err := a.volumesOf(t).DeleteUpdateSnapshots(ctx, t.Current); err != nil {
+		if err := a.Points.DeleteBefore(ctx, t.Current, nil); err != nil {
 			return err
 		}
 	}

@@ -14,8 +14,8 @@ import (
 
 // A move copies each volume twice: whole while the old instance serves, and after its stop only what has changed.
 
-// baseSnapshot lets btrfs and ZFS send only changed blocks to a pool of the same driver. The source and the copy have it between both copies.
-const baseSnapshot = "homelab-ops-move"
+// BaseSnapshot lets btrfs and ZFS send only changed blocks to a pool of the same driver. The source and the copy have it between both copies.
+const BaseSnapshot = "homelab-ops-move"
 
 // recentlyWritten is how long after its time a file may still change. Linux writes back a mapped page within 35 s. The rest is for slow
 // disks, and for the clocks of two nodes.
@@ -56,7 +56,7 @@ func (s *Set) copyAhead(ctx context.Context, c *dataCopy) error {
 	from, driver := s.store.at(c.from), fleet.Find(s.store.Pools, c.Pool).Driver
 	if c.based = driver == fleet.Find(s.store.Pools, c.from.Pool).Driver && (driver == "btrfs" || driver == "zfs"); c.based {
 		if err = s.deleteBase(ctx, c); err == nil { // of an interrupted apply
-			err = takeSnapshot(ctx, from, c.from.Pool, c.Name, baseSnapshot)
+			err = takeSnapshot(ctx, from, c.from.Pool, c.Name, BaseSnapshot)
 		}
 		if err != nil {
 			return skip(err)
@@ -116,11 +116,11 @@ func (s *Set) discard(ctx context.Context, c *dataCopy, cause error) error {
 	return s.deleteCopy(ctx, c, c.under)
 }
 
-// deleteBase deletes baseSnapshot from the source. It looks first, because a cluster answers the deletion of a missing snapshot with status 500.
+// deleteBase deletes BaseSnapshot from the source. It looks first, because a cluster answers the deletion of a missing snapshot with status 500.
 func (s *Set) deleteBase(ctx context.Context, c *dataCopy) error {
 	at := s.store.at(c.from)
-	if there, err := hasSnapshot(ctx, at, c.from.Pool, c.Name, baseSnapshot); err != nil || !there {
+	if there, err := hasSnapshot(ctx, at, c.from.Pool, c.Name, BaseSnapshot); err != nil || !there {
 		return err
 	}
-	return deleteSnapshot(ctx, at, c.from.Pool, c.Name, baseSnapshot)
+	return deleteSnapshot(ctx, at, c.from.Pool, c.Name, BaseSnapshot)
 }

@@ -26,7 +26,7 @@ type dataCopy struct {
 	under    string // temporary name of the copy; empty until this apply starts copying
 	lost     bool   // the answer to the copy request was lost
 	ahead    bool   // CopyAhead has made a first copy
-	based    bool   // the source and the copy may have baseSnapshot
+	based    bool   // the source and the copy may have BaseSnapshot
 }
 
 // FindMoves finds the volumes that have to be copied for the replica's next instance.
@@ -260,7 +260,7 @@ func withoutCopyTags(v *incus.StorageVolume) (incus.StorageVolumePut, bool) {
 func (s *Set) DeleteCopies(ctx context.Context) {
 	for _, c := range s.copies {
 		if c.based {
-			_ = s.deleteBase(ctx, c) // or else PruneSnapshots does
+			_ = s.deleteBase(ctx, c) // or else package restore prunes it
 		}
 		names := []string{c.Name}
 		if c.under != "" {

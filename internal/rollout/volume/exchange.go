@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -17,7 +18,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
-// ZFS can't restore a snapshot if a tool such as sanoid has taken a later one, and Incus can neither list nor delete that snapshot. The
+// ZFS can't restore a snapshot if there is a later one. If a tool such as sanoid has taken that, Incus can neither list nor delete it. The
 // provider then clones its snapshot and exchanges the volume for the clone. The original keeps all its snapshots, under a spare name.
 
 // keyExchange is the tag of an instance from which a volume is detached for an exchange. It holds an exchange as JSON.
@@ -32,80 +33,43 @@ type exchange struct {
 	Devices map[string]map[string]string `json:"devices"` // the devices that were removed from this instance
 }
 
-// restoreByExchange restores a volume from a snapshot that the pool refuses to restore in place.
-func (s *Store) restoreByExchange(ctx context.Context, at Incus, pool, volume, snapshot string) error {
-	ours, err := s.exchangeable(ctx, at, pool, volume)
-	if err != nil {
-		return err
-	}
-	if !ours {
-		return errors.New("the pool restores only the latest snapshot, but another tool has taken a later one (see `zfs list -t snapshot`). " +
-			"Delete it and apply again. The provider can't replace the volume instead, because it isn't only this App's")
-	}
-	return s.exchange(ctx, at, pool, volume, Source{Holder: volume, Snapshot: snapshot})
-}
-
-// exchangeable reports whether a volume belongs to an App or a stack, and only the instances of that owner have it.
-func (s *Store) exchangeable(ctx context.Context, at Incus, pool, volume string) (bool, error) {
-	have, _, err := at.GetStoragePoolVolume(ctx, pool, volume)
-	if err != nil {
+// exchangeable reports whether the provider manages a volume, and can detach it from all that uses it.
+func (s *Store) exchangeable(ctx context.Context, place inventory.Place, volume string, managed bool) (bool, error) {
+	have, _, err := s.at(place).GetStoragePoolVolume(ctx, place.Pool, volume)
+	if err != nil || !managed {
 		return false, err
 	}
-	users, err := s.users(ctx, have)
-	owner := func(config map[string]string) string { return cmp.Or(config[app.KeyStack], config[app.KeyApp]) }
-	ours := owner(have.Config) != "" && len(users) == len(have.UsedBy)
-	for _, user := range users {
-		ours = ours && owner(user.Config) == owner(have.Config)
-	}
-	return ours, err
+	return !slices.ContainsFunc(have.UsedBy, func(user string) bool {
+		u, err := url.Parse(user)
+		return err != nil || !strings.Contains(u.Path, "/instances/") || cmp.Or(u.Query().Get("project"), s.Project) != s.Project
+	}), nil
 }
 
-// exchange replaces a volume with a clone of a snapshot.
-func (s *Store) exchange(ctx context.Context, at Incus, pool, volume string, from Source) error {
+// exchange replaces a volume with a clone of a snapshot. The clone is tagged as an incomplete copy, so that a later apply deletes it if the
+// exchange never begins.
+func (s *Store) exchange(ctx context.Context, place inventory.Place, volume string, from Source) error {
+	at, pool := s.at(place), place.Pool
 	have, _, err := at.GetStoragePoolVolume(ctx, pool, volume)
 	if err != nil {
 		return err
 	}
-	if _, _, err := at.GetStoragePoolVolume(ctx, pool, s.spareName(volume, "")); err == nil { // of an exchange in this second
+	if _, _, err := at.GetStoragePoolVolume(ctx, pool, s.spareName(volume)); err == nil { // of an exchange in this second
 		if err := s.Clock.Sleep(ctx, time.Second); err != nil {
 			return err
 		}
 	}
-	x := exchange{Pool: pool, Volume: volume, Clone: s.copyName(volume), Spare: s.spareName(volume, "")}
-	if err := s.cloneSnapshot(ctx, at, have, x, from); err != nil {
+	x := exchange{Pool: pool, Volume: volume, Clone: s.copyName(volume), Spare: s.spareName(volume)}
+	config := inventory.Patched(have.Config, map[string]string{app.KeyCopyOf: tag(placeOf(pool, have.Location)), app.KeyPhase: string(app.Copying)})
+	if err = s.delete(ctx, at, pool, x.Clone); err == nil { // of an earlier attempt
+		err = s.CloneSnapshot(ctx, place, from, incus.StorageVolume{Name: x.Clone, Description: have.Description, Config: config})
+	}
+	if err == nil {
+		err = takeSnapshot(ctx, at, pool, x.Clone, from.Snapshot) // a repeated rollback needs it
+	}
+	if err != nil {
 		return fmt.Errorf("the pool restores only the latest snapshot, and the provider could not copy the snapshot to a new volume: %w", err)
 	}
 	return s.finishExchange(ctx, at, x, nil)
-}
-
-// cloneSnapshot creates the clone. It is tagged as an incomplete copy, so that a later apply deletes it if the exchange never begins.
-func (s *Store) cloneSnapshot(ctx context.Context, at Incus, have *incus.StorageVolume, x exchange, from Source) error {
-	all, err := at.GetStoragePoolVolumeSnapshots(ctx, x.Pool, from.Holder)
-	if err != nil {
-		return err
-	}
-	config := maps.Clone(have.Config)
-	maps.DeleteFunc(config, func(key, _ string) bool { return strings.HasPrefix(key, "volatile.") })
-	for _, one := range all {
-		for key, value := range one.Config {
-			if one.Name == from.Snapshot && strings.HasPrefix(key, "volatile.idmap.") { // the owners of the files at that time
-				config[key] = value
-			}
-		}
-	}
-	config[app.KeyCopyOf], config[app.KeyPhase] = tag(placeOf(x.Pool, have.Location)), string(app.Copying)
-	if err := s.delete(ctx, at, x.Pool, x.Clone); err != nil { // of an earlier attempt
-		return err
-	}
-	source := incus.StorageVolumeSource{Pool: x.Pool, Name: from.Holder + "/" + from.Snapshot, VolumeOnly: true}
-	op, err := at.CopyStoragePoolVolume(ctx, x.Pool, source, incus.StorageVolume{Name: x.Clone, Description: have.Description, Config: config})
-	if err == nil {
-		err = op.Wait(ctx)
-	}
-	if err != nil {
-		return err
-	}
-	return takeSnapshot(ctx, at, x.Pool, x.Clone, from.Snapshot) // a repeated rollback needs it
 }
 
 // FinishExchanges completes the exchanges of an interrupted rollback. Call it before anything else uses the volumes:

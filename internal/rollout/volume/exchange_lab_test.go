@@ -10,6 +10,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
@@ -62,7 +63,7 @@ func TestLabAttachedVolumeIsExchangedForItsSnapshot(t *testing.T) {
 	}
 	store := &Store{Env: Env{Incus: server, Clock: retry.SystemClock{}, Run: "RUN"}, App: "web", Project: project}
 	store.Log, store.Warn = func(context.Context, string, map[string]any) {}, func(_, format string, args ...any) { t.Logf(format, args...) }
-	if _, err := store.restore(t.Context(), server, pool, "web-0-data", "web-g0"); err != nil {
+	if err := store.Return(t.Context(), inventory.Place{Pool: pool}, "web-0-data", Source{Holder: "web-0-data", Snapshot: "web-g0"}, true); err != nil {
 		t.Fatal(err)
 	}
 	cli("start", "web")

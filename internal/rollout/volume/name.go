@@ -9,23 +9,6 @@ import (
 // MaxName is the maximum length of the name of a volume or a snapshot, since Incus 6.16.
 const MaxName = 64
 
-// snapshotName returns the name under which a snapshot is stored. Incus also requires a letter or a digit at its end. The beginning, which
-// has the App and the generation, always fits.
-func snapshotName(name string) string {
-	return strings.TrimRight(name[:min(len(name), MaxName)], "._-")
-}
-
-// findSnapshot returns the index of a snapshot in a list of stored names, or -1. Earlier releases of the provider stored the full name,
-// which earlier releases of Incus accept.
-func findSnapshot(stored []string, name string) int {
-	for n, one := range stored {
-		if one == name || one == snapshotName(name) {
-			return n
-		}
-	}
-	return -1
-}
-
 // withSuffix returns the name of a temporary or spare copy of a volume. If the name would be too long, a hash replaces a part of it.
 func withSuffix(volume, suffix string) string {
 	if len(volume)+len(suffix) <= MaxName {
@@ -42,6 +25,6 @@ func (s *Store) copyName(volume string) string {
 
 // spareName returns the name of a volume that keeps the later snapshots of a restored volume. It includes the time, so that a retry never
 // reuses an incomplete copy.
-func (s *Store) spareName(volume, label string) string {
-	return withSuffix(volume, "-"+label+s.Clock.Now().UTC().Format("20060102-150405"))
+func (s *Store) spareName(volume string) string {
+	return withSuffix(volume, "-"+s.Clock.Now().UTC().Format("20060102-150405"))
 }

@@ -1,10 +1,12 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"maps"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
@@ -17,9 +19,6 @@ import (
 
 // spareKey is the key of a spare volume that names the volume whose snapshots it keeps.
 const spareKey = "user.copy-of"
-
-// StoredName returns the name under which a snapshot is stored.
-func StoredName(snapshot string) string { return snapshotName(snapshot) }
 
 // InPool returns all custom volumes of a pool.
 func (s *Store) InPool(ctx context.Context, pool string) ([]Stored, error) {
@@ -38,33 +37,38 @@ func (s *Store) InPool(ctx context.Context, pool string) ([]Stored, error) {
 type Placed struct {
 	Volume
 	Node string
+	New  bool // this apply has created it
+	Copy bool // it comes from another pool or node, where a rollback finds the original
 }
 
 // Stored returns the replica's volumes where its new instance has them.
 func (s *Set) Stored() []Placed {
 	var all []Placed
 	for _, v := range s.All() {
-		all = append(all, Placed{v, s.place(v).Node})
+		all = append(all, Placed{Volume: v, Node: s.place(v).Node, New: s.isNew(v), Copy: s.copyOf(v) != nil})
 	}
 	return all
+}
+
+// Owned returns the mounted volumes of an instance that its App may restore, by device: the replica's own, and those that belong to no App.
+func (s *Store) Owned(ctx context.Context, i *inventory.Instance) (map[string]Stored, error) {
+	all := map[string]Stored{}
+	for device, mounted := range i.Mounts {
+		have, _, err := s.at(i.PlaceOf(device)).GetStoragePoolVolume(ctx, mounted.Pool, mounted.Volume)
+		switch {
+		case errors.Is(err, incus.ErrNotFound):
+		case err != nil:
+			return nil, fmt.Errorf("could not read volume %s of %s: %w", mounted.Volume, i.Name, err)
+		case have.Config[app.KeyApp] == "", have.Config[app.KeyApp] == i.Tags.App && app.Current(have.Config)[app.KeyReplica] == i.Tags.Replica:
+			all[device] = Stored{*have, i.PlaceOf(device)}
+		}
+	}
+	return all, nil
 }
 
 // SpareOf reports whether v keeps earlier snapshots of the named volume.
 func (v Stored) SpareOf(name string) bool {
 	return v.Config[spareKey] == name && v.Config[app.KeyApp] == ""
-}
-
-// TakeSnapshot takes a snapshot of a volume, unless the volume has a snapshot of that name.
-func (s *Store) TakeSnapshot(ctx context.Context, at inventory.Place, volume, name string) error {
-	if err := takeSnapshot(ctx, s.at(at), at.Pool, volume, name); err != nil && !errors.Is(err, incus.ErrAlreadyExists) {
-		return fmt.Errorf("could not take a snapshot of volume %s: %w", volume, err)
-	}
-	return nil
-}
-
-// DeleteSnapshot deletes a snapshot. It succeeds if the snapshot is already gone.
-func (s *Store) DeleteSnapshot(ctx context.Context, at inventory.Place, volume, name string) error {
-	return deleteSnapshot(ctx, s.at(at), at.Pool, volume, name)
 }
 
 // Source is a snapshot to which a volume returns.
@@ -79,17 +83,21 @@ func (s *Store) Return(ctx context.Context, place inventory.Place, volume string
 	at := s.at(place)
 	s.Log(ctx, "restore volume "+volume+" from snapshot "+from.Snapshot, nil)
 	err := s.despiteSize(ctx, at, place.Pool, volume, func() error {
-		inPlace, err := s.restoresInPlace(ctx, place, volume, from)
-		if inPlace {
-			err = at.RestoreStoragePoolVolumeSnapshot(ctx, place.Pool, volume, from.Snapshot)
-		}
-		switch {
-		case err != nil && !errors.Is(err, incus.ErrLaterSnapshot), err == nil && inPlace:
+		later, err := s.blockers(ctx, place, volume, from.Snapshot)
+		if err == nil && len(later) == 0 && from.Holder == volume {
+			if err = at.RestoreStoragePoolVolumeSnapshot(ctx, place.Pool, volume, from.Snapshot); !errors.Is(err, incus.ErrLaterSnapshot) {
+				return err
+			}
+		} else if err != nil {
 			return err
-		case managed:
-			return s.exchange(ctx, at, place.Pool, volume, from)
 		}
-		return errors.New("the pool restores only the latest snapshot, and the provider never replaces an existing volume. Delete its later snapshots")
+		switch can, err := s.exchangeable(ctx, place, volume, managed); {
+		case err != nil:
+			return err
+		case !can:
+			return blockedError(place.Pool, volume, later)
+		}
+		return s.exchange(ctx, place, volume, from)
 	})
 	if err != nil {
 		return fmt.Errorf("could not restore volume %s from snapshot %s: %w", volume, from.Snapshot, err)
@@ -97,17 +105,35 @@ func (s *Store) Return(ctx context.Context, place inventory.Place, volume string
 	return nil
 }
 
-// restoresInPlace reports whether a restore is possible and deletes no snapshot, as it would with zfs.remove_snapshots.
-func (s *Store) restoresInPlace(ctx context.Context, place inventory.Place, volume string, from Source) (bool, error) {
-	if from.Holder != volume {
-		return false, nil
+// CloneSnapshot creates a volume with the data of a snapshot, in the same pool.
+func (s *Store) CloneSnapshot(ctx context.Context, place inventory.Place, from Source, clone incus.StorageVolume) error {
+	all, err := s.at(place).GetStoragePoolVolumeSnapshots(ctx, place.Pool, from.Holder)
+	if err != nil {
+		return err
 	}
-	all, err := snapshotNames(ctx, s.at(place), place.Pool, volume)
-	if err != nil || slices.Index(all, from.Snapshot) == len(all)-1 {
-		return err == nil, err
+	clone.Config = maps.Clone(clone.Config)
+	maps.DeleteFunc(clone.Config, func(key, _ string) bool { return strings.HasPrefix(key, "volatile.") })
+	for _, one := range all {
+		for key, value := range one.Config {
+			if one.Name == from.Snapshot && strings.HasPrefix(key, "volatile.idmap.") { // the owners of the files at that time
+				clone.Config[key] = value
+			}
+		}
 	}
-	blocks, err := s.restoresOnlyLatest(ctx, place.Pool)
-	return err == nil && !blocks, err
+	return s.copyInPool(ctx, place.Node, incus.StorageVolumeSource{Pool: place.Pool, Name: from.Holder + "/" + from.Snapshot, VolumeOnly: true}, clone)
+}
+
+// copyInPool copies a volume or a snapshot. In a cluster, Incus needs a node for that even if all nodes share the pool.
+func (s *Store) copyInPool(ctx context.Context, node string, from incus.StorageVolumeSource, to incus.StorageVolume) error {
+	server, err := s.Incus.GetServer(ctx)
+	if err != nil {
+		return err
+	}
+	op, err := s.on(cmp.Or(node, server.Environment.ServerName)).CopyStoragePoolVolume(ctx, from.Pool, from, to)
+	if err != nil {
+		return err
+	}
+	return op.Wait(ctx)
 }
 
 // CheckSpaceOf is Set.CheckSpace for some devices of an instance of another App.

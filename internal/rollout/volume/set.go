@@ -40,12 +40,10 @@ type Volume struct {
 // Set manages the volumes of one replica.
 type Set struct {
 	Replica
-	Found string // name of the snapshots that SnapshotFound took of pre-existing data; empty if none
 
 	store   *Store
 	created []Volume // volumes that this apply created
 	unused  []Volume // volumes that no instance has used yet
-	found   []Volume // volumes of which this apply has taken the snapshot Found, until they are restored
 	copies  []*dataCopy
 }
 

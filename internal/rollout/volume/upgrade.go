@@ -56,12 +56,8 @@ func (s *Set) clone(ctx context.Context, v Volume, name string) error {
 	}
 	config[app.KeyUpgradeOf] = v.Name
 	delete(config, app.KeyReplacedAt)
-	op, err := s.here().CopyStoragePoolVolume(ctx, v.Pool, incus.StorageVolumeSource{Pool: v.Pool, Name: v.Name, Project: s.store.Project, VolumeOnly: true},
-		incus.StorageVolume{Name: name, Description: source.Description, Config: config})
-	if err != nil {
-		return err
-	}
-	return op.Wait(ctx)
+	from := incus.StorageVolumeSource{Pool: v.Pool, Name: v.Name, Project: s.store.Project, VolumeOnly: true}
+	return s.store.copyInPool(ctx, s.Node, from, incus.StorageVolume{Name: name, Description: source.Description, Config: config})
 }
 
 // CompleteClones marks the cloned volumes as complete, but not in service yet.

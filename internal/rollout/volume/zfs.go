@@ -13,39 +13,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
-// moveLaterSnapshots prepares a restore in a pool that can restore only the latest snapshot of a volume, such as ZFS. If there are later
-// snapshots, it copies the volume with all snapshots to a new volume. It then deletes the later snapshots from the original.
-func (s *Store) moveLaterSnapshots(ctx context.Context, at Incus, pool, volume string, later []string) error {
-	if len(later) == 0 {
-		return nil
-	}
-	if blocks, err := s.restoresOnlyLatest(ctx, pool); err != nil || !blocks {
-		return err
-	}
-	have, _, err := at.GetStoragePoolVolume(ctx, pool, volume)
-	if err != nil {
-		return err
-	}
-	names := strings.Join(later, ", ")
-	blocked := fmt.Sprintf("the pool restores only the latest snapshot, but the volume has later ones: %s. "+
-		"Run `incus storage volume snapshot delete %s %s NAME` for each of them", names, pool, volume)
-	if have.Config[app.KeyApp] != s.App {
-		return fmt.Errorf("%s. The provider doesn't delete these snapshots, because this App doesn't manage the volume", blocked)
-	}
-	name := s.spareName(volume, "")
-	if err := backUp(ctx, at, pool, have, name); err != nil {
-		return fmt.Errorf("%s. The provider could not move them to a new volume: %w", blocked, err)
-	}
-	s.Warn("Snapshots moved", "the pool restores only the latest snapshot, so the later snapshots of volume %s (%s) were moved to the new volume %s. "+
-		"Delete that volume if you don't need them.", volume, names, name)
-	for _, snapshot := range slices.Backward(later) {
-		if err := deleteSnapshot(ctx, at, pool, volume, snapshot); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 func (s *Store) restoresOnlyLatest(ctx context.Context, pool string) (bool, error) {
 	p, err := s.Incus.GetStoragePool(ctx, pool)
 	return err == nil && fleet.Pool{Driver: p.Driver}.RestoresOnlyLatest(), err
@@ -64,17 +31,6 @@ func (s *Set) CheckExisting() []inventory.Problem {
 	return all
 }
 
-// backUp copies a volume and its snapshots to a new volume outside the App.
-func backUp(ctx context.Context, at Incus, pool string, have *incus.StorageVolume, name string) error {
-	spare := spareOf(have.Name, have.Config)
-	op, err := at.CopyStoragePoolVolume(ctx, pool, incus.StorageVolumeSource{Pool: pool, Name: have.Name},
-		incus.StorageVolume{Name: name, Description: spare.Description, Config: spare.Config})
-	if err != nil {
-		return err
-	}
-	return op.Wait(ctx)
-}
-
 // spareOf returns the settings of a volume outside the App that keeps the snapshots of another volume.
 func spareOf(volume string, config map[string]string) incus.StorageVolumePut {
 	config = maps.Clone(config)
@@ -84,4 +40,50 @@ func spareOf(volume string, config map[string]string) incus.StorageVolumePut {
 	}
 	config[spareKey] = volume // if config were empty, a copy would get the source's, including the App's tags
 	return incus.StorageVolumePut{Description: "volume " + volume + " before a rollback", Config: config}
+}
+
+// Blocks reports whether a new snapshot of a volume would keep Return from restoring an earlier one.
+func (s *Store) Blocks(ctx context.Context, place inventory.Place, volume string, managed bool) (bool, error) {
+	if blocks, err := s.restoresOnlyLatest(ctx, place.Pool); err != nil || !blocks {
+		return false, err
+	}
+	can, err := s.exchangeable(ctx, place, volume, managed)
+	return !can, err
+}
+
+// MoveSnapshot moves a snapshot to a new spare volume, and returns the name of that volume. It copies all data: a clone would depend on the snapshot.
+func (s *Store) MoveSnapshot(ctx context.Context, place inventory.Place, volume, snapshot string) (string, error) {
+	at, name := s.at(place), s.spareName(volume)
+	have, _, err := at.GetStoragePoolVolume(ctx, place.Pool, volume)
+	if err != nil {
+		return "", err
+	}
+	spare := spareOf(volume, have.Config)
+	from := incus.StorageVolumeSource{Pool: place.Pool, Name: volume}
+	if err := s.copyInPool(ctx, place.Node, from, incus.StorageVolume{Name: name, Description: spare.Description, Config: spare.Config}); err != nil {
+		return "", err
+	}
+	return name, deleteSnapshot(ctx, at, place.Pool, volume, snapshot)
+}
+
+// blockers returns the later snapshots that keep the pool from restoring a snapshot. With zfs.remove_snapshots, it would delete them.
+func (s *Store) blockers(ctx context.Context, place inventory.Place, volume, snapshot string) ([]string, error) {
+	all, err := snapshotNames(ctx, s.at(place), place.Pool, volume)
+	later := all[slices.Index(all, snapshot)+1:]
+	if err != nil || len(later) == 0 {
+		return nil, err
+	}
+	if blocks, err := s.restoresOnlyLatest(ctx, place.Pool); err != nil || !blocks {
+		return nil, err
+	}
+	return later, nil
+}
+
+func blockedError(pool, volume string, later []string) error {
+	what := "another tool has taken a later one (see `zfs list -t snapshot`). Delete it and apply again"
+	if len(later) > 0 {
+		what = fmt.Sprintf("the volume has later ones: %s. Run `incus storage volume snapshot delete %s %s NAME` for each of them",
+			strings.Join(later, ", "), pool, volume)
+	}
+	return fmt.Errorf("the pool restores only the latest snapshot, but %s. The provider can't replace the volume instead, because it isn't only this App's", what)
 }
