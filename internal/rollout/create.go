@@ -69,7 +69,7 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 		rep.next.Seen, rep.node, rep.found.Name = c, c.Node, c.Config[app.KeyFound]
 		rep.stage, rep.next.Started = started, true
 		// Adopt the candidate by tagging it with our run ID. If the run that created it is still active, it sees the new ID and stops.
-		tags := map[string]string{app.KeyRun: r.id, app.KeyFirstRun: c.FirstRun(), app.KeyPending: r.pending}
+		tags := map[string]string{app.KeyRun: r.id, app.KeyFirstRun: c.FirstRun(), app.KeyPending: r.group.pending}
 		return r.instances.Tag(ctx, rep.next.Name, rep.want.Spec.InPlace.Description, tags)
 	}
 	binding, inPlace := rep.want.Spec.InPlace.Binding, rep.want.Spec.InPlace.Files
@@ -87,7 +87,7 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 	post := r.post(rep)
 	fills := r.image.Container && rep.volumes.Unused()
 	// Create and start the instance in one request if nothing has to be done in between.
-	post.Start = r.site.StartsOnCreate && len(files) == 0 && !issues && !fills && rep.node != "" && r.plan.Strategy != plan.Recreate && r.lockstep == nil
+	post.Start = r.site.StartsOnCreate && len(files) == 0 && !issues && !fills && rep.node != "" && r.plan.Strategy != plan.Recreate
 	node := ""
 	if r.site.Mode == fleet.Cluster {
 		node = rep.node
@@ -158,14 +158,15 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 	c := settings.Candidate{
 		Name: rep.next.Name, Identity: rep.identity(), Kind: r.kind, Want: rep.want, VM: r.want.App.VM, Old: rep.Current,
 		Image: r.image, Containers: r.containers, Boot: r.site.Boot, Volumes: rep.volumes.All(), Upstreams: rep.upstreams, Term: r.terms[r.name],
-		Tags: map[string]string{app.KeyRun: r.id, app.KeyPending: r.pending, app.KeyFound: rep.found.Name, app.KeyArguments: r.want.Arguments},
+		Tags: map[string]string{app.KeyRun: r.id, app.KeyPending: r.group.pending, app.KeyFound: rep.found.Name, app.KeyArguments: r.want.Arguments},
 	}
 	c.Tags[app.KeyRestored] = r.plan.RestorePoint
 	if r.want.Prior.New && rep == r.replicas[0] {
 		c.Tags[app.KeyCreating] = "true"
 	}
-	// After a reboot, only the old instance may start. That ends with suspendOld, or in a blue-green rollout with promote.
-	c.NoBoot = r.lockstep != nil || slices.Contains(rep.todo, plan.SuspendOld) || slices.Contains(rep.todo, plan.StopOld) && !r.plan.StableNames
+	// After a reboot, the instance may start only if it has its data, and if no old one does. That begins with suspendOld or promote.
+	oldBoots := slices.Contains(rep.todo, plan.SuspendOld) || slices.Contains(rep.todo, plan.StopOld) && !r.plan.StableNames
+	c.NoBoot = oldBoots || rep.point.Joint
 	return c.Post()
 }
 
@@ -176,9 +177,7 @@ func (r *run) start(ctx context.Context, rep *replica) error {
 	if err := rep.volumes.WriteFiles(ctx, rep.want.Spec.AllFiles()); err != nil {
 		return err
 	}
-	if r.lockstep == nil && r.plan.Strategy != plan.MajorUpgrade && rep.measuresHandover() {
-		rep.handover = r.Clock.Now().Sub(rep.stopped)
-	}
+	r.noteHandover(rep, rep.stopped)
 	err := retry.WhileBusy(ctx, r.Clock, rep.deadline, func() error { return r.instances.Start(ctx, rep.next.Name) })
 	if err == nil {
 		rep.stage, rep.next.Started = started, true

@@ -141,3 +141,11 @@ func exists(name string, fixedName bool, seen inventory.App) *Failure {
 	f.Advice = fmt.Sprintf("To manage it with this resource, import it: `terraform import %s.<name> %s`. Otherwise choose another name.", resource, name)
 	return f
 }
+
+// failedTo returns the error of a step that concerns no single instance; nil if err is nil.
+func failedTo(doing string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return &stepError{doing: doing, err: err}
+}

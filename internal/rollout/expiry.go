@@ -18,15 +18,15 @@ const renewToken = "Get a new oidc_token and apply again. If its lifetime is too
 
 // beforeExpiry runs a rollout so that it can still roll back before the client's token expires. It cancels the rollout early enough, and
 // doesn't begin one that can't finish until then.
-func (g group) beforeExpiry(ctx context.Context, rollOut func(context.Context) error) error {
-	r := g[0]
+func (g *group) beforeExpiry(ctx context.Context, rollOut func(context.Context) error) error {
+	r := g.runs[0]
 	left := r.TokenExpiry.Sub(r.Clock.Now())
 	// If the token seems to have expired, the server has just accepted it: the server doesn't check it, or the clocks differ.
-	if left <= 0 || !slices.ContainsFunc(g, func(r *run) bool { return r.plan.Has(plan.Create, plan.Replace) }) {
+	if left <= 0 || !slices.ContainsFunc(g.runs, func(r *run) bool { return r.plan.Has(plan.Create, plan.Replace) }) {
 		return rollOut(ctx)
 	}
 	reserve, least := rollbackReserve, time.Duration(0)
-	for _, r := range g {
+	for _, r := range g.runs {
 		reserve += r.want.App.Lifecycle.StopTimeout // a cancellation doesn't interrupt a stop
 		least += shortestRollout(r.want.DesiredState, r.plan)
 	}

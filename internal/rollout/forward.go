@@ -62,7 +62,7 @@ func (r *run) startStopped(ctx context.Context) error {
 				return r.stopped("add "+rep.next.Name+" to the endpoint", rep.next.Name, err)
 			}
 		}
-		if !rep.StartsFirst() {
+		if !rep.WasStopped() {
 			continue
 		}
 		now, _, err := r.restart(ctx, r.want.AppOf(rep.Replica.Key), rep.Current, r.want.Rollout.MinHealthyTime, r.want.Rollout.HealthyDeadline)
@@ -84,12 +84,9 @@ func (r *run) startStopped(ctx context.Context) error {
 // replaceIndependent adds and replaces instances that don't form a cluster.
 func (r *run) replaceIndependent(ctx context.Context) error {
 	parallel, take := r.want.Rollout.Parallel(r.want.Replicas, len(r.replicas)), r.takeForward
-	switch {
-	case r.plan.Order == plan.Together:
+	if r.plan.Order == plan.Together {
 		r.continuePromoted()
-	case len(r.group) > 1:
-		parallel = 1
-	default:
+	} else {
 		parallel, take = 1, r.takeAll
 	}
 	if err := r.addCandidates(ctx); err != nil {

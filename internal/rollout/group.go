@@ -4,89 +4,114 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
-// A rollout of several Apps is committed by one write; see inventory.GroupTag. If the apply is killed before that write, the next apply of
-// each App rolls back. If it is killed after that write, each App keeps its new instances.
+// group is the Apps of one rollout, with what their stages share. One App is a group of one.
+type group struct {
+	names   []string
+	runs    []*run
+	pruning restore.Pruning
 
-// checkGroup returns an error if a plan has steps that can't wait for the other Apps of a group.
-func checkGroup(p plan.Plan, seen inventory.App) error {
-	switch {
-	case p.Strategy == plan.MajorUpgrade || seen.Upgrading():
-		return errors.New("a major upgrade can't be rolled back together with other Apps. Apply it separately")
-	case p.Order == plan.Members && p.Has(plan.Create, plan.Replace):
-		return errors.New("new members of a cluster can't be rolled back together with other Apps. Apply this change separately")
-	}
-	return nil
+	// Only the strategy recreate sets the rest.
+	restore.Rollout
+	pending  string    // value of app.KeyPending for the new instances
+	began    time.Time // when the downtime began
+	promised bool      // see keepIfKilled
+	opened   bool      // ports may be open again
+	kept     string    // name of the restore point with the data that the rollback discards; empty for none
 }
 
-// newcomers returns the replicas that get a new instance in a group of several Apps or in lockstep, each with its App.
-func (g group) newcomers() (runs []*run, replicas []*replica) {
-	for _, r := range g {
+func newGroup(wants []plan.Request) *group {
+	g := &group{}
+	for _, want := range wants {
+		g.names = append(g.names, want.App.Name)
+	}
+	return g
+}
+
+func (g *group) add(r *run) { g.runs, r.group = append(g.runs, r), g }
+
+func (g *group) has(name string) bool { return slices.Contains(g.names, name) }
+
+// allOrNothing reports whether a failure also undoes the changes in place.
+func (g *group) allOrNothing() bool { return len(g.runs) > 1 || g.Point.Joint }
+
+// newcomer is a replica that gets a new instance.
+type newcomer struct {
+	run *run
+	rep *replica
+}
+
+func (g *group) newcomers() (all []newcomer) {
+	for _, r := range g.runs {
 		for _, rep := range r.replicas {
-			if rep.Creates() && (len(g) > 1 || r.lockstep != nil) {
-				runs, replicas = append(runs, r), append(replicas, rep)
+			if rep.Creates() {
+				all = append(all, newcomer{r, rep})
 			}
 		}
 	}
-	return runs, replicas
+	return all
 }
 
-// markPending chooses the value of app.KeyPending for the new instances.
-func (g group) markPending() {
-	if runs, replicas := g.newcomers(); len(runs) > 0 {
-		for _, r := range g {
-			r.pending = inventory.GroupTag(runs[0].id, replicas[0].Instance, replicas[0].Generation)
-		}
+// tag sets tags of the new instance.
+func (n newcomer) tag(ctx context.Context, tags map[string]string) error {
+	return retry.WhileTemporary(ctx, n.run.Clock, func() error {
+		return n.run.instances.Tag(ctx, n.rep.next.Name, n.rep.want.Spec.InPlace.Description, tags)
+	})
+}
+
+// One write decides what the apply after a kill does with all new instances; see inventory.GroupTag.
+
+// keepIfKilled makes that write before any traffic is switched, so that a kill never costs what clients write from then on.
+func keepIfKilled(r *run, ctx context.Context) error {
+	first := r.group.newcomers()[0]
+	r.group.promised = true
+	r.log(ctx, "commit the rollout unless the settle time fails", nil)
+	return failedTo("record the commit of the rollout on "+first.rep.next.Name, uninterrupted(ctx, func(ctx context.Context) error {
+		return first.tag(ctx, inventory.CommitTags(r.group.pending))
+	}))
+}
+
+// revokeKeeping undoes keepIfKilled, so that the apply after an interrupted rollback continues to roll back.
+func revokeKeeping(b *rollback, ctx context.Context) error {
+	if !b.group.promised {
+		return nil
 	}
+	_, err := retry.Gone(b.group.newcomers()[0].tag(ctx, map[string]string{app.KeyPending: b.group.pending, app.KeyCommitted: ""}))
+	return b.notBegun(err)
 }
 
-// decide commits the rollout of several Apps, and then records that on each new instance. If the server refuses the first write, decide
-// rolls back.
-func (g group) decide(ctx context.Context) error {
-	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
-	defer stop()
-	runs, replicas := g.newcomers()
-	for n, rep := range replicas {
-		r, name := runs[n], rep.next.Name
-		r.log(r.withReplica(ctx, rep), "record the commit of the rollout on "+name, nil)
-		err := r.recordCommit(ctx, name, rep.want.Spec.InPlace.Description, r.pending)
-		if err == nil {
-			continue
-		}
-		failure := r.stopped("record the commit of the rollout on "+name, name, err)
-		if n > 0 {
+// recordCommit repeats the write of keepIfKilled on the other new instances.
+func recordCommit(r *run, ctx context.Context) error {
+	for _, n := range r.group.newcomers()[1:] {
+		name := n.rep.next.Name
+		r.log(n.run.withReplica(n.run.prefix(ctx), n.rep), "record the commit of the rollout on "+name, nil)
+		if err := uninterrupted(ctx, func(ctx context.Context) error { return n.tag(ctx, inventory.CommitTags(r.group.pending)) }); err != nil {
+			failure := n.run.stopped("record the commit of the rollout on "+name, name, err)
 			failure.Now = []string{"All Apps run their new versions. The next apply deletes their old instances."}
-			return failure
-		}
-		raw, _, unread := r.Incus.GetInstance(ctx, name)
-		switch {
-		case unread == nil && raw.Config[app.KeyCommitted] == r.pending: // only the answer was lost
-		case unread == nil && !retry.Temporary(err), errors.Is(unread, incus.ErrNotFound): // without a refusal, the write may still take effect
-			return g.back(ctx, r, &stepError{instance: name, doing: failure.Doing, err: err})
-		default:
-			failure.Now = []string{"All Apps run their new versions. If the server has not recorded the commit, the next apply rolls them back."}
 			return failure
 		}
 	}
 	return nil
 }
 
-func (s *scope) recordCommit(ctx context.Context, instance, description, group string) error {
-	return retry.WhileTemporary(ctx, s.Clock, func() error { return s.instances.Tag(ctx, instance, description, inventory.CommitTags(group)) })
-}
-
-// finishCommit completes the records of an interrupted decide. It must come before any instance of the App is deleted, because that instance
-// may have the only record. It needs no lock of the other Apps: their applies would write the same.
+// finishCommit completes an interrupted recordCommit. It must come before any instance of the App is deleted, because that instance may have
+// the only record. It needs no lock of the other Apps: their applies would write the same.
 func (s *scope) finishCommit(ctx context.Context, seen inventory.App) error {
 	for _, raw := range seen.Pending {
-		if err := s.recordCommit(ctx, raw.Name, raw.Description, raw.Config[app.KeyPending]); err != nil && !errors.Is(err, incus.ErrNotFound) {
+		err := retry.WhileTemporary(ctx, s.Clock, func() error {
+			return s.instances.Tag(ctx, raw.Name, raw.Description, inventory.CommitTags(raw.Config[app.KeyPending]))
+		})
+		if err != nil && !errors.Is(err, incus.ErrNotFound) {
 			return fmt.Errorf("could not record the commit of the last rollout on %s: %w", raw.Name, err)
 		}
 	}

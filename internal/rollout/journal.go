@@ -14,7 +14,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
-// resolveJournal ends the interrupted lockstep rollout that an App was part of. It locks the other Apps of that rollout for this time.
+// resolveJournal ends the interrupted joint rollout that an App was part of. It locks the other Apps of that rollout for this time.
 func (s *scope) resolveJournal(ctx context.Context, seen inventory.App, held []string) (restore.Outcome, error) {
 	others := slices.DeleteFunc(inventory.JournalApps(seen.Journal), func(name string) bool { return slices.Contains(held, name) })
 	locked, whileLocked, release, err := s.lockAll(ctx, others)
@@ -48,34 +48,33 @@ func (s *scope) resolveJournal(ctx context.Context, seen inventory.App, held []s
 	return done, nil
 }
 
-// observeResolved is observe, after it has ended any interrupted lockstep rollout. That changes the Apps, so it plans them again. It also
+// observeResolved is observe, after it has ended any interrupted joint rollout. That changes the Apps, so it plans them again. It also
 // returns the Apps whose data it has restored, and which are now stopped.
-func (e *Engine) observeResolved(ctx context.Context, names []string, wants []plan.Request, results []Result) (group, []string, error) {
-	g, err := e.observe(ctx, names, wants, results)
-	at := slices.IndexFunc(g, func(r *run) bool { return r.seen.Journal != nil })
+func (e *Engine) observeResolved(ctx context.Context, wants []plan.Request, results []Result) (*group, []string, error) {
+	g, err := e.observe(ctx, wants, results)
+	at := slices.IndexFunc(g.runs, func(r *run) bool { return r.seen.Journal != nil })
 	if at < 0 {
 		return g, nil, err
 	}
-	r := g[at]
+	r := g.runs[at]
 	done, err := r.resolveJournal(ctx, r.seen, lockedApps(wants))
 	if err != nil {
 		results[at].Warnings = r.warnings
-		return nil, nil, err
+		return &group{}, nil, err
 	}
-	g, restored, err := e.observeResolved(ctx, names, wants, results)
+	g, restored, err := e.observeResolved(ctx, wants, results)
 	if err != nil {
 		results[at].Warnings = append(r.warnings, results[at].Warnings...)
 	} else {
-		g[at].warnings = append(r.warnings, g[at].warnings...)
+		g.runs[at].warnings = append(r.warnings, g.runs[at].warnings...)
 	}
 	return g, append(restored, done.Restored...), err
 }
 
-// revive starts the old instances again if an apply has restored their data, and then fails before its own first step. g is nil if it has
-// failed to observe the Apps.
-func (e *Engine) revive(ctx context.Context, g group, wants []plan.Request, restored []string, cause error) {
+// revive starts the old instances again if an apply has restored their data, and then fails before its own first step.
+func (e *Engine) revive(ctx context.Context, g *group, wants []plan.Request, restored []string, cause error) {
 	var f *Failure
-	if len(restored) == 0 || !errors.As(cause, &f) || g != nil && g[len(g)-1].begun {
+	if len(restored) == 0 || !errors.As(cause, &f) || len(g.runs) > 0 && g.runs[len(g.runs)-1].begun {
 		return
 	}
 	f.Now = []string{"An interrupted update was rolled back: the data of " + inventory.Joined(restored) + " is as it was before that update."}
@@ -88,7 +87,7 @@ func (e *Engine) revive(ctx context.Context, g group, wants []plan.Request, rest
 
 // startAsBefore brings the active instances of the Apps into service, whatever the requests would change.
 func (e *Engine) startAsBefore(ctx context.Context, wants []plan.Request) error {
-	var g group
+	g := newGroup(wants)
 	for _, want := range wants {
 		r, err := e.observeApp(ctx, want, &Result{})
 		if err != nil {
@@ -101,30 +100,20 @@ func (e *Engine) startAsBefore(ctx context.Context, wants []plan.Request) error 
 				rep.Action = plan.Start
 			}
 		}
-		g = append(g, r)
+		g.add(r)
 	}
-	if err := g.resumeUpstreams(ctx); err != nil {
-		return err
-	}
-	if err := g.undoLeftovers(ctx); err != nil {
-		return err
-	}
-	_, err := g.each(ctx, func(r *run, ctx context.Context) error {
-		for _, rep := range r.replicas {
-			if rep.Action != plan.Start || rep.Current.Running {
-				continue
-			}
-			if _, _, err := r.restart(ctx, r.want.OldApp(rep.Replica.Key), rep.Current, 0, r.want.Rollout.RollbackLimit()); err != nil {
-				return err
-			}
+	serve := func(r *run, ctx context.Context) error {
+		if err := r.resumeStopped(ctx, func(rep *replica) bool { return rep.Action == plan.Start && !rep.Current.Running }); err != nil {
+			return err
 		}
 		r.router.Announce(ctx)
 		return r.router.OpenPorts(ctx)
-	})
+	}
+	_, err := take(ctx, g.runs, []stage[*run]{{resumeUpstreams, inTurn}, {undoLeftovers, once}, {serve, inTurn}}...)
 	return err
 }
 
-// rollBackJournal ends an interrupted lockstep rollout before a destroy, so that the volumes that stay have the data of one moment.
+// rollBackJournal ends an interrupted joint rollout before a destroy, so that the volumes that stay have the data of one moment.
 func (d *destruction) rollBackJournal(ctx context.Context) error {
 	if d.app.Journal == nil {
 		return nil
@@ -137,16 +126,20 @@ func (d *destruction) rollBackJournal(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, i := range done.Stopped {
-		if i.Tags.App == d.name {
-			continue
-		}
-		if err := d.instances.Start(ctx, i.Name); err != nil {
-			return fmt.Errorf("could not start %s again: %w", i.Name, err)
-		}
+	others := slices.DeleteFunc(done.Stopped, func(i *inventory.Instance) bool { return i.Tags.App == d.name })
+	if err := d.points().Start(ctx, others); err != nil {
+		return err
 	}
 	reader := d.reader()
 	reader.States = inventory.NoStates
 	d.app, err = reader.Read(ctx, d.name, d.app)
 	return err
+}
+
+func adviceOnRestore(err error) string {
+	if errors.Is(err, restore.ErrMissing) {
+		return "Restore each such volume from a backup, or decide to keep its data. Then give it a snapshot with the name of the restore point " +
+			"(`incus storage volume snapshot create`), and apply again."
+	}
+	return fixAndApply
 }

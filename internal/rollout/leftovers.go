@@ -3,7 +3,6 @@ package rollout
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -15,31 +14,38 @@ import (
 // rolls back the others.
 
 // undoLeftovers rolls back what earlier applies have left and this apply can't reuse. This frees the names for new instances.
-func (g group) undoLeftovers(ctx context.Context) error {
-	undos := map[*run][]*undo{}
-	for _, r := range g {
-		for _, rep := range r.replicas {
-			if rep.Action != plan.Skip {
-				fate := func(candidate *inventory.Instance) plan.Fate {
-					if fate := r.fateOfOld(rep, candidate); fate != plan.Waits || !g.resumesAfter(r) {
-						return fate
-					}
-					return plan.Serves
-				}
-				undos[r] = append(undos[r], leftoverUndos(undo{scope: r.scope, run: r, rep: rep, set: rep.volumes}, r.plan, rep.Task, fate)...)
+func undoLeftovers(r *run, ctx context.Context) error {
+	g := r.group
+	for _, r := range g.runs {
+		r.findLeftovers()
+	}
+	_, err := take(ctx, g.runs,
+		stage[*run]{undoPart((*undo).takeUpToRestart), backward}, stage[*run]{undoPart((*undo).takeRest), inTurn}, stage[*run]{(*run).freeNames, inTurn})
+	return err
+}
+
+func (r *run) findLeftovers() {
+	for _, rep := range r.replicas {
+		fate := func(candidate *inventory.Instance) plan.Fate {
+			if fate := r.fateOfOld(rep, candidate); fate != plan.Waits || !r.group.resumesAfter(r) {
+				return fate
 			}
+			return plan.Serves
+		}
+		if rep.Action != plan.Skip {
+			r.leftovers = append(r.leftovers, leftoverUndos(undo{scope: r.scope, run: r, rep: rep, set: rep.volumes}, r.plan, rep.Task, fate)...)
 		}
 	}
-	if len(g) > 1 {
-		haltEarly(slices.Concat(slices.Collect(maps.Values(undos))...))
-	}
-	err := inTwoPasses(g, func(r *run, take func(*undo, context.Context) error) error {
-		for _, u := range undos[r] {
-			if err := g.startBefore(ctx, u, undos); err != nil {
+}
+
+// undoPart returns a stage that takes a part of the way back for each leftover of an App.
+func undoPart(part func(*undo, context.Context) error) func(*run, context.Context) error {
+	return func(r *run, ctx context.Context) error {
+		for _, u := range r.leftovers {
+			if err := r.group.resumeBefore(ctx, u); err != nil {
 				return err
 			}
-			err := take(u, r.prefix(ctx))
-			switch {
+			switch err := part(u, ctx); {
 			case err != nil && u.undeletable && u.todo[0] == plan.DeleteNew:
 				r.avoid(u.rep, u.new, err)
 			case err != nil:
@@ -51,37 +57,29 @@ func (g group) undoLeftovers(ctx context.Context) error {
 			}
 		}
 		return nil
-	})
-	if err == nil {
-		_, err = g.each(ctx, (*run).freeNames)
 	}
-	return err
 }
 
-// resumesAfter reports whether a suspended instance of a later service returns to service. It may need the instances of r.
-func (g group) resumesAfter(r *run) bool {
-	return r.want.App.Stack != "" && slices.ContainsFunc(g[slices.Index(g, r)+1:], func(later *run) bool {
+// resumesAfter reports whether a suspended instance of a later App returns to service. It may need the instances of r.
+func (g *group) resumesAfter(r *run) bool {
+	return slices.ContainsFunc(g.runs[slices.Index(g.runs, r)+1:], func(later *run) bool {
 		return slices.ContainsFunc(later.replicas, func(rep *replica) bool {
 			return rep.Current != nil && rep.Current.Suspended && later.fateOfOld(rep, nil) == plan.Serves
 		})
 	})
 }
 
-// startBefore starts the stopped instances of a stack that come before an old instance that is about to resume. It may need them.
-func (g group) startBefore(ctx context.Context, u *undo, undos map[*run][]*undo) error {
-	if u.run.want.App.Stack == "" || !slices.Contains(u.todo, plan.ResumeOld) || slices.Contains(u.todo, plan.RestoreData) {
+// resumeBefore starts the stopped instances of the Apps that come before an old instance that is about to resume. It may need them.
+func (g *group) resumeBefore(ctx context.Context, u *undo) error {
+	if !slices.Contains(u.todo, plan.ResumeOld) || slices.Contains(u.todo, plan.RestoreData) {
 		return nil
 	}
-	for _, r := range g[:slices.Index(g, u.run)] {
-		for _, rep := range r.replicas {
-			if rep.Action != plan.Start && rep.Action != plan.Replace || rep.Current.Running || r.want.Ended || len(undos[r]) > 0 {
-				continue
-			}
-			now, _, err := r.restart(r.prefix(ctx), r.want.OldApp(rep.Replica.Key), rep.Current, 0, r.want.Rollout.RollbackLimit())
-			if err != nil {
-				return r.stopped("undo what an earlier apply left behind", rep.Current.Name, err)
-			}
-			rep.resume(now)
+	for _, r := range g.runs[:slices.Index(g.runs, u.run)] {
+		should := func(rep *replica) bool {
+			return len(r.leftovers) == 0 && (rep.Action == plan.Start || rep.Action == plan.Replace)
+		}
+		if err := r.resumeStopped(r.prefix(ctx), should); err != nil {
+			return r.stopped("undo what an earlier apply left behind", "", err)
 		}
 	}
 	return nil

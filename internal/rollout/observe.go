@@ -9,19 +9,19 @@ import (
 )
 
 // observe reads and plans each App, and checks that its rollout can begin. It changes nothing, and fills in the first parts of the results.
-func (e *Engine) observe(ctx context.Context, names []string, wants []plan.Request, results []Result) (group, error) {
-	var g group
+// After an error, the group has no runs.
+func (e *Engine) observe(ctx context.Context, wants []plan.Request, results []Result) (*group, error) {
+	g := newGroup(wants)
 	for n, want := range wants {
 		ctx := withLogPrefix(ctx, want.App.Name)
 		r, err := e.observeApp(ctx, want, &results[n])
 		if err != nil {
-			return nil, err
+			return &group{}, err
 		}
-		r.group = names
+		g.add(r)
 		if err := r.preflight(ctx); err != nil {
-			return nil, err
+			return &group{}, err
 		}
-		g = append(g, r)
 	}
 	return g, nil
 }

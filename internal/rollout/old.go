@@ -17,9 +17,6 @@ import (
 // new instance serves.
 func (r *run) routeAway(ctx context.Context, rep *replica) error {
 	other := r.another(rep)
-	if r.lockstep != nil {
-		other = nil // all replicas stop
-	}
 	if other != nil {
 		if err := r.router.Redirect(ctx, rep.Current, other); err != nil {
 			return err
@@ -29,6 +26,10 @@ func (r *run) routeAway(ctx context.Context, rep *replica) error {
 		return err
 	}
 	return r.router.Drain(ctx, rep.Current)
+}
+
+func withdrawOld(r *run, ctx context.Context, rep *replica) error {
+	return r.router.Withdraw(ctx, rep.Current)
 }
 
 // another returns a running instance of a replica other than rep, or nil. It skips replicas added by this apply, which a rollback
@@ -107,7 +108,7 @@ func (r *run) suspendOld(ctx context.Context, rep *replica) error {
 		return err
 	}
 	rep.deadline = r.Clock.Now().Add(r.want.Rollout.HealthyDeadline)
-	if rep.stage < created || r.lockstep != nil { // in lockstep, the data is not ready yet; promote sets the key
+	if rep.stage < created || rep.point.Joint { // the data is not ready yet; promote sets the key
 		return nil
 	}
 	return r.instances.SetBoot(ctx, rep.next.Name, rep.want.Spec.Config[inventory.BootKey])

@@ -30,8 +30,9 @@ func lockedApps(wants []plan.Request) []string {
 	return all
 }
 
-// lockGroup is lockAll for lockedApps. names are those of the requests.
-func (e *Engine) lockGroup(ctx context.Context, names []string, wants []plan.Request) (*Engine, context.Context, func(), error) {
+// lockGroup is lockAll for lockedApps.
+func (e *Engine) lockGroup(ctx context.Context, wants []plan.Request) (*Engine, context.Context, func(), error) {
+	names := newGroup(wants).names
 	locked, whileLocked, release, err := e.lockAll(ctx, lockedApps(wants))
 	if f := (*Failure)(nil); errors.As(err, &f) && !slices.Contains(names, f.App) {
 		f.Doing, f.App = fmt.Sprintf("take the lock of its upstream App %q", f.App), names[0]
@@ -42,20 +43,31 @@ func (e *Engine) lockGroup(ctx context.Context, names []string, wants []plan.Req
 	return locked, withLogPrefix(whileLocked, strings.Join(names, ", ")), release, err
 }
 
-// resumeUpstreams starts the stopped upstreams that the Apps own. An interrupted apply may have stopped them.
-func (g group) resumeUpstreams(ctx context.Context) error {
-	for _, r := range g {
-		if r.lockstep != nil || r.want.Prior.New || r.plan.Empty() {
-			continue
-		}
-		stopped, err := r.points().Stopped(ctx, slices.DeleteFunc(r.want.App.Owned(), func(name string) bool { return slices.Contains(r.group, name) }))
-		if err == nil {
-			err = g.startUpstreams(ctx, stopped)
-		}
-		if err != nil {
-			f := r.failure(err)
-			return r.stopped(f.Doing, "", f.Cause)
-		}
+// resumeUpstreams starts the stopped upstreams that an App owns. An interrupted apply may have stopped them.
+func resumeUpstreams(r *run, ctx context.Context) error {
+	if r.want.Prior.New || r.plan.Empty() {
+		return nil
+	}
+	stopped, err := r.points().Stopped(ctx, slices.DeleteFunc(r.want.App.Owned(), r.group.has))
+	if err == nil {
+		err = r.group.startUpstreams(ctx, stopped)
+	}
+	if err != nil {
+		f := r.failure(err)
+		return r.stopped(f.Doing, "", f.Cause)
+	}
+	return nil
+}
+
+// startOwned starts the upstreams that takePoint has stopped.
+func startOwned(r *run, ctx context.Context) error {
+	return r.group.startUpstreams(ctx, r.group.Upstreams)
+}
+
+// resumeOwned is startOwned for a rollback, which goes on after a failure.
+func resumeOwned(b *rollback, ctx context.Context) error {
+	if err := startOwned(b.run, ctx); err != nil {
+		b.left = append(b.left, fmt.Sprintf("Could not %s.", err))
 	}
 	return nil
 }
@@ -64,13 +76,13 @@ func (g group) resumeUpstreams(ctx context.Context) error {
 const upstreamPause = 250 * time.Millisecond
 
 // startUpstreams starts owned upstreams, and waits until they are healthy.
-func (g group) startUpstreams(ctx context.Context, upstreams []inventory.App) error {
+func (g *group) startUpstreams(ctx context.Context, upstreams []inventory.App) error {
 	for _, a := range upstreams {
-		r := g[slices.IndexFunc(g, func(r *run) bool { return r.want.App.Restore[a.Name] })]
+		r := g.runs[slices.IndexFunc(g.runs, func(r *run) bool { return r.want.App.Restore[a.Name] })]
 		r.log(ctx, "start upstream App "+a.Name, nil)
 		change, limit := changeOf(r), r.want.Rollout.RollbackLimit()
 		change.Want.Health.Interval = min(change.Want.Health.Interval, upstreamPause)
-		err := retry.WhileTemporary(ctx, r.Clock, func() error { return r.points().Start(ctx, a) })
+		err := retry.WhileTemporary(ctx, r.Clock, func() error { return r.points().StartApp(ctx, a.Name) })
 		if err == nil {
 			if err = preflight.AwaitUpstream(ctx, change, a.Name, r.Clock.Now().Add(limit)); err != nil && ctx.Err() == nil {
 				err = fmt.Errorf("it did not become healthy within %s: %w", retry.Text(limit), err)

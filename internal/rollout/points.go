@@ -35,9 +35,9 @@ func restoreChange(r *run) restore.Change {
 	return restore.Change{Want: r.want, Plan: r.plan, Seen: r.seen, Volumes: r.volumes}
 }
 
-func (g group) changes() []restore.Change {
+func (g *group) changes() []restore.Change {
 	var all []restore.Change
-	for _, r := range g {
+	for _, r := range g.runs {
 		all = append(all, restoreChange(r))
 	}
 	return all
@@ -47,20 +47,13 @@ func nextImage(r *run) restore.Next {
 	return restore.Next{Version: r.image.Version, Image: r.want.App.Image, Fingerprint: r.image.Fingerprint}
 }
 
-// planPruning finds the restore points that the rollout makes surplus. The first App of each owner gets the result.
-func (g group) planPruning(ctx context.Context) error {
-	byOwner := map[string]group{}
-	for _, r := range g {
-		if a := r.want.App; r.plan.Order != plan.Members && (len(a.Volumes) > 0 || a.SharesRestorePoints()) {
-			owner := restoreChange(r).Owner()
-			byOwner[owner] = append(byOwner[owner], r)
-		}
+// planPruning finds the restore points that the rollout makes surplus.
+func planPruning(r *run, ctx context.Context) (err error) {
+	if a := r.want.App; r.plan.Order == plan.Members || len(a.Volumes) == 0 && !a.SharesRestorePoints() {
+		return nil
 	}
-	for _, apps := range byOwner {
-		var err error
-		if apps[0].pruning, err = apps[0].points().PlanPruning(ctx, apps.changes()); err != nil {
-			return err
-		}
+	if r.group.pruning, err = r.points().PlanPruning(ctx, r.group.changes()); err != nil {
+		return r.unchanged(nil, "read its restore points", err)
 	}
 	return nil
 }
@@ -69,27 +62,27 @@ func (g group) planPruning(ctx context.Context) error {
 func (e *Engine) Pruned(ctx context.Context, apps ...Planned) ([]inventory.Problem, error) {
 	g, err := e.plannedGroup(ctx, apps)
 	if err == nil {
-		err = g.planPruning(ctx)
+		err = planPruning(g.runs[0], ctx)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return g[0].pruning.Notices(), nil
+	return g.pruning.Notices(), nil
 }
 
-// prune deletes the restore points that the Apps no longer keep, and their images.
-func (g group) prune(ctx context.Context, succeeded bool) error {
+func prune(r *run, ctx context.Context) error { return r.prune(ctx, true) }
+
+// prune deletes the restore points that the group no longer keeps, and their images.
+func (r *run) prune(ctx context.Context, succeeded bool) error {
 	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
 	defer stop()
-	for _, r := range g {
-		images, err := r.points().Prune(ctx, r.pruning, succeeded)
-		r.images(nil).DeleteUnused(ctx, images)
-		if err != nil && succeeded && !r.want.Prior.New {
-			return r.stopped("delete old restore points", "", err)
-		}
-		if err != nil { // an error would make Terraform taint a new App, or hide the failure
-			r.warn("Cleanup incomplete", "the provider could not delete old restore points: %s.", err)
-		}
+	images, err := r.points().Prune(ctx, r.group.pruning, succeeded)
+	r.images(nil).DeleteUnused(ctx, images)
+	if err != nil && succeeded && !r.want.Prior.New {
+		return r.stopped("delete old restore points", "", err)
+	}
+	if err != nil { // an error would make Terraform taint a new App, or hide the failure
+		r.warn("Cleanup incomplete", "the provider could not delete old restore points: %s.", err)
 	}
 	return nil
 }

@@ -24,6 +24,7 @@ func (e *Engine) Preflight(ctx context.Context, want plan.Request, seen inventor
 	if err != nil {
 		return nil, err
 	}
+	newGroup(nil).add(r)
 	problems, err := r.problems(ctx)
 	if err != nil {
 		return nil, err
@@ -42,9 +43,9 @@ func (e *Engine) Preflight(ctx context.Context, want plan.Request, seen inventor
 		ofPoints, err = r.points().Notices(ctx, restoreChange(r))
 	}
 	if err == nil && want.App.Stack == "" {
-		err = group{r}.planPruning(ctx)
+		err = planPruning(r, ctx)
 	}
-	return slices.Concat(problems, ofImage, ofInstances, notices, ofPoints, r.pruning.Notices(), upgrade.Check(ctx, p, r.members)), err
+	return slices.Concat(problems, ofImage, ofInstances, notices, ofPoints, r.group.pruning.Notices(), upgrade.Check(ctx, p, r.members)), err
 }
 
 // Planned is the plan of an App, with the App as it was just read.
@@ -54,7 +55,8 @@ type Planned struct {
 	Plan plan.Plan
 }
 
-func (e *Engine) plannedGroup(ctx context.Context, apps []Planned) (g group, err error) {
+func (e *Engine) plannedGroup(ctx context.Context, apps []Planned) (*group, error) {
+	g := &group{}
 	for _, a := range apps {
 		kind, err := e.Types.Get(a.Want.App.Type)
 		if err != nil {
@@ -64,7 +66,7 @@ func (e *Engine) plannedGroup(ctx context.Context, apps []Planned) (g group, err
 		if err != nil {
 			return nil, err
 		}
-		g = append(g, r)
+		g.add(r)
 	}
 	return g, nil
 }
@@ -76,7 +78,7 @@ func (e *Engine) EstimateDowntime(ctx context.Context, apps ...Planned) (preflig
 		return preflight.Estimate{}, err
 	}
 	var changes []preflight.Change
-	for _, r := range g {
+	for _, r := range g.runs {
 		changes = append(changes, changeOf(r))
 	}
 	return preflight.Downtime(ctx, changes), nil
@@ -89,15 +91,15 @@ func (r *run) preflight(ctx context.Context) error {
 		return r.unchanged(nil, "check the server", err)
 	}
 	var all []error
-	if err := checkGroup(r.plan, r.seen); err != nil && len(r.group) > 1 {
-		all = append(all, err)
+	if len(r.group.names) > 1 && r.plan.Has(plan.Create, plan.Replace) && !r.plan.Joint {
+		all = append(all, errors.New("its new instances can't be rolled back together with other Apps. Apply this change separately"))
 	}
 	kind := inventory.ErrRefused
 	for _, p := range problems {
-		if p.Notice != "" || slices.Contains(r.group, p.Upstream) { // the rollout creates that upstream first
+		if p.Notice != "" || r.group.has(p.Upstream) { // the rollout creates that upstream first
 			continue
 		}
-		if r.want.App.Stack != "" && r.plan.Has(plan.Create, plan.Replace) && slices.Contains(r.group, p.Holder) { // all ports close first
+		if r.plan.Joint && r.group.has(p.Holder) { // all ports close first
 			continue
 		}
 		all = append(all, p.Err)
@@ -130,10 +132,10 @@ func (r *run) waitForUpstreams(ctx context.Context) error {
 	limit := r.want.Rollout.HealthyDeadline
 	deadline := r.Clock.Now().Add(limit)
 	for _, name := range r.want.App.Named() {
-		if !preflight.ConnectsByName(r.kind, r.want.App, r.plan) || slices.Contains(r.group, name) { // an App of the group goes forward first
+		if !preflight.ConnectsByName(r.kind, r.want.App, r.plan) || r.group.has(name) { // an App of the group goes forward first
 			continue
 		}
-		if r.lockstep.covers(name) { // it may be broken by data that the rollout restores
+		if r.group.Point.Has(name) { // it may be broken by data that the rollout restores
 			continue
 		}
 		r.log(ctx, "wait until upstream "+name+" is healthy", nil)

@@ -8,7 +8,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/settings"
 )
@@ -110,39 +109,4 @@ func (r *run) settle(ctx context.Context, rep *replica) error {
 		return settleError{err}
 	}
 	return err
-}
-
-// restart starts an existing instance and waits until it passes the health check of App a. It returns the instance and the time it
-// became healthy.
-func (r *run) restart(ctx context.Context, a renderer.App, i *inventory.Instance, minHealthy, limit time.Duration) (*inventory.Instance, time.Time, error) {
-	r.log(ctx, "start "+i.Name+" again", nil)
-	r.router.Hide(i) // until the instance is healthy
-	if i.Frozen {
-		if err := r.instances.Unfreeze(ctx, i.Name); err != nil {
-			return nil, time.Time{}, fmt.Errorf("could not unfreeze %s: %w", i.Name, err)
-		}
-	} else {
-		r.router.TryRefresh(ctx, i)
-		if err := r.instances.Start(ctx, i.Name); err != nil {
-			return nil, time.Time{}, fmt.Errorf("could not start %s: %w", i.Name, err)
-		}
-	}
-	s := &health.Subject{Name: i.Name, App: a, Started: true, Urgent: true}
-	if r.plan.Outdated(i) {
-		s.Previous = new(r.want.OldApp(i.Tags.Replica))
-	}
-	deadline := r.Clock.Now().Add(limit)
-	if r.members != nil {
-		if err := r.members.Join(ctx, i.Tags.Replica, s, deadline); err != nil {
-			return nil, time.Time{}, err
-		}
-	}
-	since, err := r.checker.Await(ctx, s, minHealthy, limit, deadline)
-	if err != nil {
-		return nil, time.Time{}, fmt.Errorf("%s was started again but is not healthy: %w", i.Name, err)
-	}
-	r.router.Reset(i.Name)
-	r.router.TryRefresh(ctx, s.Seen) // the replicas of its upstreams may have changed during the start
-	s.Seen.Mounts = i.Mounts         // only a read of the whole App tells which volumes are local to a node
-	return s.Seen, since, nil
 }

@@ -16,13 +16,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
-// stage is the progress of a replica's new instance. Each stage includes the stages before it.
-type stage int
+// progress says how far a replica's new instance has come. Each value includes those before it.
+type progress int
 
 const (
-	untouched stage = iota
-	attempted       // the run may have created something
-	created         // the instance exists
+	untouched progress = iota
+	attempted          // the run may have created something
+	created            // the instance exists
 	started
 	healthy   // the instance has passed its health checks
 	promoted  // the instance is in service
@@ -40,7 +40,7 @@ type replica struct {
 	point   restore.Point // with the data of the old instance
 	found   restore.Point // with the data that a first instance has found; see app.KeyFound
 
-	stage        stage
+	stage        progress
 	todo         []plan.Step // remaining steps of Forward and Commit
 	requested    requests
 	upgradeSteps map[plan.Step]func(context.Context) error // nil unless the replica is the writer of a major upgrade
@@ -51,7 +51,7 @@ type replica struct {
 	healthySince time.Time           // when the new instance last became healthy
 	stopped      time.Time           // when the downtime began; zero if this apply hasn't stopped the old instance
 	handover     time.Duration       // see app.KeyHandover; zero if this apply tells nothing about later ones
-	paused       bool                // it keeps its instance, which a lockstep rollout may have stopped
+	paused       bool                // it keeps its instance, which a joint rollout may have stopped
 }
 
 // addReplicas sets r.replicas. nodes has the chosen node of each new instance that isn't pinned to one.
@@ -110,9 +110,12 @@ func (rep *replica) serving() *inventory.Instance {
 	return rep.next.Seen
 }
 
-// measuresHandover reports whether this apply stops the replica as a later update would.
-func (rep *replica) measuresHandover() bool {
-	return !rep.stopped.IsZero() && rep.planned.Current != nil && rep.planned.Current.Running && !rep.volumes.Moves()
+// noteHandover measures the time since the downtime began, once, if this apply has stopped the replica as a later update would.
+func (r *run) noteHandover(rep *replica, began time.Time) {
+	usual := r.plan.Strategy != plan.MajorUpgrade && r.plan.RestorePoint == "" && !rep.volumes.Moves()
+	if usual && rep.handover == 0 && !rep.stopped.IsZero() && rep.planned.Current != nil && rep.planned.Current.Running {
+		rep.handover = r.Clock.Now().Sub(began)
+	}
 }
 
 // stopping records that the old instance is being stopped. Call it first, because a stop can take effect even if it returns an error.

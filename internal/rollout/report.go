@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -82,7 +83,7 @@ func report(ctx context.Context, failure *Failure, all []*rollback) error {
 		if o.kind != nil && !errors.Is(kind, ErrRollbackFailed) {
 			kind = o.kind
 		}
-		for _, now := range append(o.now, b.upstreamData(ctx, o.kind, all)...) {
+		for _, now := range append(o.now, b.upstreamData(ctx, o.kind)...) {
 			if len(all) > 1 {
 				now = fmt.Sprintf("App %q: %s", b.name, now)
 			}
@@ -196,7 +197,7 @@ func (b *rollback) restored() []string {
 	case len(stopped) > 0:
 		now = "The old instances were restored. The following instances were already stopped before the update and may not be healthy: " +
 			inventory.Joined(stopped) + "."
-	case b.plan.Has(plan.Update) && len(b.group) == 1 && b.lockstep == nil:
+	case b.plan.Has(plan.Update) && !b.inPlace:
 		now = "The new instances were deleted. Changes that were made in place were not undone."
 	case len(deleted) > 0:
 		now += " The provider deleted " + inventory.Joined(deleted) + "."
@@ -204,9 +205,8 @@ func (b *rollback) restored() []string {
 	return append([]string{now}, data...)
 }
 
-// upstreamData says that the new instances of an update that was rolled back may have changed the data of upstreams. In a group, only
-// the Apps that got new instances have their data back.
-func (b *rollback) upstreamData(ctx context.Context, kind error, group []*rollback) []string {
+// upstreamData says that the new instances of an update that was rolled back may have changed the data of upstreams.
+func (b *rollback) upstreamData(ctx context.Context, kind error) []string {
 	ran := slices.ContainsFunc(b.replicas, func(rep *replica) bool { return rep.Action == plan.Replace && rep.next.Started })
 	if !ran || kind == nil || !preflight.ConnectsByName(b.kind, b.want.App, b.plan) {
 		return nil
@@ -217,13 +217,31 @@ func (b *rollback) upstreamData(ctx context.Context, kind error, group []*rollba
 	if unread != nil {
 		stores = b.want.App.Named()
 	}
-	restored := func(name string) bool {
-		return b.lockstep.covers(name) || slices.ContainsFunc(group, func(other *rollback) bool {
-			return other.name == name && other.plan.Has(plan.Create, plan.Replace)
-		})
-	}
-	if stores = slices.DeleteFunc(stores, restored); len(stores) == 0 {
+	if stores = slices.DeleteFunc(stores, b.group.Point.Has); len(stores) == 0 {
 		return nil
 	}
 	return []string{"The " + preflight.DataOf(stores) + " was not rolled back. If the new version has migrated it, restore it from a backup."}
+}
+
+// dataTexts says what a rollback has done with the data of Apps.
+func (g *group) dataTexts(restored []string) (all []string) {
+	outside := slices.Clone(g.Outside)
+	for _, r := range g.runs {
+		for name, device := range r.want.App.Devices {
+			if app.HasDataDisk(map[string]map[string]string{name: device}) {
+				outside = append(outside, device["source"])
+			}
+		}
+	}
+	switch outside = slices.Compact(slices.Sorted(slices.Values(outside))); {
+	case len(outside) > 0:
+		all = append(all, fmt.Sprintf("The rollback has not restored %s, which the new version may have changed. "+
+			"The other data of %s is as it was before this apply.", inventory.Joined(outside), inventory.Joined(restored)))
+	default:
+		all = append(all, fmt.Sprintf("The data of %s is as it was before this apply.", inventory.Joined(restored)))
+	}
+	if g.kept != "" {
+		all = append(all, restore.KeptText(g.kept))
+	}
+	return all
 }

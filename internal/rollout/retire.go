@@ -49,7 +49,7 @@ func (r *run) drainRemoved(ctx context.Context) error {
 	if !r.plan.Has(plan.Remove) {
 		return nil
 	}
-	if r.plan.Has(plan.Create, plan.Replace) || len(r.group) > 1 {
+	if r.plan.Has(plan.Create, plan.Replace) || len(r.group.runs) > 1 {
 		finishing, stop := retry.Detached(ctx, retry.CleanupLimit)
 		defer stop()
 		ctx = finishing

@@ -15,7 +15,7 @@ import (
 
 // back undoes a failed rollout in all Apps: replicas return to their old instances, and new instances are deleted. The returned Failure
 // says what runs now, and what could not be undone.
-func (g group) back(ctx context.Context, failed *run, cause error) error {
+func (g *group) back(ctx context.Context, stages []stage[*rollback], failed *run, cause error) error {
 	goesBack, inPlace := failed.goesBack(ctx, cause)
 	ctx, stop := retry.Detached(failed.prefix(ctx), retry.CleanupLimit)
 	defer stop()
@@ -25,35 +25,18 @@ func (g group) back(ctx context.Context, failed *run, cause error) error {
 		return failed.lost(failure, lost)
 	case !goesBack:
 		return failed.stopped(failure.Doing, failure.Instance, failure.Cause)
-	case failed.createsApp() && failed.want.OnFailure == plan.Keep && len(g) == 1 && failed.lockstep == nil:
+	case failed.createsApp() && failed.want.OnFailure == plan.Keep && !g.allOrNothing():
 		return failed.keepFailed(ctx, failure)
 	}
 	failed.log(ctx, fmt.Sprintf("roll back: could not %s: %s", failure.Doing, failure.Cause), nil)
-	if err := failed.lockstep.beginBack(ctx); err != nil {
-		failure.Kind, failure.Advice = ErrRollbackFailed, fixAndApply
-		failure.Now = append(failure.Now, fmt.Sprintf("The new version still runs with its data, because the rollback could not begin: %s.", err))
+	var all []*rollback
+	for _, r := range g.runs {
+		all = append(all, &rollback{run: r, reason: failure, inPlace: inPlace})
+	}
+	if _, err := take(ctx, all, stages...); errors.Is(err, failure) {
 		return failure
-	}
-	var (
-		all   []*rollback
-		undos []*undo
-	)
-	for _, r := range g {
-		b := r.beginRollback(r.prefix(ctx), inPlace)
-		all, undos = append(all, b), append(undos, b.undos...)
-	}
-	if l := failed.lockstep; l != nil {
-		if err := l.back(ctx, failed, failure, all); err != nil {
-			return err
-		}
-	} else {
-		if len(g) > 1 {
-			haltEarly(undos)
-		}
-		_ = inTwoPasses(all, func(b *rollback, take func(*undo, context.Context) error) error {
-			b.retry(b.prefix(ctx), take)
-			return nil // an App that is stuck doesn't hold up the others
-		})
+	} else if err != nil {
+		return failed.lost(failure, err)
 	}
 	for _, b := range all {
 		if slices.ContainsFunc(b.undos, func(u *undo) bool { return errors.Is(u.err, lease.ErrLost) }) {
@@ -61,7 +44,7 @@ func (g group) back(ctx context.Context, failed *run, cause error) error {
 		}
 		b.end(b.prefix(ctx))
 	}
-	_ = g.prune(ctx, false) // it only warns
+	_ = g.runs[0].prune(ctx, false) // it only warns
 	return report(ctx, failure, all)
 }
 
@@ -70,7 +53,7 @@ func (g group) back(ctx context.Context, failed *run, cause error) error {
 func (r *run) goesBack(ctx context.Context, cause error) (back, inPlace bool) {
 	var step *stepError
 	switch {
-	case len(r.group) > 1, r.lockstep != nil:
+	case r.group.allOrNothing():
 		return true, true
 	case errors.As(cause, new(*Failure)):
 		return false, false
@@ -101,24 +84,58 @@ func (r *run) keepFailed(ctx context.Context, failure *Failure) error {
 // rollback takes one App back after a failure.
 type rollback struct {
 	*run
-	undos  []*undo  // the last replica first
-	unseen []*undo  // those whose instances have not been read yet
-	left   []string // what could not be undone, apart from the replicas
+	reason  *Failure // a stage returns it if the rollback can't go on
+	inPlace bool     // changes in place are undone too
+	undos   []*undo  // the last replica first
+	unseen  []*undo  // those whose instances have not been read yet
+	left    []string // what could not be undone, apart from the replicas
 }
 
-// beginRollback finds the replicas that have to be rolled back, and deletes the endpoint of a new App.
-func (r *run) beginRollback(ctx context.Context, inPlace bool) *rollback {
-	b := &rollback{run: r}
+// notBegun returns the Failure for an error before the first change of a rollback; nil if err is nil.
+func (b *rollback) notBegun(err error) error {
+	if err == nil {
+		return nil
+	}
+	b.reason.Kind, b.reason.Advice = ErrRollbackFailed, fixAndApply
+	b.reason.Now = append(b.reason.Now, fmt.Sprintf("The new version still runs with its data, because the rollback could not begin: %s.", err))
+	return b.reason
+}
+
+// removeNew takes the new instances away from the data. All Apps must have done that before any old instance starts, or it could connect to a
+// new one. An App that is stuck doesn't hold up the others.
+func removeNew(b *rollback, ctx context.Context) error {
+	b.begin(ctx)
+	b.retry(ctx, (*undo).takeUpToRestart)
+	return nil
+}
+
+// resumeOld starts the instances that the rollout has only stopped, and then those that it wanted to replace.
+func resumeOld(b *rollback, ctx context.Context) error {
+	err := b.resumeStopped(ctx, func(rep *replica) bool {
+		wasDown := (rep.Action == plan.Start || rep.Action == plan.Remove) && !rep.planned.Current.Running && rep.next.Seen == nil
+		return rep.paused && !wasDown
+	})
+	if err != nil {
+		b.left = append(b.left, fmt.Sprintf("Its data was restored, but the rollback is incomplete: %s.", err))
+	}
+	b.retry(ctx, (*undo).takeRest)
+	return nil
+}
+
+// begin finds the replicas that have to be rolled back, and deletes the endpoint of a new App.
+func (b *rollback) begin(ctx context.Context) {
+	r := b.run
 	for _, rep := range slices.Backward(r.replicas) {
 		u := &undo{scope: r.scope, run: r, rep: rep, task: rep.planned, todo: rep.Steps.Back, set: rep.volumes, found: rep.found, requested: rep.requested}
 		switch {
 		case rep.needsRollback():
 			u.leftover, u.wasDown = rep.Candidate != nil || !rep.Creates(), rep.WasStopped()
+			u.written = !u.leftover && (r.group.kept != "" || rep.requested.stop && len(rep.Current.Mounts) > 0 && r.mayHaveClients(rep))
 			b.undos, b.unseen = append(b.undos, u), append(b.unseen, u)
-		case len(r.group) > 1 && rep.Action == plan.Start && rep.requested.configure && rep.want.Previous != nil:
+		case len(r.group.runs) > 1 && rep.Action == plan.Start && rep.requested.configure && rep.want.Previous != nil:
 			u.requested.reload = u.requested.reload || rep.reloads() && rep.next.Seen != nil // it has started with the new files
 			b.undos = append(b.undos, u)
-		case inPlace && (rep.requested.reload || rep.requested.configure && rep.Action == plan.Update):
+		case b.inPlace && (rep.requested.reload || rep.requested.configure && rep.Action == plan.Update):
 			b.undos = append(b.undos, u)
 		}
 		if rep.Current != nil && !rep.requested.stop {
@@ -130,7 +147,6 @@ func (r *run) beginRollback(ctx context.Context, inPlace bool) *rollback {
 			b.left = append(b.left, fmt.Sprintf("The endpoint could not be removed: %s.", err))
 		}
 	}
-	return b
 }
 
 // retry calls take for each replica that is not stuck, and records its error. It retries temporary errors for up to

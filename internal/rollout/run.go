@@ -12,7 +12,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/members"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/site"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
@@ -22,8 +21,8 @@ import (
 // run is the part of a rollout that changes one App.
 type run struct {
 	*scope
-	id      string   // ID of this apply, stored on the instances and volumes that it creates
-	group   []string // names of all Apps of the rollout
+	id      string // ID of this apply, stored on the instances and volumes that it creates
+	group   *group
 	want    plan.Request
 	kind    renderer.Renderer // the App type
 	plan    plan.Plan
@@ -38,10 +37,8 @@ type run struct {
 	replicas   []*replica
 	unlock     []func(deleted bool) // releases the locks of existing volumes
 	begun      bool                 // instances may have been created or deleted
-
-	pruning  restore.Pruning
-	pending  string    // value of app.KeyPending for the new instances; empty if each replica commits on its own
-	lockstep *lockstep // nil unless all instances stop for one restore point
+	leftovers  []*undo              // of interrupted applies
+	closed     bool                 // its ports may be closed
 }
 
 // newRun reads what a plan needs to know about the server.

@@ -163,16 +163,3 @@ func (e *Engine) revokeAccess(ctx context.Context, before inventory.App, former 
 		warn("Cleanup incomplete", "could not update the firewall of a stack, which may still admit this App's network: %s.", err)
 	}
 }
-
-// copyFolders writes the files of a stack's folders into their volumes. It runs before any service starts, because they may share a volume.
-func copyFolders(r *run, ctx context.Context) error {
-	for _, rep := range r.replicas {
-		if !rep.Creates() {
-			continue
-		}
-		if err := rep.volumes.CopyFolders(ctx); err != nil {
-			return failedTo("copy the files of its folders", err)
-		}
-	}
-	return nil
-}

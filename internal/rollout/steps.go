@@ -33,6 +33,7 @@ var actions = map[plan.Step]func(*run, context.Context, *replica) error{
 
 	plan.CopyAhead:        copyAhead,
 	plan.RouteAway:        (*run).routeAway,
+	plan.WithdrawOld:      withdrawOld,
 	plan.DrainOld:         (*run).drainOld,
 	plan.StopOld:          (*run).stopOld,
 	plan.SnapshotOld:      (*run).snapshotOld,
@@ -143,3 +144,22 @@ type (
 
 func (e settleError) Unwrap() error  { return e.error }
 func (e refusedError) Unwrap() error { return e.error }
+
+// through returns a function that takes a replica's remaining steps up to and including last.
+func through(r *run, last plan.Step) func(context.Context, *replica) error {
+	return func(ctx context.Context, rep *replica) error {
+		for slices.Contains(rep.todo, last) {
+			if err := r.takeNext(ctx, rep); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+// uninterrupted calls do with a context that a cancellation of the apply doesn't end.
+func uninterrupted(ctx context.Context, do func(context.Context) error) error {
+	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	defer stop()
+	return do(ctx)
+}

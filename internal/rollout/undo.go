@@ -22,7 +22,6 @@ type undo struct {
 	task  plan.Task
 	fate  plan.Fate
 	todo  []plan.Step
-	early bool // see haltEarly
 	set   *volume.Set
 	found restore.Point // see replica.found
 
@@ -34,6 +33,7 @@ type undo struct {
 
 	// What Incus doesn't show.
 	requested requests
+	written   bool // clients may have written to a new instance of this apply, whose data the rollback discards
 	wasDown   bool // the old instance was stopped before the update, and didn't become healthy when the apply started it
 
 	// What the steps have done.
@@ -72,7 +72,7 @@ var backActions = map[plan.Step]struct {
 	plan.DrainNew:       {func(u *undo) bool { return u.rerouted && u.new != nil && u.new.Running }, (*undo).drainNew},
 	plan.RemoveMember:   {(*undo).hasNew, (*undo).removeMember},
 	plan.HaltNew:        {(*undo).hasNew, (*undo).haltNew},
-	plan.KeepData:       {func(u *undo) bool { return u.new != nil && u.discardsData() && (u.leftover || u.written()) }, (*undo).keepData},
+	plan.KeepData:       {func(u *undo) bool { return u.new != nil && u.discardsData() && (u.leftover || u.written) }, (*undo).keepData},
 	plan.RestoreFound:   {func(u *undo) bool { return u.old == nil && !u.taken && u.found.Name != "" }, (*undo).restoreFound},
 	plan.ReleaseNew:     {(*undo).hasNew, (*undo).releaseNew},
 	plan.RestoreData:    {(*undo).oldWaits, (*undo).restoreData},
@@ -91,17 +91,6 @@ func (u *undo) hasNew() bool { return u.new != nil }
 // served reports whether the new instance is or was promoted.
 func (u *undo) served() bool { return u.new != nil && u.new.HasServed() }
 
-// written reports whether clients may have written to a new instance of this apply, whose data the rollback discards.
-func (u *undo) written() bool {
-	switch {
-	case u.leftover || u.run == nil:
-		return false
-	case u.run.lockstep != nil:
-		return u.run.lockstep.kept != ""
-	}
-	return u.oldWaits() && len(u.old.Mounts) > 0 && u.run.mayHaveClients(u.rep)
-}
-
 // mayHaveServed also covers an instance whose history this apply doesn't know, or that was deleted by hand.
 func (u *undo) mayHaveServed() bool { return u.served() || u.requested.promotion || u.leftover }
 
@@ -117,30 +106,11 @@ func (u *undo) oldServes() bool { return u.old != nil && u.old.Running && !u.req
 // oldWaits reports whether the old instance was stopped to make way for the new one.
 func (u *undo) oldWaits() bool { return u.old != nil && (u.old.Suspended || u.requested.stop) }
 
-// takeUpToRestart takes the steps that remove the new instance from the data and restore it. In a group, all Apps must have done this before
-// any old instance starts, or it could connect to a new one.
+// takeUpToRestart takes the steps that remove the new instance from the data and restore it.
 func (u *undo) takeUpToRestart(ctx context.Context) error {
 	return u.takeWhile(ctx, func() bool {
-		return slices.Contains(u.todo, plan.ReleaseNew) || slices.Contains(u.todo, plan.RestoreData) || u.early && slices.Contains(u.todo, plan.HaltNew)
+		return slices.Contains(u.todo, plan.ReleaseNew) || slices.Contains(u.todo, plan.RestoreData)
 	})
-}
-
-// haltEarly is for the undos of several Apps. If one of them restores data, no new instance may run when that data is served again. A
-// stateless App is then down until its old instance has started.
-func haltEarly(undos []*undo) {
-	if !slices.ContainsFunc(undos, func(u *undo) bool {
-		old := u.task.Current
-		return slices.Contains(u.todo, plan.RestoreData) && len(old.Mounts) > 0 && (old.Suspended || u.requested.stop)
-	}) {
-		return
-	}
-	for _, u := range undos {
-		u.early = true
-		if start := slices.Index(u.todo, plan.StartOld); start >= 0 {
-			rest := slices.DeleteFunc(slices.Clone(u.todo), func(s plan.Step) bool { return s == plan.DrainNew || s == plan.HaltNew })
-			u.todo = slices.Insert(rest, start, plan.HaltNew)
-		}
-	}
 }
 
 // takeRest takes all remaining steps.
@@ -162,22 +132,6 @@ func (u *undo) takeWhile(ctx context.Context, more func() bool) error {
 		u.log(ctx, "roll back: "+step.Text(u.task), nil)
 		if err := backActions[step].do(u, ctx); err != nil {
 			return fmt.Errorf("could not %s: %w", step.Failure(u.task), err)
-		}
-	}
-	return nil
-}
-
-// inTwoPasses calls take with each part of the way back, for the undos of each App. The data is restored in reverse order, and the old
-// instances start in the order of the group. It stops at the first error.
-func inTwoPasses[App any](apps []App, take func(App, func(*undo, context.Context) error) error) error {
-	for _, a := range slices.Backward(apps) {
-		if err := take(a, (*undo).takeUpToRestart); err != nil {
-			return err
-		}
-	}
-	for _, a := range apps {
-		if err := take(a, (*undo).takeRest); err != nil {
-			return err
 		}
 	}
 	return nil

@@ -112,7 +112,7 @@ func (u *undo) removeMember(ctx context.Context) error {
 
 // haltNew stops the new instance: cleanly if its work stays or is kept, and otherwise at once.
 func (u *undo) haltNew(ctx context.Context) error {
-	if u.new.Running && (u.written() || u.served() && !u.oldWaits() && (u.run == nil || !u.run.createsApp())) {
+	if u.new.Running && (u.written || u.served() && !u.oldWaits() && (u.run == nil || !u.run.createsApp())) {
 		return u.instances.Stop(ctx, u.new.Name, u.new.VM)
 	}
 	return retry.WhileBusy(ctx, u.Clock, u.Clock.Now().Add(retry.DeleteLimit), func() error { return u.instances.Kill(ctx, u.new.Name) })
@@ -125,11 +125,8 @@ func (u *undo) discardsData() bool {
 
 // keepData saves what clients may have written to the new instance.
 func (u *undo) keepData(ctx context.Context) error {
-	switch {
-	case u.leftover:
+	if u.leftover {
 		return u.points().KeepAbandoned(ctx, u.new, u.old, u.fate == plan.Destroyed)
-	case u.run.lockstep != nil:
-		return nil // its journal keeps the data of all instances at once
 	}
 	points := u.run.points()
 	p := points.AfterFailure(restore.Point{Owner: u.name}, restore.Failing{Change: restoreChange(u.run), Instance: u.new, Volumes: u.set})

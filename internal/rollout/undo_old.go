@@ -23,9 +23,9 @@ func (u *undo) startOld(ctx context.Context) error {
 	return err
 }
 
-// restart starts the old instance, and returns when it became healthy. It may take longer than a new instance would get.
+// restart starts the old instance, and returns when it became healthy.
 func (u *undo) restart(ctx context.Context, minHealthy time.Duration) (time.Time, error) {
-	now, since, err := u.run.restart(ctx, u.run.want.AppOf(u.rep.Replica.Key), u.old, minHealthy, u.run.want.Rollout.RollbackLimit())
+	now, since, err := u.run.resume(ctx, u.old, minHealthy)
 	if err == nil {
 		u.old, u.requested.stop, u.resumed = now, false, true
 	}

@@ -14,7 +14,7 @@ import (
 // checkUnsettled checks the instances that an interrupted apply has promoted, before their old instances are deleted. That apply may have
 // ended in the settle time, or at the start of a rollback. Their data may be days old by now, so only the user can choose to discard it.
 func (r *run) checkUnsettled(ctx context.Context) error {
-	if r.lockstep != nil || r.plan.Order == plan.Members || r.want.Ended { // in lockstep, each instance has just passed its gate
+	if r.plan.Order == plan.Members || r.want.Ended {
 		return nil
 	}
 	for _, rep := range r.replicas {
@@ -44,7 +44,7 @@ func (r *run) checkUnsettled(ctx context.Context) error {
 }
 
 func (r *run) adviceToReturn(ctx context.Context, old *inventory.Instance) string {
-	points, _ := r.points().List(ctx, restoreChange(r).Owner(), r.group) // without them, the advice lacks a name
+	points, _ := r.points().List(ctx, restoreChange(r).Owner(), r.group.names) // without them, the advice lacks a name
 	for _, p := range points {
 		if then, there := p.App(r.name); there && then.Generation == old.Tags.Generation {
 			return fmt.Sprintf("Fix the cause and apply again. Or undo your change and set restore_point = %q, to return to the data from %s.",

@@ -16,11 +16,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/upgrade"
 )
 
-// upgrade finishes or rolls back an interrupted major upgrade, and then runs a planned one. Each changes the App, so the rest of the rollout
+// upgradeMajor finishes or rolls back an interrupted major upgrade, and then runs a planned one. Each changes the App, so the rest of the rollout
 // continues with a new plan.
-func (g group) upgrade(ctx context.Context) (err error) {
-	r := g[0] // see checkGroup
-	defer func() { g[0] = r }()
+func upgradeMajor(r *run, ctx context.Context) (err error) {
+	defer func() { r.group.runs[0] = r }()
 	undone := r.seen.Upgrading() && r.seen.Upgraded() == nil
 	if r, err = r.resolveUpgrade(ctx); err != nil || r.plan.Strategy != plan.MajorUpgrade {
 		return err
@@ -58,9 +57,7 @@ func (r *run) upgrades() *upgrade.App {
 		return nil
 	}
 	restart := func(ctx context.Context, i *inventory.Instance) (*inventory.Instance, error) {
-		a := r.want.OldApp(i.Tags.Replica)
-		a.Health = nil // the user's health check may need standbys that haven't started yet
-		now, _, err := r.restart(ctx, a, i, 0, r.want.Rollout.RollbackLimit())
+		now, _, err := r.resume(ctx, i, 0)
 		return now, err
 	}
 	return &upgrade.App{Cluster: r.members, Upgrader: upgrader, Incus: r.Incus, Site: r.site, Points: r.points(), Restart: restart}

@@ -39,7 +39,7 @@ type App struct {
 	Network string
 	// Pending are the instances, also of other Apps, on which a committed rollout of this App has not recorded the commit yet.
 	Pending []*incus.Instance
-	// Journal is the instance, of any App, that has the journal of an unfinished lockstep rollout of this App; nil for none.
+	// Journal is the instance, of any App, that has the journal of an unfinished joint rollout of this App; nil for none.
 	Journal *incus.Instance
 
 	emptyProject bool        // the server listed no instances at all

@@ -23,7 +23,7 @@ type Suspension struct {
 	Config map[string]string `json:"config"`
 	// Untouched lists the devices whose volumes a rollback needs no snapshot of, because no new instance has written to them.
 	Untouched []string `json:"untouched,omitempty"`
-	// Point is the restore point of a lockstep rollout. Package restore then restores the volumes, together with those of other instances.
+	// Point is the restore point of a joint rollout. Package restore then restores the volumes, together with those of other instances.
 	Point string `json:"point,omitempty"`
 }
 
@@ -67,7 +67,7 @@ func IsSuspended(raw *incus.Instance) bool {
 	return there && err == nil && !raw.Running() && raw.LastUsedAt.Equal(s.LastUsed)
 }
 
-// SuspendedFor returns the restore point of the lockstep rollout that has suspended an instance; empty for none.
+// SuspendedFor returns the restore point of the joint rollout that has suspended an instance; empty for none.
 func (i *Instance) SuspendedFor() string {
 	s, _, _ := SuspensionOf(&incus.Instance{Config: i.Config})
 	return s.Point

@@ -17,7 +17,7 @@ func (p Plan) Steps() []string {
 		}
 		switch t.Action {
 		case Create, Replace:
-			if !p.Lockstep {
+			if !p.Joint {
 				all = append(all, p.texts(t)...)
 			}
 		case Update:
@@ -37,15 +37,15 @@ func (p Plan) Steps() []string {
 			}
 		}
 	}
-	if p.Lockstep {
-		return append(all, p.lockstepTexts()...)
+	if p.Joint {
+		return append(all, p.jointTexts()...)
 	}
 	return all
 }
 
 // TakesPoint reports whether the update takes a restore point.
 func (p Plan) TakesPoint() bool {
-	return p.Lockstep || p.volumes && slices.ContainsFunc(p.Tasks, func(t Task) bool { return t.Steps.Has(SnapshotOld) })
+	return p.Joint || p.volumes && slices.ContainsFunc(p.Tasks, func(t Task) bool { return t.Steps.Has(SnapshotOld) })
 }
 
 // texts describes a task for the plan: step by step for an update with downtime, otherwise in one line.

@@ -30,9 +30,9 @@ type Plan struct {
 	Forming bool
 	// StableNames reports whether instances keep their names through updates.
 	StableNames bool
-	// Lockstep reports whether all instances stop for one restore point, together with those of the upstream Apps in Owned.
-	Lockstep bool
-	Owned    []string
+	// Joint reports whether all instances stop for one restore point, together with those of the upstream Apps in Owned.
+	Joint bool
+	Owned []string
 	// RestorePoint is the restore point that the data returns to; empty for none.
 	RestorePoint string
 	// Rendered has the spec of each desired replica, by replica key.
@@ -89,11 +89,11 @@ func Decide(kind renderer.Renderer, want Request, seen inventory.App, rendered m
 	}
 	p.classify(want, exclusive)
 	p.checkUpgrade(seen, want.DesiredState)
-	p.Lockstep = p.Strategy == Recreate && p.Has(Replace) && want.inLockstep(seen)
+	p.Joint = p.Strategy == Recreate && want.isJoint(seen) && (p.Has(Replace) || want.App.Stack != "" && p.Has(Create))
 	for n := range p.Tasks {
 		t := &p.Tasks[n]
-		if t.Steps = p.stepsOf(*t); p.Lockstep {
-			t.Steps, t.lockstep = t.Steps.InLockstep(), true
+		if t.Steps = p.stepsOf(*t); p.Joint {
+			t.Steps = t.Steps.joint()
 		}
 	}
 	if p.StableNames && p.Strategy == BlueGreen && p.Has(Replace) {

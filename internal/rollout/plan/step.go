@@ -68,6 +68,7 @@ var (
 var (
 	CopyAhead        = Step{text: "make a first copy of the data of %s", old: true, detail: true}
 	RouteAway        = Step{text: "switch traffic away from %s", old: true, detail: true}
+	WithdrawOld      = Step{text: "take %s out of service", old: true, detail: true}
 	DrainOld         = Step{text: "drain %s", old: true, detail: true}
 	StopOld          = Step{text: "stop %s", old: true}
 	SnapshotOld      = Step{text: "snapshot the volumes of %s", old: true}

@@ -40,8 +40,7 @@ type Task struct {
 	Steps      Steps
 	Reasons    []string
 
-	lockstep bool   // see Plan.Lockstep
-	role     string // what messages call the instances if their names are unknown until the apply
+	role string // what messages call the instances if their names are unknown until the apply
 }
 
 // Creates reports whether the replica gets a new instance.
@@ -51,10 +50,6 @@ func (t Task) Creates() bool { return t.Action == Create || t.Action == Replace 
 func (t Task) Restores() bool {
 	return t.Action == Start && t.Current != nil && t.Current.Suspended && t.Current.Tags.Upgrade == ""
 }
-
-// StartsFirst reports whether the run must start a stopped instance before replacing it, to have something to roll back to. A lockstep
-// rollout would only stop it again.
-func (t Task) StartsFirst() bool { return t.WasStopped() && !t.lockstep }
 
 // WasStopped reports whether the task replaces an instance that no update has stopped. It is false if the run reuses a candidate from an
 // earlier apply.
@@ -123,7 +118,7 @@ func taskOf(seen inventory.App, s Request, want Rendered, class app.Class) Task 
 		}
 		t.Action, t.Generation = Replace, r.Active.Tags.Generation+1
 		t.Reasons = []string{want.changes(s.App.Image)}
-		if s.inLockstep(seen) {
+		if s.isJoint(seen) {
 			t.Generation = seen.NewestGeneration() + 1 // the restore point is named after the newest one
 		}
 		switch {
@@ -207,7 +202,7 @@ func (t *Task) resume(seen inventory.App, s Request, want Rendered, class app.Cl
 	// A candidate with a temporary name can't be reused if the old instance is gone, because the action Create has no rename step.
 	temporary := t.Current == nil && s.stableNames(class) && c.Name != s.instanceName(class, t.Replica.Key, c.Tags.Generation, c)
 	// A candidate of a group that was not committed is rolled back, like the other Apps of that group.
-	undecided := c.Undecided || t.Action == Replace && s.inLockstep(seen)
+	undecided := c.Undecided || t.Action == Replace && s.isJoint(seen)
 	if !asWanted || undecided || !s.Expected.hasImage(c) || !hasData || temporary || c.Tags.Generation < t.Generation ||
 		!s.Allows(seen, want.Replica.Node, c.Node) {
 		t.Discard = append(t.Discard, c)

@@ -115,7 +115,7 @@ func (c Change) start() start {
 	if c.Want.Endpoint != nil || len(a.Ports) > 0 || c.Plan.Strategy == plan.MajorUpgrade || a.Stack != "" && a.Config[app.KeyEnds] != app.MustEnd {
 		s.gate = c.Want.Rollout.MinHealthyTime // other clients reach the instance as soon as it listens
 	}
-	if parallel := max(c.Want.Rollout.Parallel(c.Want.Replicas, count), 1); c.Plan.Lockstep || a.Stack != "" {
+	if parallel := max(c.Want.Rollout.Parallel(c.Want.Replicas, count), 1); c.Plan.Joint || a.Stack != "" {
 		rounds = (count + parallel - 1) / parallel
 	}
 	return start{s.software * time.Duration(rounds), s.gate * time.Duration(rounds)}

@@ -139,7 +139,7 @@ func outsiders(v *volume.Stored, apps []inventory.App) []string {
 	return names
 }
 
-// Rollout is what a lockstep rollout does with the data.
+// Rollout is what a joint rollout does with the data.
 type Rollout struct {
 	Point     Point           // the restore point to take; see Point.Leaves
 	Upstreams []inventory.App // the Apps outside the rollout that must stop for it
@@ -148,7 +148,7 @@ type Rollout struct {
 	Outside   []string        // the volumes that the restore point leaves out
 }
 
-// Prepare reads what a lockstep rollout of the given Apps needs. It changes nothing.
+// Prepare reads what a joint rollout of the given Apps needs. It changes nothing.
 func (s *Store) Prepare(ctx context.Context, changes []Change) (Rollout, error) {
 	r := Rollout{Point: Point{Owner: changes[0].Owner(), Joint: true, Reason: SameImage}}
 	var (

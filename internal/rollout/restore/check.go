@@ -62,11 +62,11 @@ func (c Change) strategyProblems() []inventory.Problem {
 			"Remove restore_point and restore = true")}
 	case c.Plan.Strategy == plan.MajorUpgrade && c.Want.App.Stack == "":
 		return []inventory.Problem{refusal("a major upgrade can't restore the data of upstreams. Set restore = false for this apply")}
-	case offline >= 0 && (c.Plan.Lockstep || c.Plan.RestorePoint != ""):
+	case offline >= 0 && (c.Plan.Joint || c.Plan.RestorePoint != ""):
 		t := c.Plan.Tasks[offline]
 		return []inventory.Problem{refusal("all replicas must stop for a restore point, but for replica %q, %s. Bring the node back",
 			t.Replica.Key, t.Reasons[0])}
-	case c.Plan.RestorePoint == "" || c.Plan.Lockstep || c.Want.App.Stack != "":
+	case c.Plan.RestorePoint == "" || c.Plan.Joint || c.Want.App.Stack != "":
 		return nil
 	case !c.Plan.Has(plan.Replace):
 		return []inventory.Problem{refusal("restore_point needs an existing instance. Apply without restore_point, then set it")}

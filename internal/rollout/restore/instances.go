@@ -29,16 +29,9 @@ func (s *Store) Stop(ctx context.Context, a inventory.App) error {
 	return nil
 }
 
-// Start starts the instances of an upstream that don't run.
-func (s *Store) Start(ctx context.Context, a inventory.App) error {
-	now, err := s.readApp(ctx, a.Name)
-	if err != nil {
-		return err
-	}
-	for _, i := range serving(now) {
-		if i.Running && !i.RestartsPaused {
-			continue
-		}
+// Start starts instances of other Apps that were stopped for a restore point. Only their own Apps can check them.
+func (s *Store) Start(ctx context.Context, instances []*inventory.Instance) error {
+	for _, i := range instances {
 		if err := s.Instances.Start(ctx, i.Name); err != nil {
 			return fmt.Errorf("could not start %s: %w", i.Name, err)
 		}
@@ -46,7 +39,16 @@ func (s *Store) Start(ctx context.Context, a inventory.App) error {
 	return nil
 }
 
-// Stopped returns those of the named upstreams that Start would change. It leaves out an upstream whose own apply is unfinished.
+// StartApp starts the instances of an upstream that don't run.
+func (s *Store) StartApp(ctx context.Context, name string) error {
+	now, err := s.readApp(ctx, name)
+	if err != nil {
+		return err
+	}
+	return s.Start(ctx, slices.DeleteFunc(serving(now), func(i *inventory.Instance) bool { return i.Running && !i.RestartsPaused }))
+}
+
+// Stopped returns those of the named upstreams that StartApp would change. It leaves out an upstream whose own apply is unfinished.
 func (s *Store) Stopped(ctx context.Context, names []string) ([]inventory.App, error) {
 	var all []inventory.App
 	for _, name := range names {

@@ -110,6 +110,12 @@ func (p Point) App(name string) (App, bool) {
 	return App{}, false
 }
 
+// Has reports whether the restore point has the data of an App.
+func (p Point) Has(name string) bool {
+	_, there := p.App(name)
+	return there
+}
+
 // Leaves records that an App gets another image after the restore point.
 func (p *Point) Leaves(name string, next Next) {
 	if at := slices.IndexFunc(p.Apps, func(a App) bool { return a.Name == name }); at >= 0 {

@@ -66,7 +66,7 @@ func (p Pruning) Notices() []inventory.Problem {
 
 // reuses reports whether the update of a single replica needs the name of a restore point. A destroyed App of the same name may have taken it.
 func (c Change) reuses(name string) bool {
-	return !c.Plan.Lockstep && c.Plan.Strategy == plan.Recreate && slices.ContainsFunc(c.Plan.Tasks, func(t plan.Task) bool {
+	return !c.Plan.Joint && c.Plan.Strategy == plan.Recreate && slices.ContainsFunc(c.Plan.Tasks, func(t plan.Task) bool {
 		return t.Action == plan.Replace && t.Current.Tags.Generation == c.Seen.NewestGeneration() &&
 			name == nameBefore(t.Current)
 	})
@@ -87,7 +87,7 @@ func expectedPoint(changes []Change, volumes []Volume) []Point {
 	takes := false
 	for _, c := range changes {
 		i, then := newest(c.Seen), c.expected()
-		takes = takes || c.Plan.Has(plan.Replace) || c.Want.App.Stack != "" && c.Plan.Has(plan.Create)
+		takes = takes || c.Plan.Has(plan.Replace) || c.Plan.Joint
 		if i != nil && c.Plan.Has(plan.Replace) && then.Fingerprint != i.Tags.Image && (then.Digest == "" || then.Digest != i.Tags.Digest) {
 			p.Reason = Update
 		}

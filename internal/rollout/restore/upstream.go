@@ -107,7 +107,7 @@ func (s *Store) upstreamProblems(ctx context.Context, c Change, a inventory.App)
 				inventory.Joined(outsiders(have, []inventory.App{a})), v.Name)
 		}
 	}
-	if !c.Plan.Lockstep {
+	if !c.Plan.Joint {
 		return nil, nil
 	}
 	pools, err := fleet.Pools(ctx, s.Volumes.Incus, poolsOf(volumes)...)

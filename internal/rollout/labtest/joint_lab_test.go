@@ -124,7 +124,7 @@ func (p *pair) kill(want plan.Request, at killPoint, migrated string) {
 	}
 }
 
-var lockstepPoints = map[string][]killPoint{
+var jointPoints = map[string][]killPoint{
 	"update": slices.Concat(
 		during("^stop upstream App", "^take restore point", "^record how to return"), inSteps(0, plan.RenameNew, plan.StartInstance, plan.Promote),
 		during("^commit the rollout"), inSteps(0, plan.DeleteOld)),
@@ -132,10 +132,10 @@ var lockstepPoints = map[string][]killPoint{
 	"return":   during("^record how to return", "^restore volume db", "^restore volume wiki", "^commit the rollout"),
 }
 
-// TestTortureKilledLockstepKeepsAppAndDatabaseTogether kills an update, a failing update and a return to a restore point. The next apply
+// TestTortureKilledJointUpdateKeepsAppAndDatabaseTogether kills an update, a failing update and a return to a restore point. The next apply
 // is that of the App, or every other time that of its database.
-func TestTortureKilledLockstepKeepsAppAndDatabaseTogether(t *testing.T) {
-	for strategy, points := range lockstepPoints {
+func TestTortureKilledJointUpdateKeepsAppAndDatabaseTogether(t *testing.T) {
+	for strategy, points := range jointPoints {
 		t.Run(strategy, func(t *testing.T) {
 			t.Parallel()
 			l := lab.Attach(t)
@@ -173,7 +173,7 @@ func TestTortureKilledLockstepKeepsAppAndDatabaseTogether(t *testing.T) {
 				p.expect(fmt.Sprintf("killed at %+v", at), version, data[version])
 				t.Logf("killed at %+v: version %s with the data %q; %.1f s", at, version, data[version], time.Since(began).Seconds())
 			}
-			t.Logf("torture: strategy=lockstep-%s kills=%d", strategy, len(points))
+			t.Logf("torture: strategy=joint-%s kills=%d", strategy, len(points))
 		})
 	}
 }

@@ -61,9 +61,9 @@ func TestFailedCreationOfAStackRestoresTheVolumesThatItFound(t *testing.T) {
 	})
 }
 
-// TestStackKilledAtEachWrite is TestLockstepKilledAtEachWrite for a group in which one App keeps its instance.
+// TestStackKilledAtEachWrite is TestJointUpdateKilledAtEachWrite for a group in which one App keeps its instance.
 func TestStackKilledAtEachWrite(t *testing.T) {
-	for _, c := range lockstepCases {
+	for _, c := range jointCases {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			if c.point != "" {

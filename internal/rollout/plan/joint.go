@@ -6,7 +6,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
-// In a lockstep rollout, all instances that belong together stop, one restore point is taken, and they start again. It is used if an App
+// In a joint rollout, all instances that belong together stop, one restore point is taken, and they start again. It is used if an App
 // shares its restore points with other Apps, and to return to a restore point.
 
 // GoesBackTo returns the restore point that the request returns to; empty for none. The argument acts once: when it has changed, and the
@@ -26,19 +26,23 @@ func (r Request) GoesBackTo(seen inventory.App) string {
 	return ""
 }
 
-// inLockstep reports whether the request replaces instances in a lockstep rollout.
-func (r Request) inLockstep(seen inventory.App) bool {
+// isJoint reports whether the request replaces instances in a joint rollout.
+func (r Request) isJoint(seen inventory.App) bool {
 	return r.App.SharesRestorePoints() || r.GoesBackTo(seen) != ""
 }
 
-// InLockstep returns the steps without those that take snapshots of one replica. The restore point takes their place.
-func (s Steps) InLockstep() Steps {
-	s.Forward = slices.DeleteFunc(slices.Clone(s.Forward), func(step Step) bool { return step == SnapshotOld || step == SnapshotFound })
+// joint returns the steps of a replica in a joint rollout, whose stages protect the data of all replicas at once.
+func (s Steps) joint() Steps {
+	own := func(step Step) bool { return step == SnapshotOld || step == SnapshotFound || step == KeepData }
+	s.Forward, s.Back = slices.DeleteFunc(slices.Clone(s.Forward), own), slices.DeleteFunc(slices.Clone(s.Back), own)
+	if at := slices.Index(s.Forward, RouteAway); at >= 0 {
+		s.Forward[at] = WithdrawOld // no other replica keeps serving
+	}
 	return s
 }
 
-// lockstepTexts describes the new instances of a lockstep rollout.
-func (p Plan) lockstepTexts() []string {
+// jointTexts describes the new instances of a joint rollout.
+func (p Plan) jointTexts() []string {
 	var before, after []string
 	for _, t := range p.Tasks {
 		switch t.Action {

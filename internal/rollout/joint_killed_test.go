@@ -15,8 +15,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
-// lockstepCase is an apply of wiki, which runs version 1.1.0 with dataBefore.
-type lockstepCase struct {
+// jointCase is an apply of wiki, which runs version 1.1.0 with dataBefore.
+type jointCase struct {
 	name, version, point string
 	fault                func(*wiki)
 	after                string // the data once the apply is committed
@@ -24,7 +24,7 @@ type lockstepCase struct {
 
 const dataBefore = "1.0.0 a 1.1.0 b"
 
-var lockstepCases = []lockstepCase{
+var jointCases = []jointCase{
 	{"update", "1.2.0", "", func(*wiki) {}, dataBefore + " 1.2.0"},
 	{"failed update", "2.0.0", "", func(*wiki) {}, ""},
 	{"late failure", "1.2.0", "", func(w *wiki) { w.failLate("1.2.0") }, dataBefore + " 1.2.0"},
@@ -32,10 +32,10 @@ var lockstepCases = []lockstepCase{
 	{"failed return", "1.0.0", "wiki-g0-1.0.0", func(w *wiki) { w.broken = "1.0.0" }, ""},
 }
 
-// TestLockstepKilledAtEachWrite kills an apply after each API call that changes something. Then comes the apply of wiki, that of db, or a
+// TestJointUpdateKilledAtEachWrite kills an apply after each API call that changes something. Then comes the apply of wiki, that of db, or a
 // destroy. wiki.started checks each start, and in the end both Apps must have the data from before the apply or from after it.
-func TestLockstepKilledAtEachWrite(t *testing.T) {
-	for _, c := range lockstepCases {
+func TestJointUpdateKilledAtEachWrite(t *testing.T) {
+	for _, c := range jointCases {
 		for _, pool := range []string{incustest.DefaultPool, "tank"} {
 			for _, next := range []string{"wiki", "db first", "destroy"} {
 				t.Run(c.name+"/"+pool+"/"+next, func(t *testing.T) {
@@ -49,7 +49,7 @@ func TestLockstepKilledAtEachWrite(t *testing.T) {
 }
 
 // killAt reports whether the apply had that many writes.
-func (c lockstepCase) killAt(t *testing.T, write int, pool, next string) (killed bool) {
+func (c jointCase) killAt(t *testing.T, write int, pool, next string) (killed bool) {
 	withWiki(t, pool, func(t *testing.T, w *wiki) {
 		w.Must(w.to("1.1.0", ""))
 		w.write("b")

@@ -1,0 +1,137 @@
+package rollout
+
+import (
+	"context"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+)
+
+// This file has the stages of the strategy recreate that act on instances and traffic.
+
+// createAll creates the new instances while the old ones still serve.
+func createAll(r *run, ctx context.Context) error {
+	g := r.group
+	first := g.newcomers()[0]
+	g.pending = inventory.GroupTag(first.run.id, first.rep.Instance, first.rep.Generation)
+	for _, rep := range r.replicas {
+		if rep.point = g.Point; rep.Action == plan.Create && len(g.Point.Apps) > 0 { // there is something to return to
+			rep.Steps.Forward = append(slices.Clip(rep.Steps.Forward), plan.Settle)
+			rep.todo = rep.Steps.All()
+		}
+	}
+	err := r.each(ctx, createParallel, plan.Replace, func(ctx context.Context, rep *replica) error { return r.takeBefore(ctx, rep, plan.WithdrawOld) })
+	if err != nil {
+		return err
+	}
+	return r.each(ctx, createParallel, plan.Create, func(ctx context.Context, rep *replica) error { return r.takeBefore(ctx, rep, plan.StartInstance) })
+}
+
+func closePorts(r *run, ctx context.Context) error {
+	r.closed = true
+	return failedTo("close its ports", r.router.ClosePorts(ctx))
+}
+
+// stopAll stops all instances of an App, also those that stay.
+func stopAll(r *run, ctx context.Context) error {
+	for _, rep := range r.replicas {
+		if rep.Creates() || rep.Current == nil {
+			continue
+		}
+		if err := retry.ExplainCancel(context.Cause(ctx)); err != nil {
+			return failedTo("stop "+rep.Current.Name, err)
+		}
+		r.log(r.withReplica(ctx, rep), "stop "+rep.Current.Name, nil)
+		stopped := *rep.Current
+		stopped.Running, stopped.Frozen, rep.paused = false, false, true
+		err := r.router.Withdraw(ctx, rep.Current)
+		if rep.Current = &stopped; err == nil {
+			err = uninterrupted(ctx, func(ctx context.Context) error { return r.instances.Stop(ctx, stopped.Name, stopped.VM) })
+		}
+		if err != nil {
+			return failedTo("stop "+stopped.Name, err)
+		}
+	}
+	return r.each(ctx, createParallel, plan.Replace, through(r, plan.StopOld))
+}
+
+func suspendAll(r *run, ctx context.Context) error {
+	return r.each(ctx, 1, plan.Replace, through(r, plan.SuspendOld))
+}
+
+// renameAll takes the last steps before the start, so that no App waits for those of its upstreams.
+func renameAll(r *run, ctx context.Context) error {
+	return r.each(ctx, 1, plan.Replace, through(r, plan.RenameNew))
+}
+
+func noteHandover(r *run, _ context.Context) error {
+	for _, rep := range r.replicas {
+		r.noteHandover(rep, r.group.began)
+	}
+	return nil
+}
+
+// startAll starts the instances of an App, each behind its health gate.
+func startAll(r *run, ctx context.Context) error {
+	for _, rep := range r.replicas {
+		if rep.Action == plan.Leave || rep.Action == plan.Update {
+			now, _, err := r.restart(ctx, rep.next.App, rep.Current, r.want.Rollout.MinHealthyTime, r.want.Rollout.HealthyDeadline)
+			if err != nil {
+				return &stepError{kind: ErrGate, instance: rep.Current.Name, doing: "bring " + rep.Current.Name + " back into service", err: err}
+			}
+			rep.resume(now)
+		}
+		if rep.staysInPlace() {
+			if err := r.takeForward(ctx, rep); err != nil {
+				return err
+			}
+		}
+	}
+	parallel := r.want.Rollout.Parallel(r.want.Replicas, len(r.replicas))
+	promote := func(ctx context.Context, rep *replica) error {
+		rep.deadline = r.Clock.Now().Add(r.want.Rollout.HealthyDeadline)
+		return through(r, plan.Promote)(ctx, rep)
+	}
+	if err := r.each(ctx, parallel, plan.Replace, promote); err != nil {
+		return err
+	}
+	return r.each(ctx, parallel, plan.Create, promote)
+}
+
+// openPorts switches the traffic of an App to its instances.
+func openPorts(r *run, ctx context.Context) error {
+	r.group.opened = true
+	err := uninterrupted(ctx, func(ctx context.Context) error {
+		if err := r.each(ctx, 1, plan.Replace, through(r, plan.SwitchTraffic)); err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(r.replicas, func(rep *replica) bool { return rep.serving() != nil }) {
+			return nil
+		}
+		r.router.Announce(ctx)
+		if err := r.switchToFirst(ctx); err != nil {
+			return failedTo("switch the endpoint to an instance", err)
+		}
+		return failedTo("open its ports", r.router.OpenPorts(ctx))
+	})
+	r.closed = err != nil
+	return err
+}
+
+// settleAll monitors the new instances.
+func settleAll(r *run, ctx context.Context) error {
+	if err := r.each(ctx, len(r.replicas), plan.Replace, r.takeForward); err != nil {
+		return err
+	}
+	return r.each(ctx, len(r.replicas), plan.Create, r.takeForward)
+}
+
+// closePortsAgain also closes the ports of the instances that stay. rollback.end opens them.
+func closePortsAgain(b *rollback, ctx context.Context) error {
+	if b.group.promised {
+		_ = b.router.ClosePorts(ctx) // their instances stop anyway
+	}
+	return nil
+}

@@ -1,0 +1,184 @@
+package rollout
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+)
+
+// This file has the stages of the strategy recreate that act on data.
+
+// readPoint reads what the restore point needs, and gives each App the image of the restore point that it returns to.
+func readPoint(lead *run, ctx context.Context) (err error) {
+	g := lead.group
+	if g.Rollout, err = lead.points().Prepare(ctx, g.changes()); err != nil {
+		return lead.unchanged(nil, "prepare a restore point", err)
+	}
+	if g.Upstreams = slices.DeleteFunc(g.Upstreams, func(a inventory.App) bool { return g.has(a.Name) }); g.Target == nil {
+		return nil
+	}
+	for _, r := range g.runs {
+		r.plan.RestorePoint = g.Target.Name
+		if then, _ := g.Target.App(r.name); then.Image != "" && r.want.HasImage(then.Image) { // its tag may have moved since
+			r.want.Expected.Fingerprint, r.want.Expected.Digest = then.Fingerprint, then.Digest
+		}
+	}
+	return nil
+}
+
+// clearPoint deletes what an interrupted apply has left under the name of the restore point. It is the last stage before the downtime.
+func clearPoint(r *run, ctx context.Context) error {
+	err := r.points().Delete(ctx, r.group.Point)
+	r.group.began = r.Clock.Now()
+	return failedTo("prepare restore point "+r.group.Point.Name, err)
+}
+
+// adoptFiles moves files out of old instances into volumes, which then belong to the restore point.
+func adoptFiles(r *run, ctx context.Context) error {
+	return r.each(ctx, 1, plan.Replace, func(ctx context.Context, rep *replica) error {
+		volumes, err := rep.volumes.AdoptFiles(ctx, rep.Current)
+		for _, v := range volumes {
+			r.group.Point.Include(r.want.App, v)
+		}
+		return failedTo("move its writable files to volumes", err)
+	})
+}
+
+// takePoint stops the upstreams, takes the restore point, and changes the data if the rollout returns to another one.
+func takePoint(r *run, ctx context.Context) (err error) {
+	g, points := r.group, r.points()
+	step := func(text string, do func(context.Context) error) {
+		if err == nil {
+			err = failedTo(text, retry.ExplainCancel(context.Cause(ctx)))
+		}
+		if err == nil {
+			r.log(ctx, text, nil)
+			err = failedTo(text, uninterrupted(ctx, do)) // the server would continue, and a rollback must not overlap with that
+		}
+	}
+	for _, a := range slices.Backward(g.Upstreams) {
+		step("stop upstream App "+a.Name, func(ctx context.Context) error { return points.Stop(ctx, a) })
+	}
+	for _, n := range g.newcomers() {
+		if n.rep.Action == plan.Replace && n.rep.Current.Tags.Image != n.run.image.Fingerprint {
+			g.Point.Leaves(n.run.name, nextImage(n.run))
+		}
+	}
+	existing, added := g.instances()
+	step("take restore point "+g.Point.Name, func(ctx context.Context) error { return points.Take(ctx, g.Point, existing...) })
+	// The journal is on the instance that starts first. An upstream then has it even if the App's own node is offline.
+	step("record how to return to restore point "+g.Point.Name, func(ctx context.Context) error {
+		return points.Open(ctx, append(existing, added...)[0], g.journal())
+	})
+	if g.Target != nil {
+		step("restore the data from restore point "+g.Target.Name, func(ctx context.Context) error { return points.Restore(ctx, *g.Target, g.Restores) })
+	}
+	return err
+}
+
+// instances returns the names of the instances from before the rollout, and of the new ones that replace none, in the order in which they start.
+func (g *group) instances() (existing, added []string) {
+	for _, a := range g.Upstreams {
+		for _, key := range a.Keys() {
+			existing = append(existing, a.Replicas[key].Active.Name)
+		}
+	}
+	for _, r := range g.runs {
+		for _, rep := range r.replicas {
+			if rep.Current != nil {
+				existing = append(existing, rep.Current.Name)
+			} else if rep.Creates() {
+				added = append(added, rep.next.Name)
+			}
+		}
+	}
+	return existing, added
+}
+
+func (g *group) journal() restore.Journal {
+	j := restore.Journal{Point: g.Point, Group: g.pending, Images: map[string]string{}}
+	for _, a := range g.Upstreams {
+		j.Apps = append(j.Apps, a.Name)
+	}
+	for _, r := range g.runs {
+		j.Apps, j.Images[r.name], j.Replaces = append(j.Apps, r.name), r.want.App.Image, j.Replaces || r.plan.Has(plan.Replace)
+	}
+	return j
+}
+
+// copyFolders writes the files of folders into their volumes. It runs before any instance starts, because Apps may share a volume.
+func copyFolders(r *run, ctx context.Context) error {
+	for _, rep := range r.replicas {
+		if !rep.Creates() {
+			continue
+		}
+		if err := rep.volumes.CopyFolders(ctx); err != nil {
+			return failedTo("copy the files of its folders", err)
+		}
+	}
+	return nil
+}
+
+// closeJournal must come before any instance is deleted.
+func closeJournal(r *run, ctx context.Context) error {
+	err := uninterrupted(ctx, func(ctx context.Context) error {
+		return retry.WhileTemporary(ctx, r.Clock, func() error { return r.points().Close(ctx, r.name) })
+	})
+	if err != nil {
+		return r.stopped("record the end of the rollout", "", err)
+	}
+	return nil
+}
+
+// keepIfWritten records that the rollback must keep the present data, if clients could write.
+func keepIfWritten(b *rollback, ctx context.Context) error {
+	var failing []restore.Failing
+	g, served := b.group, b.group.opened
+	for _, n := range g.newcomers() {
+		if served = served || n.run.mayHaveClients(n.rep); n.rep.next.Seen != nil {
+			failing = append(failing, restore.Failing{Change: restoreChange(n.run), Instance: n.rep.next.Seen, Volumes: n.rep.volumes})
+		}
+	}
+	p := b.points().AfterFailure(g.Point, failing...)
+	if !served || len(g.Point.Apps) == 0 || len(p.Volumes) == 0 {
+		return nil
+	}
+	g.kept = p.Name
+	return b.notBegun(retry.WhileTemporary(ctx, b.Clock, func() error { return b.points().NoteServed(ctx, b.name, p) }))
+}
+
+// restorePoint returns all volumes to the restore point, if the journal says that they may have left it.
+func restorePoint(b *rollback, ctx context.Context) error {
+	var restored []string
+	err := retry.WhileTemporary(ctx, b.Clock, func() error {
+		done, err := b.points().Resolve(ctx, b.name, false)
+		if done.Restored != nil { // a retry may find the journal closed
+			restored = done.Restored
+		}
+		return err
+	})
+	switch f := b.reason; {
+	case err != nil && !errors.Is(err, lease.ErrLost):
+		f.Kind, f.Advice = ErrRollbackFailed, adviceOnRestore(err)
+		f.Now = append(f.Now, fmt.Sprintf("The data could not be returned to restore point %s: %s.", b.group.Point.Name, err),
+			"The old version was not started on this data. The restore point is kept, and the next apply continues the rollback.")
+		return f
+	case err == nil && len(restored) > 0:
+		f.Now = append(f.Now, b.group.dataTexts(restored)...)
+	}
+	return err
+}
+
+func deletePoint(b *rollback, ctx context.Context) error {
+	if err := b.points().Delete(ctx, b.group.Point); err != nil {
+		b.log(ctx, "could not delete restore point "+b.group.Point.Name+"; the next apply does", map[string]any{"error": err.Error()})
+	}
+	return nil
+}

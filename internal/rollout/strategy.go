@@ -1,0 +1,46 @@
+package rollout
+
+import "slices"
+
+// strategy is how a group of Apps gets from one state to the next. Its stages take the steps that plan/steps.go gives each replica.
+type strategy struct {
+	Prepare []stage[*run]      // leaves the Apps running
+	Forward []stage[*run]      // can be undone
+	Commit  []stage[*run]      // can't be undone
+	Back    []stage[*rollback] // undoes Forward, however far it has come
+}
+
+// byReplica is for changes in place, and for an App whose replicas each protect their own data.
+var byReplica = strategy{
+	Prepare: []stage[*run]{
+		{planPruning, once}, {resumeUpstreams, inTurn}, {(*run).prepare, inTurn}, {upgradeMajor, once}, {undoLeftovers, once},
+	},
+	Forward: []stage[*run]{{(*run).forward, inTurn}},
+	Commit:  []stage[*run]{{(*run).checkUnsettled, inTurn}, {(*run).commit, regardless}, {prune, once}},
+	Back:    []stage[*rollback]{{removeNew, backward}, {resumeOld, inTurn}},
+}
+
+// recreate stops all instances for one restore point. It is for Apps whose data belongs together, and for a return to a restore point.
+var recreate = strategy{
+	Prepare: []stage[*run]{{readPoint, once}, {planPruning, once}, {(*run).prepare, inTurn}, {upgradeMajor, once}, {undoLeftovers, once}},
+	Forward: []stage[*run]{
+		{createAll, inTurn}, {clearPoint, once},
+		{closePorts, backward}, {stopAll, againstUpstreams}, {suspendAll, together},
+		{adoptFiles, inTurn}, {takePoint, once}, {startOwned, once}, {copyFolders, inTurn},
+		{renameAll, together}, {noteHandover, inTurn}, {startAll, alongUpstreams}, {(*run).checkStillRunning, together},
+		{keepIfKilled, once}, {openPorts, inTurn}, {settleAll, together},
+	},
+	Commit: []stage[*run]{{recordCommit, once}, {closeJournal, once}, {(*run).commit, regardless}, {prune, once}},
+	Back: []stage[*rollback]{
+		{keepIfWritten, once}, {revokeKeeping, once}, {closePortsAgain, inTurn}, {removeNew, backward},
+		{restorePoint, once}, {resumeOwned, once}, {resumeOld, inTurn}, {deletePoint, once},
+	},
+}
+
+// strategyOf returns the strategy for the plans of a group.
+func strategyOf(runs []*run) strategy {
+	if slices.ContainsFunc(runs, func(r *run) bool { return r.plan.Joint }) {
+		return recreate
+	}
+	return byReplica
+}
