@@ -60,8 +60,12 @@ var mayImport = map[string][]string{
 		"app", "incus", "renderer", "fleet", "rollout/instance", "rollout/inventory", "rollout/members", "rollout/mount", "rollout/plan", "rollout/retry",
 		"rollout/restore", "rollout/site", "rollout/traffic", "rollout/volume",
 	},
-	"provider": {"provider", "app", "compose", "version", "incus", "renderer", "renderer/", "fleet", "registry", "rollout", "rollout/", "provider/"},
-	"lab":      {"lab", "lab/"},
+	"deploy":  {"rollout", "rollout/"},
+	"connect": {"incus", "registry", "renderer/probe", "rollout", "rollout/"},
+	"provider": {
+		"provider", "app", "compose", "connect", "deploy", "version", "incus", "renderer", "renderer/", "fleet", "registry", "rollout", "rollout/", "provider/",
+	},
+	"lab": {"lab", "lab/"},
 }
 
 // shared lists the packages below renderer that App types may import.

@@ -87,7 +87,7 @@ func TestOnHostStack(t *testing.T) {
 		s.awaitAnswers("http://"+listen+":39080/release", 1)
 	}
 	run.apply(config(1))
-	overlay := network.Network{Project: s.project, Stack: "shop"}.Name()
+	overlay := network.Network{Project: s.project, Owner: "shop"}.Name()
 	h.Shell(t, "ip route replace "+listen+" via $(incus network get "+overlay+" volatile.network.ipv4.address)") // see OverlayAddress
 	s.inside("shop-web", "echo row >/db/rows; echo row >/media/rows")
 	serves()

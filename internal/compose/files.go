@@ -30,7 +30,7 @@ const folderPrefix = "the folder "
 
 // addRelative mounts a file or a folder beside the Compose file. A path in the home folder stands for a volume that starts empty.
 func (c *converter) addRelative(m mount) {
-	name, volume := path.Clean(filepath.ToSlash(m.Source)), renderer.StackVolume{Empty: true}
+	name, volume := path.Clean(filepath.ToSlash(m.Source)), renderer.CommonVolume{Empty: true}
 	if !strings.HasPrefix(name, "~") {
 		local := under(c.folder, name)
 		info, err := os.Stat(local)
@@ -145,10 +145,10 @@ func ContentDigest(content map[string]string) string { return digest(content) }
 func ContentOf(a renderer.App) map[string]string {
 	all := map[string]string{}
 	for _, v := range a.Volumes {
-		if v.Stack == nil {
+		if v.Common == nil {
 			continue
 		}
-		for _, f := range v.Stack.Files {
+		for _, f := range v.Common.Files {
 			if v.IsFile() {
 				f.Path = ""
 			}

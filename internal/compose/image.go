@@ -69,7 +69,7 @@ func (s Service) WithImage(image Image) (a renderer.App, gate string) {
 		}
 		v := renderer.Volume{Name: deviceName(a, anonymous(s.Name, folder)), Path: folder}
 		if a.Replicas == 1 { // otherwise each replica has its own
-			v.Stack = &renderer.StackVolume{Stack: s.stack, Key: anonymous(s.Name, folder)}
+			v.Common = &renderer.CommonVolume{Owner: s.stack, Key: anonymous(s.Name, folder)}
 		}
 		a.Volumes = append(a.Volumes, v)
 	}

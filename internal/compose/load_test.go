@@ -128,10 +128,10 @@ func TestServicesBecomeAppsInTheOrderOfTheirStart(t *testing.T) {
 	equal(t, "environment", web.App.Environment, files{"URL": "https://shop.example", "WORKERS": "4", "DEBUG": "true", "MOTD": "two\nlines\n"})
 	equal(t, "ports", app.PortsTag(web.App.Ports), "127.0.0.1:8000:80,9000-9002:9000-9002/udp")
 	equal(t, "upstreams", web.App.Named(), []string{"shop-db-main", "shop-migrate"})
-	equal(t, "shared volume", []string{web.App.Volumes[0].Stack.Name(), cron.App.Volumes[0].Stack.Name()}, []string{"shop-media", "shop-media"})
+	equal(t, "shared volume", []string{web.App.Volumes[0].Common.Name(), cron.App.Volumes[0].Common.Name()}, []string{"shop-media", "shop-media"})
 	equal(t, "read-only", cron.App.Volumes[0].ReadOnly, true)
-	equal(t, "folder", *web.App.Volumes[1].Stack, renderer.StackVolume{
-		Stack: "shop", Key: "dir-config", Empty: true, Files: []renderer.File{{Path: "/a/b.ini", Content: "b", Secret: true}},
+	equal(t, "folder", *web.App.Volumes[1].Common, renderer.CommonVolume{
+		Owner: "shop", Key: "dir-config", Empty: true, Files: []renderer.File{{Path: "/a/b.ini", Content: "b", Secret: true}},
 	})
 	equal(t, "file", web.App.Files, []renderer.File{{Path: "/etc/nginx.conf", Content: "a", Secret: true}})
 }
@@ -335,7 +335,7 @@ func TestEachVolumeOfTheImageIsKept(t *testing.T) {
 	a, _ := s.WithImage(Image{Volumes: []string{"/a/b", "/ab", "/t"}})
 	equal(t, "volumes", slices.Collect(func(yield func(string) bool) {
 		for _, v := range a.Volumes {
-			yield(v.Stack.Name() + " " + v.Path)
+			yield(v.Common.Name() + " " + v.Path)
 		}
 	}), []string{"shop-dir-a /a", "shop-web-ab /ab"})
 }

@@ -75,7 +75,7 @@ func (c *converter) readMounts() {
 		case m.Type != types.VolumeTypeVolume || m.Volume != nil && m.Volume.Subpath != "":
 			c.rejectKey(m.key, written, "the provider mounts only whole volumes, folders, files and tmpfs")
 		case m.Source == "":
-			c.addVolume(m, anonymous(m.service, m.Target), "the volume of "+m.service+" at "+m.Target, renderer.StackVolume{})
+			c.addVolume(m, anonymous(m.service, m.Target), "the volume of "+m.service+" at "+m.Target, renderer.CommonVolume{})
 		default:
 			c.addNamed(m)
 		}
@@ -114,21 +114,21 @@ func (c *converter) addNamed(m mount) {
 		if !strings.HasPrefix(v.Name, c.Input.Name+"_") {
 			c.note(Ignored, "the name of volume %s counts only in this stack. Another stack gets its own volume for that name.", m.Source)
 		}
-		c.addVolume(m, VolumeKey(m.Source), "the volume "+m.Source, renderer.StackVolume{Named: v.Name, Empty: m.Volume != nil && m.Volume.NoCopy})
+		c.addVolume(m, VolumeKey(m.Source), "the volume "+m.Source, renderer.CommonVolume{Named: v.Name, Empty: m.Volume != nil && m.Volume.NoCopy})
 	}
 }
 
 // addVolume mounts a volume of the stack. what identifies the volume, because different ones could get the same key.
-func (c *converter) addVolume(m mount, key, what string, v renderer.StackVolume) {
+func (c *converter) addVolume(m mount, key, what string, v renderer.CommonVolume) {
 	if c.keys[key] = cmp.Or(c.keys[key], what); c.keys[key] != what {
 		c.reject(m.key, "%s and %s would both be the Incus volume %s-%s. Rename one of the two", c.keys[key], what, c.stack, key)
 	}
-	v.Stack, v.Key = c.stack, key
+	v.Owner, v.Key = c.stack, key
 	mode := ""
 	if strings.HasPrefix(what, folderPrefix) {
 		mode = "0777" // no image says who owns it
 	}
-	c.App.Volumes = append(c.App.Volumes, renderer.Volume{Name: deviceName(c.App, key), Path: m.Target, ReadOnly: m.ReadOnly, Stack: &v, Mode: mode})
+	c.App.Volumes = append(c.App.Volumes, renderer.Volume{Name: deviceName(c.App, key), Path: m.Target, ReadOnly: m.ReadOnly, Common: &v, Mode: mode})
 }
 
 // deviceName returns a name for the device of a volume that the App doesn't use yet.

@@ -103,8 +103,8 @@ func hostsIn(a renderer.App) map[string]bool {
 		texts = append(texts, name+"="+value)
 	}
 	for _, v := range a.Volumes {
-		if v.Stack != nil {
-			files = append(files, v.Stack.Files...)
+		if v.Common != nil {
+			files = append(files, v.Common.Files...)
 		}
 	}
 	for _, f := range files {

@@ -59,7 +59,7 @@ type Private struct {
 // Mounts reports whether a service mounts the volume of the stack with a name in Incus.
 func (p *Project) Mounts(name string) bool {
 	return slices.ContainsFunc(p.Services, func(s Service) bool {
-		return slices.ContainsFunc(s.App.Volumes, func(v renderer.Volume) bool { return v.Stack != nil && v.Stack.Name() == name })
+		return slices.ContainsFunc(s.App.Volumes, func(v renderer.Volume) bool { return v.Common != nil && v.Common.Name() == name })
 	})
 }
 

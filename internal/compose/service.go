@@ -49,7 +49,7 @@ func (r *reader) convert(config types.ServiceConfig) (Service, []error) {
 	c := &converter{reader: r, config: config, written: object(object(r.model["services"])[config.Name])}
 	c.Service = Service{Name: config.Name, stack: r.Name, Keys: map[string]string{}, App: renderer.App{
 		Name: AppName(r.Name, config.Name), Type: AppType, Replicas: config.GetScale(),
-		Stack: r.Name, Config: map[string]string{app.KeyStack: r.Name, app.KeyService: config.Name},
+		Owner: r.Name, Isolated: true, LikeDocker: true, Config: map[string]string{app.KeyStack: r.Name, app.KeyService: config.Name},
 		Limits: map[string]string{}, Devices: map[string]map[string]string{},
 	}}
 	for key, value := range c.written {

@@ -43,7 +43,7 @@ func (c *converter) addMountedFile(m mount, name, local string) {
 	if err != nil {
 		c.reject(m.key, "%s", err)
 	}
-	c.addVolume(m, relativeKey("file-", name), filePrefix+name, renderer.StackVolume{Empty: true, File: true, Files: []renderer.File{f}})
+	c.addVolume(m, relativeKey("file-", name), filePrefix+name, renderer.CommonVolume{Empty: true, File: true, Files: []renderer.File{f}})
 }
 
 func relativeKey(prefix, name string) string {
@@ -55,7 +55,7 @@ func (p *Project) FileVolumes() (names []string) {
 	for _, s := range p.Services {
 		for _, v := range s.App.Volumes {
 			if v.IsFile() {
-				names = append(names, v.Stack.Name())
+				names = append(names, v.Common.Name())
 			}
 		}
 	}

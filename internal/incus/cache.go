@@ -33,7 +33,6 @@ func (c *Client) collection(k call) string {
 // wrote forgets the responses that a write has outdated.
 func (c *Client) wrote(k call) {
 	c.link.cache.drop(c.collection(k))
-	c.listed.drop()
 }
 
 // cache stores successful responses, grouped by collection. Each write request drops the responses of its collection.

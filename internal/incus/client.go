@@ -1,7 +1,6 @@
 package incus
 
 import (
-	"cmp"
 	"context"
 	"net/http"
 	"sync/atomic"
@@ -20,7 +19,6 @@ type Client struct {
 	project string
 	target  string
 	guard   func(context.Context) error
-	listed  *lastList
 	aside   bool             // requests don't count towards MaxConcurrency
 	now     func() time.Time // set by Cached
 }
@@ -108,7 +106,7 @@ func (c *Client) UseTarget(member string) *Client {
 // holds one of the MaxConcurrency slots.
 func (c *Client) Guard(may func(context.Context) error) *Client {
 	copied := *c
-	copied.guard, copied.listed = may, cmp.Or(c.listed, &lastList{})
+	copied.guard = may
 	return &copied
 }
 

@@ -145,37 +145,3 @@ func TestGuardRequestsDoNotCountTowardsLimit(t *testing.T) {
 		}
 	})
 }
-
-func TestListIsReusedOnlyOnRequestAndUntilAWrite(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		server := incustest.New()
-		server.AddImage("web/1.0.0", "1.0.0")
-		other := server.Client(t)
-		guarded, ctx := other.Guard(new(permit).may), t.Context()
-		list := func(c *incus.Client, reuse bool, instances, requests int) {
-			t.Helper()
-			server.ResetRequests()
-			all, err := c.GetInstances(ctx, incus.InstancesFilter{NoState: true, Reuse: reuse})
-			if sent := server.Count(incustest.To(http.MethodGet, "/1.0/instances")); err != nil || len(all) != instances || sent != requests {
-				t.Errorf("got %d instances with %d requests (%v), want %d with %d", len(all), sent, err, instances, requests)
-			}
-		}
-		list(guarded, true, 0, 1)
-		list(guarded, true, 0, 0)
-		list(guarded, false, 0, 1)
-		list(other, true, 0, 1)
-		list(other, true, 0, 1)
-
-		op, err := guarded.CreateInstance(ctx, incus.InstancesPost{Name: "web", Source: incus.InstanceSource{Type: "image", Alias: "web/1.0.0"}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		synctest.Wait()
-		list(guarded, true, 1, 1)
-		if err := op.Wait(ctx); err != nil {
-			t.Fatal(err)
-		}
-		list(guarded, true, 1, 1) // the operation may have ended after the previous list
-		list(guarded, true, 1, 0)
-	})
-}

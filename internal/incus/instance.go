@@ -69,9 +69,6 @@ type InstancePatch struct {
 type InstancesFilter struct {
 	// NoState omits State. This is faster, since the server otherwise inspects every running instance.
 	NoState bool
-	// Reuse accepts the latest list of a client from Client.Guard, if that client hasn't written since it asked for that list. Set it
-	// only right after another list, and never to wait for a change.
-	Reuse bool
 }
 
 // InstanceSource is the image of a new instance. The image must already be on the server, see EnsureImage.

@@ -15,8 +15,7 @@ func (c *Client) GetInstances(ctx context.Context, filter InstancesFilter) ([]In
 	if filter.NoState {
 		query.Set("recursion", "1")
 	}
-	k := call{path: apiPath("instances"), query: query}
-	return c.listed.read(c.location(k), filter.Reuse, func() ([]Instance, error) { return sharedList[Instance](ctx, c, k) })
+	return sharedList[Instance](ctx, c, call{path: apiPath("instances"), query: query})
 }
 
 // GetInstance returns an instance and its ETag. The instance's State is nil.

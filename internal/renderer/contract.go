@@ -149,8 +149,12 @@ type App struct {
 	Upstreams   map[string]Upstream          // same keys as in the resource's upstreams argument
 	// Restore has the argument restore of each upstream that sets it, by the name of that App.
 	Restore map[string]bool
-	// Stack is the name of the Apps that have their restore points together with this one; empty for none.
-	Stack string
+	// Owner is the name of the Apps that have their restore points together with this one; empty for none.
+	Owner string
+	// Isolated is set if a firewall keeps clients away from the instances until their ports open.
+	Isolated bool
+	// LikeDocker is set if mounts follow links in the image, and each user gets its HOME.
+	LikeDocker bool
 	// Secrets are only known while an App is created or updated, not after a refresh. Rendering must work without them, and
 	// only files marked Secret may contain them.
 	Secrets        map[string]string
@@ -214,7 +218,7 @@ type Volume struct {
 	Owner     string // owner of a new volume, as "UID:GID"; empty for the image's user
 	Mode      string // permissions of a new volume, such as "0750"; empty for the default
 	ReadOnly  bool
-	Stack     *StackVolume // nil unless the volume belongs to a stack
+	Common    *CommonVolume // nil unless the volume belongs to the App's Owner
 }
 
 // Spec describes the instance that a replica should have. Changing any field except InPlace replaces the instance.

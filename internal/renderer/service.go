@@ -12,9 +12,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// StackVolume describes a volume that belongs to a stack instead of an App. All services that name it mount the same volume.
-type StackVolume struct {
-	Stack, Key string
+// CommonVolume describes a volume that belongs to an App.Owner instead of an App. All Apps that name it mount the same volume.
+type CommonVolume struct {
+	Owner, Key string
 	Pool       string   // in which the volume exists; empty if it doesn't. It is not hashed.
 	Empty      bool     // a new volume doesn't get the files that the image has at its path
 	Files      []File   // written before each new instance starts. Their paths begin at the volume, and they are not hashed.
@@ -29,7 +29,7 @@ type StackVolume struct {
 	Adopts string
 }
 
-// OnlyFile is the path of the mounted file in a volume with StackVolume.File.
+// OnlyFile is the path of the mounted file in a volume with CommonVolume.File.
 const OnlyFile = "/file"
 
 // Source returns the source of the disk device that mounts v from the Incus volume with the given name.
@@ -41,7 +41,7 @@ func (v Volume) Source(name string) string {
 }
 
 // IsFile reports whether a single file is mounted.
-func (v Volume) IsFile() bool { return v.Stack != nil && v.Stack.File }
+func (v Volume) IsFile() bool { return v.Common != nil && v.Common.File }
 
 // Digest returns a hash of a file's content, permissions and owner. It is part of app.Format.
 func (f File) Digest() string {
@@ -50,7 +50,7 @@ func (f File) Digest() string {
 }
 
 // Name returns the name of the volume in Incus.
-func (v StackVolume) Name() string { return v.Stack + "-" + v.Key }
+func (v CommonVolume) Name() string { return v.Owner + "-" + v.Key }
 
 // LogExitStatus is the line of raw.lxc with which LXC logs how the main process has ended. Incus 7.0 reports no exit status.
 const LogExitStatus = "lxc.log.level = INFO"

@@ -173,7 +173,7 @@ func TestLoadBalancerOfAStackConvergesAfterAKill(t *testing.T) {
 	for _, first := range []string{"1.1.0", "2.0.0"} {
 		atEachWrite(t, 23, func(kill func(*sim)) (killed bool) {
 			onNetwork(t, incustest.OverlayNetwork, 2, func(t *testing.T, s *sim) {
-				s.Desired.App.Stack = "shop"
+				s.Desired.App.Owner = "shop"
 				s.MustCreate()
 				s.watchBackends(0)
 				kill(s)

@@ -134,7 +134,7 @@ func (rep *replica) pushesAfterRename() bool {
 func (r *run) pushFiles(ctx context.Context, rep *replica) error {
 	paths := map[string]string{}
 	for _, v := range rep.next.App.Volumes {
-		if r.want.App.Stack != "" { // the paths in a Compose file are for Docker
+		if r.want.App.LikeDocker {
 			paths[v.Name] = v.Path
 		}
 	}

@@ -117,3 +117,8 @@ func (e *Engine) runID() string {
 	}
 	return rand.Text()
 }
+
+// Volumes returns the volumes of the project. pools are searched if the client can't list all pools.
+func (e *Engine) Volumes(pools []string) *volume.Store {
+	return e.newVolumes(inventory.App{Pools: pools}, func(string, string, ...any) {})
+}

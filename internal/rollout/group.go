@@ -20,6 +20,7 @@ type group struct {
 	names   []string
 	runs    []*run
 	pruning restore.Pruning
+	after   inventory.Project // as the last commit has left it; may be empty
 
 	// Only the strategy recreate sets the rest.
 	restore.Rollout

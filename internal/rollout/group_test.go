@@ -74,7 +74,7 @@ func (g *trio) request(name, version string) plan.Request {
 	if name == "shop" {
 		want.App.Upstreams = map[string]renderer.Upstream{"db": {App: "db"}}
 	}
-	want.App.Stack, want.Prior.New = "trio", g.version(name) == ""
+	want.App.Owner, want.Prior.New = "trio", g.version(name) == ""
 	return want
 }
 
@@ -177,7 +177,7 @@ func TestCommitOfAGroupOutlivesTheAppThatRecordsIt(t *testing.T) {
 func TestGroupRefusesMembersOfACluster(t *testing.T) {
 	withTrio(t, func(t *testing.T, g *trio) {
 		cluster := g.request("web", "1.0.0")
-		cluster.App.Type, cluster.App.Stack = "quorum", ""
+		cluster.App.Type, cluster.App.Owner = "quorum", ""
 		_, err := g.ApplyGroup(t.Context(), []plan.Request{g.request("db", "1.0.0"), cluster})
 		g.Fails(rollout.Result{}, err).As(inventory.ErrRefused, "Apply this change separately", "Nothing was changed")
 		if n := g.Server.Count(write); n > 0 {

@@ -18,7 +18,8 @@ import (
 func (w *wiki) asStack(version, point string) []plan.Request {
 	db, wiki := w.db("1.0.0"), w.request(version, point)
 	db.Prior.Config, db.Prior.RestorePoint, db.RestorePoint = new(db.DesiredState), wiki.Prior.RestorePoint, point
-	db.App.Stack, wiki.App.Stack, wiki.App.Restore = "docs", "docs", nil
+	db.App.Owner, wiki.App.Owner, wiki.App.Restore = "docs", "docs", nil
+	db.App.Isolated, wiki.App.Isolated = true, true
 	return []plan.Request{db, wiki}
 }
 

@@ -76,7 +76,7 @@ func (g *group) resumeBefore(ctx context.Context, u *undo) error {
 	}
 	for _, r := range g.runs[:slices.Index(g.runs, u.run)] {
 		should := func(rep *replica) bool {
-			return len(r.leftovers) == 0 && (rep.Action == plan.Start || rep.Action == plan.Replace)
+			return len(r.leftovers) == 0 && !rep.Current.Running && (rep.Action == plan.Start || rep.Action == plan.Replace)
 		}
 		if err := r.resumeStopped(r.prefix(ctx), should); err != nil {
 			return r.stopped("undo what an earlier apply left behind", "", err)

@@ -12,8 +12,8 @@ import (
 )
 
 // arrangeBoot writes the order in which the server starts and stops an App and the Apps that it is connected with. before is the App as it
-// was before the change. A failure is only a warning, because the Apps run.
-func (e *Engine) arrangeBoot(ctx context.Context, before inventory.App, warn func(title, format string, args ...any)) {
+// was before the change. A failure is only a warning, because the Apps run. It returns the result of boot.Arrange.
+func (e *Engine) arrangeBoot(ctx context.Context, before inventory.App, warn func(title, format string, args ...any)) (now inventory.Project) {
 	ctx, stop := retry.Detached(ctx, retry.FollowersLimit)
 	defer stop()
 	var former []string
@@ -21,8 +21,13 @@ func (e *Engine) arrangeBoot(ctx context.Context, before inventory.App, warn fun
 		former = slices.AppendSeq(former, maps.Values(app.Uses(i.Config)))
 	}
 	e.revokeAccess(ctx, before, former, warn)
-	if err := retry.WhileTemporary(ctx, e.Clock, func() error { return boot.Arrange(ctx, e.Incus, before.Name, former) }); err != nil {
+	err := retry.WhileTemporary(ctx, e.Clock, func() (err error) {
+		now, err = boot.Arrange(ctx, e.Incus, before.Name, former)
+		return err
+	})
+	if err != nil {
 		warn("Start order not updated", "%s. When the server boots, Apps may start before their upstreams. "+
 			"The next apply that changes the App retries this.", err)
 	}
+	return now
 }

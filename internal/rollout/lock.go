@@ -149,3 +149,12 @@ func (r *run) lost(failure *Failure, cause error) error {
 	}
 	return failure
 }
+
+// LockOwner locks what a group of Apps has in common. The returned engine and context are those of lock.
+func (e *Engine) LockOwner(ctx context.Context, name string) (*Engine, context.Context, func(deleted bool), error) {
+	locked, ctx, release, err := e.lock(ctx, lease.NameOf("stack", name)) // the name is part of app.Format
+	if f := (*Failure)(nil); errors.As(err, &f) {
+		f.App = name
+	}
+	return locked, withLogPrefix(ctx, name), release, adviseRetry(ctx, err)
+}

@@ -19,9 +19,7 @@ func (e *Engine) RestorePoints(ctx context.Context, owner string, apps ...string
 }
 
 // Points returns the restore points for a caller that changes no App.
-func (e *Engine) Points() *restore.Store {
-	return e.pointsOn(e.newVolumes(inventory.App{}, func(string, string, ...any) {}))
-}
+func (e *Engine) Points() *restore.Store { return e.pointsOn(e.Volumes(nil)) }
 
 func (e *Engine) pointsOn(volumes *volume.Store) *restore.Store {
 	instances := e.newInstances() // without an App's stop_timeout, because it also stops other Apps

@@ -42,7 +42,7 @@ func (e *Engine) Preflight(ctx context.Context, want plan.Request, seen inventor
 	if err == nil {
 		ofPoints, err = r.points().Notices(ctx, restoreChange(r))
 	}
-	if err == nil && want.App.Stack == "" {
+	if err == nil && want.App.Owner == "" {
 		err = planPruning(r, ctx)
 	}
 	return slices.Concat(problems, ofImage, ofInstances, notices, ofPoints, r.group.pruning.Notices(), upgrade.Check(ctx, p, r.members)), err

@@ -88,10 +88,9 @@ func (rep *replica) needsRollback() bool { return rep.stage != untouched && rep.
 
 func (rep *replica) staysInPlace() bool { return rep.Action == plan.Update || rep.Action == plan.Start }
 
-// mayHaveClients reports whether clients could reach a replica's new instance. It has the address of the old one from its start. Only in a stack,
-// a firewall keeps them out until the ports open.
+// mayHaveClients reports whether clients could reach a replica's new instance. It has the address of the old one from its start.
 func (r *run) mayHaveClients(rep *replica) bool {
-	return rep.next.Answered() && (r.want.App.Stack == "" || r.want.Endpoint != nil)
+	return rep.next.Answered() && (!r.want.App.Isolated || r.want.Endpoint != nil)
 }
 
 // unfinished reports whether the replica doesn't serve its new configuration yet.
@@ -173,7 +172,10 @@ func (r *run) readBack(ctx context.Context, succeeded bool) (inventory.App, erro
 	ctx, stop := retry.Detached(ctx, retry.ReadBackLimit)
 	defer stop()
 	reader := r.reader()
-	for reader.Reuse = succeeded; ; reader.Reuse = false { // a commit ends with a list
+	if succeeded {
+		reader.Known = r.group.after
+	}
+	for ; ; reader.Known = (inventory.Project{}) {
 		a, err := r.readWith(ctx, reader, r.want.App.Name, r.lastKnown())
 		if err == nil || r.Clock.Sleep(ctx, retry.RetryPause) != nil {
 			return a, err

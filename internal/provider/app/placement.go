@@ -13,10 +13,10 @@ import (
 
 	domain "github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
@@ -153,12 +153,12 @@ func (r *Resource) checkNodeConflicts(ctx context.Context, d *workload.Draft) di
 	if !w.Replicas.PerNode || !d.Known("name", "type", "nodes") {
 		return nil
 	}
-	list, err := r.Connection.Client.GetInstances(ctx, incus.InstancesFilter{NoState: true})
+	project, err := inventory.ReadProject(ctx, r.Connection.Client, inventory.NoStates)
 	if err != nil {
 		return diag.Diagnostics{r.Connection.Diagnose(ctx, fmt.Sprintf("list other Apps of type %s", w.App.Type), err)}
 	}
 	rivals := map[string]string{} // maps each conflicting App to a node that it shares with this App
-	for _, i := range list {
+	for _, i := range project.Instances {
 		tags, ours, err := domain.ParseTags(i.Config)
 		if ours && err == nil && tags.Type == w.App.Type && tags.App != w.App.Name && slices.Contains(w.Nodes, tags.Replica) {
 			rivals[tags.App] = tags.Replica

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/tfsdk"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/deploy"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/identity"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
@@ -95,7 +96,7 @@ func (r *Resource) apply(ctx context.Context, verb string, written tfsdk.Config,
 	}
 	secrets := l.mask()
 	defer func() { diags = secrets.Diagnostics(diags) }()
-	results, err := r.connection.Engine.ApplyStack(secrets.In(bounded), l.stack)
+	results, err := l.stack.Apply(secrets.In(bounded), r.connection.Engine)
 	var warnings []plan.Warning
 	for _, result := range results {
 		for _, w := range result.Warnings {
@@ -193,7 +194,7 @@ func (r *Resource) Delete(ctx context.Context, req resource.DeleteRequest, resp 
 	for _, s := range all.sorted() {
 		apps = append(apps, s.seen)
 	}
-	warnings, err := r.connection.Engine.DestroyStack(bounded, r.network(&state), apps)
+	warnings, err := deploy.Destroy(bounded, r.connection.Engine, r.network(&state), apps)
 	if resp.Diagnostics.Append(outcome.Warnings(noun, name, warnings)...); err != nil {
 		resp.Diagnostics.Append(outcome.Failure(ctx, r.connection, noun, err))
 	}

@@ -28,7 +28,7 @@ func (d *draft) keepsFilesInInstances(known memory) bool {
 type movedFile struct {
 	targets map[string]string // the path in the volume for the copy of each App
 	found   *incus.FoundFile  // the copy that the services get; nil if it is unknown
-	copied  map[string]string // see renderer.StackVolume.Copied
+	copied  map[string]string // see renderer.CommonVolume.Copied
 }
 
 // findMovedFiles sets l.moved, and warns of the writable files whose changes end with their instances.
@@ -61,7 +61,7 @@ func (l *live) findMovedFiles(ctx context.Context) {
 
 // move adds the copy of a service. The first one that its service has changed becomes the file of all services.
 func (l *live) move(s *step, v renderer.Volume, found *incus.FoundFile, pushed string) {
-	name, self := v.Stack.Name(), s.want.App.Name
+	name, self := v.Common.Name(), s.want.App.Name
 	m := cmp.Or(l.moved[name], &movedFile{targets: map[string]string{}})
 	l.moved[name] = m
 	changed := func(f *incus.FoundFile, digest string) bool { return f == nil || !volume.Untouched(*f, digest) }
@@ -101,8 +101,8 @@ const maxDoubts = 8
 func pushedDigests(s *step, now *service, before renderer.App, found map[string]*incus.FoundFile) map[string]string {
 	local, digests := compose.ContentOf(s.want.App), map[string]string{}
 	for _, v := range before.Volumes {
-		if v.Stack != nil {
-			for path, digest := range now.record.Copied[v.Stack.Name()] {
+		if v.Common != nil {
+			for path, digest := range now.record.Copied[v.Common.Name()] {
 				digests[v.Path+path] = digest
 			}
 		}

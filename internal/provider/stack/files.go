@@ -47,10 +47,10 @@ func (l *live) copiedTo(ctx context.Context, name string) (copied map[string]str
 // placeVolumes tells an App where its volumes exist, and which files they need. It completes next.
 func (l *live) placeVolumes(ctx context.Context, a *renderer.App, next *record) error {
 	for n, v := range a.Volumes {
-		if v.Stack == nil {
+		if v.Common == nil {
 			continue
 		}
-		name, own := v.Stack.Name(), *v.Stack
+		name, own := v.Common.Name(), *v.Common
 		copied, err := l.copiedTo(ctx, name)
 		if err != nil {
 			return err
@@ -70,14 +70,14 @@ func (l *live) placeVolumes(ctx context.Context, a *renderer.App, next *record) 
 		if next.Copied != nil { // the service stays
 			own.Removed = l.noteCopied(name, copied, next)
 		}
-		a.Volumes[n].Stack = &own
+		a.Volumes[n].Common = &own
 	}
 	return nil
 }
 
 // isWritten reports whether a service may write to a volume.
 func (l *live) isWritten(name string) bool {
-	writes := func(v renderer.Volume) bool { return v.Stack != nil && v.Stack.Name() == name && !v.ReadOnly }
+	writes := func(v renderer.Volume) bool { return v.Common != nil && v.Common.Name() == name && !v.ReadOnly }
 	return slices.ContainsFunc(l.steps, func(s *step) bool { return slices.ContainsFunc(s.want.App.Volumes, writes) })
 }
 
@@ -117,12 +117,12 @@ func (l *live) warnOfConflicts(ctx context.Context) {
 	seen := map[string]bool{}
 	for _, want := range l.stack.Services {
 		for _, v := range want.App.Volumes {
-			if v.Stack == nil || seen[v.Stack.Name()] || len(v.Stack.Files)+len(v.Stack.Removed) == 0 || l.restores() {
+			if v.Common == nil || seen[v.Common.Name()] || len(v.Common.Files)+len(v.Common.Removed) == 0 || l.restores() {
 				continue
 			}
-			name, paths := v.Stack.Name(), slices.Clone(v.Stack.Removed)
+			name, paths := v.Common.Name(), slices.Clone(v.Common.Removed)
 			seen[name] = true
-			for _, f := range v.Stack.Files {
+			for _, f := range v.Common.Files {
 				paths = append(paths, f.Path)
 			}
 			found, err := l.findFiles(ctx, name, paths)
@@ -147,7 +147,7 @@ func (l *live) findFiles(ctx context.Context, name string, paths []string) (map[
 }
 
 func (l *live) warnOfChanged(v renderer.Volume, found map[string]*incus.FoundFile) {
-	for _, f := range v.Stack.Files {
+	for _, f := range v.Common.Files {
 		if found[f.Path] == nil {
 			continue
 		}
@@ -155,9 +155,9 @@ func (l *live) warnOfChanged(v renderer.Volume, found map[string]*incus.FoundFil
 			l.warn(w.Title, "%s", w.Text)
 		}
 	}
-	for _, path := range v.Stack.Removed {
-		if found[path] != nil && !volume.Untouched(*found[path], v.Stack.Copied[path]) {
-			l.warn("Deleted files are kept", "volume %s keeps %s, because a service has changed it.", v.Stack.Name(), path)
+	for _, path := range v.Common.Removed {
+		if found[path] != nil && !volume.Untouched(*found[path], v.Common.Copied[path]) {
+			l.warn("Deleted files are kept", "volume %s keeps %s, because a service has changed it.", v.Common.Name(), path)
 		}
 	}
 }

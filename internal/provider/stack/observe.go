@@ -10,7 +10,6 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
@@ -56,7 +55,7 @@ func (all services) names() map[string]string {
 
 // observe reads the services of a stack. A service of prior that has lost its instances keeps its summary.
 func observe(ctx context.Context, e *rollout.Engine, stack string, prior services) (services, error) {
-	list, err := e.Incus.GetInstances(ctx, incus.InstancesFilter{NoState: true})
+	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
 	if err != nil {
 		return nil, err
 	}
@@ -64,8 +63,8 @@ func observe(ctx context.Context, e *rollout.Engine, stack string, prior service
 	for name, s := range prior {
 		all[name] = &service{summary: s.summary, seen: s.seen}
 	}
-	for _, raw := range list {
-		if name := raw.Config[app.KeyApp]; raw.Config[app.KeyStack] == stack && name != "" && all[name] == nil {
+	for _, raw := range project.OfOwner(stack) {
+		if name := raw.Config[app.KeyApp]; name != "" && all[name] == nil {
 			all[name] = &service{summary: summary{Name: raw.Config[app.KeyService]}, seen: inventory.App{Type: compose.AppType}}
 		}
 	}

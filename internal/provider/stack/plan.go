@@ -47,7 +47,7 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 			"To keep using them, keep the name.", config.Name, state.Name))
 	}
 	if d.known(ctx) && !replaced {
-		n := network.Network{Stack: d.input.Name, Uplink: config.Uplink.ValueString()}
+		n := network.Network{Owner: d.input.Name, Uplink: config.Uplink.ValueString()}
 		if r.connection.Known() {
 			n = r.network(&config)
 		}

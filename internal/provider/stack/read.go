@@ -62,7 +62,7 @@ func (r *Resource) refresh(ctx context.Context, e *rollout.Engine, m *model, kno
 	if err != nil {
 		return failed(err)
 	}
-	matches, err := n.Matches(ctx, e.Incus, all.names())
+	matches, err := n.Matches(ctx, e.Incus, name, all.names())
 	if err != nil && !errors.Is(err, incus.ErrNotFound) {
 		return failed(err)
 	}

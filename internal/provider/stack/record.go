@@ -59,18 +59,18 @@ func newRecord(d *draft, s compose.Service, order int, facts compose.Image, want
 	}
 	r.Summary.Secrets, r.Summary.Named = want.App.SecretsVersion, map[string]string{}
 	for _, v := range want.App.Volumes {
-		if v.Stack == nil {
+		if v.Common == nil {
 			continue
 		}
-		name := v.Stack.Name()
+		name := v.Common.Name()
 		r.Summary.Volumes = append(r.Summary.Volumes, name)
-		if v.Stack.Named != "" {
-			r.Summary.Named[v.Stack.Named] = name
+		if v.Common.Named != "" {
+			r.Summary.Named[v.Common.Named] = name
 		}
-		if len(v.Stack.Files) > 0 {
+		if len(v.Common.Files) > 0 {
 			r.Copied[name] = map[string]string{}
 		}
-		for _, f := range v.Stack.Files {
+		for _, f := range v.Common.Files {
 			r.Copied[name][f.Path] = f.Digest()
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/deploy"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
@@ -31,7 +32,7 @@ type live struct {
 	volumes map[string]volume.Stored
 	moved   map[string]*movedFile // by the name of the volume
 	majors  map[string]bool       // the services whose database gets another major version
-	stack   rollout.Stack
+	stack   deploy.Stack
 	gates   []string // the health check of each service that gets a new instance
 	unread  []error  // images whose configuration is unknown
 }
@@ -54,7 +55,7 @@ func (l *live) read(ctx context.Context) (err error) {
 	for _, s := range l.now {
 		pools = append(pools, s.seen.MountedPools()...)
 	}
-	if l.volumes, err = l.engine.StackVolumes(ctx, l.input.Name, pools); err != nil {
+	if l.volumes, err = deploy.Volumes(ctx, l.engine, l.input.Name, pools); err != nil {
 		return err
 	}
 	if server.Environment.ServerClustered {
@@ -62,7 +63,7 @@ func (l *live) read(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	l.stack = rollout.Stack{Network: l.network, Names: map[string]string{}, Former: l.now.names(), Tags: map[string]map[string]string{}}
+	l.stack = deploy.Stack{Network: l.network, Names: map[string]string{}, Former: l.now.names(), Tags: map[string]map[string]string{}}
 	l.majors = map[string]bool{}
 	l.keys.addKept(l.volumes)
 	l.findMovedFiles(ctx)
@@ -161,7 +162,7 @@ func (l *live) addRemoved(ctx context.Context) error {
 			return fmt.Errorf("%w: service %q would be removed, but the plan doesn't show that. Run `terraform plan` again", inventory.ErrRefused, s.Name)
 		}
 		want := plan.Request{Prior: plan.Prior{App: s.seen}, Ended: s.Ended}
-		want.App = renderer.App{Name: name, Type: compose.AppType, Stack: l.input.Name}
+		want.App = renderer.App{Name: name, Type: compose.AppType, Owner: l.input.Name}
 		_, want.Health = defaultChecks()
 		if s.record != nil {
 			want.DesiredState = s.record.Config.load()

@@ -70,7 +70,7 @@ func (r *Resource) ready(verb string, state *model) diag.Diagnostics {
 }
 
 func (r *Resource) network(m *model) network.Network {
-	return network.Network{Project: r.connection.Project, Stack: m.Name.ValueString(), Uplink: m.Uplink.ValueString()}
+	return network.Network{Project: r.connection.Project, Owner: m.Name.ValueString(), Uplink: m.Uplink.ValueString()}
 }
 
 // ImportState implements resource.ResourceWithImportState. It reads the arguments that are stored on the stack's instances.

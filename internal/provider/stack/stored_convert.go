@@ -30,7 +30,7 @@ func (c storedConfig) load() plan.DesiredState {
 
 func storeApp(a renderer.App) storedApp {
 	s := storedApp{
-		Name: a.Name, Type: a.Type, Image: a.Image, Version: a.Version, Replicas: a.Replicas, Stack: a.Stack, SecretsVersion: a.SecretsVersion,
+		Name: a.Name, Type: a.Type, Image: a.Image, Version: a.Version, Replicas: a.Replicas, Stack: a.Owner, SecretsVersion: a.SecretsVersion,
 		Environment: a.Environment, Limits: a.Limits, Config: a.Config, Profiles: a.Profiles, Devices: a.Devices, Network: a.Network,
 		StoragePool: a.StoragePool, Container: storeContainer(a.Container), Lifecycle: storedLifecycle(a.Lifecycle),
 		Health: storeHealth(a.Health), IgnoresImageCheck: a.IgnoresImageCheck, HealthTimeoutSet: a.HealthTimeoutSet,
@@ -46,8 +46,9 @@ func storeApp(a renderer.App) storedApp {
 
 func (s storedApp) load() renderer.App {
 	a := renderer.App{
-		Name: s.Name, Type: s.Type, Image: s.Image, Version: s.Version, Replicas: s.Replicas, Stack: s.Stack, SecretsVersion: s.SecretsVersion,
-		Environment: s.Environment, Limits: s.Limits, Config: s.Config, Profiles: s.Profiles, Devices: s.Devices, Network: s.Network,
+		Name: s.Name, Type: s.Type, Image: s.Image, Version: s.Version, Replicas: s.Replicas, Owner: s.Stack, Isolated: true, LikeDocker: true,
+		SecretsVersion: s.SecretsVersion,
+		Environment:    s.Environment, Limits: s.Limits, Config: s.Config, Profiles: s.Profiles, Devices: s.Devices, Network: s.Network,
 		StoragePool: s.StoragePool, Container: s.Container.load(), Lifecycle: renderer.Lifecycle(s.Lifecycle),
 		Health: s.Health.load(), IgnoresImageCheck: s.IgnoresImageCheck, HealthTimeoutSet: s.HealthTimeoutSet,
 		Files: each(s.Files, storedFile.load), Volumes: each(s.Volumes, storedVolume.load), Upstreams: map[string]renderer.Upstream{},
@@ -70,8 +71,8 @@ func (f storedFile) load() renderer.File {
 
 func storeVolume(v renderer.Volume) storedVolume {
 	s := storedVolume{Name: v.Name, Path: v.Path, Shared: v.Shared, Existing: v.Existing, Mode: v.Mode, ReadOnly: v.ReadOnly}
-	if v.Stack != nil {
-		s.Stack = &storedStackVolume{Stack: v.Stack.Stack, Key: v.Stack.Key, Empty: v.Stack.Empty, Named: v.Stack.Named, File: v.Stack.File}
+	if v.Common != nil {
+		s.Stack = &storedStackVolume{Stack: v.Common.Owner, Key: v.Common.Key, Empty: v.Common.Empty, Named: v.Common.Named, File: v.Common.File}
 	}
 	return s
 }
@@ -79,7 +80,7 @@ func storeVolume(v renderer.Volume) storedVolume {
 func (s storedVolume) load() renderer.Volume {
 	v := renderer.Volume{Name: s.Name, Path: s.Path, Shared: s.Shared, Existing: s.Existing, Mode: s.Mode, ReadOnly: s.ReadOnly}
 	if s.Stack != nil {
-		v.Stack = &renderer.StackVolume{Stack: s.Stack.Stack, Key: s.Stack.Key, Empty: s.Stack.Empty, Named: s.Stack.Named, File: s.Stack.File}
+		v.Common = &renderer.CommonVolume{Owner: s.Stack.Stack, Key: s.Stack.Key, Empty: s.Stack.Empty, Named: s.Stack.Named, File: s.Stack.File}
 	}
 	return v
 }

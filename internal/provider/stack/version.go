@@ -15,13 +15,13 @@ func (l *live) checkVersion(s *step, a renderer.App, facts compose.Image) error 
 		before = append(before, s.before.Facts)
 	}
 	for _, v := range a.Volumes {
-		if v.Stack == nil || v.ReadOnly || facts.Software == "" {
+		if v.Common == nil || v.ReadOnly || facts.Software == "" {
 			continue
 		}
-		if software, version, tagged := strings.Cut(l.volumes[v.Stack.Name()].Config[app.KeyData], " "); tagged && s.before == nil {
+		if software, version, tagged := strings.Cut(l.volumes[v.Common.Name()].Config[app.KeyData], " "); tagged && s.before == nil {
 			before = append(before, compose.Image{Software: software, Version: version})
 		}
-		l.tagVolume(v.Stack.Name(), app.KeyData, facts.Software+" "+facts.Version)
+		l.tagVolume(v.Common.Name(), app.KeyData, facts.Software+" "+facts.Version)
 	}
 	for _, data := range before {
 		l.majors[s.name] = l.majors[s.name] || data.CheckStep(s.name, facts, "") != nil

@@ -47,7 +47,7 @@ func (k volumeKeys) addKept(all map[string]volume.Stored) {
 }
 
 // keyOf returns the key in the name of the Incus volume.
-func (k volumeKeys) keyOf(v renderer.StackVolume, project *compose.Project) string {
+func (k volumeKeys) keyOf(v renderer.CommonVolume, project *compose.Project) string {
 	name := k.named[v.Named]
 	if key, usual := strings.CutPrefix(v.Named, k.stack+"_"); name == "" && usual { // Docker's name for a volume with that key
 		name = k.stack + "-" + compose.VolumeKey(key)
@@ -64,10 +64,10 @@ func (k volumeKeys) keyOf(v renderer.StackVolume, project *compose.Project) stri
 // identify gives the volumes of an App the keys under which they exist.
 func (k volumeKeys) identify(a *renderer.App, project *compose.Project) {
 	for n, v := range a.Volumes {
-		if v.Stack != nil {
-			own := *v.Stack
+		if v.Common != nil {
+			own := *v.Common
 			own.Key = k.keyOf(own, project)
-			a.Volumes[n].Stack = &own
+			a.Volumes[n].Common = &own
 		}
 	}
 }
@@ -77,14 +77,14 @@ func (l *live) checkVolumes(ctx context.Context) error {
 	named := map[string]string{}
 	for _, want := range l.stack.Services {
 		for _, v := range want.App.Volumes {
-			if v.Stack == nil {
+			if v.Common == nil {
 				continue
 			}
-			if other, there := named[v.Stack.Name()]; there && other != v.Stack.Named {
+			if other, there := named[v.Common.Name()]; there && other != v.Common.Named {
 				return fmt.Errorf("%w: the volumes named %q and %q would both be the Incus volume %s, which has the data of the former key. "+
-					"Give the new volume another key", inventory.ErrRefused, other, v.Stack.Named, v.Stack.Name())
+					"Give the new volume another key", inventory.ErrRefused, other, v.Common.Named, v.Common.Name())
 			}
-			named[v.Stack.Name()] = v.Stack.Named
+			named[v.Common.Name()] = v.Common.Named
 		}
 	}
 	for _, want := range l.stack.Services {
@@ -119,7 +119,7 @@ func placeOf(a renderer.App, at string) (place, bool) {
 			}
 		}
 	}
-	return found, found.volume.Stack != nil
+	return found, found.volume.Common != nil
 }
 
 func (l *live) checkPaths(ctx context.Context, service string, before, after renderer.App) error {
@@ -127,7 +127,7 @@ func (l *live) checkPaths(ctx context.Context, service string, before, after ren
 		from, had := placeOf(before, v.Path)
 		to, has := placeOf(after, v.Path)
 		if !had || !has || from.volume.ReadOnly || slices.Contains(l.overrides[service].empty, v.Path) ||
-			from.volume.Stack.Name() == to.volume.Stack.Name() && from.folder == to.folder {
+			from.volume.Common.Name() == to.volume.Common.Name() && from.folder == to.folder {
 			continue
 		}
 		data, err := l.findData(ctx, from)
@@ -149,19 +149,19 @@ func (l *live) checkPaths(ctx context.Context, service string, before, after ren
 func (l *live) brings(ctx context.Context, from, to place, data string) bool {
 	found, _ := l.connection.Client.FindFiles(ctx, l.treeOf(from), []string{data})
 	target := path.Join(to.folder, strings.TrimPrefix(data, from.folder))
-	return found[data] != nil && slices.ContainsFunc(to.volume.Stack.Files, func(f renderer.File) bool {
+	return found[data] != nil && slices.ContainsFunc(to.volume.Common.Files, func(f renderer.File) bool {
 		return f.Path == target && volume.Untouched(*found[data], f.Digest())
 	})
 }
 
 func (l *live) treeOf(at place) incus.FileTree {
-	have := l.volumes[at.volume.Stack.Name()]
+	have := l.volumes[at.volume.Common.Name()]
 	return incus.FileTree{Pool: have.Pool, Volume: have.Name, Member: have.Node}
 }
 
 // findData returns a file that is not as the provider has copied it there; empty for none.
 func (l *live) findData(ctx context.Context, at place) (string, error) {
-	name := at.volume.Stack.Name()
+	name := at.volume.Common.Name()
 	if _, exists := l.volumes[name]; !exists {
 		return "", nil
 	}
@@ -187,15 +187,15 @@ func (l *live) findData(ctx context.Context, at place) (string, error) {
 }
 
 func emptiedError(service, at string, from, to place, data string) error {
-	old := from.volume.Stack
+	old := from.volume.Common
 	steps := "undo this change, move the files inside the running service to where the new mount expects them, and apply again"
 	if from.volume.IsFile() || to.volume.IsFile() {
 		steps = "copy the file from the running service to its new place beside the Compose file, with `incus file pull`"
 	} else if from.folder == "/" && to.folder == "/" {
-		steps = fmt.Sprintf("mount a named volume at %s, and give it `name: %s_%s` in the Compose file", at, old.Stack, old.Key)
-	} else if old.Name() != to.volume.Stack.Name() {
+		steps = fmt.Sprintf("mount a named volume at %s, and give it `name: %s_%s` in the Compose file", at, old.Owner, old.Key)
+	} else if old.Name() != to.volume.Common.Name() {
 		steps = fmt.Sprintf("first mount volume %s at another path, copy the files there inside the running service, and then apply this change",
-			to.volume.Stack.Name())
+			to.volume.Common.Name())
 	}
 	return fmt.Errorf("%w: %s would be empty, but has data now, such as %s in volume %s. To keep using the data, %s. "+
 		"To start without it, set overrides = { %q = { start_empty = [%q] } }; the old volume is kept",

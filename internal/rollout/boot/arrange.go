@@ -13,20 +13,21 @@ import (
 
 // Incus is the part of Incus's API that Arrange needs.
 type Incus interface {
-	GetInstances(ctx context.Context, filter incus.InstancesFilter) ([]incus.Instance, error)
+	inventory.Lister
 	GetInstance(ctx context.Context, name string) (*incus.Instance, string, error)
 	PatchInstance(ctx context.Context, name string, patch incus.InstancePatch, etag string) error
 }
 
 // Arrange writes the order of an App, and of the Apps that upstreams connect it with. former names the upstreams that it had before.
 //
-// Arrange doesn't hold the locks of the other Apps. It skips those that are being changed or stopped, whose own apply ends with Arrange.
-func Arrange(ctx context.Context, server Incus, name string, former []string) error {
-	list, err := server.GetInstances(ctx, incus.InstancesFilter{NoState: true, Reuse: true})
+// Arrange doesn't hold the locks of the other Apps. It skips those that are being changed or stopped, whose own apply ends with Arrange. It returns
+// the project as it has read it, unless it has changed an instance.
+func Arrange(ctx context.Context, server Incus, name string, former []string) (inventory.Project, error) {
+	project, err := inventory.ReadProject(ctx, server, inventory.NoStates)
 	if err != nil {
-		return fmt.Errorf("could not list the instances: %w", err)
+		return project, err
 	}
-	g := newGraph(list)
+	g := newGraph(project.Instances)
 	var errs []error
 	for _, other := range g.related(append([]string{name}, former...)) {
 		a, foreign := g[other], other != name
@@ -34,12 +35,13 @@ func Arrange(ctx context.Context, server Incus, name string, former []string) er
 			if foreign && a.changing || maps.Equal(g.keys(a, raw), inventory.OrderOf(raw.Config)) {
 				continue
 			}
+			project = inventory.Project{}
 			if err := g.write(ctx, server, a, raw, foreign); err != nil {
 				errs = append(errs, fmt.Errorf("could not change %s: %w", raw.Name, err))
 			}
 		}
 	}
-	return errors.Join(errs...)
+	return project, errors.Join(errs...)
 }
 
 // write reads an instance again and writes its order. The ETag makes this write lose against a concurrent change.

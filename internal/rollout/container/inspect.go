@@ -30,7 +30,7 @@ type contents struct {
 func (s *Setup) inspect(ctx context.Context, instances *instance.Client) error {
 	c := s.specs[0].Container
 	needsShell := slices.ContainsFunc(s.specs, func(spec renderer.Spec) bool { return lxc.NeedsShell(s.command(spec)) })
-	needsHome := s.App.Config[app.KeyStack] != "" && c.UID() != 0 // Compose files expect the HOME that Docker sets
+	needsHome := s.App.LikeDocker && c.UID() != 0
 	if !c.NamesUser() && !needsHome && !needsShell {
 		return nil
 	}

@@ -108,7 +108,7 @@ func Probe(ctx context.Context, look renderer.Look, kind renderer.Renderer, a re
 
 // ImageNotices says how new instances are checked, if that depends on their image. image is nil if its configuration is unknown.
 func ImageNotices(kind renderer.Renderer, a renderer.App, image *app.ImageConfig) []inventory.Problem {
-	if !usesImage(kind, a) || a.Config[app.KeyStack] != "" { // a stack names the checks of all its services at once
+	if !usesImage(kind, a) {
 		return nil
 	}
 	title := "Health check from the image"

@@ -37,15 +37,16 @@ type App struct {
 	PortsNearby bool
 	// Network is the managed network of the App's instances; empty if unknown.
 	Network string
+	// Project has all instances as they were when the App was read. It is empty if the App comes from Terraform's state.
+	Project Project
 	// Pending are the instances, also of other Apps, on which a committed rollout of this App has not recorded the commit yet.
 	Pending []*incus.Instance
 	// Journal is the instance, of any App, that has the journal of an unfinished joint rollout of this App; nil for none.
 	Journal *incus.Instance
 
-	emptyProject bool        // the server listed no instances at all
-	strays       []*Instance // created for this App, but tagged with the name of another
-	hiddenOn     []string    // nodes of the hidden instances
-	unreadable   []string    // instances of any App on offline nodes
+	strays     []*Instance // created for this App, but tagged with the name of another
+	hiddenOn   []string    // nodes of the hidden instances
+	unreadable []string    // instances of any App on offline nodes
 }
 
 // HiddenError returns the error for an App whose instances are all on offline nodes.

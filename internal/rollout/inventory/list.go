@@ -46,7 +46,7 @@ type List struct {
 
 // ListAll reads the instances of all Apps.
 func (r Reader) ListAll(ctx context.Context) (List, error) {
-	return r.list(ctx, incus.InstancesFilter{})
+	return r.list(ctx, AllStates)
 }
 
 // fewInstances is the maximum number of instances that listFor reads individually. If there are more, it lists all instances with their
@@ -58,7 +58,7 @@ func (r Reader) listFor(ctx context.Context, name string) (List, error) {
 	if r.States == AllStates {
 		return r.ListAll(ctx)
 	}
-	l, err := r.list(ctx, incus.InstancesFilter{NoState: true, Reuse: r.Reuse})
+	l, err := r.list(ctx, NoStates)
 	if err != nil || r.States == NoStates {
 		return l, err
 	}
@@ -81,21 +81,23 @@ func (r Reader) listFor(ctx context.Context, name string) (List, error) {
 	return l, nil
 }
 
-func (r Reader) list(ctx context.Context, filter incus.InstancesFilter) (List, error) {
-	instances, err := r.Incus.GetInstances(ctx, filter)
-	if err != nil {
-		return List{}, fmt.Errorf("could not list the instances: %w", err)
+func (r Reader) list(ctx context.Context, states States) (l List, err error) {
+	project := r.Known
+	if states == AllStates || project.Instances == nil {
+		if project, err = ReadProject(ctx, r.Incus, states); err != nil {
+			return l, err
+		}
 	}
-	server, err := r.Incus.GetServer(ctx)
-	if err != nil {
-		return List{}, fmt.Errorf("could not read the server information: %w", err)
+	if l.server, err = r.Incus.GetServer(ctx); err != nil {
+		return l, fmt.Errorf("could not read the server information: %w", err)
 	}
-	return List{instances, server}, nil
+	l.instances = slices.Clone(project.Instances) // listFor replaces some
+	return l, nil
 }
 
 // App extracts the named App from the list. It matches instances by name first, because tags are unavailable on offline nodes.
 func (l List) App(name string) (App, error) {
-	a := App{Name: name, Replicas: map[string]*Replica{}, Taken: map[string]bool{}, emptyProject: len(l.instances) == 0}
+	a := App{Name: name, Replicas: map[string]*Replica{}, Taken: map[string]bool{}, Project: Project{l.instances}}
 	prefix := name + "-"
 	var instances []*Instance
 	for n := range l.instances {

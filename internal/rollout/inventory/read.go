@@ -19,7 +19,7 @@ type Incus interface {
 	// Project returns the client's Incus project, or "" for the default project.
 	Project() string
 	GetProject(ctx context.Context, name string) (*incus.Project, error)
-	GetInstances(ctx context.Context, filter incus.InstancesFilter) ([]incus.Instance, error)
+	Lister
 	GetInstanceFull(ctx context.Context, name string) (*incus.Instance, error)
 	GetNetworkForwards(ctx context.Context, network string) ([]incus.NetworkForward, error)
 	GetNetworkLoadBalancers(ctx context.Context, network string) ([]incus.NetworkLoadBalancer, error)
@@ -30,7 +30,7 @@ type Reader struct {
 	Incus  Incus
 	Clock  retry.Clock
 	States States
-	Reuse  bool // see incus.InstancesFilter
+	Known  Project // is used instead of a new list, unless it is empty
 }
 
 // States selects the instances for which Reader fetches runtime state, such as IP addresses. On Incus 6.0.4, including the state makes listing
@@ -59,7 +59,7 @@ func (r Reader) Read(ctx context.Context, name string, prior App) (App, error) {
 	}
 	a.recallTags(prior)
 	a.Keep(prior.Type)
-	if a.emptyProject {
+	if len(a.Project.Instances) == 0 {
 		// Check that the project exists: Incus also returns an empty instance list for a missing project.
 		if _, err := r.Incus.GetProject(ctx, r.Project()); err != nil {
 			return a, fmt.Errorf("could not read project %q: %w", r.Project(), err)
@@ -100,7 +100,7 @@ func (r Reader) settled(ctx context.Context, name string) (App, fleet.Fleet, err
 		if err != nil || !a.settling(nodes) || try == settleTries {
 			return a, nodes, err
 		}
-		r.Reuse = false
+		r.Known = Project{}
 		if err := r.Clock.Sleep(ctx, retry.BusyPause); err != nil {
 			return a, nodes, err
 		}

@@ -53,10 +53,10 @@ func subnetOf(network *incus.Network) string {
 }
 
 // addressesOf returns the IPv4 addresses of an App's running instances, separated by commas.
-func addressesOf(list []incus.Instance, name string) string {
+func addressesOf(list inventory.Project, name string) string {
 	var all []string
-	for _, raw := range list {
-		if raw.Config[app.KeyApp] == name && raw.State != nil {
+	for _, raw := range list.OfApp(name) {
+		if raw.State != nil {
 			for _, a := range raw.State.Network["eth0"].Addresses {
 				if a.Family == "inet" && a.Scope == "global" {
 					all = append(all, a.Address)
@@ -72,14 +72,15 @@ func addressesOf(list []incus.Instance, name string) string {
 type firewall struct {
 	Network
 	server Incus
-	list   []incus.Instance // of the project, with their state
+	list   inventory.Project // with the states
 }
 
-func (f firewall) has(name string) bool {
-	return slices.ContainsFunc(f.list, func(raw incus.Instance) bool {
-		return raw.Config[app.KeyApp] == name && raw.Config[app.KeyStack] == f.Stack
-	})
+// guards reports whether an instance is behind the firewall.
+func (f firewall) guards(raw incus.Instance) bool {
+	return app.OwnerOf(raw.Config) != "" && f.attached(raw)
 }
+
+func (f firewall) has(name string) bool { return slices.ContainsFunc(f.list.OfApp(name), f.guards) }
 
 // admit returns the rules for the upstreams of an App on a network. It has none for an App that comes from no bridge of the server.
 func (f firewall) admit(ctx context.Context, name, network string, upstreams []string) ([]incus.NetworkACLRule, error) {
@@ -103,9 +104,9 @@ func (f firewall) admit(ctx context.Context, name, network string, upstreams []s
 func (f firewall) rules(ctx context.Context, own *incus.Network, present []incus.NetworkACLRule) ([]incus.NetworkACLRule, error) {
 	all := []incus.NetworkACLRule{{Description: "the stack and the server", Source: subnetOf(own)}}
 	pending := slices.Clone(present)
-	for _, raw := range f.list {
+	for _, raw := range f.list.Instances {
 		name := raw.Config[app.KeyApp]
-		if raw.Config[app.KeyStack] != f.Stack {
+		if !f.guards(raw) {
 			found, err := f.admit(ctx, name, inventory.ManagedNetwork(raw.ExpandedDevices), slices.Sorted(maps.Values(app.Uses(raw.Config))))
 			if err != nil {
 				return nil, err
@@ -172,26 +173,17 @@ func (f firewall) update(ctx context.Context, edit func([]incus.NetworkACLRule) 
 	}
 }
 
-// Isolate updates the firewall for the instances as they are now.
-func (n Network) Isolate(ctx context.Context, server Incus) error {
-	list, err := server.GetInstances(ctx, incus.InstancesFilter{})
-	if err != nil {
-		return err
-	}
-	return firewall{n, server, list}.update(ctx, slices.Clone)
-}
-
-// Matches reports whether Provide and Isolate would change nothing.
-func (n Network) Matches(ctx context.Context, server Incus, names map[string]string) (bool, error) {
+// Matches reports whether Join would change nothing.
+func (n Network) Matches(ctx context.Context, server Incus, user string, names map[string]string) (bool, error) {
 	own, err := n.Get(ctx, server)
-	if err != nil || own == nil || n.Uplink != "" || differs(own.Config, n.config(names)) {
-		return own != nil && n.Uplink != "", err
+	if err != nil || own == nil || n.Uplink != "" {
+		return own != nil, err
 	}
-	acl, _, err := server.GetNetworkACL(ctx, n.Name())
-	if err != nil {
+	list, err := inventory.ReadProject(ctx, server, inventory.AllStates)
+	if err != nil || differs(own.Config, n.config(own, list, user, names)) {
 		return false, err
 	}
-	list, err := server.GetInstances(ctx, incus.InstancesFilter{})
+	acl, _, err := server.GetNetworkACL(ctx, n.Name())
 	if err != nil {
 		return false, err
 	}
@@ -199,27 +191,24 @@ func (n Network) Matches(ctx context.Context, server Incus, names map[string]str
 	return slices.Equal(want, acl.Ingress), err
 }
 
-// Admit lets an App on a network reach those of its upstreams that are services of a stack. former are its earlier upstreams. Their rules are
+// Admit lets an App on a network reach those of its upstreams that are behind a firewall. former are its earlier upstreams. Their rules are
 // removed, unless an instance of the App still has them.
-func Admit(ctx context.Context, server Incus, project, name, network string, upstreams, former []string) error {
-	if len(upstreams)+len(former) == 0 {
-		return nil
-	}
-	list, err := server.GetInstances(ctx, incus.InstancesFilter{NoState: true})
-	stacks := map[string]bool{}
-	for _, raw := range list {
-		if stack := raw.Config[app.KeyStack]; stack != "" && slices.Contains(slices.Concat(upstreams, former), raw.Config[app.KeyApp]) {
-			stacks[stack] = true
+func Admit(ctx context.Context, server Incus, seen inventory.Project, project, name, network string, upstreams, former []string) error {
+	owners := map[string]bool{}
+	for _, other := range slices.Concat(upstreams, former) {
+		for _, raw := range seen.OfApp(other) {
+			owners[app.OwnerOf(raw.Config)] = true
 		}
 	}
-	if len(stacks) > 0 {
-		list, err = server.GetInstances(ctx, incus.InstancesFilter{})
+	if delete(owners, ""); len(owners) == 0 {
+		return nil
 	}
+	list, err := inventory.ReadProject(ctx, server, inventory.AllStates)
 	if err != nil {
 		return err
 	}
-	for stack := range stacks {
-		f := firewall{Network{Project: project, Stack: stack}, server, list}
+	for owner := range owners {
+		f := firewall{Network{Project: project, Owner: owner}, server, list}
 		added, err := f.admit(ctx, name, network, upstreams)
 		if err != nil {
 			return err

@@ -1,7 +1,8 @@
-// Package network manages the network of a stack: a bridge with its own names and firewall, or an OVN overlay.
+// Package network manages the networks that groups of Apps join: a bridge with its own names and firewall, or an OVN overlay.
 package network
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -18,7 +19,7 @@ import (
 
 // Incus is the part of Incus's API that the package uses.
 type Incus interface {
-	GetInstances(ctx context.Context, filter incus.InstancesFilter) ([]incus.Instance, error)
+	inventory.Lister
 	GetNetwork(ctx context.Context, name string) (*incus.Network, error)
 	GetNetworks(ctx context.Context) ([]incus.Network, error)
 	CreateNetwork(ctx context.Context, name, kind string, config map[string]string) error
@@ -30,17 +31,17 @@ type Incus interface {
 	DeleteNetworkACL(ctx context.Context, name string) error
 }
 
-// Network is the network of a stack.
+// Network is named after the group that owns it. Any group can use it; see app.OwnerOf.
 type Network struct {
-	Project, Stack string
+	Project, Owner string
 	Uplink         string // of an overlay; empty for a bridge
 }
 
-func (n Network) hash() [sha256.Size]byte { return sha256.Sum256([]byte(n.Project + "/" + n.Stack)) }
+func (n Network) hash() [sha256.Size]byte { return sha256.Sum256([]byte(n.Project + "/" + n.Owner)) }
 
 // Name returns the name of the network and of its ACL. Projects usually share their networks, and Linux allows 15 characters.
 func (n Network) Name() string {
-	return fmt.Sprintf("%s-%.3x", strings.TrimRight(n.Stack[:min(len(n.Stack), 8)], "-"), n.hash())
+	return fmt.Sprintf("%s-%.3x", strings.TrimRight(n.Owner[:min(len(n.Owner), 8)], "-"), n.hash())
 }
 
 // Subnet returns the subnet of an overlay. Its router hides it, so it only has to differ from what the services connect to.
@@ -65,12 +66,12 @@ func (n Network) Addresses(services []string) map[string]string {
 }
 
 func (n Network) tags() map[string]string {
-	return map[string]string{app.KeyFormat: app.FormatTag, app.KeyProject: n.Project, app.KeyStack: n.Stack}
+	return map[string]string{app.KeyFormat: app.FormatTag, app.KeyProject: n.Project, app.KeyStack: n.Owner}
 }
 
 // check returns an error unless a network or an ACL belongs to the stack.
 func (n Network) check(kind string, config map[string]string) error {
-	if config[app.KeyStack] != n.Stack || config[app.KeyProject] != n.Project {
+	if app.OwnerOf(config) != n.Owner || config[app.KeyProject] != n.Project {
 		return fmt.Errorf("%w: the %s %s doesn't belong to the stack. Rename it, or choose another name for the stack", inventory.ErrExists, kind, n.Name())
 	}
 	return app.CheckFormatTag(kind+" "+n.Name(), config)
@@ -97,17 +98,26 @@ func (n Network) Get(ctx context.Context, server Incus) (*incus.Network, error) 
 	return have, n.check("network", have.Config)
 }
 
-// config returns the keys that the provider keeps up to date. names has the instance for each name.
-func (n Network) config(names map[string]string) map[string]string {
+// config returns the keys that the provider keeps up to date. names has the instance for each name of a user. The names of other
+// users stay as the network has them.
+func (n Network) config(have *incus.Network, list inventory.Project, user string, names map[string]string) map[string]string {
 	if n.Uplink != "" {
 		return map[string]string{} // OVN has no aliases, so the instances get them in /etc/hosts
 	}
 	var lines []string
+	for _, raw := range n.ofOthers(list, user) {
+		for line := range strings.SplitSeq(cmp.Or(have, &incus.Network{}).Config["raw.dnsmasq"], "\n") {
+			if strings.HasSuffix(line, ","+raw.Name+".incus") {
+				lines = append(lines, line)
+			}
+		}
+	}
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		if name != names[name] {
 			lines = append(lines, fmt.Sprintf("cname=%[1]s,%[1]s.incus,%[2]s.incus", name, names[name]))
 		}
 	}
+	slices.SortFunc(lines, func(a, b string) int { return cmp.Compare(strings.Split(a, ",")[0], strings.Split(b, ",")[0]) })
 	return map[string]string{
 		"raw.dnsmasq": strings.Join(lines, "\n"), "ipv4.dhcp.expiry": "8760h", // the firewall has the addresses, so they must outlast a long shutdown
 		"security.acls": n.Name(), "security.acls.default.ingress.action": "reject", "security.acls.default.egress.action": "allow",
@@ -118,16 +128,32 @@ func differs(have, want map[string]string) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Keys(want)), func(key string) bool { return have[key] != want[key] })
 }
 
-// Provide creates the network if it is missing, and makes the names resolve.
-func (n Network) Provide(ctx context.Context, server Incus, names map[string]string) error {
+// attached reports whether an instance has a device on the network.
+func (n Network) attached(raw incus.Instance) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(raw.ExpandedDevices)), func(device map[string]string) bool { return device["network"] == n.Name() })
+}
+
+// ofOthers returns the instances of the other groups that use the network.
+func (n Network) ofOthers(list inventory.Project, user string) []incus.Instance {
+	return list.Where(func(raw incus.Instance) bool {
+		return n.attached(raw) && !slices.Contains([]string{"", user}, app.OwnerOf(raw.Config))
+	})
+}
+
+// Join creates the network if it is missing, makes the names of a user resolve, and updates the firewall for the instances as they are now.
+func (n Network) Join(ctx context.Context, server Incus, user string, names map[string]string) error {
+	list, err := inventory.ReadProject(ctx, server, inventory.AllStates)
+	if err != nil {
+		return err
+	}
 	have, err := n.Get(ctx, server)
 	if err == nil && have != nil && (have.Status == pending || have.Status == errored) {
-		have, err = nil, n.Delete(ctx, server)
+		have, err = nil, n.delete(ctx, server)
 	}
 	if err != nil {
 		return err
 	}
-	config := n.config(names)
+	config := n.config(have, list, user, names)
 	if n.Uplink == "" {
 		if err := n.provideACL(ctx, server); err != nil {
 			return err
@@ -144,7 +170,7 @@ func (n Network) Provide(ctx context.Context, server Incus, names map[string]str
 	if err != nil {
 		return fmt.Errorf("could not set up network %s: %w", n.Name(), err)
 	}
-	return nil
+	return firewall{n, server, list}.update(ctx, slices.Clone)
 }
 
 func (n Network) create(ctx context.Context, server Incus, config map[string]string) error {
@@ -181,8 +207,20 @@ func (n Network) create(ctx context.Context, server Incus, config map[string]str
 	return err
 }
 
-// Delete deletes the network and its ACL. It succeeds if they are gone.
-func (n Network) Delete(ctx context.Context, server Incus) error {
+// Leave removes the names of a user that has no instances left. The last user deletes the network.
+func (n Network) Leave(ctx context.Context, server Incus, user string) error {
+	list, err := inventory.ReadProject(ctx, server, inventory.NoStates)
+	switch {
+	case err != nil:
+		return err
+	case len(n.ofOthers(list, user)) > 0:
+		return n.Join(ctx, server, user, nil)
+	}
+	return n.delete(ctx, server)
+}
+
+// delete deletes the network and its ACL. It succeeds if they are gone.
+func (n Network) delete(ctx context.Context, server Incus) error {
 	have, err := n.Get(ctx, server)
 	if err == nil && have != nil {
 		err = server.DeleteNetwork(ctx, n.Name())

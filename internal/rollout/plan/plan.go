@@ -89,7 +89,7 @@ func Decide(kind renderer.Renderer, want Request, seen inventory.App, rendered m
 	}
 	p.classify(want, exclusive)
 	p.checkUpgrade(seen, want.DesiredState)
-	p.Joint = p.Strategy == Recreate && want.isJoint(seen) && (p.Has(Replace) || want.App.Stack != "" && p.Has(Create))
+	p.Joint = p.Strategy == Recreate && want.isJoint(seen) && (p.Has(Replace) || want.App.Owner != "" && p.Has(Create))
 	for n := range p.Tasks {
 		t := &p.Tasks[n]
 		if t.Steps = p.stepsOf(*t); p.Joint {

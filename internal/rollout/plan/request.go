@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
@@ -68,9 +67,7 @@ func (r Request) OldApp(key string) renderer.App {
 	if r.Prior.Config != nil {
 		was := r.Prior.Config.AppOf(key)
 		a.Params, a.Environment, a.Health = was.Params, was.Environment, was.Health // secrets are write-only, so their old values are unknown
-		if was.Config[app.KeyStack] != "" {
-			a.Config, a.IgnoresImageCheck = was.Config, was.IgnoresImageCheck
-		}
+		a.Config, a.IgnoresImageCheck = was.Config, was.IgnoresImageCheck
 	}
 	return a
 }

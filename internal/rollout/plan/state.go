@@ -83,8 +83,8 @@ func (s DesiredState) VolumeName(key string, v renderer.Volume) string {
 	if v.Existing != "" {
 		return v.Existing
 	}
-	if v.Stack != nil {
-		return v.Stack.Name()
+	if v.Common != nil {
+		return v.Common.Name()
 	}
 	return app.VolumeName(s.App.Name, key, v.Name, v.Shared || s.FixedName)
 }

@@ -56,7 +56,7 @@ func Check(ctx context.Context, c Change) ([]inventory.Problem, error) {
 		if err != nil {
 			return nil, err
 		}
-		ofStacks, err := c.stackProblems(ctx)
+		ofStacks, err := c.bridgeProblems(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -92,7 +92,7 @@ func (c Change) floatingProblems(ctx context.Context) ([]inventory.Problem, erro
 	if c.Want.App.Floating == nil {
 		return nil, nil
 	}
-	return traffic.CheckFloating(ctx, c.Incus, c.Reader, c.Want.App.Name, c.Site.Network, *c.Want.App.Floating, c.Site.Mode == fleet.Cluster)
+	return traffic.CheckFloating(ctx, c.Incus, c.Seen.Project, c.Want.App.Name, c.Site.Network, *c.Want.App.Floating, c.Site.Mode == fleet.Cluster)
 }
 
 func (c Change) endpointProblems(ctx context.Context) ([]inventory.Problem, error) {

@@ -15,9 +15,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
-// emptiedProblems returns a problem for each path that has data in one volume, and would get a new one. A stack checks its own volumes.
+// emptiedProblems returns a problem for each path that has data in one volume, and would get a new one. An App.Owner checks its own volumes.
 func (c Change) emptiedProblems(ctx context.Context, t plan.Task) ([]inventory.Problem, error) {
-	if t.Action != plan.Replace || c.Want.App.Stack != "" || c.Plan.Class.Rolls() {
+	if t.Action != plan.Replace || c.Want.App.Owner != "" || c.Plan.Class.Rolls() {
 		return nil, nil
 	}
 	var all []inventory.Problem

@@ -112,10 +112,10 @@ func (c Change) start() start {
 		}
 	}
 	a, rounds := c.Want.App, min(count, 1)
-	if c.Want.Endpoint != nil || len(a.Ports) > 0 || c.Plan.Strategy == plan.MajorUpgrade || a.Stack != "" && a.Config[app.KeyEnds] != app.MustEnd {
+	if c.Want.Endpoint != nil || len(a.Ports) > 0 || c.Plan.Strategy == plan.MajorUpgrade || a.Isolated && a.Config[app.KeyEnds] != app.MustEnd {
 		s.gate = c.Want.Rollout.MinHealthyTime // other clients reach the instance as soon as it listens
 	}
-	if parallel := max(c.Want.Rollout.Parallel(c.Want.Replicas, count), 1); c.Plan.Joint || a.Stack != "" {
+	if parallel := max(c.Want.Rollout.Parallel(c.Want.Replicas, count), 1); c.Plan.Joint || a.SharesRestorePoints() {
 		rounds = (count + parallel - 1) / parallel
 	}
 	return start{s.software * time.Duration(rounds), s.gate * time.Duration(rounds)}

@@ -32,7 +32,7 @@ func UpstreamNotices(ctx context.Context, c Change) (all []inventory.Problem, er
 	stores, err := c.Upstreams.WithData(ctx, c.Want.App)
 	stores = slices.DeleteFunc(stores, func(name string) bool {
 		_, decided := c.Want.App.Restore[name]
-		return decided || c.Want.App.Stack != ""
+		return decided
 	})
 	if len(stores) > 0 {
 		all = append(all, inventory.Problem{Notice: "Upstream data is not rolled back", Err: fmt.Errorf("a rollback of this update does not restore the %s. "+

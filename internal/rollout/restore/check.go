@@ -28,9 +28,9 @@ func (s *Store) Check(ctx context.Context, c Change) ([]inventory.Problem, error
 			"all healthy yet, this apply first stops these Apps and restores their data. What was written since then is kept as a restore point",
 			inventory.Joined(inventory.JournalApps(on)))}, nil
 	}
-	all, err := s.sharingProblems(ctx, c)
-	if err != nil || !c.Want.App.SharesRestorePoints() && c.Plan.RestorePoint == "" {
-		return all, err
+	all := c.sharingProblems()
+	if !c.Want.App.SharesRestorePoints() && c.Plan.RestorePoint == "" {
+		return all, nil
 	}
 	if found := c.strategyProblems(); len(found) > 0 {
 		return append(all, found...), nil
@@ -60,13 +60,13 @@ func (c Change) strategyProblems() []inventory.Problem {
 	case c.Plan.Class.Rolls():
 		return []inventory.Problem{refusal("the instances of this App form a cluster, which snapshots can't restore. " +
 			"Remove restore_point and restore = true")}
-	case c.Plan.Strategy == plan.MajorUpgrade && c.Want.App.Stack == "":
+	case c.Plan.Strategy == plan.MajorUpgrade:
 		return []inventory.Problem{refusal("a major upgrade can't restore the data of upstreams. Set restore = false for this apply")}
 	case offline >= 0 && (c.Plan.Joint || c.Plan.RestorePoint != ""):
 		t := c.Plan.Tasks[offline]
 		return []inventory.Problem{refusal("all replicas must stop for a restore point, but for replica %q, %s. Bring the node back",
 			t.Replica.Key, t.Reasons[0])}
-	case c.Plan.RestorePoint == "" || c.Plan.Joint || c.Want.App.Stack != "":
+	case c.Plan.RestorePoint == "" || c.Plan.Joint || c.Want.App.Owner != "":
 		return nil
 	case !c.Plan.Has(plan.Replace):
 		return []inventory.Problem{refusal("restore_point needs an existing instance. Apply without restore_point, then set it")}
@@ -77,11 +77,7 @@ func (c Change) strategyProblems() []inventory.Problem {
 
 // targetProblems checks the restore point that a change returns to.
 func (s *Store) targetProblems(ctx context.Context, c Change, volumes []Volume, upstreams []inventory.App) ([]inventory.Problem, error) {
-	others, err := s.stackVolumes(ctx, c.Want.App.Stack) // a service without volumes must have the right image too
-	if err != nil {
-		return nil, err
-	}
-	all, err := s.read(ctx, c.Owner(), withVolumes(slices.Clone(volumes), others))
+	all, err := s.read(ctx, c.Owner(), withVolumes(slices.Clone(volumes), c.ownersVolumes())) // an App without volumes must have the right image too
 	if err != nil {
 		return nil, err
 	}

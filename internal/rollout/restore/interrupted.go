@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
@@ -37,17 +36,12 @@ func (s starts) latest() (latest time.Time) {
 }
 
 func (s *Store) lastStarts(ctx context.Context, apps []string) (starts, error) {
-	instances, err := s.Reader.Incus.GetInstances(ctx, incus.InstancesFilter{NoState: true})
-	if err != nil {
-		return nil, fmt.Errorf("could not list the instances: %w", err)
-	}
+	project, err := inventory.ReadProject(ctx, s.Reader.Incus, inventory.NoStates)
 	all := starts{}
-	for _, raw := range instances {
-		if slices.Contains(apps, raw.Config[app.KeyApp]) {
-			all[raw.Name] = raw.LastUsedAt
-		}
+	for _, raw := range project.OfApp(apps...) {
+		all[raw.Name] = raw.LastUsedAt
 	}
-	return all, nil
+	return all, err
 }
 
 // keepInterrupted takes a restore point of the stopped Apps. An App has its new version there if that has run, or if the data was for it.

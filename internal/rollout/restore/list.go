@@ -3,7 +3,6 @@ package restore
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -49,24 +48,14 @@ func mountsOf(a inventory.App) []Volume {
 	return all
 }
 
-// stackVolumes returns the custom volumes of all instances of a stack. It returns none if stack is empty.
-func (s *Store) stackVolumes(ctx context.Context, stack string) ([]Volume, error) {
-	if stack == "" {
-		return nil, nil
-	}
-	instances, err := s.Reader.Incus.GetInstances(ctx, incus.InstancesFilter{NoState: true})
-	if err != nil {
-		return nil, fmt.Errorf("could not list the instances: %w", err)
-	}
-	var all []Volume
-	for _, raw := range instances {
+// ownersVolumes returns the custom volumes of all Apps that have their restore points together with the App.
+func (c Change) ownersVolumes() (all []Volume) {
+	for _, raw := range c.Seen.Project.OfOwner(c.Want.App.Owner) {
 		for _, m := range inventory.MountsOf(raw.Devices) {
-			if raw.Config[app.KeyStack] == stack {
-				all = append(all, Volume{App: raw.Config[app.KeyApp], Name: m.Volume, Pool: m.Pool})
-			}
+			all = append(all, Volume{App: raw.Config[app.KeyApp], Name: m.Volume, Pool: m.Pool})
 		}
 	}
-	return all, nil
+	return all
 }
 
 func mounted(i *inventory.Instance, device string) Volume {
@@ -204,16 +193,16 @@ func (s *Store) markLeftovers(ctx context.Context, all []Point) ([]Point, error)
 	if len(all) == 0 {
 		return nil, nil
 	}
-	instances, err := s.Reader.Incus.GetInstances(ctx, incus.InstancesFilter{NoState: true})
+	project, err := inventory.ReadProject(ctx, s.Reader.Incus, inventory.NoStates)
 	if err != nil {
-		return nil, fmt.Errorf("could not list the instances: %w", err)
+		return nil, err
 	}
 	type active struct {
 		generation int
 		created    time.Time
 	}
 	newest := map[string]active{}
-	for _, raw := range instances {
+	for _, raw := range project.Instances {
 		tags, ours, _ := app.ParseTags(raw.Config)
 		serves := ours && tags.Phase == app.Active && raw.Config[app.KeyPending] == ""
 		if other, there := newest[tags.App]; serves && (!there || tags.Generation > other.generation) {

@@ -74,7 +74,7 @@ type Volume struct {
 	Shared   bool   `json:"shared,omitempty"`
 
 	external bool // an external volume of a stack
-	file     bool // see renderer.StackVolume.File
+	file     bool // see renderer.CommonVolume.File
 	moved    bool // see volume.Placed.Copy
 }
 

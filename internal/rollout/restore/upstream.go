@@ -8,7 +8,6 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -23,20 +22,13 @@ func (c Change) binding(upstream string, p inventory.Problem) inventory.Problem 
 }
 
 // sharingProblems returns a problem for each upstream that belongs to one App and is used by another.
-func (s *Store) sharingProblems(ctx context.Context, c Change) ([]inventory.Problem, error) {
+func (c Change) sharingProblems() []inventory.Problem {
 	self, added := c.Want.App.Name, c.Want.App.Named()
 	if before := c.Want.Prior.Config; before != nil {
 		added = slices.DeleteFunc(added, func(name string) bool { return slices.Contains(before.App.Named(), name) })
 	}
-	if len(added) == 0 && len(c.Want.App.Owned()) == 0 && c.Plan.RestorePoint == "" {
-		return nil, nil
-	}
-	instances, err := s.Reader.Incus.GetInstances(ctx, incus.InstancesFilter{NoState: true})
-	if err != nil {
-		return nil, fmt.Errorf("could not list the instances of all Apps: %w", err)
-	}
 	uses, owners := map[string][]string{}, map[string]string{}
-	for _, raw := range instances {
+	for _, raw := range c.Seen.Project.Instances {
 		if name := raw.Config[app.KeyApp]; name != "" && name != self {
 			uses[name] = slices.AppendSeq(uses[name], maps.Values(app.Uses(raw.Config)))
 			for _, upstream := range app.Restores(raw.Config) {
@@ -69,7 +61,7 @@ func (s *Store) sharingProblems(ctx context.Context, c Change) ([]inventory.Prob
 				"Give each App its own upstream, or first apply App %[2]q with restore = false", upstream, owner))
 		}
 	}
-	return all, nil
+	return all
 }
 
 // upstreamProblems returns why the data of an owned upstream can't be restored.

@@ -154,15 +154,9 @@ func (a *announcer) configure(ctx context.Context, u user, in []*inventory.Insta
 }
 
 // Withdraw removes a deleted App's replicas from the Apps that use it. A failure is only a warning.
-func (a *announcer) Withdraw(ctx context.Context, all []*inventory.Instance) {
+func (a *announcer) Withdraw(ctx context.Context, project inventory.Project, all []*inventory.Instance) {
 	a.Exclude(all...)
-	upstreams := *a.Upstreams
-	upstreams.Reader.Reuse = true // the destroy has just read the App
-	d, err := upstreams.dependencies(ctx)
-	if err != nil {
-		a.Warn(NotAnnounced, "could not check whether other Apps use this App as an upstream: %s. If any do, remove this App from their `upstreams` and apply them.", err)
-		return
-	}
+	d := a.Upstreams.dependenciesIn(project)
 	users, instances := d.users(a.App), d.of(a.App)
 	for _, other := range slices.Sorted(maps.Keys(users)) {
 		a.Warn(NoReplicas, "App %q still uses this App as upstream %s. Remove the upstream from its configuration, or create this App again.", other, users[other])

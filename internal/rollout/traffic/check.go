@@ -92,19 +92,14 @@ func (e *Endpoint) conflicts(ctx context.Context) ([]inventory.Problem, error) {
 }
 
 // CheckFloating returns the reasons why the App's replicas can't share a VRRP address on a network.
-func CheckFloating(ctx context.Context, networks Networks, reader inventory.Reader, name, network string, want renderer.Floating, cluster bool) ([]inventory.Problem, error) {
+func CheckFloating(ctx context.Context, networks Networks, project inventory.Project, name, network string, want renderer.Floating, cluster bool) ([]inventory.Problem, error) {
 	address, router := inventory.FloatingOf(map[string]string{app.KeyFloating: inventory.FloatingTag(want)})
 	all, err := checkBridge(ctx, networks, network, address, cluster)
 	if err != nil {
 		return nil, err
 	}
-	list, err := reader.Incus.GetInstances(ctx, incus.InstancesFilter{NoState: true})
-	if err != nil {
-		return nil, fmt.Errorf("could not list the instances of all Apps: %w", err)
-	}
 	reported := map[string]bool{}
-	for n := range list {
-		raw := &list[n]
+	for _, raw := range project.Instances {
 		other := raw.Config[app.KeyApp]
 		theirs, id := inventory.FloatingOf(raw.Config)
 		if theirs == "" || other == name || reported[other] || inventory.ManagedNetwork(raw.ExpandedDevices) != network {

@@ -20,10 +20,6 @@ type bridge struct {
 
 func (b bridge) GetNetwork(context.Context, string) (*incus.Network, error) { return &b.network, nil }
 
-func (b bridge) GetInstances(context.Context, incus.InstancesFilter) ([]incus.Instance, error) {
-	return []incus.Instance{b.instance}, nil
-}
-
 func TestUnusableSharedAddressIsRefused(t *testing.T) {
 	ranges := map[string]string{"ipv4.address": "10.0.0.1/24", "ipv4.dhcp.ranges": "10.0.0.2-10.0.0.4, 10.0.0.8-10.0.0.20"}
 	for name, c := range map[string]struct {
@@ -51,7 +47,7 @@ func TestUnusableSharedAddressIsRefused(t *testing.T) {
 			},
 		}
 		check := func() ([]inventory.Problem, error) {
-			return CheckFloating(t.Context(), server, inventory.Reader{Incus: server}, "lb", "lan", renderer.Floating{Address: c.address, Router: c.router}, false)
+			return CheckFloating(t.Context(), server, inventory.Project{Instances: []incus.Instance{server.instance}}, "lb", "lan", renderer.Floating{Address: c.address, Router: c.router}, false)
 		}
 		problems, err := check()
 		if err != nil || len(problems) > 1 || (len(problems) == 1) != (c.words != "") || len(problems) == 1 && !strings.Contains(problems[0].Err.Error(), c.words) {
@@ -82,7 +78,7 @@ func TestRouterIDOfAnyInstanceIsInUse(t *testing.T) {
 			ExpandedDevices: map[string]map[string]string{"eth0": {"type": "nic", "network": "lan"}}}
 	}
 	server := bridges{bridge{network: incus.Network{Name: "lan", Type: "bridge", Managed: true}}, []incus.Instance{other("other-0-g0", "10.0.0.8/24 51"), other("other-0-g1", "10.0.0.8/24 7")}}
-	problems, err := CheckFloating(t.Context(), server, inventory.Reader{Incus: server}, "lb", "lan", renderer.Floating{Address: "10.0.0.9/24", Router: 7}, false)
+	problems, err := CheckFloating(t.Context(), server, inventory.Project{Instances: []incus.Instance{server.instance}}, "lb", "lan", renderer.Floating{Address: "10.0.0.9/24", Router: 7}, false)
 	if err != nil || len(problems) != 1 {
 		t.Errorf("%v %v, want an error that router_id 7 is in use", problems, err)
 	}

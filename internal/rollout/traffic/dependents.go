@@ -57,11 +57,12 @@ func (u user) nameOf(name string) string {
 
 // dependencies reads the upstreams of all Apps with one request.
 func (u *Upstreams) dependencies(ctx context.Context) (dependencies, error) {
-	d := dependencies{apps: map[string]summary{}, instances: map[string][]user{}, hidden: map[string]string{}}
-	list, err := u.Reader.Incus.GetInstances(ctx, incus.InstancesFilter{NoState: true, Reuse: u.Reader.Reuse})
-	if err != nil {
-		return d, fmt.Errorf("list the instances of all Apps: %w", err)
-	}
+	project, err := inventory.ReadProject(ctx, u.Reader.Incus, inventory.NoStates)
+	return u.dependenciesIn(project), err
+}
+
+func (u *Upstreams) dependenciesIn(project inventory.Project) dependencies {
+	d, list := dependencies{apps: map[string]summary{}, instances: map[string][]user{}, hidden: map[string]string{}}, project.Instances
 	latest := map[string]int{} // generation of the active instance, by App and replica
 	for n := range list {
 		raw := &list[n]
@@ -95,7 +96,7 @@ func (u *Upstreams) dependencies(ctx context.Context) (dependencies, error) {
 			return cmp.Or(app.CompareKeys(a.tags.Replica, b.tags.Replica), a.tags.Generation-b.tags.Generation)
 		})
 	}
-	return d, nil
+	return d
 }
 
 func (d dependencies) add(raw *incus.Instance, tags app.Tags) {

@@ -152,7 +152,9 @@ func (r *Router) Delete(ctx context.Context) error {
 }
 
 // Abandon tells dependent Apps that the App is being destroyed. A failure is only a warning.
-func (r *Router) Abandon(ctx context.Context) { r.dependents.Withdraw(ctx, r.route.Before.Instances()) }
+func (r *Router) Abandon(ctx context.Context) {
+	r.dependents.Withdraw(ctx, r.route.Before.Project, r.route.Before.Instances())
+}
 
 // Switched reports whether this apply has switched an endpoint.
 func (r *Router) Switched() bool { return r.endpoint.wasSwitched() }

@@ -39,7 +39,7 @@ func (s *Set) write(ctx context.Context, v Volume, files []incus.VolumeFile) err
 	if len(files) == 0 {
 		return nil
 	}
-	if v.Want.Stack != nil {
+	if v.Want.Common != nil {
 		if err := writing.Acquire(ctx, 1); err != nil {
 			return err
 		}

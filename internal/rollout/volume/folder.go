@@ -44,10 +44,10 @@ func FateOf(found incus.FoundFile, local renderer.File, copied string) incus.Fat
 
 // Conflict returns the warning about a file that a service has written and that differs from the local one. It reports false for other files.
 func Conflict(v renderer.Volume, found incus.FoundFile, local renderer.File) (plan.Warning, bool) {
-	copied, at := v.Stack.Copied[local.Path], path.Join(v.Path, local.Path)
+	copied, at := v.Common.Copied[local.Path], path.Join(v.Path, local.Path)
 	aside := at + incus.AsideSuffix
 	if v.IsFile() {
-		at, aside = v.Path, fmt.Sprintf("the file %s%s of volume %s", local.Path, incus.AsideSuffix, v.Stack.Name())
+		at, aside = v.Path, fmt.Sprintf("the file %s%s of volume %s", local.Path, incus.AsideSuffix, v.Common.Name())
 	}
 	switch fate := FateOf(found, local, copied); {
 	case fate == incus.SetAside:
@@ -63,26 +63,26 @@ func Conflict(v renderer.Volume, found incus.FoundFile, local renderer.File) (pl
 // CopyFolders writes the files that the volumes of a stack get from folders. It has the same requirements as WriteFiles.
 func (s *Set) CopyFolders(ctx context.Context) error {
 	for _, v := range s.Own() {
-		if v.Want.Stack == nil {
+		if v.Want.Common == nil {
 			continue
 		}
 		var inside []incus.VolumeFile
-		for _, name := range v.Want.Stack.Removed {
+		for _, name := range v.Want.Common.Removed {
 			inside = append(inside, incus.VolumeFile{Path: name, Remove: true, IfFound: func(found incus.FoundFile) incus.Fate {
-				if Untouched(found, v.Want.Stack.Copied[name]) {
+				if Untouched(found, v.Want.Common.Copied[name]) {
 					return incus.Replace
 				}
 				return incus.Keep
 			}})
 		}
-		for _, f := range v.Want.Stack.Files {
+		for _, f := range v.Want.Common.Files {
 			inside = append(inside, incus.VolumeFile{
 				Path: f.Path, Content: f.Content, Mode: f.Permissions(), UID: s.UID, GID: s.GID,
 				IfFound: func(found incus.FoundFile) incus.Fate {
 					if w, conflict := Conflict(v.Want, found, f); conflict {
 						s.store.Warn(w.Title, "%s", w.Text)
 					}
-					return FateOf(found, f, v.Want.Stack.Copied[f.Path])
+					return FateOf(found, f, v.Want.Common.Copied[f.Path])
 				},
 			})
 		}
@@ -93,16 +93,16 @@ func (s *Set) CopyFolders(ctx context.Context) error {
 	return nil
 }
 
-// AdoptFiles copies files of the stopped old instance into the volumes that have them from now on; see renderer.StackVolume.Adopts. It returns
+// AdoptFiles copies files of the stopped old instance into the volumes that have them from now on; see renderer.CommonVolume.Adopts. It returns
 // those volumes.
 func (s *Set) AdoptFiles(ctx context.Context, old *inventory.Instance) ([]Placed, error) {
 	var all []Placed
 	for _, v := range s.Stored() {
-		if v.Want.Stack == nil || v.Want.Stack.Adopts == "" {
+		if v.Want.Common == nil || v.Want.Common.Adopts == "" {
 			continue
 		}
 		from, name := TreeAt(old, v.Want.Path)
-		if err := s.here().CopyFileToVolume(ctx, from, name, v.Pool, v.Name, v.Want.Stack.Adopts); err != nil {
+		if err := s.here().CopyFileToVolume(ctx, from, name, v.Pool, v.Name, v.Want.Common.Adopts); err != nil {
 			return nil, fmt.Errorf("could not copy %s of %s to volume %s: %w", v.Want.Path, old.Name, v.Name, err)
 		}
 		all = append(all, v)

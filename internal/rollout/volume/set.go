@@ -70,8 +70,8 @@ func (s *Set) pool(v renderer.Volume) string {
 	if s.Current != nil {
 		now = s.Current.Mounts[v.Name].Pool
 	}
-	if v.Stack != nil {
-		now = cmp.Or(v.Stack.Pool, now)
+	if v.Common != nil {
+		now = cmp.Or(v.Common.Pool, now)
 	}
 	return cmp.Or(v.Pool, now, s.store.DefaultPool)
 }
@@ -80,8 +80,8 @@ func (s *Set) name(v renderer.Volume) string {
 	if v.Existing != "" {
 		return v.Existing
 	}
-	if v.Stack != nil {
-		return v.Stack.Name()
+	if v.Common != nil {
+		return v.Common.Name()
 	}
 	name := app.VolumeName(s.store.App, s.Key, v.Name, v.Shared || s.store.FixedName)
 	if !s.store.perGeneration(v) {
@@ -206,8 +206,8 @@ func (s *Set) create(ctx context.Context, v Volume) error {
 		config[app.KeyPhase] = string(app.Candidate)
 	}
 	description := fmt.Sprintf("volume %s of App %s", v.Want.Name, s.store.App)
-	if of := v.Want.Stack; of != nil {
-		description = fmt.Sprintf("volume %s of stack %s", of.Key, of.Stack)
+	if of := v.Want.Common; of != nil {
+		description = fmt.Sprintf("volume %s of stack %s", of.Key, of.Owner)
 	}
 	return s.here().CreateStoragePoolVolume(ctx, v.Pool, incus.StorageVolume{
 		Name: v.Name, Description: description, Config: config,
@@ -222,8 +222,8 @@ func (s *Set) Unused() bool { return len(s.unused) > 0 }
 // copying files to volumes nor OCI images.
 func (s *Set) Fill(ctx context.Context, instance string) error {
 	for _, v := range s.unused {
-		owner := v.Want.Owner == "" && v.Want.Mode == "" && (s.Owner == "" || v.Want.Stack != nil) // the services of a stack may have different users
-		if v.Want.Stack != nil && v.Want.Stack.Empty {
+		owner := v.Want.Owner == "" && v.Want.Mode == "" && (s.Owner == "" || v.Want.Common != nil) // the services of a stack may have different users
+		if v.Want.Common != nil && v.Want.Common.Empty {
 			continue
 		}
 		err := s.here().FillStoragePoolVolume(ctx, v.Pool, v.Name, instance, v.Want.Path, owner)
@@ -236,8 +236,8 @@ func (s *Set) Fill(ctx context.Context, instance string) error {
 
 // tags returns the configuration of a volume: its tags and its size.
 func (s *Set) tags(v Volume) map[string]string {
-	if of := v.Want.Stack; of != nil {
-		config := map[string]string{app.KeyFormat: app.FormatTag, app.KeyStack: of.Stack, app.KeyVolume: of.Key}
+	if of := v.Want.Common; of != nil {
+		config := map[string]string{app.KeyFormat: app.FormatTag, app.KeyStack: of.Owner, app.KeyVolume: of.Key}
 		if of.Named != "" {
 			config[app.KeyNamed] = of.Named
 		}
@@ -266,7 +266,7 @@ func (s *Set) Undo(ctx context.Context) error {
 		if err == nil {
 			err = s.store.deleteNew(ctx, s.here(), v.Pool, v.Name)
 		}
-		if (v.Want.Shared || v.Want.Stack != nil) && errors.Is(err, incus.ErrInUse) {
+		if (v.Want.Shared || v.Want.Common != nil) && errors.Is(err, incus.ErrInUse) {
 			continue // still in use; the last replica to roll back deletes it
 		}
 		if err != nil {

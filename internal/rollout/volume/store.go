@@ -119,8 +119,8 @@ func (s *Store) place(node, pool string) inventory.Place {
 }
 
 func (s *Store) owns(have *incus.StorageVolume, v Volume) bool {
-	if of := v.Want.Stack; of != nil {
-		return have.Config[app.KeyStack] == of.Stack && have.Config[app.KeyVolume] == of.Key
+	if of := v.Want.Common; of != nil {
+		return have.Config[app.KeyStack] == of.Owner && have.Config[app.KeyVolume] == of.Key
 	}
 	return have.Config[app.KeyApp] == s.App && have.Config[app.KeyVolume] == v.Want.Name
 }

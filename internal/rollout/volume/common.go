@@ -12,8 +12,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
-// OfStack returns the volumes of a stack, by name.
-func (s *Store) OfStack(ctx context.Context, stack string) (map[string]Stored, error) {
+// OfOwner returns the common volumes of a group of Apps, by name.
+func (s *Store) OfOwner(ctx context.Context, owner string) (map[string]Stored, error) {
 	pools, err := fleet.Pools(ctx, s.Incus, s.KnownPools...)
 	if err != nil {
 		return nil, err
@@ -25,7 +25,7 @@ func (s *Store) OfStack(ctx context.Context, stack string) (map[string]Stored, e
 			return nil, fmt.Errorf("could not list the volumes of pool %q: %w", pool.Name, err)
 		}
 		for _, v := range volumes {
-			if v.Config[app.KeyStack] != stack || v.Name != stack+"-"+v.Config[app.KeyVolume] {
+			if v.Config[app.KeyStack] != owner || v.Name != owner+"-"+v.Config[app.KeyVolume] {
 				continue
 			}
 			if other, twice := all[v.Name]; twice {

@@ -12,18 +12,15 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
-// stackProblems returns a problem for each upstream in a stack on another node. Each node has a bridge of its own for that stack.
-func (c Change) stackProblems(ctx context.Context) ([]inventory.Problem, error) {
-	if c.Site.Mode != fleet.Cluster || c.Want.App.Stack != "" {
+// bridgeProblems returns a problem for each upstream in a stack on another node. Each node has a bridge of its own for that stack.
+func (c Change) bridgeProblems(ctx context.Context) ([]inventory.Problem, error) {
+	if c.Site.Mode != fleet.Cluster || c.Want.App.Isolated {
 		return nil, nil
-	}
-	instances, err := c.Reader.Incus.GetInstances(ctx, incus.InstancesFilter{NoState: true})
-	if err != nil {
-		return nil, err
 	}
 	var all []inventory.Problem
 	for _, name := range c.Want.App.Named() {
-		at := slices.IndexFunc(instances, func(i incus.Instance) bool { return i.Config[app.KeyApp] == name && i.Config[app.KeyStack] != "" })
+		instances := c.Seen.Project.OfApp(name)
+		at := slices.IndexFunc(instances, func(i incus.Instance) bool { return i.Config[app.KeyStack] != "" })
 		if at < 0 || !c.mayLeave(instances[at].Location) {
 			continue
 		}

@@ -1,4 +1,4 @@
-package provider
+package connect
 
 import (
 	"os"
@@ -23,12 +23,12 @@ func FuzzTakeRemote(f *testing.F) {
 		if err := os.WriteFile(filepath.Join(dir, "config.yml"), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		s := settings{remote: remote, project: "mine"}
+		s := Settings{Remote: remote, Project: "mine"}
 		err := s.takeRemote()
-		if err != nil && strings.TrimSpace(err.Error()) == "" || s.project != "mine" {
-			t.Errorf("%q: project %q, %v", text, s.project, err)
+		if err != nil && strings.TrimSpace(err.Error()) == "" || s.Project != "mine" {
+			t.Errorf("%q: project %q, %v", text, s.Project, err)
 		}
-		if s.clientCertificate != "" || s.clientKey != "" || s.serverCertificate != "" {
+		if s.ClientCertificate != "" || s.ClientKey != "" || s.ServerCertificate != "" {
 			t.Errorf("%q: the settings have certificate files that don't exist: %+v", text, s)
 		}
 	})

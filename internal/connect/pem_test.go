@@ -1,4 +1,4 @@
-package provider
+package connect
 
 import (
 	"strings"
@@ -7,7 +7,7 @@ import (
 
 func TestErrorDoesNotQuoteAnEncodedKey(t *testing.T) {
 	key := strings.Repeat("LS0tLS1CRUdJTiBF", 12)
-	if _, err := pem(key); err == nil || strings.Contains(err.Error(), key[:16]) {
+	if _, err := PEM(key); err == nil || strings.Contains(err.Error(), key[:16]) {
 		t.Errorf("got the error %v", err)
 	}
 }

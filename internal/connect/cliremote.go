@@ -1,4 +1,4 @@
-package provider
+package connect
 
 import (
 	"cmp"
@@ -26,7 +26,7 @@ type cliConfig struct {
 }
 
 // takeRemote copies the server address from an Incus CLI remote. The remote also supplies defaults for the project and certificates.
-func (s *settings) takeRemote() error {
+func (s *Settings) takeRemote() error {
 	dir, err := cliDirectory()
 	if err != nil {
 		return err
@@ -39,36 +39,36 @@ func (s *settings) takeRemote() error {
 	if err := yaml.Unmarshal(text, &config); err != nil {
 		return fmt.Errorf("could not read the configuration of the Incus CLI in %s: %w", dir, err)
 	}
-	remote, found := config.Remotes[s.remote]
+	remote, found := config.Remotes[s.Remote]
 	switch {
-	case !found && s.remote == "local":
+	case !found && s.Remote == "local":
 		remote.Addr = "unix://" // "local" is built into the CLI, so config.yml need not list it
 	case !found:
-		return fmt.Errorf("the configuration of the Incus CLI in %s has no remote %q (found: %s). Add it with \"incus remote add\" or choose another remote", dir, s.remote, cmp.Or(strings.Join(slices.Sorted(maps.Keys(config.Remotes)), ", "), "none"))
+		return fmt.Errorf("the configuration of the Incus CLI in %s has no remote %q (found: %s). Add it with \"incus remote add\" or choose another remote", dir, s.Remote, cmp.Or(strings.Join(slices.Sorted(maps.Keys(config.Remotes)), ", "), "none"))
 	case remote.Protocol != "" && remote.Protocol != "incus" || remote.Public:
-		return fmt.Errorf("remote %q of the Incus CLI is an image server (%s). Choose a remote that runs instances", s.remote, remote.Addr)
+		return fmt.Errorf("remote %q of the Incus CLI is an image server (%s). Choose a remote that runs instances", s.Remote, remote.Addr)
 	}
-	s.address = remote.Addr
+	s.Address = remote.Addr
 	if strings.HasPrefix(remote.Addr, "unix:") {
-		s.address = cliSocket(strings.TrimPrefix(strings.TrimPrefix(remote.Addr, "unix:"), "//"))
+		s.Address = cliSocket(strings.TrimPrefix(strings.TrimPrefix(remote.Addr, "unix:"), "//"))
 	}
-	if s.project == "" {
-		s.project = remote.Project
+	if s.Project == "" {
+		s.Project = remote.Project
 	}
-	if !strings.HasPrefix(s.address, "https:") {
+	if !strings.HasPrefix(s.Address, "https:") {
 		return nil
 	}
-	if remote.AuthType == "oidc" && s.oidcToken == "" {
-		return fmt.Errorf("remote %q uses OpenID Connect. Set oidc_token", s.remote)
+	if remote.AuthType == "oidc" && s.OIDCToken == "" {
+		return fmt.Errorf("remote %q uses OpenID Connect. Set oidc_token", s.Remote)
 	}
 	for _, file := range []struct {
 		to   *string
 		name string
 		also string // the other half of the key pair; if the user has set it, don't use the CLI's file
 	}{
-		{&s.clientCertificate, "client.crt", s.clientKey},
-		{&s.clientKey, "client.key", s.clientCertificate},
-		{&s.serverCertificate, filepath.Join("servercerts", s.remote+".crt"), ""},
+		{&s.ClientCertificate, "client.crt", s.ClientKey},
+		{&s.ClientKey, "client.key", s.ClientCertificate},
+		{&s.ServerCertificate, filepath.Join("servercerts", s.Remote+".crt"), ""},
 	} {
 		path := filepath.Join(dir, file.name)
 		if _, err := os.Stat(path); *file.to == "" && file.also == "" && err == nil {

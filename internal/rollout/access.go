@@ -1,0 +1,30 @@
+package rollout
+
+import (
+	"context"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+)
+
+// admit lets the instances of a run reach those of their upstreams that are isolated.
+func admit(ctx context.Context, r *run) error {
+	if r.want.App.Isolated || r.plan.Empty() {
+		return nil
+	}
+	from := r.site.Network
+	if from == "" {
+		from = r.seen.Network
+	}
+	return retry.WhileTemporary(ctx, r.Clock, func() error {
+		return network.Admit(ctx, r.Incus, r.seen.Project, r.site.Project, r.name, from, r.want.App.Named(), nil)
+	})
+}
+
+// revokeAccess closes the firewalls of former upstreams for an App.
+func (e *Engine) revokeAccess(ctx context.Context, before inventory.App, former []string, warn func(title, format string, args ...any)) {
+	if err := network.Admit(ctx, e.Incus, before.Project, e.reader().Project(), before.Name, "", nil, former); err != nil {
+		warn("Cleanup incomplete", "could not update the firewall of a stack, which may still admit this App's network: %s.", err)
+	}
+}

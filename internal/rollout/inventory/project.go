@@ -1,0 +1,44 @@
+package inventory
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+)
+
+// Project is the instances of all Apps at one moment. An App has the Project from which it was read, so that no check lists them again.
+type Project struct {
+	Instances []incus.Instance
+}
+
+// Lister lists instances.
+type Lister interface {
+	GetInstances(ctx context.Context, filter incus.InstancesFilter) ([]incus.Instance, error)
+}
+
+// ReadProject lists all instances. They have their state only with AllStates.
+func ReadProject(ctx context.Context, server Lister, states States) (Project, error) {
+	instances, err := server.GetInstances(ctx, incus.InstancesFilter{NoState: states != AllStates})
+	if err != nil {
+		return Project{}, fmt.Errorf("could not list the instances: %w", err)
+	}
+	return Project{instances}, nil
+}
+
+// Where returns the instances that match.
+func (p Project) Where(matches func(incus.Instance) bool) []incus.Instance {
+	return slices.DeleteFunc(slices.Clone(p.Instances), func(raw incus.Instance) bool { return !matches(raw) })
+}
+
+// OfApp returns the instances of some Apps.
+func (p Project) OfApp(names ...string) []incus.Instance {
+	return p.Where(func(raw incus.Instance) bool { return slices.Contains(names, raw.Config[app.KeyApp]) })
+}
+
+// OfOwner returns the instances of the Apps that have their restore points together; none if owner is empty.
+func (p Project) OfOwner(owner string) []incus.Instance {
+	return p.Where(func(raw incus.Instance) bool { return owner != "" && app.OwnerOf(raw.Config) == owner })
+}
