@@ -3,6 +3,7 @@ package incus
 import (
 	"context"
 	"net/http"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -34,6 +35,7 @@ type link struct {
 	trust     trust
 	servers   serverCache
 	forwards  *semaphore.Weighted // allows one change at a time, see writeForward
+	writers   sync.Map            // a *semaphore.Weighted for each volume whose files were written
 	closeIdle func()
 	pulls     shared[string] // image pulls in progress; each returns a fingerprint
 	reads     shared[any]

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/pkg/sftp"
+	"golang.org/x/sync/semaphore"
 )
 
 // VolumeFile is a file in a custom volume.
@@ -51,6 +52,12 @@ func (c *Client) WriteStoragePoolVolumeFiles(ctx context.Context, pool, volume s
 	if err := c.require(ctx, "custom_volume_sftp", "access to the files of a volume"); err != nil {
 		return err
 	}
+	stored, _ := c.link.writers.LoadOrStore([3]string{c.project, pool, volume}, semaphore.NewWeighted(1))
+	writer := stored.(*semaphore.Weighted) // each write uses partialFile
+	if err := writer.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer writer.Release(1)
 	have, _, err := c.GetStoragePoolVolume(ctx, pool, volume)
 	if err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
@@ -36,8 +37,9 @@ func TestKeptVolumeOfAnEarlierClusterIsRefusedBeforeAnyChange(t *testing.T) {
 				// Terraform plans the replacement of a tainted App while its instances still exist. The new cluster would use the volume.
 				replacement, err := plan.Of(s.Quorum, rollouttest.ToCreate(s.Desired), inventory.App{Name: "web"})
 				must(t, err)
-				if problems, err := s.Preflight(t.Context(), rollouttest.ToCreate(s.Desired), seen, replacement); err != nil || len(problems) > 0 {
-					t.Errorf("the plan of a replacement has the problems %v (%v), want none", problems, err)
+				replacing, err := s.Preflight(t.Context(), rollout.Planned{Want: rollouttest.ToCreate(s.Desired), Seen: seen, Plan: replacement})
+				if err != nil || len(replacing) > 0 {
+					t.Errorf("the plan of a replacement has the problems %v (%v), want none", replacing, err)
 				}
 			}, options...)
 		})

@@ -41,7 +41,7 @@ func getImage(ctx context.Context, r *run) error {
 		r.instances.Download = func(ctx context.Context, instanceType string) error { return images.GetAgain(ctx, found, instanceType) }
 	}
 	for _, w := range warnings {
-		r.warn(w.Title, "%s", w.Text)
+		r.add(w)
 	}
 	problems := preflight.CheckInstances(ctx, changeOf(r), found)
 	if n := slices.IndexFunc(problems, func(p inventory.Problem) bool { return p.Notice == "" }); n >= 0 {

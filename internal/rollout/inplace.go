@@ -96,7 +96,7 @@ func (r *run) startInPlace(ctx context.Context, rep *replica) error {
 			return err
 		}
 	}
-	now, _, err := r.restart(ctx, rep.next.App, rep.Current, r.want.Rollout.MinHealthyTime, r.want.Rollout.HealthyDeadline)
+	now, err := r.restart(ctx, rep.next.App, rep.Current)
 	if err != nil {
 		return err
 	}

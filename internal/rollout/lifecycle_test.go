@@ -454,7 +454,7 @@ func TestRestrictedProjectGetsNoShutdownTimeoutButAWarning(t *testing.T) {
 		s.Incus, s.Desired.App.Lifecycle.StopTimeout = noLowLevel{s.Incus}, time.Minute
 		result := s.Must(s.Create())
 		s.expectBootKeys("web-g0", "autorestart=true")
-		problems, err := s.Preflight(t.Context(), s.Desired, result.App, result.Plan)
+		problems, err := s.Preflight(t.Context(), rollout.Planned{Want: s.Desired, Seen: result.App, Plan: result.Plan})
 		must(t, err)
 		if !slices.ContainsFunc(problems, func(p inventory.Problem) bool { return p.Notice == "Short stop timeout" }) {
 			t.Errorf("the plan has the problems %v", problems)

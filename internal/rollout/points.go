@@ -3,7 +3,6 @@ package rollout
 import (
 	"context"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
@@ -54,18 +53,6 @@ func planPruning(r *run, ctx context.Context) (err error) {
 		return r.unchanged(nil, "read its restore points", err)
 	}
 	return nil
-}
-
-// Pruned names the restore points that the apply of an App, or of the services of a stack, will delete. It changes nothing.
-func (e *Engine) Pruned(ctx context.Context, apps ...Planned) ([]inventory.Problem, error) {
-	g, err := e.plannedGroup(ctx, apps)
-	if err == nil {
-		err = planPruning(g.runs[0], ctx)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return g.pruning.Notices(), nil
 }
 
 func prune(r *run, ctx context.Context) error { return r.prune(ctx, true) }

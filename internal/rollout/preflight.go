@@ -13,39 +13,47 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/upgrade"
 )
 
-// Preflight returns the problems that would stop a run, such as a name in use or a missing network. It changes nothing. Terraform's plan
-// shows the problems as warnings and errors.
-func (e *Engine) Preflight(ctx context.Context, want plan.Request, seen inventory.App, p plan.Plan) ([]inventory.Problem, error) {
-	kind, err := e.Types.Get(want.App.Type)
+// Preflight returns the problems that would stop the rollout of a group, such as a name in use or a missing network. It changes nothing.
+// Terraform's plan shows the problems as warnings and errors.
+func (e *Engine) Preflight(ctx context.Context, apps ...Planned) (all []inventory.Problem, err error) {
+	g, err := e.plannedGroup(ctx, apps)
 	if err != nil {
 		return nil, err
 	}
-	r, err := e.newRun(ctx, want, kind, p, seen)
-	if err != nil {
-		return nil, err
+	for _, r := range g.runs {
+		problems, err := r.foresee(ctx)
+		if err != nil {
+			return nil, err
+		}
+		for _, p := range problems {
+			p.App = r.name
+			all = append(all, p)
+		}
 	}
-	newGroup(nil).add(r)
+	err = planPruning(g.runs[0], ctx)
+	return append(all, g.pruning.Notices()...), err
+}
+
+// foresee adds to the problems of a run those that an apply finds later, and what only a plan says.
+func (r *run) foresee(ctx context.Context) ([]inventory.Problem, error) {
 	problems, err := r.problems(ctx)
 	if err != nil {
 		return nil, err
 	}
-	found, ofImage, err := e.images(r.site.Architectures).Check(ctx, imageRequest(r))
+	found, ofImage, err := r.images(r.site.Architectures).Check(ctx, imageRequest(r))
 	if err != nil {
 		return nil, err
 	}
 	ofInstances := append(preflight.CheckInstances(ctx, changeOf(r), found), preflight.OverwriteNotices(ctx, changeOf(r))...)
 	notices, err := preflight.UpstreamNotices(ctx, changeOf(r))
-	if r.members != nil && err == nil {
+	if err != nil {
+		return nil, err
+	}
+	if r.members != nil {
 		notices = append(notices, r.members.RecoveryNotices(ctx)...)
 	}
-	var ofPoints []inventory.Problem
-	if err == nil {
-		ofPoints, err = r.points().Notices(ctx, restoreChange(r))
-	}
-	if err == nil && want.App.Owner == "" {
-		err = planPruning(r, ctx)
-	}
-	return slices.Concat(problems, ofImage, ofInstances, notices, ofPoints, r.group.pruning.Notices(), upgrade.Check(ctx, p, r.members)), err
+	ofPoints, err := r.points().Notices(ctx, restoreChange(r))
+	return slices.Concat(problems, ofImage, ofInstances, notices, ofPoints, upgrade.Check(ctx, r.plan, r.members)), err
 }
 
 // Planned is the plan of an App, with the App as it was just read.
@@ -67,6 +75,7 @@ func (e *Engine) plannedGroup(ctx context.Context, apps []Planned) (*group, erro
 			return nil, err
 		}
 		g.add(r)
+		g.names = append(g.names, r.name)
 	}
 	return g, nil
 }
@@ -96,10 +105,7 @@ func (r *run) preflight(ctx context.Context) error {
 	}
 	kind := inventory.ErrRefused
 	for _, p := range problems {
-		if p.Notice != "" || r.group.has(p.Upstream) { // the rollout creates that upstream first
-			continue
-		}
-		if r.plan.Joint && r.group.has(p.Holder) { // all ports close first
+		if p.Notice != "" {
 			continue
 		}
 		all = append(all, p.Err)
@@ -119,6 +125,9 @@ func (r *run) problems(ctx context.Context) ([]inventory.Problem, error) {
 	if err != nil {
 		return nil, err
 	}
+	all = slices.DeleteFunc(all, func(p inventory.Problem) bool { // the rollout creates such an upstream first, and closes all ports first
+		return r.group.has(p.Upstream) || r.plan.Joint && r.group.has(p.Holder)
+	})
 	ofData, err := r.points().Check(ctx, restoreChange(r))
 	if all = append(all, ofData...); err != nil || r.members == nil {
 		return all, err

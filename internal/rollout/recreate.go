@@ -77,7 +77,7 @@ func noteHandover(r *run, _ context.Context) error {
 func startAll(r *run, ctx context.Context) error {
 	for _, rep := range r.replicas {
 		if rep.Action == plan.Leave || rep.Action == plan.Update {
-			now, _, err := r.restart(ctx, rep.next.App, rep.Current, r.want.Rollout.MinHealthyTime, r.want.Rollout.HealthyDeadline)
+			now, err := r.restart(ctx, rep.next.App, rep.Current)
 			if err != nil {
 				return &stepError{kind: ErrGate, instance: rep.Current.Name, doing: "bring " + rep.Current.Name + " back into service", err: err}
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
@@ -11,17 +12,28 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
-// resume starts an old instance, and waits until it passes its own health check. That may take longer than a new instance would get. It returns
-// the instance, and when it became healthy. Whatever returns an App to an earlier state starts its instances here.
+// resume starts an old instance, and waits until it passes the previous or the new health check: either may be the wrong one. That may take longer
+// than a new instance would get. It returns the instance, and when it became healthy. Whatever returns an App to an earlier state starts its
+// instances here.
 func (r *run) resume(ctx context.Context, old *inventory.Instance, minHealthy time.Duration) (*inventory.Instance, time.Time, error) {
-	a := r.want.OldApp(old.Tags.Replica)
-	if r.plan.Outdated(old) {
-		a = r.want.AppOf(old.Tags.Replica) // restart adds the previous check
+	s := &health.Subject{App: r.want.AppOf(old.Tags.Replica)}
+	switch was := r.want.OldApp(old.Tags.Replica); {
+	case old.Tags.Upgrade != "":
+		s.App, s.App.Health = was, nil // the user's health check may need standbys that haven't started yet
+	case !reflect.DeepEqual(was, s.App):
+		s.Previous = &was
 	}
-	if old.Tags.Upgrade != "" {
-		a.Health = nil // the user's health check may need standbys that haven't started yet
+	return r.startAgain(ctx, s, old, minHealthy, r.want.Rollout.RollbackLimit())
+}
+
+// restart starts an instance that stays, and waits until it passes the gate of App a.
+func (r *run) restart(ctx context.Context, a renderer.App, i *inventory.Instance) (*inventory.Instance, error) {
+	s := &health.Subject{App: a}
+	if r.plan.Outdated(i) {
+		s.Previous = new(r.want.OldApp(i.Tags.Replica))
 	}
-	return r.restart(ctx, a, old, minHealthy, r.want.Rollout.RollbackLimit())
+	now, _, err := r.startAgain(ctx, s, i, r.want.Rollout.MinHealthyTime, r.want.Rollout.HealthyDeadline)
+	return now, err
 }
 
 // resumeStopped resumes the instances of the replicas that are stopped and should run, unless the App has ended. One failure doesn't hold up the others.
@@ -39,9 +51,8 @@ func (r *run) resumeStopped(ctx context.Context, should func(*replica) bool) err
 	return errors.Join(errs...)
 }
 
-// restart starts an existing instance and waits until it passes the health check of App a. It returns the instance and the time it
-// became healthy.
-func (r *run) restart(ctx context.Context, a renderer.App, i *inventory.Instance, minHealthy, limit time.Duration) (*inventory.Instance, time.Time, error) {
+// startAgain starts an existing instance and waits until it passes the checks of s. It returns the instance and the time it became healthy.
+func (r *run) startAgain(ctx context.Context, s *health.Subject, i *inventory.Instance, minHealthy, limit time.Duration) (*inventory.Instance, time.Time, error) {
 	r.log(ctx, "start "+i.Name+" again", nil)
 	r.router.Hide(i) // until the instance is healthy
 	if i.Frozen {
@@ -54,10 +65,7 @@ func (r *run) restart(ctx context.Context, a renderer.App, i *inventory.Instance
 			return nil, time.Time{}, fmt.Errorf("could not start %s: %w", i.Name, err)
 		}
 	}
-	s := &health.Subject{Name: i.Name, App: a, Started: true, Urgent: true}
-	if r.plan.Outdated(i) {
-		s.Previous = new(r.want.OldApp(i.Tags.Replica))
-	}
+	s.Name, s.Started, s.Urgent = i.Name, true, true
 	deadline := r.Clock.Now().Add(limit)
 	if r.members != nil {
 		if err := r.members.Join(ctx, i.Tags.Replica, s, deadline); err != nil {

@@ -36,9 +36,13 @@ func (e *Engine) newScope(name string) *scope {
 const finished = "Completed although cancelled"
 
 func (s *scope) warn(title, format string, args ...any) {
+	s.add(plan.Warning{Title: title, Text: fmt.Sprintf(format, args...)})
+}
+
+func (s *scope) add(w plan.Warning) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if w := (plan.Warning{Title: title, Text: fmt.Sprintf(format, args...)}); !slices.Contains(s.warnings, w) {
+	if !slices.Contains(s.warnings, w) {
 		s.warnings = append(s.warnings, w)
 	}
 }

@@ -2,8 +2,12 @@ package follow
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
+	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
@@ -53,4 +57,14 @@ func (u Update) Objection() string {
 		return "this App type can't change its image together with other changes. Apply again after this apply"
 	}
 	return ""
+}
+
+// Blames returns the failure of an update if it counts against the new build. An apply that the user has cancelled says nothing about the build.
+func Blames(ctx context.Context, err error) (failure *rollout.Failure) {
+	// ErrGate and ErrSettle come without a rollback if some replicas were updated.
+	kinds := []error{rollout.ErrRolledBack, rollout.ErrRollbackFailed, rollout.ErrGate, rollout.ErrSettle, rollout.ErrUnfitImage}
+	if ctx.Err() == nil && slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) }) && errors.As(err, &failure) {
+		return failure
+	}
+	return nil
 }

@@ -36,7 +36,7 @@ func (r *Resource) Create(ctx context.Context, req resource.CreateRequest, resp 
 		return
 	}
 	resp.Diagnostics.Append(resp.State.Set(ctx, &next)...)
-	resp.Diagnostics.Append(identity.Set(ctx, resp.Identity, r.connection.Project, next.Name)...)
+	resp.Diagnostics.Append(identity.Set(ctx, resp.Identity, r.Connection.Project, next.Name)...)
 	resp.Diagnostics.Append(known.remember(ctx, resp.Private)...)
 }
 
@@ -52,7 +52,7 @@ func (r *Resource) Update(ctx context.Context, req resource.UpdateRequest, resp 
 		next = state
 	}
 	resp.Diagnostics.Append(resp.State.Set(ctx, &next)...)
-	resp.Diagnostics.Append(identity.Set(ctx, resp.Identity, r.connection.ProjectOr(next.ID.ValueString()), next.Name)...)
+	resp.Diagnostics.Append(identity.Set(ctx, resp.Identity, r.Connection.ProjectOr(next.ID.ValueString()), next.Name)...)
 	resp.Diagnostics.Append(known.remember(ctx, resp.Private)...)
 }
 
@@ -73,7 +73,7 @@ func (r *Resource) prepare(ctx context.Context, written tfsdk.Config, next, stat
 			"Run `terraform plan` again.", name))
 		return nil, diags
 	}
-	l := &live{change: newChange(d, state, known), connection: r.connection, engine: r.connection.Engine, arguments: argument.Pack(written)}
+	l := &live{change: newChange(d, state, known), connection: r.Connection, engine: r.Connection.Engine, arguments: argument.Pack(written)}
 	if err := l.read(ctx); err != nil {
 		diags.Append(r.refusal(ctx, name, err))
 	} else if len(l.unread) > 0 {
@@ -85,9 +85,9 @@ func (r *Resource) prepare(ctx context.Context, written tfsdk.Config, next, stat
 
 // apply runs the rollout. It completes next, or after a failure updates state. begun is true if the rollout has left something to destroy.
 func (r *Resource) apply(ctx context.Context, verb string, written tfsdk.Config, next, state *model, known *memory) (begun bool, diags diag.Diagnostics) {
-	bounded, stop, diags := workload.WithTimeout(ctx, verb, next.Timeouts)
+	bounded, stop, diags := r.Begin(ctx, verb, next.ID, next.Timeouts)
 	defer stop()
-	if diags.Append(r.ready(verb, next)...); diags.HasError() {
+	if diags.HasError() {
 		return false, diags
 	}
 	l, diags := r.prepare(bounded, written, next, state, *known)
@@ -96,27 +96,22 @@ func (r *Resource) apply(ctx context.Context, verb string, written tfsdk.Config,
 	}
 	secrets := l.mask()
 	defer func() { diags = secrets.Diagnostics(diags) }()
-	results, err := l.stack.Apply(secrets.In(bounded), r.connection.Engine)
+	results, err := l.stack.Apply(secrets.In(bounded), r.Connection.Engine)
 	var warnings []plan.Warning
 	for _, result := range results {
 		for _, w := range result.Warnings {
 			undone := errors.Is(err, rollout.ErrRolledBack) && w.Title == volume.FileReplaced
-			if !slices.Contains(covered, w.Title) && !slices.Contains(warnings, w) && !undone {
+			if !w.OfImage && w.Title != volume.Kept && !slices.Contains(warnings, w) && !undone {
 				warnings = append(warnings, w)
 			}
 		}
 		begun = begun || result.Remains(err)
 	}
-	if diags.Append(outcome.Warnings(noun, l.input.Name, warnings)...); err != nil {
-		l.noteRollback(ctx, err)
-		subject := fmt.Sprintf("Stack %q, App", l.input.Name)
-		if f := (*rollout.Failure)(nil); errors.As(err, &f) && f.App == l.input.Name {
-			subject = noun
-		} else if errors.Is(err, rollout.ErrGate) && state == nil && f.Advice == "" {
-			f.Advice = "Fix the cause and apply again. If the check doesn't suit the service, set its health in overrides."
-		}
-		diags.Append(outcome.Failure(ctx, r.connection, subject, err))
-	} else {
+	l.noteRollback(ctx, err)
+	if f := (*rollout.Failure)(nil); errors.As(err, &f) && errors.Is(err, rollout.ErrGate) && state == nil && f.Advice == "" {
+		f.Advice = "Fix the cause and apply again. If the check doesn't suit the service, set its health in overrides."
+	}
+	if diags.Append(r.Report(ctx, l.input.Name, warnings, err)...); err == nil {
 		l.noteReturn()
 		known.Services = nil // without the removed ones
 		if !next.FollowTags.ValueBool() {
@@ -129,7 +124,7 @@ func (r *Resource) apply(ctx context.Context, verb string, written tfsdk.Config,
 	if err != nil && state != nil {
 		now = *state
 	}
-	for _, unread := range r.refresh(ctx, r.connection.Engine, &now, known) {
+	for _, unread := range r.refresh(ctx, r.Connection.Engine, &now, known) {
 		diags.AddWarning("State may be out of date", unread.Detail())
 	}
 	switch {
@@ -179,23 +174,21 @@ func (m *model) settle(c *change, now model) {
 func (r *Resource) Delete(ctx context.Context, req resource.DeleteRequest, resp *resource.DeleteResponse) {
 	var state model
 	resp.Diagnostics.Append(req.State.Get(ctx, &state)...)
-	bounded, stop, diags := workload.WithTimeout(ctx, "delete", state.Timeouts)
+	bounded, stop, diags := r.Begin(ctx, "delete", state.ID, state.Timeouts)
 	defer stop()
-	if resp.Diagnostics.Append(append(diags, r.ready("delete", &state)...)...); resp.Diagnostics.HasError() {
+	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 		return
 	}
 	name := state.Name.ValueString()
-	all, err := observe(bounded, r.connection.Engine, name, nil)
+	all, err := observe(bounded, r.Connection.Engine, name, nil)
 	if err != nil {
-		resp.Diagnostics.Append(r.connection.Diagnose(ctx, fmt.Sprintf("read stack %q", name), err))
+		resp.Diagnostics.Append(r.Connection.Diagnose(ctx, fmt.Sprintf("read stack %q", name), err))
 		return
 	}
 	var apps []inventory.App
 	for _, s := range all.sorted() {
 		apps = append(apps, s.seen)
 	}
-	warnings, err := deploy.Destroy(bounded, r.connection.Engine, r.network(&state), apps)
-	if resp.Diagnostics.Append(outcome.Warnings(noun, name, warnings)...); err != nil {
-		resp.Diagnostics.Append(outcome.Failure(ctx, r.connection, noun, err))
-	}
+	warnings, err := deploy.Destroy(bounded, r.Connection.Engine, r.network(&state), apps)
+	resp.Diagnostics.Append(r.Report(ctx, name, warnings, err)...)
 }

@@ -3,7 +3,6 @@ package stack
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,26 +13,22 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
-// refreshTags asks the registries about the tags of the services. Trouble with a registry is a warning.
+// refreshTags asks the registries about the tags of the services.
 func (r *Resource) refreshTags(ctx context.Context, m *model, known memory) diag.Diagnostics {
 	var warnings []plan.Warning
-	reader, asked := r.connection.Reader, map[string]bool{}
+	asked := map[string]bool{}
 	for _, s := range known.Services.sorted() {
-		name, ok := image.RegistryName(s.Image, r.connection.Remotes)
+		source, ok := r.TagSource(s.Image, kind)
 		i := replica.First(s.seen)
-		if !m.FollowTags.ValueBool() || !ok || reader.Registry == nil || i == nil || asked[s.Image] {
+		if !m.FollowTags.ValueBool() || !ok || i == nil || asked[s.Image] {
 			continue
 		}
 		asked[s.Image], known.Tags[s.Image] = true, cmp.Or(known.Tags[s.Image], &follow.Record{})
-		source := follow.Source{Registry: reader.Registry, Name: name, Kind: kind, Server: reader.Incus}
 		if err := known.Tags[s.Image].Refresh(ctx, source, i.Tags.Digest, i.Tags.Image); err != nil {
-			text := fmt.Sprintf("could not look for a new build of %q: %s", s.Image, outcome.Cause(err))
-			warnings = append(warnings, plan.Warning{Title: "Tag not checked", Text: text})
+			warnings = append(warnings, r.TagNotChecked(s.Image, source, err))
 		}
 	}
 	maps.DeleteFunc(known.Tags, func(image string, _ *follow.Record) bool { return !asked[image] })
@@ -75,14 +70,11 @@ func (c *change) followTags() {
 	}
 }
 
-// noteRollback records that the builds of a failed update are not tried again. An apply that the user has cancelled says nothing about them.
+// noteRollback records that the builds of a failed update are not tried again.
 func (c *change) noteRollback(ctx context.Context, err error) {
-	var failure *rollout.Failure
-	if ctx.Err() != nil || !errors.As(err, &failure) || !errors.Is(err, rollout.ErrRolledBack) && !errors.Is(err, rollout.ErrRollbackFailed) {
-		return
-	}
+	failure := follow.Blames(ctx, err)
 	for _, s := range c.steps {
-		if s.moved != nil && !s.moved.Rejects(s.want.Expected.Digest) {
+		if failure != nil && s.moved != nil && !s.moved.Rejects(s.want.Expected.Digest) {
 			s.moved.Reject(s.want.Expected.Digest, c.FollowRetry.ValueString())
 			failure.Now = append(failure.Now, fmt.Sprintf("The build %s of %s is not tried again until its tag moves, or follow_tags_retry changes.",
 				s.moved.Latest, s.want.App.Image))

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
@@ -16,6 +15,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/publish"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
 // ModifyPlan implements resource.ResourceWithModifyPlan.
@@ -34,7 +35,7 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 		var diags diag.Diagnostics
 		state = &model{}
 		known, diags = recall(ctx, req.Private)
-		resp.Diagnostics.Append(slices.Concat(diags, req.State.Get(ctx, state), r.connection.CheckProject(noun, state.ID.ValueString()))...)
+		resp.Diagnostics.Append(slices.Concat(diags, req.State.Get(ctx, state), r.Connection.CheckProject(noun, state.ID.ValueString()))...)
 		defer func() { resp.Diagnostics = outcome.ExplainRemoval(resp.Diagnostics) }()
 	}
 	d := readArguments(ctx, &config)
@@ -48,14 +49,14 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 	}
 	if d.known(ctx) && !replaced {
 		n := network.Network{Owner: d.input.Name, Uplink: config.Uplink.ValueString()}
-		if r.connection.Known() {
+		if r.Connection.Known() {
 			n = r.network(&config)
 		}
 		if resp.Diagnostics.Append(d.load(ctx, n)...); resp.Diagnostics.HasError() {
 			return
 		}
 	}
-	if d.project == nil || !r.connection.Known() {
+	if d.project == nil || !r.Connection.Known() {
 		next.leaveUnknown(state == nil || replaced)
 		resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)
 		return
@@ -93,21 +94,15 @@ func (r *Resource) refusal(ctx context.Context, name string, err error) diag.Dia
 	case errors.Is(err, inventory.ErrRefused):
 		return diag.NewErrorDiagnostic(outcome.Refused, text)
 	}
-	return r.connection.Diagnose(ctx, fmt.Sprintf("check stack %q on the server", name), err)
+	return r.Connection.Diagnose(ctx, fmt.Sprintf("check stack %q on the server", name), err)
 }
 
 const unreadAdvice = "A stack needs it to find the image's volumes and health check. Check the name, and `image_remotes` of the provider."
 
-// covered has the titles of the engine's notices that don't apply to a stack, or that the stack gives once for all services.
-var covered = []string{
-	"Image without a version", "Upstream data is not rolled back", "Image not found in the registry", "Image configuration not available",
-	"No health check", "Data is not on a volume", "Volumes kept",
-}
-
 // look queries the server for problems that would fail the apply.
 func (r *Resource) look(ctx context.Context, c *change) (diags diag.Diagnostics) {
 	name := c.input.Name
-	l := &live{change: c, connection: r.connection, engine: r.connection.Reader}
+	l := &live{change: c, connection: r.Connection, engine: r.Connection.Reader}
 	err := l.read(ctx)
 	if c.state == nil && errors.Is(err, inventory.ErrExists) { // the same apply may destroy it first
 		c.warn("Name in use", "%s", outcome.Cause(err))
@@ -119,55 +114,58 @@ func (r *Resource) look(ctx context.Context, c *change) (diags diag.Diagnostics)
 	for _, err := range l.unread {
 		c.warn("Update will fail", "%s %s", outcome.Cause(err), unreadAdvice)
 	}
-	if err := l.warnOfEffects(ctx); err != nil {
-		return diag.Diagnostics{r.refusal(ctx, name, err)}
-	}
 	l.warnOfConflicts(ctx)
 	for _, gate := range l.gates {
 		c.warn("Health checks", "%s", gate)
 	}
-	for _, want := range l.stack.Services {
-		problems, err := l.problems(ctx, want)
-		if err != nil {
-			return append(diags, r.refusal(ctx, name, err))
-		}
-		for _, p := range problems {
-			text := fmt.Sprintf("%s: %s", want.App.Name, outcome.Cause(p.Err))
-			switch {
-			case slices.Contains(covered, p.Notice):
-			case len(l.stack.Former) == 0 && strings.Contains(text, "NAT needs a network"): // the stack brings its own
-			case p.Notice != "":
-				c.warn(p.Notice, "%s", text)
-			case p.Missing:
-				c.warn("Missing on the server", "%s Create it before the apply, or add it to depends_on of the stack.", text)
-			default:
-				diags.AddError(outcome.Refused, fmt.Sprintf("Stack %q: %s", name, text))
-			}
-		}
+	problems, err := l.problems(ctx)
+	if err != nil {
+		return diag.Diagnostics{r.refusal(ctx, name, err)}
+	}
+	warnings, diags := r.Judge(name, problems)
+	for _, w := range warnings {
+		c.warn(w.Title, "%s", w.Text)
 	}
 	return diags
 }
 
-// warnOfEffects names the downtime, and the restore points that the apply deletes.
-func (l *live) warnOfEffects(ctx context.Context) error {
-	if l.state == nil && len(l.volumes) == 0 {
-		return nil
-	}
+// problems runs the engine's checks, and names the downtime.
+func (l *live) problems(ctx context.Context) ([]inventory.Problem, error) {
 	var services []rollout.Planned
+	fresh := len(l.stack.Former) == 0
 	for _, want := range l.stack.Services {
-		want = l.checkable(want)
-		p, err := plan.Of(kind, want, l.seenOf(want))
+		seen, err := l.engine.Observe(ctx, want.App.Name, inventory.App{})
 		if err != nil {
-			return err
+			return nil, err
 		}
-		services = append(services, rollout.Planned{Want: want, Seen: l.seenOf(want), Plan: p})
+		if fresh { // without the stack's network, the engine would check nothing else
+			want.App.Network, want.Endpoint = "", nil
+			delete(want.App.Devices, "eth0")
+		}
+		if len(l.unread) > 0 {
+			want.App.Container.Args = nil // they need the image, and look has warned about that
+		}
+		p, err := plan.Of(kind, want, seen)
+		if err != nil {
+			return nil, err
+		}
+		services = append(services, rollout.Planned{Want: want, Seen: seen, Plan: p})
 	}
-	pruned, err := l.engine.Pruned(ctx, services...)
-	for _, p := range pruned {
-		l.warn(p.Notice, "%s", outcome.Cause(p.Err))
+	if err := l.warnOfDowntime(ctx, services); err != nil {
+		return nil, err
 	}
-	if err != nil || !l.stops() {
-		return err
+	for n := range services {
+		services[n].Want.App.Upstreams = nil // they are all in the stack
+	}
+	all, err := l.engine.Preflight(ctx, services...)
+	return slices.DeleteFunc(all, func(p inventory.Problem) bool { // the stack says these things itself, and brings its own network
+		return p.OfImage || p.Notice == volume.Kept || fresh && errors.Is(p.Err, publish.ErrNoNetwork)
+	}), err
+}
+
+func (l *live) warnOfDowntime(ctx context.Context, services []rollout.Planned) error {
+	if !l.stops() {
+		return nil
 	}
 	estimate, err := l.engine.EstimateDowntime(ctx, services...)
 	early := ""
@@ -179,41 +177,4 @@ func (l *live) warnOfEffects(ctx context.Context) error {
 			"and starts them again. If a service fails its health check, all versions and the volumes of the stack are restored.\n\n%s%s", estimate, early)
 	}
 	return err
-}
-
-func (l *live) seenOf(want plan.Request) inventory.App {
-	if now := l.now[want.App.Name]; now != nil {
-		return now.seen
-	}
-	return inventory.App{Name: want.App.Name}
-}
-
-// checkable returns a request without the stack's network if that doesn't exist yet. The engine would otherwise check nothing else.
-func (l *live) checkable(want plan.Request) plan.Request {
-	if len(l.stack.Former) == 0 {
-		want.App.Network, want.Endpoint = "", nil
-		delete(want.App.Devices, "eth0")
-	}
-	return want
-}
-
-// problems runs the engine's checks for one service.
-func (l *live) problems(ctx context.Context, want plan.Request) ([]inventory.Problem, error) {
-	seen, err := l.engine.Observe(ctx, want.App.Name, inventory.App{})
-	if err != nil {
-		return nil, err
-	}
-	want = l.checkable(want)
-	if len(l.unread) > 0 {
-		want.App.Container.Args = nil // they need the image, and look has warned about that
-	}
-	want.App.Upstreams = nil // they are all in the stack
-	p, err := plan.Of(kind, want, seen)
-	if err != nil {
-		return nil, err
-	}
-	all, err := l.engine.Preflight(ctx, want, seen, p)
-	return slices.DeleteFunc(all, func(problem inventory.Problem) bool { // a port can move to a new instance, because all ports close first
-		return l.now[problem.Holder] != nil && p.Has(plan.Create, plan.Replace)
-	}), err
 }

@@ -12,10 +12,8 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/identity"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 )
 
@@ -25,24 +23,20 @@ func (r *Resource) Read(ctx context.Context, req resource.ReadRequest, resp *res
 	if resp.Diagnostics.Append(req.State.Get(ctx, &state)...); resp.Diagnostics.HasError() {
 		return
 	}
-	name := state.Name.ValueString()
-	resp.Diagnostics.Append(identity.Set(ctx, resp.Identity, r.connection.ProjectOr(state.ID.ValueString()), state.Name)...)
-	if !r.connection.Known() {
-		resp.Diagnostics.AddWarning("Stack not refreshed",
-			fmt.Sprintf("Stack %q was not read from the server, because some values in the provider configuration are not known yet.", name))
+	if !r.Refreshes(ctx, state.ID, state.Name, resp) {
 		return
 	}
-	ctx, stop, diags := workload.WithTimeout(ctx, "read", state.Timeouts)
+	ctx, stop, diags := r.Begin(ctx, "read", state.ID, state.Timeouts)
 	defer stop()
 	known, more := recall(ctx, req.Private)
-	if resp.Diagnostics.Append(slices.Concat(diags, more, r.ready("refresh", &state))...); resp.Diagnostics.HasError() {
+	if resp.Diagnostics.Append(slices.Concat(diags, more)...); resp.Diagnostics.HasError() {
 		return
 	}
-	if resp.Diagnostics.Append(r.refresh(ctx, r.connection.Reader, &state, &known)...); resp.Diagnostics.HasError() {
+	if resp.Diagnostics.Append(r.refresh(ctx, r.Connection.Reader, &state, &known)...); resp.Diagnostics.HasError() {
 		return
 	}
 	if known.Services.empty() {
-		if have, err := r.network(&state).Get(ctx, r.connection.Client); err == nil && have == nil {
+		if have, err := r.network(&state).Get(ctx, r.Connection.Client); err == nil && have == nil {
 			resp.State.RemoveResource(ctx)
 			return
 		}
@@ -56,7 +50,7 @@ func (r *Resource) Read(ctx context.Context, req resource.ReadRequest, resp *res
 func (r *Resource) refresh(ctx context.Context, e *rollout.Engine, m *model, known *memory) diag.Diagnostics {
 	name, n := m.Name.ValueString(), r.network(m)
 	failed := func(err error) diag.Diagnostics {
-		return diag.Diagnostics{r.connection.Diagnose(ctx, fmt.Sprintf("refresh stack %q", name), err)}
+		return diag.Diagnostics{r.Connection.Diagnose(ctx, fmt.Sprintf("refresh stack %q", name), err)}
 	}
 	all, err := observe(ctx, e, name, known.Services)
 	if err != nil {
@@ -77,11 +71,11 @@ func (r *Resource) refresh(ctx context.Context, e *rollout.Engine, m *model, kno
 		}
 	}
 	known.Services = all
-	m.ID, m.Network, m.NetworkStatus = types.StringValue(r.connection.Project+"/"+name), types.StringValue(n.Name()), types.StringValue(ready)
+	m.ID, m.Network, m.NetworkStatus = types.StringValue(r.Connection.Project+"/"+name), types.StringValue(n.Name()), types.StringValue(ready)
 	if !matches {
 		m.NetworkStatus = types.StringValue(replica.Drifted)
 	}
-	m.Services, m.Endpoints, m.RestorePoints = servicesValue(all.entries(r.connection.Project)), sortedTexts(endpoints), outcome.Texts(points)
+	m.Services, m.Endpoints, m.RestorePoints = servicesValue(all.entries(r.Connection.Project)), sortedTexts(endpoints), outcome.Texts(points)
 	return nil
 }
 

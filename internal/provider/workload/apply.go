@@ -2,16 +2,12 @@ package workload
 
 import (
 	"context"
-	"fmt"
-	"time"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/tfsdk"
 	"github.com/hashicorp/terraform-plugin-framework/types"
-	"github.com/hashicorp/terraform-plugin-go/tftypes"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/identity"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
@@ -21,12 +17,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
-// The default timeouts.
-const (
-	createTimeout = 20 * time.Minute
-	updateTimeout = 60 * time.Minute
-)
-
 // Create implements resource.Resource. On failure, it deletes the new instances. If any are left over, it saves the workload to state
 // (see rollout.Result.Remains).
 func (r *Resource) Create(ctx context.Context, req resource.CreateRequest, resp *resource.CreateResponse) {
@@ -34,14 +24,15 @@ func (r *Resource) Create(ctx context.Context, req resource.CreateRequest, resp 
 	if resp.Diagnostics.Append(req.Plan.Get(ctx, next)...); resp.Diagnostics.HasError() {
 		return
 	}
-	limit, diags := next.Shared().Timeouts.Create(withoutLog, createTimeout)
-	resp.Diagnostics.Append(diags...)
-	d, diags := r.prepare(ctx, "create", applied(req.Config, req.Plan), next, r.kind.NewModel())
+	bounded, stop, diags := r.Begin(ctx, "create", types.StringNull(), next.Shared().Timeouts)
+	defer stop()
 	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 		return
 	}
-	bounded, stop := within(ctx, "create", limit)
-	defer stop()
+	d, diags := r.prepare(ctx, Applied(req.Config, req.Plan), next)
+	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
+		return
+	}
 	d.Want.Prior.New = true
 	result, diags, err := r.apply(ctx, bounded, d, &follow.Record{})
 	resp.Diagnostics.Append(diags...)
@@ -69,16 +60,17 @@ func (r *Resource) Update(ctx context.Context, req resource.UpdateRequest, resp 
 	if resp.Diagnostics.HasError() {
 		return
 	}
-	limit, diags := next.Shared().Timeouts.Update(withoutLog, updateTimeout)
-	resp.Diagnostics.Append(diags...)
-	d, diags := r.prepare(ctx, "update", applied(req.Config, req.Plan), next, prior)
+	bounded, stop, diags := r.Begin(ctx, "update", prior.Shared().ID, next.Shared().Timeouts)
+	defer stop()
+	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
+		return
+	}
+	d, diags := r.prepare(ctx, Applied(req.Config, req.Plan), next)
 	resp.Diagnostics.Append(diags...)
 	takeover, diags := recallTakeover(ctx, req.Private)
 	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 		return
 	}
-	bounded, stop := within(ctx, "update", limit)
-	defer stop()
 	if takeover.Pending {
 		prior.Shared().Image = next.Shared().Image // the plan has checked that the configured image is the imported one, perhaps under another name
 		if err := r.Connection.Engine.Adopt(bounded, r.kind.Kept(ctx, prior).Want.DesiredState); err != nil {
@@ -126,10 +118,7 @@ func (r *Resource) Update(ctx context.Context, req resource.UpdateRequest, resp 
 }
 
 // prepare returns the desired state to apply.
-func (r *Resource) prepare(ctx context.Context, verb string, written tfsdk.Config, next, prior Model) (*Draft, diag.Diagnostics) {
-	if diags := r.ready(verb, prior); diags.HasError() {
-		return nil, diags
-	}
+func (r *Resource) prepare(ctx context.Context, written tfsdk.Config, next Model) (*Draft, diag.Diagnostics) {
 	config := r.kind.NewModel()
 	if diags := written.Get(ctx, config); diags.HasError() {
 		return nil, diags
@@ -152,49 +141,12 @@ func (r *Resource) prepare(ctx context.Context, verb string, written tfsdk.Confi
 	return d, nil
 }
 
-// applied returns the configuration to apply. It takes the arguments from the plan, because Terraform respects ignore_changes in the plan,
-// but not in the configuration that it sends with an apply.
-func applied(config tfsdk.Config, plan tfsdk.Plan) tfsdk.Config {
-	var written, planned map[string]tftypes.Value
-	if config.Raw.As(&written) != nil || plan.Raw.As(&planned) != nil {
-		return config // impossible: both are objects
-	}
-	for name, attribute := range config.Schema.GetAttributes() {
-		if value := written[name]; attribute.IsWriteOnly() || attribute.IsComputed() && value.IsNull() {
-			planned[name] = value
-		}
-	}
-	config.Raw = tftypes.NewValue(config.Raw.Type(), planned)
-	return config
-}
-
-// ready returns an error if the provider can't change the workload.
-func (r *Resource) ready(verb string, state Model) diag.Diagnostics {
-	if !r.Connection.Known() {
-		return diag.Diagnostics{connection.NotKnown(verb + " the " + r.noun)}
-	}
-	return r.Connection.CheckProject(r.Noun, state.Shared().ID.ValueString())
-}
-
-// withoutLog is a context without a logger. With a logger, the timeouts module (0.7) writes an INFO line for each timeout that is not
-// set.
-var withoutLog = context.Background()
-
-// within returns a context with a timeout. Its error names the argument that sets the timeout, such as timeouts.create.
-func within(ctx context.Context, argument string, limit time.Duration) (context.Context, context.CancelFunc) {
-	return context.WithTimeoutCause(ctx, limit, fmt.Errorf("timeouts.%s of %s exceeded: %w", argument, limit, context.DeadlineExceeded))
-}
-
 // apply runs the rollout. The `bounded` context has the user's timeout and may expire, so failures are diagnosed with ctx.
 func (r *Resource) apply(ctx, bounded context.Context, d *Draft, tag *follow.Record) (rollout.Result, diag.Diagnostics, error) {
 	secrets := maskOf(d.Want)
 	result, err := r.Connection.Engine.Apply(secrets.In(bounded), d.Want)
 	noteRollback(ctx, tag, d, result, err)
-	diags := outcome.Warnings(r.Noun, d.Want.App.Name, result.Warnings)
-	diags.Append(outcome.Measured(r.Noun, result)...)
-	if err != nil {
-		diags.Append(outcome.Failure(ctx, r.Connection, r.Noun, err))
-	}
+	diags := append(outcome.Measured(r.Noun, result), r.Report(ctx, d.Want.App.Name, result.Warnings, err)...)
 	return result, secrets.Diagnostics(diags), err
 }
 

@@ -2,14 +2,11 @@ package workload
 
 import (
 	"context"
-	"time"
 
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 )
-
-const deleteTimeout = 10 * time.Minute
 
 // Delete implements resource.Resource. If it fails, the workload stays in state, and the next attempt deletes the rest.
 func (r *Resource) Delete(ctx context.Context, req resource.DeleteRequest, resp *resource.DeleteResponse) {
@@ -17,13 +14,11 @@ func (r *Resource) Delete(ctx context.Context, req resource.DeleteRequest, resp 
 	if resp.Diagnostics.Append(req.State.Get(ctx, state)...); resp.Diagnostics.HasError() {
 		return
 	}
-	if resp.Diagnostics.Append(r.ready("delete", state)...); resp.Diagnostics.HasError() {
+	bounded, stop, diags := r.Begin(ctx, "delete", state.Shared().ID, state.Shared().Timeouts)
+	defer stop()
+	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 		return
 	}
-	limit, diags := state.Shared().Timeouts.Delete(withoutLog, deleteTimeout)
-	resp.Diagnostics.Append(diags...)
-	bounded, stop := within(ctx, "delete", limit)
-	defer stop()
 	d := r.kind.Kept(ctx, state)
 	prior, diags := r.recall(ctx, req.Private, state, d)
 	resp.Diagnostics.Append(diags...)
@@ -40,8 +35,5 @@ func (r *Resource) Delete(ctx context.Context, req resource.DeleteRequest, resp 
 	}
 	name := state.Shared().Name.ValueString()
 	result, err := r.Connection.Engine.Destroy(bounded, name, prior)
-	resp.Diagnostics.Append(outcome.Warnings(r.Noun, name, result.Warnings)...)
-	if err != nil {
-		resp.Diagnostics.Append(outcome.Failure(ctx, r.Connection, r.Noun, err))
-	}
+	resp.Diagnostics.Append(r.Report(ctx, name, result.Warnings, err)...)
 }

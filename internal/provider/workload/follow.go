@@ -15,7 +15,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
@@ -46,13 +45,6 @@ func rememberTag(ctx context.Context, to outcome.PrivateSetter, record follow.Re
 	return outcome.Save(ctx, to, tagKey, storedTag{app.Format, record})
 }
 
-// source returns the registry of a followed tag. It reports false if the remote is not a registry any more.
-func (r *Resource) source(d *Draft) (follow.Source, bool) {
-	name, ok := image.RegistryName(d.Want.App.Image, r.Connection.Remotes)
-	reader := r.Connection.Reader
-	return follow.Source{Registry: reader.Registry, Name: name, Kind: d.Renderer, Server: reader.Incus}, ok && reader.Registry != nil && d.Renderer != nil
-}
-
 // hasData reports whether instances leave anything to their successors.
 func (d *Draft) hasData() bool {
 	class, _ := d.Class()
@@ -67,7 +59,7 @@ func (d *Draft) mayConvertData(p plan.Plan) bool {
 
 // refreshTag asks the registry about a followed tag, and updates the attributes of the image. Trouble with the registry is a warning.
 func (r *Resource) refreshTag(ctx context.Context, from outcome.Private, to outcome.PrivateSetter, c *Common, d *Draft, now inventory.App) diag.Diagnostics {
-	source, ok := r.source(d)
+	source, ok := r.TagSource(d.Want.App.Image, d.Renderer)
 	if !d.Want.FollowTag || !ok {
 		return nil
 	}
@@ -77,9 +69,7 @@ func (r *Resource) refreshTag(ctx context.Context, from outcome.Private, to outc
 		digest, c.ImageFingerprint = i.Tags.Digest, outcome.Text(i.Tags.Image)
 	}
 	if err := record.Refresh(ctx, source, digest, c.ImageFingerprint.ValueString()); err != nil {
-		diags.AddWarning("Tag not checked", fmt.Sprintf("%s %q: could not look for a new build of %q at %s: %s\n\n"+
-			"The %s keeps its image. If this warning stays, check `image`, the login in `image_remotes`, and the network of this computer.",
-			r.Noun, d.Want.App.Name, d.Want.App.Image, source.Name.Server, outcome.Cause(err), r.noun))
+		diags.Append(outcome.Warnings(r.Noun, d.Want.App.Name, []plan.Warning{r.TagNotChecked(d.Want.App.Image, source, err)})...)
 	}
 	c.ImageDigest, c.ImageVersion = outcome.Text(record.Present.Digest), outcome.Text(record.Present.Version)
 	return append(diags, rememberTag(ctx, to, record)...)
@@ -105,7 +95,7 @@ func (r *Resource) settleTag(ctx context.Context, to outcome.PrivateSetter, c *C
 		}
 	}
 	digest := c.ImageDigest.ValueString()
-	if source, ok := r.source(d); ok {
+	if source, ok := r.TagSource(d.Want.App.Image, d.Renderer); ok {
 		record.Runs(ctx, source, digest)
 	}
 	if c.ImageVersion.IsUnknown() {
@@ -117,14 +107,10 @@ func (r *Resource) settleTag(ctx context.Context, to outcome.PrivateSetter, c *C
 	return rememberTag(ctx, to, record)
 }
 
-// noteRollback records that the update to a new build of a followed tag has failed, and says so in the error. An apply that the user
-// has cancelled says nothing about the build.
+// noteRollback records that the update to a new build of a followed tag has failed, and says so in the error.
 func noteRollback(ctx context.Context, record *follow.Record, d *Draft, result rollout.Result, err error) {
-	var failure *rollout.Failure
-	// ErrGate and ErrSettle come without a rollback if some replicas were updated.
-	kinds := []error{rollout.ErrRolledBack, rollout.ErrRollbackFailed, rollout.ErrGate, rollout.ErrSettle, rollout.ErrUnfitImage}
-	failed := slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
-	if !failed || !errors.As(err, &failure) || ctx.Err() != nil || !result.Plan.ChangesDigest(d.Want.Expected) || record.Latest.Digest == "" {
+	failure := follow.Blames(ctx, err)
+	if failure == nil || !result.Plan.ChangesDigest(d.Want.Expected) || record.Latest.Digest == "" {
 		return
 	}
 	record.Reject(d.Want.Expected.Digest, d.retry)

@@ -5,13 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
-	"github.com/hashicorp/terraform-plugin-framework/path"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -30,34 +27,18 @@ func (p *Planning) look(ctx context.Context) diag.Diagnostics {
 		diags.Append(p.Connection.Diagnose(ctx, fmt.Sprintf("check the plan of %s %q on the server", p.noun, name), err))
 		return diags
 	}
-	var missing []string
-	for _, problem := range problems {
-		text := fmt.Sprintf("%s %q: %s", p.Noun, name, outcome.Cause(problem.Err))
-		switch {
-		case problem.Upstream != "" && p.Connection.Claims.Heard(problem.Upstream):
-			// The upstream is in the same configuration and will be created first.
-		case problem.Holder != "" && p.Connection.Claims.Heard(problem.Holder):
-			diags.AddWarning("Address is still in use", fmt.Sprintf("%s If the same apply removes the address from App %q, ignore this warning. If that apply fails because the address is not free yet, apply again.", text, problem.Holder))
-		case problem.Notice != "":
-			diags.AddWarning(problem.Notice, text)
-		case problem.Missing:
-			missing = append(missing, sentence.Of(problem.Err))
-		case errors.Is(problem.Err, inventory.ErrExists) && p.Draft.Want.FixedName:
-			diags.AddAttributeError(path.Root("name"), "Name in use", text+" To manage the existing instance with this resource, import it.")
-		case errors.Is(problem.Err, inventory.ErrExists):
-			diags.AddAttributeError(path.Root("name"), "Name in use", text)
-		default:
-			diags.AddError(outcome.Refused, text)
+	for n, problem := range problems {
+		if errors.Is(problem.Err, inventory.ErrExists) && p.Draft.Want.FixedName {
+			problems[n].Err = fmt.Errorf("%w. To manage the existing instance with this resource, import it", problem.Err)
 		}
 	}
+	warnings, errs := p.Judge(name, problems)
+	diags = slices.Concat(diags, outcome.Warnings(p.Noun, name, warnings), errs)
 	if p.New() {
 		diags.Append(outcome.Warnings(p.Noun, p.Plan.App, p.Plan.Warnings())...)
 		if len(p.Plan.Tasks) > 0 && !slices.ContainsFunc(p.Plan.Tasks, func(t plan.Task) bool { return t.Action != plan.Skip }) {
 			diags.AddError(outcome.Refused, fmt.Sprintf("%s %q: all of its nodes are offline or evacuated. Bring a node back or choose other nodes.", p.Noun, name))
 		}
-	}
-	if len(missing) > 0 {
-		diags.AddWarning("Missing on the server", fmt.Sprintf("%s %q: %s\n\nCreate the missing objects before the apply. If the same configuration creates them, add them to depends_on of the %s.", p.Noun, name, strings.Join(missing, " "), p.noun))
 	}
 	return diags
 }
@@ -76,7 +57,7 @@ func (p *Planning) findProblems(ctx context.Context, name string) ([]inventory.P
 	if !p.Draft.Known("endpoint") {
 		want.Endpoint = nil
 	}
-	return p.Connection.Reader.Preflight(ctx, want, now, *p.Plan)
+	return p.Connection.Reader.Preflight(ctx, rollout.Planned{Want: want, Seen: now, Plan: *p.Plan})
 }
 
 // estimate returns the expected downtime. It returns nil if there is none, or after an error, which look then reports.

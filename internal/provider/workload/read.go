@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
@@ -14,14 +13,10 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/identity"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
-
-// readTimeout is the default timeout of a refresh. Listing instances takes up to 30 seconds if a node has just stopped responding.
-const readTimeout = 2 * time.Minute
 
 // Read implements resource.Resource. It removes a workload from state only if all its instances and non-retained volumes are gone.
 func (r *Resource) Read(ctx context.Context, req resource.ReadRequest, resp *resource.ReadResponse) {
@@ -31,19 +26,12 @@ func (r *Resource) Read(ctx context.Context, req resource.ReadRequest, resp *res
 	}
 	c := state.Shared()
 	name := c.Name.ValueString()
-	// Set the identity before any early return: every read must return it, and Terraform before 1.12 doesn't store it.
-	resp.Diagnostics.Append(identity.Set(ctx, resp.Identity, r.Connection.ProjectOr(c.ID.ValueString()), c.Name)...)
-	if !r.Connection.Known() {
-		resp.Diagnostics.AddWarning(r.Noun+" not refreshed", fmt.Sprintf("%s %q was not read from the server, because some values in the provider configuration are not known yet.", r.Noun, name))
+	if !r.Refreshes(ctx, c.ID, c.Name, resp) {
 		return
 	}
-	if resp.Diagnostics.Append(r.Connection.CheckProject(r.Noun, c.ID.ValueString())...); resp.Diagnostics.HasError() {
-		return
-	}
-	limit, diags := c.Timeouts.Read(withoutLog, readTimeout)
-	resp.Diagnostics.Append(diags...)
-	ctx, stop := within(ctx, "read", limit)
+	ctx, stop, diags := r.Begin(ctx, "read", c.ID, c.Timeouts)
 	defer stop()
+	resp.Diagnostics.Append(diags...)
 	d := r.kind.Kept(ctx, state)
 	before, diags := r.recall(ctx, req.Private, state, d)
 	resp.Diagnostics.Append(diags...)

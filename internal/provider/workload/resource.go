@@ -6,22 +6,18 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/identity"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
 // Resource implements the behavior that homelabops_app and homelabops_instance share.
 type Resource struct {
-	Connection *connection.Connection // nil until the provider is configured
-	Noun       string                 // "App" or "Instance", for the beginning of a sentence
-	noun       string                 // "App" or "instance"
-	kind       Kind
+	Base
+	kind Kind
 }
 
-// New returns a Resource for the implementation of Kind to embed. The strings name the resource in messages: "Instance", "instance".
+// New returns a Resource for the implementation of Kind to embed. See NewBase for the strings.
 func New(kind Kind, capitalized, noun string) Resource {
-	return Resource{Noun: capitalized, noun: noun, kind: kind}
+	return Resource{NewBase(capitalized, noun), kind}
 }
 
 // Kind is the behavior that differs between homelabops_app and homelabops_instance.
@@ -45,18 +41,6 @@ type Kind interface {
 	Place(ctx context.Context, d *Draft) diag.Diagnostics
 	// Found updates the resource-specific computed attributes after the workload has been read from the server.
 	Found(ctx context.Context, m Model, d *Draft, before, now inventory.App)
-}
-
-// Configure implements resource.ResourceWithConfigure.
-func (r *Resource) Configure(_ context.Context, req resource.ConfigureRequest, resp *resource.ConfigureResponse) {
-	c, diags := connection.Of(req.ProviderData)
-	resp.Diagnostics.Append(diags...)
-	r.Connection = c
-}
-
-// IdentitySchema implements resource.ResourceWithIdentity.
-func (r *Resource) IdentitySchema(_ context.Context, _ resource.IdentitySchemaRequest, resp *resource.IdentitySchemaResponse) {
-	resp.IdentitySchema = identity.Schema(r.Noun)
 }
 
 // ValidateConfig implements resource.ResourceWithValidateConfig.

@@ -105,7 +105,7 @@ func (r *Resource) Attributes(ctx context.Context, own map[string]schema.Attribu
 		"restore_point":     restorePointAttribute(),
 		"restart":           argument.RestartAttribute(),
 		"stop_timeout":      argument.StopTimeoutAttribute(),
-		"timeouts":          timeoutsAttribute(ctx),
+		"timeouts":          TimeoutsAttribute(ctx),
 		"id":                schema.StringAttribute{Computed: true, MarkdownDescription: "`<project>/<name>`."},
 		"image_fingerprint": schema.StringAttribute{Computed: true, MarkdownDescription: "Image fingerprint."},
 		"rollout_plan":      outcome.PlanAttribute(),
@@ -115,7 +115,8 @@ func (r *Resource) Attributes(ctx context.Context, own map[string]schema.Attribu
 	return all
 }
 
-func timeoutsAttribute(ctx context.Context) schema.Attribute {
+// TimeoutsAttribute returns the schema of the argument "timeouts".
+func TimeoutsAttribute(ctx context.Context) schema.Attribute {
 	attribute := timeouts.Attributes(ctx, timeouts.Opts{
 		Create: true, Read: true, Update: true, Delete: true,
 		CreateDescription: "Creation timeout. Defaults to `20m`.",

@@ -111,7 +111,7 @@ func (f Finder) Get(ctx context.Context, req Request) (Image, []plan.Warning, er
 	}
 	var warnings []plan.Warning
 	for _, p := range s.notices() {
-		warnings = append(warnings, plan.Warning{Title: p.Notice, Text: p.Err.Error() + "."})
+		warnings = append(warnings, plan.Warning{Title: p.Notice, Text: p.Err.Error() + ".", OfImage: p.OfImage})
 	}
 	return s.image, warnings, nil
 }

@@ -26,8 +26,12 @@ func (offlineError) Is(target error) bool { return target == incus.ErrUnreachabl
 // Problem is a reason to refuse a run, or a notice for the user.
 type Problem struct {
 	Err error
+	// App is the App whose check has found the problem. It is only set for a plan, and is empty for a problem of the whole group.
+	App string
 	// Notice, if set, makes the problem a warning with this title. Otherwise the problem stops the run.
 	Notice string
+	// OfImage is set for a notice about what the image says or lacks. A caller that reads the image itself has its own words for that.
+	OfImage bool
 	// Missing reports whether the cause is a missing object that the same apply may create.
 	Missing bool
 	// Holder is set for an address conflict: it names the App that has the address now. The same apply may free the address.

@@ -17,7 +17,7 @@ func (r Rendered) leftFiles() []Warning {
 	for _, f := range r.Previous.spec.AllFiles() {
 		configured := slices.ContainsFunc(r.app.Files, func(now renderer.File) bool { return now.Path == f.Path })
 		if v, inside := r.app.VolumeAt(f.Path); inside && v.Name == f.Volume && !configured {
-			all = append(all, Warning{"File stays in volume", fmt.Sprintf("%s is no longer in files, but stays in volume %q. "+
+			all = append(all, Warning{Title: "File stays in volume", Text: fmt.Sprintf("%s is no longer in files, but stays in volume %q. "+
 				"To remove it, run `incus file delete` after the apply.", f.Path, f.Volume)})
 		}
 	}

@@ -8,8 +8,9 @@ import (
 
 // Warning is a message to the user that doesn't make the run fail.
 type Warning struct {
-	Title string // the same for all warnings of a kind
-	Text  string
+	Title   string // the same for all warnings of a kind
+	Text    string
+	OfImage bool // see inventory.Problem
 }
 
 func (w Warning) String() string { return w.Title + ": " + w.Text }
@@ -26,7 +27,7 @@ func (p Plan) Warnings() []Warning {
 	var all []Warning
 	// The kernel keeps sending a client's packets to the address that it first chose, and Incus 7.0 has no way to reset that.
 	if p.udp && p.Has(Replace) && !p.StableNames {
-		all = append(all, Warning{"UDP clients are cut off", "the new instances get new addresses. A UDP client that keeps its socket " +
+		all = append(all, Warning{Title: "UDP clients are cut off", Text: "the new instances get new addresses. A UDP client that keeps its socket " +
 			"gets no more answers, until it opens a new socket or is silent for two minutes. " + udpAdvice[p.Class.Atomic()]})
 	}
 	for _, t := range p.Tasks {
@@ -36,7 +37,7 @@ func (p Plan) Warnings() []Warning {
 			}
 		}
 		if t.Kept {
-			all = append(all, Warning{"Secrets kept", fmt.Sprintf("instance %s was created by an earlier apply that did not finish, and still has the secrets from that apply. If the secrets have changed since, increase secrets_wo_version.", t.Candidate.Name)})
+			all = append(all, Warning{Title: "Secrets kept", Text: fmt.Sprintf("instance %s was created by an earlier apply that did not finish, and still has the secrets from that apply. If the secrets have changed since, increase secrets_wo_version.", t.Candidate.Name)})
 		}
 		if t.Action != Skip {
 			continue
@@ -45,7 +46,7 @@ func (p Plan) Warnings() []Warning {
 		if len(p.Tasks) == 1 {
 			who = "the instance"
 		}
-		all = append(all, Warning{"Replica skipped", fmt.Sprintf("%s is skipped: %s. Apply again when the node is online.", who, t.Reasons[0])})
+		all = append(all, Warning{Title: "Replica skipped", Text: fmt.Sprintf("%s is skipped: %s. Apply again when the node is online.", who, t.Reasons[0])})
 	}
 	return all
 }
@@ -59,10 +60,10 @@ func (p Plan) ManualChanges() []Warning {
 			continue
 		}
 		if len(t.Current.Drift) > 0 {
-			all = append(all, Warning{title, fmt.Sprintf("%s: changes outside Terraform will be reset: %s.", t.Current.Name, strings.Join(t.Current.Drift, ", "))})
+			all = append(all, Warning{Title: title, Text: fmt.Sprintf("%s: changes outside Terraform will be reset: %s.", t.Current.Name, strings.Join(t.Current.Drift, ", "))})
 		}
 		if lost := p.Rendered[t.Replica.Key].without(t.Current.Added); t.Action == Replace && len(lost) > 0 {
-			all = append(all, Warning{title, fmt.Sprintf("%s has settings that were added outside Terraform: %s. This update removes them unless you add them to the configuration.", t.Current.Name, strings.Join(lost, ", "))})
+			all = append(all, Warning{Title: title, Text: fmt.Sprintf("%s has settings that were added outside Terraform: %s. This update removes them unless you add them to the configuration.", t.Current.Name, strings.Join(lost, ", "))})
 		}
 	}
 	return all

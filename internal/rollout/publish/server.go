@@ -41,6 +41,11 @@ type refusal struct{ error }
 
 func (refusal) Is(target error) bool { return target == inventory.ErrRefused }
 
+func (r refusal) Unwrap() error { return r.error }
+
+// ErrNoNetwork means that an instance is on no network for NAT.
+var ErrNoNetwork = errors.New("NAT needs a network")
+
 func refuse(format string, args ...any) error { return refusal{fmt.Errorf(format, args...)} }
 
 // server reads each fact once. It is not safe for concurrent use.
@@ -156,7 +161,7 @@ func (s *server) checkNAT(ctx context.Context, info *incus.Server, devices map[s
 	}
 	switch {
 	case good == "":
-		return refuse("NAT needs a network on which the server is the %s gateway of the instance, and the instance is on none. %s", version, instead)
+		return refuse("%w on which the server is the %s gateway of the instance, and the instance is on none. %s", ErrNoNetwork, version, instead)
 	case bad != "":
 		return refuse("Incus could choose the device %s for NAT, on whose bridge the server is not the gateway. Give the device %s a static %s", bad, good, key)
 	case !info.HasExtension(dynamicExtension):

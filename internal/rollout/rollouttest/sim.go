@@ -189,7 +189,7 @@ func (s *Sim) Problems(want plan.Request, seen inventory.App) ([]inventory.Probl
 	must(s.T, err)
 	p, err := plan.Of(kind, want, seen)
 	must(s.T, err)
-	return s.Preflight(s.Context(), want, seen, p)
+	return s.Preflight(s.Context(), rollout.Planned{Want: want, Seen: seen, Plan: p})
 }
 
 // Exclusive gives the App a volume and a static address, so that only one instance can run at a time.

@@ -61,24 +61,15 @@ func TestUnusableSharedAddressIsRefused(t *testing.T) {
 	}
 }
 
-// bridges is like bridge, but with several instances.
-type bridges struct {
-	bridge
-	all []incus.Instance
-}
-
-func (b bridges) GetInstances(context.Context, incus.InstancesFilter) ([]incus.Instance, error) {
-	return b.all, nil
-}
-
 // While another App changes its router ID from 51 to 7, its instances have different router IDs.
 func TestRouterIDOfAnyInstanceIsInUse(t *testing.T) {
 	other := func(name, floating string) incus.Instance {
 		return incus.Instance{Name: name, Config: map[string]string{app.KeyApp: "other", app.KeyFloating: floating},
 			ExpandedDevices: map[string]map[string]string{"eth0": {"type": "nic", "network": "lan"}}}
 	}
-	server := bridges{bridge{network: incus.Network{Name: "lan", Type: "bridge", Managed: true}}, []incus.Instance{other("other-0-g0", "10.0.0.8/24 51"), other("other-0-g1", "10.0.0.8/24 7")}}
-	problems, err := CheckFloating(t.Context(), server, inventory.Project{Instances: []incus.Instance{server.instance}}, "lb", "lan", renderer.Floating{Address: "10.0.0.9/24", Router: 7}, false)
+	server := bridge{network: incus.Network{Name: "lan", Type: "bridge", Managed: true}}
+	others := []incus.Instance{other("other-0-g0", "10.0.0.8/24 51"), other("other-0-g1", "10.0.0.8/24 7")}
+	problems, err := CheckFloating(t.Context(), server, inventory.Project{Instances: others}, "lb", "lan", renderer.Floating{Address: "10.0.0.9/24", Router: 7}, false)
 	if err != nil || len(problems) != 1 {
 		t.Errorf("%v %v, want an error that router_id 7 is in use", problems, err)
 	}

@@ -55,7 +55,7 @@ func TestLabAttachedVolumeIsExchangedForItsSnapshot(t *testing.T) {
 		return !all[0].ExpiresAt.IsZero()
 	}
 	inherited := expires()
-	if err := removeExpiry(t.Context(), server, pool, "web-0-data", []string{"web-g0"}); err != nil {
+	if err := server.KeepStoragePoolVolumeSnapshot(t.Context(), pool, "web-0-data", "web-g0"); err != nil {
 		t.Fatal(err)
 	}
 	if !inherited || expires() {

@@ -7,8 +7,6 @@ import (
 	"path"
 	"strings"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
@@ -32,18 +30,9 @@ func (s *Set) WriteFiles(ctx context.Context, files []renderer.File) error {
 	return nil
 }
 
-// writing is held during a write to the volume of a stack. Its services start at the same time, and each write uses the same temporary file.
-var writing = semaphore.NewWeighted(1)
-
 func (s *Set) write(ctx context.Context, v Volume, files []incus.VolumeFile) error {
 	if len(files) == 0 {
 		return nil
-	}
-	if v.Want.Common != nil {
-		if err := writing.Acquire(ctx, 1); err != nil {
-			return err
-		}
-		defer writing.Release(1)
 	}
 	err := s.here().WriteStoragePoolVolumeFiles(ctx, v.Pool, v.Name, files)
 	if errors.Is(err, incus.ErrBusy) && s.store.Clock.Sleep(ctx, retry.FileServerPause) == nil {

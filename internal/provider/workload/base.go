@@ -1,0 +1,174 @@
+package workload
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/terraform-plugin-framework-timeouts/resource/timeouts"
+	"github.com/hashicorp/terraform-plugin-framework/diag"
+	"github.com/hashicorp/terraform-plugin-framework/path"
+	"github.com/hashicorp/terraform-plugin-framework/resource"
+	"github.com/hashicorp/terraform-plugin-framework/tfsdk"
+	"github.com/hashicorp/terraform-plugin-framework/types"
+	"github.com/hashicorp/terraform-plugin-go/tftypes"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/follow"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/identity"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+)
+
+// Base is what all resources do in the same way, also homelabops_stack.
+type Base struct {
+	Connection *connection.Connection // nil until the provider is configured
+	Noun       string                 // for the beginning of a sentence
+	noun       string
+}
+
+// NewBase returns a Base. The strings name the resource in messages: "Instance", "instance".
+func NewBase(capitalized, noun string) Base { return Base{Noun: capitalized, noun: noun} }
+
+// Configure implements resource.ResourceWithConfigure.
+func (r *Base) Configure(_ context.Context, req resource.ConfigureRequest, resp *resource.ConfigureResponse) {
+	c, diags := connection.Of(req.ProviderData)
+	resp.Diagnostics.Append(diags...)
+	r.Connection = c
+}
+
+// IdentitySchema implements resource.ResourceWithIdentity.
+func (r *Base) IdentitySchema(_ context.Context, _ resource.IdentitySchemaRequest, resp *resource.IdentitySchemaResponse) {
+	resp.IdentitySchema = identity.Schema(r.Noun)
+}
+
+// Begin checks that the provider can do an operation: "create", "read", "update" or "delete". id is that of the state. The context has the user's
+// timeout, and its error names the argument that sets it.
+func (r *Base) Begin(ctx context.Context, operation string, id types.String, t timeouts.Value) (context.Context, context.CancelFunc, diag.Diagnostics) {
+	one := map[string]struct {
+		read     func(context.Context, time.Duration) (time.Duration, diag.Diagnostics)
+		standard time.Duration
+	}{
+		"create": {t.Create, 20 * time.Minute}, "update": {t.Update, time.Hour}, "delete": {t.Delete, 10 * time.Minute},
+		"read": {t.Read, 2 * time.Minute}, // listing instances takes up to 30 seconds if a node has just stopped responding
+	}[operation]
+	limit, diags := one.read(context.Background(), one.standard) // with a logger, the timeouts module (0.7) logs each timeout that is not set
+	if !r.Connection.Known() {
+		diags.Append(connection.NotKnown(operation + " the " + r.noun))
+	}
+	ctx, stop := context.WithTimeoutCause(ctx, limit, fmt.Errorf("timeouts.%s of %s exceeded: %w", operation, limit, context.DeadlineExceeded))
+	return ctx, stop, append(diags, r.Connection.CheckProject(r.Noun, id.ValueString())...)
+}
+
+// Refreshes reports whether a refresh can ask the server. It sets the identity: every read must return it, and Terraform before 1.12 doesn't
+// store it.
+func (r *Base) Refreshes(ctx context.Context, id, name types.String, resp *resource.ReadResponse) bool {
+	resp.Diagnostics.Append(identity.Set(ctx, resp.Identity, r.Connection.ProjectOr(id.ValueString()), name)...)
+	if !r.Connection.Known() {
+		resp.Diagnostics.AddWarning(r.Noun+" not refreshed",
+			fmt.Sprintf("%s %s was not read from the server, because some values in the provider configuration are not known yet.", r.Noun, name))
+	}
+	return r.Connection.Known()
+}
+
+// ImportedName returns the name of the resource to import.
+func (r *Base) ImportedName(ctx context.Context, req resource.ImportStateRequest) (string, diag.Diagnostics) {
+	if !r.Connection.Known() {
+		return "", diag.Diagnostics{connection.NotKnown("import the " + r.noun)}
+	}
+	return identity.Imported(ctx, r.Noun, req, r.Connection.Project)
+}
+
+// ImportFailed reports a failed request during an import.
+func (r *Base) ImportFailed(ctx context.Context, name string, err error, resp *resource.ImportStateResponse) {
+	resp.Diagnostics.Append(r.Connection.Diagnose(ctx, fmt.Sprintf("import %s %q", r.noun, name), err))
+}
+
+// Imported sets the name, the id and the identity of an imported workload.
+func (r *Base) Imported(ctx context.Context, name string, resp *resource.ImportStateResponse) {
+	resp.Diagnostics.Append(resp.State.SetAttribute(ctx, path.Root("name"), types.StringValue(name))...)
+	resp.Diagnostics.Append(resp.State.SetAttribute(ctx, path.Root("id"), types.StringValue(r.Connection.Project+"/"+name))...)
+	resp.Diagnostics.Append(identity.Set(ctx, resp.Identity, r.Connection.Project, types.StringValue(name))...)
+}
+
+// Report returns the warnings and the error of an apply or a destroy. ctx must not be the one from Begin, which may have expired.
+func (r *Base) Report(ctx context.Context, name string, warnings []plan.Warning, err error) diag.Diagnostics {
+	diags := outcome.Warnings(r.Noun, name, warnings)
+	if err == nil {
+		return diags
+	}
+	subject := r.Noun
+	if f := (*rollout.Failure)(nil); errors.As(err, &f) && f.App != name {
+		subject = fmt.Sprintf("%s %q, App", r.Noun, name)
+	}
+	return append(diags, outcome.Failure(ctx, r.Connection, subject, err))
+}
+
+// Judge sorts the problems that the engine has found for a plan into warnings and errors. Missing objects are only warnings, because the same apply
+// may create them.
+func (r *Base) Judge(name string, problems []inventory.Problem) (warnings []plan.Warning, errs diag.Diagnostics) {
+	var missing []string
+	for _, p := range problems {
+		text := outcome.Cause(p.Err)
+		if p.App != "" && p.App != name {
+			text = p.App + ": " + text
+		}
+		switch {
+		case p.Upstream != "" && r.Connection.Claims.Heard(p.Upstream): // it is in the same configuration, and will be created first
+		case p.Holder != "" && r.Connection.Claims.Heard(p.Holder):
+			warnings = append(warnings, plan.Warning{Title: "Address is still in use", Text: fmt.Sprintf("%s If the same apply removes the address from "+
+				"App %q, ignore this warning. If that apply fails because the address is not free yet, apply again.", text, p.Holder)})
+		case p.Notice != "":
+			warnings = append(warnings, plan.Warning{Title: p.Notice, Text: text})
+		case p.Missing:
+			missing = append(missing, sentence.Of(p.Err))
+		case errors.Is(p.Err, inventory.ErrExists):
+			errs.AddAttributeError(path.Root("name"), "Name in use", fmt.Sprintf("%s %q: %s", r.Noun, name, text))
+		default:
+			errs.AddError(outcome.Refused, fmt.Sprintf("%s %q: %s", r.Noun, name, text))
+		}
+	}
+	if len(missing) > 0 {
+		warnings = append(warnings, plan.Warning{Title: "Missing on the server", Text: strings.Join(slices.Compact(missing), " ") +
+			"\n\nCreate the missing objects before the apply. If the same configuration creates them, add them to depends_on of the " + r.noun + "."})
+	}
+	return warnings, errs
+}
+
+// TagSource returns the registry of a followed tag. It reports false if the image is in none.
+func (r *Base) TagSource(name string, kind renderer.Renderer) (follow.Source, bool) {
+	at, ok := image.RegistryName(name, r.Connection.Remotes)
+	reader := r.Connection.Reader
+	return follow.Source{Registry: reader.Registry, Name: at, Kind: kind, Server: reader.Incus}, ok && reader.Registry != nil && kind != nil
+}
+
+// TagNotChecked returns the warning for an error of follow.Record.Refresh. Trouble with a registry is no reason to fail.
+func (r *Base) TagNotChecked(name string, source follow.Source, err error) plan.Warning {
+	return plan.Warning{Title: "Tag not checked", Text: fmt.Sprintf("could not look for a new build of %q at %s: %s\n\n"+
+		"The %s keeps its image. If this warning stays, check `image`, the login in `image_remotes`, and the network of this computer.",
+		name, source.Name.Server, outcome.Cause(err), r.noun)}
+}
+
+// Applied returns the configuration to apply. It takes the arguments from the plan, because Terraform respects ignore_changes in the plan,
+// but not in the configuration that it sends with an apply.
+func Applied(config tfsdk.Config, next tfsdk.Plan) tfsdk.Config {
+	var written, planned map[string]tftypes.Value
+	if config.Raw.As(&written) != nil || next.Raw.As(&planned) != nil {
+		return config // impossible: both are objects
+	}
+	for name, attribute := range config.Schema.GetAttributes() {
+		if value := written[name]; attribute.IsWriteOnly() || attribute.IsComputed() && value.IsNull() {
+			planned[name] = value
+		}
+	}
+	config.Raw = tftypes.NewValue(config.Raw.Type(), planned)
+	return config
+}
