@@ -52,7 +52,9 @@ func (r *run) resumeStopped(ctx context.Context, should func(*replica) bool) err
 }
 
 // startAgain starts an existing instance and waits until it passes the checks of s. It returns the instance and the time it became healthy.
-func (r *run) startAgain(ctx context.Context, s *health.Subject, i *inventory.Instance, minHealthy, limit time.Duration) (*inventory.Instance, time.Time, error) {
+func (r *run) startAgain(ctx context.Context, s *health.Subject, i *inventory.Instance,
+	minHealthy, limit time.Duration,
+) (*inventory.Instance, time.Time, error) {
 	r.log(ctx, "start "+i.Name+" again", nil)
 	r.router.Hide(i) // until the instance is healthy
 	if i.Frozen {

@@ -100,7 +100,8 @@ func (s *search) unreadNotice() inventory.Problem {
 	case errors.Is(s.unread, registry.ErrInvalid):
 		advice = "Check the name in `image`, and the `server` of " + remote
 	}
-	return inventory.Problem{Notice: "Image configuration not available", OfImage: true, Err: fmt.Errorf("could not read the configuration of image %q from %s: %w. "+
+	return inventory.Problem{Notice: "Image configuration not available", OfImage: true, Err: fmt.Errorf("could not read the configuration "+
+		"of image %q from %s: %w. "+
 		"The provider creates new instances without knowing the image's entrypoint, health check, ports and volumes. %s",
 		s.App.Image, s.remote.Server, s.unread, advice)}
 }

@@ -35,6 +35,7 @@ func ImageNotices(kind renderer.Type, spec renderer.Spec, profiles []incus.Profi
 	if len(lost) == 0 {
 		return nil
 	}
-	return []inventory.Problem{{Notice: "Data is not on a volume", OfImage: true, Err: fmt.Errorf("the image declares VOLUME %s. That data is lost with each update. "+
+	return []inventory.Problem{{Notice: "Data is not on a volume", OfImage: true, Err: fmt.Errorf("the image declares VOLUME %s. "+
+		"That data is lost with each update. "+
 		"To keep it, add an entry with path = %q to volumes. For temporary data, add the path to tmpfs", strings.Join(lost, ", "), lost[0])}}
 }

@@ -37,7 +37,8 @@ func (p Plan) Warnings() []Warning {
 			}
 		}
 		if t.Kept {
-			all = append(all, Warning{Title: "Secrets kept", Text: fmt.Sprintf("instance %s was created by an earlier apply that did not finish, and still has the secrets from that apply. If the secrets have changed since, increase secrets_wo_version.", t.Candidate.Name)})
+			all = append(all, Warning{Title: "Secrets kept", Text: fmt.Sprintf("instance %s was created by an earlier apply that did not finish, "+
+				"and still has the secrets from that apply. If the secrets have changed since, increase secrets_wo_version.", t.Candidate.Name)})
 		}
 		if t.Action != Skip {
 			continue
@@ -60,10 +61,12 @@ func (p Plan) ManualChanges() []Warning {
 			continue
 		}
 		if len(t.Current.Drift) > 0 {
-			all = append(all, Warning{Title: title, Text: fmt.Sprintf("%s: changes outside Terraform will be reset: %s.", t.Current.Name, strings.Join(t.Current.Drift, ", "))})
+			all = append(all, Warning{Title: title, Text: fmt.Sprintf("%s: changes outside Terraform will be reset: %s.",
+				t.Current.Name, strings.Join(t.Current.Drift, ", "))})
 		}
 		if lost := p.Rendered[t.Replica.Key].without(t.Current.Added); t.Action == Replace && len(lost) > 0 {
-			all = append(all, Warning{Title: title, Text: fmt.Sprintf("%s has settings that were added outside Terraform: %s. This update removes them unless you add them to the configuration.", t.Current.Name, strings.Join(lost, ", "))})
+			all = append(all, Warning{Title: title, Text: fmt.Sprintf("%s has settings that were added outside Terraform: %s. "+
+				"This update removes them unless you add them to the configuration.", t.Current.Name, strings.Join(lost, ", "))})
 		}
 	}
 	return all

@@ -92,7 +92,9 @@ func (e *Endpoint) conflicts(ctx context.Context) ([]inventory.Problem, error) {
 }
 
 // CheckFloating returns the reasons why the App's replicas can't share a VRRP address on a network.
-func CheckFloating(ctx context.Context, networks Networks, project inventory.Project, name, network string, want renderer.Floating, cluster bool) ([]inventory.Problem, error) {
+func CheckFloating(ctx context.Context, networks Networks, project inventory.Project, name, network string,
+	want renderer.Floating, cluster bool,
+) ([]inventory.Problem, error) {
 	address, router := inventory.FloatingOf(map[string]string{app.KeyFloating: inventory.FloatingTag(want)})
 	all, err := checkBridge(ctx, networks, network, address, cluster)
 	if err != nil {

@@ -47,7 +47,8 @@ func TestUnusableSharedAddressIsRefused(t *testing.T) {
 			},
 		}
 		check := func() ([]inventory.Problem, error) {
-			return CheckFloating(t.Context(), server, inventory.Project{Instances: []incus.Instance{server.instance}}, "lb", "lan", renderer.Floating{Address: c.address, Router: c.router}, false)
+			return CheckFloating(t.Context(), server, inventory.Project{Instances: []incus.Instance{server.instance}}, "lb", "lan",
+				renderer.Floating{Address: c.address, Router: c.router}, false)
 		}
 		problems, err := check()
 		if err != nil || len(problems) > 1 || (len(problems) == 1) != (c.words != "") || len(problems) == 1 && !strings.Contains(problems[0].Err.Error(), c.words) {
@@ -69,7 +70,8 @@ func TestRouterIDOfAnyInstanceIsInUse(t *testing.T) {
 	}
 	server := bridge{network: incus.Network{Name: "lan", Type: "bridge", Managed: true}}
 	others := []incus.Instance{other("other-0-g0", "10.0.0.8/24 51"), other("other-0-g1", "10.0.0.8/24 7")}
-	problems, err := CheckFloating(t.Context(), server, inventory.Project{Instances: others}, "lb", "lan", renderer.Floating{Address: "10.0.0.9/24", Router: 7}, false)
+	problems, err := CheckFloating(t.Context(), server, inventory.Project{Instances: others}, "lb", "lan",
+		renderer.Floating{Address: "10.0.0.9/24", Router: 7}, false)
 	if err != nil || len(problems) != 1 {
 		t.Errorf("%v %v, want an error that router_id 7 is in use", problems, err)
 	}

@@ -85,5 +85,6 @@ func blockedError(pool, volume string, later []string) error {
 		what = fmt.Sprintf("the volume has later ones: %s. Run `incus storage volume snapshot delete %s %s NAME` for each of them",
 			strings.Join(later, ", "), pool, volume)
 	}
-	return fmt.Errorf("the pool restores only the latest snapshot, but %s. The provider can't replace the volume instead, because it isn't only this App's", what)
+	return fmt.Errorf("the pool restores only the latest snapshot, but %s. "+
+		"The provider can't replace the volume instead, because it isn't only this App's", what)
 }
