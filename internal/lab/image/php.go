@@ -1,0 +1,101 @@
+package image
+
+import (
+	"fmt"
+	"slices"
+)
+
+// phpApplications returns the recipes of WordPress and MediaWiki, in the releases of Debian 12 and 13, and of WordPress's database.
+func phpApplications() []Recipe {
+	bookworm, trixie := php{suite: "bookworm", version: "8.2"}, php{suite: "trixie", version: "8.4"}
+	return []Recipe{bookworm.wordPress("6.1"), trixie.wordPress("6.8"), bookworm.mediaWiki("1.39"), trixie.mediaWiki("1.43"), singleMariaDB()}
+}
+
+// php is the PHP release of a Debian suite.
+type php struct{ suite, version string }
+
+// apache is like the Apache variant of https://github.com/docker-library/php. It serves the application in the Debian package name.
+func (p php) apache(name, tag string, extensions ...string) Recipe {
+	settings := "zend_extension=opcache\ndisplay_errors=Off\nlog_errors=On\n"
+	for _, extension := range extensions {
+		settings += "extension=" + extension + "\n"
+	}
+	return Recipe{
+		Name: "official-" + name, Version: tag, Suite: p.suite, Description: "Debian's " + name + " with Apache",
+		Packages: []string{name, "libapache2-mod-php", "php-xml"},
+		Without:  []string{"apache2", "apache2-data", "apache2-utils", "*-perl", "libjs-*", "libmagic-mgc", "procps", "usrmerge"},
+		Users:    []User{{Name: "www-data", ID: 33, Home: "/var/www"}},
+		Files: map[string]string{
+			"/etc/apache2/apache2.conf":                  fmt.Sprintf(apacheConfig, p.version),
+			"/etc/php/" + p.version + "/apache2/php.ini": settings,
+			"/etc/php/" + p.version + "/cli/php.ini":     settings,
+		},
+		Links: map[string]string{"/usr/bin/php": "php" + p.version, "/var/www/html": "/usr/share/" + name},
+		Official: &Official{
+			Repository: "library/" + name, Tag: tag, Busybox: true,
+			Config: Config{
+				Cmd: []string{"apache2-foreground"}, Env: []string{defaultPath}, WorkingDir: "/var/www/html", StopSignal: "SIGWINCH",
+				ExposedPorts: map[string]struct{}{"80/tcp": {}},
+			},
+			Programs: map[string]string{"/usr/local/bin/apache2-foreground": "#!/bin/sh\nrm -f /run/apache2.pid\nexec apache2 -DFOREGROUND\n"},
+		},
+	}
+}
+
+const apacheConfig = `LoadModule mpm_prefork_module /usr/lib/apache2/modules/mod_mpm_prefork.so
+LoadModule authz_core_module /usr/lib/apache2/modules/mod_authz_core.so
+LoadModule dir_module /usr/lib/apache2/modules/mod_dir.so
+LoadModule php_module /usr/lib/apache2/modules/libphp%s.so
+ServerName localhost
+Listen 80
+User www-data
+Group www-data
+DefaultRuntimeDir /run
+PidFile /run/apache2.pid
+ErrorLog /dev/stderr
+DocumentRoot /var/www/html
+DirectoryIndex index.php
+<Files *.php>
+	SetHandler application/x-httpd-php
+</Files>
+`
+
+// wordPress has the variables of https://github.com/docker-library/wordpress, and no theme. Unlike there, the code is not copied
+// to a volume, so a new image updates it.
+func (p php) wordPress(tag string) Recipe {
+	recipe := p.apache("wordpress", tag, "ctype", "mysqlnd", "mysqli", "xml")
+	recipe.Without = append(recipe.Without, "mariadb-*",
+		"php*-gd", "libgd3", "fonts-*", "libabsl*", "libaom*", "libdav1d*", "libgav1*", "libheif*", "librav1e*", "libsvtav1*", "libx11*", "libx265*")
+	recipe.Remove = []string{"usr/share/wordpress/wp-*/js/*/*"} // only browsers need these
+	recipe.Directories = []Directory{{Path: "/usr/share/wordpress/wp-content/uploads", User: 33, Mode: 0o755}}
+	recipe.Files["/usr/share/wordpress/wp-config.php"] = `<?php
+foreach (['DB_HOST', 'DB_NAME', 'DB_USER', 'DB_PASSWORD'] as $name) {
+	define($name, getenv("WORDPRESS_$name"));
+}
+define('WP_HTTP_BLOCK_EXTERNAL', true);
+define('DISABLE_WP_CRON', true);
+$table_prefix = 'wp_';
+require_once ABSPATH . 'wp-settings.php';
+`
+	return recipe
+}
+
+// mediaWiki supports PostgreSQL, and has no extensions, skins or translations. It reads /etc/mediawiki/LocalSettings.php.
+func (p php) mediaWiki(tag string) Recipe {
+	recipe := p.apache("mediawiki", tag, "calendar", "ctype", "dom", "fileinfo", "iconv", "intl", "mbstring", "pgsql", "xml", "xmlreader")
+	recipe.Packages = append(recipe.Packages, "php-pgsql")
+	recipe.Directories = []Directory{{Path: "/var/cache/mediawiki", User: 33, Mode: 0o755}}
+	recipe.Remove = []string{"var/lib/mediawiki/extensions/*"}
+	for _, pattern := range slices.Concat(
+		[]string{"extensions-core", "skins/*", "resources/lib", "vendor/endroid/qr-code/assets"},
+		translations("languages/i18n"), translations("languages/i18n/*"), translations("includes/*/i18n"),
+	) {
+		recipe.Remove = append(recipe.Remove, "usr/share/mediawiki/"+pattern)
+	}
+	return recipe
+}
+
+// translations returns patterns for the message files in a directory, except the English ones.
+func translations(directory string) []string {
+	return []string{directory + "/[^e]*.json", directory + "/e[^n]*.json"}
+}
