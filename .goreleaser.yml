@@ -1,6 +1,8 @@
 # Builds a release in the format of the Terraform and OpenTofu registries. `make release` and `make release-check` use this file.
 version: 2
 project_name: terraform-provider-homelabops
+before:
+  hooks: [tools/launcher --all]
 builds:
   - env: [CGO_ENABLED=0]
     mod_timestamp: "{{ .CommitTimestamp }}"

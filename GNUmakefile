@@ -30,7 +30,7 @@ demo: setup ## deploy, update and roll back Apps and a stack on a private Incus 
 	@TF_ACC_TERRAFORM_PATH="$$(tools/cli)" KEEP= HOMELABOPS_IMAGES='^official-(service/|postgres/17.6$$)' tools/incus7 go run ./internal/lab/cmd/demo stack
 
 .PHONY: compose-check
-compose-check: ## plan each DIR/*/compose.yaml as a stack, with server and registries in memory (DIR defaults to examples/stacks)
+compose-check: launcher ## plan each DIR/*/compose.yaml as a stack, with server and registries in memory (DIR defaults to examples/stacks)
 	COMPOSE_DIR='$(abspath $(DIR))' go test -count=1 -v -run '^TestComposeFolder$$' ./internal/provider
 
 .PHONY: install
@@ -45,8 +45,12 @@ test: setup ## run what CI runs: unit tests, and the main flows on a real Incus
 test-all: setup ## run all tests except those of torture and test-host
 	@$(suite) $@
 
+.PHONY: test-docker
+test-docker: setup ## run the same Compose files in a real Docker and as stacks, and compare what the services see
+	@$(suite) $@
+
 .PHONY: test-status
-test-status: ## tell which suites haven't passed on the present code
+test-status: launcher ## tell which suites haven't passed on the present code
 	@$(suite) status
 
 .PHONY: test-tofu
@@ -54,7 +58,7 @@ test-tofu: setup ## run a selection of the acceptance tests with OpenTofu
 	@$(suite) $@
 
 .PHONY: test-unit
-test-unit: ## run the tests that need no Incus, without the race detector
+test-unit: launcher ## run the tests that need no Incus, without the race detector
 	go test -parallel 8 $(if $(RUN),-run '$(RUN)') $(PKG)
 
 .PHONY: test-lab
@@ -72,7 +76,7 @@ torture: setup ## run the long fault tests: kills, server errors, signals, rando
 
 # Benchmarks run on Incus 7.0, which has no network to build a missing image.
 run_bench = go run ./internal/lab/cmd/lab image official >/dev/null && COMMIT="$$(git rev-parse --short HEAD)" \
-	tools/incus7 tools/with-lab go test -vet=off -tags lab -v -run '^$$' -benchtime 1x -timeout 60m ./bench
+	HOMELABOPS_IMAGES='^(docker|web|postgres|etcd)/' tools/incus7 tools/with-lab go test -vet=off -tags lab -v -run '^$$' -benchtime 1x -timeout 60m ./bench
 
 .PHONY: bench
 bench: setup ## compare the provider with the bare Incus API, and write bench/RESULTS.md (BENCH=pattern)
@@ -113,10 +117,11 @@ recording: ## record make demo for README.md (needs root, and installs asciinema
 
 .PHONY: build
 build: ## build the provider into bin/
+	tools/launcher --all
 	go build -o bin/terraform-provider-homelabops .
 
 .PHONY: release-check
-release-check: setup ## build and verify a release in dist/, install it and apply an App (PLATFORMS=linux_amd64 builds only that platform)
+release-check: setup ## build and verify a release in dist/, install it and apply an App and a stack (PLATFORMS=linux_amd64 builds only that platform)
 	tools/release/check
 
 .PHONY: release
@@ -145,9 +150,13 @@ cluster-down: ## stop and delete only the test cluster
 	@go run ./internal/lab/cmd/lab cluster down
 
 .PHONY: setup
-setup: ## install the packages that tests and the demo need (Debian 12 or 13, as root)
+setup: launcher ## install the packages that tests and the demo need (Debian 12 or 13, as root)
 	@tools/setup
+
+.PHONY: launcher
+launcher: ## build the program that the provider puts into containers; go build and go test need it
+	@tools/launcher
 
 .PHONY: clean
 clean: ## delete build output
-	rm -rf bin dist
+	rm -rf bin dist internal/launcher/binary/built/launcher-*

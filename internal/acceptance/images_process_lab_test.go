@@ -45,13 +45,12 @@ func TestOfficialProcessRunsAsInDocker(t *testing.T) {
   command            = ["report", "two\nlines\n"]
   args               = ["'both' \"quotes\" \\n\r", ""]
   environment        = { "discovery.type" = "single-node" }
-  config             = { "security.privileged" = "true" } # LXC before 6.0.6 sets supplementary groups only here
+  config             = { "security.privileged" = "true" }
   secrets_wo         = { key = "hush" }
-  secrets_wo_version = 1`) + reporting("init", "1.1", `init = true`)
+  secrets_wo_version = 1`) + reporting("init", "1.1", "init = true\nstdin_open = true") +
+			reporting("daemon", "1.1", "init = true\n"+`command = ["sh", "-c", "report &"]`)
 	}
-	run.write(config("other"))
-	out, err := run.w.Apply(t.Context())
-	applied := run.expect(0, out, err)
+	run.apply(config("other"))
 	run.settled()
 	file := func(instance, name string) string {
 		out, _ := s.Incus(t.Context(), "file", "pull", "--project", s.project, instance+"/tmp/"+name, "-")
@@ -74,6 +73,8 @@ func TestOfficialProcessRunsAsInDocker(t *testing.T) {
 		}
 	}
 	t.Logf("| %-28s | %-62s | %s", "", "Docker", "here")
+	row("input", "/dev/null", in("plain", "readlink /proc/1/fd/0"))
+	row("stdin_open", "terminal", in("init", "test -t 0 </proc/1/fd/0 && echo terminal"))
 	row("process ID", "1", file("plain", "pid"))
 	row("args", `[first][][a b][it's]["q"][back\slash][$HOME *][#x]`, file("plain", "arguments"))
 	row("command and args", "[two\nlines\n]['both' \"quotes\" \\n\r][]", file("named", "arguments"))
@@ -84,12 +85,7 @@ func TestOfficialProcessRunsAsInDocker(t *testing.T) {
 	row("its environment", "HOME=/home/other discovery.type=single-node", variables("named", "HOME", "discovery.type"))
 	row("its volume and secret", "1001:1001 1001", in("named", "echo $(stat -c %u:%g /data) $(stat -c %u /etc/homelab-ops/secrets/key)"))
 	row("groups, privileged", "1001 2000", file("named", "groups"))
-	if groups := file("plain", "groups"); groups == "1000" {
-		t.Logf("| %-28s | %-62q | %q, with a warning", "groups, unprivileged", "1000 2000", groups)
-		outputHas(t, applied, "doesn't get its supplementary groups (2000), because they need LXC 6.0.6")
-	} else {
-		row("groups, unprivileged", "1000 2000", groups)
-	}
+	row("groups, unprivileged", "1000 2000", file("plain", "groups"))
 	row("exec check", "1000:1000 /srv /home/app image .", file("plain", "check"))
 	row("exec check, user by name", "1001:1001 /srv /home/other image image.", file("named", "check"))
 	row("shm_size, tmpfs (KiB)", "262144 8192", in("plain", "echo $(df -k /dev/shm /cache | awk 'NR > 1 { print $2 }')"))
@@ -108,9 +104,11 @@ func TestOfficialProcessRunsAsInDocker(t *testing.T) {
 		t.Errorf("a missing user changed the instances from %q to %q", before, after)
 	}
 
-	outputHas(t, run.fails(config("other")+reporting("typo", "1.1", `command = ["no-such-program"]`)), `Failed to exec "no-such-program"`)
+	outputHas(t, run.fails(config("other")+reporting("typo", "1.1", `command = ["no-such-program"]`)), `"no-such-program": executable file not found`)
 
-	for _, stop := range [][3]string{{"plain", "image's stop signal", "SIGQUIT"}, {"named", "no stop signal", "SIGTERM"}} {
+	for _, stop := range [][3]string{
+		{"plain", "image's stop signal", "SIGQUIT"}, {"named", "no stop signal", "SIGTERM"}, {"init", "init", "SIGTERM"}, {"daemon", "daemon", "SIGTERM"},
+	} {
 		s.incus("stop", stop[0], "--timeout", "60")
 		row(stop[1]+", 3 s", stop[2]+" saved", file(stop[0], "signal")+" "+file(stop[0], "saved"))
 	}
@@ -122,7 +120,6 @@ func TestOfficialProcessRunsAsInDocker(t *testing.T) {
 		status = strings.TrimSpace(s.incus("list", "plain", "--format", "csv", "--columns", "s"))
 	}
 	row("main process ends, daemon", "STOPPED", status)
-	s.incus("stop", "init", "--force") // the daemon keeps it running
 	if _, err := s.Incus(t.Context(), "exec", "--project", s.project, "plain", "--", "true"); err == nil {
 		t.Error("the instance runs again")
 	}

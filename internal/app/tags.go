@@ -54,6 +54,12 @@ const (
 // KeyHandover is how long the update that created an instance took from the stop of the old one to the start of the new one, such as "1.2s".
 const KeyHandover = TagPrefix + "handover"
 
+// What the health gate of an instance has put up with. The gate of its successor does so too.
+const (
+	KeyUnanswered = TagPrefix + "unanswered" // it has never listened on the port that the provider has guessed
+	KeyRetried    = TagPrefix + "retried"    // it has exited before it became healthy
+)
+
 // KeyHealth has the health check and the ports of an instance's image, as JSON. Without it, the image has none or they are unknown.
 const KeyHealth = TagPrefix + "health"
 

@@ -126,6 +126,7 @@ func (c *converter) addObject(key, folder string, ref types.FileReferenceConfig,
 		c.reject(key, "%s is external or has a driver, which needs Docker Swarm. "+
 			"In a further Compose file, give it a file or an environment variable", ref.Source)
 	case o.File != "":
+		f.ReadOnly = true // Compose mounts a file, and copies other content
 		c.addFile(key, under(c.folder, o.File), f)
 	case o.Environment != "" && !set:
 		c.reject(key, "%s needs the variable %s. Set it in `secrets_wo`, `variables` or .env", ref.Source, o.Environment)

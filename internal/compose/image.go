@@ -90,6 +90,7 @@ func (s Service) WithImage(image Image) (a renderer.App, gate string) {
 		gate = "the image's HEALTHCHECK passes"
 	case s.port != 0:
 		a.Health, gate = &renderer.Health{TCP: &renderer.TCPProbe{Port: s.port}}, fmt.Sprintf("it listens on the published port %d", s.port)
+		a.HealthGuessed = !s.database || s.port != image.Port
 	case image.Port != 0 && !a.Container.ChangesCommand():
 		gate = fmt.Sprintf("it listens on the image's port %d", image.Port)
 	case s.hasUsualPort(image, databasePorts...):

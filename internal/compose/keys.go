@@ -31,9 +31,7 @@ var refusals = map[string]string{
 	"gpus":            `names Docker's GPU drivers. Add the GPU with devices = { gpu = { type = "gpu" } } in overrides`,
 	"models":          "needs Docker's model runner",
 	"pid":             "shares processes with the host or another service, which Incus can't do",
-	"post_start":      "is a hook, which the provider doesn't run. Put the command into a service that ends",
 	"pre_start":       "is a hook, which the provider doesn't run. Put the command into a service that ends",
-	"pre_stop":        "is a hook, which the provider doesn't run",
 	"provider":        "needs a plugin of Docker",
 	"use_api_socket":  "needs Docker's socket, and Incus has none",
 }
@@ -41,18 +39,19 @@ var refusals = map[string]string{
 // hints say what to do about a key that has no effect.
 var hints = map[string]string{
 	"build":       "the image is pulled",
-	"cap_add":     "root has all capabilities inside its container, and none on the server",
-	"group_add":   "put the group into user",
 	"labels":      "no proxy reads them",
 	"mac_address": "Incus chooses it",
 	"privileged":  `if the service needs it, set config = { "security.privileged" = "true" } in overrides`,
 	"pull_policy": "see follow_tags",
 }
 
+// HonouredKeys returns the keys of a service that take effect.
+func HonouredKeys() []string { return slices.Concat(honoured, optionKeys) }
+
 // TreatmentOf returns what the provider does with a key of a service. Some values of an honoured key are ignored or refused.
 func TreatmentOf(key string) Treatment {
 	switch {
-	case slices.Contains(honoured, key):
+	case slices.Contains(HonouredKeys(), key):
 		return Honoured
 	case refusals[key] != "":
 		return Refused

@@ -55,13 +55,16 @@ func Load(ctx context.Context, in Input) (*Project, error) {
 	if err := r.checkUsed(services); err != nil {
 		return nil, err
 	}
-	p := &Project{Services: services, Notes: append(r.ignoredNotes(), r.notes...), Private: r.private}
+	notes := slices.Concat(r.ignoredNotes(), r.differenceNotes(services), r.notes)
+	return &Project{Services: services, Digest: digestOf(services), Notes: notes, Private: r.private}, nil
+}
+
+func digestOf(services []Service) string {
 	var all []any
 	for _, s := range services {
 		all = append(all, s.Name, s.Keys, s.Aliases)
 	}
-	p.Digest = digest(all...)
-	return p, nil
+	return digest(all...)
 }
 
 func (r *reader) note(title, format string, args ...any) {

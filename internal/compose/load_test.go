@@ -133,7 +133,7 @@ func TestServicesBecomeAppsInTheOrderOfTheirStart(t *testing.T) {
 	equal(t, "folder", *web.App.Volumes[1].Common, renderer.CommonVolume{
 		Owner: "shop", Key: "dir-config", Empty: true, Files: []renderer.File{{Path: "/a/b.ini", Content: "b", Secret: true}},
 	})
-	equal(t, "file", web.App.Files, []renderer.File{{Path: "/etc/nginx.conf", Content: "a", Secret: true}})
+	equal(t, "file", web.App.Files, []renderer.File{{Path: "/etc/nginx.conf", Content: "a", Secret: true, ReadOnly: true}})
 }
 
 func TestFilesAsPeopleSaveThemGiveTheSameProject(t *testing.T) {

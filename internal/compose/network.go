@@ -68,6 +68,23 @@ func (c *converter) alias(key string, names ...string) {
 	}
 }
 
+// containerNames returns the value of Service.Containers.
+func (r *reader) containerNames(s Service, byName map[string]Service) (names []string) {
+	config := r.project.Services[s.Name]
+	if s.App.Replicas == 1 && config.ContainerName == "" { // the instances of several replicas have such names themselves
+		names = append(names, strings.ToLower(r.Name+"-"+s.Name+"-1"))
+	}
+	for network := range config.Networks {
+		names = append(names, strings.ToLower(s.Name+"."+r.project.Networks[network].Name))
+	}
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool {
+		return !hostName.MatchString(name) || slices.ContainsFunc(slices.Collect(maps.Values(byName)), func(other Service) bool {
+			return other.App.Name == name || slices.Contains(other.Aliases, name)
+		})
+	})
+}
+
 func (c *converter) readResolver() {
 	config := c.config
 	for _, name := range slices.Sorted(maps.Keys(config.ExtraHosts)) {

@@ -2,6 +2,7 @@ package compose
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
@@ -42,7 +44,13 @@ func (r *reader) services() ([]Service, error) {
 		for _, other := range slices.Sorted(slices.Values(after[name])) {
 			add(other)
 			s.App.Upstreams[label(other)] = renderer.Upstream{App: byName[other].App.Name}
+			awaited := r.project.Services[name].DependsOn[other].Condition == types.ServiceConditionHealthy
+			if upstream := byName[other]; !awaited && !upstream.database && upstream.Ends != app.MustEnd {
+				s.Loose = append(s.Loose, upstream.App.Name)
+			}
 		}
+		s.Reaches, s.Containers = r.reachedBy(s, byName), r.containerNames(s, byName)
+		s.Followed = slices.ContainsFunc(names, func(other string) bool { return r.project.Services[other].DependsOn[name].Restart })
 		all = append(all, s)
 	}
 	for _, name := range names {
@@ -53,7 +61,7 @@ func (r *reader) services() ([]Service, error) {
 }
 
 // order returns for each service those that start before it. Many files leave out depends_on, because Docker restarts a service until the others
-// are ready. A new instance gets only one try, so it also waits for well-known databases, and for services whose address it has.
+// are ready. A new image gets only one try, so it also waits for well-known databases, and for services whose address it has.
 func (r *reader) order(byName map[string]Service) map[string][]string {
 	names := slices.Sorted(maps.Keys(byName))
 	after, hosts := map[string][]string{}, map[string]map[string]bool{}
@@ -95,9 +103,31 @@ func reaches(edges map[string][]string, from, to string, seen map[string]bool) b
 var address = regexp.MustCompile(`(?i)://(?:[^/\s]*@)?([\w.-]+)|` +
 	`(?:host|hostname|server|addr|address)["']?[ \t]*[=: ][ \t]*["']?([\w.-]+)(?:[\s"';,]|$)|([\w.-]+):\d`)
 
-// hostsIn returns, in lower case, the names that an App's variables, command and configuration files seem to use as hosts.
-func hostsIn(a renderer.App) map[string]bool {
-	const largestConfiguration = 64 << 10
+// reachedBy returns the value of Service.Reaches. It errs towards more: any mention counts, and a secret may have any name.
+func (r *reader) reachedBy(s Service, byName map[string]Service) (all []string) {
+	text := strings.Join(textsOf(s.App, MaxTotalSize), "\n") + fmt.Sprint(" ", s.App.Container.Options)
+	words := map[string]bool{}
+	for word := range strings.FieldsFuncSeq(strings.ToLower(text), func(c rune) bool { return !isLabel(c) }) {
+		words[word] = true
+	}
+	mentioned := func(name string) bool { return words[strings.Split(name, ".")[0]] }
+	secret := renderer.HasPlaceholder(text)
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		other := byName[name]
+		_, depends := r.project.Services[s.Name].DependsOn[name]
+		if depends || secret || mentioned(other.App.Name) || slices.ContainsFunc(slices.Concat(other.Aliases, r.containerNames(other, byName)), mentioned) {
+			all = append(all, name)
+		}
+	}
+	return all
+}
+
+func isLabel(c rune) bool {
+	return c >= 'a' && c <= 'z' || c >= '0' && c <= '9' || c == '-' || c == '_'
+}
+
+// textsOf returns the variables and the command of an App, and its files up to a size.
+func textsOf(a renderer.App, largest int) []string {
 	texts, files := []string{strings.Join(slices.Concat(a.Container.Command, a.Container.Args), " ")}, slices.Clone(a.Files)
 	for name, value := range a.Environment {
 		texts = append(texts, name+"="+value)
@@ -108,12 +138,18 @@ func hostsIn(a renderer.App) map[string]bool {
 		}
 	}
 	for _, f := range files {
-		if len(f.Content) <= largestConfiguration {
+		if len(f.Content) <= largest {
 			texts = append(texts, f.Content)
 		}
 	}
+	return texts
+}
+
+// hostsIn returns, in lower case, the names that an App's variables, command and configuration files seem to use as hosts.
+func hostsIn(a renderer.App) map[string]bool {
+	const largestConfiguration = 64 << 10
 	hosts := map[string]bool{}
-	for _, text := range texts {
+	for _, text := range textsOf(a, largestConfiguration) {
 		for _, m := range address.FindAllStringSubmatch(text, -1) {
 			hosts[strings.ToLower(m[1]+m[2]+m[3])] = true
 		}

@@ -73,6 +73,14 @@ type Service struct {
 	Deadline time.Duration     // after which Compose would give up on its healthcheck; 0 without one
 	// CheckTimeout is the timeout of its healthcheck; 0 without one.
 	CheckTimeout time.Duration
+	// GivesUp is when the retries of its healthcheck are used up; 0 if the file sets none.
+	GivesUp time.Duration
+	// Containers are the further names of its container in Docker, such as shop-web-1 and web.shop_default. They are in no hash.
+	Containers []string
+	Loose      []string // the Apps among its upstreams that may be healthy only when it runs
+	Retry      bool     // it ends, and is started again if it fails
+	Reaches    []string // the services that it depends on, or may name
+	Followed   bool     // another service wants a restart after its update
 
 	stack     string
 	unchecked bool // the file turns the health check off
@@ -87,6 +95,7 @@ type Note struct{ Title, Text string }
 const (
 	Ignored     = "Compose keys without effect"
 	NotRestored = "Data outside restore points"
+	Differs     = "Differences from Docker"
 	Variables   = "Check the variables"
 )
 

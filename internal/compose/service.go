@@ -62,7 +62,7 @@ func (r *reader) convert(config types.ServiceConfig) (Service, []error) {
 	}
 	for _, read := range []func(){
 		c.checkKeys, c.readImage, c.readProcess, c.readEnvironment, c.readResources, c.readDevices, c.readNetwork, c.readPorts, c.readMounts, c.readHealth,
-		c.readRestart, c.check,
+		c.readOptions, c.readRestart, c.check,
 	} {
 		read()
 	}
@@ -114,6 +114,9 @@ func (c *converter) readProcess() {
 		c.reject("command", "the command contains a NUL character")
 	}
 	process.User, process.WorkingDir, process.Init = config.User, config.WorkingDir, config.Init != nil && *config.Init
+	if user, group, both := strings.Cut(process.User, ":"); both { // as from "${UID}:${GID}" without these variables
+		process.User = strings.TrimSuffix(cmp.Or(user, "0")+":"+group, ":")
+	}
 	if process.User != "" && !userPattern.MatchString(process.User) {
 		c.reject("user", `user is %q. Write USER or USER:GROUP, such as "1000:1000"`, process.User)
 	}
@@ -170,6 +173,9 @@ func (c *converter) readHealth() {
 		retries = min(*h.Retries, 1000)
 	}
 	c.Deadline = min(duration(h.StartPeriod, 0)+time.Duration(retries)*duration(h.Interval, checkInterval), time.Hour/2)
+	if h.Retries != nil && retries > 0 {
+		c.GivesUp = duration(h.StartPeriod, 0) + time.Duration(retries)*duration(h.Interval, checkInterval)
+	}
 	c.CheckTimeout = duration(h.Timeout, checkInterval)
 	switch {
 	case len(h.Test) == 0: // only the timing of the image's check
@@ -180,7 +186,7 @@ func (c *converter) readHealth() {
 	}
 }
 
-// readRestart decides whether the service may end. Incus restarts a container whatever its exit status is, so it can't restart such a service.
+// readRestart decides whether the service may end. Incus restarts a container whatever its exit status is, so the launcher restarts such a service.
 func (c *converter) readRestart() {
 	policy, _, _ := strings.Cut(cmp.Or(c.config.Restart, "no"), ":")
 	if d := c.config.Deploy; d != nil && d.RestartPolicy != nil {
@@ -201,9 +207,7 @@ func (c *converter) readRestart() {
 	if c.Ends != "" {
 		c.App.Config[app.KeyEnds], c.lxc = c.Ends, append(c.lxc, renderer.LogExitStatus)
 		c.Keys["restart"] = digest(policy, c.Ends)
-		if !never {
-			c.ignore("restart", "a service that may end is not restarted")
-		}
+		c.Retry, c.App.Container.Options.OnFailure = !never, !never && c.Ends == app.MayEnd
 	}
 	if never || c.Ends != "" {
 		c.App.Lifecycle.Restart = new(false)
@@ -227,7 +231,8 @@ func (c *converter) check() {
 	}
 	for _, key := range slices.Sorted(maps.Keys(c.written)) {
 		text, _ := json.Marshal(c.written[key]) // a value that JSON lacks is no text
-		allowed := slices.Contains([]string{"environment", "command", "entrypoint", "healthcheck"}, key) || TreatmentOf(key) != Honoured
+		allowed := slices.Contains([]string{"environment", "command", "entrypoint", "healthcheck", "post_start", "pre_stop"}, key) ||
+			TreatmentOf(key) != Honoured
 		if !allowed && renderer.HasPlaceholder(string(text)) && len(c.errs) == 0 {
 			c.reject(key, "%s has a secret. %s", key, secretAdvice)
 		}

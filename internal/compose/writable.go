@@ -33,7 +33,7 @@ func (r *reader) isData(name string) bool {
 // addMountedFile mounts a file beside the Compose file. name is its relative name.
 func (c *converter) addMountedFile(m mount, name, local string) {
 	if c.FilesInInstances || c.App.Replicas > 1 || !c.isData(name) {
-		c.addFile(m.key, local, renderer.File{Path: m.Target, ForUser: !m.ReadOnly})
+		c.addFile(m.key, local, renderer.File{Path: m.Target, ForUser: !m.ReadOnly, ReadOnly: m.ReadOnly})
 		if !m.ReadOnly && MayBeData(m.Target) && c.App.Replicas > 1 {
 			c.note(NotRestored, "each replica of service %s gets a copy of %s. If it changes its copy, the next update undoes that.", c.config.Name, m.Source)
 		}

@@ -54,6 +54,7 @@ var textKinds = []struct {
 	// Invalid requests, for which the server returns 500 or 404 as often as 400.
 	{"failed creating instance record", ErrInvalid},
 	{"image not provided", ErrNoImage},
+	{"image not available on any online member", ErrNoImage}, // it is being deleted
 	{"requested profile", ErrInvalid},
 	{"invalid config", ErrInvalid},
 	{"invalid devices", ErrInvalid},

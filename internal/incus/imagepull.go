@@ -34,6 +34,12 @@ func (c *Client) pull(ctx context.Context, source ImageSource, instanceType stri
 		if err == nil {
 			return fingerprint, nil
 		}
+		// Incus 7.0 adds the aliases of an image that it already has once more.
+		if failed := (*Error)(nil); errors.As(err, &failed) {
+			if _, alias, known := strings.Cut(failed.Message, "Alias already exists: "); known {
+				return c.EnsureImage(ctx, ImageSource{Alias: alias}, instanceType)
+			}
+		}
 		err = source.explain(err)
 		again := errors.Is(err, ErrAlreadyExists) && attempt < pullAttempts || errors.Is(err, ErrImageHidden) && attempt < hiddenAttempts
 		if !again {

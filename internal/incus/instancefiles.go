@@ -2,9 +2,7 @@ package incus
 
 import (
 	"context"
-	"errors"
 	"io"
-	"io/fs"
 	"path"
 	"strings"
 
@@ -41,18 +39,6 @@ func (f *InstanceFiles) Read(name string) (string, error) {
 	defer func() { _ = file.Close() }()
 	content, err := io.ReadAll(io.LimitReader(file, maxFile))
 	return string(content), err
-}
-
-// Exists reports whether a file exists. It follows symbolic links.
-func (f *InstanceFiles) Exists(name string) (bool, error) {
-	file, err := f.client.Open(name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	if err != nil {
-		return false, err
-	}
-	return true, file.Close()
 }
 
 // Resolve returns an absolute path with all symbolic links replaced by their targets. It keeps parts that don't exist or can't be read.

@@ -36,7 +36,8 @@ func TestContainerSettingsReachTheInstance(t *testing.T) {
 		}
 		for key, want := range map[string]string{
 			"oci.entrypoint": "/bin/web --title 'My web'", "oci.uid": "1000", "oci.gid": "2000", "oci.cwd": "/srv",
-			"raw.lxc":             "lxc.signal.halt = SIGINT\nlxc.execute.cmd =\n" + `lxc.init.cmd = "/bin/web --title "My web""`,
+			"raw.lxc": "lxc.signal.halt = SIGINT\nlxc.execute.cmd =\nlxc.init.cmd = \"/.launcher\"\n" +
+				"lxc.init.uid = 0\nlxc.init.gid = 0\nlxc.init.cwd = /",
 			"oci.dns.nameservers": "192.0.2.53",
 		} {
 			if i.Config[key] != want {

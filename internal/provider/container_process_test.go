@@ -1,6 +1,7 @@
 package provider_test
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -10,9 +11,10 @@ import (
 	domain "github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 )
 
-// newProcessWorld returns a world with the images work:web:3, which has the given stop signal, and work:web:4. Both have users and a shell.
+// newProcessWorld returns a world with the images work:web:3, which has the given stop signal, and work:web:4. Both have users.
 func newProcessWorld(t *testing.T, signal string) *world {
 	t.Helper()
 	w := newContainerWorld(t, currentIncus)
@@ -22,7 +24,6 @@ func newProcessWorld(t *testing.T, signal string) *world {
 	files := map[string][]byte{
 		"/etc/passwd": []byte("root:x:0:0::/root:/bin/sh\nwww:x:33:34::/var/www:/bin/false\n"),
 		"/etc/group":  []byte("root:x:0:\nwww:x:34:\nvideo:x:44:other,www\n"),
-		"/bin/sh":     {0},
 	}
 	w.incus.OnRead = func(_, path string) []byte { return files[path] }
 	return w
@@ -37,9 +38,15 @@ func (w *world) configOf(name string) map[string]string {
 	return i.Config
 }
 
+func (w *world) launchOf(name string) launcher.Settings {
+	w.t.Helper()
+	settings, _ := launcher.Parse(w.configOf(name)[launcher.Key])
+	return settings
+}
+
 func TestProcessAndStopSignalOfANewContainer(t *testing.T) {
 	t.Parallel()
-	const image = `start web "a b"`
+	const image = "start|web|a b"
 	for name, tc := range map[string]struct {
 		imageSignal     string
 		arguments       values
@@ -50,13 +57,13 @@ func TestProcessAndStopSignalOfANewContainer(t *testing.T) {
 		"invalid signal":     {"TERM\nlxc.hook.stop = x", nil, "SIGTERM", image},
 		"user's signal":      {"SIGQUIT", values{"stop_signal": "SIGHUP"}, "SIGHUP", image},
 		"App type's signal":  {"SIGHUP", values{"type": "nginx"}, "SIGQUIT", image},
-		"command":            {"", values{"command": []any{"redis", "--save", ""}}, "SIGTERM", `redis --save ""`},
-		"args":               {"", values{"args": []any{"job", `a\b`}}, "SIGTERM", `start job a\b`},
+		"command":            {"", values{"command": []any{"redis", "--save", ""}}, "SIGTERM", "redis|--save|"},
+		"args":               {"", values{"args": []any{"job", `a\b`}}, "SIGTERM", `start|job|a\b`},
 		"no args":            {"", values{"args": []any{}}, "SIGTERM", "start"},
-		"command and args":   {"", values{"command": []any{"run"}, "args": []any{"job"}}, "SIGTERM", "run job"},
-		"key in config":      {"", values{"config": values{"oci.entrypoint": "own 'x y'"}}, "SIGTERM", `own "x y"`},
-		"init":               {"", values{"init": true}, "SIGINT", ""},
-		"init, image signal": {"SIGQUIT", values{"init": true}, "SIGQUIT", ""},
+		"command and args":   {"", values{"command": []any{"run"}, "args": []any{"job"}}, "SIGTERM", "run|job"},
+		"key in config":      {"", values{"config": values{"oci.entrypoint": "own 'x y'"}}, "SIGTERM", "own|x y"},
+		"init":               {"", values{"init": true}, "SIGTERM", image},
+		"init, image signal": {"SIGQUIT", values{"init": true}, "SIGQUIT", image},
 		"own raw.lxc":        {"", values{"config": values{"raw.lxc": "lxc.execute.cmd = own"}}, "SIGINT", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -66,7 +73,10 @@ func TestProcessAndStopSignalOfANewContainer(t *testing.T) {
 			r.mustBeSettled(config)
 			want := "lxc.signal.halt = " + tc.signal
 			if tc.command != "" {
-				want += "\nlxc.execute.cmd =\nlxc.init.cmd = \"" + tc.command + `"`
+				want += "\nlxc.execute.cmd =\nlxc.init.cmd = \"/.launcher\"\nlxc.init.uid = 0\nlxc.init.gid = 0"
+			}
+			if got := w.launchOf("web-g0"); strings.Join(got.Command, "|") != tc.command || got.Init != (tc.arguments["init"] != nil) {
+				t.Errorf("the launcher gets %+v", got)
 			}
 			if got, _, _ := strings.Cut(w.configOf("web-g0")["raw.lxc"], "\n#"); got != want {
 				t.Errorf("raw.lxc = %q, want %q", got, want)
@@ -78,7 +88,8 @@ func TestProcessAndStopSignalOfANewContainer(t *testing.T) {
 func TestEachProcessArgumentReplacesTheInstanceAndIsImported(t *testing.T) {
 	t.Parallel()
 	for argument, value := range (values{
-		"args": []any{"a\nb"}, "user": "www", "init": true, "shm_size": "1g", "tmpfs": []any{"/tmp"}, "extra_hosts": []any{"nas:192.0.2.7"},
+		"args": []any{"a\nb"}, "user": "www", "init": true, "stdin_open": true,
+		"shm_size": "1g", "tmpfs": []any{"/tmp"}, "extra_hosts": []any{"nas:192.0.2.7"},
 	}) {
 		w := newProcessWorld(t, "")
 		r, config := w.app(), containerApp(values{"image": "work:web:3"})
@@ -100,16 +111,18 @@ func TestEachProcessArgumentReplacesTheInstanceAndIsImported(t *testing.T) {
 
 func TestUserByName(t *testing.T) {
 	t.Parallel()
-	for user, want := range map[string]string{"www": "33:34 /var/www 44", "www:video": "33:44 /var/www ", "7:video": "7:44  ", "www:9": "33:9 /var/www "} {
+	for user, want := range map[string]string{"www": "33:34", "www:video": "33:44", "7:video": "7:44", "www:9": "33:9"} {
 		w := newProcessWorld(t, "")
 		w.app().mustApply(containerApp(storing("/data"), values{"image": "work:web:3", "user": user}))
 		c := w.configOf("web")
-		_, groups, _ := strings.Cut(c["raw.lxc"], "lxc.init.groups = ")
-		if got := c["oci.uid"] + ":" + c["oci.gid"] + " " + c["environment.HOME"] + " " + groups; got != want {
+		if got := w.launchOf("web"); got.User != user || !slices.Contains(got.Derived, "HOME") {
+			t.Errorf("%s: the launcher gets %+v", user, got)
+		}
+		if got := c["oci.uid"] + ":" + c["oci.gid"]; got != want {
 			t.Errorf("%s: got %q, want %q", user, got, want)
 		}
 		v, _, err := w.incus.Client(t).GetStoragePoolVolume(t.Context(), incustest.DefaultPool, "web-0-data")
-		if w.must(err); !strings.HasPrefix(want, v.Config["initial.uid"]+":"+v.Config["initial.gid"]+" ") {
+		if w.must(err); want != v.Config["initial.uid"]+":"+v.Config["initial.gid"] {
 			t.Errorf("%s: the volume has %v", user, v.Config)
 		}
 	}
@@ -118,13 +131,6 @@ func TestUserByName(t *testing.T) {
 func TestWhatTheImageLacksStopsNoInstance(t *testing.T) {
 	t.Parallel()
 	w := newProcessWorld(t, "")
-	read := w.incus.OnRead
-	w.incus.OnRead = func(instance, path string) []byte {
-		if path == "/bin/sh" {
-			return nil
-		}
-		return read(instance, path)
-	}
 	w.incus.OnStop = func(i incus.Instance, _ incus.InstanceStatePut) error {
 		if i.Name == "web" {
 			t.Error("the old instance was stopped")
@@ -135,7 +141,8 @@ func TestWhatTheImageLacksStopsNoInstance(t *testing.T) {
 	r.mustApply(config)
 	says(t, r.apply(with(config, "user", "nginx")), "Change refused", `no user "nginx"`, `"www"`)
 	says(t, r.apply(with(config, "user", "www:audio")), "Change refused", `no group "audio"`)
-	says(t, r.apply(with(config, "args", []any{"a\nb"})), "Change refused", "without /bin/sh")
+	large := strings.Repeat("x", 200_000)
+	says(t, r.plan(with(config, "args", []any{large})).diagnostics, "Change refused", "the command has 200000 bytes")
 	if got := w.incus.Names(); !slices.Equal(got, []string{"web"}) {
 		t.Errorf("the server has %v", got)
 	}
@@ -172,8 +179,9 @@ func TestExecCheckRunsAsTheContainersUser(t *testing.T) {
 	w := newProcessWorld(t, "")
 	var checks atomic.Int32
 	w.incus.OnExec = func(_ context.Context, c incustest.Command) (incus.ExecResult, error) {
-		value, set := c.Environment["EMPTY"]
-		if checks.Add(1); c.User != 33 || c.Group != 34 || c.Cwd != "/srv" || !set || value != "" {
+		as := cmp.Or(c.Launcher, &launcher.Settings{})
+		value, set := as.Variables["EMPTY"]
+		if checks.Add(1); c.User != 0 || as.User != "www" || as.Dir != "/srv" || !set || value != "" {
 			t.Errorf("the check ran as %+v", c)
 		}
 		return incus.ExecResult{}, nil
@@ -207,12 +215,9 @@ func TestTmpfsAndHostsReachTheInstance(t *testing.T) {
 	if slices.Sort(got); !slices.Equal(got, []string{"/cache,2097152B,1770,5", "/dev/shm,1610612736B,,"}) {
 		t.Errorf("the tmpfs devices are %q", got)
 	}
-	hosts, _, err := w.incus.Client(t).GetInstanceFile(t.Context(), "nas", "/etc/homelab-ops/hosts")
-	w.must(err)
-	for _, want := range []string{"127.0.0.1\tlocalhost\n", "192.0.2.7\ta\n2001:db8::7\ta\n2001:db8::8\tb\n127.0.1.1\tnas\n", `environment = "a.b="`} {
-		if all := string(hosts) + i.Config["raw.lxc"]; !strings.Contains(all, want) {
-			t.Errorf("%q is missing in %s", want, all)
-		}
+	const want = `"variables":{"a.b":""},"derived":["HOSTNAME","TERM"],"hosts":["192.0.2.7\ta","2001:db8::7\ta","2001:db8::8\tb"]`
+	if got := i.Config[launcher.Key]; !strings.Contains(got, want) {
+		t.Errorf("the launcher gets %s", got)
 	}
 }
 
@@ -259,11 +264,10 @@ func TestPlanNamesWhatDiffersInARestrictedProject(t *testing.T) {
 	})
 	said := w.app().plan(config).diagnostics
 	warns(t, said, "one second", "not process 1")
-	warns(t, said, "keep the image's value: EMPTY")
 	warns(t, said, `set user = "www:44"`)
 	says(t, w.app().plan(with(config, "extra_hosts", []any{"nas:192.0.2.7"})).diagnostics, "Change refused", "which extra_hosts needs")
 	warns(t, w.app().apply(config), "supplementary groups (44)")
-	if c := w.configOf("web"); c["raw.lxc"] != "" || c["oci.uid"] != "33" {
+	if c := w.configOf("web"); c["raw.lxc"] != "" || c["oci.uid"] != "33" || c["oci.entrypoint"] != launcher.Path || len(w.launchOf("web").Variables) != 1 {
 		t.Errorf("the instance has %v", c)
 	}
 }

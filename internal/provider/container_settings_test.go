@@ -72,9 +72,6 @@ func TestPlanChecksTheFeaturesThatAreUsed(t *testing.T) {
 		{"instance_oci_entrypoint", "6.11", values{"type": "alloy", "params": values{"config": "logging {}"}}},
 		{"container_disk_tmpfs", "6.16", values{"devices": values{"shm": values{"type": "disk", "source": "tmpfs:", "path": "/dev/shm"}}}},
 		{"oci_network_config", "7.0.1", values{"config": values{"oci.dns.nameservers": "192.0.2.53"}}},
-		{quoting, "7.0.2", values{"command": []any{"web", "--origin=*"}}},
-		{quoting, "7.0.2", values{"command": []any{"web", "$HOME"}}},
-		{quoting, "7.0.2", values{"command": []any{"sh", "-c", "echo 'a b'"}}},
 	} {
 		w := newContainerWorld(t, incustest.WithOldContainers("6.7", tc.missing))
 		says(t, w.app().plan(containerApp(tc.uses)).diagnostics, "Change refused",

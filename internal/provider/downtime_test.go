@@ -52,8 +52,8 @@ func TestEstimateOfAStackFollowsItsSlowestChain(t *testing.T) {
 	for instance, startup := range map[string]string{"shop-db": "4", "shop-web": "9", "shop-cron": "6"} {
 		s.tagged(instance, map[string]string{app.KeyStartup: startup})
 	}
-	warns(t, s.plan(s.tag("1.1.0")).diagnostics, `Stack "shop" will be down for about 21s`,
-		"- 2s to stop and to take snapshots\n", "- 15s to start", "- 4s for rollout.min_healthy_time")
+	warns(t, s.plan(s.tag("1.1.0")).diagnostics, `Stack "shop" will be down for about 19s`,
+		"- 2s to stop and to take snapshots\n", "- 15s to start", "- 2s for rollout.min_healthy_time", "all services (db, cron, web)")
 }
 
 func TestIndependentServicesStopAtTheSameTime(t *testing.T) {

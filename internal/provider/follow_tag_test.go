@@ -158,10 +158,10 @@ func TestRefusedBuildIsNotTriedAgain(t *testing.T) {
 	t.Parallel()
 	f := newTracker(t, appType)
 	good := f.push("1.0.0")
-	f.incus.AddContainerImage(followedServer, "web:latest", app.ImageConfig{Entrypoint: []string{"start", "a\nb"}})
-	f.config["args"] = []any{"serve"}
+	f.incus.AddContainerImage(followedServer, "web:latest", app.ImageConfig{Entrypoint: []string{"start"}})
+	f.config["user"] = "missing"
 	says(t, f.carryOut(f.nightly()), "Change refused", "not tried again until the tag moves")
-	delete(f.config, "args")
+	delete(f.config, "user")
 	warns(t, f.stays(), "Update held back", "refused")
 	f.runs(good)
 }

@@ -109,7 +109,7 @@ func (p *Provider) Resources(context.Context) []func() resource.Resource {
 func (p *Provider) DataSources(context.Context) []func() datasource.DataSource {
 	return []func() datasource.DataSource{
 		func() datasource.DataSource { return app.NewDataSource(p.types) },
-		nodes.NewDataSource, server.NewDataSource,
+		nodes.NewDataSource, server.NewDataSource, stack.NewHealthSource,
 	}
 }
 

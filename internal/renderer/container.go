@@ -1,9 +1,12 @@
 package renderer
 
 import (
+	"reflect"
 	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 )
 
 // Container says how to start and stop the software of a container image. It has no effect on a system image, which has its
@@ -15,9 +18,10 @@ type Container struct {
 	WorkingDir string   // empty for the image's working directory
 	StopSignal string   // such as "SIGQUIT"; empty for the image's, or else SIGTERM
 	Hosts      []Host   // additional lines of /etc/hosts
-	Init       bool     // LXC's init is process 1, instead of the software
-	// PrefersInit is like Init, but set by an App type. It is not hashed, and has no effect if the init would cut the stop short.
+	Init       bool     // a small init is process 1, instead of the software
+	// PrefersInit is like Init, but set by an App type. It is not hashed.
 	PrefersInit bool
+	Options     launcher.Options
 }
 
 // Host is a line of /etc/hosts.
@@ -65,7 +69,7 @@ const (
 	CommandKey = "oci.entrypoint"
 	// SignalKey is the Incus key for the stop signal. Its value may also contain other LXC settings.
 	SignalKey = "raw.lxc"
-	// HomeKey is the Incus key for the home folder. The provider sets it if the user is given by name.
+	// HomeKey is the Incus key for the home folder. Earlier releases set it if the user was given by name.
 	HomeKey = "environment.HOME"
 )
 
@@ -114,6 +118,13 @@ func (c Container) Keyless() map[string]any {
 	}
 	if c.Init {
 		all["init"] = true
+	}
+	options := c.Options
+	if options.Stdin {
+		all["stdin_open"], options.Stdin = true, false
+	}
+	if !reflect.ValueOf(options).IsZero() {
+		all["options"] = options
 	}
 	return all
 }

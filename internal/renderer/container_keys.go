@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/kballard/go-shellquote"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 )
 
 // ContainerOf returns the command, user and working directory in an instance's configuration. Incus copies these keys from the image to
@@ -32,19 +34,26 @@ func ContainerOf(config, image map[string]string) (Container, error) {
 	return c, nil
 }
 
-// Process is how a container's main process runs. It is zero for a system image.
+// Process is how a container's main process runs. It is zero for a system image. Its JSON is in the hash of a service.
 type Process struct {
 	UID, GID uint32
 	Dir      string
 	// Environment has the variables that `incus exec` would get wrong: those that raw.lxc sets to an empty value.
 	Environment map[string]string
+	Prefix      []string `json:",omitempty"` // precedes each command, if the instance has a launcher
 }
 
 // ProcessOf reads the Process from an instance's configuration.
 func ProcessOf(config map[string]string) Process {
 	uid, _ := strconv.ParseUint(config["oci.uid"], 10, 32) // unset for root
 	gid, _ := strconv.ParseUint(config["oci.gid"], 10, 32)
-	return Process{UID: uint32(uid), GID: uint32(gid), Dir: config["oci.cwd"], Environment: emptyVariables(config[SignalKey])}
+	p := Process{UID: uint32(uid), GID: uint32(gid), Dir: config["oci.cwd"], Environment: emptyVariables(config[SignalKey])}
+	if s, launched := launcher.Parse(config[launcher.Key]); launched {
+		if p.Prefix = []string{launcher.Path, launcher.Exec}; s.User != "" { // the launcher needs root to become the user
+			p.UID, p.GID = 0, 0
+		}
+	}
+	return p
 }
 
 // Differences returns the names of the arguments in which two containers differ.
@@ -53,6 +62,7 @@ func (c Container) Differences(other Container) []string {
 	a, b := c.Config(), other.Config()
 	for _, argument := range [][]string{
 		{"command", CommandKey}, {"args"}, {"user", "oci.uid", "oci.gid"}, {"working_dir", "oci.cwd"}, {"stop_signal", SignalKey}, {"extra_hosts"}, {"init"},
+		{"stdin_open"}, {"options"},
 	} {
 		sameKeyless := reflect.DeepEqual(c.Keyless()[argument[0]], other.Keyless()[argument[0]])
 		if !sameKeyless || slices.ContainsFunc(argument[1:], func(key string) bool { return a[key] != b[key] }) {

@@ -153,7 +153,7 @@ type App struct {
 	Owner string
 	// Isolated is set if a firewall keeps clients away from the instances until their ports open.
 	Isolated bool
-	// LikeDocker is set if mounts follow links in the image, and each user gets its HOME.
+	// LikeDocker is set if mounts follow links in the image, and a numeric user gets its group and its HOME.
 	LikeDocker bool
 	// Secrets are only known while an App is created or updated, not after a refresh. Rendering must work without them, and
 	// only files marked Secret may contain them.
@@ -165,6 +165,8 @@ type App struct {
 	Variables map[string]string
 
 	IgnoresImageCheck bool // without Health, an instance is healthy if it keeps running, whatever its image says
+
+	HealthGuessed bool // Health checks a port on which the software may never listen
 
 	HealthTimeoutSet bool // the user has set health.timeout, which then also applies to the check of the image
 
@@ -256,6 +258,8 @@ type File struct {
 	Secret bool
 	// ForUser makes the user of a container the owner, unless UID is set. It is not hashed.
 	ForUser bool `json:",omitempty"`
+	// ReadOnly keeps even root in a container from writing to the file. It is not hashed.
+	ReadOnly bool `json:",omitempty"`
 	// Volume is the name of the volume that contains the file; empty for the root disk. The engine sets it.
 	Volume string
 }

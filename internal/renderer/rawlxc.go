@@ -29,12 +29,9 @@ func RawLXC(signal string, chosen bool, more []string, fromProfiles, fromConfig 
 	return strings.Join(lines, "\n") + configMarker + fromConfig
 }
 
-// EmptyVariable returns the line of raw.lxc that sets a variable to an empty value.
-func EmptyVariable(name string) string { return `lxc.environment = "` + name + `="` }
-
 var emptyVariable = regexp.MustCompile(`(?m)^lxc\.environment = "([^=\n]+)="$`)
 
-// emptyVariables returns the variables of the lines that EmptyVariable has written; nil for none.
+// emptyVariables returns the variables that releases without the launcher have set to an empty value; nil for none.
 func emptyVariables(raw string) map[string]string {
 	var all map[string]string
 	for _, match := range emptyVariable.FindAllStringSubmatch(raw, -1) {

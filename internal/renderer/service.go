@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 )
 
 // CommonVolume describes a volume that belongs to an App.Owner instead of an App. All Apps that name it mount the same volume.
@@ -94,9 +95,24 @@ func (s *Spec) Reveal(a App) {
 		}
 	}
 	s.Container.Command, s.Container.Args = a.Reveal(s.Container.Command...), a.Reveal(s.Container.Args...)
+	if len(s.Container.Args) == 0 {
+		s.Container.Args = nil // for Docker, an empty command is the image's
+	}
+	s.Container.Options.PostStart, s.Container.Options.PreStop = a.revealHooks(s.Container.Options.PostStart), a.revealHooks(s.Container.Options.PreStop)
 	for n := range s.Files {
 		s.Files[n].Content = a.Reveal(s.Files[n].Content)[0]
 	}
+}
+
+func (a App) revealHooks(hooks []launcher.Hook) (all []launcher.Hook) {
+	for _, h := range hooks {
+		h.Command, h.Variables = a.Reveal(h.Command...), maps.Clone(h.Variables)
+		for name, value := range h.Variables {
+			h.Variables[name] = a.Reveal(value)[0]
+		}
+		all = append(all, h)
+	}
+	return all
 }
 
 // SetsForService reports whether the provider sets a key on a stack's service, although Config lacks it.

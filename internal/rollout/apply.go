@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
@@ -30,9 +31,11 @@ func (e *Engine) ApplyGroup(ctx context.Context, wants []plan.Request) ([]Result
 		err = g.beforeExpiry(ctx, g.rollOut)
 	}
 	locked.revive(ctx, g, wants, restored, err)
+	var reads sync.WaitGroup // at the same time, they share their lists
 	for n, r := range g.runs {
-		r.finish(r.prefix(ctx), &results[n], err == nil)
+		reads.Go(func() { r.finish(r.prefix(ctx), &results[n], err == nil) })
 	}
+	reads.Wait()
 	e.logEnd(ctx, "apply", began, err)
 	return results, adviseRetry(ctx, err)
 }

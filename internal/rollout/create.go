@@ -2,7 +2,6 @@ package rollout
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -11,8 +10,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/mount"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/settings"
@@ -82,7 +79,7 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 			r.warn(traffic.NoReplicas, "upstream %s (App %q) has no running replica with an address.", name, rep.upstreams[name].App)
 		}
 	}
-	files := slices.Concat(rep.want.Spec.Files, inPlace, r.containers.Files(rep.want.Spec, rep.Instance, rep.next.Name))
+	files := slices.Concat(rep.want.Spec.Files, inPlace, r.containers.Files(rep.want.Spec))
 	issuer, issues := r.kind.(renderer.Issuer)
 	post := r.post(rep)
 	fills := r.image.Container && rep.volumes.Unused()
@@ -183,50 +180,4 @@ func (r *run) start(ctx context.Context, rep *replica) error {
 		rep.stage, rep.next.Started = started, true
 	}
 	return err
-}
-
-// getHealthy waits until the new instance has passed its health gate.
-func (r *run) getHealthy(ctx context.Context, rep *replica) error {
-	if rep.stage >= healthy {
-		return nil
-	}
-	if err := r.Clock.Sleep(ctx, retry.FirstCheckPause); err != nil {
-		return retry.ExplainCancel(err)
-	}
-	rep.next.NeedsAgent = rep.Current != nil && (rep.Current.Agent || !rep.Current.Running) // unless the old instance shows that it has none
-	since, err := r.checker.Await(ctx, &rep.next, r.want.Rollout.MinHealthyTime, r.want.Rollout.HealthyDeadline, rep.deadline)
-	if err := r.checkMounts(ctx, rep, err); err != nil {
-		return err
-	}
-	if rep.next.Agentless {
-		r.warn("Boot not confirmed", "virtual machine %s is running, but no Incus agent responded, so the provider can't check whether its image "+
-			"has booted. Set the argument health to check this.", rep.Instance)
-	}
-	rep.stage, rep.healthySince = healthy, since
-	return nil
-}
-
-// checkMounts completes the health gate of a new instance: it returns an error if the instance doesn't see its volumes or files.
-// gate is the result of the health checks. If they have failed, a hidden volume or file may be the cause.
-func (r *run) checkMounts(ctx context.Context, rep *replica, gate error) error {
-	if gate != nil && (!errors.As(gate, new(health.GateError)) || rep.next.Seen == nil) || gate == nil && rep.next.App.Config[app.KeyEnds] != "" {
-		return gate
-	}
-	if gate != nil && !rep.next.Seen.Running {
-		return r.instances.ExplainExit(ctx, rep.next.Name, gate)
-	}
-	hidden, err := mount.FindWithRetries(ctx, r.Incus, r.Clock, rep.next.Seen, rep.want.Spec.NeededFiles())
-	switch {
-	case len(hidden) > 0:
-		return errors.Join(refusedError{mount.Join(hidden)}, gate)
-	case gate != nil || err == nil:
-		return gate
-	case ctx.Err() != nil:
-		return retry.ExplainCancel(context.Cause(ctx))
-	case retry.Temporary(err):
-		return fmt.Errorf("could not check its mounts: %w", err)
-	}
-	// For example, the client may not be allowed to use SFTP.
-	r.warn(mount.Unchecked, "could not check that %s sees its volumes and files: %s.", rep.next.Name, err)
-	return nil
 }

@@ -65,7 +65,7 @@ func (r *run) startStopped(ctx context.Context) error {
 		if !rep.WasStopped() {
 			continue
 		}
-		now, err := r.restart(ctx, r.want.AppOf(rep.Replica.Key), rep.Current)
+		now, err := r.restart(ctx, r.want.AppOf(rep.Replica.Key), rep)
 		if err != nil {
 			r.log(ctx, "could not start a stopped instance before its update; the update continues", map[string]any{"instance": rep.Current.Name, "error": err.Error()})
 			continue

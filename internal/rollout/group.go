@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -24,11 +25,11 @@ type group struct {
 
 	// Only the strategy recreate sets the rest.
 	restore.Rollout
-	pending  string    // value of app.KeyPending for the new instances
-	began    time.Time // when the downtime began
-	promised bool      // see keepIfKilled
-	opened   bool      // ports may be open again
-	kept     string    // name of the restore point with the data that the rollback discards; empty for none
+	pending  string      // value of app.KeyPending for the new instances
+	began    time.Time   // when the downtime began
+	promised bool        // see keepIfKilled
+	opened   atomic.Bool // ports may be open again
+	kept     string      // name of the restore point with the data that the rollback discards; empty for none
 }
 
 func newGroup(wants []plan.Request) *group {

@@ -96,7 +96,7 @@ func (r *run) startInPlace(ctx context.Context, rep *replica) error {
 			return err
 		}
 	}
-	now, err := r.restart(ctx, rep.next.App, rep.Current)
+	now, err := r.restart(ctx, rep.next.App, rep)
 	if err != nil {
 		return err
 	}

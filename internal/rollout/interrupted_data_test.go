@@ -35,7 +35,7 @@ func (s *sim) expectKeptData(result rollout.Result) {
 			all, err := s.Incus.GetStoragePoolVolumeSnapshots(s.T.Context(), pool, v.Name)
 			must(s.T, err)
 			for _, one := range all {
-				if strings.HasPrefix(one.Name, restore.InterruptedPrefix) && warned(result, "snapshots named "+one.Name+".") &&
+				if strings.HasPrefix(one.Name, restore.InterruptedPrefix) && warned(result, "snapshot "+one.Name+" of volume ") &&
 					(v.Config[app.KeyApp] != "" || warned(result, "volume "+v.Name)) {
 					must(s.T, s.Incus.RestoreStoragePoolVolumeSnapshot(s.T.Context(), pool, v.Name, one.Name))
 					if got, _ := s.Server.VolumeContent(pool, v.Name); got != "after the reboot" {

@@ -1,9 +1,11 @@
 package rollout_test
 
 import (
+	"errors"
 	"net/http"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -123,5 +125,79 @@ func TestStackRefusesARestorePointForAnotherImageOfAnAppWithoutVolumes(t *testin
 		w.Must(w.applyStack(stack("1.1.0", "")))
 		w.Fails(w.applyStack(stack("1.1.0", "docs-g0"))).As(inventory.ErrRefused, `App "wiki"`, `Set image = "web/1.0.0"`)
 		w.Must(w.applyStack(stack("1.0.0", "docs-g0")))
+	})
+}
+
+func TestStackWaitsOnceAndWatchesEachNewInstanceThatLong(t *testing.T) {
+	const wait = 100 * time.Second // of the simulated clock
+	withWiki(t, incustest.DefaultPool, func(t *testing.T, w *wiki) {
+		waits := func(database, version, point string, want time.Duration) (rollout.Result, error) {
+			wants, began := w.asStack(version, point), time.Now()
+			wants[0].App.Image, wants[0].App.Version = "web/"+database, database
+			for n := range wants {
+				wants[n].Rollout.MinHealthyTime, wants[n].Rollout.HealthyDeadline = wait, 2*wait
+			}
+			result, err := w.applyStack(wants)
+			if took := time.Since(began); took/wait != want {
+				t.Errorf("the change to %s and %s took %s, want %d times %s", database, version, took, want, wait)
+			}
+			return result, err
+		}
+		w.Must(waits("1.0.0", "1.1.0", "", 1))
+		w.Fails(waits("1.0.0", "2.0.0", "", 2)).As(rollout.ErrRolledBack) // only the deadline
+		w.Must(waits("1.0.0", "1.0.0", "docs-g0", 1))
+		w.Must(waits("1.1.0", "1.1.0", "", 1))
+	})
+}
+
+func TestAppThatIsReplacedAloneKilledAtEachWrite(t *testing.T) {
+	for _, c := range [][2]string{{"1.1.0", "1.1.0"}, {"1.1.0", "1.0.0"}, {"2.0.0", "1.0.0"}} {
+		kills := sample.Each(t, 17, func(n int) (killed bool) {
+			withWiki(t, incustest.DefaultPool, func(t *testing.T, w *wiki) {
+				alone := func(version string) []plan.Request {
+					wants := w.asStack(version, "")
+					wants[0].Alone, wants[1].Alone = true, true
+					return wants
+				}
+				before, _ := w.Server.Instance("db")
+				w.Server.OnStart = func(incus.Instance) error { return nil } // it migrates nothing
+				w.Server.Kill(n+1, incustest.Mutating, true)
+				_, err := w.ApplyGroup(t.Context(), alone(c[0]))
+				killed = w.Server.Killed()
+				w.Server.Revive()
+				w.write("b")
+				w.Must(w.applyStack(alone(c[1])))
+				w.expect(c[1], "1.0.0 a b")
+				if db, _ := w.Server.Instance("db"); t.Failed() || !db.LastUsedAt.Equal(before.LastUsedAt) || len(w.allSnapshots()) > 0 {
+					t.Errorf("%s, killed after write %d (%v): db has started at %s, and the snapshots are %q", c, n+1, err, db.LastUsedAt, w.allSnapshots())
+				}
+			})
+			return killed
+		})
+		t.Logf("torture: kills=%d", kills)
+	}
+}
+
+func TestUpstreamThatNeedsItsDependentComesBackAfterFailuresAndKills(t *testing.T) {
+	withWiki(t, incustest.DefaultPool, func(_ *testing.T, w *wiki) {
+		healthy := w.Health
+		w.Health = func(instance, version string, age time.Duration) error {
+			if wiki, _ := w.Server.Instance("wiki"); !wiki.Running() {
+				return errors.New("no client")
+			}
+			return healthy(instance, version, age)
+		}
+		loose := func(database, version string) []plan.Request {
+			wants := w.asStack(version, "")
+			wants[0].App.Image, wants[0].App.Version, wants[1].Start.Loose = "web/"+database, database, []string{"db"}
+			return wants
+		}
+		w.Fails(w.applyStack(loose("1.0.0", "2.0.0"))).As(rollout.ErrRolledBack)
+		for _, versions := range [][2]string{{"1.1.0", "1.0.0"}, {"1.0.0", "1.1.0"}} {
+			w.Server.Kill(1, commitsGroup, false)
+			w.Killed(w.applyStack(loose(versions[0], versions[1])))
+			w.Must(w.applyStack(loose("1.0.0", "1.0.0")))
+			w.expect("1.0.0", "1.0.0 a")
+		}
 	})
 }

@@ -468,6 +468,7 @@ func TestDataOfAnInterruptedUpdateBecomesARestorePoint(t *testing.T) {
 		w.killWhileMigrated()
 		result := w.Must(w.to("1.0.0", ""))
 		w.expect("1.0.0", "1.0.0 a")
+		time.Sleep(time.Second) // restore points are sorted by their time
 		w.Must(w.to("1.2.0", ""))
 		points := w.points()
 		if len(points) != 2 || !warned(result, points[1]) {

@@ -109,7 +109,7 @@ func (e *Engine) startAsBefore(ctx context.Context, wants []plan.Request) error 
 		r.router.Announce(ctx)
 		return r.router.OpenPorts(ctx)
 	}
-	_, err := take(ctx, g.runs, []stage[*run]{{resumeUpstreams, inTurn}, {undoLeftovers, once}, {serve, inTurn}}...)
+	_, err := take(ctx, g.runs, []stage[*run]{{resumeUpstreams, inTurn}, {undoLeftovers, once}, {serve, alongUpstreams}}...)
 	return err
 }
 

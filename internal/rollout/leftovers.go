@@ -15,19 +15,31 @@ import (
 
 // undoLeftovers rolls back what earlier applies have left and this apply can't reuse. This frees the names for new instances.
 func undoLeftovers(r *run, ctx context.Context) error {
-	g := r.group
+	g, needed := r.group, map[*run]bool{}
 	for _, r := range g.runs {
+		needed[r] = g.needs(r)
 		r.findLeftovers()
 	}
-	_, err := take(ctx, g.runs,
-		stage[*run]{undoPart((*undo).takeUpToRestart), backward}, stage[*run]{undoPart((*undo).takeRest), inTurn}, stage[*run]{(*run).freeNames, inTurn})
+	resume := func(r *run, ctx context.Context) error {
+		err := r.resumeStopped(ctx, func(rep *replica) bool {
+			return needed[r] && len(r.leftovers) == 0 && !rep.Current.Running && (rep.Action == plan.Start || rep.Action == plan.Replace)
+		})
+		if err != nil {
+			return r.stopped("undo what an earlier apply left behind", "", err)
+		}
+		return undoPart((*undo).takeRest)(r, ctx)
+	}
+	failed, err := take(ctx, g.runs, []stage[*run]{{undoPart((*undo).takeUpToRestart), backward}, {resume, alongUpstreams}, {(*run).freeNames, inTurn}}...)
+	if err != nil && !errors.As(err, new(*Failure)) {
+		return failed.stopped("undo what an earlier apply left behind", "", err)
+	}
 	return err
 }
 
 func (r *run) findLeftovers() {
 	for _, rep := range r.replicas {
 		fate := func(candidate *inventory.Instance) plan.Fate {
-			if fate := r.fateOfOld(rep, candidate); fate != plan.Waits || !r.group.resumesAfter(r) {
+			if fate := r.fateOfOld(rep, candidate); fate != plan.Waits || !r.group.needs(r) {
 				return fate
 			}
 			return plan.Serves
@@ -42,9 +54,6 @@ func (r *run) findLeftovers() {
 func undoPart(part func(*undo, context.Context) error) func(*run, context.Context) error {
 	return func(r *run, ctx context.Context) error {
 		for _, u := range r.leftovers {
-			if err := r.group.resumeBefore(ctx, u); err != nil {
-				return err
-			}
 			switch err := part(u, ctx); {
 			case err != nil && u.undeletable && u.todo[0] == plan.DeleteNew:
 				r.avoid(u.rep, u.new, err)
@@ -60,29 +69,17 @@ func undoPart(part func(*undo, context.Context) error) func(*run, context.Contex
 	}
 }
 
-// resumesAfter reports whether a suspended instance of a later App returns to service. It may need the instances of r.
-func (g *group) resumesAfter(r *run) bool {
-	return slices.ContainsFunc(g.runs[slices.Index(g.runs, r)+1:], func(later *run) bool {
-		return slices.ContainsFunc(later.replicas, func(rep *replica) bool {
-			return rep.Current != nil && rep.Current.Suspended && later.fateOfOld(rep, nil) == plan.Serves
+// needs reports whether a suspended instance returns to service that may need those of r: one of a later App, or of a loose upstream.
+func (g *group) needs(r *run) bool {
+	others := g.runs
+	if len(r.want.Start.Loose) == 0 {
+		others = g.runs[slices.Index(g.runs, r)+1:]
+	}
+	return slices.ContainsFunc(others, func(other *run) bool {
+		return slices.ContainsFunc(other.replicas, func(rep *replica) bool {
+			return rep.Current != nil && rep.Current.Suspended && other.fateOfOld(rep, nil) == plan.Serves
 		})
 	})
-}
-
-// resumeBefore starts the stopped instances of the Apps that come before an old instance that is about to resume. It may need them.
-func (g *group) resumeBefore(ctx context.Context, u *undo) error {
-	if !slices.Contains(u.todo, plan.ResumeOld) || slices.Contains(u.todo, plan.RestoreData) {
-		return nil
-	}
-	for _, r := range g.runs[:slices.Index(g.runs, u.run)] {
-		should := func(rep *replica) bool {
-			return len(r.leftovers) == 0 && !rep.Current.Running && (rep.Action == plan.Start || rep.Action == plan.Replace)
-		}
-		if err := r.resumeStopped(r.prefix(ctx), should); err != nil {
-			return r.stopped("undo what an earlier apply left behind", "", err)
-		}
-	}
-	return nil
 }
 
 // fateOfOld decides whether the rollback of a leftover candidate returns the old instance to service. candidate is nil if it is gone.

@@ -67,7 +67,8 @@ func (r *run) prepare(ctx context.Context) error {
 			return err
 		}
 	}
-	if r.begun = true; r.members != nil {
+	r.guessFor, r.begun = r.timeForGuess(ctx), true
+	if r.members != nil {
 		r.members.Recover(ctx)
 	}
 	return nil

@@ -3,6 +3,7 @@ package rollout
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -45,6 +46,12 @@ func (r *run) promote(ctx context.Context, rep *replica) error {
 	tags := settings.Promotion(rep.want.Spec, r.site.Boot, rep.next.Startup())
 	if rep.handover > 0 {
 		tags[app.KeyHandover] = rep.handover.Round(time.Millisecond).String()
+	}
+	if rep.retried {
+		tags[app.KeyRetried] = "true"
+	}
+	if port := rep.next.Unanswered; port != 0 {
+		tags[app.KeyUnanswered] = strconv.Itoa(port)
 	}
 	rep.stage = promoted // set first, because Tag can take effect even if it returns an error
 	if err := r.instances.Tag(ctx, rep.next.Name, rep.want.Spec.InPlace.Description, tags); err != nil {
@@ -104,7 +111,11 @@ func (r *run) switchTraffic(ctx context.Context, rep *replica) error {
 
 // settle monitors the new instance for the settle time after its promotion. If the instance fails, the replica is rolled back.
 func (r *run) settle(ctx context.Context, rep *replica) error {
-	err := r.checker.Stays(ctx, &rep.next, r.want.Rollout.SettleTime, r.want.Health.Interval)
+	watch := r.want.Rollout.SettleTime
+	if r.want.Alone {
+		watch += r.want.Rollout.MinHealthyTime
+	}
+	err := r.checker.Stays(ctx, &rep.next, watch, r.want.Health.Interval)
 	if err != nil && context.Cause(ctx) == nil {
 		return settleError{err}
 	}

@@ -3,13 +3,16 @@ package rollout
 import (
 	"context"
 	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
-// This file has the stages of the strategy recreate that act on instances and traffic.
+// This file has the stages of the strategies recreate and alone that act on instances and traffic.
 
 // createAll creates the new instances while the old ones still serve.
 func createAll(r *run, ctx context.Context) error {
@@ -76,8 +79,8 @@ func noteHandover(r *run, _ context.Context) error {
 // startAll starts the instances of an App, each behind its health gate.
 func startAll(r *run, ctx context.Context) error {
 	for _, rep := range r.replicas {
-		if rep.Action == plan.Leave || rep.Action == plan.Update {
-			now, err := r.restart(ctx, rep.next.App, rep.Current)
+		if rep.paused && (rep.Action == plan.Leave || rep.Action == plan.Update) {
+			now, err := r.restart(ctx, rep.next.App, rep)
 			if err != nil {
 				return &stepError{kind: ErrGate, instance: rep.Current.Name, doing: "bring " + rep.Current.Name + " back into service", err: err}
 			}
@@ -89,20 +92,61 @@ func startAll(r *run, ctx context.Context) error {
 			}
 		}
 	}
-	parallel := r.want.Rollout.Parallel(r.want.Replicas, len(r.replicas))
-	promote := func(ctx context.Context, rep *replica) error {
-		rep.deadline = r.Clock.Now().Add(r.want.Rollout.HealthyDeadline)
-		return through(r, plan.Promote)(ctx, rep)
+	return r.startNew(ctx)
+}
+
+// startNew starts the new instances, and waits for their gates. Whatever waits for one of them goes on at its first passing check.
+func (r *run) startNew(ctx context.Context) error {
+	gates, ctx := errgroup.WithContext(ctx)
+	starting := make(chan struct{}, max(r.want.Rollout.Parallel(r.want.Replicas, len(r.replicas)), 1))
+	var unproven sync.WaitGroup
+	for _, rep := range r.replicas {
+		if !rep.Creates() {
+			continue
+		}
+		starting <- struct{}{}
+		unproven.Add(1)
+		rep.next.OnPass = sync.OnceFunc(func() { <-starting; unproven.Done() })
+		context.AfterFunc(ctx, rep.next.OnPass) // after a failure, when no further instance can start
+		rep.deadline, rep.next.Urgent = r.Clock.Now().Add(r.want.Rollout.HealthyDeadline), true
+		gates.Go(func() error { return through(r, plan.GetHealthy)(ctx, rep) })
 	}
-	if err := r.each(ctx, parallel, plan.Replace, promote); err != nil {
+	if unproven.Wait(); ctx.Err() == nil {
+		r.startup.isReady()
+	}
+	return gates.Wait()
+}
+
+// promoteAll checks each instance once more, now that all gates have passed, and promotes the new ones.
+func promoteAll(r *run, ctx context.Context) error {
+	for _, rep := range r.replicas {
+		if i := rep.serving(); rep.paused && i != nil {
+			s, limit := r.subject(rep.next.App, i), r.want.Rollout.HealthyDeadline
+			s.Seen = i
+			if _, err := r.checker.Await(ctx, s, 0, limit, r.Clock.Now().Add(limit)); err != nil {
+				return &stepError{kind: ErrGate, instance: i.Name, doing: "bring " + i.Name + " back into service", err: err}
+			}
+		}
+	}
+	if err := r.each(ctx, createParallel, plan.Replace, through(r, plan.Promote)); err != nil {
 		return err
 	}
-	return r.each(ctx, parallel, plan.Create, promote)
+	return r.each(ctx, createParallel, plan.Create, through(r, plan.Promote))
+}
+
+// ifReplaced limits a stage to the Apps that get new instances.
+func ifReplaced[App member](do func(App, context.Context) error) func(App, context.Context) error {
+	return func(a App, ctx context.Context) error {
+		if !a.app().plan.Has(plan.Replace) {
+			return nil
+		}
+		return do(a, ctx)
+	}
 }
 
 // openPorts switches the traffic of an App to its instances.
 func openPorts(r *run, ctx context.Context) error {
-	r.group.opened = true
+	r.group.opened.Store(true)
 	err := uninterrupted(ctx, func(ctx context.Context) error {
 		if err := r.each(ctx, 1, plan.Replace, through(r, plan.SwitchTraffic)); err != nil {
 			return err
@@ -132,6 +176,16 @@ func settleAll(r *run, ctx context.Context) error {
 func closePortsAgain(b *rollback, ctx context.Context) error {
 	if b.group.promised {
 		_ = b.router.ClosePorts(ctx) // their instances stop anyway
+	}
+	return nil
+}
+
+// stopAgain stops the instances that stay. restorePoint would stop one after the other, and reports what fails here.
+func stopAgain(b *rollback, ctx context.Context) error {
+	for _, rep := range b.replicas {
+		if rep.paused {
+			_ = b.instances.Stop(ctx, rep.Current.Name, rep.Current.VM)
+		}
 	}
 	return nil
 }

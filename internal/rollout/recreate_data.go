@@ -33,6 +33,12 @@ func readPoint(lead *run, ctx context.Context) (err error) {
 	return nil
 }
 
+// skipPoint takes the place of readPoint if no data can change.
+func skipPoint(r *run, _ context.Context) error {
+	r.group.Rollout = restore.Without(restoreChange(r).Owner())
+	return nil
+}
+
 // clearPoint deletes what an interrupted apply has left under the name of the restore point. It is the last stage before the downtime.
 func clearPoint(r *run, ctx context.Context) error {
 	err := r.points().Delete(ctx, r.group.Point)
@@ -140,7 +146,7 @@ func closeJournal(r *run, ctx context.Context) error {
 // keepIfWritten records that the rollback must keep the present data, if clients could write.
 func keepIfWritten(b *rollback, ctx context.Context) error {
 	var failing []restore.Failing
-	g, served := b.group, b.group.opened
+	g, served := b.group, b.group.opened.Load()
 	for _, n := range g.newcomers() {
 		if served = served || n.run.mayHaveClients(n.rep); n.rep.next.Seen != nil {
 			failing = append(failing, restore.Failing{Change: restoreChange(n.run), Instance: n.rep.next.Seen, Volumes: n.rep.volumes})

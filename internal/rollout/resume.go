@@ -15,7 +15,7 @@ import (
 // resume starts an old instance, and waits until it passes the previous or the new health check: either may be the wrong one. That may take longer
 // than a new instance would get. It returns the instance, and when it became healthy. Whatever returns an App to an earlier state starts its
 // instances here.
-func (r *run) resume(ctx context.Context, old *inventory.Instance, minHealthy time.Duration) (*inventory.Instance, time.Time, error) {
+func (r *run) resume(ctx context.Context, old *inventory.Instance) (*inventory.Instance, time.Time, error) {
 	s := &health.Subject{App: r.want.AppOf(old.Tags.Replica)}
 	switch was := r.want.OldApp(old.Tags.Replica); {
 	case old.Tags.Upgrade != "":
@@ -23,17 +23,26 @@ func (r *run) resume(ctx context.Context, old *inventory.Instance, minHealthy ti
 	case !reflect.DeepEqual(was, s.App):
 		s.Previous = &was
 	}
-	return r.startAgain(ctx, s, old, minHealthy, r.want.Rollout.RollbackLimit())
+	return r.startAgain(ctx, s, old, 0, r.want.Rollout.RollbackLimit())
 }
 
-// restart starts an instance that stays, and waits until it passes the gate of App a.
-func (r *run) restart(ctx context.Context, a renderer.App, i *inventory.Instance) (*inventory.Instance, error) {
-	s := &health.Subject{App: a}
+// restart starts an instance that stays, and waits until it passes the gate of App a. One check is enough if the rollout has only paused it.
+func (r *run) restart(ctx context.Context, a renderer.App, rep *replica) (*inventory.Instance, error) {
+	minHealthy := r.want.Rollout.MinHealthyTime
+	if rep.paused {
+		minHealthy = 0
+	}
+	now, _, err := r.startAgain(ctx, r.subject(a, rep.Current), rep.Current, minHealthy, r.want.Rollout.HealthyDeadline)
+	return now, err
+}
+
+// subject returns what checks an instance that stays.
+func (r *run) subject(a renderer.App, i *inventory.Instance) *health.Subject {
+	s := &health.Subject{Name: i.Name, App: a, Started: true, Urgent: true}
 	if r.plan.Outdated(i) {
 		s.Previous = new(r.want.OldApp(i.Tags.Replica))
 	}
-	now, _, err := r.startAgain(ctx, s, i, r.want.Rollout.MinHealthyTime, r.want.Rollout.HealthyDeadline)
-	return now, err
+	return s
 }
 
 // resumeStopped resumes the instances of the replicas that are stopped and should run, unless the App has ended. One failure doesn't hold up the others.
@@ -43,7 +52,7 @@ func (r *run) resumeStopped(ctx context.Context, should func(*replica) bool) err
 		if rep.Current == nil || r.want.Ended || !should(rep) {
 			continue
 		}
-		now, _, err := r.resume(ctx, rep.Current, 0)
+		now, _, err := r.resume(ctx, rep.Current)
 		if errs = append(errs, err); err == nil {
 			rep.resume(now)
 		}
@@ -74,7 +83,7 @@ func (r *run) startAgain(ctx context.Context, s *health.Subject, i *inventory.In
 			return nil, time.Time{}, err
 		}
 	}
-	since, err := r.checker.Await(ctx, s, minHealthy, limit, deadline)
+	since, err := r.pass(ctx, s, &gate{minHealthy: minHealthy, limit: limit, deadline: deadline})
 	if err != nil {
 		return nil, time.Time{}, fmt.Errorf("%s was started again but is not healthy: %w", i.Name, err)
 	}

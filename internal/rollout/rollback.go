@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
@@ -25,7 +26,7 @@ func (g *group) back(ctx context.Context, stages []stage[*rollback], failed *run
 		return failed.lost(failure, lost)
 	case !goesBack:
 		return failed.stopped(failure.Doing, failure.Instance, failure.Cause)
-	case failed.createsApp() && failed.want.OnFailure == plan.Keep && !g.allOrNothing():
+	case failed.want.OnFailure == plan.Keep && !slices.ContainsFunc(g.runs, func(r *run) bool { return !r.createsApp() }):
 		return failed.keepFailed(ctx, failure)
 	}
 	failed.log(ctx, fmt.Sprintf("roll back: could not %s: %s", failure.Doing, failure.Cause), nil)
@@ -42,8 +43,12 @@ func (g *group) back(ctx context.Context, stages []stage[*rollback], failed *run
 		if slices.ContainsFunc(b.undos, func(u *undo) bool { return errors.Is(u.err, lease.ErrLost) }) {
 			return failed.lost(failure, cause)
 		}
-		b.end(b.prefix(ctx))
 	}
+	var ends sync.WaitGroup // Incus needs a second for each port
+	for _, b := range all {
+		ends.Go(func() { b.end(b.prefix(ctx)) })
+	}
+	ends.Wait()
 	_ = g.runs[0].prune(ctx, false) // it only warns
 	return report(ctx, failure, all)
 }

@@ -3,6 +3,7 @@ package rollout
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
@@ -30,11 +31,13 @@ type run struct {
 	site    site.Site
 	members *members.Cluster // nil unless the instances form a cluster
 	checker *health.Checker
+	startup *startup
 
 	// Set by prepare.
 	image      image.Image
 	containers *container.Setup // nil unless the run creates instances of a container image
 	replicas   []*replica
+	guessFor   time.Duration        // see timeForGuess
 	unlock     []func(deleted bool) // releases the locks of existing volumes
 	begun      bool                 // instances may have been created or deleted
 	leftovers  []*undo              // of interrupted applies
@@ -54,7 +57,7 @@ func (e *Engine) newRun(ctx context.Context, want plan.Request, kind renderer.Re
 		}
 		want.App = want.App.WithReplicas(now)
 	}
-	r := &run{scope: e.newScope(want.App.Name), id: e.runID(), want: want, kind: kind, plan: p, seen: seen, site: at}
+	r := &run{scope: e.newScope(want.App.Name), id: e.runID(), want: want, kind: kind, plan: p, seen: seen, site: at, startup: newStartup()}
 	r.instances.StopTimeout = want.App.Lifecycle.StopTimeout
 	r.volumes = volume.NewStore(e.volumeEnv(r.id, r.warn), at, kind, want, p)
 	route := traffic.Route{
@@ -98,7 +101,7 @@ func (r *run) finish(ctx context.Context, result *Result, succeeded bool) {
 	result.Served = r.want.Prior.New && !r.createsApp()
 	result.Begun, result.Fingerprint, result.Version, result.Downtime = r.begun, r.image.Fingerprint, r.image.Version, r.downtime
 	unused := image.DownloadedFor(result.App)
-	if r.image.Downloaded() {
+	if r.image.Downloaded() && !r.createsApp() { // the next try of a creation needs it again
 		unused[r.image.Fingerprint] = true // if the rollout failed, no instance uses this image
 	}
 	r.images(nil).DeleteUnused(ctx, unused)

@@ -29,7 +29,7 @@ const (
 	backward                // the same, from the last App
 	regardless              // like inTurn, but a failure doesn't end the stage
 	together                // all at the same time
-	// An App waits only for its upstreams. As in Compose, it may need another one without saying so, and keep trying until that is there.
+	// An App waits only for the first passing check of its upstreams. As in Compose, it may need another one without saying so.
 	alongUpstreams
 	againstUpstreams // an App waits for those that have it as an upstream
 )
@@ -68,13 +68,10 @@ func (s stage[App]) take(ctx context.Context, apps []App) (failed *run, err erro
 	return failed, err
 }
 
-// waits reports whether r waits for an App that comes before it.
-func (o order) waits(r, other *run) bool {
-	if o == againstUpstreams {
-		before := other.want.Prior.Config // that of the instance that stops
-		return slices.Contains(other.want.App.Named(), r.name) || before != nil && slices.Contains(before.App.Named(), r.name)
-	}
-	return o == alongUpstreams && slices.Contains(r.want.App.Named(), other.name)
+// uses reports whether the App has another one as its upstream, or had in the configuration of the instance that stops.
+func (r *run) uses(other *run) bool {
+	before := r.want.Prior.Config
+	return slices.Contains(r.want.App.Named(), other.name) || before != nil && slices.Contains(before.App.Named(), other.name)
 }
 
 func (s stage[App]) concurrently(ctx context.Context, apps []App) (failed *run, err error) {
@@ -84,14 +81,18 @@ func (s stage[App]) concurrently(ctx context.Context, apps []App) (failed *run, 
 		calls sync.WaitGroup
 		mu    sync.Mutex
 	)
-	done := make([]chan struct{}, len(apps))
+	for _, a := range apps {
+		a.app().startup = newStartup()
+	}
 	for n, a := range apps {
-		done[n] = make(chan struct{})
 		calls.Go(func() {
-			defer close(done[n])
-			for earlier, other := range apps[:n] {
-				if s.order.waits(a.app(), other.app()) {
-					<-done[earlier]
+			defer a.app().startup.isReady()
+			if s.order == alongUpstreams {
+				a.app().awaitUpstreams(ctx)
+			}
+			for _, other := range apps[:n] {
+				if s.order == againstUpstreams && other.app().uses(a.app()) {
+					<-other.app().startup.ready.Done()
 				}
 			}
 			mine := failedTo("continue the rollout", retry.ExplainCancel(context.Cause(ctx)))

@@ -15,7 +15,7 @@ var byReplica = strategy{
 	Prepare: []stage[*run]{
 		{planPruning, once}, {resumeUpstreams, inTurn}, {(*run).prepare, inTurn}, {upgradeMajor, once}, {undoLeftovers, once},
 	},
-	Forward: []stage[*run]{{(*run).forward, inTurn}},
+	Forward: []stage[*run]{{(*run).forward, alongUpstreams}},
 	Commit:  []stage[*run]{{(*run).checkUnsettled, inTurn}, {(*run).commit, regardless}, {prune, once}},
 	Back:    []stage[*rollback]{{removeNew, backward}, {resumeOld, inTurn}},
 }
@@ -25,22 +25,36 @@ var recreate = strategy{
 	Prepare: []stage[*run]{{readPoint, once}, {planPruning, once}, {(*run).prepare, inTurn}, {upgradeMajor, once}, {undoLeftovers, once}},
 	Forward: []stage[*run]{
 		{createAll, inTurn}, {clearPoint, once},
-		{closePorts, backward}, {stopAll, againstUpstreams}, {suspendAll, together},
+		{closePorts, together}, {stopAll, againstUpstreams}, {suspendAll, together},
 		{adoptFiles, inTurn}, {takePoint, once}, {startOwned, once}, {copyFolders, inTurn},
-		{renameAll, together}, {noteHandover, inTurn}, {startAll, alongUpstreams}, {(*run).checkStillRunning, together},
-		{keepIfKilled, once}, {openPorts, inTurn}, {settleAll, together},
+		{renameAll, together}, {noteHandover, inTurn}, {startAll, alongUpstreams}, {promoteAll, together},
+		{keepIfKilled, once}, {openPorts, together}, {settleAll, together},
 	},
 	Commit: []stage[*run]{{recordCommit, once}, {closeJournal, once}, {(*run).commit, regardless}, {prune, once}},
 	Back: []stage[*rollback]{
-		{keepIfWritten, once}, {revokeKeeping, once}, {closePortsAgain, inTurn}, {removeNew, backward},
-		{restorePoint, once}, {resumeOwned, once}, {resumeOld, inTurn}, {deletePoint, once},
+		{keepIfWritten, once}, {revokeKeeping, once}, {closePortsAgain, inTurn}, {removeNew, backward}, {stopAgain, againstUpstreams},
+		{restorePoint, once}, {resumeOwned, once}, {resumeOld, alongUpstreams}, {deletePoint, once},
 	},
+}
+
+// alone is recreate for Apps that can't touch data. The others of their group keep running.
+var alone = strategy{
+	Prepare: []stage[*run]{{skipPoint, once}, {planPruning, once}, {(*run).prepare, inTurn}, {undoLeftovers, once}},
+	Forward: []stage[*run]{
+		{createAll, inTurn}, {ifReplaced(closePorts), together}, {ifReplaced(stopAll), againstUpstreams}, {suspendAll, together},
+		{renameAll, together}, {startAll, alongUpstreams}, {promoteAll, together}, {keepIfKilled, once}, {openPorts, together}, {settleAll, together},
+	},
+	Commit: []stage[*run]{{recordCommit, once}, {(*run).commit, regardless}, {prune, once}},
+	Back:   []stage[*rollback]{{revokeKeeping, once}, {ifReplaced(closePortsAgain), inTurn}, {removeNew, backward}, {resumeOld, alongUpstreams}},
 }
 
 // strategyOf returns the strategy for the plans of a group.
 func strategyOf(runs []*run) strategy {
-	if slices.ContainsFunc(runs, func(r *run) bool { return r.plan.Joint }) {
-		return recreate
+	switch {
+	case !slices.ContainsFunc(runs, func(r *run) bool { return r.plan.Joint }):
+		return byReplica
+	case runs[0].want.Alone:
+		return alone
 	}
-	return byReplica
+	return recreate
 }

@@ -15,7 +15,7 @@ import (
 
 // startOld starts an old instance that was stopped after the new one took over, and waits until it is healthy.
 func (u *undo) startOld(ctx context.Context) error {
-	_, err := u.restart(ctx, 0)
+	_, err := u.restart(ctx)
 	if err != nil && u.leftover && u.rep.Candidate == nil && u.rep.stage == untouched && u.rep.Creates() {
 		u.log(ctx, "the old instance is not healthy; the update continues", map[string]any{"instance": u.old.Name, "error": err.Error()})
 		return nil
@@ -24,8 +24,8 @@ func (u *undo) startOld(ctx context.Context) error {
 }
 
 // restart starts the old instance, and returns when it became healthy.
-func (u *undo) restart(ctx context.Context, minHealthy time.Duration) (time.Time, error) {
-	now, since, err := u.run.resume(ctx, u.old, minHealthy)
+func (u *undo) restart(ctx context.Context) (time.Time, error) {
+	now, since, err := u.run.resume(ctx, u.old)
 	if err == nil {
 		u.old, u.requested.stop, u.resumed = now, false, true
 	}
@@ -70,7 +70,7 @@ func (u *undo) resumeOld(ctx context.Context) error {
 		u.old.Running, u.resumed = false, true
 		return nil
 	}
-	since, err := u.restart(ctx, u.run.want.Rollout.MinHealthyTime)
+	since, err := u.restart(ctx)
 	if err == nil && !u.rep.stopped.IsZero() {
 		u.noteDowntime(u.rep.Replica.Key, since.Sub(u.rep.stopped))
 	}

@@ -57,7 +57,7 @@ func (r *run) upgrades() *upgrade.App {
 		return nil
 	}
 	restart := func(ctx context.Context, i *inventory.Instance) (*inventory.Instance, error) {
-		now, _, err := r.resume(ctx, i, 0)
+		now, _, err := r.resume(ctx, i)
 		return now, err
 	}
 	return &upgrade.App{Cluster: r.members, Upgrader: upgrader, Incus: r.Incus, Site: r.site, Points: r.points(), Restart: restart}

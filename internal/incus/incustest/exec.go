@@ -13,10 +13,12 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 )
 
 // Command is a command to run in an instance.
 type Command struct {
+	Launcher    *launcher.Settings // set if the launcher runs the command
 	Instance    string
 	Command     []string
 	Environment map[string]string
@@ -73,10 +75,15 @@ func (s *Server) postExec(r *http.Request) (reply, error) {
 	case !post.WaitForWebsocket:
 		return nil, fail(http.StatusBadRequest, "this server runs commands over websockets only")
 	}
+	settings, launched := launcher.Parse(i.Config[launcher.Key])
+	var as *launcher.Settings
+	if launched && len(post.Command) > 2 && post.Command[0] == launcher.Path && post.Command[1] == launcher.Exec {
+		post.Command, as = post.Command[2:], &settings
+	}
 	op := s.newOperation("websocket", "Executing command", "/1.0/instances/"+name)
 	op.exec = &execution{
 		owner:   key{projectOf(r), name},
-		command: Command{Instance: name, Command: post.Command, Environment: post.Environment, User: post.User, Group: post.Group, Cwd: post.Cwd},
+		command: Command{Instance: name, Command: post.Command, Environment: post.Environment, User: post.User, Group: post.Group, Cwd: post.Cwd, Launcher: as},
 		secrets: map[string]string{"0": newID(), "1": newID(), "2": newID(), "control": newID()},
 		sockets: map[string]*websocket.Conn{}, ready: make(chan struct{}), drop: scriptedOf(r).dropWebsocket,
 	}

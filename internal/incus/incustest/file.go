@@ -1,8 +1,8 @@
 package incustest
 
 import (
+	"bytes"
 	"fmt"
-	"io"
 	"maps"
 	"net/http"
 	"path"
@@ -35,11 +35,11 @@ func (s *Server) postFile(r *http.Request) (reply, error) {
 	at := filePath(r)
 	var content []byte
 	if r.Header.Get("Content-Type") == "application/octet-stream" {
-		read, err := io.ReadAll(r.Body)
-		if err != nil {
+		read := bytes.NewBuffer(make([]byte, 0, max(r.ContentLength, 0)+bytes.MinRead)) // the launcher has megabytes
+		if _, err := read.ReadFrom(r.Body); err != nil {
 			return nil, err
 		}
-		content = read
+		content = read.Bytes()
 	} // otherwise Incus parses the body as a form and creates an empty file
 	posted := &file{kind: orDefault(r.Header.Get("X-Incus-type"), "file"), content: content}
 	posted.uid, _ = strconv.Atoi(r.Header.Get("X-Incus-uid"))

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
+
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -19,16 +21,19 @@ import (
 // titled lists the errors whose message becomes the title of the diagnostic. The first match wins.
 var titled = []error{
 	app.ErrNewerFormat,
-	rollout.ErrRollbackFailed, rollout.ErrRolledBack, rollout.ErrGate, rollout.ErrSettle, lease.ErrHeld, inventory.ErrExists,
+	rollout.ErrRollbackFailed, rollout.ErrRolledBack, health.ErrExited, rollout.ErrGate, rollout.ErrSettle, lease.ErrHeld, inventory.ErrExists,
 	rollout.ErrStale, rollout.ErrImage, rollout.ErrUpstream, inventory.ErrRefused, inventory.ErrOffline,
 	inventory.ErrInvalidTag, rollout.ErrToken,
 }
+
+const keepAdvice = "Fix the cause and apply again. To keep the new instances for debugging, set on_failure = \"keep\"."
 
 // advices holds the default advice for each error, used if rollout.Failure.Advice is empty.
 var advices = map[error]string{
 	rollout.ErrRolledBack:     "Fix the cause and apply again, or undo your change. The next plan shows the same change again.",
 	rollout.ErrRollbackFailed: "Fix the cause and apply again. The next apply continues from the current state.",
-	rollout.ErrGate:           "Fix the cause and apply again. To keep the new instances for debugging, set on_failure = \"keep\".",
+	rollout.ErrGate:           keepAdvice,
+	health.ErrExited:          keepAdvice,
 	rollout.ErrImage:          "Check `image`. `incus image list` shows the images that the server already has.",
 }
 

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
+
 	"github.com/hashicorp/terraform-plugin-framework/attr"
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
@@ -67,13 +69,13 @@ func (r *Resource) prepare(ctx context.Context, written tfsdk.Config, next, stat
 	if diags.Append(d.load(ctx, r.network(&config))...); diags.HasError() {
 		return nil, diags
 	}
-	name := d.input.Name
-	if !next.Digest.IsUnknown() && next.Digest.ValueString() != d.project.Digest {
+	name, c := d.input.Name, newChange(d, state, known)
+	if !next.Digest.IsUnknown() && next.Digest.ValueString() != c.project.Digest {
 		diags.AddError("Plan is stale", fmt.Sprintf("Stack %q: its files have changed since the plan was created. Nothing was changed. "+
 			"Run `terraform plan` again.", name))
 		return nil, diags
 	}
-	l := &live{change: newChange(d, state, known), connection: r.Connection, engine: r.Connection.Engine, arguments: argument.Pack(written)}
+	l := &live{change: c, connection: r.Connection, engine: r.Connection.Engine, arguments: argument.Pack(written)}
 	if err := l.read(ctx); err != nil {
 		diags.Append(r.refusal(ctx, name, err))
 	} else if len(l.unread) > 0 {
@@ -85,7 +87,7 @@ func (r *Resource) prepare(ctx context.Context, written tfsdk.Config, next, stat
 
 // apply runs the rollout. It completes next, or after a failure updates state. begun is true if the rollout has left something to destroy.
 func (r *Resource) apply(ctx context.Context, verb string, written tfsdk.Config, next, state *model, known *memory) (begun bool, diags diag.Diagnostics) {
-	bounded, stop, diags := r.Begin(ctx, verb, next.ID, next.Timeouts)
+	bounded, stop, diags := r.Begin(ctx, verb, next.ID, next.limits())
 	defer stop()
 	if diags.HasError() {
 		return false, diags
@@ -108,7 +110,8 @@ func (r *Resource) apply(ctx context.Context, verb string, written tfsdk.Config,
 		begun = begun || result.Remains(err)
 	}
 	l.noteRollback(ctx, err)
-	if f := (*rollout.Failure)(nil); errors.As(err, &f) && errors.Is(err, rollout.ErrGate) && state == nil && f.Advice == "" {
+	if f := (*rollout.Failure)(nil); errors.As(err, &f) && errors.Is(err, rollout.ErrGate) && state == nil && f.Advice == "" &&
+		!errors.Is(err, health.ErrExited) {
 		f.Advice = "Fix the cause and apply again. If the check doesn't suit the service, set its health in overrides."
 	}
 	if diags.Append(r.Report(ctx, l.input.Name, warnings, err)...); err == nil {
@@ -174,7 +177,7 @@ func (m *model) settle(c *change, now model) {
 func (r *Resource) Delete(ctx context.Context, req resource.DeleteRequest, resp *resource.DeleteResponse) {
 	var state model
 	resp.Diagnostics.Append(req.State.Get(ctx, &state)...)
-	bounded, stop, diags := r.Begin(ctx, "delete", state.ID, state.Timeouts)
+	bounded, stop, diags := r.Begin(ctx, "delete", state.ID, state.limits())
 	defer stop()
 	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 		return

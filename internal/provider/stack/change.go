@@ -25,6 +25,7 @@ type change struct {
 	state    *model // nil for a new stack
 	known    memory
 	steps    []*step // in the order in which the services start; removed services last
+	alone    bool    // see plan.Request
 	warnings []plan.Warning
 }
 
@@ -63,12 +64,8 @@ func (c *change) applied() bool { return c.state != nil && !c.state.RolloutPlan.
 
 func newChange(d *draft, state *model, known memory) *change {
 	d.keys = knownVolumes(d.input.Name, known.Services)
-	if state != nil && d.keepsFilesInInstances(known) {
-		former := *d
-		former.project = d.former
-		if c := planSteps(&former, state, known); !c.stops() {
-			return c
-		}
+	if c := d.asBefore(state, known); c != nil {
+		return c
 	}
 	return planSteps(d, state, known)
 }
@@ -96,6 +93,7 @@ func planSteps(d *draft, state *model, known memory) *change {
 		c.decide(s)
 	}
 	c.followTags()
+	c.alone = c.canReplaceAlone()
 	return c
 }
 
@@ -126,7 +124,7 @@ func (c *change) decide(s *step) {
 	s.plan = plan.Decide(kind, *want, s.seen(), rendered)
 }
 
-// stops reports whether the change stops all services.
+// stops reports whether the change stops services.
 func (c *change) stops() bool {
 	return c.state != nil && slices.ContainsFunc(c.steps, func(s *step) bool { return s.plan.Has(plan.Create, plan.Replace) })
 }
@@ -176,13 +174,15 @@ func (c *change) rolloutPlan() (types.Object, bool) {
 	switch {
 	case c.state == nil:
 		strategy = "create"
+	case c.alone:
+		strategy = "replace"
 	case c.stops():
 		strategy = string(plan.Recreate)
 	}
 	for _, s := range c.steps {
 		if text := s.describe(); text != "" {
 			changes[s.name] = text
-		} else if c.stops() {
+		} else if c.stopsService(s) {
 			changes[s.name] = "restart"
 		}
 	}
@@ -222,7 +222,7 @@ func (c *change) entry(s *step, prior entry) entry {
 			e[name] = types.StringValue(text)
 		}
 	}
-	starts := s.plan.Has(plan.Start) || c.stops() || prior == nil
+	starts := s.plan.Has(plan.Start) || c.stopsService(s) || prior == nil
 	if s.plan.Has(plan.Start) || starts && s.service.Ends != "" {
 		e["address"], e["status"] = unknown, unknown
 	}
@@ -235,7 +235,11 @@ func (c *change) entry(s *step, prior entry) entry {
 // notices returns the warnings about a plan with changes.
 func (c *change) notices() []plan.Warning {
 	var all []plan.Warning
-	for _, note := range c.project.Notes {
+	notes := c.project.Notes
+	if c.state == nil {
+		notes = append(slices.Clone(notes), compose.Everywhere())
+	}
+	for _, note := range notes {
 		all = append(all, plan.Warning{Title: note.Title, Text: note.Text})
 	}
 	if !c.applied() && !c.RestorePoint.IsNull() && (c.state == nil || !c.RestorePoint.Equal(c.state.RestorePoint)) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -16,6 +17,32 @@ import (
 
 // 4a513180 copied a writable file into each instance that mounts it. Such a stack stays as it is until it next stops. Each file then moves to
 // its volume.
+
+// asBefore returns the change of a stack that keeps running as an earlier release has read its files; nil if there is no such change. Those
+// releases also ignored the keys that need the launcher.
+func (d *draft) asBefore(state *model, known memory) *change {
+	former := *d
+	if d.keepsFilesInInstances(known) {
+		former.project = d.former
+	}
+	var waiting []string
+	if !slices.ContainsFunc(known.Services.sorted(), func(s *service) bool { return s.Options }) {
+		former.project, waiting = former.project.WithoutOptions()
+		former.withoutOptions = true
+	}
+	if state == nil || former.project == d.project {
+		return nil
+	}
+	c := planSteps(&former, state, known)
+	if c.stops() {
+		return nil
+	}
+	if len(waiting) > 0 {
+		c.warn("Compose keys not yet in effect", "an earlier provider has created the instances, and has ignored %s. "+
+			"These keys take effect with the next update that replaces a service. To start one, add any variable to a service.", strings.Join(waiting, ", "))
+	}
+	return c
+}
 
 // keepsFilesInInstances reports whether the stack may run without the volumes of its writable files.
 func (d *draft) keepsFilesInInstances(known memory) bool {

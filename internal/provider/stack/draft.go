@@ -19,6 +19,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -40,7 +41,9 @@ type draft struct {
 	former  *compose.Project // with compose.Input.FilesInInstances; nil if that makes no difference
 	network network.Network
 
-	keys volumeKeys // set by newChange
+	// Set by newChange.
+	keys           volumeKeys
+	withoutOptions bool // see asBefore
 }
 
 type override struct {
@@ -136,7 +139,7 @@ func (d *draft) known(ctx context.Context) bool {
 	m := d.model
 	return !m.Secrets.IsUnknown() && !slices.ContainsFunc([]attr.Value{
 		m.Name, m.Files, m.Variables, m.SecretsVersion, m.FollowTags, m.FollowRetry, m.Overrides, m.Rollout, m.RestorePoint, m.StoragePool, m.Profiles,
-		m.Node, m.Uplink, m.ListenAddress,
+		m.Node, m.Uplink, m.ListenAddress, m.OnFailure,
 	}, func(v attr.Value) bool {
 		raw, err := v.ToTerraformValue(ctx)
 		return err != nil || !raw.IsFullyKnown()
@@ -201,8 +204,9 @@ func (d *draft) desired(s compose.Service, image compose.Image) (plan.DesiredSta
 		a.SecretsVersion = fmt.Sprint(d.SecretsVersion.ValueInt64())
 	}
 	want := plan.DesiredState{
-		App: a, Replicas: app.Replicas{Count: a.Replicas}, Rollout: d.policy, OnFailure: plan.Undo, OfflineNodes: plan.FailOffline,
-		FollowTag: d.FollowTags.ValueBool(), Health: o.checks, Node: d.Node.ValueString(),
+		App: a, Replicas: app.Replicas{Count: a.Replicas}, Rollout: d.policy, OnFailure: cmp.Or(plan.OnFailure(d.OnFailure.ValueString()), plan.Undo),
+		OfflineNodes: plan.FailOffline,
+		FollowTag:    d.FollowTags.ValueBool(), Health: o.checks, Node: d.Node.ValueString(),
 	}
 	if want.Health == (plan.HealthChecks{}) {
 		_, want.Health = defaultChecks()
@@ -210,7 +214,7 @@ func (d *draft) desired(s compose.Service, image compose.Image) (plan.DesiredSta
 	if want.App.HealthTimeoutSet = o.hasTimeout || s.CheckTimeout > 0; !o.hasTimeout {
 		want.Health.Timeout = cmp.Or(s.CheckTimeout, want.Health.Timeout)
 	}
-	if deadline := d.model.Rollout.Attributes()["healthy_deadline"]; deadline == nil || deadline.IsNull() {
+	if workload.WrittenDeadline(d.model.Rollout) == 0 {
 		want.Rollout.HealthyDeadline = max(want.Rollout.HealthyDeadline, s.Deadline+want.Rollout.MinHealthyTime)
 	}
 	if d.network.Uplink != "" {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
@@ -68,10 +69,17 @@ func observe(ctx context.Context, e *rollout.Engine, stack string, prior service
 			all[name] = &service{summary: summary{Name: raw.Config[app.KeyService]}, seen: inventory.App{Type: compose.AppType}}
 		}
 	}
+	var reads errgroup.Group // at the same time, they share their lists
 	for name, s := range all {
-		if s.seen, err = e.Observe(ctx, name, s.seen); err != nil {
-			return nil, err
-		}
+		reads.Go(func() (err error) {
+			s.seen, err = e.Observe(ctx, name, s.seen)
+			return err
+		})
+	}
+	if err := reads.Wait(); err != nil {
+		return nil, err
+	}
+	for name, s := range all {
 		if i := replica.First(s.seen); i != nil && i.Config[app.KeyStack] != stack { // another resource has taken the name since
 			delete(all, name)
 		} else if err := s.complete(ctx, e); err != nil {

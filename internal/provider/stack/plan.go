@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
@@ -115,6 +117,11 @@ func (r *Resource) look(ctx context.Context, c *change) (diags diag.Diagnostics)
 		c.warn("Update will fail", "%s %s", outcome.Cause(err), unreadAdvice)
 	}
 	l.warnOfConflicts(ctx)
+	var deadline time.Duration
+	for _, want := range l.stack.Services {
+		deadline = max(deadline, want.Rollout.HealthyDeadline)
+	}
+	c.warnings = append(c.warnings, c.limits().Warnings(c.state == nil, deadline)...)
 	for _, gate := range l.gates {
 		c.warn("Health checks", "%s", gate)
 	}
@@ -172,9 +179,21 @@ func (l *live) warnOfDowntime(ctx context.Context, services []rollout.Planned) e
 	if slices.ContainsFunc(l.stack.Services, func(want plan.Request) bool { return want.Endpoint != nil }) {
 		early = "\n\n" + outcome.EarlyWrites
 	}
-	if err == nil {
-		l.warn(fmt.Sprintf("Stack %q will be down for %s", l.input.Name, estimate.About()), "the update stops all services, takes a restore point, "+
-			"and starts them again. If a service fails its health check, all versions and the volumes of the stack are restored.\n\n%s%s", estimate, early)
+	var stopped []string
+	for _, s := range l.steps {
+		if l.stopsService(s) && s.before != nil {
+			stopped = append(stopped, s.name)
+		}
+	}
+	switch names := strings.Join(stopped, ", "); {
+	case err != nil:
+	case l.alone:
+		l.warn(fmt.Sprintf("A part of stack %q will be down for %s", l.input.Name, estimate.About()), "the update stops only %s, which can't touch "+
+			"data. The other services keep running, and no restore point is taken. After a failure, the old instances start again.\n\n%s", names, estimate)
+	default:
+		l.warn(fmt.Sprintf("Stack %q will be down for %s", l.input.Name, estimate.About()), "the update stops all services (%s), takes a restore point, "+
+			"and starts them again. If a service fails its health check, all versions and the volumes of the stack are restored.\n\n%s%s",
+			names, estimate, early)
 	}
 	return err
 }

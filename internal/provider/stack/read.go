@@ -26,7 +26,7 @@ func (r *Resource) Read(ctx context.Context, req resource.ReadRequest, resp *res
 	if !r.Refreshes(ctx, state.ID, state.Name, resp) {
 		return
 	}
-	ctx, stop, diags := r.Begin(ctx, "read", state.ID, state.Timeouts)
+	ctx, stop, diags := r.Begin(ctx, "read", state.ID, state.limits())
 	defer stop()
 	known, more := recall(ctx, req.Private)
 	if resp.Diagnostics.Append(slices.Concat(diags, more)...); resp.Diagnostics.HasError() {

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -26,6 +27,8 @@ type summary struct {
 	Keys    map[string]string `json:"keys"` // see shortDigests
 	Volumes []string          `json:"volumes,omitempty"`
 	Named   map[string]string `json:"named,omitempty"` // the name of each named volume in Incus, by its name in Docker
+	// Options is set once the stack honours the keys that need the launcher.
+	Options bool `json:"options,omitempty"`
 }
 
 // record is stored on the instances of a service, in app.KeyArguments. It is written and rolled back with them.
@@ -35,6 +38,8 @@ type record struct {
 	Digest    string   `json:"digest"`    // of the project
 	Summary   summary  `json:"summary"`
 	Aliases   []string `json:"aliases"`
+	// Services has the names of all services of the stack, so that one without instances is missed.
+	Services []string `json:"services,omitempty"`
 	// Copied has the digest of each file that was copied from a folder, by volume and path.
 	Copied map[string]map[string]string `json:"copied,omitempty"`
 	// Config counts only if it gives the hashes that the instance has.
@@ -54,10 +59,14 @@ func shortDigests(keys map[string]string) map[string]string {
 
 func newRecord(d *draft, s compose.Service, order int, facts compose.Image, want plan.DesiredState) *record {
 	r := &record{
-		Format: app.Format, Digest: d.project.Digest, Aliases: s.Aliases, Copied: map[string]map[string]string{}, Config: storeConfig(want),
+		Format: app.Format, Digest: d.project.Digest, Copied: map[string]map[string]string{}, Config: storeConfig(want),
+		Aliases: slices.Concat(s.Aliases, s.Containers),
 		Summary: summary{Name: s.Name, Order: order, Image: want.App.Image, Version: want.App.Version, Facts: facts, Keys: shortDigests(s.Keys)},
 	}
-	r.Summary.Secrets, r.Summary.Named = want.App.SecretsVersion, map[string]string{}
+	r.Summary.Secrets, r.Summary.Named, r.Summary.Options = want.App.SecretsVersion, map[string]string{}, !d.withoutOptions
+	for _, other := range d.project.Services {
+		r.Services = append(r.Services, other.Name)
+	}
 	for _, v := range want.App.Volumes {
 		if v.Common == nil {
 			continue

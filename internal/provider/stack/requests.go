@@ -7,12 +7,15 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/deploy"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
@@ -122,6 +125,7 @@ func (l *live) add(ctx context.Context, order int, s *step, architectures []stri
 	if err := l.checkVersion(s, want.App, facts); err != nil {
 		return fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 	}
+	want.Alone, want.Start = l.alone, plan.Startup{Loose: s.service.Loose, Retry: s.service.Retry, Patience: l.patience(s, now, want.App)}
 	record := newRecord(l.draft, *s.service, order, facts, want.DesiredState)
 	record.Arguments, want.RestorePoint = l.arguments, s.want.RestorePoint
 	want.Arguments, want.Ended, want.Prior.New = record.text(), now.Ended, replica.First(now.seen) == nil
@@ -147,6 +151,22 @@ func (l *live) add(ctx context.Context, order int, s *step, architectures []stri
 	}
 	l.stack.Services = append(l.stack.Services, want)
 	return nil
+}
+
+// patience returns when a service fails because the retries of its healthcheck are used up, as in Docker. It returns 0 if that could cut a
+// migration short: when any image is new to the data.
+func (l *live) patience(s *step, now *service, a renderer.App) time.Duration {
+	const margin = 5 * time.Second // Docker's interval doesn't include the checks themselves
+	migrates := (l.state != nil || len(l.volumes) > 0) && slices.ContainsFunc(l.steps, func(s *step) bool { return !s.removed() && !s.keepsImage() })
+	stricter := l.overrides[s.name].health != nil || a.Health == nil || a.Health.Exec == nil || a.Health.Exec.Listens != 0
+	if s.service.GivesUp == 0 || migrates || stricter || workload.WrittenDeadline(l.model.Rollout) > 0 {
+		return 0
+	}
+	last := 0
+	if i := replica.First(now.seen); i != nil {
+		last, _ = strconv.Atoi(i.Config[app.KeyStartup])
+	}
+	return max(s.service.GivesUp, 2*time.Duration(last)*time.Second) + margin
 }
 
 // addRemoved adds a request without replicas for each service that the files no longer have. It precedes the services that have depended on

@@ -38,6 +38,7 @@ type model struct {
 	Node           types.String   `tfsdk:"node"`
 	Uplink         types.String   `tfsdk:"uplink"`
 	ListenAddress  types.String   `tfsdk:"listen_address"`
+	OnFailure      types.String   `tfsdk:"on_failure"`
 	Timeouts       timeouts.Value `tfsdk:"timeouts"`
 
 	ID            types.String `tfsdk:"id"`
@@ -48,6 +49,10 @@ type model struct {
 	Endpoints     types.List   `tfsdk:"endpoints"`
 	RestorePoints types.List   `tfsdk:"restore_points"`
 	RolloutPlan   types.Object `tfsdk:"rollout_plan"`
+}
+
+func (m *model) limits() workload.TimeLimits {
+	return workload.TimeLimits{Timeouts: m.Timeouts, Rollout: m.Rollout}
 }
 
 type overrideModel struct {
@@ -118,6 +123,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			"node":           text("Node that runs all services. Required [on a cluster](../guides/stacks.md#on-a-cluster)."),
 			"uplink":         uplink,
 			"listen_address": listen,
+			"on_failure":     workload.OnFailureAttribute(),
 			"timeouts":       workload.TimeoutsAttribute(ctx),
 
 			"id":             computed("`<project>/<name>`."),
@@ -134,7 +140,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			"rollout_plan": schema.SingleNestedAttribute{
 				Computed: true, MarkdownDescription: "Planned or most recent change.",
 				Attributes: map[string]schema.Attribute{
-					"strategy": computed("`create`, `in-place`, or `recreate` if all services stop."),
+					"strategy": computed("`create`, `in-place`, `replace` if only the changed services stop, or `recreate` if all stop."),
 					"services": schema.MapAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "What changes in each service."},
 				},
 			},

@@ -3,6 +3,8 @@ package stack
 import (
 	"net/netip"
 	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 )
 
 // storedConfig is the configuration of a service in its record. It has neither secrets nor the contents of files.
@@ -44,6 +46,7 @@ type storedApp struct {
 	SecretsVersion    string                       `json:"SecretsVersion,omitzero"`
 	IgnoresImageCheck bool                         `json:"IgnoresImageCheck,omitzero"`
 	HealthTimeoutSet  bool                         `json:"HealthTimeoutSet,omitzero"`
+	HealthGuessed     bool                         `json:"HealthGuessed,omitzero"`
 }
 
 type storedReplicas struct {
@@ -105,13 +108,14 @@ type storedStackVolume struct {
 }
 
 type storedContainer struct {
-	Command    []string     `json:"Command,omitzero"`
-	Args       []string     `json:"Args,omitzero"` // an empty list clears the image's command
-	User       string       `json:"User,omitzero"`
-	WorkingDir string       `json:"WorkingDir,omitzero"`
-	StopSignal string       `json:"StopSignal,omitzero"`
-	Hosts      []storedHost `json:"Hosts,omitzero"`
-	Init       bool         `json:"Init,omitzero"`
+	Command    []string         `json:"Command,omitzero"`
+	Args       []string         `json:"Args,omitzero"` // an empty list clears the image's command
+	User       string           `json:"User,omitzero"`
+	WorkingDir string           `json:"WorkingDir,omitzero"`
+	StopSignal string           `json:"StopSignal,omitzero"`
+	Hosts      []storedHost     `json:"Hosts,omitzero"`
+	Init       bool             `json:"Init,omitzero"`
+	Options    launcher.Options `json:"Options,omitzero"`
 }
 
 type storedHost struct {

@@ -33,7 +33,7 @@ func storeApp(a renderer.App) storedApp {
 		Name: a.Name, Type: a.Type, Image: a.Image, Version: a.Version, Replicas: a.Replicas, Stack: a.Owner, SecretsVersion: a.SecretsVersion,
 		Environment: a.Environment, Limits: a.Limits, Config: a.Config, Profiles: a.Profiles, Devices: a.Devices, Network: a.Network,
 		StoragePool: a.StoragePool, Container: storeContainer(a.Container), Lifecycle: storedLifecycle(a.Lifecycle),
-		Health: storeHealth(a.Health), IgnoresImageCheck: a.IgnoresImageCheck, HealthTimeoutSet: a.HealthTimeoutSet,
+		Health: storeHealth(a.Health), IgnoresImageCheck: a.IgnoresImageCheck, HealthTimeoutSet: a.HealthTimeoutSet, HealthGuessed: a.HealthGuessed,
 		Files: each(a.Files, storeFile), Volumes: each(a.Volumes, storeVolume), Upstreams: map[string]storedUpstream{},
 		Tmpfs: each(a.Tmpfs, func(t renderer.Tmpfs) storedTmpfs { return storedTmpfs(t) }),
 		Ports: each(a.Ports, func(p app.Published) storedPublished { return storedPublished(p) }),
@@ -50,7 +50,7 @@ func (s storedApp) load() renderer.App {
 		SecretsVersion: s.SecretsVersion,
 		Environment:    s.Environment, Limits: s.Limits, Config: s.Config, Profiles: s.Profiles, Devices: s.Devices, Network: s.Network,
 		StoragePool: s.StoragePool, Container: s.Container.load(), Lifecycle: renderer.Lifecycle(s.Lifecycle),
-		Health: s.Health.load(), IgnoresImageCheck: s.IgnoresImageCheck, HealthTimeoutSet: s.HealthTimeoutSet,
+		Health: s.Health.load(), IgnoresImageCheck: s.IgnoresImageCheck, HealthTimeoutSet: s.HealthTimeoutSet, HealthGuessed: s.HealthGuessed,
 		Files: each(s.Files, storedFile.load), Volumes: each(s.Volumes, storedVolume.load), Upstreams: map[string]renderer.Upstream{},
 		Tmpfs: each(s.Tmpfs, func(t storedTmpfs) renderer.Tmpfs { return renderer.Tmpfs(t) }),
 		Ports: each(s.Ports, func(p storedPublished) app.Published { return app.Published(p) }),
@@ -87,14 +87,14 @@ func (s storedVolume) load() renderer.Volume {
 
 func storeContainer(c renderer.Container) storedContainer {
 	return storedContainer{
-		Command: c.Command, Args: c.Args, User: c.User, WorkingDir: c.WorkingDir, StopSignal: c.StopSignal, Init: c.Init,
+		Command: c.Command, Args: c.Args, User: c.User, WorkingDir: c.WorkingDir, StopSignal: c.StopSignal, Init: c.Init, Options: c.Options,
 		Hosts: each(c.Hosts, func(h renderer.Host) storedHost { return storedHost(h) }),
 	}
 }
 
 func (s storedContainer) load() renderer.Container {
 	return renderer.Container{
-		Command: s.Command, Args: s.Args, User: s.User, WorkingDir: s.WorkingDir, StopSignal: s.StopSignal, Init: s.Init,
+		Command: s.Command, Args: s.Args, User: s.User, WorkingDir: s.WorkingDir, StopSignal: s.StopSignal, Init: s.Init, Options: s.Options,
 		Hosts: each(s.Hosts, func(h storedHost) renderer.Host { return renderer.Host(h) }),
 	}
 }

@@ -24,7 +24,7 @@ func (r *Resource) Create(ctx context.Context, req resource.CreateRequest, resp 
 	if resp.Diagnostics.Append(req.Plan.Get(ctx, next)...); resp.Diagnostics.HasError() {
 		return
 	}
-	bounded, stop, diags := r.Begin(ctx, "create", types.StringNull(), next.Shared().Timeouts)
+	bounded, stop, diags := r.Begin(ctx, "create", types.StringNull(), next.Shared().limits())
 	defer stop()
 	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 		return
@@ -60,7 +60,7 @@ func (r *Resource) Update(ctx context.Context, req resource.UpdateRequest, resp 
 	if resp.Diagnostics.HasError() {
 		return
 	}
-	bounded, stop, diags := r.Begin(ctx, "update", prior.Shared().ID, next.Shared().Timeouts)
+	bounded, stop, diags := r.Begin(ctx, "update", prior.Shared().ID, next.Shared().limits())
 	defer stop()
 	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 		return

@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
-	"github.com/hashicorp/terraform-plugin-framework-timeouts/resource/timeouts"
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/path"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
@@ -52,15 +50,8 @@ func (r *Base) IdentitySchema(_ context.Context, _ resource.IdentitySchemaReques
 
 // Begin checks that the provider can do an operation: "create", "read", "update" or "delete". id is that of the state. The context has the user's
 // timeout, and its error names the argument that sets it.
-func (r *Base) Begin(ctx context.Context, operation string, id types.String, t timeouts.Value) (context.Context, context.CancelFunc, diag.Diagnostics) {
-	one := map[string]struct {
-		read     func(context.Context, time.Duration) (time.Duration, diag.Diagnostics)
-		standard time.Duration
-	}{
-		"create": {t.Create, 20 * time.Minute}, "update": {t.Update, time.Hour}, "delete": {t.Delete, 10 * time.Minute},
-		"read": {t.Read, 2 * time.Minute}, // listing instances takes up to 30 seconds if a node has just stopped responding
-	}[operation]
-	limit, diags := one.read(context.Background(), one.standard) // with a logger, the timeouts module (0.7) logs each timeout that is not set
+func (r *Base) Begin(ctx context.Context, operation string, id types.String, t TimeLimits) (context.Context, context.CancelFunc, diag.Diagnostics) {
+	limit, diags := t.of(operation)
 	if !r.Connection.Known() {
 		diags.Append(connection.NotKnown(operation + " the " + r.noun))
 	}

@@ -14,7 +14,7 @@ func (r *Resource) Delete(ctx context.Context, req resource.DeleteRequest, resp 
 	if resp.Diagnostics.Append(req.State.Get(ctx, state)...); resp.Diagnostics.HasError() {
 		return
 	}
-	bounded, stop, diags := r.Begin(ctx, "delete", state.Shared().ID, state.Shared().Timeouts)
+	bounded, stop, diags := r.Begin(ctx, "delete", state.Shared().ID, state.Shared().limits())
 	defer stop()
 	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 		return

@@ -8,6 +8,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
@@ -34,7 +35,7 @@ var renderArguments = []string{
 	"config", "profiles", "command", "user", "working_dir", "stop_signal", "volumes", "devices", "network", "static_ip", "mac", "security", "storage_pool", "upstreams", "health", "rollout",
 	"secrets_wo_version", "secrets_uid", "restart", "stop_timeout",
 	"stable_name", "restore_point", "follow_tag", "follow_tag_retry",
-	"args", "init", "extra_hosts", "tmpfs", "shm_size", "ports",
+	"args", "init", "stdin_open", "extra_hosts", "tmpfs", "shm_size", "ports",
 	"vrrp", // field of endpoint
 }
 
@@ -60,7 +61,7 @@ func (d *Draft) Read(ctx context.Context, c *Common, taken map[string]string) {
 	}
 	a.Container = renderer.Container{
 		Command: d.Words("command", c.Command), Args: d.Words("args", c.Args), User: d.Text("user", c.User),
-		Init: d.Bool("init", c.Init, false), Hosts: d.Hosts(c.ExtraHosts),
+		Init: d.Bool("init", c.Init, false), Hosts: d.Hosts(c.ExtraHosts), Options: launcher.Options{Stdin: d.Bool("stdin_open", c.StdinOpen, false)},
 		WorkingDir: d.Text("working_dir", c.WorkingDir), StopSignal: d.Text("stop_signal", c.StopSignal),
 	}
 	a.Lifecycle = d.Lifecycle(c.Restart, c.StopTimeout)

@@ -36,6 +36,7 @@ type Common struct {
 	Command      types.List     `tfsdk:"command"`
 	Args         types.List     `tfsdk:"args"`
 	Init         types.Bool     `tfsdk:"init"`
+	StdinOpen    types.Bool     `tfsdk:"stdin_open"`
 	ExtraHosts   types.List     `tfsdk:"extra_hosts"`
 	Tmpfs        types.List     `tfsdk:"tmpfs"`
 	ShmSize      types.String   `tfsdk:"shm_size"`

@@ -105,6 +105,9 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 		return
 	}
 	resp.Diagnostics.Append(r.kind.Check(p)...)
+	if limits := next.Shared().limits(); changes {
+		resp.Diagnostics.Append(outcome.Warnings(r.Noun, p.Draft.Want.App.Name, limits.Warnings(p.New(), WrittenDeadline(limits.Rollout)))...)
+	}
 	resp.Diagnostics.Append(p.claimPorts(ctx)...)
 	if p.Plan != nil && !p.New() {
 		resp.Diagnostics.Append(p.heldBack()...)

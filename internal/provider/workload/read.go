@@ -29,7 +29,7 @@ func (r *Resource) Read(ctx context.Context, req resource.ReadRequest, resp *res
 	if !r.Refreshes(ctx, c.ID, c.Name, resp) {
 		return
 	}
-	ctx, stop, diags := r.Begin(ctx, "read", c.ID, c.Timeouts)
+	ctx, stop, diags := r.Begin(ctx, "read", c.ID, c.limits())
 	defer stop()
 	resp.Diagnostics.Append(diags...)
 	d := r.kind.Kept(ctx, state)

@@ -57,6 +57,10 @@ func (r *Resource) Attributes(ctx context.Context, own map[string]schema.Attribu
 			Optional:            true,
 			MarkdownDescription: "Whether a [small init](../guides/images.md#process-1) runs as process 1 of a container image. Defaults to `false`.",
 		},
+		"stdin_open": schema.BoolAttribute{
+			Optional:            true,
+			MarkdownDescription: "Whether the program of a container image reads from `incus console`. Defaults to `false`: its input is empty.",
+		},
 		"extra_hosts": schema.ListAttribute{
 			Optional: true, ElementType: types.StringType,
 			MarkdownDescription: "Additional entries in `/etc/hosts` of a container image, such as `nas:192.0.2.7`. " +
@@ -97,11 +101,7 @@ func (r *Resource) Attributes(ctx context.Context, own map[string]schema.Attribu
 			MarkdownDescription: "Storage pool of the root disk. Defaults to the profiles' pool.",
 			Validators:          NotEmpty,
 		},
-		"on_failure": schema.StringAttribute{
-			Optional:            true,
-			MarkdownDescription: "If creation fails: `undo` deletes the instances (default), `keep` leaves them for debugging.",
-			Validators:          []validator.String{stringvalidator.OneOf(string(plan.Undo), string(plan.Keep))},
-		},
+		"on_failure":        OnFailureAttribute(),
 		"restore_point":     restorePointAttribute(),
 		"restart":           argument.RestartAttribute(),
 		"stop_timeout":      argument.StopTimeoutAttribute(),
@@ -126,4 +126,13 @@ func TimeoutsAttribute(ctx context.Context) schema.Attribute {
 	}).(schema.SingleNestedAttribute)
 	attribute.MarkdownDescription = "Timeouts of Terraform operations."
 	return attribute
+}
+
+// OnFailureAttribute returns the schema of the argument on_failure.
+func OnFailureAttribute() schema.Attribute {
+	return schema.StringAttribute{
+		Optional:            true,
+		MarkdownDescription: "If creation fails: `undo` deletes the instances (default), `keep` leaves them for debugging.",
+		Validators:          []validator.String{stringvalidator.OneOf(string(plan.Undo), string(plan.Keep))},
+	}
 }

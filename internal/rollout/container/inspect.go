@@ -7,50 +7,35 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lxc"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
 // contents is what the files of an image say.
-type contents struct {
-	passwd, group string
-	hasShell      bool
-}
+type contents struct{ passwd, group string }
 
-// inspect looks into the image if the specs name a user, or if their command needs a shell.
+// inspect looks into the image if the specs name a user or a group. New volumes need the numbers, and a wrong name must stop no instance.
 func (s *Setup) inspect(ctx context.Context, instances *instance.Client) error {
 	c := s.specs[0].Container
-	needsShell := slices.ContainsFunc(s.specs, func(spec renderer.Spec) bool { return lxc.NeedsShell(s.command(spec)) })
-	needsHome := s.App.LikeDocker && c.UID() != 0
-	if !c.NamesUser() && !needsHome && !needsShell {
+	if !c.NamesUser() && strings.Trim(strings.Join(c.Options.Groups, ""), "0123456789") == "" {
 		return nil
 	}
 	found, err := readImage(ctx, instances, s.reader())
 	if err != nil {
 		return fmt.Errorf("could not read the files of the image in a temporary instance: %w", err)
 	}
-	if needsShell && !found.hasShell {
-		return fmt.Errorf("%w: an argument of the command has a line break, or spaces and both kinds of quotes. Incus can't pass it without %s, "+
-			"which the image lacks. Put the text into `files` instead", inventory.ErrRefused, lxc.Shell)
+	account, err := launcher.FindAccount(cmp.Or(c.User, "0"), c.Options.Groups, found.passwd, found.group)
+	if err != nil {
+		return fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 	}
 	if c.NamesUser() {
-		if s.account, err = findAccount(c.User, found.passwd, found.group); err != nil {
-			return fmt.Errorf("%w: %w", inventory.ErrRefused, err)
-		}
-		s.userHome = s.account.home
-	}
-	if needsHome {
-		user, _ := lookUp(entries(found.passwd), "user", strconv.Itoa(c.UID())) // a number needs no entry
-		s.userHome = cmp.Or(user.rest[2], "/")
+		s.account = account
 	}
 	return nil
 }
@@ -112,6 +97,5 @@ func readContents(ctx context.Context, instances *instance.Client, name string) 
 			return found, fmt.Errorf("could not read %s: %w", path, err)
 		}
 	}
-	found.hasShell, err = files.Exists(lxc.Shell)
-	return found, err
+	return found, nil
 }

@@ -9,16 +9,16 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lxc"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/site"
 )
 
 // Titles of warnings.
 const (
 	shortStop     = "Short stop timeout"
-	emptyIgnored  = "Empty variables are ignored"
+	noLauncher    = "Started without the launcher"
 	groupsMissing = "Supplementary groups are missing"
 )
 
@@ -37,16 +37,18 @@ func Problems(where site.Site, spec renderer.Spec, image *app.ImageConfig) []inv
 	case len(image.Entrypoint) == 0 && (len(c.Args) == 0 || c.Args[0] == ""):
 		add("", errors.New("the image has no entrypoint, so `args` must begin with a program"))
 	}
-	if !AllowsLowLevel(where) {
-		all = append(all, restrictions(where, spec)...)
-	} else if c.Init && lxc.InitKillsAfter(c.StopSignal) {
-		add(shortStop, fmt.Errorf("with init = true, Incus kills the software one second after %s. Remove init, or use another stop_signal", c.StopSignal))
+	if err := checkSizes(spec); err != nil {
+		add("", err)
 	}
+	if AllowsLowLevel(where) {
+		return all
+	}
+	all = append(all, restrictions(where, spec)...)
 	user := c.User
 	if image != nil {
 		user = cmp.Or(user, image.User)
 	}
-	if why := withoutGroups(where, spec); why != "" && !strings.Contains(user, ":") && !slices.Contains([]string{"", "0", "root"}, user) {
+	if why := forbidsLowLevel(where); !strings.Contains(user, ":") && !slices.Contains([]string{"", "0", "root"}, user) {
 		devices := devicesOf(where, spec)
 		for _, name := range slices.Sorted(maps.Keys(devices)) {
 			if gid := devices[name]["gid"]; gid != "" && devices[name]["uid"] == "" {
@@ -60,13 +62,12 @@ func Problems(where site.Site, spec renderer.Spec, image *app.ImageConfig) []inv
 
 // restrictions returns the problems of a container in a project that forbids raw.lxc.
 func restrictions(s site.Site, spec renderer.Spec) []inventory.Problem {
-	forbids := fmt.Sprintf("project %s does not allow low-level settings", s.Project)
+	forbids := forbidsLowLevel(s)
 	all := []inventory.Problem{{Notice: shortStop, Err: fmt.Errorf("%s, so Incus kills instances one second after it has asked them to stop, "+
 		"regardless of stop_signal and stop_timeout. Software that needs more time to save its data can lose data. "+
 		"The image's program is also not process 1, so a daemon that outlives it keeps the instance running. To avoid this, %s", forbids, allowLowLevel)}}
-	if names := emptyVariables(spec); len(names) > 0 {
-		all = append(all, inventory.Problem{Notice: emptyIgnored, Err: fmt.Errorf("%s, so these empty variables are unset, or keep the image's value: %s. "+
-			"To avoid this, %s", forbids, strings.Join(names, ", "), allowLowLevel)})
+	if o := spec.Container.Options; o.Dropped != 0 || len(o.Groups) > 0 {
+		all = append(all, inventory.Problem{Err: fmt.Errorf("%s, which cap_drop and group_add need: ignore them in overrides, or %s", forbids, allowLowLevel)})
 	}
 	if len(spec.Container.Hosts) > 0 {
 		all = append(all, inventory.Problem{Err: fmt.Errorf("%s, which extra_hosts needs: remove extra_hosts, or %s", forbids, allowLowLevel)})
@@ -74,17 +75,26 @@ func restrictions(s site.Site, spec renderer.Spec) []inventory.Problem {
 	return all
 }
 
-// withoutGroups returns why a container can't have supplementary groups, or "" if it can.
-func withoutGroups(s site.Site, spec renderer.Spec) string {
-	release := make([]int, 3)
-	_, err := fmt.Sscanf(s.Server.LXCVersion(), "%d.%d.%d", &release[0], &release[1], &release[2])
-	switch {
-	case !AllowsLowLevel(s):
-		return fmt.Sprintf("project %s does not allow low-level settings", s.Project)
-	case err == nil && slices.Compare(release, []int{6, 0, 6}) < 0 && !app.IsTrue(configured(s, spec, "security.privileged")):
-		return fmt.Sprintf("they need LXC 6.0.6 or later, and the server has %s", s.Server.LXCVersion())
+func forbidsLowLevel(s site.Site) string {
+	return fmt.Sprintf("project %s does not allow low-level settings", s.Project)
+}
+
+// checkSizes refuses what Linux can't pass to a program.
+func checkSizes(spec renderer.Spec) error {
+	all := variables(spec)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if size := len(name + "=" + all[name]); size > launcher.MaxText {
+			return tooLarge("the variable "+name, size)
+		}
 	}
-	return ""
+	if size := len(strings.Join(slices.Concat(spec.Container.Command, spec.Container.Args), " ")); size > launcher.MaxText {
+		return tooLarge("the command", size)
+	}
+	return nil
+}
+
+func tooLarge(what string, size int) error {
+	return fmt.Errorf("%s has %d bytes, but Linux passes at most %d to a program. Put the text into a file", what, size, launcher.MaxText)
 }
 
 // Warnings returns the notices of Problems, and those that only the server's copy of the image reveals.
@@ -94,9 +104,14 @@ func (s *Setup) Warnings() []inventory.Problem {
 	}
 	spec := s.specs[0]
 	all := Problems(s.Site, spec, s.Image.Config)
-	if why, groups := withoutGroups(s.Site, spec), s.groups(spec); why != "" && len(groups) > 0 {
+	if why := s.withoutLauncher(spec); why != "" {
+		all = append(all, inventory.Problem{Notice: noLauncher, Err: fmt.Errorf("%s. So the program gets a terminal as its input, and neither "+
+			"empty variables nor supplementary groups. Incus gives up on it after ten restarts in a minute", why)})
+	}
+	if uid, _ := s.User(spec); uid != 0 && !AllowsLowLevel(s.Site) && len(s.groups(spec)) > 0 {
 		all = append(all, inventory.Problem{Notice: groupsMissing, Err: fmt.Errorf("the container's user doesn't get its supplementary groups (%s), "+
-			"because %s. If the software needs one of them, add it to `user`, as in \"USER:%d\"", joinIDs(groups, ", "), why, groups[0])})
+			"because %s. If the software needs one of them, add it to `user`, as in \"USER:%s\"",
+			strings.Join(s.groups(spec), ", "), forbidsLowLevel(s.Site), s.groups(spec)[0])})
 	}
 	return all
 }

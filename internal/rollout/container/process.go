@@ -4,13 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/kballard/go-shellquote"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lxc"
@@ -18,9 +17,12 @@ import (
 
 // process is how the image runs if a spec overrides nothing. Fields are empty if they are unknown.
 type process struct {
-	command []string
-	signal  string
-	user    account
+	command   []string
+	signal    string
+	dir       string
+	variables map[string]string
+	user      launcher.Account
+	complete  bool // it is from the server
 }
 
 // readProcess reads the server's copy of the image, in which Incus has looked up the user. If that fails, it also returns what the registry says.
@@ -35,43 +37,13 @@ func readProcess(ctx context.Context, server Incus, img image.Image) (process, e
 	}
 	return process{
 		command: kept.Args, signal: cmp.Or(p.signal, kept.Annotations["org.opencontainers.image.stopSignal"]),
-		user: account{uid: kept.UID, gid: kept.GID, groups: kept.Groups},
+		dir: kept.Cwd, variables: kept.Env, user: launcher.Account{UID: kept.UID, GID: kept.GID, Groups: kept.Groups}, complete: true,
 	}, nil
 }
 
-// initPrograms are the programs that Incus 7.0 always runs as process 1.
-var initPrograms = []string{"/init", "/sbin/init", "/s6-init", "/usr/bin/init"}
-
-var shellVariable = regexp.MustCompile(`^[A-Za-z_]\w*$`)
-
-// command returns the command that starts the main process, or nil if it is unknown. If a shell has to decode the arguments, env restores
-// the variables that dash drops, such as "discovery.type".
-func (s *Setup) command(spec renderer.Spec) []string {
-	command := s.arguments(spec)
-	hidden, passed := hiddenVariables(spec)
-	if !lxc.NeedsShell(command) && len(passed) == 0 {
-		return command
-	}
-	variables := map[string]string{}
-	if s.Image.Config != nil {
-		maps.Copy(variables, s.Image.Config.Env)
-	}
-	maps.Copy(hidden, spec.Config)
-	for key, value := range hidden {
-		if name, ok := strings.CutPrefix(key, "environment."); ok {
-			variables[name] = value
-		}
-	}
-	dropped := passed
-	for _, name := range slices.Sorted(maps.Keys(variables)) {
-		if !shellVariable.MatchString(name) {
-			dropped = append(dropped, name+"="+variables[name])
-		}
-	}
-	if len(dropped) == 0 {
-		return command
-	}
-	return slices.Concat([]string{"/usr/bin/env", "--"}, dropped, command)
+// isInit reports whether Incus 7.0 always runs a command as process 1.
+func isInit(command []string) bool {
+	return len(command) > 0 && slices.Contains([]string{"/init", "/sbin/init", "/s6-init", "/usr/bin/init"}, command[0])
 }
 
 // arguments returns the program and the arguments of the main process, or nil if they are unknown.
@@ -96,23 +68,15 @@ func (s *Setup) arguments(spec renderer.Spec) []string {
 	return command
 }
 
-// underInit reports whether the provider leaves the choice of process 1 to Incus, which usually takes LXC's init.
-func (s *Setup) underInit(spec renderer.Spec) bool {
-	c := spec.Container
-	return c.Init || c.PrefersInit && !lxc.InitKillsAfter(c.StopSignal) || len(s.command(spec)) == 0 ||
-		lxc.SetsCommand(spec.Config[renderer.SignalKey]+"\n"+fromProfiles(s.Site, renderer.SignalKey))
-}
-
 // signal returns the stop signal: the user's, else the App type's, else the image's, else SIGTERM. Under LXC's init, SIGINT takes the
 // place of a default signal that would leave the software only one second.
 func (s *Setup) signal(spec renderer.Spec) string {
 	standard := cmp.Or(lxc.Signal(s.process.signal), "SIGTERM")
-	command := s.arguments(spec)
-	isInit := len(command) > 0 && slices.Contains(initPrograms, command[0])
-	if s.underInit(spec) && !isInit && lxc.InitKillsAfter(standard) {
+	if s.withoutLauncher(spec) != "" && !isInit(s.arguments(spec)) && lxc.InitKillsAfter(standard) {
 		standard = "SIGINT"
 	}
-	return cmp.Or(spec.Container.StopSignal, standard)
+	chosen := spec.Container.StopSignal
+	return cmp.Or(lxc.Signal(strings.TrimPrefix(chosen, "SIG")), chosen, standard) // it may be a number
 }
 
 // check returns an error if the image or the networks lack something that a spec needs.
@@ -125,5 +89,5 @@ func (s *Setup) check(spec renderer.Spec) error {
 	if s.networks.gateway == "" && slices.ContainsFunc(spec.Container.Hosts, func(h renderer.Host) bool { return h.Address == renderer.HostGateway }) {
 		return errors.New("extra_hosts uses host-gateway, but the instance is on no managed bridge with an address. Write the address of the server instead")
 	}
-	return nil
+	return s.checkLauncher(spec)
 }

@@ -8,8 +8,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
-	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher/binary"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -17,7 +18,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lxc"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/site"
 )
@@ -45,8 +45,8 @@ type Setup struct {
 	specs    []renderer.Spec // of the new instances; they have the same user
 	networks networks
 	process  process
-	account  *account // the user whom the specs name; nil if they have no user, or a numeric one
-	userHome string   // empty if the user is the image's, or unknown
+	account  *launcher.Account // the user whom the specs name; nil if they have no user, or a numeric one
+	launcher string            // the program; empty if there is none for the image
 }
 
 // Prepare reads the image and the networks, and leaves nothing on the server. It returns nil if the plan creates no instance of a container
@@ -56,7 +56,7 @@ func Prepare(ctx context.Context, server Incus, instances *instance.Client, q Re
 	if !q.Image.Container || len(tasks) == 0 {
 		return nil, nil
 	}
-	s := &Setup{Request: q, first: tasks[0]}
+	s := &Setup{Request: q, first: tasks[0], launcher: binary.For(q.Image.Architecture)}
 	for _, t := range tasks {
 		s.specs = append(s.specs, q.Plan.Rendered[t.Replica.Key].Spec)
 	}
@@ -84,59 +84,23 @@ func (s *Setup) Configure(spec renderer.Spec, config map[string]string, devices 
 		return
 	}
 	own := renderer.Container{User: s.Owner(spec), WorkingDir: spec.Container.WorkingDir}
-	if command := s.command(spec); spec.Container.ChangesCommand() || lxc.NeedsShell(command) {
-		own.Command = lxc.Passable(command)
+	if spec.Container.ChangesCommand() {
+		own.Command = s.arguments(spec)
 	}
 	for key, value := range own.Config() {
 		config[key] = cmp.Or(spec.Config[key], value)
 	}
-	hidden, _ := hiddenVariables(spec)
-	maps.Copy(config, hidden)
-	if home := s.home(spec); home != "" {
-		config[renderer.HomeKey] = home
+	for name, value := range spec.Hidden {
+		if incusPasses(value) {
+			config["environment."+name] = value
+		}
 	}
+	lines := s.launch(spec, config)
 	if AllowsLowLevel(s.Site) {
-		config[renderer.SignalKey] = renderer.RawLXC(s.signal(spec), s.App.Container.StopSignal != "", s.lines(spec),
+		config[renderer.SignalKey] = renderer.RawLXC(s.signal(spec), s.App.Container.StopSignal != "", lines,
 			fromProfiles(s.Site, renderer.SignalKey), spec.Config[renderer.SignalKey])
 	}
 	s.networks.turnOffIPv6(config, devices)
-}
-
-// lines returns the provider's lines of raw.lxc, except the stop signal.
-func (s *Setup) lines(spec renderer.Spec) []string {
-	var all []string
-	if !s.underInit(spec) {
-		all = append(all, lxc.MainProcess(s.command(spec)))
-	}
-	for _, name := range emptyVariables(spec) {
-		all = append(all, renderer.EmptyVariable(name))
-	}
-	if groups := s.groups(spec); len(groups) > 0 {
-		all = append(all, "lxc.init.groups = "+joinIDs(groups, ","))
-	}
-	if len(spec.Container.Hosts) > 0 {
-		all = append(all, hostsMount)
-	}
-	return all
-}
-
-// emptyVariables returns the names of the variables with an empty value. Incus stores no empty values, so the image's would stay in force.
-func emptyVariables(spec renderer.Spec) []string {
-	var names []string
-	for _, key := range slices.Sorted(maps.Keys(spec.Config)) {
-		if name, ok := strings.CutPrefix(key, "environment."); ok && spec.Config[key] == "" {
-			names = append(names, name)
-		}
-	}
-	return names
-}
-
-func joinIDs(ids []int, separator string) string {
-	var texts []string
-	for _, id := range ids {
-		texts = append(texts, strconv.Itoa(id))
-	}
-	return strings.Join(texts, separator)
 }
 
 // Idle changes the configuration of a new instance so that it starts none of the image's software. LXC's init then reaps the processes
@@ -145,8 +109,11 @@ func (s *Setup) Idle(spec renderer.Spec, config map[string]string) {
 	if s == nil {
 		return
 	}
-	spec.Container = renderer.Container{Command: []string{"/bin/sleep", "365d"}, WorkingDir: "/", User: spec.Container.User, Init: true}
-	s.Configure(spec, config, map[string]map[string]string{})
+	spec.Container = renderer.Container{Command: []string{"/bin/sleep", "365d"}, WorkingDir: "/", User: spec.Container.User}
+	plain := *s
+	plain.launcher = ""
+	plain.Configure(spec, config, map[string]map[string]string{})
+	delete(config, launcher.Key)
 	maps.Copy(config, renderer.Container{Command: spec.Container.Command, WorkingDir: "/"}.Config()) // also if the argument config sets them
 	delete(config, app.KeyNICs)
 }

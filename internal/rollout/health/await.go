@@ -23,11 +23,13 @@ func (e GateError) Unwrap() error { return e.Err }
 // Await waits until an instance has been healthy for minHealthy, and returns the time at which it became healthy. It gives up at
 // the deadline. The limit parameter is used only in the error message.
 func (c *Checker) Await(ctx context.Context, s *Subject, minHealthy, limit time.Duration, deadline time.Time) (time.Time, error) {
-	gate := Gate{MinHealthy: minHealthy, Deadline: deadline}
+	gate, began := Gate{MinHealthy: minHealthy, Deadline: deadline}, c.Reader.Clock.Now()
 	gate.OnWait = c.progress(ctx, s.Name, &gate)
 	err := Wait(ctx, c.Reader.Clock, &gate, func(waited time.Duration) time.Duration {
 		interval := c.Interval
 		switch {
+		case !gate.Since().IsZero() && s.Urgent && !c.Checked(s): // only a request to Incus, and an exit prolongs the downtime
+			return min(interval, retry.CheckPause/2)
 		case !gate.Since().IsZero():
 			return interval
 		case s.Urgent && waited < retry.DowntimeCheckFor:
@@ -38,6 +40,12 @@ func (c *Checker) Await(ctx context.Context, s *Subject, minHealthy, limit time.
 		unhealthy := c.Check(ctx, s)
 		if s.ended {
 			gate.MinHealthy = 0
+		}
+		if unhealthy == nil && s.OnPass != nil {
+			s.OnPass()
+		}
+		if unhealthy != nil && !s.answered && !IsTerminal(unhealthy) {
+			return c.neverHealthy(s, c.Reader.Clock.Now().Sub(began), unhealthy)
 		}
 		return unhealthy
 	})

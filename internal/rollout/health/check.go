@@ -18,6 +18,13 @@ import (
 // ErrTaken means that a concurrent apply has changed or replaced an instance that this apply created.
 var ErrTaken = errors.New("another run is changing this App")
 
+// ErrExited is in the error of a check if the main process has ended for good.
+var ErrExited = errors.New("main process exited")
+
+type exitError struct{ error }
+
+func (exitError) Is(target error) bool { return target == ErrExited }
+
 // Checker checks the instances of one App.
 type Checker struct {
 	Reader  inventory.Reader
@@ -52,7 +59,16 @@ type Subject struct {
 	NeedsAgent bool
 	// Agentless reports whether a virtual machine was accepted although its agent never responded.
 	Agentless bool
+	// GuessUntil is when Await stops asking for a guessed port that has never answered; zero for never.
+	GuessUntil time.Time
+	// Unanswered is that port, once Await has stopped asking.
+	Unanswered int
+	// Patience is how long Await lets the checks fail before the first one passes; 0 for until the deadline.
+	Patience time.Duration
+	// OnPass is called by Await after each check that passes. It is optional.
+	OnPass func()
 
+	answered     bool
 	process      process
 	stoppedSince time.Time
 	ended        bool // the main process has ended as app.KeyEnds allows
@@ -61,7 +77,12 @@ type Subject struct {
 }
 
 // Reset clears the observed state of an instance after it has been stopped.
-func (s *Subject) Reset() { s.Seen, s.Started, s.setup, s.process = nil, false, setup{}, process{} }
+func (s *Subject) Reset() {
+	s.Seen, s.Started, s.answered, s.setup, s.process = nil, false, false, setup{}, process{}
+}
+
+// Restarted forgets the process that has exited.
+func (s *Subject) Restarted() { s.Seen, s.stoppedSince, s.process = nil, time.Time{}, process{} }
 
 // Target returns the instance's name and addresses, for the health check of its App type.
 func (s *Subject) Target() renderer.Target {
@@ -102,11 +123,12 @@ func (c *Checker) See(ctx context.Context, s *Subject) error {
 	if s.stoppedSince.IsZero() {
 		s.stoppedSince = now
 	}
-	err = fmt.Errorf("the main process of %s exited", s.Name)
+	err = exitError{fmt.Errorf("the main process of %s exited", s.Name)}
+	final := i.IsContainerImage() && i.Tags.Phase == app.Candidate && i.Status == incus.StatusStopped // nothing restarts it
 	if i.Status != incus.StatusStopped {
 		err = fmt.Errorf("instance %s is no longer running (status: %s)", s.Name, strings.ToLower(i.Status))
 	}
-	if now.Sub(s.stoppedSince) >= retry.RestartGrace {
+	if final || now.Sub(s.stoppedSince) >= retry.RestartGrace {
 		err = Finally(err)
 	}
 	return err
@@ -139,6 +161,9 @@ func (c *Checker) running(ctx context.Context, s *Subject) error {
 }
 
 func (c *Checker) check(ctx context.Context, s *Subject, a renderer.App) error {
+	if s.Unanswered != 0 {
+		a = withoutCheck(a)
+	}
 	running, ok := c.Type.(renderer.Running)
 	onlyRuns := ok && running.RunningIsHealthy(a)
 	fresh := s.Seen == nil || len(s.Seen.Addresses()) == 0 || onlyRuns || unchecked(c.Type, a, s.Seen)
@@ -159,7 +184,7 @@ func (c *Checker) check(ctx context.Context, s *Subject, a renderer.App) error {
 		unhealthy = errors.New("other Apps need the address of the instance")
 	}
 	if unhealthy == nil && (onlyRuns || unchecked(c.Type, a, s.Seen)) {
-		unhealthy = c.booted(s)
+		unhealthy = cmp.Or(c.booted(s), c.launched(ctx, s))
 	}
 	if unhealthy == nil {
 		unhealthy = c.reachable(ctx, s)
@@ -220,4 +245,9 @@ func (c *Checker) Stays(ctx context.Context, s *Subject, healthy, interval time.
 		}
 	}
 	return nil
+}
+
+// Checked reports whether the check of an instance asks for more than that it runs.
+func (c *Checker) Checked(s *Subject) bool {
+	return s.Unanswered == 0 && !unchecked(c.Type, s.App, s.Seen)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 )
 
 // Instances reads an instance without its runtime state, which is four times faster on Incus 6.0.4.
@@ -32,7 +33,24 @@ func (s *Subject) Startup() time.Duration {
 }
 
 // Answered reports whether the instance has passed a check since it was last stopped.
-func (s *Subject) Answered() bool { return !s.process.started.IsZero() }
+func (s *Subject) Answered() bool { return s.answered }
+
+// Proven reports whether the latest process of an instance has passed a check that asks for more than that it runs.
+func (c *Checker) Proven(s *Subject) bool { return !s.process.started.IsZero() && c.Checked(s) }
+
+// ErrRestarting means that the program of an instance keeps exiting.
+var ErrRestarting = errors.New("its program has exited several times, and waits for its next start")
+
+// launched returns ErrRestarting while the launcher delays a start. Incus shows such an instance as running.
+func (c *Checker) launched(ctx context.Context, s *Subject) error {
+	if s.Run != "" || s.Seen.Config[launcher.Key] == "" { // a new instance starts without delay, and sameProcess notices its restarts
+		return nil
+	}
+	if text, _, _ := c.ReadFile(ctx, s.Name, launcher.Waiting); text != "" {
+		return ErrRestarting
+	}
+	return nil
+}
 
 // sameProcess returns an error if the instance was restarted since it first passed a check. Software that comes back between two checks
 // would otherwise look healthy.
@@ -47,7 +65,7 @@ func (c *Checker) sameProcess(ctx context.Context, s *Subject, passed bool) erro
 	}
 	switch {
 	case p.started.IsZero():
-		if p.started = raw.LastUsedAt; !p.firstSeen.IsZero() {
+		if p.started, s.answered = raw.LastUsedAt, true; !p.firstSeen.IsZero() {
 			p.startup = c.Reader.Clock.Now().Sub(p.firstSeen)
 		}
 		return nil

@@ -59,6 +59,8 @@ type Image struct {
 	Fingerprint string // empty at plan time if the server has yet to download the image
 	Version     string // of the software; empty if unknown
 	Container   bool   // a container image (OCI) instead of a system image
+	// Architecture is Incus's name, such as "x86_64". It is known with Fingerprint.
+	Architecture string
 	// Config is what the registry says about exactly this image. It is nil for a system image, for a container image that was not
 	// downloaded from a registry, and if the registry can't be read.
 	Config *app.ImageConfig
@@ -162,6 +164,11 @@ func (s *search) download(ctx context.Context) (string, error) {
 	s.readRegistry(ctx)
 	if s.image.Digest != "" && s.ref.Digest == "" {
 		s.image.Source.Alias = s.repository() + "@" + s.image.Digest
+		if config := s.image.Config; config != nil {
+			if found, err := s.Incus.GetImage(ctx, fingerprintOf(config.Digest, config.Layers)); err == nil {
+				return found.Fingerprint, nil
+			}
+		}
 		fingerprint, err := s.Incus.EnsureImage(ctx, s.image.Source, s.instanceType())
 		if err == nil || s.Digest != "" || ctx.Err() != nil || errors.Is(err, incus.ErrImageServer) || errors.Is(err, incus.ErrImageHidden) {
 			return fingerprint, err
@@ -174,7 +181,7 @@ func (s *search) download(ctx context.Context) (string, error) {
 
 // adopt completes the image from the server's copy.
 func (s *search) adopt(ctx context.Context, found *incus.Image) {
-	s.image.Fingerprint, s.image.Container = found.Fingerprint, found.Properties["type"] == "oci"
+	s.image.Fingerprint, s.image.Architecture, s.image.Container = found.Fingerprint, found.Architecture, found.Properties["type"] == "oci"
 	s.readRegistry(ctx)
 	s.matchFingerprint()
 	s.image.Version = cmp.Or(s.App.Version, found.Properties["version"], Version(s.Kind, s.image.Config))

@@ -74,9 +74,12 @@ func (s *search) matchFingerprint() {
 // HasFingerprint reports whether any release of Incus computes this fingerprint for the image. Before 6.19, it is the digest. Then it is a
 // hash of the digests of the layers, and since 7.0.2 of the image's digest too.
 func HasFingerprint(config *app.ImageConfig, fingerprint string) bool {
-	hash := func(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text))) }
-	layers := strings.Join(config.Layers, "")
-	return "sha256:"+fingerprint == config.Digest || fingerprint == hash(layers) || fingerprint == hash(config.Digest+layers)
+	return "sha256:"+fingerprint == config.Digest || fingerprint == fingerprintOf("", config.Layers) ||
+		fingerprint == fingerprintOf(config.Digest, config.Layers)
+}
+
+func fingerprintOf(digest string, layers []string) string {
+	return fmt.Sprintf("%x", sha256.Sum256([]byte(digest+strings.Join(layers, ""))))
 }
 
 // unreadNotice says why the configuration is missing, and what that means.

@@ -28,8 +28,9 @@ func (c *Client) Create(ctx context.Context, node string, post incus.InstancesPo
 		return retry.WhileBusy(ctx, c.Clock, deadline, func() error { return c.create(ctx, node, post, creation) })
 	}
 	err := try()
-	if errors.Is(err, incus.ErrNoImage) && c.Download != nil { // the rollout or destroy of another App has deleted the image as unused
-		if err := c.Download(ctx, post.Type); err != nil {
+	// The rollout or destroy of another App has deleted the image as unused, or is still doing so.
+	for n := 0; n < 3 && errors.Is(err, incus.ErrNoImage) && c.Download != nil; n++ {
+		if err := errors.Join(c.Clock.Sleep(ctx, time.Duration(n)*retry.RetryPause), c.Download(ctx, post.Type)); err != nil {
 			return creation, err
 		}
 		err = try()

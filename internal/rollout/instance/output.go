@@ -3,6 +3,7 @@ package instance
 import (
 	"context"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -39,7 +40,19 @@ func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool
 		c.Log(ctx, "could not read the output of an instance", map[string]any{"instance": instance, "error": err.Error()})
 		return ""
 	}
-	const lines = 10
+	return excerpt(output)
+}
+
+var errorLine = regexp.MustCompile(`(?i)error|fatal|panic|exception|fail`)
+
+// excerpt returns the last lines of an output, after the last errors before them. An explanation or a stack trace often follows the error.
+func excerpt(output string) string {
+	const lastLines, errorLines = 25, 5
 	all := strings.Split(strings.TrimSpace(terminalCodes.ReplaceAllString(strings.ToValidUTF8(output, "�"), "")), "\n")
-	return strings.Join(all[max(0, len(all)-lines):], "\n")
+	cut := max(0, len(all)-lastLines)
+	earlier := slices.DeleteFunc(slices.Clone(all[:cut]), func(line string) bool { return !errorLine.MatchString(line) })
+	if earlier = earlier[max(0, len(earlier)-errorLines):]; len(earlier) > 0 {
+		earlier = append(earlier, "…")
+	}
+	return strings.Join(append(earlier, all[cut:]...), "\n")
 }

@@ -3,9 +3,11 @@ package instance
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lxc"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
@@ -31,12 +33,21 @@ func (c *Client) setState(ctx context.Context, name, action string, timeout time
 	})
 }
 
-// Start starts an instance. The request can fail because an earlier apply is already starting it, so after a failure Start waits
-// briefly for the instance to come up, then retries once.
+// Start starts an instance, and runs its post_start hooks.
 func (c *Client) Start(ctx context.Context, name string) error {
-	if err := c.resumeRestarts(ctx, name); err != nil {
+	raw, err := c.resumeRestarts(ctx, name)
+	if err == nil {
+		err = c.start(ctx, name)
+	}
+	if err != nil || raw.Running() {
 		return err
 	}
+	return c.runHooks(ctx, raw, launcher.PostStart)
+}
+
+// start starts an instance. The request can fail because an earlier apply is already starting it, so after a failure start waits
+// briefly for the instance to come up, then retries once.
+func (c *Client) start(ctx context.Context, name string) error {
 	err := c.setState(ctx, name, "start", 0, false)
 	if err == nil || errors.Is(err, incus.ErrNotFound) || errors.Is(err, incus.ErrBusy) || ctx.Err() != nil {
 		return err
@@ -76,12 +87,18 @@ func (c *Client) SetCommand(ctx context.Context, name string, command []string) 
 	if err != nil {
 		return err
 	}
-	config := renderer.Container{Command: lxc.Passable(command)}.Config()
-	if old := now.Config[renderer.CommandKey]; old == "" || old == config[renderer.CommandKey] {
+	config := renderer.Container{Command: command}.Config()
+	settings, launched := launcher.Parse(now.Config[launcher.Key])
+	switch old := now.Config[renderer.CommandKey]; {
+	case old == "" || old == config[renderer.CommandKey] || slices.Equal(settings.Command, command):
 		return nil
-	}
-	if raw := now.Config[renderer.SignalKey]; raw != "" {
-		config[renderer.SignalKey] = lxc.WithCommand(raw, command)
+	case launched:
+		settings.Command = command
+		if config[launcher.Key] = settings.Text(); old == launcher.Path {
+			delete(config, renderer.CommandKey)
+		}
+	case now.Config[renderer.SignalKey] != "":
+		config[renderer.SignalKey] = lxc.WithCommand(now.Config[renderer.SignalKey], command)
 	}
 	if err := c.Stop(ctx, name, false); err != nil { // stop before the patch, so that a retry after an interruption still sees the old command
 		return err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lxc"
@@ -23,6 +24,11 @@ func (c *Client) Stop(ctx context.Context, name string, vm bool) error {
 	raw, err := c.endRestarts(ctx, name)
 	if raw == nil {
 		return err
+	}
+	if raw.Running() {
+		if err := c.runHooks(ctx, raw, launcher.PreStop); err != nil && c.Warn != nil {
+			c.Warn("Hook failed", "%s\nThe instance was stopped all the same.", err)
+		}
 	}
 	limit := c.stopLimit(raw, vm)
 	if err = c.shutDown(ctx, name, limit); err == nil || ctx.Err() != nil {
@@ -107,11 +113,11 @@ func (c *Client) warnOfKill(raw *incus.Instance, limit time.Duration) {
 		lost = "The data on its volumes, and any snapshot taken after the stop, may be incomplete."
 	}
 	orInit := ""
-	if lxc.SetsCommand(raw.Config[renderer.SignalKey]) {
+	if settings, _ := launcher.Parse(raw.Config[launcher.Key]); !settings.Init && lxc.SetsCommand(raw.Config[renderer.SignalKey]) {
 		orInit = ", or init = true: process 1 ignores each signal for which it has no handler"
 	}
 	c.Warn("Instance killed", "instance %s did not stop within %s and was killed. %s "+
-		"If the software needs more time, increase stop_timeout. If it ignores the request to stop, set stop_signal%s.",
+		"If the software needs more time, increase stop_timeout (in Compose, stop_grace_period). If it ignores the request to stop, set stop_signal%s.",
 		raw.Name, retry.Text(limit), lost, orInit)
 }
 
@@ -155,16 +161,16 @@ func (c *Client) awaitRestart(ctx context.Context, name string) {
 	}
 }
 
-// resumeRestarts undoes endRestarts.
-func (c *Client) resumeRestarts(ctx context.Context, name string) error {
+// resumeRestarts undoes endRestarts. It returns the instance as it was.
+func (c *Client) resumeRestarts(ctx context.Context, name string) (*incus.Instance, error) {
 	raw, _, err := c.Incus.GetInstance(ctx, name)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if keys := inventory.ResumeRestarts(raw.Config); keys != nil {
-		return c.Tag(ctx, name, raw.Description, keys)
+		err = c.Tag(ctx, name, raw.Description, keys)
 	}
-	return nil
+	return raw, err
 }
 
 // isStopped reports whether an instance is stopped or gone.

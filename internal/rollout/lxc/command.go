@@ -2,63 +2,32 @@
 package lxc
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 )
 
-// Shell is the program that decodes the arguments that LXC can't pass.
-const Shell = "/bin/sh"
-
 const spaces = " \t\n\v\f\r"
 
-// CanPass reports whether LXC can pass an argument unchanged. It reads a command from one line, and knows quotes around whole words,
+// CanPass reports whether LXC can pass a command unchanged. It reads a command from one line, and knows quotes around whole words,
 // but no escapes.
-func CanPass(argument string) bool {
-	bothQuotes := strings.Contains(argument, `"`) && strings.Contains(argument, "'")
-	return !strings.ContainsAny(argument, "\r\n") && (isBare(argument) || !bothQuotes)
+func CanPass(command []string) bool {
+	return !slices.ContainsFunc(command, func(argument string) bool {
+		bothQuotes := strings.Contains(argument, `"`) && strings.Contains(argument, "'")
+		return strings.ContainsAny(argument, "\r\n") || bothQuotes && !isBare(argument)
+	})
 }
 
 func isBare(argument string) bool {
 	return argument != "" && !strings.ContainsAny(argument, spaces) && argument[0] != '"' && argument[0] != '\''
 }
 
-// NeedsShell reports whether Passable changes a command.
-func NeedsShell(command []string) bool {
-	return slices.ContainsFunc(command, func(argument string) bool { return !CanPass(argument) })
-}
-
-// decoder replaces the shell with the command in its arguments, after it has decoded their octal escapes. The x protects line breaks at the
-// end of an argument. The variable has a name that users can't set.
-const decoder = `for HOMELABOPS_WORD do shift; HOMELABOPS_WORD=$(printf %bx "$HOMELABOPS_WORD"); set -- "$@" "${HOMELABOPS_WORD%x}"; done; exec "$@"`
-
-// Passable returns a command that LXC can pass, and whose process gets exactly the given arguments.
-func Passable(command []string) []string {
-	if !NeedsShell(command) {
-		return command
-	}
-	encoded := []string{Shell, "-c", decoder, "sh"}
-	for _, argument := range command {
-		var word strings.Builder
-		for _, b := range []byte(argument) {
-			if strings.IndexByte(spaces+`"'\`, b) >= 0 {
-				fmt.Fprintf(&word, `\0%03o`, b)
-			} else {
-				word.WriteByte(b)
-			}
-		}
-		encoded = append(encoded, word.String())
-	}
-	return encoded
-}
-
 // mainProcess begins the lines of MainProcess. The first line turns off LXC's init.
 const mainProcess = "lxc.execute.cmd =\nlxc.init.cmd = "
 
-// MainProcess returns the lines that run a command as process 1.
+// MainProcess returns the lines that run a command as process 1; see CanPass.
 func MainProcess(command []string) string {
 	var words []string
-	for _, argument := range Passable(command) {
+	for _, argument := range command {
 		switch {
 		case isBare(argument):
 			words = append(words, argument)

@@ -1,7 +1,6 @@
 package lxc
 
 import (
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -32,7 +31,7 @@ func parse(t *testing.T, raw string) []string {
 	return words
 }
 
-func FuzzProcessGetsEachArgumentUnchanged(f *testing.F) {
+func FuzzLXCReadsWhatItCanPass(f *testing.F) {
 	for _, argument := range []string{
 		"", " ", "a b", "it's", `"q"`, `a"b'c`, `'a' "b"`, `"'`, `\`, `\\n \c %s \0101`, "a\nb\n\n", "\r", "\t1", "$(id) `id` *", "-n", "ä ö", "x",
 		"\nlxc.hook.start-host = /bin/false", "# From the argument config:",
@@ -41,17 +40,8 @@ func FuzzProcessGetsEachArgumentUnchanged(f *testing.F) {
 		f.Add("\n", argument)
 	}
 	f.Fuzz(func(t *testing.T, a, b string) {
-		if strings.ContainsRune(a+b, 0) {
-			return
-		}
-		command := []string{"printf", `%s\0`, a, b}
-		got := parse(t, MainProcess(command))
-		if !slices.Equal(got, Passable(command)) {
-			t.Fatalf("LXC reads %q, want %q", got, Passable(command))
-		}
-		out, err := exec.CommandContext(t.Context(), got[0], got[1:]...).Output()
-		if want := a + "\x00" + b + "\x00"; err != nil || string(out) != want {
-			t.Errorf("the process got %q (%v), want %q", out, err, want)
+		if command := []string{"printf", a, b}; CanPass(command) && !slices.Equal(parse(t, MainProcess(command)), command) {
+			t.Errorf("LXC reads %q, want %q", parse(t, MainProcess(command)), command)
 		}
 	})
 }

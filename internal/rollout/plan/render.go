@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
@@ -195,7 +196,7 @@ func added(i *inventory.Instance, want Rendered) []string {
 		if prefix == "environment" && i.HasImageVariables() || key == renderer.HomeKey && want.Spec.Container.NamesUser() {
 			continue
 		}
-		if want.Spec.SetsForService(key) {
+		if key == launcher.Key || want.Spec.SetsForService(key) {
 			continue
 		}
 		if _, identity := want.identity[key]; !identity && !slices.Contains([]string{"user", "limits", "volatile", "image", "oci"}, prefix) {

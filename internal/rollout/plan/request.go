@@ -1,6 +1,8 @@
 package plan
 
 import (
+	"time"
+
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
@@ -13,6 +15,19 @@ type Request struct {
 	Others   Others
 	// Ended is set if the main processes have ended as app.KeyEnds allows. The instances then stay stopped.
 	Ended bool
+	// Alone is set for all Apps of a group if those that get new instances can't touch data. Only they stop, and no restore point is taken.
+	Alone bool
+	Start Startup
+}
+
+// Startup is how an App starts among the others of its group. The zero value waits for each upstream until that is healthy.
+type Startup struct {
+	// Loose names the upstream Apps that may be healthy only when this App runs.
+	Loose []string
+	// Retry is set if a failed program is started again, although Incus doesn't restart its instance.
+	Retry bool
+	// Patience is how long the checks of a new instance may fail before the first one passes; 0 for until the deadline.
+	Patience time.Duration
 }
 
 // Prior is what Terraform's state says about an App.
@@ -67,7 +82,7 @@ func (r Request) OldApp(key string) renderer.App {
 	if r.Prior.Config != nil {
 		was := r.Prior.Config.AppOf(key)
 		a.Params, a.Environment, a.Health = was.Params, was.Environment, was.Health // secrets are write-only, so their old values are unknown
-		a.Config, a.IgnoresImageCheck = was.Config, was.IgnoresImageCheck
+		a.Config, a.IgnoresImageCheck, a.HealthGuessed = was.Config, was.IgnoresImageCheck, was.HealthGuessed
 	}
 	return a
 }

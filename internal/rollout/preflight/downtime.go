@@ -65,7 +65,10 @@ func (e Estimate) String() string {
 func Downtime(ctx context.Context, changes []Change) Estimate {
 	var e Estimate
 	handover, measured := lastHandover(changes)
-	if measured {
+	if changes[0].Want.Alone {
+		changes = slices.DeleteFunc(slices.Clone(changes), func(c Change) bool { return !c.Plan.Has(plan.Replace) })
+		e.add(usualLaunch, "to stop")
+	} else if measured {
 		e.add(handover, "to stop and to take snapshots, as in the last update")
 	} else {
 		e.add(usualHandover, "to stop and to take snapshots")
@@ -76,12 +79,12 @@ func Downtime(ctx context.Context, changes []Change) Estimate {
 		c.addData(ctx, &e, measured)
 		var s start
 		for _, name := range c.Want.App.Named() {
-			if starts[name].total() > s.total() {
+			if starts[name].software > s.software {
 				s = starts[name]
 			}
 		}
 		own := c.start()
-		s.software, s.gate = s.software+own.software, s.gate+own.gate
+		s.software, s.gate = s.software+own.software, own.gate // a dependent starts at the first passing check
 		if starts[c.Want.App.Name] = s; s.total() > slowest.total() {
 			slowest = s
 		}
@@ -115,10 +118,13 @@ func (c Change) start() start {
 	if c.Want.Endpoint != nil || len(a.Ports) > 0 || c.Plan.Strategy == plan.MajorUpgrade || a.Isolated && a.Config[app.KeyEnds] != app.MustEnd {
 		s.gate = c.Want.Rollout.MinHealthyTime // other clients reach the instance as soon as it listens
 	}
+	if c.Want.Alone || a.SharesRestorePoints() && !c.Plan.Has(plan.Create, plan.Replace) || count == 0 {
+		s.gate = 0
+	}
 	if parallel := max(c.Want.Rollout.Parallel(c.Want.Replicas, count), 1); c.Plan.Joint || a.SharesRestorePoints() {
 		rounds = (count + parallel - 1) / parallel
 	}
-	return start{s.software * time.Duration(rounds), s.gate * time.Duration(rounds)}
+	return start{s.software * time.Duration(rounds), s.gate}
 }
 
 // lastHandover returns app.KeyHandover of the newest instance that has it.
@@ -139,7 +145,7 @@ func (c Change) addData(ctx context.Context, e *Estimate, measured bool) {
 	var most int64
 	upgrades := c.Plan.Strategy == plan.MajorUpgrade
 	for _, t := range c.Plan.Tasks {
-		if t = c.refreshed(t); t.Current == nil {
+		if t = c.refreshed(t); t.Current == nil || c.Want.Alone {
 			continue
 		}
 		var bytes int64

@@ -6,12 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/kballard/go-shellquote"
-
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lxc"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
@@ -98,13 +95,6 @@ var features = []feature{
 		},
 	},
 	{
-		extension: "network_allocations_network", since: "7.0.2 (or 7.3)", instead: "put the command into a script in `files`",
-		use: func(u usage) string {
-			n := slices.IndexFunc(slices.Concat(u.spec.Container.Command, u.spec.Container.Args), getsBackslashes)
-			return when(u.container && n >= 0, fmt.Sprintf("passing the special characters in element %d of the command unchanged", n+1))
-		},
-	},
-	{
 		extension: incus.RecommendedExtension, since: incus.Recommended, notice: "Login may fail",
 		instead: "use an access token with only letters, digits and the characters -_.~$&+,;= in `image_remotes`",
 		use: func(u usage) string {
@@ -119,13 +109,6 @@ func when(condition bool, text string) string {
 		return text
 	}
 	return ""
-}
-
-// getsBackslashes reports whether Incus 7.0.1 changes an argument. It quotes the argument for a shell, but LXC knows only quotes
-// around a whole word. Since 6.14, parentheses are safe.
-func getsBackslashes(argument string) bool {
-	quoted := strings.NewReplacer(`\(`, "(", `\)`, ")").Replace(shellquote.Join(argument))
-	return quoted != argument && quoted != "'"+argument+"'" || !lxc.CanPass(argument)
 }
 
 // missingFeatures returns a problem for each feature that a new instance uses and the server lacks.

@@ -148,6 +148,11 @@ type Rollout struct {
 	Outside   []string        // the volumes that the restore point leaves out
 }
 
+// Without returns the Rollout of Apps that can't touch data. Its restore point has no volume, and is never taken.
+func Without(owner string) Rollout {
+	return Rollout{Point: Point{Name: owner + "-none", Owner: owner, Joint: true}}
+}
+
 // Prepare reads what a joint rollout of the given Apps needs. It changes nothing.
 func (s *Store) Prepare(ctx context.Context, changes []Change) (Rollout, error) {
 	r := Rollout{Point: Point{Owner: changes[0].Owner(), Joint: true, Reason: SameImage}}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -112,8 +113,12 @@ func (s *Store) KeepAbandoned(ctx context.Context, candidate, old *inventory.Ins
 	if err := s.Keep(ctx, p); err != nil {
 		return fmt.Errorf("%w. To roll back without keeping what the new version wrote, delete instance %s", err, candidate.Name)
 	}
+	var places []string
+	for _, v := range p.Volumes {
+		places = append(places, fmt.Sprintf("volume %s in pool %s", v.Name, v.Pool))
+	}
 	s.Volumes.Warn("Data of the interrupted update kept", "instance %s of an interrupted apply has run, and clients may have written to it. "+
-		"The rollback returns to the data from before that apply. The newer data is in the snapshots named %s. "+
-		"Delete them when you no longer need them.", candidate.Name, p.Name)
+		"The rollback returns to the data from before that apply. The newer data is in snapshot %s of %s. "+
+		"Delete it when you no longer need it.", candidate.Name, p.Name, strings.Join(places, ", and of "))
 	return nil
 }

@@ -92,7 +92,7 @@ func expectedPoint(changes []Change, volumes []Volume) []Point {
 			p.Reason = Update
 		}
 	}
-	if !takes {
+	if !takes || changes[0].Want.Alone {
 		return nil
 	}
 	for _, v := range withVolumes(nil, volumes) {

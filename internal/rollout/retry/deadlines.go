@@ -47,6 +47,10 @@ const (
 	RestartGrace = 2 * time.Second
 	// RestartLimit is how long Incus may show an instance as stopped while it restarts the instance after a crash.
 	RestartLimit = 5 * time.Second
+	// NeighbourLimit is how long an App waits for another one of its group, which may in turn be waiting for it.
+	NeighbourLimit = 5 * time.Second
+	// GuessLimit is how long the first instance of an App may take to listen on a port that the provider has guessed.
+	GuessLimit = time.Minute
 	// AgentLimit is how long to wait for the agent of a virtual machine that may have none.
 	AgentLimit = 90 * time.Second
 	// SetupGrace is how long the software may take to start if cloud-init could not install all packages.

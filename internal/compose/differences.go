@@ -1,0 +1,114 @@
+package compose
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+)
+
+// Difference is a way in which a service doesn't see what it would see in Docker, although its keys are honoured.
+type Difference struct {
+	Name string
+	Text string // for the plan and the reference
+
+	affects func(Service, types.ServiceConfig) bool // nil if it affects all services
+}
+
+// Differences has all that `make test-docker` finds. The reference of Compose keys shows them, with their reasons.
+var Differences = []Difference{
+	{"terminal", "The output is a terminal, so a program may print colours.", nil},
+	{"capabilities", "Without cap_drop, root has all capabilities, but only inside its container.", nil},
+	{"identity", "There are further variables, and /etc/resolv.conf names the bridge.", nil},
+	{"run", "If /run is empty in the image, each start empties it.", nil},
+	{"update", "An update that can touch data restarts all services.", nil},
+	{
+		"setuid", "With cap_drop and a user other than root, a setuid program can still get SETUID, SETGID and SETPCAP, unless you set no-new-privileges.",
+		func(s Service, _ types.ServiceConfig) bool { return s.App.Container.Options.Dropped != 0 },
+	},
+	{
+		"owner", "A relative folder, and a new volume at a path that the image lacks, belong to the service's user or are writable for all.",
+		func(s Service, _ types.ServiceConfig) bool { return len(s.App.Volumes) > 0 },
+	},
+	{
+		"unmapped", "In a read-only folder of the server, all files belong to user 65534.",
+		hasReadOnlyHostPath,
+	},
+	{
+		"mode", "configs and secrets have the mode and uid that you write, also from a file. The defaults are 0644 and root.",
+		func(_ Service, c types.ServiceConfig) bool { return len(c.Configs)+len(c.Secrets) > 0 },
+	},
+	{
+		"tmpfs", "A tmpfs allows programs to run, and its mode defaults to 1777.",
+		func(s Service, _ types.ServiceConfig) bool {
+			return slices.ContainsFunc(s.App.Tmpfs, func(t renderer.Tmpfs) bool { return t.Path != renderer.SharedMemoryPath })
+		},
+	},
+	{
+		"volumes_from", "volumes_from with :ro is read-only.",
+		func(_ Service, c types.ServiceConfig) bool {
+			return strings.Contains(strings.Join(c.VolumesFrom, " "), ":ro")
+		},
+	},
+	{
+		"domainname", "domainname is part of the host name.",
+		func(_ Service, c types.ServiceConfig) bool { return c.DomainName != "" && c.Hostname != "" },
+	},
+	{
+		"networks", "All services reach each other, whatever their networks are.",
+		func(_ Service, c types.ServiceConfig) bool {
+			return len(c.Networks) > 1 || len(c.Networks) == 1 && !slices.Contains(slices.Collect(maps.Keys(c.Networks)), "default")
+		},
+	},
+	{
+		"ipv6", "ports are published only on IPv4.",
+		func(s Service, _ types.ServiceConfig) bool {
+			return slices.ContainsFunc(s.App.Ports, func(p app.Published) bool { return !p.Address.IsValid() })
+		},
+	},
+	{
+		"replicas", "The name of a service leads only to its first replica.",
+		func(s Service, _ types.ServiceConfig) bool { return s.App.Replicas > 1 },
+	},
+	{
+		"on-failure", "on-failure has no limit. A service that may end then runs under an init, and any other is also restarted after status 0.",
+		func(_ Service, c types.ServiceConfig) bool {
+			return strings.HasPrefix(c.Restart, "on-failure") ||
+				c.Deploy != nil && c.Deploy.RestartPolicy != nil && c.Deploy.RestartPolicy.Condition == "on-failure"
+		},
+	},
+}
+
+func hasReadOnlyHostPath(s Service, _ types.ServiceConfig) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(s.App.Devices)), func(d map[string]string) bool { return app.OfItsHost(d) && d["readonly"] != "" })
+}
+
+// Everywhere returns the note about the Differences that affect all services.
+func Everywhere() Note {
+	n := Note{Title: Differs, Text: "all services:"}
+	for _, d := range Differences {
+		if d.affects == nil {
+			n.Text += " " + d.Text
+		}
+	}
+	return n
+}
+
+func (r *reader) differenceNotes(services []Service) (all []Note) {
+	for _, d := range Differences {
+		var names []string
+		for _, s := range services {
+			if d.affects != nil && d.affects(s, r.project.Services[s.Name]) {
+				names = append(names, s.Name)
+			}
+		}
+		if len(names) > 0 {
+			all = append(all, Note{Differs, strings.Join(names, ", ") + ": " + d.Text})
+		}
+	}
+	return all
+}

@@ -1,0 +1,106 @@
+//go:build linux
+
+// Command program is the launcher. It uses no file of the image besides /etc/passwd and /etc/group, so the image needs no shell.
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"os/exec"
+	"runtime"
+	"strconv"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
+)
+
+// Capabilities belong to a thread, so the thread that drops them must be the one that executes the program.
+func init() { runtime.LockOSThread() }
+
+const (
+	// asInit is the command with which the launcher runs its arguments as a child, after it has become the user.
+	asInit = "init"
+	// asDaemonInit is asInit for launcher.Settings.Daemon.
+	asDaemonInit = "daemon-init"
+	// prepared exists from just before the main process starts.
+	prepared = launcher.Folder + "/prepared"
+)
+
+func main() {
+	err := run(os.Args[1:])
+	fmt.Fprintln(os.Stderr, "launcher:", err)
+	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
+		os.Exit(127)
+	}
+	os.Exit(126)
+}
+
+// run returns only if the program could not be started.
+func run(arguments []string) error {
+	s, known := launcher.Parse(os.Getenv(launcher.Variable))
+	switch {
+	case len(arguments) > 1 && os.Getpid() == 1 && (arguments[0] == asInit || arguments[0] == asDaemonInit):
+		return runAsInit(arguments[1:], arguments[0] == asDaemonInit)
+	case !known:
+		return fmt.Errorf("%s is not set. Start the launcher with `incus exec`", launcher.Variable)
+	case len(arguments) == 0 && (os.Getpid() == 1 || os.Getppid() == 1):
+		return start(s)
+	case len(arguments) > 1 && arguments[0] == launcher.Exec:
+		return become(s, arguments[1:])
+	case len(arguments) == 2 && (arguments[0] == launcher.PostStart || arguments[0] == launcher.PreStop):
+		if n, err := strconv.Atoi(arguments[1]); err == nil && n >= 0 && n < len(s.Hooks(arguments[0])) {
+			return runHook(s, s.Hooks(arguments[0])[n])
+		}
+	}
+	return fmt.Errorf("usage: %s %s COMMAND [ARGUMENT...]", launcher.Path, launcher.Exec)
+}
+
+// start prepares the container, and starts its main process.
+func start(s launcher.Settings) error {
+	_ = os.Mkdir(launcher.Folder, 0o755) // only root can
+	pace()
+	if os.Getuid() == 0 { // a restricted project starts the launcher as the user
+		if err := errors.Join(prepareNetwork(s), prepareFiles(s)); err != nil {
+			return err
+		}
+	}
+	if !s.Stdin {
+		if err := closeInput(); err != nil {
+			return fmt.Errorf("could not close the input: %w", err)
+		}
+	}
+	_ = os.WriteFile(prepared, nil, 0o644)
+	switch {
+	case s.OnFailure:
+		return restartOnFailure(append([]string{launcher.Path, launcher.Exec}, s.Command...))
+	case s.Daemon:
+		return become(s, append([]string{launcher.Path, asDaemonInit}, s.Command...))
+	case s.Init:
+		return become(s, append([]string{launcher.Path, asInit}, s.Command...))
+	}
+	return become(s, s.Command)
+}
+
+func runHook(s launcher.Settings, h launcher.Hook) error {
+	for end := time.Now().Add(15 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+		if _, err := os.Stat(prepared); err == nil {
+			break
+		}
+	}
+	variables := map[string]string{}
+	maps.Copy(variables, s.Variables)
+	maps.Copy(variables, h.Variables)
+	s.User, s.Dir, s.Variables = cmp.Or(h.User, s.User), cmp.Or(h.Dir, s.Dir), variables
+	return become(s, h.Command)
+}
+
+// note reports a problem with which the program can still run.
+func note(doing string, err error) {
+	if err != nil {
+		fmt.Fprintf(os.Stderr, "launcher: could not %s: %s\n", doing, err)
+	}
+}

@@ -1,0 +1,86 @@
+//go:build linux
+
+package main
+
+import (
+	"errors"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// all stands for all other processes of the container, in kill and wait.
+const all = -1
+
+// supervisor is process 1. It passes signals on, and reaps orphans.
+type supervisor struct {
+	signals   chan os.Signal
+	status    int  // of the process that has ended last, as a shell shows it
+	signalled bool // it has passed on a signal
+}
+
+// supervise runs a command as a child, until that ends.
+func supervise(command []string) (*supervisor, error) {
+	s := &supervisor{signals: make(chan os.Signal, 256)}
+	signal.Notify(s.signals)
+	return s, execute(command, func(path string, command []string) error {
+		child, err := syscall.ForkExec(path, command, &syscall.ProcAttr{Env: os.Environ(), Files: []uintptr{0, 1, 2}})
+		if err == nil {
+			s.await(child)
+		}
+		return err
+	})
+}
+
+// await passes signals on to a process, or to all, until it has ended.
+func (s *supervisor) await(process int) {
+	for !s.reap(process) {
+		if one := (<-s.signals).(syscall.Signal); one != unix.SIGCHLD && one != unix.SIGURG { // Go sends itself SIGURG
+			s.signalled = unix.Kill(process, one) == nil
+		}
+	}
+}
+
+// reap collects the processes that have ended. It reports whether the awaited one is among them, or none is left.
+func (s *supervisor) reap(awaited int) bool {
+	for {
+		var result unix.WaitStatus
+		pid, err := unix.Wait4(all, &result, unix.WNOHANG, nil)
+		if pid <= 0 {
+			return errors.Is(err, unix.ECHILD)
+		}
+		if s.status = result.ExitStatus(); result.Signaled() {
+			s.status = 128 + int(result.Signal())
+		}
+		if pid == awaited {
+			return true
+		}
+	}
+}
+
+func runAsInit(command []string, daemon bool) error {
+	s, err := supervise(command)
+	if err != nil {
+		return err
+	}
+	if daemon && s.status == 0 && !s.signalled {
+		s.await(all)
+	}
+	os.Exit(s.status)
+	return nil
+}
+
+// restartOnFailure reboots the container if its program fails, unless it was asked to stop.
+func restartOnFailure(command []string) error {
+	s, err := supervise(command)
+	if err != nil {
+		return err
+	}
+	if s.status != 0 && !s.signalled && !isCandidate() {
+		note("restart the container", unix.Reboot(unix.LINUX_REBOOT_CMD_RESTART))
+	}
+	os.Exit(s.status)
+	return nil
+}

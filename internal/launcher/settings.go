@@ -1,0 +1,95 @@
+// Package launcher has what the provider and the launcher share. The launcher is a small static program that the provider puts into each
+// instance of a container image. It prepares what Docker would, and then becomes the image's program.
+package launcher
+
+import (
+	"encoding/json"
+	"strings"
+)
+
+// Paths in an instance.
+const (
+	Path = "/.launcher"
+	// Folder is in memory, so each start finds it empty.
+	Folder = "/dev/.launcher"
+	// Waiting exists while the launcher delays a restart.
+	Waiting = Folder + "/waiting"
+)
+
+const (
+	// Variable has the Settings as JSON. Unlike a file, it is written with the instance, and the software can't change it.
+	Variable = "HOMELABOPS_LAUNCH"
+	// Key is the Incus key of Variable.
+	Key = "environment." + Variable
+	// MaxText is the size in bytes that Linux allows for one variable with its name, or for one argument.
+	MaxText = 128<<10 - 1
+)
+
+// Settings say how the main process of an instance runs. The JSON names in this file are part of app.Format.
+type Settings struct {
+	Command []string `json:"command"`
+	User    string   `json:"user,omitempty"` // "USER" or "USER:GROUP", by name or number; empty to stay who LXC has chosen
+	Dir     string   `json:"dir,omitempty"`
+	// Variables are those that Incus can't pass: empty ones, those with a line break, and the image's HOME.
+	Variables map[string]string `json:"variables,omitempty"`
+	// Derived names the variables that neither the image nor the user sets, of HOME, HOSTNAME and TERM.
+	Derived  []string `json:"derived,omitempty"`
+	Hosts    []string `json:"hosts,omitempty"`     // further lines of /etc/hosts
+	ReadOnly []string `json:"read_only,omitempty"` // paths of files
+	Init     bool     `json:"init,omitempty"`      // the launcher stays process 1, passes signals on, and reaps orphans
+	Daemon   bool     `json:"daemon,omitempty"`    // with Init: the program may move itself to the background
+	Options
+}
+
+// Options are the settings of the user that only the launcher can honour.
+type Options struct {
+	Groups          []string `json:"groups,omitempty"`  // further groups, by name or number
+	Dropped         uint64   `json:"dropped,omitempty"` // a bit for each capability that no process gets
+	NoNewPrivileges bool     `json:"no_new_privileges,omitempty"`
+	Umask           *int     `json:"umask,omitempty"`
+	Stdin           bool     `json:"stdin,omitempty"` // the input is the console instead of empty
+	Unset           []string `json:"unset,omitempty"` // names of variables that the image may have
+	// OnFailure restarts the instance unless the program ends with status 0. Incus can't tell the two apart.
+	OnFailure bool   `json:"on_failure,omitempty"`
+	PostStart []Hook `json:"post_start,omitempty"`
+	PreStop   []Hook `json:"pre_stop,omitempty"`
+}
+
+// Hook is a command that runs beside the main process. Its empty fields are those of the Settings.
+type Hook struct {
+	Command   []string          `json:"command"`
+	User      string            `json:"user,omitempty"`
+	Dir       string            `json:"dir,omitempty"`
+	Variables map[string]string `json:"variables,omitempty"`
+}
+
+// The commands of the launcher. Without one, it starts the main process.
+const (
+	Exec      = "exec" // runs its arguments like the main process
+	PostStart = "post_start"
+	PreStop   = "pre_stop"
+)
+
+// Hooks returns the hooks for the command PostStart or PreStop.
+func (o Options) Hooks(command string) []Hook {
+	if command == PostStart {
+		return o.PostStart
+	}
+	return o.PreStop
+}
+
+// Text returns the value of Variable.
+func (s Settings) Text() string {
+	var text strings.Builder
+	encoder := json.NewEncoder(&text)
+	encoder.SetEscapeHTML(false)
+	_ = encoder.Encode(s) // can't fail for strings and numbers
+	return strings.TrimSpace(text.String())
+}
+
+// Parse reads the value of Variable. It reports false for an instance without a launcher.
+func Parse(text string) (Settings, bool) {
+	var s Settings
+	err := json.Unmarshal([]byte(text), &s)
+	return s, err == nil && len(s.Command) > 0
+}

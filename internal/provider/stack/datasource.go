@@ -1,0 +1,105 @@
+package stack
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+
+	"github.com/hashicorp/terraform-plugin-framework/datasource"
+	"github.com/hashicorp/terraform-plugin-framework/datasource/schema"
+	"github.com/hashicorp/terraform-plugin-framework/diag"
+	"github.com/hashicorp/terraform-plugin-framework/path"
+	"github.com/hashicorp/terraform-plugin-framework/tfsdk"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/source"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
+)
+
+type healthModel struct {
+	Name     string                    `tfsdk:"name"`
+	Healthy  bool                      `tfsdk:"healthy"`
+	Services map[string]*serviceHealth `tfsdk:"services"`
+}
+
+// serviceHealth lacks the output of a failed check, which could put a secret into the state.
+type serviceHealth struct {
+	Healthy bool   `tfsdk:"healthy"`
+	Status  string `tfsdk:"status"`
+}
+
+// NewHealthSource returns the data source homelabops_stack_health.
+func NewHealthSource() datasource.DataSource {
+	return source.New(source.Source{Name: "stack_health", Attempted: "check the stack", Read: readHealth, Schema: schema.Schema{
+		MarkdownDescription: "Runs the health check of each service of a stack once, for a `check` block.",
+		Attributes: map[string]schema.Attribute{
+			"name":    schema.StringAttribute{Required: true, MarkdownDescription: "Name of the stack."},
+			"healthy": schema.BoolAttribute{Computed: true, MarkdownDescription: "Whether all services are healthy."},
+			"services": schema.MapNestedAttribute{
+				Computed: true, MarkdownDescription: "Services, by their name in the Compose file.",
+				NestedObject: schema.NestedAttributeObject{Attributes: map[string]schema.Attribute{
+					"healthy": schema.BoolAttribute{Computed: true, MarkdownDescription: "Whether the status is `healthy`, `running` or `completed`."},
+					"status": schema.StringAttribute{Computed: true, MarkdownDescription: "`healthy`, `unhealthy`, `restarting`, `completed`, `stopped` or " +
+						"`missing`. It is `running` if the service has no check, or one with a value from `secrets_wo`."},
+				}},
+			},
+		},
+	}})
+}
+
+func readHealth(ctx context.Context, c *connection.Connection, config tfsdk.Config) (any, diag.Diagnostics) {
+	m := healthModel{Healthy: true, Services: map[string]*serviceHealth{}}
+	diags := config.GetAttribute(ctx, path.Root("name"), &m.Name)
+	all, err := observe(ctx, c.Engine, m.Name, nil)
+	if err != nil {
+		return nil, append(diags, c.Diagnose(ctx, fmt.Sprintf("check stack %q", m.Name), err))
+	}
+	if m.Name == "" || all.empty() {
+		diags.AddError("No such stack", fmt.Sprintf("Project %q has no stack %q. Check the name and the project.", c.Project, m.Name))
+		return nil, diags
+	}
+	var checks sync.WaitGroup
+	for _, s := range all {
+		one := &serviceHealth{}
+		m.Services[s.Name] = one
+		checks.Go(func() { *one = s.health(ctx, c.Engine) })
+	}
+	checks.Wait()
+	for _, s := range all {
+		for _, name := range cmp.Or(s.record, &record{}).Services {
+			m.Services[name] = cmp.Or(m.Services[name], &serviceHealth{Status: replica.Missing})
+		}
+	}
+	for _, one := range m.Services {
+		m.Healthy = m.Healthy && one.Healthy
+	}
+	return &m, diags
+}
+
+func (s *service) health(ctx context.Context, e *rollout.Engine) serviceHealth {
+	switch status := s.status(); {
+	case s.record == nil || replica.First(s.seen) == nil:
+		return serviceHealth{Status: replica.Missing}
+	case status == completed, status == replica.Stopped, status == replica.Missing:
+		return serviceHealth{status == completed, status}
+	}
+	want := s.record.Config.load()
+	if h := want.App.Health; h != nil && h.Exec != nil && renderer.HasPlaceholder(strings.Join(h.Exec.Command, " ")) {
+		want.App.Health, want.App.IgnoresImageCheck = nil, true
+	}
+	switch checked, err := e.CheckNow(ctx, kind, want, s.seen); {
+	case errors.Is(err, health.ErrRestarting):
+		return serviceHealth{Status: "restarting"}
+	case err != nil:
+		return serviceHealth{Status: "unhealthy"}
+	case checked:
+		return serviceHealth{true, "healthy"}
+	}
+	return serviceHealth{true, replica.Running}
+}

@@ -1,0 +1,57 @@
+package workload
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/terraform-plugin-framework-timeouts/resource/timeouts"
+	"github.com/hashicorp/terraform-plugin-framework/diag"
+	"github.com/hashicorp/terraform-plugin-framework/types"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+)
+
+// TimeLimits are the arguments that limit how long an operation takes.
+type TimeLimits struct {
+	Timeouts timeouts.Value
+	Rollout  types.Object
+}
+
+// WrittenDeadline returns healthy_deadline of the argument rollout; 0 if the user hasn't set it.
+func WrittenDeadline(rollout types.Object) time.Duration {
+	text, _ := rollout.Attributes()["healthy_deadline"].(types.String)
+	deadline, _ := time.ParseDuration(text.ValueString())
+	return deadline
+}
+
+// of returns the timeout of an operation. Its default leaves room for a long healthy_deadline.
+func (l TimeLimits) of(operation string) (time.Duration, diag.Diagnostics) {
+	ctx, least := context.Background(), 2*WrittenDeadline(l.Rollout) // with a logger, the timeouts module (0.7) logs each timeout that is not set
+	switch operation {
+	case "create":
+		return l.Timeouts.Create(ctx, max(20*time.Minute, least))
+	case "update":
+		return l.Timeouts.Update(ctx, max(time.Hour, least))
+	case "delete":
+		return l.Timeouts.Delete(ctx, 10*time.Minute)
+	}
+	return l.Timeouts.Read(ctx, 2*time.Minute) // listing instances takes up to 30 seconds if a node has just stopped responding
+}
+
+// Warnings warns if the timeout of an apply ends before an instance has had its time to become healthy.
+func (l TimeLimits) Warnings(creates bool, deadline time.Duration) []plan.Warning {
+	operation := "update"
+	if creates {
+		operation = "create"
+	}
+	limit, diags := l.of(operation)
+	if diags.HasError() || limit > deadline {
+		return nil
+	}
+	return []plan.Warning{{Title: "Timeout is too short", Text: fmt.Sprintf("an instance may take %s to become healthy, "+
+		"but timeouts.%s ends the apply after %s. Increase that timeout.", retry.Text(deadline), operation, retry.Text(limit))}}
+}
+
+func (c *Common) limits() TimeLimits { return TimeLimits{c.Timeouts, c.Rollout} }

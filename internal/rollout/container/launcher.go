@@ -1,0 +1,141 @@
+package container
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lxc"
+)
+
+// withoutLauncher returns why a new container can't start with the launcher; empty if it can.
+func (s *Setup) withoutLauncher(spec renderer.Spec) string {
+	switch command := s.arguments(spec); {
+	case s.launcher == "":
+		return fmt.Sprintf("this build of the provider has no launcher for %s. `make install` builds it for x86, ARM and RISC-V", s.Image.Architecture)
+	case len(command) == 0:
+		return "the command of the image is unknown"
+	case lxc.SetsCommand(spec.Config[renderer.SignalKey] + "\n" + fromProfiles(s.Site, renderer.SignalKey)):
+		return "raw.lxc sets the command"
+	case !AllowsLowLevel(s.Site) && (isInit(command) || spec.Config[renderer.CommandKey] != "" || !s.Site.Server.HasExtension("instance_oci_entrypoint")):
+		return forbidsLowLevel(s.Site)
+	}
+	return ""
+}
+
+// checkLauncher returns an error if a setting would be lost.
+func (s *Setup) checkLauncher(spec renderer.Spec) error {
+	settings, why := s.settings(spec), s.withoutLauncher(spec)
+	breaks := slices.ContainsFunc(slices.Collect(maps.Values(settings.Variables)), func(value string) bool { return strings.ContainsAny(value, "\r\n") })
+	switch size := len(launcher.Variable + "=" + settings.Text()); {
+	case why == "" && size > launcher.MaxText:
+		return tooLarge("the command, with the hooks and the variables that have line breaks,", size)
+	case why != "" && (breaks || len(settings.Hosts) > 0 || spec.Container.Keyless()["options"] != nil || !lxc.CanPass(settings.Command)):
+		return fmt.Errorf("extra_hosts, line breaks, hooks and limits on privileges need the launcher, but %s", why)
+	}
+	return nil
+}
+
+// shells end at once without an input. An App that runs nothing else is there for `incus exec`.
+var shells = []string{"sh", "bash", "ash", "dash", "zsh"}
+
+// settings returns what the launcher needs to know.
+func (s *Setup) settings(spec renderer.Spec) launcher.Settings {
+	c := spec.Container
+	l := launcher.Settings{Command: s.arguments(spec), Variables: map[string]string{}, Options: c.Options}
+	s.derive(spec, &l)
+	l.Stdin = l.Stdin || !s.App.LikeDocker && len(l.Command) == 1 && slices.Contains(shells, path.Base(l.Command[0]))
+	for name, value := range variables(spec) {
+		if !incusPasses(value) {
+			l.Variables[name] = value
+		}
+	}
+	if !AllowsLowLevel(s.Site) { // LXC's init starts the launcher, as the user
+		return l
+	}
+	l.User, l.Dir = s.user(spec), cmp.Or(c.WorkingDir, configured(s.Site, spec, "oci.cwd"), s.process.dir)
+	l.Init = (c.Init || c.PrefersInit) && !isInit(l.Command)
+	l.Daemon = l.Init && c.Init && !s.App.LikeDocker
+	if c.User == "" { // otherwise the launcher looks them up
+		l.Groups = slices.Concat(l.Groups, s.groups(spec))
+	}
+	for _, host := range c.Hosts {
+		l.Hosts = append(l.Hosts, strings.Replace(host.Address, renderer.HostGateway, s.networks.gateway, 1)+"\t"+host.Name)
+	}
+	for _, f := range spec.Files {
+		if f.ReadOnly {
+			l.ReadOnly = append(l.ReadOnly, f.Path)
+		}
+	}
+	return l
+}
+
+// derive completes the variables that the user hasn't set. Incus sets TERM, and takes HOME from the image's user even if the image has a value.
+func (s *Setup) derive(spec renderer.Spec, l *launcher.Settings) {
+	ofImage := map[string]string{"HOSTNAME": s.process.variables["HOSTNAME"]}
+	if s.Image.Config != nil {
+		ofImage = s.Image.Config.Env
+	}
+	for _, name := range []string{"HOSTNAME", "TERM", "HOME"} {
+		switch _, given := variables(spec)[name]; {
+		case given || fromProfiles(s.Site, "environment."+name) != "":
+		case ofImage[name] != "":
+			l.Variables[name] = ofImage[name]
+		case name != "HOME" || s.App.LikeDocker || spec.Container.NamesUser():
+			l.Derived = append(l.Derived, name)
+		}
+	}
+}
+
+// variables returns all variables of a spec.
+func variables(spec renderer.Spec) map[string]string {
+	all := map[string]string{}
+	for key, value := range spec.Config {
+		if name, is := strings.CutPrefix(key, "environment."); is {
+			all[name] = value
+		}
+	}
+	maps.Copy(all, spec.Hidden)
+	return all
+}
+
+// incusPasses reports whether a variable can have a value. Incus 7.0.2 stores no empty values, and refuses line breaks.
+func incusPasses(value string) bool { return value != "" && !strings.ContainsAny(value, "\r\n") }
+
+// launch makes a new container start with the launcher. It returns the lines of raw.lxc for that. The oci.* keys go on describing the program.
+func (s *Setup) launch(spec renderer.Spec, config map[string]string) []string {
+	if s.withoutLauncher(spec) != "" {
+		return nil
+	}
+	settings := s.settings(spec)
+	config[launcher.Key] = settings.Text()
+	if !AllowsLowLevel(s.Site) || !lxc.CanPass(settings.Command) { // Incus 7.0.2 would refuse to start
+		config[renderer.CommandKey] = cmp.Or(spec.Config[renderer.CommandKey], launcher.Path)
+	}
+	lines := []string{lxc.MainProcess([]string{launcher.Path})}
+	if settings.User != "" {
+		lines = append(lines, "lxc.init.uid = 0", "lxc.init.gid = 0")
+	}
+	if settings.Dir != "" { // it may not exist yet
+		lines = append(lines, "lxc.init.cwd = /")
+	}
+	const lowPorts = "sysctl.net.ipv4.ip_unprivileged_port_start" // Incus sets it after the user's value
+	if port, err := strconv.Atoi(configured(s.Site, spec, "linux."+lowPorts)); err == nil {
+		lines = append(lines, fmt.Sprintf("lxc.%s = %d", lowPorts, port))
+	}
+	return lines
+}
+
+// Files returns the files that a new container needs besides those of its spec.
+func (s *Setup) Files(spec renderer.Spec) []renderer.File {
+	if s == nil || s.withoutLauncher(spec) != "" {
+		return nil
+	}
+	return []renderer.File{{Path: launcher.Path, Content: s.launcher, Mode: 0o755, ForUser: s.settings(spec).User == ""}} // it sets its own time
+}
