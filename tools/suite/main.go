@@ -1,7 +1,7 @@
 // Command suite runs a suite of tests for make, without the jobs that have passed on the present code:
 //
-//	go run ./tools/suite test|test-all|test-tofu|test-host|torture    RUN=pattern runs only the jobs with such a test, even if they have passed
-//	go run ./tools/suite status                                       tells which suites haven't seen the present code
+//	go run ./tools/suite SUITE     RUN=pattern runs only the jobs with such a test, even if they have passed
+//	go run ./tools/suite status    tells which suites haven't seen the present code
 package main
 
 import (
@@ -102,13 +102,13 @@ var (
 	figure     = regexp.MustCompile(`(\w+)=(\d+)\b`)
 )
 
-// figures adds up what the torture tests log in lines such as "torture: kills=3".
+// figures adds up what tests log in lines such as "totals: same=3", and the torture tests in lines such as "torture: kills=3".
 func figures(jobs []*job) (text string) {
 	sums := map[string]int{}
 	for _, j := range jobs {
 		log, _ := os.ReadFile(j.file(".log"))
 		for line := range strings.Lines(string(log)) {
-			if _, rest, found := strings.Cut(line, "torture: "); found && j.variant == "torture" && j.seen() {
+			if _, rest, found := strings.Cut(line, cmp.Or(j.variant, "totals")+": "); found && j.seen() {
 				for _, m := range figure.FindAllStringSubmatch(rest, -1) {
 					sums[m[1]] += must(strconv.Atoi(m[2]))
 				}

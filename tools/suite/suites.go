@@ -17,6 +17,7 @@ var (
 	// Tests in tools/incus7 have no network, so all their images are built first.
 	incus7      = server{"incus7", []string{"env", "HOMELABOPS_IMAGES=.", "tools/incus7", "tools/with-lab"}}
 	quickIncus7 = server{"incus7", []string{"env", "HOMELABOPS_IMAGES=" + quickImages, "tools/incus7", "tools/with-lab"}}
+	withDocker  = server{"incus7", []string{"env", "HOMELABOPS_IMAGES=^(docker|official-probe)/", "tools/incus7", "tools/with-lab"}}
 	cluster     = server{"incus6", append(slices.Clone(incus6.setup), "--cluster")}
 	host        = server{"host", []string{"tools/with-host"}}
 )
@@ -65,9 +66,10 @@ func suites(code *source) map[string][]*job {
 		"test": slices.Concat(quick, code.onServer(incus6, `^TestSmoke`), code.onServer(quickIncus7, quickOn7)),
 		"test-all": slices.Concat(quick, code.inMemory(concurrentProvider), tofu,
 			code.onServer(cluster, `^Test(Smoke|Lab)`), code.onServer(incus7, `^Test(Official|LabRealServerContract)`)),
-		"test-tofu": tofu,
-		"torture":   torture,
-		"test-host": code.onServer(host, `^TestOnHost`),
+		"test-docker": code.onServer(withDocker, `^TestOfficialDocker`),
+		"test-tofu":   tofu,
+		"torture":     torture,
+		"test-host":   code.onServer(host, `^TestOnHost`),
 	}
 }
 

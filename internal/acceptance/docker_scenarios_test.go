@@ -1,0 +1,89 @@
+package acceptance_test
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+)
+
+// scenario is a document in testdata/docker: a Compose file, with these settings under x-scenario. Each service whose name is one letter
+// tells what it sees; see probeScript in internal/lab/image.
+type scenario struct {
+	Name    string
+	Files   map[string]string // beside the Compose file
+	Then    string            // "restart" restarts service a. Anything else is the .env of an update.
+	Connect []string          // addresses of the server, such as "tcp 127.0.0.1:80"
+	Rollout string            // further arguments in the stack's rollout
+	Says    string            // what the plan or the apply must say
+	Fails   bool              // neither `up --wait` nor the apply may succeed
+	Differs string            // the name of its entry in compose.Differences
+	// Expect takes the place of Docker, if the lab's Docker can't run the file.
+	Expect string
+	Config []string // Incus keys of service a that count as seen
+
+	text     string
+	services map[string]map[string]any
+}
+
+func scenarios(t *testing.T, topic string) (all []scenario) {
+	t.Helper()
+	files, _ := filepath.Glob("testdata/docker/" + topic + ".yaml")
+	for _, file := range files {
+		content, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for text := range strings.SplitSeq(string(content), "\n---\n") {
+			var document struct {
+				Scenario scenario `yaml:"x-scenario"`
+				Services map[string]map[string]any
+				Rest     map[string]any `yaml:",inline"`
+			}
+			decoder := yaml.NewDecoder(strings.NewReader(text))
+			decoder.KnownFields(true)
+			if err := decoder.Decode(&document); err != nil {
+				t.Fatalf("%s: %v in\n%s", file, err, text)
+			}
+			document.Scenario.text, document.Scenario.services = text+"\n", document.Services
+			all = append(all, document.Scenario)
+		}
+	}
+	if len(all) == 0 {
+		t.Fatalf("no scenario about %s", topic)
+	}
+	return all
+}
+
+func TestEachHonouredKeyAndEachDifferenceHasAScenario(t *testing.T) {
+	all, used := scenarios(t, "*"), map[string]bool{}
+	for _, s := range all {
+		for _, service := range s.services {
+			for key := range service {
+				used[key] = true
+			}
+		}
+	}
+	for _, key := range compose.HonouredKeys() {
+		if !used[key] {
+			t.Errorf("no scenario has the key %s", key)
+		}
+	}
+	reference, err := os.ReadFile("../../templates/guides/compose-keys.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, d := range compose.Differences {
+		if !slices.ContainsFunc(all, func(s scenario) bool { return s.Differs == d.Name }) {
+			t.Errorf("no scenario shows the difference %q", d.Name)
+		}
+		if row := "| " + d.Text + " | "; !strings.Contains(strings.ReplaceAll(string(reference), "`", ""), row) {
+			t.Errorf("the reference of Compose keys lacks %q", row)
+		}
+	}
+}

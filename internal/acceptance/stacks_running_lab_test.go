@@ -1,0 +1,133 @@
+//go:build lab
+
+package acceptance_test
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
+)
+
+func commandGuide(t *testing.T) (guide, check string) {
+	text, err := os.ReadFile("../../templates/guides/stack-commands.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text), regexp.MustCompile("(?s)```terraform\n(.*?)```").FindStringSubmatch(string(text))[1]
+}
+
+// planned returns the output of a plan.
+func (c *cli) planned() string {
+	out, err := c.w.Plan(c.t.Context())
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return out.Text
+}
+
+func TestOfficialCommandsOfTheStackGuide(t *testing.T) {
+	s := newStage(t)
+	run := s.cli()
+	guide, check := commandGuide(t)
+	run.file("notes.txt", "notes")
+	run.file("shop/compose.yaml", `services:
+  web:
+    image: probe
+    user: app
+    working_dir: /srv
+    environment: {FIRST: echo hello; starts, TWO: "a\nb"}
+    healthcheck: {test: test ! -e /tmp/broken}
+  bare: {image: "traefik/whoami:v1.10.3", healthcheck: {disable: true}}
+`)
+	run.apply(s.provider() + stack("shop"))
+	wants := []string{"shop-web RUNNING", "hello", "uid=1000(app) gid=1000(app) groups=1000(app),2000(media)", "uid=0", "DRY=1", "", "", ""}
+	commands := regexp.MustCompile("\\| `incus (.*)` \\|").FindAllStringSubmatch(guide, -1)
+	if len(commands) != len(wants) {
+		t.Fatalf("the guide has the commands %q", commands)
+	}
+	local := strings.NewReplacer(" notes.txt", " "+run.w.Dir+"/notes.txt", " copy.txt", " "+run.w.Dir+"/copy.txt")
+	for n, command := range commands {
+		out := s.incus(strings.Fields(local.Replace(command[1]))...)
+		for try := 0; try < 3 && out == "" && wants[n] != ""; try++ { // see prints
+			out = s.incus(strings.Fields(command[1])...)
+		}
+		if outputHas(t, out, wants[n]); wants[n] == "hello" && strings.Contains(s.incus(strings.Fields(command[1])...), "hello") {
+			t.Error("the log can be read twice, unlike the guide says")
+		}
+	}
+	if copied, err := os.ReadFile(run.w.Dir + "/copy.txt"); string(copied) != "notes" {
+		t.Errorf("the copy has %q (%v)", copied, err)
+	}
+	s.prints("shop-web", `until [ -e /dev/shm/seen ]; do sleep 0.1; done; /.launcher exec sh -c 'wc -l </tmp/starts; pwd; echo "$TWO"'`, "2\n/srv\na\nb")
+	s.incus("exec", "shop-bare", "--", "/.launcher", "exec", "/whoami", "-help") // the image has no shell
+
+	run.write(s.provider() + stack("shop") + check)
+	if out := run.planned(); strings.Contains(out, "Warning: Check") {
+		t.Errorf("the check fails for a healthy stack:\n%s", out)
+	}
+	s.inside("shop-web", "touch /tmp/broken")
+	s.incus("delete", "--force", "shop-bare")
+	outputHas(t, run.planned(), "bare is missing, web is unhealthy")
+	run.destroy()
+}
+
+// TestOfficialCrashingServicesRunAgain lets programs exit at once for three minutes, as when a share is late.
+func TestOfficialCrashingServicesRunAgain(t *testing.T) {
+	s := newStage(t)
+	run := s.cli()
+	_, check := commandGuide(t)
+	run.file("shop/compose.yaml", `x-late: &late {image: probe, volumes: [share:/share], environment: {FIRST: "[ ! -e /share/late ] || exit 1; ${MORE:-}"}}
+services:
+  always: {<<: *late, restart: unless-stopped, read_only: true, user: app}
+  failure: {<<: *late, restart: on-failure}
+  share: {image: probe, volumes: [share:/share]}
+volumes: {share: }
+`)
+	run.apply(s.provider() + stack("shop") + check)
+	s.inside("shop-share", "touch /share/late")
+	over := time.After(3 * time.Minute)
+	s.incus("restart", "shop-always", "shop-failure")
+	for said := ""; !words("always is restarting, failure is restarting").MatchString(said); said = run.planned() {
+		select {
+		case <-over:
+			t.Fatalf("the check doesn't tell of the restarts:\n%s", said)
+		case <-time.After(13 * time.Second):
+		}
+	}
+	<-over
+	s.inside("shop-share", "rm /share/late")
+	answer := func() {
+		t.Helper()
+		for _, name := range []string{"always", "failure"} {
+			s.prints("shop-share", "until timeout 2 wget -q -O - "+name+":8080 2>/dev/null; do sleep 1; done", "answer")
+		}
+	}
+	answer()
+	outputHas(t, run.fails(s.provider()+stack("shop", `variables = { MORE = "echo broken; exit 1" }`)), "Error: Rolled back", "broken")
+	answer()
+	run.destroy()
+}
+
+func TestOfficialFailedStackKeepsItsImageAndOnRequestItsInstances(t *testing.T) {
+	s := newStageOn(t, lab.AttachAlone(t)) // other tests would use or delete the image
+	run := s.cli()
+	run.file("shop/compose.yaml", `services: {web: {image: "probe:declared", volumes: [/data], healthcheck: {test: pidof httpd}, environment: [FIRST]}}`)
+	const broken = `variables = { FIRST = "echo FATAL: no key; seq 99; exit 1" }`
+	outputHas(t, run.fails(s.provider()+stack("shop", broken, `on_failure = "keep"`)), "kept for debugging")
+	image := strings.TrimSpace(s.incus("config", "get", "shop-web", "volatile.base_image"))
+	outputHas(t, run.fails(s.provider()+stack("shop", broken)), "Error: Main process exited", "FATAL: no key", `on_failure = "keep"`)
+	if err := s.has(); err != nil {
+		t.Error(err)
+	}
+	s.incus("image", "alias", "create", "kept", image)
+	defer s.incus("image", "alias", "delete", "kept")
+	run.apply(s.provider() + stack("shop"))
+	if got := holdImage(t, s.Lab, "library/probe:declared", "again"); got != image {
+		t.Errorf("a pull of an image with an alias returns %s, want %s", got, image)
+	}
+	run.destroy()
+}

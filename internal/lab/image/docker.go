@@ -1,0 +1,56 @@
+package image
+
+// Docker returns the recipe for a Debian root file system with Docker and Compose, for package lab/docker.
+func Docker() Recipe {
+	return Recipe{
+		Name: "docker", Suite: "trixie", Description: "Debian trixie with Docker",
+		Packages: []string{"docker.io", "docker-cli", "docker-compose", "iptables", "iproute2", "mount", "libaudit1"},
+		Without:  []string{"docker-buildx", "perl*"},
+		Links:    map[string]string{"/usr/sbin/iptables": "xtables-nft-multi", "/usr/sbin/ip6tables": "xtables-nft-multi"},
+	}
+}
+
+// probeScript writes the output of the commands in $SEE to /dev/shm/seen, which even a read-only service can write. It serves /www on port 8080.
+// $FIRST runs before all else, and $STOP at a signal, whose name is in $SIGNAL.
+const probeScript = `#!/bin/sh
+soon() { for _ in $(seq 100); do "$@" 2>/dev/null && return; sleep 0.2; done; echo "never: $*"; }
+get() { wget -q -O - "http://$1:8080/"; }
+can() { if (eval "$1") >/dev/null 2>&1; then echo "can: $1"; else echo "can't: $1"; fi; }
+own() { ip -4 -o address show dev eth0 | awk -F '[ /]+' '{ print $4 }'; }
+status() { grep -E "^($1):" /proc/$$/status; }
+starts() { echo >>/tmp/starts; wc -l </tmp/starts; }
+for signal in TERM INT QUIT HUP USR1; do trap "SIGNAL=$signal; eval \"\$STOP\"; exit 0" $signal; done
+eval "$FIRST"
+httpd -p 8080 -h /www
+(eval "$SEE") >/dev/shm/seeing 2>&1
+mv /dev/shm/seeing /dev/shm/seen
+while :; do sleep 3600 & wait; done
+`
+
+// probes returns the images whose program tells what it sees. They have the resolver of glibc, and that of busybox.
+func probes() []Recipe {
+	probe := func(tag string, c Config) Recipe {
+		c.Entrypoint, c.Cmd, c.Env = []string{"probe"}, []string{"from", "the image"}, append(c.Env, defaultPath, "FROM_IMAGE=image")
+		return Recipe{
+			Name: "official-probe", Version: tag, Suite: "trixie", Packages: []string{"libc-bin"}, Description: "A program that tells what it sees",
+			Remove:      []string{"usr/lib/*/gconv", "usr/lib/locale"},
+			Users:       []User{{Name: "app", ID: 1000, Home: "/home/app"}, {Name: "other", ID: 1001, Home: "/home/other"}},
+			Directories: []Directory{{Path: "/owned", User: 1000, Mode: 0o750}, {Path: "/srv/target", Mode: 0o755}},
+			Links:       map[string]string{"/link": "/srv/target"},
+			Files: map[string]string{
+				"/etc/group":      "root:x:0:\nwheel:x:10:root\napp:x:1000:\nother:x:1001:\nmedia:x:2000:app\nvideo:x:44:\n",
+				"/www/index.html": "answer\n", "/owned/seed": "seed\n", "/etc/nsswitch.conf": "hosts: files dns\n",
+			},
+			Official: &Official{
+				Repository: "library/probe", Tag: tag, Busybox: true, Config: c, Programs: map[string]string{"/usr/local/bin/probe": probeScript},
+			},
+		}
+	}
+	return []Recipe{
+		probe("latest", Config{}),
+		probe("declared", Config{
+			User: "app", WorkingDir: "/srv", StopSignal: "SIGQUIT", Env: []string{"HOSTNAME=0.0.0.0", "HOME=/declared"},
+			Volumes: map[string]struct{}{"/owned": {}}, ExposedPorts: map[string]struct{}{"80/tcp": {}},
+		}),
+	}
+}
