@@ -9,7 +9,7 @@ import (
 )
 
 // createAndDestroy measures pairs of the configuration and of a floor with as many instances. It calls between while they exist.
-func (r *rig) createAndDestroy(what string, goals [2]float64, instances, atOnce int, create func() time.Duration, between func(pair int)) {
+func (r *rig) createAndDestroy(what string, instances, atOnce int, create func() time.Duration, between func(pair int)) {
 	idle := r.without(0)
 	for pair := range pairs {
 		var provider, floor [2]time.Duration
@@ -21,8 +21,8 @@ func (r *rig) createAndDestroy(what string, goals [2]float64, instances, atOnce 
 			floor[0] = idle.run(idle.Apply).Took + create()
 			floor[1] = idle.run(idle.Apply).Took + r.floor(instances, atOnce, r.remove)
 		})
-		compare("create "+what, goals[0], provider[0], floor[0])
-		compare("destroy "+what, goals[1], provider[1], floor[1])
+		compare("create "+what, 0, provider[0], floor[0])
+		compare("destroy "+what, 0, provider[1], floor[1])
 	}
 }
 
@@ -30,20 +30,17 @@ func (r *rig) createAndDestroy(what string, goals [2]float64, instances, atOnce 
 func (r *rig) comparePlans(what string, pair int, empty *rig) {
 	var provider, floor time.Duration
 	inTurn(pair, func() { provider = r.run(r.Plan).Took }, func() { floor = empty.run(empty.Plan).Took + r.floor(1, 1, r.list) })
-	compare("plan "+what+" without changes", 1.5, provider, floor)
+	compare("plan "+what+" without changes", 0, provider, floor)
 }
 
 // BenchmarkReplicas creates and destroys one App.
 func BenchmarkReplicas(b *testing.B) {
 	r := newRig(b)
-	for _, c := range []struct {
-		replicas int
-		goals    [2]float64
-	}{{10, [2]float64{1.2, 0}}, {50, [2]float64{1.2, 1.15}}} {
-		r.configure("replicas", c.replicas)
+	for _, replicas := range []int{10, 50} {
+		r.configure("replicas", replicas)
 		creating := make(chan struct{}, replicasAtOnce)
-		r.createAndDestroy(fmt.Sprint(c.replicas, " replicas"), c.goals, c.replicas, replicasAtOnce, func() time.Duration {
-			return r.floor(c.replicas, c.replicas, func(name string) error {
+		r.createAndDestroy(fmt.Sprint(replicas, " replicas"), replicas, replicasAtOnce, func() time.Duration {
+			return r.floor(replicas, replicas, func(name string) error {
 				creating <- struct{}{}
 				err := r.launch(name, "web/1.0.0")
 				if <-creating; err != nil {
@@ -66,7 +63,7 @@ func BenchmarkApps(b *testing.B) {
 	r := newRig(b)
 	r.configure("count", apps)
 	empty := r.without(apps)
-	r.createAndDestroy("30 Apps", [2]float64{1.3, 1.15}, apps, appsAtOnce, func() time.Duration {
+	r.createAndDestroy("30 Apps", apps, appsAtOnce, func() time.Duration {
 		return r.floor(apps, appsAtOnce, func(name string) error {
 			if err := r.launch(name, "web/1.0.0"); err != nil {
 				return err

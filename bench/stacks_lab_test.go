@@ -1,0 +1,198 @@
+//go:build lab
+
+package bench
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/docker"
+)
+
+const (
+	// wait is the default of min_healthy_time, which these benchmarks keep.
+	wait        = 10 * time.Second
+	dockerPairs = 3
+	// The ports are below those of outgoing connections.
+	webPort, cachePort = "29000", "29001"
+)
+
+// composeFile returns a project in which each service depends on all of the level before it. Only "cache" has no volume.
+func composeFile(levels [][]string) string {
+	text, before := "services:\n", []string{}
+	for _, level := range levels {
+		for _, name := range level {
+			own := map[string]string{
+				"web":   `image: "example/service:${TAG}", ports: ["` + webPort + `:8080"], environment: {STANDIN_FAILS: 1}`,
+				"cache": `image: probe, ports: ["` + cachePort + `:8080"], environment: {SETTING: "${SETTING}"}`,
+			}[name]
+			if own == "" {
+				own = `image: "example/service:1"`
+			}
+			text += fmt.Sprintf("  %s: {%s, restart: always, healthcheck: {test: pidof httpd, interval: 1s}, depends_on: {%s}}\n",
+				name, own, strings.Join(before, ", "))
+		}
+		before = nil
+		for _, name := range level {
+			before = append(before, name+": {condition: service_healthy}")
+		}
+	}
+	return text
+}
+
+// twins is one project, as a stack and in Docker.
+type twins struct {
+	*rig
+	docker *docker.Docker
+	what   string
+}
+
+func (w twins) set(tag, setting int) {
+	w.must(w.Write("shop/.env", fmt.Sprintf("TAG=%d\nSETTING=%d\n", tag, setting)))
+}
+
+func (w twins) compose(arguments ...string) time.Duration {
+	began := time.Now()
+	_, err := w.docker.Compose(w.b.Context(), filepath.Join(w.Dir, "shop"), arguments...)
+	w.must(err)
+	return time.Since(began)
+}
+
+func (w twins) up() time.Duration { return w.compose("up", "--wait", "--pull", "never") }
+
+// ask returns an error unless a web server answers. An address without a container sends no reset, so connect is the resolution of a downtime.
+func ask(address string, connect time.Duration) error {
+	conn, err := net.DialTimeout("tcp", address, connect)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close() }()
+	_ = conn.SetDeadline(time.Now().Add(10 * connect))
+	fmt.Fprint(conn, "GET / HTTP/1.0\r\n\r\n")
+	_, err = conn.Read(make([]byte, 1))
+	return err
+}
+
+const resolution = 15 * time.Millisecond
+
+func (w twins) address(port string) string {
+	return fmt.Sprint(w.lab.Record().Subnet.Gateway(), ":", port)
+}
+
+func (w twins) closedHere(port string, change func()) time.Duration {
+	return w.downtime(func() bool { return ask(w.address(port), resolution) == nil }, change)
+}
+
+func (w twins) closedInDocker(port string) time.Duration {
+	return w.downtime(func() bool {
+		return w.docker.InNetwork(func() error { return ask("127.0.0.1:"+port, resolution) }) == nil
+	}, func() { w.up() })
+}
+
+// report adds two rows: beside the time that the goal allows, and beside what users of Docker know.
+func (w twins) report(what, goal string, here, allowed, plain time.Duration) {
+	compare(fmt.Sprintf("%s: %s, beside %s", w.what, what, goal), 1, here, allowed)
+	if plain > 0 {
+		compare(fmt.Sprintf("%s: %s, beside Docker's `up`", w.what, what), 0, here, plain)
+	}
+}
+
+func (w twins) measure(pair int) {
+	var (
+		here, there time.Duration
+		output      string
+	)
+	apply := func() { output = w.run(w.Apply).Text }
+	w.set(1, 1)
+	inTurn(pair, func() { here = w.run(w.Apply).Took }, func() { there = w.up() })
+	w.report("from nothing", "Docker + W + 3 s", here, there+wait+3*time.Second, there)
+	inTurn(pair, func() { here = w.run(w.Plan).Took }, func() { there = w.up() })
+	w.report("plan without changes", "Docker's `up`", here, there, 0)
+
+	restart := w.compose("stop") + w.up()
+	w.set(2, 1)
+	inTurn(pair, func() { here = w.closedHere(webPort, apply) }, func() { there = w.closedInDocker(webPort) })
+	w.report("port closed, new image", "R + W + 1 s", here, restart+wait+time.Second, there)
+	w.compareEstimate(w.what, output, here)
+
+	w.set(3, 1)
+	here = w.closedHere(webPort, func() {
+		if out, err := w.Apply(w.b.Context()); err != nil || !strings.Contains(out.Text, "Error: Rolled back") {
+			w.b.Fatalf("want a rollback: %v\n%s", err, out.Text)
+		}
+	})
+	w.report("port closed, a release that exits at once", "2 R + 2 s", here, 2*restart+2*time.Second, 0)
+
+	w.set(2, 2)
+	failed := 0.0
+	other := func() bool {
+		time.Sleep(50 * time.Millisecond)
+		err := ask(w.address(webPort), time.Second)
+		if err != nil {
+			failed++
+		}
+		return err == nil
+	}
+	inTurn(pair, func() { w.downtime(other, func() { here = w.closedHere(cachePort, apply) }) }, func() { there = w.closedInDocker(cachePort) })
+	w.report("port closed, a service that is replaced alone", "1.5 × Docker", here, there*3/2, there)
+	record(w.what+": failed requests to another service meanwhile", "", 0, failed)
+
+	w.compose("down", "--volumes")
+	w.run(w.Destroy)
+}
+
+// BenchmarkStackBesideDocker creates, plans and updates two projects, here and in a real Docker.
+func BenchmarkStackBesideDocker(b *testing.B) {
+	engine, holder := docker.Start(b, "example/service", "library/probe"), newRig(b)
+	holder.must(holder.Write("compose.yaml", `services: {a: {image: probe}, b: {image: "example/service:1"}}`)) // it keeps the images on the server
+	holder.must(holder.Write("main.tf", "resource \"homelabops_stack\" \"held\" {\n  name = \"held\"\n  files = [\"compose.yaml\"]\n}\n"))
+	holder.run(holder.Apply)
+	for _, project := range []struct {
+		what   string
+		levels [][]string
+	}{
+		{"3 services", [][]string{{"db", "cache"}, {"web"}}},
+		{"8 services", [][]string{{"db", "cache"}, {"search", "queue"}, {"api", "worker"}, {"web", "cron"}}},
+	} {
+		for pair := range dockerPairs {
+			w := twins{holder.without(0), engine, project.what}
+			w.must(os.Mkdir(filepath.Join(w.Dir, "shop"), 0o755))
+			w.must(w.Write("shop/compose.yaml", composeFile(project.levels)))
+			w.must(w.Write("main.tf", fmt.Sprintf(`resource "homelabops_stack" "shop" {
+  name    = "shop%d%d" # with new volumes
+  files   = ["shop/compose.yaml"]
+  rollout = { settle_time = "0s" }
+}
+`, len(project.levels), pair)))
+			w.measure(pair)
+		}
+	}
+	holder.run(holder.Destroy)
+}
+
+// BenchmarkPlanOfStacks plans 10 stacks.
+func BenchmarkPlanOfStacks(b *testing.B) {
+	r := newRig(b)
+	r.must(r.Write("compose.yaml", `services:
+  db: {image: "example/service:1", restart: always}
+  cache: {image: "example/service:1", restart: always}
+  web: {image: "example/service:1", restart: always, ports: ["${PORT}:8080"], depends_on: [db, cache]}
+`))
+	r.must(r.Write("main.tf", `resource "homelabops_stack" "shop" {
+  count     = 10
+  name      = "shop${count.index}"
+  files     = ["compose.yaml"]
+  variables = { PORT = 29000 + count.index }
+  rollout   = `+rollout()+"\n}\n"))
+	r.run(r.Apply)
+	empty := r.without(10)
+	for pair := range pairs {
+		r.comparePlans("10 stacks of 3 services", pair, empty)
+	}
+	r.run(r.Destroy)
+}
