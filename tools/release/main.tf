@@ -12,3 +12,9 @@ resource "homelabops_app" "web" {
   health   = { http = { port = 8080 } }
   rollout  = { min_healthy_time = "1s" }
 }
+
+resource "homelabops_stack" "shop" {
+  name    = "release-stack"
+  files   = ["${path.module}/compose.yaml"]
+  rollout = { min_healthy_time = "1s", healthy_deadline = "1m" }
+}
