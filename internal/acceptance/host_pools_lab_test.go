@@ -120,7 +120,7 @@ func TestOnHostLifeOfAVolume(t *testing.T) {
 			says(t, out, "Rolled back")
 			n.serves(t, "failed update of the full volume, with a scheduled snapshot", "1.1.0")
 			if tc.driver == "zfs" {
-				holder = named(t, out, `moved to the new volume (\S+)\.`)[0]
+				holder = named(t, out, `original is now the volume (\S+),`)[0]
 				n.hasALimit(t)
 			}
 			if got := n.snapshots(tc.pool, holder); !slices.Contains(got, "snap0") {

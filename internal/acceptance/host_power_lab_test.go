@@ -224,6 +224,9 @@ func (n *notes) recovers(t *testing.T, cut powerCut) {
 	out := n.applies(n.version(cut.next))
 	if slices.Contains(running, "candidate 1.1.0") && cut.next != "1.1.0" {
 		kept := named(t, out, `The newer data is in snapshot (\S+) of volume (\S+) in pool`)
+		if cut.pool == lab.HostZFS {
+			kept[1] = named(t, out, `original is now the volume (\S+),`)[0]
+		}
 		n.incus("storage", "volume", "copy", cut.pool+"/"+kept[1]+"/"+kept[0], cut.pool+"/kept")
 		n.incus("storage", "volume", "attach", cut.pool, "kept", n.name, "/kept")
 		if got := n.shows(n.name, "sqlite3 /kept/notes.db 'select count(*) from rows'"); got != fmt.Sprint(n.rows) {
