@@ -90,7 +90,7 @@ func (s Service) WithImage(image Image) (a renderer.App, gate string) {
 		gate = "the image's HEALTHCHECK passes"
 	case s.port != 0:
 		a.Health, gate = &renderer.Health{TCP: &renderer.TCPProbe{Port: s.port}}, fmt.Sprintf("it listens on the published port %d", s.port)
-		a.HealthGuessed = !s.database || s.port != image.Port
+		a.HealthGuessed = !s.Listens(image)
 	case image.Port != 0 && !a.Container.ChangesCommand():
 		gate = fmt.Sprintf("it listens on the image's port %d", image.Port)
 	case s.hasUsualPort(image, databasePorts...):
@@ -111,6 +111,11 @@ var (
 	// pg_isready. Docker then restarts the application until the real server is there.
 	initializeOnSocket = []int{3306, 5432}
 )
+
+// Listens reports whether the service is a well-known database, and any port that the provider checks is that of its image.
+func (s Service) Listens(image Image) bool {
+	return s.database && (s.port == image.Port || s.port == 0 && s.hasUsualPort(image, databasePorts...))
+}
 
 // hasUsualPort reports whether the service is a database that listens on its image's port, and that is one of ports.
 func (s Service) hasUsualPort(image Image, ports ...int) bool {

@@ -45,7 +45,7 @@ func (r *reader) services() ([]Service, error) {
 			add(other)
 			s.App.Upstreams[label(other)] = renderer.Upstream{App: byName[other].App.Name}
 			awaited := r.project.Services[name].DependsOn[other].Condition == types.ServiceConditionHealthy
-			if upstream := byName[other]; !awaited && !upstream.database && upstream.Ends != app.MustEnd {
+			if upstream := byName[other]; !awaited && !upstream.database && upstream.Ends != app.MustEnd && s.Ends != app.MustEnd {
 				s.Loose = append(s.Loose, upstream.App.Name)
 			}
 		}
@@ -108,7 +108,9 @@ func (r *reader) reachedBy(s Service, byName map[string]Service) (all []string) 
 	text := strings.Join(textsOf(s.App, MaxTotalSize), "\n") + fmt.Sprint(" ", s.App.Container.Options)
 	words := map[string]bool{}
 	for word := range strings.FieldsFuncSeq(strings.ToLower(text), func(c rune) bool { return !isLabel(c) }) {
-		words[word] = true
+		if words[word] = true; len(word) > 2 && word[0] == '-' { // as in ${HOST:-db} and mysql -hdb
+			words[word[1:]], words[word[2:]] = true, true
+		}
 	}
 	mentioned := func(name string) bool { return words[strings.Split(name, ".")[0]] }
 	secret := renderer.HasPlaceholder(text)

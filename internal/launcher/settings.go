@@ -38,6 +38,8 @@ type Settings struct {
 	ReadOnly []string `json:"read_only,omitempty"` // paths of files
 	Init     bool     `json:"init,omitempty"`      // the launcher stays process 1, passes signals on, and reaps orphans
 	Daemon   bool     `json:"daemon,omitempty"`    // with Init: the program may move itself to the background
+	// StopSignal is set with OnFailure, which restarts nothing after it.
+	StopSignal string `json:"stop_signal,omitempty"`
 	Options
 }
 

@@ -36,7 +36,7 @@ func TestOnlyAServiceThatCannotTouchDataIsReplacedAlone(t *testing.T) {
 		"volumes: [./site:/site:ro, media:/media:ro]": alone,
 		"volumes: [/cache]":                           all,
 		"depends_on: [web]":                           all,
-		"environment: {BACKEND: shop-cron-1}":         all,
+		"command: [client, -hshop-cron-1]":            all,
 		`environment: {URL: "${PASSWORD}"}`:           all,
 	} {
 		s, version := withDoor(t, keys)

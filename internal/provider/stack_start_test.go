@@ -102,6 +102,7 @@ func TestKeysThatAnEarlierReleaseIgnoredWaitForTheNextUpdate(t *testing.T) {
 		t.Error("the instance was replaced")
 	}
 	warns(t, shop.plan(config).diagnostics, "not yet in effect", "cap_drop of web")
+	delete(config, "overrides") // their check needs a web server
 	if !apply("cap_drop: [ALL], environment: {A: b}") || apply("environment: {A: b}") || !apply("cap_drop: [ALL], environment: {A: b}") {
 		t.Error("after the first update, cap_drop doesn't follow the file")
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -35,8 +36,8 @@ func (r *run) getHealthy(ctx context.Context, rep *replica) error {
 		s.GuessUntil = r.Clock.Now().Add(r.guessFor)
 	}
 	g := &gate{minHealthy: policy.MinHealthyTime, limit: policy.HealthyDeadline, deadline: rep.deadline, retries: r.retries(rep)}
-	if r.want.Alone {
-		g.minHealthy = 0 // clients can't write anything that a rollback discards, so settle takes over this time
+	if r.servesEarly() {
+		g.minHealthy = 0
 	}
 	since, err := r.pass(ctx, s, g)
 	if err := r.checkMounts(ctx, rep, err); err != nil {
@@ -50,23 +51,32 @@ func (r *run) getHealthy(ctx context.Context, rep *replica) error {
 		r.warn("Port is unused", "%s doesn't listen on port %d, so it counts as healthy because it keeps running. "+
 			"A version that runs but doesn't work is not rolled back. Give it a health check.", rep.Instance, s.Unanswered)
 	}
-	if g.exits > 0 {
-		r.warn("Started again", "the program of %s exited before it was healthy, and became healthy at start number %d.", rep.Instance, g.exits+1)
-	}
-	rep.stage, rep.healthySince, rep.retried = healthy, since, rep.retried || g.exits > 0
+	rep.stage, rep.healthySince, rep.retried = healthy, since, g.exits > 0
 	return nil
+}
+
+// servesEarly reports whether min_healthy_time passes after the ports have opened. Clients can then write nothing that a rollback discards.
+func (r *run) servesEarly() bool {
+	return r.want.Alone && (len(r.want.App.Ports) > 0 || r.want.Endpoint != nil)
 }
 
 // timeForGuess returns how long new instances may take to listen on a guessed port before the gate does without it; 0 if they must listen.
 func (r *run) timeForGuess(ctx context.Context) time.Duration {
 	limit := min(retry.GuessLimit, (r.want.Rollout.HealthyDeadline-r.want.Rollout.MinHealthyTime)/2)
+	if r.want.Start.Listens {
+		limit = 0
+	}
 	for _, replica := range r.seen.Replicas {
-		switch {
-		case replica.Active == nil:
-		case r.checker.NeverAnswered(ctx, replica.Active):
-			limit = min(limit, time.Second)
+		switch i := replica.Active; {
+		case i == nil:
+		case i.Config[app.KeyUnanswered] == "":
+			limit = 0
+		case !i.Running:
+		case r.checker.AnswersNow(ctx, i):
+			limit = 0
+			_ = r.instances.Tag(ctx, i.Name, i.Description, map[string]string{app.KeyUnanswered: ""}) // the next apply tries again
 		default:
-			return 0
+			limit = min(limit, time.Second)
 		}
 	}
 	return limit
@@ -78,7 +88,7 @@ func (r *run) retries(rep *replica) int {
 	switch old := rep.Current; {
 	case !r.image.Container, r.members != nil, !r.want.Start.Retry && r.site.Boot.Restart(rep.want.Spec) == "false":
 		return 0
-	case old == nil || rep.retried:
+	case old == nil || old.Config[app.KeyRetried] != "":
 		return 2
 	case old.Tags.Image == r.image.Fingerprint:
 		return 1
@@ -87,10 +97,14 @@ func (r *run) retries(rep *replica) int {
 }
 
 // pass waits until an instance has passed a gate, and returns when it became healthy. As Docker would, it starts a program again that exits
-// before it has been healthy. An exit is free if the provider has not waited for an upstream.
+// before it has been healthy. An exit is free while a loose upstream is not ready.
 func (r *run) pass(ctx context.Context, s *health.Subject, g *gate) (time.Time, error) {
-	for early := r.startup.early; ; early = false {
+	for starts := 1; ; starts++ {
 		since, err := r.checker.Await(ctx, s, g.minHealthy, g.limit, g.deadline)
+		if err == nil && starts > 1 {
+			r.warn("Started again", "the program of %s exited before it was healthy, and became healthy at start number %d.", s.Name, starts)
+		}
+		early := slices.ContainsFunc(r.startup.upstreams, func(upstream *startup) bool { return !upstream.ready.happened() })
 		if !errors.Is(err, health.ErrExited) || r.checker.Proven(s) || !early && g.exits == g.retries || !r.Clock.Now().Before(g.deadline) {
 			return since, err
 		}

@@ -201,3 +201,29 @@ func TestUpstreamThatNeedsItsDependentComesBackAfterFailuresAndKills(t *testing.
 		}
 	})
 }
+
+func TestAppThatStaysMayCrashOnceDuringAGateButNotAgainAndAgain(t *testing.T) {
+	for _, crashes := range []int{1, 100} {
+		withWiki(t, incustest.DefaultPool, func(t *testing.T, w *wiki) {
+			onStart, left := w.Server.OnStart, crashes
+			w.Server.OnStart = func(i incus.Instance) error {
+				if i.Name == "db" && left > 0 {
+					left--
+					time.AfterFunc(20*time.Second, func() {
+						if wiki, _ := w.Server.Instance("wiki"); wiki.Config[app.KeyVersion] == "1.1.0" {
+							w.Server.Crash("db")
+						}
+					})
+				}
+				return onStart(i)
+			}
+			wants := w.asStack("1.1.0", "")
+			for n := range wants {
+				wants[n].Rollout.MinHealthyTime, wants[n].Rollout.HealthyDeadline = 30*time.Second, time.Minute
+			}
+			if _, err := w.applyStack(wants); crashes == 1 && err != nil || crashes > 1 && !errors.Is(err, rollout.ErrRolledBack) {
+				t.Errorf("with %d crashes, the apply returns %v", crashes, err)
+			}
+		})
+	}
+}

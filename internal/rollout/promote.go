@@ -112,7 +112,7 @@ func (r *run) switchTraffic(ctx context.Context, rep *replica) error {
 // settle monitors the new instance for the settle time after its promotion. If the instance fails, the replica is rolled back.
 func (r *run) settle(ctx context.Context, rep *replica) error {
 	watch := r.want.Rollout.SettleTime
-	if r.want.Alone {
+	if r.servesEarly() {
 		watch += r.want.Rollout.MinHealthyTime
 	}
 	err := r.checker.Stays(ctx, &rep.next, watch, r.want.Health.Interval)

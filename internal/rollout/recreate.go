@@ -120,12 +120,14 @@ func (r *run) startNew(ctx context.Context) error {
 // promoteAll checks each instance once more, now that all gates have passed, and promotes the new ones.
 func promoteAll(r *run, ctx context.Context) error {
 	for _, rep := range r.replicas {
-		if i := rep.serving(); rep.paused && i != nil {
-			s, limit := r.subject(rep.next.App, i), r.want.Rollout.HealthyDeadline
-			s.Seen = i
-			if _, err := r.checker.Await(ctx, s, 0, limit, r.Clock.Now().Add(limit)); err != nil {
-				return &stepError{kind: ErrGate, instance: i.Name, doing: "bring " + i.Name + " back into service", err: err}
-			}
+		s, policy := rep.restarted, r.want.Rollout
+		if s == nil || r.checker.Check(ctx, s) == nil {
+			continue
+		}
+		// An instance that stays has stumbled since its first check, so it must pass a whole gate.
+		s.Restarted()
+		if _, err := r.checker.Await(ctx, s, policy.MinHealthyTime, policy.HealthyDeadline, r.Clock.Now().Add(policy.HealthyDeadline)); err != nil {
+			return &stepError{kind: ErrGate, instance: s.Name, doing: "bring " + s.Name + " back into service", err: err}
 		}
 	}
 	if err := r.each(ctx, createParallel, plan.Replace, through(r, plan.Promote)); err != nil {

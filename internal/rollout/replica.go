@@ -51,6 +51,7 @@ type replica struct {
 	healthySince time.Time           // when the new instance last became healthy
 	stopped      time.Time           // when the downtime began; zero if this apply hasn't stopped the old instance
 	handover     time.Duration       // see app.KeyHandover; zero if this apply tells nothing about later ones
+	restarted    *health.Subject     // the instance that stays, once the rollout has started it again
 	retried      bool                // see app.KeyRetried
 	paused       bool                // it keeps its instance, which a joint rollout may have stopped
 }
@@ -62,7 +63,6 @@ func (r *run) addReplicas(nodes map[string]string) {
 		key := t.Replica.Key
 		rep := &replica{Task: t, planned: t, want: r.plan.Rendered[key], node: cmp.Or(r.site.NodeOf(t), nodes[key])}
 		rep.next = health.Subject{Name: r.plan.InitialName(t), App: r.want.AppOf(key)}
-		rep.retried = t.Current != nil && t.Current.Config[app.KeyRetried] != ""
 		rep.volumes = r.volumes.OfTask(r.seen, t, rep.node)
 		if rep.Creates() {
 			rep.next.Run = r.id

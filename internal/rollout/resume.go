@@ -32,7 +32,8 @@ func (r *run) restart(ctx context.Context, a renderer.App, rep *replica) (*inven
 	if rep.paused {
 		minHealthy = 0
 	}
-	now, _, err := r.startAgain(ctx, r.subject(a, rep.Current), rep.Current, minHealthy, r.want.Rollout.HealthyDeadline)
+	rep.restarted = r.subject(a, rep.Current)
+	now, _, err := r.startAgain(ctx, rep.restarted, rep.Current, minHealthy, r.want.Rollout.HealthyDeadline)
 	return now, err
 }
 

@@ -28,7 +28,6 @@ type startup struct {
 	ready event // each of its instances has passed a check, or the App has left the stage
 
 	upstreams, others []*startup
-	early             bool // it has begun before an upstream was ready
 }
 
 func newStartup() *startup { return &startup{begun: newEvent(), tried: newEvent(), ready: newEvent()} }
@@ -67,7 +66,6 @@ func (r *run) awaitUpstreams(ctx context.Context) {
 	deadline := r.Clock.Now().Add(retry.NeighbourLimit)
 	for _, upstream := range own.upstreams {
 		r.waitFor(ctx, upstream.tried, deadline)
-		own.early = own.early || !upstream.ready.happened()
 	}
 	own.begun.happen()
 }

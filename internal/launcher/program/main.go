@@ -76,7 +76,7 @@ func start(s launcher.Settings) error {
 	_ = os.WriteFile(prepared, nil, 0o644)
 	switch {
 	case s.OnFailure:
-		return restartOnFailure(append([]string{launcher.Path, launcher.Exec}, s.Command...))
+		return restartOnFailure(append([]string{launcher.Path, launcher.Exec}, s.Command...), s.StopSignal)
 	case s.Daemon:
 		return become(s, append([]string{launcher.Path, asDaemonInit}, s.Command...))
 	case s.Init:
@@ -87,7 +87,7 @@ func start(s launcher.Settings) error {
 
 func runHook(s launcher.Settings, h launcher.Hook) error {
 	for end := time.Now().Add(15 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-		if _, err := os.Stat(prepared); err == nil {
+		if _, err := os.Stat(prepared); err == nil || os.Getuid() != 0 { // only root prepares anything
 			break
 		}
 	}

@@ -16,14 +16,14 @@ const all = -1
 
 // supervisor is process 1. It passes signals on, and reaps orphans.
 type supervisor struct {
-	signals   chan os.Signal
-	status    int  // of the process that has ended last, as a shell shows it
-	signalled bool // it has passed on a signal
+	signals chan os.Signal
+	status  int                     // of the process that has ended last, as a shell shows it
+	passed  map[syscall.Signal]bool // the signals that it has passed on
 }
 
 // supervise runs a command as a child, until that ends.
 func supervise(command []string) (*supervisor, error) {
-	s := &supervisor{signals: make(chan os.Signal, 256)}
+	s := &supervisor{signals: make(chan os.Signal, 256), passed: map[syscall.Signal]bool{}}
 	signal.Notify(s.signals)
 	return s, execute(command, func(path string, command []string) error {
 		child, err := syscall.ForkExec(path, command, &syscall.ProcAttr{Env: os.Environ(), Files: []uintptr{0, 1, 2}})
@@ -38,7 +38,7 @@ func supervise(command []string) (*supervisor, error) {
 func (s *supervisor) await(process int) {
 	for !s.reap(process) {
 		if one := (<-s.signals).(syscall.Signal); one != unix.SIGCHLD && one != unix.SIGURG { // Go sends itself SIGURG
-			s.signalled = unix.Kill(process, one) == nil
+			s.passed[one] = unix.Kill(process, one) == nil
 		}
 	}
 }
@@ -65,7 +65,7 @@ func runAsInit(command []string, daemon bool) error {
 	if err != nil {
 		return err
 	}
-	if daemon && s.status == 0 && !s.signalled {
+	if daemon && s.status == 0 && len(s.passed) == 0 {
 		s.await(all)
 	}
 	os.Exit(s.status)
@@ -73,12 +73,13 @@ func runAsInit(command []string, daemon bool) error {
 }
 
 // restartOnFailure reboots the container if its program fails, unless it was asked to stop.
-func restartOnFailure(command []string) error {
+func restartOnFailure(command []string, stopSignal string) error {
 	s, err := supervise(command)
 	if err != nil {
 		return err
 	}
-	if s.status != 0 && !s.signalled && !isCandidate() {
+	stop := unix.SignalNum(stopSignal) // 0 for a real-time signal
+	if asked := s.passed[stop] || stop == 0 && len(s.passed) > 0; s.status != 0 && !asked && !isCandidate() {
 		note("restart the container", unix.Reboot(unix.LINUX_REBOOT_CMD_RESTART))
 	}
 	os.Exit(s.status)

@@ -2,6 +2,7 @@ package stack
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
@@ -42,6 +43,11 @@ func (c *change) leadsToData(s *step, seen map[string]bool) bool {
 		return false
 	}
 	seen[s.name] = true
+	for key := range c.overrides[s.name].config {
+		if strings.HasPrefix(key, "environment.") { // it may name any service
+			return true
+		}
+	}
 	return app.HasDataDisk(s.want.App.Devices) || slices.ContainsFunc(s.want.App.Volumes, func(v renderer.Volume) bool { return !v.ReadOnly }) ||
 		slices.ContainsFunc(c.steps, func(other *step) bool {
 			return slices.Contains(s.service.Reaches, other.name) && c.leadsToData(other, seen)

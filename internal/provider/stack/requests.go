@@ -125,7 +125,8 @@ func (l *live) add(ctx context.Context, order int, s *step, architectures []stri
 	if err := l.checkVersion(s, want.App, facts); err != nil {
 		return fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 	}
-	want.Alone, want.Start = l.alone, plan.Startup{Loose: s.service.Loose, Retry: s.service.Retry, Patience: l.patience(s, now, want.App)}
+	want.Alone = l.alone
+	want.Start = plan.Startup{Listens: s.service.Listens(facts), Loose: s.service.Loose, Retry: s.service.Retry, Patience: l.patience(s, now, want.App)}
 	record := newRecord(l.draft, *s.service, order, facts, want.DesiredState)
 	record.Arguments, want.RestorePoint = l.arguments, s.want.RestorePoint
 	want.Arguments, want.Ended, want.Prior.New = record.text(), now.Ended, replica.First(now.seen) == nil

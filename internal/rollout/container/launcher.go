@@ -36,8 +36,8 @@ func (s *Setup) checkLauncher(spec renderer.Spec) error {
 	switch size := len(launcher.Variable + "=" + settings.Text()); {
 	case why == "" && size > launcher.MaxText:
 		return tooLarge("the command, with the hooks and the variables that have line breaks,", size)
-	case why != "" && (breaks || len(settings.Hosts) > 0 || spec.Container.Keyless()["options"] != nil || !lxc.CanPass(settings.Command)):
-		return fmt.Errorf("extra_hosts, line breaks, hooks and limits on privileges need the launcher, but %s", why)
+	case why != "" && (breaks || len(settings.Hosts) > 0 || len(settings.PostStart)+len(settings.PreStop) > 0 || !lxc.CanPass(settings.Command)):
+		return fmt.Errorf("extra_hosts, hooks, and text with line breaks or both kinds of quotes need the launcher, but %s", why)
 	}
 	return nil
 }
@@ -57,10 +57,14 @@ func (s *Setup) settings(spec renderer.Spec) launcher.Settings {
 		}
 	}
 	if !AllowsLowLevel(s.Site) { // LXC's init starts the launcher, as the user
+		l.Dropped, l.Groups = 0, nil
 		return l
 	}
 	l.User, l.Dir = s.user(spec), cmp.Or(c.WorkingDir, configured(s.Site, spec, "oci.cwd"), s.process.dir)
 	l.Init = (c.Init || c.PrefersInit) && !isInit(l.Command)
+	if l.OnFailure {
+		l.StopSignal = s.signal(spec)
+	}
 	l.Daemon = l.Init && c.Init && !s.App.LikeDocker
 	if c.User == "" { // otherwise the launcher looks them up
 		l.Groups = slices.Concat(l.Groups, s.groups(spec))

@@ -67,7 +67,9 @@ func restrictions(s site.Site, spec renderer.Spec) []inventory.Problem {
 		"regardless of stop_signal and stop_timeout. Software that needs more time to save its data can lose data. "+
 		"The image's program is also not process 1, so a daemon that outlives it keeps the instance running. To avoid this, %s", forbids, allowLowLevel)}}
 	if o := spec.Container.Options; o.Dropped != 0 || len(o.Groups) > 0 {
-		all = append(all, inventory.Problem{Err: fmt.Errorf("%s, which cap_drop and group_add need: ignore them in overrides, or %s", forbids, allowLowLevel)})
+		all = append(all, inventory.Problem{
+			Notice: "Compose keys without effect", Err: fmt.Errorf("%s, which cap_drop and group_add need. To avoid this, %s", forbids, allowLowLevel),
+		})
 	}
 	if len(spec.Container.Hosts) > 0 {
 		all = append(all, inventory.Problem{Err: fmt.Errorf("%s, which extra_hosts needs: remove extra_hosts, or %s", forbids, allowLowLevel)})
@@ -106,7 +108,8 @@ func (s *Setup) Warnings() []inventory.Problem {
 	all := Problems(s.Site, spec, s.Image.Config)
 	if why := s.withoutLauncher(spec); why != "" {
 		all = append(all, inventory.Problem{Notice: noLauncher, Err: fmt.Errorf("%s. So the program gets a terminal as its input, and neither "+
-			"empty variables nor supplementary groups. Incus gives up on it after ten restarts in a minute", why)})
+			"empty variables nor supplementary groups. Incus gives up on it after ten restarts in a minute. "+
+			"In a stack, cap_drop, security_opt, umask and on-failure have no effect", why)})
 	}
 	if uid, _ := s.User(spec); uid != 0 && !AllowsLowLevel(s.Site) && len(s.groups(spec)) > 0 {
 		all = append(all, inventory.Problem{Notice: groupsMissing, Err: fmt.Errorf("the container's user doesn't get its supplementary groups (%s), "+

@@ -32,15 +32,12 @@ func withoutCheck(a renderer.App) renderer.App {
 	return a
 }
 
-// NeverAnswered reports whether an instance has passed its gate without its guessed port, and still doesn't listen there.
-func (c *Checker) NeverAnswered(ctx context.Context, i *inventory.Instance) bool {
-	port, err := strconv.Atoi(i.Config[app.KeyUnanswered])
-	if err != nil || !i.Running {
-		return err == nil
-	}
+// AnswersNow reports whether an instance with app.KeyUnanswered has begun to listen on that port.
+func (c *Checker) AnswersNow(ctx context.Context, i *inventory.Instance) bool {
 	ctx, stop := context.WithTimeout(ctx, c.Timeout)
 	defer stop()
-	return c.Look.TCP(ctx, TargetOf(i), renderer.TCPProbe{Port: port}) != nil
+	port, _ := strconv.Atoi(i.Config[app.KeyUnanswered])
+	return c.Look.TCP(ctx, TargetOf(i), renderer.TCPProbe{Port: port}) == nil
 }
 
 // neverHealthy decides about an instance whose checks have failed for some time, and never passed. It returns the error of the check.

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
@@ -42,7 +44,11 @@ func (c *Client) Start(ctx context.Context, name string) error {
 	if err != nil || raw.Running() {
 		return err
 	}
-	return c.runHooks(ctx, raw, launcher.PostStart)
+	err = c.runHooks(ctx, raw, launcher.PostStart)
+	if err != nil && raw.Config[app.KeyEnds] == "" && c.soon(ctx, func() bool { return c.isStopped(ctx, name) }) {
+		return nil // the program has exited, which its health gate finds
+	}
+	return err
 }
 
 // start starts an instance. The request can fail because an earlier apply is already starting it, so after a failure start waits

@@ -26,6 +26,8 @@ type Startup struct {
 	Loose []string
 	// Retry is set if a failed program is started again, although Incus doesn't restart its instance.
 	Retry bool
+	// Listens is set if the port of the image is no guess.
+	Listens bool
 	// Patience is how long the checks of a new instance may fail before the first one passes; 0 for until the deadline.
 	Patience time.Duration
 }
