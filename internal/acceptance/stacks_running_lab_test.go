@@ -131,3 +131,19 @@ func TestOfficialFailedStackKeepsItsImageAndOnRequestItsInstances(t *testing.T) 
 	}
 	run.destroy()
 }
+
+// The service web exits unless it reaches store at once, and gets no second start.
+func TestOfficialServiceWaitsUntilItsDependencyWithoutACheckListens(t *testing.T) {
+	s := newStage(t)
+	run := s.cli()
+	run.file("shop/compose.yaml", `services:
+  store: {image: probe, restart: always, volumes: [/data], environment: {FIRST: sleep 3}}
+  web: {image: probe, depends_on: [store], environment: {FIRST: "get store || exit 1; ${MORE}"}, healthcheck: {test: pidof httpd}}
+`)
+	config := func(more string) string {
+		return s.provider() + strings.Replace(stack("shop", `variables = { MORE = "`+more+`" }`), `min_healthy_time = "1s", `, "", 1)
+	}
+	run.apply(config("true"))
+	outputHas(t, run.fails(config("echo reached; exit 1")), "Error: Rolled back", "answer reached")
+	run.destroy()
+}

@@ -106,10 +106,17 @@ func (r *run) startNew(ctx context.Context) error {
 		}
 		starting <- struct{}{}
 		unproven.Add(1)
-		rep.next.OnPass = sync.OnceFunc(func() { <-starting; unproven.Done() })
-		context.AfterFunc(ctx, rep.next.OnPass) // after a failure, when no further instance can start
+		passed := sync.OnceFunc(func() { <-starting; unproven.Done() })
+		rep.next.OnPass = func() { r.notePass(&rep.next); passed() }
+		context.AfterFunc(ctx, passed) // after a failure, when no further instance can start
 		rep.deadline, rep.next.Urgent = r.Clock.Now().Add(r.want.Rollout.HealthyDeadline), true
-		gates.Go(func() error { return through(r, plan.GetHealthy)(ctx, rep) })
+		gates.Go(func() error {
+			err := through(r, plan.GetHealthy)(ctx, rep)
+			if err == nil {
+				passed() // it may have had no gate left
+			}
+			return err
+		})
 	}
 	if unproven.Wait(); ctx.Err() == nil {
 		r.startup.isReady()

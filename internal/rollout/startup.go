@@ -3,7 +3,11 @@ package rollout
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
@@ -28,6 +32,7 @@ type startup struct {
 	ready event // each of its instances has passed a check, or the App has left the stage
 
 	upstreams, others []*startup
+	unchecked         atomic.Pointer[string] // the name of an instance whose check proves only that it runs
 }
 
 func newStartup() *startup { return &startup{begun: newEvent(), tried: newEvent(), ready: newEvent()} }
@@ -67,7 +72,30 @@ func (r *run) awaitUpstreams(ctx context.Context) {
 	for _, upstream := range own.upstreams {
 		r.waitFor(ctx, upstream.tried, deadline)
 	}
+	deadline = r.Clock.Now().Add(r.want.Rollout.MinHealthyTime)
+	for _, other := range r.group.runs[:at] {
+		if name := other.startup.unchecked.Load(); name != nil && slices.Contains(r.want.App.Named(), other.name) {
+			r.awaitListener(ctx, *name, deadline)
+		}
+	}
 	own.begun.happen()
+}
+
+func (r *run) notePass(s *health.Subject) {
+	if !r.checker.Checked(s) && s.Seen.Running {
+		r.startup.unchecked.Store(new(s.Name))
+	}
+}
+
+// awaitListener waits until an upstream without a check listens on any port, or has stopped. It passes its check before it can serve.
+func (r *run) awaitListener(ctx context.Context, instance string, deadline time.Time) {
+	for r.Clock.Now().Before(deadline) {
+		ports, _ := traffic.ListeningPorts(ctx, r.Incus, instance)
+		raw, _, err := r.Incus.GetInstance(ctx, instance)
+		if len(ports) > 0 || err != nil || !raw.Running() || r.Clock.Sleep(ctx, retry.CheckPause/2) != nil {
+			return
+		}
+	}
 }
 
 // awaitNeighbours gives the Apps that are starting a moment. A program may have exited because it could not reach one of them.

@@ -64,7 +64,7 @@ func (u *undo) resumeOld(ctx context.Context) error {
 		return nil
 	}
 	if u.wasDown {
-		if err := u.instances.Start(ctx, u.old.Name); err != nil {
+		if err := u.points().Start(ctx, []*inventory.Instance{u.old}); err != nil {
 			u.log(ctx, "could not start "+u.old.Name, map[string]any{"error": err.Error()})
 		}
 		u.old.Running, u.resumed = false, true

@@ -29,7 +29,7 @@ func (s *Store) Stop(ctx context.Context, a inventory.App) error {
 	return nil
 }
 
-// Start starts instances of other Apps that were stopped for a restore point. Only their own Apps can check them.
+// Start starts instances without a health gate: those of other Apps, and one that was down before its update.
 func (s *Store) Start(ctx context.Context, instances []*inventory.Instance) error {
 	for _, i := range instances {
 		if err := s.Instances.Start(ctx, i.Name); err != nil {
