@@ -15,6 +15,16 @@ import (
 // server creates only a few instances in parallel.
 const createParallel = 8
 
+// resizeAll updates the volumes of the instances that stay. Apps may share a volume, so they can't do that at the same time.
+func resizeAll(r *run, ctx context.Context) error {
+	for _, rep := range r.replicas {
+		if err := through(r, plan.ResizeVolumes)(ctx, rep); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // forward takes the steps of Forward for all replicas of the App.
 func (r *run) forward(ctx context.Context) error {
 	for _, rep := range r.replicas {

@@ -15,7 +15,7 @@ var byReplica = strategy{
 	Prepare: []stage[*run]{
 		{planPruning, once}, {resumeUpstreams, inTurn}, {(*run).prepare, inTurn}, {upgradeMajor, once}, {undoLeftovers, once},
 	},
-	Forward: []stage[*run]{{(*run).forward, alongUpstreams}},
+	Forward: []stage[*run]{{resizeAll, inTurn}, {(*run).forward, alongUpstreams}},
 	Commit:  []stage[*run]{{(*run).checkUnsettled, inTurn}, {(*run).commit, regardless}, {prune, once}},
 	Back:    []stage[*rollback]{{removeNew, backward}, {resumeOld, inTurn}},
 }
@@ -24,7 +24,7 @@ var byReplica = strategy{
 var recreate = strategy{
 	Prepare: []stage[*run]{{readPoint, once}, {planPruning, once}, {(*run).prepare, inTurn}, {upgradeMajor, once}, {undoLeftovers, once}},
 	Forward: []stage[*run]{
-		{createAll, inTurn}, {clearPoint, once},
+		{createAll, inTurn}, {resizeAll, inTurn}, {clearPoint, once},
 		{closePorts, together}, {stopAll, againstUpstreams}, {suspendAll, together},
 		{adoptFiles, inTurn}, {takePoint, once}, {startOwned, once}, {copyFolders, inTurn},
 		{renameAll, together}, {noteHandover, inTurn}, {startAll, alongUpstreams}, {promoteAll, together},
@@ -41,7 +41,7 @@ var recreate = strategy{
 var alone = strategy{
 	Prepare: []stage[*run]{{skipPoint, once}, {planPruning, once}, {(*run).prepare, inTurn}, {undoLeftovers, once}},
 	Forward: []stage[*run]{
-		{createAll, inTurn}, {ifReplaced(closePorts), together}, {ifReplaced(stopAll), againstUpstreams}, {suspendAll, together},
+		{createAll, inTurn}, {resizeAll, inTurn}, {ifReplaced(closePorts), together}, {ifReplaced(stopAll), againstUpstreams}, {suspendAll, together},
 		{renameAll, together}, {startAll, alongUpstreams}, {promoteAll, together}, {keepIfKilled, once}, {openPorts, together}, {settleAll, together},
 	},
 	Commit: []stage[*run]{{recordCommit, once}, {(*run).commit, regardless}, {prune, once}},
