@@ -1,6 +1,7 @@
 package incus
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -26,16 +27,16 @@ type FileInfo struct {
 // CreateInstanceFile writes a file of up to 64 MiB into a running or stopped instance. The directory must exist. If the
 // file exists, only its content is replaced, and not atomically. To change its mode or owner, delete the file first.
 func (c *Client) CreateInstanceFile(ctx context.Context, instance, path string, file File) error {
-	content := []byte{}
-	if file.Content != nil {
+	content, inMemory := file.Content.(*strings.Reader) // many instances get the same launcher, so it is not copied
+	if !inMemory {
 		// Read everything now, so that the request can be repeated.
-		read, err := io.ReadAll(io.LimitReader(file.Content, maxFile+1))
+		read, err := io.ReadAll(io.LimitReader(cmp.Or[io.Reader](file.Content, http.NoBody), maxFile+1))
 		if err != nil {
 			return fmt.Errorf("could not read the content for %s:%s: %w", instance, path, err)
 		}
-		content = read
+		content = strings.NewReader(string(read))
 	}
-	if len(content) > maxFile {
+	if content.Len() > maxFile {
 		return &Error{Kind: ErrInvalid, Method: http.MethodPost, Path: apiPath("instances", instance, "files"), Message: fmt.Sprintf("%s is larger than %d bytes", path, maxFile)}
 	}
 	header := fileHeader("file", file.Mode, file.UID, file.GID)
@@ -46,16 +47,16 @@ func (c *Client) CreateInstanceFile(ctx context.Context, instance, path string, 
 // CreateInstanceDirectory creates a directory in an instance. The parent must exist. If the name is taken, even by a
 // file, the server changes nothing and reports success.
 func (c *Client) CreateInstanceDirectory(ctx context.Context, instance, path string, mode, uid, gid int) error {
-	return c.postFile(ctx, instance, path, []byte{}, fileHeader("directory", mode, uid, gid))
+	return c.postFile(ctx, instance, path, strings.NewReader(""), fileHeader("directory", mode, uid, gid))
 }
 
 // CreateInstanceSymlink creates a symbolic link in an instance. It returns an error if the path exists.
 func (c *Client) CreateInstanceSymlink(ctx context.Context, instance, path, target string) error {
-	return c.postFile(ctx, instance, path, []byte(target), fileHeader("symlink", 0o777, 0, 0))
+	return c.postFile(ctx, instance, path, strings.NewReader(target), fileHeader("symlink", 0o777, 0, 0))
 }
 
 // postFile sends a file. The Content-Type must be application/octet-stream: otherwise the server parses the body as a form.
-func (c *Client) postFile(ctx context.Context, instance, path string, content []byte, header http.Header) error {
+func (c *Client) postFile(ctx context.Context, instance, path string, content *strings.Reader, header http.Header) error {
 	return c.write(ctx, call{
 		method: http.MethodPost, path: apiPath("instances", instance, "files"), query: url.Values{"path": {path}},
 		raw: content, header: header,

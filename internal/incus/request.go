@@ -21,8 +21,8 @@ type call struct {
 	method    string
 	path      string // escaped, begins with /1.0
 	query     url.Values
-	body      any    // sent as JSON
-	raw       []byte // sent unchanged, as application/octet-stream
+	body      any             // sent as JSON
+	raw       *strings.Reader // sent unchanged, as application/octet-stream
 	header    http.Header
 	etag      string // sent as If-Match
 	global    bool   // not specific to a project
@@ -188,7 +188,7 @@ func (c *Client) request(ctx context.Context, k call, location string) (*http.Re
 		}
 		body = bytes.NewReader(encoded)
 	case k.raw != nil:
-		body, contentType = bytes.NewReader(k.raw), "application/octet-stream"
+		body, contentType = new(*k.raw), "application/octet-stream" // a retry reads it again
 	}
 	req, err := http.NewRequestWithContext(ctx, k.method, c.link.endpoint.base+location, body)
 	if err != nil {

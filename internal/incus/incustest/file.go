@@ -1,14 +1,16 @@
 package incustest
 
 import (
-	"bytes"
 	"fmt"
+	"io"
 	"maps"
 	"net/http"
 	"path"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 )
 
 // file is a file, directory or symbolic link in an instance.
@@ -34,12 +36,15 @@ func (s *Server) withFiles(r *http.Request) (*instance, error) {
 func (s *Server) postFile(r *http.Request) (reply, error) {
 	at := filePath(r)
 	var content []byte
+	if at == launcher.Path { // nothing runs it here, and it has megabytes
+		_, _ = io.Copy(io.Discard, r.Body)
+	}
 	if r.Header.Get("Content-Type") == "application/octet-stream" {
-		read := bytes.NewBuffer(make([]byte, 0, max(r.ContentLength, 0)+bytes.MinRead)) // the launcher has megabytes
-		if _, err := read.ReadFrom(r.Body); err != nil {
+		read, err := io.ReadAll(r.Body)
+		if err != nil {
 			return nil, err
 		}
-		content = read.Bytes()
+		content = read
 	} // otherwise Incus parses the body as a form and creates an empty file
 	posted := &file{kind: orDefault(r.Header.Get("X-Incus-type"), "file"), content: content}
 	posted.uid, _ = strconv.Atoi(r.Header.Get("X-Incus-uid"))
