@@ -118,7 +118,7 @@ func TestOfficialMinifluxWithItsDatabase(t *testing.T) {
 	}
 	run.apply(s.miniflux("2.3.5", "17.5", "s3cret"))
 	run.settled()
-	s.whileWriting("failed update of Miniflux", func() { fails(s.miniflux("2.3.6", "17.5", "wrong"), "password authentication failed") })
+	s.whileWriting("failed update of Miniflux", func() { fails(s.miniflux("2.3.6", "17.5", "wrong"), "authentication failed for user") })
 	s.whileWriting("Miniflux 2.3.5 to 2.3.6", func() { run.apply(s.miniflux("2.3.6", "17.5", "s3cret")) })
 	s.whileWriting("PostgreSQL 17.5 to 17.6", func() { run.apply(s.miniflux("2.3.6", "17.6", "s3cret")) })
 	s.whileWriting("failed update of a killed PostgreSQL", func() {
