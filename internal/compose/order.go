@@ -61,7 +61,7 @@ func (r *reader) services() ([]Service, error) {
 }
 
 // order returns for each service those that start before it. Many files leave out depends_on, because Docker restarts a service until the others
-// are ready. A new image gets only one try, so it also waits for well-known databases, and for services whose address it has.
+// are ready. An update gets only one try, so it also waits for well-known databases, and for services whose address it has.
 func (r *reader) order(byName map[string]Service) map[string][]string {
 	names := slices.Sorted(maps.Keys(byName))
 	after, hosts := map[string][]string{}, map[string]map[string]bool{}

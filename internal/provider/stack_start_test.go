@@ -15,9 +15,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 )
 
-func TestOnlyANewImageGetsNoSecondStart(t *testing.T) {
+func TestUpdateGetsASecondStartOnlyIfItsPredecessorNeededOne(t *testing.T) {
 	t.Parallel()
-	s, exits := runningShop(t), &atomic.Int32{}
+	s, exits := newShop(t), &atomic.Int32{}
 	s.incus.OnExec = func(_ context.Context, c incustest.Command) (incus.ExecResult, error) {
 		if c.Instance == "shop-web" && s.configOf(c.Instance)[app.KeyPhase] == string(app.Candidate) && exits.Add(-1) >= 0 {
 			s.incus.Crash(c.Instance)
@@ -26,16 +26,15 @@ func TestOnlyANewImageGetsNoSecondStart(t *testing.T) {
 		return incus.ExecResult{}, nil
 	}
 	s.config["rollout"] = values{"min_healthy_time": "2s", "settle_time": "1s"}
-	sameImage := with(s.config, "variables", values{"PASSWORD": "other"})
-	exits.Store(1)
-	says(t, s.apply(s.tag("1.1.0")), "Rolled back", "the main process of shop-web exited")
+	exits.Store(3)
+	says(t, s.apply(s.config), "Main process exited")
 	exits.Store(2)
-	says(t, s.apply(sameImage), "Rolled back", "the main process of shop-web exited")
-	s.holds("1.0.0")
+	warns(t, s.apply(s.config), "Started again")
 	exits.Store(1)
-	warns(t, s.apply(sameImage), "Started again")
+	warns(t, s.apply(s.tag("1.1.0")), "Started again")
+	s.mustApply(s.config)
 	exits.Store(1)
-	warns(t, s.apply(s.tag("1.1.0")), "Started again") // as its predecessor
+	says(t, s.apply(with(s.config, "variables", values{"PASSWORD": "other"})), "Rolled back", "the main process of shop-web exited")
 }
 
 func TestRetriesOfAHealthcheckCutNoMigrationShort(t *testing.T) {

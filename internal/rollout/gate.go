@@ -82,7 +82,7 @@ func (r *run) timeForGuess(ctx context.Context) time.Duration {
 	return limit
 }
 
-// retries returns how often a new instance is started again. A new image gets one try, unless its predecessor has needed more: a migration
+// retries returns how often a new instance is started again. An update gets one try, unless its predecessor has needed more: a migration
 // that has failed may look complete at the second start.
 func (r *run) retries(rep *replica) int {
 	switch old := rep.Current; {
@@ -90,8 +90,6 @@ func (r *run) retries(rep *replica) int {
 		return 0
 	case old == nil || old.Config[app.KeyRetried] != "":
 		return 2
-	case old.Tags.Image == r.image.Fingerprint:
-		return 1
 	}
 	return 0
 }
