@@ -33,7 +33,11 @@ func (c *converter) readOptions() {
 	o.Stdin, o.Groups = config.StdinOpen || config.Tty, append(o.Groups, config.GroupAdd...)
 	o.PostStart, o.PreStop = c.hooks("post_start", config.PostStart), c.hooks("pre_stop", config.PreStop)
 	for _, name := range slices.Sorted(maps.Keys(config.Environment)) {
-		if _, set := c.App.Environment[name]; !set && !slices.Contains([]string{"PATH", "HOME", "HOSTNAME"}, name) { // each shell has these
+		switch _, set := c.App.Environment[name]; {
+		case set:
+		case slices.Contains([]string{"PATH", "HOME", "HOSTNAME"}, name):
+			c.ignore("the variable "+name, "it has no value, and Terraform's environment is not read")
+		default:
 			o.Unset = append(o.Unset, name)
 		}
 	}

@@ -82,13 +82,13 @@ func (r *run) timeForGuess(ctx context.Context) time.Duration {
 	return limit
 }
 
-// retries returns how often a new instance is started again. An update gets one try, unless its predecessor has needed more: a migration
-// that has failed may look complete at the second start.
+// retries returns how often a new instance is started again. On existing data it gets one try, unless its predecessor has needed more: a
+// migration that has failed may look complete at the second start.
 func (r *run) retries(rep *replica) int {
 	switch old := rep.Current; {
 	case !r.image.Container, r.members != nil, !r.want.Start.Retry && r.site.Boot.Restart(rep.want.Spec) == "false":
 		return 0
-	case old == nil || old.Config[app.KeyRetried] != "":
+	case old == nil && len(rep.point.Volumes)+len(rep.found.Volumes) == 0, old != nil && old.Config[app.KeyRetried] != "":
 		return 2
 	}
 	return 0

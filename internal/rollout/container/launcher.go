@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/kballard/go-shellquote"
+
 	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lxc"
@@ -33,13 +35,26 @@ func (s *Setup) withoutLauncher(spec renderer.Spec) string {
 func (s *Setup) checkLauncher(spec renderer.Spec) error {
 	settings, why := s.settings(spec), s.withoutLauncher(spec)
 	breaks := slices.ContainsFunc(slices.Collect(maps.Values(settings.Variables)), func(value string) bool { return strings.ContainsAny(value, "\r\n") })
+	written := slices.Concat(spec.Container.Command, spec.Container.Args)
 	switch size := len(launcher.Variable + "=" + settings.Text()); {
 	case why == "" && size > launcher.MaxText:
 		return tooLarge("the command, with the hooks and the variables that have line breaks,", size)
 	case why != "" && (breaks || len(settings.Hosts) > 0 || len(settings.PostStart)+len(settings.PreStop) > 0 || !lxc.CanPass(settings.Command)):
 		return fmt.Errorf("extra_hosts, hooks, and text with line breaks or both kinds of quotes need the launcher, but %s", why)
+	case why != "" && !s.Site.Server.HasExtension(keepsArguments) && slices.ContainsFunc(written, getsBackslashes):
+		return fmt.Errorf("before Incus 7.0.2 and 7.3, special characters in the command need the launcher, but %s. Put the command into a script", why)
 	}
 	return nil
+}
+
+// keepsArguments is an API extension that came with the releases of Incus that pass all arguments unchanged.
+const keepsArguments = "network_allocations_network"
+
+// getsBackslashes reports whether Incus 7.0.1 changes an argument. It quotes the argument for a shell, but LXC knows only quotes
+// around a whole word. Since 6.14, parentheses are safe.
+func getsBackslashes(argument string) bool {
+	quoted := strings.NewReplacer(`\(`, "(", `\)`, ")").Replace(shellquote.Join(argument))
+	return quoted != argument && quoted != "'"+argument+"'"
 }
 
 // shells end at once without an input. An App that runs nothing else is there for `incus exec`.

@@ -71,6 +71,11 @@ func restrictions(s site.Site, spec renderer.Spec) []inventory.Problem {
 			Notice: "Compose keys without effect", Err: fmt.Errorf("%s, which cap_drop and group_add need. To avoid this, %s", forbids, allowLowLevel),
 		})
 	}
+	if slices.ContainsFunc(spec.Files, func(f renderer.File) bool { return f.ReadOnly }) {
+		all = append(all, inventory.Problem{
+			Notice: "Compose keys without effect", Err: fmt.Errorf("%s, so root can change its copy of a file with :ro. To avoid this, %s", forbids, allowLowLevel),
+		})
+	}
 	if len(spec.Container.Hosts) > 0 {
 		all = append(all, inventory.Problem{Err: fmt.Errorf("%s, which extra_hosts needs: remove extra_hosts, or %s", forbids, allowLowLevel)})
 	}
