@@ -1,6 +1,8 @@
 package incus
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -45,7 +47,7 @@ func (c *Client) ExecInstance(ctx context.Context, name string, post ExecPost) (
 		return ExecResult{}, err
 	}
 	defer streams.close()
-	result, copyErr := streams.run(ctx, stdin)
+	result, copyErr := streams.run(ctx, cmp.Or(post.Stream, io.Reader(bytes.NewReader(stdin))), post.Output)
 	if ctx.Err() != nil {
 		return result, op.unknown(ctx, ctx.Err())
 	}

@@ -5,8 +5,10 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"sync"
 	"time"
 
@@ -83,14 +85,20 @@ func (c *Client) dialOperation(ctx context.Context, op *operation, secret string
 }
 
 // run sends the input and reads the output until both output streams end or ctx is cancelled.
-func (s *execStreams) run(ctx context.Context, stdin []byte) (ExecResult, error) {
+func (s *execStreams) run(ctx context.Context, stdin io.Reader, stdout io.Writer) (ExecResult, error) {
 	unhook := context.AfterFunc(ctx, s.kill)
 	defer unhook()
 
 	var result ExecResult
 	var outErr, errErr error
 	var outputs, others sync.WaitGroup
-	outputs.Go(func() { result.Stdout, outErr = s.collect("1") })
+	outputs.Go(func() {
+		if stdout == nil {
+			result.Stdout, outErr = s.collect("1")
+		} else {
+			outErr = s.each("1", func(data []byte) error { _, err := stdout.Write(data); return err })
+		}
+	})
 	outputs.Go(func() { result.Stderr, errErr = s.collect("2") })
 	others.Go(func() { s.feed(stdin) })
 	others.Go(func() { s.drain("control") })
@@ -135,16 +143,24 @@ func (s *execStreams) each(fd string, take func(data []byte) error) error {
 }
 
 // feed writes the data to the command's stdin, then closes stdin.
-func (s *execStreams) feed(stdin []byte) {
+func (s *execStreams) feed(stdin io.Reader) {
 	socket := s.sockets["0"]
-	for len(stdin) > 0 {
-		n := min(len(stdin), 32<<10)
-		if socket.Write(s.reading, websocket.MessageBinary, stdin[:n]) != nil {
-			return // the command has ended or doesn't read
-		}
-		stdin = stdin[n:]
-	}
+	// A write fails if the command has ended or doesn't read.
+	_, _ = io.Copy(input{s}, stdin)
 	_ = socket.Write(s.reading, websocket.MessageText, nil)
+}
+
+// input is the stdin of a command.
+type input struct{ *execStreams }
+
+func (i input) Write(data []byte) (n int, err error) {
+	for part := range slices.Chunk(data, 32<<10) {
+		if err := i.sockets["0"].Write(i.reading, websocket.MessageBinary, part); err != nil {
+			return n, err
+		}
+		n += len(part)
+	}
+	return n, nil
 }
 
 // kill tries to kill the command and ends all streams.

@@ -146,6 +146,11 @@ type ExecPost struct {
 	Group       uint32
 	Cwd         string
 	Stdin       io.Reader
+
+	// Stream takes the place of Stdin for input of any size. Its reads must not block. If one fails, the input ends there.
+	Stream io.Reader
+	// Output gets the standard output while the command runs, in place of the result.
+	Output io.Writer
 }
 
 // ExecResult is the result of a command. Stdout and Stderr are each truncated to 1 MiB.

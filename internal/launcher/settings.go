@@ -14,6 +14,8 @@ const (
 	Folder = "/dev/.launcher"
 	// Waiting exists while the launcher delays a restart.
 	Waiting = Folder + "/waiting"
+	// Staging is the folder below which the provider writes Options.Staged.
+	Staging = "/.launcher-files"
 )
 
 const (
@@ -55,6 +57,8 @@ type Options struct {
 	OnFailure bool   `json:"on_failure,omitempty"`
 	PostStart []Hook `json:"post_start,omitempty"`
 	PreStop   []Hook `json:"pre_stop,omitempty"`
+	// Staged has the paths of the files that belong into a tmpfs.
+	Staged []string `json:"staged,omitempty"`
 }
 
 // Hook is a command that runs beside the main process. Its empty fields are those of the Settings.

@@ -29,6 +29,22 @@ func prepareFiles(s launcher.Settings) error {
 	return nil
 }
 
+// placeStaged puts files into the tmpfs that would have hidden them. Only root can mount, so any other user gets a link.
+func placeStaged(files []string) error {
+	for _, file := range files {
+		err := os.MkdirAll(path.Dir(file), 0o755)
+		if os.Getuid() == 0 {
+			err = errors.Join(err, os.WriteFile(file, nil, 0o600), unix.Mount(launcher.Staging+file, file, "", unix.MS_BIND, ""))
+		} else {
+			err = errors.Join(err, os.Symlink(launcher.Staging+file, file))
+		}
+		if err != nil {
+			return fmt.Errorf("could not put %s into its tmpfs: %w", file, err)
+		}
+	}
+	return nil
+}
+
 // cover replaces one of the files that Incus mounts in /etc. Those belong to the server's root, so the container's root can't write to them.
 func cover(file, content string) error {
 	own := path.Join(launcher.Folder, path.Base(file))

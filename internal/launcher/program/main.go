@@ -31,6 +31,9 @@ const (
 )
 
 func main() {
+	if os.Args[0] == launcher.Toolbox {
+		toolbox(os.Args[1:])
+	}
 	err := run(os.Args[1:])
 	fmt.Fprintln(os.Stderr, "launcher:", err)
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
@@ -67,6 +70,9 @@ func start(s launcher.Settings) error {
 		if err := errors.Join(prepareNetwork(s), prepareFiles(s)); err != nil {
 			return err
 		}
+	}
+	if err := placeStaged(s.Staged); err != nil {
+		return err
 	}
 	if !s.Stdin {
 		if err := closeInput(); err != nil {

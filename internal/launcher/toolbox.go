@@ -1,0 +1,30 @@
+package launcher
+
+// Toolbox is the path of the launcher in a container without an image. Under this name it does nothing as process 1, and has the commands below.
+const Toolbox = "/sbin/init"
+
+// The commands of the toolbox. Each takes a path.
+const (
+	Access = "access" // prints Unreadable, Unwritable or nothing
+	Nodes  = "nodes"  // prints the relative path of each character device and each link in a folder
+	Mkdir  = "mkdir"
+	Copy   = "copy"   // copies the folder Source into a folder, and prints lines of Progress as JSON
+	Unpack = "unpack" // the same for the tar file on its input
+)
+
+// Source is the folder that Copy reads.
+const Source = "/source"
+
+// The answers to Access.
+const (
+	Unreadable = "unreadable"
+	Unwritable = "unwritable"
+)
+
+// Progress says how far a copy has come.
+type Progress struct {
+	Entries int64 `json:"entries"`
+	Bytes   int64 `json:"bytes"`
+	Total   int64 `json:"total,omitempty"`   // in bytes; 0 if unknown
+	Devices int64 `json:"devices,omitempty"` // device files, which an unprivileged container can't create
+}
