@@ -25,6 +25,8 @@ import (
 
 func TestOfficialDockerProcess(t *testing.T) { compareWithDocker(t, "process") }
 
+func TestOfficialDockerFolders(t *testing.T) { compareWithDocker(t, "folders") }
+
 func TestOfficialDockerFiles(t *testing.T) { compareWithDocker(t, "files") }
 
 func TestOfficialDockerNetwork(t *testing.T) { compareWithDocker(t, "network") }
@@ -34,6 +36,7 @@ func TestOfficialDockerLife(t *testing.T) { compareWithDocker(t, "life") }
 // side is where a scenario runs.
 type side struct {
 	folder  string
+	shell   func(script string) error
 	up      func() error
 	restart func() error
 	seen    func(service string) (string, error)
@@ -108,6 +111,7 @@ func inDocker(t *testing.T, engine *docker.Docker, s scenario) side {
 	})
 	return side{
 		folder: folder, network: engine.InNetwork,
+		shell:   func(script string) error { _, err := engine.Run(context.Background(), "sh", "-ec", script); return err },
 		up:      func() error { return run("up", "--detach", "--pull", "never", fmt.Sprint("--wait=", s.Fails)) },
 		restart: func() error { return run("restart", "a") },
 		seen: func(service string) (string, error) {
@@ -119,12 +123,13 @@ func inDocker(t *testing.T, engine *docker.Docker, s scenario) side {
 // asStack returns what the services see, and what Terraform has printed.
 func (s scenario) asStack(on *stage) (seen, said string) {
 	t, run := on.t, on.cli()
-	run.write(on.provider() + strings.Replace(stack("shop"), `settle_time = "1s", healthy_deadline = "3m"`, `settle_time = "0s", `+s.Rollout, 1))
+	run.write(on.provider() + strings.Replace(stack("shop", s.Stack), `settle_time = "1s", healthy_deadline = "3m"`, `settle_time = "0s", `+s.Rollout, 1))
 	command := func(arguments ...string) (string, error) {
 		return on.Incus(t.Context(), append([]string{"--project", on.project}, arguments...)...)
 	}
 	seen = s.play(t, side{
 		folder: filepath.Join(run.w.Dir, "shop"), network: func(do func() error) error { return do() },
+		shell: func(script string) error { _, err := runShell(script); return err },
 		up: func() error {
 			out, err := run.w.Apply(t.Context())
 			if said += out.Text; err == nil && out.Code != 0 {
@@ -166,6 +171,11 @@ func (s scenario) play(t *testing.T, on side) string {
 	for name, content := range s.Files {
 		write(name, content)
 	}
+	script := func(text string) string {
+		return "cd " + on.folder + "\n" + strings.ReplaceAll(text, "/SERVER", server)
+	}
+	defer func() { must(on.shell(script(s.After))) }()
+	must(on.shell(script(s.Before)))
 	if err := on.up(); s.Fails && err != nil {
 		return "fails"
 	} else if must(err); s.Fails {

@@ -15,14 +15,17 @@ import (
 // scenario is a document in testdata/docker: a Compose file, with these settings under x-scenario. Each service whose name is one letter
 // tells what it sees; see probeScript in internal/lab/image.
 type scenario struct {
-	Name    string
-	Files   map[string]string // beside the Compose file
-	Then    string            // "restart" restarts service a. Anything else is the .env of an update.
-	Connect []string          // addresses of the server, such as "tcp 127.0.0.1:80"
-	Rollout string            // further arguments in the stack's rollout
-	Says    string            // what the plan or the apply must say
-	Fails   bool              // neither `up --wait` nor the apply may succeed
-	Differs string            // the name of its entry in compose.Differences
+	Name  string
+	Files map[string]string // beside the Compose file
+	// Before and After are shell commands for the server, which run in the folder of the project. /SERVER stands for a folder of the server.
+	Before, After string
+	Stack         string   // further arguments of the stack
+	Then          string   // "restart" restarts service a. Anything else is the .env of an update.
+	Connect       []string // addresses of the server, such as "tcp 127.0.0.1:80"
+	Rollout       string   // further arguments in the stack's rollout
+	Says          string   // what the plan or the apply must say
+	Fails         bool     // neither `up --wait` nor the apply may succeed
+	Differs       string   // the name of its entry in compose.Differences
 	// Expect takes the place of Docker, if the lab's Docker can't run the file.
 	Expect string
 	Config []string // Incus keys of service a that count as seen

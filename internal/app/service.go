@@ -1,9 +1,5 @@
 package app
 
-import (
-	"maps"
-)
-
 // Keys of the tags of a stack's instances, volumes and network.
 const (
 	KeyStack   = TagPrefix + "stack"   // name of the stack
@@ -11,24 +7,15 @@ const (
 	KeyEnds    = TagPrefix + "ends"    // MayEnd or MustEnd; without it, the main process must keep running
 	KeyContent = TagPrefix + "content" // digest of the files that the service gets. Unlike other tags, it changes only with a new instance.
 	KeyNamed   = TagPrefix + "named"   // for volumes: the name of a named volume in Docker
-	KeyPath    = TagPrefix + "path"    // for disk devices: the configured path, if a link in the image leads from there to the device's path
 	KeyData    = TagPrefix + "data"    // for volumes: the database that has last used it, such as "PostgreSQL 17.5"
 	KeyCopied  = TagPrefix + "copied"  // for volumes: digests of the files that were copied from a folder, by path, as JSON
 )
+
+// KeyImported is the tag of a volume that says from where and when import_from has filled it.
+const KeyImported = TagPrefix + "imported"
 
 // Values of KeyEnds.
 const (
 	MayEnd  = "may"  // the instance is also healthy if its main process has ended with status 0
 	MustEnd = "must" // the instance is healthy only then
 )
-
-// AsWritten undoes KeyPath.
-func AsWritten(device map[string]string) map[string]string {
-	if device[KeyPath] == "" {
-		return device
-	}
-	written := maps.Clone(device)
-	written["path"] = device[KeyPath]
-	delete(written, KeyPath)
-	return written
-}

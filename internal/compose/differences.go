@@ -31,12 +31,12 @@ var Differences = []Difference{
 		func(s Service, _ types.ServiceConfig) bool { return s.App.Container.Options.Dropped != 0 },
 	},
 	{
-		"owner", "A relative folder, and a new volume at a path that the image lacks, belong to the service's user or are writable for all.",
+		"owner", "A relative folder, and a new volume at a path that the image lacks, belong to the service's user. If they start empty, they may be writable for all.",
 		func(s Service, _ types.ServiceConfig) bool { return len(s.App.Volumes) > 0 },
 	},
 	{
-		"unmapped", "In a read-only folder of the server, all files belong to user 65534.",
-		hasReadOnlyHostPath,
+		"unmapped", "In the server's /, /dev, /proc and /sys, files may belong to user 65534, and mounts below them are missing.",
+		hasSystemPath,
 	},
 	{
 		"mode", "configs and secrets have the mode and uid that you write, also from a file. The defaults are 0644 and root.",
@@ -83,8 +83,13 @@ var Differences = []Difference{
 	},
 }
 
-func hasReadOnlyHostPath(s Service, _ types.ServiceConfig) bool {
-	return slices.ContainsFunc(slices.Collect(maps.Values(s.App.Devices)), func(d map[string]string) bool { return app.OfItsHost(d) && d["readonly"] != "" })
+func hasSystemPath(s Service, _ types.ServiceConfig) bool {
+	for name, device := range s.App.Devices {
+		if _, fitted := s.App.HostPaths[name]; app.OfItsHost(device) && !fitted {
+			return true
+		}
+	}
+	return false
 }
 
 // Everywhere returns the note about the Differences that affect all services.

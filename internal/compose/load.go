@@ -1,11 +1,12 @@
 package compose
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -29,7 +30,8 @@ type reader struct {
 	model    map[string]any    // the project as the files write it, merged
 	keys     map[string]string // what each volume stands for, by its key
 	ignored  map[string][]string
-	notes    []Note
+	relative map[string]string // see Project.Folders
+	env      Env
 }
 
 // Load reads a project. The error has an *Error for each problem.
@@ -43,7 +45,8 @@ func Load(ctx context.Context, in Input) (*Project, error) {
 	}
 	r := &reader{
 		Input: in, folder: filepath.Dir(under(files.root, in.Files[0])), keys: map[string]string{}, ignored: map[string][]string{},
-		scanner: &scanner{source: files, places: map[string]string{}, seen: map[string]bool{}},
+		relative: map[string]string{},
+		scanner:  &scanner{source: files, places: map[string]string{}, seen: map[string]bool{}},
 	}
 	if err := r.parse(ctx); err != nil {
 		return nil, err
@@ -55,8 +58,9 @@ func Load(ctx context.Context, in Input) (*Project, error) {
 	if err := r.checkUsed(services); err != nil {
 		return nil, err
 	}
+	r.noteOverrideFile()
 	notes := slices.Concat(r.ignoredNotes(), r.differenceNotes(services), r.notes)
-	return &Project{Services: services, Digest: digestOf(services), Notes: notes, Private: r.private}, nil
+	return &Project{Services: services, Digest: digestOf(services), Notes: notes, Private: r.private, Folders: r.relative, Env: r.env}, nil
 }
 
 func digestOf(services []Service) string {
@@ -67,28 +71,20 @@ func digestOf(services []Service) string {
 	return digest(all...)
 }
 
-func (r *reader) note(title, format string, args ...any) {
-	if n := (Note{title, fmt.Sprintf(format, args...)}); !slices.Contains(r.notes, n) {
-		r.notes = append(r.notes, n)
+func (s *scanner) note(title, format string, args ...any) {
+	if n := (Note{title, fmt.Sprintf(format, args...)}); !slices.Contains(s.notes, n) {
+		s.notes = append(s.notes, n)
 	}
 }
 
-// readVariables combines the variables of the stack with those of .env.
-func (r *reader) readVariables() error {
-	r.variables = map[string]string{}
-	maps.Copy(r.variables, r.Variables)
-	for _, name := range r.Secrets {
-		r.variables[name] = renderer.SecretPlaceholder(name)
+// noteOverrideFile names the file that `docker compose` reads by itself unless it gets -f.
+func (r *reader) noteOverrideFile() {
+	for _, name := range []string{"compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"} {
+		file := filepath.Join(r.folder, name)
+		if _, err := os.Stat(file); err == nil && !r.seen[file] {
+			r.note(NotRead, "`docker compose` would also read %[1]s. To use it, add %[1]q to the end of `files`.", r.shown(file))
+		}
 	}
-	all, err := r.readEnv(filepath.Join(r.folder, ".env"), "", r.lookUp)
-	if errors.As(err, new(missingError)) {
-		return nil
-	}
-	if err == nil {
-		maps.Copy(all, r.variables)
-		r.variables = all
-	}
-	return err
 }
 
 // parse sets r.model and r.project.
@@ -115,6 +111,9 @@ func (r *reader) parse(ctx context.Context) (err error) {
 		}
 	}()
 	if r.model, err = loader.LoadModelWithContext(ctx, details, r.configure); err != nil {
+		if strings.Contains(err.Error(), "invalid spec") { // such as ":/data"
+			return cmp.Or(r.checkUnset(func(string) bool { return true }), r.explain(err))
+		}
 		return r.explain(err)
 	}
 	if err := r.override(); err != nil {
@@ -149,6 +148,9 @@ func (r *reader) configure(o *loader.Options) {
 	o.Interpolate.Substitute = func(text string, lookUp template.Mapping) (string, error) {
 		text, err := template.SubstituteWithOptions(text, func(name string) (string, bool) {
 			value, set := lookUp(name)
+			if !set && !slices.Contains(r.env.Unset, name) {
+				r.env.Unset = append(r.env.Unset, name)
+			}
 			if size += len(value); size > MaxExpansion {
 				return "", set
 			}

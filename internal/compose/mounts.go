@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"path"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -20,6 +21,14 @@ type mount struct {
 	types.ServiceVolumeConfig
 	service string // in which the file writes it
 	key     string // its path below that service
+}
+
+// subpath returns the mounted part of a volume, as renderer.Volume has it.
+func (m mount) subpath() string {
+	if m.Volume == nil {
+		return ""
+	}
+	return strings.TrimSuffix(path.Join("/", m.Volume.Subpath), "/")
 }
 
 // mountsOf returns the mounts of a service, with those of volumes_from.
@@ -51,7 +60,9 @@ var dockerSocket = regexp.MustCompile(`/(docker|podman|containerd)\.sock$|^/var/
 func (c *converter) readMounts() {
 	for _, m := range c.mountsOf(c.config) {
 		written := m.Target
-		m.Target = withoutLink(m.Target)
+		if m.Target = withoutLink(m.Target); filepath.IsAbs(m.Source) {
+			m.Source = c.withTilde(m.Source)
+		}
 		host := m.Type == types.VolumeTypeBind && path.IsAbs(m.Source)
 		switch err := renderer.CheckPath(m.Target); {
 		case host && dockerSocket.MatchString(m.Source):
@@ -72,8 +83,10 @@ func (c *converter) readMounts() {
 			c.reject(m.key, "%s", err)
 		case m.Type == types.VolumeTypeBind:
 			c.addRelative(m)
-		case m.Type != types.VolumeTypeVolume || m.Volume != nil && m.Volume.Subpath != "":
-			c.rejectKey(m.key, written, "the provider mounts only whole volumes, folders, files and tmpfs")
+		case m.Type != types.VolumeTypeVolume:
+			c.rejectKey(m.key, written, "the provider mounts only volumes, folders, files and tmpfs")
+		case m.Volume != nil && m.Volume.Subpath != "" && (!filepath.IsLocal(m.Volume.Subpath) || hasControl(m.Volume.Subpath)):
+			c.reject(m.key, "subpath is %q. Write a relative path inside the volume", m.Volume.Subpath)
 		case m.Source == "":
 			c.addVolume(m, anonymous(m.service, m.Target), "the volume of "+m.service+" at "+m.Target, renderer.CommonVolume{})
 		default:
@@ -82,9 +95,16 @@ func (c *converter) readMounts() {
 	}
 	c.readTmpfs()
 	c.readFiles()
+	c.stageFiles()
 	c.keepRun()
 	c.Keys["files"] = ContentDigest(ContentOf(c.App))
 	c.App.Config[app.KeyContent] = digest(c.Keys["files"], c.Keys["ulimits"]) // unlike other limits, they act only at a start
+	for _, v := range c.App.Volumes {
+		if paths := PrivatePaths(v.Common); len(paths) > 0 {
+			c.Keys["modes"] = digest(c.Keys["modes"], v.Path, paths)
+			c.App.Config[app.KeyContent] = digest(c.App.Config[app.KeyContent], c.Keys["modes"])
+		}
+	}
 	if c.App.Replicas > 1 && (len(c.App.Volumes) > 0 || app.HasDataDisk(c.App.Devices)) {
 		c.reject("volumes", "several replicas can't share volumes. Run one replica")
 	}
@@ -102,11 +122,14 @@ func (c *converter) addNamed(m mount) {
 	switch {
 	case bool(v.External):
 		c.App.Volumes = append(c.App.Volumes, renderer.Volume{
-			Name: deviceName(c.App, shortLabel(m.Source)), Path: m.Target, Existing: v.Name, Shared: true, ReadOnly: m.ReadOnly,
+			Name: deviceName(c.App, shortLabel(m.Source)), Path: m.Target, Existing: v.Name, Shared: true, ReadOnly: m.ReadOnly, Subpath: m.subpath(),
 		})
 		c.note(NotRestored, "rollbacks don't restore the external volume %s. It is the Incus volume of that name.", v.Name)
 	case slices.Contains(strings.Split(options["o"], ","), "bind") && path.IsAbs(options["device"]):
-		c.addHostPath(m, options["device"])
+		c.addHostPath(m, options["device"]+m.subpath())
+	case slices.Contains(strings.Split(options["o"], ","), "bind") && strings.HasPrefix(options["device"], "."):
+		m.Source = options["device"]
+		c.addRelative(m)
 	case len(options) > 0 || v.Driver != "" && v.Driver != "local":
 		c.reject(m.key, "volume %q has a driver or options of Docker. Mount the storage on the Incus server, and write its absolute path", m.Source)
 	default:
@@ -123,12 +146,14 @@ func (c *converter) addVolume(m mount, key, what string, v renderer.CommonVolume
 	if c.keys[key] = cmp.Or(c.keys[key], what); c.keys[key] != what {
 		c.reject(m.key, "%s and %s would both be the Incus volume %s-%s. Rename one of the two", c.keys[key], what, c.stack, key)
 	}
-	v.Owner, v.Key = c.stack, key
+	v.Owner, v.Key, v.Empty = c.stack, key, v.Empty || m.subpath() != ""
 	mode := ""
 	if strings.HasPrefix(what, folderPrefix) {
 		mode = "0777" // no image says who owns it
 	}
-	c.App.Volumes = append(c.App.Volumes, renderer.Volume{Name: deviceName(c.App, key), Path: m.Target, ReadOnly: m.ReadOnly, Common: &v, Mode: mode})
+	c.App.Volumes = append(c.App.Volumes, renderer.Volume{
+		Name: deviceName(c.App, key), Path: m.Target, ReadOnly: m.ReadOnly, Subpath: m.subpath(), Common: &v, Mode: mode,
+	})
 }
 
 // deviceName returns a name for the device of a volume that the App doesn't use yet.
@@ -138,22 +163,6 @@ func deviceName(a renderer.App, key string) string {
 			return name
 		}
 	}
-}
-
-func (c *converter) addHostPath(m mount, source string) {
-	if hasControl(source+m.Target) || !path.IsAbs(m.Target) || m.Target == "/" {
-		c.reject(m.key, "%q can't be mounted at %q", source, m.Target)
-	}
-	device := map[string]string{"type": "disk", "source": path.Clean(source), "path": m.Target}
-	top, _, _ := strings.Cut(source[1:], "/")
-	switch {
-	case m.ReadOnly:
-		device["readonly"] = "true"
-	case !slices.Contains([]string{"dev", "proc", "sys"}, top):
-		device["shift"] = "true" // without it, root in the container couldn't write
-		c.note(NotRestored, "%s is a path of the Incus server, and must exist there. Rollbacks don't restore it.", source)
-	}
-	c.App.Devices["host."+shortLabel(m.Target)+"."+digest(m.Target)[:4]] = device
 }
 
 var tmpfsOption = regexp.MustCompile(`^(mode=[0-7]{3,4}|[ug]id=[0-9]{1,9})$`)

@@ -32,8 +32,10 @@ type Input struct {
 	Variables map[string]string
 	Secrets   []string // names of variables that get a renderer.SecretPlaceholder as their value
 	Overrides map[string]Override
-	// FilesInInstances gives each service its own copy of a writable file, as 4a513180 did.
-	FilesInInstances bool
+	// Imported has the keys of the volumes that are filled from elsewhere; see KeyOf. Their folders are not read.
+	Imported []string
+	// AsBefore reads mounts as 4a513180 did: each service has its own copy of a writable file, links are followed, and only Git's modes count.
+	AsBefore bool
 }
 
 // Override leaves out a service, or parts of it.
@@ -48,6 +50,16 @@ type Project struct {
 	Digest   string    // of all that was read
 	Notes    []Note
 	Private  []Private
+	Folders  map[string]string // the relative path for which a volume stands, by its key
+	Env      Env
+}
+
+// Env describes the file .env.
+type Env struct {
+	File    string // as messages write it
+	Missing bool
+	Sets    []string // the variables that have their value from it
+	Unset   []string // the variables that the Compose files ask for in vain, with or without a default
 }
 
 // Private is a value that no message may show: one of an env file, or a secret.
@@ -97,6 +109,7 @@ const (
 	NotRestored = "Data outside restore points"
 	Differs     = "Differences from Docker"
 	Variables   = "Check the variables"
+	NotRead     = "File is not read"
 )
 
 // Error is a problem in a project.

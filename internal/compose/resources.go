@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
 var (
@@ -93,6 +95,8 @@ func (c *converter) readKernel() {
 
 var blockDevice = regexp.MustCompile(`^/dev/(sd[a-z]|vd[a-z]|nvme\d+n|mmcblk|sr\d|loop\d|md\d|dm-|mapper/|disk/)`)
 
+var deviceFolder = regexp.MustCompile(`^/dev/(snd|accel|dma_heap|vfio|dvb(/adapter\d+)?|(input|serial|v4l)(/by-(id|path))?|bus/usb/\d+)$`)
+
 func (c *converter) readDevices() {
 	for _, d := range c.config.Devices {
 		source := path.Clean(d.Source)
@@ -106,7 +110,7 @@ func (c *converter) readDevices() {
 			device = map[string]string{"type": "gpu", "mode": "0666"}
 		case source == "/dev/bus/usb":
 			device = map[string]string{"type": "usb", "mode": "0666"}
-		case slices.Contains([]string{"/dev/snd", "/dev/accel", "/dev/dvb", "/dev/input", "/dev/serial"}, source):
+		case deviceFolder.MatchString(source):
 			device = map[string]string{"type": "disk", "source": source, "path": device["path"]}
 		case blockDevice.MatchString(source):
 			device["type"] = "unix-block"
@@ -114,7 +118,10 @@ func (c *converter) readDevices() {
 		if device["mode"] != "" && d.Permissions != "" && !strings.Contains(d.Permissions, "w") {
 			device["mode"] = "0444"
 		}
-		c.App.Devices["dev-"+shortLabel(strings.TrimPrefix(cmp.Or(device["path"], source), "/dev/"))] = device
+		name := "dev-" + shortLabel(strings.TrimPrefix(cmp.Or(device["path"], source), "/dev/"))
+		if c.App.Devices[name] = device; device["type"] == "disk" {
+			c.App.HostPaths[name] = renderer.DeviceFolder
+		}
 	}
 }
 

@@ -21,6 +21,7 @@ type scanner struct {
 	places    map[string]string // "FILE:LINE" by a path such as "services.web.ports"
 	values    []value
 	seen      map[string]bool
+	notes     []Note
 }
 
 // value is a scalar of a file.

@@ -50,7 +50,7 @@ func (r *reader) convert(config types.ServiceConfig) (Service, []error) {
 	c.Service = Service{Name: config.Name, stack: r.Name, Keys: map[string]string{}, App: renderer.App{
 		Name: AppName(r.Name, config.Name), Type: AppType, Replicas: config.GetScale(),
 		Owner: r.Name, Isolated: true, LikeDocker: true, Config: map[string]string{app.KeyStack: r.Name, app.KeyService: config.Name},
-		Limits: map[string]string{}, Devices: map[string]map[string]string{},
+		Limits: map[string]string{}, Devices: map[string]map[string]string{}, HostPaths: map[string]renderer.HostPath{},
 	}}
 	for key, value := range c.written {
 		if TreatmentOf(key) == Honoured && key != "env_file" {

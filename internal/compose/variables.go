@@ -14,6 +14,8 @@ import (
 	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
 var (
@@ -22,6 +24,39 @@ var (
 	envValue      = regexp.MustCompile(`(?s)(unterminated quoted value|in variable name).*`)
 	plainVariable = regexp.MustCompile(`\$\$|\$([A-Za-z_]\w*)|\$\{(\w+)\}`)
 )
+
+// readVariables combines the variables of the stack with those of .env.
+func (r *reader) readVariables() error {
+	r.variables = map[string]string{}
+	maps.Copy(r.variables, r.Variables)
+	for _, name := range r.Secrets {
+		r.variables[name] = renderer.SecretPlaceholder(name)
+	}
+	file, defaults := filepath.Join(r.folder, ".env"), map[string]string{"PWD": "."} // a shell sets PWD, and people run Compose in its folder
+	if r.AsBefore {
+		defaults = nil
+	}
+	all, err := r.readEnv(file, "", types.Mapping(r.variables).Clone().Merge(defaults).Resolve)
+	if r.env.File, r.env.Missing = r.shown(file), errors.As(err, new(missingError)); r.env.Missing {
+		err = nil
+	}
+	r.env.Sets = slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(name string) bool { _, set := r.variables[name]; return set })
+	r.variables = types.Mapping(r.variables).Merge(all).Merge(defaults)
+	return err
+}
+
+var envEntry = regexp.MustCompile(`^\s*(?:export\s+)?([\w.-]+)\s*[=:]\s*([^'\s].*)`)
+
+// noteDollars names the lines of an env file that lose a part, because a $ begins the name of no variable. That part may be of a password.
+func (s *scanner) noteDollars(file string, content []byte, unset map[string]bool) {
+	for n, line := range strings.Split(string(content), "\n") {
+		entry := envEntry.FindStringSubmatch(line)
+		if entry != nil && slices.ContainsFunc(plainVariable.FindAllStringSubmatch(entry[2], -1), func(m []string) bool { return unset[m[1]+m[2]] }) {
+			s.note(Variables, "%s:%d: in %s, a $ begins a variable that is not set, so that part is left out, as in Docker. "+
+				"To keep it, put the value in single quotes.", s.shown(file), n+1, entry[1])
+		}
+	}
+}
 
 // readEnv parses an env file. Its values may refer to the variables that lookUp knows, and to earlier lines.
 func (s *scanner) readEnv(file, format string, lookUp dotenv.LookupFn) (map[string]string, error) {
@@ -46,9 +81,13 @@ func (s *scanner) parseEnv(file, format string, lookUp dotenv.LookupFn) (map[str
 		}
 		return all, nil
 	}
+	unset := map[string]bool{}
 	size := 0 // lines that each repeat the one before grow exponentially
 	err = dotenv.ParseWithFormat(bytes.NewReader(content), "", all, func(name string) (string, bool) {
 		text, set := lookUp(name)
+		if _, earlier := all[name]; !set && !earlier {
+			unset[name] = true
+		}
 		if size += len(text) + len(all[name]); size > MaxExpansion {
 			return "", true
 		}
@@ -58,6 +97,7 @@ func (s *scanner) parseEnv(file, format string, lookUp dotenv.LookupFn) (map[str
 		return nil, &Error{s.shown(file), fmt.Sprintf("the values of the variables exceed the limit of %d MiB", MaxExpansion>>20)}
 	}
 	if err == nil {
+		s.noteDollars(file, content, unset)
 		return all, nil
 	}
 	where, text := s.shown(file), strings.TrimPrefix(err.Error(), "failed to read : ")
@@ -142,6 +182,9 @@ func (r *reader) checkUnset(runs func(service string) bool) error {
 	}
 	if names := slices.DeleteFunc(slices.Sorted(maps.Keys(empty)), func(n string) bool { return r.includes && r.definedInEnvFile(n) }); len(names) > 0 {
 		r.note(Variables, "these variables are not set, so they are empty: %s. Set them in `variables`, `secrets_wo` or .env.", strings.Join(names, ", "))
+		if r.env.Missing {
+			r.note(Variables, "there is no %s. A saved plan that was made with it fails here as an inconsistent final plan.", r.env.File)
+		}
 	}
 	return nil
 }

@@ -31,9 +31,13 @@ func (r *reader) isData(name string) bool {
 }
 
 // addMountedFile mounts a file beside the Compose file. name is its relative name.
-func (c *converter) addMountedFile(m mount, name, local string) {
-	if c.FilesInInstances || c.App.Replicas > 1 || !c.isData(name) {
-		c.addFile(m.key, local, renderer.File{Path: m.Target, ForUser: !m.ReadOnly, ReadOnly: m.ReadOnly})
+func (c *converter) addMountedFile(m mount, name, local string, mode renderer.Mode) {
+	if c.AsBefore || c.App.Replicas > 1 || !c.isData(name) {
+		f := renderer.File{Path: m.Target, ForUser: !m.ReadOnly, ReadOnly: m.ReadOnly}
+		if mode.Private() && !c.AsBefore {
+			f.Mode, f.ForUser = 0o600|int(mode.FileMode&0o100), true
+		}
+		c.addFile(m.key, local, f)
 		if !m.ReadOnly && MayBeData(m.Target) && c.App.Replicas > 1 {
 			c.note(NotRestored, "each replica of service %s gets a copy of %s. If it changes its copy, the next update undoes that.", c.config.Name, m.Source)
 		}
@@ -43,7 +47,9 @@ func (c *converter) addMountedFile(m mount, name, local string) {
 	if err != nil {
 		c.reject(m.key, "%s", err)
 	}
-	c.addVolume(m, relativeKey("file-", name), filePrefix+name, renderer.CommonVolume{Empty: true, File: true, Files: []renderer.File{f}})
+	c.addVolume(m, relativeKey("file-", name), filePrefix+name, renderer.CommonVolume{
+		Empty: true, File: true, Files: []renderer.File{f}, Modes: map[string]renderer.Mode{f.Path: withScript(mode, f)},
+	})
 }
 
 func relativeKey(prefix, name string) string {

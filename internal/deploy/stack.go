@@ -24,6 +24,8 @@ type Stack struct {
 	Names    map[string]string            // the instance for each name on the network
 	Former   map[string]string            // Names before this apply
 	Tags     map[string]map[string]string // what each volume gets after a success
+	Imports  []Import
+	Pools    []string // to search if the client can't list all pools
 }
 
 // Volumes returns the volumes of a stack by name. pools are searched if the client can't list all pools.
@@ -43,7 +45,7 @@ func (s Stack) Apply(ctx context.Context, e *rollout.Engine) ([]rollout.Result, 
 	if err = s.connect(ctx, e, names); err != nil {
 		err = &rollout.Failure{Kind: err, App: name, Doing: "prepare its network", Cause: err, Now: []string{"Nothing was changed."}}
 	} else {
-		results, err = e.ApplyGroup(ctx, s.Services)
+		results, err = s.rollOut(ctx, e)
 	}
 	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
 	defer stop()
@@ -63,6 +65,24 @@ func (s Stack) Apply(ctx context.Context, e *rollout.Engine) ([]rollout.Result, 
 	return results, err
 }
 
+// rollOut fills the new volumes, and changes the services.
+func (s Stack) rollOut(ctx context.Context, e *rollout.Engine) ([]rollout.Result, error) {
+	failure := &rollout.Failure{App: s.Network.Owner, Doing: "clean up after an earlier apply", Now: []string{"Nothing was changed."}}
+	if err := sweep(ctx, e, failure.App, s.Pools); err != nil {
+		failure.Kind, failure.Cause = err, err
+		return make([]rollout.Result, len(s.Services)), failure
+	}
+	warnings, err := s.importAll(ctx, e)
+	if err != nil {
+		failure.Kind, failure.Doing, failure.Cause = err, "import its data", err
+		failure.Advice = "Stop all that uses the source, and check that the pool and the volume's size have room for it. The next apply starts again."
+		return make([]rollout.Result, len(s.Services)), failure
+	}
+	results, err := e.ApplyGroup(ctx, s.Services)
+	results[0].Warnings = append(warnings, results[0].Warnings...)
+	return results, err
+}
+
 func overlaid(below, above map[string]string) map[string]string {
 	all := map[string]string{}
 	maps.Copy(all, below)
@@ -78,7 +98,7 @@ func (s Stack) connect(ctx context.Context, e *rollout.Engine, names map[string]
 func (s Stack) finish(ctx context.Context, e *rollout.Engine, names map[string]string, results []rollout.Result, done bool) error {
 	var (
 		errs  []error
-		pools []string
+		pools = slices.Clone(s.Pools)
 	)
 	for n, want := range s.Services {
 		pools = append(pools, results[n].App.MountedPools()...)
@@ -119,6 +139,7 @@ func Destroy(ctx context.Context, e *rollout.Engine, n network.Network, services
 		}
 	}
 	volumes, err := Volumes(ctx, e, n.Owner, pools)
+	err = errors.Join(err, sweep(ctx, e, n.Owner, pools))
 	if err == nil {
 		err = n.Leave(ctx, e.Incus, n.Owner)
 	}

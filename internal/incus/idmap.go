@@ -9,6 +9,9 @@ import (
 // volume.
 const LastIDMapKey = "volatile.idmap.last"
 
+// ShiftedKey is "true" if a custom volume has the IDs of its containers on the disk, and is mapped at each mount.
+const ShiftedKey = "security.shifted"
+
 // idMap maps the user and group IDs of a container to those of the host. An empty map changes no ID.
 type idMap []struct {
 	Isuid, Isgid           bool

@@ -68,10 +68,12 @@ func (c *Client) RestoreStoragePoolVolumeSnapshot(ctx context.Context, pool, vol
 	}
 	body := map[string]any{"restore": snapshot}
 	// Incus 6.0 and 7.0 restore the owners of the files, but not the map that says how they are shifted.
-	if then := found.Config[LastIDMapKey]; then != have.Config[LastIDMapKey] {
+	if then := found.Config[LastIDMapKey]; then != have.Config[LastIDMapKey] || found.Config[ShiftedKey] != have.Config[ShiftedKey] {
 		config := map[string]string{}
 		maps.Copy(config, have.Config)
-		config[LastIDMapKey] = then
+		if config[LastIDMapKey], config[ShiftedKey] = then, found.Config[ShiftedKey]; config[ShiftedKey] == "" {
+			delete(config, ShiftedKey)
+		}
 		body["config"], body["description"] = config, have.Description
 	}
 	return c.write(ctx, call{method: http.MethodPut, path: volumesPath(pool, volume), body: body, target: true, noTimeout: true})

@@ -22,11 +22,16 @@ type VolumeFile struct {
 	Mode     int
 	UID, GID int  // as instances see them
 	Remove   bool // the file is deleted, if it exists
+	Folder   bool // a folder is created, if the path doesn't exist
+	Chmod    bool // what the path has gets Mode, and keeps its content. If it belongs to root, it also gets the owner.
 	// IfFound decides what happens if the path exists. Without it, the file is replaced.
 	IfFound func(FoundFile) Fate
 
 	stream io.Reader // in place of Content
 }
+
+// LinkPrefix begins the content that stands for a symbolic link, in a VolumeFile and a FoundFile. The target follows.
+const LinkPrefix = "\x00link to "
 
 // Fate is what happens to a file that is in the way of a VolumeFile.
 type Fate int
@@ -158,11 +163,19 @@ func writeVolumeFile(client *sftp.Client, f VolumeFile, shift idMap) error {
 	if err != nil {
 		return err
 	}
-	if _, err := makeFolder(client, path.Dir(f.Path)); err != nil {
+	switch _, err := makeFolder(client, path.Dir(f.Path)); {
+	case errors.Is(err, errNoFolder) && (f.Folder || f.Chmod):
+		return nil
+	case err != nil:
 		return err
+	case f.Folder || f.Chmod:
+		return describeEntry(client, f, shift)
 	}
 	if there, err := client.Lstat(f.Path); err == nil && there.IsDir() {
 		return errors.New("the volume has a folder with this name")
+	}
+	if target, is := strings.CutPrefix(f.Content, LinkPrefix); is {
+		return writeLink(client, f.Path, target)
 	}
 	out, err := createPartial(client, path.Dir(f.Path))
 	if err != nil {
@@ -183,6 +196,36 @@ func writeVolumeFile(client *sftp.Client, f VolumeFile, shift idMap) error {
 	return err
 }
 
+// describeEntry carries out Folder and Chmod. It follows no link.
+func describeEntry(client *sftp.Client, f VolumeFile, shift idMap) error {
+	uid, gid, _ := shift.onHost(f.UID, f.GID) // the caller has checked them
+	root, _, _ := shift.onHost(0, 0)
+	switch there, err := client.Lstat(f.Path); {
+	case errors.Is(err, fs.ErrNotExist) && !f.Folder:
+		return nil
+	case errors.Is(err, fs.ErrNotExist):
+		if err := client.Mkdir(f.Path); err != nil {
+			return err
+		}
+	case err != nil || !f.Chmod || there.Mode()&fs.ModeSymlink != 0 || there.IsDir() != f.Folder:
+		return err
+	case int(there.Sys().(*sftp.FileStat).UID) != root:
+		return client.Chmod(f.Path, fs.FileMode(f.Mode))
+	}
+	return errors.Join(client.Chown(f.Path, uid, gid), client.Chmod(f.Path, fs.FileMode(f.Mode)))
+}
+
+func writeLink(client *sftp.Client, name, target string) error {
+	partial := path.Join(path.Dir(name), partialFile)
+	_ = client.Remove(partial) // see createPartial
+	if err := client.Symlink(target, partial); err != nil {
+		return err
+	}
+	return client.PosixRename(partial, name)
+}
+
+var errNoFolder = errors.New("a file or a symbolic link, not a folder")
+
 // makeFolder creates a folder and its parents. It refuses symbolic links, whose targets differ between the volume and the instance.
 func makeFolder(client *sftp.Client, folder string) (fs.FileInfo, error) {
 	if folder == "/" {
@@ -195,7 +238,7 @@ func makeFolder(client *sftp.Client, folder string) (fs.FileInfo, error) {
 	there, err := client.Lstat(folder)
 	switch {
 	case err == nil && !there.IsDir():
-		return nil, fmt.Errorf("%s is a file or a symbolic link, not a folder", folder)
+		return nil, fmt.Errorf("%s is %w", folder, errNoFolder)
 	case !errors.Is(err, fs.ErrNotExist):
 		return there, err
 	}

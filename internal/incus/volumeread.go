@@ -13,7 +13,7 @@ import (
 // FoundFile is what a path in a volume or an instance has.
 type FoundFile struct {
 	Content string
-	Other   bool // it is no regular file, or larger than any file that the provider writes. Content is empty.
+	Other   bool // it is neither a regular file nor a link, or larger than any file that the provider writes. Content is empty.
 }
 
 // findFile returns nil if the path doesn't exist. It follows no link at its end.
@@ -24,6 +24,9 @@ func findFile(client *sftp.Client, name string) (*FoundFile, error) {
 		return nil, nil
 	case err != nil:
 		return nil, err
+	case info.Mode()&fs.ModeSymlink != 0:
+		target, err := client.ReadLink(name)
+		return &FoundFile{Content: LinkPrefix + target}, err
 	case !info.Mode().IsRegular() || info.Size() > maxFileSize:
 		return &FoundFile{Other: true}, nil
 	}

@@ -35,6 +35,10 @@ func TestUpdateGetsASecondStartOnlyIfItsPredecessorNeededOne(t *testing.T) {
 	s.mustApply(s.config)
 	exits.Store(1)
 	says(t, s.apply(with(s.config, "variables", values{"PASSWORD": "other"})), "Rolled back", "the main process of shop-web exited")
+	s.mustNot("destroy", s.destroy())
+	s.testResource = s.stack()
+	exits.Store(1)
+	says(t, s.apply(s.config), "the main process of shop-web exited") // on the kept data
 }
 
 func TestRetriesOfAHealthcheckCutNoMigrationShort(t *testing.T) {

@@ -99,7 +99,7 @@ func runningShop(t *testing.T) *shop {
 func (s *shop) write(name, content string) {
 	s.t.Helper()
 	s.must(os.MkdirAll(filepath.Dir(filepath.Join(s.folder, name)), 0o755))
-	s.must(os.WriteFile(filepath.Join(s.folder, name), []byte(content), 0o600))
+	s.must(os.WriteFile(filepath.Join(s.folder, name), []byte(content), 0o644))
 }
 
 func (s *shop) tag(tag string) values { return with(s.config, "variables", values{"TAG": tag}) }

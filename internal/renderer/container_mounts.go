@@ -9,6 +9,16 @@ import (
 // SharedMemoryPath is the tmpfs whose size the argument shm_size sets.
 const SharedMemoryPath = "/dev/shm"
 
+// HostPath is a kind of path on the server.
+type HostPath int
+
+// The kinds.
+const (
+	ExistingPath  HostPath = iota // a folder or a file
+	CreatedFolder                 // the same, but a folder is created if it is missing
+	DeviceFolder                  // a folder with devices, such as /dev/snd
+)
+
 // Tmpfs is a folder in memory.
 type Tmpfs struct {
 	Path string

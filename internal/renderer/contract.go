@@ -155,6 +155,8 @@ type App struct {
 	Isolated bool
 	// LikeDocker is set if mounts follow links in the image, and a numeric user gets its group and its HOME.
 	LikeDocker bool
+	// HostPaths names the Devices that are fitted to what the server has at their source. It is not hashed.
+	HostPaths map[string]HostPath
 	// Secrets are only known while an App is created or updated, not after a refresh. Rendering must work without them, and
 	// only files marked Secret may contain them.
 	Secrets        map[string]string
@@ -220,6 +222,7 @@ type Volume struct {
 	Owner     string // owner of a new volume, as "UID:GID"; empty for the image's user
 	Mode      string // permissions of a new volume, such as "0750"; empty for the default
 	ReadOnly  bool
+	Subpath   string        // the mounted folder or file in the volume, such as "/a/b"; empty for all
 	Common    *CommonVolume // nil unless the volume belongs to the App's Owner
 }
 

@@ -4,19 +4,21 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"io/fs"
 	"maps"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 )
 
 // CommonVolume describes a volume that belongs to an App.Owner instead of an App. All Apps that name it mount the same volume.
 type CommonVolume struct {
 	Owner, Key string
-	Pool       string   // in which the volume exists; empty if it doesn't. It is not hashed.
+	Pool       string   // in which the volume exists or is created; empty for the default. It is not hashed.
 	Empty      bool     // a new volume doesn't get the files that the image has at its path
 	Files      []File   // written before each new instance starts. Their paths begin at the volume, and they are not hashed.
 	Removed    []string // paths of files that are deleted before Files are written
@@ -28,7 +30,23 @@ type CommonVolume struct {
 	File bool
 	// Adopts is a path in the volume. The file that the old instance has at the mount's path is copied there; empty for none.
 	Adopts string
+	// Modes has the local permissions of Files, and the folders, by their paths. They apply to what is created.
+	Modes map[string]Mode
+	// Chmod has the paths in Modes that get their permissions even if they exist.
+	Chmod []string
 }
+
+// Mode is the type, the permissions and the owner of a local file or folder.
+type Mode struct {
+	fs.FileMode
+	UID, GID int
+}
+
+// Private reports whether other users can't read it. Unlike the rest of a mode, that doesn't differ between the usual umasks.
+func (m Mode) Private() bool { return m.Perm()&0o004 == 0 }
+
+// LinkTo returns the File.Content that stands for a symbolic link in a CommonVolume.
+func LinkTo(target string) string { return incus.LinkPrefix + target }
 
 // OnlyFile is the path of the mounted file in a volume with CommonVolume.File.
 const OnlyFile = "/file"
@@ -38,7 +56,7 @@ func (v Volume) Source(name string) string {
 	if v.IsFile() {
 		return name + OnlyFile
 	}
-	return name
+	return name + v.Subpath
 }
 
 // IsFile reports whether a single file is mounted.

@@ -174,6 +174,11 @@ func (r *run) start(ctx context.Context, rep *replica) error {
 	if err := rep.volumes.WriteFiles(ctx, rep.want.Spec.AllFiles()); err != nil {
 		return err
 	}
+	if !r.plan.Joint && r.group.mixesIDs() { // otherwise shareVolumes has done it
+		if err := rep.volumes.ShareAcrossIDs(ctx); err != nil {
+			return err
+		}
+	}
 	r.noteHandover(rep, rep.stopped)
 	err := retry.WhileBusy(ctx, r.Clock, rep.deadline, func() error { return r.instances.Start(ctx, rep.next.Name) })
 	if err == nil {

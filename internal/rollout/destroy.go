@@ -91,7 +91,7 @@ func (e *Engine) destroy(ctx context.Context, name string, prior inventory.App) 
 		failure.Now = []string{fmt.Sprintf("Not deleted and still in state: %s.", inventory.Joined(names))}
 	}
 	var kept *instance.DeleteError
-	if errors.As(err, &kept) && e.newInstances().Undeletable(after, kept.Instance, err) {
+	if errors.As(err, &kept) && e.Instances().Undeletable(after, kept.Instance, err) {
 		failure.Advice = fmt.Sprintf("Find out why the server can't delete %s, fix the cause and destroy again. Or remove the resource from state with `terraform state rm`.", kept.Instance)
 	}
 	return Result{App: left, Warnings: d.warnings}, failure

@@ -91,13 +91,14 @@ func (e *Engine) reader() inventory.Reader {
 	return inventory.Reader{Incus: e.Incus, Clock: e.Clock, States: e.States}
 }
 
-func (e *Engine) newInstances() *instance.Client {
+// Instances returns the client for single instances.
+func (e *Engine) Instances() *instance.Client {
 	return &instance.Client{Incus: e.Incus, Clock: e.Clock, Log: e.log}
 }
 
 func (e *Engine) newUpstreams() *traffic.Upstreams {
 	return &traffic.Upstreams{
-		Incus: e.Incus, Reader: e.reader(), Clock: e.Clock, Log: e.log, Types: e.Types, Look: e.Look, Machine: e.newInstances(), Process: &e.Locks.upstreams,
+		Incus: e.Incus, Reader: e.reader(), Clock: e.Clock, Log: e.log, Types: e.Types, Look: e.Look, Machine: e.Instances(), Process: &e.Locks.upstreams,
 		Locks: e.Leases,
 	}
 }

@@ -21,7 +21,7 @@ func (e *Engine) RestorePoints(ctx context.Context, owner string, apps ...string
 func (e *Engine) Points() *restore.Store { return e.pointsOn(e.Volumes(nil)) }
 
 func (e *Engine) pointsOn(volumes *volume.Store) *restore.Store {
-	instances := e.newInstances() // without an App's stop_timeout, because it also stops other Apps
+	instances := e.Instances() // without an App's stop_timeout, because it also stops other Apps
 	instances.Warn = volumes.Warn
 	return &restore.Store{Incus: e.Incus, Reader: e.reader(), Types: e.Types, Instances: instances, Volumes: volumes}
 }

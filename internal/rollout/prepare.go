@@ -11,7 +11,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/site"
 )
 
 // prepare finishes what earlier applies have left half-written, chooses nodes and gets the image. It neither creates nor stops an instance.
@@ -47,6 +46,9 @@ func (r *run) prepare(ctx context.Context) error {
 	}
 	r.addReplicas(nodes)
 	if err := r.lockExisting(ctx); err != nil {
+		return err
+	}
+	if err := fitHostPaths(ctx, r); err != nil {
 		return err
 	}
 	if err := r.checkHostPaths(ctx); err != nil {
@@ -123,36 +125,6 @@ func (r *run) lockExisting(ctx context.Context) error {
 			return r.unchanged(f.Kind, "lock volume "+wanted[name], f.Cause)
 		}
 		r.unlock = append(r.unlock, release)
-	}
-	return nil
-}
-
-// checkHostPaths returns an error if an old instance would be stopped for a new one that needs a missing device file or folder of its
-// host. The old instance often needs the same path, and couldn't start again either.
-func (r *run) checkHostPaths(ctx context.Context) error {
-	for _, rep := range r.replicas {
-		if r.plan.Downtime == "" || rep.Action != plan.Replace || rep.Candidate != nil {
-			continue
-		}
-		node := rep.node
-		if r.site.Mode != fleet.Cluster {
-			node = ""
-		}
-		config, devices := r.site.Expand(rep.want.Spec)
-		if name, path := r.instances.MissingHostPath(ctx, node, config, devices); name != "" {
-			f := r.unchanged(inventory.ErrRefused, "start the rollout",
-				fmt.Errorf("device %q needs %s, which does not exist on %s", name, path, site.HostText(node)))
-			f.Advice = "Plug in the device or create the folder, and apply again. To start without it, set required = \"false\" on the device."
-			return f
-		}
-		optional, err := r.instances.ExcuseMissingPaths(ctx, node, rep.Current, config, devices)
-		if err != nil {
-			return r.stopped("prepare "+rep.Current.Name+" for a rollback", rep.Current.Name, err)
-		}
-		for _, name := range optional {
-			r.warn("Device is missing", "the path of device %q does not exist on %s. The provider has made the device optional in the old instance %s, "+
-				"so that a rollback can start it.", name, site.HostText(node), rep.Current.Name)
-		}
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
 // This file has the stages of the strategy recreate that act on data.
@@ -130,6 +131,30 @@ func copyFolders(r *run, ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// shareVolumes runs while all instances are stopped, and after the restore point, which undoes it.
+func shareVolumes(r *run, ctx context.Context) error {
+	for _, rep := range r.replicas {
+		if rep.Action == plan.Remove || !r.group.mixesIDs() {
+			continue
+		}
+		if err := rep.volumes.ShareAcrossIDs(ctx); err != nil {
+			return failedTo("prepare its volumes", err)
+		}
+	}
+	return nil
+}
+
+// mixesIDs reports whether the old and new instances may have different user IDs on the server.
+func (g *group) mixesIDs() bool {
+	return slices.ContainsFunc(g.runs, func(r *run) bool {
+		return slices.ContainsFunc(r.plan.Tasks, func(t plan.Task) bool {
+			spec := r.plan.Rendered[t.Replica.Key].Spec
+			config, _ := r.site.Expand(spec)
+			return volume.HasOwnIDs(config) || t.Current != nil && (volume.HasOwnIDs(t.Current.Config) || !slices.Equal(t.Current.Profiles, spec.Profiles))
+		})
+	})
 }
 
 // closeJournal must come before any instance is deleted.

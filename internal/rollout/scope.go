@@ -27,7 +27,7 @@ type scope struct {
 }
 
 func (e *Engine) newScope(name string) *scope {
-	s := &scope{Engine: e, name: name, instances: e.newInstances()}
+	s := &scope{Engine: e, name: name, instances: e.Instances()}
 	s.instances.Warn = s.warn
 	return s
 }

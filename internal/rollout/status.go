@@ -13,7 +13,7 @@ import (
 // CheckNow runs the health check of an App once, on each active instance. checked is false if it only asks that the instance runs.
 func (e *Engine) CheckNow(ctx context.Context, kind renderer.Renderer, want plan.DesiredState, seen inventory.App) (checked bool, unhealthy error) {
 	c := &health.Checker{
-		Reader: e.reader(), App: seen.Name, Type: kind, Look: e.Look, Timeout: want.Health.Timeout, Instances: e.Incus, ReadFile: e.newInstances().ReadFile,
+		Reader: e.reader(), App: seen.Name, Type: kind, Look: e.Look, Timeout: want.Health.Timeout, Instances: e.Incus, ReadFile: e.Instances().ReadFile,
 	}
 	for _, key := range seen.Keys() {
 		if i := seen.Replicas[key].Active; i != nil {

@@ -35,7 +35,7 @@ type Docker struct {
 	work string
 }
 
-// Start starts an engine with the lab's images of some repositories, such as "library/probe". It ends with the test.
+// Start starts an engine with the lab's images of some repositories, such as "library/probe", or of one tag. It ends with the test.
 func Start(t testing.TB, repositories ...string) *Docker {
 	t.Helper()
 	must := func(err error) {
@@ -97,7 +97,8 @@ func (d *Docker) Run(ctx context.Context, command ...string) (string, error) {
 
 // Compose runs Compose for the project in a folder, whose name it takes.
 func (d *Docker) Compose(ctx context.Context, folder string, arguments ...string) (string, error) {
-	return d.Run(ctx, append([]string{"docker", "compose", "--project-directory", folder, "--file", folder + "/compose.yaml"}, arguments...)...)
+	command := []string{"env", "PWD=" + folder, "docker", "compose", "--project-directory", folder, "--file", folder + "/compose.yaml"}
+	return d.Run(ctx, append(command, arguments...)...)
 }
 
 // InNetwork calls do on a thread in the network of Docker's server. Sockets stay in the network in which they were opened.
@@ -119,12 +120,12 @@ func (d *Docker) InNetwork(do func() error) error {
 	return <-done
 }
 
-func (d *Docker) loadAll(ctx context.Context, repository string) (err error) {
+func (d *Docker) loadAll(ctx context.Context, name string) (err error) {
 	for _, recipe := range image.Officials() {
-		if o, folder := recipe.Official, (image.Builder{}).Directory(recipe); o.Repository == repository {
-			err = errors.Join(err, d.load(ctx, folder, ".", repository+":"+o.Tag))
+		if o, folder := recipe.Official, (image.Builder{}).Directory(recipe); o.Repository == name || o.Repository+":"+o.Tag == name {
+			err = errors.Join(err, d.load(ctx, folder, ".", o.Repository+":"+o.Tag))
 			for tag := range o.Releases {
-				err = errors.Join(err, d.load(ctx, folder, tag, repository+":"+tag))
+				err = errors.Join(err, d.load(ctx, folder, tag, o.Repository+":"+tag))
 			}
 		}
 	}

@@ -13,6 +13,9 @@ import (
 // size validates Incus sizes, such as "10GiB".
 type size struct{}
 
+// IsSize accepts the sizes of Incus.
+var IsSize = []validator.String{size{}}
+
 // sizePattern is stricter than package humanize: Incus accepts only integers, and only one spelling of each unit.
 var sizePattern = regexp.MustCompile(`^[0-9]+(B|[kMGTPE]B|[KMGTPE]iB)?$`)
 

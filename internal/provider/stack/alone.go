@@ -7,6 +7,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
 // stopsService reports whether the change stops a service.
@@ -23,7 +24,8 @@ func (c *change) canReplaceAlone() bool {
 		case !s.plan.Has(plan.Replace):
 			return false
 		}
-		return !s.keepsImage() || s.copiesFiles() || s.service.Followed || s.service.Ends == app.MustEnd || c.leadsToData(s, map[string]bool{})
+		return !s.keepsImage() || s.copiesFiles() || s.changesIDs() ||
+			s.service.Followed || s.service.Ends == app.MustEnd || c.leadsToData(s, map[string]bool{})
 	})
 }
 
@@ -34,7 +36,12 @@ func (s *step) keepsImage() bool {
 // copiesFiles reports whether the provider may change a volume of the service. Only a restore point can undo that.
 func (s *step) copiesFiles() bool {
 	now := shortDigests(s.service.Keys)
-	return len(s.want.App.Volumes) > 0 && (now["files"] != s.before.Keys["files"] || now["volumes"] != s.before.Keys["volumes"])
+	return len(s.want.App.Volumes) > 0 && (now["files"] != s.before.Keys["files"] || now["volumes"] != s.before.Keys["volumes"] || now["modes"] != s.before.Keys["modes"])
+}
+
+// changesIDs reports whether the volumes of the service may need other settings, which Incus changes only while nothing uses them.
+func (s *step) changesIDs() bool {
+	return len(s.want.App.Volumes) > 0 && (volume.HasOwnIDs(s.want.App.Config) || !slices.Equal(s.want.App.Profiles, []string{"default"}))
 }
 
 // leadsToData reports whether a service can write to a volume or a folder, itself or through the services that it reaches.

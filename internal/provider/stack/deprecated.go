@@ -3,14 +3,17 @@ package stack
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
@@ -22,11 +25,11 @@ import (
 // releases also ignored the keys that need the launcher.
 func (d *draft) asBefore(state *model, known memory) *change {
 	former := *d
-	if d.keepsFilesInInstances(known) {
-		former.project = d.former
-	}
 	var waiting []string
 	if !slices.ContainsFunc(known.Services.sorted(), func(s *service) bool { return s.Options }) {
+		if state != nil && d.keepsFilesInInstances(known) {
+			former.project = cmp.Or(d.former(), d.project)
+		}
 		former.project, waiting = former.project.WithoutOptions()
 		former.withoutOptions = true
 	}
@@ -46,9 +49,21 @@ func (d *draft) asBefore(state *model, known memory) *change {
 
 // keepsFilesInInstances reports whether the stack may run without the volumes of its writable files.
 func (d *draft) keepsFilesInInstances(known memory) bool {
-	return d.former != nil && len(known.Services) > 0 && !slices.ContainsFunc(known.Services.sorted(), func(s *service) bool {
+	return len(known.Services) > 0 && !slices.ContainsFunc(known.Services.sorted(), func(s *service) bool {
 		return slices.ContainsFunc(d.project.FileVolumes(), func(name string) bool { return slices.Contains(s.Volumes, name) })
 	})
+}
+
+// checkHome refuses to put an empty volume in the place of a home folder. For ~ in an included file, 4a513180 has mounted a folder of the server.
+func (l *live) checkHome(service string, before renderer.App, v renderer.Volume) error {
+	folder := l.project.Folders[v.Common.Key]
+	for _, device := range before.Devices {
+		if strings.HasPrefix(folder, "~") && app.OfItsHost(device) && device["path"] == v.Path {
+			return fmt.Errorf("%w: %s is the server's %s now, but %s is a volume. To keep using the data, write its absolute path. "+
+				"To start without it, set overrides = { %q = { start_empty = [%[2]q] } }", inventory.ErrRefused, v.Path, device["source"], folder, service)
+		}
+	}
+	return nil
 }
 
 // movedFile is a writable file that moves from instances to a volume.

@@ -32,13 +32,14 @@ type draft struct {
 	input     compose.Input
 	secrets   map[string]string // values may be missing until the apply
 	overrides map[string]override
+	storage   map[string]storage // by the key of the volume
 	policy    plan.Policy
 	profiles  []string
 	listen    string
 
 	// Set by load.
 	project *compose.Project
-	former  *compose.Project // with compose.Input.FilesInInstances; nil if that makes no difference
+	former  func() *compose.Project // reads it with compose.Input.AsBefore; nil if the stack can't have run that way
 	network network.Network
 
 	// Set by newChange.
@@ -77,6 +78,7 @@ func readArguments(ctx context.Context, m *model) *draft {
 	}
 	d.readPolicy(ctx)
 	d.readSecrets()
+	d.readStorage(ctx)
 	for name, value := range m.Overrides.Elements() {
 		var one overrideModel
 		if object, _ := value.(types.Object); d.Given("overrides", object) && d.Fields(ctx, path.Root("overrides").AtMapKey(name), object, &one) {
@@ -138,6 +140,7 @@ func (d *draft) readOverride(ctx context.Context, name string, m overrideModel) 
 func (d *draft) known(ctx context.Context) bool {
 	m := d.model
 	return !m.Secrets.IsUnknown() && !slices.ContainsFunc([]attr.Value{
+		m.Volumes,
 		m.Name, m.Files, m.Variables, m.SecretsVersion, m.FollowTags, m.FollowRetry, m.Overrides, m.Rollout, m.RestorePoint, m.StoragePool, m.Profiles,
 		m.Node, m.Uplink, m.ListenAddress, m.OnFailure,
 	}, func(v attr.Value) bool {
@@ -155,9 +158,11 @@ func (d *draft) load(ctx context.Context, n network.Network) (diags diag.Diagnos
 	if d.project, err = compose.Load(ctx, d.input); err == nil {
 		err = d.checkOverlay()
 	}
-	if in := d.input; err == nil && len(d.project.FileVolumes()) > 0 {
-		in.FilesInInstances = true
-		d.former, _ = compose.Load(ctx, in) // if that fails, the stack has never run that way
+	d.former = func() *compose.Project {
+		in := d.input
+		in.AsBefore = true
+		p, _ := compose.Load(ctx, in)
+		return p
 	}
 	if err != nil {
 		lines := slices.Compact(strings.Split(err.Error(), "\n"))
@@ -188,8 +193,10 @@ func (d *draft) desired(s compose.Service, image compose.Image) (plan.DesiredSta
 	o := d.overrides[s.Name]
 	s.App.Health, s.App.Devices = cmp.Or(o.health, s.App.Health), maps.Clone(s.App.Devices)
 	maps.Copy(s.App.Devices, o.devices)
+	s.App.HostPaths = maps.Clone(s.App.HostPaths)
+	maps.DeleteFunc(s.App.HostPaths, func(name string, _ renderer.HostPath) bool { return o.devices[name] != nil })
 	a, gate := s.WithImage(image)
-	d.keys.identify(&a, d.project)
+	d.store(&a)
 	if !d.Node.IsNull() {
 		a.Config["cluster.evacuate"] = "stop" // on another node, a service would lack its volumes and the other services
 	}

@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
@@ -59,13 +60,17 @@ func (l *live) placeVolumes(ctx context.Context, a *renderer.App, next *record) 
 		if moves {
 			copied, own.Adopts = moved.copied, moved.targets[a.Name]
 		}
-		own.Pool, own.Copied = l.volumes[name].Pool, map[string]string{}
+		own.Pool, own.Copied, own.Chmod = cmp.Or(l.volumes[name].Pool, own.Pool), map[string]string{}, l.changedModes(own)
+		if l.volumes[name].Config[app.KeyImported] != "" && copied == nil && len(own.Files) > 0 {
+			copied, own.Modes = next.Copied[name], nil // they may be the outdated source of the import
+			l.warn(volume.FileKept, "volume %s was imported, so it gets a file of its folder only when you next edit that file.", name)
+		}
 		for path, digest := range copied {
 			own.Copied[path] = strings.TrimPrefix(digest, gonePrefix)
 		}
 		own.Files = slices.DeleteFunc(slices.Clone(own.Files), func(f renderer.File) bool { return own.Copied[f.Path] == f.Digest() && !moves })
 		if v.ReadOnly && l.isWritten(name) {
-			own.Files = nil // they must belong to the service that writes
+			own.Files, own.Modes = nil, nil // they must belong to the service that writes
 		}
 		if next.Copied != nil { // the service stays
 			own.Removed = l.noteCopied(name, copied, next)
@@ -73,6 +78,23 @@ func (l *live) placeVolumes(ctx context.Context, a *renderer.App, next *record) 
 		a.Volumes[n].Common = &own
 	}
 	return nil
+}
+
+// changedModes returns the paths of a volume that have become private or public since the last apply.
+func (l *live) changedModes(v renderer.CommonVolume) (paths []string) {
+	var before []string
+	for _, s := range l.now {
+		if s.record != nil {
+			before = append(before, s.record.Private[v.Name()]...)
+		}
+	}
+	fresh := l.volumes[v.Name()].Config[incus.LastIDMapKey] == ""
+	for name, mode := range v.Modes {
+		if mode.Private() != slices.Contains(before, name) || name == "/" && fresh {
+			paths = append(paths, name)
+		}
+	}
+	return paths
 }
 
 // isWritten reports whether a service may write to a volume.

@@ -42,6 +42,10 @@ type record struct {
 	Services []string `json:"services,omitempty"`
 	// Copied has the digest of each file that was copied from a folder, by volume and path.
 	Copied map[string]map[string]string `json:"copied,omitempty"`
+	// Private has the copied paths that other users can't read, by volume.
+	Private map[string][]string `json:"private,omitempty"`
+	// Env has the names of the variables from .env.
+	Env []string `json:"env,omitempty"`
 	// Config counts only if it gives the hashes that the instance has.
 	Config storedConfig `json:"config"`
 }
@@ -64,6 +68,7 @@ func newRecord(d *draft, s compose.Service, order int, facts compose.Image, want
 		Summary: summary{Name: s.Name, Order: order, Image: want.App.Image, Version: want.App.Version, Facts: facts, Keys: shortDigests(s.Keys)},
 	}
 	r.Summary.Secrets, r.Summary.Named, r.Summary.Options = want.App.SecretsVersion, map[string]string{}, !d.withoutOptions
+	r.Env, r.Private = d.project.Env.Sets, map[string][]string{}
 	for _, other := range d.project.Services {
 		r.Services = append(r.Services, other.Name)
 	}
@@ -75,6 +80,9 @@ func newRecord(d *draft, s compose.Service, order int, facts compose.Image, want
 		r.Summary.Volumes = append(r.Summary.Volumes, name)
 		if v.Common.Named != "" {
 			r.Summary.Named[v.Common.Named] = name
+		}
+		if paths := compose.PrivatePaths(v.Common); len(paths) > 0 {
+			r.Private[name] = paths
 		}
 		if len(v.Common.Files) > 0 {
 			r.Copied[name] = map[string]string{}

@@ -58,6 +58,9 @@ func (l *live) read(ctx context.Context) (err error) {
 	for _, s := range l.now {
 		pools = append(pools, s.seen.MountedPools()...)
 	}
+	for _, s := range l.storage {
+		pools = append(pools, s.pool)
+	}
 	if l.volumes, err = deploy.Volumes(ctx, l.engine, l.input.Name, pools); err != nil {
 		return err
 	}
@@ -67,7 +70,7 @@ func (l *live) read(ctx context.Context) (err error) {
 		}
 	}
 	l.stack = deploy.Stack{Network: l.network, Names: map[string]string{}, Former: l.now.names(), Tags: map[string]map[string]string{}}
-	l.majors = map[string]bool{}
+	l.majors, l.stack.Pools = map[string]bool{}, pools
 	l.keys.addKept(l.volumes)
 	l.findMovedFiles(ctx)
 	for n, s := range l.steps {
@@ -80,7 +83,25 @@ func (l *live) read(ctx context.Context) (err error) {
 	if err := l.addRemoved(ctx); err != nil {
 		return err
 	}
+	if err := cmp.Or(l.checkEnv(), l.planStorage()); err != nil {
+		return err
+	}
 	return l.checkVolumes(ctx)
+}
+
+// checkEnv refuses to go on without the variables of .env. Git often ignores that file, so another clone lacks it.
+func (l *live) checkEnv() error {
+	env := l.project.Env
+	for _, s := range l.now.sorted() {
+		if !env.Missing || s.record == nil || !l.stops() {
+			continue
+		}
+		if lost := slices.DeleteFunc(slices.Clone(s.record.Env), func(name string) bool { return !slices.Contains(env.Unset, name) }); len(lost) > 0 {
+			return fmt.Errorf("%w: %s is missing here, but the running stack has %s from it. Copy the file here, also to apply a saved plan. "+
+				"To go on without these variables, create an empty one", inventory.ErrRefused, env.File, inventory.Joined(lost))
+		}
+	}
+	return nil
 }
 
 // facts returns what the image of a service says. Only a new image needs the registry.
@@ -158,7 +179,8 @@ func (l *live) add(ctx context.Context, order int, s *step, architectures []stri
 // migration short: when any image is new to the data.
 func (l *live) patience(s *step, now *service, a renderer.App) time.Duration {
 	const margin = 5 * time.Second // Docker's interval doesn't include the checks themselves
-	migrates := (l.state != nil || len(l.volumes) > 0) && slices.ContainsFunc(l.steps, func(s *step) bool { return !s.removed() && !s.keepsImage() })
+	migrates := (l.state != nil || len(l.volumes) > 0 || l.imports()) &&
+		slices.ContainsFunc(l.steps, func(s *step) bool { return !s.removed() && !s.keepsImage() })
 	stricter := l.overrides[s.name].health != nil || a.Health == nil || a.Health.Exec == nil || a.Health.Exec.Listens != 0
 	if s.service.GivesUp == 0 || migrates || stricter || workload.WrittenDeadline(l.model.Rollout) > 0 {
 		return 0

@@ -31,6 +31,7 @@ type model struct {
 	FollowTags     types.Bool     `tfsdk:"follow_tags"`
 	FollowRetry    types.String   `tfsdk:"follow_tags_retry"`
 	Overrides      types.Map      `tfsdk:"overrides"`
+	Volumes        types.Map      `tfsdk:"volumes"`
 	Rollout        types.Object   `tfsdk:"rollout"`
 	RestorePoint   types.String   `tfsdk:"restore_point"`
 	StoragePool    types.String   `tfsdk:"storage_pool"`
@@ -52,7 +53,7 @@ type model struct {
 }
 
 func (m *model) limits() workload.TimeLimits {
-	return workload.TimeLimits{Timeouts: m.Timeouts, Rollout: m.Rollout}
+	return workload.TimeLimits{Timeouts: m.Timeouts, Rollout: m.Rollout, Copies: m.imports()}
 }
 
 type overrideModel struct {
@@ -112,6 +113,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			},
 			"follow_tags_retry": text("Change this to try builds again that were rolled back."),
 			"overrides":         overridesAttribute(),
+			"volumes":           volumesAttribute(),
 			"rollout":           rollout,
 			"restore_point": text("One of `restore_points` to [return to](../guides/stacks.md#return-to-an-earlier-version). " +
 				"It acts once, when it is set or changed."),

@@ -96,6 +96,8 @@ type storedVolume struct {
 	Existing string             `json:"Existing,omitzero"`
 	Mode     string             `json:"Mode,omitzero"`
 	ReadOnly bool               `json:"ReadOnly,omitzero"`
+	Subpath  string             `json:"Subpath,omitzero"`
+	Size     string             `json:"Size,omitzero"`
 	Stack    *storedStackVolume `json:"Stack,omitzero"`
 }
 

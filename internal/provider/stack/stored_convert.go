@@ -70,7 +70,7 @@ func (f storedFile) load() renderer.File {
 }
 
 func storeVolume(v renderer.Volume) storedVolume {
-	s := storedVolume{Name: v.Name, Path: v.Path, Shared: v.Shared, Existing: v.Existing, Mode: v.Mode, ReadOnly: v.ReadOnly}
+	s := storedVolume{Name: v.Name, Path: v.Path, Shared: v.Shared, Existing: v.Existing, Mode: v.Mode, ReadOnly: v.ReadOnly, Subpath: v.Subpath, Size: v.Size}
 	if v.Common != nil {
 		s.Stack = &storedStackVolume{Stack: v.Common.Owner, Key: v.Common.Key, Empty: v.Common.Empty, Named: v.Common.Named, File: v.Common.File}
 	}
@@ -78,7 +78,7 @@ func storeVolume(v renderer.Volume) storedVolume {
 }
 
 func (s storedVolume) load() renderer.Volume {
-	v := renderer.Volume{Name: s.Name, Path: s.Path, Shared: s.Shared, Existing: s.Existing, Mode: s.Mode, ReadOnly: s.ReadOnly}
+	v := renderer.Volume{Name: s.Name, Path: s.Path, Shared: s.Shared, Existing: s.Existing, Mode: s.Mode, ReadOnly: s.ReadOnly, Subpath: s.Subpath, Size: s.Size}
 	if s.Stack != nil {
 		v.Common = &renderer.CommonVolume{Owner: s.Stack.Stack, Key: s.Stack.Key, Empty: s.Stack.Empty, Named: s.Stack.Named, File: s.Stack.File}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/deploy"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
@@ -23,10 +24,12 @@ type volumeKeys struct {
 	exists map[string]bool   // by the name in Incus
 	kept   map[string]bool   // no service mounts it now
 	named  map[string]string // the name in Incus, by the name in Docker
+	// written has the key that follows from the files, by the name in Incus. draft.store adds to it.
+	written map[string]string
 }
 
 func knownVolumes(stack string, all services) volumeKeys {
-	k := volumeKeys{stack, map[string]bool{}, map[string]bool{}, map[string]string{}}
+	k := volumeKeys{stack, map[string]bool{}, map[string]bool{}, map[string]string{}, map[string]string{}}
 	for _, s := range all {
 		maps.Copy(k.named, s.Named)
 		for _, name := range s.Volumes {
@@ -59,17 +62,6 @@ func (k volumeKeys) keyOf(v renderer.CommonVolume, project *compose.Project) str
 		return v.Key
 	}
 	return strings.TrimPrefix(name, k.stack+"-")
-}
-
-// identify gives the volumes of an App the keys under which they exist.
-func (k volumeKeys) identify(a *renderer.App, project *compose.Project) {
-	for n, v := range a.Volumes {
-		if v.Common != nil {
-			own := *v.Common
-			own.Key = k.keyOf(own, project)
-			a.Volumes[n].Common = &own
-		}
-	}
 }
 
 // checkVolumes returns an error if two volumes of the files would become one, or if a service would find no files where it has data now.
@@ -111,10 +103,10 @@ type place struct {
 
 // placeOf returns where an App has a path. It reports false unless that is in a volume of the stack.
 func placeOf(a renderer.App, at string) (place, bool) {
-	found := place{folder: at + "/"}
+	var found place
 	for _, v := range a.Volumes {
-		if rest, below := strings.CutPrefix(at+"/", v.Path+"/"); below && len(rest) < len(found.folder) {
-			if found = (place{v, path.Join("/", rest)}); v.IsFile() {
+		if rest, below := strings.CutPrefix(at+"/", v.Path+"/"); below && len(v.Path) > len(found.volume.Path) {
+			if found = (place{v, path.Join("/", v.Subpath, rest)}); v.IsFile() {
 				found.folder = renderer.OnlyFile
 			}
 		}
@@ -126,8 +118,13 @@ func (l *live) checkPaths(ctx context.Context, service string, before, after ren
 	for _, v := range slices.Concat(before.Volumes, after.Volumes) {
 		from, had := placeOf(before, v.Path)
 		to, has := placeOf(after, v.Path)
-		if !had || !has || from.volume.ReadOnly || slices.Contains(l.overrides[service].empty, v.Path) ||
-			from.volume.Common.Name() == to.volume.Common.Name() && from.folder == to.folder {
+		if !has || slices.Contains(l.overrides[service].empty, v.Path) || l.isImported(to.volume) {
+			continue
+		}
+		if err := l.checkHome(service, before, to.volume); err != nil {
+			return err
+		}
+		if !had || from.volume.ReadOnly || from.volume.Common.Name() == to.volume.Common.Name() && from.folder == to.folder {
 			continue
 		}
 		data, err := l.findData(ctx, from)
@@ -143,6 +140,10 @@ func (l *live) checkPaths(ctx context.Context, service string, before, after ren
 		}
 	}
 	return nil
+}
+
+func (l *live) isImported(v renderer.Volume) bool {
+	return slices.ContainsFunc(l.stack.Imports, func(i deploy.Import) bool { return i.Volume.Common.Name() == v.Common.Name() })
 }
 
 // brings reports whether a local file gives a place the content that a file has in another place. The user has then carried the data over.

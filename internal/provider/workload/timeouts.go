@@ -17,6 +17,7 @@ import (
 type TimeLimits struct {
 	Timeouts timeouts.Value
 	Rollout  types.Object
+	Copies   bool // the apply may copy any amount of data
 }
 
 // WrittenDeadline returns healthy_deadline of the argument rollout; 0 if the user hasn't set it.
@@ -29,6 +30,9 @@ func WrittenDeadline(rollout types.Object) time.Duration {
 // of returns the timeout of an operation. Its default leaves room for a long healthy_deadline.
 func (l TimeLimits) of(operation string) (time.Duration, diag.Diagnostics) {
 	ctx, least := context.Background(), 2*WrittenDeadline(l.Rollout) // with a logger, the timeouts module (0.7) logs each timeout that is not set
+	if l.Copies {
+		least = 7 * 24 * time.Hour
+	}
 	switch operation {
 	case "create":
 		return l.Timeouts.Create(ctx, max(20*time.Minute, least))
@@ -54,4 +58,4 @@ func (l TimeLimits) Warnings(creates bool, deadline time.Duration) []plan.Warnin
 		"but timeouts.%s ends the apply after %s. Increase that timeout.", retry.Text(deadline), operation, retry.Text(limit))}}
 }
 
-func (c *Common) limits() TimeLimits { return TimeLimits{c.Timeouts, c.Rollout} }
+func (c *Common) limits() TimeLimits { return TimeLimits{Timeouts: c.Timeouts, Rollout: c.Rollout} }

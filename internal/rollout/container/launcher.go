@@ -39,8 +39,8 @@ func (s *Setup) checkLauncher(spec renderer.Spec) error {
 	switch size := len(launcher.Variable + "=" + settings.Text()); {
 	case why == "" && size > launcher.MaxText:
 		return tooLarge("the command, with the hooks and the variables that have line breaks,", size)
-	case why != "" && (breaks || len(settings.Hosts) > 0 || len(settings.PostStart)+len(settings.PreStop) > 0 || !lxc.CanPass(settings.Command)):
-		return fmt.Errorf("extra_hosts, hooks, and text with line breaks or both kinds of quotes need the launcher, but %s", why)
+	case why != "" && (breaks || len(settings.Hosts)+len(settings.Staged)+len(settings.PostStart)+len(settings.PreStop) > 0 || !lxc.CanPass(settings.Command)):
+		return fmt.Errorf("files in a tmpfs, extra_hosts, hooks, and text with line breaks or both kinds of quotes need the launcher, but %s", why)
 	case why != "" && !s.Site.Server.HasExtension(keepsArguments) && slices.ContainsFunc(written, getsBackslashes):
 		return fmt.Errorf("before Incus 7.0.2 and 7.3, special characters in the command need the launcher, but %s. Put the command into a script", why)
 	}

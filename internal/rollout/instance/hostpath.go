@@ -73,6 +73,7 @@ func (c *Client) ExcuseMissingPaths(ctx context.Context, node string, i *invento
 		}
 		optional[name] = maps.Clone(unchecked[name])
 		optional[name]["required"] = "false"
+		delete(optional[name], "recursive") // Incus allows it only for a folder that exists
 		delete(unchecked, name)
 	}
 	if len(optional) == 0 {

@@ -31,9 +31,7 @@ func (c *Client) FollowLinks(ctx context.Context, name string, paths map[string]
 		put := raw.Put()
 		put.Devices = maps.Clone(put.Devices)
 		for disk, target := range targets {
-			device := maps.Clone(put.Devices[disk])
-			device["path"], device[app.KeyPath] = target, paths[disk]
-			put.Devices[disk] = device
+			put.Devices[disk] = app.Fitted(put.Devices[disk], map[string]string{"path": target})
 		}
 		return put
 	})

@@ -42,11 +42,7 @@ func Find(ctx context.Context, server Incus, i *inventory.Instance, files []rend
 		return nil, err
 	}
 	defer inside.Close()
-	text, err := inside.Read(tablePath)
-	if err != nil {
-		return nil, fmt.Errorf("could not read %s: %w", tablePath, err)
-	}
-	mounts, err := parseTable(text)
+	mounts, err := readTable(inside)
 	if err != nil {
 		return nil, err
 	}

@@ -182,8 +182,10 @@ func sameDevice(have, want map[string]string) bool {
 // also ignores user.* keys, because a new instance inherits them.
 func added(i *inventory.Instance, want Rendered) []string {
 	var names []string
-	for name := range i.OwnDevices {
-		names = append(names, "device "+name)
+	for name, device := range i.OwnDevices {
+		if device[app.KeyPartOf] == "" {
+			names = append(names, "device "+name)
+		}
 	}
 	for key := range i.Config {
 		if key == renderer.SignalKey && strings.HasPrefix(i.Config[key], renderer.SignalConfig("")) {

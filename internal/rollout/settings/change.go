@@ -64,9 +64,7 @@ func (c Change) Put(raw *incus.Instance) incus.InstancePut {
 	all := Devices(c.Planned.Spec, c.Volumes)
 	container.KeepWithoutIPv6(raw, put.Config, all)
 	for name, device := range all {
-		if have := raw.Devices[name]; have[app.KeyPath] != "" && have[app.KeyPath] == device["path"] {
-			device["path"], device[app.KeyPath] = have["path"], have[app.KeyPath]
-		}
+		all[name] = app.FittedLike(raw.Devices[name], device)
 	}
 	maps.Copy(put.Devices, all)
 	return put

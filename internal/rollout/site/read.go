@@ -147,6 +147,9 @@ func (s *Site) readNetworkAndPools(ctx context.Context, server Incus, a renderer
 	s.KnownPools = append(s.KnownPools, s.DefaultPool)
 	for _, v := range a.Volumes {
 		s.KnownPools = append(s.KnownPools, v.Pool)
+		if v.Common != nil {
+			s.KnownPools = append(s.KnownPools, v.Common.Pool)
+		}
 	}
 	if len(a.Volumes) > 0 && len(s.Missing) == 0 {
 		s.Pools, err = fleet.Pools(ctx, server, s.KnownPools...)

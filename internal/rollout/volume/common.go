@@ -2,44 +2,48 @@ package volume
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
 // OfOwner returns the common volumes of a group of Apps, by name.
 func (s *Store) OfOwner(ctx context.Context, owner string) (map[string]Stored, error) {
-	pools, err := fleet.Pools(ctx, s.Incus, s.KnownPools...)
-	if err != nil {
-		return nil, err
-	}
+	volumes, err := s.taggedWith(ctx, owner)
 	all := map[string]Stored{}
-	for _, pool := range pools {
-		volumes, err := s.Incus.GetStoragePoolVolumes(ctx, pool.Name, incus.StorageVolumesFilter{})
-		if err != nil && !errors.Is(err, incus.ErrNotFound) {
-			return nil, fmt.Errorf("could not list the volumes of pool %q: %w", pool.Name, err)
-		}
-		for _, v := range volumes {
-			if v.Config[app.KeyStack] != owner || v.Name != owner+"-"+v.Config[app.KeyVolume] {
-				continue
-			}
-			if other, twice := all[v.Name]; twice {
-				if len(other.UsedBy) == len(v.UsedBy) {
-					return nil, fmt.Errorf("the pools %q and %q both have the volume %s. Rename or delete the outdated one", other.Pool, pool.Name, v.Name)
-				}
-				if len(other.UsedBy) > len(v.UsedBy) {
-					continue
-				}
-			}
-			all[v.Name] = Stored{v, placeOf(pool.Name, v.Location)}
+	for _, v := range volumes {
+		switch other, twice := all[v.Name]; {
+		case v.Name != owner+"-"+v.Config[app.KeyVolume]:
+		case twice && len(other.UsedBy) == len(v.UsedBy):
+			return nil, fmt.Errorf("the pools %q and %q both have the volume %s. Rename or delete the outdated one", other.Pool, v.Pool, v.Name)
+		case !twice || len(other.UsedBy) < len(v.UsedBy):
+			all[v.Name] = v
 		}
 	}
-	return all, nil
+	return all, err
+}
+
+func (s *Store) taggedWith(ctx context.Context, owner string) (all []Stored, err error) {
+	pools, err := fleet.Pools(ctx, s.Incus, s.KnownPools...)
+	for _, pool := range pools {
+		volumes, err := s.InPool(ctx, pool.Name)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, slices.DeleteFunc(volumes, func(v Stored) bool { return v.Config[app.KeyStack] != owner })...)
+	}
+	return all, err
+}
+
+// commonTags returns the configuration of a common volume.
+func commonTags(v renderer.Volume) map[string]string {
+	config := map[string]string{app.KeyFormat: app.FormatTag, app.KeyStack: v.Common.Owner, app.KeyVolume: v.Common.Key}
+	return inventory.Patched(config, map[string]string{app.KeyNamed: v.Common.Named, "size": v.Size})
 }
 
 // Tag sets tags of a volume.

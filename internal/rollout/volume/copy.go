@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
@@ -223,7 +224,7 @@ func (s *Set) copyConfig(c *dataCopy, source *incus.StorageVolume) (map[string]s
 	if size, sized := source.Config["size"]; !grows && sized {
 		config["size"] = size
 	}
-	s.store.excludeSnapshotsFromSize(config, c.Pool)
+	excludeSnapshotsFromSize(config, fleet.Find(s.store.Pools, c.Pool))
 	config[app.KeyRun], config[app.KeyCopyOf], config[app.KeyPhase] = s.store.Run, tag(c.from), string(app.Copying)
 	return config, nil
 }

@@ -19,7 +19,7 @@ func (s *Set) WriteFiles(ctx context.Context, files []renderer.File) error {
 		var inside []incus.VolumeFile
 		for _, f := range files {
 			if f.Volume == v.Want.Name {
-				at := strings.TrimPrefix(f.Path, path.Clean(v.Want.Path))
+				at := v.Want.Subpath + strings.TrimPrefix(f.Path, path.Clean(v.Want.Path))
 				inside = append(inside, incus.VolumeFile{Path: at, Content: f.Content, Mode: f.Permissions(), UID: f.UID, GID: f.GID})
 			}
 		}

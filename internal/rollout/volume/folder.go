@@ -1,9 +1,13 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"io/fs"
+	"maps"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -75,22 +79,38 @@ func (s *Set) CopyFolders(ctx context.Context) error {
 				return incus.Keep
 			}})
 		}
+		modes := v.Want.Common.Modes
+		for _, name := range slices.Sorted(maps.Keys(modes)) {
+			entry := s.entry(name, modes[name])
+			if entry.Chmod = slices.Contains(v.Want.Common.Chmod, name); entry.Folder || entry.Chmod {
+				inside = append(inside, entry)
+			}
+		}
 		for _, f := range v.Want.Common.Files {
-			inside = append(inside, incus.VolumeFile{
-				Path: f.Path, Content: f.Content, Mode: f.Permissions(), UID: s.UID, GID: s.GID,
-				IfFound: func(found incus.FoundFile) incus.Fate {
-					if w, conflict := Conflict(v.Want, found, f); conflict {
-						s.store.Warn(w.Title, "%s", w.Text)
-					}
-					return FateOf(found, f, v.Want.Common.Copied[f.Path])
-				},
-			})
+			entry := s.entry(f.Path, cmp.Or(modes[f.Path], renderer.Mode{FileMode: fs.FileMode(f.Permissions())}))
+			entry.Content, entry.IfFound = f.Content, func(found incus.FoundFile) incus.Fate {
+				if w, conflict := Conflict(v.Want, found, f); conflict {
+					s.store.Warn(w.Title, "%s", w.Text)
+				}
+				return FateOf(found, f, v.Want.Common.Copied[f.Path])
+			}
+			inside = append(inside, entry)
 		}
 		if err := s.write(ctx, v, inside); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// entry gives a local file or folder to the user of the service. A service that starts as root often becomes the local owner later, as with
+// PUID, so that owner keeps what nobody else could use.
+func (s *Set) entry(name string, mode renderer.Mode) incus.VolumeFile {
+	f := incus.VolumeFile{Path: name, Folder: mode.IsDir(), Mode: int(mode.Perm()), UID: s.UID, GID: s.GID}
+	if s.UID == 0 && (mode.IsDir() || mode.Private()) {
+		f.UID, f.GID = mode.UID, mode.GID
+	}
+	return f
 }
 
 // AdoptFiles copies files of the stopped old instance into the volumes that have them from now on; see renderer.CommonVolume.Adopts. It returns

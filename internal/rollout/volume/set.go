@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
@@ -180,7 +181,7 @@ func (s *Set) provide(ctx context.Context, v Volume) error {
 			delete(put.Config, "size")
 		}
 	}
-	s.store.excludeSnapshotsFromSize(put.Config, v.Pool)
+	excludeSnapshotsFromSize(put.Config, fleet.Find(s.store.Pools, v.Pool))
 	if maps.Equal(put.Config, have.Config) {
 		return nil
 	}
@@ -193,7 +194,7 @@ func (s *Set) create(ctx context.Context, v Volume) error {
 	s.store.Log(ctx, "create volume "+v.Name, map[string]any{"pool": v.Pool})
 	config := s.tags(v)
 	config[app.KeyRun] = s.store.Run
-	s.store.excludeSnapshotsFromSize(config, v.Pool)
+	excludeSnapshotsFromSize(config, fleet.Find(s.store.Pools, v.Pool))
 	if uid, gid, _ := strings.Cut(cmp.Or(v.Want.Owner, s.Owner), ":"); uid != "" {
 		config["initial.uid"], config["initial.gid"] = uid, cmp.Or(gid, "0")
 	} else if s.Open {
@@ -223,6 +224,12 @@ func (s *Set) Unused() bool { return len(s.unused) > 0 }
 func (s *Set) Fill(ctx context.Context, instance string) error {
 	for _, v := range s.unused {
 		owner := v.Want.Owner == "" && v.Want.Mode == "" && (s.Owner == "" || v.Want.Common != nil) // the services of a stack may have different users
+		if pool := fleet.Find(s.store.Pools, v.Pool); pool.OnBlockDevices() || app.IsTrue(pool.Config["volume.zfs.block_mode"]) {
+			// initdb refuses a folder that is not empty.
+			if err := s.write(ctx, v, []incus.VolumeFile{{Path: "/lost+found", Remove: true}}); err != nil && !errors.Is(err, incus.ErrUnsupported) {
+				return err
+			}
+		}
 		if v.Want.Common != nil && v.Want.Common.Empty {
 			continue
 		}
@@ -236,12 +243,8 @@ func (s *Set) Fill(ctx context.Context, instance string) error {
 
 // tags returns the configuration of a volume: its tags and its size.
 func (s *Set) tags(v Volume) map[string]string {
-	if of := v.Want.Common; of != nil {
-		config := map[string]string{app.KeyFormat: app.FormatTag, app.KeyStack: of.Owner, app.KeyVolume: of.Key}
-		if of.Named != "" {
-			config[app.KeyNamed] = of.Named
-		}
-		return config
+	if v.Want.Common != nil {
+		return commonTags(v.Want)
 	}
 	config := map[string]string{app.KeyFormat: app.FormatTag, app.KeyApp: s.store.App, app.KeyVolume: v.Want.Name, app.KeyRetain: fmt.Sprint(!v.Want.Discard)}
 	if !v.Want.Shared {

@@ -31,8 +31,8 @@ func grows(want renderer.Volume, have *incus.StorageVolume) (bool, error) {
 const refQuotaKey = "zfs.use_refquota"
 
 // excludeSnapshotsFromSize adds refQuotaKey to the configuration of a volume, unless the volume or its pool has the key.
-func (s *Store) excludeSnapshotsFromSize(config map[string]string, pool string) {
-	if p := fleet.Find(s.Pools, pool); p.Driver == "zfs" && config["size"] != "" && config[refQuotaKey] == "" && p.Config["volume."+refQuotaKey] == "" {
+func excludeSnapshotsFromSize(config map[string]string, p fleet.Pool) {
+	if p.Driver == "zfs" && config["size"] != "" && config[refQuotaKey] == "" && p.Config["volume."+refQuotaKey] == "" {
 		config[refQuotaKey] = "true"
 	}
 }

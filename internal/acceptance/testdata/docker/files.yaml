@@ -66,14 +66,6 @@ x-scenario: {name: writable file, files: {rows.db: "0\n"}, then: V=2}
 services:
   a: {image: probe, volumes: ["./rows.db:/rows"], environment: {SEE: "echo ${V:-1} >>/rows; cat /rows; can 'mv /rows /other'"}}
 ---
-x-scenario: {name: folder of the server}
-services:
-  a: {image: probe, volumes: ["/SERVER:/media"], environment: {SEE: "touch /media/new; chown 7:8 /media/new; stat -c '%u:%g' /media /media/new"}}
----
-x-scenario: {name: read-only folder of the server, differs: unmapped}
-services:
-  a: {image: probe, volumes: ["/SERVER:/media:ro"], environment: {SEE: "stat -c '%u:%g' /media; can 'touch /media/new'"}}
----
 x-scenario: {name: configs and secrets from files, files: {a.conf: "a\n", token: "t\n"}}
 services:
   a:

@@ -1,0 +1,64 @@
+package compose
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestFileThatComposeWouldAlsoReadIsNamed(t *testing.T) {
+	all := web()
+	all["compose.override.yml"] = "services: {web: {ports: ['80:80']}}"
+	in := input(t, all)
+	equal(t, "note", strings.Contains(notes(load(t, in)), `add "app/compose.override.yml" to the end`), true)
+	in.Files = append(in.Files, "app/compose.override.yml")
+	equal(t, "note when it is read", strings.Contains(notes(load(t, in)), "override"), false)
+}
+
+func TestHomeFolderInAnIncludedFileIsAVolume(t *testing.T) {
+	p := load(t, input(t, files{"compose.yaml": "include: [more.yaml]", "more.yaml": web("volumes: ['~/Pictures:/pictures']")["compose.yaml"]}))
+	equal(t, "folders", p.Folders, map[string]string{"dir-home-pictures": "~/Pictures"})
+}
+
+func TestUnsetVariableInAMountIsNamedWithItsLine(t *testing.T) {
+	_, err := Load(t.Context(), input(t, web("volumes: ['${DATA}:/data']")))
+	equal(t, "error", fmt.Sprint(err), "app/compose.yaml:4: the variable DATA is not set. Set it in `variables` or in .env")
+}
+
+func TestDollarThatCutsAValueIsNamedWithoutTheValue(t *testing.T) {
+	all := web("env_file: .env")
+	all[".env"] = "A=1\nPASSWORD=pa$sword#1\nQUOTED='pa$sword'\nKNOWN=$A\nDEFAULT=${B:-b}\n"
+	text := notes(load(t, input(t, all)))
+	equal(t, text, []int{strings.Count(text, ".env:2: in PASSWORD"), strings.Count(text, ".env:"), strings.Count(text, "sword")}, []int{1, 1, 0})
+}
+
+func TestLargeFolderPointsToTheImport(t *testing.T) {
+	all := web("volumes: [./data:/data]")
+	all["data/large"] = strings.Repeat("x", MaxTotalSize+1)
+	in := input(t, all)
+	_, err := Load(t.Context(), in)
+	equal(t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), `volumes = { "./data" = { import_from =`), true)
+	in.Imported = []string{KeyOf("./data/")}
+	equal(t, "files", len(load(t, in).Services[0].App.Volumes[0].Common.Files), 0)
+}
+
+func TestOnlyModesThatMatterChangeThePlan(t *testing.T) {
+	all := web("volumes: [./data:/data]")
+	all["data/file"] = "text"
+	in := input(t, all)
+	first := load(t, in).Digest
+	for mode, changes := range map[os.FileMode]bool{0o664: false, 0o444: false, 0o600: true, 0o640: true} {
+		equal(t, "chmod", os.Chmod(filepath.Join(in.Root, "app/data/file"), mode), nil)
+		equal(t, mode.String(), load(t, in).Digest != first, changes)
+		before := in
+		before.AsBefore = true
+		equal(t, "as before", load(t, before).Digest, first)
+	}
+}
+
+func TestScriptFromWindowsIsExecutable(t *testing.T) {
+	script := []byte("#!/bin/sh\n")
+	equal(t, "scripts", []bool{isScript("windows", script), isScript("windows", []byte("a: b")), isScript("linux", script)}, []bool{true, false, false})
+}

@@ -1,0 +1,69 @@
+package compose
+
+import (
+	"cmp"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+)
+
+func (c *converter) addHostPath(m mount, source string) {
+	if hasControl(source+m.Target) || !path.IsAbs(m.Target) || m.Target == "/" {
+		c.reject(m.key, "%q can't be mounted at %q", source, m.Target)
+	}
+	name, source, options := "host."+shortLabel(m.Target)+"."+digest(m.Target)[:4], path.Clean(source), cmp.Or(m.Bind, &types.ServiceVolumeBind{})
+	device := map[string]string{"type": "disk", "source": source, "path": m.Target}
+	switch c.App.Devices[name] = device; {
+	case m.ReadOnly:
+		device["readonly"] = "true"
+	case !ofKernel(source):
+		device["shift"] = "true" // without it, root in the container couldn't write
+	}
+	if how := options.Propagation; how != "" && !strings.HasSuffix(how, "private") && !c.AsBefore {
+		if device["propagation"] = "rslave"; strings.HasSuffix(how, "shared") {
+			c.ignore("the propagation "+how, "mounts of the server reach the service, but those of the service stay inside")
+		}
+	}
+	if options.Recursive != "" && options.Recursive != "enabled" && options.Recursive != "readonly" {
+		c.ignore("bind.recursive", "")
+	}
+	if ofKernel(source) {
+		return
+	}
+	c.note(NotRestored, "%s is a path of the Incus server. Rollbacks don't restore it.", source)
+	switch {
+	case source == "/": // below it are the file systems of all instances
+	case bool(options.CreateHostPath) && !fileName.MatchString(source) && !strings.HasSuffix(source, ".sock"):
+		c.App.HostPaths[name] = renderer.CreatedFolder
+	default:
+		c.App.HostPaths[name] = renderer.ExistingPath
+	}
+}
+
+func ofKernel(source string) bool {
+	top, _, _ := strings.Cut(source[1:], "/")
+	return slices.Contains([]string{"dev", "proc", "sys"}, top)
+}
+
+// withTilde undoes what compose-go 2.16 does in included and extended files: it puts the home folder of this machine in place of ~.
+func (c *converter) withTilde(source string) string {
+	home, err := os.UserHomeDir()
+	if err != nil || c.AsBefore {
+		return source
+	}
+	for _, v := range c.values {
+		if len(v.path) < 4 || v.path[2] != "volumes" {
+			continue
+		}
+		if written, _, _ := strings.Cut(c.substituted(v.text), ":"); strings.HasPrefix(written, "~") && filepath.Join(home, written[1:]) == source {
+			return written
+		}
+	}
+	return source
+}

@@ -1,0 +1,21 @@
+//go:build unix
+
+package compose
+
+import (
+	"io/fs"
+	"syscall"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+)
+
+// nobody ends the IDs that each container has.
+const nobody = 65534
+
+func modeOf(info fs.FileInfo) renderer.Mode {
+	mode := renderer.Mode{FileMode: info.Mode()}
+	if stat, ok := info.Sys().(*syscall.Stat_t); ok && stat.Uid < nobody && stat.Gid < nobody {
+		mode.UID, mode.GID = int(stat.Uid), int(stat.Gid)
+	}
+	return mode
+}

@@ -1,0 +1,157 @@
+package deploy
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"regexp"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/kballard/go-shellquote"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/toolbox"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+// Import fills a volume that doesn't exist yet.
+type Import struct {
+	Volume renderer.Volume
+	From   string // a local tar file, or a folder of the server
+}
+
+var archiveName = regexp.MustCompile(`(?i)\.(tar|tar\.gz|tgz)$`)
+
+// IsArchive reports whether the source of an Import is a tar file.
+func IsArchive(from string) bool { return archiveName.MatchString(from) }
+
+// sweep deletes what a killed apply has left of its toolbox and its imports.
+func sweep(ctx context.Context, e *rollout.Engine, stack string, pools []string) error {
+	if err := toolbox.Remove(ctx, e.Instances(), stack); err != nil {
+		return err
+	}
+	return retry.WhileTemporary(ctx, e.Clock, func() error { return e.Volumes(pools).DeletePartials(ctx, stack) })
+}
+
+// importAll carries out all imports or none. Data from different moments would not fit together.
+func (s Stack) importAll(ctx context.Context, e *rollout.Engine) (warnings []plan.Warning, err error) {
+	if len(s.Imports) == 0 {
+		return nil, nil
+	}
+	at, err := e.PlaceLike(ctx, s.Services)
+	if err != nil {
+		return nil, err
+	}
+	var volumes []volume.Partial
+	for _, i := range s.Imports {
+		p := volume.PartialOf(i.Volume, inventory.Place{Pool: cmp.Or(i.Volume.Common.Pool, at.Root()["pool"]), Node: at.Node})
+		p.Config[app.KeyImported] = fmt.Sprintf("from %s at %s", i.From, e.Clock.Now().UTC().Format(time.RFC3339))
+		volumes = append(volumes, p)
+	}
+	err = e.Volumes(nil).FillAll(ctx, volumes, func() error {
+		for n, i := range s.Imports {
+			c := copying{Import: i, into: volumes[n], log: e.Instances().Log}
+			if err := toolbox.Use(ctx, e.Instances(), at, func(tools *toolbox.Toolbox) error { return c.run(ctx, tools) }); err != nil {
+				return fmt.Errorf("%s, for volume %s: %w", i.From, c.into.Final, retry.ExplainCancel(err))
+			}
+			warnings = append(warnings, c.warnings()...)
+		}
+		return nil
+	})
+	return warnings, err
+}
+
+// copying is an Import under way.
+type copying struct {
+	Import
+	into     volume.Partial
+	log      func(ctx context.Context, message string, fields map[string]any)
+	progress launcher.Progress
+}
+
+func (c *copying) run(ctx context.Context, tools *toolbox.Toolbox) error {
+	tool, streams := launcher.Copy, incus.ExecPost{}
+	if IsArchive(c.From) {
+		file, err := os.Open(c.From)
+		if err != nil {
+			return err
+		}
+		defer file.Close()
+		tool, streams.Stream = launcher.Unpack, file
+	} else if err := c.mountSource(ctx, tools); err != nil {
+		return err
+	}
+	target, err := tools.Mount(ctx, map[string]string{"pool": c.into.Pool, "source": c.into.Name()})
+	if err != nil {
+		return err
+	}
+	c.log(ctx, fmt.Sprintf("import %s into volume %s", c.From, c.into.Final), nil)
+	reports, output := io.Pipe()
+	streams.Output = output
+	go func() {
+		_, err := tools.Run(ctx, tool, target, streams)
+		output.CloseWithError(err)
+	}()
+	lines := bufio.NewScanner(reports)
+	for lines.Scan() {
+		if json.Unmarshal(lines.Bytes(), &c.progress) == nil {
+			c.log(ctx, c.String(), nil)
+		}
+	}
+	return lines.Err()
+}
+
+// mountSource mounts the folder read-only, with the file systems below it.
+func (c *copying) mountSource(ctx context.Context, tools *toolbox.Toolbox) error {
+	found, err := tools.Look(ctx, c.From)
+	if err != nil {
+		return err
+	}
+	if !found.Folder {
+		return errors.New("it is not a folder. The name of a tar file must end with .tar, .tar.gz or .tgz")
+	}
+	for _, f := range found.FileSystems {
+		source := path.Join(c.From, f.Path)
+		if !f.Maps {
+			return fmt.Errorf("the owners in %s can't be read, because Incus can't map its file system (%s) here. "+
+				"Run `tar -C %s --xattrs -cf data.tar .` as root, and import that file", source, f.Kind, shellquote.Join(c.From))
+		}
+		device := map[string]string{"source": source, "path": path.Join(launcher.Source, f.Path), "shift": "true", "readonly": "true"}
+		if _, err := tools.Mount(ctx, device); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *copying) String() string {
+	size := humanize.IBytes(uint64(c.progress.Bytes))
+	if c.progress.Total > 0 {
+		size += " of " + humanize.IBytes(uint64(c.progress.Total))
+	}
+	return fmt.Sprintf("volume %s has %s, in %d files and folders", c.into.Final, size, c.progress.Entries)
+}
+
+func (c *copying) warnings() []plan.Warning {
+	switch {
+	case c.progress.Entries == 0:
+		return []plan.Warning{{Title: "Check the import", Text: fmt.Sprintf("%s is empty, and so is volume %s.", c.From, c.into.Final)}}
+	case c.progress.Devices > 0:
+		return []plan.Warning{{Title: "Check the import", Text: fmt.Sprintf("%d device files of %s were left out.", c.progress.Devices, c.From)}}
+	}
+	return nil
+}

@@ -1,0 +1,122 @@
+// Package toolbox runs a temporary container without an image or a network. Incus has no request for the files of a server, so the provider
+// mounts them there, and uses the commands of launcher.Toolbox.
+package toolbox
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher/binary"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+)
+
+// Place says where a toolbox runs.
+type Place struct {
+	Owner string // whose lock the caller holds. Each owner has at most one toolbox.
+	Node  string // empty for a standalone server
+	// Config and Devices are those of an instance that the project allows. The toolbox takes the root disk, and what a project may require.
+	Config  map[string]string
+	Devices map[string]map[string]string
+}
+
+// Root returns the root disk.
+func (p Place) Root() map[string]string {
+	for _, device := range p.Devices {
+		if device["type"] == "disk" && device["path"] == "/" {
+			return device
+		}
+	}
+	return nil
+}
+
+// Toolbox is a running container.
+type Toolbox struct {
+	instances *instance.Client
+	name      string
+	mounts    int
+	maps      map[string]bool // whether a kind of file system has ID-mapped mounts
+}
+
+func nameOf(owner string) string { return "homelab-ops-toolbox-" + owner }
+
+// Remove deletes the toolbox that a killed apply may have left.
+func Remove(ctx context.Context, instances *instance.Client, owner string) error {
+	return retry.WhileTemporary(ctx, instances.Clock, func() error {
+		if _, _, err := instances.Incus.GetInstance(ctx, nameOf(owner)); errors.Is(err, incus.ErrNotFound) {
+			return nil
+		}
+		return instances.Discard(ctx, nameOf(owner))
+	})
+}
+
+// Use starts a toolbox, calls use, and deletes the toolbox.
+func Use(ctx context.Context, instances *instance.Client, at Place, use func(*Toolbox) error) error {
+	t := &Toolbox{instances: instances, name: nameOf(at.Owner), maps: map[string]bool{}}
+	post := incus.InstancesPost{Name: t.name, Type: "container", Source: incus.InstanceSource{Type: "none"}}
+	post.Description, post.Profiles = "temporary container of "+at.Owner, []string{}
+	post.Config, post.Devices = map[string]string{inventory.BootKey: inventory.NoBoot}, map[string]map[string]string{"root": at.Root()}
+	for _, key := range []string{"limits.cpu", "limits.memory", "limits.processes", "security.idmap.isolated", "security.idmap.size"} {
+		if at.Config[key] != "" {
+			post.Config[key] = at.Config[key]
+		}
+	}
+	creation, err := instances.Create(ctx, at.Node, post, instances.Clock.Now().Add(retry.OperationLimit))
+	if err == nil {
+		err = t.start(ctx)
+	}
+	if err != nil {
+		err = fmt.Errorf("could not start the temporary container %s: %w", t.name, err)
+	} else {
+		err = use(t)
+	}
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), retry.DeleteLimit)
+	defer stop()
+	return errors.Join(err, instances.Await(ctx, t.name, creation), Remove(ctx, instances, at.Owner))
+}
+
+func (t *Toolbox) start(ctx context.Context) error {
+	raw, _, err := t.instances.Incus.GetInstance(ctx, t.name)
+	if err != nil {
+		return err
+	}
+	program := binary.For(raw.Architecture)
+	if program == "" {
+		return fmt.Errorf("this build of the provider has no launcher for %s", raw.Architecture)
+	}
+	if err := t.instances.PushFile(ctx, t.name, renderer.File{Path: launcher.Toolbox, Content: program, Mode: 0o755}); err != nil {
+		return err
+	}
+	return t.instances.Start(ctx, t.name)
+}
+
+// Mount adds a disk device, and returns its path. It chooses one if the device has none.
+func (t *Toolbox) Mount(ctx context.Context, device map[string]string) (string, error) {
+	t.mounts++
+	name, device := fmt.Sprint("disk", t.mounts), maps.Clone(device)
+	device["type"], device["path"] = "disk", cmp.Or(device["path"], "/"+name)
+	return device["path"], t.instances.Change(ctx, t.name, func(raw *incus.Instance) incus.InstancePut {
+		put := raw.Put()
+		put.Devices = maps.Clone(put.Devices)
+		put.Devices[name] = device
+		return put
+	})
+}
+
+// Run runs a command of launcher.Toolbox, and returns its output. streams may have its input and its output.
+func (t *Toolbox) Run(ctx context.Context, tool, path string, streams incus.ExecPost) (string, error) {
+	streams.Command, streams.Cwd = []string{launcher.Toolbox, tool, path}, "/"
+	result, err := t.instances.Exec(ctx, t.name, streams)
+	if err == nil && result.ExitCode != 0 {
+		err = errors.New(cmp.Or(strings.TrimSpace(string(result.Stderr)), fmt.Sprintf("%s has ended with status %d", tool, result.ExitCode)))
+	}
+	return string(result.Stdout), err
+}
