@@ -16,7 +16,7 @@ import (
 // shell returns how long a script takes, and the peak memory in MB of its largest process.
 func (r *rig) shell(format string, arguments ...any) (time.Duration, float64) {
 	r.b.Helper()
-	cmd, began := exec.Command("sh", "-ec", fmt.Sprintf(format, arguments...)), time.Now()
+	cmd, began := exec.Command("bash", "-ec", fmt.Sprintf(format, arguments...)), time.Now()
 	cmd.Stderr = os.Stderr
 	took := time.Duration(0)
 	peak, _ := r.usageOf(func(program string) bool { return filepath.Base(program) == "tar" }, func() { r.must(cmd.Run()); took = time.Since(began) })

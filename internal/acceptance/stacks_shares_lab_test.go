@@ -16,7 +16,7 @@ import (
 
 // runShell runs commands on the server of tools/incus7.
 func runShell(script string) (string, error) {
-	out, err := exec.Command("sh", "-ec", script).CombinedOutput()
+	out, err := exec.Command("bash", "-ec", script).CombinedOutput()
 	if err != nil {
 		err = fmt.Errorf("%s: %w\n%s", script, err, out)
 	}
@@ -39,7 +39,7 @@ func serverFolder(t *testing.T) string {
 		t.Fatal("this test changes its server: run it in tools/incus7")
 	}
 	folder := mustShell(t, "mktemp -d /var/tmp/server-XXXXXX")
-	t.Cleanup(func() { mustShell(t, "umount -Rl "+folder+" || true; rm -r "+folder) })
+	t.Cleanup(func() { mustShell(t, "umount -l "+folder+" || true; rm -r "+folder) })
 	return folder
 }
 
@@ -92,14 +92,15 @@ func TestOfficialLaterMountReachesAServiceWithRslave(t *testing.T) {
 	mustShell(t, fmt.Sprintf("mount --bind --make-shared %s %[1]s; cd %[1]s; mkdir early late; mount -t tmpfs none early; echo early >early/a", media))
 	run := s.cli()
 	config := func(limit int) string {
-		run.file("shop/compose.yaml", fmt.Sprintf(`services: {web: {image: "example/service:1", pids_limit: %d, volumes: ["%s:/media:ro,rslave"]}}`, limit, media))
+		run.file("shop/compose.yaml", fmt.Sprintf(`services:
+  web: {image: "example/service:1", pids_limit: %d, volumes: ["%s:/media:ro,rslave", "%[2]s:/rw:rslave", "%[2]s:/still:ro"]}`, limit, media))
 		return s.provider() + stack("shop")
 	}
 	run.apply(config(100))
 	run.settled()
 	run.apply(config(200)) // in place
 	mustShell(t, "cd "+media+"; mount -t tmpfs none late; echo late >late/a")
-	s.prints("shop-web", "cat /media/early/a /media/late/a; stat -c %u /media", "early\nlate\n0")
+	s.prints("shop-web", "cat /media/early/a /media/late/a /rw/late/a; ls /still/late; stat -c %u /media", "early\nlate\nlate\n0")
 	run.destroy()
 }
 

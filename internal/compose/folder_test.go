@@ -62,3 +62,12 @@ func TestScriptFromWindowsIsExecutable(t *testing.T) {
 	script := []byte("#!/bin/sh\n")
 	equal(t, "scripts", []bool{isScript("windows", script), isScript("windows", []byte("a: b")), isScript("linux", script)}, []bool{true, false, false})
 }
+
+// Compose 2.26 can't run this, so it is no scenario.
+func TestSecretTakesItsVariableFromTheEnvFileOfAnInclude(t *testing.T) {
+	p := load(t, input(t, files{
+		"compose.yaml": "include: [{path: more/compose.yaml, env_file: more/vars}]", "more/vars": "KEY=included",
+		"more/compose.yaml": "{services: {web: {image: nginx, secrets: [key]}}, secrets: {key: {environment: KEY}}}",
+	}))
+	equal(t, "secret", p.Services[0].App.Files[0].Content, "included")
+}

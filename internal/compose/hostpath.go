@@ -26,7 +26,8 @@ func (c *converter) addHostPath(m mount, source string) {
 		device["shift"] = "true" // without it, root in the container couldn't write
 	}
 	if how := options.Propagation; how != "" && !strings.HasSuffix(how, "private") && !c.AsBefore {
-		if device["propagation"] = "rslave"; strings.HasSuffix(how, "shared") {
+		// With rslave, Incus 7.0.2 would mount recursively, and LXC would fail.
+		if device["propagation"] = "slave"; strings.HasSuffix(how, "shared") {
 			c.ignore("the propagation "+how, "mounts of the server reach the service, but those of the service stay inside")
 		}
 	}

@@ -132,6 +132,7 @@ func TestServicesBecomeAppsInTheOrderOfTheirStart(t *testing.T) {
 	equal(t, "read-only", cron.App.Volumes[0].ReadOnly, true)
 	equal(t, "folder", *web.App.Volumes[1].Common, renderer.CommonVolume{
 		Owner: "shop", Key: "dir-config", Empty: true, Files: []renderer.File{{Path: "/a/b.ini", Content: "b", Secret: true}},
+		Modes: web.App.Volumes[1].Common.Modes, // they depend on the user and the umask
 	})
 	equal(t, "file", web.App.Files, []renderer.File{{Path: "/etc/nginx.conf", Content: "a", Secret: true, ReadOnly: true}})
 }

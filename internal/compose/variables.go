@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"path/filepath"
 	"regexp"
@@ -14,6 +15,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/sirupsen/logrus"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
@@ -24,6 +26,9 @@ var (
 	envValue      = regexp.MustCompile(`(?s)(unterminated quoted value|in variable name).*`)
 	plainVariable = regexp.MustCompile(`\$\$|\$([A-Za-z_]\w*)|\$\{(\w+)\}`)
 )
+
+// compose-go logs the names of unset variables, which may be parts of a password.
+func init() { logrus.SetOutput(io.Discard) }
 
 // readVariables combines the variables of the stack with those of .env.
 func (r *reader) readVariables() error {

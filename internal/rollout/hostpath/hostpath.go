@@ -67,6 +67,9 @@ func (c Container) arrange(name string, found toolbox.Path) error {
 	privileged, readOnly := app.IsTrue(c.Config["security.privileged"]), app.IsTrue(written["readonly"])
 	shift := func(f toolbox.FileSystem) string { return map[bool]string{true: "true"}[f.Maps] }
 	changes := map[string]string{"shift": shift(found.FileSystems[0])}
+	if readOnly && written["propagation"] == "" {
+		changes["propagation"] = "private" // a later mount would be writable
+	}
 	if found.Folder && !readOnly && (privileged || !slices.ContainsFunc(found.FileSystems, func(f toolbox.FileSystem) bool { return !f.Maps })) {
 		changes["recursive"], found.FileSystems = "true", nil
 	}
@@ -77,7 +80,8 @@ func (c Container) arrange(name string, found toolbox.Path) error {
 			if c.covers(written["path"], at) {
 				continue
 			}
-			c.addPart(name, inventory.Patched(written, map[string]string{"source": source, "path": at, "shift": shift(f)}))
+			changes["source"], changes["path"], changes["shift"] = source, at, shift(f)
+			c.addPart(name, inventory.Patched(written, changes))
 		}
 		why := fmt.Sprintf("Incus can't mount this file system (%s) with its owners here", f.Kind)
 		switch {

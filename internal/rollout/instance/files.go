@@ -18,6 +18,8 @@ const (
 	othersRead  = 0o044 // read permission for the group and all other users
 	pushTries   = 5
 	maxLinks    = 10
+	// largeFile is the size from which Incus 7.0.2 may break the connection instead of saying that the folder is missing.
+	largeFile = 128 << 10
 )
 
 // ReadFile returns a file's content or a directory's entries. If the path doesn't exist, both results are empty. Unlike the Incus
@@ -54,9 +56,10 @@ func (c *Client) PushFile(ctx context.Context, instance string, file renderer.Fi
 }
 
 func (c *Client) pushWithFolders(ctx context.Context, instance string, file renderer.File) error {
-	err := c.push(ctx, instance, file)
-	if !errors.Is(err, incus.ErrNotFound) {
-		return err
+	if len(file.Content) < largeFile {
+		if err := c.push(ctx, instance, file); !errors.Is(err, incus.ErrNotFound) {
+			return err
+		}
 	}
 	var folders []string
 	for dir := path.Dir(file.Path); dir != "/" && dir != "."; dir = path.Dir(dir) {

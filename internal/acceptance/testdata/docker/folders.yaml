@@ -3,7 +3,7 @@ x-scenario:
   before: |
     cd /SERVER; mkdir "old films" music; mount -t tmpfs -o mode=750 none "old films"; mkdir "old films/4k"; mount -t tmpfs none "old films/4k"
     echo film >"old films/4k/a"; echo song >music/a; chmod 750 . music; chown -R 1000:1000 .
-  after: test -e "/SERVER/old films/new"; umount -Rl "/SERVER/old films"
+  after: test -e "/SERVER/old films/new"; umount -l "/SERVER/old films"
 x-see: &see
   SEE: cd /media; stat -c '%n %u:%g %a' . * */4k */4k/a; cat music/a */4k/a; for d in . * */4k; do can "touch '$$d/new' && rm -f new"; done
 services:
@@ -52,22 +52,19 @@ services:
     environment: {SEE: "find /conf /id -exec stat -c '%N %a %u' {} + | sort; cat /conf/enabled/a /conf/all/a"}
 ---
 x-scenario:
-  name: secrets in a tmpfs, PWD, and the variables of an include
+  name: secrets in a tmpfs and odd variables
   files:
     token: "t\n"
     data/file: "beside\n"
     .env: "PASSWORD=pa$sword#1\n"
-    more/vars: "KEY=included\n"
-    more/compose.yaml: "{services: {included: {image: probe, secrets: [{source: key, target: /www/index.html}]}}, secrets: {key: {environment: KEY}}}"
   says: in PASSWORD, a $ begins a variable that is not set
-include: [{path: more/compose.yaml, env_file: more/vars}]
 services:
   a:
     image: probe
     tmpfs: [/run]
     secrets: [token]
     volumes: ["${PWD}/data:/data"]
-    environment: {SEE: "cat /run/secrets/token /data/file; can 'echo >>/run/secrets/token'; echo '${PASSWORD}'; soon get included"}
+    environment: {SEE: "cat /run/secrets/token /data/file; can 'echo >>/run/secrets/token'; echo '${PASSWORD}'"}
 secrets: {token: {file: token}}
 ---
 x-scenario: {name: subpath}
