@@ -38,7 +38,7 @@ func TestUpdateGetsASecondStartOnlyIfItsPredecessorNeededOne(t *testing.T) {
 	s.mustNot("destroy", s.destroy())
 	s.testResource = s.stack()
 	exits.Store(1)
-	says(t, s.apply(s.config), "the main process of shop-web exited") // on the kept data
+	says(t, s.apply(s.config), "Main process exited") // on the kept data
 }
 
 func TestRetriesOfAHealthcheckCutNoMigrationShort(t *testing.T) {

@@ -24,17 +24,17 @@ func TestVolumeOfAStackGrowsInPlaceAndStaysInItsPool(t *testing.T) {
 	t.Parallel()
 	s := newShop(t, incustest.WithPool("tank", "zfs"))
 	media := func(settings values) values { return with(s.config, "volumes", values{"media": settings}) }
-	says(t, s.apply(with(s.config, "volumes", values{"medai": values{"size": "1GiB"}})), `volumes has "medai"`, "db, db-sockets, media")
-	says(t, s.apply(media(values{"import_from": "old/media"})), "Write the absolute path")
-	says(t, s.apply(media(values{"import_from": "none.tar"})), "has no such file")
+	says(t, s.apply(with(s.config, "volumes", values{"medai": values{"size": "1GiB"}})), "Change refused", `volumes has "medai"`, "db, db-sockets, media")
+	says(t, s.apply(media(values{"import_from": "old/media"})), "Invalid volume", "Write the absolute path")
+	says(t, s.apply(media(values{"import_from": "none.tar"})), "Change refused", "has no such file")
 	s.mustApply(media(values{"size": "1GiB", "pool": "tank"}))
 	c := s.plan(media(values{"size": "2GiB"}))
 	c.expect(t, "rollout_plan.strategy", "in-place")
 	s.mustNot("grow", s.carryOut(c))
 	s.mustBeSettled(media(values{"size": "2GiB"}))
-	says(t, s.apply(media(values{"size": "1GiB"})), "from 2GiB to 1GiB")
-	says(t, s.apply(media(values{"pool": "default"})), "incus storage volume move tank/shop-media default/shop-media")
-	warns(t, s.plan(media(values{"import_from": "/srv/media"})).diagnostics, "volume shop-media exists, so /srv/media is not read")
+	says(t, s.apply(media(values{"size": "1GiB"})), "Change refused", "from 2GiB to 1GiB")
+	says(t, s.apply(media(values{"pool": "default"})), "Change refused", "incus storage volume move tank/shop-media default/shop-media")
+	warns(t, s.plan(media(values{"import_from": "/srv/media"})).diagnostics, "Nothing is imported", "volume shop-media exists, so /srv/media is not read")
 }
 
 func TestCloneWithoutTheEnvFileIsRefused(t *testing.T) {
@@ -43,7 +43,7 @@ func TestCloneWithoutTheEnvFileIsRefused(t *testing.T) {
 	s.write(".env", "PASSWORD=secret\nUNUSED=1\n")
 	s.mustApply(s.config)
 	s.must(os.Remove(filepath.Join(s.folder, ".env")))
-	says(t, s.apply(s.config), ".env is missing here, but the running stack has PASSWORD from it")
+	says(t, s.apply(s.config), "Change refused", ".env is missing here, but the running stack has PASSWORD from it")
 	s.mustApply(with(s.config, "variables", values{"PASSWORD": "other"}))
 }
 
