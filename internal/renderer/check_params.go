@@ -138,12 +138,16 @@ func checkValue(at string, p Param, v any) (any, []Problem) {
 			return nil, problems
 		}
 		checked = list
-	case Object:
+	case Object, Named:
 		fields, ok := v.(map[string]any)
 		if !ok {
 			return wrong()
 		}
-		object, problems := checkFields(at, p.Fields, fields)
+		check := checkFields
+		if p.Kind == Named {
+			check = checkEntries
+		}
+		object, problems := check(at, p.Fields, fields)
 		if len(problems) > 0 {
 			return nil, problems
 		}
@@ -175,6 +179,20 @@ func checkItems(at string, p Param, items []any) ([]any, []Problem) {
 		list = append(list, checked)
 	}
 	return list, problems
+}
+
+// checkEntries validates a map of objects. A null entry counts as not set.
+func checkEntries(at string, fields []Param, given map[string]any) (Params, []Problem) {
+	entries := Params{}
+	var problems []Problem
+	for _, key := range slices.Sorted(maps.Keys(given)) {
+		if given[key] == nil || given[key] == any(Unknown{}) {
+			continue
+		}
+		checked, found := checkValue(fmt.Sprintf("%s[%q]", at, key), Param{Name: key, Kind: Object, Fields: fields}, given[key])
+		entries[key], problems = checked, append(problems, found...)
+	}
+	return entries, problems
 }
 
 func asText(v any) (string, bool) {

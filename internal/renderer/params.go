@@ -13,7 +13,7 @@ type Param struct {
 	Required    bool
 	Default     any // nil for none
 	Description string
-	Fields      []Param         // fields of an Object, or of each object in a List; a List without Fields contains strings
+	Fields      []Param         // fields of an Object, or of each object in a List or in Named; a List without Fields contains strings
 	Check       func(any) error // optional validation; called only if the value matches Kind
 	Secret      bool            // stored only in Terraform's state
 	Deprecated  string          // if set, what to do instead of setting the parameter
@@ -32,6 +32,7 @@ const (
 	Texts    Kind = "map"      // map of strings
 	List     Kind = "list"     // list of objects or strings
 	Object   Kind = "object"
+	Named    Kind = "map of objects"
 )
 
 // kindWords describe the kinds in error messages.
@@ -44,6 +45,7 @@ var kindWords = map[Kind]string{
 	Texts:    "a map of strings",
 	List:     "a list",
 	Object:   "an object",
+	Named:    "a map of objects",
 }
 
 // Params are an App's validated parameters, with defaults applied. A parameter that is unset and has no default is absent.
@@ -94,7 +96,7 @@ func (p Params) Strings(name string) []string {
 	return texts
 }
 
-// Object returns the fields of the named object parameter.
+// Object returns the fields of the named object parameter, or the entries of a map of objects.
 func (p Params) Object(name string) Params { return value[map[string]any](p, name) }
 
 // Objects returns the elements of the named parameter, which is a list of objects.

@@ -1,6 +1,9 @@
 package renderer
 
-import "slices"
+import (
+	"maps"
+	"slices"
+)
 
 // HasSecret reports whether the user has set a secret parameter. Such parameters must not be stored on instances.
 func HasSecret(spec []Param, given map[string]any) bool {
@@ -11,6 +14,9 @@ func HasSecret(spec []Param, given map[string]any) bool {
 		}
 		if p.Secret {
 			return true
+		}
+		if entries, ok := value.(map[string]any); ok && p.Kind == Named {
+			value = slices.Collect(maps.Values(entries))
 		}
 		if fields, ok := value.(map[string]any); ok && HasSecret(p.Fields, fields) {
 			return true

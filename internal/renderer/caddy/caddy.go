@@ -32,15 +32,21 @@ const Path = "/etc/caddy/Caddyfile"
 func (Renderer) Type() renderer.Type {
 	return renderer.Type{
 		Name: "caddy",
-		Description: "The Caddy web server and proxy with automatic HTTPS. Caddy reloads a changed `config` without a restart and without dropping requests. " +
+		Description: "The Caddy web server and proxy with automatic HTTPS. " +
+			"Each entry of `sites` [gives an upstream a domain](connecting-apps.md#give-an-app-or-a-service-a-domain).\n\n" +
+			"Caddy reloads changes of `sites` and `config` without a restart, and finishes the requests that it has received. " +
 			"If Caddy rejects the new configuration, the apply fails with Caddy's error message and the old configuration stays active.\n\n" +
 			"An instance is healthy when `port` accepts connections.\n\n" +
 			"Caddy stores its certificates in `/data` in the official image. To keep them through updates, mount a volume there. Replicas can share it.",
-		Image:     "Use the official container image, such as `caddy:2.10`. Other images must start Caddy with `caddy run --config " + Path + "`.",
-		Class:     app.Stateless,
-		Upstreams: []renderer.UpstreamSpec{{Description: "App to forward requests to. Write `reverse_proxy {upstreams.NAME:PORT}` in `config`. The provider inserts the replicas' addresses and keeps them up to date."}},
+		Image: "Use the official container image, such as `caddy:2.10`. Other images must start Caddy with `caddy run --config " + Path + "`.",
+		Class: app.Stateless,
+		Upstreams: []renderer.UpstreamSpec{{Description: "App to forward requests to. Name it in `sites`, or write " +
+			"`reverse_proxy {upstreams.NAME:PORT}` in `config`. The provider inserts the replicas' addresses and keeps them up to date."}},
 		Params: []renderer.Param{
-			{Name: "config", Kind: renderer.String, Required: true, Check: notEmpty, Description: "Content of the Caddyfile. Reloads need Caddy's admin API at its default address, so don't change the option `admin`."},
+			{Name: "sites", Kind: renderer.Named, Fields: siteParams, Description: "Sites with HTTPS, keyed by domain. Needs Caddy 2.8 or later. " +
+				"Set `sites`, `config` or both."},
+			{Name: "config", Kind: renderer.String, Check: notEmpty, Description: "Content of the Caddyfile, to which the provider appends `sites`. " +
+				"Reloads need Caddy's admin API at its default address, so don't change the option `admin`."},
 			{Name: "port", Kind: renderer.Port, Default: 80, Description: "Port for health checks. It must match the Caddyfile."},
 		},
 	}
@@ -52,16 +58,24 @@ var backend = regexp.MustCompile(`(\w+://)?` + renderer.Placeholder.String())
 // Desired implements renderer.Renderer.
 func (Renderer) Desired(a renderer.App, id app.Identity) (renderer.Spec, error) {
 	spec := renderer.Base(a, id)
-	config := strings.TrimRight(a.Params.String("config"), "\n") + "\n"
-	config = a.Repeat(config, backend)
-	if err := spec.AddInPlaceFiles(renderer.File{Path: Path, Content: config}); err != nil {
+	config := a.Repeat(caddyfile(a), backend)
+	if err := spec.AddInPlaceFiles(append(addressFiles(a), renderer.File{Path: Path, Content: config})...); err != nil {
 		return renderer.Spec{}, err
 	}
 	return spec, nil
 }
 
 // Validate implements renderer.Validator.
-func (Renderer) Validate(a renderer.App) error { return a.CheckPlaceholders(a.Params.String("config")) }
+func (Renderer) Validate(a renderer.App) error {
+	if a.Known("params") && !a.Params.Has("config") && len(a.Params.Object("sites")) == 0 {
+		return renderer.Problem{Path: "params.config", Summary: "Missing parameter", Detail: `"config" is required unless "sites" has an entry, ` +
+			`such as { "docs.example.net" = { upstream = "docs", port = 8000 } }.`}
+	}
+	if err := checkSites(a); err != nil {
+		return err
+	}
+	return a.CheckPlaceholders(a.Params.String("config"))
+}
 
 // Healthy implements renderer.Renderer.
 func (Renderer) Healthy(ctx context.Context, look renderer.Look, a renderer.App, t renderer.Target) error {
@@ -87,17 +101,29 @@ func explain(ctx context.Context, look renderer.Look, t renderer.Target, probed 
 
 // Reload implements renderer.Reloader. It passes the new configuration to Caddy on standard input, and writes the file
 // only after Caddy has loaded it. With --force, Caddy reloads even an unchanged configuration, to close idle
-// connections to old replicas of upstreams.
-func (Renderer) Reload(ctx context.Context, machine renderer.Machine, _ renderer.App, instance string, spec renderer.Spec) error {
+// connections to old replicas of upstreams. Sites have no such connections.
+func (Renderer) Reload(ctx context.Context, machine renderer.Machine, a renderer.App, instance string, spec renderer.Spec) error {
 	// During a reload, Caddy opens new listeners and closes the old listeners. This resets the connections that Caddy has not
 	// accepted yet. With tcp_migrate_req (Linux 5.14), the kernel passes these connections to the new listeners. In 60 reloads
 	// of Caddy 2.6, 12 connections were reset without this setting, and none with it. Errors are ignored, because reloads also
 	// work without the setting.
 	_, _ = machine.Exec(ctx, instance, incus.ExecPost{Command: []string{"sh", "-c", "echo 1 >/proc/sys/net/ipv4/tcp_migrate_req"}})
+	command := []string{"caddy", "reload", "--config", "-", "--adapter", "caddyfile"}
+	if len(a.Params.Object("sites")) == 0 {
+		command = append(command, "--force")
+	}
+	var configs []renderer.File // loaded last, because they refer to the other files
 	for _, f := range spec.InPlace.Files {
+		if f.Path == Path {
+			configs = append(configs, f)
+		} else if err := writeAddress(ctx, machine, instance, f); err != nil {
+			return err
+		}
+	}
+	for _, f := range configs {
 		result, err := renderer.ExecRepeatable(ctx, func(ctx context.Context) (incus.ExecResult, error) {
 			return machine.Exec(ctx, instance, incus.ExecPost{
-				Command: []string{"caddy", "reload", "--config", "-", "--adapter", "caddyfile", "--force"},
+				Command: command,
 				Stdin:   strings.NewReader(f.Content),
 				Cwd:     path.Dir(f.Path), // for relative imports
 			})
