@@ -67,6 +67,13 @@ func (s sizeLimits) decodeLarge(ctx context.Context, resource string, encoded *t
 	if encoded == nil || len(encoded.MsgPack) < argument.SmallResourceSize {
 		return nil, nil, nil
 	}
+	return decodeResource(ctx, s, resource, encoded)
+}
+
+// decodeResource returns the type and the attributes of a resource.
+func decodeResource(
+	ctx context.Context, s tfprotov6.ProviderServer, resource string, encoded *tfprotov6.DynamicValue,
+) (tftypes.Type, map[string]tftypes.Value, error) {
 	schemas, err := s.GetProviderSchema(ctx, &tfprotov6.GetProviderSchemaRequest{})
 	if err != nil {
 		return nil, nil, err
