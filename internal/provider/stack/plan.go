@@ -64,6 +64,11 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 		return
 	}
 	c := newChange(d, state, known)
+	for _, s := range c.steps {
+		if !s.removed() && known.Services[s.want.App.Name] == nil {
+			r.Connection.Claims.See(s.want.App.Name) // Apps that use the new service don't report it as missing
+		}
+	}
 	c.fill(&next)
 	if state != nil {
 		next.RolloutPlan = state.RolloutPlan
