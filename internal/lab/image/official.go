@@ -26,6 +26,8 @@ func Officials() []Recipe {
 		officialCaddy("2.10", ""),
 		officialCaddy("2.10.2", ""),
 		officialCaddy("2.11", "#!/bin/sh\necho \"caddy: this release needs a newer kernel\" >&2\nexit 1\n"), // doesn't start
+		currentCaddy(),
+		officialPebble(),
 		officialPrometheus("v3.5.0"),
 		officialPrometheus("v3.5.1"),
 		officialPrometheus("v3.6.0").failing("/bin/prometheus", "opening storage failed: unsupported format"),

@@ -1,0 +1,73 @@
+terraform {
+  required_providers {
+    homelabops = { source = "homelabops/homelabops" }
+  }
+}
+
+# Change these lines.
+locals {
+  domain       = "example.net"
+  media_folder = "/srv/media" # on the Incus server; all users must be able to read it
+}
+
+variable "database_password" {
+  description = "Password of Miniflux's database. Use only letters and digits."
+  type        = string
+  sensitive   = true
+  ephemeral   = true
+}
+
+variable "admin_password" {
+  description = "Password of Miniflux's user admin."
+  type        = string
+  sensitive   = true
+  ephemeral   = true
+}
+
+resource "homelabops_stack" "vault" {
+  name        = "vault"
+  files       = ["${path.module}/vault.yaml"]
+  variables   = { URL = "https://vault.${local.domain}" }
+  follow_tags = true
+}
+
+resource "homelabops_stack" "media" {
+  name        = "media"
+  files       = ["${path.module}/media.yaml"]
+  variables   = { MEDIA = local.media_folder }
+  follow_tags = true
+}
+
+resource "homelabops_stack" "news" {
+  name        = "news"
+  files       = ["${path.module}/news.yaml"]
+  variables   = { URL = "https://news.${local.domain}" }
+  follow_tags = true
+
+  secrets_wo         = { DB_PASSWORD = var.database_password, ADMIN_PASSWORD = var.admin_password }
+  secrets_wo_version = 1
+}
+
+resource "homelabops_app" "door" {
+  name       = "door"
+  type       = "caddy"
+  image      = "caddy:2"
+  follow_tag = true
+  replicas   = 1
+  ports      = ["80:80", "443:443"]
+  volumes    = { data = { path = "/data", shared = true, share_safe = "Caddy locks its storage" } }
+
+  upstreams = {
+    vault = { app = homelabops_stack.vault.services["vaultwarden"].id }
+    media = { app = homelabops_stack.media.services["jellyfin"].id }
+    news  = { app = homelabops_stack.news.services["miniflux"].id }
+  }
+
+  params = {
+    sites = {
+      "vault.${local.domain}" = { upstream = "vault", port = 80 }
+      "media.${local.domain}" = { upstream = "media", port = 8096 }
+      "news.${local.domain}"  = { upstream = "news", port = 8080 }
+    }
+  }
+}

@@ -1,0 +1,105 @@
+//go:build lab
+
+package acceptance_test
+
+import (
+	"crypto/x509"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/registry"
+)
+
+// publishHomeServer sets the tags of examples/home-server. An empty release is the first one.
+func (m *movingTag) publishHomeServer(vaultwarden, jellyfin string) {
+	images := officialDirectories()
+	images["vaultwarden/server:latest"] = filepath.Join(images["vaultwarden/server:1.37.5"], vaultwarden)
+	images["jellyfin/jellyfin:latest"] = filepath.Join(images["jellyfin/jellyfin:10.11.11"], jellyfin)
+	images["miniflux/miniflux:latest"] = images["miniflux/miniflux:2.3.6"]
+	images["postgres:17-trixie"], images["caddy:2"] = images["library/postgres:17.6"], images["library/caddy:2.11.2"]
+	m.now.Store(&registry.Registry{Images: images})
+}
+
+// homeServer points the example to the test's registry and certificate authority, and returns its main.tf.
+func (v *browser) homeServer(tags *movingTag) string {
+	v.writeOutside()
+	edit := strings.NewReplacer("image: ", "image: "+tags.address+"/",
+		// What the official image of PostgreSQL sets, and the lab's doesn't:
+		"\n\n  db:\n", "\n  db:\n    command: [postgres, -c, 'listen_addresses=*', -c, hba_file=/hba]\n    configs: [hba]\n")
+	for _, name := range []string{"vault.yaml", "media.yaml", "news.yaml"} {
+		text, err := os.ReadFile(filepath.Join(v.cli.w.Dir, name))
+		v.must(err)
+		v.cli.file(name, edit.Replace(string(text))+`configs: {hba: {content: "local all all trust\nhost all all all scram-sha-256\n"}}`)
+	}
+	return stack("outside") + strings.NewReplacer(
+		`"localhost"`, `"home.test"`, `"caddy:2"`, `"`+tags.address+`/caddy:2"`,
+		"follow_tags = true", "follow_tags = true\n"+quickStack,
+		`"80:80", "443:443"`, fmt.Sprintf(`"%s:80:80", "%[1]s:443:443"`, v.lan.Server), // other tests have these ports at other addresses
+		"upstreams = {", `upstreams = {
+    echo = { app = homelabops_stack.outside.services["pebble"].id }`,
+		"params = {", `files = { "/pebble.pem" = { content = file("outside/certificate") } }
+  params = {
+    config = "{\n acme_ca https://`+v.lan.Server+`:14000/dir\n acme_ca_root /pebble.pem\n log {\n output file /caddy.log\n }\n}"`,
+		"sites = {", `sites = {
+      "echo.home.test" = { upstream = "echo", port = 9000, config = "tls internal" }`,
+	).Replace(v.config)
+}
+
+// TestOfficialHomeServer builds up the example. In one night, a stack is then updated and another is rolled back.
+func TestOfficialHomeServer(t *testing.T) {
+	const vault, media, news = "https://vault.home.test/release", "https://media.home.test/release", "https://news.home.test/healthcheck"
+	v := &browser{home: newHome(t, "home-server"), lan: lab.NewNeighbour(t), roots: x509.NewCertPool()}
+	tags := newMovingTag(t)
+	tags.publishHomeServer("", "")
+	config := v.homeServer(tags)
+
+	out := v.cli.applies(strings.NewReplacer(`"media.${`, `# "media.${`, "media = { app", "# media = { app").Replace(config))
+	outputHas(t, out, `(stack "vault")`, `(stack "media")`, `(stack "news")`)
+	if strings.Contains(out, "Missing on the server") {
+		t.Errorf("the plan misses what the same apply creates:\n%s", out)
+	}
+	v.roots.AppendCertsFromPEM([]byte(v.shows("door-g0", "cat /data/caddy/pki/authorities/local/root.crt")))
+	pebble := x509.NewCertPool()
+	if root := v.visit("https://" + v.lan.Server + ":15000/roots/0"); !pebble.AppendCertsFromPEM([]byte(root)) {
+		t.Fatalf("Pebble has no root certificate: %s", root)
+	}
+	echoes := v.openSocket("https://echo.home.test")
+
+	process := func() string { return v.incus("list", "door", "--format", "csv", "--columns", "np") }
+	before := process()
+	v.cli.apply(config)
+	v.cli.settled()
+	v.roots = pebble
+	v.sees(media, "10.11.11")
+	v.sees(vault, "1.37.5")
+	v.sees(strings.Replace(news, "https", "http", 1), "OK")
+
+	reloads := func() int { return strings.Count(v.shows("door-g0", "cat /caddy.log"), "servers shutting down") }
+	reloaded := reloads()
+	tags.publishHomeServer("1.38.0", "10.11.12")
+	failing, updated, third := v.load(vault, 1), v.load(media, 1), v.load(news, 4)
+	outputHas(t, v.cli.fails(config), "Error: Rolled back", failedMigration)
+	only := func(counts map[string]int, want ...string) {
+		t.Helper()
+		if !slices.Equal(slices.Sorted(maps.Keys(counts)), want) {
+			t.Errorf("the answers are %v, want only %q", counts, want)
+		}
+	}
+	only(failing(), "1.37.5", backSoon)
+	only(updated(), "10.11.11", "10.11.12", backSoon)
+	only(third(), "OK")
+	v.sees(vault, "1.37.5")
+	echoes()
+	if after, now := process(), reloads(); after != before || reloaded != 1 || now != 1 {
+		t.Errorf("Caddy was %q and is %q; it has reloaded %d times before the night and %d after, want once for the new site", before, after, reloaded, now)
+	}
+	v.cli.settled() // the next night skips the broken build
+	v.cli.destroy()
+	v.must(v.has())
+}
