@@ -111,12 +111,16 @@ func TestOnHostDatasetsAndAFUSEMount(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h.Shell(t, "echo "+mustShell(t, "unsquashfs -cat "+built.Rootfs+" usr/bin/bindfs | gzip | base64 -w0")+" | base64 -d | zcat >/root/bindfs")
+	for _, file := range []string{"usr/bin/bindfs", "usr/lib/x86_64-linux-gnu/libfuse.so.2"} {
+		for part := range strings.FieldsSeq(mustShell(t, "unsquashfs -cat "+built.Rootfs+" "+file+" | gzip | base64 -w 100000")) {
+			h.Shell(t, "echo "+part+" >>/tmp/parts")
+		}
+		h.Shell(t, "base64 -d /tmp/parts | zcat | install /dev/stdin /"+file+" && rm /tmp/parts")
+	}
 	media := h.Shell(t, "zpool list -Ho name | head -1") + "/media"
 	t.Cleanup(func() { h.Shell(t, "umount /srv/share; rm -r /srv/nas; zfs destroy -r "+media) })
 	h.Shell(t, "set -e; zfs create -o mountpoint=/srv/media "+media+"; zfs create "+media+"/films; echo film >/srv/media/films/a; "+
-		"mkdir -p /srv/nas /srv/share; chown -R 1000:1000 /srv/media /srv/nas; chmod -R o= /srv/media /srv/nas; "+
-		"chmod +x /root/bindfs; /root/bindfs /srv/nas /srv/share")
+		"mkdir -p /srv/nas /srv/share; chown -R 1000:1000 /srv/media /srv/nas; chmod -R o= /srv/media /srv/nas; bindfs /srv/nas /srv/share")
 	run := s.cli()
 	run.file("shop/compose.yaml", `services:
   copy: {image: "example/service:1", user: "1000:1000", volumes: ["/srv/share:/share"]}

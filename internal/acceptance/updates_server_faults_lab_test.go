@@ -7,6 +7,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -287,8 +289,17 @@ func (o *faultTest) damageOfWebAndKeeper() (all []string) {
 	}
 	volumes, err := o.Incus(o.t.Context(), "storage", "volume", "list", o.Pool(), "type=custom", "--format", "csv", "--columns", "n", "--project", o.project)
 	o.do(err)
-	if names := strings.Fields(volumes); len(names) != 2 || names[0] != "keeper-0-data" || !strings.HasPrefix(names[1], "keeper-0-data/keeper-g") {
-		all = append(all, fmt.Sprintf("the volumes are %q, want only keeper-0-data with the snapshot of the last update", volumes))
+	// The updates go back and forth, so the restore point of the version that runs again stays too.
+	generation, err := o.Incus(o.t.Context(), "config", "get", "keeper", app.KeyGeneration, "--project", o.project)
+	o.do(err)
+	last, err := strconv.Atoi(strings.TrimSpace(generation))
+	o.do(err)
+	want := []string{"keeper-0-data"}
+	for g := max(0, last-2); g < last; g++ {
+		want = append(want, fmt.Sprintf("keeper-0-data/keeper-g%d-1.%d.0", g, g%2))
+	}
+	if !slices.Equal(strings.Fields(volumes), want) {
+		all = append(all, fmt.Sprintf("the volumes are %q, want %q", volumes, want))
 	}
 	return all
 }
