@@ -7,7 +7,7 @@ terraform {
 # Change these lines.
 locals {
   domain       = "example.net"
-  media_folder = "/srv/media" # on the Incus server; all users must be able to read it
+  media_folder = "/srv/media" # on the Incus server
 }
 
 variable "database_password" {
