@@ -69,6 +69,7 @@ func (m Member) isolate(ctx context.Context) error {
 	// eth1 must have no address, since Incus will add it to a bridge. So IPv6 is disabled there.
 	if err := shell(ctx, "nsenter", "--net="+m.networkNamespace(), "sh", "-ec", `
 		echo 1 >/proc/sys/net/ipv6/conf/eth1/disable_ipv6
+		for setting in /proc/sys/net/bridge/bridge-nf-call-ip*; do [ ! -e "$setting" ] || echo 0 >"$setting"; done
 		ip link set lo up
 		ip address add "$1" dev eth0
 		ip link set eth0 up

@@ -3,6 +3,7 @@ package lab
 import (
 	"context"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -20,6 +21,11 @@ func (l *Lab) ExtraNetwork(t testing.TB, name string, config ...string) {
 	defer cancel()
 	if err := l.removeNetwork(ctx, name); err != nil {
 		t.Fatalf("delete the network of an earlier test: %v", err)
+	}
+	if ports, err := os.ReadDir("/sys/class/net/" + name + "/brif"); err == nil && len(ports) == 0 { // it has outlived an earlier lab
+		if err := removeBridge(ctx, name); err != nil {
+			t.Fatalf("delete the bridge of an earlier test: %v", err)
+		}
 	}
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), cleanupTimeout)
