@@ -103,13 +103,10 @@ func (r *reader) checkProjectKeys() error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(used)) {
 		if driver := r.project.Networks[name].Driver; driver != "" && driver != "bridge" && driver != "overlay" {
-			return &Error{r.where("networks." + name + ".driver"), fmt.Sprintf("network %q has the driver %s, but a stack has one bridge or overlay. "+
+			return &Error{r.where("networks." + name + ".driver"), fmt.Sprintf("network %q has the driver %s, but a stack has only bridges or an overlay. "+
 				`Set ignore = ["networks"] in the overrides of its services, and add a device of type "nic" there`, name, driver)}
 		}
-		r.ignoreOthers("network "+name, "", object(r.model["networks"])[name], "name", "driver")
-		if len(used) > 1 {
-			r.ignoreIn("network "+name, "networks", "all services share one network, and reach each other")
-		}
+		r.ignoreOthers("network "+name, "", object(r.model["networks"])[name], "name", "driver", "external", "internal", "ipam", "attachable")
 	}
 	return nil
 }

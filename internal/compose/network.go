@@ -23,8 +23,11 @@ func (c *converter) readNetwork() {
 	case "host":
 		c.rejectKey("network_mode", "network_mode", "it needs the network of the host, which Incus doesn't share. "+
 			"Publish its ports in a further Compose file, or add a device of type \"nic\" in overrides")
+	case "none":
+		c.rejectKey("network_mode", "network_mode", `network_mode is "none", but each service has an address. Give it an internal network of its own`)
 	default:
-		c.rejectKey("network_mode", "network_mode", fmt.Sprintf("network_mode is %q, but each service has its own address on the stack's network", mode))
+		c.rejectKey("network_mode", "network_mode", fmt.Sprintf("network_mode is %q, but Incus gives each service a network device of its own. "+
+			`For a VPN, put the service on an internal network and use the VPN's proxy: see "A service behind a VPN" in the networking guide`, mode))
 	}
 	c.alias("", config.Name)
 	c.alias("container_name", config.ContainerName)
@@ -43,7 +46,7 @@ func (c *converter) readNetwork() {
 	for name, network := range config.Networks {
 		if network != nil {
 			c.alias("networks", network.Aliases...)
-			c.ignoreOthers(config.Name, "networks.*.", object(c.written["networks"])[name], "aliases")
+			c.ignoreOthers(config.Name, "networks.*.", object(c.written["networks"])[name], "aliases", "ipv4_address")
 		}
 	}
 	for _, other := range c.project.Services {

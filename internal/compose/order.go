@@ -57,6 +57,7 @@ func (r *reader) services() ([]Service, error) {
 		add(name)
 	}
 	errs = slices.Concat(errs, r.checkNetwork(all), r.checkFolders())
+	r.place(all)
 	return all, errors.Join(errs...)
 }
 

@@ -17,12 +17,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
-// Stack is a group of Apps with a network and volumes of its own.
+// Stack is a group of Apps with networks and volumes of its own.
 type Stack struct {
 	Network  network.Network
-	Services []plan.Request               // in the order in which they start. One without replicas is removed.
-	Names    map[string]string            // the instance for each name on the network
-	Former   map[string]string            // Names before this apply
+	Services []plan.Request // in the order in which they start. One without replicas is removed.
+	Layout   network.Layout
+	Former   network.Layout               // before this apply
 	Tags     map[string]map[string]string // what each volume gets after a success
 	Imports  []Import
 	Pools    []string // to search if the client can't list all pools
@@ -41,8 +41,8 @@ func (s Stack) Apply(ctx context.Context, e *rollout.Engine) ([]rollout.Result, 
 		return results, err
 	}
 	defer release(false)
-	names := overlaid(s.Former, s.Names)
-	if err = s.connect(ctx, e, names); err != nil {
+	layout := slices.Concat(s.Layout, s.Former)
+	if err = connect(ctx, e, s.Network, layout, false); err != nil {
 		err = &rollout.Failure{Kind: err, App: name, Doing: "prepare its network", Cause: err, Now: []string{"Nothing was changed."}}
 	} else {
 		results, err = s.rollOut(ctx, e)
@@ -51,13 +51,13 @@ func (s Stack) Apply(ctx context.Context, e *rollout.Engine) ([]rollout.Result, 
 	defer stop()
 	switch {
 	case err == nil:
-		names = s.Names
+		layout = s.Layout
 	case errors.Is(err, lease.ErrLost):
 		return results, err
 	case errors.Is(err, rollout.ErrRolledBack) || !slices.ContainsFunc(results, func(r rollout.Result) bool { return r.Begun }):
-		names = s.Former
+		layout = s.Former
 	}
-	if left := s.finish(ctx, e, names, results, err == nil); left != nil {
+	if left := s.finish(ctx, e, layout, results, err == nil); left != nil {
 		results[0].Warnings = append(results[0].Warnings, plan.Warning{
 			Title: "Cleanup incomplete", Text: fmt.Sprintf("%s. Published ports may be closed to other machines. Apply again.", left),
 		})
@@ -83,19 +83,12 @@ func (s Stack) rollOut(ctx context.Context, e *rollout.Engine) ([]rollout.Result
 	return results, err
 }
 
-func overlaid(below, above map[string]string) map[string]string {
-	all := map[string]string{}
-	maps.Copy(all, below)
-	maps.Copy(all, above)
-	return all
-}
-
-func (s Stack) connect(ctx context.Context, e *rollout.Engine, names map[string]string) error {
-	return retry.WhileTemporary(ctx, e.Clock, func() error { return s.Network.Join(ctx, e.Incus, s.Network.Owner, names) })
+func connect(ctx context.Context, e *rollout.Engine, n network.Network, l network.Layout, final bool) error {
+	return retry.WhileTemporary(ctx, e.Clock, func() error { return n.Connect(ctx, e.Incus, e.LockNetworks, l, final) })
 }
 
 // finish adjusts the network and the volumes to the instances that a rollout has left.
-func (s Stack) finish(ctx context.Context, e *rollout.Engine, names map[string]string, results []rollout.Result, done bool) error {
+func (s Stack) finish(ctx context.Context, e *rollout.Engine, layout network.Layout, results []rollout.Result, done bool) error {
 	var (
 		errs  []error
 		pools = slices.Clone(s.Pools)
@@ -108,10 +101,11 @@ func (s Stack) finish(ctx context.Context, e *rollout.Engine, names map[string]s
 		}
 	}
 	if len(s.Former) == 0 && !slices.ContainsFunc(results, func(r rollout.Result) bool { return !r.App.Empty() }) {
-		errs = append(errs, s.Network.Leave(ctx, e.Incus, s.Network.Owner))
-	} else {
-		errs = append(errs, s.connect(ctx, e, names))
+		layout = nil
+	} else if len(layout) == 0 {
+		layout = s.Layout
 	}
+	errs = append(errs, connect(ctx, e, s.Network, layout, true))
 	store := e.Volumes(pools)
 	volumes, err := store.OfOwner(ctx, s.Network.Owner)
 	for name, v := range volumes {
@@ -141,7 +135,7 @@ func Destroy(ctx context.Context, e *rollout.Engine, n network.Network, services
 	volumes, err := Volumes(ctx, e, n.Owner, pools)
 	err = errors.Join(err, sweep(ctx, e, n.Owner, pools))
 	if err == nil {
-		err = n.Leave(ctx, e.Incus, n.Owner)
+		err = connect(ctx, e, n, nil, true)
 	}
 	if err != nil {
 		return warnings, &rollout.Failure{

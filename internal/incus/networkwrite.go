@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"net/url"
 )
 
 // CreateNetwork creates a managed network. In a cluster, it first defines a bridge on each member. If that is interrupted, a network with the
@@ -53,6 +54,15 @@ type NetworkACLRule struct {
 	Destination     string `json:"destination,omitempty"`
 	Protocol        string `json:"protocol,omitempty"`
 	DestinationPort string `json:"destination_port,omitempty"`
+}
+
+// GetNetworkACLs lists the ACLs.
+func (c *Client) GetNetworkACLs(ctx context.Context) (all []NetworkACL, err error) {
+	err = listed(func() error {
+		_, err := c.get(ctx, call{path: apiPath("network-acls"), query: url.Values{"recursion": {"1"}}}, &all)
+		return err
+	})
+	return all, err
 }
 
 // GetNetworkACL reads an ACL and its ETag.

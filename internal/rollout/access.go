@@ -28,3 +28,8 @@ func (e *Engine) revokeAccess(ctx context.Context, before inventory.App, former 
 		warn("Cleanup incomplete", "could not update the firewall of a stack, which may still admit this App's network: %s.", err)
 	}
 }
+
+// LockNetworks is a network.Lock.
+func (e *Engine) LockNetworks(ctx context.Context, write func(context.Context) error) error {
+	return e.newUpstreams().Briefly(ctx, "networks", e.reader().Project(), write)
+}

@@ -49,7 +49,10 @@ func (s *Server) postNetwork(r *http.Request) (reply, error) {
 	case post.Config["security.acls"] != "" && !hasACL:
 		return nil, fail(http.StatusBadRequest, fmt.Sprintf("Network ACL %q does not exist", post.Config["security.acls"]))
 	case post.Config["ipv4.address"] == "auto":
-		post.Config["ipv4.address"] = fmt.Sprintf("10.150.%d.1/24", len(s.networks))
+		taken := func(n *network) bool { return n.Config["ipv4.address"] == post.Config["ipv4.address"] }
+		for n := len(s.networks); n == len(s.networks) || slices.ContainsFunc(s.networks, taken); n++ {
+			post.Config["ipv4.address"] = fmt.Sprintf("10.150.%d.1/24", n)
+		}
 	}
 	n := newNetwork(post.Name, post.Type, post.Config["ipv4.address"])
 	maps.Copy(n.Config, post.Config)
@@ -117,6 +120,8 @@ func (s *Server) serveACL(r *http.Request) (reply, error) {
 	defer s.mu.Unlock()
 	have, there := s.acls[sent.Name]
 	switch {
+	case sent.Name == "" && r.Method == http.MethodGet:
+		return object(slices.AppendSeq([]incus.NetworkACL{}, maps.Values(s.acls))), nil
 	case there && r.Method == http.MethodPost:
 		return nil, fail(http.StatusBadRequest, "The network ACL already exists")
 	case !there && r.Method != http.MethodPost:

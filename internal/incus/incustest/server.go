@@ -227,7 +227,7 @@ func (s *Server) routes() *http.ServeMux {
 		"POST /1.0/networks":                                  s.postNetwork,
 		"PATCH /1.0/networks/{network}":                       s.patchNetwork,
 		"DELETE /1.0/networks/{network}":                      s.deleteNetwork,
-		"POST /1.0/network-acls":                              s.serveACL,
+		"/1.0/network-acls":                                   s.serveACL,
 		"/1.0/network-acls/{acl}":                             s.serveACL,
 		"GET /1.0/instances/{name}/logs/lxc.log":              s.getLog,
 		"GET /1.0/networks":                                   s.listNetworks,

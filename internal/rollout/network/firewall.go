@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -17,24 +16,27 @@ import (
 )
 
 // Bridges reach each other through the server, so a stack's bridge has an ACL. It admits the bridge's own subnet, which includes the server,
-// the published ports, and the Apps that have a service as their upstream.
+// its peers, the published ports, and the Apps that have a service as their upstream.
 
 // upstreamRule is the description of the rule that admits an App to a service's App.
 const upstreamRule = "upstream: %s uses %s"
 
+// peerRule is the description of the rules for the peers of a bridge.
+const peerRule = "shares a network"
+
 // writing serializes this process's changes of ACLs, because Incus doesn't check their ETags atomically.
 var writing sync.Mutex
 
-func (n Network) provideACL(ctx context.Context, server Incus) error {
-	acl, _, err := server.GetNetworkACL(ctx, n.Name())
+func (n Network) provideACL(ctx context.Context, server Incus, name string) error {
+	acl, _, err := server.GetNetworkACL(ctx, name)
 	if err == nil {
-		return n.check("ACL", acl.Config)
+		return n.check("ACL "+name, acl.Config)
 	}
 	if errors.Is(err, incus.ErrNotFound) {
-		err = server.CreateNetworkACL(ctx, incus.NetworkACL{Name: n.Name(), Config: n.tags()})
+		err = server.CreateNetworkACL(ctx, incus.NetworkACL{Name: name, Config: n.tags()})
 	}
 	if err != nil {
-		return fmt.Errorf("could not create ACL %s: %w", n.Name(), err)
+		return fmt.Errorf("could not create ACL %s: %w", name, err)
 	}
 	return nil
 }
@@ -44,19 +46,45 @@ func allow(rule incus.NetworkACLRule) incus.NetworkACLRule {
 	return rule
 }
 
-func subnetOf(network *incus.Network) string {
-	prefix, err := netip.ParsePrefix(network.Config["ipv4.address"])
-	if err != nil {
-		return ""
-	}
-	return prefix.Masked().String()
+func subnetOf(network incus.Network) string {
+	return string(gatewayOf(network).Masked().AppendTo(nil))
 }
 
-// addressesOf returns the IPv4 addresses of an App's running instances, separated by commas.
-func addressesOf(list inventory.Project, name string) string {
+// openTo returns the edit that admits the peers of a bridge. From an internal bridge, it opens the way to them, but not to the server.
+func (s segment) openTo(peers []segment) func(*incus.NetworkACL) {
+	return func(acl *incus.NetworkACL) {
+		ours := func(rule incus.NetworkACLRule) bool { return rule.Description == peerRule }
+		acl.Ingress, acl.Egress = slices.DeleteFunc(acl.Ingress, ours), slices.DeleteFunc(acl.Egress, ours)
+		for _, peer := range peers {
+			acl.Ingress = append(acl.Ingress, incus.NetworkACLRule{Description: peerRule, Source: subnetOf(peer.Network)})
+			if s.Internal {
+				acl.Egress = append(acl.Egress, allow(incus.NetworkACLRule{Description: peerRule, Destination: rangesWithout(gatewayOf(peer.Network), nil)}))
+			}
+		}
+	}
+}
+
+// attached reports whether an instance has a device on the bridge.
+func (s segment) attached(raw incus.Instance) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(raw.ExpandedDevices)), func(device map[string]string) bool { return device["network"] == s.Name })
+}
+
+// firewall computes the rules of one bridge.
+type firewall struct {
+	segment
+	server Incus
+	list   inventory.Project // with the states
+}
+
+// addressesOf returns the IPv4 addresses of an App's running instances, separated by commas. An App that is about to move to the bridge may
+// get any address.
+func (f firewall) addressesOf(name string) string {
+	if !slices.ContainsFunc(f.list.OfApp(name), f.attached) {
+		return subnetOf(f.Network)
+	}
 	var all []string
-	for _, raw := range list.OfApp(name) {
-		if raw.State != nil {
+	for _, raw := range f.list.OfApp(name) {
+		if raw.State != nil && f.attached(raw) {
 			for _, a := range raw.State.Network["eth0"].Addresses {
 				if a.Family == "inet" && a.Scope == "global" {
 					all = append(all, a.Address)
@@ -68,16 +96,9 @@ func addressesOf(list inventory.Project, name string) string {
 	return strings.Join(all, ",")
 }
 
-// firewall computes the rules of one bridge.
-type firewall struct {
-	Network
-	server Incus
-	list   inventory.Project // with the states
-}
-
-// guards reports whether an instance is behind the firewall.
+// guards reports whether an instance is behind the firewall, or its successor will be.
 func (f firewall) guards(raw incus.Instance) bool {
-	return app.OwnerOf(raw.Config) != "" && f.attached(raw)
+	return app.OwnerOf(raw.Config) != "" && (f.attached(raw) || slices.Contains(f.Apps, raw.Config[app.KeyApp]))
 }
 
 func (f firewall) has(name string) bool { return slices.ContainsFunc(f.list.OfApp(name), f.guards) }
@@ -85,38 +106,40 @@ func (f firewall) has(name string) bool { return slices.ContainsFunc(f.list.OfAp
 // admit returns the rules for the upstreams of an App on a network. It has none for an App that comes from no bridge of the server.
 func (f firewall) admit(ctx context.Context, name, network string, upstreams []string) ([]incus.NetworkACLRule, error) {
 	upstreams = slices.DeleteFunc(slices.Clone(upstreams), func(other string) bool { return !f.has(other) })
-	if len(upstreams) == 0 || network == "" || network == f.Name() {
+	if len(upstreams) == 0 || network == "" || network == f.Name {
 		return nil, nil
 	}
 	from, err := f.server.GetNetwork(ctx, network)
-	if err != nil || from.Type != "bridge" || subnetOf(from) == "" {
+	if err != nil || from.Type != "bridge" || subnetOf(*from) == "" {
 		return nil, err
 	}
 	var all []incus.NetworkACLRule
 	for _, other := range upstreams {
-		all = append(all, incus.NetworkACLRule{Description: fmt.Sprintf(upstreamRule, name, other), Source: subnetOf(from)})
+		all = append(all, incus.NetworkACLRule{Description: fmt.Sprintf(upstreamRule, name, other), Source: subnetOf(*from)})
 	}
 	return all, nil
 }
 
 // rules returns the rules that follow from the instances. Of the present ones, it keeps those for upstreams, because their Apps may not have
-// an instance yet, and those of stopped services.
-func (f firewall) rules(ctx context.Context, own *incus.Network, present []incus.NetworkACLRule) ([]incus.NetworkACLRule, error) {
-	all := []incus.NetworkACLRule{{Description: "the stack and the server", Source: subnetOf(own)}}
+// an instance yet, those of stopped services, and those for peers.
+func (f firewall) rules(ctx context.Context, present []incus.NetworkACLRule) ([]incus.NetworkACLRule, error) {
+	all := []incus.NetworkACLRule{{Description: "the stack and the server", Source: subnetOf(f.Network)}}
 	pending := slices.Clone(present)
 	for _, raw := range f.list.Instances {
 		name := raw.Config[app.KeyApp]
-		if !f.guards(raw) {
+		if app.OwnerOf(raw.Config) == "" { // the upstreams of a service only give the order of start
 			found, err := f.admit(ctx, name, inventory.ManagedNetwork(raw.ExpandedDevices), slices.Sorted(maps.Values(app.Uses(raw.Config))))
 			if err != nil {
 				return nil, err
 			}
 			pending = append(pending, found...)
+		}
+		if !f.guards(raw) {
 			continue
 		}
 		description := "published by " + name
 		for _, p := range app.PortsOf(raw.Config) {
-			to := cmp.Or(addressesOf(f.list, name), destinationOf(present, description))
+			to := cmp.Or(f.addressesOf(name), destinationOf(present, description))
 			if to != "" && !p.Address.IsLoopback() {
 				all = append(all, incus.NetworkACLRule{Description: description, Destination: to, Protocol: p.Protocol, DestinationPort: p.TargetText()})
 			}
@@ -124,8 +147,10 @@ func (f firewall) rules(ctx context.Context, own *incus.Network, present []incus
 	}
 	for _, rule := range pending {
 		var client, service string
-		if _, err := fmt.Sscanf(rule.Description, upstreamRule, &client, &service); err == nil && f.has(service) {
-			if rule.Destination = cmp.Or(addressesOf(f.list, service), destinationOf(present, rule.Description)); rule.Destination != "" {
+		if rule.Description == peerRule {
+			all = append(all, rule)
+		} else if _, err := fmt.Sscanf(rule.Description, upstreamRule, &client, &service); err == nil && f.has(service) {
+			if rule.Destination = cmp.Or(f.addressesOf(service), destinationOf(present, rule.Description)); rule.Destination != "" {
 				all = append(all, rule)
 			}
 		}
@@ -146,58 +171,47 @@ func destinationOf(rules []incus.NetworkACLRule, description string) string {
 	return ""
 }
 
-// update writes the rules. edit changes the present ones first.
-func (f firewall) update(ctx context.Context, edit func([]incus.NetworkACLRule) []incus.NetworkACLRule) error {
+// next returns the ACL as it should be, with its ETag; nil if it is so already. edit changes the present rules first.
+func (f firewall) next(ctx context.Context, edit func(*incus.NetworkACL)) (*incus.NetworkACL, string, error) {
+	acl, etag, err := f.server.GetNetworkACL(ctx, f.Name)
+	if err != nil {
+		return nil, "", fmt.Errorf("could not read ACL %s: %w", f.Name, err)
+	}
+	ingress, egress := slices.Clone(acl.Ingress), slices.Clone(acl.Egress)
+	edit(acl)
+	if acl.Ingress, err = f.rules(ctx, acl.Ingress); err != nil || slices.Equal(ingress, acl.Ingress) && slices.Equal(egress, acl.Egress) {
+		return nil, "", err
+	}
+	return acl, etag, nil
+}
+
+// update writes the ACL that next returns.
+func (f firewall) update(ctx context.Context, edit func(*incus.NetworkACL)) error {
 	writing.Lock()
 	defer writing.Unlock()
-	own, err := f.Get(ctx, f.server)
-	if err != nil || own == nil || own.Type != "bridge" {
-		return err
-	}
 	for try := 1; ; try++ {
-		acl, etag, err := f.server.GetNetworkACL(ctx, f.Name())
-		if err != nil {
-			return fmt.Errorf("could not read ACL %s: %w", f.Name(), err)
-		}
-		want, err := f.rules(ctx, own, edit(slices.Clone(acl.Ingress)))
-		if err != nil || slices.Equal(want, acl.Ingress) {
+		acl, etag, err := f.next(ctx, edit)
+		if acl == nil {
 			return err
 		}
-		acl.Ingress = want
 		if err = f.server.UpdateNetworkACL(ctx, *acl, etag); err == nil {
 			return nil
 		}
 		if try == 3 || !errors.Is(err, incus.ErrPrecondition) {
-			return fmt.Errorf("could not change ACL %s: %w", f.Name(), err)
+			return fmt.Errorf("could not change ACL %s: %w", f.Name, err)
 		}
 	}
-}
-
-// Matches reports whether Join would change nothing.
-func (n Network) Matches(ctx context.Context, server Incus, user string, names map[string]string) (bool, error) {
-	own, err := n.Get(ctx, server)
-	if err != nil || own == nil || n.Uplink != "" {
-		return own != nil, err
-	}
-	list, err := inventory.ReadProject(ctx, server, inventory.AllStates)
-	if err != nil || differs(own.Config, n.config(own, list, user, names)) {
-		return false, err
-	}
-	acl, _, err := server.GetNetworkACL(ctx, n.Name())
-	if err != nil {
-		return false, err
-	}
-	want, err := firewall{n, server, list}.rules(ctx, own, acl.Ingress)
-	return slices.Equal(want, acl.Ingress), err
 }
 
 // Admit lets an App on a network reach those of its upstreams that are behind a firewall. former are its earlier upstreams. Their rules are
 // removed, unless an instance of the App still has them.
 func Admit(ctx context.Context, server Incus, seen inventory.Project, project, name, network string, upstreams, former []string) error {
-	owners := map[string]bool{}
+	owners := map[string]string{} // by bridge
 	for _, other := range slices.Concat(upstreams, former) {
 		for _, raw := range seen.OfApp(other) {
-			owners[app.OwnerOf(raw.Config)] = true
+			if owner := app.OwnerOf(raw.Config); owner != "" {
+				owners[raw.ExpandedDevices["eth0"]["network"]] = owner
+			}
 		}
 	}
 	if delete(owners, ""); len(owners) == 0 {
@@ -207,14 +221,24 @@ func Admit(ctx context.Context, server Incus, seen inventory.Project, project, n
 	if err != nil {
 		return err
 	}
-	for owner := range owners {
-		f := firewall{Network{Project: project, Owner: owner}, server, list}
+	for bridge, owner := range owners {
+		have, err := server.GetNetwork(ctx, bridge)
+		if err != nil && !errors.Is(err, incus.ErrNotFound) {
+			return fmt.Errorf("could not read network %s: %w", bridge, err)
+		}
+		if err != nil || have.Type != "bridge" || !(Network{Project: project, Owner: owner}).owns(have.Config) {
+			continue
+		}
+		if err := app.CheckFormatTag("network "+bridge, have.Config); err != nil {
+			return err
+		}
+		f := firewall{segmentOf(*have), server, list}
 		added, err := f.admit(ctx, name, network, upstreams)
 		if err != nil {
 			return err
 		}
-		err = f.update(ctx, func(rules []incus.NetworkACLRule) []incus.NetworkACLRule {
-			return append(slices.DeleteFunc(rules, func(rule incus.NetworkACLRule) bool {
+		err = f.update(ctx, func(acl *incus.NetworkACL) {
+			acl.Ingress = append(slices.DeleteFunc(acl.Ingress, func(rule incus.NetworkACLRule) bool {
 				return strings.HasPrefix(rule.Description, fmt.Sprintf(upstreamRule, name, ""))
 			}), added...)
 		})

@@ -1,58 +1,52 @@
-package network_test
+package network
 
 import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"strings"
 	"testing"
-
-	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
 )
 
-func TestNetworkKeepsTheNamesOfEachUserAndGoesWithTheLastOne(t *testing.T) {
-	server := incustest.New()
-	server.AddImage("web/1.0.0", "1.0.0")
-	client, ctx, n := server.Client(t), t.Context(), network.Network{Project: "default", Owner: "shop"}
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
+func TestServicesKeepTheirBridgesUnlessOneMustMove(t *testing.T) {
+	assign := func(text string, former map[string]Bridge) map[string]Bridge {
+		var groups []Group
+		for apps := range strings.FieldsSeq(text) {
+			groups = append(groups, Group{Apps: strings.Split(apps, "")})
+		}
+		return Assign(groups, former)
+	}
+	for groups, want := range map[string]string{
+		"c ab": "a1.0 b1.0 c1.1", "d ab c": "a1.0 b1.0 c1.1 d1.2", "ad": "a1.0 d1.0", "ab d": "a1.0 b1.0 d1.1",
+		"abc": "a2.0 b2.0 c2.0", "a b c": "a2.0 b2.1 c2.2", "a bc": "a2.0 b2.1 c2.1",
+	} {
+		after, got := assign(groups, assign("ab c", nil)), ""
+		for name := range strings.SplitSeq("abcd", "") {
+			if b, has := after[name]; has {
+				got += fmt.Sprintf(" %s%d.%d", name, b.Generation, b.Index)
+			}
+		}
+		if again := assign(groups, after); got != " "+want || !maps.Equal(again, after) {
+			t.Errorf("%s: got%s and then %v, want %s", groups, got, again, want)
 		}
 	}
-	done := func(op incus.Operation, err error) {
-		t.Helper()
-		must(err)
-		must(op.Wait(ctx))
-	}
-	expectNames := func(want string) {
-		t.Helper()
-		have, err := n.Get(ctx, client)
-		if must(err); have == nil || have.Config["raw.dnsmasq"] != want {
-			t.Fatalf("the network is %+v, want the names %q", have, want)
-		}
-	}
-	names := map[string]map[string]string{"shop": {"db": "shop-web"}, "blog": {"www": "blog-web"}}
-	for _, user := range []string{"shop", "blog"} {
-		must(n.Join(ctx, client, user, names[user]))
-		post := incus.InstancesPost{Name: user + "-web", Source: incus.InstanceSource{Type: "image", Alias: "web/1.0.0"}}
-		post.Config = map[string]string{app.KeyStack: user, app.KeyApp: user + "-web"}
-		post.Devices = map[string]map[string]string{"eth0": {"type": "nic", "name": "eth0", "network": n.Name()}}
-		done(client.CreateInstance(ctx, post))
-	}
-	expectNames("cname=db,db.incus,shop-web.incus\ncname=www,www.incus,blog-web.incus")
-	for user, own := range names {
-		if matches, err := n.Matches(ctx, client, user, own); err != nil || !matches {
-			t.Errorf("the network doesn't match %s: %v", user, err)
-		}
-	}
+}
 
-	done(client.DeleteInstance(ctx, "shop-web"))
-	must(n.Leave(ctx, client, "shop"))
-	expectNames("cname=www,www.incus,blog-web.incus")
+func TestNamesOfBridgesNeverChange(t *testing.T) {
+	n := Network{Project: "default", Owner: "paperless"}
+	got := n.Name() + " " + n.On(Bridge{Generation: 1}).Name() + " " + n.On(Bridge{2, 1, netip.MustParsePrefix("172.30.5.1/24")}).Name()
+	if want := "paperles-e029bb hl-paper-4d9c98 hl-paper-774d70"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
 
-	done(client.DeleteInstance(ctx, "blog-web"))
-	must(n.Leave(ctx, client, "blog"))
-	if have, err := n.Get(ctx, client); have != nil || err != nil {
-		t.Errorf("the network is still there: %+v, %v", have, err)
+func TestFreeSubnetAvoidsTheNetworksOfTheServer(t *testing.T) {
+	n, used := Network{Owner: "shop"}, uses{{Prefix: netip.MustParsePrefix("172.16.0.9/32")}}
+	for range 2 {
+		subnet, err := n.free(used)
+		if err != nil || used.conflict(subnet) != nil || !strings.HasPrefix(subnet.String(), "172.31.") {
+			t.Fatalf("got %s beside %v: %v", subnet, used, err)
+		}
+		used = append(used, use{Prefix: subnet})
 	}
 }

@@ -39,6 +39,7 @@ type Publisher struct {
 	own       map[string][]app.Published // the ports that are known to be free for the App, by node
 	opened    map[string]time.Time       // when an instance last got NAT devices, by node
 	retracted map[app.Tags]bool
+	untried   []opening // see Verify
 
 	closed atomic.Bool // see Close
 	served sync.Map    // the names of the instances that may have got ports

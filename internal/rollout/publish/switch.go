@@ -66,10 +66,14 @@ func (p *Publisher) open(ctx context.Context, n node, next *inventory.Instance) 
 	want := devicesOf(bindings, full.RelayTarget())
 	missing := want.without(next.PortDevices())
 	if nat := missing.only(isNAT); len(nat) > 0 {
+		p.wake(ctx, next)
 		if err := p.add(ctx, next, nat); err != nil {
 			return nil, err
 		}
 		p.opened[next.Node] = p.env.Reader.Clock.Now()
+		for _, port := range nat.listeners() {
+			p.untried = append(p.untried, opening{full, port})
+		}
 	}
 	relays := missing.only(isRelay)
 	for _, i := range n {
@@ -160,6 +164,7 @@ func (p *Publisher) remove(ctx context.Context, i *inventory.Instance, remove de
 	if len(remove) == 0 {
 		return nil
 	}
+	p.untried = slices.DeleteFunc(p.untried, func(o opening) bool { return o.instance.Name == i.Name && slices.Contains(remove.listeners(), o.port) })
 	p.env.Log(ctx, "close ports of "+i.Name, map[string]any{"devices": slices.Sorted(maps.Keys(remove))})
 	if err := p.write(ctx, i, nil, remove); !errors.Is(err, incus.ErrNotFound) {
 		return err

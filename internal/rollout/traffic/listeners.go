@@ -68,12 +68,7 @@ func (s listeners) read(ctx context.Context, at inventory.ListenerID) (inventory
 
 // locked reads a listener, and calls write while no other apply can change it.
 func (s listeners) locked(ctx context.Context, at inventory.ListenerID, write func(context.Context, inventory.Listener) error) error {
-	done, err := s.Process.take(ctx, "address "+at.Address) // so that the Apps of one process don't poll for the lock
-	if err != nil {
-		return err
-	}
-	defer done()
-	return s.Locks.Briefly(ctx, s.Reader.Project(), "address", at.Address, func(ctx context.Context) error {
+	return s.Briefly(ctx, "address", at.Address, func(ctx context.Context) error {
 		have, err := s.read(ctx, at)
 		if err != nil {
 			return err

@@ -60,3 +60,13 @@ func (p *Process) currentOverrides() map[string]bool {
 	defer p.mu.Unlock()
 	return maps.Clone(p.members)
 }
+
+// Briefly calls write with the lock of an object that Apps share.
+func (u *Upstreams) Briefly(ctx context.Context, kind, id string, write func(context.Context) error) error {
+	done, err := u.Process.take(ctx, kind+" "+id) // so that the Apps of one process don't poll for the lock
+	if err != nil {
+		return err
+	}
+	defer done()
+	return u.Locks.Briefly(ctx, u.Reader.Project(), kind, id, write)
+}

@@ -29,9 +29,15 @@ func (r *Router) TryPorts(ctx context.Context) error { return r.route.Ports.Try(
 
 // OpenPorts makes the published ports of each node route to one promoted instance. It ends ClosePorts.
 func (r *Router) OpenPorts(ctx context.Context) error {
-	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	detached, stop := retry.Detached(ctx, retry.CleanupLimit)
 	defer stop()
-	return r.route.Ports.Open(ctx)
+	if err := r.route.Ports.Open(detached); err != nil {
+		return err
+	}
+	for _, text := range r.route.Ports.Verify(ctx) {
+		r.warn("Published port doesn't answer", "%s", text)
+	}
+	return nil
 }
 
 // ReopenPorts is OpenPorts at the end of a rollback.

@@ -60,12 +60,6 @@ services:
   db: {image: probe, networks: {back: }}
 networks: {back: {driver: bridge}}
 ---
-x-scenario: {name: separate networks, differs: networks}
-services:
-  a: {image: probe, networks: [front], depends_on: [db], environment: {SEE: "can 'getent ahostsv4 db'"}}
-  db: {image: probe, networks: [back]}
-networks: {front: , back: }
----
 x-scenario: {name: ports, connect: ["tcp 127.0.0.1:28101", "tcp 127.0.0.1:28102", "tcp 127.0.0.2:28102", "tcp 127.0.0.1:28104", "tcp 127.0.0.1:28105"]}
 services:
   a:

@@ -1,0 +1,217 @@
+package provider_test
+
+import (
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+)
+
+// compose writes the file of a stack, in which SERVICE stands for the keys that each service needs.
+func (s *shop) compose(text string) {
+	s.write("compose.yaml", strings.ReplaceAll(text, "SERVICE", `image: "registry.example.net/web:${TAG:-1.0.0}", healthcheck: {test: [CMD, healthy]}`))
+}
+
+// beside returns another stack on the same server.
+func (s *shop) beside(name, text string) *shop {
+	other := &shop{testResource: s.stack(), folder: s.t.TempDir()}
+	other.config = with(with(s.config, "name", name), "files", []any{filepath.Join(other.folder, "compose.yaml")})
+	other.compose(text)
+	return other
+}
+
+func (w *world) bridgeOf(instance string) incus.Network {
+	i, _ := w.incus.Instance(instance)
+	n, _ := w.incus.Network(i.Devices["eth0"]["network"])
+	return n
+}
+
+// reaches checks that the name server of one instance asks that of another for a name, and that the other's firewall admits it; or neither.
+func (w *world) reaches(from, to, name string, want bool) {
+	w.t.Helper()
+	a, b := w.bridgeOf(from), w.bridgeOf(to)
+	acl, _ := w.incus.ACL(b.Name)
+	_, subnet, _ := net.ParseCIDR(a.Config["ipv4.address"])
+	admitted := slices.ContainsFunc(acl.Ingress, func(rule incus.NetworkACLRule) bool { return rule.Source == subnet.String() })
+	named := strings.Contains(a.Config["raw.dnsmasq"], "/"+name+".incus/"+strings.Split(b.Config["ipv4.address"], "/")[0])
+	if admitted != want || named != want {
+		w.t.Errorf("%s to %s: admitted is %t, and named is %t, want %t", from, to, admitted, named, want)
+	}
+}
+
+func (w *world) hasBridges(want int) {
+	w.t.Helper()
+	if acls, err := w.incus.Client(w.t).GetNetworkACLs(w.t.Context()); err != nil || len(acls) != want {
+		w.t.Errorf("want %d bridges, but the ACLs are %v: %v", want, acls, err)
+	}
+}
+
+const (
+	doorFile   = "services: {proxy: {SERVICE}}\nnetworks: {default: {name: edge}}"
+	behindDoor = "services: {web: {SERVICE, networks: [default, edge]}, db: {SERVICE}}\nnetworks: {edge: {external: true}}"
+)
+
+func TestStacksShareANetworkInAnyOrder(t *testing.T) {
+	t.Parallel()
+	for order := range 4 {
+		s := newShop(t)
+		s.compose(behindDoor)
+		both := []*shop{s, s.beside("door", doorFile)}
+		for _, one := range []*shop{both[order%2], both[1-order%2]} {
+			one.mustApply(one.config)
+		}
+		s.reaches("door-proxy", "shop-web", "web", true)
+		s.reaches("shop-web", "door-proxy", "proxy", true)
+		s.reaches("door-proxy", "shop-db", "db", false)
+		first, last := both[order/2], both[1-order/2]
+		first.mustBeSettled(first.config)
+		s.mustNot("destroy", first.destroy())
+		last.mustBeSettled(last.config)
+		s.mustNot("destroy", last.destroy())
+		s.hasBridges(0)
+	}
+}
+
+func TestStackJoinsANetworkAllOrNothing(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	door := s.beside("door", doorFile)
+	door.mustApply(door.config)
+	s.compose("services: {web: {SERVICE}, db: {SERVICE}}")
+	s.mustApply(s.config)
+	s.compose(behindDoor)
+	mentions(t, s.plan(s.config).diagnostics, "Services move to new bridges")
+	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back")
+	s.reaches("door-proxy", "shop-web", "web", false)
+	s.hasBridges(2)
+	s.mustApply(s.config)
+	s.reaches("door-proxy", "shop-web", "web", true)
+	s.hasBridges(3)
+
+	before := len(s.incus.Requests())
+	s.mustApply(s.tag("1.1.0"))
+	if slices.ContainsFunc(s.incus.Requests()[before:], func(r incustest.Request) bool {
+		return r.Method != http.MethodGet && strings.HasPrefix(r.Path, "/1.0/networks")
+	}) {
+		t.Error("an update has changed a bridge")
+	}
+	s.compose(strings.Replace(behindDoor, "external: true", "internal: true", 1))
+	s.mustApply(s.tag("1.1.0"))
+	s.reaches("door-proxy", "shop-web", "web", false)
+	s.mustBeSettled(s.tag("1.1.0"))
+	door.mustBeSettled(door.config)
+}
+
+func TestSubnetOfAStack(t *testing.T) {
+	t.Parallel()
+	const ipam, fixed = "}}\nnetworks: {default: {ipam: {config: [{subnet: 172.30.5.0/24}]}}}", ", networks: {default: {ipv4_address: 172.30.5.9}}"
+	s := newShop(t)
+	s.compose("services: {web: {SERVICE" + fixed + ipam)
+	for _, bad := range []string{"172.30.5.0", "fd00::/64", "127.0.0.0/24", "172.30.5.0/31"} {
+		says(t, s.validate(with(s.config, "subnet", bad)), "Invalid subnet", bad)
+	}
+	s.mustApply(s.config)
+	if got := s.bridgeOf("shop-web").Config["ipv4.dhcp.ranges"]; got != "172.30.5.2-172.30.5.8,172.30.5.10-172.30.5.254" {
+		t.Errorf("the ranges are %q", got)
+	}
+	blog := s.beside("blog", "services: {web: {SERVICE"+fixed+ipam)
+	says(t, blog.apply(blog.config), "Change refused", "172.30.5.0/24 overlaps network hl-shop-", "Nothing was changed")
+	blog.compose("services: {web: {SERVICE" + ipam)
+	mentions(t, blog.plan(blog.config).diagnostics, "Subnet is in use", "takes a free subnet")
+	blog.mustApply(blog.config)
+
+	moved := with(s.config, "subnet", "172.30.6.0/24")
+	mentions(t, s.plan(moved).diagnostics, "ipv4_address 172.30.5.9 of web")
+	s.mustApply(moved)
+	s.mustBeSettled(moved)
+	if got := s.bridgeOf("shop-web").Config["ipv4.address"]; got != "172.30.6.1/24" {
+		t.Errorf("the bridge has %s", got)
+	}
+}
+
+func TestApplyWarnsOfAPublishedPortThatDoesNotAnswer(t *testing.T) {
+	t.Parallel()
+	s := newShop(t, incustest.WithExtensions("instance_port_forward"))
+	s.compose(`services: {web: {SERVICE, ports: ["8000:80", "8001:80", "8002:81"]}}`)
+	s.incus.OnConnect = func(_, _ string, port int) (net.Conn, error) {
+		if port != 80 && port != 8000 {
+			return nil, syscall.ECONNREFUSED
+		}
+		conn, other := net.Pipe()
+		return conn, other.Close()
+	}
+	said := s.apply(s.config)
+	if mentions(t, said, "port 8001 of the server", "firewall", at(s.state, "network")); strings.Count(texts(said), "doesn't lead there") != 1 {
+		t.Errorf("want one such warning:\n%s", texts(said))
+	}
+}
+
+func TestStackOfAnEarlierReleaseKeepsItsBridgeUntilItIsReplaced(t *testing.T) {
+	t.Parallel()
+	w, resources := replay(t, withStacks)
+	w.endsAtOnce("shop-migrate")
+	shop, further, old := resources["shop"], filepath.Join(t.TempDir(), "further.yaml"), w.bridgeOf("shop-web").Name
+	config := shop.arguments()
+	config["files"] = []any{"testdata/releases/4a513180/shop/compose.yaml", further}
+	moves := func(keys string) bool {
+		w.must(os.WriteFile(further, []byte("services: {web: {"+keys+"}}\nnetworks: {front: }"), 0o600))
+		shop.mustApply(config)
+		shop.mustBeSettled(config)
+		return w.bridgeOf("shop-web").Name != old
+	}
+	if moves("networks: [front]") {
+		t.Error("the service has moved without an update")
+	}
+	warns(t, shop.plan(config).diagnostics, "not yet in effect", "networks of web")
+	delete(config, "overrides") // their check needs a web server
+	if moves("environment: {A: b}") || !moves("environment: {A: b}, networks: [front]") {
+		t.Error("want new bridges only for separate networks")
+	}
+	w.reaches("shop-web", "shop-db-main", "db", false)
+}
+
+func TestPlanRefusesABridgeInAProjectWithItsOwnNetworks(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.must(s.incus.Client(t).CreateProject(t.Context(), incus.Project{Name: "own", Config: map[string]string{"features.networks": "true"}}))
+	s.configure(values{"project": "own"})
+	says(t, s.plan(s.config).diagnostics, "Change refused", "features.networks", "uplink")
+}
+
+func TestMoveToNewBridgesSurvivesAKillAtEachChangeOfANetwork(t *testing.T) {
+	t.Parallel()
+	for n, killed := 1, true; killed && !t.Failed(); n++ {
+		synctest.Test(t, func(t *testing.T) {
+			s := newShop(t)
+			s.configure(values{"lock_timeout": "2m"})
+			door := s.beside("door", doorFile)
+			door.mustApply(door.config)
+			s.compose("services: {web: {SERVICE}, db: {SERVICE}}")
+			s.mustApply(s.config)
+			s.compose(behindDoor)
+			state, private := s.state, s.private
+			s.incus.Kill(n, func(r incustest.Request) bool { return r.Method != http.MethodGet && strings.HasPrefix(r.Path, "/1.0/network") }, true)
+			s.apply(s.config)
+			if killed = s.incus.Killed(); !killed {
+				return
+			}
+			s.incus.Revive()
+			s.state, s.private = state, private
+			s.mustNot("refresh", s.refresh())
+			s.mustApply(s.config)
+			s.mustBeSettled(s.config)
+			s.reaches("door-proxy", "shop-web", "web", true)
+			s.mustNot("destroy", s.destroy())
+			door.mustBeSettled(door.config)
+			s.hasBridges(1)
+		})
+	}
+}

@@ -1,0 +1,161 @@
+package network
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+)
+
+// use is a subnet or an address that the server has.
+type use struct {
+	netip.Prefix
+	by string
+}
+
+type uses []use
+
+func (n Network) readUses(ctx context.Context, server Incus) (all uses, err error) {
+	networks, err := server.GetNetworks(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, other := range networks {
+		if by := "network " + other.Name; n.Uplink == "" || other.Type != "ovn" {
+			if n.owns(other.Config) {
+				by = "the stack's present bridge " + other.Name + ", which a rollback needs. Destroy the stack first, which keeps its volumes"
+			}
+			all = append(all, use{gatewayOf(other), by})
+		}
+	}
+	addresses, _ := server.GetHostAddresses(ctx) // a client may not be allowed to see them, and an interface may just have gone
+	for _, a := range addresses {
+		if !a.Managed && n.Uplink == "" {
+			all = append(all, use{netip.PrefixFrom(a.Address, a.Address.BitLen()), "the server's address " + a.Address.String()})
+		}
+	}
+	return all, nil
+}
+
+func (all uses) conflict(subnet netip.Prefix) error {
+	if at := slices.IndexFunc(all, func(u use) bool { return u.Overlaps(subnet) }); at >= 0 {
+		return fmt.Errorf("the subnet %s overlaps %s", subnet.Masked(), all[at].by)
+	}
+	return nil
+}
+
+// free returns a subnet outside 10.0.0.0/8. Docker takes none from 172.16.0.0/16.
+func (n Network) free(used uses) (netip.Prefix, error) {
+	for _, block := range []string{"172.16.0.1/16", "172.31.0.1/16", "192.168.0.1/16"} {
+		within := netip.MustParsePrefix(block)
+		if slices.ContainsFunc(used, func(u use) bool { return u.IsSingleIP() && u.Overlaps(within) }) { // the size of that network is unknown
+			continue
+		}
+		for try := range 256 {
+			address := within.Addr().As4()
+			address[2] = n.hash()[4] + byte(try)
+			if subnet := netip.PrefixFrom(netip.AddrFrom4(address), 24); used.conflict(subnet) == nil {
+				return subnet, nil
+			}
+		}
+	}
+	return netip.Prefix{}, errors.New("found no free subnet. Set the argument subnet")
+}
+
+func (l Layout) exact(b Bridge) bool {
+	return slices.ContainsFunc(l, func(m Member) bool { return m.Bridge == b && m.Exact })
+}
+
+const subnetAdvice = "The argument subnet chooses another one"
+
+// Check returns inventory.ErrRefused if the project allows no new bridge. It returns a text for each subnet that is taken: the same apply may
+// free it first.
+func (n Network) Check(ctx context.Context, server Incus, l Layout) (conflicts []string, err error) {
+	for _, b := range l.Bridges() {
+		if _, err := server.GetNetwork(ctx, n.On(b).Name()); n.Uplink != "" || !errors.Is(err, incus.ErrNotFound) {
+			continue
+		}
+		project, err := server.GetProject(ctx, n.Project)
+		if err != nil {
+			return nil, err
+		}
+		if n.Project != "default" && app.IsTrue(project.Config["features.networks"]) {
+			return nil, fmt.Errorf("%w: project %s has features.networks, so Incus allows no bridge in it. Use a project without that feature, "+
+				"or set uplink for an OVN overlay", inventory.ErrRefused, n.Project)
+		}
+		if !b.Gateway.IsValid() {
+			continue
+		}
+		used, err := n.readUses(ctx, server)
+		if err != nil {
+			return nil, err
+		}
+		if err := used.conflict(b.Gateway); err != nil && l.exact(b) {
+			conflicts = append(conflicts, fmt.Sprintf("%s. Unless it is free by then, the apply fails. %s.", err, subnetAdvice))
+		} else if err != nil {
+			conflicts = append(conflicts, fmt.Sprintf("%s. No service has a fixed address in it, so this apply takes a free subnet.", err))
+		}
+	}
+	return conflicts, nil
+}
+
+// withSubnet calls create with the value of ipv4.address.
+func (n Network) withSubnet(ctx context.Context, server Incus, l Layout, create func(address string) error) error {
+	if n.Uplink == "" && !slices.ContainsFunc(l, func(m Member) bool { return m.Bridge.Gateway.IsValid() }) {
+		// Incus searches only 10.0.0.0/8. It finds nothing if the server routes all of that, or if a gateway answers for each address.
+		if err := create("auto"); err == nil || !strings.Contains(err.Error(), "unused IPv4 subnet") {
+			return err
+		}
+	}
+	used, err := n.readUses(ctx, server)
+	if err != nil {
+		return err
+	}
+	subnet := n.Gateway
+	if n.Uplink != "" {
+		subnet = n.Subnet()
+	}
+	switch err := used.conflict(subnet); {
+	case err == nil && subnet.IsValid():
+		return create(subnet.String())
+	case err != nil && n.Uplink != "":
+		return fmt.Errorf("%w. Choose another name for the stack", err)
+	case err != nil && l.exact(n.Bridge):
+		return fmt.Errorf("%w: %w. %s", inventory.ErrRefused, err, subnetAdvice)
+	}
+	for _, b := range l.Bridges() {
+		used = append(used, use{Prefix: b.Gateway})
+	}
+	if subnet, err = n.free(used); err != nil {
+		return err
+	}
+	return create(subnet.String())
+}
+
+// rangesWithout returns the DHCP ranges of a subnet. Otherwise a service could get the fixed address of one that starts later.
+func rangesWithout(gateway netip.Prefix, fixed []netip.Addr) string {
+	if !gateway.Addr().Is4() {
+		return ""
+	}
+	broadcast := gateway.Addr().As4()
+	binary.BigEndian.PutUint32(broadcast[:], binary.BigEndian.Uint32(broadcast[:])|^uint32(0)>>gateway.Bits())
+	var ranges []string
+	first := gateway.Masked().Addr().Next()
+	for _, taken := range slices.SortedFunc(slices.Values(append([]netip.Addr{gateway.Addr(), netip.AddrFrom4(broadcast)}, fixed...)), netip.Addr.Compare) {
+		if !gateway.Contains(taken) {
+			continue
+		}
+		if first.Less(taken) {
+			ranges = append(ranges, first.String()+"-"+taken.Prev().String())
+		}
+		first = taken.Next()
+	}
+	return strings.Join(ranges, ",")
+}
