@@ -1,7 +1,6 @@
 package compose
 
 import (
-	"maps"
 	"slices"
 	"strings"
 
@@ -59,9 +58,18 @@ var Differences = []Difference{
 		func(_ Service, c types.ServiceConfig) bool { return c.DomainName != "" && c.Hostname != "" },
 	},
 	{
-		"networks", "All services reach each other, whatever their networks are.",
-		func(_ Service, c types.ServiceConfig) bool {
-			return len(c.Networks) > 1 || len(c.Networks) == 1 && !slices.Contains(slices.Collect(maps.Keys(c.Networks)), "default")
+		"networks", "A service has one address for all its networks. Broadcasts reach only the stack's services with the same networks.",
+		func(s Service, _ types.ServiceConfig) bool { return len(s.Segment.Networks) > 1 },
+	},
+	{
+		"internal", "ports are also published from an internal network.",
+		func(s Service, _ types.ServiceConfig) bool { return s.Segment.Internal && len(s.App.Ports) > 0 },
+	},
+	{
+		"hairpin", "Services with the same networks reach its published ports only if the server has net.bridge.bridge-nf-call-iptables = 1. " +
+			"Otherwise give it its public name as an alias.",
+		func(s Service, _ types.ServiceConfig) bool {
+			return s.Segment.neighbours && slices.ContainsFunc(s.App.Ports, func(p app.Published) bool { return !p.Address.IsLoopback() })
 		},
 	},
 	{

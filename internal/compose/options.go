@@ -107,6 +107,9 @@ func (p *Project) WithoutOptions() (former *Project, waiting []string) {
 		if s.App.Container.Options.OnFailure {
 			waiting = append(waiting, "restart of "+s.Name)
 		}
+		if s.withoutSegment() {
+			waiting = append(waiting, "networks of "+s.Name)
+		}
 		s.App.Container.Options = launcher.Options{}
 		former.Services = append(former.Services, s)
 	}

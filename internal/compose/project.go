@@ -5,6 +5,7 @@ package compose
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -36,6 +37,8 @@ type Input struct {
 	Imported []string
 	// AsBefore reads mounts as 4a513180 did: each service has its own copy of a writable file, links are followed, and only Git's modes count.
 	AsBefore bool
+	Subnet   netip.Prefix // of the main bridge, from ParseSubnet; it overrides the files
+	Overlay  bool         // the stack has an overlay instead of bridges
 }
 
 // Override leaves out a service, or parts of it.
@@ -93,6 +96,7 @@ type Service struct {
 	Retry      bool     // it ends, and is started again if it fails
 	Reaches    []string // the services that it depends on, or may name
 	Followed   bool     // another service wants a restart after its update
+	Segment    Segment
 
 	stack     string
 	unchecked bool // the file turns the health check off

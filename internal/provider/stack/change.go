@@ -72,6 +72,7 @@ func newChange(d *draft, state *model, known memory) *change {
 
 func planSteps(d *draft, state *model, known memory) *change {
 	c := &change{draft: d, state: state, known: known}
+	c.assignBridges()
 	left := maps.Clone(known.Services)
 	for _, one := range d.project.Services {
 		s := &step{name: one.Name, service: &one, before: left[one.App.Name]}
@@ -205,7 +206,7 @@ func (c *change) fill(next *model) {
 		}
 	}
 	next.ID, next.Digest = types.StringValue(c.network.Project+"/"+c.input.Name), types.StringValue(c.project.Digest)
-	next.Network, next.NetworkStatus = types.StringValue(c.network.Name()), types.StringValue(ready)
+	next.Network, next.NetworkStatus = types.StringValue(c.bridges.main(c.network)), types.StringValue(ready)
 	next.Services, next.Endpoints = servicesValue(all), sortedTexts(endpoints)
 }
 

@@ -33,7 +33,7 @@ func (d *draft) asBefore(state *model, known memory) *change {
 		former.project, waiting = former.project.WithoutOptions()
 		former.withoutOptions = true
 	}
-	if state == nil || former.project == d.project {
+	if state == nil || former.project == d.project || former.withoutOptions && d.input.Subnet.IsValid() {
 		return nil
 	}
 	c := planSteps(&former, state, known)

@@ -44,6 +44,7 @@ type draft struct {
 
 	// Set by newChange.
 	keys           volumeKeys
+	bridges        bridges
 	withoutOptions bool // see asBefore
 }
 
@@ -79,6 +80,7 @@ func readArguments(ctx context.Context, m *model) *draft {
 	d.readPolicy(ctx)
 	d.readSecrets()
 	d.readStorage(ctx)
+	d.readNetwork()
 	for name, value := range m.Overrides.Elements() {
 		var one overrideModel
 		if object, _ := value.(types.Object); d.Given("overrides", object) && d.Fields(ctx, path.Root("overrides").AtMapKey(name), object, &one) {
@@ -142,7 +144,7 @@ func (d *draft) known(ctx context.Context) bool {
 	return !m.Secrets.IsUnknown() && !slices.ContainsFunc([]attr.Value{
 		m.Volumes,
 		m.Name, m.Files, m.Variables, m.SecretsVersion, m.FollowTags, m.FollowRetry, m.Overrides, m.Rollout, m.RestorePoint, m.StoragePool, m.Profiles,
-		m.Node, m.Uplink, m.ListenAddress, m.OnFailure,
+		m.Node, m.Subnet, m.Uplink, m.ListenAddress, m.OnFailure,
 	}, func(v attr.Value) bool {
 		raw, err := v.ToTerraformValue(ctx)
 		return err != nil || !raw.IsFullyKnown()
@@ -206,7 +208,8 @@ func (d *draft) desired(s compose.Service, image compose.Image) (plan.DesiredSta
 		}
 		a.Config[key] = value
 	}
-	a.Version, a.Network, a.Profiles, a.StoragePool = cmp.Or(o.version, a.Version), d.network.Name(), d.profiles, d.StoragePool.ValueString()
+	d.attach(s, &a)
+	a.Version, a.Profiles, a.StoragePool = cmp.Or(o.version, a.Version), d.profiles, d.StoragePool.ValueString()
 	if renderer.HasPlaceholder(fmt.Sprint(a.Environment, a.Container, a.Files)) {
 		a.SecretsVersion = fmt.Sprint(d.SecretsVersion.ValueInt64())
 	}

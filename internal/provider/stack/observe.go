@@ -41,19 +41,6 @@ func (all services) empty() bool {
 	return !slices.ContainsFunc(all.sorted(), func(s *service) bool { return !s.seen.Empty() })
 }
 
-// names returns the instance for each name on the network.
-func (all services) names() map[string]string {
-	names := map[string]string{}
-	for _, s := range all {
-		if i := replica.First(s.seen); i != nil && s.record != nil {
-			for _, alias := range s.record.Aliases {
-				names[alias] = i.Name
-			}
-		}
-	}
-	return names
-}
-
 // observe reads the services of a stack. A service of prior that has lost its instances keeps its summary.
 func observe(ctx context.Context, e *rollout.Engine, stack string, prior services) (services, error) {
 	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)

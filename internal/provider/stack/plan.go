@@ -86,8 +86,9 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 
 func (m *model) leaveUnknown(fresh bool) {
 	if fresh {
-		m.ID, m.Network = types.StringUnknown(), types.StringUnknown()
+		m.ID = types.StringUnknown()
 	}
+	m.Network = types.StringUnknown()
 	m.Digest, m.NetworkStatus, m.Services = types.StringUnknown(), types.StringUnknown(), types.MapUnknown(serviceType)
 	m.Endpoints, m.RestorePoints, m.RolloutPlan = types.ListUnknown(types.StringType), types.ListUnknown(types.StringType), types.ObjectUnknown(planType)
 }
@@ -144,14 +145,17 @@ func (r *Resource) look(ctx context.Context, c *change) (diags diag.Diagnostics)
 // problems runs the engine's checks, and names the downtime.
 func (l *live) problems(ctx context.Context) ([]inventory.Problem, error) {
 	var services []rollout.Planned
-	fresh := len(l.stack.Former) == 0
+	if err := l.checkBridges(ctx); err != nil {
+		return nil, err
+	}
+	fresh := false
 	for _, want := range l.stack.Services {
 		seen, err := l.engine.Observe(ctx, want.App.Name, inventory.App{})
 		if err != nil {
 			return nil, err
 		}
-		if fresh { // without the stack's network, the engine would check nothing else
-			want.App.Network, want.Endpoint = "", nil
+		if l.lacksBridge(want.App) { // without the stack's network, the engine would check nothing else
+			want.App.Network, want.Endpoint, fresh = "", nil, true
 			delete(want.App.Devices, "eth0")
 		}
 		if len(l.unread) > 0 {

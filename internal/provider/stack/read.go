@@ -36,7 +36,7 @@ func (r *Resource) Read(ctx context.Context, req resource.ReadRequest, resp *res
 		return
 	}
 	if known.Services.empty() {
-		if have, err := r.network(&state).Get(ctx, r.Connection.Client); err == nil && have == nil {
+		if exists, err := r.network(&state).Exists(ctx, r.Connection.Client); err == nil && !exists {
 			resp.State.RemoveResource(ctx)
 			return
 		}
@@ -56,7 +56,7 @@ func (r *Resource) refresh(ctx context.Context, e *rollout.Engine, m *model, kno
 	if err != nil {
 		return failed(err)
 	}
-	matches, err := n.Matches(ctx, e.Incus, name, all.names())
+	matches, err := n.Matches(ctx, e.Incus, all.layout())
 	if err != nil && !errors.Is(err, incus.ErrNotFound) {
 		return failed(err)
 	}
@@ -71,7 +71,8 @@ func (r *Resource) refresh(ctx context.Context, e *rollout.Engine, m *model, kno
 		}
 	}
 	known.Services = all
-	m.ID, m.Network, m.NetworkStatus = types.StringValue(r.Connection.Project+"/"+name), types.StringValue(n.Name()), types.StringValue(ready)
+	m.Network = types.StringValue(all.bridges().main(n))
+	m.ID, m.NetworkStatus = types.StringValue(r.Connection.Project+"/"+name), types.StringValue(ready)
 	if !matches {
 		m.NetworkStatus = types.StringValue(replica.Drifted)
 	}

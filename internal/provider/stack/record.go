@@ -12,6 +12,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
@@ -29,6 +30,8 @@ type summary struct {
 	Named   map[string]string `json:"named,omitempty"` // the name of each named volume in Incus, by its name in Docker
 	// Options is set once the stack honours the keys that need the launcher.
 	Options bool `json:"options,omitempty"`
+	// Bridge is the network of its instances.
+	Bridge network.Bridge `json:"bridge,omitzero"`
 }
 
 // record is stored on the instances of a service, in app.KeyArguments. It is written and rolled back with them.
@@ -38,6 +41,8 @@ type record struct {
 	Digest    string   `json:"digest"`    // of the project
 	Summary   summary  `json:"summary"`
 	Aliases   []string `json:"aliases"`
+	// Access is empty as long as the stack ignores its networks.
+	Access network.Access `json:"access,omitzero"`
 	// Services has the names of all services of the stack, so that one without instances is missed.
 	Services []string `json:"services,omitempty"`
 	// Copied has the digest of each file that was copied from a folder, by volume and path.
@@ -69,6 +74,7 @@ func newRecord(d *draft, s compose.Service, order int, facts compose.Image, want
 	}
 	r.Summary.Secrets, r.Summary.Named, r.Summary.Options = want.App.SecretsVersion, map[string]string{}, !d.withoutOptions
 	r.Env, r.Private = d.project.Env.Sets, map[string][]string{}
+	r.Summary.Bridge, r.Access = d.bridges[want.App.Name], d.access(s.Segment)
 	for _, other := range d.project.Services {
 		r.Services = append(r.Services, other.Name)
 	}

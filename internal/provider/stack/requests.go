@@ -69,8 +69,8 @@ func (l *live) read(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	l.stack = deploy.Stack{Network: l.network, Names: map[string]string{}, Former: l.now.names(), Tags: map[string]map[string]string{}}
-	l.majors, l.stack.Pools = map[string]bool{}, pools
+	l.majors = map[string]bool{}
+	l.stack = deploy.Stack{Network: l.network, Former: l.now.layout(), Pools: pools, Tags: map[string]map[string]string{}}
 	l.keys.addKept(l.volumes)
 	l.findMovedFiles(ctx)
 	for n, s := range l.steps {
@@ -168,9 +168,7 @@ func (l *live) add(ctx context.Context, order int, s *step, architectures []stri
 			want.Expected.Generations[t.Replica.Key] = t.Generation
 		}
 	}
-	for _, alias := range record.Aliases {
-		l.stack.Names[alias] = s.plan.Tasks[0].Instance
-	}
+	l.stack.Layout = append(l.stack.Layout, record.member(s.plan.Tasks[0].Instance))
 	l.stack.Services = append(l.stack.Services, want)
 	return nil
 }

@@ -37,6 +37,7 @@ type model struct {
 	StoragePool    types.String   `tfsdk:"storage_pool"`
 	Profiles       types.List     `tfsdk:"profiles"`
 	Node           types.String   `tfsdk:"node"`
+	Subnet         types.String   `tfsdk:"subnet"`
 	Uplink         types.String   `tfsdk:"uplink"`
 	ListenAddress  types.String   `tfsdk:"listen_address"`
 	OnFailure      types.String   `tfsdk:"on_failure"`
@@ -81,6 +82,9 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 	uplink.PlanModifiers = []planmodifier.String{argument.ReplaceIfKnown("")}
 	listen := text("With `uplink`: the address on which the ports are published. It must be in the uplink's `ipv4.routes`.")
 	listen.Validators = []validator.String{stringvalidator.AlsoRequires(path.MatchRoot("uplink"))}
+	subnet := text("[Subnet](../guides/networking.md#subnets) of the stack's main bridge, such as `172.30.5.0/24`. " +
+		"Defaults to the `ipam` of the files, or else to a free one.")
+	subnet.Validators = append([]validator.String{stringvalidator.ConflictsWith(path.MatchRoot("uplink"))}, subnet.Validators...)
 	rollout := argument.RolloutAttribute(false).(schema.SingleNestedAttribute)
 	delete(rollout.Attributes, "allow_downtime")
 	resp.Schema = schema.Schema{
@@ -123,6 +127,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 				MarkdownDescription: "Incus profiles, in order. Defaults to `[\"default\"]`. For Compose's profiles, set the variable `COMPOSE_PROFILES`.",
 			},
 			"node":           text("Node that runs all services. Required [on a cluster](../guides/stacks.md#on-a-cluster)."),
+			"subnet":         subnet,
 			"uplink":         uplink,
 			"listen_address": listen,
 			"on_failure":     workload.OnFailureAttribute(),
@@ -130,7 +135,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 
 			"id":             computed("`<project>/<name>`."),
 			"digest":         computed("Digest of the files and variables."),
-			"network":        computed("Name of the stack's network."),
+			"network":        computed("Name of the stack's main bridge, or of its overlay."),
 			"network_status": computed("`ready`, or `drifted` if the names or the firewall of the network need a repair."),
 			"services":       servicesAttribute(),
 			"endpoints": schema.ListAttribute{
