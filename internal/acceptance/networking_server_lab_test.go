@@ -61,7 +61,7 @@ func TestOfficialStackBehindAFirewall(t *testing.T) {
   client: {image: "example/service:1", restart: always, container_name: `+alias+`}`)
 		return run.applies(s.provider() + stack("shop"))
 	}
-	out := apply(`"39210:8080"`, "a")
+	out := apply(`"39210:8080"`, "first")
 	if _, err := ask(t.Context(), other.Dial, "http://"+other.Server+":39210/name", ""); err == nil || !silent.MatchString(out) {
 		t.Fatalf("want a closed port (%v) and a warning:\n%s", err, out)
 	}

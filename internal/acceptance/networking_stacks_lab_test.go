@@ -25,8 +25,9 @@ func reachTable(containers []string, shell func(container, command string) strin
 		_, name, _ := strings.Cut(to, "-")
 		script += fmt.Sprintf("echo %[1]s:$(try %[1]s && echo n)$(for a in %s; do try $a && echo a & done | uniq) &\n", name, strings.Join(addresses, " "))
 	}
+	script = "(" + script + "echo alias:$(try alias && echo n); wait) 2>/dev/null | sort | xargs"
 	for _, from := range containers {
-		table += fmt.Sprintf("%-10s %s\n", from, strings.TrimSpace(shell(from, "("+script+"echo alias:$(try alias && echo n); wait) 2>/dev/null | sort | xargs")))
+		table += fmt.Sprintf("%-10s %s\n", from, strings.TrimSpace(shell(from, script)))
 	}
 	return table
 }

@@ -26,7 +26,7 @@ func (c *converter) readNetwork() {
 	case "none":
 		c.rejectKey("network_mode", "network_mode", `network_mode is "none", but each service has an address. Give it an internal network of its own`)
 	default:
-		c.rejectKey("network_mode", "network_mode", fmt.Sprintf("network_mode is %q, but Incus gives each service a network device of its own. "+
+		c.rejectKey("network_mode", "network_mode", fmt.Sprintf("network_mode is %q, but each service has a network device of its own. "+
 			`For a VPN, put the service on an internal network and use the VPN's proxy: see "A service behind a VPN" in the networking guide`, mode))
 	}
 	c.alias("", config.Name)

@@ -198,7 +198,9 @@ func TestMoveToNewBridgesSurvivesAKillAtEachChangeOfANetwork(t *testing.T) {
 			s.mustApply(s.config)
 			s.compose(behindDoor)
 			state, private := s.state, s.private
-			s.incus.Kill(n, func(r incustest.Request) bool { return r.Method != http.MethodGet && strings.HasPrefix(r.Path, "/1.0/network") }, true)
+			s.incus.Kill(n, func(r incustest.Request) bool {
+				return r.Method != http.MethodGet && strings.HasPrefix(r.Path, "/1.0/network")
+			}, true)
 			s.apply(s.config)
 			if killed = s.incus.Killed(); !killed {
 				return
