@@ -146,6 +146,7 @@ services:
     image: postgres:17.6
     environment: {POSTGRES_PASSWORD: secret}
     command: [postgres, -c, "listen_addresses=*"]
+    healthcheck: {test: [CMD, pg_isready, -h, 127.0.0.1]}
     volumes: [db:/var/lib/postgresql/data]
 `)
 	config := func(size string) string {
@@ -153,7 +154,7 @@ services:
 	}
 	const disk = `df -Tm /var/lib/postgresql/data | (read _; read _ kind size _; echo $kind $(((size + 512) / 1024)))`
 	run.apply(config("1GiB"))
-	s.inside("shop-db", "psql -U postgres -c 'create table notes as select 7'; touch /dev/shm/running")
+	s.inside("shop-db", "psql -U postgres -c 'create table notes as select 7' && touch /dev/shm/running")
 	s.prints("shop-db", disk, "ext4 1")
 	run.apply(config("2GiB"))
 	s.prints("shop-db", disk+"; psql -U postgres -Atc 'table notes'; ls /dev/shm/running", "ext4 2\n7\n/dev/shm/running")
