@@ -111,7 +111,7 @@ func TestOnHostDatasetsAndAFUSEMount(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, file := range []string{"usr/bin/bindfs", "usr/lib/x86_64-linux-gnu/libfuse.so.2"} {
+	for _, file := range []string{"usr/bin/bindfs", "usr/lib/x86_64-linux-gnu/libfuse.so.2.9.9"} {
 		for part := range strings.FieldsSeq(mustShell(t, "unsquashfs -cat "+built.Rootfs+" "+file+" | gzip | base64 -w 100000")) {
 			h.Shell(t, "echo "+part+" >>/tmp/parts")
 		}
@@ -120,7 +120,7 @@ func TestOnHostDatasetsAndAFUSEMount(t *testing.T) {
 	media := h.Shell(t, "zpool list -Ho name | head -1") + "/media"
 	t.Cleanup(func() { h.Shell(t, "umount /srv/share; rm -r /srv/nas; zfs destroy -r "+media) })
 	h.Shell(t, "set -e; zfs create -o mountpoint=/srv/media "+media+"; zfs create "+media+"/films; echo film >/srv/media/films/a; "+
-		"mkdir -p /srv/nas /srv/share; chown -R 1000:1000 /srv/media /srv/nas; chmod -R o= /srv/media /srv/nas; bindfs /srv/nas /srv/share")
+		"mkdir -p /srv/nas /srv/share; chown -R 1000:1000 /srv/media /srv/nas; chmod -R o= /srv/media /srv/nas; ldconfig; bindfs /srv/nas /srv/share")
 	run := s.cli()
 	run.file("shop/compose.yaml", `services:
   copy: {image: "example/service:1", user: "1000:1000", volumes: ["/srv/share:/share"]}
