@@ -96,7 +96,9 @@ docker exec -w /library photos-web-1 sh -c 'mkdir -m 2750 a empty; for n in $(se
 func TestOfficialImportIsCompleteOrAbsent(t *testing.T) {
 	t.Parallel()
 	l := lab.Attach(t)
-	pool := l.ExtraPool(t, "btrfs")
+	pool, small := l.ExtraPool(t, "btrfs"), l.ExtraPool(t, "dir")
+	disk := filepath.Join(l.Server().Dir, "storage-pools", small, "custom")
+	changeServer(t, "mount -t tmpfs -o size=8m none "+disk, "umount -l "+disk)
 	s, source := newStageOn(t, l), serverFolder(t)
 	run := s.cli()
 	run.file("shop/compose.yaml", `{services: {web: {image: "example/service:${TAG:-1}", environment: {STANDIN_FAILS: 1}, volumes: [a1:/a, b1:/b]}},
@@ -110,12 +112,13 @@ cd %[2]s; head -c 1M good.tar >cut.tar`, source, run.w.Dir))
 		list := func(pool string) string {
 			return s.incus("storage", "volume", "list", pool, "type=custom", "--format", "csv", "--columns", "n")
 		}
-		return strings.Join(strings.Fields(list(s.Pool())+"\n"+list(pool)), " ")
+		return strings.Join(strings.Fields(list(s.Pool())+"\n"+list(pool)+"\n"+list(small)), " ")
 	}
 	for text, bad := range map[string]string{
 		"does not exist on the server": config(`import_from = "/var/tmp/no/such/folder"`),
 		"the tar file is cut off":      config(`import_from = "cut.tar"`),
-		"quota exceeded":               config(`import_from = "good.tar", size = "8MiB"`),
+		"no space left":                strings.Replace(config(`import_from = "good.tar"`), pool, small, 1),
+		"it is empty":                  config(fmt.Sprintf("import_from = %q", serverFolder(t))),
 		"the migration failed":         config(`import_from = "good.tar"`, "variables = { TAG = 3 }"),
 	} {
 		if says(t, run.fails(bad), text); volumes() != "" || s.has() != nil {
@@ -127,10 +130,14 @@ cd %[2]s; head -c 1M good.tar >cut.tar`, source, run.w.Dir))
 		t.Fatalf("after the kill, there are the volumes %s", volumes())
 	}
 	s.expireLocks()
+	run.killAt("shop-web: take the lock") // after both copies
+	s.expireLocks()
+	mustShell(t, "echo later >"+source+"/later")
 	if run.apply(""); volumes() != "shop-a1 shop-web-cache shop-b1" || s.has("shop-web") != nil {
 		t.Errorf("there are the volumes %q (%v)", volumes(), s.has("shop-web"))
 	}
-	s.prints("shop-web", "touch /dev/shm/running; cmp /a/file /b/file && md5sum </b/file; stat -c %u:%g /a/file /b/file", sum+"\n7:8\n7:8")
+	s.prints("shop-web", "touch /dev/shm/running; cmp /a/file /b/file && md5sum </b/file; stat -c %u:%g /a/file /b/file; cat /a/later",
+		sum+"\n7:8\n7:8\nlater")
 
 	mustShell(t, "rm "+run.w.Dir+"/good.tar")
 	run.apply(config(`import_from = "good.tar", size = "200MiB"`))

@@ -30,6 +30,9 @@ func (c *converter) addHostPath(m mount, source string) {
 		if device["propagation"] = "slave"; strings.HasSuffix(how, "shared") {
 			c.ignore("the propagation "+how, "mounts of the server reach the service, but those of the service stay inside")
 		}
+		if m.ReadOnly {
+			c.ignore(":ro at "+m.Target, "with "+how+", it doesn't hold for what the server mounts there later")
+		}
 	}
 	if options.Recursive != "" && options.Recursive != "enabled" && options.Recursive != "readonly" {
 		c.ignore("bind.recursive", "")

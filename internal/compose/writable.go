@@ -35,7 +35,9 @@ func (c *converter) addMountedFile(m mount, name, local string, mode renderer.Mo
 	if c.AsBefore || c.App.Replicas > 1 || !c.isData(name) {
 		f := renderer.File{Path: m.Target, ForUser: !m.ReadOnly, ReadOnly: m.ReadOnly}
 		if mode.Private() && !c.AsBefore {
-			f.Mode, f.ForUser = 0o600|int(mode.FileMode&0o100), true
+			if f.Mode, f.ForUser = int(mode.Perm()), true; c.config.User == "" { // as in a folder
+				f.UID, f.GID = mode.UID, mode.GID
+			}
 		}
 		c.addFile(m.key, local, f)
 		if !m.ReadOnly && MayBeData(m.Target) && c.App.Replicas > 1 {

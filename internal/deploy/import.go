@@ -68,7 +68,9 @@ func (s Stack) importAll(ctx context.Context, e *rollout.Engine) (warnings []pla
 			if err := toolbox.Use(ctx, e.Instances(), at, func(tools *toolbox.Toolbox) error { return c.run(ctx, tools) }); err != nil {
 				return fmt.Errorf("%s, for volume %s: %w", i.From, c.into.Final, retry.ExplainCancel(err))
 			}
-			warnings = append(warnings, c.warnings()...)
+			if n := c.progress.Devices; n > 0 {
+				warnings = append(warnings, plan.Warning{Title: "Check the import", Text: fmt.Sprintf("%d device files of %s were left out.", n, i.From)})
+			}
 		}
 		return nil
 	})
@@ -112,6 +114,9 @@ func (c *copying) run(ctx context.Context, tools *toolbox.Toolbox) error {
 			c.log(ctx, c.String(), nil)
 		}
 	}
+	if lines.Err() == nil && c.progress.Entries == 0 {
+		return errors.New("it is empty. If it is a dataset or a share, mount it. To start without data, remove import_from")
+	}
 	return lines.Err()
 }
 
@@ -144,14 +149,4 @@ func (c *copying) String() string {
 		size += " of " + humanize.IBytes(uint64(c.progress.Total))
 	}
 	return fmt.Sprintf("volume %s has %s, in %d files and folders", c.into.Final, size, c.progress.Entries)
-}
-
-func (c *copying) warnings() []plan.Warning {
-	switch {
-	case c.progress.Entries == 0:
-		return []plan.Warning{{Title: "Check the import", Text: fmt.Sprintf("%s is empty, and so is volume %s.", c.From, c.into.Final)}}
-	case c.progress.Devices > 0:
-		return []plan.Warning{{Title: "Check the import", Text: fmt.Sprintf("%d device files of %s were left out.", c.progress.Devices, c.From)}}
-	}
-	return nil
 }

@@ -107,6 +107,9 @@ func (s Stack) finish(ctx context.Context, e *rollout.Engine, layout network.Lay
 	}
 	errs = append(errs, connect(ctx, e, s.Network, layout, true))
 	store := e.Volumes(pools)
+	if !done && len(s.Imports) > 0 {
+		errs = append(errs, store.DeletePartials(ctx, s.Network.Owner))
+	}
 	volumes, err := store.OfOwner(ctx, s.Network.Owner)
 	for name, v := range volumes {
 		if !done {

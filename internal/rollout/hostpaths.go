@@ -31,6 +31,7 @@ func placeAt(s site.Site, a renderer.App, spec renderer.Spec, node string) toolb
 	if at.Config, at.Devices = s.Expand(spec); s.Mode == fleet.Cluster {
 		at.Node = node
 	}
+	maps.DeleteFunc(at.Config, func(key, _ string) bool { return app.IsLimit(key) && s.Rules.Config[key] == "" }) // unless the project requires it
 	return at
 }
 
@@ -46,6 +47,8 @@ func fitHostPaths(ctx context.Context, r *run) error {
 		switch err := toolbox.Use(ctx, r.instances, at, func(tools *toolbox.Toolbox) error { return c.Fit(ctx, tools) }); {
 		case err == nil:
 			rep.want.Spec.Devices = c.Devices
+		case errors.Is(err, toolbox.ErrNoLauncher):
+			r.warn("Mounts not checked", "%s. So the server's folders lack the file systems below them, and with :ro their owners.", err)
 		case ctx.Err() != nil || retry.Temporary(err):
 			return r.unchanged(nil, "look at its paths on the server", err)
 		default:

@@ -235,7 +235,7 @@ func (c *change) entry(s *step, prior entry) entry {
 
 // notices returns the warnings about a plan with changes.
 func (c *change) notices() []plan.Warning {
-	var all []plan.Warning
+	all := c.modeNotices()
 	notes := c.project.Notes
 	if c.state == nil {
 		notes = append(slices.Clone(notes), compose.Everywhere())

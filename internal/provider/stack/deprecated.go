@@ -54,6 +54,29 @@ func (d *draft) keepsFilesInInstances(known memory) bool {
 	})
 }
 
+// modeNotices names the files that lose their readers when a stack of 4a513180 is first replaced.
+func (c *change) modeNotices() (all []plan.Warning) {
+	for _, s := range c.steps {
+		if s.before == nil || s.before.Options || c.withoutOptions {
+			continue
+		}
+		var paths []string
+		for _, v := range s.want.App.Volumes {
+			paths = append(paths, each(compose.PrivatePaths(v.Common), func(name string) string { return v.Path + name })...)
+		}
+		for _, f := range s.want.App.Files {
+			if f.ForUser && f.Permissions()&0o004 == 0 {
+				paths = append(paths, f.Path)
+			}
+		}
+		if len(paths) > 0 {
+			all = append(all, plan.Warning{Title: "Files become private", Text: fmt.Sprintf("as in Docker, other users in service %s can no longer read %s. "+
+				"If they must, run `chmod o+rX` on the local files first.", s.name, inventory.Joined(paths))})
+		}
+	}
+	return all
+}
+
 // checkHome refuses to put an empty volume in the place of a home folder. For ~ in an included file, 4a513180 has mounted a folder of the server.
 func (l *live) checkHome(service string, before renderer.App, v renderer.Volume) error {
 	folder := l.project.Folders[v.Common.Key]

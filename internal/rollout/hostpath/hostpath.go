@@ -46,8 +46,8 @@ func (c Container) Fit(ctx context.Context, tools *toolbox.Toolbox) error {
 func (c Container) fitFolder(ctx context.Context, tools *toolbox.Toolbox, name string) error {
 	source := c.Devices[name]["source"]
 	found, err := tools.Look(ctx, source)
-	vanished := c.Old != nil && c.Old.OwnDevices[name]["source"] == source // more likely a share that is not mounted
-	if errors.Is(err, toolbox.ErrMissing) && c.Paths[name] == renderer.CreatedFolder && !vanished {
+	had := c.Old != nil && c.Old.OwnDevices[name]["source"] == source // if it is missing now, a share is probably not mounted
+	if errors.Is(err, toolbox.ErrMissing) && c.Paths[name] == renderer.CreatedFolder && !had {
 		if err := tools.Create(ctx, source); err != nil {
 			return fmt.Errorf("%w, and could not be created: %w", toolbox.ErrMissing, err)
 		}
@@ -56,6 +56,10 @@ func (c Container) fitFolder(ctx context.Context, tools *toolbox.Toolbox, name s
 	}
 	if err != nil {
 		return err
+	}
+	if had && len(found.FileSystems) > 1 && c.Old.OwnDevices[name][app.KeyFitted] == "" && c.Old.OwnDevices[name]["readonly"] == "" {
+		c.Warn("Files may be hidden", "the service now sees the file systems below %[1]s, such as %[2]s. They cover what it has written there before. "+
+			"To see that, run `mount --bind %[1]s FOLDER` on the server.", source, path.Join(source, found.FileSystems[1].Path))
 	}
 	return c.arrange(name, found)
 }
@@ -111,7 +115,7 @@ func (c Container) advice() string {
 
   overrides = { %[1]q = { config = { "security.privileged" = "true" } } }
 
-To give it only user and group 1000, which is safer, set:
+If the service runs as the user who owns the share, such as 1000, this is safer:
 
   overrides = { %[1]q = { config = { "raw.idmap" = "both 1000 1000" } } }
 

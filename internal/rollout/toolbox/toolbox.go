@@ -46,6 +46,9 @@ type Toolbox struct {
 	maps      map[string]bool // whether a kind of file system has ID-mapped mounts
 }
 
+// ErrNoLauncher means that a toolbox has no program.
+var ErrNoLauncher = errors.New("this build of the provider has no launcher")
+
 func nameOf(owner string) string { return "homelab-ops-toolbox-" + owner }
 
 // Remove deletes the toolbox that a killed apply may have left.
@@ -90,7 +93,7 @@ func (t *Toolbox) start(ctx context.Context) error {
 	}
 	program := binary.For(raw.Architecture)
 	if program == "" {
-		return fmt.Errorf("this build of the provider has no launcher for %s", raw.Architecture)
+		return fmt.Errorf("%w for %s", ErrNoLauncher, raw.Architecture)
 	}
 	if err := t.instances.PushFile(ctx, t.name, renderer.File{Path: launcher.Toolbox, Content: program, Mode: 0o755}); err != nil {
 		return err

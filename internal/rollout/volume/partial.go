@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
@@ -17,7 +16,11 @@ import (
 
 // A volume that is filled from elsewhere has another name until it is complete, so that no apply can use a part of its data.
 
-const partialPrefix = "homelab-ops-partial-"
+const (
+	partialPrefix = "homelab-ops-partial-"
+	// unusedKey marks such a volume until its first instance is created. After a kill, its source may change, so the next apply fills it again.
+	unusedKey = app.TagPrefix + "unused"
+)
 
 // Partial is a volume that is being filled.
 type Partial struct {
@@ -66,17 +69,17 @@ func (s *Store) createPartial(ctx context.Context, p Partial) error {
 	if err != nil {
 		return err
 	}
-	config := map[string]string{app.KeyRun: s.Run, "initial.mode": "0755"}
+	config := map[string]string{app.KeyRun: s.Run, unusedKey: "true", "initial.mode": "0755"}
 	maps.Copy(config, p.Config)
 	excludeSnapshotsFromSize(config, fleet.Find(pools, p.Pool))
 	return s.at(p.Place).CreateStoragePoolVolume(ctx, p.Pool, incus.StorageVolume{Name: p.Name(), Description: "volume " + p.Final, Config: config})
 }
 
-// DeletePartials deletes what a killed apply has left of FillAll for a stack.
+// DeletePartials deletes the volumes of FillAll that a stack has not come to use.
 func (s *Store) DeletePartials(ctx context.Context, owner string) error {
 	all, err := s.taggedWith(ctx, owner)
 	for _, v := range all {
-		if strings.HasPrefix(v.Name, partialPrefix) {
+		if v.Config[unusedKey] != "" {
 			err = errors.Join(err, s.delete(ctx, s.at(v.Place), v.Pool, v.Name))
 		}
 	}

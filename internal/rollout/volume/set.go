@@ -170,6 +170,7 @@ func (s *Set) provide(ctx context.Context, v Volume) error {
 	}
 	put.Config = app.Current(put.Config)
 	maps.Copy(put.Config, s.tags(v))
+	delete(put.Config, unusedKey)
 	larger, err := grows(v.Want, have)
 	if err != nil {
 		return fmt.Errorf("%w: %w", inventory.ErrRefused, err)
