@@ -47,7 +47,7 @@ var mayImport = map[string][]string{
 	"rollout/volume":        {"app", "incus", "renderer", "fleet", "rollout/inventory", "rollout/retry", "rollout/plan", "rollout/site"},
 	"rollout/site":          {"app", "version", "incus", "renderer", "fleet", "rollout/boot", "rollout/inventory", "rollout/plan", "rollout/project"},
 	"rollout/preflight":     {"app", "version", "incus", "renderer", "fleet", "rollout/"},
-	"rollout/publish":       {"app", "incus", "rollout/inventory", "rollout/retry"},
+	"rollout/publish":       {"app", "launcher", "incus", "rollout/inventory", "rollout/retry"},
 	"rollout/traffic":       {"app", "incus", "renderer", "rollout/inventory", "rollout/health", "rollout/retry", "rollout/publish"},
 	"rollout/settings": {
 		"app", "incus", "renderer", "rollout/boot", "rollout/container", "rollout/health", "rollout/image", "rollout/inventory", "rollout/plan",

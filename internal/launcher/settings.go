@@ -74,7 +74,11 @@ const (
 	Exec      = "exec" // runs its arguments like the main process
 	PostStart = "post_start"
 	PreStop   = "pre_stop"
+	Connect   = "connect" // tries a TCP connection to ADDRESS:PORT
 )
+
+// NoAnswer is the exit status of Connect if the connection fails.
+const NoAnswer = 3
 
 // Hooks returns the hooks for the command PostStart or PreStop.
 func (o Options) Hooks(command string) []Hook {

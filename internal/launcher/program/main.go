@@ -54,6 +54,8 @@ func run(arguments []string) error {
 		return start(s)
 	case len(arguments) > 1 && arguments[0] == launcher.Exec:
 		return become(s, arguments[1:])
+	case len(arguments) == 2 && arguments[0] == launcher.Connect:
+		return connect(arguments[1])
 	case len(arguments) == 2 && (arguments[0] == launcher.PostStart || arguments[0] == launcher.PreStop):
 		if n, err := strconv.Atoi(arguments[1]); err == nil && n >= 0 && n < len(s.Hooks(arguments[0])) {
 			return runHook(s, s.Hooks(arguments[0])[n])
