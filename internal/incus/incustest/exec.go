@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -221,6 +222,16 @@ func (s *Server) execute(op *operation) {
 
 // command runs a command with OnRun if it is set, otherwise with OnExec.
 func (s *Server) command(ctx context.Context, command Command, streams Streams) (int, error) {
+	if c := command.Command; len(c) == 3 && c[0] == launcher.Path && c[1] == launcher.Connect {
+		if to, err := netip.ParseAddrPort(c[2]); err == nil && s.OnConnect != nil {
+			conn, err := s.OnConnect(command.Instance, to.Addr().String(), int(to.Port()))
+			if err != nil {
+				return launcher.NoAnswer, nil
+			}
+			_ = conn.Close()
+		}
+		return 0, nil
+	}
 	if s.OnRun != nil {
 		return s.OnRun(ctx, command, streams)
 	}

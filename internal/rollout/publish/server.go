@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"net/netip"
 	"slices"
 
@@ -19,7 +18,7 @@ import (
 type Incus interface {
 	Project() string
 	UseTarget(member string) *incus.Client
-	PortForward(ctx context.Context, instance, address string, port int) (net.Conn, error)
+	ExecInstance(ctx context.Context, name string, post incus.ExecPost) (incus.ExecResult, error)
 	GetServer(ctx context.Context) (*incus.Server, error)
 	GetNetwork(ctx context.Context, name string) (*incus.Network, error)
 	GetNetworks(ctx context.Context) ([]incus.Network, error)

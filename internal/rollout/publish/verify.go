@@ -2,7 +2,6 @@ package publish
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -11,30 +10,29 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
 // connectLimit is the time for one connection, with the process that Incus starts for it.
-const connectLimit = 5 * time.Second
+const connectLimit = 10 * time.Second
 
-var errSilent = errors.New("no answer")
-
-// connect opens a connection from within an instance, and closes it again.
-func (p *Publisher) connect(ctx context.Context, i *inventory.Instance, address string, port int) error {
-	ctx, stop := context.WithTimeoutCause(ctx, connectLimit, errSilent)
+// connect has the launcher of an instance try a connection. It returns the exit status, or -1. The API port-forward of Incus 7.0.2 is only
+// for an instance's own addresses.
+func (p *Publisher) connect(ctx context.Context, i *inventory.Instance, address string, port int) int {
+	ctx, stop := context.WithTimeout(ctx, connectLimit)
 	defer stop()
-	conn, err := p.env.Incus.PortForward(ctx, i.Name, address, port)
+	result, err := p.env.Incus.ExecInstance(ctx, i.Name, incus.ExecPost{Command: []string{launcher.Path, launcher.Connect, fmt.Sprint(address, ":", port)}})
 	if err != nil {
-		return errors.Join(err, context.Cause(ctx))
+		return -1
 	}
-	_ = conn.Close()
-	return nil
+	return result.ExitCode
 }
 
-// gateway returns the managed bridge of a container, and the server's IPv4 address on it if bindings has read that.
+// gateway returns the managed bridge of a container with a launcher, and the server's IPv4 address on it if bindings has read that.
 func (p *Publisher) gateway(i *inventory.Instance) (bridge string, address netip.Addr) {
 	bridge = inventory.ManagedNetwork(i.Devices)
-	if network := p.server.networks[bridge]; network != nil && network.Type == "bridge" && !i.VM {
+	if network := p.server.networks[bridge]; network != nil && network.Type == "bridge" && i.Config[launcher.Key] != "" {
 		prefix, _ := netip.ParsePrefix(network.Config["ipv4.address"])
 		address = prefix.Addr()
 	}
@@ -45,7 +43,7 @@ func (p *Publisher) gateway(i *inventory.Instance) (bridge string, address netip
 // bridge empties.
 func (p *Publisher) wake(ctx context.Context, i *inventory.Instance) {
 	if _, gateway := p.gateway(i); gateway.IsValid() {
-		_ = p.connect(ctx, i, gateway.String(), 53) // a refusal does as well
+		p.connect(ctx, i, gateway.String(), 53) // a refusal does as well
 	}
 }
 
@@ -85,9 +83,8 @@ func (p *Publisher) verify(ctx context.Context, i *inventory.Instance, port app.
 	}
 	clock := p.env.Reader.Clock
 	for end := clock.Now().Add(natDelay); ; {
-		err := p.connect(ctx, i, address.String(), port.Listen)
-		failed := errors.Is(err, errSilent) || errors.Is(err, incus.ErrPortClosed)
-		if !failed || p.connect(ctx, i, i.IPv4, port.Target) != nil { // the health checks report a port on which nothing listens
+		// The health checks report a port on which nothing listens.
+		if p.connect(ctx, i, address.String(), port.Listen) != launcher.NoAnswer || p.connect(ctx, i, i.IPv4, port.Target) != 0 {
 			return ""
 		}
 		if clock.Now().After(end) {
