@@ -106,7 +106,8 @@ func TestOfficialImportIsCompleteOrAbsent(t *testing.T) {
 	sum := mustShell(t, fmt.Sprintf(`cd %s; head -c 30M /dev/urandom >file; chown 7:8 file; tar --xattrs -cf %s/good.tar .; md5sum <file
 cd %[2]s; head -c 1M good.tar >cut.tar`, source, run.w.Dir))
 	config := func(second string, more ...string) string {
-		return s.provider() + stack("shop", append(more, fmt.Sprintf("volumes = { a1 = { import_from = %q }, b1 = { pool = %q, %s } }", source, pool, second))...)
+		more = append(more, fmt.Sprintf("volumes = { a1 = { import_from = %q }, b1 = { pool = %q, %s } }", source, pool, second))
+		return s.provider() + stack("shop", more...)
 	}
 	volumes := func() string {
 		list := func(pool string) string {

@@ -289,7 +289,7 @@ func (o *faultTest) damageOfWebAndKeeper() (all []string) {
 	}
 	volumes, err := o.Incus(o.t.Context(), "storage", "volume", "list", o.Pool(), "type=custom", "--format", "csv", "--columns", "n", "--project", o.project)
 	o.do(err)
-	// The updates go back and forth, so the restore point of the version that runs again stays too.
+	// The updates alternate, so the restore point of the version that runs again stays too.
 	generation, err := o.Incus(o.t.Context(), "config", "get", "keeper", app.KeyGeneration, "--project", o.project)
 	o.do(err)
 	last, err := strconv.Atoi(strings.TrimSpace(generation))

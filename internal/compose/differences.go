@@ -30,7 +30,8 @@ var Differences = []Difference{
 		func(s Service, _ types.ServiceConfig) bool { return s.App.Container.Options.Dropped != 0 },
 	},
 	{
-		"owner", "A relative folder, and a new volume at a path that the image lacks, belong to the service's user. If they start empty, they may be writable for all.",
+		"owner", "A relative folder, and a new volume at a path that the image lacks, belong to the service's user. " +
+			"If they start empty, they may be writable for all.",
 		func(s Service, _ types.ServiceConfig) bool { return len(s.App.Volumes) > 0 },
 	},
 	{

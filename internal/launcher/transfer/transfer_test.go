@@ -57,7 +57,7 @@ func listing(t *testing.T, folder string) (lines []string) {
 		stat, tag := info.Sys().(*syscall.Stat_t), make([]byte, 3)
 		link, _ := os.Readlink(at)
 		_, _ = unix.Lgetxattr(at, "user.tag", tag)
-		lines = append(lines, fmt.Sprintln(at[len(folder):], info.Mode(), stat.Uid, stat.Gid, stat.Nlink, stat.Mtim, link, tag, content))
+		lines = append(lines, fmt.Sprintln(at[len(folder):], info.Mode(), stat.Uid, stat.Gid, stat.Nlink, stat.Mtim, link, string(tag), string(content)))
 		return err
 	}))
 	return lines

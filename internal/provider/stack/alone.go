@@ -36,7 +36,8 @@ func (s *step) keepsImage() bool {
 // copiesFiles reports whether the provider may change a volume of the service. Only a restore point can undo that.
 func (s *step) copiesFiles() bool {
 	now := shortDigests(s.service.Keys)
-	return len(s.want.App.Volumes) > 0 && (now["files"] != s.before.Keys["files"] || now["volumes"] != s.before.Keys["volumes"] || now["modes"] != s.before.Keys["modes"])
+	return len(s.want.App.Volumes) > 0 &&
+		slices.ContainsFunc([]string{"files", "volumes", "modes"}, func(key string) bool { return now[key] != s.before.Keys[key] })
 }
 
 // changesIDs reports whether the volumes of the service may need other settings, which Incus changes only while nothing uses them.

@@ -80,7 +80,7 @@ func (d *draft) access(at compose.Segment) network.Access {
 	return network.Access{Networks: at.Networks, Internal: at.Internal, Address: at.Address, Exact: exact}
 }
 
-// member returns a service as a member of its bridge. Its aliases lead to the instance first.
+// member returns a service as a member of its bridge. Its aliases resolve to the instance first.
 func (r *record) member(first string) network.Member {
 	m := network.Member{App: r.Config.App.Name, Bridge: r.Summary.Bridge, Access: r.Access, Names: map[string]string{first: first}}
 	for n := 1; n < r.Config.Replicas.Count; n++ {

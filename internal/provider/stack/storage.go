@@ -99,7 +99,7 @@ func (l *live) planStorage() error {
 	mounted := map[string]renderer.Volume{}
 	for _, want := range l.stack.Services {
 		for _, v := range want.App.Volumes {
-			if v.Common != nil && want.Replicas.Count > 0 && !(v.ReadOnly && l.isWritten(v.Common.Name())) {
+			if v.Common != nil && want.Replicas.Count > 0 && (!v.ReadOnly || !l.isWritten(v.Common.Name())) {
 				mounted[l.keys.written[v.Common.Name()]] = v
 			}
 		}
@@ -118,7 +118,7 @@ func (l *live) planStorage() error {
 	return nil
 }
 
-const whereData = "Where the data is"
+const whereData = "Folders and volumes"
 
 // planVolume is planStorage for one volume. folder is the relative path for which it stands, if any.
 func (l *live) planVolume(v renderer.Volume, folder string) error {

@@ -78,7 +78,9 @@ func storeVolume(v renderer.Volume) storedVolume {
 }
 
 func (s storedVolume) load() renderer.Volume {
-	v := renderer.Volume{Name: s.Name, Path: s.Path, Shared: s.Shared, Existing: s.Existing, Mode: s.Mode, ReadOnly: s.ReadOnly, Subpath: s.Subpath, Size: s.Size}
+	v := renderer.Volume{
+		Name: s.Name, Path: s.Path, Shared: s.Shared, Existing: s.Existing, Mode: s.Mode, ReadOnly: s.ReadOnly, Subpath: s.Subpath, Size: s.Size,
+	}
 	if s.Stack != nil {
 		v.Common = &renderer.CommonVolume{Owner: s.Stack.Stack, Key: s.Stack.Key, Empty: s.Stack.Empty, Named: s.Stack.Named, File: s.Stack.File}
 	}

@@ -73,7 +73,8 @@ func restrictions(s site.Site, spec renderer.Spec) []inventory.Problem {
 	}
 	if slices.ContainsFunc(spec.Files, func(f renderer.File) bool { return f.ReadOnly }) {
 		all = append(all, inventory.Problem{
-			Notice: "Compose keys without effect", Err: fmt.Errorf("%s, so root can change its copy of a file with :ro. To avoid this, %s", forbids, allowLowLevel),
+			Notice: "Compose keys without effect",
+			Err:    fmt.Errorf("%s, so root can change its copy of a file with :ro. To avoid this, %s", forbids, allowLowLevel),
 		})
 	}
 	if len(spec.Container.Hosts) > 0 {

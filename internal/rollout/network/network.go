@@ -2,7 +2,7 @@
 //
 // An instance has one network device, because Incus would choose any of several for NAT, and a resolver can't combine name servers. So the
 // services that have the same Compose networks share a bridge. Two bridges with a network in common are peers, in one stack or in two: their
-// firewalls admit each other, and their name servers ask each other. A shared network is only a name, which nobody creates or deletes.
+// firewalls admit each other, and their name servers ask each other. A shared network is only a name, which no apply creates or deletes.
 package network
 
 import (

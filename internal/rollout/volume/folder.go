@@ -104,7 +104,7 @@ func (s *Set) CopyFolders(ctx context.Context) error {
 }
 
 // entry gives a local file or folder to the user of the service. A service that starts as root often becomes the local owner later, as with
-// PUID, so that owner keeps what nobody else could use.
+// PUID, so that owner keeps what no other user could use.
 func (s *Set) entry(name string, mode renderer.Mode) incus.VolumeFile {
 	f := incus.VolumeFile{Path: name, Folder: mode.IsDir(), Mode: int(mode.Perm()), UID: s.UID, GID: s.GID}
 	if s.UID == 0 && (mode.IsDir() || mode.Private()) {
