@@ -98,7 +98,7 @@ func (c *converter) readResolver() {
 			c.App.Container.Hosts = append(c.App.Container.Hosts, renderer.Host{Name: name, Address: address})
 		}
 	}
-	if len(c.project.Services) > 1 {
+	if len(c.project.Services) > 1 || !c.AsBefore && slices.ContainsFunc(c.networksOf(config.Name), c.shared) {
 		for key, values := range map[string][]string{"dns": config.DNS, "dns_search": config.DNSSearch} {
 			if len(values) > 0 {
 				c.ignore(key, "the service asks the stack's network, which knows the other services")

@@ -35,7 +35,7 @@ type Input struct {
 	Overrides map[string]Override
 	// Imported has the keys of the volumes that are filled from elsewhere; see KeyOf. Their folders are not read.
 	Imported []string
-	// AsBefore reads mounts as 4a513180 did: each service has its own copy of a writable file, links are followed, and only Git's modes count.
+	// AsBefore reads the files as 4a513180 did: each service has its own copy of a writable file, links are followed, and only Git's modes count.
 	AsBefore bool
 	Subnet   netip.Prefix // of the main bridge, from ParseSubnet; it overrides the files
 	Overlay  bool         // the stack has an overlay instead of bridges

@@ -43,7 +43,7 @@ func (r *reader) networksOf(name string) []string {
 	if len(keys) == 0 && config.NetworkMode == "" || slices.Contains(r.Overrides[name].Ignore, "networks") {
 		keys = nil
 		for _, other := range r.project.Services {
-			own := slices.DeleteFunc(slices.Collect(maps.Keys(other.Networks)), func(key string) bool { return bool(r.project.Networks[key].External) })
+			own := slices.DeleteFunc(slices.Collect(maps.Keys(other.Networks)), r.shared)
 			if keys = append(keys, own...); len(own) == 0 {
 				keys = slices.AppendSeq(keys, maps.Keys(other.Networks))
 			}
@@ -51,11 +51,20 @@ func (r *reader) networksOf(name string) []string {
 		if r.internal(keys) {
 			keys = append(keys, "default")
 		}
+		if keys = slices.Compact(slices.Sorted(slices.Values(keys))); len(keys) > 1 || slices.ContainsFunc(keys, r.shared) {
+			r.note(Differs, "%s: it has no networks of its own, so it joins %s to reach the other services.", name, strings.Join(keys, ", "))
+		}
 	}
 	if len(keys) == 0 {
 		keys = []string{"default"}
 	}
 	return slices.Compact(slices.Sorted(slices.Values(keys)))
+}
+
+// shared reports whether a network has a name that is meant for other stacks too.
+func (r *reader) shared(key string) bool {
+	name := r.project.Networks[key].Name
+	return name != "" && name != r.Name+"_"+key
 }
 
 func (r *reader) internal(keys []string) bool {
@@ -180,6 +189,6 @@ func (r *reader) place(services []Service) {
 func (s *Service) withoutSegment() bool {
 	differs := s.Keys[segmentKey] != ""
 	delete(s.Keys, segmentKey)
-	s.Segment = Segment{}
+	s.Segment, s.Containers = Segment{}, nil // a new name would make Incus set the bridge up again
 	return differs
 }

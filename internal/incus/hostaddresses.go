@@ -1,6 +1,7 @@
 package incus
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -13,6 +14,7 @@ import (
 type HostAddress struct {
 	Address netip.Addr
 	Managed bool // its interface is a managed bridge
+	Subnet  netip.Prefix
 }
 
 // GetHostAddresses returns the global addresses of the server, or of the cluster member selected with UseTarget. It lacks those of the
@@ -44,7 +46,8 @@ func (c *Client) GetHostAddresses(ctx context.Context) ([]HostAddress, error) {
 		}
 		for _, a := range state.Addresses {
 			if ip, err := netip.ParseAddr(a.Address); err == nil && a.Scope == "global" {
-				all = append(all, HostAddress{ip, at >= 0})
+				subnet, _ := netip.ParsePrefix(a.Address + "/" + a.Netmask)
+				all = append(all, HostAddress{ip, at >= 0, cmp.Or(subnet, netip.PrefixFrom(ip, ip.BitLen()))})
 			}
 		}
 	}

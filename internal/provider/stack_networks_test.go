@@ -127,6 +127,7 @@ func TestSubnetOfAStack(t *testing.T) {
 	blog.compose("services: {web: {SERVICE" + ipam)
 	mentions(t, blog.plan(blog.config).diagnostics, "Subnet is in use", "takes a free subnet")
 	blog.mustApply(blog.config)
+	says(t, blog.apply(with(blog.config, "subnet", "172.30.5.0/24")), "Change refused", "because 172.30.5.0/24 was in use")
 
 	moved := with(s.config, "subnet", "172.30.6.0/24")
 	mentions(t, s.plan(moved).diagnostics, "ipv4_address 172.30.5.9 of web")

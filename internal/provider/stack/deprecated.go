@@ -14,6 +14,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
@@ -43,6 +44,11 @@ func (d *draft) asBefore(state *model, known memory) *change {
 	if len(waiting) > 0 {
 		c.warn("Compose keys not yet in effect", "an earlier provider has created the instances, and has ignored %s. "+
 			"These keys take effect with the next update that replaces a service. To start one, add any variable to a service.", strings.Join(waiting, ", "))
+	}
+	moves := func(s compose.Service) bool { return s.Segment.Index > 0 || s.Segment.Gateway.IsValid() }
+	if slices.ContainsFunc(d.project.Services, moves) {
+		c.warn("Compose keys not yet in effect", "that update moves the services to new bridges. If the server has a firewall, allow the bridges %s* now. "+
+			"A subnet with fixed addresses must be free by then.", network.Prefix)
 	}
 	return c
 }

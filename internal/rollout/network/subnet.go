@@ -38,7 +38,7 @@ func (n Network) readUses(ctx context.Context, server Incus) (all uses, err erro
 	addresses, _ := server.GetHostAddresses(ctx) // a client may not be allowed to see them, and an interface may just have gone
 	for _, a := range addresses {
 		if !a.Managed && n.Uplink == "" {
-			all = append(all, use{netip.PrefixFrom(a.Address, a.Address.BitLen()), "the server's address " + a.Address.String()})
+			all = append(all, use{a.Subnet, "the server's address " + a.Subnet.String()})
 		}
 	}
 	return all, nil
@@ -79,7 +79,11 @@ const subnetAdvice = "The argument subnet chooses another one"
 // free it first.
 func (n Network) Check(ctx context.Context, server Incus, l Layout) (conflicts []string, err error) {
 	for _, b := range l.Bridges() {
-		if _, err := server.GetNetwork(ctx, n.On(b).Name()); n.Uplink != "" || !errors.Is(err, incus.ErrNotFound) {
+		switch have, err := server.GetNetwork(ctx, n.On(b).Name()); {
+		case err == nil && l.exact(b) && gatewayOf(*have).IsValid() && gatewayOf(*have) != b.Gateway:
+			return nil, fmt.Errorf("%w: bridge %s has got %s, because %s was in use. To get that subnet, destroy the stack, which keeps its volumes, "+
+				"and apply again. %s", inventory.ErrRefused, have.Name, gatewayOf(*have).Masked(), b.Gateway.Masked(), subnetAdvice)
+		case n.Uplink != "" || !errors.Is(err, incus.ErrNotFound):
 			continue
 		}
 		project, err := server.GetProject(ctx, n.Project)
