@@ -89,7 +89,9 @@ docker exec -w /library photos-web-1 sh -c 'mkdir -m 2750 a empty; for n in $(se
 	want = here()
 	run.destroy()
 	mustShell(t, "cd "+folder+"; export INCUS_DIR="+s.Server().Dir+"\n"+block(4))
-	there(block(5) + "docker compose up --wait")
+	unpack, start, _ := strings.Cut(block(5), "docker compose")
+	mustShell(t, "cd "+folder+"; "+unpack+"true") // the tar of Docker's server is busybox, which drops the times of folders and links
+	there("docker compose" + start + "docker compose up --wait")
 	same("back in Docker", inDocker(), want)
 }
 
