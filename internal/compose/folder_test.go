@@ -20,6 +20,8 @@ func TestFileThatComposeWouldAlsoReadIsNamed(t *testing.T) {
 func TestHomeFolderInAnIncludedFileIsAVolume(t *testing.T) {
 	p := load(t, input(t, files{"compose.yaml": "include: [more.yaml]", "more.yaml": web("volumes: ['~/Pictures:/pictures']")["compose.yaml"]}))
 	equal(t, "folders", p.Folders, map[string]string{"dir-home-pictures": "~/Pictures"})
+	p = load(t, input(t, files{"compose.yaml": "include: [more.yaml]", "more.yaml": web("volumes: ['~/a:/a', '~/a/b:/b']")["compose.yaml"]}))
+	equal(t, "paths of the server for nested folders", len(p.Services[0].App.HostPaths), 2)
 }
 
 func TestUnsetVariableInAMountIsNamedWithItsLine(t *testing.T) {

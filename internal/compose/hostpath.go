@@ -61,13 +61,19 @@ func (c *converter) withTilde(source string) string {
 	if err != nil || c.AsBefore {
 		return source
 	}
+	result := source
 	for _, v := range c.values {
 		if len(v.path) < 4 || v.path[2] != "volumes" {
 			continue
 		}
-		if written, _, _ := strings.Cut(c.substituted(v.text), ":"); strings.HasPrefix(written, "~") && filepath.Join(home, written[1:]) == source {
-			return written
+		written, _, _ := strings.Cut(c.substituted(v.text), ":")
+		switch other := filepath.Join(home, strings.TrimPrefix(written, "~")); {
+		case !strings.HasPrefix(written, "~"):
+		case other == source:
+			result = written
+		case strings.HasPrefix(other, source+"/"), strings.HasPrefix(source, other+"/"):
+			return source // nested folders can't be volumes, and 4a513180 runs them as paths of the server
 		}
 	}
-	return source
+	return result
 }
