@@ -196,7 +196,7 @@ func removeBridge(ctx context.Context, bridge string) error {
 			continue // no such table
 		}
 		chains, others := 0, 0
-		for line := range strings.Lines(string(table)) {
+		for _, line := range slices.Backward(strings.Split(string(table), "\n")) { // later chains jump to that of an ACL
 			words := strings.Fields(line)
 			if len(words) < 2 || words[0] != "chain" {
 				continue

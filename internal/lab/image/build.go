@@ -97,7 +97,7 @@ func (b Builder) Build(ctx context.Context, recipe Recipe) (Image, error) {
 // BuildAll builds all images that aren't cached, except those with cloud-init, a Go module or Kubernetes: they take long, and few tests use them.
 func (b Builder) BuildAll(ctx context.Context) error {
 	for _, recipe := range slices.Concat(Recipes(), Officials(), []Recipe{Bindfs()}) {
-		if recipe.CloudInit || recipe.Module != "" || recipe.Kubernetes != nil {
+		if recipe.CloudInit || recipe.Module != "" || recipe.Conda != "" || recipe.Kubernetes != nil {
 			continue
 		}
 		if _, err := b.Build(ctx, recipe); err != nil {
@@ -187,6 +187,11 @@ func (b Builder) build(ctx context.Context, recipe Recipe, directory string) (Im
 	}
 	if recipe.Module != "" {
 		if err := install(ctx, root, recipe.Module); err != nil {
+			return Image{}, err
+		}
+	}
+	if recipe.Conda != "" {
+		if err := b.addConda(ctx, root, recipe.Conda); err != nil {
 			return Image{}, err
 		}
 	}

@@ -34,6 +34,8 @@ type Recipe struct {
 	CloudInit bool `json:",omitempty"`
 	// Module, if set, is a Go program (PACKAGE@VERSION) to install in /usr/bin. BuildAll skips such images, because they take minutes.
 	Module string `json:",omitempty"`
+	// Conda, if set, is a program of conda-forge (NAME=VERSION) to install in /usr/bin. Only BuildMatching builds such an image.
+	Conda string `json:",omitempty"`
 	// LocaleArchive, if set, is the file into which the locale en_US.UTF-8 is compiled. See withLocale.
 	LocaleArchive string `json:",omitempty"`
 	// Official, if set, makes this a container image for the lab's registry, without init and Service.
