@@ -154,9 +154,9 @@ setup: launcher ## install the packages that tests and the demo need (Debian 12 
 	@tools/setup
 
 .PHONY: launcher
-launcher: ## build the program that the provider puts into containers; go build and go test need it
+launcher: ## build the programs that the provider puts into containers; go build and go test need them
 	@tools/launcher
 
 .PHONY: clean
 clean: ## delete build output
-	rm -rf bin dist internal/launcher/binary/built/launcher-*
+	rm -rf bin dist internal/launcher/binary/built/launcher-* internal/backup/binary/built/agent-*

@@ -57,17 +57,21 @@ var mayImport = map[string][]string{
 		"app", "renderer", "rollout/health", "rollout/instance", "rollout/inventory", "rollout/plan", "rollout/retry", "rollout/traffic", "rollout/volume",
 	},
 	"rollout/restore": {
-		"app", "version", "incus", "renderer", "fleet", "rollout/instance", "rollout/inventory", "rollout/plan", "rollout/volume",
+		"app", "version", "incus", "renderer", "fleet", "rollout/instance", "rollout/inventory", "rollout/plan", "rollout/retry", "rollout/volume",
 	},
 	"rollout/upgrade": {
 		"app", "incus", "renderer", "fleet", "rollout/instance", "rollout/inventory", "rollout/members", "rollout/mount", "rollout/plan", "rollout/retry",
 		"rollout/restore", "rollout/site", "rollout/traffic", "rollout/volume",
 	},
-	"deploy":  {"app", "incus", "launcher", "renderer", "rollout", "rollout/"},
-	"connect": {"incus", "registry", "renderer/probe", "rollout", "rollout/"},
+	"deploy":         {"app", "incus", "launcher", "renderer", "rollout", "rollout/"},
+	"backup":         {"app", "backup", "incus", "launcher/binary", "rollout/"}, // the agent contains no engine
+	"backup/install": {"app", "backup", "backup/binary", "fleet", "incus", "renderer", "renderer/generic", "rollout", "rollout/"},
+	"sandbox":        {"app", "fleet", "incus", "renderer", "rollout", "rollout/"},
+	"recovery":       {"app", "backup", "fleet", "incus", "renderer", "rollout", "rollout/", "sandbox", "version"},
+	"connect":        {"incus", "registry", "renderer/probe", "rollout", "rollout/"},
 	"provider": {
 		"provider", "app", "compose", "connect", "deploy", "version", "incus", "renderer", "renderer/", "fleet", "registry", "rollout", "rollout/", "provider/",
-		"launcher",
+		"launcher", "backup", "backup/install", "recovery", "sandbox",
 	},
 	"lab": {"lab", "lab/"},
 }

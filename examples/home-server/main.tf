@@ -7,6 +7,7 @@ terraform {
 # Change these lines.
 locals {
   domain       = "example.net"
+  repository   = "rest:http://nas.lan:8000/homelab"
   media_folder = "/srv/media" # on the Incus server
 }
 
@@ -24,11 +25,34 @@ variable "admin_password" {
   ephemeral   = true
 }
 
+variable "backup_password" {
+  description = "Password that encrypts the backups."
+  type        = string
+  sensitive   = true
+  ephemeral   = true
+}
+
+resource "homelabops_backup" "offsite" {
+  name       = "offsite"
+  repository = local.repository
+  schedule   = "0 1 * * *"
+  keep       = { daily = 7, weekly = 4, monthly = 12 }
+
+  secrets_wo         = { RESTIC_PASSWORD = var.backup_password }
+  secrets_wo_version = 1
+}
+
+locals {
+  # On a new server, add restore = "latest".
+  backup = { to = homelabops_backup.offsite.id, drill_every = "30d" }
+}
+
 resource "homelabops_stack" "vault" {
   name        = "vault"
   files       = ["${path.module}/vault.yaml"]
   variables   = { URL = "https://vault.${local.domain}" }
   follow_tags = true
+  backup      = local.backup
 }
 
 resource "homelabops_stack" "media" {
@@ -36,6 +60,7 @@ resource "homelabops_stack" "media" {
   files       = ["${path.module}/media.yaml"]
   variables   = { MEDIA = local.media_folder }
   follow_tags = true
+  backup      = local.backup
 }
 
 resource "homelabops_stack" "news" {
@@ -43,6 +68,7 @@ resource "homelabops_stack" "news" {
   files       = ["${path.module}/news.yaml"]
   variables   = { URL = "https://news.${local.domain}" }
   follow_tags = true
+  backup      = local.backup
 
   secrets_wo         = { DB_PASSWORD = var.database_password, ADMIN_PASSWORD = var.admin_password }
   secrets_wo_version = 1

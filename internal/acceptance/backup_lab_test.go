@@ -28,7 +28,8 @@ type follower struct {
 }
 
 func newFollower(s *stage) *follower {
-	config, run := s.tutorial(backupGuide)
+	_, run := s.tutorial(backupGuide)
+	config := (&follower{stage: s}).block("terraform", 0)
 	run.w.Env = append(run.w.Env, "TF_VAR_password=s3cret", "INCUS_DIR="+s.Server().Dir, "INCUS_CONF="+s.Server().CLI, "INCUS_PROJECT="+s.project)
 	// The test adds a user and an address for its writer, and shortens the waits.
 	config = strings.NewReplacer(
@@ -39,13 +40,14 @@ func newFollower(s *stage) *follower {
 	return &follower{s, run, s.provider() + config}
 }
 
-// block returns a code block of the guide.
+// block returns a code block of the part of the guide that needs no agent.
 func (r *follower) block(language string, index int) string {
 	text, err := os.ReadFile("../../" + backupGuide)
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	return regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(string(text), -1)[index][1]
+	_, part, _ := strings.Cut(string(text), "\n## Roll back an App")
+	return regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(part, -1)[index][1]
 }
 
 // with returns the configuration with other lines in the place of Miniflux's image.

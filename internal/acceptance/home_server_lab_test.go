@@ -39,6 +39,7 @@ func (v *browser) homeServer(tags *movingTag) string {
 	}
 	return stack("outside") + strings.NewReplacer(
 		`"localhost"`, `"home.test"`, `"caddy:2"`, `"`+tags.address+`/caddy:2"`,
+		"rest:http://nas.lan:8000/homelab", serverFolder(v.cli.t), "0 1 * * *", "@every 9000h",
 		"follow_tags = true", "follow_tags = true\n"+quickStack,
 		`"80:80", "443:443"`, fmt.Sprintf(`"%s:80:80", "%[1]s:443:443"`, v.lan.Server), // other tests have these ports at other addresses
 		"upstreams = {", `upstreams = {
@@ -99,6 +100,8 @@ func TestOfficialHomeServer(t *testing.T) {
 	if after, now := process(), reloads(); after != before || reloaded != 1 || now != 1 {
 		t.Errorf("Caddy was %q and is %q; it has reloaded %d times before the night and %d after, want once for the new site", before, after, reloaded, now)
 	}
+	v.backUp("news")
+	outputHas(t, v.cli.applies(config), "Drill passed")
 	v.cli.settled() // the next night skips the broken build
 	v.cli.destroy()
 	v.must(v.has())

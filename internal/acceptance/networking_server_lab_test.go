@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"regexp"
 	"strings"
 	"sync"
@@ -23,13 +22,8 @@ func changeServer(t *testing.T, script, undo string) {
 	if os.Getenv("HOMELABOPS_LAB_ISOLATED") == "" {
 		t.Fatal("this test changes the server, so it must run in tools/incus7")
 	}
-	run := func(script string) {
-		if out, err := exec.Command("sh", "-ec", script).CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v: %s", script, err, out)
-		}
-	}
-	t.Cleanup(func() { run(undo) })
-	run(script)
+	t.Cleanup(func() { mustShell(t, undo) })
+	mustShell(t, script)
 }
 
 // fromNetworkingGuide returns the first block of code below a heading.

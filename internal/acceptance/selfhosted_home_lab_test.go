@@ -56,7 +56,7 @@ func newHome(t *testing.T, folder string) *home {
 	h.must(os.CopyFS(w.Dir, os.DirFS("../../examples")))
 	w.Dir = filepath.Join(w.Dir, folder)
 	w.Env = []string{"HOMELABOPS_ADDRESS=unix://" + h.Socket(), "HOMELABOPS_PROJECT=" + h.project}
-	for _, name := range []string{"admin_password", "cluster_password", "database_password", "secret_key"} {
+	for _, name := range []string{"admin_password", "backup_password", "cluster_password", "database_password", "secret_key"} {
 		w.Env = append(w.Env, "TF_VAR_"+name+"="+homePassword)
 	}
 	text, err := os.ReadFile(filepath.Join(w.Dir, "main.tf"))

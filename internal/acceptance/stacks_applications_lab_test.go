@@ -178,6 +178,7 @@ const wikiFailure = `    command:
 type wiki struct {
 	*stage
 	attempts     int
+	failed       int                 // in the last writeDuring
 	acknowledged map[string][]string // titles by the release that has saved them
 }
 
@@ -203,8 +204,10 @@ func (w *wiki) write() error {
 func (w *wiki) writeDuring(change func()) (rows int, downtime time.Duration) {
 	w.t.Helper()
 	var last time.Time
+	w.failed = 0
 	write := func() error {
 		if err := w.write(); err != nil {
+			w.failed++
 			return err
 		}
 		if rows > 0 {
@@ -277,7 +280,7 @@ func (w *wiki) newRestorePoint(change func()) string {
 
 func (w *wiki) report(what string, rows, lost int, downtime time.Duration) {
 	w.t.Helper()
-	w.t.Logf("%s: %d rows acknowledged, %d lost, %.1f s of downtime", what, rows, lost, downtime.Seconds())
+	w.t.Logf("%s: %d rows acknowledged, %d lost, %d requests failed, %.1f s of downtime", what, rows, lost, w.failed, downtime.Seconds())
 	if lost > 0 {
 		w.t.Errorf("%s: acknowledged rows are lost", what)
 	}
@@ -299,6 +302,16 @@ func TestOfficialStackMediaWikiMigratesUnderAWriter(t *testing.T) {
 
 	run.file("wiki/compose.yaml", wikiProject+wikiFailure)
 	rows, downtime := w.writeDuring(func() {
+		out := run.fails(rehearsed(config(newWiki)))
+		says(t, out, "Error: Rehearsal failed")
+		says(t, out, "found the table mediawiki.block_target")
+	})
+	w.hasSchema(oldSchema)
+	if w.failed > 0 {
+		t.Errorf("%d requests have failed during the rehearsal", w.failed)
+	}
+	w.report("rehearsed migration followed by a failure", rows, w.missing(oldWiki), downtime)
+	rows, downtime = w.writeDuring(func() {
 		out := run.fails(config(newWiki))
 		says(t, out, "Error: Rolled back")
 		says(t, out, "found the table mediawiki.block_target")

@@ -5,6 +5,7 @@ package acceptance_test
 import (
 	"bufio"
 	"fmt"
+	"io"
 	"strings"
 	"syscall"
 	"testing"
@@ -30,6 +31,11 @@ volumes: {db: , media: }
 // killAt applies, and kills the CLI and the provider when the log has a text.
 func (c *cli) killAt(text string) {
 	c.t.Helper()
+	c.signalAt(text, syscall.SIGKILL)
+}
+
+func (c *cli) signalAt(text string, signal syscall.Signal) {
+	c.t.Helper()
 	cmd := c.w.Command(c.t.Context(), "apply", "-auto-approve", "-lock=false")
 	cmd.Env, cmd.SysProcAttr = append(cmd.Env, "TF_LOG_PROVIDER=INFO"), &syscall.SysProcAttr{Setpgid: true}
 	log, err := cmd.StderrPipe()
@@ -39,7 +45,8 @@ func (c *cli) killAt(text string) {
 	defer func() { _ = cmd.Wait() }() // it is killed
 	for lines := bufio.NewScanner(log); lines.Scan(); {
 		if strings.Contains(lines.Text(), text) {
-			_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // if that fails, the checks of the test do too
+			_ = syscall.Kill(-cmd.Process.Pid, signal) // if that fails, the checks of the test do too
+			_, _ = io.Copy(io.Discard, log)
 			return
 		}
 	}

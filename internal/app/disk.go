@@ -26,15 +26,19 @@ func writableDisk(device map[string]string) string {
 	return "disk " + source
 }
 
-// HasDataDisk reports whether the devices include a writable disk that outlives the instance.
-func HasDataDisk(devices map[string]map[string]string) bool {
+// DataDisks describes the writable disks that outlive the instance, in a fixed order.
+func DataDisks(devices map[string]map[string]string) (all []string) {
 	for _, device := range devices {
 		if device["type"] == "disk" && writableDisk(device) != "" {
-			return true
+			all = append(all, writableDisk(device))
 		}
 	}
-	return false
+	slices.Sort(all)
+	return all
 }
+
+// HasDataDisk reports whether there are DataDisks.
+func HasDataDisk(devices map[string]map[string]string) bool { return len(DataDisks(devices)) > 0 }
 
 // OfItsHost reports whether a device mounts a host path. Such a path can have different content on each node.
 func OfItsHost(device map[string]string) bool {

@@ -58,7 +58,7 @@ func (s Stack) importAll(ctx context.Context, e *rollout.Engine) (warnings []pla
 	}
 	var volumes []volume.Partial
 	for _, i := range s.Imports {
-		p := volume.PartialOf(i.Volume, inventory.Place{Pool: cmp.Or(i.Volume.Common.Pool, at.Root()["pool"]), Node: at.Node})
+		p := e.Volumes(nil).PartialOf(i.Volume, inventory.Place{Pool: cmp.Or(i.Volume.Common.Pool, at.Root()["pool"]), Node: at.Node})
 		p.Config[app.KeyImported] = fmt.Sprintf("from %s at %s", i.From, e.Clock.Now().UTC().Format(time.RFC3339))
 		volumes = append(volumes, p)
 	}

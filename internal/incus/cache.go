@@ -14,7 +14,7 @@ const (
 
 // Cached returns a copy of the client that briefly caches the responses of shared reads (see sharedRead). It may miss recent changes,
 // so use it only for refreshes and plans. Terraform refreshes ten resources at a time. Without the cache, each batch would list all
-// instances again.
+// instances again. With nil, the copy has no cache.
 func (c *Client) Cached(now func() time.Time) *Client {
 	copied := *c
 	copied.now = now

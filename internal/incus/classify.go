@@ -18,6 +18,7 @@ var textKinds = []struct {
 	{"already defined on another nic", ErrAddressTaken}, // status 409 alone would mean ErrAlreadyExists
 	{"unique constraint", ErrAlreadyExists},
 	{"already exists", ErrAlreadyExists},
+	{"does not exist on pool", ErrNotFound}, // in a cluster, the deletion of a missing snapshot has status 400
 	{"still in use", ErrInUse},
 	{"used by running instances", ErrInUse},
 	{"instance is busy", ErrBusy},

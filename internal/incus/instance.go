@@ -73,9 +73,13 @@ type InstancesFilter struct {
 
 // InstanceSource is the image of a new instance. The image must already be on the server, see EnsureImage.
 type InstanceSource struct {
-	Type        string `json:"type"`                  // "image" or "none"
+	Type        string `json:"type"`                  // "image", "copy" or "none"
 	Fingerprint string `json:"fingerprint,omitempty"` // fingerprint of a local image
 	Alias       string `json:"alias,omitempty"`       // alias of a local image
+
+	Source            string `json:"source,omitempty"`        // the instance to copy
+	InstanceOnly      bool   `json:"instance_only,omitempty"` // without its snapshots
+	AllowInconsistent bool   `json:"allow_inconsistent,omitempty"`
 }
 
 // InstanceState is the current state of an instance.
@@ -86,6 +90,9 @@ type InstanceState struct {
 	Processes  int64                           `json:"processes"`
 	StartedAt  time.Time                       `json:"started_at"`
 	Network    map[string]InstanceStateNetwork `json:"network"`
+	Memory     struct {
+		Usage int64 `json:"usage"`
+	} `json:"memory"`
 }
 
 // InstanceStateNetwork is a network interface of a running instance. Its key in InstanceState.Network is its name
@@ -116,11 +123,12 @@ type InstanceStatePut struct {
 // Status of an instance. Ready means that it is running and has reported that it is ready. Error means that its cluster
 // member is unreachable.
 const (
-	StatusRunning = "Running"
-	StatusReady   = "Ready"
-	StatusStopped = "Stopped"
-	StatusFrozen  = "Frozen"
-	StatusError   = "Error"
+	StatusRunning  = "Running"
+	StatusReady    = "Ready"
+	StatusStopped  = "Stopped"
+	StatusFrozen   = "Frozen"
+	StatusFreezing = "Freezing"
+	StatusError    = "Error"
 )
 
 // Running reports whether the instance runs. Ready counts as running.

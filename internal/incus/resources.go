@@ -4,6 +4,10 @@ import "context"
 
 // Resources describes the hardware of a server.
 type Resources struct {
+	Memory struct {
+		Used  int64 `json:"used"`
+		Total int64 `json:"total"`
+	} `json:"memory"`
 	GPU struct {
 		Cards []Hardware `json:"cards"`
 	} `json:"gpu"`

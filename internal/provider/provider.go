@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/backup"
 	functions "github.com/homelabops/terraform-provider-homelabops/internal/provider/function"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/nodes"
@@ -102,6 +103,7 @@ func (p *Provider) Resources(context.Context) []func() resource.Resource {
 		func() resource.Resource { return app.NewResource(p.types) },
 		instance.NewResource,
 		stack.NewResource,
+		backup.NewResource,
 	}
 }
 
@@ -109,7 +111,7 @@ func (p *Provider) Resources(context.Context) []func() resource.Resource {
 func (p *Provider) DataSources(context.Context) []func() datasource.DataSource {
 	return []func() datasource.DataSource{
 		func() datasource.DataSource { return app.NewDataSource(p.types) },
-		nodes.NewDataSource, server.NewDataSource, stack.NewHealthSource,
+		nodes.NewDataSource, server.NewDataSource, stack.NewHealthSource, backup.NewDataSource,
 	}
 }
 

@@ -149,6 +149,8 @@ type App struct {
 	Upstreams   map[string]Upstream          // same keys as in the resource's upstreams argument
 	// Restore has the argument restore of each upstream that sets it, by the name of that App.
 	Restore map[string]bool
+	// Backup says how the App is backed up.
+	Backup app.Backup
 	// Owner is the name of the Apps that have their restore points together with this one; empty for none.
 	Owner string
 	// Isolated is set if a firewall keeps clients away from the instances until their ports open.

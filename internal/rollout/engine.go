@@ -33,6 +33,8 @@ type Engine struct {
 	Registry *registry.Client
 	// TokenExpiry is the time at which the server stops accepting the client's token; zero for never.
 	TokenExpiry time.Time
+	// Rehearse starts Apps on a copy of their data, for plan.Policy.Rehearse. It gets the engine that holds their locks.
+	Rehearse func(ctx context.Context, locked *Engine, wants []plan.Request) ([]plan.Warning, error)
 	// RunID returns a unique ID for a run. The default is a random ID.
 	RunID func() string
 	Log   func(ctx context.Context, message string, fields map[string]any)
@@ -75,7 +77,7 @@ func (e *Engine) Observe(ctx context.Context, name string, prior inventory.App) 
 }
 
 func (e *Engine) readWith(ctx context.Context, reader inventory.Reader, name string, prior inventory.App) (inventory.App, error) {
-	a, err := reader.Read(ctx, name, prior)
+	a, err := e.readThawed(ctx, reader, name, prior)
 	if err != nil {
 		return a, err
 	}

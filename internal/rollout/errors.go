@@ -28,6 +28,8 @@ var (
 	ErrToken = errors.New("token expires too soon")
 	// ErrImage means that the server can't get the image, or can't use it.
 	ErrImage = errors.New("image not available")
+	// ErrRehearsal means that the new version has failed on a copy of the data. The run has changed nothing.
+	ErrRehearsal = errors.New("rehearsal failed")
 	// ErrUnfitImage is an inventory.ErrRefused whose cause is the content of the image.
 	ErrUnfitImage = fmt.Errorf("%w", inventory.ErrRefused)
 )

@@ -88,6 +88,8 @@ func (r *run) retries(rep *replica) int {
 	switch old := rep.Current; {
 	case !r.image.Container, r.members != nil, !r.want.Start.Retry && r.site.Boot.Restart(rep.want.Spec) == "false":
 		return 0
+	case r.want.Start.Tries > 0:
+		return r.want.Start.Tries - 1
 	case old == nil && len(rep.point.Volumes)+len(rep.found.Volumes) == 0, old != nil && old.Config[app.KeyRetried] != "":
 		return 2
 	}

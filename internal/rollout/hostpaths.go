@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,7 +28,7 @@ func (e *Engine) PlaceLike(ctx context.Context, group []plan.Request) (toolbox.P
 }
 
 func placeAt(s site.Site, a renderer.App, spec renderer.Spec, node string) toolbox.Place {
-	at := toolbox.Place{Owner: a.Owner}
+	at := toolbox.Place{Owner: cmp.Or(a.Owner, a.Name)}
 	if at.Config, at.Devices = s.Expand(spec); s.Mode == fleet.Cluster {
 		at.Node = node
 	}

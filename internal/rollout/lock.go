@@ -152,7 +152,7 @@ func (r *run) lost(failure *Failure, cause error) error {
 
 // LockOwner locks what a group of Apps has in common. The returned engine and context are those of lock.
 func (e *Engine) LockOwner(ctx context.Context, name string) (*Engine, context.Context, func(deleted bool), error) {
-	locked, ctx, release, err := e.lock(ctx, lease.NameOf("stack", name)) // the name is part of app.Format
+	locked, ctx, release, err := e.lock(ctx, lease.OfOwner(name))
 	if f := (*Failure)(nil); errors.As(err, &f) {
 		f.App = name
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
@@ -93,4 +94,17 @@ func (g *group) startUpstreams(ctx context.Context, upstreams []inventory.App) e
 		}
 	}
 	return nil
+}
+
+// RestoreOwned returns the upstreams of an App that has no instances to a restore point of spare volumes. Their present volumes become spares.
+func (e *Engine) RestoreOwned(ctx context.Context, upstreams []string, p restore.Point) ([]plan.Warning, error) {
+	locked, ctx, release, err := e.lockAll(ctx, upstreams)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	s := locked.newScope(p.Owner)
+	s.volumes = locked.newVolumes(inventory.App{}, s.warn)
+	err = uninterrupted(ctx, func(ctx context.Context) error { return s.points().RestoreApps(ctx, upstreams, p) })
+	return s.warnings, err
 }

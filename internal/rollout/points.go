@@ -17,6 +17,18 @@ func (e *Engine) RestorePoints(ctx context.Context, owner string, apps ...string
 	return e.Points().List(ctx, owner, apps)
 }
 
+// OwnerOf returns the name under which a group has its restore points.
+func OwnerOf(wants []plan.Request) string { return restore.Change{Want: wants[0]}.Owner() }
+
+// ReadLive reads the instances and the volumes of a group, with those of the upstreams that it owns.
+func (e *Engine) ReadLive(ctx context.Context, wants []plan.Request) (restore.Live, error) {
+	a := wants[0].App
+	if a.Owner != "" {
+		return e.Points().ReadLive(ctx, a.Owner)
+	}
+	return e.Points().ReadLive(ctx, a.Name, append([]string{a.Name}, a.Owned()...)...)
+}
+
 // Points returns the restore points for a caller that changes no App.
 func (e *Engine) Points() *restore.Store { return e.pointsOn(e.Volumes(nil)) }
 

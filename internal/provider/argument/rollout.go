@@ -32,6 +32,7 @@ type rolloutModel struct {
 	AllowDowntime   types.Bool   `tfsdk:"allow_downtime"`
 	KeepSnapshots   types.Int64  `tfsdk:"keep_snapshots"`
 	KeepOldFor      types.String `tfsdk:"keep_old_for"`
+	Rehearse        types.Bool   `tfsdk:"rehearse"`
 }
 
 // RolloutAttribute returns the schema of the argument "rollout". max_parallel, drain_timeout and keep_old_for exist only for resources with replicas.
@@ -57,6 +58,10 @@ func RolloutAttribute(replicas bool) schema.Attribute {
 		"allow_downtime": schema.BoolAttribute{
 			Optional:            true,
 			MarkdownDescription: "Allow updates that cause [downtime](../guides/updates.md#downtime)." + defaults("false"),
+		},
+		"rehearse": schema.BoolAttribute{
+			Optional:            true,
+			MarkdownDescription: "First start each new version [on a copy of the data](../guides/sandbox.md)." + defaults("false"),
 		},
 		"keep_snapshots": schema.Int64Attribute{
 			Optional: true, Validators: []validator.Int64{int64validator.AtLeast(0)},
@@ -89,6 +94,7 @@ func (r *Reader) Rollout(ctx context.Context, object types.Object) plan.Policy {
 	policy.KeepOldFor = r.Duration("rollout", block.KeepOldFor, defaultKeepOldFor)
 	policy.MaxParallel = r.Number("rollout", block.MaxParallel)
 	policy.AllowDowntime = r.Bool("rollout", block.AllowDowntime, false)
+	policy.Rehearse = r.Bool("rollout", block.Rehearse, false)
 	if !block.KeepSnapshots.IsNull() {
 		policy.KeepSnapshots = r.Number("rollout", block.KeepSnapshots)
 	}
@@ -111,7 +117,11 @@ func (r *Reader) rolloutFields(ctx context.Context, at path.Path, object types.O
 		SettleTime      types.String `tfsdk:"settle_time"`
 		AllowDowntime   types.Bool   `tfsdk:"allow_downtime"`
 		KeepSnapshots   types.Int64  `tfsdk:"keep_snapshots"`
+		Rehearse        types.Bool   `tfsdk:"rehearse"`
 	}
 	ok := r.Fields(ctx, at, object, &own)
-	return rolloutModel{MinHealthyTime: own.MinHealthyTime, HealthyDeadline: own.HealthyDeadline, SettleTime: own.SettleTime, AllowDowntime: own.AllowDowntime, KeepSnapshots: own.KeepSnapshots}, ok
+	return rolloutModel{
+		MinHealthyTime: own.MinHealthyTime, HealthyDeadline: own.HealthyDeadline, SettleTime: own.SettleTime, AllowDowntime: own.AllowDowntime,
+		KeepSnapshots: own.KeepSnapshots, Rehearse: own.Rehearse,
+	}, ok
 }

@@ -62,7 +62,7 @@ func (u Update) Objection() string {
 // Blames returns the failure of an update if it counts against the new build. An apply that the user has cancelled says nothing about the build.
 func Blames(ctx context.Context, err error) (failure *rollout.Failure) {
 	// ErrGate and ErrSettle come without a rollback if some replicas were updated.
-	kinds := []error{rollout.ErrRolledBack, rollout.ErrRollbackFailed, rollout.ErrGate, rollout.ErrSettle, rollout.ErrUnfitImage}
+	kinds := []error{rollout.ErrRolledBack, rollout.ErrRollbackFailed, rollout.ErrGate, rollout.ErrSettle, rollout.ErrUnfitImage, rollout.ErrRehearsal}
 	if ctx.Err() == nil && slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) }) && errors.As(err, &failure) {
 		return failure
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
+	"github.com/homelabops/terraform-provider-homelabops/internal/recovery"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
@@ -20,7 +21,7 @@ import (
 
 // titled lists the errors whose message becomes the title of the diagnostic. The first match wins.
 var titled = []error{
-	app.ErrNewerFormat,
+	app.ErrNewerFormat, rollout.ErrRehearsal, recovery.ErrDrill, recovery.ErrRestore,
 	rollout.ErrRollbackFailed, rollout.ErrRolledBack, health.ErrExited, rollout.ErrGate, rollout.ErrSettle, lease.ErrHeld, inventory.ErrExists,
 	rollout.ErrStale, rollout.ErrImage, rollout.ErrUpstream, inventory.ErrRefused, inventory.ErrOffline,
 	inventory.ErrInvalidTag, rollout.ErrToken,
@@ -34,6 +35,7 @@ var advices = map[error]string{
 	rollout.ErrRollbackFailed: "Fix the cause and apply again. The next apply continues from the current state.",
 	rollout.ErrGate:           keepAdvice,
 	health.ErrExited:          keepAdvice,
+	recovery.ErrRestore:       "Fix the cause and apply again. Nothing starts on a part of the data.",
 	rollout.ErrImage:          "Check `image`. `incus image list` shows the images that the server already has.",
 }
 

@@ -76,13 +76,18 @@ func (r *Resource) prepare(ctx context.Context, written tfsdk.Config, next, stat
 		return nil, diags
 	}
 	l := &live{change: c, connection: r.Connection, engine: r.Connection.Engine, arguments: argument.Pack(written)}
+	return l, append(diags, r.readLive(ctx, l)...)
+}
+
+func (r *Resource) readLive(ctx context.Context, l *live) (diags diag.Diagnostics) {
+	name := l.input.Name
 	if err := l.read(ctx); err != nil {
 		diags.Append(r.refusal(ctx, name, err))
 	} else if len(l.unread) > 0 {
 		diags.AddError("Image not available",
 			fmt.Sprintf("Stack %q: %s\n\nNothing was changed.\n\n%s", name, outcome.Cause(errors.Join(l.unread...)), unreadAdvice))
 	}
-	return l, diags
+	return diags
 }
 
 // apply runs the rollout. It completes next, or after a failure updates state. begun is true if the rollout has left something to destroy.
@@ -98,7 +103,11 @@ func (r *Resource) apply(ctx context.Context, verb string, written tfsdk.Config,
 	}
 	secrets := l.mask()
 	defer func() { diags = secrets.Diagnostics(diags) }()
-	results, err := l.stack.Apply(secrets.In(bounded), r.Connection.Engine)
+	job, restored := r.restoreBackup(ctx, secrets.In(bounded), l)
+	if diags.Append(restored...); diags.HasError() {
+		return false, diags
+	}
+	results, err := l.stack.Apply(secrets.In(bounded), job.Rehearsing())
 	var warnings []plan.Warning
 	for _, result := range results {
 		for _, w := range result.Warnings {
@@ -115,6 +124,7 @@ func (r *Resource) apply(ctx context.Context, verb string, written tfsdk.Config,
 		f.Advice = "Fix the cause and apply again. If the check doesn't suit the service, set its health in overrides."
 	}
 	if diags.Append(r.Report(ctx, l.input.Name, warnings, err)...); err == nil {
+		diags.Append(r.Report(ctx, l.input.Name, job.Finish(ctx), nil)...)
 		l.noteReturn()
 		known.Services = nil // without the removed ones
 		if !next.FollowTags.ValueBool() {
@@ -193,5 +203,8 @@ func (r *Resource) Delete(ctx context.Context, req resource.DeleteRequest, resp 
 		apps = append(apps, s.seen)
 	}
 	warnings, err := deploy.Destroy(bounded, r.Connection.Engine, r.network(&state), apps)
+	if err == nil {
+		err = r.Sweep(bounded, name, state.Protection, state.Rollout)
+	}
 	resp.Diagnostics.Append(r.Report(ctx, name, warnings, err)...)
 }

@@ -199,6 +199,7 @@ func (c *change) fill(next *model) {
 	if c.state != nil {
 		prior, next.RestorePoints = entriesOf(c.state.Services), c.state.RestorePoints
 	}
+	next.Protection, _ = c.protection()
 	all := map[string]entry{}
 	for _, s := range c.steps {
 		if !s.removed() {

@@ -20,6 +20,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
+	"github.com/homelabops/terraform-provider-homelabops/internal/recovery"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -34,6 +35,7 @@ type draft struct {
 	overrides map[string]override
 	storage   map[string]storage // by the key of the volume
 	policy    plan.Policy
+	backup    recovery.Policy
 	profiles  []string
 	listen    string
 
@@ -77,6 +79,7 @@ func readArguments(ctx context.Context, m *model) *draft {
 			d.Refuse(path.Root("listen_address"), "Invalid listen address", "%q is not an IPv4 address that clients can reach, such as 203.0.113.7.", d.listen)
 		}
 	}
+	d.backup = d.Backup(ctx, m.Backup)
 	d.readPolicy(ctx)
 	d.readSecrets()
 	d.readStorage(ctx)
@@ -142,7 +145,7 @@ func (d *draft) readOverride(ctx context.Context, name string, m overrideModel) 
 func (d *draft) known(ctx context.Context) bool {
 	m := d.model
 	return !m.Secrets.IsUnknown() && !slices.ContainsFunc([]attr.Value{
-		m.Volumes,
+		m.Volumes, m.Backup,
 		m.Name, m.Files, m.Variables, m.SecretsVersion, m.FollowTags, m.FollowRetry, m.Overrides, m.Rollout, m.RestorePoint, m.StoragePool, m.Profiles,
 		m.Node, m.Subnet, m.Uplink, m.ListenAddress, m.OnFailure,
 	}, func(v attr.Value) bool {
@@ -209,6 +212,7 @@ func (d *draft) desired(s compose.Service, image compose.Image) (plan.DesiredSta
 		a.Config[key] = value
 	}
 	d.attach(s, &a)
+	a.Backup = d.backup.Backup
 	a.Version, a.Profiles, a.StoragePool = cmp.Or(o.version, a.Version), d.profiles, d.StoragePool.ValueString()
 	if renderer.HasPlaceholder(fmt.Sprint(a.Environment, a.Container, a.Files)) {
 		a.SecretsVersion = fmt.Sprint(d.SecretsVersion.ValueInt64())

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
@@ -88,7 +89,9 @@ func (m *model) leaveUnknown(fresh bool) {
 	if fresh {
 		m.ID = types.StringUnknown()
 	}
-	m.Network = types.StringUnknown()
+	if m.Network, m.Drill, m.Sandbox = types.StringUnknown(), types.StringNull(), types.StringNull(); !m.Backup.IsNull() {
+		m.Drill = types.StringUnknown()
+	}
 	m.Digest, m.NetworkStatus, m.Services = types.StringUnknown(), types.StringUnknown(), types.MapUnknown(serviceType)
 	m.Endpoints, m.RestorePoints, m.RolloutPlan = types.ListUnknown(types.StringType), types.ListUnknown(types.StringType), types.ObjectUnknown(planType)
 }
@@ -174,6 +177,11 @@ func (l *live) problems(ctx context.Context) ([]inventory.Problem, error) {
 		services[n].Want.App.Upstreams = nil // they are all in the stack
 	}
 	all, err := l.engine.Preflight(ctx, services...)
+	if err == nil {
+		var more []inventory.Problem
+		more, err = workload.CheckProtection(ctx, l.job(), services...)
+		all = append(all, more...)
+	}
 	return slices.DeleteFunc(all, func(p inventory.Problem) bool { // the stack says these things itself, and brings its own network
 		return p.OfImage || p.Notice == volume.Kept || fresh && errors.Is(p.Err, publish.ErrNoNetwork)
 	}), err

@@ -41,6 +41,9 @@ func (r *Resource) Read(ctx context.Context, req resource.ReadRequest, resp *res
 			return
 		}
 	}
+	if all := known.Services.sorted(); len(all) > 0 {
+		resp.Diagnostics.Append(r.RefreshProtection(ctx, state.Name.ValueString(), &state.Protection, state.Rollout, all[0].seen.Project)...)
+	}
 	resp.Diagnostics.Append(r.refreshTags(ctx, &state, known)...)
 	resp.Diagnostics.Append(resp.State.Set(ctx, &state)...)
 	resp.Diagnostics.Append(known.remember(ctx, resp.Private)...)

@@ -147,7 +147,9 @@ func (l *live) add(ctx context.Context, order int, s *step, architectures []stri
 		return fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 	}
 	want.Alone = l.alone
-	want.Start = plan.Startup{Listens: s.service.Listens(facts), Loose: s.service.Loose, Retry: s.service.Retry, Patience: l.patience(s, now, want.App)}
+	want.Start = plan.Startup{
+		Listens: s.service.Listens(facts), Loose: s.service.Loose, Retry: s.service.Retry, Tries: want.Start.Tries, Patience: l.patience(s, now, want.App),
+	}
 	record := newRecord(l.draft, *s.service, order, facts, want.DesiredState)
 	record.Arguments, want.RestorePoint = l.arguments, s.want.RestorePoint
 	want.Arguments, want.Ended, want.Prior.New = record.text(), now.Ended, replica.First(now.seen) == nil

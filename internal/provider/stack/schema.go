@@ -23,6 +23,8 @@ import (
 )
 
 type model struct {
+	workload.Protection
+
 	Name           types.String   `tfsdk:"name"`
 	Files          types.List     `tfsdk:"files"`
 	Variables      types.Map      `tfsdk:"variables"`
@@ -54,7 +56,7 @@ type model struct {
 }
 
 func (m *model) limits() workload.TimeLimits {
-	return workload.TimeLimits{Timeouts: m.Timeouts, Rollout: m.Rollout, Copies: m.imports()}
+	return m.Extend(workload.TimeLimits{Timeouts: m.Timeouts, Rollout: m.Rollout, Copies: m.imports()}, m.RestorePoint)
 }
 
 type overrideModel struct {
@@ -119,7 +121,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			"overrides":         overridesAttribute(),
 			"volumes":           volumesAttribute(),
 			"rollout":           rollout,
-			"restore_point": text("One of `restore_points` to [return to](../guides/stacks.md#return-to-an-earlier-version). " +
+			"restore_point": text("One of `restore_points` to [return to](../guides/stacks.md#return-to-an-earlier-version), or `backup.<ID>`. " +
 				"It acts once, when it is set or changed."),
 			"storage_pool": text("Storage pool of root disks and new volumes. Defaults to the profiles' pool."),
 			"profiles": schema.ListAttribute{
@@ -127,6 +129,9 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 				MarkdownDescription: "Incus profiles, in order. Defaults to `[\"default\"]`. For Compose's profiles, set the variable `COMPOSE_PROFILES`.",
 			},
 			"node":           text("Node that runs all services. Required [on a cluster](../guides/stacks.md#on-a-cluster)."),
+			"backup":         argument.BackupAttribute(),
+			"backup_drill":   argument.DrillAttribute(),
+			"sandbox":        argument.SandboxAttribute(),
 			"subnet":         subnet,
 			"uplink":         uplink,
 			"listen_address": listen,

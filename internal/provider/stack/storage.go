@@ -127,12 +127,13 @@ func (l *live) planVolume(v renderer.Volume, folder string) error {
 	case exists && s.pool != "" && s.pool != have.Pool:
 		return fmt.Errorf("volume %s is in pool %q, and stays there. To move it, destroy the stack, which keeps its volumes, "+
 			"run `incus storage volume move %[2]s/%[1]s %[3]s/%[1]s`, and apply again", name, have.Pool, s.pool)
+	case have.Config[app.KeyRestoring] != "":
 	case exists && s.from != "" && (l.keys.kept[name] || !strings.HasPrefix(have.Config[app.KeyImported], "from "+s.from+" at ")):
 		l.warn("Nothing is imported", "volume %s exists, so %s is not read. Its last import: %s. To import, destroy the stack, and rename the volume "+
 			"with `incus storage volume rename %s %[1]s old-%[1]s`.", name, s.from, cmp.Or(have.Config[app.KeyImported], "none"), have.Pool)
 	case exists && folder != "" && l.keys.kept[name]:
 		l.warn(whereData, "%s is the existing volume %s, not a folder of the server.", folder, name)
-	case exists:
+	case exists, l.backup.Restores() && l.now.empty() && len(l.volumes) == 0:
 	case s.from != "":
 		if info, err := os.Stat(s.from); deploy.IsArchive(s.from) && (err != nil || !info.Mode().IsRegular()) {
 			return fmt.Errorf("import_from of %q is %s, but the machine that runs Terraform has no such file", s.written, s.from)

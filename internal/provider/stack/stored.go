@@ -47,6 +47,12 @@ type storedApp struct {
 	IgnoresImageCheck bool                         `json:"IgnoresImageCheck,omitzero"`
 	HealthTimeoutSet  bool                         `json:"HealthTimeoutSet,omitzero"`
 	HealthGuessed     bool                         `json:"HealthGuessed,omitzero"`
+	Backup            storedBackup                 `json:"Backup,omitzero"`
+}
+
+type storedBackup struct {
+	To       string        `json:"to"`
+	MaxPause time.Duration `json:"max_pause,omitzero"`
 }
 
 type storedReplicas struct {
@@ -73,6 +79,7 @@ type storedPolicy struct {
 	AllowDowntime   bool          `json:"AllowDowntime"`
 	KeepSnapshots   int           `json:"KeepSnapshots"`
 	KeepOldFor      time.Duration `json:"KeepOldFor,omitzero"`
+	Rehearse        bool          `json:"Rehearse,omitzero"`
 }
 
 type storedChecks struct {

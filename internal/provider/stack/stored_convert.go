@@ -32,7 +32,7 @@ func storeApp(a renderer.App) storedApp {
 	s := storedApp{
 		Name: a.Name, Type: a.Type, Image: a.Image, Version: a.Version, Replicas: a.Replicas, Stack: a.Owner, SecretsVersion: a.SecretsVersion,
 		Environment: a.Environment, Limits: a.Limits, Config: a.Config, Profiles: a.Profiles, Devices: a.Devices, Network: a.Network,
-		StoragePool: a.StoragePool, Container: storeContainer(a.Container), Lifecycle: storedLifecycle(a.Lifecycle),
+		StoragePool: a.StoragePool, Container: storeContainer(a.Container), Lifecycle: storedLifecycle(a.Lifecycle), Backup: storedBackup(a.Backup),
 		Health: storeHealth(a.Health), IgnoresImageCheck: a.IgnoresImageCheck, HealthTimeoutSet: a.HealthTimeoutSet, HealthGuessed: a.HealthGuessed,
 		Files: each(a.Files, storeFile), Volumes: each(a.Volumes, storeVolume), Upstreams: map[string]storedUpstream{},
 		Tmpfs: each(a.Tmpfs, func(t renderer.Tmpfs) storedTmpfs { return storedTmpfs(t) }),
@@ -49,7 +49,7 @@ func (s storedApp) load() renderer.App {
 		Name: s.Name, Type: s.Type, Image: s.Image, Version: s.Version, Replicas: s.Replicas, Owner: s.Stack, Isolated: true, LikeDocker: true,
 		SecretsVersion: s.SecretsVersion,
 		Environment:    s.Environment, Limits: s.Limits, Config: s.Config, Profiles: s.Profiles, Devices: s.Devices, Network: s.Network,
-		StoragePool: s.StoragePool, Container: s.Container.load(), Lifecycle: renderer.Lifecycle(s.Lifecycle),
+		StoragePool: s.StoragePool, Container: s.Container.load(), Lifecycle: renderer.Lifecycle(s.Lifecycle), Backup: app.Backup(s.Backup),
 		Health: s.Health.load(), IgnoresImageCheck: s.IgnoresImageCheck, HealthTimeoutSet: s.HealthTimeoutSet, HealthGuessed: s.HealthGuessed,
 		Files: each(s.Files, storedFile.load), Volumes: each(s.Volumes, storedVolume.load), Upstreams: map[string]renderer.Upstream{},
 		Tmpfs: each(s.Tmpfs, func(t storedTmpfs) renderer.Tmpfs { return renderer.Tmpfs(t) }),

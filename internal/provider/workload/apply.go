@@ -15,6 +15,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/sandbox"
 )
 
 // Create implements resource.Resource. On failure, it deletes the new instances. If any are left over, it saves the workload to state
@@ -34,7 +35,7 @@ func (r *Resource) Create(ctx context.Context, req resource.CreateRequest, resp 
 		return
 	}
 	d.Want.Prior.New = true
-	result, diags, err := r.apply(ctx, bounded, d, &follow.Record{})
+	result, diags, err := r.apply(ctx, bounded, d, &follow.Record{}, next.Shared().Protection, Protection{})
 	resp.Diagnostics.Append(diags...)
 	if err != nil && !result.Remains(err) {
 		return
@@ -91,7 +92,7 @@ func (r *Resource) Update(ctx context.Context, req resource.UpdateRequest, resp 
 	record.Retry(d.retry)
 	d.expectDigest(record, next.Shared().ImageDigest.ValueString())
 	rejected := record.Rejected
-	result, diags, err := r.apply(ctx, bounded, d, &record)
+	result, diags, err := r.apply(ctx, bounded, d, &record, next.Shared().Protection, prior.Shared().Protection)
 	resp.Diagnostics.Append(diags...)
 	now := next
 	switch {
@@ -142,9 +143,18 @@ func (r *Resource) prepare(ctx context.Context, written tfsdk.Config, next Model
 }
 
 // apply runs the rollout. The `bounded` context has the user's timeout and may expire, so failures are diagnosed with ctx.
-func (r *Resource) apply(ctx, bounded context.Context, d *Draft, tag *follow.Record) (rollout.Result, diag.Diagnostics, error) {
+func (r *Resource) apply(ctx, bounded context.Context, d *Draft, tag *follow.Record, next, prior Protection) (rollout.Result, diag.Diagnostics, error) {
 	secrets := maskOf(d.Want)
-	result, err := r.Connection.Engine.Apply(secrets.In(bounded), d.Want)
+	job := next.Job(prior, sandbox.Sandbox{Engine: r.Connection.Engine, Wants: []plan.Request{d.Want}})
+	warnings, err := Prepare(secrets.In(bounded), job, prior)
+	if err != nil {
+		return rollout.Result{}, secrets.Diagnostics(r.Report(ctx, d.Want.App.Name, warnings, err)), err
+	}
+	job.Pin(&d.Want)
+	result, err := job.Rehearsing().Apply(secrets.In(bounded), d.Want)
+	if result.Warnings = append(warnings, result.Warnings...); err == nil {
+		result.Warnings = append(result.Warnings, job.Finish(ctx)...)
+	}
 	noteRollback(ctx, tag, d, result, err)
 	diags := append(outcome.Measured(r.Noun, result), r.Report(ctx, d.Want.App.Name, result.Warnings, err)...)
 	return result, secrets.Diagnostics(diags), err

@@ -35,5 +35,8 @@ func (r *Resource) Delete(ctx context.Context, req resource.DeleteRequest, resp 
 	}
 	name := state.Shared().Name.ValueString()
 	result, err := r.Connection.Engine.Destroy(bounded, name, prior)
+	if err == nil {
+		err = r.Sweep(bounded, name, state.Shared().Protection, state.Shared().Rollout)
+	}
 	resp.Diagnostics.Append(r.Report(ctx, name, result.Warnings, err)...)
 }

@@ -35,7 +35,7 @@ var renderArguments = []string{
 	"config", "profiles", "command", "user", "working_dir", "stop_signal", "volumes", "devices", "network", "static_ip", "mac", "security", "storage_pool", "upstreams", "health", "rollout",
 	"secrets_wo_version", "secrets_uid", "restart", "stop_timeout",
 	"stable_name", "restore_point", "follow_tag", "follow_tag_retry",
-	"args", "init", "stdin_open", "extra_hosts", "tmpfs", "shm_size", "ports",
+	"args", "init", "stdin_open", "extra_hosts", "tmpfs", "shm_size", "ports", "backup",
 	"vrrp", // field of endpoint
 }
 
@@ -85,7 +85,7 @@ func (d *Draft) Read(ctx context.Context, c *Common, taken map[string]string) {
 	a.Tmpfs = d.Tmpfs(c.Tmpfs, c.ShmSize, *a)
 	a.Health, w.Health = d.Health(ctx, c.Health)
 	a.HealthTimeoutSet = argument.HasTimeout(c.Health)
-	w.Rollout = d.Rollout(ctx, c.Rollout)
+	w.Rollout, a.Backup = d.Rollout(ctx, c.Rollout), d.Backup(ctx, c.Backup).Backup
 }
 
 // Complete reports whether the draft is valid and all arguments that affect instances are known.

@@ -13,6 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
+	"github.com/homelabops/terraform-provider-homelabops/internal/sandbox"
 )
 
 // look queries the server for problems that would fail the apply. Missing objects are only warnings, because the same apply may create them.
@@ -57,7 +58,14 @@ func (p *Planning) findProblems(ctx context.Context, name string) ([]inventory.P
 	if !p.Draft.Known("endpoint") {
 		want.Endpoint = nil
 	}
-	return p.Connection.Reader.Preflight(ctx, rollout.Planned{Want: want, Seen: now, Plan: *p.Plan})
+	planned := rollout.Planned{Want: want, Seen: now, Plan: *p.Plan}
+	all, err := p.Connection.Reader.Preflight(ctx, planned)
+	if err != nil {
+		return nil, err
+	}
+	job := p.backup.Job(p.State.Shared().Protection, sandbox.Sandbox{Engine: p.Connection.Reader, Wants: []plan.Request{want}})
+	more, err := CheckProtection(ctx, job, planned)
+	return append(all, more...), err
 }
 
 // estimate returns the expected downtime. It returns nil if there is none, or after an error, which look then reports.

@@ -22,6 +22,8 @@ type Model interface {
 
 // Common holds the attributes that homelabops_app and homelabops_instance share.
 type Common struct {
+	Protection
+
 	// Arguments that only the user sets.
 	Name         types.String   `tfsdk:"name"`
 	Type         types.String   `tfsdk:"type"`

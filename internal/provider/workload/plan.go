@@ -30,6 +30,7 @@ type Planning struct {
 	rendered map[string]plan.Rendered
 	takeover Takeover
 	tag      tagPlan
+	backup   Protection // as planned
 }
 
 // New reports whether the plan creates the workload.
@@ -83,6 +84,7 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 		return
 	}
 	p.fill(next)
+	p.planDrill(next.Shared())
 	if why := p.refusal(); why != "" {
 		resp.Diagnostics.AddError(outcome.Refused, fmt.Sprintf("%s %q: %s\n\nNothing was changed.", r.Noun, p.Plan.App, why))
 		return
@@ -170,6 +172,14 @@ func (p *Planning) fill(next Model) {
 	next.SetReplicas(replica.Planned(p.State.Replicas(), *p.Plan, p.place()))
 	if !p.New() {
 		c.RolloutPlan = p.State.Shared().RolloutPlan
+	}
+}
+
+func (p *Planning) planDrill(next *Common) {
+	prior := p.State.Shared()
+	next.Plan(prior.Protection, p.Replaces() && (p.Plan.RestorePoint != "" || p.Plan.Strategy == plan.MajorUpgrade || !next.Image.Equal(prior.Image)))
+	if p.backup = next.Protection; p.Plan == nil && !next.Drill.IsNull() {
+		next.Drill = types.StringUnknown()
 	}
 }
 

@@ -75,6 +75,7 @@ func (r *Resource) Read(ctx context.Context, req resource.ReadRequest, resp *res
 	c.ID = types.StringValue(r.Connection.Project + "/" + name)
 	r.observed(ctx, state, d, before, now)
 	resp.Diagnostics.Append(r.refreshTag(ctx, req.Private, resp.Private, c, d, now)...)
+	resp.Diagnostics.Append(r.RefreshProtection(ctx, name, &c.Protection, c.Rollout, now.Project)...)
 	resp.Diagnostics.Append(resp.State.Set(ctx, state)...)
 	resp.Diagnostics.Append(outcome.Remember(ctx, resp.Private, now)...)
 	if takeover.Moved {

@@ -12,7 +12,7 @@ func restorePointAttribute() schema.Attribute {
 	return schema.StringAttribute{
 		Optional: true,
 		MarkdownDescription: "[Restore point](../guides/backup.md#return-to-an-earlier-version) to return to, together with its `image`. " +
-			"It acts once, when you set or change it on an existing resource.",
+			"`backup.<ID>` is a backup. It acts once, when you set or change it on an existing resource.",
 		Validators: NotEmpty,
 	}
 }

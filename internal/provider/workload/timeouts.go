@@ -17,7 +17,8 @@ import (
 type TimeLimits struct {
 	Timeouts timeouts.Value
 	Rollout  types.Object
-	Copies   bool // the apply may copy any amount of data
+	Copies   bool          // the apply may copy any amount of data
+	Pause    time.Duration // for which a refresh may have to wait
 }
 
 // WrittenDeadline returns healthy_deadline of the argument rollout; 0 if the user hasn't set it.
@@ -27,9 +28,17 @@ func WrittenDeadline(rollout types.Object) time.Duration {
 	return deadline
 }
 
+func rehearses(rollout types.Object) bool {
+	value, _ := rollout.Attributes()["rehearse"].(types.Bool)
+	return value.ValueBool()
+}
+
 // of returns the timeout of an operation. Its default leaves room for a long healthy_deadline.
 func (l TimeLimits) of(operation string) (time.Duration, diag.Diagnostics) {
 	ctx, least := context.Background(), 2*WrittenDeadline(l.Rollout) // with a logger, the timeouts module (0.7) logs each timeout that is not set
+	if rehearses(l.Rollout) {
+		least *= 2
+	}
 	if l.Copies {
 		least = 7 * 24 * time.Hour
 	}
@@ -41,7 +50,7 @@ func (l TimeLimits) of(operation string) (time.Duration, diag.Diagnostics) {
 	case "delete":
 		return l.Timeouts.Delete(ctx, 10*time.Minute)
 	}
-	return l.Timeouts.Read(ctx, 2*time.Minute) // listing instances takes up to 30 seconds if a node has just stopped responding
+	return l.Timeouts.Read(ctx, 2*time.Minute+l.Pause) // listing instances takes up to 30 seconds if a node has just stopped responding
 }
 
 // Warnings warns if the timeout of an apply ends before an instance has had its time to become healthy.
@@ -58,4 +67,6 @@ func (l TimeLimits) Warnings(creates bool, deadline time.Duration) []plan.Warnin
 		"but timeouts.%s ends the apply after %s. Increase that timeout.", retry.Text(deadline), operation, retry.Text(limit))}}
 }
 
-func (c *Common) limits() TimeLimits { return TimeLimits{Timeouts: c.Timeouts, Rollout: c.Rollout} }
+func (c *Common) limits() TimeLimits {
+	return c.Extend(TimeLimits{Timeouts: c.Timeouts, Rollout: c.Rollout}, c.RestorePoint)
+}

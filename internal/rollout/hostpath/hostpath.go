@@ -111,6 +111,9 @@ func (c Container) covers(folder, at string) bool {
 }
 
 func (c Container) advice() string {
+	if c.Config[app.KeyService] == "" {
+		return "Let all users write to it, or mount the share for the user that is root in containers (see /etc/subuid)."
+	}
 	return fmt.Sprintf(`To give the service all users of the server, as Docker does, set:
 
   overrides = { %[1]q = { config = { "security.privileged" = "true" } } }

@@ -15,7 +15,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
-// setState starts, stops or unfreezes an instance, and waits until this is done.
+// setState starts, stops, freezes or unfreezes an instance, and waits until this is done.
 func (c *Client) setState(ctx context.Context, name, action string, timeout time.Duration, force bool) error {
 	ctx, stop := context.WithTimeout(ctx, retry.OperationLimit+timeout)
 	defer stop()
@@ -30,6 +30,9 @@ func (c *Client) setState(ctx context.Context, name, action string, timeout time
 		}
 		if action == "stop" {
 			return now.Status == incus.StatusStopped, nil // !now.Running() would also accept an instance that is stopping or in an error state
+		}
+		if action == "freeze" {
+			return now.Status == incus.StatusFrozen, nil
 		}
 		return now.Running(), nil
 	})

@@ -2,6 +2,7 @@ package inventory
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -43,4 +44,24 @@ type Problem struct {
 // Joined returns the names sorted and separated by commas.
 func Joined(names []string) string {
 	return strings.Join(slices.Sorted(slices.Values(names)), ", ")
+}
+
+// Refusal returns a Problem with ErrRefused.
+func Refusal(format string, args ...any) Problem {
+	return Problem{Err: fmt.Errorf("%w: %s", ErrRefused, fmt.Sprintf(format, args...))}
+}
+
+// Notice returns a Problem that is only a warning.
+func Notice(title, format string, args ...any) Problem {
+	return Problem{Notice: title, Err: fmt.Errorf(format, args...)}
+}
+
+// Errors joins the problems that are no notices.
+func Errors(all []Problem) (err error) {
+	for _, p := range all {
+		if p.Notice == "" {
+			err = errors.Join(err, p.Err)
+		}
+	}
+	return err
 }

@@ -33,6 +33,16 @@ func (p Project) Where(matches func(incus.Instance) bool) []incus.Instance {
 	return slices.DeleteFunc(slices.Clone(p.Instances), func(raw incus.Instance) bool { return !matches(raw) })
 }
 
+// Pools returns the pools of all mounted volumes. A restricted client may be unable to list the pools.
+func (p Project) Pools() (pools []string) {
+	for _, raw := range p.Instances {
+		for _, m := range MountsOf(raw.Devices) {
+			pools = append(pools, m.Pool)
+		}
+	}
+	return pools
+}
+
 // OfApp returns the instances of some Apps.
 func (p Project) OfApp(names ...string) []incus.Instance {
 	return p.Where(func(raw incus.Instance) bool { return slices.Contains(names, raw.Config[app.KeyApp]) })
@@ -41,4 +51,13 @@ func (p Project) OfApp(names ...string) []incus.Instance {
 // OfOwner returns the instances of the Apps that have their restore points together; none if owner is empty.
 func (p Project) OfOwner(owner string) []incus.Instance {
 	return p.Where(func(raw incus.Instance) bool { return owner != "" && app.OwnerOf(raw.Config) == owner })
+}
+
+// OfGroup returns the instances of an owner, or of an App and the upstreams that it restores.
+func (p Project) OfGroup(name string) []incus.Instance {
+	apps := []string{name}
+	for _, raw := range p.OfApp(name) {
+		apps = append(apps, app.Restores(raw.Config)...)
+	}
+	return append(p.OfOwner(name), p.OfApp(apps...)...)
 }

@@ -27,6 +27,7 @@ type Lease struct {
 	duration time.Duration
 	holder   string
 	number   int64
+	awaited  bool
 
 	watch watch // used by Take to see whether the previous holder is still renewing
 
@@ -82,7 +83,7 @@ func before(now, moment time.Time) bool {
 
 // term returns the lease's term with the given expiry, in server time.
 func (l *Lease) term(expires time.Time) term {
-	return term{Number: l.number, Holder: l.holder, Acquired: l.acquired, Expires: expires}
+	return term{Number: l.number, Holder: l.holder, Acquired: l.acquired, Expires: expires, Awaited: l.awaited}
 }
 
 // renew extends the term, then checks that no other run has taken the lock. A competing run also writes first and checks afterwards, so at

@@ -29,6 +29,8 @@ type Leases struct {
 	Wait time.Duration
 	// Holder identifies who is running this process. Other runs show it in their error if they find the App locked.
 	Holder string
+	// Awaited makes other runs wait for the locks of this process, whatever their Wait. It is for a backup, which holds them only for a moment.
+	Awaited bool
 	// Clock is the local clock; nil for the system's. A fake clock must advance by itself, not only in Sleep.
 	Clock retry.Clock
 }
@@ -45,6 +47,7 @@ func (l *Leases) Take(ctx context.Context, project, name, run string) (*Lease, e
 	clock := l.clock()
 	lease := &Lease{clock: clock, duration: cmp.Or(l.Duration, DefaultDuration), holder: l.Holder + ", run " + run, renewing: make(chan struct{}, 1), done: make(chan struct{})}
 	lease.renewing <- struct{}{}
+	lease.awaited = l.Awaited
 	first, err := l.open(ctx, lease, project, name)
 	if err != nil {
 		return nil, l.refused(chain{}, held{}, err)
@@ -55,6 +58,8 @@ func (l *Leases) Take(ctx context.Context, project, name, run string) (*Lease, e
 		switch {
 		case errors.Is(err, errWatched):
 			pause = retry.RetryPause // keep watching the expired term, even beyond l.Wait
+		case errors.Is(err, ErrHeld) && current.Awaited:
+			pause = retry.BusyPause
 		case !errors.Is(err, ErrHeld) || pause <= 0:
 			return nil, l.refused(lease.chain, current, err)
 		}
@@ -103,7 +108,7 @@ func (l *Leases) takeAfter(ctx context.Context, lease *Lease, latest reading) (h
 	if err := lease.watch.check(previous, now, began, lease.duration); err != nil {
 		return held{previous, now}, err
 	}
-	own := term{Number: previous.Number + 1, Holder: lease.holder, Acquired: now, Expires: now.Add(lease.duration)}
+	own := term{Number: previous.Number + 1, Holder: lease.holder, Acquired: now, Expires: now.Add(lease.duration), Awaited: l.Awaited}
 	// Ignore a cancellation from here on: a run that stops between creating and checking its term would leave the App locked.
 	ctx, stop := retry.Detached(ctx, lease.duration)
 	defer stop()

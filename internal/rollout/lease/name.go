@@ -9,3 +9,6 @@ import (
 func NameOf(kind string, id ...string) string {
 	return fmt.Sprintf("%s_%.8x", kind, sha256.Sum256(fmt.Appendf(nil, "%q", id)))
 }
+
+// OfOwner returns the name of the lock for what a group of Apps has in common. It is part of app.Format.
+func OfOwner(name string) string { return NameOf("stack", name) }

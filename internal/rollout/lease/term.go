@@ -38,6 +38,7 @@ type term struct {
 	Acquired time.Time
 	Expires  time.Time
 	Released bool
+	Awaited  bool // see Leases.Awaited
 }
 
 // ours reports whether the provider wrote the term. Profiles that a user created or edited must not be deleted.
@@ -73,19 +74,24 @@ const (
 	keyHolder   = app.TagPrefix + "holder"
 	keyAcquired = app.TagPrefix + "acquired"
 	keyExpires  = app.TagPrefix + "expires"
+	keyAwaited  = app.TagPrefix + "awaited"
 	keyReleased = app.TagPrefix + "released"
 )
 
 func (c chain) name(number int64) string { return c.prefix + strconv.FormatInt(number, 10) }
 
 func (c chain) profile(t term) incus.Profile {
-	return incus.Profile{
+	p := incus.Profile{
 		Name: c.name(t.Number), Description: "homelabops: lock of an App",
 		Config: map[string]string{
 			keyHolder: t.Holder, keyAcquired: stamp(t.Acquired), keyExpires: stamp(t.Expires), keyReleased: strconv.FormatBool(t.Released),
 			app.KeyFormat: app.FormatTag,
 		},
 	}
+	if t.Awaited {
+		p.Config[keyAwaited] = "true"
+	}
+	return p
 }
 
 // terms are sorted by number.
@@ -114,7 +120,7 @@ func (c chain) read(ctx context.Context) (terms, time.Time, error) {
 		if err := app.CheckFormatTag("the lock "+p.Name, p.Config); err != nil {
 			return nil, now, err
 		}
-		t := term{Number: number, Holder: p.Config[keyHolder], Released: p.Config[keyReleased] == "true"}
+		t := term{Number: number, Holder: p.Config[keyHolder], Released: p.Config[keyReleased] == "true", Awaited: p.Config[keyAwaited] == "true"}
 		t.Acquired, _ = time.Parse(time.RFC3339, p.Config[keyAcquired])
 		if t.Expires, err = time.Parse(time.RFC3339, p.Config[keyExpires]); err != nil {
 			t.Expires = now.AddDate(1, 0, 0)

@@ -55,6 +55,9 @@ func (s segment) openTo(peers []segment) func(*incus.NetworkACL) {
 	return func(acl *incus.NetworkACL) {
 		ours := func(rule incus.NetworkACLRule) bool { return rule.Description == peerRule }
 		acl.Ingress, acl.Egress = slices.DeleteFunc(acl.Ingress, ours), slices.DeleteFunc(acl.Egress, ours)
+		if s.Sealed { // with br_netfilter, the firewall also sees the traffic within a bridge
+			acl.Egress = append(acl.Egress, allow(incus.NetworkACLRule{Description: peerRule, Destination: rangesWithout(gatewayOf(s.Network), nil)}))
+		}
 		for _, peer := range peers {
 			acl.Ingress = append(acl.Ingress, incus.NetworkACLRule{Description: peerRule, Source: subnetOf(peer.Network)})
 			if s.Internal {

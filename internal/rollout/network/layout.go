@@ -23,6 +23,7 @@ func (b Bridge) Compare(other Bridge) int {
 type Access struct {
 	Networks map[string][]string `json:"networks,omitempty"` // its names on each network. All stacks of a project share the names of networks.
 	Internal bool                `json:"internal,omitempty"` // it reaches nothing else
+	Sealed   bool                `json:"-"`                  // with Internal: not even the name servers of other bridges, which Incus exempts from an ACL
 	Address  netip.Addr          `json:"address,omitzero"`   // if it is fixed
 	Exact    bool                `json:"exact,omitempty"`    // it can't do with another subnet than that of Bridge.Gateway
 }

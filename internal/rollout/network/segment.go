@@ -24,6 +24,7 @@ type members struct {
 	Networks   map[string][]string `json:"networks"`
 	Fixed      []netip.Addr        `json:"fixed,omitempty"`
 	Internal   bool                `json:"internal,omitempty"`
+	Sealed     bool                `json:"-"`
 }
 
 func set(texts ...[]string) []string {
@@ -36,7 +37,7 @@ func (l Layout) on(b Bridge) members {
 		if m.Bridge != b {
 			continue
 		}
-		all.Apps, all.Internal = set(all.Apps, []string{m.App}), m.Internal
+		all.Apps, all.Internal, all.Sealed = set(all.Apps, []string{m.App}), m.Internal, m.Sealed
 		maps.Copy(all.Names, m.Names)
 		for network, names := range m.Networks {
 			all.Networks[network] = set(all.Networks[network], names, slices.Collect(maps.Values(m.Names)))
@@ -108,6 +109,10 @@ func (s segment) config(peers []segment) map[string]string {
 	}
 	if s.Internal {
 		config["security.acls.default.egress.action"] = "reject"
+	}
+	if gateway := gatewayOf(s.Network); s.Sealed && gateway.IsValid() { // the DHCP client of Incus 7.0 needs a router, so it gets one that doesn't exist
+		s.Fixed = []netip.Addr{gateway.Addr().Next()}
+		config["ipv4.dhcp.gateway"], config["ipv4.nat"] = s.Fixed[0].String(), "false"
 	}
 	if len(s.Fixed) > 0 {
 		config["ipv4.dhcp.ranges"] = rangesWithout(gatewayOf(s.Network), s.Fixed)

@@ -57,6 +57,9 @@ func Render(r renderer.Renderer, s DesiredState) (map[string]Rendered, error) {
 		if owned := a.Owned(); len(owned) > 0 {
 			spec.InPlace.Config[app.KeyRestores] = strings.Join(owned, ",")
 		}
+		if a.Backup.To != "" {
+			spec.InPlace.Config[app.KeyBackup] = app.BackupTag{Backup: a.Backup, Image: a.Image}.Text()
+		}
 		if r.Type().TracksReplicas() {
 			spec.InPlace.Binding = renderer.BindingOf(a)
 		}

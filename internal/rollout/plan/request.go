@@ -26,10 +26,20 @@ type Startup struct {
 	Loose []string
 	// Retry is set if a failed program is started again, although Incus doesn't restart its instance.
 	Retry bool
+	// Tries is how often a program may start on data that comes from an instance elsewhere; 0 if there is none. See TriesAfter.
+	Tries int
 	// Listens is set if the port of the image is no guess.
 	Listens bool
 	// Patience is how long the checks of a new instance may fail before the first one passes; 0 for until the deadline.
 	Patience time.Duration
+}
+
+// TriesAfter returns how often a program may start on existing data. retried is app.KeyRetried of the instance that has had the data.
+func TriesAfter(retried bool) int {
+	if retried {
+		return 3
+	}
+	return 1
 }
 
 // Prior is what Terraform's state says about an App.

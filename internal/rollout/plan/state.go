@@ -100,6 +100,7 @@ type Policy struct {
 	KeepSnapshots   int // number of pre-update snapshots to keep for each volume
 
 	KeepOldFor time.Duration // how long to keep the data from before a major upgrade
+	Rehearse   bool          // new instances first start on a copy of the data
 }
 
 // Parallel returns how many replicas are replaced at a time. The default is 1, except that per-node replicas are all replaced at once.

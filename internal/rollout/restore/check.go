@@ -13,18 +13,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
-func refusal(format string, args ...any) inventory.Problem {
-	return inventory.Problem{Err: fmt.Errorf("%w: %s", inventory.ErrRefused, fmt.Sprintf(format, args...))}
-}
-
-func notice(title, format string, args ...any) inventory.Problem {
-	return inventory.Problem{Notice: title, Err: fmt.Errorf(format, args...)}
-}
-
 // Check returns what would keep a change from taking or restoring a restore point, and says whose data is restored.
 func (s *Store) Check(ctx context.Context, c Change) ([]inventory.Problem, error) {
 	if on := c.Seen.Journal; on != nil { // volumes may have other names now; the apply checks again after the rollback
-		return []inventory.Problem{notice("Interrupted update", "an apply was interrupted while it changed %s. If its new instances were not "+
+		return []inventory.Problem{inventory.Notice("Interrupted update", "an apply was interrupted while it changed %s. If its new instances were not "+
 			"all healthy yet, this apply first stops these Apps and restores their data. What was written since then is kept as a restore point",
 			inventory.Joined(inventory.JournalApps(on)))}, nil
 	}
@@ -58,20 +50,20 @@ func (c Change) strategyProblems() []inventory.Problem {
 	offline := slices.IndexFunc(c.Plan.Tasks, func(t plan.Task) bool { return t.Action == plan.Skip })
 	switch {
 	case c.Plan.Class.Rolls():
-		return []inventory.Problem{refusal("the instances of this App form a cluster, which snapshots can't restore. " +
+		return []inventory.Problem{inventory.Refusal("the instances of this App form a cluster, which snapshots can't restore. " +
 			"Remove restore_point and restore = true")}
 	case c.Plan.Strategy == plan.MajorUpgrade:
-		return []inventory.Problem{refusal("a major upgrade can't restore the data of upstreams. Set restore = false for this apply")}
+		return []inventory.Problem{inventory.Refusal("a major upgrade can't restore the data of upstreams. Set restore = false for this apply")}
 	case offline >= 0 && (c.Plan.Joint || c.Plan.RestorePoint != ""):
 		t := c.Plan.Tasks[offline]
-		return []inventory.Problem{refusal("all replicas must stop for a restore point, but for replica %q, %s. Bring the node back",
+		return []inventory.Problem{inventory.Refusal("all replicas must stop for a restore point, but for replica %q, %s. Bring the node back",
 			t.Replica.Key, t.Reasons[0])}
 	case c.Plan.RestorePoint == "" || c.Plan.Joint || c.Want.App.Owner != "":
 		return nil
 	case !c.Plan.Has(plan.Replace):
-		return []inventory.Problem{refusal("restore_point needs an existing instance. Apply without restore_point, then set it")}
+		return []inventory.Problem{inventory.Refusal("restore_point needs an existing instance. Apply without restore_point, then set it")}
 	}
-	return []inventory.Problem{refusal("this App has no restore points, because it has no volumes of its own and no upstream with restore = true. " +
+	return []inventory.Problem{inventory.Refusal("this App has no restore points, because it has no volumes of its own and no upstream with restore = true. " +
 		"Remove restore_point")}
 }
 
@@ -82,8 +74,11 @@ func (s *Store) targetProblems(ctx context.Context, c Change, volumes []Volume, 
 		return nil, err
 	}
 	p := named(all, c.Plan.RestorePoint)
+	if p == nil && app.BackupID(c.Plan.RestorePoint) != "" && c.Want.App.Backup.To != "" {
+		return nil, nil // the apply downloads it first
+	}
 	if p == nil {
-		return []inventory.Problem{refusal("restore point %q does not exist. %s", c.Plan.RestorePoint, choices(all))}, nil
+		return []inventory.Problem{inventory.Refusal("restore point %q does not exist. %s", c.Plan.RestorePoint, choices(all))}, nil
 	}
 	if found := s.versionProblems(c, *p, upstreams); len(found) > 0 {
 		return found, nil
@@ -105,7 +100,8 @@ func (s *Store) targetProblems(ctx context.Context, c Change, volumes []Volume, 
 	whose := []string{c.Want.App.Name}
 	for _, v := range volumes {
 		if pool := fleet.Find(pools, v.Pool); v.Existing && pool.RestoresOnlyLatest() {
-			return []inventory.Problem{refusal("pool %q (%s) restores only the latest snapshot, and the provider never replaces the existing volume %s. "+
+			return []inventory.Problem{inventory.Refusal("pool %q (%s) restores only the latest snapshot, and the provider never replaces "+
+				"the existing volume %s. "+
 				"Copy the snapshot with `incus storage volume copy %[1]s/%[3]s/%[4]s %[1]s/NAME`, and set existing = \"NAME\" instead of restore_point",
 				v.Pool, pool.Driver, v.Name, p.Name)}, nil
 		}
@@ -113,7 +109,7 @@ func (s *Store) targetProblems(ctx context.Context, c Change, volumes []Volume, 
 			whose = append(whose, v.App)
 		}
 	}
-	return []inventory.Problem{notice("Data will be restored", "the data of %s returns to %s (restore point %s). "+
+	return []inventory.Problem{inventory.Notice("Data will be restored", "the data of %s returns to %s (restore point %s). "+
 		"The present data first becomes restore point %s, so that you can undo this%s",
 		inventory.Joined(whose), p.When(), p.Name, nextName(c, all), stay)}, nil
 }
@@ -142,7 +138,7 @@ func choices(all []Point) string {
 // versionProblems returns a problem for each App whose version can't use the data of a restore point.
 func (s *Store) versionProblems(c Change, p Point, upstreams []inventory.App) []inventory.Problem {
 	if then, _ := p.App(c.Want.App.Name); version.CheckStep(c.Plan.Versions, then.Version, c.Plan.From).Upgrade {
-		return []inventory.Problem{refusal("restore point %s is from before the major upgrade to version %s, which has new volumes. "+
+		return []inventory.Problem{inventory.Refusal("restore point %s is from before the major upgrade to version %s, which has new volumes. "+
 			"Remove restore_point, and follow \"Return to the old version\" in the guide to major upgrades", p.Name, c.Plan.From)}
 	}
 	var all []inventory.Problem
@@ -152,7 +148,7 @@ func (s *Store) versionProblems(c Change, p Point, upstreams []inventory.App) []
 		if then.Image == "" {
 			advice = "Set image to that version"
 		}
-		all = append(all, refusal("restore point %s has the data of %s, but image is %q. %s",
+		all = append(all, inventory.Refusal("restore point %s has the data of %s, but image is %q. %s",
 			p.Name, cmp.Or(then.Image, "version "+then.Version), c.Want.App.Image, advice))
 	}
 	for _, a := range upstreams {
@@ -167,7 +163,7 @@ func (s *Store) versionProblems(c Change, p Point, upstreams []inventory.App) []
 		}
 		now := cmp.Or(c.Want.Others.Versions[a.Name], i.Tags.Version)
 		if v := version.CheckStep(kind.Type().Versions, then.Version, now); !v.Allowed || v.Upgrade {
-			all = append(all, refusal("restore point %[1]s has the data of version %[2]s of upstream App %[3]q, which version %[4]s can't open. "+
+			all = append(all, inventory.Refusal("restore point %[1]s has the data of version %[2]s of upstream App %[3]q, which version %[4]s can't open. "+
 				"To restore it by hand, run `incus storage volume copy POOL/VOLUME/%[1]s POOL/NAME` and `incus storage volume unset POOL NAME %[5]s`. "+
 				"Create an App of version %[2]s with existing = \"NAME\", and connect this App to it with the previous image. "+
 				"If this App has volumes, also set restore_point with restore = false", p.Name, then.Version, a.Name, now, app.KeyApp))
@@ -179,7 +175,7 @@ func (s *Store) versionProblems(c Change, p Point, upstreams []inventory.App) []
 // volumeProblems returns why the volumes can't all return to the restore point.
 func (p Point) volumeProblems(c Change, volumes []Volume) []inventory.Problem {
 	if moves := c.Plan.Data(); len(moves) > 0 {
-		return []inventory.Problem{refusal("an apply can't both return to a restore point and move %s. Apply these changes separately", moves[0])}
+		return []inventory.Problem{inventory.Refusal("an apply can't both return to a restore point and move %s. Apply these changes separately", moves[0])}
 	}
 	for _, v := range volumes {
 		_, there := p.source(v)
@@ -187,13 +183,14 @@ func (p Point) volumeProblems(c Change, volumes []Volume) []inventory.Problem {
 		switch {
 		case there:
 		case slices.ContainsFunc(p.Volumes, v.is):
-			return []inventory.Problem{refusal("restore point %s is incomplete: its snapshot of volume %s was deleted. "+
+			return []inventory.Problem{inventory.Refusal("restore point %s is incomplete: its snapshot of volume %s was deleted. "+
 				"Choose another restore point", p.Name, v.Name)}
 		case !hadApp && v.App != c.Want.App.Name:
-			return []inventory.Problem{refusal("restore point %s lacks the data of upstream App %q, because restore = true was not set at that time. "+
+			return []inventory.Problem{inventory.Refusal("restore point %s lacks the data of upstream App %q, because restore = true "+
+				"was not set at that time. "+
 				"Choose another restore point. To restore only this App's own data, set restore = false", p.Name, v.App)}
 		default:
-			return []inventory.Problem{refusal("restore point %s lacks volume %s of App %q. "+
+			return []inventory.Problem{inventory.Refusal("restore point %s lacks volume %s of App %q. "+
 				"Choose another restore point, or return to the volumes and replicas of that time", p.Name, v.Name, v.App)}
 		}
 	}
@@ -214,7 +211,7 @@ func (s *Store) Notices(ctx context.Context, c Change) ([]inventory.Problem, err
 	for _, p := range all {
 		fits := p.usable() && len(p.lacks(slices.DeleteFunc(slices.Clone(volumes), p.spares))) == 0
 		if same, _ := p.hasImage(c.Want.DesiredState); same && fits {
-			return []inventory.Problem{notice("Restore point available", "image %q gets the present data, which another version has changed. "+
+			return []inventory.Problem{inventory.Notice("Restore point available", "image %q gets the present data, which another version has changed. "+
 				"To also return to the data from %s, set restore_point = %q", c.Want.App.Image, p.When(), p.Name)}, nil
 		}
 	}

@@ -48,6 +48,29 @@ func (s *Store) StartApp(ctx context.Context, name string) error {
 	return s.Start(ctx, slices.DeleteFunc(serving(now), func(i *inventory.Instance) bool { return i.Running && !i.RestartsPaused }))
 }
 
+// RestoreApps stops upstreams, returns their volumes to a restore point, and starts them.
+func (s *Store) RestoreApps(ctx context.Context, names []string, p Point) error {
+	for _, name := range names {
+		a, err := s.readApp(ctx, name)
+		if err == nil && unfinished(a) {
+			err = fmt.Errorf("the last apply of App %q was interrupted. Apply it first", name)
+		}
+		if err == nil {
+			err = s.Stop(ctx, a)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	err := s.Restore(ctx, p, p.Volumes)
+	for _, name := range names {
+		if err == nil {
+			err = s.StartApp(ctx, name)
+		}
+	}
+	return err
+}
+
 // Stopped returns those of the named upstreams that StartApp would change. It leaves out an upstream whose own apply is unfinished.
 func (s *Store) Stopped(ctx context.Context, names []string) ([]inventory.App, error) {
 	var all []inventory.App

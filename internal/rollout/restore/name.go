@@ -49,11 +49,13 @@ func asideName(owner, word string, at time.Time) string {
 }
 
 const (
-	timeInName = "20060102-150405"
-	foundWord  = "-found-"
+	timeInName   = "20060102-150405"
+	foundWord    = "-found-"
+	momentPrefix = "homelab-ops-moment-"
 )
 
 // isTemporary reports whether only the apply that has taken a snapshot needs it.
 func isTemporary(owner, name string) bool {
-	return strings.HasPrefix(name, owner+foundWord) || name == volume.BaseSnapshot || strings.HasPrefix(name, format0Prefix)
+	return strings.HasPrefix(name, owner+foundWord) || name == volume.BaseSnapshot || strings.HasPrefix(name, format0Prefix) ||
+		strings.HasPrefix(name, momentPrefix)
 }

@@ -42,6 +42,7 @@ const (
 	Interrupted Reason = "interrupted" // the rollback of an interrupted apply, whose new version had run
 	Found       Reason = "found"       // the first instance of a replica, on the data that a deleted App has left
 	Failed      Reason = "failed"      // the rollback of a version to which clients could write
+	Backup      Reason = "backup"      // nothing: it is a backup that was downloaded
 )
 
 // App is an App at the time of a restore point. Empty texts are unknown.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"golang.org/x/sync/errgroup"
 
@@ -16,19 +17,40 @@ import (
 // meanwhile. It writes the record last, so that a record implies that all snapshots were taken.
 func (s *Store) Take(ctx context.Context, p Point, stopped ...string) error {
 	take := func() error {
-		if err := p.eachVolume(func(v Volume) error { return s.Volumes.TakeSnapshot(ctx, v.place(), v.Name, p.Name) }); err != nil {
+		if err := s.snapshot(ctx, p); err != nil {
 			return err
 		}
 		p.Time = s.Volumes.Clock.Now().UTC()
-		return p.eachVolume(func(v Volume) error {
-			if err := s.Incus.UseTarget(v.Node).DescribeStoragePoolVolumeSnapshot(ctx, v.Pool, v.Name, p.Name, p.record()); err != nil {
-				return fmt.Errorf("could not describe snapshot %s of volume %s: %w", p.Name, v.Name, err)
-			}
-			return nil
-		})
+		return s.describe(ctx, p, p.record())
 	}
 	return s.Instances.WhileStopped(ctx, stopped, take, func() error {
 		return p.eachVolume(func(v Volume) error { return s.Volumes.DeleteSnapshot(ctx, v.place(), v.Name, p.Name) })
+	})
+}
+
+// TakeOfSpares is Take for data that comes from elsewhere. spare returns the name of the volume that has it; see volume.SpareFor.
+func (s *Store) TakeOfSpares(ctx context.Context, p Point, spare func(name string) string) error {
+	record := p.record()
+	p.Volumes = slices.Clone(p.Volumes)
+	for n, v := range p.Volumes {
+		p.Volumes[n].Name = spare(v.Name)
+	}
+	if err := s.snapshot(ctx, p); err != nil {
+		return err
+	}
+	return s.describe(ctx, p, record)
+}
+
+func (s *Store) snapshot(ctx context.Context, p Point) error {
+	return p.eachVolume(func(v Volume) error { return s.Volumes.TakeSnapshot(ctx, v.place(), v.Name, p.Name) })
+}
+
+func (s *Store) describe(ctx context.Context, p Point, record string) error {
+	return p.eachVolume(func(v Volume) error {
+		if err := s.Incus.UseTarget(v.Node).DescribeStoragePoolVolumeSnapshot(ctx, v.Pool, v.Name, p.Name, record); err != nil {
+			return fmt.Errorf("could not describe snapshot %s of volume %s: %w", p.Name, v.Name, err)
+		}
+		return nil
 	})
 }
 

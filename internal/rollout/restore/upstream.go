@@ -41,23 +41,23 @@ func (c Change) sharingProblems() []inventory.Problem {
 	for _, upstream := range c.Want.App.Owned() {
 		users := slices.DeleteFunc(slices.Collect(maps.Keys(uses)), func(name string) bool { return name == self || !slices.Contains(uses[name], upstream) })
 		if len(users) > 0 {
-			all = append(all, c.binding(upstream, refusal("upstream App %q has restore = true, but %s uses it too, and would lose data in a rollback. "+
-				"Give each App its own upstream, or set restore = false", upstream, inventory.Joined(users))))
+			all = append(all, c.binding(upstream, inventory.Refusal("upstream App %q has restore = true, but %s uses it too, "+
+				"and would lose data in a rollback. Give each App its own upstream, or set restore = false", upstream, inventory.Joined(users))))
 		}
 	}
 	if owner := owners[self]; slices.Contains(uses[owner], self) {
 		if c.Plan.RestorePoint != "" {
-			all = append(all, refusal("the data of this App belongs to App %[1]q (restore = true), and must not be restored without it. "+
+			all = append(all, inventory.Refusal("the data of this App belongs to App %[1]q (restore = true), and must not be restored without it. "+
 				"Set restore_point on App %[1]q instead, or first apply that App with restore = false", owner))
 		}
 		for _, upstream := range c.Want.App.Owned() {
-			all = append(all, c.binding(upstream, refusal("upstream App %q has restore = true, but this App belongs to App %q, "+
+			all = append(all, c.binding(upstream, inventory.Refusal("upstream App %q has restore = true, but this App belongs to App %q, "+
 				"whose rollback would restore only this App's own data. Set restore = false in one of them", upstream, owner)))
 		}
 	}
 	for _, upstream := range added {
 		if owner := owners[upstream]; slices.Contains(uses[owner], upstream) && !c.Want.App.Restore[upstream] {
-			all = append(all, refusal("upstream App %q belongs to App %[2]q (restore = true), whose rollback would discard this App's data. "+
+			all = append(all, inventory.Refusal("upstream App %q belongs to App %[2]q (restore = true), whose rollback would discard this App's data. "+
 				"Give each App its own upstream, or first apply App %[2]q with restore = false", upstream, owner))
 		}
 	}
@@ -67,7 +67,8 @@ func (c Change) sharingProblems() []inventory.Problem {
 // upstreamProblems returns why the data of an owned upstream can't be restored.
 func (s *Store) upstreamProblems(ctx context.Context, c Change, a inventory.App) ([]inventory.Problem, error) {
 	refuse := func(format string, args ...any) ([]inventory.Problem, error) {
-		return []inventory.Problem{c.binding(a.Name, refusal("upstream App %q has restore = true, but %s", a.Name, fmt.Sprintf(format, args...)))}, nil
+		p := inventory.Refusal("upstream App %q has restore = true, but %s", a.Name, fmt.Sprintf(format, args...))
+		return []inventory.Problem{c.binding(a.Name, p)}, nil
 	}
 	i, wanted := newest(a), c.dataOf(a)
 	_, planned := c.Want.Others.Versions[a.Name] // the same apply may change it first, and this App's apply checks again
@@ -112,7 +113,7 @@ func (s *Store) upstreamProblems(ctx context.Context, c Change, a inventory.App)
 	}
 	all := append(s.Volumes.CheckSpaceOf(ctx, pools, i, devices), uncovered(i, devices)...)
 	if i.Config[app.KeyPorts] != "" || len(a.Forwards) > 0 {
-		all = append(all, notice("Upstream has other clients", "its ports and its endpoint stay open while the new version is checked. "+
+		all = append(all, inventory.Notice("Upstream has other clients", "its ports and its endpoint stay open while the new version is checked. "+
 			"A rollback discards what other clients write in that time. Stop them before you apply"))
 	}
 	for n := range all {
@@ -143,7 +144,7 @@ func uncovered(i *inventory.Instance, devices []string) []inventory.Problem {
 	var all []inventory.Problem
 	for _, name := range slices.Sorted(maps.Keys(i.OwnDevices)) {
 		if !slices.Contains(devices, name) && app.HasDataDisk(map[string]map[string]string{name: i.OwnDevices[name]}) {
-			all = append(all, notice("Upstream data is not rolled back", "a restore point has only its volumes, not the data of its device %q", name))
+			all = append(all, inventory.Notice("Upstream data is not rolled back", "a restore point has only its volumes, not the data of its device %q", name))
 		}
 	}
 	return all

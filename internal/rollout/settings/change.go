@@ -31,7 +31,7 @@ func (c Change) Put(raw *incus.Instance) incus.InstancePut {
 	put.Config, put.Devices = maps.Clone(inventory.Given(raw)), maps.Clone(put.Devices)
 	maps.DeleteFunc(put.Config, func(key, _ string) bool {
 		_, wanted := spec.InPlace.Config[key]
-		return !wanted && (app.IsLimit(key) || key == app.KeyUses || key == app.KeyRestores || key == app.KeyPorts)
+		return !wanted && (app.IsLimit(key) || key == app.KeyUses || key == app.KeyRestores || key == app.KeyPorts || key == app.KeyBackup)
 	})
 	for key := range c.Planned.Previous.Config() { // user.* and boot.* keys that the App no longer sets
 		_, cold := spec.Config[key]

@@ -14,7 +14,7 @@ import (
 
 // OfOwner returns the common volumes of a group of Apps, by name.
 func (s *Store) OfOwner(ctx context.Context, owner string) (map[string]Stored, error) {
-	volumes, err := s.taggedWith(ctx, owner)
+	volumes, err := s.Where(ctx, nil, func(v Stored) bool { return v.Config[app.KeyStack] == owner })
 	all := map[string]Stored{}
 	for _, v := range volumes {
 		switch other, twice := all[v.Name]; {
@@ -28,14 +28,15 @@ func (s *Store) OfOwner(ctx context.Context, owner string) (map[string]Stored, e
 	return all, err
 }
 
-func (s *Store) taggedWith(ctx context.Context, owner string) (all []Stored, err error) {
-	pools, err := fleet.Pools(ctx, s.Incus, s.KnownPools...)
+// Where returns the volumes of all pools that match. If the client can't list the pools, it searches the known ones and those in more.
+func (s *Store) Where(ctx context.Context, more []string, matches func(Stored) bool) (all []Stored, err error) {
+	pools, err := fleet.Pools(ctx, s.Incus, slices.Concat(s.KnownPools, more)...)
 	for _, pool := range pools {
 		volumes, err := s.InPool(ctx, pool.Name)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, slices.DeleteFunc(volumes, func(v Stored) bool { return v.Config[app.KeyStack] != owner })...)
+		all = append(all, slices.DeleteFunc(volumes, func(v Stored) bool { return !matches(v) })...)
 	}
 	return all, err
 }

@@ -114,7 +114,7 @@ func (s *Store) finishExchange(ctx context.Context, at Incus, x exchange, detach
 	if err != nil {
 		return err
 	}
-	s.Warn("Snapshots moved", "the pool restores only the latest snapshot, so volume %s was replaced with a copy of the provider's snapshot. "+
+	s.Warn("Snapshots moved", "the pool can't restore this data in place, so volume %s was replaced with a copy of it. "+
 		"The original is now the volume %s, with all its snapshots and restore points. Delete that volume if you don't need them.", x.Volume, x.Spare)
 	return nil
 }
@@ -202,7 +202,7 @@ func (s *Store) editInstance(ctx context.Context, name string, edit func(*incus.
 	put := raw.Put()
 	put.Config, put.Devices = maps.Clone(raw.Config), map[string]map[string]string{}
 	maps.Copy(put.Devices, raw.Devices)
-	if err := edit(&put); err != nil || maps.Equal(put.Config, raw.Config) {
+	if err := edit(&put); err != nil || maps.Equal(put.Config, raw.Config) && len(put.Devices) == len(raw.Devices) {
 		return err
 	}
 	op, err := s.Incus.UpdateInstance(ctx, name, put, etag)

@@ -5,7 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"maps"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
@@ -18,33 +18,39 @@ import (
 
 const (
 	partialPrefix = "homelab-ops-partial-"
-	// unusedKey marks such a volume until its first instance is created. After a kill, its source may change, so the next apply fills it again.
+	// unusedKey marks an imported volume until its first instance is created. After a kill, its source may change, so the next apply fills it again.
 	unusedKey = app.TagPrefix + "unused"
 )
+
+func partialsOf(owner string) string {
+	return fmt.Sprintf("%s%.4x-", partialPrefix, sha256.Sum256([]byte(owner)))
+}
 
 // Partial is a volume that is being filled.
 type Partial struct {
 	inventory.Place
+	Owner  string // whose DeletePartials finds it
 	Final  string // its name when it is complete
 	Config map[string]string
 }
 
-// PartialOf returns the Partial for a common volume.
-func PartialOf(v renderer.Volume, at inventory.Place) Partial {
-	return Partial{Place: at, Final: v.Common.Name(), Config: commonTags(v)}
+// PartialOf returns the Partial for an import into a common volume.
+func (s *Store) PartialOf(v renderer.Volume, at inventory.Place) Partial {
+	config := inventory.Patched(commonTags(v), map[string]string{app.KeyRun: s.Run, unusedKey: "true"})
+	return Partial{Place: at, Owner: v.Common.Owner, Final: v.Common.Name(), Config: config}
 }
 
 // Name returns its present name.
 func (p Partial) Name() string {
-	return fmt.Sprintf("%s%.8x", partialPrefix, sha256.Sum256([]byte(p.Final)))
+	return fmt.Sprintf("%s%.8x", partialsOf(p.Owner), sha256.Sum256([]byte(p.Final)))
 }
 
-// FillAll creates volumes, calls fill, and gives them their names. If that fails, it deletes them. No instance may have them after fill.
+// FillAll creates volumes, calls fill, and gives them their names. If that fails, it deletes them. fill may leave them attached.
 func (s *Store) FillAll(ctx context.Context, all []Partial, fill func() error) (err error) {
 	defer func() {
 		for _, p := range all {
 			if err != nil {
-				err = errors.Join(err, s.delete(context.WithoutCancel(ctx), s.at(p.Place), p.Pool, p.Name()))
+				err = errors.Join(err, s.Discard(context.WithoutCancel(ctx), p.Place, p.Name()))
 			}
 		}
 	}()
@@ -57,31 +63,45 @@ func (s *Store) FillAll(ctx context.Context, all []Partial, fill func() error) (
 		return err
 	}
 	for _, p := range all {
-		if err := s.at(p.Place).RenameStoragePoolVolume(context.WithoutCancel(ctx), p.Pool, p.Name(), p.Final); err != nil {
+		if err := s.complete(context.WithoutCancel(ctx), p); err != nil {
 			return fmt.Errorf("could not give volume %s its name: %w", p.Final, err)
 		}
 	}
 	return nil
 }
 
+// createPartial leaves out the tags, by which an App would find the volume.
 func (s *Store) createPartial(ctx context.Context, p Partial) error {
 	pools, err := fleet.Pools(ctx, s.Incus, p.Pool)
 	if err != nil {
 		return err
 	}
-	config := map[string]string{app.KeyRun: s.Run, unusedKey: "true", "initial.mode": "0755"}
-	maps.Copy(config, p.Config)
+	config := inventory.Patched(Untagged(p.Config), map[string]string{"initial.mode": "0755"})
 	excludeSnapshotsFromSize(config, fleet.Find(pools, p.Pool))
 	return s.at(p.Place).CreateStoragePoolVolume(ctx, p.Pool, incus.StorageVolume{Name: p.Name(), Description: "volume " + p.Final, Config: config})
 }
 
-// DeletePartials deletes the volumes of FillAll that a stack has not come to use.
-func (s *Store) DeletePartials(ctx context.Context, owner string) error {
-	all, err := s.taggedWith(ctx, owner)
-	for _, v := range all {
-		if v.Config[unusedKey] != "" {
-			err = errors.Join(err, s.delete(ctx, s.at(v.Place), v.Pool, v.Name))
-		}
+func (s *Store) complete(ctx context.Context, p Partial) error {
+	if _, err := s.release(ctx, p.Place, p.Name()); err != nil {
+		return err
 	}
-	return err
+	if err := s.setTags(ctx, s.at(p.Place), p.Pool, p.Name(), p.Config); err != nil {
+		return err
+	}
+	return s.at(p.Place).RenameStoragePoolVolume(ctx, p.Pool, p.Name(), p.Final)
 }
+
+// DeletePartials deletes the volumes of FillAll that their owner has not come to use.
+func (s *Store) DeletePartials(ctx context.Context, owner string) error {
+	return s.DiscardWhere(ctx, func(v Stored) bool {
+		return strings.HasPrefix(v.Name, partialsOf(owner)) || v.Config[app.KeyStack] == owner && v.Config[unusedKey] != "" && len(v.UsedBy) == 0
+	})
+}
+
+// Copied removes the phase app.Copying, with which the deletion of a volume waits for all copies of the server.
+func (s *Store) Copied(ctx context.Context, p Partial) error {
+	return s.setTags(ctx, s.at(p.Place), p.Pool, p.Name(), map[string]string{app.KeyPhase: ""})
+}
+
+// IsPartial reports whether a volume is that of any Partial.
+func IsPartial(name string) bool { return strings.HasPrefix(name, partialPrefix) }

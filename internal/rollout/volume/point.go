@@ -71,6 +71,9 @@ func (v Stored) SpareOf(name string) bool {
 	return v.Config[spareKey] == name && v.Config[app.KeyApp] == ""
 }
 
+// Original returns the name of the volume of which v is a spare.
+func (v Stored) Original() string { return v.Config[spareKey] }
+
 // Source is a snapshot to which a volume returns.
 type Source struct {
 	Holder   string // the volume itself, or one of its spares
@@ -129,7 +132,12 @@ func (s *Store) copyInPool(ctx context.Context, node string, from incus.StorageV
 	if err != nil {
 		return err
 	}
-	op, err := s.on(cmp.Or(node, server.Environment.ServerName)).CopyStoragePoolVolume(ctx, from.Pool, from, to)
+	if server.Environment.ServerClustered {
+		node = cmp.Or(node, server.Environment.ServerName)
+	} else {
+		node = ""
+	}
+	op, err := s.at(inventory.Place{Node: node}).CopyStoragePoolVolume(ctx, from.Pool, from, to)
 	if err != nil {
 		return err
 	}

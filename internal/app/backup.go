@@ -1,0 +1,52 @@
+package app
+
+import (
+	"encoding/json"
+	"strings"
+	"time"
+)
+
+// Keys of the tags about backups.
+const (
+	KeyBackup    = TagPrefix + "backup"    // a BackupTag, as JSON
+	KeyAgent     = TagPrefix + "agent"     // for the agent of a backup: its settings, as JSON
+	KeyFreezes   = TagPrefix + "freezes"   // for such an agent: the comma-separated instances that it has to thaw
+	KeyRestoring = TagPrefix + "restoring" // for volumes: the backup that has filled it, until an apply succeeds
+	KeyDownload  = TagPrefix + "download"  // for volumes that hold a backup as a restore point: whose backup it is
+	KeyInBackup  = TagPrefix + "in-backup" // for volumes of an upstream: the App with which it is backed up. No restore takes it for a new volume.
+)
+
+// BackupPoint returns the name that a backup has as a restore point.
+func BackupPoint(id string) string { return "backup." + id }
+
+// BackupID undoes BackupPoint. It returns "" for other restore points: the name of an App has no dot.
+func BackupID(point string) string {
+	if id, is := strings.CutPrefix(point, BackupPoint("")); is {
+		return id
+	}
+	return ""
+}
+
+// Backup says how an App is backed up. The zero value is no backup.
+type Backup struct {
+	To       string        `json:"to"`
+	MaxPause time.Duration `json:"max_pause,omitempty"` // 0 for the default
+}
+
+// BackupTag tells an agent what it can't see on an instance. Its JSON names are part of Format.
+type BackupTag struct {
+	Backup
+	Image string `json:"image"` // as the user wrote it
+}
+
+// Text returns the value of KeyBackup.
+func (t BackupTag) Text() string {
+	text, _ := json.Marshal(t) // can't fail for strings and numbers
+	return string(text)
+}
+
+// BackupOf reads KeyBackup. It returns the zero value if an instance has no backup.
+func BackupOf(config map[string]string) (t BackupTag) {
+	_ = json.Unmarshal([]byte(config[KeyBackup]), &t)
+	return t
+}

@@ -1,0 +1,65 @@
+package install
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"path"
+	"slices"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/backup"
+	"github.com/homelabops/terraform-provider-homelabops/internal/backup/binary"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/generic"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+)
+
+func text[T backup.Settings | backup.Secrets](value T) string {
+	encoded, _ := json.Marshal(value) // can't fail for strings and numbers
+	return string(encoded)
+}
+
+// request returns the App of an agent. Its stable name makes the old instance stop before the new one starts, and its new certificate forces a
+// new instance.
+func (b Backup) request(s site, secrets backup.Secrets) (plan.Request, error) {
+	program, err := binary.For(s.architecture)
+	a := b.App
+	a.Name, a.Type, a.Image = s.settings.Instance, generic.Stateless{}.Type().Name, cmp.Or(a.Image, DefaultImage)
+	a.Description, a.Replicas, a.StableName, a.SecretsVersion = "agent of backup "+b.Settings.Name, 1, true, secrets.Settings.Certificate
+	a.Container = renderer.Container{Command: []string{backup.Program, "serve"}, PrefersInit: true}
+	a.Health = &renderer.Health{Exec: &renderer.ExecProbe{Command: []string{backup.Program, "ready"}}}
+	a.Lifecycle = renderer.Lifecycle{StopTimeout: 30 * time.Second}
+	a.Config = map[string]string{app.KeyAgent: text(secrets.Settings), "boot.autostart": "true"}
+	if s.node != "" {
+		a.Config["cluster.evacuate"] = "stop"
+	}
+	a.Devices = map[string]map[string]string{
+		"incus": {"type": "proxy", "bind": "instance", "listen": "tcp:" + backup.API, "connect": "tcp:" + s.settings.Address},
+	}
+	if folder := b.Settings.Folder(); folder != "" {
+		a.Devices["repository"] = map[string]string{"type": "disk", "source": path.Clean(folder), "path": backup.LocalFolder, "shift": "true"}
+		a.HostPaths = map[string]renderer.HostPath{"repository": renderer.ExistingPath}
+	}
+	served := slices.DeleteFunc(slices.Clone(s.agents), func(a backup.Agent) bool { return a.Config[app.KeyPhase] != string(app.Active) })
+	secrets.MustExist = len(served) > 0 && served[0].Settings.Repository == b.Settings.Repository
+	secrets.PingURL, secrets.Variables = b.PingURL, map[string]string{}
+	for _, name := range slices.Sorted(maps.Keys(b.Secrets)) {
+		if path.IsAbs(name) {
+			a.Files = append(a.Files, renderer.File{Path: name, Content: b.Secrets[name], Mode: 0o600, Secret: true})
+		} else {
+			secrets.Variables[name] = b.Secrets[name]
+		}
+	}
+	a.Files = append(a.Files,
+		renderer.File{Path: backup.Program, Content: program, Mode: 0o755, Secret: true},
+		renderer.File{Path: backup.SecretsFile, Content: text(secrets), Mode: 0o600, Secret: true})
+	return plan.Request{
+		Prior: plan.Prior{New: len(served) == 0},
+		DesiredState: plan.DesiredState{
+			App: a, Replicas: app.Replicas{Count: 1}, Node: s.node, OnFailure: plan.Undo, OfflineNodes: plan.FailOffline,
+			Rollout: plan.Policy{HealthyDeadline: 5 * time.Minute, AllowDowntime: true}, Health: plan.HealthChecks{Interval: time.Second, Timeout: time.Minute},
+		},
+	}, err
+}

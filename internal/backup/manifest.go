@@ -1,0 +1,116 @@
+package backup
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+// The JSON names in this file are part of app.Format.
+
+// ManifestFile lies beside the volumes in a backup.
+const ManifestFile = "backup.json"
+
+// Manifest says what a backup contains.
+type Manifest struct {
+	Format  int       `json:"format"`
+	Owner   string    `json:"owner"` // the stack, the App or the instance
+	Time    time.Time `json:"time"`
+	Apps    []App     `json:"apps"`
+	Volumes []Volume  `json:"volumes"`
+}
+
+// App is an App at the time of a backup. Empty texts are unknown.
+type App struct {
+	Name     string `json:"name"`
+	Type     string `json:"type"`
+	Image    string `json:"image,omitempty"`
+	Digest   string `json:"digest,omitempty"`
+	Version  string `json:"version,omitempty"`
+	Upstream string `json:"upstream,omitempty"` // its key in the owner's upstreams; empty for the owner and its services
+	Retried  bool   `json:"retried,omitempty"`  // see app.KeyRetried
+}
+
+// Volume is a volume in a backup.
+type Volume struct {
+	volume.Identity
+	Folder string `json:"folder"`
+	Bytes  uint64 `json:"bytes"`            // that its files took on the disk
+	Unused bool   `json:"unused,omitempty"` // no instance had it
+}
+
+// Describe returns the manifest for a backup of an owner's present data.
+func Describe(owner string, l restore.Live, now time.Time) Manifest {
+	m, keys, vm := Manifest{Format: app.Format, Owner: owner, Time: now.UTC()}, map[string]string{}, false
+	for _, raw := range l.Instances {
+		for key, name := range app.Uses(raw.Config) {
+			if slices.Contains(app.Restores(raw.Config), name) {
+				keys[name] = key
+			}
+		}
+	}
+	for _, raw := range l.Instances {
+		tags, _, _ := app.ParseTags(raw.Config)
+		if _, listed := m.App(tags.App); !listed && tags.Phase == app.Active {
+			m.Apps = append(m.Apps, App{
+				Name: tags.App, Type: tags.Type, Image: app.BackupOf(raw.Config).Image, Digest: tags.Digest, Version: tags.Version,
+				Upstream: keys[tags.App], Retried: raw.Config[app.KeyRetried] != "",
+			})
+		}
+		vm = vm || raw.Type == "virtual-machine"
+	}
+	for _, v := range l.Volumes {
+		one := Volume{Identity: v.Identity(), Folder: v.Name, Unused: !l.Mounts(v)}
+		if vm { // it would see the owners that the restoring container has on the server
+			one.Config[incus.ShiftedKey] = "true"
+		}
+		m.Volumes = append(m.Volumes, one)
+	}
+	return m
+}
+
+// App returns what the backup has of an App.
+func (m Manifest) App(name string) (App, bool) {
+	if at := slices.IndexFunc(m.Apps, func(a App) bool { return a.Name == name }); at >= 0 {
+		return m.Apps[at], true
+	}
+	return App{}, false
+}
+
+// For returns the manifest with the names of another owner and its upstreams, which are by their keys. It leaves out other upstreams.
+func (m Manifest) For(owner string, upstreams map[string]string) Manifest {
+	renamed, holders := Manifest{Format: m.Format, Owner: owner, Time: m.Time}, map[string]string{m.Owner: owner}
+	for _, a := range m.Apps {
+		name := owner + strings.TrimPrefix(a.Name, m.Owner)
+		if a.Upstream != "" {
+			name = upstreams[a.Upstream]
+		}
+		if holders[a.Name], a.Name = name, name; name != "" {
+			renamed.Apps = append(renamed.Apps, a)
+		}
+	}
+	for _, v := range m.Volumes {
+		if holder := holders[v.Holder()]; holder != "" {
+			v.Identity = v.For(holder)
+			renamed.Volumes = append(renamed.Volumes, v)
+		}
+	}
+	return renamed
+}
+
+// Snapshot is a backup as restic lists it.
+type Snapshot struct {
+	ID       string            `json:"id"` // restic's short form
+	Owner    string            `json:"owner"`
+	Origin   string            `json:"origin"` // see Settings.Origin
+	Time     time.Time         `json:"time"`
+	Size     int64             `json:"size"`  // of its files
+	Added    int64             `json:"added"` // to the repository
+	Versions map[string]string `json:"versions"`
+	Complete bool              `json:"complete"`
+}

@@ -1,0 +1,99 @@
+// Package backup has what the provider and the agent of a homelabops_backup share: the settings, the tags and the content of a backup.
+//
+// The agent (backup/program) runs beside restic in a container, which backup/install sets up. It finds its work in the tags of instances, and
+// writes the outcomes to tags of its own instance. Package recovery brings backups back.
+package backup
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+	_ "time/tzdata" // Windows and small images have no time zones
+
+	"github.com/robfig/cron/v3"
+)
+
+// Paths and addresses in the agent's container.
+const (
+	Program      = "/usr/local/bin/backup"
+	SecretsFile  = "/etc/homelab-ops/backup.json"
+	API          = "127.0.0.1:8443" // a proxy device connects it to the server
+	LocalFolder  = "/repository"    // of a repository on the server
+	SourceFolder = "/backup"        // a backup has <owner>/<volume> below it
+	TargetFolder = "/restore"
+)
+
+// Settings are the value of app.KeyAgent. Their JSON names are part of app.Format.
+type Settings struct {
+	Format      int            `json:"format"`
+	Name        string         `json:"name"`
+	Repository  string         `json:"repository"`
+	Schedule    string         `json:"schedule"`
+	TimeZone    string         `json:"time_zone,omitempty"`
+	Keep        map[string]int `json:"keep,omitempty"` // by the word after --keep- in restic
+	Project     string         `json:"project"`
+	LockProject string         `json:"lock_project"`
+	Instance    string         `json:"instance"`
+	Address     string         `json:"address"`     // at which the server listens
+	Server      string         `json:"server"`      // fingerprint of the server's certificate
+	Certificate string         `json:"certificate"` // fingerprint of the agent's
+}
+
+// Secrets is the content of SecretsFile.
+type Secrets struct {
+	Settings    Settings          `json:"settings"`
+	Variables   map[string]string `json:"variables"`
+	PingURL     string            `json:"ping_url,omitempty"`
+	Certificate string            `json:"certificate"`
+	Key         string            `json:"key"`
+	MustExist   bool              `json:"must_exist,omitempty"` // an earlier agent has had this repository
+}
+
+// Folder returns the path of a repository on the server; empty for one elsewhere.
+func (s Settings) Folder() string {
+	if folder := strings.TrimPrefix(s.Repository, "local:"); strings.HasPrefix(folder, "/") {
+		return folder
+	}
+	return ""
+}
+
+// Origin identifies the server and the project. Others may use the same repository and the same names, for example after a trial restore.
+func (s Settings) Origin() string {
+	return fmt.Sprintf("%.4x", sha256.Sum256([]byte(s.Server+s.Project)))
+}
+
+// leastInterval keeps a schedule from freezing instances all the time.
+const leastInterval = 10 * time.Second
+
+// Times parses the schedule.
+func (s Settings) Times() (cron.Schedule, error) {
+	if _, err := time.LoadLocation(s.TimeZone); err != nil || s.TimeZone == "Local" {
+		return nil, fmt.Errorf("%q is not a time zone such as \"Europe/Berlin\"", s.TimeZone)
+	}
+	times, err := cron.ParseStandard("CRON_TZ=" + cmp.Or(s.TimeZone, "UTC") + " " + s.Schedule)
+	if err == nil {
+		switch first := times.Next(time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC)); {
+		case first.IsZero():
+			err = errors.New("that day never comes")
+		case times.Next(first).Sub(first) < leastInterval:
+			err = fmt.Errorf("its interval is shorter than %s", leastInterval)
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%q is not a schedule such as \"30 3 * * *\" (minute, hour, day, month, weekday): %w", s.Schedule, err)
+	}
+	return times, nil
+}
+
+// Overdue reports whether the backup after a given time should have ended. A backup may take one interval, but at most six hours.
+func (s Settings) Overdue(since, now time.Time) bool {
+	times, err := s.Times()
+	if err != nil {
+		return true
+	}
+	due := times.Next(since)
+	return now.Sub(due) > min(times.Next(due).Sub(due), 6*time.Hour)
+}

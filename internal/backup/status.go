@@ -1,0 +1,136 @@
+package backup
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+)
+
+// Outcomes are notes of the agent's instance, and no tags: a new instance inherits them.
+const (
+	statusPrefix = "user.backup."
+	drillPrefix  = "user.backup-drill."
+)
+
+// WholeRun takes the place of an owner in the Status of what concerns them all: pruning, the schedule and the ping.
+const WholeRun = "_run"
+
+// Status is the outcome of the latest backup of an owner. Its JSON names are part of app.Format.
+type Status struct {
+	Repository string        `json:"repository"`     // a status counts only as long as the agent has the same
+	Apps       []string      `json:"apps,omitempty"` // see restore.Store.ReadLive
+	Began      time.Time     `json:"began,omitzero"`
+	Running    bool          `json:"running,omitempty"`
+	Error      string        `json:"error,omitempty"`
+	Good       time.Time     `json:"good,omitzero"` // when the latest one began that has succeeded
+	Pause      time.Duration `json:"pause,omitempty"`
+}
+
+func (a Agent) notes(prefix string) map[string]Status {
+	all := map[string]Status{}
+	for key, text := range a.Config {
+		var s Status
+		if owner, is := strings.CutPrefix(key, prefix); is && json.Unmarshal([]byte(text), &s) == nil && s.Repository == a.Settings.Repository {
+			all[owner] = s
+		}
+	}
+	return all
+}
+
+func (a Agent) note(ctx context.Context, key string, s Status) error {
+	s.Repository = a.Settings.Repository
+	text, _ := json.Marshal(s) // can't fail for strings, numbers and the present time
+	return a.Tag(ctx, map[string]string{key: string(text)})
+}
+
+// Statuses returns the statuses by owner.
+func (a Agent) Statuses() map[string]Status { return a.notes(statusPrefix) }
+
+// SetStatus records a status.
+func (a Agent) SetStatus(ctx context.Context, owner string, s Status) error {
+	return a.note(ctx, statusPrefix+owner, s)
+}
+
+// NoteDrill records that a drill has passed.
+func (a Agent) NoteDrill(ctx context.Context, owner string, at time.Time) error {
+	return a.note(ctx, drillPrefix+owner, Status{Good: at.UTC()})
+}
+
+// Statuses returns the latest status of each owner, on whichever node.
+func (all Agents) Statuses() map[string]Status {
+	latest := map[string]Status{}
+	for _, a := range all {
+		for owner, s := range a.Statuses() {
+			if owner != WholeRun && !s.Began.Before(latest[owner].Began) {
+				latest[owner] = s
+			}
+		}
+	}
+	return latest
+}
+
+// LastDrill returns when the latest drill of an owner passed; zero for never.
+func (all Agents) LastDrill(owner string) (last time.Time) {
+	for _, a := range all {
+		if at := a.notes(drillPrefix)[owner].Good; at.After(last) {
+			last = at
+		}
+	}
+	return last
+}
+
+// The titles of the warnings.
+const (
+	FailedTitle  = "Backup failed"
+	OverdueTitle = "Backup is overdue"
+)
+
+// When returns a time for a message.
+func When(at time.Time) string {
+	if at.IsZero() {
+		return "none"
+	}
+	return at.UTC().Format("2006-01-02 15:04:05 UTC")
+}
+
+// Advice tells the user how to back up now.
+func (a Agent) Advice() string {
+	return fmt.Sprintf("To back up now, run `incus exec --project %s %s -- backup now`.", a.Settings.Project, a.Name)
+}
+
+// Warnings says what is wrong with the backups of an owner.
+func (all Agents) Warnings(owner string, now time.Time) []plan.Warning {
+	s := all.Statuses()[owner]
+	node := ""
+	for _, a := range all {
+		if own, has := a.Statuses()[owner]; has && own.Began.Equal(s.Began) {
+			node = a.Node()
+		}
+	}
+	a, err := all.On(node)
+	since := s.Good
+	if since.IsZero() { // each run that has seen the owner has left a status
+		since = a.CreatedAt
+		if began := a.Statuses()[WholeRun].Began; began.After(since) {
+			since = began
+		}
+	}
+	w := plan.Warning{Title: OverdueTitle}
+	switch last := "Last good backup: " + When(s.Good) + "."; {
+	case err != nil:
+		w.Text = fmt.Sprintf("%s. %s", err, last)
+	case s.Error != "":
+		w.Title, w.Text = FailedTitle, fmt.Sprintf("%s\n\n%s %s", s.Error, last, a.Advice())
+	case !a.Settings.Overdue(since, now):
+		return nil
+	case s.Running:
+		w.Text = fmt.Sprintf("a backup has been running since %s. %s", When(s.Began), last)
+	default:
+		w.Text = fmt.Sprintf("the schedule %q has made no backup in time. %s %s", a.Settings.Schedule, last, a.Advice())
+	}
+	return []plan.Warning{w}
+}

@@ -1,0 +1,93 @@
+package argument
+
+import (
+	"context"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/terraform-plugin-framework-validators/stringvalidator"
+	"github.com/hashicorp/terraform-plugin-framework/path"
+	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
+	"github.com/hashicorp/terraform-plugin-framework/schema/validator"
+	"github.com/hashicorp/terraform-plugin-framework/types"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/recovery"
+)
+
+type backupModel struct {
+	To         types.String `tfsdk:"to"`
+	Restore    types.String `tfsdk:"restore"`
+	From       types.String `tfsdk:"from"`
+	MaxPause   types.String `tfsdk:"max_pause"`
+	DrillEvery types.String `tfsdk:"drill_every"`
+}
+
+var restorePattern = regexp.MustCompile(`^(` + recovery.Latest + `|` + recovery.None + `|[0-9a-f]{8,64})$`)
+
+// BackupAttribute returns the schema of the argument "backup".
+func BackupAttribute() schema.Attribute {
+	return schema.SingleNestedAttribute{
+		Optional: true, MarkdownDescription: "[Backups](../guides/backup.md) of the volumes. Updated in place.",
+		Attributes: map[string]schema.Attribute{
+			"to": schema.StringAttribute{Required: true, MarkdownDescription: "`id` of a `homelabops_backup`."},
+			"restore": schema.StringAttribute{
+				Optional: true, MarkdownDescription: "What to start with if the volumes don't exist: `latest`, the ID of a backup, or `none`.",
+				Validators: []validator.String{stringvalidator.RegexMatches(restorePattern, `must be "latest", "none" or the ID of a backup`)},
+			},
+			"from": schema.StringAttribute{Optional: true, MarkdownDescription: "Name whose backups are restored. Defaults to `name`."},
+			"max_pause": schema.StringAttribute{
+				Optional: true, Validators: []validator.String{durationText{above: true}},
+				MarkdownDescription: "How long a backup may freeze the instances. Defaults to `1m`. Required in a `dir` pool.",
+			},
+			"drill_every": schema.StringAttribute{Optional: true, MarkdownDescription: "Interval of [drills](../guides/sandbox.md), such as `30d`."},
+		},
+	}
+}
+
+// DrillAttribute returns the schema of the attribute "backup_drill".
+func DrillAttribute() schema.Attribute {
+	return schema.StringAttribute{Computed: true, MarkdownDescription: "With `backup.drill_every`: `waiting` for a backup, `due`, or `passed`."}
+}
+
+// SandboxAttribute returns the schema of the attribute "sandbox".
+func SandboxAttribute() schema.Attribute {
+	return schema.StringAttribute{Computed: true, MarkdownDescription: "[Sandbox](../guides/sandbox.md) that a killed apply has left. Null for none."}
+}
+
+// Backup reads the argument "backup".
+func (r *Reader) Backup(ctx context.Context, object types.Object) (p recovery.Policy) {
+	var m backupModel
+	at := path.Root("backup")
+	if !r.Given("backup", object) || !r.Fields(ctx, at, object, &m) {
+		return p
+	}
+	p.To, p.Restore, p.From = r.Text("backup", m.To), r.Text("backup", m.Restore), r.Text("backup", m.From)
+	if project, name, is := strings.Cut(p.To, "/"); is {
+		p.Project, p.To = project, name
+	}
+	if Written(m.To) && app.CheckName(p.To) != nil {
+		r.Refuse(at.AtName("to"), "Invalid backup", "%s is not the id of a homelabops_backup.", m.To)
+	}
+	if Written(m.From) && (app.CheckName(p.From) != nil || m.Restore.IsNull()) {
+		r.Refuse(at.AtName("from"), "Invalid backup", "from needs the name of a stack, an App or an instance, and the argument restore.")
+	}
+	p.MaxPause, p.DrillEvery = r.Duration("backup", m.MaxPause, 0), parseInterval(r.Text("backup", m.DrillEvery))
+	if Written(m.DrillEvery) && p.DrillEvery <= 0 {
+		r.Refuse(at.AtName("drill_every"), "Invalid backup", `%s is not an interval such as "30d" or "12h".`, m.DrillEvery)
+	}
+	return p
+}
+
+// parseInterval reads a duration or a number of days. It returns 0 for any other text.
+func parseInterval(text string) time.Duration {
+	if digits, is := strings.CutSuffix(text, "d"); is {
+		if days, err := strconv.ParseUint(digits, 10, 15); err == nil {
+			return time.Duration(days) * 24 * time.Hour
+		}
+	}
+	interval, _ := time.ParseDuration(text)
+	return interval
+}

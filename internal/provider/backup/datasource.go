@@ -1,0 +1,125 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/terraform-plugin-framework/datasource"
+	"github.com/hashicorp/terraform-plugin-framework/datasource/schema"
+	"github.com/hashicorp/terraform-plugin-framework/diag"
+	"github.com/hashicorp/terraform-plugin-framework/tfsdk"
+	"github.com/hashicorp/terraform-plugin-framework/types"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/backup"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/source"
+)
+
+type listModel struct {
+	Backup  string                 `tfsdk:"backup"`
+	Name    types.String           `tfsdk:"name"`
+	Backups []snapshotModel        `tfsdk:"backups"`
+	Status  map[string]statusModel `tfsdk:"status"`
+}
+
+type snapshotModel struct {
+	ID           string            `tfsdk:"id"`
+	RestorePoint string            `tfsdk:"restore_point"`
+	Name         string            `tfsdk:"name"`
+	Time         types.String      `tfsdk:"time"`
+	Size         int64             `tfsdk:"size"`
+	Added        int64             `tfsdk:"added"`
+	Versions     map[string]string `tfsdk:"versions"`
+	Outcome      string            `tfsdk:"outcome"`
+}
+
+type statusModel struct {
+	LastRun     types.String `tfsdk:"last_run"`
+	LastSuccess types.String `tfsdk:"last_success"`
+	LastDrill   types.String `tfsdk:"last_drill"`
+	Error       types.String `tfsdk:"error"`
+	Pause       string       `tfsdk:"pause"`
+}
+
+// NewDataSource returns the data source homelabops_backups.
+func NewDataSource() datasource.DataSource {
+	text := func(description string) schema.Attribute {
+		return schema.StringAttribute{Computed: true, MarkdownDescription: description}
+	}
+	return source.New(source.Source{Name: "backups", Attempted: "list the backups", Read: readBackups, Schema: schema.Schema{
+		MarkdownDescription: "Lists the [backups](../guides/backup.md) in a repository, and how the last runs ended. Times are in RFC 3339 format.",
+		Attributes: map[string]schema.Attribute{
+			"backup": schema.StringAttribute{Required: true, MarkdownDescription: "`id` of a `homelabops_backup`."},
+			"name":   schema.StringAttribute{Optional: true, MarkdownDescription: "List only this stack, App or instance."},
+			"backups": schema.ListNestedAttribute{
+				Computed: true, MarkdownDescription: "Backups, newest first. Null, with a warning, if the repository can't be read.",
+				NestedObject: schema.NestedAttributeObject{Attributes: map[string]schema.Attribute{
+					"id":            text("ID for `backup.restore` and for restic."),
+					"restore_point": text("Value for `restore_point`."),
+					"name":          text("Name of the stack, App or instance."),
+					"time":          text("Start of the upload."),
+					"size":          schema.Int64Attribute{Computed: true, MarkdownDescription: "Size of its files, in bytes."},
+					"added":         schema.Int64Attribute{Computed: true, MarkdownDescription: "Bytes that it has added to the repository."},
+					"versions":      schema.MapAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "Known versions, by App."},
+					"outcome":       text("`complete`, or `incomplete` if it lacks files. Only a complete backup is restored."),
+				}},
+			},
+			"status": schema.MapNestedAttribute{
+				Computed: true, MarkdownDescription: "What the agents on this server have done, by name.",
+				NestedObject: schema.NestedAttributeObject{Attributes: map[string]schema.Attribute{
+					"last_run":     text("Start of the last backup."),
+					"last_success": text("Start of the last good backup. Null for none."),
+					"last_drill":   text("When the last drill passed. Null for never."),
+					"error":        text("Why the last backup failed. Null if it succeeded."),
+					"pause":        text("How long the last backup froze the instances."),
+				}},
+			},
+		},
+	}})
+}
+
+func timeText(at time.Time) types.String {
+	if at.IsZero() {
+		return types.StringNull()
+	}
+	return types.StringValue(at.UTC().Format(time.RFC3339))
+}
+
+func readBackups(ctx context.Context, c *connection.Connection, config tfsdk.Config) (any, diag.Diagnostics) {
+	var m listModel
+	diags := config.Get(ctx, &m)
+	name := strings.TrimPrefix(m.Backup, c.Project+"/")
+	agents, err := backup.FindAgents(ctx, c.Engine.Points(), name)
+	if err != nil {
+		return nil, append(diags, c.Diagnose(ctx, fmt.Sprintf("read backup %q", name), err))
+	}
+	wanted := func(owner string) bool { return m.Name.IsNull() || owner == m.Name.ValueString() }
+	m.Status = map[string]statusModel{}
+	for owner, s := range agents.Statuses() {
+		if wanted(owner) {
+			m.Status[owner] = statusModel{
+				timeText(s.Began), timeText(s.Good), timeText(agents.LastDrill(owner)), outcome.Text(s.Error), s.Pause.Round(time.Millisecond).String(),
+			}
+		}
+	}
+	all, err := agents.List(ctx)
+	if err != nil { // an error would block the apply that repairs it
+		diags.AddWarning("Backups are not available", fmt.Sprintf("Backup %q: %s", name, outcome.Cause(err)))
+		return &m, diags
+	}
+	m.Backups = []snapshotModel{}
+	for _, s := range all {
+		one := snapshotModel{s.ID, app.BackupPoint(s.ID), s.Owner, timeText(s.Time), s.Size, s.Added, s.Versions, "complete"}
+		if !s.Complete {
+			one.Outcome = "incomplete"
+		}
+		if wanted(s.Owner) {
+			m.Backups = append(m.Backups, one)
+		}
+	}
+	return &m, diags
+}

@@ -1,0 +1,116 @@
+package backup
+
+import (
+	"maps"
+	"net/url"
+	gopath "path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/terraform-plugin-framework/path"
+	"github.com/hashicorp/terraform-plugin-framework/types"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/backup/install"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
+)
+
+// draft is a backup as read from its arguments. Unknown values are left out.
+type draft struct {
+	argument.Reader
+	install.Backup
+}
+
+const maxName = 24 // leaves room for a node in the names of instances
+
+var (
+	backEnds     = []string{"rest", "s3", "sftp", "b2", "azure", "gs", "swift", "rclone"}
+	periods      = []string{"last", "hourly", "daily", "weekly", "monthly", "yearly"}
+	variableName = regexp.MustCompile(`^[A-Za-z_]\w*$`)
+	hasPassword  = regexp.MustCompile(`://[^/@]*:.*@`)
+	// reserved are the variables that would override the arguments.
+	reserved = []string{"RESTIC_REPOSITORY", "RESTIC_REPOSITORY_FILE", "RESTIC_PASSWORD_FILE", "RESTIC_PASSWORD_COMMAND", "RESTIC_HOST"}
+)
+
+func (d *draft) refuse(name, format string, args ...any) {
+	d.Refuse(path.Root(name), "Invalid backup", format, args...)
+}
+
+func readArguments(m *model) *draft {
+	d := &draft{}
+	s := &d.Settings
+	s.Name, s.Repository, s.Schedule, s.TimeZone = d.Name(m.Name), m.Repository.ValueString(), m.Schedule.ValueString(), m.TimeZone.ValueString()
+	if len(s.Name) > maxName {
+		d.Refuse(path.Root("name"), "Invalid name", "Name %q has %d characters. Use at most %d.", s.Name, len(s.Name), maxName)
+	}
+	if _, err := s.Times(); err != nil && !m.Schedule.IsUnknown() {
+		d.refuse("schedule", "%s", sentence.Of(err))
+	}
+	if !m.Repository.IsUnknown() {
+		d.checkRepository(m)
+	}
+	d.PingURL = m.PingURL.ValueString()
+	if u, err := url.Parse(d.PingURL); argument.Written(m.PingURL) && (err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https") {
+		d.refuse("ping_url", "ping_url must be a URL that begins with http:// or https://.")
+	}
+	if d.App.Network, d.App.Profiles = m.Network.ValueString(), d.List("profiles", m.Profiles); !m.Image.IsNull() {
+		d.App.Image, _ = d.Image(m.Image, types.StringNull())
+	}
+	if m.Profiles.IsNull() {
+		d.App.Profiles = []string{"default"}
+	}
+	d.readKeep(m.Keep)
+	d.readVariables(m)
+	return d
+}
+
+func (d *draft) checkRepository(m *model) {
+	s := d.Settings
+	switch backEnd, rest, _ := strings.Cut(s.Repository, ":"); {
+	case hasPassword.MatchString(s.Repository):
+		d.refuse("repository", "repository contains a password, which would be in the state. "+
+			"Put RESTIC_REST_USERNAME and RESTIC_REST_PASSWORD into secrets_wo.")
+	case s.Folder() == "" && (!slices.Contains(backEnds, backEnd) || rest == ""), gopath.Clean(s.Folder()) == "/",
+		strings.ContainsAny(s.Repository, "\r\n\x00"):
+		d.refuse("repository", "%q is not a repository. Write the absolute path of a folder on the server, or begin with one of %s:.",
+			s.Repository, strings.Join(backEnds, ":, "))
+	case backEnd == "rclone" && m.Image.IsNull():
+		d.refuse("repository", "The official image of restic lacks rclone. Set image to one that has both.")
+	}
+}
+
+func (d *draft) readKeep(keep types.Map) {
+	if argument.Written(keep) && len(keep.Elements()) == 0 {
+		d.refuse("keep", "keep is empty. To keep all backups, remove it.")
+	}
+	d.Settings.Keep = map[string]int{}
+	for period, value := range keep.Elements() {
+		count, _ := value.(types.Int64)
+		if d.Settings.Keep[period] = int(count.ValueInt64()); !slices.Contains(periods, period) || !count.IsUnknown() && count.ValueInt64() < 1 {
+			d.refuse("keep", "keep has %s = %s. Its keys are %s, and its numbers are at least 1.", period, count, strings.Join(periods, ", "))
+		}
+	}
+}
+
+func (d *draft) readVariables(m *model) {
+	d.App.Environment, d.Secrets = d.Texts("environment", m.Environment), d.Texts("secrets_wo", m.Secrets)
+	secrets := m.Secrets.Elements()
+	if argument.Written(m.Secrets) && secrets["RESTIC_PASSWORD"] == nil {
+		d.refuse("secrets_wo", "secrets_wo lacks RESTIC_PASSWORD. Keep a copy of it away from the server: no backup opens without it.")
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.Environment.Elements())) {
+		if !variableName.MatchString(name) || slices.Contains(reserved, name) || secrets[name] != nil {
+			d.refuse("environment", "%q is not the name of a variable, or another argument sets it.", name)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(secrets)) {
+		isFile := gopath.IsAbs(name) && gopath.Clean(name) == name && name != "/"
+		if !isFile && !variableName.MatchString(name) || slices.Contains(reserved, name) {
+			d.refuse("secrets_wo", "%q is neither the name of a variable nor an absolute path, or another argument sets it.", name)
+		}
+		if !secrets[name].IsUnknown() && (d.Secrets[name] == "" || strings.ContainsRune(d.Secrets[name], 0)) {
+			d.refuse("secrets_wo", "The secret %q is empty, or contains a NUL character.", name)
+		}
+	}
+}

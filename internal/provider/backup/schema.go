@@ -1,0 +1,90 @@
+package backup
+
+import (
+	"context"
+
+	"github.com/hashicorp/terraform-plugin-framework-timeouts/resource/timeouts"
+	"github.com/hashicorp/terraform-plugin-framework/resource"
+	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
+	"github.com/hashicorp/terraform-plugin-framework/resource/schema/planmodifier"
+	"github.com/hashicorp/terraform-plugin-framework/types"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/backup/install"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
+)
+
+type model struct {
+	Name           types.String   `tfsdk:"name"`
+	Repository     types.String   `tfsdk:"repository"`
+	Schedule       types.String   `tfsdk:"schedule"`
+	TimeZone       types.String   `tfsdk:"time_zone"`
+	Keep           types.Map      `tfsdk:"keep"`
+	PingURL        types.String   `tfsdk:"ping_url"`
+	Environment    types.Map      `tfsdk:"environment"`
+	Secrets        types.Map      `tfsdk:"secrets_wo"`
+	SecretsVersion types.Int64    `tfsdk:"secrets_wo_version"`
+	Image          types.String   `tfsdk:"image"`
+	Network        types.String   `tfsdk:"network"`
+	Profiles       types.List     `tfsdk:"profiles"`
+	Timeouts       timeouts.Value `tfsdk:"timeouts"`
+
+	ID        types.String `tfsdk:"id"`
+	Status    types.String `tfsdk:"status"`
+	Instances types.List   `tfsdk:"instances"`
+}
+
+func (m *model) limits() workload.TimeLimits { return workload.TimeLimits{Timeouts: m.Timeouts} }
+
+// Schema implements resource.Resource.
+func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *resource.SchemaResponse) {
+	text := func(description string) schema.Attribute {
+		return schema.StringAttribute{Optional: true, MarkdownDescription: description, Validators: workload.NotEmpty}
+	}
+	resp.Schema = schema.Schema{
+		Version: app.Format,
+		MarkdownDescription: "[Backs up](../guides/backup.md) stacks, Apps and instances to a restic repository, on a schedule. " +
+			"Each change replaces its agent, and a destroy never touches the repository.",
+		Attributes: map[string]schema.Attribute{
+			"name": schema.StringAttribute{
+				Required: true, PlanModifiers: []planmodifier.String{argument.ReplaceIfKnown("")},
+				MarkdownDescription: "Name, at most 24 characters. Changing this forces a new resource.",
+			},
+			"repository": schema.StringAttribute{
+				Required:            true,
+				MarkdownDescription: "Repository as restic writes it, or the path of a folder on the server. It is created if it doesn't exist.",
+			},
+			"schedule":  schema.StringAttribute{Required: true, MarkdownDescription: "When to back up, as in cron: `30 3 * * *`, `@daily` or `@every 6h`."},
+			"time_zone": text("Time zone of `schedule` and `keep`, such as `Europe/Berlin`. Defaults to `UTC`."),
+			"keep": schema.MapAttribute{
+				Optional: true, ElementType: types.Int64Type,
+				MarkdownDescription: "Number of `last`, `hourly`, `daily`, `weekly`, `monthly` and `yearly` backups to keep. Without it, none is deleted.",
+			},
+			"ping_url": schema.StringAttribute{
+				Optional: true, Sensitive: true,
+				MarkdownDescription: "Gets a GET request after each good run. After a failure, `<ping_url>/fail` gets the error.",
+			},
+			"environment": schema.MapAttribute{
+				Optional: true, ElementType: types.StringType, MarkdownDescription: "Variables for restic that are no secrets, such as `AWS_DEFAULT_REGION`.",
+			},
+			"secrets_wo": schema.MapAttribute{
+				Required: true, WriteOnly: true, ElementType: types.StringType,
+				MarkdownDescription: "`RESTIC_PASSWORD` and the other secret variables for restic. A key such as `/root/.ssh/id_ed25519` becomes a file.",
+			},
+			"secrets_wo_version": schema.Int64Attribute{Required: true, MarkdownDescription: "Increase this to roll out changed secrets."},
+			"image":              text("Image with restic 0.17 or later. Defaults to `" + install.DefaultImage + "`."),
+			"network":            text("Incus network of the agent. Defaults to the network in `profiles`."),
+			"profiles": schema.ListAttribute{
+				Optional: true, ElementType: types.StringType, MarkdownDescription: "Incus profiles of the agent. Defaults to `[\"default\"]`.",
+			},
+			"timeouts": workload.TimeoutsAttribute(ctx),
+
+			"id":     schema.StringAttribute{Computed: true, MarkdownDescription: "`<project>/<name>`, for `backup.to`."},
+			"status": schema.StringAttribute{Computed: true, MarkdownDescription: "`running`, or `stopped`, `missing` or `outdated` until the next apply."},
+			"instances": schema.ListAttribute{
+				Computed: true, ElementType: types.StringType, MarkdownDescription: "Instances of the agents: one for each node that is online.",
+			},
+		},
+	}
+}

@@ -1,0 +1,119 @@
+package provider_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
+	"github.com/homelabops/terraform-provider-homelabops/internal/sandbox"
+)
+
+// rehearsingShop is a shop whose service web writes to the volumes that it really has.
+func rehearsingShop(t *testing.T, driver string) *shop {
+	t.Helper()
+	s := newShop(t, incustest.WithPool(incustest.DefaultPool, driver))
+	s.config = with(s.config, "rollout", with(s.config["rollout"].(values), "rehearse", true))
+	s.incus.OnStart = func(i incus.Instance) error {
+		if i.Config[app.KeyService] != "web" || i.Config[app.KeyPhase] != string(app.Candidate) {
+			return nil
+		}
+		for _, device := range i.Devices {
+			if media, is := strings.CutSuffix(device["source"], "-media"); is {
+				for _, volume := range []string{media + "-db", media + "-media"} {
+					old, _ := s.incus.VolumeContent("default", volume)
+					s.must(s.incus.SetVolumeContent("default", volume, old+" "+i.Config[app.KeyVersion]))
+				}
+			}
+		}
+		return nil
+	}
+	return s
+}
+
+func (s *shop) hasNoSandbox() {
+	s.t.Helper()
+	client, names := s.incus.Client(s.t), s.incus.Names()
+	for _, v := range s.incus.Volumes() {
+		names = append(names, v.Name)
+	}
+	acls, err := client.GetNetworkACLs(s.t.Context())
+	s.must(err)
+	for _, acl := range acls {
+		names = append(names, acl.Config[app.KeyStack])
+	}
+	snapshots, err := client.GetAllStoragePoolVolumeSnapshots(s.t.Context(), incustest.DefaultPool)
+	s.must(err)
+	for _, one := range snapshots {
+		names = append(names, one.Name)
+	}
+	if slices.ContainsFunc(names, func(name string) bool { return strings.Contains(name, sandbox.Name("shop")) }) {
+		s.t.Fatalf("a sandbox is left: %s", names)
+	}
+}
+
+func TestBuildThatFailsItsRehearsalStopsNothingAndIsSkipped(t *testing.T) {
+	t.Parallel()
+	s := rehearsingShop(t, "btrfs")
+	push := func(version string) {
+		s.incus.AddContainerImage(followedServer, "web:latest", app.ImageConfig{Labels: map[string]string{"org.opencontainers.image.version": version}})
+		s.configure(values{})
+	}
+	push("1.0.0")
+	config := with(s.tag("latest"), "follow_tags", true)
+	s.mustApply(config)
+	before, _ := s.incus.Instance("shop-web")
+	push("1.2.0-bad")
+	s.mustNot("refresh", s.refresh())
+	says(t, s.apply(config), "Rehearsal failed", "never stopped", "is not tried again")
+	if after, _ := s.incus.Instance("shop-web"); !after.LastUsedAt.Equal(before.LastUsedAt) {
+		t.Error("the old version was restarted")
+	}
+	s.mustBeSettled(config)
+	push("1.3.0")
+	s.mustNot("refresh", s.refresh())
+	mentions(t, s.apply(config), "Rehearsal passed", "shop-web after")
+	s.holds("1.0.0 1.3.0")
+	s.hasNoSandbox()
+}
+
+func TestPlanRefusesARehearsalThatCannotWork(t *testing.T) {
+	t.Parallel()
+	s := rehearsingShop(t, "dir")
+	s.mustApply(with(s.config, "rollout", values{}))
+	says(t, s.plan(s.config).diagnostics, "Change refused", "has the driver dir")
+
+	s = rehearsingShop(t, "btrfs")
+	s.mustApply(s.config)
+	shared := values{"web": values{"config": values{"raw.lxc": "lxc.namespace.share.net = 1"}}}
+	says(t, s.plan(with(s.config, "overrides", shared)).diagnostics, "Change refused", "may reach outside")
+}
+
+func TestRehearsalKilledAtEachWrite(t *testing.T) {
+	t.Parallel()
+	kills := sample.Each(t, 66, func(n int) (killed bool) {
+		synctest.Test(t, func(t *testing.T) {
+			s := rehearsingShop(t, "btrfs")
+			s.configure(values{"lock_timeout": "2m"})
+			s.mustApply(s.config)
+			state, private := s.state, s.private
+			s.incus.Kill(n+1, changesObjects, true)
+			s.apply(s.tag("2.0.0-bad"))
+			killed = s.incus.Killed()
+			s.incus.Revive()
+			s.state, s.private = state, private
+			s.mustNot("refresh", s.refresh())
+			if c := s.plan(s.config); !c.empty(s.testResource) { // the user has undone the change
+				s.mustNot("clean up", s.carryOut(c))
+			}
+			s.holds("1.0.0")
+			s.hasNoSandbox()
+		})
+		return killed
+	})
+	t.Logf("torture: kills=%d", kills)
+}

@@ -1,0 +1,163 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+const notCovered = "Not in the backup"
+
+// Check returns what would keep the group from being backed up, and says what Prepare will do. It changes nothing.
+func (j *Job) Check(ctx context.Context) ([]inventory.Problem, error) {
+	if j.To == "" {
+		return nil, nil
+	}
+	if err := j.read(ctx); err != nil {
+		return nil, err
+	}
+	all, err := j.coverage(ctx)
+	if err == nil && (j.Drills || j.FirstDrill) {
+		var more []inventory.Problem
+		more, err = j.Sandbox.Check(ctx)
+		all = append(all, more...)
+	}
+	if j.Drills {
+		all = append(all, inventory.Notice("Drill is due", "this apply first restores the latest backup into a sandbox, "+
+			"and runs the health checks there. If that fails, it changes nothing"))
+	}
+	return append(all, j.foresee(ctx)...), err
+}
+
+// foresee asks the repository. Its answer is no reason to fail, because the same apply may create or change the homelabops_backup.
+func (j *Job) foresee(ctx context.Context) []inventory.Problem {
+	var (
+		f   *found
+		err error
+	)
+	id, s := j.returnsTo(), j.stock()
+	switch _, absent := j.agents.On(""); {
+	case j.Restore == None && !j.serves() && len(s.missing) > 0:
+		return []inventory.Problem{inventory.Notice("New volumes start empty", "backup.restore is %q, so nothing is restored. Remove it afterwards", None)}
+	case absent != nil && (id != "" || j.Restores() && !j.serves() && len(s.data) == 0):
+		return []inventory.Problem{inventory.Notice("Restore from a backup", "it gets the data of the backup %q", cmp.Or(id, j.Restore))}
+	case absent != nil:
+	case id != "":
+		if f, err = j.target(ctx, id); err == nil {
+			return []inventory.Problem{inventory.Notice("Data will be restored", "the data returns to %s. The download comes before the downtime. "+
+				"The present data first becomes a restore point, so that you can undo this", f)}
+		}
+	default:
+		if f, err = j.decide(ctx, s); f != nil && err == nil {
+			return j.notices(f, s)
+		}
+	}
+	if err != nil {
+		return []inventory.Problem{{Notice: "Update will fail", Err: err}}
+	}
+	return nil
+}
+
+// coverage returns what no backup can have.
+func (j *Job) coverage(ctx context.Context) ([]inventory.Problem, error) {
+	first := j.Wants[0]
+	kind, err := j.Engine.Types.Get(first.App.Type)
+	if err != nil {
+		return nil, err
+	}
+	project, err := inventory.ReadProject(ctx, j.Engine.Incus, inventory.NoStates)
+	if err != nil {
+		return nil, err
+	}
+	namesakes := project.Where(func(raw incus.Instance) bool {
+		return app.BackupOf(raw.Config).To == j.To && cmp.Or(app.OwnerOf(raw.Config), raw.Config[app.KeyApp]) == j.owner() &&
+			app.OwnerOf(raw.Config) != first.App.Owner
+	})
+	switch class, _ := plan.ClassOf(kind, first.App); {
+	case j.Project != "" && j.Project != j.Engine.Incus.Project():
+		return []inventory.Problem{inventory.Refusal("backup %q is in project %q. Each project needs its own homelabops_backup", j.To, j.Project)}, nil
+	case class.Rolls():
+		return []inventory.Problem{inventory.Refusal("its instances form a cluster, which a pause would disturb and which snapshots can't restore. " +
+			"Remove backup. Let the software write a dump (pg_dumpall, etcdctl snapshot save, mariadb-dump) to a volume of another App, and back that up")}, nil
+	case len(namesakes) > 0:
+		return []inventory.Problem{inventory.Refusal("%s belongs to another resource that has its backups under the same name. "+
+			"Use another name or another homelabops_backup", namesakes[0].Name)}, nil
+	}
+	all, err := j.poolProblems(ctx, project)
+	return append(all, j.uncovered(project)...), err
+}
+
+func (j *Job) poolProblems(ctx context.Context, project inventory.Project) ([]inventory.Problem, error) {
+	like, _ := j.Engine.PlaceLike(ctx, j.Wants) // the engine reports what is missing
+	var used []string
+	for _, v := range j.live.Volumes {
+		used = append(used, v.Pool)
+	}
+	for _, w := range j.stock().missing {
+		used = append(used, cmp.Or(w.pool, like.Root()["pool"]))
+	}
+	pools, err := fleet.Pools(ctx, j.Engine.Incus, append(project.Pools(), used...)...)
+	first := j.Wants[0]
+	spread := len(j.live.Nodes()) > 1 || first.Node == "" && len(first.ReplicaList()) > 1 && len(first.App.Volumes) > 0
+	for _, name := range used {
+		switch pool := fleet.Find(pools, name); {
+		case pool.Driver == "dir" && j.MaxPause == 0:
+			return []inventory.Problem{inventory.Refusal("pool %q has the driver dir, so each backup freezes the instances while it copies all their data. "+
+				"To accept that, set backup.max_pause, such as \"10m\". On btrfs, ZFS and LVM, the pause takes seconds", name)}, nil
+		case pool.Reach == fleet.Local && spread:
+			return []inventory.Problem{inventory.Refusal("its volumes in pool %q are on several nodes, but a backup needs them on one. "+
+				"Use one replica on the node of its upstreams, or a shared pool", name)}, nil
+		}
+	}
+	return nil, err
+}
+
+// uncovered names the data outside the managed volumes.
+func (j *Job) uncovered(project inventory.Project) []inventory.Problem {
+	var outside []string
+	for _, want := range j.Wants {
+		outside = append(outside, app.DataDisks(want.App.Devices)...)
+		for _, device := range want.App.Devices {
+			if app.OfItsHost(device) && app.IsTrue(device["readonly"]) && !ofSystem.MatchString(device["source"]) {
+				outside = append(outside, "folder "+device["source"]+" of the host")
+			}
+		}
+		for _, v := range want.App.Volumes {
+			if v.Existing != "" {
+				outside = append(outside, "volume "+v.Existing)
+			}
+		}
+	}
+	for _, raw := range (inventory.Project{Instances: j.live.Instances}).OfApp(j.Wants[0].App.Owned()...) {
+		outside = append(outside, slices.DeleteFunc(app.DataDisks(raw.Devices), func(disk string) bool {
+			return slices.ContainsFunc(j.live.Volumes, func(v volume.Stored) bool { return disk == "volume "+v.Name })
+		})...)
+	}
+	for _, raw := range project.OfApp(j.Wants[0].App.Named()...) {
+		a, name := j.Wants[0].App, raw.Config[app.KeyApp]
+		if a.Owner == "" && !a.Restore[name] && app.HasDataDisk(raw.Devices) && raw.Config[app.KeyBackup] == "" {
+			outside = append(outside, fmt.Sprintf("the data of upstream App %q (set restore = true)", name))
+		}
+	}
+	switch {
+	case len(outside) > 0:
+		return []inventory.Problem{inventory.Notice(notCovered, "a backup has only the volumes that the provider creates for it. It lacks %s",
+			strings.Join(slices.Compact(slices.Sorted(slices.Values(outside))), ", "))}
+	case len(j.wanted())+len(j.Wants[0].App.Owned()) == 0:
+		return []inventory.Problem{inventory.Notice(notCovered, "it has no volumes, so its backups have no data. Root disks are not backed up")}
+	}
+	return nil
+}
+
+// ofSystem matches the paths that a new server brings along.
+var ofSystem = regexp.MustCompile(`^/(dev|etc|lib|proc|run|sys|usr|var/run)(/|$)`)

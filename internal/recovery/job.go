@@ -1,0 +1,178 @@
+// Package recovery brings backups back: into new volumes, as a restore point, or into a sandbox. It works before and after the apply of a stack,
+// an App or an instance. The engine then finds volumes and restore points like any others.
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/backup"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+	"github.com/homelabops/terraform-provider-homelabops/internal/sandbox"
+)
+
+// Values of Policy.Restore, besides the ID of a backup.
+const (
+	Latest = "latest"
+	None   = "none"
+)
+
+// Policy is the argument backup.
+type Policy struct {
+	app.Backup
+	Project    string // of Backup.To, if the user has written it
+	Restore    string
+	From       string // whose backups are restored; empty for the own ones
+	DrillEvery time.Duration
+}
+
+// Restores reports whether new volumes get the data of a backup.
+func (p Policy) Restores() bool { return p.Restore != "" && p.Restore != None }
+
+// Job is the backup's part in one plan or apply.
+type Job struct {
+	sandbox.Sandbox
+	Policy
+	Drills     bool // in this apply
+	FirstDrill bool // this apply turns drills on
+
+	agents   backup.Agents
+	live     restore.Live
+	restored *found // what Prepare has restored, now or in an earlier apply; nil for nothing
+	warnings []plan.Warning
+}
+
+// Sentinel errors. The provider uses their texts as titles.
+var (
+	ErrRestore = errors.New("restore failed")
+	ErrDrill   = errors.New("drill failed")
+)
+
+func (j *Job) owner() string { return rollout.OwnerOf(j.Wants) }
+
+func (j *Job) read(ctx context.Context) (err error) {
+	if j.agents, err = backup.FindAgents(ctx, j.Engine.Points(), j.To); err == nil {
+		j.live, err = j.Engine.ReadLive(ctx, j.Wants)
+	}
+	return err
+}
+
+// returnsTo returns the ID of the backup that restore_point asks for; empty for none.
+func (j *Job) returnsTo() (id string) {
+	for _, want := range j.Wants {
+		id = cmp.Or(id, app.BackupID(want.GoesBackTo(want.Prior.App)))
+	}
+	return id
+}
+
+func (j *Job) failure(kind error, doing string, cause error) error {
+	if errors.As(cause, new(*rollout.Failure)) || cause == nil {
+		return cause
+	}
+	if errors.Is(cause, inventory.ErrRefused) && !errors.Is(kind, ErrDrill) {
+		kind = inventory.ErrRefused
+	}
+	return &rollout.Failure{Kind: kind, App: j.owner(), Doing: doing, Cause: retry.ExplainCancel(cause), Now: []string{"None of its instances was changed."}}
+}
+
+// Prepare restores what the apply needs, and runs the drill. Errors contain a *rollout.Failure.
+func (j *Job) Prepare(ctx context.Context) ([]plan.Warning, error) {
+	if j.To == "" {
+		return nil, nil
+	}
+	unlocked := j.Engine
+	locked, ctx, release, err := unlocked.LockOwner(ctx, j.owner())
+	if err != nil {
+		return nil, err
+	}
+	j.Engine = locked
+	defer func() {
+		j.Engine = unlocked
+		release(true)
+	}()
+	if err := j.admit(ctx); err != nil {
+		return nil, j.failure(err, "prepare its backup", err)
+	}
+	if id := j.returnsTo(); id != "" {
+		err = j.download(ctx, id)
+	} else {
+		err = j.restore(ctx)
+	}
+	if err = j.failure(ErrRestore, "restore its backup", err); err == nil && j.Drills {
+		err = j.failure(ErrDrill, "restore its latest backup into a sandbox", j.drill(ctx))
+	}
+	return j.warnings, err
+}
+
+// admit cleans up after a restore that was cut off, and repeats the checks of the plan.
+func (j *Job) admit(ctx context.Context) error {
+	if err := errors.Join(j.Engine.Volumes(nil).DeletePartials(ctx, j.owner()), j.read(ctx)); err != nil {
+		return err
+	}
+	if len(j.agents) == 0 {
+		return inventory.Refusal("this project has no homelabops_backup named %q. Refer to its id in backup.to", j.To).Err
+	}
+	problems, err := j.coverage(ctx)
+	return errors.Join(err, inventory.Errors(problems))
+}
+
+// Restored reports whether Prepare has given the group its volumes.
+func (j *Job) Restored() bool { return j.restored != nil }
+
+// Pin makes an App start the build that has written the restored data, if it has the same image. Its tag may have moved since.
+func (j *Job) Pin(want *plan.Request) {
+	if j.restored != nil {
+		j.restored.pin(want)
+	}
+}
+
+// Finish follows an apply that has succeeded.
+func (j *Job) Finish(ctx context.Context) []plan.Warning {
+	if j.To == "" {
+		return nil
+	}
+	ctx, stop := retry.Detached(ctx, retry.OperationLimit)
+	defer stop()
+	err := retry.WhileTemporary(ctx, j.Engine.Clock, func() error {
+		return errors.Join(j.tagVolumes(ctx, ""), Sweep(ctx, j.Engine, j.owner()))
+	})
+	if err != nil {
+		return []plan.Warning{{Title: "Cleanup incomplete", Text: "could not record the state of its backup: " + err.Error() + "."}}
+	}
+	return nil
+}
+
+// tagVolumes sets app.KeyRestoring and app.KeyInBackup.
+func (j *Job) tagVolumes(ctx context.Context, restoring string) error {
+	live, err := j.Engine.ReadLive(ctx, j.Wants)
+	for _, v := range live.Volumes {
+		tags := map[string]string{app.KeyRestoring: restoring}
+		if v.Identity().Holder() != j.owner() {
+			tags[app.KeyInBackup] = j.owner()
+		}
+		err = errors.Join(err, j.Engine.Volumes(nil).Tag(ctx, v, tags))
+	}
+	return err
+}
+
+// Sweep deletes an owner's downloads, and the snapshots that a return has copied from them.
+func Sweep(ctx context.Context, e *rollout.Engine, owner string) error {
+	volumes := e.Volumes(nil)
+	all, err := volumes.Where(ctx, nil, func(v volume.Stored) bool { return v.Config[app.KeyDownload] == owner })
+	for _, v := range all {
+		if at := strings.LastIndex(v.Name, app.BackupPoint("")); at >= 0 {
+			err = errors.Join(err, volumes.DeleteSnapshot(ctx, v.Place, v.Original(), v.Name[at:]))
+		}
+		err = errors.Join(err, volumes.Discard(ctx, v.Place, v.Name))
+	}
+	return errors.Join(err, volumes.DeletePartials(ctx, owner))
+}

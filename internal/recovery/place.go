@@ -1,0 +1,133 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/backup"
+	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+// wanted is a managed volume of the configuration.
+type wanted struct {
+	renderer.Volume
+	name, app, replica string
+	pool               string // empty for the default
+}
+
+func (w wanted) is(v volume.Identity) bool { return v.Is(w.app, w.replica, w.Volume) }
+
+func (j *Job) wanted() (all []wanted) {
+	for _, want := range j.Wants {
+		for _, replica := range want.ReplicaList() {
+			for _, v := range want.App.Volumes {
+				w := wanted{v, want.VolumeName(replica.Key, v), want.App.Name, replica.Key, v.Pool}
+				if v.Common != nil {
+					w.pool = v.Common.Pool
+				}
+				if v.Existing == "" && !slices.ContainsFunc(all, func(other wanted) bool { return other.name == w.name }) {
+					all = append(all, w)
+				}
+			}
+		}
+	}
+	return all
+}
+
+// place returns a new volume for each folder of a backup that was or is in use. It is where the live one is, or else where the engine will look.
+func (j *Job) place(ctx context.Context, f *found) (map[string]volume.Partial, error) {
+	like, err := j.Engine.PlaceLike(ctx, j.Wants)
+	if err != nil {
+		return nil, err
+	}
+	node, err := j.node(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all, configured := map[string]volume.Partial{}, j.wanted()
+	for _, v := range f.Volumes {
+		p := volume.Partial{Place: inventory.Place{Pool: like.Root()["pool"], Node: node}, Owner: j.owner(), Final: v.Name, Config: maps.Clone(v.Config)}
+		at := slices.IndexFunc(configured, func(w wanted) bool { return w.is(v.Identity) })
+		if at >= 0 {
+			w := configured[at]
+			if p.Pool = cmp.Or(w.pool, p.Pool); w.Size != "" {
+				p.Config["size"] = w.Size
+			}
+			if w.Common == nil && app.VolumeGeneration(v.Name) < 0 { // it may have been that of another type of resource
+				p.Final = w.name
+			}
+		}
+		if live := counterpart(j.live.Volumes, v); live != nil {
+			p.Pool = live.Pool
+		}
+		if at >= 0 || !v.Unused {
+			all[v.Folder] = p
+		}
+	}
+	return all, nil
+}
+
+// node returns the node for new volumes; empty on a standalone server. A replica without a node follows its volumes.
+func (j *Job) node(ctx context.Context) (string, error) {
+	nodes, err := fleet.Read(ctx, j.Engine.Incus)
+	if err != nil || nodes.Mode != fleet.Cluster {
+		return "", err
+	}
+	want := j.Wants[0]
+	choices := slices.Concat(j.live.Nodes(), []string{want.Node}, want.Nodes)
+	for _, node := range nodes.Nodes {
+		if node.Online() && (want.Group == "" || slices.Contains(node.Groups, want.Group)) {
+			choices = append(choices, node.Name)
+		}
+	}
+	return cmp.Or(choices...), nil
+}
+
+// fill restores folders of a backup into new volumes, all or nothing.
+func (j *Job) fill(ctx context.Context, f *found, volumes map[string]volume.Partial) error {
+	all := slices.SortedFunc(maps.Values(volumes), func(a, b volume.Partial) int { return strings.Compare(a.Final, b.Final) })
+	if len(all) == 0 {
+		return nil
+	}
+	if j.serves() || j.From != "" { // an estimate must not block the recovery of an empty server
+		if err := j.checkSpace(ctx, f, volumes); err != nil {
+			return err
+		}
+	}
+	agent, err := j.agents.On(slices.MaxFunc(all, func(a, b volume.Partial) int { return strings.Compare(a.Node, b.Node) }).Node)
+	if err != nil {
+		return err
+	}
+	return j.Engine.Volumes(nil).FillAll(ctx, all, func() error {
+		target := path.Join(backup.TargetFolder, all[0].Owner)
+		if err := agent.Mount(ctx, target, volumes); err != nil {
+			return err
+		}
+		j.Engine.Instances().Log(ctx, "restore "+f.String(), nil)
+		_, err := agent.Run(ctx, append([]string{"fill", f.snapshot.ID, f.snapshot.Owner, target}, slices.Sorted(maps.Keys(volumes))...)...)
+		return err
+	})
+}
+
+// checkSpace keeps a second copy from filling the pool of running instances.
+func (j *Job) checkSpace(ctx context.Context, f *found, volumes map[string]volume.Partial) error {
+	pools, err := fleet.Pools(ctx, j.Engine.Incus, inventory.Project{Instances: j.live.Instances}.Pools()...)
+	needs := map[inventory.Place]uint64{}
+	for _, v := range f.Volumes {
+		if p, used := volumes[v.Folder]; used {
+			if needs[p.Place] += v.Bytes; fleet.Find(pools, p.Pool).Driver == "dir" { // its restore point is another copy
+				needs[p.Place] += v.Bytes
+			}
+		}
+	}
+	return errors.Join(err, inventory.Errors(j.SpaceProblems(ctx, needs)))
+}
