@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/load"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/terraform"
 )
 
@@ -25,7 +26,7 @@ provider "homelabops" {
 resource "homelabops_stack" "shop" {
   name    = "shop"
   files   = ["compose.yaml"]
-  rollout = { min_healthy_time = "2s", settle_time = "1s" }
+  rollout = { min_healthy_time = "2s", settle_time = "1s", rehearse = %t }
 }
 `
 
@@ -51,7 +52,8 @@ volumes: {db: }
 configs: {hba: {content: "local all all trust\nhost all all all scram-sha-256\n"}}
 `
 
-// stackStory updates a stack to a release that migrates the database and then fails. The server ends with the demo, so it cleans up nothing there.
+// stackStory updates a stack to a release that migrates the database and then fails, without a rehearsal and with one. The server ends with
+// the demo, so it cleans up nothing there.
 func stackStory(ctx context.Context, l *lab.Lab) error {
 	w, err := terraform.New(ctx, ".", filepath.Join(os.TempDir(), "homelabops-demo-stack"))
 	if err != nil {
@@ -59,14 +61,16 @@ func stackStory(ctx context.Context, l *lab.Lab) error {
 	}
 	defer os.RemoveAll(w.Dir)
 	var t table
-	apply := func(step, release, migration string, code int) (string, error) {
+	apply := func(step, release, migration string, rehearse bool, code int) (string, error) {
 		fmt.Fprintf(os.Stderr, "$ terraform apply   # %s\n", step)
-		err := errors.Join(w.Write("main.tf", fmt.Sprintf(stackConfiguration, l.Socket())),
+		err := errors.Join(w.Write("main.tf", fmt.Sprintf(stackConfiguration, l.Socket(), rehearse)),
 			w.Write("compose.yaml", fmt.Sprintf(composeFile, release, migration)))
 		if err != nil {
 			return "", err
 		}
+		clients := load.Start(ctx, "http://127.0.0.1:8000/release", 1)
 		out, err := w.Apply(ctx)
+		requests := clients.Stop()
 		if err != nil || out.Code != code {
 			return "", errors.Join(err, fmt.Errorf("terraform apply ended with %d:\n%s", out.Code, out.Text))
 		}
@@ -74,14 +78,25 @@ func stackStory(ctx context.Context, l *lab.Lab) error {
 		if rows = strings.TrimSpace(rows); err != nil || rows != "1000" {
 			return "", errors.Join(err, fmt.Errorf("the database has %q prices instead of 1000", rows))
 		}
-		t.row(step, out.Took, "", "the database has all "+rows+" prices")
+		if rehearse && requests.Failed > 0 {
+			return "", fmt.Errorf("requests failed during the rehearsal: %v", requests.Errors)
+		}
+		seen := ""
+		if code != 0 {
+			seen = traffic(requests)
+		}
+		t.row(step, out.Took, seen, "the database has all "+rows+" prices")
 		return out.Text, nil
 	}
 	const orders = "create table if not exists orders as select generate_series(1, 1000) as price"
-	if _, err := apply("create a stack from compose.yaml", "1", orders, 0); err != nil {
+	if _, err := apply("create a stack from compose.yaml", "1", orders, false, 0); err != nil {
 		return err
 	}
-	failed, err := apply("drop the column price, then fail", "3", "alter table orders drop column price", 1)
+	const drop = "alter table orders drop column price"
+	if _, err := apply("drop the column price, then fail", "3", drop, false, 1); err != nil {
+		return err
+	}
+	failed, err := apply("the same with rehearse = true", "3", drop, true, 1)
 	if err != nil {
 		return err
 	}
