@@ -141,20 +141,51 @@ func (s *stage) backupReturns(run *cli, repository string) {
 func TestOnHostBackupOnZFS(t *testing.T) {
 	host := lab.AttachHost(t)
 	s, folder := newStageOn(t, host.Lab), host.Shell(t, "mktemp -d /var/tmp/repository-XXXXXX")
-	s.backupReturns(s.cli(), folder)
+	const (
+		file = `{volumes: {db: , media: }, services: {web: {image: "example/service:${TAG:-1}", restart: always, volumes: [db:/db, media:/cache],
+  environment: {STANDIN_DATA: /db /cache, STANDIN_FAILS: 1}}}}`
+		health = `health = { exec = { command = ["test", "-e", "/tmp/www"] }, ` + slowChecks + " }"
+		slow   = "overrides = { web = { " + health + " } }"
+		bad    = "variables = { TAG = 3 }"
+		rows   = "cat /db/rows /cache/rows"
+	)
+	config := func(restore string, more ...string) string {
+		return s.provider() + offsite(folder) + stack("shop", append(more, slow, backedUp(restore))...) + `resource "homelabops_app" "wiki" {
+  name     = "wiki"
+  type     = "generic-stateful"
+  image    = "example/service:1"
+  replicas = 1
+  volumes  = { data = { path = "/cache" } }
+` + strings.Join([]string{health, quickStack, backedUp(restore), "}\n"}, "\n")
+	}
+	run := s.cli()
+	run.file("shop/compose.yaml", file)
+	run.apply(config(""))
+	s.inside("wiki", oddFiles)
+	s.inside("shop-web", "echo first | tee /db/rows /cache/rows")
+	s.backUp("wiki")
+	s.duringUpload("shop", func() {
+		s.inside("shop-web", "echo second | tee /db/rows /cache/rows")
+		says(t, run.fails(config("", bad)), "Error: Rolled back")
+	})
+	s.prints("shop-web", rows, "second\nsecond")
+	files := s.shows("wiki", describeFiles)
+	t.Log("rolled back during an upload")
 
 	s = newStageOn(t, host.Lab)
 	run, began := s.cli(), time.Now()
-	run.file("shop/compose.yaml", twoVolumes)
-	config := func(tag int) string {
-		return s.provider() + offsite(folder) + rehearsed(stack("shop", backedUp(latest), fmt.Sprintf("variables = { TAG = %d }", tag)))
-	}
-	run.apply(config(2))
-	t.Logf("restored in %.1f minutes", time.Since(began).Minutes())
-	says(t, run.fails(config(3)), "Error: Rehearsal failed")
-	s.prints("shop-db", "cat /cache/rows", "second")
-	s.prints("shop-web", "cat /cache/rows", "second")
+	run.file("shop/compose.yaml", file)
+	run.apply(config(latest))
+	t.Logf("one apply has brought back a stack and an App in %.1f minutes", time.Since(began).Minutes())
+	s.prints("shop-web", rows+"; echo third >/db/rows", "first\nfirst")
+	s.prints("wiki", describeFiles, files)
+	says(t, run.fails(rehearsed(config(latest, bad))), "Error: Rehearsal failed")
+	s.prints("shop-web", rows, "third\nfirst")
+	t.Log("rehearsed")
+	run.apply(config(latest, fmt.Sprintf("restore_point = %q", app.BackupPoint(s.backups("shop")[0].ID))))
+	s.prints("shop-web", rows, "first\nfirst")
 	s.isTidy()
+	t.Log("returned to the backup")
 }
 
 // TestOfficialBackupsAreOfOneMoment takes two backups, or twenty with TORTURE=all.
