@@ -22,15 +22,17 @@ const (
 )
 
 func TestOfficialBackupSurvivesTheServer(t *testing.T) {
-	repository := newStage(t).restServer()
+	example := strings.NewReplacer("rest:http://nas.example.net:8000/", newStage(t).restServer(), "30 3 * * *", "@every 9000h").
+		Replace(mustShell(t, "cat ../../examples/resources/homelabops_backup/resource.tf")) + "\n"
 	s := privateStage(t)
 	run := s.cli()
+	run.w.Env = []string{"TF_VAR_backup_password=" + resticPassword}
 	run.file("ledger/compose.yaml", ledger)
 	run.file("shop/compose.yaml", `{services: {web: {image: "example/service:1", restart: always, volumes: [./config:/config]}}}`)
 	run.file("shop/config/a.ini", "as in Git")
 	config := func(restore string) string {
 		s.onServer("storage", "create", "plain", "dir")
-		return s.provider() + offsite(repository) + stack("ledger", backedUp(restore)) +
+		return s.provider() + example + stack("ledger", backedUp(restore)) +
 			stack("shop", `storage_pool = "plain"`, backedUp(restore, `max_pause = "5m"`)) + wikiWithDatabase(1, "", backedUp(restore))
 	}
 	run.apply(config(""))

@@ -73,8 +73,8 @@ func runExamples(t *testing.T, chosen func(file string) bool) {
 		}
 		for _, example := range examples {
 			name := filepath.Base(filepath.Dir(example))
-			if !chosen(example) || strings.HasPrefix(name, "k8s-") || name == "homelabops_stack" {
-				continue // see TestLabKubernetesExamples; stacks need Incus 7, see TestOfficialComposeFolder
+			if !chosen(example) || strings.HasPrefix(name, "k8s-") || name == "homelabops_stack" || name == "homelabops_backup" {
+				continue // see TestLabKubernetesExamples; the others need Incus 7, see TestOfficialComposeFolder and TestOfficialBackupSurvivesTheServer
 			}
 			t.Run(name, func(t *testing.T) {
 				text, err := os.ReadFile(example)
