@@ -174,6 +174,7 @@ func TestOnHostBackupOnZFS(t *testing.T) {
 	files := s.shows("wiki", describeFiles)
 	t.Log("rolled back during an upload")
 
+	s.incus("delete", "--force", theAgent, "wiki", "shop-web") // Both projects use one network, on which a name exists once.
 	s = newStageOn(t, host.Lab)
 	run, began := s.cli(), time.Now()
 	run.file("shop/compose.yaml", file)
