@@ -7,6 +7,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -30,6 +31,7 @@ type faultTest struct {
 	replicas map[string]int  // by App
 	version  string          // changes with each update
 	damage   func() []string // lists the problems that remain after the fault has ended and the test has applied again
+	kept     []string        // restore points with the data of a failed version, as the applies have named them
 	hit      atomic.Int64    // requests that a fault of the proxy affected
 	failed   int             // number of faults that the provider handled incorrectly
 }
@@ -150,6 +152,9 @@ func (o *faultTest) updateDuring(f serverFault) {
 	}
 	out := <-ended
 	end()
+	if found := keptPoint.FindStringSubmatch(out.Text); found != nil {
+		o.kept = append(o.kept, found[1])
+	}
 	wrong := o.wrong(out)
 	if f.proxy && o.hit.Load() == 0 {
 		wrong = append(wrong, "the fault affected no request")
@@ -171,6 +176,8 @@ func (o *faultTest) updateDuring(f serverFault) {
 	o.t.Logf("%s: apply ended with code %d after %.0f s (%s), the next with code %d after %.0f s: %s (%.0f s)",
 		f.name, out.Code, out.Took.Seconds(), summaries(out.Text), next.Code, next.Took.Seconds(), ok, time.Since(begun).Seconds())
 }
+
+var keptPoint = regexp.MustCompile(`kept\s+as\s+restore\s+point\s+(\S+-failed-[0-9-]+)`)
 
 // summaries returns the titles of the errors in an output.
 func summaries(text string) string {
@@ -295,6 +302,9 @@ func (o *faultTest) damageOfWebAndKeeper() (all []string) {
 	last, err := strconv.Atoi(strings.TrimSpace(generation))
 	o.do(err)
 	want := []string{"keeper-0-data"}
+	for _, point := range o.kept[max(0, len(o.kept)-3):] { // the latest three stay
+		want = append(want, "keeper-0-data/"+point)
+	}
 	for g := max(0, last-2); g < last; g++ {
 		want = append(want, fmt.Sprintf("keeper-0-data/keeper-g%d-1.%d.0", g, g%2))
 	}
