@@ -147,9 +147,15 @@ func (p *volumeBench) ask(t *testing.T, method, path, body string) string {
 	}
 }
 
+// impatient returns a client for an endpoint that may be down. A dial outlives its request, until CloseIdleConnections cancels it.
+func impatient(limit time.Duration) *http.Client {
+	return &http.Client{Timeout: limit, Transport: &http.Transport{DisableKeepAlives: true}}
+}
+
 // outage calls the function do, and returns the longest time in which the endpoint didn't respond with status 200.
 func (p *volumeBench) outage(path string, do func()) time.Duration {
-	client := http.Client{Timeout: 250 * time.Millisecond, Transport: &http.Transport{DisableKeepAlives: true}}
+	client := impatient(250 * time.Millisecond)
+	defer client.CloseIdleConnections()
 	good := func() bool {
 		response, err := client.Get(p.url + path)
 		if err != nil {
@@ -181,7 +187,8 @@ func (p *volumeBench) outage(path string, do func()) time.Duration {
 // writeRows writes rows through the endpoint while do() runs. It returns the numbers of confirmed and unconfirmed writes. An unconfirmed write
 // may still have added its row.
 func (p *volumeBench) writeRows(do func()) (written, unsure int) {
-	client := http.Client{Timeout: time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
+	client := impatient(time.Second)
+	defer client.CloseIdleConnections()
 	done, stopped := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(stopped)
