@@ -135,7 +135,7 @@ func (l *life) run(config values, kills bool) {
 		return
 	}
 	state, private, points, version := l.state, l.private, l.points(), at(l.state, "services.web.version")
-	named := slices.DeleteFunc(slices.Clone(points), func(name string) bool {
+	named := slices.DeleteFunc(l.snapshots(), func(name string) bool { // also a restore point that a kill has left half deleted
 		return !regexp.MustCompile(willPrune + `.* ` + name + ` \(`).MatchString(texts(c.diagnostics))
 	})
 	before, forgiven := l.found(""), l.found(named...)
