@@ -62,7 +62,9 @@ func (r *rig) refreshFloor(from, to string, up func() bool) time.Duration {
 func BenchmarkDataFiles(b *testing.B) {
 	l := lab.Attach(b)
 	dir := l.ExtraPool(b, "dir")
-	r, from, to := newRigIn(b, l), l.Pool(), dir
+	r := newRigIn(b, l)
+	from := l.Pool()
+	to := dir
 	r.withData(-1, from)
 	r.run(r.Apply)
 	r.writeFiles(from, 1, time.Now().Add(-24*time.Hour))

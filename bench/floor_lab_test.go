@@ -117,7 +117,9 @@ func (r *rig) downtime(answers func() bool, change func()) time.Duration {
 		last, gap := time.Now(), time.Duration(0)
 		for over := false; !over && r.b.Context().Err() == nil; time.Sleep(10 * time.Millisecond) {
 			if changed := changing.Err() != nil; answers() {
-				last, gap, over = time.Now(), max(gap, time.Since(last)), changed
+				gap = max(gap, time.Since(last))
+				last = time.Now()
+				over = changed
 			}
 		}
 		longest <- gap

@@ -15,7 +15,9 @@ import (
 // TestOfficialBackupInARestrictedProject has PostgreSQL as an App of its own, and an instance whose tag moves after the backup.
 func TestOfficialBackupInARestrictedProject(t *testing.T) {
 	outside := newStage(t)
-	repository, s, tag := outside.restServer(), newStageOn(t, outside.Lab), newMovingTag(t)
+	repository := outside.restServer()
+	s := newStageOn(t, outside.Lab)
+	tag := newMovingTag(t)
 	publish := func(release string) {
 		images := officialDirectories()
 		images["example/service:latest"] = filepath.Join(images["example/service:1"], release)

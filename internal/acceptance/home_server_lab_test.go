@@ -84,7 +84,9 @@ func TestOfficialHomeServer(t *testing.T) {
 	reloads := func() int { return strings.Count(v.shows("door-g0", "cat /caddy.log"), "servers shutting down") }
 	reloaded := reloads()
 	tags.publishHomeServer("1.38.0", "10.11.12")
-	failing, updated, third := v.load(vault, 1), v.load(media, 1), v.load(news, 4)
+	failing := v.load(vault, 1)
+	updated := v.load(media, 1)
+	third := v.load(news, 4)
 	outputHas(t, v.cli.fails(config), "Error: Rolled back", failedMigration)
 	only := func(counts map[string]int, want ...string) {
 		t.Helper()

@@ -28,7 +28,9 @@ func (s *stage) notes(name, volume string) *notes {
 // in returns the App for use in a subtest.
 func (n *notes) in(t *testing.T) *notes {
 	copied, stage := *n, *n.stage
-	stage.t, copied.stage, copied.cli = t, &stage, &cli{t: t, w: n.w}
+	stage.t = t
+	copied.stage = &stage
+	copied.cli = &cli{t: t, w: n.w}
 	return &copied
 }
 
@@ -122,7 +124,8 @@ func (n *notes) serves(t *testing.T, scenario, version string) {
 	var got [3]string
 	for at, path := range []string{"/", "/count", "/sum"} {
 		var err error
-		if got[at], err = n.ask(path, ""); err != nil {
+		got[at], err = n.ask(path, "")
+		if err != nil {
 			t.Fatalf("%s: %v", scenario, err)
 		}
 	}

@@ -70,7 +70,7 @@ func TestOfficialImageErrors(t *testing.T) {
 		began := time.Now()
 		text := run.fails(s.privateRegistry(one.password) + busybox(one.image))
 		took := time.Since(began)
-		if !words(one.words).MatchString(text) || one.image != "web/1.0.0" && !strings.Contains(text, "Image not available") {
+		if !words(one.words).MatchString(text) || (one.image != "web/1.0.0" && !strings.Contains(text, "Image not available")) {
 			t.Errorf("%s: after %s, the error does not contain %q:\n%s", one.name, took, one.words, text)
 		}
 		if strings.Contains(text, "wrong-password") {

@@ -39,7 +39,9 @@ func fromNetworkingGuide(t *testing.T, heading string) string {
 
 // TestOfficialStackBehindAFirewall has the settings that Docker leaves on a server.
 func TestOfficialStackBehindAFirewall(t *testing.T) {
-	s, other, tools := newStageOn(t, lab.AttachAlone(t)), lab.NewNeighbour(t), t.TempDir()
+	s := newStageOn(t, lab.AttachAlone(t))
+	other := lab.NewNeighbour(t)
+	tools := t.TempDir()
 	system, err := image.Builder{Log: os.Stderr}.Build(t.Context(), image.Docker()) // for its iptables
 	if err != nil {
 		t.Fatal(err)

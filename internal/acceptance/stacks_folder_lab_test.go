@@ -52,7 +52,7 @@ func standIn(s compose.Service, fails bool, port *int) (keys map[string]any, fol
 	if ports == "" && (s.App.Health != nil || !s.App.Container.ChangesCommand()) {
 		ports = "8080"
 	}
-	if s.Ends == app.MustEnd || s.Ends == app.MayEnd && strings.HasSuffix(s.Name, "init") {
+	if s.Ends == app.MustEnd || (s.Ends == app.MayEnd && strings.HasSuffix(s.Name, "init")) {
 		ends = "0"
 	}
 	if len(s.App.Container.Command) > 0 {
@@ -67,7 +67,8 @@ func standIn(s compose.Service, fails bool, port *int) (keys map[string]any, fol
 		}
 	}
 	environment := map[string]string{"STANDIN_PORTS": ports, "STANDIN_ENDS": ends, "STANDIN_DATA": strings.Join(folders, " ")}
-	if keys["environment"] = environment; fails {
+	keys["environment"] = environment
+	if fails {
 		environment["STANDIN_FAILS"] = "1"
 	}
 	if ends != "" {

@@ -38,7 +38,9 @@ func TestOfficialMoveFromDockerAndBack(t *testing.T) {
 	if err != nil || len(blocks) != 6 {
 		t.Fatalf("the guide has %d blocks (%v)", len(blocks), err)
 	}
-	engine, folder, run := docker.Start(t, "library/postgres:17.6", "example/service"), filepath.Join(serverFolder(t), "photos"), s.cli()
+	engine := docker.Start(t, "library/postgres:17.6", "example/service")
+	folder := filepath.Join(serverFolder(t), "photos")
+	run := s.cli()
 	there := func(script string) string {
 		t.Helper()
 		out, err := engine.Run(t.Context(), "sh", "-ec", "cd "+folder+"\n"+script)

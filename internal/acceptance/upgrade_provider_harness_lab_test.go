@@ -165,7 +165,8 @@ func (u *upgrade) read() recording.Stored {
 		}
 		r.Volumes = append(r.Volumes, one)
 	}
-	if r.Networks = u.readNetworks(); len(r.Networks) > 0 {
+	r.Networks = u.readNetworks()
+	if len(r.Networks) > 0 {
 		r.Images = u.readImages()
 	}
 	if u.hasAgent() {

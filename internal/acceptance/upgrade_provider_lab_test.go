@@ -153,7 +153,7 @@ func TestLabUpgradeFromEarlierReleases(t *testing.T) {
 				}
 				kind := u.serving(name).Config["user.homelab-ops.type"]
 				t.Logf("| %s | %s (%s) | no changes | %d of %d replaced | %s rows lost |", release, kind, name, replaced, len(before[name]), rows)
-				if replaced > 0 || rows != "-" && rows != "0" {
+				if replaced > 0 || (rows != "-" && rows != "0") {
 					t.Errorf("%s: %d instances were replaced, and %s rows lost", name, replaced, rows)
 				}
 			}
@@ -237,9 +237,14 @@ func TestLabUpgradeAfterKilledApply(t *testing.T) {
 				}
 				return u.withProvider(proxy.Socket(), fmt.Sprintf(interruptedConfigs[c.resource], "notes/"+version, deadline))
 			}
-			from, first, step, kills := startsAnInstance, 1+(n+sample.Seed())%2, 100, 0 // the candidate is about to start, or runs
+			from := startsAnInstance
+			first := 1 + (n+sample.Seed())%2
+			step := 100
+			kills := 0 // the candidate is about to start, or runs
 			if sample.All() {
-				from, first, step = regexp.MustCompile(""), 1, 1
+				from = regexp.MustCompile("")
+				first = 1
+				step = 1
 			}
 			for write := first; write < 100; write += step {
 				u.earlier.apply(config("1.0.0"))
@@ -260,7 +265,7 @@ func TestLabUpgradeAfterKilledApply(t *testing.T) {
 				u.now.apply(config(c.then))
 				u.now.settled()
 				u.must(u.has(u.serving("notes").Name))
-				if lost := u.lostRows("notes"); lost != 0 || c.then == "1.0.0" && !slices.Equal(before, u.identities()["notes"]) {
+				if lost := u.lostRows("notes"); lost != 0 || (c.then == "1.0.0" && !slices.Equal(before, u.identities()["notes"])) {
 					t.Fatalf("killed before write %d: %d rows were lost, or the old instance was replaced", write, lost)
 				}
 				u.now.destroy()

@@ -45,10 +45,12 @@ func ParsePublished(text string) (Published, error) {
 		err     error
 		targets int
 	)
-	if p.Listen, p.Count, err = parseRange(listen); err != nil {
+	p.Listen, p.Count, err = parseRange(listen)
+	if err != nil {
 		return Published{}, err
 	}
-	if p.Target, targets, err = parseRange(target); err != nil {
+	p.Target, targets, err = parseRange(target)
+	if err != nil {
 		return Published{}, err
 	}
 	if targets != p.Count {
@@ -129,7 +131,7 @@ func (p Published) Overlaps(q Published) bool {
 	if !p.Has(q.Protocol, q.Listen) && !q.Has(p.Protocol, p.Listen) {
 		return false
 	}
-	return !p.Address.IsValid() || !q.Address.IsValid() || p.Address == q.Address || (p.Wildcard() || q.Wildcard()) && p.Address.Is4() == q.Address.Is4()
+	return !p.Address.IsValid() || !q.Address.IsValid() || p.Address == q.Address || ((p.Wildcard() || q.Wildcard()) && p.Address.Is4() == q.Address.Is4())
 }
 
 // HasDHCP reports whether p has a port on which the DHCP servers of managed bridges listen. They bind it on all addresses.

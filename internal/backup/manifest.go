@@ -46,7 +46,9 @@ type Volume struct {
 
 // Describe returns the manifest for a backup of an owner's present data.
 func Describe(owner string, l restore.Live, now time.Time) Manifest {
-	m, keys, vm := Manifest{Format: app.Format, Owner: owner, Time: now.UTC()}, map[string]string{}, false
+	m := Manifest{Format: app.Format, Owner: owner, Time: now.UTC()}
+	keys := map[string]string{}
+	vm := false
 	for _, raw := range l.Instances {
 		for key, name := range app.Uses(raw.Config) {
 			if slices.Contains(app.Restores(raw.Config), name) {
@@ -90,7 +92,9 @@ func (m Manifest) For(owner string, upstreams map[string]string) Manifest {
 		if a.Upstream != "" {
 			name = upstreams[a.Upstream]
 		}
-		if holders[a.Name], a.Name = name, name; name != "" {
+		holders[a.Name] = name
+		a.Name = name
+		if name != "" {
 			renamed.Apps = append(renamed.Apps, a)
 		}
 	}

@@ -88,7 +88,7 @@ var Differences = []Difference{
 			"Any other, or one with its own init, is also restarted after status 0.",
 		func(_ Service, c types.ServiceConfig) bool {
 			return strings.HasPrefix(c.Restart, "on-failure") ||
-				c.Deploy != nil && c.Deploy.RestartPolicy != nil && c.Deploy.RestartPolicy.Condition == "on-failure"
+				(c.Deploy != nil && c.Deploy.RestartPolicy != nil && c.Deploy.RestartPolicy.Condition == "on-failure")
 		},
 	},
 }

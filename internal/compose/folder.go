@@ -144,8 +144,8 @@ func (r *reader) checkFolders() (errs []error) {
 				r.note(Ignored, "%s is inside %s, and both are mounted. "+
 					"They are two volumes, so a service's changes to one don't show in the other.", inner, outer)
 			}
-			if strings.HasPrefix(outer, folderPrefix) && strings.HasPrefix(inner, outer+"/") ||
-				outer == folderPrefix+"." && inner != outer && strings.HasPrefix(inner, folderPrefix) && !strings.HasPrefix(inner, folderPrefix+"~") {
+			if (strings.HasPrefix(outer, folderPrefix) && strings.HasPrefix(inner, outer+"/")) ||
+				(outer == folderPrefix+"." && inner != outer && strings.HasPrefix(inner, folderPrefix) && !strings.HasPrefix(inner, folderPrefix+"~")) {
 				errs = append(errs, &Error{r.shown(under(r.root, r.Files[0])), fmt.Sprintf("%s is inside %s, and both are mounted. "+
 					"As two volumes, they would not share their files. In a further Compose file, mount a named volume in place of one of them", inner, outer)})
 			}

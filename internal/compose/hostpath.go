@@ -17,9 +17,12 @@ func (c *converter) addHostPath(m mount, source string) {
 	if hasControl(source+m.Target) || !path.IsAbs(m.Target) || m.Target == "/" {
 		c.reject(m.key, "%q can't be mounted at %q", source, m.Target)
 	}
-	name, source, options := "host."+shortLabel(m.Target)+"."+digest(m.Target)[:4], path.Clean(source), cmp.Or(m.Bind, &types.ServiceVolumeBind{})
+	name := "host." + shortLabel(m.Target) + "." + digest(m.Target)[:4]
+	source := path.Clean(source)
+	options := cmp.Or(m.Bind, &types.ServiceVolumeBind{})
 	device := map[string]string{"type": "disk", "source": source, "path": m.Target}
-	switch c.App.Devices[name] = device; {
+	c.App.Devices[name] = device
+	switch {
 	case m.ReadOnly:
 		device["readonly"] = "true"
 	case !ofKernel(source):
@@ -27,7 +30,8 @@ func (c *converter) addHostPath(m mount, source string) {
 	}
 	if how := options.Propagation; how != "" && !strings.HasSuffix(how, "private") && !c.AsBefore {
 		// With rslave, Incus 7.0.2 would mount recursively, and LXC would fail.
-		if device["propagation"] = "slave"; strings.HasSuffix(how, "shared") {
+		device["propagation"] = "slave"
+		if strings.HasSuffix(how, "shared") {
 			c.ignore("the propagation "+how, "mounts of the server reach the service, but those of the service stay inside")
 		}
 		if m.ReadOnly {

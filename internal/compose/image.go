@@ -59,7 +59,9 @@ func (s Service) WithImage(image Image) (a renderer.App, gate string) {
 	}
 	switch {
 	case s.Ends == app.MustEnd:
-		a.Health, a.IgnoresImageCheck, gate = nil, true, "it ends with status 0"
+		a.Health = nil
+		a.IgnoresImageCheck = true
+		gate = "it ends with status 0"
 	case a.Health != nil && a.Health.Exec != nil && s.hasUsualPort(image, initializeOnSocket...):
 		a.Health = &renderer.Health{Exec: &renderer.ExecProbe{Command: a.Health.Exec.Command, Listens: image.Port}}
 		gate = fmt.Sprintf("its health check passes, and it listens on port %d", image.Port)
@@ -95,7 +97,7 @@ var (
 
 // Listens reports whether the service is a well-known database, and any port that the provider checks is that of its image.
 func (s Service) Listens(image Image) bool {
-	return s.database && (s.port == image.Port || s.port == 0 && s.hasUsualPort(image, databasePorts...))
+	return s.database && (s.port == image.Port || (s.port == 0 && s.hasUsualPort(image, databasePorts...)))
 }
 
 // hasUsualPort reports whether the service is a database that listens on its image's port, and that is one of ports.

@@ -110,7 +110,8 @@ func (r *reader) parse(ctx context.Context) (err error) {
 			err = &Error{r.Files[0], fmt.Sprintf("a key has a value of the wrong type: %v", cause)}
 		}
 	}()
-	if r.model, err = loader.LoadModelWithContext(ctx, details, r.configure); err != nil {
+	r.model, err = loader.LoadModelWithContext(ctx, details, r.configure)
+	if err != nil {
 		if strings.Contains(err.Error(), "invalid spec") { // such as ":/data"
 			return cmp.Or(r.checkUnset(func(string) bool { return true }), r.explain(err))
 		}
@@ -121,7 +122,8 @@ func (r *reader) parse(ctx context.Context) (err error) {
 	}
 	// ModelToProject changes its argument.
 	options := loader.ToOptions(&details, []func(*loader.Options){r.configure})
-	if r.project, err = loader.ModelToProject(cloned(r.model).(map[string]any), options, details); err != nil {
+	r.project, err = loader.ModelToProject(cloned(r.model).(map[string]any), options, details)
+	if err != nil {
 		return r.explain(err)
 	}
 	return r.checkUnset(func(name string) bool { return r.project.Services[name].Name != "" })
@@ -132,7 +134,8 @@ func (r *reader) checkCount() error {
 	names := map[string]bool{}
 	for _, v := range r.values {
 		if len(v.path) > 1 && v.path[0] == "services" {
-			if names[v.path[1]] = true; len(names) > MaxServices {
+			names[v.path[1]] = true
+			if len(names) > MaxServices {
 				return &Error{v.where, fmt.Sprintf("the project exceeds the limit of %d services. Split it into several stacks", MaxServices)}
 			}
 		}
@@ -142,7 +145,9 @@ func (r *reader) checkCount() error {
 
 func (r *reader) configure(o *loader.Options) {
 	o.SetProjectName(r.Name, true)
-	o.ResolvePaths, o.SkipResolveEnvironment, o.SkipResolveLabels = false, true, true
+	o.ResolvePaths = false
+	o.SkipResolveEnvironment = true
+	o.SkipResolveLabels = true
 	o.Profiles = strings.FieldsFunc(r.variables["COMPOSE_PROFILES"], func(c rune) bool { return c == ',' || c == ' ' })
 	size := 0
 	o.Interpolate.Substitute = func(text string, lookUp template.Mapping) (string, error) {

@@ -118,7 +118,10 @@ func TestServicesBecomeAppsInTheOrderOfTheirStart(t *testing.T) {
 		names = append(names, s.App.Name)
 	}
 	equal(t, "order", names, []string{"shop-db-main", "shop-cron", "shop-migrate", "shop-web"})
-	db, cron, migrate, web := p.Services[0], p.Services[1], p.Services[2], p.Services[3]
+	db := p.Services[0]
+	cron := p.Services[1]
+	migrate := p.Services[2]
+	web := p.Services[3]
 	equal(t, "image", db.App.Image, "docker.io/library/postgres:17")
 	equal(t, "names", db.Aliases, []string{"db_main", "postgres"})
 	equal(t, "check", db.App.Health.Exec.Command, []string{"/bin/sh", "-c", "pg_isready -U $USER"})
@@ -167,7 +170,8 @@ func TestEachEditChangesTheDigest(t *testing.T) {
 	clean := load(t, input(t, shopFiles())).Digest
 	for file, content := range (files{".env": "TAG=1.3", "web.env": "URL=x", "nginx.conf": "\xff", "config/a/b.ini": "c", "config/new": ""}) {
 		all := shopFiles()
-		if all[file] = content; load(t, input(t, all)).Digest == clean {
+		all[file] = content
+		if load(t, input(t, all)).Digest == clean {
 			t.Errorf("an edit of %s doesn't show", file)
 		}
 	}

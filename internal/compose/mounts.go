@@ -60,7 +60,8 @@ var dockerSocket = regexp.MustCompile(`/(docker|podman|containerd)\.sock$|^/var/
 func (c *converter) readMounts() {
 	for _, m := range c.mountsOf(c.config) {
 		written := m.Target
-		if m.Target = withoutLink(m.Target); filepath.IsAbs(m.Source) {
+		m.Target = withoutLink(m.Target)
+		if filepath.IsAbs(m.Source) {
 			m.Source = c.withTilde(m.Source)
 		}
 		host := m.Type == types.VolumeTypeBind && path.IsAbs(m.Source)
@@ -72,7 +73,8 @@ func (c *converter) readMounts() {
 		case m.Type == types.VolumeTypeTmpfs:
 			t := renderer.Tmpfs{Path: m.Target, Options: map[string]string{}}
 			if o := m.Tmpfs; o != nil {
-				if t.Size = int64(o.Size); o.Mode != 0 {
+				t.Size = int64(o.Size)
+				if o.Mode != 0 {
 					t.Options["mode"] = fmt.Sprintf("%04o", o.Mode)
 				}
 			}
@@ -130,7 +132,7 @@ func (c *converter) addNamed(m mount) {
 	case slices.Contains(strings.Split(options["o"], ","), "bind") && strings.HasPrefix(options["device"], "."):
 		m.Source = options["device"]
 		c.addRelative(m)
-	case len(options) > 0 || v.Driver != "" && v.Driver != "local":
+	case len(options) > 0 || (v.Driver != "" && v.Driver != "local"):
 		c.reject(m.key, "volume %q has a driver or options of Docker. Mount the storage on the Incus server, and write its absolute path", m.Source)
 	default:
 		c.ignoreOthers("volume "+m.Source, "", object(c.model["volumes"])[m.Source], "name", "driver")
@@ -143,10 +145,13 @@ func (c *converter) addNamed(m mount) {
 
 // addVolume mounts a volume of the stack. what identifies the volume, because different ones could get the same key.
 func (c *converter) addVolume(m mount, key, what string, v renderer.CommonVolume) {
-	if c.keys[key] = cmp.Or(c.keys[key], what); c.keys[key] != what {
+	c.keys[key] = cmp.Or(c.keys[key], what)
+	if c.keys[key] != what {
 		c.reject(m.key, "%s and %s would both be the Incus volume %s-%s. Rename one of the two", c.keys[key], what, c.stack, key)
 	}
-	v.Owner, v.Key, v.Empty = c.stack, key, v.Empty || m.subpath() != ""
+	v.Owner = c.stack
+	v.Key = key
+	v.Empty = v.Empty || m.subpath() != ""
 	mode := ""
 	if strings.HasPrefix(what, folderPrefix) {
 		mode = "0777" // no image says who owns it
@@ -175,7 +180,8 @@ func (c *converter) readTmpfs() {
 			switch name, value, _ := strings.Cut(option, "="); {
 			case name == "size":
 				var err error
-				if t.Size, err = units.RAMInBytes(value); err != nil {
+				t.Size, err = units.RAMInBytes(value)
+				if err != nil {
 					c.reject("tmpfs", "%q is not a size such as 64m", value)
 				}
 			case tmpfsOption.MatchString(option):

@@ -93,13 +93,13 @@ func (c *converter) readResolver() {
 	config := c.config
 	for _, name := range slices.Sorted(maps.Keys(config.ExtraHosts)) {
 		for _, address := range config.ExtraHosts[name] {
-			if ip, err := netip.ParseAddr(address); !hostName.MatchString(name) || address != renderer.HostGateway && (err != nil || ip.Zone() != "") {
+			if ip, err := netip.ParseAddr(address); !hostName.MatchString(name) || (address != renderer.HostGateway && (err != nil || ip.Zone() != "")) {
 				c.reject("extra_hosts", "%q and %q are not a host name and an address", name, address)
 			}
 			c.App.Container.Hosts = append(c.App.Container.Hosts, renderer.Host{Name: name, Address: address})
 		}
 	}
-	if len(c.project.Services) > 1 || !c.AsBefore && slices.ContainsFunc(c.networksOf(config.Name), c.shared) {
+	if len(c.project.Services) > 1 || (!c.AsBefore && slices.ContainsFunc(c.networksOf(config.Name), c.shared)) {
 		for key, values := range map[string][]string{"dns": config.DNS, "dns_search": config.DNSSearch} {
 			if len(values) > 0 {
 				c.ignore(key, "the service asks the stack's network, which knows the other services")

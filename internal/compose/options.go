@@ -53,7 +53,7 @@ func (c *converter) readOptions() {
 		}
 	}
 	switch add, drop := c.capabilities("cap_add", config.CapAdd), c.capabilities("cap_drop", config.CapDrop); {
-	case drop == 0 || config.Privileged || add == allCapabilities && drop == allCapabilities:
+	case drop == 0 || config.Privileged || (add == allCapabilities && drop == allCapabilities):
 	case add == allCapabilities:
 		o.Dropped = drop
 	default:

@@ -109,7 +109,8 @@ func (r *reader) reachedBy(s Service, byName map[string]Service) (all []string) 
 	text := strings.Join(textsOf(s.App, MaxTotalSize), "\n") + fmt.Sprint(" ", s.App.Container.Options)
 	words := map[string]bool{}
 	for word := range strings.FieldsFuncSeq(strings.ToLower(text), func(c rune) bool { return !isLabel(c) }) {
-		if words[word] = true; len(word) > 2 && word[0] == '-' { // as in ${HOST:-db} and mysql -hdb
+		words[word] = true
+		if len(word) > 2 && word[0] == '-' { // as in ${HOST:-db} and mysql -hdb
 			words[word[1:]], words[word[2:]] = true, true
 		}
 	}
@@ -126,7 +127,7 @@ func (r *reader) reachedBy(s Service, byName map[string]Service) (all []string) 
 }
 
 func isLabel(c rune) bool {
-	return c >= 'a' && c <= 'z' || c >= '0' && c <= '9' || c == '-' || c == '_'
+	return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '-' || c == '_'
 }
 
 // textsOf returns the variables and the command of an App, and its files up to a size.

@@ -45,7 +45,7 @@ func checkInvariants(t *testing.T, p *Project) {
 		}
 		devices := map[string]bool{"root": true, "eth0": true}
 		for _, v := range a.Volumes {
-			if devices[v.Name] || a.Devices[v.Name] != nil || v.Common != nil && len(v.Common.Name()) > 64 {
+			if devices[v.Name] || a.Devices[v.Name] != nil || (v.Common != nil && len(v.Common.Name()) > 64) {
 				t.Errorf("volume %q of %s has a taken or long name", v.Name, a.Name)
 			}
 			devices[v.Name] = true
@@ -98,7 +98,7 @@ func TestRandomProjectsKeepTheirTextOrderAndSharing(t *testing.T) {
 			for n, mount := range written.Volumes {
 				source, _, _ := strings.Cut(mount, ":")
 				name := s.App.Volumes[n].Common.Name()
-				if sources[name] != "" && sources[name] != source || managed[source] != "" && managed[source] != name {
+				if (sources[name] != "" && sources[name] != source) || (managed[source] != "" && managed[source] != name) {
 					t.Errorf("seed %d: volume %s is split, or merged with another", seed, source)
 				}
 				sources[name], managed[source] = source, name

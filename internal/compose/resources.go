@@ -116,7 +116,8 @@ func (c *converter) readDevices() {
 			device["mode"] = "0444"
 		}
 		name := "dev-" + shortLabel(strings.TrimPrefix(cmp.Or(device["path"], source), "/dev/"))
-		if c.App.Devices[name] = device; device["type"] == "disk" {
+		c.App.Devices[name] = device
+		if device["type"] == "disk" {
 			c.App.HostPaths[name] = renderer.DeviceFolder
 		}
 	}

@@ -188,7 +188,9 @@ func (w *walk) visit(n *yaml.Node, path []string, depth int) error {
 func (w *walk) mapping(n *yaml.Node, path []string, depth int) error {
 	keys := map[string]int{}
 	for pair := range slices.Chunk(n.Content, 2) {
-		key, here, items := pair[0], path, pair[1:]
+		key := pair[0]
+		here := path
+		items := pair[1:]
 		switch first, twice := keys[key.Value]; {
 		case key.Kind != yaml.ScalarNode && key.Kind != yaml.AliasNode:
 			return &Error{w.place(key), "a key must be a name. If this is a value with { or [, put it in quotes"}

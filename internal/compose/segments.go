@@ -40,7 +40,7 @@ func isHostOf(subnet netip.Prefix, address netip.Addr) bool {
 func (r *reader) networksOf(name string) []string {
 	config := r.project.Services[name]
 	keys := slices.Collect(maps.Keys(config.Networks))
-	if len(keys) == 0 && config.NetworkMode == "" || slices.Contains(r.Overrides[name].Ignore, "networks") {
+	if (len(keys) == 0 && config.NetworkMode == "") || slices.Contains(r.Overrides[name].Ignore, "networks") {
 		keys = nil
 		for _, other := range r.project.Services {
 			own := slices.DeleteFunc(slices.Collect(maps.Keys(other.Networks)), r.shared)

@@ -87,7 +87,9 @@ func (c *converter) readImage() {
 	// With its host, the name can't be taken for one on a remote, as "docker:28" would.
 	host, repository := version.SplitRegistry(parsed.Alias)
 	parsed.Alias = host + "/" + repository
-	c.App.Image, c.App.Version, c.database = parsed.String(), parsed.Version, databases.MatchString(repository)
+	c.App.Image = parsed.String()
+	c.App.Version = parsed.Version
+	c.database = databases.MatchString(repository)
 	if command := strings.Join(slices.Concat(c.config.Entrypoint, c.config.Command), " "); command != "" && !runsServer.MatchString(command) {
 		c.database = false // a client, for a dump or a migration
 	}
@@ -106,14 +108,18 @@ func (c *converter) readProcess() {
 	config, process := c.config, &c.App.Container
 	process.Command, process.Args = config.Entrypoint, config.Command
 	if _, cleared := c.written["entrypoint"]; cleared && config.Entrypoint != nil && strings.Join(config.Entrypoint, "") == "" {
-		if process.Command, process.Args = config.Command, nil; len(config.Command) == 0 {
+		process.Command = config.Command
+		process.Args = nil
+		if len(config.Command) == 0 {
 			c.reject("entrypoint", "entrypoint is empty, and there is no command. Set one of the two")
 		}
 	}
 	if strings.ContainsRune(strings.Join(slices.Concat(process.Command, process.Args), ""), 0) {
 		c.reject("command", "the command contains a NUL character")
 	}
-	process.User, process.WorkingDir, process.Init = config.User, config.WorkingDir, config.Init != nil && *config.Init
+	process.User = config.User
+	process.WorkingDir = config.WorkingDir
+	process.Init = config.Init != nil && *config.Init
 	if user, group, both := strings.Cut(process.User, ":"); both { // as from "${UID}:${GID}" without these variables
 		process.User = strings.TrimSuffix(cmp.Or(user, "0")+":"+group, ":")
 	}
@@ -124,7 +130,8 @@ func (c *converter) readProcess() {
 		c.reject("working_dir", "working_dir is %q. Write an absolute path", dir)
 	}
 	if name := strings.ToUpper(config.StopSignal); name != "" {
-		if process.StopSignal = "SIG" + strings.TrimPrefix(cmp.Or(signalNames[name], name), "SIG"); !signal.MatchString(process.StopSignal) {
+		process.StopSignal = "SIG" + strings.TrimPrefix(cmp.Or(signalNames[name], name), "SIG")
+		if !signal.MatchString(process.StopSignal) {
 			c.reject("stop_signal", "stop_signal is %q. Write a name such as SIGINT", config.StopSignal)
 		}
 	}
@@ -158,7 +165,7 @@ const (
 
 func (c *converter) readHealth() {
 	h := c.config.HealthCheck
-	c.unchecked = slices.Contains(c.Overrides[c.config.Name].Ignore, "healthcheck") || h != nil && (h.Disable || len(h.Test) > 0 && h.Test[0] == "NONE")
+	c.unchecked = slices.Contains(c.Overrides[c.config.Name].Ignore, "healthcheck") || (h != nil && (h.Disable || (len(h.Test) > 0 && h.Test[0] == "NONE")))
 	if h == nil || c.unchecked {
 		return
 	}

@@ -105,7 +105,8 @@ func (s *source) read(path string, limit int) ([]byte, error) {
 	}
 	defer file.Close()
 	content, err := io.ReadAll(io.LimitReader(file, int64(limit)+1))
-	switch s.size += len(content); {
+	s.size += len(content)
+	switch {
 	case err != nil:
 		return nil, err
 	case len(content) > limit:

@@ -42,7 +42,9 @@ func (r *reader) readVariables() error {
 		defaults = nil
 	}
 	all, err := r.readEnv(file, "", types.Mapping(r.variables).Clone().Merge(defaults).Resolve)
-	if r.env.File, r.env.Missing = r.shown(file), errors.As(err, new(missingError)); r.env.Missing {
+	r.env.File = r.shown(file)
+	r.env.Missing = errors.As(err, new(missingError))
+	if r.env.Missing {
 		err = nil
 	}
 	r.env.Sets = slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(name string) bool { _, set := r.variables[name]; return set })

@@ -35,7 +35,9 @@ func (c *converter) addMountedFile(m mount, name, local string, mode renderer.Mo
 	if c.AsBefore || c.App.Replicas > 1 || !c.isData(name) {
 		f := renderer.File{Path: m.Target, ForUser: !m.ReadOnly, ReadOnly: m.ReadOnly}
 		if mode.Private() && !c.AsBefore {
-			if f.Mode, f.ForUser = int(mode.Perm()), true; c.config.User == "" { // as in a folder
+			f.Mode = int(mode.Perm())
+			f.ForUser = true
+			if c.config.User == "" { // as in a folder
 				f.UID, f.GID = mode.UID, mode.GID
 			}
 		}

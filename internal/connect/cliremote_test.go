@@ -96,7 +96,7 @@ func FuzzTakeRemote(f *testing.F) {
 		}
 		s := Settings{Remote: remote, Project: "mine"}
 		err := s.takeRemote()
-		if err != nil && strings.TrimSpace(err.Error()) == "" || s.Project != "mine" {
+		if (err != nil && strings.TrimSpace(err.Error()) == "") || s.Project != "mine" {
 			t.Errorf("%q: project %q, %v", text, s.Project, err)
 		}
 		if s.ClientCertificate != "" || s.ClientKey != "" || s.ServerCertificate != "" {

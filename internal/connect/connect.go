@@ -60,7 +60,9 @@ func (s Settings) Open(config incus.Config, engine *rollout.Engine) (client *inc
 	if invalid != nil {
 		return nil, invalid
 	}
-	config.Address, config.Project, config.MaxConcurrency = s.Address, cmp.Or(s.Project, "default"), s.MaxConcurrency
+	config.Address = s.Address
+	config.Project = cmp.Or(s.Project, "default")
+	config.MaxConcurrency = s.MaxConcurrency
 	config.TrustToken, config.OIDCToken = s.TrustToken, s.OIDCToken
 	client, err := incus.New(config)
 	if err != nil {
@@ -70,7 +72,10 @@ func (s Settings) Open(config incus.Config, engine *rollout.Engine) (client *inc
 	if config.Transport != nil { // the addresses of its instances may belong to anyone on the real network
 		look.Direct = func(context.Context, string, string) (net.Conn, error) { return nil, errors.ErrUnsupported }
 	}
-	engine.Incus, engine.Look, engine.Locks, engine.TokenExpiry = client, look, &rollout.Locks{}, client.TokenExpiry()
+	engine.Incus = client
+	engine.Look = look
+	engine.Locks = &rollout.Locks{}
+	engine.TokenExpiry = client.TokenExpiry()
 	engine.Leases = &lease.Leases{
 		Profiles: lease.ProfilesOf(client), CreateProject: client.CreateProject, Project: s.LockProject, Wait: s.LockTimeout, Holder: holder(),
 	}

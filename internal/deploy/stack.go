@@ -74,12 +74,16 @@ func (s Stack) rollOut(ctx context.Context, e *rollout.Engine) ([]rollout.Result
 		return make([]rollout.Result, len(s.Services)), failure
 	}
 	if err := s.checkFolders(ctx, e); err != nil {
-		failure.Kind, failure.Doing, failure.Cause = err, "mount a path of the server", err
+		failure.Kind = err
+		failure.Doing = "mount a path of the server"
+		failure.Cause = err
 		return make([]rollout.Result, len(s.Services)), failure
 	}
 	warnings, err := s.importAll(ctx, e)
 	if err != nil {
-		failure.Kind, failure.Doing, failure.Cause = err, "import its data", err
+		failure.Kind = err
+		failure.Doing = "import its data"
+		failure.Cause = err
 		failure.Advice = "Stop all that uses the source, and check that the pool and the volume's size have room for it. The next apply starts again."
 		return make([]rollout.Result, len(s.Services)), failure
 	}

@@ -89,7 +89,7 @@ func titlesIn(node ast.Node) (titles []ast.Expr) {
 		for at, field := range n.Elts {
 			if keyed, ok := field.(*ast.KeyValueExpr); ok && slices.Contains([]string{"Summary", "Notice", "notice", "Title"}, name(keyed.Key)) {
 				titles = append(titles, keyed.Value)
-			} else if at == 1 && name(n.Type) == "Problem" || at == 0 && name(n.Type) == "Warning" {
+			} else if (at == 1 && name(n.Type) == "Problem") || (at == 0 && name(n.Type) == "Warning") {
 				titles = append(titles, field)
 			}
 		}

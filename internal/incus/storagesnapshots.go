@@ -71,7 +71,9 @@ func (c *Client) RestoreStoragePoolVolumeSnapshot(ctx context.Context, pool, vol
 	if then := found.Config[LastIDMapKey]; then != have.Config[LastIDMapKey] || found.Config[ShiftedKey] != have.Config[ShiftedKey] {
 		config := map[string]string{}
 		maps.Copy(config, have.Config)
-		if config[LastIDMapKey], config[ShiftedKey] = then, found.Config[ShiftedKey]; config[ShiftedKey] == "" {
+		config[LastIDMapKey] = then
+		config[ShiftedKey] = found.Config[ShiftedKey]
+		if config[ShiftedKey] == "" {
 			delete(config, ShiftedKey)
 		}
 		body["config"], body["description"] = config, have.Description

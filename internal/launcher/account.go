@@ -41,7 +41,7 @@ func ParseID(text string) (int, bool) {
 // lookUp finds a name or a number in the entries of a file. A number needs no entry.
 func lookUp(all []entry, kind, wanted string) (entry, error) {
 	id, numeric := ParseID(wanted)
-	if n := slices.IndexFunc(all, func(e entry) bool { return numeric && e.id == id || !numeric && e.name == wanted }); n >= 0 {
+	if n := slices.IndexFunc(all, func(e entry) bool { return (numeric && e.id == id) || (!numeric && e.name == wanted) }); n >= 0 {
 		return all[n], nil
 	}
 	if numeric {

@@ -15,7 +15,7 @@ func TestIncusNeverSeesElevenRestartsInAMinute(t *testing.T) {
 		)
 		for n := range 100 {
 			var wait time.Duration
-			if wait, due = Pace(due, now); wait > restartPause || n < 3 && wait > 0 {
+			if wait, due = Pace(due, now); wait > restartPause || (n < 3 && wait > 0) {
 				t.Fatalf("seed %d: start %d waits for %s", seed, n, wait)
 			}
 			if now = now.Add(wait); random.Uint64N(seed%20+1) == 1 {

@@ -39,7 +39,9 @@ func TestDeprecatedAttributesOfAnApp(t *testing.T) {
 	w := newWorld(t)
 	r, config := w.app(), web()
 	overrides := values{"1": values{"environment": values{"ROOM": "attic"}}}
-	config["per_member"], config["secrets_wo"], config["secrets_wo_version"] = overrides, values{"token": "secret"}, 1
+	config["per_member"] = overrides
+	config["secrets_wo"] = values{"token": "secret"}
+	config["secrets_wo_version"] = 1
 	warnsOf(t, r.validate(config), "Attribute Deprecated", "overrides")
 	r.mustApply(config)
 	r.expect("members", at(r.state, "instances"))

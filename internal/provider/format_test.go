@@ -27,7 +27,8 @@ func withAllStored() values {
 func (w *world) setTag(instance, key, value string) {
 	w.t.Helper()
 	w.must(w.incus.Edit(instance, func(i *incus.Instance) {
-		if i.Config[key] = value; value == "" {
+		i.Config[key] = value
+		if value == "" {
 			delete(i.Config, key)
 		}
 	}))

@@ -148,7 +148,7 @@ func TestRegistryWithPlainHTTPAPathAndALogin(t *testing.T) {
 	w.configure(values{"image_remotes": values{"nas": values{"server": server, "protocol": "oci", "username": "ci", "password": "token"}}})
 	fingerprint, digest := w.incus.AddContainerImage(server, "web:1", app.ImageConfig{Command: []string{"web"}})
 	w.incus.Registry().Intercept(func(_ http.ResponseWriter, request *http.Request) bool {
-		if _, password, _ := request.BasicAuth(); request.URL.Scheme != "http" || request.URL.Path != "/v2/" && password != "token" {
+		if _, password, _ := request.BasicAuth(); request.URL.Scheme != "http" || (request.URL.Path != "/v2/" && password != "token") {
 			t.Errorf("got %s with the password %q", request.URL, password)
 		}
 		return false

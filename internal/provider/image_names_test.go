@@ -45,8 +45,8 @@ func TestFailedPullOfANameThatMayHaveARemoteSaysSo(t *testing.T) {
 // lifeOf returns the requests that have created, started, stopped or deleted an instance, or pulled an image.
 func lifeOf(w *world) []incustest.Request {
 	return slices.DeleteFunc(w.incus.Requests(), func(r incustest.Request) bool {
-		return !changesObjects(r) || r.Method != http.MethodDelete &&
-			r.Path != "/1.0/instances" && r.Path != "/1.0/images" && !strings.HasSuffix(r.Path, "/state")
+		return !changesObjects(r) || (r.Method != http.MethodDelete &&
+			r.Path != "/1.0/instances" && r.Path != "/1.0/images" && !strings.HasSuffix(r.Path, "/state"))
 	})
 }
 

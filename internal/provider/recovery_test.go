@@ -80,7 +80,10 @@ func dated(s backuptest.Snapshot) string { return s.ID + ": " + backup.When(s.Ti
 func TestRecoveryAfterATrialAsksForAnID(t *testing.T) {
 	t.Parallel()
 	forEachHolder(t, func(t *testing.T, onNewServer func() *holder) {
-		repository, lost, trial, next := backuptest.NewRepository(), onNewServer(), onNewServer(), onNewServer()
+		repository := backuptest.NewRepository()
+		lost := onNewServer()
+		trial := onNewServer()
+		next := onNewServer()
 		wanted := lost.backsUp(lost.start(repository), "real")
 		tried := trial.backsUp(trial.start(repository, "restore", "latest"), "trial")
 
@@ -99,7 +102,9 @@ func TestRecoveryAfterATrialAsksForAnID(t *testing.T) {
 func TestSuccessorRestoresItsOwnBackupAfterAMonth(t *testing.T) {
 	t.Parallel()
 	forEachHolder(t, func(t *testing.T, onNewServer func() *holder) {
-		repository, lost, next := backuptest.NewRepository(), onNewServer(), onNewServer()
+		repository := backuptest.NewRepository()
+		lost := onNewServer()
+		next := onNewServer()
 		lost.backsUp(lost.start(repository), "former")
 		o := next.start(repository, "restore", "latest")
 		next.pass(30 * 24 * time.Hour)
@@ -114,7 +119,9 @@ func TestSuccessorRestoresItsOwnBackupAfterAMonth(t *testing.T) {
 func TestDrillUsesABackupOfItsOwnServer(t *testing.T) {
 	t.Parallel()
 	forEachHolder(t, func(t *testing.T, onNewServer func() *holder) {
-		repository, home, trial := backuptest.NewRepository(), onNewServer(), onNewServer()
+		repository := backuptest.NewRepository()
+		home := onNewServer()
+		trial := onNewServer()
 		own := home.backsUp(home.start(repository, "drill_every", "30d"), "real")
 		trial.backsUp(trial.start(repository, "restore", "latest"), "trial")
 		home.mustNot("refresh", home.refresh())
@@ -125,7 +132,9 @@ func TestDrillUsesABackupOfItsOwnServer(t *testing.T) {
 func TestBackupWithoutItsTagsIsRestoredOnlyByItsID(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		repository, lost, next := backuptest.NewRepository(), newStackHolder(t), newStackHolder(t)
+		repository := backuptest.NewRepository()
+		lost := newStackHolder(t)
+		next := newStackHolder(t)
 		repository.SetTags(lost.backsUp(lost.start(repository), "real").ID, "precious")
 		retagged := repository.Snapshots()[0]
 		next.runningOffsite(repository)
@@ -155,7 +164,9 @@ func TestPlanSaysThatAChangedRestoreHasNoEffect(t *testing.T) {
 func TestRecoveryNamesItsBackupAndEachEmptyVolume(t *testing.T) {
 	t.Parallel()
 	forEachHolder(t, func(t *testing.T, onNewServer func() *holder) {
-		repository, lost, next := backuptest.NewRepository(), onNewServer(), onNewServer()
+		repository := backuptest.NewRepository()
+		lost := onNewServer()
+		next := onNewServer()
 		last := lost.backsUp(lost.start(repository), "real")
 		config := backedUp(next.withLogs(), "restore", "latest")
 		warns(t, next.plan(config).diagnostics, "Backup is looked up during the apply", `"latest"`)

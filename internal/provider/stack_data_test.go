@@ -51,7 +51,7 @@ func newNotes(t *testing.T, options ...incustest.Option) *notes {
 	n.incus.OnStart = nil
 	n.incus.OnExec = func(ctx context.Context, c incustest.Command) (incus.ExecResult, error) {
 		i, _ := n.incus.Instance(c.Instance)
-		if c.Command[0] == "healthy" && (n.onCheck != nil && !n.onCheck(c.Instance) || strings.Contains(i.Config[app.KeyVersion], "late") && n.open()) {
+		if c.Command[0] == "healthy" && ((n.onCheck != nil && !n.onCheck(c.Instance)) || (strings.Contains(i.Config[app.KeyVersion], "late") && n.open())) {
 			return incus.ExecResult{ExitCode: 1}, nil
 		}
 		return exec(ctx, c)

@@ -47,7 +47,7 @@ func TestComposeFolder(t *testing.T) {
 		}
 	}
 	t.Logf("%d of %d files plan", planned, len(all))
-	if len(all) == 0 || planned < len(all) && os.Getenv("COMPOSE_DIR") == "" {
+	if len(all) == 0 || (planned < len(all) && os.Getenv("COMPOSE_DIR") == "") {
 		t.Errorf("%s has no Compose files, or some that don't plan", folder)
 	}
 }

@@ -159,7 +159,9 @@ func TestStackOfAnEarlierReleaseKeepsItsBridgeUntilItIsReplaced(t *testing.T) {
 	t.Parallel()
 	w, resources := replay(t, withStacks)
 	w.endsAtOnce("shop-migrate")
-	shop, further, old := resources["shop"], filepath.Join(t.TempDir(), "further.yaml"), w.bridgeOf("shop-web").Name
+	shop := resources["shop"]
+	further := filepath.Join(t.TempDir(), "further.yaml")
+	old := w.bridgeOf("shop-web").Name
 	config := shop.arguments()
 	config["files"] = []any{"testdata/releases/4a513180/shop/compose.yaml", further}
 	moves := func(keys string) bool {

@@ -249,7 +249,9 @@ func TestApplyAfterAKillInTheSettleTimeChecksTheNewVersion(t *testing.T) {
 		n := runningNotes(t)
 		n.configure(values{"lock_timeout": "2m"})
 		n.appends("shop-web", "/data/rows", "before")
-		state, private, late := n.state, n.private, n.set("TAG", "1.2.0-late")
+		state := n.state
+		private := n.private
+		late := n.set("TAG", "1.2.0-late")
 		n.onCheck = func(string) bool {
 			if n.open() {
 				n.incus.Kill(1, func(incustest.Request) bool { return true }, false)

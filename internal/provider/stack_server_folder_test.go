@@ -222,7 +222,9 @@ func TestImportOfAFolderConvergesAfterAKilledApply(t *testing.T) {
 		d := runningDiary(t, "/srv/x:/data")
 		d.configure(values{"lock_timeout": "2m"}) // the locks of the killed process have to expire
 		d.mount("data:/data")
-		config, before, private := importing(d.config), d.state, d.private
+		config := importing(d.config)
+		before := d.state
+		private := d.private
 		d.incus.Kill(write, changesObjects, true)
 		d.apply(config)
 		if !d.incus.Killed() {

@@ -18,7 +18,9 @@ func TestCycleWithinOnePlanIsRefused(t *testing.T) {
 	for name, exist := range map[string]bool{"existing Apps": true, "new Apps": false} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
-			a, b, c := w.app(), w.app(), w.app()
+			a := w.app()
+			b := w.app()
+			c := w.app()
 			if exist {
 				a.mustApply(stateful("a", "1.0.0"))
 				b.mustApply(stateful("b", "1.0.0"))
@@ -35,7 +37,9 @@ func TestCycleWithinOnePlanIsRefused(t *testing.T) {
 func TestExistingCycleBlocksNoChange(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	a, b, c := w.app(), w.app(), w.app()
+	a := w.app()
+	b := w.app()
+	c := w.app()
 	c.mustApply(stateful("c", "1.0.0"))
 	b.mustApply(ring("b", "1.0.0"))
 	a.mustApply(ring("a", "1.0.0"))

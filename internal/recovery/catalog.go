@@ -93,7 +93,9 @@ func (c catalog) latest(here string) (backup.Snapshot, error) {
 
 // candidate describes the backups of one origin.
 func (c catalog) candidate(here string) string {
-	s, origin, history := c[0], cmp.Or(c[0].Origin, "unknown"), "its only backup"
+	s := c[0]
+	origin := cmp.Or(c[0].Origin, "unknown")
+	history := "its only backup"
 	if s.Origin == here {
 		origin += " (this server)"
 	}

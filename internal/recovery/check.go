@@ -115,7 +115,7 @@ func (j *Job) poolProblems(ctx context.Context, project inventory.Project) ([]in
 	}
 	pools, err := fleet.Pools(ctx, j.Engine.Incus, append(project.Pools(), used...)...)
 	first := j.Wants[0]
-	spread := len(j.live.Nodes()) > 1 || first.Node == "" && len(first.ReplicaList()) > 1 && len(first.App.Volumes) > 0
+	spread := len(j.live.Nodes()) > 1 || (first.Node == "" && len(first.ReplicaList()) > 1 && len(first.App.Volumes) > 0)
 	for _, name := range used {
 		switch pool := fleet.Find(pools, name); {
 		case pool.Driver == "dir" && j.MaxPause == 0:

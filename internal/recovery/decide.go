@@ -56,7 +56,9 @@ func (s situation) asksRepository() (bool, error) {
 
 // choose returns the backup that accepts must judge; nil for none.
 func (s situation) choose(c catalog) (*backup.Snapshot, error) {
-	id, from, own := cmp.Or(s.Restore, Latest), cmp.Or(s.From, s.owner), c.of(s.owner)
+	id := cmp.Or(s.Restore, Latest)
+	from := cmp.Or(s.From, s.owner)
+	own := c.of(s.owner)
 	switch {
 	case len(s.begun) > 0:
 		if begun := s.begun[0].Config[app.KeyRestoring]; id == Latest {

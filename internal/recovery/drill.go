@@ -62,7 +62,8 @@ func (j *Job) drill(ctx context.Context) error {
 		want := &box.Wants[n]
 		f.pin(want)
 		for _, raw := range (inventory.Project{Instances: j.live.Instances}).OfApp(want.App.Name) {
-			if want.Start.Listens = raw.Config[app.KeyUnanswered] == ""; want.Expected.Digest != "" && raw.Config[app.KeyDigest] == want.Expected.Digest {
+			want.Start.Listens = raw.Config[app.KeyUnanswered] == ""
+			if want.Expected.Digest != "" && raw.Config[app.KeyDigest] == want.Expected.Digest {
 				want.Expected.Fingerprint = raw.Config[app.KeyImage] // the registry is not on trial
 			}
 		}

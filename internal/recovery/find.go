@@ -26,7 +26,8 @@ func (f *found) String() string {
 
 func (f *found) pin(want *plan.Request) {
 	then, _ := f.App(want.App.Name)
-	if want.Start.Tries = plan.TriesAfter(then.Retried); then.Digest != "" && want.HasImage(then.Image) {
+	want.Start.Tries = plan.TriesAfter(then.Retried)
+	if then.Digest != "" && want.HasImage(then.Image) {
 		want.Expected.Fingerprint, want.Expected.Digest = "", then.Digest
 	}
 }

@@ -66,7 +66,8 @@ func (j *Job) owns(v volume.Identity) bool {
 }
 
 func (j *Job) read(ctx context.Context) (err error) {
-	if j.agents, err = backup.FindAgents(ctx, j.Engine.Points(), j.To); err == nil {
+	j.agents, err = backup.FindAgents(ctx, j.Engine.Points(), j.To)
+	if err == nil {
 		j.live, err = j.Engine.ReadLive(ctx, j.Wants)
 	}
 	return err

@@ -59,7 +59,8 @@ func (j *Job) place(ctx context.Context, f *found) (map[string]volume.Partial, e
 		at := slices.IndexFunc(configured, func(w wanted) bool { return w.is(v.Identity) })
 		if at >= 0 {
 			w := configured[at]
-			if p.Pool = cmp.Or(w.pool, p.Pool); w.Size != "" {
+			p.Pool = cmp.Or(w.pool, p.Pool)
+			if w.Size != "" {
 				p.Config["size"] = w.Size
 			}
 			if w.Common == nil && app.VolumeGeneration(v.Name) < 0 { // it may have been that of another type of resource
@@ -124,7 +125,8 @@ func (j *Job) checkSpace(ctx context.Context, f *found, volumes map[string]volum
 	needs := map[inventory.Place]uint64{}
 	for _, v := range f.Volumes {
 		if p, used := volumes[v.Folder]; used {
-			if needs[p.Place] += v.Bytes; fleet.Find(pools, p.Pool).Driver == "dir" { // its restore point is another copy
+			needs[p.Place] += v.Bytes
+			if fleet.Find(pools, p.Pool).Driver == "dir" { // its restore point is another copy
 				needs[p.Place] += v.Bytes
 			}
 		}

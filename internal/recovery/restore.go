@@ -99,7 +99,8 @@ func (j *Job) restoreUpstreams(ctx context.Context, f *found, fresh []volume.Sto
 		return err
 	}
 	warnings, err := j.Engine.RestoreOwned(ctx, j.Wants[0].App.Owned(), p)
-	if j.warnings = append(j.warnings, warnings...); err != nil {
+	j.warnings = append(j.warnings, warnings...)
+	if err != nil {
 		return fmt.Errorf("%w. Its upstreams may be stopped until the next apply", err)
 	}
 	return nil

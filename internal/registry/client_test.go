@@ -79,7 +79,7 @@ func TestFormsOfHealthChecks(t *testing.T) {
 		config := object{"Shell": []string{"bash", "-ec"}, "Healthcheck": object{"Test": strings.Fields(test)}}
 		r.AddFile(server, "shop/web:1", object{"architecture": "amd64", "config": config})
 		got, err := c.Config(t.Context(), web("1"), "x86_64")
-		if err != nil || (got.Health == nil) != (want == "") || want != "" && strings.Join(got.Health.Command, " ") != want {
+		if err != nil || (got.Health == nil) != (want == "") || (want != "" && strings.Join(got.Health.Command, " ") != want) {
 			t.Errorf("%q: got %+v, %v, want %q", test, got, err, want)
 		}
 	}
@@ -208,7 +208,7 @@ func TestAddressesOfRegistries(t *testing.T) {
 		r.Add(address, "shop/web:1", app.ImageConfig{User: address})
 		r.Intercept(func(_ http.ResponseWriter, request *http.Request) bool {
 			got := request.URL.String()
-			if !strings.HasPrefix(want, request.URL.Scheme+":") || strings.Contains(got, "/manifests/") && got != want {
+			if !strings.HasPrefix(want, request.URL.Scheme+":") || (strings.Contains(got, "/manifests/") && got != want) {
 				t.Errorf("%s: got a request for %s, want %s", address, got, want)
 			}
 			return false

@@ -41,7 +41,7 @@ func choose(entries []descriptor, architectures []string) (string, error) {
 	}
 	want := platformOf(architectures[0])
 	entries = slices.DeleteFunc(slices.Clone(entries), func(e descriptor) bool {
-		return !digestPattern.MatchString(e.Digest) || e.Platform != nil && e.Platform.OS == "unknown" // attestations have that platform
+		return !digestPattern.MatchString(e.Digest) || (e.Platform != nil && e.Platform.OS == "unknown") // attestations have that platform
 	})
 	for _, variant := range want.variants {
 		for _, e := range entries {

@@ -89,7 +89,7 @@ func (s sender) RoundTrip(request *http.Request) (*http.Response, error) {
 }
 
 func busy(status int) bool {
-	return status == http.StatusTooManyRequests || status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout
+	return status == http.StatusTooManyRequests || (status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout)
 }
 
 // retryAfter parses the header Retry-After, which has seconds or a date.

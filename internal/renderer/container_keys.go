@@ -49,7 +49,8 @@ func ProcessOf(config map[string]string) Process {
 	gid, _ := strconv.ParseUint(config["oci.gid"], 10, 32)
 	p := Process{UID: uint32(uid), GID: uint32(gid), Dir: config["oci.cwd"], Environment: emptyVariables(config[SignalKey])}
 	if s, launched := launcher.Parse(config[launcher.Key]); launched {
-		if p.Prefix = []string{launcher.Path, launcher.Exec}; s.User != "" { // the launcher needs root to become the user
+		p.Prefix = []string{launcher.Path, launcher.Exec}
+		if s.User != "" { // the launcher needs root to become the user
 			p.UID, p.GID = 0, 0
 		}
 	}

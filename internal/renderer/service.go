@@ -137,5 +137,5 @@ func (a App) revealHooks(hooks []launcher.Hook) (all []launcher.Hook) {
 func (s Spec) SetsForService(key string) bool {
 	name, isVariable := strings.CutPrefix(key, "environment.")
 	_, hidden := s.Hidden[name]
-	return isVariable && hidden || key == HomeKey && s.Hidden != nil && s.Container.User != ""
+	return (isVariable && hidden) || (key == HomeKey && s.Hidden != nil && s.Container.User != "")
 }

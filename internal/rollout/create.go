@@ -63,7 +63,9 @@ func (r *run) snapshotFound(ctx context.Context, rep *replica) error {
 func (r *run) create(ctx context.Context, rep *replica) error {
 	rep.deadline = r.Clock.Now().Add(r.want.Rollout.HealthyDeadline)
 	if c := rep.Candidate; c != nil {
-		rep.next.Seen, rep.node, rep.found.Name = c, c.Node, c.Config[app.KeyFound]
+		rep.next.Seen = c
+		rep.node = c.Node
+		rep.found.Name = c.Config[app.KeyFound]
 		rep.stage, rep.next.Started = started, true
 		// Adopt the candidate by tagging it with our run ID. If the run that created it is still active, it sees the new ID and stops.
 		tags := map[string]string{app.KeyRun: r.id, app.KeyFirstRun: c.FirstRun(), app.KeyPending: r.group.pending}
@@ -72,7 +74,8 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 	binding, inPlace := rep.want.Spec.InPlace.Binding, rep.want.Spec.InPlace.Files
 	if binding != "" {
 		var err error
-		if inPlace, rep.upstreams, err = r.newUpstreams().Files(ctx, r.kind, rep.next.App, rep.Replica.Key); err != nil {
+		inPlace, rep.upstreams, err = r.newUpstreams().Files(ctx, r.kind, rep.next.App, rep.Replica.Key)
+		if err != nil {
 			return err
 		}
 		for _, name := range traffic.NamesWithout(rep.upstreams) {
@@ -163,7 +166,7 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 		c.Tags[app.KeyCreating] = "true"
 	}
 	// After a reboot, the instance may start only if it has its data, and if no old one does. That begins with suspendOld or promote.
-	oldBoots := slices.Contains(rep.todo, plan.SuspendOld) || slices.Contains(rep.todo, plan.StopOld) && !r.plan.StableNames
+	oldBoots := slices.Contains(rep.todo, plan.SuspendOld) || (slices.Contains(rep.todo, plan.StopOld) && !r.plan.StableNames)
 	c.NoBoot = oldBoots || rep.point.Joint
 	return c.Post()
 }

@@ -80,7 +80,9 @@ func (r *run) startStopped(ctx context.Context) error {
 			r.log(ctx, "could not start a stopped instance before its update; the update continues", map[string]any{"instance": rep.Current.Name, "error": err.Error()})
 			continue
 		}
-		rep.Current, r.seen.Replicas[rep.Replica.Key].Active, started = now, now, true
+		rep.Current = now
+		r.seen.Replicas[rep.Replica.Key].Active = now
+		started = true
 	}
 	if !started {
 		return nil
@@ -117,8 +119,13 @@ func (r *run) continuePromoted() {
 			continue
 		}
 		if old := rep.Discard[len(rep.Discard)-1]; old.Tags.Phase == app.Active && rep.Current.Config[app.KeyCommitted] == "" {
-			rep.next.Seen, rep.next.Run, rep.next.Started = rep.Current, rep.Current.Config[app.KeyRun], true
-			rep.Current, rep.planned.Current, rep.stage, rep.Steps.Back = old, old, promoted, r.plan.Back(old, plan.Serves)
+			rep.next.Seen = rep.Current
+			rep.next.Run = rep.Current.Config[app.KeyRun]
+			rep.next.Started = true
+			rep.Current = old
+			rep.planned.Current = old
+			rep.stage = promoted
+			rep.Steps.Back = r.plan.Back(old, plan.Serves)
 		}
 	}
 }

@@ -21,7 +21,9 @@ func onFullZFS(t *testing.T, volume renderer.Volume, meanwhile func(*sim), test 
 	bubble(t, 1, func(t *testing.T, s *sim) {
 		s.Exclusive()
 		v := &s.Desired.App.Volumes[0]
-		v.Pool, v.Size, v.Existing = "tank", volume.Size, volume.Existing
+		v.Pool = "tank"
+		v.Size = volume.Size
+		v.Existing = volume.Existing
 		if v.Existing != "" {
 			config := map[string]string{"size": "4B", "zfs.use_refquota": "true"}
 			must(t, s.Incus.CreateStoragePoolVolume(t.Context(), "tank", incus.StorageVolume{Name: v.Existing, Config: config}))

@@ -32,7 +32,8 @@ func (r *run) getHealthy(ctx context.Context, rep *replica) error {
 	}
 	s, policy := &rep.next, r.want.Rollout
 	s.NeedsAgent = rep.Current != nil && (rep.Current.Agent || !rep.Current.Running) // unless the old instance shows that it has none
-	if s.Patience = r.want.Start.Patience; r.guessFor > 0 {
+	s.Patience = r.want.Start.Patience
+	if r.guessFor > 0 {
 		s.GuessUntil = r.Clock.Now().Add(r.guessFor)
 	}
 	g := &gate{minHealthy: policy.MinHealthyTime, limit: policy.HealthyDeadline, deadline: rep.deadline, retries: r.retries(rep)}
@@ -51,7 +52,9 @@ func (r *run) getHealthy(ctx context.Context, rep *replica) error {
 		r.warn("Port is unused", "%s doesn't listen on port %d, so it counts as healthy because it keeps running. "+
 			"A version that runs but doesn't work is not rolled back. Give it a health check.", rep.Instance, s.Unanswered)
 	}
-	rep.stage, rep.healthySince, rep.retried = healthy, since, g.exits > 0
+	rep.stage = healthy
+	rep.healthySince = since
+	rep.retried = g.exits > 0
 	return nil
 }
 
@@ -105,7 +108,7 @@ func (r *run) pass(ctx context.Context, s *health.Subject, g *gate) (time.Time, 
 			r.warn("Started again", "the program of %s exited before it was healthy, and became healthy at start number %d.", s.Name, starts)
 		}
 		early := slices.ContainsFunc(r.startup.upstreams, func(upstream *startup) bool { return !upstream.ready.happened() })
-		if !errors.Is(err, health.ErrExited) || r.checker.Proven(s) || !early && g.exits == g.retries || !r.Clock.Now().Before(g.deadline) {
+		if !errors.Is(err, health.ErrExited) || r.checker.Proven(s) || (!early && g.exits == g.retries) || !r.Clock.Now().Before(g.deadline) {
 			return since, err
 		}
 		r.log(ctx, s.Name+" has exited; start it again", nil)
@@ -127,7 +130,7 @@ func (r *run) pass(ctx context.Context, s *health.Subject, g *gate) (time.Time, 
 // checkMounts completes the health gate of a new instance: it returns an error if the instance doesn't see its volumes or files.
 // gate is the result of the health checks. If they have failed, a hidden volume or file may be the cause.
 func (r *run) checkMounts(ctx context.Context, rep *replica, gate error) error {
-	if gate != nil && (!errors.As(gate, new(health.GateError)) || rep.next.Seen == nil) || gate == nil && rep.next.App.Config[app.KeyEnds] != "" {
+	if (gate != nil && (!errors.As(gate, new(health.GateError)) || rep.next.Seen == nil)) || (gate == nil && rep.next.App.Config[app.KeyEnds] != "") {
 		return gate
 	}
 	if gate != nil && !rep.next.Seen.Running {

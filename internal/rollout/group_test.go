@@ -36,7 +36,7 @@ func withTrio(t *testing.T, test func(t *testing.T, g *trio)) {
 		onStart := s.Server.OnStart
 		s.Server.OnStart = func(i incus.Instance) error { return errors.Join(onStart(i), g.started(i)) }
 		s.Health = func(instance, version string, _ time.Duration) error {
-			if version == "2.0.0" && strings.HasPrefix(instance, "web") || version == "1.2.0" && instance == "shop" {
+			if (version == "2.0.0" && strings.HasPrefix(instance, "web")) || (version == "1.2.0" && instance == "shop") {
 				return errors.New("connection refused")
 			}
 			return nil
@@ -67,8 +67,11 @@ func (g *trio) data(name string) string {
 func (g *trio) request(name, version string) plan.Request {
 	want := g.To(version)
 	want.Rollout.AllowDowntime = true
-	if want.App.Name = name; name != "web" {
-		want.Replicas.Count, want.App.Replicas, want.Endpoint = 1, 1, nil
+	want.App.Name = name
+	if name != "web" {
+		want.Replicas.Count = 1
+		want.App.Replicas = 1
+		want.Endpoint = nil
 		want.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data"}}
 	}
 	if name == "shop" {

@@ -29,7 +29,8 @@ func (e *Engine) PlaceLike(ctx context.Context, group []plan.Request) (toolbox.P
 
 func placeAt(s site.Site, a renderer.App, spec renderer.Spec, node string) toolbox.Place {
 	at := toolbox.Place{Owner: cmp.Or(a.Owner, a.Name)}
-	if at.Config, at.Devices = s.Expand(spec); s.Mode == fleet.Cluster {
+	at.Config, at.Devices = s.Expand(spec)
+	if s.Mode == fleet.Cluster {
 		at.Node = node
 	}
 	maps.DeleteFunc(at.Config, func(key, _ string) bool { return app.IsLimit(key) && s.Rules.Config[key] == "" }) // unless the project requires it

@@ -80,7 +80,8 @@ func getImage(ctx context.Context, r *run) error {
 	found, warnings, err := images.Get(ctx, imageRequest(r))
 	if failed := (*image.Error)(nil); errors.As(err, &failed) {
 		f := r.unchanged(ErrImage, failed.Doing, failed.Cause)
-		if f.Advice = failed.Advice; failed.Refused {
+		f.Advice = failed.Advice
+		if failed.Refused {
 			f.Kind = ErrUnfitImage
 		}
 		return f

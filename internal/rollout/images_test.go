@@ -90,7 +90,7 @@ func TestImageThatAnotherAppHasDeletedIsDownloadedAgain(t *testing.T) {
 				if len(all) != 1 || !all[0].Running || (all[0].Tags.Image == fingerprint) != (one.refusal == "") {
 					t.Errorf("after the update (%v), the App has %+v", err, all)
 				}
-				if (err == nil) != (one.refusal == "") || err != nil && !strings.Contains(err.Error(), one.refusal) {
+				if (err == nil) != (one.refusal == "") || (err != nil && !strings.Contains(err.Error(), one.refusal)) {
 					t.Errorf("the update returned %v, want %q", err, one.refusal)
 				}
 				if errors.Is(err, inventory.ErrExists) {

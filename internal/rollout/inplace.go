@@ -38,7 +38,7 @@ func (rep *replica) reloads() bool {
 
 // hasUpstreams reports whether the instance uses upstreams, or used them before this run.
 func (rep *replica) hasUpstreams(want plan.Rendered) bool {
-	return want.Spec.InPlace.Binding != "" || rep.Current != nil && rep.Current.Config[app.KeyBinding] != ""
+	return want.Spec.InPlace.Binding != "" || (rep.Current != nil && rep.Current.Config[app.KeyBinding] != "")
 }
 
 func (r *run) reloadFiles(ctx context.Context, rep *replica) error {
@@ -93,7 +93,7 @@ func (r *run) startInPlace(ctx context.Context, rep *replica) error {
 		}
 		rep.Current.Running = false
 	}
-	if rep.Current.Running || r.want.Ended && rep.Action != plan.Start {
+	if rep.Current.Running || (r.want.Ended && rep.Action != plan.Start) {
 		return nil
 	}
 	afterwards := rep.hasUpstreams(rep.want) && rep.Current.Frozen // a frozen instance can't reload files
@@ -106,7 +106,8 @@ func (r *run) startInPlace(ctx context.Context, rep *replica) error {
 	if err != nil {
 		return err
 	}
-	if rep.next.Seen = now; rep.reloads() && afterwards {
+	rep.next.Seen = now
+	if rep.reloads() && afterwards {
 		return r.pushInPlace(ctx, rep)
 	}
 	return nil

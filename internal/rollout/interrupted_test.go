@@ -92,7 +92,9 @@ func TestEndpointUsesAnotherReplicaDuringRecreate(t *testing.T) {
 
 func TestVolumesOfUnusedCandidateAreDeleted(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
-		s.Desired.App.Volumes, s.Desired.Endpoint, s.Desired.Rollout.AllowDowntime = []renderer.Volume{{Name: "data", Path: "/data"}}, nil, true
+		s.Desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data"}}
+		s.Desired.Endpoint = nil
+		s.Desired.Rollout.AllowDowntime = true
 		s.MustCreate()
 		s.Scaled(2)
 		s.Server.Kill(1, patchOf("web-1"), false)

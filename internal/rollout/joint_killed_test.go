@@ -65,10 +65,14 @@ func (c jointCase) killAt(t *testing.T, write int, pool, next string) (killed bo
 				t.Errorf("killed after write %d: %v", write, err)
 			}
 		}()
-		version, point, want := "1.1.0", "", dataBefore
+		version := "1.1.0"
+		point := ""
+		want := dataBefore
 		if w.active() == c.version {
 			w.write("c") // clients can write from the commit on
-			version, point, want = c.version, c.point, c.after+" c"
+			version = c.version
+			point = c.point
+			want = c.after + " c"
 		}
 		switch next {
 		case "destroy":
@@ -137,7 +141,7 @@ func TestAppAndDatabaseAreNeverFromDifferentMoments(t *testing.T) {
 				case want.App.Version == "":
 					want = w.request(w.active(), "")
 				}
-				if !strings.Contains(want.App.Version, ".") || want.RestorePoint != "" && want.RestorePoint == w.state.RestorePoint {
+				if !strings.Contains(want.App.Version, ".") || (want.RestorePoint != "" && want.RestorePoint == w.state.RestorePoint) {
 					continue // the data of an interrupted update, or a restore point that has acted
 				}
 				for _, f := range r.Faults {

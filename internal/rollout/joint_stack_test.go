@@ -18,8 +18,12 @@ import (
 // asStack returns the requests for db and wiki as the stack "docs", in which db keeps its version.
 func (w *wiki) asStack(version, point string) []plan.Request {
 	db, wiki := w.db("1.0.0"), w.request(version, point)
-	db.Prior.Config, db.Prior.RestorePoint, db.RestorePoint = new(db.DesiredState), wiki.Prior.RestorePoint, point
-	db.App.Owner, wiki.App.Owner, wiki.App.Restore = "docs", "docs", nil
+	db.Prior.Config = new(db.DesiredState)
+	db.Prior.RestorePoint = wiki.Prior.RestorePoint
+	db.RestorePoint = point
+	db.App.Owner = "docs"
+	wiki.App.Owner = "docs"
+	wiki.App.Restore = nil
 	db.App.Isolated, wiki.App.Isolated = true, true
 	return []plan.Request{db, wiki}
 }
@@ -78,11 +82,17 @@ func TestStackKilledAtEachWrite(t *testing.T) {
 					c.fault(w)
 					w.Server.Kill(n+1, incustest.Mutating, true)
 					_, err := w.ApplyGroup(t.Context(), w.asStack(c.version, c.point))
-					killed, w.Health, w.broken = w.Server.Killed(), healthy, ""
+					killed = w.Server.Killed()
+					w.Health = healthy
+					w.broken = ""
 					w.Server.Revive()
-					version, point, want := "1.1.0", "", dataBefore
+					version := "1.1.0"
+					point := ""
+					want := dataBefore
 					if w.active() == c.version {
-						version, point, want = c.version, c.point, c.after
+						version = c.version
+						point = c.point
+						want = c.after
 					}
 					w.Must(w.applyStack(w.asStack(version, point)))
 					if w.expect(version, want); t.Failed() || len(w.Violations) > 0 {
@@ -187,7 +197,9 @@ func TestUpstreamThatNeedsItsDependentComesBackAfterFailuresAndKills(t *testing.
 		}
 		loose := func(database, version string) []plan.Request {
 			wants := w.asStack(version, "")
-			wants[0].App.Image, wants[0].App.Version, wants[1].Start.Loose = "web/"+database, database, []string{"db"}
+			wants[0].App.Image = "web/" + database
+			wants[0].App.Version = database
+			wants[1].Start.Loose = []string{"db"}
 			return wants
 		}
 		w.Fails(w.applyStack(loose("1.0.0", "2.0.0"))).As(rollout.ErrRolledBack)
@@ -219,7 +231,7 @@ func TestAppThatStaysMayCrashOnceDuringAGateButNotAgainAndAgain(t *testing.T) {
 			for n := range wants {
 				wants[n].Rollout.MinHealthyTime, wants[n].Rollout.HealthyDeadline = 30*time.Second, time.Minute
 			}
-			if _, err := w.applyStack(wants); crashes == 1 && err != nil || crashes > 1 && !errors.Is(err, rollout.ErrRolledBack) {
+			if _, err := w.applyStack(wants); (crashes == 1 && err != nil) || (crashes > 1 && !errors.Is(err, rollout.ErrRolledBack)) {
 				t.Errorf("with %d crashes, the apply returns %v", crashes, err)
 			}
 		})

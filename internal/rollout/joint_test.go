@@ -39,12 +39,14 @@ func withWiki(t *testing.T, pool string, test func(t *testing.T, w *wiki)) {
 		onStart := s.Server.OnStart
 		s.Server.OnStart = func(i incus.Instance) error { return errors.Join(onStart(i), w.started(i)) }
 		s.Health = func(instance, version string, _ time.Duration) error {
-			if version == "2.0.0" || version == w.broken && strings.HasPrefix(instance, "wiki") {
+			if version == "2.0.0" || (version == w.broken && strings.HasPrefix(instance, "wiki")) {
 				return errors.New("500")
 			}
 			return nil
 		}
-		s.Desired.Endpoint, s.Desired.Rollout.AllowDowntime, s.Desired.Rollout.KeepSnapshots = nil, true, 1
+		s.Desired.Endpoint = nil
+		s.Desired.Rollout.AllowDowntime = true
+		s.Desired.Rollout.KeepSnapshots = 1
 		s.Desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data", Pool: pool}}
 		w.Must(w.Apply(t.Context(), rollouttest.ToCreate(w.db("1.0.0"))))
 		first := w.request("1.0.0", "")
@@ -137,7 +139,7 @@ func (w *wiki) expect(version, data string) {
 	if i, _ := w.Server.Instance("wiki"); i.Config[app.KeyVersion] != version || !slices.Equal(got, []string{"db Running", "wiki Running"}) {
 		w.T.Errorf("the instances are %q, and wiki has version %q; want %s", got, i.Config[app.KeyVersion], version)
 	}
-	if w.data("wiki") != data || w.data("db") != data && !w.ownOnly {
+	if w.data("wiki") != data || (w.data("db") != data && !w.ownOnly) {
 		w.T.Errorf("wiki has the data %q and db has %q, want %q", w.data("wiki"), w.data("db"), data)
 	}
 }
@@ -407,7 +409,9 @@ func TestUpdateNeedsTheLockOfTheDatabase(t *testing.T) {
 func TestUpstreamsThatCannotBeRestoredAreRefused(t *testing.T) {
 	withWiki(t, incustest.DefaultPool, func(t *testing.T, w *wiki) {
 		blog := rollouttest.ToCreate(w.To("1.0.0"))
-		blog.App.Name, blog.App.Volumes, blog.App.Upstreams = "blog", nil, map[string]renderer.Upstream{"db": {App: "db"}}
+		blog.App.Name = "blog"
+		blog.App.Volumes = nil
+		blog.App.Upstreams = map[string]renderer.Upstream{"db": {App: "db"}}
 		w.refuses(blog, `upstream App "db" belongs to App "wiki"`)
 
 		want := w.request("1.1.0", "")
@@ -541,7 +545,11 @@ func TestRestorePointFromBeforeAMajorUpgradeOfTheDatabaseIsRefused(t *testing.T)
 		s.Health = func(string, string, time.Duration) error { return nil }
 		wiki := func(version, point string) plan.Request {
 			want := stateless
-			want.App.Name, want.App.Image, want.App.Version, want.Endpoint, want.RestorePoint = "wiki", "web/"+version, version, nil, point
+			want.App.Name = "wiki"
+			want.App.Image = "web/" + version
+			want.App.Version = version
+			want.Endpoint = nil
+			want.RestorePoint = point
 			want.App.Upstreams, want.App.Restore = map[string]renderer.Upstream{"db": {App: "web"}}, map[string]bool{"web": true}
 			want.Rollout.KeepSnapshots = 1
 			return want

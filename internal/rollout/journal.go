@@ -78,7 +78,7 @@ func (e *Engine) observeResolved(ctx context.Context, wants []plan.Request, resu
 // revive starts the old instances again if an apply has restored their data, and then fails before its own first step.
 func (e *Engine) revive(ctx context.Context, g *group, wants []plan.Request, restored []string, cause error) {
 	var f *Failure
-	if len(restored) == 0 || !errors.As(cause, &f) || len(g.runs) > 0 && g.runs[len(g.runs)-1].begun {
+	if len(restored) == 0 || !errors.As(cause, &f) || (len(g.runs) > 0 && g.runs[len(g.runs)-1].begun) {
 		return
 	}
 	f.Now = []string{"An interrupted update was rolled back: the data of " + inventory.Joined(restored) + " is as it was before that update."}
@@ -100,7 +100,8 @@ func (e *Engine) startAsBefore(ctx context.Context, wants []plan.Request) error 
 		defer r.router.Close()
 		r.addReplicas(nil)
 		for _, rep := range r.replicas {
-			if rep.Steps = (plan.Steps{}); rep.Current != nil && rep.Action != plan.Skip && !want.Ended {
+			rep.Steps = (plan.Steps{})
+			if rep.Current != nil && rep.Action != plan.Skip && !want.Ended {
 				rep.Action = plan.Start
 			}
 		}

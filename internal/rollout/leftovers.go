@@ -106,7 +106,9 @@ func (r *run) avoid(rep *replica, i *inventory.Instance, cause error) {
 		if !r.plan.StableNames {
 			rep.Instance = app.InstanceName(r.name, r.want.Replicas.Single(), rep.Replica.Key, rep.Generation)
 		}
-		rep.planned, rep.next.Name, rep.volumes.Generation = rep.Task, r.plan.InitialName(rep.Task), rep.Generation
+		rep.planned = rep.Task
+		rep.next.Name = r.plan.InitialName(rep.Task)
+		rep.volumes.Generation = rep.Generation
 	}
 	r.warn("Instance not deleted", "instance %s can't be deleted: %s. It is stopped and no longer used. "+
 		"Fix the problem on the server. The next apply tries to delete the instance again.", i.Name, errors.Unwrap(cause))

@@ -176,7 +176,9 @@ func TestRestartBetweenTwoChecksIsAFailure(t *testing.T) {
 		"stateless": func(*sim) {},
 		"stateful":  (*sim).Exclusive,
 		"quorum": func(s *sim) {
-			s.Desired.App.Type, s.Desired.Replicas.Count, s.Desired.App.Replicas = s.Quorum.Type().Name, 3, 3
+			s.Desired.App.Type = s.Quorum.Type().Name
+			s.Desired.Replicas.Count = 3
+			s.Desired.App.Replicas = 3
 		},
 	} {
 		for after, kind := range map[time.Duration]error{3 * time.Second: rollout.ErrGate, 7 * time.Second: rollout.ErrSettle} {
@@ -300,7 +302,11 @@ func TestBootOrderFollowsUpstreams(t *testing.T) {
 		apply := func(name, version string, fresh bool, upstreams ...string) {
 			t.Helper()
 			w := s.Proxy(name, upstreams...)
-			w.Replicas.Count, w.App.Replicas, w.App.Type, w.App.Image, w.App.Version = 1, 1, "fake", "web/"+version, version
+			w.Replicas.Count = 1
+			w.App.Replicas = 1
+			w.App.Type = "fake"
+			w.App.Image = "web/" + version
+			w.App.Version = version
 			result := s.Must(s.ApplyProxy(w, fresh))
 			if i := result.App.Instances()[0]; len(result.Warnings)+len(i.Added)+len(i.Drift) > 0 {
 				t.Errorf("%s: warnings %v, added %v, drift %v", name, result.Warnings, i.Added, i.Drift)
@@ -372,7 +378,9 @@ func TestGateChecksTheAddressThatTrafficUses(t *testing.T) {
 		bubble(t, 1, func(t *testing.T, s *sim) {
 			types, err := renderer.NewRegistry(portedType{}, rollouttest.ProxyType{Sim: s.Sim})
 			must(t, err)
-			s.Types, s.Look, s.Desired.Rollout.DrainTimeout = types, onlyIPv6{s}, 0
+			s.Types = types
+			s.Look = onlyIPv6{s}
+			s.Desired.Rollout.DrainTimeout = 0
 			s.Server.OnState = func(_ incus.Instance, state *incus.InstanceState) {
 				card := state.Network["eth0"]
 				card.Addresses = append(card.Addresses, incus.InstanceStateAddress{Family: "inet6", Address: "fd42::1", Scope: "global"})
@@ -425,7 +433,9 @@ func TestVirtualMachineWithoutHealthCheckMustBoot(t *testing.T) {
 			for _, version := range []string{"1.0.0", "1.1.0"} {
 				s.Server.AddMachineImage("web/"+version, version)
 			}
-			s.Types, s.Desired.App.Type, s.Desired.App.VM = types, machine.TypeName, true
+			s.Types = types
+			s.Desired.App.Type = machine.TypeName
+			s.Desired.App.VM = true
 			s.Server.OnState = func(i incus.Instance, state *incus.InstanceState) {
 				if slices.Contains(c.silent, i.Config[app.KeyVersion]) || time.Since(i.LastUsedAt) < 6*time.Second {
 					state.Processes = -1

@@ -48,7 +48,8 @@ func (e *Engine) observeApp(ctx context.Context, want plan.Request, result *Resu
 	if want.Prior.New && !seen.Unfinished() {
 		return nil, exists(name, want.FixedName, seen)
 	}
-	if result.Plan, err = plan.Of(kind, want, seen); err != nil {
+	result.Plan, err = plan.Of(kind, want, seen)
+	if err != nil {
 		return nil, unchanged(inventory.ErrRefused, name, "generate the configuration of its instances", err)
 	}
 	if want.Prior.New && result.Plan.ReplacesActive() {

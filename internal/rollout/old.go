@@ -134,7 +134,8 @@ func (r *run) renameNew(ctx context.Context, rep *replica) error {
 	}
 	if aside := app.WithGeneration(rep.Instance, rep.Current.Tags.Generation); rep.Current.Name != aside {
 		var err error
-		if rep.Current, err = r.renamed(ctx, rep.Current, aside, nil); err != nil {
+		rep.Current, err = r.renamed(ctx, rep.Current, aside, nil)
+		if err != nil {
 			return err
 		}
 	}

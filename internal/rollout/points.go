@@ -58,10 +58,11 @@ func nextImage(r *run) restore.Next {
 
 // planPruning finds the restore points that the rollout makes surplus.
 func planPruning(r *run, ctx context.Context) (err error) {
-	if a := r.want.App; r.plan.Order == plan.Members || len(a.Volumes) == 0 && !a.SharesRestorePoints() {
+	if a := r.want.App; r.plan.Order == plan.Members || (len(a.Volumes) == 0 && !a.SharesRestorePoints()) {
 		return nil
 	}
-	if r.group.pruning, err = r.points().PlanPruning(ctx, r.group.changes()); err != nil {
+	r.group.pruning, err = r.points().PlanPruning(ctx, r.group.changes())
+	if err != nil {
 		return r.unchanged(nil, "read its restore points", err)
 	}
 	return nil

@@ -47,7 +47,7 @@ func (s *sim) leadsTo(what string, port int, want string) {
 func (s *sim) watchPort(mayClose bool) {
 	s.Server.Meanwhile(0, incustest.Any, func(context.Context) bool {
 		name := s.Server.PortLeadsTo("", "tcp", incustest.HostAddress, 80)
-		if i, _ := s.Server.Instance(name); name == "" && !mayClose || name != "" && i.Config[app.KeyPhase] != string(app.Active) {
+		if i, _ := s.Server.Instance(name); (name == "" && !mayClose) || (name != "" && i.Config[app.KeyPhase] != string(app.Active)) {
 			s.Violated("the port routes to %q: %s", name, s.Has())
 		}
 		return true

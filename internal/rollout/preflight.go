@@ -131,7 +131,7 @@ func (r *run) problems(ctx context.Context) ([]inventory.Problem, error) {
 		return nil, err
 	}
 	all = slices.DeleteFunc(all, func(p inventory.Problem) bool { // the rollout creates such an upstream first, and closes all ports first
-		return r.group.has(p.Upstream) || r.plan.Joint && r.group.has(p.Holder)
+		return r.group.has(p.Upstream) || (r.plan.Joint && r.group.has(p.Holder))
 	})
 	ofData, err := r.points().Check(ctx, restoreChange(r))
 	if all = append(all, ofData...); err != nil || r.members == nil {

@@ -73,7 +73,8 @@ func (r *run) place(ctx context.Context) (nodes map[string]string, err error) {
 	data := map[string]string{}
 	for _, t := range r.plan.Tasks {
 		if r.site.FollowsData(r.want.Group, r.plan, t) {
-			if data[t.Replica.Key], err = r.volumes.OfTask(r.seen, t, "").DataNode(ctx); err != nil {
+			data[t.Replica.Key], err = r.volumes.OfTask(r.seen, t, "").DataNode(ctx)
+			if err != nil {
 				return nil, err
 			}
 		}

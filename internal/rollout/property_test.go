@@ -42,7 +42,9 @@ func checkStories(t *testing.T, runs, torture int, kinds []string) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, s)
 			w.live()
-			broken, told, refused = w.Violations, w.log, w.refused
+			broken = w.Violations
+			told = w.log
+			refused = w.refused
 		})
 		if refused {
 			count("refused")
@@ -146,7 +148,9 @@ func (w *world) round(n int, r round) {
 func (w *world) applyAsOther(c change, later time.Duration) error {
 	time.Sleep(later)
 	engine := *w.Engine
-	engine.Incus, engine.Locks, engine.Leases = w.Server.Client(w.T), &rollout.Locks{}, w.NewLeases("bob@laptop")
+	engine.Incus = w.Server.Client(w.T)
+	engine.Locks = &rollout.Locks{}
+	engine.Leases = w.NewLeases("bob@laptop")
 	shared := &rollouttest.Sim{Engine: &engine, T: w.T, Server: w.Server, Desired: w.Desired}
 	other := &world{sim: &sim{shared}, story: w.story}
 	desired := other.desiredOf(c)
@@ -275,7 +279,7 @@ func (w *world) checkServer() {
 	w.checkUnusedVolumes(desired, mounted)
 	forward, there := w.Server.Forward(incustest.DefaultNetwork, rollouttest.Listen)
 	first := w.state.observed.Replicas[desired.ReplicaList()[0].Key]
-	if there != (desired.Endpoint != nil) || there && (first == nil || forward.Ports[0].TargetAddress != w.Server.Address(first.Active.Name)) {
+	if there != (desired.Endpoint != nil) || (there && (first == nil || forward.Ports[0].TargetAddress != w.Server.Address(first.Active.Name))) {
 		w.Violated("the endpoint is %v (exists: %t), want it to exist: %t; %s", forward, there, desired.Endpoint != nil, w.Has())
 	}
 	for name, was := range w.foreign {

@@ -20,7 +20,8 @@ func createAll(r *run, ctx context.Context) error {
 	first := g.newcomers()[0]
 	g.pending = inventory.GroupTag(first.run.id, first.rep.Instance, first.rep.Generation)
 	for _, rep := range r.replicas {
-		if rep.point = g.Point; rep.Action == plan.Create && len(g.Point.Apps) > 0 { // there is something to return to
+		rep.point = g.Point
+		if rep.Action == plan.Create && len(g.Point.Apps) > 0 { // there is something to return to
 			rep.Steps.Forward = append(slices.Clip(rep.Steps.Forward), plan.Settle)
 			rep.todo = rep.Steps.All()
 		}
@@ -48,9 +49,12 @@ func stopAll(r *run, ctx context.Context) error {
 		}
 		r.log(r.withReplica(ctx, rep), "stop "+rep.Current.Name, nil)
 		stopped := *rep.Current
-		stopped.Running, stopped.Frozen, rep.paused = false, false, true
+		stopped.Running = false
+		stopped.Frozen = false
+		rep.paused = true
 		err := r.router.Withdraw(ctx, rep.Current)
-		if rep.Current = &stopped; err == nil {
+		rep.Current = &stopped
+		if err == nil {
 			err = uninterrupted(ctx, func(ctx context.Context) error { return r.instances.Stop(ctx, stopped.Name, stopped.VM) })
 		}
 		if err != nil {

@@ -19,10 +19,12 @@ import (
 // readPoint reads what the restore point needs, and gives each App the image of the restore point that it returns to.
 func readPoint(lead *run, ctx context.Context) (err error) {
 	g := lead.group
-	if g.Rollout, err = lead.points().Prepare(ctx, g.changes()); err != nil {
+	g.Rollout, err = lead.points().Prepare(ctx, g.changes())
+	if err != nil {
 		return lead.unchanged(nil, "prepare a restore point", err)
 	}
-	if g.Upstreams = slices.DeleteFunc(g.Upstreams, func(a inventory.App) bool { return g.has(a.Name) }); g.Target == nil {
+	g.Upstreams = slices.DeleteFunc(g.Upstreams, func(a inventory.App) bool { return g.has(a.Name) })
+	if g.Target == nil {
 		return nil
 	}
 	for _, r := range g.runs {
@@ -127,7 +129,9 @@ func (g *group) journal() restore.Journal {
 		j.Apps = append(j.Apps, a.Name)
 	}
 	for _, r := range g.runs {
-		j.Apps, j.Images[r.name], j.Replaces = append(j.Apps, r.name), r.want.App.Image, j.Replaces || r.plan.Has(plan.Replace)
+		j.Apps = append(j.Apps, r.name)
+		j.Images[r.name] = r.want.App.Image
+		j.Replaces = j.Replaces || r.plan.Has(plan.Replace)
 	}
 	return j
 }
@@ -164,7 +168,7 @@ func (g *group) mixesIDs() bool {
 		return slices.ContainsFunc(r.plan.Tasks, func(t plan.Task) bool {
 			spec := r.plan.Rendered[t.Replica.Key].Spec
 			config, _ := r.site.Expand(spec)
-			return volume.HasOwnIDs(config) || t.Current != nil && (volume.HasOwnIDs(t.Current.Config) || !slices.Equal(t.Current.Profiles, spec.Profiles))
+			return volume.HasOwnIDs(config) || (t.Current != nil && (volume.HasOwnIDs(t.Current.Config) || !slices.Equal(t.Current.Profiles, spec.Profiles)))
 		})
 	})
 }

@@ -14,7 +14,7 @@ func Rehearses(apps ...Planned) bool {
 	some := func(is func(Planned) bool) bool { return slices.ContainsFunc(apps, is) }
 	return apps[0].Want.Rollout.Rehearse &&
 		some(func(a Planned) bool { return !a.Want.Prior.New }) &&
-		some(func(a Planned) bool { return a.Plan.Has(plan.Replace) || a.Plan.Joint && a.Plan.Has(plan.Create) }) &&
+		some(func(a Planned) bool { return a.Plan.Has(plan.Replace) || (a.Plan.Joint && a.Plan.Has(plan.Create)) }) &&
 		!some(func(a Planned) bool {
 			return a.Want.Alone || a.Plan.RestorePoint != "" || a.Plan.Strategy == plan.MajorUpgrade ||
 				slices.ContainsFunc(a.Plan.Tasks, func(t plan.Task) bool { return t.Current != nil && t.Current.Suspended })
@@ -29,7 +29,8 @@ func rehearse(lead *run, ctx context.Context) error {
 	)
 	for _, r := range lead.group.runs {
 		want := r.want
-		if want.Start.Listens = r.guessFor == 0; r.image.Fingerprint != "" {
+		want.Start.Listens = r.guessFor == 0
+		if r.image.Fingerprint != "" {
 			want.Expected.Fingerprint = r.image.Fingerprint
 		}
 		for _, i := range r.seen.Instances() {

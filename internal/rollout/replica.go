@@ -95,7 +95,7 @@ func (rep *replica) mayHaveRun() bool { return rep.stage >= started || rep.reque
 
 // unfinished reports whether the replica doesn't serve its new configuration yet.
 func (rep *replica) unfinished() bool {
-	return rep.Creates() && rep.stage < promoted || rep.staysInPlace() && len(rep.todo) > 0
+	return (rep.Creates() && rep.stage < promoted) || (rep.staysInPlace() && len(rep.todo) > 0)
 }
 
 // serving returns the instance that runs after the apply; nil if there is none, or if it has not been started yet.
@@ -119,12 +119,15 @@ func (r *run) noteHandover(rep *replica, began time.Time) {
 
 // stopping records that the old instance is being stopped. Call it first, because a stop can take effect even if it returns an error.
 func (rep *replica) stopping(now time.Time) {
-	rep.stopped, rep.requested.stop, rep.next.Urgent = cmp.Or(rep.stopped, now), true, true
+	rep.stopped = cmp.Or(rep.stopped, now)
+	rep.requested.stop = true
+	rep.next.Urgent = true
 }
 
 // resume records that the rollback of an interrupted apply has started the old instance again.
 func (rep *replica) resume(old *inventory.Instance) {
-	if rep.Current = old; !rep.Creates() {
+	rep.Current = old
+	if !rep.Creates() {
 		rep.next.Name, rep.next.Seen = old.Name, old
 	}
 }

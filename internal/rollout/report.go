@@ -179,7 +179,7 @@ func (b *rollback) restored() []string {
 		case u.old == nil, b.want.Ended:
 		case !u.old.Running && u.task.Current.Running && !u.wasDown:
 			died = append(died, u.old.Name)
-		case !u.old.Running || u.wasDown && !u.resumed:
+		case !u.old.Running || (u.wasDown && !u.resumed):
 			stopped = append(stopped, u.old.Name)
 		}
 		if u.deleted && (u.old == nil || u.old.Name != u.new.Name) {

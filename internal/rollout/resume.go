@@ -78,7 +78,9 @@ func (r *run) startAgain(ctx context.Context, s *health.Subject, i *inventory.In
 			return nil, time.Time{}, fmt.Errorf("could not start %s: %w", i.Name, err)
 		}
 	}
-	s.Name, s.Started, s.Urgent = i.Name, true, true
+	s.Name = i.Name
+	s.Started = true
+	s.Urgent = true
 	deadline := r.Clock.Now().Add(limit)
 	if r.members != nil {
 		if err := r.members.Join(ctx, i.Tags.Replica, s, deadline); err != nil {

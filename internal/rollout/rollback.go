@@ -66,7 +66,7 @@ func (r *run) goesBack(ctx context.Context, cause error) (back, inPlace bool) {
 		return true, false
 	}
 	reloaded := slices.ContainsFunc(r.replicas, func(rep *replica) bool { return rep.requested.reload })
-	back = step.unhealthyReload || reloaded && cancelled(ctx, cause) && r.want.Prior.Config != nil && r.seen.Upgraded() == nil
+	back = step.unhealthyReload || (reloaded && cancelled(ctx, cause) && r.want.Prior.Config != nil && r.seen.Upgraded() == nil)
 	return back, back
 }
 
@@ -138,9 +138,9 @@ func (b *rollback) begin(ctx context.Context) {
 			u.written = !u.leftover && r.keepsDataOf(rep)
 			b.undos, b.unseen = append(b.undos, u), append(b.unseen, u)
 		case len(r.group.runs) > 1 && rep.Action == plan.Start && rep.requested.configure && rep.want.Previous != nil:
-			u.requested.reload = u.requested.reload || rep.reloads() && rep.next.Seen != nil // it has started with the new files
+			u.requested.reload = u.requested.reload || (rep.reloads() && rep.next.Seen != nil) // it has started with the new files
 			b.undos = append(b.undos, u)
-		case b.inPlace && (rep.requested.reload || rep.requested.configure && rep.Action == plan.Update):
+		case b.inPlace && (rep.requested.reload || (rep.requested.configure && rep.Action == plan.Update)):
 			b.undos = append(b.undos, u)
 		}
 		if rep.Current != nil && !rep.requested.stop {
@@ -198,7 +198,8 @@ func (b *rollback) read(ctx context.Context) {
 	}
 	seen, err := b.reader().Read(ctx, b.name, b.lastKnown())
 	b.unseen = slices.DeleteFunc(b.unseen, func(u *undo) bool {
-		if u.err = cmp.Or(u.err, err); u.err == nil {
+		u.err = cmp.Or(u.err, err)
+		if u.err == nil {
 			u.err = u.see(seen)
 		}
 		return u.err == nil

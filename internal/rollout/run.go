@@ -99,7 +99,10 @@ func (r *run) finish(ctx context.Context, result *Result, succeeded bool) {
 	}
 	defer r.router.Close()
 	result.Served = r.want.Prior.New && !r.createsApp()
-	result.Begun, result.Fingerprint, result.Version, result.Downtime = r.begun, r.image.Fingerprint, r.image.Version, r.downtime
+	result.Begun = r.begun
+	result.Fingerprint = r.image.Fingerprint
+	result.Version = r.image.Version
+	result.Downtime = r.downtime
 	unused := image.DownloadedFor(result.App)
 	if r.image.Downloaded() && !r.createsApp() { // the next try of a creation needs it again
 		unused[r.image.Fingerprint] = true // if the rollout failed, no instance uses this image

@@ -93,7 +93,9 @@ func (s *sim) expectRoutes(what, want string) {
 // neighbour returns an App with one replica and one port of the shared address.
 func (s *sim) neighbour(name string, port int, version string) plan.Request {
 	w := s.To(version)
-	w.App.Name, w.App.Replicas, w.Replicas.Count = name, 1, 1
+	w.App.Name = name
+	w.App.Replicas = 1
+	w.Replicas.Count = 1
 	w.Endpoint = &app.Endpoint{ListenAddress: rollouttest.Listen, Ports: []app.Port{{Protocol: "tcp", Listen: port, Target: 8080}}}
 	return w
 }
@@ -101,7 +103,9 @@ func (s *sim) neighbour(name string, port int, version string) plan.Request {
 // process returns the engine of another Terraform process.
 func (s *sim) process(name, project string) *rollout.Engine {
 	e := *s.Engine
-	e.Incus, e.Locks, e.Leases = s.Server.Client(s.T).UseProject(project), &rollout.Locks{}, s.NewLeases(name)
+	e.Incus = s.Server.Client(s.T).UseProject(project)
+	e.Locks = &rollout.Locks{}
+	e.Leases = s.NewLeases(name)
 	return &e
 }
 

@@ -71,7 +71,7 @@ func (s stage[App]) take(ctx context.Context, apps []App) (failed *run, err erro
 // uses reports whether the App has another one as its upstream, or had in the configuration of the instance that stops.
 func (r *run) uses(other *run) bool {
 	before := r.want.Prior.Config
-	return slices.Contains(r.want.App.Named(), other.name) || before != nil && slices.Contains(before.App.Named(), other.name)
+	return slices.Contains(r.want.App.Named(), other.name) || (before != nil && slices.Contains(before.App.Named(), other.name))
 }
 
 func (s stage[App]) concurrently(ctx context.Context, apps []App) (failed *run, err error) {

@@ -210,8 +210,11 @@ func TestOnlyOneOfTwoNewAppsGetsAnExistingVolume(t *testing.T) {
 				s.Desired.App.Devices, s.Desired.App.Volumes[0].Existing = nil, "photos"
 				must(t, s.Incus.CreateStoragePoolVolume(t.Context(), "default", incus.StorageVolume{Name: "photos"}))
 				rival, other := *s.Engine, s.Desired
-				if other.App.Name = "other"; separate {
-					s.Leases, rival.Leases, rival.Locks = s.NewLeases("ann@desk"), s.NewLeases("bob@desk"), &rollout.Locks{}
+				other.App.Name = "other"
+				if separate {
+					s.Leases = s.NewLeases("ann@desk")
+					rival.Leases = s.NewLeases("bob@desk")
+					rival.Locks = &rollout.Locks{}
 				}
 				s.Server.Meanwhile(1, incustest.To(http.MethodPost, "/1.0/instances"), func(context.Context) bool {
 					s.Fails(rival.Apply(t.Context(), rollouttest.ToCreate(other))).As(inventory.ErrRefused, `existing volume "photos"`, "Nothing was changed")
@@ -230,7 +233,9 @@ func TestLongNamesWorkThroughUpdateRollbackAndMove(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
 		s.Server.SetVersion("7.0.2")
 		s.Exclusive()
-		s.Desired.App.Name, s.Desired.App.Version, s.Desired.Rollout.KeepSnapshots = strings.Repeat("a", 51), "1.0.0-aa-2025-01-01", 1
+		s.Desired.App.Name = strings.Repeat("a", 51)
+		s.Desired.App.Version = "1.0.0-aa-2025-01-01"
+		s.Desired.Rollout.KeepSnapshots = 1
 		volume := s.Desired.App.Name + "-0-data"
 		s.MustCreate()
 		must(t, s.Server.SetVolumeContent("default", volume, "precious"))
@@ -255,7 +260,9 @@ func TestLongNamesOfEarlierReleasesAreRestored(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
 		s.Exclusive()
 		name, old := strings.Repeat("a", 51), "1.0.0-aa-2025-01-01"
-		s.Desired.App.Name, s.Desired.App.Version, s.Desired.App.Volumes[0].Name = name, old, "uploaded-pictures"
+		s.Desired.App.Name = name
+		s.Desired.App.Version = old
+		s.Desired.App.Volumes[0].Name = "uploaded-pictures"
 		volume := name + "-0-uploaded-pictures"
 		s.expectFinding("1.0.0", "Volume name too long", volume)
 		s.MustCreate()
@@ -280,7 +287,9 @@ func TestReplicaMovesWithAVolumeThatOnlyOneNodeCanAttach(t *testing.T) {
 	for _, driver := range []string{"ceph", "linstor", "lvmcluster", "truenas"} {
 		bubble(t, 1, func(t *testing.T, s *sim) {
 			s.ExclusiveMachine()
-			s.Desired.App.Devices, s.Desired.App.Volumes[0].Pool, s.Desired.Node = nil, "remote", "m1"
+			s.Desired.App.Devices = nil
+			s.Desired.App.Volumes[0].Pool = "remote"
+			s.Desired.Node = "m1"
 			s.MustCreate()
 			s.Fill("precious")
 			expect := func(what, node string) {

@@ -71,7 +71,9 @@ func TestRollbackWaitsForSlowBoot(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
 				s.Desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data"}}
-				s.Desired.Rollout.AllowDowntime, s.Desired.Rollout.HealthyDeadline, s.Desired.Rollout.SettleTime = true, 15*time.Minute, time.Minute
+				s.Desired.Rollout.AllowDowntime = true
+				s.Desired.Rollout.HealthyDeadline = 15 * time.Minute
+				s.Desired.Rollout.SettleTime = time.Minute
 				s.MayStop = func(incus.Instance) bool { return true }
 				s.MustCreate()
 				s.Fill("before")

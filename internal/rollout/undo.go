@@ -62,10 +62,10 @@ var backActions = map[plan.Step]struct {
 }{
 	plan.Demote: {
 		func(u *undo) bool {
-			return u.new != nil && u.old != nil && (u.new.Promoted() || u.fate == plan.Serves && u.set.Moves())
+			return u.new != nil && u.old != nil && (u.new.Promoted() || (u.fate == plan.Serves && u.set.Moves()))
 		}, (*undo).demote,
 	},
-	plan.StartOld:       {func(u *undo) bool { return u.requested.stop || u.served() && !u.old.Running }, (*undo).startOld},
+	plan.StartOld:       {func(u *undo) bool { return u.requested.stop || (u.served() && !u.old.Running) }, (*undo).startOld},
 	plan.AnnounceOld:    {func(u *undo) bool { return u.mayLead() && u.oldServes() }, (*undo).announceOld},
 	plan.HandBack:       {(*undo).mayLead, (*undo).handBack},
 	plan.RouteBack:      {(*undo).mayBeRouted, (*undo).routeBack},
@@ -80,7 +80,7 @@ var backActions = map[plan.Step]struct {
 	plan.ResumeOld:      {func(u *undo) bool { return !u.oldServes() }, (*undo).resumeOld},
 	plan.RouteToOld:     {func(u *undo) bool { return u.resumed }, (*undo).routeToOld},
 	plan.DeleteSnapshot: {func(u *undo) bool { return len(u.old.Mounts) > 0 }, (*undo).deleteSnapshots},
-	plan.DeleteNew:      {func(u *undo) bool { return !u.deleted && u.new != nil || u.set.HasNewVolumes() }, (*undo).deleteNew},
+	plan.DeleteNew:      {func(u *undo) bool { return (!u.deleted && u.new != nil) || u.set.HasNewVolumes() }, (*undo).deleteNew},
 	plan.DeleteVolumes:  {(*undo).hasNew, (*undo).deleteVolumes},
 
 	plan.ReloadPrevious:    {func(u *undo) bool { return u.requested.reload }, (*undo).reloadPrevious},
@@ -99,7 +99,7 @@ func (u *undo) mayBeRouted() bool { return !u.taken && (u.new != nil || u.reques
 
 // mayLead reports whether the new instance may be the leader of its cluster.
 func (u *undo) mayLead() bool {
-	return u.new != nil && (u.requested.promotion && u.old != nil || u.leftover && u.run.members.MayLead(u.new))
+	return u.new != nil && ((u.requested.promotion && u.old != nil) || (u.leftover && u.run.members.MayLead(u.new)))
 }
 
 func (u *undo) oldServes() bool { return u.old != nil && u.old.Running && !u.requested.stop }
@@ -148,7 +148,10 @@ func leftoverUndos(u undo, p plan.Plan, t plan.Task, fate func(candidate *invent
 	var all []*undo
 	for n, i := range candidates {
 		one := u
-		one.old, one.new, one.leftover, one.fate = t.Current, i, true, fate(i)
+		one.old = t.Current
+		one.new = i
+		one.leftover = true
+		one.fate = fate(i)
 		one.task, one.todo = plan.Task{Current: t.Current, Instance: t.Instance}, p.Back(t.Current, one.fate)
 		if i != nil {
 			one.task.Instance, one.found.Name = i.Name, i.Config[app.KeyFound]

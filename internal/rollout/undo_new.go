@@ -93,7 +93,7 @@ func (u *undo) survivor(ctx context.Context) (*inventory.Instance, error) {
 	now.Keep(r.want.App.Type)
 	for _, key := range now.Keys() {
 		deleted := slices.ContainsFunc(r.replicas, func(rep *replica) bool {
-			return rep.Replica.Key == key && (rep == u.rep || rep.Current == nil && rep.needsRollback())
+			return rep.Replica.Key == key && (rep == u.rep || (rep.Current == nil && rep.needsRollback()))
 		})
 		active := now.Replicas[key].Active
 		if !deleted && active != nil && active.Running && (r.want.Endpoint == nil || active.AddressFor(r.want.Endpoint.ListenAddress) != "") {
@@ -112,7 +112,7 @@ func (u *undo) removeMember(ctx context.Context) error {
 
 // haltNew stops the new instance: cleanly if its work stays or is kept, and otherwise at once.
 func (u *undo) haltNew(ctx context.Context) error {
-	if u.new.Running && (u.written || u.served() && !u.oldWaits() && (u.run == nil || !u.run.createsApp())) {
+	if u.new.Running && (u.written || (u.served() && !u.oldWaits() && (u.run == nil || !u.run.createsApp()))) {
 		return u.instances.Stop(ctx, u.new.Name, u.new.VM)
 	}
 	return retry.WhileBusy(ctx, u.Clock, u.Clock.Now().Add(retry.DeleteLimit), func() error { return u.instances.Kill(ctx, u.new.Name) })
@@ -120,7 +120,7 @@ func (u *undo) haltNew(ctx context.Context) error {
 
 // discardsData reports whether the rollback returns volumes to a restore point.
 func (u *undo) discardsData() bool {
-	return u.old == nil && u.found.Name != "" || u.oldWaits() && len(u.old.Mounts) > 0
+	return (u.old == nil && u.found.Name != "") || (u.oldWaits() && len(u.old.Mounts) > 0)
 }
 
 // keepsData reports whether the data that the rollback discards becomes a restore point first.

@@ -27,7 +27,9 @@ func (u *undo) startOld(ctx context.Context) error {
 func (u *undo) restart(ctx context.Context) (time.Time, error) {
 	now, since, err := u.run.resume(ctx, u.old)
 	if err == nil {
-		u.old, u.requested.stop, u.resumed = now, false, true
+		u.old = now
+		u.requested.stop = false
+		u.resumed = true
 	}
 	return since, err
 }
@@ -53,7 +55,8 @@ func (u *undo) restoreData(ctx context.Context) error {
 // stopped before the update.
 func (u *undo) resumeOld(ctx context.Context) error {
 	var err error
-	if u.old, err = u.run.withStableName(ctx, u.rep, u.old); err != nil {
+	u.old, err = u.run.withStableName(ctx, u.rep, u.old)
+	if err != nil {
 		return err
 	}
 	if err := u.instances.EndSuspension(ctx, u.old.Name); err != nil {

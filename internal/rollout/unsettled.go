@@ -19,7 +19,7 @@ func (r *run) checkUnsettled(ctx context.Context) error {
 	}
 	for _, rep := range r.replicas {
 		at := slices.IndexFunc(rep.Discard, func(i *inventory.Instance) bool { return i.Tags.Phase == app.Active })
-		if at < 0 || rep.Current == nil || rep.stage != untouched || rep.Action != plan.Leave && !rep.staysInPlace() {
+		if at < 0 || rep.Current == nil || rep.stage != untouched || (rep.Action != plan.Leave && !rep.staysInPlace()) {
 			continue
 		}
 		s, limit := &health.Subject{Name: rep.next.Name, App: rep.next.App, Started: true}, r.want.Rollout.HealthyDeadline
@@ -33,7 +33,9 @@ func (r *run) checkUnsettled(ctx context.Context) error {
 		}
 		f := r.stopped("confirm that "+s.Name+" stays healthy", s.Name, err)
 		if ctx.Err() == nil {
-			f.Kind, f.Checks, f.Output = ErrSettle, s.History.String(), r.instances.LastOutput(ctx, s.Name, false)
+			f.Kind = ErrSettle
+			f.Checks = s.History.String()
+			f.Output = r.instances.LastOutput(ctx, s.Name, false)
 			f.Now = []string{fmt.Sprintf("An interrupted apply has promoted %s. It keeps its data, and the old instance %s and all restore points are kept.",
 				s.Name, rep.Discard[at].Name)}
 			f.Advice = r.adviceToReturn(ctx, rep.Discard[at])

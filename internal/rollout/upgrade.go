@@ -27,13 +27,17 @@ func upgradeMajor(r *run, ctx context.Context) (err error) {
 	u, err := r.beginUpgrade(ctx)
 	if err != nil {
 		failure := r.explain(ctx, &stepError{kind: inventory.ErrRefused, doing: "begin the major upgrade", err: err})
-		if failure.Now = r.unchanged(nil, "", err).Now; undone {
+		failure.Now = r.unchanged(nil, "", err).Now
+		if undone {
 			failure.Now = []string{"An interrupted major upgrade was rolled back. The old version runs with all its data."}
 		}
 		return failure
 	}
 	rep := r.replica(u.Writer.Task.Replica.Key)
-	rep.want, rep.next.App, rep.volumes, rep.upgradeSteps = u.Writer.Want, u.Writer.App, u.Writer.Volumes, u.Steps(writerRollout{r, rep})
+	rep.want = u.Writer.Want
+	rep.next.App = u.Writer.App
+	rep.volumes = u.Writer.Volumes
+	rep.upgradeSteps = u.Steps(writerRollout{r, rep})
 	if err := r.takeForward(ctx, rep); err != nil {
 		return r.rollBackUpgrade(ctx, rep, u, err)
 	}
@@ -104,12 +108,14 @@ func (r *run) planAgain(ctx context.Context) (*run, error) {
 	next.want.Prior.Generations = map[string]int{}
 	maps.Copy(next.want.Prior.Generations, r.want.Prior.Generations)
 	for _, rep := range r.replicas {
-		if nodes[rep.Replica.Key] = rep.node; rep.Action == plan.Replace {
+		nodes[rep.Replica.Key] = rep.node
+		if rep.Action == plan.Replace {
 			next.want.Prior.Generations[rep.Replica.Key] = rep.Generation - 1
 		}
 	}
 	var err error
-	if next.seen, err = r.Observe(ctx, r.name, r.seen); err == nil {
+	next.seen, err = r.Observe(ctx, r.name, r.seen)
+	if err == nil {
 		next.plan, err = plan.Of(r.kind, next.want, next.seen)
 	}
 	if err != nil {
@@ -135,7 +141,9 @@ func (r *run) rollBackUpgrade(ctx context.Context, rep *replica, u *upgrade.Upgr
 		if err := r.instances.Await(ctx, rep.next.Name, rep.requested.creation); err != nil {
 			return err
 		}
-		rep.requested.creation, rep.stage, rep.Current = nil, untouched, rep.planned.Current
+		rep.requested.creation = nil
+		rep.stage = untouched
+		rep.Current = rep.planned.Current
 		return u.Back(ctx)
 	})
 	now := "The old version still runs with all its data. There was no downtime."

@@ -40,7 +40,9 @@ func TestRefusedUpgradeSaysThatAnInterruptedOneWasRolledBack(t *testing.T) {
 		s.Fails(s.Upgrade("17.2")).As(inventory.ErrRefused, "has a new path", "Nothing was changed")
 
 		must(t, s.Server.Edit("web", func(i *incus.Instance) {
-			i.Config[app.KeyUpgrade], i.Status, i.StatusCode = string(app.OldWriter), incus.StatusStopped, 102
+			i.Config[app.KeyUpgrade] = string(app.OldWriter)
+			i.Status = incus.StatusStopped
+			i.StatusCode = 102
 		}))
 		failure := s.Fails(s.Upgrade("17.2"))
 		failure.As(inventory.ErrRefused, "has a new path", "interrupted major upgrade was rolled back")

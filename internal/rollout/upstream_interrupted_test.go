@@ -197,7 +197,9 @@ func TestWarningNamesProxiesOnOfflineNode(t *testing.T) {
 func TestProxiesKeepReplicasOnOfflineNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 2, incustest.WithMembers("m1", "m2"))
-		s.Desired.Endpoint, s.Desired.Replicas, s.Desired.Nodes = nil, app.Replicas{PerNode: true}, []string{"m1", "m2"}
+		s.Desired.Endpoint = nil
+		s.Desired.Replicas = app.Replicas{PerNode: true}
+		s.Desired.Nodes = []string{"m1", "m2"}
 		s.MustCreate()
 		w := s.Proxy("proxy", "web")
 		w.Node = "m1"

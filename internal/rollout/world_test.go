@@ -528,7 +528,9 @@ func (w *world) remove(ctx context.Context) error {
 		return err
 	}
 	if err == nil {
-		w.state, w.Quorum.Voters, w.Quorum.Leader = nil, map[string]bool{}, ""
+		w.state = nil
+		w.Quorum.Voters = map[string]bool{}
+		w.Quorum.Leader = ""
 		return nil
 	}
 	if w.state != nil && result.App.Replicas != nil {

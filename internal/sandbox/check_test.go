@@ -23,7 +23,7 @@ func TestSecondCopyNeedsMemoryAndSpace(t *testing.T) {
 	}
 	for gibibytes, want := range map[int64]string{1: "", 100: "uses 100 GiB, but the server has 1.0 GiB free"} {
 		db.State.Memory.Usage = gibibytes << 30
-		if found := box.memoryProblems(t.Context()); (len(found) > 0) != (want != "") || want != "" && !strings.Contains(found[0].Err.Error(), want) {
+		if found := box.memoryProblems(t.Context()); (len(found) > 0) != (want != "") || (want != "" && !strings.Contains(found[0].Err.Error(), want)) {
 			t.Errorf("with %d GiB of memory: %v, want %q", gibibytes, found, want)
 		}
 		needs := map[inventory.Place]uint64{{Pool: incustest.DefaultPool}: uint64(gibibytes << 30)}

@@ -63,7 +63,9 @@ func (s Sandbox) Run(ctx context.Context, fill Fill) (startups string, failure *
 	}
 	failure = &rollout.Failure{Kind: err, App: owner, Cause: retry.ExplainCancel(err)}
 	if f := (*rollout.Failure)(nil); errors.As(err, &f) {
-		failure.Instance, failure.Checks, failure.Output = f.Instance, f.Checks, f.Output
+		failure.Instance = f.Instance
+		failure.Checks = f.Checks
+		failure.Output = f.Output
 		failure.Cause = fmt.Errorf("could not %s: %w", f.Doing, f.Cause)
 		failure.Kind = failure.Cause
 	}

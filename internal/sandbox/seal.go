@@ -46,7 +46,8 @@ func (t *trial) seal(of string, config map[string]string, devices map[string]map
 			sealed[name] = map[string]string{"type": "none"}
 			t.lack("the address " + device["ipv4.address"])
 		default:
-			if sealed[name] = map[string]string{"type": "none"}; kind != "nic" && kind != "proxy" {
+			sealed[name] = map[string]string{"type": "none"}
+			if kind != "nic" && kind != "proxy" {
 				t.lack(fmt.Sprintf("device %q of %s", name, of))
 			}
 		}
@@ -56,9 +57,9 @@ func (t *trial) seal(of string, config map[string]string, devices map[string]map
 }
 
 func mayHaveSockets(disk map[string]string) bool {
-	shared := app.OfItsHost(disk) || disk["pool"] != "" && disk["source"] != ""
-	return app.OfItsHost(disk) && talksBack.MatchString(path.Clean(disk["source"])) ||
-		shared && forSockets.MatchString(disk["path"]) && !strings.HasPrefix(disk["path"], "/run/secrets")
+	shared := app.OfItsHost(disk) || (disk["pool"] != "" && disk["source"] != "")
+	return (app.OfItsHost(disk) && talksBack.MatchString(path.Clean(disk["source"]))) ||
+		(shared && forSockets.MatchString(disk["path"]) && !strings.HasPrefix(disk["path"], "/run/secrets"))
 }
 
 // keepHostName gives a container the host name of the live one. RabbitMQ, for one, would ignore its data under another.

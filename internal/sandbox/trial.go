@@ -47,10 +47,12 @@ func (s Sandbox) read(ctx context.Context) (t *trial, err error) {
 		return nil, inventory.Refusal("a sandbox would have nothing to start. Remove rehearse and drill_every").Err
 	}
 	t = &trial{Sandbox: s, name: Name(owner), network: networkOf(e, owner), names: map[string]string{owner: Name(owner)}}
-	if t.project, err = inventory.ReadProject(ctx, e.Incus, inventory.AllStates); err != nil {
+	t.project, err = inventory.ReadProject(ctx, e.Incus, inventory.AllStates)
+	if err != nil {
 		return nil, err
 	}
-	if t.live, err = e.ReadLive(ctx, s.Wants); err != nil {
+	t.live, err = e.ReadLive(ctx, s.Wants)
+	if err != nil {
 		return nil, err
 	}
 	if err := t.readServer(ctx); err != nil {
@@ -86,7 +88,8 @@ func (t *trial) readServer(ctx context.Context) error {
 		return inventory.Refusal("a sandbox needs a bridge, but project %q has networks of its own. Remove rehearse and drill_every", project.Name).Err
 	}
 	t.config = map[string]string{inventory.BootKey: inventory.NoBoot, "security.protection.delete": "false"}
-	if t.lowLevel = !app.IsTrue(project.Config["restricted"]); t.lowLevel && server.HasExtension("instance_limits_oom") {
+	t.lowLevel = !app.IsTrue(project.Config["restricted"])
+	if t.lowLevel && server.HasExtension("instance_limits_oom") {
 		t.config["limits.memory.oom_priority"] = "1000" // if the memory runs out, the kernel kills the sandbox first
 	}
 	if server.Environment.ServerClustered { // each node has its own bridge
@@ -102,13 +105,24 @@ func (t *trial) request(want plan.Request, at toolbox.Place) plan.Request {
 		DesiredState: want.DesiredState, Prior: plan.Prior{New: true}, Start: want.Start,
 		Expected: plan.Expected{Fingerprint: want.Expected.Fingerprint, Digest: want.Expected.Digest},
 	}
-	in.Endpoint, in.RestorePoint, in.Arguments, in.Group, in.Node, in.OnFailure = nil, "", "", "", t.node, plan.Keep
+	in.Endpoint = nil
+	in.RestorePoint = ""
+	in.Arguments = ""
+	in.Group = ""
+	in.Node = t.node
+	in.OnFailure = plan.Keep
 	in.Rollout.Rehearse = false
 	in.Rollout.MinHealthyTime += in.Rollout.SettleTime // a creation has none
 	in.Rollout.HealthyDeadline += in.Rollout.SettleTime
 	a := &in.App
-	a.Name, a.Owner, a.Network, a.Isolated = t.names[live.Name], t.names[live.Owner], t.network.Name(), true
-	a.Ports, a.Floating, a.Restore, a.Backup = nil, nil, nil, app.Backup{}
+	a.Name = t.names[live.Name]
+	a.Owner = t.names[live.Owner]
+	a.Network = t.network.Name()
+	a.Isolated = true
+	a.Ports = nil
+	a.Floating = nil
+	a.Restore = nil
+	a.Backup = app.Backup{}
 	a.Config = map[string]string{}
 	maps.Copy(a.Config, live.Config)
 	maps.Copy(a.Config, t.config)
@@ -128,7 +142,9 @@ func (t *trial) request(want plan.Request, at toolbox.Place) plan.Request {
 
 // mount gives an App in the sandbox its volumes and devices.
 func (t *trial) mount(live renderer.App, a *renderer.App, at toolbox.Place) {
-	a.Devices, a.HostPaths, a.Volumes = map[string]map[string]string{}, map[string]renderer.HostPath{}, nil
+	a.Devices = map[string]map[string]string{}
+	a.HostPaths = map[string]renderer.HostPath{}
+	a.Volumes = nil
 	maps.Copy(a.Devices, live.Devices)
 	for _, v := range live.Volumes {
 		if v.Existing != "" { // as a device, of which the engine takes no snapshot

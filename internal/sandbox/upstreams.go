@@ -48,13 +48,16 @@ func (t *trial) nameOfCopy(raw incus.Instance) string {
 }
 
 func (t *trial) renameUpstreams(live plan.Request, in *plan.Request) {
-	in.App.Upstreams, in.Others.Upstreams, in.Start.Loose = map[string]renderer.Upstream{}, map[string]plan.DesiredState{}, nil
+	in.App.Upstreams = map[string]renderer.Upstream{}
+	in.Others.Upstreams = map[string]plan.DesiredState{}
+	in.Start.Loose = nil
 	for key, upstream := range live.App.Upstreams {
 		name := t.names[upstream.App]
 		if name == "" {
 			continue
 		}
-		if in.App.Upstreams[key] = (renderer.Upstream{App: name}); slices.Contains(live.Start.Loose, upstream.App) {
+		in.App.Upstreams[key] = (renderer.Upstream{App: name})
+		if slices.Contains(live.Start.Loose, upstream.App) {
 			in.Start.Loose = append(in.Start.Loose, name)
 		}
 		if config, known := live.Others.Upstreams[upstream.App]; known {
@@ -65,7 +68,9 @@ func (t *trial) renameUpstreams(live plan.Request, in *plan.Request) {
 
 // devicesOfCopy returns the devices that differ in the copy of an instance. A volume without a copy is left out.
 func (t *trial) devicesOfCopy(raw incus.Instance, copies []volume.Stored) map[string]map[string]string {
-	of, rest, own := raw.Config[app.KeyApp], maps.Clone(raw.ExpandedDevices), map[string]map[string]string{}
+	of := raw.Config[app.KeyApp]
+	rest := maps.Clone(raw.ExpandedDevices)
+	own := map[string]map[string]string{}
 	for name, m := range inventory.MountsOf(raw.Devices) {
 		live := slices.IndexFunc(t.live.Volumes, func(v volume.Stored) bool { return v.Name == m.Volume && v.Pool == m.Pool })
 		if live < 0 {
@@ -90,16 +95,20 @@ func (t *trial) copyUpstreams(ctx context.Context, copies []volume.Stored) error
 	for _, raw := range t.upstreams {
 		post := incus.InstancesPost{Name: t.nameOfCopy(raw), Type: raw.Type, Source: incus.InstanceSource{Type: "copy", Source: raw.Name, InstanceOnly: true}}
 		post.Source.AllowInconsistent = true // or Incus freezes the original in some pools
-		post.Profiles, post.Devices, post.Config = raw.Profiles, t.devicesOfCopy(raw, copies), maps.Clone(t.config)
+		post.Profiles = raw.Profiles
+		post.Devices = t.devicesOfCopy(raw, copies)
+		post.Config = maps.Clone(t.config)
 		post.Config[app.KeyApp] = t.names[raw.Config[app.KeyApp]]
 		for _, key := range []string{app.KeyBackup, app.KeyPorts, app.KeyUses, app.KeyBinding, app.KeyFloating} { // Incus copies the keys that a request lacks
 			post.Config[key] = ""
 		}
-		if post.Config[renderer.SignalKey] = raw.Config[renderer.SignalKey]; raw.Config[renderer.SignalKey] != "" {
+		post.Config[renderer.SignalKey] = raw.Config[renderer.SignalKey]
+		if raw.Config[renderer.SignalKey] != "" {
 			t.keepHostName(post.Config, raw.ExpandedConfig, raw.Name)
 		}
 		const ofImage = "volatile.container.oci"
-		if post.Config[ofImage] = raw.Config[ofImage]; raw.Config[ofImage] == "" {
+		post.Config[ofImage] = raw.Config[ofImage]
+		if raw.Config[ofImage] == "" {
 			delete(post.Config, ofImage)
 			delete(post.Devices["eth0"], "ipv6.address")
 		}

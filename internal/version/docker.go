@@ -30,7 +30,8 @@ func ParseDockerImage(ref string) (Image, error) {
 		img.Digest = digest
 	}
 	if colon := strings.LastIndex(name, ":"); colon > strings.LastIndex(name, "/") {
-		if name, img.Tag = name[:colon], name[colon+1:]; !tagPattern.MatchString(img.Tag) {
+		name, img.Tag = name[:colon], name[colon+1:]
+		if !tagPattern.MatchString(img.Tag) {
 			return Image{}, notATag(ref, img.Tag)
 		}
 	}

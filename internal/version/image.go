@@ -45,7 +45,7 @@ func ParseImage(ref string) (Image, error) {
 	if fingerprintPattern.MatchString(ref) {
 		return Image{Fingerprint: ref}, nil
 	}
-	if first, _, _ := strings.Cut(ref, ":"); strings.Contains(first, "@") || first != ref && strings.ContainsAny(first, "/[") {
+	if first, _, _ := strings.Cut(ref, ":"); strings.Contains(first, "@") || (first != ref && strings.ContainsAny(first, "/[")) {
 		return ParseDockerImage(ref)
 	}
 	var img Image

@@ -13,7 +13,7 @@ func SameMajor(p *Policy, a, b string) bool {
 	s := p.orDefault()
 	for i := range s.major(first) {
 		// A missing number is 0: MariaDB's tag "11" contains 11.8.
-		if first.Number(i) != second.Number(i) && (i == 0 || first.Number(i) != 0 && second.Number(i) != 0) {
+		if first.Number(i) != second.Number(i) && (i == 0 || (first.Number(i) != 0 && second.Number(i) != 0)) {
 			return false
 		}
 	}

@@ -22,7 +22,9 @@ func parsePostgres(text string) (Version, error) {
 		return Parse(text)
 	}
 	v, err := Parse(m[1])
-	v.text, v.build, v.anyMinor = text, "with "+text, !strings.Contains(m[1], ".") // a build that begins with a letter is not ordered
+	v.text = text
+	v.build = "with " + text
+	v.anyMinor = !strings.Contains(m[1], ".") // a build that begins with a letter is not ordered
 	return v, err
 }
 

@@ -56,7 +56,7 @@ func TestChangeOfDistributionNamesTheCollation(t *testing.T) {
 		{"docker:considered/postgres:17", "docker:postgres:17", ""},
 	} {
 		got := CheckStep(named["postgres"], one.from, one.to).WithImages(named["postgres"], one.from, one.to).Caution
-		if !strings.Contains(got, one.want) || one.want == "" && got != "" {
+		if !strings.Contains(got, one.want) || (one.want == "" && got != "") {
 			t.Errorf("%s → %s says %q, want %q", one.from, one.to, got, one.want)
 		}
 	}

@@ -63,7 +63,7 @@ func (j *job) flaky() bool  { return j.last.Flaky && j.seen() }
 
 // due reports whether a suite has to run the job.
 func (j *job) due() bool {
-	return !j.passed() || os.Getenv("SEED") != "" || sample.All() && !j.last.Whole
+	return !j.passed() || os.Getenv("SEED") != "" || (sample.All() && !j.last.Whole)
 }
 
 // nextRun returns the seed and the extent of the job's tables. After a failure they stay, also on new code: another sample would hide it.
@@ -85,7 +85,7 @@ func (j *job) verdict() string {
 }
 
 func (j *job) record(r result) {
-	r.Code, r.Flaky = j.code, j.flaky() || j.seen() && j.last.Seed == r.Seed && j.last.Whole == r.Whole && j.last.Passed != r.Passed
+	r.Code, r.Flaky = j.code, j.flaky() || (j.seen() && j.last.Seed == r.Seed && j.last.Whole == r.Whole && j.last.Passed != r.Passed)
 	r.Files = j.filesRead()
 	r.Inputs = hashFiles(r.Files)
 	j.last = r

@@ -73,7 +73,8 @@ func (q *queue) connect(ctx context.Context, first *job, ended func()) {
 	worker, err := first.server.start(ctx, q.folder, ended)
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.workers[first.server.name] = worker; err != nil {
+	q.workers[first.server.name] = worker
+	if err != nil {
 		fmt.Println(err)
 		q.waiting = slices.DeleteFunc(q.waiting, first.sharesServer)
 	}
@@ -156,7 +157,7 @@ func (q *queue) command(ctx context.Context, j *job, r result) ([]string, error)
 	case "torture":
 		variables = append(variables, "TORTURE=1")
 	}
-	if r.Whole && (j.variant == "torture" || j.variant == "" && j.server.name != memory.name) {
+	if r.Whole && (j.variant == "torture" || (j.variant == "" && j.server.name != memory.name)) {
 		variables, run = append(variables, "TORTURE=all"), append(run, "-test.timeout=0")
 	}
 	program := must(filepath.Abs(filepath.Join(q.folder, hash(append(flags, j.dir)...)+".test")))

@@ -168,7 +168,8 @@ func (s *source) onServer(on server, pattern string) (jobs []*job) {
 	for _, p := range s.packages {
 		for _, test := range p.realTests {
 			if j := p.job(on, test, test); named(pattern)(j) {
-				if j.code = hash(j.code, s.lab); slices.ContainsFunc(slices.Concat(p.TestImports, p.XTestImports), runsCLI) {
+				j.code = hash(j.code, s.lab)
+				if slices.ContainsFunc(slices.Concat(p.TestImports, p.XTestImports), runsCLI) {
 					j.code = hash(j.code, s.provider) // the CLI gets a build of it
 				}
 				j.alone = on.name == host.name || strings.Contains(p.functions[test], "Alone(t)")

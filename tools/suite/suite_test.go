@@ -32,7 +32,9 @@ func TestEveryRealTestIsInASuite(t *testing.T) {
 }
 
 func TestSuiteContinuesAndReportsFlakyTests(t *testing.T) {
-	program, root, broken := filepath.Join(t.TempDir(), "suite"), t.TempDir(), filepath.Join(t.TempDir(), "broken")
+	program := filepath.Join(t.TempDir(), "suite")
+	root := t.TempDir()
+	broken := filepath.Join(t.TempDir(), "broken")
 	output("go", "build", "-buildvcs=false", "-o", program, ".")
 	t.Chdir(root)
 	write := func(name, text string) {

@@ -27,7 +27,10 @@ func (w Worker) Run(c Command, _ *bool) error {
 	log := must(os.Create(c.Log))
 	defer log.Close()
 	cmd := exec.CommandContext(w.ctx, c.Arguments[0], c.Arguments[1:]...)
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr, cmd.WaitDelay = log, log, &syscall.SysProcAttr{Setpgid: true}, 20*time.Second
+	cmd.Stdout = log
+	cmd.Stderr = log
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.WaitDelay = 20 * time.Second
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
 	return cmd.Run()
 }
@@ -55,7 +58,9 @@ func (s server) start(ctx context.Context, folder string, ended func()) (*rpc.Cl
 	listener := must(net.Listen("unix", socket))
 	arguments := append(s.setup[:len(s.setup):len(s.setup)], filepath.Join(folder, "suite"), "worker", socket)
 	cmd := exec.Command(arguments[0], arguments[1:]...)
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = os.Stderr, os.Stderr, &syscall.SysProcAttr{Setpgid: true}
+	cmd.Stdout = os.Stderr
+	cmd.Stderr = os.Stderr
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	check(cmd.Start())
 	go func() {
 		_ = cmd.Wait() // it has printed its error

@@ -37,7 +37,8 @@ func subjectsOf(self backup.Agent, project inventory.Project) map[string]subject
 		if tag.To != self.Settings.Name {
 			continue
 		}
-		if s.maxPause = tag.MaxPause; s.owner == "" {
+		s.maxPause = tag.MaxPause
+		if s.owner == "" {
 			s.owner = raw.Config[app.KeyApp]
 			s.apps = append([]string{s.owner}, app.Restores(raw.Config)...)
 		}
@@ -78,7 +79,7 @@ func (p *Process) run(ctx context.Context, only []string, next time.Time) error 
 		general = errors.Join(general, fmt.Errorf("the run took %s, so the one at %s was left out. If that happens again, choose a longer interval",
 			retry.Seconds(p.Clock.Now().Sub(whole.Began)), backup.When(next)))
 	}
-	if outcome := errors.Join(failed, general); outcome != nil || len(only) == 0 && p.othersAreWell(ctx) {
+	if outcome := errors.Join(failed, general); outcome != nil || (len(only) == 0 && p.othersAreWell(ctx)) {
 		general = errors.Join(general, p.ping(ctx, outcome))
 	}
 	if err := errors.Join(failed, general, p.end(ctx, self, backup.WholeRun, whole, general)); err != nil {
@@ -126,7 +127,9 @@ func (p *Process) backUpAll(ctx context.Context, self backup.Agent, subjects map
 // begin records that a backup is under way. The last error stays until it has ended.
 func (p *Process) begin(ctx context.Context, self backup.Agent, of subject) (backup.Status, error) {
 	s := self.Statuses()[of.owner]
-	s.Apps, s.Began, s.Running = of.apps, p.Clock.Now().UTC(), true
+	s.Apps = of.apps
+	s.Began = p.Clock.Now().UTC()
+	s.Running = true
 	return s, errors.Join(p.Machine.Write(untidyFile, nil), self.SetStatus(ctx, of.owner, s))
 }
 

@@ -69,7 +69,8 @@ func (t *taking) awaitLocksAndClone(ctx context.Context, owner string) error {
 // lockAndClone takes all locks or none, because an apply that has one of them waits for the others.
 func (t *taking) lockAndClone(ctx context.Context, owner string) (err error) {
 	var project inventory.Project
-	if t.self, project, err = t.Process.self(ctx); err != nil {
+	t.self, project, err = t.Process.self(ctx)
+	if err != nil {
 		return err
 	}
 	if t.self.Config[app.KeyFreezes] != "" {

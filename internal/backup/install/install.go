@@ -69,14 +69,17 @@ func (b Backup) sites(ctx context.Context) (all []site, err error) {
 			s.node = node.Name
 		}
 		s.agents = slices.DeleteFunc(slices.Clone(agents), func(a backup.Agent) bool { return a.Node() != s.node })
-		if s.settings.Instance = app.StableName("backup-"+b.Settings.Name, s.node == "", s.node); len(s.agents) > 0 {
+		s.settings.Instance = app.StableName("backup-"+b.Settings.Name, s.node == "", s.node)
+		if len(s.agents) > 0 {
 			s.settings.Instance = s.agents[0].Settings.Instance // the server may have become a cluster since
 		}
 		listens, err := client.UseTarget(s.node).GetHTTPSAddress(ctx)
 		if err != nil {
 			return nil, err
 		}
-		s.settings.Format, s.settings.Address, s.settings.Server = app.Format, reachable(listens), server.Environment.CertificateFingerprint
+		s.settings.Format = app.Format
+		s.settings.Address = reachable(listens)
+		s.settings.Server = server.Environment.CertificateFingerprint
 		s.settings.Project, s.settings.LockProject = client.Project(), cmp.Or(b.Engine.Leases.Project, lease.DefaultProject)
 		all = append(all, s)
 	}

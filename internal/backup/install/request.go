@@ -27,8 +27,13 @@ func (b Backup) request(s site, secrets backup.Secrets) (plan.Request, error) {
 	program, err := binary.For(s.architecture)
 	secrets.Settings.Program = program.Digest
 	a := b.App
-	a.Name, a.Type, a.Image = s.settings.Instance, generic.Stateless{}.Type().Name, cmp.Or(a.Image, DefaultImage)
-	a.Description, a.Replicas, a.StableName, a.SecretsVersion = "agent of backup "+b.Settings.Name, 1, true, secrets.Settings.Certificate
+	a.Name = s.settings.Instance
+	a.Type = generic.Stateless{}.Type().Name
+	a.Image = cmp.Or(a.Image, DefaultImage)
+	a.Description = "agent of backup " + b.Settings.Name
+	a.Replicas = 1
+	a.StableName = true
+	a.SecretsVersion = secrets.Settings.Certificate
 	a.Container = renderer.Container{Command: []string{backup.Program, "serve"}, PrefersInit: true}
 	a.Health = &renderer.Health{Exec: &renderer.ExecProbe{Command: []string{backup.Program, "ready"}}}
 	a.Lifecycle = renderer.Lifecycle{StopTimeout: 30 * time.Second}

@@ -21,7 +21,9 @@ var containerExtensions = []string{
 // and refuses ipv6.address = none on a bridge without IPv6. The server reports this version, and lacks these API extensions.
 func WithOldContainers(version string, missing ...string) Option {
 	return func(s *Server) {
-		s.version, s.oldContainers, s.missing = version, true, append(missing, "network_allocations_project")
+		s.version = version
+		s.oldContainers = true
+		s.missing = append(missing, "network_allocations_project")
 		s.extensions = append(s.extensions, "instance_oci")
 	}
 }

@@ -61,7 +61,7 @@ func (h host) checkDisks(devices, before map[string]map[string]string) error {
 
 // checkStart refuses to start a device whose path doesn't exist.
 func (h host) checkStart(name string, device map[string]string) error {
-	if kind := device["type"]; (strings.HasPrefix(kind, "unix-") || kind == "disk" && device["pool"] == "") && h.lacks(device) {
+	if kind := device["type"]; (strings.HasPrefix(kind, "unix-") || (kind == "disk" && device["pool"] == "")) && h.lacks(device) {
 		return fail(http.StatusInternalServerError, fmt.Sprintf("Failed to start device %q: The required device path doesn't exist", name))
 	}
 	return nil

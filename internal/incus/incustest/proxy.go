@@ -82,7 +82,7 @@ func (s *Server) cannotListen(i *instance, name string, device map[string]string
 			theirs = devices
 		}
 		for otherName, d := range theirs {
-			if other.Location == i.Location && d["nat"] != "true" && (same && otherName != name || !same && other.Running()) {
+			if other.Location == i.Location && d["nat"] != "true" && ((same && otherName != name) || (!same && other.Running())) {
 				taken = append(taken, app.Listeners(d)...)
 			}
 		}

@@ -75,7 +75,9 @@ func (s *Server) exportImage(r *http.Request) (reply, error) {
 	archive := tar.NewWriter(zipped)
 	_ = archive.WriteHeader(&tar.Header{Name: "config.json", Size: int64(len(spec))})
 	_, _ = archive.Write(spec)
-	_, _, _ = archive.Close(), zipped.Close(), form.Close()
+	_ = archive.Close()
+	_ = zipped.Close()
+	_ = form.Close()
 	return export{form.FormDataContentType(), body.Bytes()}, nil
 }
 

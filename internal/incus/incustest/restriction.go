@@ -22,7 +22,7 @@ func (s *Server) ConfigureProject(name string, config map[string]string) {
 func (s *Server) checkVolatile(i *instance, config map[string]string) error {
 	project := s.projects[i.Project].Config
 	limited := slices.ContainsFunc(slices.Collect(maps.Keys(project)), func(key string) bool { return strings.HasPrefix(key, "limits.") })
-	if !limited && project["restricted"] != "true" || project["restricted."+i.Type+"s.lowlevel"] == "allow" {
+	if (!limited && project["restricted"] != "true") || project["restricted."+i.Type+"s.lowlevel"] == "allow" {
 		return nil
 	}
 	safeKeys := []string{"volatile.apply_template", "volatile.base_image", "volatile.last_state.power"}

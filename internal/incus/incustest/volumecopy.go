@@ -56,7 +56,9 @@ func (s *Server) fillVolume(v *volume, at volumePlace, source volumeSource) erro
 
 // becomeCopy copies content, configuration and snapshots from another volume.
 func (v *volume) becomeCopy(from *volume, source volumeSource) {
-	v.content, v.files, v.ContentType = from.content, from.files.clone(), from.ContentType
+	v.content = from.content
+	v.files = from.files.clone()
+	v.ContentType = from.ContentType
 	if source.Type == "copy" { // a migrated volume gets only the description and configuration in the request
 		v.Description = orDefault(v.Description, from.Description)
 		if len(v.Config) == 0 {

@@ -183,11 +183,17 @@ func (s *Server) Append(instance, name, text string) (content string, ok bool) {
 	if i == nil || !i.Running() {
 		return "", false
 	}
-	files, inside, readOnly, longest := tree(i.files), name, false, 0
+	files := tree(i.files)
+	inside := name
+	readOnly := false
+	longest := 0
 	for _, device := range i.Devices {
 		if at := device["path"]; isVolumeDevice(device) && below(name, at) && len(at) > longest {
 			_, part, _ := strings.Cut(device["source"], "/")
-			files, inside, readOnly, longest = s.volumeFor(i, device).files, path.Join("/", part, name[len(at):]), device["readonly"] == "true", len(at)
+			files = s.volumeFor(i, device).files
+			inside = path.Join("/", part, name[len(at):])
+			readOnly = device["readonly"] == "true"
+			longest = len(at)
 		}
 	}
 	if readOnly && text != "" {

@@ -55,7 +55,9 @@ func Start(t testing.TB, repositories ...string) *Docker {
 	must(err)
 	defer log.Close()
 	cmd := exec.Command("bash", "-c", dockerd, "dockerd", work, system.Rootfs)
-	cmd.Env, cmd.Stdout, cmd.Stderr = environment, log, log
+	cmd.Env = environment
+	cmd.Stdout = log
+	cmd.Stderr = log
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags: unix.CLONE_NEWNET | unix.CLONE_NEWPID | unix.CLONE_NEWIPC | unix.CLONE_NEWUTS, Unshareflags: unix.CLONE_NEWNS,
 	}
@@ -142,7 +144,9 @@ func (d *Docker) load(ctx context.Context, folder, release, name string) error {
 	if err = errors.Join(err, json.Unmarshal(text, &manifest)); err != nil {
 		return err
 	}
-	config, layer, archive := filepath.Join(release, manifest.Config.Digest), manifest.Layers[0].Digest, filepath.Join(d.work, "image.tar")
+	config := filepath.Join(release, manifest.Config.Digest)
+	layer := manifest.Layers[0].Digest
+	archive := filepath.Join(d.work, "image.tar")
 	list := fmt.Appendf(nil, `[{"Config": %q, "RepoTags": [%q], "Layers": [%q]}]`, config, name, layer)
 	if err := os.WriteFile(filepath.Join(d.work, "manifest.json"), list, 0o644); err != nil {
 		return err

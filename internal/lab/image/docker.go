@@ -30,7 +30,9 @@ while :; do sleep 3600 & wait; done
 // probes returns the images whose program tells what it sees. They have the resolver of glibc, and that of busybox.
 func probes() []Recipe {
 	probe := func(tag string, c Config) Recipe {
-		c.Entrypoint, c.Cmd, c.Env = []string{"probe"}, []string{"from", "the image"}, append(c.Env, defaultPath, "FROM_IMAGE=image")
+		c.Entrypoint = []string{"probe"}
+		c.Cmd = []string{"from", "the image"}
+		c.Env = append(c.Env, defaultPath, "FROM_IMAGE=image")
 		return Recipe{
 			Name: "official-probe", Version: tag, Suite: "trixie", Packages: []string{"libc-bin"}, Description: "A program that tells what it sees",
 			Remove:      []string{"usr/lib/*/gconv", "usr/lib/locale"},

@@ -217,7 +217,9 @@ func officialPostgres(tag string) Recipe {
 		{Path: "/var/lib/postgresql", User: 999, Mode: 0o1777}, {Path: volume, User: 999, Mode: 0o1777},
 		{Path: "/run/postgresql", User: 999, Mode: 0o3777}, {Path: "/docker-entrypoint-initdb.d", Mode: 0o755},
 	}
-	recipe.Links, recipe.Service, recipe.StopSignal = map[string]string{"/etc/localtime": utc}, "", ""
+	recipe.Links = map[string]string{"/etc/localtime": utc}
+	recipe.Service = ""
+	recipe.StopSignal = ""
 	if tag == "18.0" { // images until October 2025
 		recipe.Links["/var/lib/postgresql/data"] = "."
 	}

@@ -104,7 +104,9 @@ func runHook(s launcher.Settings, h launcher.Hook) error {
 	variables := map[string]string{}
 	maps.Copy(variables, s.Variables)
 	maps.Copy(variables, h.Variables)
-	s.User, s.Dir, s.Variables = cmp.Or(h.User, s.User), cmp.Or(h.Dir, s.Dir), variables
+	s.User = cmp.Or(h.User, s.User)
+	s.Dir = cmp.Or(h.Dir, s.Dir)
+	s.Variables = variables
 	return become(s, h.Command)
 }
 

@@ -51,7 +51,8 @@ func (s *supervisor) reap(awaited int) bool {
 		if pid <= 0 {
 			return errors.Is(err, unix.ECHILD)
 		}
-		if s.status = result.ExitStatus(); result.Signaled() {
+		s.status = result.ExitStatus()
+		if result.Signaled() {
 			s.status = 128 + int(result.Signal())
 		}
 		if pid == awaited {
@@ -79,7 +80,7 @@ func restartOnFailure(command []string, stopSignal string) error {
 		return err
 	}
 	stop := unix.SignalNum(stopSignal) // 0 for a real-time signal
-	if asked := s.passed[stop] || stop == 0 && len(s.passed) > 0; s.status != 0 && !asked && !isCandidate() {
+	if asked := s.passed[stop] || (stop == 0 && len(s.passed) > 0); s.status != 0 && !asked && !isCandidate() {
 		note("restart the container", unix.Reboot(unix.LINUX_REBOOT_CMD_RESTART))
 	}
 	os.Exit(s.status)

@@ -27,7 +27,8 @@ func Copy(source, target string, report func(launcher.Progress)) error {
 		if w.tick(); stat.Mode&unix.S_IFMT != unix.S_IFREG {
 			return nil
 		}
-		if w.Total += stat.Size; isWritten(filepath.Join(source, name), stat.Uid) {
+		w.Total += stat.Size
+		if isWritten(filepath.Join(source, name), stat.Uid) {
 			return fmt.Errorf("it is in use: a program has %q open for writing", name)
 		}
 		return nil

@@ -60,7 +60,8 @@ func (w *writer) makeFolder(name string) error {
 	if err == nil {
 		err = os.Mkdir(at, 0o755)
 	}
-	if w.folders[name] = nil; errors.Is(err, fs.ErrExist) {
+	w.folders[name] = nil
+	if errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("%q is a link or a file, so the path may leave the archive", name)
 	}
 	return err

@@ -64,7 +64,9 @@ func (r *Reader) Backup(ctx context.Context, object types.Object) (p recovery.Po
 	if !r.Given("backup", object) || !r.Fields(ctx, at, object, &m) {
 		return p
 	}
-	p.To, p.Restore, p.From = r.Text("backup", m.To), r.Text("backup", m.Restore), r.Text("backup", m.From)
+	p.To = r.Text("backup", m.To)
+	p.Restore = r.Text("backup", m.Restore)
+	p.From = r.Text("backup", m.From)
 	if project, name, is := strings.Cut(p.To, "/"); is {
 		p.Project, p.To = project, name
 	}

@@ -61,7 +61,7 @@ func (r *Reader) Hosts(l types.List) []renderer.Host {
 		if strings.HasPrefix(address, "[") && strings.HasSuffix(address, "]") {
 			address = address[1 : len(address)-1]
 		}
-		if ip, err := netip.ParseAddr(address); !hostName.MatchString(name) || address != renderer.HostGateway && (err != nil || ip.Zone() != "") {
+		if ip, err := netip.ParseAddr(address); !hostName.MatchString(name) || (address != renderer.HostGateway && (err != nil || ip.Zone() != "")) {
 			r.Refuse(at, "Invalid host", "%q is not a host name with an address. "+
 				"Write \"nas:192.0.2.7\", \"nas:2001:db8::7\" or \"server:host-gateway\".", text)
 			return

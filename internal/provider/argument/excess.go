@@ -52,7 +52,8 @@ type extent struct {
 }
 
 func (e *extent) add(argument string, size int) {
-	if e.size += size; size > e.largest {
+	e.size += size
+	if size > e.largest {
 		e.largest, e.argument = size, argument
 	}
 }

@@ -40,7 +40,10 @@ func (d *draft) refuse(name, format string, args ...any) {
 func readArguments(m *model) *draft {
 	d := &draft{}
 	s := &d.Settings
-	s.Name, s.Repository, s.Schedule, s.TimeZone = d.Name(m.Name), m.Repository.ValueString(), m.Schedule.ValueString(), m.TimeZone.ValueString()
+	s.Name = d.Name(m.Name)
+	s.Repository = m.Repository.ValueString()
+	s.Schedule = m.Schedule.ValueString()
+	s.TimeZone = m.TimeZone.ValueString()
 	if len(s.Name) > maxName {
 		d.Refuse(path.Root("name"), "Invalid name", "Name %q has %d characters. Use at most %d.", s.Name, len(s.Name), maxName)
 	}
@@ -51,10 +54,11 @@ func readArguments(m *model) *draft {
 		d.checkRepository(m)
 	}
 	d.PingURL = m.PingURL.ValueString()
-	if u, err := url.Parse(d.PingURL); argument.Written(m.PingURL) && (err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https") {
+	if u, err := url.Parse(d.PingURL); argument.Written(m.PingURL) && (err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https")) {
 		d.refuse("ping_url", "ping_url must be a URL that begins with http:// or https://.")
 	}
-	if d.App.Network, d.App.Profiles = m.Network.ValueString(), d.List("profiles", m.Profiles); !m.Image.IsNull() {
+	d.App.Network, d.App.Profiles = m.Network.ValueString(), d.List("profiles", m.Profiles)
+	if !m.Image.IsNull() {
 		d.App.Image, _ = d.Image(m.Image, types.StringNull())
 	}
 	if m.Profiles.IsNull() {
@@ -87,7 +91,8 @@ func (d *draft) readKeep(keep types.Map) {
 	d.Settings.Keep = map[string]int{}
 	for period, value := range keep.Elements() {
 		count, _ := value.(types.Int64)
-		if d.Settings.Keep[period] = int(count.ValueInt64()); !slices.Contains(periods, period) || !count.IsUnknown() && count.ValueInt64() < 1 {
+		d.Settings.Keep[period] = int(count.ValueInt64())
+		if !slices.Contains(periods, period) || (!count.IsUnknown() && count.ValueInt64() < 1) {
 			d.refuse("keep", "keep has %s = %s. Its keys are %s, and its numbers are at least 1.", period, count, strings.Join(periods, ", "))
 		}
 	}
@@ -106,7 +111,7 @@ func (d *draft) readVariables(m *model) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(secrets)) {
 		isFile := gopath.IsAbs(name) && gopath.Clean(name) == name && name != "/"
-		if !isFile && !variableName.MatchString(name) || slices.Contains(reserved, name) {
+		if (!isFile && !variableName.MatchString(name)) || slices.Contains(reserved, name) {
 			d.refuse("secrets_wo", "%q is neither the name of a variable nor an absolute path, or another argument sets it.", name)
 		}
 		if !secrets[name].IsUnknown() && (d.Secrets[name] == "" || strings.ContainsRune(d.Secrets[name], 0)) {

@@ -33,7 +33,8 @@ func (r *Record) Refresh(ctx context.Context, s Source, digest, fingerprint stri
 	if err == nil {
 		found, err = r.build(ctx, s, latest)
 	}
-	if r.Latest = found; err != nil {
+	r.Latest = found
+	if err != nil {
 		r.Latest = Build{}
 	}
 	if err == nil && digest == "" { // instances of earlier releases have no digest

@@ -30,7 +30,7 @@ type Build struct {
 }
 
 func (b Build) is(other Build) bool {
-	return b.Digest == other.Digest || b.Content != "" && b.Content == other.Content
+	return b.Digest == other.Digest || (b.Content != "" && b.Content == other.Content)
 }
 
 // Contains returns the database in the image; zero for none, and if that is unknown.

@@ -57,7 +57,7 @@ func (m *Mask) Variable(name, value string, private bool) {
 	for _, match := range inURL.FindAllStringSubmatch(value, -1) {
 		m.Variable(name+"_PASSWORD", match[1], false)
 	}
-	hides := len(value) >= minValue && secretName.MatchString(name) || len(value) >= minPart && private
+	hides := (len(value) >= minValue && secretName.MatchString(name)) || (len(value) >= minPart && private)
 	isPath := likePath.MatchString(value) && (pathName.MatchString(name) || !secretName.MatchString(name))
 	if hides && !isPath && !noSecret.MatchString(value) && !strings.Contains(m.Public, value) {
 		m.Secret(name, value)
@@ -118,7 +118,7 @@ func whole(text, value, name string) (all []span) {
 		return at >= 0 && at < len(text) && (unicode.IsLetter(rune(text[at])) || unicode.IsDigit(rune(text[at])))
 	}
 	for _, from := range places(text, value) {
-		if to := from + len(value); len(value) >= minLoose || !inWord(from-1) && !inWord(to) {
+		if to := from + len(value); len(value) >= minLoose || (!inWord(from-1) && !inWord(to)) {
 			all = append(all, span{from, to, name})
 		}
 	}

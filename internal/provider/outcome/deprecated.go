@@ -52,7 +52,9 @@ func (i *format0Instance) current() *storedInstance {
 	}
 	now := i.storedInstance
 	now.Suspended, now.Tags = i.Marked, i.Tags.storedTags
-	now.Tags.Replica, now.Tags.Spec, now.Tags.InPlace = i.Tags.Member, app.Format0Hash+i.Tags.Spec, app.Format0Hash+i.Tags.Hot
+	now.Tags.Replica = i.Tags.Member
+	now.Tags.Spec = app.Format0Hash + i.Tags.Spec
+	now.Tags.InPlace = app.Format0Hash + i.Tags.Hot
 	return &now
 }
 

@@ -21,7 +21,9 @@ func Downtime(noun string, p plan.Plan, estimate *preflight.Estimate) diag.Diagn
 	if p.Downtime == "" {
 		return nil
 	}
-	reason, duration, expected := "", p.Downtime, ""
+	reason := ""
+	duration := p.Downtime
+	expected := ""
 	if p.Reason != "" {
 		reason = " because " + p.Reason
 	}

@@ -51,7 +51,7 @@ func servicesValue(all map[string]entry) types.Map {
 // status returns the first problem of the service's replicas, if there is one.
 func (s *service) status() string {
 	replicas := replica.Observed(nil, s.seen, s.rendered)
-	if len(replicas) == 0 || s.record != nil && len(replicas) < s.record.Config.Replicas.Count {
+	if len(replicas) == 0 || (s.record != nil && len(replicas) < s.record.Config.Replicas.Count) {
 		return replica.Missing
 	}
 	status := replica.Running
@@ -72,7 +72,10 @@ func (all services) entries(project string) map[string]entry {
 	for name, s := range all {
 		var instance, address, digest, version string
 		if i := replica.First(s.seen); i != nil {
-			instance, address, digest, version = i.Name, i.IPv4, i.Tags.Digest, i.Tags.Version
+			instance = i.Name
+			address = i.IPv4
+			digest = i.Tags.Digest
+			version = i.Tags.Version
 		}
 		entries[s.Name] = entry{
 			"id": types.StringValue(project + "/" + name), "image": outcome.Text(s.Image), "digest": outcome.Text(cmp.Or(digest, s.Facts.Digest)),

@@ -15,7 +15,7 @@ func (c *change) protection() (next, prior workload.Protection) {
 	if next = c.Protection; c.state != nil {
 		prior = c.state.Protection
 	}
-	next.Plan(prior, c.restores() || c.stops() && c.project.Digest != c.state.Digest.ValueString())
+	next.Plan(prior, c.restores() || (c.stops() && c.project.Digest != c.state.Digest.ValueString()))
 	return next, prior
 }
 

@@ -106,7 +106,8 @@ func (c *change) pin(s *step) {
 		if other == nil || other.Image != s.want.App.Image || c.restores() {
 			continue
 		}
-		if s.want.Expected.Digest = other.Facts.Digest; replica.First(other.seen) != nil {
+		s.want.Expected.Digest = other.Facts.Digest
+		if replica.First(other.seen) != nil {
 			tags := replica.First(other.seen).Tags
 			s.want.Expected = plan.Expected{Fingerprint: tags.Image, Digest: tags.Digest}
 		}
@@ -117,7 +118,8 @@ func (c *change) pin(s *step) {
 func (c *change) decide(s *step) {
 	want := &s.want
 	want.Prior = plan.Prior{New: replica.First(s.seen()) == nil, App: s.seen(), RestorePoint: c.RestorePoint.ValueString()}
-	if want.RestorePoint = c.RestorePoint.ValueString(); c.applied() {
+	want.RestorePoint = c.RestorePoint.ValueString()
+	if c.applied() {
 		want.Prior.RestorePoint = c.state.RestorePoint.ValueString()
 	}
 	if s.before != nil {
@@ -154,7 +156,9 @@ func (s *step) describe() string {
 	}
 	from, to := s.before.Version, s.want.App.Version
 	if s.moved != nil {
-		from, to, keys = s.moved.Present.String(), s.moved.Latest.String(), append(keys, "the tag has moved")
+		from = s.moved.Present.String()
+		to = s.moved.Latest.String()
+		keys = append(keys, "the tag has moved")
 	}
 	text := "update in place"
 	if s.plan.Has(plan.Replace) {
@@ -227,10 +231,10 @@ func (c *change) entry(s *step, prior entry) entry {
 		}
 	}
 	starts := s.plan.Has(plan.Start) || c.stopsService(s) || prior == nil
-	if s.plan.Has(plan.Start) || starts && s.service.Ends != "" {
+	if s.plan.Has(plan.Start) || (starts && s.service.Ends != "") {
 		e["address"], e["status"] = unknown, unknown
 	}
-	if s.service.Ends == "" || !starts && !s.want.Ended {
+	if s.service.Ends == "" || (!starts && !s.want.Ended) {
 		e["status"] = types.StringValue(replica.Running)
 	}
 	return e

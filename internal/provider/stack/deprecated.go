@@ -34,7 +34,7 @@ func (d *draft) asBefore(state *model, known memory) *change {
 		former.project, waiting = former.project.WithoutOptions()
 		former.withoutOptions = true
 	}
-	if state == nil || former.project == d.project || former.withoutOptions && d.input.Subnet.IsValid() {
+	if state == nil || former.project == d.project || (former.withoutOptions && d.input.Subnet.IsValid()) {
 		return nil
 	}
 	c := planSteps(&former, state, known)
@@ -107,7 +107,7 @@ func (l *live) findMovedFiles(ctx context.Context) {
 	l.moved = map[string]*movedFile{}
 	for _, s := range l.steps {
 		now := l.now[s.want.App.Name]
-		if now == nil || now.record == nil || replica.First(now.seen) == nil || !s.removed() && !s.plan.Has(plan.Replace) {
+		if now == nil || now.record == nil || replica.First(now.seen) == nil || (!s.removed() && !s.plan.Has(plan.Replace)) {
 			continue
 		}
 		before := now.record.Config.load().App
@@ -137,7 +137,8 @@ func (l *live) move(s *step, v renderer.Volume, found *incus.FoundFile, pushed s
 	l.moved[name] = m
 	changed := func(f *incus.FoundFile, digest string) bool { return f == nil || !volume.Untouched(*f, digest) }
 	if len(m.targets) > 0 && (!changed(found, pushed) || changed(m.found, m.copied[renderer.OnlyFile])) {
-		if m.targets[self] = renderer.OnlyFile + "." + self; changed(found, pushed) && (found == nil || m.found == nil || *found != *m.found) {
+		m.targets[self] = renderer.OnlyFile + "." + self
+		if changed(found, pushed) && (found == nil || m.found == nil || *found != *m.found) {
 			l.warn(volume.FileReplaced, "from now on, the services share %s. The version of service %s becomes the file %s of volume %s.",
 				v.Path, s.name, m.targets[self], name)
 		}
@@ -146,7 +147,9 @@ func (l *live) move(s *step, v renderer.Volume, found *incus.FoundFile, pushed s
 	for other := range m.targets {
 		m.targets[other] = renderer.OnlyFile + "." + other
 	}
-	m.targets[self], m.found, m.copied = renderer.OnlyFile, found, map[string]string{}
+	m.targets[self] = renderer.OnlyFile
+	m.found = found
+	m.copied = map[string]string{}
 	if pushed != "" {
 		m.copied[renderer.OnlyFile] = pushed
 	}
@@ -182,7 +185,8 @@ func pushedDigests(s *step, now *service, before renderer.App, found map[string]
 	for _, f := range before.Files {
 		digests := []string{local[f.Path]}
 		if present := found[f.Path]; present != nil {
-			if f.Content = present.Content; f.Digest() != local[f.Path] && len(guesses) < 1<<maxDoubts {
+			f.Content = present.Content
+			if f.Digest() != local[f.Path] && len(guesses) < 1<<maxDoubts {
 				digests = append(digests, f.Digest())
 			}
 		}

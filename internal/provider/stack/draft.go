@@ -71,10 +71,12 @@ func readArguments(ctx context.Context, m *model) *draft {
 	if len(d.input.Name) > compose.MaxStackName {
 		d.Refuse(path.Root("name"), "Invalid name", "Name %q has %d characters. Use at most %d.", d.input.Name, len(d.input.Name), compose.MaxStackName)
 	}
-	if d.profiles = d.List("profiles", m.Profiles); m.Profiles.IsNull() {
+	d.profiles = d.List("profiles", m.Profiles)
+	if m.Profiles.IsNull() {
 		d.profiles = []string{"default"}
 	}
-	if d.listen = d.Text("listen_address", m.ListenAddress); d.listen != "" {
+	d.listen = d.Text("listen_address", m.ListenAddress)
+	if d.listen != "" {
 		if ip, err := netip.ParseAddr(d.listen); err != nil || !ip.Is4() || !ip.IsGlobalUnicast() {
 			d.Refuse(path.Root("listen_address"), "Invalid listen address", "%q is not an IPv4 address that clients can reach, such as 203.0.113.7.", d.listen)
 		}
@@ -160,7 +162,8 @@ const invalidProject = "Invalid Compose project"
 func (d *draft) load(ctx context.Context, n network.Network) (diags diag.Diagnostics) {
 	var err error
 	d.network, d.input.Root = n, "." // Terraform starts providers in the folder of the configuration
-	if d.project, err = compose.Load(ctx, d.input); err == nil {
+	d.project, err = compose.Load(ctx, d.input)
+	if err == nil {
 		err = d.checkOverlay()
 	}
 	d.former = func() *compose.Project {
@@ -213,7 +216,9 @@ func (d *draft) desired(s compose.Service, image compose.Image) (plan.DesiredSta
 	}
 	d.attach(s, &a)
 	a.Backup = d.backup.Backup
-	a.Version, a.Profiles, a.StoragePool = cmp.Or(o.version, a.Version), d.profiles, d.StoragePool.ValueString()
+	a.Version = cmp.Or(o.version, a.Version)
+	a.Profiles = d.profiles
+	a.StoragePool = d.StoragePool.ValueString()
 	if renderer.HasPlaceholder(fmt.Sprint(a.Environment, a.Container, a.Files)) {
 		a.SecretsVersion = fmt.Sprint(d.SecretsVersion.ValueInt64())
 	}
@@ -225,7 +230,8 @@ func (d *draft) desired(s compose.Service, image compose.Image) (plan.DesiredSta
 	if want.Health == (plan.HealthChecks{}) {
 		_, want.Health = defaultChecks()
 	}
-	if want.App.HealthTimeoutSet = o.hasTimeout || s.CheckTimeout > 0; !o.hasTimeout {
+	want.App.HealthTimeoutSet = o.hasTimeout || s.CheckTimeout > 0
+	if !o.hasTimeout {
 		want.Health.Timeout = cmp.Or(s.CheckTimeout, want.Health.Timeout)
 	}
 	if workload.WrittenDeadline(d.model.Rollout) == 0 {

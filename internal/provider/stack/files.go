@@ -60,7 +60,9 @@ func (l *live) placeVolumes(ctx context.Context, a *renderer.App, next *record) 
 		if moves {
 			copied, own.Adopts = moved.copied, moved.targets[a.Name]
 		}
-		own.Pool, own.Copied, own.Chmod = cmp.Or(l.volumes[name].Pool, own.Pool), map[string]string{}, l.changedModes(own)
+		own.Chmod = l.changedModes(own)
+		own.Pool = cmp.Or(l.volumes[name].Pool, own.Pool)
+		own.Copied = map[string]string{}
 		if l.volumes[name].Config[app.KeyImported] != "" && copied == nil && len(own.Files) > 0 {
 			copied, own.Modes = next.Copied[name], nil // they may be the outdated source of the import
 			l.warn(volume.FileKept, "volume %s was imported, so it gets a file of its folder only when you next edit that file.", name)
@@ -90,7 +92,7 @@ func (l *live) changedModes(v renderer.CommonVolume) (paths []string) {
 	}
 	fresh := l.volumes[v.Name()].Config[incus.LastIDMapKey] == ""
 	for name, mode := range v.Modes {
-		if mode.Private() != slices.Contains(before, name) || name == "/" && fresh {
+		if mode.Private() != slices.Contains(before, name) || (name == "/" && fresh) {
 			paths = append(paths, name)
 		}
 	}

@@ -18,7 +18,8 @@ func (d *draft) readNetwork() {
 	d.input.Overlay = !d.Uplink.IsNull()
 	if text := d.Text("subnet", d.Subnet); text != "" {
 		var err error
-		if d.input.Subnet, err = compose.ParseSubnet(text); err != nil {
+		d.input.Subnet, err = compose.ParseSubnet(text)
+		if err != nil {
 			d.Refuse(path.Root("subnet"), "Invalid subnet", "%s.", err)
 		}
 	}
@@ -70,13 +71,14 @@ func (c *change) assignBridges() {
 
 // attach puts the App of a service on its bridge.
 func (d *draft) attach(s compose.Service, a *renderer.App) {
-	if a.Network = d.network.On(d.bridges[a.Name]).Name(); s.Segment.Address.IsValid() {
+	a.Network = d.network.On(d.bridges[a.Name]).Name()
+	if s.Segment.Address.IsValid() {
 		a.Devices["eth0"] = map[string]string{"type": "nic", "name": "eth0", "network": a.Network, "ipv4.address": s.Segment.Address.String()}
 	}
 }
 
 func (d *draft) access(at compose.Segment) network.Access {
-	exact := at.Address.IsValid() || at.Index == 0 && d.input.Subnet.IsValid()
+	exact := at.Address.IsValid() || (at.Index == 0 && d.input.Subnet.IsValid())
 	return network.Access{Networks: at.Networks, Internal: at.Internal, Address: at.Address, Exact: exact}
 }
 

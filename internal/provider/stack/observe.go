@@ -79,7 +79,8 @@ func observe(ctx context.Context, e *rollout.Engine, stack string, prior service
 // complete reads the record of a service, and finds its drift and whether it has ended.
 func (s *service) complete(ctx context.Context, e *rollout.Engine) (err error) {
 	first := replica.First(s.seen)
-	if s.record, err = parseRecord(s.seen.Arguments()); err != nil || first == nil {
+	s.record, err = parseRecord(s.seen.Arguments())
+	if err != nil || first == nil {
 		return err
 	}
 	if s.record != nil {

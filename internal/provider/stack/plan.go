@@ -91,11 +91,18 @@ func (m *model) leaveUnknown(fresh bool) {
 	if fresh {
 		m.ID = types.StringUnknown()
 	}
-	if m.Network, m.Drill, m.Sandbox = types.StringUnknown(), types.StringNull(), types.StringNull(); !m.Backup.IsNull() {
+	m.Network = types.StringUnknown()
+	m.Drill = types.StringNull()
+	m.Sandbox = types.StringNull()
+	if !m.Backup.IsNull() {
 		m.Drill = types.StringUnknown()
 	}
-	m.Digest, m.NetworkStatus, m.Services = types.StringUnknown(), types.StringUnknown(), types.MapUnknown(serviceType)
-	m.Endpoints, m.RestorePoints, m.RolloutPlan = types.ListUnknown(types.StringType), types.ListUnknown(types.StringType), types.ObjectUnknown(planType)
+	m.Digest = types.StringUnknown()
+	m.NetworkStatus = types.StringUnknown()
+	m.Services = types.MapUnknown(serviceType)
+	m.Endpoints = types.ListUnknown(types.StringType)
+	m.RestorePoints = types.ListUnknown(types.StringType)
+	m.RolloutPlan = types.ObjectUnknown(planType)
 }
 
 // refusal returns the diagnostic for an error of live.read.
@@ -165,7 +172,9 @@ func (l *live) problems(ctx context.Context) ([]inventory.Problem, error) {
 			return nil, err
 		}
 		if l.lacksBridge(want.App) { // without the stack's network, the engine would check nothing else
-			want.App.Network, want.Endpoint, fresh = "", nil, true
+			want.App.Network = ""
+			want.Endpoint = nil
+			fresh = true
 			delete(want.App.Devices, "eth0")
 		}
 		if len(l.unread) > 0 {
@@ -190,7 +199,7 @@ func (l *live) problems(ctx context.Context) ([]inventory.Problem, error) {
 		all = append(all, more...)
 	}
 	return slices.DeleteFunc(all, func(p inventory.Problem) bool { // the stack says these things itself, and brings its own network
-		return p.OfImage || p.Notice == volume.Kept || fresh && errors.Is(p.Err, publish.ErrNoNetwork)
+		return p.OfImage || p.Notice == volume.Kept || (fresh && errors.Is(p.Err, publish.ErrNoNetwork))
 	}), err
 }
 

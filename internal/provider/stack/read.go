@@ -79,7 +79,9 @@ func (r *Resource) refresh(ctx context.Context, e *rollout.Engine, m *model, kno
 	if !matches {
 		m.NetworkStatus = types.StringValue(replica.Drifted)
 	}
-	m.Services, m.Endpoints, m.RestorePoints = servicesValue(all.entries(r.Connection.Project)), sortedTexts(endpoints), outcome.Texts(points)
+	m.Services = servicesValue(all.entries(r.Connection.Project))
+	m.Endpoints = sortedTexts(endpoints)
+	m.RestorePoints = outcome.Texts(points)
 	return nil
 }
 

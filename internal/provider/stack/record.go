@@ -72,7 +72,9 @@ func newRecord(d *draft, s compose.Service, order int, facts compose.Image, want
 		Aliases: slices.Concat(s.Aliases, s.Containers),
 		Summary: summary{Name: s.Name, Order: order, Image: want.App.Image, Version: want.App.Version, Facts: facts, Keys: shortDigests(s.Keys)},
 	}
-	r.Summary.Secrets, r.Summary.Named, r.Summary.Options = want.App.SecretsVersion, map[string]string{}, !d.withoutOptions
+	r.Summary.Secrets = want.App.SecretsVersion
+	r.Summary.Named = map[string]string{}
+	r.Summary.Options = !d.withoutOptions
 	r.Env, r.Private = d.project.Env.Sets, map[string][]string{}
 	r.Summary.Bridge, r.Access = d.bridges[want.App.Name], d.access(s.Segment)
 	for _, other := range d.project.Services {

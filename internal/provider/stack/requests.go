@@ -47,7 +47,8 @@ func (l *live) read(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if l.now, err = observe(ctx, l.engine, l.input.Name, nil); err != nil {
+	l.now, err = observe(ctx, l.engine, l.input.Name, nil)
+	if err != nil {
 		return err
 	}
 	unfinished := func(s *service) bool { return s.seen.Unfinished() }
@@ -62,7 +63,8 @@ func (l *live) read(ctx context.Context) (err error) {
 	for _, s := range l.storage {
 		pools = append(pools, s.pool)
 	}
-	if l.volumes, err = deploy.Volumes(ctx, l.engine, l.input.Name, pools); err != nil {
+	l.volumes, err = deploy.Volumes(ctx, l.engine, l.input.Name, pools)
+	if err != nil {
 		return err
 	}
 	if server.Environment.ServerClustered {
@@ -142,7 +144,8 @@ func (l *live) add(ctx context.Context, order int, s *step, architectures []stri
 		l.unread = append(l.unread, fmt.Errorf("service %q: could not read the configuration of image %q: %w", s.name, want.App.Image, err))
 	}
 	var gate string
-	if want.DesiredState, gate = l.desired(*s.service, facts); s.plan.Has(plan.Create, plan.Replace) && facts.Digest != "" {
+	want.DesiredState, gate = l.desired(*s.service, facts)
+	if s.plan.Has(plan.Create, plan.Replace) && facts.Digest != "" {
 		l.gates = append(l.gates, fmt.Sprintf("%s is healthy if %s.", s.name, gate))
 	}
 	if err := l.checkVersion(s, want.App, facts); err != nil {
@@ -154,7 +157,9 @@ func (l *live) add(ctx context.Context, order int, s *step, architectures []stri
 	}
 	record := newRecord(l.draft, *s.service, order, facts, want.DesiredState)
 	record.Arguments, want.RestorePoint = l.arguments, s.want.RestorePoint
-	want.Arguments, want.Ended, want.Prior.New = record.text(), now.Ended, replica.First(now.seen) == nil
+	want.Arguments = record.text()
+	want.Ended = now.Ended
+	want.Prior.New = replica.First(now.seen) == nil
 	if err := l.placeVolumes(ctx, &want.App, record); err != nil {
 		return err
 	}
@@ -217,7 +222,12 @@ func (l *live) addRemoved(ctx context.Context) error {
 			want.App = l.withFormerSecrets(want.App)
 			want.Prior.Config = new(want.DesiredState)
 		}
-		want.Replicas, want.App.Replicas, want.Rollout, want.Endpoint, want.App.Ports, want.App.Upstreams = app.Replicas{}, 0, l.policy, nil, nil, nil
+		want.Replicas = app.Replicas{}
+		want.App.Replicas = 0
+		want.Rollout = l.policy
+		want.Endpoint = nil
+		want.App.Ports = nil
+		want.App.Upstreams = nil
 		at := slices.IndexFunc(l.stack.Services, func(other plan.Request) bool {
 			return other.Prior.Config != nil && slices.Contains(other.Prior.Config.App.Named(), name)
 		})

@@ -11,7 +11,8 @@ import (
 )
 
 func (l *live) withSecrets(a renderer.App) renderer.App {
-	if a.Variables = l.secrets; a.Health != nil && a.Health.Exec != nil {
+	a.Variables = l.secrets
+	if a.Health != nil && a.Health.Exec != nil {
 		probe := *a.Health.Exec
 		probe.Command, probe.Shown = a.Reveal(probe.Command...), "healthcheck" // a value from .env may be a password too
 		a.Health = &renderer.Health{Exec: &probe}
@@ -21,13 +22,14 @@ func (l *live) withSecrets(a renderer.App) renderer.App {
 
 // withFormerSecrets is withSecrets for an instance that exists. Its check can't run if it needs a secret that has changed since.
 func (l *live) withFormerSecrets(a renderer.App) renderer.App {
-	if a.Variables = l.secrets; a.Health == nil || a.Health.Exec == nil {
+	a.Variables = l.secrets
+	if a.Health == nil || a.Health.Exec == nil {
 		return a
 	}
 	probe := a.Health.Exec
 	command, rotated := strings.Join(probe.Command, " "), a.SecretsVersion != "" && a.SecretsVersion != fmt.Sprint(l.SecretsVersion.ValueInt64())
 	switch {
-	case !renderer.HasPlaceholder(command) || !rotated && !renderer.HasPlaceholder(a.Reveal(command)[0]):
+	case !renderer.HasPlaceholder(command) || (!rotated && !renderer.HasPlaceholder(a.Reveal(command)[0])):
 	case probe.Listens != 0:
 		a.Health = &renderer.Health{TCP: &renderer.TCPProbe{Port: probe.Listens}}
 	default:

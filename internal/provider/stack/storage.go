@@ -65,7 +65,8 @@ func (d *draft) readStorage(ctx context.Context) {
 		if other, twice := d.storage[key]; twice {
 			d.Refuse(at, "Invalid volume", "%q and %q are the same volume. Remove one of the two.", other.written, name)
 		}
-		if d.storage[key] = s; s.from == "" {
+		d.storage[key] = s
+		if s.from == "" {
 			continue
 		}
 		if !deploy.IsArchive(s.from) && (!path.IsAbs(s.from) || path.Clean(s.from) == "/") {

@@ -57,7 +57,7 @@ func (k volumeKeys) keyOf(v renderer.CommonVolume, project *compose.Project) str
 	}
 	// 4a513180 has ignored names. A volume of that time gives way neither to one that stays mounted, nor to one that the stack has left.
 	unnamed := k.exists[v.Name()] && !slices.Contains(slices.Collect(maps.Values(k.named)), v.Name())
-	apart := unnamed && (project.Mounts(name) || k.kept[name] && !k.kept[v.Name()])
+	apart := unnamed && (project.Mounts(name) || (k.kept[name] && !k.kept[v.Name()]))
 	if v.Named == "" || !k.exists[name] || apart {
 		return v.Key
 	}

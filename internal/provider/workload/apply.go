@@ -152,7 +152,8 @@ func (r *Resource) apply(ctx, bounded context.Context, d *Draft, tag *follow.Rec
 	}
 	job.Pin(&d.Want)
 	result, err := job.Rehearsing().Apply(secrets.In(bounded), d.Want)
-	if result.Warnings = append(warnings, result.Warnings...); err == nil {
+	result.Warnings = append(warnings, result.Warnings...)
+	if err == nil {
 		result.Warnings = append(result.Warnings, job.Finish(ctx)...)
 	}
 	noteRollback(ctx, tag, d, result, err)

@@ -77,7 +77,8 @@ func (r *Base) RefreshProtection(ctx context.Context, name string, p *Protection
 		p.Drill, warnings = outcome.Text(policy.DrillState(agents, project, name, e.Clock.Now())), agents.Warnings(name, e.Clock.Now())
 	}
 	running := project.Where(func(raw incus.Instance) bool { return strings.HasPrefix(raw.Name, sandbox.Name(name)) })
-	if p.Sandbox = types.StringNull(); (rehearses(rolloutArgument) || policy.DrillEvery > 0 || len(running) > 0) && sandbox.Exists(ctx, e, name) {
+	p.Sandbox = types.StringNull()
+	if (rehearses(rolloutArgument) || policy.DrillEvery > 0 || len(running) > 0) && sandbox.Exists(ctx, e, name) {
 		p.Sandbox = types.StringValue(sandbox.Name(name))
 		warnings = append(warnings, plan.Warning{Title: "Sandbox is left", Text: fmt.Sprintf("%s belongs to an apply that is running or was killed. "+
 			"The next apply deletes it, and thaws what it has frozen.", sandbox.Name(name))})
@@ -90,7 +91,7 @@ func CheckProtection(ctx context.Context, j *recovery.Job, apps ...rollout.Plann
 	all, err := j.Check(ctx)
 	now := rollout.Rehearses(apps...)
 	before := apps[0].Want.Prior.Config
-	if err == nil && (now || apps[0].Want.Rollout.Rehearse && (before == nil || !before.Rollout.Rehearse)) {
+	if err == nil && (now || (apps[0].Want.Rollout.Rehearse && (before == nil || !before.Rollout.Rehearse))) {
 		var more []inventory.Problem
 		more, err = j.CheckRehearsal(ctx)
 		all = append(all, more...)

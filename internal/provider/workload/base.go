@@ -161,7 +161,7 @@ func Applied(config tfsdk.Config, next tfsdk.Plan) tfsdk.Config {
 		return config // impossible: both are objects
 	}
 	for name, attribute := range config.Schema.GetAttributes() {
-		if value := written[name]; attribute.IsWriteOnly() || attribute.IsComputed() && value.IsNull() {
+		if value := written[name]; attribute.IsWriteOnly() || (attribute.IsComputed() && value.IsNull()) {
 			planned[name] = value
 		}
 	}

@@ -79,7 +79,8 @@ func (r *Resource) refreshTag(ctx context.Context, from outcome.Private, to outc
 // expectDigest makes the rollout replace all instances that don't run a digest. There is one exception: if a build was rolled back after
 // some replicas got it, and the workload has data, each replica keeps its build.
 func (d *Draft) expectDigest(record follow.Record, digest string) {
-	if d.Want.Expected.Digest = digest; record.Rejects(digest) && d.hasData(&record) {
+	d.Want.Expected.Digest = digest
+	if record.Rejects(digest) && d.hasData(&record) {
 		d.Want.Expected.Digest = ""
 	}
 }

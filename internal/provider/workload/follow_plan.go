@@ -51,7 +51,9 @@ func (p *Planning) decideImage(c *Common) {
 
 // presentBuild returns the build of a followed tag that the workload runs. It has no digest if that is unknown, as for a new name.
 func (p *Planning) presentBuild() follow.Build {
-	d, record, state := p.Draft, &p.tag.record, p.State.Shared()
+	d := p.Draft
+	record := &p.tag.record
+	state := p.State.Shared()
 	if !d.Want.FollowTag || p.New() {
 		return follow.Build{}
 	}
@@ -92,7 +94,8 @@ func (p *Planning) followTag(present follow.Build) bool {
 	}
 	// A workload without instances gets its present build first, so that the update has something to roll back to.
 	if p.Replaces() {
-		if p.tag.held = update.Objection(); p.tag.held == "" {
+		p.tag.held = update.Objection()
+		if p.tag.held == "" {
 			p.tag.update = &update
 			return true
 		}

@@ -154,14 +154,17 @@ func (p *Planning) fill(next Model) {
 		c.Class = types.StringValue(class.String())
 	}
 	c.Version = p.version()
-	c.ImageFingerprint, c.ImageDigest, c.ImageVersion = types.StringUnknown(), types.StringNull(), types.StringNull()
+	c.ImageFingerprint = types.StringUnknown()
+	c.ImageDigest = types.StringNull()
+	c.ImageVersion = types.StringNull()
 	if w.FollowTag || !d.Known("follow_tag") {
 		c.ImageDigest, c.ImageVersion = types.StringUnknown(), types.StringUnknown()
 	}
 	c.RolloutPlan = types.ObjectUnknown(outcome.PlanType.AttrTypes)
 	next.SetReplicas(nil)
 	p.kind.Fill(next, p)
-	if w.Prior.New = p.New(); !p.New() {
+	w.Prior.New = p.New()
+	if !p.New() {
 		d.follow(p.State, p.Before, p.seen)
 	}
 	if p.rendered = d.Render(); p.rendered == nil {
@@ -178,7 +181,8 @@ func (p *Planning) fill(next Model) {
 func (p *Planning) planDrill(next *Common) {
 	prior := p.State.Shared()
 	next.Plan(prior.Protection, p.Replaces() && (p.Plan.RestorePoint != "" || p.Plan.Strategy == plan.MajorUpgrade || !next.Image.Equal(prior.Image)))
-	if p.backup = next.Protection; p.Plan == nil && !next.Drill.IsNull() {
+	p.backup = next.Protection
+	if p.Plan == nil && !next.Drill.IsNull() {
 		next.Drill = types.StringUnknown()
 	}
 }

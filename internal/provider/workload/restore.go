@@ -20,7 +20,7 @@ func restorePointAttribute() schema.Attribute {
 // warnOfIdleRestorePoint warns if restore_point is only recorded, because the workload is created or was just imported.
 func (p *Planning) warnOfIdleRestorePoint() (diags diag.Diagnostics) {
 	want := p.Draft.Want
-	if want.RestorePoint == "" || !p.New() && (want.RestorePoint == p.Before.Want.RestorePoint || want.RestorePoint != want.Prior.RestorePoint) {
+	if want.RestorePoint == "" || (!p.New() && (want.RestorePoint == p.Before.Want.RestorePoint || want.RestorePoint != want.Prior.RestorePoint)) {
 		return nil
 	}
 	diags.AddAttributeWarning(path.Root("restore_point"), "Argument has no effect", fmt.Sprintf("%s %q: restore_point is only recorded by a "+

@@ -47,7 +47,7 @@ func (t Takeover) Remember(ctx context.Context, to outcome.PrivateSetter) diag.D
 // madeFrom reports whether an image reference may refer to the instance's image. If the image was deleted, it accepts any reference.
 func (t Takeover) madeFrom(reference string, c *connection.Connection) bool {
 	same := func(name string) bool {
-		return name == reference || c != nil && plan.SameImage(name, reference, c.Remotes)
+		return name == reference || (c != nil && plan.SameImage(name, reference, c.Remotes))
 	}
 	if len(t.Images) == 0 || slices.ContainsFunc(t.Images, same) {
 		return true

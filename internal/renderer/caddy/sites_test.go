@@ -47,7 +47,9 @@ func TestSitesFollowTheConfiguration(t *testing.T) {
 }
 
 func TestAddressIsWrittenBeforeAReloadThatIsNotForced(t *testing.T) {
-	a, m, docs := site(t, ":81"), renderertest.NewMachine(t), fields{"upstream": "docs", "port": int64(80)}
+	a := site(t, ":81")
+	m := renderertest.NewMachine(t)
+	docs := fields{"upstream": "docs", "port": int64(80)}
 	withUpstreams(&a)
 	a.Params["sites"] = fields{"a.test": docs, "b.test": docs}
 	var seen string

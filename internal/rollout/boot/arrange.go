@@ -32,7 +32,7 @@ func Arrange(ctx context.Context, server Incus, name string, former []string) (i
 	for _, other := range g.related(append([]string{name}, former...)) {
 		a, foreign := g[other], other != name
 		for _, raw := range a.instances {
-			if foreign && a.changing || maps.Equal(g.keys(a, raw), inventory.OrderOf(raw.Config)) {
+			if (foreign && a.changing) || maps.Equal(g.keys(a, raw), inventory.OrderOf(raw.Config)) {
 				continue
 			}
 			project = inventory.Project{}
@@ -49,7 +49,7 @@ func (g graph) write(ctx context.Context, server Incus, a *node, listed *incus.I
 	const tries = 3
 	for try := 1; ; try++ {
 		raw, etag, err := server.GetInstance(ctx, listed.Name)
-		if errors.Is(err, incus.ErrNotFound) || err == nil && (foreign && !raw.Running() || !sameGeneration(raw, listed)) {
+		if errors.Is(err, incus.ErrNotFound) || (err == nil && ((foreign && !raw.Running()) || !sameGeneration(raw, listed))) {
 			return nil
 		}
 		if err != nil {

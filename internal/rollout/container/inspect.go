@@ -93,7 +93,8 @@ func readContents(ctx context.Context, instances *instance.Client, name string) 
 	defer files.Close()
 	var found contents
 	for path, into := range map[string]*string{"/etc/passwd": &found.passwd, "/etc/group": &found.group} {
-		if *into, err = files.Read(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		*into, err = files.Read(path)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return found, fmt.Errorf("could not read %s: %w", path, err)
 		}
 	}

@@ -65,7 +65,7 @@ func (s *Setup) settings(spec renderer.Spec) launcher.Settings {
 	c := spec.Container
 	l := launcher.Settings{Command: s.arguments(spec), Variables: map[string]string{}, Options: c.Options}
 	s.derive(spec, &l)
-	l.Stdin = l.Stdin || !s.App.LikeDocker && len(l.Command) == 1 && slices.Contains(shells, path.Base(l.Command[0]))
+	l.Stdin = l.Stdin || (!s.App.LikeDocker && len(l.Command) == 1 && slices.Contains(shells, path.Base(l.Command[0])))
 	for name, value := range variables(spec) {
 		if !incusPasses(value) {
 			l.Variables[name] = value

@@ -61,10 +61,12 @@ func Prepare(ctx context.Context, server Incus, instances *instance.Client, q Re
 		s.specs = append(s.specs, q.Plan.Rendered[t.Replica.Key].Spec)
 	}
 	var err error
-	if s.networks, err = readNetworks(ctx, server, devicesOf(q.Site, s.specs...)); err != nil {
+	s.networks, err = readNetworks(ctx, server, devicesOf(q.Site, s.specs...))
+	if err != nil {
 		return nil, err
 	}
-	if s.process, err = readProcess(ctx, server, q.Image); err != nil {
+	s.process, err = readProcess(ctx, server, q.Image)
+	if err != nil {
 		instances.Log(ctx, "could not read the configuration of the image from the server", map[string]any{"error": err.Error()})
 	}
 	for _, spec := range s.specs {

@@ -81,11 +81,19 @@ type Subject struct {
 
 // Reset clears the observed state of an instance after it has been stopped.
 func (s *Subject) Reset() {
-	s.Seen, s.Started, s.answered, s.setup, s.process = nil, false, false, setup{}, process{}
+	s.Seen = nil
+	s.Started = false
+	s.answered = false
+	s.setup = setup{}
+	s.process = process{}
 }
 
 // Restarted forgets the process that has exited.
-func (s *Subject) Restarted() { s.Seen, s.stoppedSince, s.process = nil, time.Time{}, process{} }
+func (s *Subject) Restarted() {
+	s.Seen = nil
+	s.stoppedSince = time.Time{}
+	s.process = process{}
+}
 
 // Target returns the instance's name and addresses, for the health check of its App type.
 func (s *Subject) Target() renderer.Target {
@@ -189,7 +197,7 @@ func (c *Checker) check(ctx context.Context, s *Subject, a renderer.App) error {
 	unhealthy := errors.New("cloud-init is still running")
 	if onlyRuns || !c.settingUp(ctx, s) {
 		unhealthy = Probe(ctx, c.Look, c.Type, a, s.Seen, c.Timeout)
-		s.setup.done = s.setup.done || unhealthy == nil && !unchecked(c.Type, a, s.Seen)
+		s.setup.done = s.setup.done || (unhealthy == nil && !unchecked(c.Type, a, s.Seen))
 	}
 	if unhealthy == nil && c.Listen != "" && s.Seen.AddressFor(c.Listen) == "" {
 		unhealthy = fmt.Errorf("the instance needs an address of the same IP version as the endpoint %s, but has none yet", c.Listen)

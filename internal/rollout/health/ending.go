@@ -11,7 +11,7 @@ import (
 
 // mayEnd reports whether the instance may have app.KeyEnds.
 func (s *Subject) mayEnd() bool {
-	return s.App.Config[app.KeyEnds] != "" || s.Previous != nil && s.Previous.Config[app.KeyEnds] != ""
+	return s.App.Config[app.KeyEnds] != "" || (s.Previous != nil && s.Previous.Config[app.KeyEnds] != "")
 }
 
 // ending checks an instance whose main process may end. decided is false if the ordinary check applies.
@@ -23,7 +23,7 @@ func (c *Checker) ending(ctx context.Context, s *Subject) (decided bool, unhealt
 	switch {
 	case err != nil:
 		return true, fmt.Errorf("could not read instance %s: %w", s.Name, err)
-	case i == nil || i.Config[app.KeyEnds] == "" || s.Run != "" && i.Config[app.KeyRun] != s.Run:
+	case i == nil || i.Config[app.KeyEnds] == "" || (s.Run != "" && i.Config[app.KeyRun] != s.Run):
 		return false, nil
 	case i.Running && i.Config[app.KeyEnds] == app.MustEnd:
 		s.Seen = i

@@ -86,7 +86,7 @@ func ImagePorts(kind renderer.Renderer, a renderer.App, i *inventory.Instance) [
 
 // unchecked reports whether neither the App nor the instance's image has a health check.
 func unchecked(kind renderer.Renderer, a renderer.App, i *inventory.Instance) bool {
-	return excused(kind, a, i) || usesImage(kind, a) && checkOfInstance(kind, a, i).health() == nil
+	return excused(kind, a, i) || (usesImage(kind, a) && checkOfInstance(kind, a, i).health() == nil)
 }
 
 // Probe runs the health check of a running instance once: the user's, else that of the App type or of the instance's image.

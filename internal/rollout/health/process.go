@@ -63,12 +63,14 @@ func (c *Checker) sameProcess(ctx context.Context, s *Subject, passed bool) erro
 		return nil
 	}
 	raw, _, err := c.Instances.GetInstance(ctx, s.Name)
-	if err != nil || s.Run != "" && raw.Config[app.KeyRun] != s.Run {
+	if err != nil || (s.Run != "" && raw.Config[app.KeyRun] != s.Run) {
 		return nil // the next check compares again, and See reports an instance that is gone or taken
 	}
 	switch {
 	case p.started.IsZero():
-		if p.started, s.answered = raw.LastUsedAt, true; !p.firstSeen.IsZero() {
+		p.started = raw.LastUsedAt
+		s.answered = true
+		if !p.firstSeen.IsZero() {
 			p.startup = c.Reader.Clock.Now().Sub(p.firstSeen)
 		}
 		return nil
@@ -86,7 +88,7 @@ func (c *Checker) sameProcess(ctx context.Context, s *Subject, passed bool) erro
 // StillRuns returns an error if an instance has stopped or restarted since it first passed a check.
 func (c *Checker) StillRuns(ctx context.Context, s *Subject) error {
 	raw, _, err := c.Instances.GetInstance(ctx, s.Name)
-	if err != nil || s.process.started.IsZero() || raw.Running() && s.process.started.Equal(raw.LastUsedAt) {
+	if err != nil || s.process.started.IsZero() || (raw.Running() && s.process.started.Equal(raw.LastUsedAt)) {
 		return nil // a failed request proves nothing about an instance that has passed all its checks
 	}
 	if raw.Config[app.KeyEnds] != "" && c.exitStatus(ctx, s.Name) == nil {

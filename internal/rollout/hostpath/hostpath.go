@@ -84,13 +84,15 @@ func (c Container) arrange(name string, found toolbox.Path) error {
 			if c.covers(written["path"], at) {
 				continue
 			}
-			changes["source"], changes["path"], changes["shift"] = source, at, shift(f)
+			changes["source"] = source
+			changes["path"] = at
+			changes["shift"] = shift(f)
 			c.addPart(name, inventory.Patched(written, changes))
 		}
 		why := fmt.Sprintf("Incus can't mount this file system (%s) with its owners here", f.Kind)
 		switch {
 		case f.Maps || privileged || c.Config["raw.idmap"] != "":
-		case n == 0 && (f.Denied == launcher.Unreadable || f.Denied != "" && !readOnly):
+		case n == 0 && (f.Denied == launcher.Unreadable || (f.Denied != "" && !readOnly)):
 			return fmt.Errorf("it would be %s, because %s. %s", f.Denied, why, c.advice())
 		default:
 			c.Warn("Owners are not mapped", "%s: %s. Its files seem to belong to user 65534, and the service has the rights of any other user. %s",

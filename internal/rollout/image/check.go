@@ -36,12 +36,13 @@ func (f Finder) Check(ctx context.Context, req Request) (Image, []inventory.Prob
 }
 
 func (s *search) checkInRegistry(ctx context.Context) []inventory.Problem {
-	if s.image.Fingerprint = s.Fingerprint; s.Fingerprint == "" {
+	s.image.Fingerprint = s.Fingerprint
+	if s.Fingerprint == "" {
 		s.image.Login = s.remote
 	}
 	s.readRegistry(ctx)
 	s.matchFingerprint()
-	if s.Follows || s.ref.Digest != "" || s.ref.Tag != "" && s.ref.Tag != "latest" {
+	if s.Follows || s.ref.Digest != "" || (s.ref.Tag != "" && s.ref.Tag != "latest") {
 		return nil
 	}
 	return []inventory.Problem{{Notice: "Image without a version", OfImage: true, Err: fmt.Errorf("image %q has no version tag. "+

@@ -185,7 +185,9 @@ func (s *search) download(ctx context.Context) (string, error) {
 
 // adopt completes the image from the server's copy.
 func (s *search) adopt(ctx context.Context, found *incus.Image) {
-	s.image.Fingerprint, s.image.Architecture, s.image.Container = found.Fingerprint, found.Architecture, found.Properties["type"] == "oci"
+	s.image.Fingerprint = found.Fingerprint
+	s.image.Architecture = found.Architecture
+	s.image.Container = found.Properties["type"] == "oci"
 	s.readRegistry(ctx)
 	s.matchFingerprint()
 	s.image.Version = cmp.Or(s.App.Version, found.Properties["version"], Version(s.Kind, s.image.Config))
@@ -210,7 +212,7 @@ func (s *search) refusal(ctx context.Context) *Error {
 // checkReuse warns if the server may have taken the image for another one.
 func (s *search) checkReuse(found *incus.Image) {
 	first := found.Properties["id"]
-	same := first == "" || first == s.named.Alias || s.image.Digest != "" && strings.HasSuffix(first, "@"+s.image.Digest)
+	same := first == "" || first == s.named.Alias || (s.image.Digest != "" && strings.HasSuffix(first, "@"+s.image.Digest))
 	if s.named.Protocol != "oci" || same || !identifiesByLayers(s.server) {
 		return
 	}

@@ -30,7 +30,8 @@ func (f Finder) begin(ctx context.Context, req Request) (*search, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.server, err = f.Incus.GetServer(ctx); err != nil {
+	s.server, err = f.Incus.GetServer(ctx)
+	if err != nil {
 		return nil, &Error{Doing: "find its image", Cause: err}
 	}
 	return s, nil

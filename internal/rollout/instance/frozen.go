@@ -62,7 +62,7 @@ func (c *Client) Thaw(ctx context.Context, names []string) error {
 				return nil
 			}
 			now, _, look := c.Incus.GetInstance(ctx, name)
-			if errors.Is(look, incus.ErrNotFound) || look == nil && (now.Running() || now.Status == incus.StatusStopped) {
+			if errors.Is(look, incus.ErrNotFound) || (look == nil && (now.Running() || now.Status == incus.StatusStopped)) {
 				return nil
 			}
 			return fmt.Errorf("could not thaw %s: %w", name, err)

@@ -23,7 +23,9 @@ import (
 // nothing behind.
 func (c *Client) MissingHostPath(ctx context.Context, node string, config map[string]string, devices map[string]map[string]string) (device, path string) {
 	post := incus.InstancesPost{Name: "homelab-ops-check-" + strings.ToLower(rand.Text()), Type: "container", Source: incus.InstanceSource{Type: "none"}}
-	post.Profiles, post.Config, post.Devices = []string{}, map[string]string{}, map[string]map[string]string{}
+	post.Profiles = []string{}
+	post.Config = map[string]string{}
+	post.Devices = map[string]map[string]string{}
 	for _, key := range []string{"limits.cpu", "limits.memory", "limits.processes"} { // a project with limits requires them
 		if config[key] != "" {
 			post.Config[key] = config[key]

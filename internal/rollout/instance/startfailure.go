@@ -16,7 +16,7 @@ import (
 // explainStart is ExplainExit for the error of a start, in which Incus reports only the exit status of LXC. It returns other errors unchanged.
 func (c *Client) explainStart(ctx context.Context, name string, err error) error {
 	var failed *incus.Error
-	if !errors.As(err, &failed) || !strings.Contains(failed.Message, "forkstart") && !strings.Contains(failed.Message, "forklxc") {
+	if !errors.As(err, &failed) || (!strings.Contains(failed.Message, "forkstart") && !strings.Contains(failed.Message, "forklxc")) {
 		return err
 	}
 	return c.ExplainExit(ctx, name, err)

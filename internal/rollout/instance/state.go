@@ -103,7 +103,8 @@ func (c *Client) SetCommand(ctx context.Context, name string, command []string) 
 		return nil
 	case launched:
 		settings.Command = command
-		if config[launcher.Key] = settings.Text(); old == launcher.Path {
+		config[launcher.Key] = settings.Text()
+		if old == launcher.Path {
 			delete(config, renderer.CommandKey)
 		}
 	case now.Config[renderer.SignalKey] != "":

@@ -94,7 +94,7 @@ func (c *Client) shutDown(ctx context.Context, name string, limit time.Duration)
 	end := c.Clock.Now().Add(limit)
 	for left := limit; ; {
 		err := c.setState(ctx, name, "stop", left, false)
-		if err == nil || errors.Is(err, incus.ErrNotFound) || errors.Is(err, incus.ErrNoChange) || ctx.Err() == nil && c.isStopped(ctx, name) {
+		if err == nil || errors.Is(err, incus.ErrNotFound) || errors.Is(err, incus.ErrNoChange) || (ctx.Err() == nil && c.isStopped(ctx, name)) {
 			return nil
 		}
 		// Incus counts whole seconds, and takes 0 for a forced stop.
@@ -176,5 +176,5 @@ func (c *Client) resumeRestarts(ctx context.Context, name string) (*incus.Instan
 // isStopped reports whether an instance is stopped or gone.
 func (c *Client) isStopped(ctx context.Context, name string) bool {
 	now, _, err := c.Incus.GetInstance(ctx, name)
-	return errors.Is(err, incus.ErrNotFound) || err == nil && now.Status == incus.StatusStopped
+	return errors.Is(err, incus.ErrNotFound) || (err == nil && now.Status == incus.StatusStopped)
 }

@@ -42,7 +42,8 @@ func ResumeRestarts(config map[string]string) map[string]string {
 func Patched(config, keys map[string]string) map[string]string {
 	config = maps.Clone(config)
 	for key, value := range keys {
-		if config[key] = value; value == "" {
+		config[key] = value
+		if value == "" {
 			delete(config, key)
 		}
 	}

@@ -73,7 +73,8 @@ func newInstance(raw *incus.Instance, tags app.Tags, server *incus.Server) *Inst
 		VM: raw.Type == "virtual-machine", CloudInit: HasCloudInit(raw.ExpandedConfig), Created: raw.CreatedAt,
 	}
 	maps.Copy(i.Mounts, MountsOf(withExchangedVolumes(raw, nil)))
-	if i.OwnDevices = withExchangedVolumes(raw, i.OwnDevices); i.Suspended {
+	i.OwnDevices = withExchangedVolumes(raw, i.OwnDevices)
+	if i.Suspended {
 		i.OwnDevices = withDetachedVolumes(raw, i.OwnDevices)
 	}
 	i.Invalid, i.Format0 = invalidTags(raw), app.IsFormat0(raw.Config)
@@ -81,7 +82,7 @@ func newInstance(raw *incus.Instance, tags app.Tags, server *incus.Server) *Inst
 		i.Node = server.Environment.ServerName
 	}
 	metrics := raw.ExpandedConfig["security.agent.metrics"]
-	i.Agent = raw.State != nil && raw.State.Processes > 0 || metrics != "" && !app.IsTrue(metrics) // without the agent, Incus reports -1 processes
+	i.Agent = (raw.State != nil && raw.State.Processes > 0) || (metrics != "" && !app.IsTrue(metrics)) // without the agent, Incus reports -1 processes
 	i.RestartsPaused = raw.Config[app.KeyPaused] != ""
 	i.readAddresses(raw.State)
 	return i

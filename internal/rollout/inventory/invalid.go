@@ -73,7 +73,9 @@ func (a *App) recallTags(prior App) {
 		// An apply would delete the only instance of this replica as a leftover, and with it the volumes that were created for it.
 		if i := r.Candidate; i != nil && len(r.Instances()) == 1 && same(i) && known[i.Name].Phase == app.Active && !i.mayBeCandidate() {
 			i.Invalid = append(i.Invalid, app.InvalidTag{Key: app.KeyPhase, Value: string(i.Tags.Phase), Right: string(app.Active)})
-			i.Tags.Phase, r.Active, r.Candidate = app.Active, i, nil
+			i.Tags.Phase = app.Active
+			r.Active = i
+			r.Candidate = nil
 		}
 	}
 }

@@ -88,7 +88,8 @@ func (r Reader) list(ctx context.Context, states States) (l List, err error) {
 			return l, err
 		}
 	}
-	if l.server, err = r.Incus.GetServer(ctx); err != nil {
+	l.server, err = r.Incus.GetServer(ctx)
+	if err != nil {
 		return l, fmt.Errorf("could not read the server information: %w", err)
 	}
 	l.instances = slices.Clone(project.Instances) // listFor replaces some

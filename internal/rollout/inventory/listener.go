@@ -160,7 +160,8 @@ func (l Listener) With(owner Owner, rules []Rule) Listener {
 	}
 	if first := next.Rules[0].Owner; len(next.Of(first)) == len(next.Rules) {
 		project, name := first.Split()
-		if next.Description = "endpoint of App " + name; !l.Balanced { // a load balancer has reserved ports, which only KeyOwners can list
+		next.Description = "endpoint of App " + name
+		if !l.Balanced { // a load balancer has reserved ports, which only KeyOwners can list
 			next.Config[app.KeyApp], next.Config[app.KeyProject] = name, project
 			return next
 		}

@@ -66,7 +66,7 @@ func (i *Instance) publishesItsPorts() bool {
 		has := func(loopback bool) bool {
 			return slices.ContainsFunc(listeners, func(l app.Published) bool { return serves(l, p) && l.Address.IsLoopback() == loopback })
 		}
-		if _, relayed := p.Loopback(); relayed && !i.VM && !has(true) || !p.Address.IsLoopback() && !has(false) {
+		if _, relayed := p.Loopback(); (relayed && !i.VM && !has(true)) || (!p.Address.IsLoopback() && !has(false)) {
 			return false
 		}
 	}

@@ -110,7 +110,7 @@ func Given(raw *incus.Instance) map[string]string {
 	}
 	delete(config, NoStartKey)
 	for key, value := range s.Config {
-		if key == CloudInitKey || key == BootKey && raw.Config[key] != NoBoot {
+		if key == CloudInitKey || (key == BootKey && raw.Config[key] != NoBoot) {
 			continue
 		}
 		if config[key] = value; value == "" {

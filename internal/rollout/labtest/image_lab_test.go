@@ -36,7 +36,9 @@ func TestOfficialDeletedImageIsDownloadedAgain(t *testing.T) {
 	must(t, err)
 	deleter := imageDeleter{Client: b.client, deletedFor: map[string]bool{}}
 	b.Incus, b.Remotes = deleter, map[string]plan.ImageRemote{"docker": {Server: "https://docker.io", Protocol: "oci"}}
-	b.desired.Endpoint, b.desired.App.Image, b.desired.App.Version = nil, "docker:library/nginx:1.28.0", ""
+	b.desired.Endpoint = nil
+	b.desired.App.Image = "docker:library/nginx:1.28.0"
+	b.desired.App.Version = ""
 	b.desired.App.Health = &renderer.Health{HTTP: &renderer.HTTPProbe{Port: 80, Path: "/"}}
 
 	result, err := b.Apply(t.Context(), rollouttest.ToCreate(b.desired))

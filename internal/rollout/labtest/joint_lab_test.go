@@ -32,7 +32,9 @@ type pair struct {
 
 func newPair(t *testing.T, l *lab.Lab, b *bench) *pair {
 	t.Helper()
-	b.desired.Endpoint, b.desired.Rollout.AllowDowntime, b.desired.Rollout.KeepSnapshots = nil, true, 1
+	b.desired.Endpoint = nil
+	b.desired.Rollout.AllowDowntime = true
+	b.desired.Rollout.KeepSnapshots = 1
 	b.desired.Rollout.MinHealthyTime, b.desired.Rollout.SettleTime = 0, 0
 	b.desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data", Discard: true, Pool: l.Pool()}}
 	p := &pair{bench: b, t: t}

@@ -223,7 +223,9 @@ func (p *testApp) unconverged(t *testing.T, result rollout.Result, err error, do
 	if done.Destroy {
 		return faults
 	}
-	done.Desired.Prior.New, done.Desired.Prior.Version, done.Desired.Prior.Node = false, done.Desired.App.Version, done.Desired.Node
+	done.Desired.Prior.New = false
+	done.Desired.Prior.Version = done.Desired.App.Version
+	done.Desired.Prior.Node = done.Desired.Node
 	again, err := p.Apply(t.Context(), done.Desired)
 	if err != nil || !again.Plan.Empty() {
 		faults = append(faults, fmt.Sprintf("the plan of another apply is %v (%v), want none", again.Plan.Steps(), err))

@@ -80,7 +80,9 @@ func newKiller(t *testing.T, server string) *killer {
 func (k *killer) killAfterCall(process *os.Process, pattern string) (end func() string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.process, k.only, k.struck = process, regexp.MustCompile(pattern), ""
+	k.process = process
+	k.only = regexp.MustCompile(pattern)
+	k.struck = ""
 	return func() string {
 		k.mu.Lock()
 		defer k.mu.Unlock()

@@ -70,7 +70,8 @@ func TestTortureKilledDestroyIsCompleted(t *testing.T) {
 			}
 			killed, then = p.apply(t, p.at), p.apply(t, p.at)
 			killed.Destroy = true
-			if then.Desired.Prior.Generations = map[string]int{"0": 0, "1": 0}; turn%2 == 0 {
+			then.Desired.Prior.Generations = map[string]int{"0": 0, "1": 0}
+			if turn%2 == 0 {
 				then = killed
 			}
 			return killed, then

@@ -170,7 +170,7 @@ func (l *Leases) notCreated(ctx context.Context, lease *Lease, own term, cause e
 	switch {
 	case last.valid(now):
 		return held{last, now}, ErrHeld
-	case errors.Is(cause, incus.ErrAlreadyExists) && (last.Number == 0 || last.ours() && last.Number >= own.Number):
+	case errors.Is(cause, incus.ErrAlreadyExists) && (last.Number == 0 || (last.ours() && last.Number >= own.Number)):
 		return l.try(ctx, lease) // another run has taken the lock meanwhile, and released or deleted it
 	}
 	return held{last, now}, fmt.Errorf("could not create the Incus profile that stores the lock: %w", cause)

@@ -13,7 +13,7 @@ const spaces = " \t\n\v\f\r"
 func CanPass(command []string) bool {
 	return !slices.ContainsFunc(command, func(argument string) bool {
 		bothQuotes := strings.Contains(argument, `"`) && strings.Contains(argument, "'")
-		return strings.ContainsAny(argument, "\r\n") || bothQuotes && !isBare(argument)
+		return strings.ContainsAny(argument, "\r\n") || (bothQuotes && !isBare(argument))
 	})
 }
 

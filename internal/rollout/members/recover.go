@@ -89,7 +89,7 @@ func (m *Cluster) start(ctx context.Context, t plan.Task, i *inventory.Instance)
 		return err
 	}
 	// Leave Running false if a later step will start the instance, so that the step still waits for it to become healthy.
-	i.Running = i != t.Current || t.Action != plan.Start && !t.WasStopped()
+	i.Running = i != t.Current || (t.Action != plan.Start && !t.WasStopped())
 	return m.Checker.AwaitAddress(ctx, &health.Subject{Name: i.Name, Started: true}, m.Clock.Now().Add(m.Want.Rollout.HealthyDeadline))
 }
 

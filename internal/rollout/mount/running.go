@@ -34,7 +34,7 @@ func (h Hidden) Error() string { return h.Problem + ". " + h.Advice }
 func Find(ctx context.Context, server Incus, i *inventory.Instance, files []renderer.File) ([]Hidden, error) {
 	own := disks(i.OwnDevices)
 	files = renderer.OnRootDisk(files) // the others are visible if their volume is
-	if i.VM || len(own) == 0 && len(files) == 0 {
+	if i.VM || (len(own) == 0 && len(files) == 0) {
 		return nil, nil
 	}
 	inside, err := server.OpenInstanceFiles(ctx, i.Name)
@@ -147,7 +147,7 @@ func disks(devices map[string]map[string]string) []disk {
 	for _, name := range slices.Sorted(maps.Keys(devices)) {
 		device := devices[name]
 		at := path.Join("/", device["path"])
-		optional := isFalse(device["required"]) || isFalse(device["attached"]) || device["optional"] != "" && !isFalse(device["optional"])
+		optional := isFalse(device["required"]) || isFalse(device["attached"]) || (device["optional"] != "" && !isFalse(device["optional"]))
 		if device["type"] == "disk" && at != "/" && !optional {
 			all = append(all, disk{name: name, path: at, volume: device["pool"] != "", readOnly: app.IsTrue(device["readonly"])})
 		}

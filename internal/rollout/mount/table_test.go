@@ -38,7 +38,7 @@ func TestMountsThatHideAVolume(t *testing.T) {
 			Devices: map[string]map[string]string{"cache": {"type": "disk", "source": "tmpfs:", "path": "/srv/my data/cache/"}},
 		}
 		got := mounts.hides(disk{name: "data", path: "/srv/my data", volume: true}, i)
-		if tc.want == "" && len(got) > 0 || tc.want != "" && (len(got) != 1 || !strings.Contains(got[0].Problem, tc.want)) {
+		if (tc.want == "" && len(got) > 0) || (tc.want != "" && (len(got) != 1 || !strings.Contains(got[0].Problem, tc.want))) {
 			t.Errorf("%s: got %v, want %q", name, got, tc.want)
 		}
 	}

@@ -35,7 +35,8 @@ func (n Network) read(ctx context.Context, server Incus, l Layout, final bool) (
 	if err != nil {
 		return v, fmt.Errorf("could not list the networks: %w", err)
 	}
-	if v.list, err = inventory.ReadProject(ctx, server, inventory.AllStates); err != nil {
+	v.list, err = inventory.ReadProject(ctx, server, inventory.AllStates)
+	if err != nil {
 		return v, err
 	}
 	var touched []segment

@@ -153,7 +153,8 @@ func (f firewall) rules(ctx context.Context, present []incus.NetworkACLRule) ([]
 		if rule.Description == peerRule {
 			all = append(all, rule)
 		} else if _, err := fmt.Sscanf(rule.Description, upstreamRule, &client, &service); err == nil && f.has(service) {
-			if rule.Destination = cmp.Or(f.addressesOf(service), destinationOf(present, rule.Description)); rule.Destination != "" {
+			rule.Destination = cmp.Or(f.addressesOf(service), destinationOf(present, rule.Description))
+			if rule.Destination != "" {
 				all = append(all, rule)
 			}
 		}
@@ -182,7 +183,8 @@ func (f firewall) next(ctx context.Context, edit func(*incus.NetworkACL)) (*incu
 	}
 	ingress, egress := slices.Clone(acl.Ingress), slices.Clone(acl.Egress)
 	edit(acl)
-	if acl.Ingress, err = f.rules(ctx, acl.Ingress); err != nil || slices.Equal(ingress, acl.Ingress) && slices.Equal(egress, acl.Egress) {
+	acl.Ingress, err = f.rules(ctx, acl.Ingress)
+	if err != nil || (slices.Equal(ingress, acl.Ingress) && slices.Equal(egress, acl.Egress)) {
 		return nil, "", err
 	}
 	return acl, etag, nil

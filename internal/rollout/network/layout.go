@@ -70,19 +70,23 @@ func Assign(groups []Group, former map[string]Bridge) map[string]Bridge {
 	for _, b := range old {
 		next = Bridge{Generation: old[0].Generation, Index: max(next.Index, b.Index+1)}
 	}
-	owners, kept, moves := map[Bridge]int{}, map[int]Bridge{}, len(old) == 0 || old[len(old)-1].Generation != next.Generation
+	owners := map[Bridge]int{}
+	kept := map[int]Bridge{}
+	moves := len(old) == 0 || old[len(old)-1].Generation != next.Generation
 	for n, g := range groups {
 		for _, name := range g.Apps {
 			if b, exists := former[name]; exists {
 				owner, taken := owners[b]
 				other, has := kept[n]
-				moves = moves || taken && owner != n || has && other != b || b.Gateway != g.Gateway
+				moves = moves || (taken && owner != n) || (has && other != b) || b.Gateway != g.Gateway
 				owners[b], kept[n] = n, b
 			}
 		}
 	}
 	if moves {
-		next, kept, old = Bridge{Generation: next.Generation + 1}, nil, nil
+		next = Bridge{Generation: next.Generation + 1}
+		kept = nil
+		old = nil
 	}
 	all := map[string]Bridge{}
 	for n, g := range groups {

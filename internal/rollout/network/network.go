@@ -130,7 +130,9 @@ func (n Network) create(ctx context.Context, server Incus, l Layout) error {
 	}
 	return n.withSubnet(ctx, server, l, func(address string) error {
 		config := n.tags()
-		config["ipv4.address"], config["ipv4.nat"], config["ipv6.address"] = address, "true", "none"
+		config["ipv4.address"] = address
+		config["ipv4.nat"] = "true"
+		config["ipv6.address"] = "none"
 		if n.Uplink != "" {
 			config["network"] = n.Uplink
 			return server.CreateNetwork(ctx, n.Name(), "ovn", config)

@@ -37,7 +37,9 @@ func (l Layout) on(b Bridge) members {
 		if m.Bridge != b {
 			continue
 		}
-		all.Apps, all.Internal, all.Sealed = set(all.Apps, []string{m.App}), m.Internal, m.Sealed
+		all.Apps = set(all.Apps, []string{m.App})
+		all.Internal = m.Internal
+		all.Sealed = m.Sealed
 		maps.Copy(all.Names, m.Names)
 		for network, names := range m.Networks {
 			all.Networks[network] = set(all.Networks[network], names, slices.Collect(maps.Values(m.Names)))
@@ -73,7 +75,7 @@ func gatewayOf(network incus.Network) netip.Prefix {
 
 // namesFor returns the names that the members of another bridge see; none unless the two share a network.
 func (s segment) namesFor(other segment) (names []string) {
-	if s.Name == other.Name || s.owner() == other.owner() && s.Generation != other.Generation {
+	if s.Name == other.Name || (s.owner() == other.owner() && s.Generation != other.Generation) {
 		return nil
 	}
 	for network := range other.Networks {
@@ -128,7 +130,8 @@ func (s segment) dnsmasq(peers []segment) string {
 		lines, outside = []string{"no-resolv"}, ""
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Names)) {
-		if known[name] = true; name != s.Names[name] {
+		known[name] = true
+		if name != s.Names[name] {
 			lines = append(lines, fmt.Sprintf("cname=%[1]s,%[1]s.incus,%[2]s.incus", name, s.Names[name]))
 		}
 	}

@@ -167,7 +167,8 @@ func TestDowntimeMustBeAllowedUnlessTheTypeIsExclusive(t *testing.T) {
 			w.Rollout.AllowDowntime = tc.allowed
 			o := inventory.App{Name: "web", Replicas: map[string]*inventory.Replica{"0": inventory.Arrange([]*inventory.Instance{webInstance("web-g3", "0", 3, app.Active, "web/1.0.0", "1GiB")})}}
 			kind := fakeType{"nginx", app.ExclusiveHolder}
-			if w.App.Volumes = tc.volumes; tc.volumes != nil {
+			w.App.Volumes = tc.volumes
+			if tc.volumes != nil {
 				kind.class = app.Stateless
 			}
 			p := Decide(kind, w, o, rendered)

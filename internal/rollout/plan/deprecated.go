@@ -11,7 +11,7 @@ import (
 
 // recognizeFormat0 replaces the hashes of format 0 with the present hashes of the same configuration.
 func (r Rendered) recognizeFormat0(i *inventory.Instance) {
-	if r.kind == nil || !strings.HasPrefix(i.Tags.Spec, app.Format0Hash) && !strings.HasPrefix(i.Tags.InPlace, app.Format0Hash) {
+	if r.kind == nil || (!strings.HasPrefix(i.Tags.Spec, app.Format0Hash) && !strings.HasPrefix(i.Tags.InPlace, app.Format0Hash)) {
 		return
 	}
 	former := renderer.Format0Spec(r.kind, r.app, r.Spec)

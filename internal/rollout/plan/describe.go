@@ -45,7 +45,7 @@ func (p Plan) Steps() []string {
 
 // TakesPoint reports whether the update takes a restore point.
 func (p Plan) TakesPoint() bool {
-	return p.Joint || p.volumes && slices.ContainsFunc(p.Tasks, func(t Task) bool { return t.Steps.Has(SnapshotOld) })
+	return p.Joint || (p.volumes && slices.ContainsFunc(p.Tasks, func(t Task) bool { return t.Steps.Has(SnapshotOld) }))
 }
 
 // texts describes a task for the plan: step by step for an update with downtime, otherwise in one line.

@@ -8,7 +8,7 @@ import (
 
 // hasImage reports whether an instance runs the expected digest. The fingerprint decides for an instance that has no digest in its tags.
 func (e Expected) hasImage(i *inventory.Instance) bool {
-	return e.Digest == "" || i.Tags.Digest == e.Digest || i.Tags.Digest == "" && i.Tags.Image == e.Fingerprint
+	return e.Digest == "" || i.Tags.Digest == e.Digest || (i.Tags.Digest == "" && i.Tags.Image == e.Fingerprint)
 }
 
 // ChangesDigest reports whether the plan replaces an instance that doesn't run the expected digest.

@@ -89,10 +89,11 @@ func Decide(kind renderer.Renderer, want Request, seen inventory.App, rendered m
 	}
 	p.classify(want, exclusive)
 	p.checkUpgrade(seen, want.DesiredState)
-	p.Joint = p.Strategy == Recreate && want.isJoint(seen) && (p.Has(Replace) || want.App.Owner != "" && p.Has(Create))
+	p.Joint = p.Strategy == Recreate && want.isJoint(seen) && (p.Has(Replace) || (want.App.Owner != "" && p.Has(Create)))
 	for n := range p.Tasks {
 		t := &p.Tasks[n]
-		if t.Steps = p.stepsOf(*t); p.Joint {
+		t.Steps = p.stepsOf(*t)
+		if p.Joint {
 			t.Steps = t.Steps.joint()
 		}
 	}
@@ -128,7 +129,9 @@ func (p *Plan) classify(want Request, exclusive []string) {
 			p.Strategy, p.Reason = Refused, why
 		}
 		if p.RestorePoint != "" && p.Class == app.ExclusiveHolder { // the version gets its own data, so no version rule applies
-			p.Strategy, p.Reason, p.Caution = Recreate, "", ""
+			p.Strategy = Recreate
+			p.Reason = ""
+			p.Caution = ""
 		}
 		if p.Strategy == Recreate {
 			p.recreate(exclusive)

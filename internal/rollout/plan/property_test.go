@@ -181,7 +181,8 @@ func (d *fakeApp) plan(rt *rapid.T, w plan.Request) plan.Plan {
 		w.Prior.Version = i.Tags.Version
 	}
 	kind := classedType{class: d.kind.class, name: d.kind.typeName}
-	if w.App.Volumes = d.kind.held; len(d.kind.held) > 0 {
+	w.App.Volumes = d.kind.held
+	if len(d.kind.held) > 0 {
 		kind.class = app.Stateless
 	}
 	p := plan.Decide(kind, w, o, rendered(w))

@@ -198,7 +198,7 @@ func added(i *inventory.Instance, want Rendered) []string {
 			continue
 		}
 		prefix, _, _ := strings.Cut(key, ".")
-		if prefix == "environment" && i.HasImageVariables() || key == renderer.HomeKey && want.Spec.Container.NamesUser() {
+		if (prefix == "environment" && i.HasImageVariables()) || (key == renderer.HomeKey && want.Spec.Container.NamesUser()) {
 			continue
 		}
 		if key == launcher.Key || want.Spec.SetsForService(key) {

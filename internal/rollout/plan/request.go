@@ -93,8 +93,12 @@ func (r Request) OldApp(key string) renderer.App {
 	a := r.AppOf(key)
 	if r.Prior.Config != nil {
 		was := r.Prior.Config.AppOf(key)
-		a.Params, a.Environment, a.Health = was.Params, was.Environment, was.Health // secrets are write-only, so their old values are unknown
-		a.Config, a.IgnoresImageCheck, a.HealthGuessed = was.Config, was.IgnoresImageCheck, was.HealthGuessed
+		a.Params = was.Params
+		a.Environment = was.Environment
+		a.Health = was.Health // secrets are write-only, so their old values are unknown
+		a.Config = was.Config
+		a.IgnoresImageCheck = was.IgnoresImageCheck
+		a.HealthGuessed = was.HealthGuessed
 	}
 	return a
 }

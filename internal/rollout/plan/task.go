@@ -205,7 +205,7 @@ func (t *Task) resume(seen inventory.App, s Request, want Rendered, class app.Cl
 	// A candidate with a temporary name can't be reused if the old instance is gone, because the action Create has no rename step.
 	temporary := t.Current == nil && s.stableNames(class) && c.Name != s.instanceName(class, t.Replica.Key, c.Tags.Generation, c)
 	// A candidate of a group that was not committed is rolled back, like the other Apps of that group.
-	undecided := c.Undecided || t.Action == Replace && s.isJoint(seen)
+	undecided := c.Undecided || (t.Action == Replace && s.isJoint(seen))
 	if !asWanted || undecided || !s.Expected.hasImage(c) || !hasData || temporary || c.Tags.Generation < t.Generation ||
 		!s.Allows(seen, want.Replica.Node, c.Node) {
 		t.Discard = append(t.Discard, c)

@@ -87,7 +87,7 @@ func OverwriteNotices(ctx context.Context, c Change) (all []inventory.Problem) {
 				kept = "Its version is lost, because no restore point of this update stays"
 			}
 			found, _ := c.Volumes.Incus.UseTarget("").FindFiles(ctx, tree, []string{inside}) // the restore point has it anyway
-			if now := found[inside]; now != nil && (now.Other || now.Content != f.Content && !c.wrote(t, f.Path, now.Content, !lost)) {
+			if now := found[inside]; now != nil && (now.Other || (now.Content != f.Content && !c.wrote(t, f.Path, now.Content, !lost))) {
 				all = append(all, inventory.Problem{Notice: volume.FileReplaced, Err: fmt.Errorf("%s in volume %s has been changed there, "+
 					"and this update replaces it. %s", f.Path, tree.Volume, kept)})
 			}
@@ -100,6 +100,6 @@ func OverwriteNotices(ctx context.Context, c Change) (all []inventory.Problem) {
 func (c Change) wrote(t plan.Task, path, content string, doubt bool) bool {
 	before := c.Want.Prior.Config
 	return before == nil || slices.ContainsFunc(before.AppOf(t.Replica.Key).Files, func(f renderer.File) bool {
-		return f.Path == path && (f.Content == content || f.Secret && doubt)
+		return f.Path == path && (f.Content == content || (f.Secret && doubt))
 	})
 }

@@ -85,7 +85,8 @@ func Downtime(ctx context.Context, changes []Change) Estimate {
 		}
 		own := c.start()
 		s.software, s.gate = s.software+own.software, own.gate // a dependent starts at the first passing check
-		if starts[c.Want.App.Name] = s; s.total() > slowest.total() {
+		starts[c.Want.App.Name] = s
+		if s.total() > slowest.total() {
 			slowest = s
 		}
 		e.Deadline = max(e.Deadline, c.Want.Rollout.HealthyDeadline)
@@ -115,10 +116,10 @@ func (c Change) start() start {
 		}
 	}
 	a, rounds := c.Want.App, min(count, 1)
-	if c.Want.Endpoint != nil || len(a.Ports) > 0 || c.Plan.Strategy == plan.MajorUpgrade || a.Isolated && a.Config[app.KeyEnds] != app.MustEnd {
+	if c.Want.Endpoint != nil || len(a.Ports) > 0 || c.Plan.Strategy == plan.MajorUpgrade || (a.Isolated && a.Config[app.KeyEnds] != app.MustEnd) {
 		s.gate = c.Want.Rollout.MinHealthyTime // other clients reach the instance as soon as it listens
 	}
-	if c.Want.Alone || a.SharesRestorePoints() && !c.Plan.Has(plan.Create, plan.Replace) || count == 0 {
+	if c.Want.Alone || (a.SharesRestorePoints() && !c.Plan.Has(plan.Create, plan.Replace)) || count == 0 {
 		s.gate = 0
 	}
 	if parallel := max(c.Want.Rollout.Parallel(c.Want.Replicas, count), 1); c.Plan.Joint || a.SharesRestorePoints() {
@@ -133,7 +134,9 @@ func lastHandover(changes []Change) (handover time.Duration, measured bool) {
 	for _, c := range changes {
 		for _, i := range c.Seen.Instances() {
 			if d, err := time.ParseDuration(i.Config[app.KeyHandover]); err == nil && d > 0 && !i.Created.Before(newest) {
-				handover, newest, measured = d, i.Created, true
+				handover = d
+				newest = i.Created
+				measured = true
 			}
 		}
 	}

@@ -53,7 +53,7 @@ func (c Change) hardwareProblems(ctx context.Context, newcomers []newcomer) []in
 
 // needsHardware reports whether Incus refuses to start an instance if the hardware of a device is missing.
 func needsHardware(device map[string]string) bool {
-	return device["type"] == "gpu" || device["type"] == "pci" || device["type"] == "usb" && app.IsTrue(device["required"])
+	return device["type"] == "gpu" || device["type"] == "pci" || (device["type"] == "usb" && app.IsTrue(device["required"]))
 }
 
 func hasHardware(has *incus.Resources, device map[string]string) bool {

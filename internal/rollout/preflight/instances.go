@@ -65,7 +65,7 @@ func (c Change) removedCheck() (all []inventory.Problem) {
 // newVolumes returns the volumes that the provider manages, and that the replica's current instance doesn't have.
 func newVolumes(volumes []renderer.Volume, t plan.Task) []renderer.Volume {
 	return slices.DeleteFunc(slices.Clone(volumes), func(v renderer.Volume) bool {
-		return v.Existing != "" || t.Current != nil && t.Current.Mounts[v.Name].Volume != ""
+		return v.Existing != "" || (t.Current != nil && t.Current.Mounts[v.Name].Volume != "")
 	})
 }
 

@@ -44,7 +44,7 @@ func (c Change) expectedNode(t plan.Task) string {
 	if c.Site.Mode != fleet.Cluster {
 		return ""
 	}
-	if old := t.Current; old != nil && (!t.Creates() || t.Replica.Node == "" && c.Want.Allows(c.Seen, "", old.Node)) {
+	if old := t.Current; old != nil && (!t.Creates() || (t.Replica.Node == "" && c.Want.Allows(c.Seen, "", old.Node))) {
 		return old.Node
 	}
 	return t.Replica.Node
@@ -162,7 +162,7 @@ func (c *projectCheck) limits(ctx context.Context, newcomers []newcomer) error {
 	for _, n := range newcomers {
 		if n.task.Action == plan.Replace {
 			// Only a blue-green rollout keeps all old instances until its end. A cluster may replace members before it adds any.
-			if !c.Plan.Class.Atomic() && replaces || c.Plan.Class.Rolls() && c.Plan.Has(plan.Create) {
+			if (!c.Plan.Class.Atomic() && replaces) || (c.Plan.Class.Rolls() && c.Plan.Has(plan.Create)) {
 				continue
 			}
 			replaces = true

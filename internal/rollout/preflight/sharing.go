@@ -48,7 +48,7 @@ func (c Change) sharingProblems(newcomers []newcomer) []inventory.Problem {
 // profileProblems returns a problem for each exclusive device that several instances would inherit from a profile. Later profiles override
 // earlier profiles, and the App's own devices override both.
 func (c Change) profileProblems() []inventory.Problem {
-	if !c.Plan.Has(plan.Create, plan.Replace) || len(c.Plan.Tasks) == 1 && (c.Plan.Strategy == plan.Recreate || c.Plan.Strategy == plan.MajorUpgrade) {
+	if !c.Plan.Has(plan.Create, plan.Replace) || (len(c.Plan.Tasks) == 1 && (c.Plan.Strategy == plan.Recreate || c.Plan.Strategy == plan.MajorUpgrade)) {
 		return nil
 	}
 	a := c.Want.App

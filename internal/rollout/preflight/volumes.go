@@ -85,7 +85,7 @@ func (c Change) fitProblems(ctx context.Context, t plan.Task) ([]inventory.Probl
 			all = append(all, inventory.Problem{Notice: notice, Err: err})
 		}
 	}
-	if volumes.Current == nil || t.Action != plan.Replace && t.Action != plan.Update && t.Action != plan.Start {
+	if volumes.Current == nil || (t.Action != plan.Replace && t.Action != plan.Update && t.Action != plan.Start) {
 		return all, nil
 	}
 	if t.Action == plan.Replace && c.Plan.Strategy == plan.Recreate {

@@ -55,13 +55,13 @@ func (r Rules) checkDevice(name string, device map[string]string) error {
 	kind := device["type"]
 	what, key := fmt.Sprintf("the %s device %q", kind, name), "restricted.devices."+kind
 	switch allowed := r.value(key, "managed"); {
-	case slices.Contains(blockedDevices, kind) && r.blocks(key), kind == "nic" && (allowed == "block" || allowed == "managed" && device["network"] == ""):
+	case slices.Contains(blockedDevices, kind) && r.blocks(key), kind == "nic" && (allowed == "block" || (allowed == "managed" && device["network"] == "")):
 		return r.forbid(what, key)
 	case kind == "nic" && device["network"] != "" && !r.lists("restricted.networks.access", device["network"]):
 		return r.forbid(fmt.Sprintf("network %q", device["network"]), "restricted.networks.access")
 	case kind != "disk", device["source"] == "cloud-init:config", device["source"] == "agent:config":
 		return nil
-	case device["path"] != "/" && (allowed == "block" || allowed == "managed" && device["pool"] == ""):
+	case device["path"] != "/" && (allowed == "block" || (allowed == "managed" && device["pool"] == "")):
 		return r.forbid(what, key)
 	case device["pool"] != "":
 		return r.CheckPool(device["pool"])

@@ -90,7 +90,7 @@ func (r Rules) CheckImageServer(server string) error {
 // CheckDownloadedImages returns an error if a release of Incus may refuse to create instances from an image that it already has. Incus 7.0.1
 // and 7.3 compare the empty server name of such an image with the allowed servers. Incus 7.0.2 doesn't.
 func (r Rules) CheckDownloadedImages(release string) error {
-	if r.lists(imageServersKey, "") || strings.HasPrefix(release, "7.0.") && release != "7.0.0" && release != "7.0.1" {
+	if r.lists(imageServersKey, "") || (strings.HasPrefix(release, "7.0.") && release != "7.0.0" && release != "7.0.1") {
 		return nil
 	}
 	return fmt.Errorf("project %q has %s, so Incus %s may refuse to create instances from images that it has already downloaded. "+

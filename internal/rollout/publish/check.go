@@ -108,7 +108,7 @@ func (s *server) checkFree(ctx context.Context, to Subject, p app.Published, bin
 	}
 	if !p.Wildcard() && !p.Address.IsLoopback() {
 		// Incus hides some interfaces, and then the probe of the apply decides.
-		if local, known, err := s.has(ctx, to.Node, p.Address); err != nil || known && !local {
+		if local, known, err := s.has(ctx, to.Node, p.Address); err != nil || (known && !local) {
 			return cmp.Or(err, refuse("%s is not an address of %s. Choose one of its addresses, or leave the address out", p.Address, nodeText(info, to.Node)))
 		}
 	}
@@ -170,7 +170,7 @@ func (s *server) checkInstances(ctx context.Context, to Subject, bindings []app.
 	}
 	for _, other := range instances {
 		owner, near := other.Config[app.KeyApp], other.Project == cmp.Or(s.Project(), "default")
-		if near && owner == to.App || to.Node != "" && other.Location != "none" && other.Location != "" && other.Location != to.Node {
+		if (near && owner == to.App) || (to.Node != "" && other.Location != "none" && other.Location != "" && other.Location != to.Node) {
 			continue
 		}
 		for _, name := range slices.Sorted(maps.Keys(other.ExpandedDevices)) {

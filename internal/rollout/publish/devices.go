@@ -68,7 +68,9 @@ type socket struct {
 // devicesOf returns the devices for bindings. Each relay is a process that takes a second to start, so it gets all ports of its address.
 // NAT devices get one range each: Incus 7.0 mixes up the ports of some lists.
 func devicesOf(bindings []app.Published, relayTarget string) devices {
-	all, ports, targets := devices{}, map[socket][]string{}, map[socket][]string{}
+	all := devices{}
+	ports := map[socket][]string{}
+	targets := map[socket][]string{}
 	for _, b := range bindings {
 		switch at := (socket{b.Protocol, b.Address}); {
 		case b.Address.IsLoopback():
@@ -93,7 +95,9 @@ func canProbe(p app.Published, vm bool) bool { return !vm && p.Count <= app.MaxR
 func probesOf(bindings, relays []app.Published, server []incus.HostAddress) devices {
 	ports := map[socket][]string{}
 	probe := func(protocol string, address netip.Addr, port int) (possible bool) {
-		at, text, p := socket{protocol, address}, fmt.Sprint(port), app.Published{Protocol: protocol, Listen: port, Count: 1}
+		at := socket{protocol, address}
+		text := fmt.Sprint(port)
+		p := app.Published{Protocol: protocol, Listen: port, Count: 1}
 		if !address.IsUnspecified() { // a wildcard socket conflicts with all others, of both IP versions
 			p.Address = address
 		}

@@ -180,7 +180,8 @@ func (s *server) routes(ctx context.Context, nic map[string]string, key string) 
 		return false, nic["nictype"] == "routed", nil
 	}
 	if s.networks[name] == nil {
-		if s.networks[name], err = s.GetNetwork(ctx, name); err != nil {
+		s.networks[name], err = s.GetNetwork(ctx, name)
+		if err != nil {
 			return false, false, fmt.Errorf("could not read network %s: %w", name, err)
 		}
 	}

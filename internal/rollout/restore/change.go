@@ -168,11 +168,13 @@ func (s *Store) Prepare(ctx context.Context, changes []Change) (Rollout, error) 
 			return r, err
 		}
 		after, before = withVolumes(after, volumes), append(before, c.volumesBefore()...)
-		apps, r.Upstreams, target = append(apps, c.Seen), append(r.Upstreams, upstreams...), cmp.Or(target, c.Plan.RestorePoint)
+		apps = append(apps, c.Seen)
+		r.Upstreams = append(r.Upstreams, upstreams...)
+		target = cmp.Or(target, c.Plan.RestorePoint)
 		if i := newest(c.Seen); i != nil {
 			r.Point.Apps = append(r.Point.Apps, c.appOf(i))
 		}
-		r.Point.Adds = r.Point.Adds || c.Want.App.Owner != "" && c.Plan.Has(plan.Create)
+		r.Point.Adds = r.Point.Adds || (c.Want.App.Owner != "" && c.Plan.Has(plan.Create))
 	}
 	for _, a := range r.Upstreams {
 		if i := newest(a); i != nil {
@@ -201,10 +203,13 @@ func (s *Store) Prepare(ctx context.Context, changes []Change) (Rollout, error) 
 	if err != nil {
 		return r, err
 	}
-	if r.Point.Name = nextName(changes[0], all); target == "" {
+	r.Point.Name = nextName(changes[0], all)
+	if target == "" {
 		return r, nil
 	}
-	if r.Point.Reason, r.Target = Return, named(all, target); r.Target == nil {
+	r.Point.Reason = Return
+	r.Target = named(all, target)
+	if r.Target == nil {
 		return r, fmt.Errorf("restore point %q does not exist", target)
 	}
 	r.Restores = slices.DeleteFunc(slices.Clone(r.Point.Volumes), func(v Volume) bool { return !slices.ContainsFunc(after, v.is) || r.Target.spares(v) })
@@ -217,7 +222,7 @@ func (s *Store) Prepare(ctx context.Context, changes []Change) (Rollout, error) 
 // spares reports whether a return to the restore point leaves a volume as it is: an update of single replicas takes no snapshot of a shared
 // volume, and no update takes one of a volume that other instances use. Earlier releases had no volumes for single files.
 func (p Point) spares(v Volume) bool {
-	return v.external || (v.file || v.Shared && (v.Existing || !p.Joint)) && !slices.ContainsFunc(p.Volumes, v.is)
+	return v.external || ((v.file || (v.Shared && (v.Existing || !p.Joint))) && !slices.ContainsFunc(p.Volumes, v.is))
 }
 
 // named returns the restore point with a name, even an incomplete one; nil for none.

@@ -48,11 +48,13 @@ func (s *Store) lastStarts(ctx context.Context, apps []string) (starts, error) {
 // keepInterrupted takes a restore point of the stopped Apps. An App has its new version there if that has run, or if the data was for it.
 func (s *Store) keepInterrupted(ctx context.Context, j Journal, apps []inventory.App, started starts) error {
 	p := j.Point
-	p.Name, p.Reason, p.Apps = asideName(p.Owner, "interrupted", started.latest()), Interrupted, slices.Clone(p.Apps)
+	p.Name = asideName(p.Owner, "interrupted", started.latest())
+	p.Reason = Interrupted
+	p.Apps = slices.Clone(p.Apps)
 	for _, a := range apps {
 		for _, i := range a.Instances() {
 			at := slices.IndexFunc(p.Apps, func(one App) bool { return one.Name == a.Name })
-			if at >= 0 && j.created(i) && (started[i.Name].After(j.LastStart) || j.Point.Reason == Return && !j.Restoring) {
+			if at >= 0 && j.created(i) && (started[i.Name].After(j.LastStart) || (j.Point.Reason == Return && !j.Restoring)) {
 				p.Apps[at] = appOf(i, j.Images[a.Name])
 			}
 		}

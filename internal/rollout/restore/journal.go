@@ -40,7 +40,9 @@ func (s *Store) Open(ctx context.Context, instance string, j Journal) error {
 	if err != nil {
 		return fmt.Errorf("could not read %s: %w", instance, err)
 	}
-	j.Name, j.Point.Format, j.Point.Time = j.Point.Name, app.Format, s.Volumes.Clock.Now().UTC()
+	j.Name = j.Point.Name
+	j.Point.Format = app.Format
+	j.Point.Time = s.Volumes.Clock.Now().UTC()
 	starts, err := s.lastStarts(ctx, j.Apps)
 	if err != nil {
 		return err
@@ -117,7 +119,8 @@ func (s *Store) Resolve(ctx context.Context, name string, keep Keeping) (Outcome
 		return Outcome{}, s.close(ctx, on)
 	}
 	done := Outcome{Point: j.Point, Restored: j.Apps}
-	if done.Stopped, err = s.stopAll(ctx, j, apps, instances); err != nil {
+	done.Stopped, err = s.stopAll(ctx, j, apps, instances)
+	if err != nil {
 		return done, err
 	}
 	starts, err := s.lastStarts(ctx, j.Apps)
@@ -146,7 +149,9 @@ func parseJournal(on *incus.Instance) (Journal, error) {
 	if err := json.Unmarshal([]byte(on.Config[app.KeyJournal]), &j); err != nil {
 		return j, fmt.Errorf("could not read %s of %s: %w", app.KeyJournal, on.Name, err)
 	}
-	if j.Apps, j.Point.Name = inventory.JournalApps(on), j.Name; j.Served != nil {
+	j.Apps = inventory.JournalApps(on)
+	j.Point.Name = j.Name
+	if j.Served != nil {
 		j.Served.Name = j.ServedName
 	}
 	return j, app.CheckFormat("the journal on "+on.Name, j.Point.Format)

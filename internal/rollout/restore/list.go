@@ -117,7 +117,7 @@ type collection struct {
 func (c collection) add(found snapshot, raw incus.StorageVolumeSnapshot) ([]Volume, error) {
 	record, err := parseRecord(raw.Description)
 	_, _, named := parseName(c.owner, raw.Name)
-	if record == nil && !named && !isTemporary(c.owner, raw.Name) || record != nil && record.Owner != c.owner {
+	if (record == nil && !named && !isTemporary(c.owner, raw.Name)) || (record != nil && record.Owner != c.owner) {
 		return nil, nil
 	}
 	if err != nil {
@@ -144,9 +144,12 @@ func (c collection) add(found snapshot, raw incus.StorageVolumeSnapshot) ([]Volu
 func (c collection) points() []Point {
 	var all []Point
 	for name, p := range c.byName {
-		if p.Name = name; !p.recorded() {
+		p.Name = name
+		if !p.recorded() {
 			generation, version, _ := parseName(c.owner, name)
-			p.Owner, p.Reason, p.Apps = c.owner, Update, []App{{Name: c.owner, Generation: generation, Version: version}}
+			p.Owner = c.owner
+			p.Reason = Update
+			p.Apps = []App{{Name: c.owner, Generation: generation, Version: version}}
 			p.Time = p.taken()
 			for _, one := range p.snapshots {
 				p.Volumes = withVolumes(p.Volumes, []Volume{one.Volume})
@@ -210,13 +213,13 @@ func (s *Store) markLeftovers(ctx context.Context, all []Point) ([]Point, error)
 		}
 	}
 	for n, p := range all {
-		all[n].leftover = isTemporary(p.Owner, p.Name) || p.automatic() && (!p.Adds || len(p.Apps) == 0) && !slices.ContainsFunc(p.Apps, func(a App) bool {
+		all[n].leftover = isTemporary(p.Owner, p.Name) || (p.automatic() && (!p.Adds || len(p.Apps) == 0) && !slices.ContainsFunc(p.Apps, func(a App) bool {
 			i, exists := newest[a.Name]
 			if !exists { // without a record, these are the first snapshots of a stack's restore point
 				return !a.Upstream && p.recorded()
 			}
 			return !a.Upstream && (i.generation != a.Generation || p.taken().Before(i.created))
-		})
+		}))
 	}
 	return all, nil
 }

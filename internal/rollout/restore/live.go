@@ -75,7 +75,7 @@ func (l Live) Nodes() (nodes []string) {
 // Unsettled reports whether an interrupted apply may have left the data between two versions.
 func (l Live) Unsettled() bool {
 	return slices.ContainsFunc(l.Instances, func(raw incus.Instance) bool {
-		return app.Current(raw.Config)[app.KeyPhase] != string(app.Active) && raw.LastUsedAt.Unix() > 0 || inventory.IsSuspended(&raw) ||
+		return (app.Current(raw.Config)[app.KeyPhase] != string(app.Active) && raw.LastUsedAt.Unix() > 0) || inventory.IsSuspended(&raw) ||
 			raw.Config[app.KeyJournal]+raw.Config[inventory.ExchangeKey] != ""
 	})
 }
@@ -128,7 +128,7 @@ func (s *Store) checkStill(ctx context.Context, m Moment) error {
 	project, err := inventory.ReadProject(ctx, s.Reader.Incus, inventory.NoStates)
 	for _, now := range project.Instances {
 		at := slices.IndexFunc(m.Instances, func(before incus.Instance) bool { return before.Name == now.Name })
-		if at >= 0 && (now.Running() || now.Status == incus.StatusStopped && !now.LastUsedAt.Equal(m.Instances[at].LastUsedAt)) {
+		if at >= 0 && (now.Running() || (now.Status == incus.StatusStopped && !now.LastUsedAt.Equal(m.Instances[at].LastUsedAt))) {
 			return fmt.Errorf("%s has run during the snapshots, so they may be from different moments", now.Name)
 		}
 	}

@@ -83,7 +83,7 @@ func (v Volume) place() inventory.Place { return inventory.Place{Pool: v.Pool, N
 
 // is reports whether both are the same volume. A managed volume keeps its name when it moves.
 func (v Volume) is(other Volume) bool {
-	return v.Name == other.Name && (!v.Existing && !other.Existing || v.place() == other.place())
+	return v.Name == other.Name && ((!v.Existing && !other.Existing) || v.place() == other.place())
 }
 
 // snapshot is a snapshot of a restore point.
@@ -143,7 +143,7 @@ func (p Point) When() string { return p.Time.UTC().Format("2006-01-02 15:04:05 U
 func (p Point) source(v Volume) (volume.Source, bool) {
 	var newest *snapshot
 	for n, one := range p.snapshots {
-		if one.is(v) && (newest == nil || one.created.After(newest.created) || one.created.Equal(newest.created) && one.holder == v.Name) {
+		if one.is(v) && (newest == nil || one.created.After(newest.created) || (one.created.Equal(newest.created) && one.holder == v.Name)) {
 			newest = &p.snapshots[n]
 		}
 	}

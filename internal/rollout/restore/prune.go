@@ -34,7 +34,7 @@ func (s *Store) PlanPruning(ctx context.Context, changes []Change) (Pruning, err
 	}
 	gone := surplus(slices.Concat(expectedPoint(changes, present), all), changes[0].Want.Rollout.KeepSnapshots, after)
 	for n, snapshots := range gone[len(gone)-len(all):] {
-		if len(snapshots) > 0 && (!result.returns() || all[n].Reason == Failed) || changes[0].reuses(all[n].Name) {
+		if (len(snapshots) > 0 && (!result.returns() || all[n].Reason == Failed)) || changes[0].reuses(all[n].Name) {
 			result.Named = append(result.Named, all[n])
 		} else {
 			result.spared = append(result.spared, all[n].Name)
@@ -128,7 +128,8 @@ func (s *Store) Prune(ctx context.Context, p Pruning, succeeded bool) (map[strin
 		if err != nil {
 			return nil, err
 		}
-		if changes[n].Seen = seen; newest(seen) != nil {
+		changes[n].Seen = seen
+		if newest(seen) != nil {
 			running[seen.Name] = appOf(newest(seen), c.Want.App.Image)
 		}
 	}
@@ -138,7 +139,7 @@ func (s *Store) Prune(ctx context.Context, p Pruning, succeeded bool) (map[strin
 	}
 	images := map[string]bool{}
 	for n, snapshots := range surplus(all, changes[0].Want.Rollout.KeepSnapshots, running) {
-		if len(snapshots) == 0 || slices.Contains(p.spared, all[n].Name) || !deletesAll && all[n].Reason != Failed {
+		if len(snapshots) == 0 || slices.Contains(p.spared, all[n].Name) || (!deletesAll && all[n].Reason != Failed) {
 			if err := s.removeExpiry(ctx, all[n]); err != nil {
 				return images, err
 			}

@@ -52,7 +52,7 @@ func (l *listing) holders(ctx context.Context, v Volume) ([]volume.Stored, error
 		l.pools[v.Pool] = all
 	}
 	return slices.DeleteFunc(slices.Clone(all), func(have volume.Stored) bool {
-		return have.Name != v.Name && !have.SpareOf(v.Name) || v.Node != "" && have.Node != v.Node
+		return (have.Name != v.Name && !have.SpareOf(v.Name)) || (v.Node != "" && have.Node != v.Node)
 	}), nil
 }
 

@@ -78,7 +78,7 @@ func (s *Store) upstreamProblems(ctx context.Context, c Change, a inventory.App)
 		return refuse("the node of %s is offline. Bring the node back", inventory.Joined(a.Unreachable()))
 	case s.clustered(c, a):
 		return refuse("its instances form a cluster, whose data no snapshot can restore. Set restore = false, and use the backups of that software")
-	case len(planning.App.Owned()) > 0 || !configured && i != nil && i.Config[app.KeyRestores] != "":
+	case len(planning.App.Owned()) > 0 || (!configured && i != nil && i.Config[app.KeyRestores] != ""):
 		return refuse("it has such an upstream itself, whose data would not be restored. Set restore = false in one of them")
 	case i != nil && i.Config[app.KeyStack] != "":
 		return refuse("its data is restored only with its stack %q. Set restore = false", i.Config[app.KeyStack])

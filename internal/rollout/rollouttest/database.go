@@ -77,7 +77,7 @@ func (s *Sim) AsDatabase(replicas int) {
 	s.Scaled(replicas)
 	others := s.MayStop
 	s.MayStop = func(i incus.Instance) bool { // an upgrade and a recreate update have downtime
-		return replicas == 1 || i.Config[app.KeyUpgrade] != "" || others != nil && others(i)
+		return replicas == 1 || i.Config[app.KeyUpgrade] != "" || (others != nil && others(i))
 	}
 }
 

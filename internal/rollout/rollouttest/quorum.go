@@ -87,7 +87,7 @@ func (q *Quorum) Preflight(_ context.Context, c renderer.Cluster, step renderer.
 	if step == renderer.StepRepair {
 		voters -= gone
 	}
-	if alive < voters || alive < (voters+gone)/2+1 && step == renderer.StepRepair {
+	if alive < voters || (alive < (voters+gone)/2+1 && step == renderer.StepRepair) {
 		return fmt.Errorf("%d voters, %d of them running: %s is not safe", voters, alive, step)
 	}
 	return nil

@@ -194,7 +194,9 @@ func (s *Sim) Problems(want plan.Request, seen inventory.App) ([]inventory.Probl
 
 // Exclusive gives the App a volume and a static address, so that only one instance can run at a time.
 func (s *Sim) Exclusive() {
-	s.Desired.Replicas.Count, s.Desired.Endpoint, s.Desired.Rollout.AllowDowntime = 1, nil, true
+	s.Desired.Replicas.Count = 1
+	s.Desired.Endpoint = nil
+	s.Desired.Rollout.AllowDowntime = true
 	s.Desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/data"}}
 	s.Desired.App.Devices = map[string]map[string]string{
 		"eth0": {"type": "nic", "network": incustest.DefaultNetwork, "name": "eth0", "ipv4.address": "10.99.0.77"},
@@ -203,7 +205,9 @@ func (s *Sim) Exclusive() {
 
 // Machine turns the App into a homelabops_instance, which has a fixed name.
 func (s *Sim) Machine() {
-	s.Desired.Replicas.Count, s.Desired.Endpoint, s.Desired.FixedName = 1, nil, true
+	s.Desired.Replicas.Count = 1
+	s.Desired.Endpoint = nil
+	s.Desired.FixedName = true
 }
 
 // ExclusiveMachine combines Exclusive and Machine.

@@ -39,7 +39,9 @@ func (d *Database) PrepareUpgrade(_ context.Context, u renderer.Upgrade) (render
 
 // WithoutClients implements renderer.Upgrader.
 func (*Database) WithoutClients(a renderer.App) renderer.App {
-	a.Params, a.Replicas, a.Health = renderer.Params{"access": "reject"}, 1, nil
+	a.Params = renderer.Params{"access": "reject"}
+	a.Replicas = 1
+	a.Health = nil
 	return a
 }
 

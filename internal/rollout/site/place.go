@@ -73,7 +73,8 @@ func (s Site) Place(group string, p plan.Plan, dataNodes map[string]string) (map
 			return nil, fmt.Errorf("the data of replica %q is in a local volume on node %s, which is offline or not in the App's cluster group. "+
 				"Bring the node back, or add it to the group", key, data)
 		default:
-			if nodes[key] = cmp.Or(data, fleet.Spread(s.Candidates(group), taken)); nodes[key] == "" {
+			nodes[key] = cmp.Or(data, fleet.Spread(s.Candidates(group), taken))
+			if nodes[key] == "" {
 				return nil, fmt.Errorf("no node for replica %q is online", key)
 			}
 			taken[nodes[key]]++

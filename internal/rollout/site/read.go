@@ -50,12 +50,13 @@ func Read(ctx context.Context, server Incus, want plan.Request, p plan.Plan, see
 		}
 	}
 	if want.Endpoint != nil && s.Network != "" && s.Attached == nil {
-		if s.Attached, err = server.GetNetwork(ctx, s.Network); err != nil && !errors.Is(err, incus.ErrNotFound) {
+		s.Attached, err = server.GetNetwork(ctx, s.Network)
+		if err != nil && !errors.Is(err, incus.ErrNotFound) {
 			return Site{}, err
 		}
 	}
 	stopTimeout := boots && a.Lifecycle.StopTimeout != 0
-	if stopTimeout || (creates || len(a.Ports) > 0) && len(s.Missing) == 0 {
+	if stopTimeout || ((creates || len(a.Ports) > 0) && len(s.Missing) == 0) {
 		read, err := server.GetProject(ctx, s.Project)
 		if err != nil {
 			return Site{}, fmt.Errorf("could not read project %s: %w", s.Project, err)
@@ -130,7 +131,8 @@ func (s *Site) readNetworkAndPools(ctx context.Context, server Incus, a renderer
 	if a.Network != "" {
 		s.Network = a.Network
 		network, err := server.GetNetwork(ctx, a.Network)
-		if s.Attached = network; errors.Is(err, incus.ErrNotFound) {
+		s.Attached = network
+		if errors.Is(err, incus.ErrNotFound) {
 			s.Missing = append(s.Missing, fmt.Errorf("network %q does not exist", a.Network))
 		} else if err != nil {
 			return err

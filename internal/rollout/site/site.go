@@ -46,7 +46,7 @@ type Site struct {
 // AtLeast reports whether the server has the given release of Incus, or a later one.
 func (s Site) AtLeast(major, minor int64) bool {
 	v, err := version.Parse(s.Version)
-	return err == nil && (v.Number(0) > major || v.Number(0) == major && v.Number(1) >= minor)
+	return err == nil && (v.Number(0) > major || (v.Number(0) == major && v.Number(1) >= minor))
 }
 
 // Architecture returns that of the node that answers; empty if the server doesn't tell.

@@ -72,7 +72,8 @@ func (t *Toolbox) Look(ctx context.Context, source string) (Path, error) {
 	}
 	for _, p := range points {
 		f := FileSystem{Point: p}
-		if f.Maps, err = t.canMap(ctx, p.Kind, path.Join(source, p.Path)); err == nil && !f.Maps {
+		f.Maps, err = t.canMap(ctx, p.Kind, path.Join(source, p.Path))
+		if err == nil && !f.Maps {
 			f.Denied, err = t.Run(ctx, launcher.Access, path.Join(at, p.Path), incus.ExecPost{})
 		}
 		if err != nil {

@@ -64,7 +64,7 @@ type endpoint interface {
 
 // kind returns the implementation for the App's network.
 func (e *Endpoint) kind() endpoint {
-	if e.id().Balanced || e.Want == nil && slices.ContainsFunc(e.Before.Forwards, func(f inventory.Forward) bool { return f.Balanced }) {
+	if e.id().Balanced || (e.Want == nil && slices.ContainsFunc(e.Before.Forwards, func(f inventory.Forward) bool { return f.Balanced })) {
 		return balancer{e}
 	}
 	return &forward{Endpoint: e}
@@ -124,7 +124,7 @@ func (e *Endpoint) edit(
 	if sent {
 		e.switched, e.created = e.Reader.Clock.Now(), e.created || at == e.id() // the request may succeed even if its response is lost
 	}
-	if err == nil || sent && retry.Temporary(err) && !errors.Is(err, incus.ErrBusy) && !errors.Is(err, incus.ErrNoQuorum) {
+	if err == nil || (sent && retry.Temporary(err) && !errors.Is(err, incus.ErrBusy) && !errors.Is(err, incus.ErrNoQuorum)) {
 		if e.served == nil {
 			e.served = map[string]string{}
 		}
@@ -177,7 +177,7 @@ func (e *Endpoint) all(ctx context.Context) ([]inventory.Forward, error) {
 // reach the instances on a new network.
 func (e *Endpoint) former() []inventory.Forward {
 	return slices.DeleteFunc(slices.Clone(e.Before.Forwards), func(f inventory.Forward) bool {
-		return f.Listener() == e.id() || e.Network != "" && f.Network != e.Network
+		return f.Listener() == e.id() || (e.Network != "" && f.Network != e.Network)
 	})
 }
 

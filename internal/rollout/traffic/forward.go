@@ -139,7 +139,7 @@ func (e *forward) holder(target, listen string) string {
 
 // isOf reports whether target is the address of an instance. Incus shows no address for an instance that has crashed.
 func (e *forward) isOf(i *inventory.Instance, target, listen string) bool {
-	return target != "" && (target == i.AddressFor(listen) || i.AddressFor(listen) == "" && e.holder(target, listen) == i.Name)
+	return target != "" && (target == i.AddressFor(listen) || (i.AddressFor(listen) == "" && e.holder(target, listen) == i.Name))
 }
 
 func (e *forward) followFormer(ctx context.Context, at inventory.ListenerID, from, to *inventory.Instance) error {

@@ -87,7 +87,7 @@ func (s listeners) edit(
 		if at := slices.IndexFunc(want, func(r inventory.Rule) bool { return r.Port == "" }); at >= 0 {
 			want[at].Port = have.FreePort(want)
 		}
-		return want, !inventory.SameRules(want, have.Of(s.owner)) || len(want) == 0 && have.Has(s.owner)
+		return want, !inventory.SameRules(want, have.Of(s.owner)) || (len(want) == 0 && have.Has(s.owner))
 	}
 	have, err := s.read(ctx, at)
 	if _, differs := next(have); err != nil || !differs {

@@ -100,7 +100,8 @@ func (b *undo) restartOldVersion(ctx context.Context) error {
 	}
 	errs := make([]error, len(b.old))
 	for n, i := range b.old {
-		if b.old[n], errs[n] = b.restart(ctx, i); errs[n] != nil && i.Tags.Upgrade == app.OldWriter {
+		b.old[n], errs[n] = b.restart(ctx, i)
+		if errs[n] != nil && i.Tags.Upgrade == app.OldWriter {
 			break
 		}
 	}

@@ -25,7 +25,8 @@ func (u *Upgrade) createHelper(ctx context.Context) error {
 		node = old.Node
 	}
 	var err error
-	if u.creation, err = a.Instances.Create(ctx, node, u.helperPost(), a.Clock.Now().Add(a.Want.Rollout.HealthyDeadline)); err != nil {
+	u.creation, err = a.Instances.Create(ctx, node, u.helperPost(), a.Clock.Now().Add(a.Want.Rollout.HealthyDeadline))
+	if err != nil {
 		return fmt.Errorf("could not create %s: %w", u.helper, err)
 	}
 	for _, file := range u.Writer.Want.Spec.Files {

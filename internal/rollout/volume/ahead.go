@@ -54,7 +54,8 @@ func (s *Set) copyAhead(ctx context.Context, c *dataCopy) error {
 		return s.discard(ctx, c, cause)
 	}
 	from, driver := s.store.at(c.from), fleet.Find(s.store.Pools, c.Pool).Driver
-	if c.based = driver == fleet.Find(s.store.Pools, c.from.Pool).Driver && (driver == "btrfs" || driver == "zfs"); c.based {
+	c.based = driver == fleet.Find(s.store.Pools, c.from.Pool).Driver && (driver == "btrfs" || driver == "zfs")
+	if c.based {
 		if err = s.deleteBase(ctx, c); err == nil { // of an interrupted apply
 			err = takeSnapshot(ctx, from, c.from.Pool, c.Name, BaseSnapshot)
 		}
@@ -110,7 +111,8 @@ func (s *Set) refresh(ctx context.Context, c *dataCopy, source *incus.StorageVol
 // discard deletes a first copy that can't be completed.
 func (s *Set) discard(ctx context.Context, c *dataCopy, cause error) error {
 	s.store.Warn("Data moves", "all of volume %s had to be copied during the downtime, because its first copy was of no use: %s.", c.Name, cause)
-	if c.ahead = false; c.under == "" {
+	c.ahead = false
+	if c.under == "" {
 		return nil
 	}
 	return s.deleteCopy(ctx, c, c.under)

@@ -50,7 +50,8 @@ func commonTags(v renderer.Volume) map[string]string {
 // Tag sets tags of a volume.
 func (s *Store) Tag(ctx context.Context, v Stored, tags map[string]string) error {
 	put := v.Put()
-	if put.Config = inventory.Patched(put.Config, tags); maps.Equal(put.Config, v.Config) {
+	put.Config = inventory.Patched(put.Config, tags)
+	if maps.Equal(put.Config, v.Config) {
 		return nil
 	}
 	return s.at(v.Place).UpdateStoragePoolVolume(ctx, v.Pool, v.Name, put, "")

@@ -202,7 +202,7 @@ func (s *Store) editInstance(ctx context.Context, name string, edit func(*incus.
 	put := raw.Put()
 	put.Config, put.Devices = maps.Clone(raw.Config), map[string]map[string]string{}
 	maps.Copy(put.Devices, raw.Devices)
-	if err := edit(&put); err != nil || maps.Equal(put.Config, raw.Config) && len(put.Devices) == len(raw.Devices) {
+	if err := edit(&put); err != nil || (maps.Equal(put.Config, raw.Config) && len(put.Devices) == len(raw.Devices)) {
 		return err
 	}
 	op, err := s.Incus.UpdateInstance(ctx, name, put, etag)

@@ -82,7 +82,8 @@ func (s *Set) CopyFolders(ctx context.Context) error {
 		modes := v.Want.Common.Modes
 		for _, name := range slices.Sorted(maps.Keys(modes)) {
 			entry := s.entry(name, modes[name])
-			if entry.Chmod = slices.Contains(v.Want.Common.Chmod, name); entry.Folder || entry.Chmod {
+			entry.Chmod = slices.Contains(v.Want.Common.Chmod, name)
+			if entry.Folder || entry.Chmod {
 				inside = append(inside, entry)
 			}
 		}

@@ -146,7 +146,7 @@ func (s *Store) DeleteCreatedFor(ctx context.Context, candidate *inventory.Insta
 		at := s.at(candidate.PlaceOf(device))
 		have, _, err := at.GetStoragePoolVolume(ctx, mounted.Pool, mounted.Volume)
 		if errors.Is(err, incus.ErrNotFound) ||
-			err == nil && (run == "" || have.Config[app.KeyRun] != run || have.Config[app.KeyApp] != s.App || app.Current(have.Config)[app.KeyReplica] == "") {
+			(err == nil && (run == "" || have.Config[app.KeyRun] != run || have.Config[app.KeyApp] != s.App || app.Current(have.Config)[app.KeyReplica] == "")) {
 			continue
 		}
 		if err == nil {

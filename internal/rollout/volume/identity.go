@@ -54,7 +54,7 @@ func (i Identity) For(holder string) Identity {
 // Is reports whether this is a configured volume of a replica.
 func (i Identity) Is(name, replica string, v renderer.Volume) bool {
 	if of := v.Common; of != nil {
-		return i.Config[app.KeyStack] == of.Owner && (i.Config[app.KeyVolume] == of.Key || of.Named != "" && i.Config[app.KeyNamed] == of.Named)
+		return i.Config[app.KeyStack] == of.Owner && (i.Config[app.KeyVolume] == of.Key || (of.Named != "" && i.Config[app.KeyNamed] == of.Named))
 	}
 	return i.Config[app.KeyApp] == name && i.Config[app.KeyVolume] == v.Name && (v.Shared || i.Config[app.KeyReplica] == replica)
 }
@@ -85,8 +85,8 @@ func SpareFor(v Stored, owner, suffix string) Partial {
 // WithData returns the volumes that have the present data of an owner, and of some Apps. See Where for pools.
 func (s *Store) WithData(ctx context.Context, pools []string, owner string, apps []string) (data []Stored, err error) {
 	all, err := s.Where(ctx, pools, func(v Stored) bool {
-		ours := owner != "" && v.Config[app.KeyStack] == owner && v.Name == owner+"-"+v.Config[app.KeyVolume] ||
-			slices.Contains(apps, v.Config[app.KeyApp]) && strings.HasPrefix(v.Name, v.Config[app.KeyApp]+"-")
+		ours := (owner != "" && v.Config[app.KeyStack] == owner && v.Name == owner+"-"+v.Config[app.KeyVolume]) ||
+			(slices.Contains(apps, v.Config[app.KeyApp]) && strings.HasPrefix(v.Name, v.Config[app.KeyApp]+"-"))
 		return ours && (len(v.UsedBy) > 0 || v.Config[app.KeyPhase] != string(app.Copying))
 	})
 	for _, v := range all {

@@ -94,7 +94,7 @@ func (s *Store) complete(ctx context.Context, p Partial) error {
 // DeletePartials deletes the volumes of FillAll that their owner has not come to use.
 func (s *Store) DeletePartials(ctx context.Context, owner string) error {
 	return s.DiscardWhere(ctx, func(v Stored) bool {
-		return strings.HasPrefix(v.Name, partialsOf(owner)) || v.Config[app.KeyStack] == owner && v.Config[unusedKey] != "" && len(v.UsedBy) == 0
+		return strings.HasPrefix(v.Name, partialsOf(owner)) || (v.Config[app.KeyStack] == owner && v.Config[unusedKey] != "" && len(v.UsedBy) == 0)
 	})
 }
 

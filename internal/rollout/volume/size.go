@@ -67,8 +67,10 @@ func (s *Set) CheckSpace(ctx context.Context, moves func(volume string) bool) []
 	}
 	needed := map[inventory.Place]uint64{}
 	for _, v := range s.Own() {
-		pool, from, moved := fleet.Find(s.store.Pools, v.Pool), s.Current.PlaceOf(v.Want.Name), moves(v.Want.Name)
-		if s.Current.Mounts[v.Want.Name].Volume != v.Name || !moved && pool.Driver != "dir" {
+		pool := fleet.Find(s.store.Pools, v.Pool)
+		from := s.Current.PlaceOf(v.Want.Name)
+		moved := moves(v.Want.Name)
+		if s.Current.Mounts[v.Want.Name].Volume != v.Name || (!moved && pool.Driver != "dir") {
 			continue
 		}
 		to := from
@@ -116,7 +118,7 @@ func (s *Set) CheckNames(ctx context.Context, rename func(Volume) string) (tooLo
 		}
 		exists := false
 		for _, have := range stored {
-			exists = exists || have.Name == name && have.Pool == v.Pool && (s.Node == "" || have.Node == "" || have.Node == s.Node)
+			exists = exists || (have.Name == name && have.Pool == v.Pool && (s.Node == "" || have.Node == "" || have.Node == s.Node))
 		}
 		if !exists {
 			tooLong = append(tooLong, fmt.Errorf("volume %q would be named %s, but Incus 6.16 and later allow only %d characters. "+

@@ -18,7 +18,7 @@ func (s *Store) OfTask(seen inventory.App, t plan.Task, node string) *Set {
 	}
 	return s.Of(Replica{
 		Key: t.Replica.Key, Node: node, Generation: t.Generation, Current: current, Candidate: t.Candidate,
-		Joins: t.Action == plan.Create && !s.forming || t.Action == plan.Replace && s.rolls,
+		Joins: (t.Action == plan.Create && !s.forming) || (t.Action == plan.Replace && s.rolls),
 		Stays: !t.Creates(),
 	})
 }
