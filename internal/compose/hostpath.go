@@ -18,7 +18,7 @@ func (c *converter) addHostPath(m mount, source string) {
 		c.reject(m.key, "%q can't be mounted at %q", source, m.Target)
 	}
 	name := "host." + shortLabel(m.Target) + "." + digest(m.Target)[:4]
-	source := path.Clean(source)
+	source = path.Clean(source)
 	options := cmp.Or(m.Bind, &types.ServiceVolumeBind{})
 	device := map[string]string{"type": "disk", "source": source, "path": m.Target}
 	c.App.Devices[name] = device

@@ -47,11 +47,11 @@ func (c *converter) ignore(key, hint string) { c.ignoreIn(c.config.Name, key, hi
 
 func (r *reader) convert(config types.ServiceConfig) (Service, []error) {
 	c := &converter{reader: r, config: config, written: object(object(r.model["services"])[config.Name])}
-	c.Service = Service{Name: config.Name, stack: r.Name, Keys: map[string]string{}, App: renderer.App{
+	c.Service = Service{Name: config.Name, stack: r.Name, Keys: map[string]string{}, App: renderer.App{AppSpec: renderer.AppSpec{
 		Name: AppName(r.Name, config.Name), Type: AppType, Replicas: config.GetScale(),
-		Owner: r.Name, Isolated: true, LikeDocker: true, Config: map[string]string{app.KeyStack: r.Name, app.KeyService: config.Name},
+		Owner: r.Name, Config: map[string]string{app.KeyStack: r.Name, app.KeyService: config.Name},
 		Limits: map[string]string{}, Devices: map[string]map[string]string{}, HostPaths: map[string]renderer.HostPath{},
-	}}
+	}}}
 	for key, value := range c.written {
 		if TreatmentOf(key) == Honoured && key != "env_file" {
 			c.Keys[key] = digest(value)

@@ -69,13 +69,15 @@ func (p pinned) line(t *testing.T, kind renderer.Renderer) string {
 	if len(problems) > 0 {
 		t.Fatalf("%s: %v", p.kind, problems)
 	}
-	want := plan.DesiredState{Replicas: app.Replicas{Count: max(p.replicas, 1)}, FixedName: p.kind == machine.TypeName, App: renderer.App{
-		Name: "pinned", Type: p.kind, Description: "pinned", Image: "docker:pinned:1.2.3", Version: "1.2.3", Replicas: max(p.replicas, 1), Params: params,
-		Environment: map[string]string{"TZ": "UTC"}, Files: []renderer.File{{Path: "/etc/motd", Content: "hello", Mode: 0o640, UID: 33}},
-		Limits: map[string]string{"limits.memory": "1GiB"}, Config: map[string]string{"security.nesting": "true", "user.note": "a"},
-		Devices: map[string]map[string]string{"eth1": {"type": "nic", "network": "lan"}}, Network: "incusbr0", StoragePool: "default",
-		Secrets: map[string]string{"token": "secret"}, SecretsVersion: "1", Upstreams: map[string]renderer.Upstream{},
-	}}
+	want := plan.DesiredState{
+		Replicas: app.Replicas{Count: max(p.replicas, 1)}, FixedName: p.kind == machine.TypeName,
+		App: renderer.App{AppSpec: renderer.AppSpec{
+			Name: "pinned", Type: p.kind, Description: "pinned", Image: "docker:pinned:1.2.3", Version: "1.2.3", Replicas: max(p.replicas, 1), Params: params,
+			Environment: map[string]string{"TZ": "UTC"}, Files: []renderer.File{{Path: "/etc/motd", Content: "hello", Mode: 0o640, UID: 33}},
+			Limits: map[string]string{"limits.memory": "1GiB"}, Config: map[string]string{"security.nesting": "true", "user.note": "a"},
+			Devices: map[string]map[string]string{"eth1": {"type": "nic", "network": "lan"}}, Network: "incusbr0", StoragePool: "default",
+			SecretsVersion: "1", Upstreams: map[string]renderer.Upstream{},
+		}, Secrets: map[string]string{"token": "secret"}}}
 	for name, other := range p.upstreams {
 		want.App.Upstreams[name] = renderer.Upstream{App: other}
 	}

@@ -47,7 +47,7 @@ func ParseBinding(t Type, text string) (App, error) {
 	if len(b.Upstreams) == 0 {
 		return App{}, errors.New("the stored settings contain no upstreams")
 	}
-	a := App{Type: t.Name, Environment: b.Environment, Upstreams: map[string]Upstream{}}
+	a := App{AppSpec: AppSpec{Type: t.Name, Environment: b.Environment, Upstreams: map[string]Upstream{}}}
 	given := map[string]any{}
 	for name, v := range b.Params {
 		given[name] = withoutNumbers(v)

@@ -29,25 +29,25 @@ func TestBindingRoundTrip(t *testing.T) {
 	if len(problems) > 0 {
 		t.Fatal(problems)
 	}
-	a := App{
+	a := App{AppSpec: AppSpec{
 		Name: "lb", Type: "proxy", Params: params, Environment: map[string]string{"LOG": "info"},
 		Upstreams: map[string]Upstream{"db": {App: "pg", Replicas: []UpstreamReplica{{"0", "pg-0-g1", "10.0.0.1"}}}},
-	}
+	}}
 	got, err := ParseBinding(proxyKind, BindingOf(a))
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := App{Type: "proxy", Params: params, Environment: a.Environment, Upstreams: map[string]Upstream{"db": {App: "pg"}}}
+	want := App{AppSpec: AppSpec{Type: "proxy", Params: params, Environment: a.Environment, Upstreams: map[string]Upstream{"db": {App: "pg"}}}}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}
-	if BindingOf(App{Params: params}) != "" {
+	if BindingOf(App{AppSpec: AppSpec{Params: params}}) != "" {
 		t.Error("an App without upstreams has a binding")
 	}
 }
 
 func TestBindingContainsParametersButNoReplicas(t *testing.T) {
-	a := App{Params: Params{"port": int64(1)}, Upstreams: map[string]Upstream{"db": {App: "pg"}}}
+	a := App{AppSpec: AppSpec{Params: Params{"port": int64(1)}, Upstreams: map[string]Upstream{"db": {App: "pg"}}}}
 	bound := a.WithReplicas(map[string]Upstream{"db": {App: "pg", Replicas: []UpstreamReplica{{"0", "pg-0-g1", "10.0.0.1"}}}})
 	if len(bound.Upstreams["db"].Replicas) != 1 || len(a.Upstreams["db"].Replicas) != 0 {
 		t.Errorf("with replicas: %v; without: %v", bound.Upstreams, a.Upstreams)
@@ -66,7 +66,7 @@ func TestBindingContainsParametersButNoReplicas(t *testing.T) {
 }
 
 func TestWithReplicasIgnoresOtherApps(t *testing.T) {
-	a := App{Upstreams: map[string]Upstream{"db": {App: "pg"}}}
+	a := App{AppSpec: AppSpec{Upstreams: map[string]Upstream{"db": {App: "pg"}}}}
 	if got := a.WithReplicas(map[string]Upstream{"db": {App: "former", Replicas: []UpstreamReplica{{"0", "former-g0", "10.0.0.1"}}}}); len(got.Upstreams["db"].Replicas) > 0 {
 		t.Errorf("replicas are %v", got.Upstreams["db"].Replicas)
 	}

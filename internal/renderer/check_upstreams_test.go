@@ -23,7 +23,7 @@ func TestUpstreamsAreCheckedByTheType(t *testing.T) {
 		"invalid App name":     {free, map[string]Upstream{"db": {App: "Pg"}}, `upstreams.db: Invalid App: The upstream db is not a valid App: "Pg" is not a valid name`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			problems := CheckUpstreams(c.kind, App{Name: "lb", Upstreams: c.upstreams})
+			problems := CheckUpstreams(c.kind, App{AppSpec: AppSpec{Name: "lb", Upstreams: c.upstreams}})
 			if c.want == "" && len(problems) > 0 || c.want != "" && (len(problems) != 1 || !strings.HasPrefix(problems[0].Error(), c.want)) {
 				t.Errorf("problems are %v, want %s", problems, c.want)
 			}

@@ -120,60 +120,15 @@ type Classer interface {
 	Class(a App) app.Class
 }
 
-// App is the configuration of an App.
+// App is what an App type gets: the spec of an App, and what only the present operation knows.
 type App struct {
-	Name        string
-	Type        string
-	Description string
-	Image       string // as the user wrote it
-	Version     string // software version; empty if unknown
-	Replicas    int
-	Params      Params // validated parameters, with defaults
-	Environment map[string]string
-	Files       []File            // the user's files, sorted by path
-	Limits      map[string]string // Incus keys: limits.cpu, limits.memory, …
-	Config      map[string]string // other Incus keys, as the user wrote them
-	Profiles    []string
-	Devices     map[string]map[string]string // other Incus devices, by name
-	Volumes     []Volume                     // custom volumes, sorted by name
-	VM          bool                         // a virtual machine instead of a container
-	StableName  bool                         // a new instance takes over the name and address of the old one
-	Network     string                       // network of eth0; if empty, the profiles decide
-	StoragePool string                       // pool of the root disk; if empty, the profiles decide
-	Container   Container                    // the user's settings for a container image
-	Tmpfs       []Tmpfs                      // folders in memory
-	Lifecycle   Lifecycle                    // the user's settings for restarts and stops
-	Health      *Health                      // the user's health check; nil for the type's default
-	Floating    *Floating                    // VRRP address; nil for none
-	Ports       []app.Published              // ports of the server that route to the App
-	Upstreams   map[string]Upstream          // same keys as in the resource's upstreams argument
-	// Restore has the argument restore of each upstream that sets it, by the name of that App.
-	Restore map[string]bool
-	// Backup says how the App is backed up.
-	Backup app.Backup
-	// Owner is the name of the Apps that have their restore points together with this one; empty for none.
-	Owner string
-	// Isolated is set if the instances are behind the firewall of a stack. It admits peers and dependent Apps at any time.
-	Isolated bool
-	// LikeDocker is set if mounts follow links in the image, and a numeric user gets its group and its HOME.
-	LikeDocker bool
-	// HostPaths names the Devices that are fitted to what the server has at their source. It is not hashed.
-	HostPaths map[string]HostPath
+	AppSpec
+
 	// Secrets are only known while an App is created or updated, not after a refresh. Rendering must work without them, and
 	// only files marked Secret may contain them.
-	Secrets        map[string]string
-	SecretsVersion string // changes whenever the secrets change; empty for none
-	SecretsUID     int    // user ID that owns the files in SecretsPath
-
+	Secrets map[string]string
 	// Variables has the value of each SecretPlaceholder in a service of a stack. Like Secrets, it is known only during an apply.
 	Variables map[string]string
-
-	IgnoresImageCheck bool // without Health, an instance is healthy if it keeps running, whatever its image says
-
-	HealthGuessed bool // Health checks a port on which the software may never listen
-
-	HealthTimeoutSet bool // the user has set health.timeout, which then also applies to the check of the image
-
 	// Unknown lists the arguments that Terraform doesn't fully know yet. In the other fields of App, the unknown values are
 	// empty or missing. Unknown is set only during validation.
 	Unknown []string

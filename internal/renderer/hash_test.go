@@ -9,12 +9,12 @@ import (
 )
 
 func fullApp() App {
-	return App{
+	return App{AppSpec: AppSpec{
 		Name: "web", Description: "The web", Environment: map[string]string{"B": "2", "A": "1"},
 		Files:  []File{{Path: "/b", Content: "b"}, {Path: "/a", Content: "a", Mode: 0o644}},
 		Limits: map[string]string{"limits.cpu": "2"}, Config: map[string]string{"security.nesting": "true"},
 		Network: "lan", StoragePool: "fast",
-	}
+	}}
 }
 
 func TestBaseContainsCommonConfiguration(t *testing.T) {
@@ -31,7 +31,7 @@ func TestBaseContainsCommonConfiguration(t *testing.T) {
 	if diff := cmp.Diff(want, Base(fullApp(), app.Identity{App: "web", Replica: "0"})); diff != "" {
 		t.Error(diff)
 	}
-	none := Base(App{Profiles: []string{}}, app.Identity{})
+	none := Base(App{AppSpec: AppSpec{Profiles: []string{}}}, app.Identity{})
 	if len(none.Profiles) != 0 || len(none.Devices) != 0 {
 		t.Errorf("without profiles: %v; without network and pool: %v", none.Profiles, none.Devices)
 	}

@@ -23,10 +23,16 @@ func (NoopPromote) Promote(_ context.Context, h Handover) error {
 
 // HealthOr returns the user's health check, falling back to the given default.
 func (a App) HealthOr(ofType Health) Health {
-	if a.Health != nil {
-		return *a.Health
+	if a.Health == nil {
+		return ofType
 	}
-	return ofType
+	if a.IsService() && a.Health.Exec != nil {
+		probe := *a.Health.Exec
+		probe.Command = a.Reveal(probe.Command...)
+		probe.Shown = "healthcheck" // a value from .env may be a password too
+		return Health{Exec: &probe}
+	}
+	return *a.Health
 }
 
 // Probe runs the health check once. A command runs as the container's user.

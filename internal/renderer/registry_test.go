@@ -66,7 +66,7 @@ func TestCheckIncludesProblemsOfType(t *testing.T) {
 		path     string
 	}{
 		"own rules":                {plain{kind: Type{Name: "x"}, invalid: errors.New("a and b exclude each other")}, App{}, "params"},
-		"duplicate file":           {plain{kind: Type{Name: "x"}, inPlace: []File{{Path: "/a"}}}, App{Files: []File{{Path: "/a"}}}, "params"},
+		"duplicate file":           {plain{kind: Type{Name: "x"}, inPlace: []File{{Path: "/a"}}}, App{AppSpec: AppSpec{Files: []File{{Path: "/a"}}}}, "params"},
 		"does not support reloads": {plain{kind: Type{Name: "x"}, inPlace: []File{{Path: "/a"}}}, App{}, "type"},
 	}
 	for name, c := range cases {

@@ -3,7 +3,7 @@ package renderer
 import "testing"
 
 func TestVolumeAtReturnsInnermostVolume(t *testing.T) {
-	a := App{Volumes: []Volume{{Name: "outer", Path: "/var/lib"}, {Name: "inner", Path: "/var/lib/app/"}, {Name: "other", Path: "/srv"}}}
+	a := App{AppSpec: AppSpec{Volumes: []Volume{{Name: "outer", Path: "/var/lib"}, {Name: "inner", Path: "/var/lib/app/"}, {Name: "other", Path: "/srv"}}}}
 	for p, want := range map[string]string{
 		"/var/lib": "outer", "/var/lib/x": "outer", "/var/lib/app": "inner", "/var/lib/app/db": "inner", "/var/lib/application": "outer",
 		"/srv/": "other", "/var": "", "/srvx": "",

@@ -10,7 +10,7 @@ import (
 
 // admit lets the instances of a run reach those of their upstreams that are isolated.
 func admit(ctx context.Context, r *run) error {
-	if r.want.App.Isolated || r.plan.Empty() {
+	if r.want.App.IsService() || r.plan.Empty() {
 		return nil
 	}
 	from := r.site.Network

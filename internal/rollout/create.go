@@ -135,7 +135,7 @@ func (rep *replica) pushesAfterRename() bool {
 func (r *run) pushFiles(ctx context.Context, rep *replica) error {
 	paths := map[string]string{}
 	for _, v := range rep.next.App.Volumes {
-		if r.want.App.LikeDocker {
+		if r.want.App.IsService() {
 			paths[v.Name] = v.Path
 		}
 	}

@@ -24,7 +24,6 @@ func (w *wiki) asStack(version, point string) []plan.Request {
 	db.App.Owner = "docs"
 	wiki.App.Owner = "docs"
 	wiki.App.Restore = nil
-	db.App.Isolated, wiki.App.Isolated = true, true
 	return []plan.Request{db, wiki}
 }
 

@@ -21,7 +21,7 @@ import (
 func (r *run) explain(ctx context.Context, cause error) *Failure {
 	f := r.failure(cause)
 	at := slices.IndexFunc(r.replicas, func(rep *replica) bool { return rep.next.Name == f.Instance })
-	service := r.want.App.LikeDocker // it has a container image, also if this run has not looked at it
+	service := r.want.App.IsService() // it has a container image, also if this run has not looked at it
 	if at >= 0 && r.replicas[at].staysInPlace() && !service {
 		return f
 	}

@@ -118,7 +118,6 @@ func (t *trial) request(want plan.Request, at toolbox.Place) plan.Request {
 	a.Name = t.names[live.Name]
 	a.Owner = t.names[live.Owner]
 	a.Network = t.network.Name()
-	a.Isolated = true
 	a.Ports = nil
 	a.Floating = nil
 	a.Restore = nil

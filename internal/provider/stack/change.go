@@ -88,7 +88,9 @@ func planSteps(d *draft, state *model, known memory) *change {
 	}
 	for _, before := range left.sorted() {
 		s := &step{name: before.Name, before: before}
-		s.want.DesiredState = plan.DesiredState{App: renderer.App{Name: before.seen.Name, Type: compose.AppType, Owner: d.input.Name}, Rollout: d.policy}
+		s.want.DesiredState = plan.DesiredState{App: renderer.App{AppSpec: renderer.AppSpec{
+			Name: before.seen.Name, Type: compose.AppType, Owner: d.input.Name,
+		}}, Rollout: d.policy}
 		c.steps = append(c.steps, s)
 	}
 	for _, s := range c.steps {

@@ -134,7 +134,7 @@ func (d *draft) readOverride(ctx context.Context, name string, m overrideModel) 
 	o.devices = r.Devices(m.Devices, nil, map[string]string{"eth0": "name", "root": "storage_pool"})
 	d.overrides[name], d.input.Overrides[name] = o, compose.Override{Skip: m.Skip.ValueBool(), Ignore: r.List("ignore", m.Ignore)}
 	if r.Known("health", "config") {
-		for _, p := range renderer.CheckApp(renderer.App{Health: o.health, Config: o.config}) {
+		for _, p := range renderer.CheckApp(renderer.App{AppSpec: renderer.AppSpec{Health: o.health, Config: o.config}}) {
 			r.AddProblem(p)
 		}
 	}

@@ -163,7 +163,7 @@ func (l *live) add(ctx context.Context, order int, s *step, architectures []stri
 	if err := l.placeVolumes(ctx, &want.App, record); err != nil {
 		return err
 	}
-	want.App = l.withSecrets(want.App)
+	want.App.Variables = l.secrets
 	if now.rendered != nil {
 		want.Prior.Config = new(now.record.Config.load())
 		want.Prior.Config.App = l.withFormerSecrets(want.Prior.Config.App)
@@ -212,7 +212,7 @@ func (l *live) addRemoved(ctx context.Context) error {
 			return fmt.Errorf("%w: service %q would be removed, but the plan doesn't show that. Run `terraform plan` again", inventory.ErrRefused, s.Name)
 		}
 		want := plan.Request{Prior: plan.Prior{App: s.seen}, Ended: s.Ended}
-		want.App = renderer.App{Name: name, Type: compose.AppType, Owner: l.input.Name}
+		want.App = renderer.App{AppSpec: renderer.AppSpec{Name: name, Type: compose.AppType, Owner: l.input.Name}}
 		_, want.Health = defaultChecks()
 		if s.record != nil {
 			want.DesiredState = s.record.Config.load()

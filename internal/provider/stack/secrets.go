@@ -10,17 +10,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-func (l *live) withSecrets(a renderer.App) renderer.App {
-	a.Variables = l.secrets
-	if a.Health != nil && a.Health.Exec != nil {
-		probe := *a.Health.Exec
-		probe.Command, probe.Shown = a.Reveal(probe.Command...), "healthcheck" // a value from .env may be a password too
-		a.Health = &renderer.Health{Exec: &probe}
-	}
-	return a
-}
-
-// withFormerSecrets is withSecrets for an instance that exists. Its check can't run if it needs a secret that has changed since.
+// withFormerSecrets gives the secrets to the App of an instance that exists. Its check can't run if it needs a secret that has changed since.
 func (l *live) withFormerSecrets(a renderer.App) renderer.App {
 	a.Variables = l.secrets
 	if a.Health == nil || a.Health.Exec == nil {
@@ -35,7 +25,7 @@ func (l *live) withFormerSecrets(a renderer.App) renderer.App {
 	default:
 		a.Health, a.IgnoresImageCheck = nil, true
 	}
-	return l.withSecrets(a)
+	return a
 }
 
 // mask returns what hides the secrets of the stack, and those of its present instances.

@@ -45,8 +45,8 @@ func storeApp(a renderer.App) storedApp {
 }
 
 func (s storedApp) load() renderer.App {
-	a := renderer.App{
-		Name: s.Name, Type: s.Type, Image: s.Image, Version: s.Version, Replicas: s.Replicas, Owner: s.Stack, Isolated: true, LikeDocker: true,
+	a := renderer.App{AppSpec: renderer.AppSpec{
+		Name: s.Name, Type: s.Type, Image: s.Image, Version: s.Version, Replicas: s.Replicas, Owner: s.Stack,
 		SecretsVersion: s.SecretsVersion,
 		Environment:    s.Environment, Limits: s.Limits, Config: s.Config, Profiles: s.Profiles, Devices: s.Devices, Network: s.Network,
 		StoragePool: s.StoragePool, Container: s.Container.load(), Lifecycle: renderer.Lifecycle(s.Lifecycle), Backup: app.Backup(s.Backup),
@@ -54,7 +54,7 @@ func (s storedApp) load() renderer.App {
 		Files: each(s.Files, storedFile.load), Volumes: each(s.Volumes, storedVolume.load), Upstreams: map[string]renderer.Upstream{},
 		Tmpfs: each(s.Tmpfs, func(t storedTmpfs) renderer.Tmpfs { return renderer.Tmpfs(t) }),
 		Ports: each(s.Ports, func(p storedPublished) app.Published { return app.Published(p) }),
-	}
+	}}
 	for name, u := range s.Upstreams {
 		a.Upstreams[name] = renderer.Upstream{App: u.App}
 	}

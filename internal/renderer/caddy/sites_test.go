@@ -88,7 +88,7 @@ func TestUnknownSitesAreAccepted(t *testing.T) {
 	later := renderer.Unknown{}
 	for _, sites := range []any{later, fields{"a.test": later}, fields{"a.test": fields{"upstream": later, "port": later}}} {
 		params, problems := renderer.CheckParams(Renderer{}.Type().Params, fields{"sites": sites})
-		if err := (Renderer{}).Validate(renderer.App{Params: params, Unknown: []string{"params"}}); err != nil || problems != nil {
+		if err := (Renderer{}).Validate(renderer.App{AppSpec: renderer.AppSpec{Params: params}, Unknown: []string{"params"}}); err != nil || problems != nil {
 			t.Errorf("%v: %v, %v", sites, err, problems)
 		}
 	}

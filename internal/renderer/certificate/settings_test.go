@@ -31,7 +31,7 @@ func given(t *testing.T, a authority, more map[string]any) Settings {
 
 func spec(t *testing.T, s Settings) renderer.Spec {
 	t.Helper()
-	spec := renderer.Base(renderer.App{Name: "web"}, app.Identity{})
+	spec := renderer.Base(renderer.App{AppSpec: renderer.AppSpec{Name: "web"}}, app.Identity{})
 	must(t, s.AddTo(&spec))
 	return spec
 }

@@ -111,7 +111,7 @@ func TestChangesNeedSyncedMembersAndWriteTheListsInASafeOrder(t *testing.T) {
 
 func TestUnsafeConfigurationsAreRefused(t *testing.T) {
 	data := []renderer.Volume{{Path: volumePath}}
-	for want, a := range map[string]renderer.App{
+	for want, spec := range map[string]renderer.AppSpec{
 		"<nil>":            {Replicas: 3, Volumes: data},
 		"to 1 or 3":        {Replicas: 2, Volumes: data},
 		"Missing volume":   {},
@@ -119,7 +119,7 @@ func TestUnsafeConfigurationsAreRefused(t *testing.T) {
 		"Shared volume":    {Volumes: []renderer.Volume{{Path: volumePath, Shared: true}}},
 		"MARIADB_USER":     {Volumes: data, Environment: map[string]string{"MARIADB_USER": "app"}},
 	} {
-		if err := (Renderer{}).Validate(a); !strings.Contains(fmt.Sprint(err), want) {
+		if err := (Renderer{}).Validate(renderer.App{AppSpec: spec}); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}

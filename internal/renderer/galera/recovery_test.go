@@ -52,7 +52,7 @@ func TestPlanNamesTheMemberThatBootstraps(t *testing.T) {
 }
 
 func TestRunningClusterKeepsItsName(t *testing.T) {
-	spec, err := Renderer{}.Desired(renderer.App{Name: "db", Params: renderer.Params{"cluster_name": "shop"}}, app.Identity{})
+	spec, err := Renderer{}.Desired(renderer.App{AppSpec: renderer.AppSpec{Name: "db", Params: renderer.Params{"cluster_name": "shop"}}}, app.Identity{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,9 @@ func TestRunningClusterKeepsItsName(t *testing.T) {
 		d.files["0"+file.Path] = file.Content
 	}
 	for name, want := range map[string]string{"shop": "<nil>", "db": `set params.cluster_name to "shop"`} {
-		c := renderer.Cluster{App: renderer.App{Name: name}, Machine: d, Peers: []renderer.Peer{{Target: renderer.Target{Instance: "0"}, Running: true, Active: true}}}
+		c := renderer.Cluster{App: renderer.App{AppSpec: renderer.AppSpec{
+			Name: name,
+		}}, Machine: d, Peers: []renderer.Peer{{Target: renderer.Target{Instance: "0"}, Running: true, Active: true}}}
 		if err := (Renderer{}).Preflight(t.Context(), c, renderer.StepAdd); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: got %v, want %q", name, err, want)
 		}

@@ -42,7 +42,7 @@ func (Stateless) Healthy(ctx context.Context, look renderer.Look, a renderer.App
 	if a.Health == nil {
 		return nil
 	}
-	return a.Health.Probe(ctx, look, t)
+	return a.HealthOr(renderer.Health{}).Probe(ctx, look, t)
 }
 
 // Ports implements renderer.Ports. Only the port of the health check is known.

@@ -42,7 +42,7 @@ func TestHealthyRunsTheUsersCheck(t *testing.T) {
 		"TCP :5432":       {TCP: &renderer.TCPProbe{Port: 5432}},
 		"check it":        {Exec: &renderer.ExecProbe{Command: []string{"check", "it"}}},
 	} {
-		a := renderer.App{Health: &h}
+		a := renderer.App{AppSpec: renderer.AppSpec{Health: &h}}
 		l := &renderertest.Look{Answers: map[string]error{look: down}}
 		if err := (Stateless{}).Healthy(t.Context(), l, a, renderer.Target{}); !errors.Is(err, down) {
 			t.Errorf("%s: %v, health checks %v", look, err, l.Looked)
@@ -52,7 +52,7 @@ func TestHealthyRunsTheUsersCheck(t *testing.T) {
 			t.Errorf("%s: %v", look, err)
 		}
 	}
-	a := renderer.App{Health: &renderer.Health{TCP: &renderer.TCPProbe{Port: 5432}}}
+	a := renderer.App{AppSpec: renderer.AppSpec{Health: &renderer.Health{TCP: &renderer.TCPProbe{Port: 5432}}}}
 	if ports := (Stateless{}).Ports(a); !slices.Equal(ports, []int{5432}) {
 		t.Error(ports)
 	}

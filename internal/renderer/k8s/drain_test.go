@@ -81,7 +81,7 @@ func TestDrainIsLikeKubectl(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := &apiServer{pods: test.pods, refusals: test.refusals}
 			err := s.client().drain(t.Context(), renderer.Cluster{
-				App:  renderer.App{Params: renderer.Params{"drain": map[string]any{"timeout": "3s"}}},
+				App:  renderer.App{AppSpec: renderer.AppSpec{Params: renderer.Params{"drain": map[string]any{"timeout": "3s"}}}},
 				Self: renderer.Peer{Target: renderer.Target{Instance: "w-g0"}, Running: true},
 			})
 			var want []string

@@ -23,12 +23,12 @@ func TestVersionOfAProgram(t *testing.T) {
 }
 
 func TestInvalidControlPlanesAreRefused(t *testing.T) {
-	for want, a := range map[string]renderer.App{
+	for want, spec := range map[string]renderer.AppSpec{
 		"Set replicas to 1 or 3":            {Replicas: 2},
 		"13 is not a version of Kubernetes": {Replicas: 1, Version: "13"},
 		`"restart" is required`:             {Replicas: 2, Upstreams: map[string]renderer.Upstream{"etcd": {App: "dcs"}}},
 	} {
-		if err := (ControlPlane{}).Validate(a); !strings.Contains(fmt.Sprint(err), want) {
+		if err := (ControlPlane{}).Validate(renderer.App{AppSpec: spec}); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
@@ -67,7 +67,7 @@ func TestChangesThatEtcdTolerates(t *testing.T) {
 			}
 			instances = append(instances, i)
 		}
-		all := match(renderer.Cluster{App: renderer.App{Name: "cp"}}, list, instances)
+		all := match(renderer.Cluster{App: renderer.App{AppSpec: renderer.AppSpec{Name: "cp"}}}, list, instances)
 		if join, loss := all.toleratesJoin(), all.withoutLost().toleratesLoss(all.of("cp-0-g0")); (join == nil) != want.join || (loss == nil) != want.loss {
 			t.Errorf("%s: join: %v; loss: %v; want %+v", states, join, loss, want)
 		}
@@ -108,7 +108,7 @@ func TestDrainOfANodeThatTheUserCordoned(t *testing.T) {
 }
 
 func TestDeletedInstancesOfOtherNodesDoNotBlockARepair(t *testing.T) {
-	c := renderer.Cluster{App: renderer.App{Name: "cp"}, Self: renderer.Peer{Replica: "a"}, Replicas: []string{"a", "B"}}
+	c := renderer.Cluster{App: renderer.App{AppSpec: renderer.AppSpec{Name: "cp"}}, Self: renderer.Peer{Replica: "a"}, Replicas: []string{"a", "B"}}
 	list := []*etcdserverpb.Member{{ID: 1, Name: "cp-a-g0"}, {ID: 2, Name: "cp-b-g0"}}
 	if err := match(c, list, nil).toleratesJoin(); err != nil {
 		t.Error(err)
@@ -118,7 +118,7 @@ func TestDeletedInstancesOfOtherNodesDoNotBlockARepair(t *testing.T) {
 func TestStackedClusterRefusesAnExternalEtcd(t *testing.T) {
 	for want, probe := range map[string]error{"remove upstreams.etcd": nil, "<nil>": errors.New("refused")} {
 		c := renderer.Cluster{
-			App:   renderer.App{Upstreams: map[string]renderer.Upstream{"etcd": {App: "dcs"}}},
+			App:   renderer.App{AppSpec: renderer.AppSpec{Upstreams: map[string]renderer.Upstream{"etcd": {App: "dcs"}}}},
 			Peers: []renderer.Peer{{Target: renderer.Target{Addresses: []string{"192.0.2.1"}}, Running: true, Active: true}},
 			Look:  &renderertest.Look{Answers: map[string]error{"TCP :2379": probe}},
 		}
@@ -138,7 +138,7 @@ func serve(t *testing.T, responses map[string]string) *client {
 func TestUpgradeStartsFromTheRunningVersion(t *testing.T) {
 	for to, want := range map[string]bool{"1.32.0": false, "1.33.4": true, "1.34.3": true, "1.35.0": false} {
 		api := serve(t, map[string]string{"/version": `{"gitVersion": "v1.33.4+k3s1"}`})
-		if v := checkStep(t.Context(), api, renderer.App{Type: "k8s-control-plane", Version: to}); v.Allowed != want {
+		if v := checkStep(t.Context(), api, renderer.App{AppSpec: renderer.AppSpec{Type: "k8s-control-plane", Version: to}}); v.Allowed != want {
 			t.Errorf("%s: got %+v", to, v)
 		}
 	}

@@ -47,7 +47,7 @@ func (p *pair) Exec(_ context.Context, instance string, post incus.ExecPost) (in
 func handover(p *pair, generation int) renderer.Handover {
 	p.pushed = map[string]string{}
 	return renderer.Handover{
-		App:  renderer.App{Floating: &renderer.Floating{Address: "192.0.2.7/24", Interface: "eth0", Router: 51}},
+		App:  renderer.App{AppSpec: renderer.AppSpec{Floating: &renderer.Floating{Address: "192.0.2.7/24", Interface: "eth0", Router: 51}}},
 		Blue: renderer.Target{Instance: "lb-g6"}, Green: renderer.Target{Instance: "lb-g7"}, Generation: generation, Machine: p,
 	}
 }

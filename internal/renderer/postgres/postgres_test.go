@@ -13,7 +13,7 @@ import (
 
 func TestClassDependsOnReplicas(t *testing.T) {
 	for replicas, want := range map[int]app.Class{1: app.ExclusiveHolder, 2: app.Asymmetric, 5: app.Asymmetric} {
-		if got := (Renderer{}).Class(renderer.App{Replicas: replicas}); got != want {
+		if got := (Renderer{}).Class(renderer.App{AppSpec: renderer.AppSpec{Replicas: replicas}}); got != want {
 			t.Errorf("%d replicas: class %s, want %s", replicas, got, want)
 		}
 	}

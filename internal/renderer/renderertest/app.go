@@ -14,7 +14,7 @@ func App(t testing.TB, r renderer.Renderer, params map[string]any) renderer.App 
 	if len(problems) > 0 {
 		t.Fatal(problems)
 	}
-	return renderer.App{Name: "web", Type: r.Type().Name, Image: "web/1.27.3", Version: "1.27.3", Replicas: 1, Params: checked}
+	return renderer.App{AppSpec: renderer.AppSpec{Name: "web", Type: r.Type().Name, Image: "web/1.27.3", Version: "1.27.3", Replicas: 1, Params: checked}}
 }
 
 // Problems validates params and returns any problems. If params are valid, it builds an App from them and validates the
@@ -24,7 +24,7 @@ func Problems(r renderer.Renderer, params map[string]any, change func(*renderer.
 	if len(problems) > 0 {
 		return problems
 	}
-	a := renderer.App{Name: "web", Type: r.Type().Name, Image: "web/1.27.3", Replicas: 1, Params: checked}
+	a := renderer.App{AppSpec: renderer.AppSpec{Name: "web", Type: r.Type().Name, Image: "web/1.27.3", Replicas: 1, Params: checked}}
 	if change != nil {
 		change(&a)
 	}

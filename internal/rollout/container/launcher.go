@@ -65,7 +65,7 @@ func (s *Setup) settings(spec renderer.Spec) launcher.Settings {
 	c := spec.Container
 	l := launcher.Settings{Command: s.arguments(spec), Variables: map[string]string{}, Options: c.Options}
 	s.derive(spec, &l)
-	l.Stdin = l.Stdin || (!s.App.LikeDocker && len(l.Command) == 1 && slices.Contains(shells, path.Base(l.Command[0])))
+	l.Stdin = l.Stdin || (!s.App.IsService() && len(l.Command) == 1 && slices.Contains(shells, path.Base(l.Command[0])))
 	for name, value := range variables(spec) {
 		if !incusPasses(value) {
 			l.Variables[name] = value
@@ -80,7 +80,7 @@ func (s *Setup) settings(spec renderer.Spec) launcher.Settings {
 	if l.OnFailure {
 		l.StopSignal = s.signal(spec)
 	}
-	l.Daemon = l.Init && c.Init && !s.App.LikeDocker
+	l.Daemon = l.Init && c.Init && !s.App.IsService()
 	if c.User == "" { // otherwise the launcher looks them up
 		l.Groups = slices.Concat(l.Groups, s.groups(spec))
 	}
@@ -106,7 +106,7 @@ func (s *Setup) derive(spec renderer.Spec, l *launcher.Settings) {
 		case given || fromProfiles(s.Site, "environment."+name) != "":
 		case ofImage[name] != "":
 			l.Variables[name] = ofImage[name]
-		case name != "HOME" || s.App.LikeDocker || spec.Container.NamesUser():
+		case name != "HOME" || s.App.IsService() || spec.Container.NamesUser():
 			l.Derived = append(l.Derived, name)
 		}
 	}

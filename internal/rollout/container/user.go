@@ -36,7 +36,7 @@ func (s *Setup) User(spec renderer.Spec) (uid, gid int) {
 // user returns the user whom the launcher becomes, as launcher.Settings has it; empty if the image's user is unknown.
 func (s *Setup) user(spec renderer.Spec) string {
 	c := spec.Container
-	if c.NamesUser() || (c.User != "" && s.App.LikeDocker) {
+	if c.NamesUser() || (c.User != "" && s.App.IsService()) {
 		return c.User
 	}
 	id := func(key string) string { return cmp.Or(c.Config()[key], configured(s.Site, spec, key)) }

@@ -45,8 +45,8 @@ func TestProbeChoosesCheckAndTimeout(t *testing.T) {
 	}{
 		"image's timeout":  {command(time.Minute), renderer.App{}, lastCheck{timeout: time.Minute}},
 		"Docker's timeout": {command(0), renderer.App{}, lastCheck{timeout: 30 * time.Second}},
-		"user's timeout":   {command(time.Minute), renderer.App{HealthTimeoutSet: true}, lastCheck{timeout: time.Second}},
-		"user's check":     {command(time.Minute), renderer.App{Health: own}, lastCheck{port: 7, timeout: time.Second}},
+		"user's timeout":   {command(time.Minute), renderer.App{AppSpec: renderer.AppSpec{HealthTimeoutSet: true}}, lastCheck{timeout: time.Second}},
+		"user's check":     {command(time.Minute), renderer.App{AppSpec: renderer.AppSpec{Health: own}}, lastCheck{port: 7, timeout: time.Second}},
 		"first port":       {&app.ImageConfig{TCPPorts: []int{22, 3000}}, renderer.App{}, lastCheck{port: 22, timeout: time.Second}},
 		"no check":         {nil, renderer.App{}, lastCheck{}},
 	} {

@@ -50,10 +50,10 @@ func newBench(t *testing.T, l *lab.Lab, replicas int) *bench {
 	b := &bench{lab: l, client: client, listen: l.ForwardAddress(t)}
 	b.Engine = &rollout.Engine{Incus: client, Types: types, Look: &probe.Prober{Server: client}, Clock: retry.SystemClock{}, Locks: &rollout.Locks{}}
 	b.desired = plan.Request{DesiredState: plan.DesiredState{
-		App: renderer.App{
+		App: renderer.App{AppSpec: renderer.AppSpec{
 			Name: "web", Type: "generic-stateless", Image: "web/1.0.0", Version: "1.0.0", Replicas: replicas, Profiles: []string{"default"},
 			Health: &renderer.Health{HTTP: &renderer.HTTPProbe{Port: 8080, Path: "/"}},
-		},
+		}},
 		Replicas: app.Replicas{Count: replicas},
 		Endpoint: &app.Endpoint{ListenAddress: b.listen, Ports: []app.Port{{Protocol: "tcp", Listen: 80, Target: 8080}}},
 		Rollout:  plan.Policy{MinHealthyTime: 2 * time.Second, HealthyDeadline: time.Minute, SettleTime: 2 * time.Second, DrainTimeout: 5 * time.Second},

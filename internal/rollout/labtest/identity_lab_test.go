@@ -36,9 +36,9 @@ func newAgentBench(t *testing.T, replicas int) *bench {
 		t.Fatal(problems)
 	}
 	b.desired.Endpoint = nil
-	b.desired.App = renderer.App{
+	b.desired.App = renderer.App{AppSpec: renderer.AppSpec{
 		Name: "scout", Type: "agent", Image: "agent/1.0.0", Version: "1.0.0", Replicas: replicas, Profiles: []string{"default"}, Params: params,
-	}
+	}}
 	return b
 }
 

@@ -18,7 +18,9 @@ import (
 // kubernetesApp returns an App of Kubernetes nodes. Each update changes an environment variable.
 func kubernetesApp(t *testing.T, of renderer.Renderer, image string, replicas int) *testApp {
 	l := lab.Attach(t)
-	p := clusterApp(t, l, of, renderer.App{Name: "node", Image: l.Image(t, image), Version: "1.34.3", Secrets: map[string]string{"token": "secret"}}, nil)
+	p := clusterApp(t, l, of, renderer.App{AppSpec: renderer.AppSpec{
+		Name: "node", Image: l.Image(t, image), Version: "1.34.3",
+	}, Secrets: map[string]string{"token": "secret"}}, nil)
 	p.replicas, p.desired.App.Replicas, p.desired.Replicas.Count, p.volumes = replicas, replicas, replicas, 0
 	p.desired.Health.Interval = time.Second
 	p.next = func(t *testing.T, turn int) (killed, then work) {

@@ -107,9 +107,9 @@ func (p *testApp) tryExec(t *testing.T, instance, command string) (string, error
 func TestTortureKilledRolloutOfAQuorumConverges(t *testing.T) {
 	killTable{strategy: "quorum", points: inMemberSteps(0, 2), sample: 2, open: func(t *testing.T) *testApp {
 		l := lab.Attach(t)
-		p := clusterApp(t, l, etcd.Renderer{}, renderer.App{
+		p := clusterApp(t, l, etcd.Renderer{}, renderer.App{AppSpec: renderer.AppSpec{
 			Name: "dcs", Image: l.Image(t, "etcd/trixie"), Version: "3.5.16", Volumes: []renderer.Volume{{Name: "data", Path: etcd.DataPath, Discard: true}},
-		}, map[string]any{"auto_compaction": "1h"}, map[string]any{"auto_compaction": "2h"})
+		}}, map[string]any{"auto_compaction": "1h"}, map[string]any{"auto_compaction": "2h"})
 		p.make(t)
 		p.sh(t, "dcs-0-g0", "etcdctl put who 'was here'")
 		p.checkKilled = p.checkQuorum
@@ -179,10 +179,10 @@ func memberFault(list string, names []string) string {
 func TestTortureKilledGaleraRolloutKeepsEveryRow(t *testing.T) {
 	killTable{strategy: "quorum-galera", points: inMemberSteps(0, 2), sample: 1, open: func(t *testing.T) *testApp {
 		l := lab.Attach(t)
-		p := clusterApp(t, l, galera.Renderer{}, renderer.App{
-			Name: "db", Image: l.Image(t, "galera/bookworm"), Version: "10.11.18", Secrets: map[string]string{"root": "secret"},
+		p := clusterApp(t, l, galera.Renderer{}, renderer.App{AppSpec: renderer.AppSpec{
+			Name: "db", Image: l.Image(t, "galera/bookworm"), Version: "10.11.18",
 			Volumes: []renderer.Volume{{Name: "data", Path: "/var/lib/mysql", Discard: true}},
-		}, nil, map[string]any{"mariadb": map[string]any{"max_connections": "50"}})
+		}, Secrets: map[string]string{"root": "secret"}}, nil, map[string]any{"mariadb": map[string]any{"max_connections": "50"}})
 		p.make(t)
 		p.sh(t, "db-0-g0", "mariadb -e 'create database d; create table d.t (n serial primary key)'")
 		rows := 0
@@ -221,11 +221,10 @@ func TestTortureKilledSwitchoverKeepsEveryRow(t *testing.T) {
 		quick := func(buffers string) map[string]any {
 			return map[string]any{"ttl": "20s", "loop_wait": "2s", "retry_timeout": "8s", "postgresql": map[string]any{"shared_buffers": buffers}}
 		}
-		p := clusterApp(t, l, postgres.Renderer{}, renderer.App{
+		p := clusterApp(t, l, postgres.Renderer{}, renderer.App{AppSpec: renderer.AppSpec{
 			Name: "db", Image: l.Image(t, "postgres/trixie"), Version: "17.6", Upstreams: map[string]renderer.Upstream{"dcs": {App: "dcs"}},
 			Volumes: []renderer.Volume{{Name: "data", Path: "/var/lib/postgresql/data", Discard: true}},
-			Secrets: map[string]string{"superuser": "super", "replication": "replication", "restapi": "rest"},
-		}, quick("32MB"), quick("48MB"))
+		}, Secrets: map[string]string{"superuser": "super", "replication": "replication", "restapi": "rest"}}, quick("32MB"), quick("48MB"))
 		p.makeDCS(t, l.Image(t, "etcd/trixie"))
 		p.make(t)
 		writer := func() string {
@@ -270,7 +269,9 @@ func TestTortureKilledSwitchoverKeepsEveryRow(t *testing.T) {
 func (p *testApp) makeDCS(t *testing.T, image string) {
 	t.Helper()
 	dcs := p.desired
-	dcs.App = renderer.App{Name: "dcs", Type: "etcd", Image: image, Version: "3.5.16", Replicas: 1, Profiles: []string{"default"}, Params: validParams(t, etcd.Renderer{}, nil)}
+	dcs.App = renderer.App{AppSpec: renderer.AppSpec{
+		Name: "dcs", Type: "etcd", Image: image, Version: "3.5.16", Replicas: 1, Profiles: []string{"default"}, Params: validParams(t, etcd.Renderer{}, nil),
+	}}
 	dcs.Replicas.Count = 1
 	if _, err := p.Apply(t.Context(), rollouttest.ToCreate(dcs)); err != nil {
 		t.Fatal(err)

@@ -53,13 +53,12 @@ func newKilledUpgrade(t *testing.T, p *testApp, pool string, image func(testing.
 	p.makeDCS(t, image(t, "etcd/trixie"))
 	p.desired.Endpoint, p.desired.Replicas.Count, p.pools = endpoint, p.replicas, []string{pool}
 	p.desired.Rollout.AllowDowntime, p.desired.Rollout.KeepOldFor = true, time.Hour
-	p.desired.App = renderer.App{
+	p.desired.App = renderer.App{AppSpec: renderer.AppSpec{
 		Name: "db", Type: "postgres", Image: image(t, "postgres/bookworm"), Version: "15.18", Replicas: p.replicas, Profiles: []string{"default"},
 		Upstreams: map[string]renderer.Upstream{"dcs": {App: "dcs"}},
 		Volumes:   []renderer.Volume{{Name: "data", Path: "/var/lib/postgresql/data", Pool: pool, Local: true}},
-		Secrets:   map[string]string{"superuser": "super", "replication": "replication"},
 		Params:    validParams(t, postgres.Renderer{}, map[string]any{"ttl": "20s", "loop_wait": "2s", "retry_timeout": "8s"}),
-	}
+	}, Secrets: map[string]string{"superuser": "super", "replication": "replication"}}
 	u := &killedUpgrade{testApp: p}
 	t.Cleanup(func() {
 		p.logs(t)

@@ -281,7 +281,7 @@ func TestLabPrometheusIsRecreated(t *testing.T) {
 		}
 		return params
 	}
-	a := renderer.App{Params: watching(""), Volumes: []renderer.Volume{{Name: "data", Path: "/var/lib/prometheus", Size: "256MiB"}}}
+	a := renderer.App{AppSpec: renderer.AppSpec{Params: watching(""), Volumes: []renderer.Volume{{Name: "data", Path: "/var/lib/prometheus", Size: "256MiB"}}}}
 	p := newVolumeBench(t, r, a, 9090, "prometheus/bookworm", "prometheus/trixie", "prometheus/broken")
 	p.succeeded(t, "web active 2.42.0 running")(p.to(t, "prometheus/bookworm", "2.42.0"))
 
@@ -335,7 +335,7 @@ func TestLabWebAppIsRecreated(t *testing.T) {
 	if len(problems) > 0 {
 		t.Fatal(problems)
 	}
-	a := renderer.App{Params: params, Volumes: []renderer.Volume{{Name: "data", Path: "/var/lib/app", Size: "64MiB"}}}
+	a := renderer.App{AppSpec: renderer.AppSpec{Params: params, Volumes: []renderer.Volume{{Name: "data", Path: "/var/lib/app", Size: "64MiB"}}}}
 	p := newVolumeBench(t, r, a, 8080, "notes/1.0.0", "notes/1.1.0", "notes/2.0.0-corrupt")
 	p.succeeded(t, "web active 1.0.0 running")(p.to(t, "notes/1.0.0", "1.0.0"))
 

@@ -55,11 +55,11 @@ func clusterBench(t *testing.T, c *lab.Cluster) *bench {
 	}
 	b := &bench{client: client, Engine: &rollout.Engine{Incus: client, Types: types, Look: &probe.Prober{Server: client}, Clock: retry.SystemClock{}, Locks: &rollout.Locks{}}}
 	b.desired = plan.Request{DesiredState: plan.DesiredState{
-		App: renderer.App{
+		App: renderer.App{AppSpec: renderer.AppSpec{
 			Name: "web", Type: "generic-stateless", Image: "web/1.0.0", Version: "1.0.0", Replicas: 1, Profiles: []string{"default"},
 			Health:  &renderer.Health{HTTP: &renderer.HTTPProbe{Port: 8080, Path: "/"}},
 			Volumes: []renderer.Volume{{Name: "data", Path: "/data", Local: true, Discard: true}},
-		},
+		}},
 		Replicas: app.Replicas{Count: 1},
 		Rollout:  plan.Policy{MinHealthyTime: time.Second, HealthyDeadline: time.Minute, SettleTime: time.Second, AllowDowntime: true},
 		Health:   plan.HealthChecks{Interval: 500 * time.Millisecond, Timeout: 2 * time.Second},

@@ -16,7 +16,7 @@ import (
 // desiredWeb returns the desired state of an App. A change of image replaces its instances, and a change of memory updates them in place.
 func desiredWeb(replicas int, image, memory string) (Request, map[string]Rendered) {
 	w := Request{DesiredState: DesiredState{
-		App:      renderer.App{Name: "web", Type: "nginx", Image: image, Version: strings.TrimPrefix(image, "web/")},
+		App:      renderer.App{AppSpec: renderer.AppSpec{Name: "web", Type: "nginx", Image: image, Version: strings.TrimPrefix(image, "web/")}},
 		Replicas: app.Replicas{Count: replicas},
 		Rollout:  Policy{MinHealthyTime: 10 * time.Second, HealthyDeadline: 5 * time.Minute, SettleTime: 5 * time.Second},
 	}}

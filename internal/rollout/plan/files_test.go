@@ -11,7 +11,9 @@ import (
 
 func TestRemovedFileStaysInItsVolume(t *testing.T) {
 	with := func(paths ...string) DesiredState {
-		s := DesiredState{App: renderer.App{Name: "web", Volumes: []renderer.Volume{{Name: "data", Path: "/data"}}}, Replicas: app.Replicas{Count: 1}}
+		s := DesiredState{App: renderer.App{AppSpec: renderer.AppSpec{
+			Name: "web", Volumes: []renderer.Volume{{Name: "data", Path: "/data"}},
+		}}, Replicas: app.Replicas{Count: 1}}
 		for _, path := range paths {
 			s.App.Files = append(s.App.Files, renderer.File{Path: path})
 		}

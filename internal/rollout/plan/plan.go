@@ -120,7 +120,7 @@ func (p *Plan) classify(want Request, exclusive []string) {
 	}
 	switch {
 	case p.Has(Replace):
-		before := cmp.Or(want.Prior.Config, &DesiredState{App: renderer.App{Image: want.App.Image}}).App
+		before := cmp.Or(want.Prior.Config, &DesiredState{App: renderer.App{AppSpec: renderer.AppSpec{Image: want.App.Image}}}).App
 		p.From = p.from(cmp.Or(p.From, before.Version))
 		p.Change, _ = version.Classify(p.Versions, p.From, p.To)
 		p.Strategy, p.Reason = strategyOf(p.Class, p.Versions, p.From, p.To)

@@ -46,7 +46,9 @@ var (
 func dbOf(s fakeType, image, conf string) Request {
 	_, tag, _ := strings.Cut(image, "/")
 	return Request{DesiredState: DesiredState{
-		App:      renderer.App{Name: "db", Type: s.name, Image: image, Version: tag, Replicas: 3, Params: renderer.Params{"conf": conf}},
+		App: renderer.App{AppSpec: renderer.AppSpec{
+			Name: "db", Type: s.name, Image: image, Version: tag, Replicas: 3, Params: renderer.Params{"conf": conf},
+		}},
 		Replicas: app.Replicas{Count: 3},
 	}}
 }

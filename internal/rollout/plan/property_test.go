@@ -102,7 +102,7 @@ func TestPlansAreValidAndConverge(t *testing.T) {
 // desired generates a random desired state.
 func (d *fakeApp) desired(rt *rapid.T, perNode bool) plan.Request {
 	w := plan.Request{DesiredState: plan.DesiredState{
-		App:     renderer.App{Name: "web", Type: d.kind.typeName, Version: rapid.SampledFrom(d.kind.versions).Draw(rt, "version")},
+		App:     renderer.App{AppSpec: renderer.AppSpec{Name: "web", Type: d.kind.typeName, Version: rapid.SampledFrom(d.kind.versions).Draw(rt, "version")}},
 		Rollout: plan.Policy{MinHealthyTime: time.Second, HealthyDeadline: time.Minute, AllowDowntime: rapid.Bool().Draw(rt, "allow_downtime")},
 	}}
 	w.Prior.Generations = maps.Clone(d.known)

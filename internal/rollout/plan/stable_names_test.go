@@ -24,7 +24,7 @@ func TestStableNameOfExistingInstance(t *testing.T) {
 		{"web-g1", app.Replicas{Count: 1}, "0", "web-g1", "web-g1"}, // an App whose name ends like a generation
 		{"web", app.Replicas{PerNode: true}, "g1", "web-g1", "web-g1"},
 	} {
-		s := DesiredState{App: renderer.App{Name: one.app}, Replicas: one.replicas}
+		s := DesiredState{App: renderer.App{AppSpec: renderer.AppSpec{Name: one.app}}, Replicas: one.replicas}
 		now := &inventory.Instance{Name: one.now, Tags: app.Tags{Generation: 1}}
 		if got := s.instanceName(app.ExclusiveHolder, one.key, 2, now); got != one.want {
 			t.Errorf("%s of App %s with %s replicas: got %s, want %s", one.now, one.app, one.replicas, got, one.want)

@@ -10,7 +10,7 @@ import (
 func TestVolumesOnlyGrow(t *testing.T) {
 	of := func(v renderer.Volume) renderer.App {
 		v.Name, v.Path = "data", "/data"
-		return renderer.App{Volumes: []renderer.Volume{v}}
+		return renderer.App{AppSpec: renderer.AppSpec{Volumes: []renderer.Volume{v}}}
 	}
 	for name, one := range map[string]struct {
 		before, after renderer.App

@@ -14,7 +14,7 @@ import (
 
 // bridgeProblems returns a problem for each upstream in a stack on another node. Each node has a bridge of its own for that stack.
 func (c Change) bridgeProblems(ctx context.Context) ([]inventory.Problem, error) {
-	if c.Site.Mode != fleet.Cluster || c.Want.App.Isolated {
+	if c.Site.Mode != fleet.Cluster || c.Want.App.IsService() {
 		return nil, nil
 	}
 	var all []inventory.Problem

@@ -116,7 +116,7 @@ func (c Change) start() start {
 		}
 	}
 	a, rounds := c.Want.App, min(count, 1)
-	if c.Want.Endpoint != nil || len(a.Ports) > 0 || c.Plan.Strategy == plan.MajorUpgrade || (a.Isolated && a.Config[app.KeyEnds] != app.MustEnd) {
+	if c.Want.Endpoint != nil || len(a.Ports) > 0 || c.Plan.Strategy == plan.MajorUpgrade || (a.IsService() && a.Config[app.KeyEnds] != app.MustEnd) {
 		s.gate = c.Want.Rollout.MinHealthyTime // other clients reach the instance as soon as it listens
 	}
 	if c.Want.Alone || (a.SharesRestorePoints() && !c.Plan.Has(plan.Create, plan.Replace)) || count == 0 {

@@ -97,7 +97,7 @@ func (s *Store) volumesAfter(ctx context.Context, c Change) (all []Volume, upstr
 		if err != nil {
 			return nil, nil, err
 		}
-		all, upstreams = append(all, volumesOf(a, renderer.App{Volumes: c.dataOf(a)})...), append(upstreams, a)
+		all, upstreams = append(all, volumesOf(a, renderer.App{AppSpec: renderer.AppSpec{Volumes: c.dataOf(a)}})...), append(upstreams, a)
 	}
 	return all, upstreams, nil
 }

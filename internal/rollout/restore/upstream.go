@@ -89,7 +89,7 @@ func (s *Store) upstreamProblems(ctx context.Context, c Change, a inventory.App)
 	case i == nil || unfinished(a):
 		return nil, nil // another check reports a missing upstream
 	}
-	volumes, list := volumesOf(a, renderer.App{Volumes: wanted}), s.newListing()
+	volumes, list := volumesOf(a, renderer.App{AppSpec: renderer.AppSpec{Volumes: wanted}}), s.newListing()
 	for _, v := range volumes {
 		have, err := list.find(ctx, v)
 		if err != nil {

@@ -152,10 +152,10 @@ func (s *Sim) Names() []string {
 func (s *Sim) Proxy(name string, upstreams ...string) plan.Request {
 	w := s.Desired
 	w.Endpoint, w.Replicas, w.FixedName = nil, app.Replicas{Count: 2}, false
-	w.App = renderer.App{
+	w.App = renderer.App{AppSpec: renderer.AppSpec{
 		Name: name, Type: "proxy", Image: "web/1.0.0", Version: "1.0.0", Replicas: 2, Profiles: []string{"default"},
 		Params: renderer.Params{"balance": "roundrobin", "weight": int64(1)}, Upstreams: map[string]renderer.Upstream{},
-	}
+	}}
 	for _, other := range upstreams {
 		w.App.Upstreams[other] = renderer.Upstream{App: other}
 	}

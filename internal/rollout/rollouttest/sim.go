@@ -99,7 +99,9 @@ func New(t *testing.T, replicas int, options ...incustest.Option) *Sim {
 	must(t, err)
 	s.Engine = &rollout.Engine{Incus: s.Server.Client(t), Types: types, Look: s, Clock: retry.SystemClock{}, Locks: &rollout.Locks{}}
 	s.Desired = plan.Request{DesiredState: plan.DesiredState{
-		App:      renderer.App{Name: "web", Type: "fake", Image: "web/1.0.0", Version: "1.0.0", Replicas: replicas, Profiles: []string{"default"}},
+		App: renderer.App{AppSpec: renderer.AppSpec{
+			Name: "web", Type: "fake", Image: "web/1.0.0", Version: "1.0.0", Replicas: replicas, Profiles: []string{"default"},
+		}},
 		Replicas: app.Replicas{Count: replicas},
 		Endpoint: &app.Endpoint{ListenAddress: Listen, Ports: []app.Port{{Protocol: "tcp", Listen: 80, Target: 8080}}},
 		Rollout:  plan.Policy{MinHealthyTime: 4 * time.Second, HealthyDeadline: 20 * time.Second, SettleTime: 2 * time.Second, DrainTimeout: 10 * time.Second},
