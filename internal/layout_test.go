@@ -70,10 +70,14 @@ var mayImport = map[string][]string{
 	"backup/install":    {"app", "backup", "backup/binary", "fleet", "incus", "renderer", "renderer/generic", "rollout", "rollout/"},
 	"sandbox":           {"app", "fleet", "incus", "renderer", "rollout", "rollout/"},
 	"recovery":          {"app", "backup", "fleet", "incus", "renderer", "rollout", "rollout/", "sandbox", "version"},
+	"follow":            {"app", "incus", "registry", "renderer", "rollout", "rollout/", "version"},
+	"stack":             {"app", "compose", "deploy", "fleet", "follow", "incus", "launcher", "renderer", "renderer/generic", "rollout", "rollout/", "version"},
+	"operation":         {"deploy", "recovery", "rollout", "rollout/", "sandbox", "stack"},
+	"rollout/temporary": {"app", "incus", "rollout/instance", "rollout/inventory", "rollout/network", "rollout/restore", "rollout/retry", "rollout/volume"},
 	"connect":           {"incus", "registry", "renderer/probe", "rollout", "rollout/"},
 	"provider": {
 		"provider", "app", "compose", "connect", "deploy", "version", "incus", "renderer", "renderer/", "fleet", "registry", "rollout", "rollout/", "provider/",
-		"launcher", "backup", "backup/install", "recovery", "sandbox",
+		"launcher", "backup", "backup/install", "recovery", "follow", "operation", "stack",
 	},
 	"lab": {"lab", "lab/"},
 }

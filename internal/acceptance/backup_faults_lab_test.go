@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/temporary"
 )
 
 // watched is a backed-up stack whose pings the test receives.
@@ -316,7 +316,7 @@ func TestOfficialBackupIsInterrupted(t *testing.T) {
 		reached func() bool
 		kill    string
 	}{
-		{is(theAgent, func(raw *incus.Instance) bool { return raw.Config[app.KeyFreezes] != "" }), all},
+		{is(theAgent, func(raw *incus.Instance) bool { return len(temporary.FreezesOn(*raw)) > 0 }), all},
 		{frozen, worker}, {frozen, all},
 		{func() bool {
 			found, _ := client.GetStoragePoolVolumeSnapshots(t.Context(), s.Pool(), "shop-db")

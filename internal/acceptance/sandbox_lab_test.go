@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/sandbox"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/temporary"
 )
 
 // rehearsed adds rollout.rehearse to the result of stack.
@@ -115,15 +115,15 @@ func TestOfficialSandboxLetsNothingOut(t *testing.T) {
 	}
 	untouched()
 	for _, server := range []string{"\x03own", "\x05other"} {
-		if !strings.Contains(asked(), "shop-web"+server) || strings.Contains(asked(), sandbox.Name("shop")+"-web"+server) {
+		if !strings.Contains(asked(), "shop-web"+server) || strings.Contains(asked(), temporary.SandboxName("shop")+"-web"+server) {
 			t.Errorf("only the question of the live service must pass the %q name server: %q", server, asked())
 		}
 	}
 
 	run.write(config(2))
-	run.signalAt(sandbox.Name("shop")+"-db: start", syscall.SIGINT)
+	run.signalAt(temporary.SandboxName("shop")+"-db: start", syscall.SIGINT)
 	untouched()
-	for _, line := range []string{"clone the volumes", sandbox.Name("shop") + "-web: start"} {
+	for _, line := range []string{"clone the volumes", temporary.SandboxName("shop") + "-web: start"} {
 		run.killAt(line)
 		s.expireLocks()
 	}
@@ -134,7 +134,7 @@ func TestOfficialSandboxLetsNothingOut(t *testing.T) {
 	untouched()
 
 	run.write(config(1))
-	run.killAt(sandbox.Name("shop") + "-db: start")
+	run.killAt(temporary.SandboxName("shop") + "-db: start")
 	s.expireLocks()
 	run.destroy()
 	s.isTidy()

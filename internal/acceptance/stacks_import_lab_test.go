@@ -136,14 +136,13 @@ cd %[2]s; head -c 1M good.tar >cut.tar`, source, run.w.Dir))
 		t.Fatalf("after the kill, there are the volumes %s", volumes())
 	}
 	s.expireLocks()
-	run.killAt("shop-web: take the lock") // after both copies
+	run.killAt("shop-web: create from") // after both copies
 	s.expireLocks()
-	mustShell(t, "echo later >"+source+"/later")
-	if run.apply(""); volumes() != "shop-a1 shop-web-cache shop-b1" || s.has("shop-web") != nil {
+	mustShell(t, "rm "+source+"/file") // the copy is the only one now
+	if says(t, run.applies(""), "Nothing is imported"); volumes() != "shop-a1 shop-web-cache shop-b1" || s.has("shop-web") != nil {
 		t.Errorf("there are the volumes %q (%v)", volumes(), s.has("shop-web"))
 	}
-	s.prints("shop-web", "touch /dev/shm/running; cmp /a/file /b/file && md5sum </b/file; stat -c %u:%g /a/file /b/file; cat /a/later",
-		sum+"\n7:8\n7:8\nlater")
+	s.prints("shop-web", "touch /dev/shm/running; cmp /a/file /b/file && md5sum </b/file; stat -c %u:%g /a/file /b/file", sum+"\n7:8\n7:8")
 
 	mustShell(t, "rm "+run.w.Dir+"/good.tar")
 	run.apply(config(`import_from = "good.tar", size = "200MiB"`))

@@ -10,7 +10,7 @@ import (
 const (
 	KeyBackup    = TagPrefix + "backup"    // a BackupTag, as JSON
 	KeyAgent     = TagPrefix + "agent"     // for the agent of a backup: its settings, as JSON
-	KeyFreezes   = TagPrefix + "freezes"   // for such an agent: the comma-separated instances that it has to thaw
+	KeyThaws     = TagPrefix + "thaws"     // for such an agent: it ends each temporary.Freeze at its deadline
 	KeyRestoring = TagPrefix + "restoring" // for volumes: the backup that has filled it, until an apply succeeds
 	KeyDownload  = TagPrefix + "download"  // for volumes that hold a backup as a restore point: whose backup it is
 	KeyInBackup  = TagPrefix + "in-backup" // for volumes of an upstream: the App with which it is backed up. No restore takes it for a new volume.

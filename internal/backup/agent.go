@@ -14,6 +14,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/temporary"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
@@ -102,13 +103,9 @@ func (a Agent) Clone(v volume.Stored) volume.Partial {
 
 // Tidy thaws what an interrupted backup has frozen, and deletes its snapshots and clones. No backup may be under way.
 func (a Agent) Tidy(ctx context.Context) error {
-	if frozen := a.Config[app.KeyFreezes]; frozen != "" {
-		if err := a.Points.Instances.Thaw(ctx, strings.Split(frozen, ",")); err != nil {
-			return err
-		}
-		if err := a.Tag(ctx, map[string]string{app.KeyFreezes: ""}); err != nil {
-			return err
-		}
+	ofBackup := func(f temporary.Freeze) bool { return f.Purpose == temporary.ForBackup }
+	if err := temporary.Thaw(ctx, a.Points.Instances, a.Instance, ofBackup); err != nil {
+		return err
 	}
 	for owner, status := range a.Statuses() {
 		if !status.Running || owner == WholeRun {

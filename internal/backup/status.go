@@ -65,9 +65,23 @@ func (a Agent) SetStatus(ctx context.Context, owner string, s Status) error {
 	return a.note(ctx, statusPrefix+owner, s)
 }
 
-// NoteDrill records that a drill has passed.
-func (a Agent) NoteDrill(ctx context.Context, owner string, at time.Time) error {
-	return a.note(ctx, drillPrefix+owner, Status{Good: at.UTC()})
+// NoteDrill records the outcome of a drill.
+func (a Agent) NoteDrill(ctx context.Context, owner string, at time.Time, passed bool) error {
+	s := Status{Good: at.UTC()}
+	if !passed {
+		s = Status{Began: at.UTC(), Error: "failed"} // the cause may quote a secret
+	}
+	return a.note(ctx, drillPrefix+owner, s)
+}
+
+// FailedDrill returns when a drill of an owner has failed, unless a later one has passed; zero otherwise.
+func (all Agents) FailedDrill(owner string) (last time.Time) {
+	for _, a := range all {
+		if s := a.notes(drillPrefix)[owner]; s.Began.After(last) && s.Began.After(all.LastDrill(owner)) {
+			last = s.Began
+		}
+	}
+	return last
 }
 
 // Statuses returns the latest status of each owner, on whichever node.

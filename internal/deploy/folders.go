@@ -14,8 +14,8 @@ type Folder struct {
 	Refusal error // if it has none
 }
 
-// checkFolders returns the Refusal of the first folder without files.
-func (s Stack) checkFolders(ctx context.Context, e *rollout.Engine) error {
+// CheckFolders returns the Refusal of the first folder without files.
+func (s Stack) CheckFolders(ctx context.Context, e *rollout.Engine) error {
 	if len(s.Folders) == 0 {
 		return nil
 	}

@@ -43,16 +43,8 @@ var archiveName = regexp.MustCompile(`(?i)\.(tar|tar\.gz|tgz)$`)
 // IsArchive reports whether the source of an Import is a tar file.
 func IsArchive(from string) bool { return archiveName.MatchString(from) }
 
-// sweep deletes what a killed apply has left of its toolbox and its imports.
-func sweep(ctx context.Context, e *rollout.Engine, stack string, pools []string) error {
-	if err := toolbox.Remove(ctx, e.Instances(), stack); err != nil {
-		return err
-	}
-	return retry.WhileTemporary(ctx, e.Clock, func() error { return e.Volumes(pools).DeletePartials(ctx, stack) })
-}
-
-// importAll carries out all imports or none. Data from different moments would not fit together.
-func (s Stack) importAll(ctx context.Context, e *rollout.Engine) (warnings []plan.Warning, err error) {
+// ImportAll carries out all imports or none. Data from different moments would not fit together.
+func (s Stack) ImportAll(ctx context.Context, e *rollout.Engine) (warnings []plan.Warning, err error) {
 	if len(s.Imports) == 0 {
 		return nil, nil
 	}

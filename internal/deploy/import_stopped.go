@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -17,8 +18,11 @@ import (
 // The services may write to the source of an import until they stop. Its volume is then created empty, because the new instances need it, and
 // is filled in the downtime. It has app.KeyImporting until the update succeeds, so that the next attempt fills it again.
 
-// importStopped is rollout.Engine.FillVolumes.
-func (s Stack) importStopped(ctx context.Context, e *rollout.Engine) (warnings []plan.Warning, err error) {
+// ImportStopped fills those volumes. All services must be stopped, and the restore point must not be taken yet.
+func (s Stack) ImportStopped(ctx context.Context, e *rollout.Engine) (warnings []plan.Warning, err error) {
+	if !slices.ContainsFunc(s.Imports, func(i Import) bool { return i.Stopped }) {
+		return nil, nil
+	}
 	at, err := e.PlaceLike(ctx, s.Services)
 	if err != nil {
 		return nil, err
@@ -52,9 +56,9 @@ func (s Stack) importStopped(ctx context.Context, e *rollout.Engine) (warnings [
 	return warnings, nil
 }
 
-// finishImports removes app.KeyImporting from the volumes that services use. The apply that should have done so may have been killed, and after a
+// FinishImports removes app.KeyImporting from the volumes that services use. The apply that should have done so may have been killed, and after a
 // destroy, nothing else would show that the volume has more than an import.
-func finishImports(ctx context.Context, e *rollout.Engine, stack string, services []inventory.App) error {
+func FinishImports(ctx context.Context, e *rollout.Engine, stack string, services []inventory.App) error {
 	var pools []string
 	used := map[string]bool{}
 	for _, a := range services {

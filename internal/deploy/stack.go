@@ -1,4 +1,4 @@
-// Package deploy gives the services of a stack their network and their volumes, and has the engine roll them out as one group.
+// Package deploy gives the services of a stack their network and their volumes. Package operation calls it, with the locks.
 package deploy
 
 import (
@@ -9,8 +9,6 @@ import (
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
@@ -34,98 +32,33 @@ func Volumes(ctx context.Context, e *rollout.Engine, stack string, pools []strin
 	return e.Volumes(pools).OfOwner(ctx, stack)
 }
 
-// Apply changes a stack, all or nothing. It returns one Result for each service. Errors contain a *rollout.Failure.
-func (s Stack) Apply(ctx context.Context, e *rollout.Engine) ([]rollout.Result, error) {
-	name, results := s.Network.Owner, make([]rollout.Result, len(s.Services))
-	e, ctx, release, err := e.LockOwner(ctx, name)
-	if err != nil {
-		return results, err
-	}
-	defer release(false)
-	layout := slices.Concat(s.Layout, s.Former)
-	if err = connect(ctx, e, s.Network, layout, false); err != nil {
-		err = &rollout.Failure{Kind: err, App: name, Doing: "prepare its network", Cause: err, Now: []string{"Nothing was changed."}}
-	} else {
-		results, err = s.rollOut(ctx, e)
-	}
-	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
-	defer stop()
-	switch {
-	case err == nil:
-		layout = s.Layout
-	case errors.Is(err, lease.ErrLost):
-		return results, err
-	case errors.Is(err, rollout.ErrRolledBack) || !slices.ContainsFunc(results, func(r rollout.Result) bool { return r.Begun }):
-		layout = s.Former
-	}
-	if left := s.finish(ctx, e, layout, results, err == nil); left != nil {
-		results[0].Warnings = append(results[0].Warnings, plan.Warning{
-			Title: "Cleanup incomplete", Text: fmt.Sprintf("%s. Published ports may be closed to other machines. Apply again.", left),
-		})
-	}
-	return results, err
-}
-
-// rollOut fills the new volumes, and changes the services.
-func (s Stack) rollOut(ctx context.Context, e *rollout.Engine) ([]rollout.Result, error) {
-	failure := &rollout.Failure{App: s.Network.Owner, Doing: "clean up after an earlier apply", Now: []string{"Nothing was changed."}}
-	if err := sweep(ctx, e, failure.App, s.Pools); err != nil {
-		failure.Kind, failure.Cause = err, err
-		return make([]rollout.Result, len(s.Services)), failure
-	}
-	if err := s.checkFolders(ctx, e); err != nil {
-		failure.Kind = err
-		failure.Doing = "mount a path of the server"
-		failure.Cause = err
-		return make([]rollout.Result, len(s.Services)), failure
-	}
-	warnings, err := s.importAll(ctx, e)
-	if err != nil {
-		failure.Kind = err
-		failure.Doing = "import its data"
-		failure.Cause = err
-		failure.Advice = "Stop all that uses the source, and check that the pool and the volume's size have room for it. The next apply starts again."
-		return make([]rollout.Result, len(s.Services)), failure
-	}
-	importing := *e
-	if slices.ContainsFunc(s.Imports, func(i Import) bool { return i.Stopped }) {
-		importing.FillVolumes = func(ctx context.Context) ([]plan.Warning, error) { return s.importStopped(ctx, e) }
-	}
-	results, err := importing.ApplyGroup(ctx, s.Services)
-	results[0].Warnings = append(warnings, results[0].Warnings...)
-	return results, err
-}
-
 func connect(ctx context.Context, e *rollout.Engine, n network.Network, l network.Layout, final bool) error {
 	return retry.WhileTemporary(ctx, e.Clock, func() error { return n.Connect(ctx, e.Incus, e.LockNetworks, l, final) })
 }
 
-// finish adjusts the network and the volumes to the instances that a rollout has left.
-func (s Stack) finish(ctx context.Context, e *rollout.Engine, layout network.Layout, results []rollout.Result, done bool) error {
-	var (
-		errs  []error
-		pools = slices.Clone(s.Pools)
-	)
-	for n, want := range s.Services {
-		pools = append(pools, results[n].App.MountedPools()...)
-		if done && want.Replicas.Count == 0 {
-			_, err := e.Destroy(ctx, want.App.Name, results[n].App) // for its lock and its image
+// Connect gives the network what the present and the new instances need.
+func (s Stack) Connect(ctx context.Context, e *rollout.Engine) error {
+	return connect(ctx, e, s.Network, slices.Concat(s.Layout, s.Former), false)
+}
+
+// Finish adjusts the network and the volumes to the instances that an apply has left. results is empty if the rollout has not begun.
+func (s Stack) Finish(ctx context.Context, e *rollout.Engine, results []rollout.Result, outcome error) error {
+	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	defer stop()
+	var errs []error
+	pools := slices.Clone(s.Pools)
+	for n, result := range results {
+		pools = append(pools, result.App.MountedPools()...)
+		if want := s.Services[n]; outcome == nil && want.Replicas.Count == 0 {
+			_, err := e.Destroy(ctx, want.App.Name, result.App) // for its lock and its image
 			errs = append(errs, err)
 		}
 	}
-	if len(s.Former) == 0 && !slices.ContainsFunc(results, func(r rollout.Result) bool { return !r.App.Empty() }) {
-		layout = nil
-	} else if len(layout) == 0 {
-		layout = s.Layout
-	}
-	errs = append(errs, connect(ctx, e, s.Network, layout, true))
+	errs = append(errs, connect(ctx, e, s.Network, s.layoutAfter(results, outcome), true))
 	store := e.Volumes(pools)
-	if !done && len(s.Imports) > 0 {
-		errs = append(errs, store.DeletePartials(ctx, s.Network.Owner))
-	}
 	volumes, err := store.OfOwner(ctx, s.Network.Owner)
 	for name, v := range volumes {
-		if !done {
+		if outcome != nil {
 			errs = append(errs, store.DeleteUnused(ctx, v))
 		} else {
 			errs = append(errs, store.Tag(ctx, v, s.Tags[name]))
@@ -134,36 +67,30 @@ func (s Stack) finish(ctx context.Context, e *rollout.Engine, layout network.Lay
 	return errors.Join(append(errs, err)...)
 }
 
-// Destroy deletes the Apps of a stack in reverse order, and then its network. It keeps the volumes. If it fails, it can be called again.
-func Destroy(ctx context.Context, e *rollout.Engine, n network.Network, services []inventory.App) (warnings []plan.Warning, err error) {
-	e, ctx, release, err := e.LockOwner(ctx, n.Owner)
+// layoutAfter returns the network that the instances need after an apply; nil if the network is to be deleted.
+func (s Stack) layoutAfter(results []rollout.Result, outcome error) network.Layout {
+	hasInstances := slices.ContainsFunc(results, func(r rollout.Result) bool { return !r.App.Empty() })
+	begun := slices.ContainsFunc(results, func(r rollout.Result) bool { return r.Begun })
+	switch {
+	case len(s.Former) == 0 && !hasInstances:
+		return nil
+	case len(s.Former) == 0, outcome == nil:
+		return s.Layout
+	case !begun, errors.Is(outcome, rollout.ErrRolledBack):
+		return s.Former
+	}
+	return slices.Concat(s.Layout, s.Former)
+}
+
+// Disconnect deletes the network of a stack without services. It returns a warning for each volume, which stays.
+func Disconnect(ctx context.Context, e *rollout.Engine, n network.Network, pools []string) (warnings []plan.Warning, err error) {
+	volumes, err := Volumes(ctx, e, n.Owner, pools)
 	if err != nil {
 		return nil, err
-	}
-	defer func() { release(err == nil) }()
-	if err := finishImports(ctx, e, n.Owner, services); err != nil {
-		return nil, &rollout.Failure{Kind: err, App: n.Owner, Doing: "delete it", Cause: err, Now: []string{"Nothing was changed."}}
-	}
-	var pools []string
-	for _, a := range slices.Backward(services) {
-		result, err := e.Destroy(ctx, a.Name, a)
-		if warnings, pools = append(warnings, result.Warnings...), append(pools, a.MountedPools()...); err != nil {
-			return warnings, err
-		}
-	}
-	volumes, err := Volumes(ctx, e, n.Owner, pools)
-	err = errors.Join(err, sweep(ctx, e, n.Owner, pools))
-	if err == nil {
-		err = connect(ctx, e, n, nil, true)
-	}
-	if err != nil {
-		return warnings, &rollout.Failure{
-			Kind: err, App: n.Owner, Doing: "delete it", Cause: err, Now: []string{"All services are deleted."}, Advice: "Fix the cause and destroy again.",
-		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(volumes)) {
 		warnings = append(warnings, plan.Warning{Title: volume.Kept, Text: fmt.Sprintf("volume %s was kept with its data. A new stack of this name "+
 			"will use it again. To delete it, run `incus storage volume delete %s %[1]s`.", name, volumes[name].Pool)})
 	}
-	return warnings, nil
+	return warnings, connect(ctx, e, n, nil, true)
 }

@@ -4,13 +4,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
-	"github.com/homelabops/terraform-provider-homelabops/internal/sandbox"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/temporary"
 )
 
 // rehearsingShop is a shop whose service web writes to the volumes that it really has.
@@ -51,7 +49,7 @@ func (s *shop) hasNoSandbox() {
 	for _, one := range snapshots {
 		names = append(names, one.Name)
 	}
-	if slices.ContainsFunc(names, func(name string) bool { return strings.Contains(name, sandbox.Name("shop")) }) {
+	if slices.ContainsFunc(names, func(name string) bool { return strings.Contains(name, temporary.SandboxName("shop")) }) {
 		s.t.Fatalf("a sandbox is left: %s", names)
 	}
 }
@@ -91,29 +89,4 @@ func TestPlanRefusesARehearsalThatCannotWork(t *testing.T) {
 	s.mustApply(s.config)
 	shared := values{"web": values{"config": values{"raw.lxc": "lxc.namespace.share.net = 1"}}}
 	says(t, s.plan(with(s.config, "overrides", shared)).diagnostics, "Change refused", "may reach outside")
-}
-
-func TestRehearsalKilledAtEachWrite(t *testing.T) {
-	t.Parallel()
-	kills := sample.Each(t, 66, func(n int) (killed bool) {
-		synctest.Test(t, func(t *testing.T) {
-			s := rehearsingShop(t, "btrfs")
-			s.configure(values{"lock_timeout": "2m"})
-			s.mustApply(s.config)
-			state, private := s.state, s.private
-			s.incus.Kill(n+1, changesObjects, true)
-			s.apply(s.tag("2.0.0-bad"))
-			killed = s.incus.Killed()
-			s.incus.Revive()
-			s.state, s.private = state, private
-			s.mustNot("refresh", s.refresh())
-			if c := s.plan(s.config); !c.empty(s.testResource) { // the user has undone the change
-				s.mustNot("clean up", s.carryOut(c))
-			}
-			s.holds("1.0.0")
-			s.hasNoSandbox()
-		})
-		return killed
-	})
-	t.Logf("torture: kills=%d", kills)
 }

@@ -18,7 +18,7 @@ import (
 
 const notCovered = "Not in the backup"
 
-// Check returns what would keep the group from being backed up, and says what Prepare will do. It changes nothing.
+// Check returns what would keep the group from being backed up, and says what the apply will restore. It changes nothing.
 func (j *Job) Check(ctx context.Context) ([]inventory.Problem, error) {
 	if j.To == "" {
 		return nil, nil
@@ -33,8 +33,8 @@ func (j *Job) Check(ctx context.Context) ([]inventory.Problem, error) {
 		all = append(all, more...)
 	}
 	if j.Drills {
-		all = append(all, inventory.Notice("Drill is due", "this apply first restores the latest backup into a sandbox, "+
-			"and runs the health checks there. If that fails, it changes nothing"))
+		all = append(all, inventory.Notice("Drill is due", "at its end, this apply restores the latest backup into a sandbox, "+
+			"and runs the health checks there"))
 	}
 	return append(all, j.foresee(ctx)...), err
 }

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,11 +11,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/temporary"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
-	"github.com/homelabops/terraform-provider-homelabops/internal/sandbox"
 )
 
 // The states of an owner's drills.
@@ -22,6 +25,7 @@ const (
 	Waiting = "waiting" // for a backup of the present instances
 	Due     = "due"
 	Passed  = "passed"
+	Failed  = "failed" // until there is a newer backup. A drill that failed in each apply would block all that depends on the owner.
 )
 
 // DrillState returns the state of an owner's drills; empty if it has none.
@@ -33,10 +37,36 @@ func (p Policy) DrillState(agents backup.Agents, project inventory.Project, owne
 		return ""
 	case now.Before(agents.LastDrill(owner).Add(p.DrillEvery)):
 		return Passed
+	case agents.FailedDrill(owner).After(good):
+		return Failed
 	case good.IsZero(), slices.ContainsFunc(project.OfGroup(owner), newer):
 		return Waiting
 	}
 	return Due
+}
+
+// Drill runs the drill if it is due, and records its outcome. The error is a *rollout.Failure of the kind ErrDrill.
+func (j *Job) Drill(ctx context.Context) ([]plan.Warning, error) {
+	if !j.Drills {
+		return nil, nil
+	}
+	j.warnings = nil
+	err := j.drill(ctx)
+	if ctx.Err() == nil && len(j.agents) > 0 {
+		err = cmp.Or(err, j.agents[0].NoteDrill(ctx, j.owner(), j.Engine.Clock.Now(), err == nil))
+	}
+	if err == nil {
+		return j.warnings, nil
+	}
+	failure := &rollout.Failure{App: j.owner(), Doing: "restore its latest backup into a sandbox", Cause: retry.ExplainCancel(err)}
+	errors.As(err, &failure)
+	if failure.Advice != "" {
+		failure.Now = append(failure.Now, failure.Advice)
+	}
+	failure.Kind = ErrDrill
+	failure.Now = append(failure.Now, "The rest of this apply is complete, and the drill has changed nothing.")
+	failure.Advice = "Fix the cause, back up again, and apply. Until there is a new backup, applies leave the drill out, and plans warn."
+	return nil, failure
 }
 
 // drill does in a sandbox what an apply of the same configuration would do on an empty server. It proves only the backups of this one.
@@ -47,7 +77,7 @@ func (j *Job) drill(ctx context.Context) error {
 	}
 	own := c.of(j.owner()).from(j.origin()).where(func(s backup.Snapshot) bool { return s.Complete })
 	if len(own) == 0 {
-		return errors.New("the repository has no complete backup of it from this server. Back up again, and apply")
+		return errors.New("the repository has no complete backup of it from this server")
 	}
 	f, err := j.open(ctx, c, own[0])
 	if err != nil {
@@ -72,26 +102,18 @@ func (j *Job) drill(ctx context.Context) error {
 		return j.fillSandbox(ctx, f, names)
 	})
 	if failure != nil {
-		failure.Doing, failure.Now = "start "+f.String()+" in a sandbox", append(failure.Now, "Nothing was changed.")
-		if failure.Advice != "" {
-			failure.Now = append(failure.Now, failure.Advice)
-		}
-		failure.Kind, failure.Advice = ErrDrill, "Fix the cause, back up again, and apply. To apply without a drill, remove backup.drill_every."
+		failure.Doing = "start " + f.String() + " in a sandbox"
 		return failure
 	}
 	j.warnings = append(j.warnings, plan.Warning{Title: "Drill passed", Text: fmt.Sprintf("%s was restored, and was healthy: %s.", f, startups)})
-	agent, err := j.agents.On("")
-	if err != nil {
-		return err
-	}
-	return agent.NoteDrill(ctx, j.owner(), j.Engine.Clock.Now())
+	return nil
 }
 
 // checkComplete returns an error if a volume would start empty. Most software is healthy without its data.
 func (j *Job) checkComplete(f *found) error {
 	for _, live := range j.live.Volumes {
 		if j.live.Mounts(live) && !slices.ContainsFunc(f.Volumes, func(v backup.Volume) bool { return v.Same(live.Identity()) }) {
-			return fmt.Errorf("%s lacks volume %s. Back up again, and apply", f, live.Name)
+			return fmt.Errorf("%s lacks volume %s", f, live.Name)
 		}
 	}
 	return nil
@@ -109,7 +131,7 @@ func (j *Job) fillSandbox(ctx context.Context, f *found, names map[string]string
 			continue
 		}
 		in := volume.Identity{Name: p.Final, Config: p.Config}.For(names[v.Holder()])
-		volumes[v.Folder] = volume.Partial{Place: p.Place, Owner: sandbox.Name(j.owner()), Final: in.Name, Config: in.Config}
+		volumes[v.Folder] = volume.Partial{Place: p.Place, Owner: temporary.SandboxName(j.owner()), Final: in.Name, Config: in.Config}
 	}
 	return j.fill(ctx, f, volumes)
 }

@@ -38,17 +38,22 @@ type Policy struct {
 // Restores reports whether new volumes get the data of a backup.
 func (p Policy) Restores() bool { return p.Restore != "" && p.Restore != None }
 
-// Job is the backup's part in one plan or apply.
-type Job struct {
-	sandbox.Sandbox
+// Intent is what an apply has to do about backups.
+type Intent struct {
 	Policy
 	Before     Policy // in the state
 	Drills     bool   // in this apply
 	FirstDrill bool   // this apply turns drills on
+}
+
+// Job is the backup's part in one plan or apply. In an apply, its engine has the locks.
+type Job struct {
+	sandbox.Sandbox
+	Intent
 
 	agents   backup.Agents
 	live     restore.Live
-	restored *found // what Prepare has restored, now or in an earlier apply; nil for nothing
+	restored *found // what RestoreData has restored, now or in an earlier apply; nil for nothing
 	warnings []plan.Warning
 }
 
@@ -85,28 +90,19 @@ func (j *Job) failure(kind error, doing string, cause error) error {
 	if errors.As(cause, new(*rollout.Failure)) || cause == nil {
 		return cause
 	}
-	if errors.Is(cause, inventory.ErrRefused) && !errors.Is(kind, ErrDrill) {
+	if errors.Is(cause, inventory.ErrRefused) {
 		kind = inventory.ErrRefused
 	}
 	return &rollout.Failure{Kind: kind, App: j.owner(), Doing: doing, Cause: retry.ExplainCancel(cause), Now: []string{"None of its instances was changed."}}
 }
 
-// Prepare restores what the apply needs, and runs the drill. Errors contain a *rollout.Failure.
-func (j *Job) Prepare(ctx context.Context) ([]plan.Warning, error) {
+// RestoreData restores what the apply needs. Errors contain a *rollout.Failure.
+func (j *Job) RestoreData(ctx context.Context) ([]plan.Warning, error) {
 	if j.To == "" {
 		return nil, nil
 	}
-	unlocked := j.Engine
-	locked, ctx, release, err := unlocked.LockOwner(ctx, j.owner())
+	err := j.admit(ctx)
 	if err != nil {
-		return nil, err
-	}
-	j.Engine = locked
-	defer func() {
-		j.Engine = unlocked
-		release(true)
-	}()
-	if err := j.admit(ctx); err != nil {
 		return nil, j.failure(err, "prepare its backup", err)
 	}
 	if id := j.returnsTo(); id != "" {
@@ -114,25 +110,22 @@ func (j *Job) Prepare(ctx context.Context) ([]plan.Warning, error) {
 	} else {
 		err = j.restore(ctx)
 	}
-	if err = j.failure(ErrRestore, "restore its backup", err); err == nil && j.Drills {
-		err = j.failure(ErrDrill, "restore its latest backup into a sandbox", j.drill(ctx))
-	}
-	return j.warnings, err
+	return j.warnings, j.failure(ErrRestore, "restore its backup", err)
 }
 
-// admit cleans up after a restore that was cut off, and repeats the checks of the plan.
+// admit repeats the checks of the plan. If the agent of a running group is gone, the refresh warns, and the apply goes on.
 func (j *Job) admit(ctx context.Context) error {
-	if err := errors.Join(j.Engine.Volumes(nil).DeletePartials(ctx, j.owner()), j.read(ctx)); err != nil {
+	if err := j.read(ctx); err != nil {
 		return err
 	}
-	if len(j.agents) == 0 {
+	if hadAgent := j.serves() && j.Before.To == j.To; len(j.agents) == 0 && !hadAgent {
 		return inventory.Refusal("this project has no homelabops_backup named %q. Refer to its id in backup.to", j.To).Err
 	}
 	problems, err := j.coverage(ctx)
 	return errors.Join(err, inventory.Errors(problems))
 }
 
-// Restored reports whether Prepare has given the group its volumes.
+// Restored reports whether RestoreData has given the group its volumes.
 func (j *Job) Restored() bool { return j.restored != nil }
 
 // Pin makes an App start the build that has written the restored data, if it has the same image. Its tag may have moved since.
@@ -150,7 +143,7 @@ func (j *Job) Finish(ctx context.Context) []plan.Warning {
 	ctx, stop := retry.Detached(ctx, retry.OperationLimit)
 	defer stop()
 	err := retry.WhileTemporary(ctx, j.Engine.Clock, func() error {
-		return errors.Join(j.tagVolumes(ctx, ""), Sweep(ctx, j.Engine, j.owner()))
+		return errors.Join(j.tagVolumes(ctx, ""), DeleteDownloads(ctx, j.Engine, j.owner()))
 	})
 	if err != nil {
 		return []plan.Warning{{Title: "Cleanup incomplete", Text: "could not record the state of its backup: " + err.Error() + "."}}
@@ -171,8 +164,8 @@ func (j *Job) tagVolumes(ctx context.Context, restoring string) error {
 	return err
 }
 
-// Sweep deletes an owner's downloads, and the snapshots that a return has copied from them.
-func Sweep(ctx context.Context, e *rollout.Engine, owner string) error {
+// DeleteDownloads deletes an owner's downloads, and the snapshots that a return has copied from them.
+func DeleteDownloads(ctx context.Context, e *rollout.Engine, owner string) error {
 	volumes := e.Volumes(nil)
 	all, err := volumes.Where(ctx, nil, func(v volume.Stored) bool { return v.Config[app.KeyDownload] == owner })
 	for _, v := range all {
@@ -181,5 +174,5 @@ func Sweep(ctx context.Context, e *rollout.Engine, owner string) error {
 		}
 		err = errors.Join(err, volumes.Discard(ctx, v.Place, v.Name))
 	}
-	return errors.Join(err, volumes.DeletePartials(ctx, owner))
+	return err
 }

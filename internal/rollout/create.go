@@ -158,7 +158,7 @@ func (r *run) pushFiles(ctx context.Context, rep *replica) error {
 func (r *run) post(rep *replica) incus.InstancesPost {
 	c := settings.Candidate{
 		Name: rep.next.Name, Identity: rep.identity(), Kind: r.kind, Want: rep.want, VM: r.want.App.VM, Old: rep.Current,
-		Image: r.image, Containers: r.containers, Boot: r.site.Boot, Volumes: rep.volumes.All(), Upstreams: rep.upstreams, Term: r.terms[r.name],
+		Image: r.image, Containers: r.containers, Boot: r.site.Boot, Volumes: rep.volumes.All(), Upstreams: rep.upstreams, Term: r.termOf(r.name),
 		Tags: map[string]string{app.KeyRun: r.id, app.KeyPending: r.group.pending, app.KeyFound: rep.found.Name, app.KeyArguments: r.want.Arguments},
 	}
 	c.Tags[app.KeyRestored] = r.plan.RestorePoint

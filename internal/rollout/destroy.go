@@ -84,8 +84,8 @@ func (e *Engine) destroy(ctx context.Context, name string, prior inventory.App) 
 	}
 	failure := &Failure{
 		Kind: err, App: name, Doing: "delete it", Cause: err,
-		Now:    []string{"All instances are deleted, but the App is still in state."},
-		Advice: fixAndDestroy,
+		Now:         []string{"All instances are deleted, but the App is still in state."},
+		UsualAdvice: fixAndDestroy,
 	}
 	if names := left.Names(); len(names) > 0 {
 		failure.Now = []string{fmt.Sprintf("Not deleted and still in state: %s.", inventory.Joined(names))}

@@ -33,15 +33,11 @@ type Engine struct {
 	Registry *registry.Client
 	// TokenExpiry is the time at which the server stops accepting the client's token; zero for never.
 	TokenExpiry time.Time
-	// Rehearse starts Apps on a copy of their data, for plan.Policy.Rehearse. It gets the engine that holds their locks.
-	Rehearse func(ctx context.Context, locked *Engine, wants []plan.Request) ([]plan.Warning, error)
-	// FillVolumes writes to new volumes while all instances of a recreate are stopped, before its restore point. It is optional.
-	FillVolumes func(ctx context.Context) ([]plan.Warning, error)
 	// RunID returns a unique ID for a run. The default is a random ID.
 	RunID func() string
 	Log   func(ctx context.Context, message string, fields map[string]any)
 
-	terms     map[string]int64            // sequence numbers of the locks that are held (lease.Lease.Term), by App
+	held      map[string]*heldLock        // by name
 	checkLock func(context.Context) error // returns an error if a lock is lost; nil without a lock
 }
 

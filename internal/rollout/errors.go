@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,8 +45,13 @@ type Failure struct {
 	Checks   string   // latest health checks of the instance, if they caused the failure
 	Output   string   // last lines of the instance's console or cloud-init log
 	Now      []string // the state that the run left behind, such as "Nothing was changed."
-	Advice   string   // what the user should do
+	Advice   string   // what the user should do about this cause; empty if there is nothing special
+
+	UsualAdvice string // applies without Advice, unless the apply was cancelled
 }
+
+// Instruction returns what the user should do; empty if the Failure doesn't say.
+func (f *Failure) Instruction() string { return cmp.Or(f.Advice, f.UsualAdvice) }
 
 func (f *Failure) Error() string {
 	var b strings.Builder
@@ -62,8 +68,8 @@ func (f *Failure) Error() string {
 	for _, now := range f.Now {
 		fmt.Fprintf(&b, "\n%s", now)
 	}
-	if f.Advice != "" {
-		fmt.Fprintf(&b, "\n%s", f.Advice)
+	if f.Instruction() != "" {
+		fmt.Fprintf(&b, "\n%s", f.Instruction())
 	}
 	return b.String()
 }
@@ -117,14 +123,11 @@ func cancelled(ctx context.Context, err error) bool {
 	return ctx.Err() != nil && !errors.Is(err, lease.ErrLost) && (errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded))
 }
 
-// adviseRetry tells the user to run Terraform again after a cancellation or timeout. It replaces only the generic "Fix the cause" advice.
+// adviseRetry tells the user to run Terraform again after a cancellation or timeout.
 func adviseRetry(ctx context.Context, err error) error {
 	var f *Failure
-	if !errors.As(err, &f) || !cancelled(ctx, err) {
+	if !errors.As(err, &f) || !cancelled(ctx, err) || f.Advice != "" {
 		return err
-	}
-	if f.Advice != "" && f.Advice != fixAndApply && f.Advice != fixAndDestroy {
-		return err // keep specific advice
 	}
 	f.Advice = "The run was cancelled. Run Terraform again to continue."
 	if errors.Is(context.Cause(ctx), context.DeadlineExceeded) {

@@ -16,36 +16,62 @@ const rollbackReserve = 2 * time.Minute
 
 const renewToken = "Get a new oidc_token and apply again. If its lifetime is too short for the rollout, use a client certificate."
 
-// beforeExpiry runs a rollout so that it can still roll back before the client's token expires. It cancels the rollout early enough, and
-// doesn't begin one that can't finish until then.
-func (g *group) beforeExpiry(ctx context.Context, rollOut func(context.Context) error) error {
-	r := g.runs[0]
-	left := r.TokenExpiry.Sub(r.Clock.Now())
+// tokenTime returns the rest of the lifetime of the client's token, and the part of it that a rollback needs. Both are 0 if the token is no limit.
+func (g *group) tokenTime() (left, reserve time.Duration) {
+	first := g.runs[0]
+	left = first.TokenExpiry.Sub(first.Clock.Now())
+	creates := slices.ContainsFunc(g.runs, func(r *run) bool { return r.plan.Has(plan.Create, plan.Replace) })
 	// If the token seems to have expired, the server has just accepted it: the server doesn't check it, or the clocks differ.
-	if left <= 0 || !slices.ContainsFunc(g.runs, func(r *run) bool { return r.plan.Has(plan.Create, plan.Replace) }) {
-		return rollOut(ctx)
+	if left <= 0 || !creates {
+		return 0, 0
 	}
-	reserve, least := rollbackReserve, time.Duration(0)
+	reserve = rollbackReserve
 	for _, r := range g.runs {
 		reserve += r.want.App.Lifecycle.StopTimeout // a cancellation doesn't interrupt a stop
+	}
+	return left, reserve
+}
+
+// checkExpiry refuses to begin a rollout that the client's token can't outlast. Otherwise it sets g.expiry.
+func (g *group) checkExpiry() error {
+	left, reserve := g.tokenTime()
+	if left == 0 {
+		return nil
+	}
+	least := reserve
+	for _, r := range g.runs {
 		least += shortestRollout(r.want.DesiredState, r.plan)
 	}
-	if least += reserve; left <= least {
-		failure := r.unchanged(ErrToken, "start the rollout", fmt.Errorf("the OIDC token expires in %s, but the rollout needs more than %s, "+
+	if left <= least {
+		failure := g.runs[0].unchanged(ErrToken, "start the rollout", fmt.Errorf("the OIDC token expires in %s, but the rollout needs more than %s, "+
 			"including the time for a rollback", retry.Text(left.Round(time.Second)), retry.Text(least)))
 		failure.Advice = renewToken
 		return failure
 	}
+	g.expiry = time.Now().Add(left - reserve) // a context doesn't know the engine's clock
+	return nil
+}
+
+// beforeExpiry cancels a part of a rollout early enough, so that it can still roll back before the client's token expires.
+func (g *group) beforeExpiry(ctx context.Context, part func(context.Context) error) error {
+	if g.expiry.IsZero() {
+		return part(ctx)
+	}
 	expires := fmt.Errorf("the OIDC token expires at %s, and the time until then is kept for a rollback: %w",
-		r.TokenExpiry.UTC().Format(time.RFC3339), context.DeadlineExceeded)
-	ctx, stop := context.WithTimeoutCause(ctx, left-reserve, expires)
+		g.runs[0].TokenExpiry.UTC().Format(time.RFC3339), context.DeadlineExceeded)
+	ctx, stop := context.WithDeadlineCause(ctx, g.expiry, expires)
 	defer stop()
-	err := rollOut(ctx)
+	err := part(ctx)
 	var failure *Failure
 	if errors.As(err, &failure) && cancelled(ctx, err) && errors.Is(context.Cause(ctx), expires) {
 		failure.Advice = renewToken
 	}
 	return err
+}
+
+// BeforeExpiry limits what the caller does between the calls of a Rollout in the same way as these calls.
+func (r *Rollout) BeforeExpiry(ctx context.Context, part func(context.Context) error) error {
+	return r.group.beforeExpiry(ctx, part)
 }
 
 // shortestRollout returns the time that a plan spends on watching instances that are healthy at once.

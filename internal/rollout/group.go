@@ -22,6 +22,10 @@ type group struct {
 	runs    []*run
 	pruning restore.Pruning
 	after   inventory.Project // as the last commit has left it; may be empty
+	expiry  time.Time         // see checkExpiry; zero for never
+
+	upgrade       *writerUpgrade // the major upgrade that is under way; nil for none
+	undoneUpgrade bool           // the rollout has rolled back an interrupted one
 
 	// Only the strategy recreate sets the rest.
 	restore.Rollout
@@ -43,6 +47,11 @@ func newGroup(wants []plan.Request) *group {
 func (g *group) add(r *run) { g.runs, r.group = append(g.runs, r), g }
 
 func (g *group) has(name string) bool { return slices.Contains(g.names, name) }
+
+// isJoint reports whether new instances of the group start together; see plan.Plan.Joint.
+func (g *group) isJoint() bool {
+	return slices.ContainsFunc(g.runs, func(r *run) bool { return r.plan.Joint })
+}
 
 // allOrNothing reports whether a failure also undoes the changes in place.
 func (g *group) allOrNothing() bool { return len(g.runs) > 1 || g.Point.Joint }

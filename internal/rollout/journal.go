@@ -15,8 +15,8 @@ import (
 )
 
 // resolveJournal ends the interrupted joint rollout that an App was part of. It locks the other Apps of that rollout for this time.
-func (s *scope) resolveJournal(ctx context.Context, seen inventory.App, held []string, keep restore.Keeping) (restore.Outcome, error) {
-	others := slices.DeleteFunc(inventory.JournalApps(seen.Journal), func(name string) bool { return slices.Contains(held, name) })
+func (s *scope) resolveJournal(ctx context.Context, seen inventory.App, keep restore.Keeping) (restore.Outcome, error) {
+	others := slices.DeleteFunc(inventory.JournalApps(seen.Journal), s.hasLock)
 	locked, whileLocked, release, err := s.lockAll(ctx, others)
 	if f := (*Failure)(nil); errors.As(err, &f) {
 		f.Doing, f.App = fmt.Sprintf("take the lock of App %q, to end an interrupted update of both", f.App), s.name
@@ -61,7 +61,7 @@ func (e *Engine) observeResolved(ctx context.Context, wants []plan.Request, resu
 	if r.want.Rollout.DiscardsFailedData {
 		keep = restore.KeepNothing
 	}
-	done, err := r.resolveJournal(ctx, r.seen, lockedApps(wants), keep)
+	done, err := r.resolveJournal(ctx, r.seen, keep)
 	if err != nil {
 		results[at].Warnings = r.warnings
 		return &group{}, nil, err
@@ -123,7 +123,7 @@ func (d *destruction) rollBackJournal(ctx context.Context) error {
 	if d.app.Journal == nil {
 		return nil
 	}
-	done, err := d.resolveJournal(ctx, d.app, []string{d.name}, restore.KeepAll)
+	done, err := d.resolveJournal(ctx, d.app, restore.KeepAll)
 	if errors.Is(err, restore.ErrMissing) {
 		d.warn("Data not restored", "%s.", d.failure(err).Cause)
 		err = d.points().Close(ctx, d.name)
@@ -141,6 +141,7 @@ func (d *destruction) rollBackJournal(ctx context.Context) error {
 	return err
 }
 
+// adviceOnRestore returns Failure.Advice for an error of package restore.
 func adviceOnRestore(err error) string {
 	switch {
 	case errors.Is(err, restore.ErrMissing):
@@ -150,5 +151,5 @@ func adviceOnRestore(err error) string {
 		return "If the pool is full, free some space and apply again. To roll back without a copy of what the new version has written, " +
 			"undo your change, set rollout.keep_failed_data = false, and apply."
 	}
-	return fixAndApply
+	return ""
 }

@@ -46,16 +46,39 @@ func (l *Locks) take(name string) (release func(), err error) {
 	}, nil
 }
 
-// lock locks an App against other runs, in this process or elsewhere. If the lock is lost, the returned engine refuses writes and the returned
-// context is cancelled. The caller must call release, passing true if the App no longer exists.
+// heldLock is a lock that an engine has.
+type heldLock struct {
+	term    int64 // see lease.Lease.Term
+	deleted bool  // its App no longer exists
+}
+
+func (e *Engine) hasLock(name string) bool { return e.held[name] != nil }
+
+// termOf returns the sequence number of a lock; 0 without one.
+func (e *Engine) termOf(name string) int64 {
+	if !e.hasLock(name) {
+		return 0
+	}
+	return e.held[name].term
+}
+
+// lock locks an App against other runs, in this process or elsewhere, unless the engine has that lock. If the lock is lost, the returned engine
+// refuses writes and the returned context is cancelled. The caller must call release, passing true if the App no longer exists.
 func (e *Engine) lock(ctx context.Context, name string) (locked *Engine, whileLocked context.Context, release func(deleted bool), err error) {
 	ctx = withLogPrefix(ctx, name)
+	if e.hasLock(name) {
+		return e, ctx, func(deleted bool) { e.held[name].deleted = deleted }, nil
+	}
 	unlock, err := e.Locks.take(name)
 	if err != nil {
 		return nil, ctx, nil, err
 	}
+	own := &heldLock{}
+	with := *e
+	with.held = map[string]*heldLock{name: own}
+	maps.Copy(with.held, e.held)
 	if e.Leases == nil {
-		return e, ctx, func(bool) { unlock() }, nil
+		return &with, ctx, func(bool) { unlock() }, nil
 	}
 	id := e.runID()
 	e.log(ctx, "take the lock", map[string]any{"run": id})
@@ -66,10 +89,8 @@ func (e *Engine) lock(ctx context.Context, name string) (locked *Engine, whileLo
 	}
 	whileLocked, cancel := context.WithCancelCause(ctx)
 	held.Keep(ctx, cancel)
-	with := *e
+	own.term = held.Term()
 	with.RunID = func() string { return id }
-	with.terms = map[string]int64{name: held.Term()}
-	maps.Copy(with.terms, e.terms)
 	with.checkLock = func(ctx context.Context) error {
 		if err := held.Check(ctx); err != nil || e.checkLock == nil {
 			return err
@@ -79,7 +100,7 @@ func (e *Engine) lock(ctx context.Context, name string) (locked *Engine, whileLo
 	with.Incus, with.Look = e.Incus.Guard(with.checkLock), health.Guard(e.Look, held.Check)
 	return &with, whileLocked, func(deleted bool) {
 		end := held.Release
-		if deleted {
+		if deleted || own.deleted {
 			end = held.Forget
 		}
 		if err := end(ctx); err != nil {
@@ -150,11 +171,11 @@ func (r *run) lost(failure *Failure, cause error) error {
 	return failure
 }
 
-// LockOwner locks what a group of Apps has in common. The returned engine and context are those of lock.
-func (e *Engine) LockOwner(ctx context.Context, name string) (*Engine, context.Context, func(deleted bool), error) {
+// LockOwner locks what a group of Apps has in common: a network, volumes, and all that is temporary. See LockGroup for the results.
+func (e *Engine) LockOwner(ctx context.Context, name string) (*Engine, context.Context, func(), error) {
 	locked, ctx, release, err := e.lock(ctx, lease.OfOwner(name))
 	if f := (*Failure)(nil); errors.As(err, &f) {
 		f.App = name
 	}
-	return locked, withLogPrefix(ctx, name), release, adviseRetry(ctx, err)
+	return locked, withLogPrefix(ctx, name), func() { release(true) }, adviseRetry(ctx, err)
 }

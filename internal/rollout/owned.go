@@ -24,15 +24,16 @@ func lockedApps(wants []plan.Request) []string {
 		all = append(all, want.App.Name)
 	}
 	for _, want := range wants {
-		if !want.Prior.New {
+		if !want.Prior.New || want.App.Backup.To != "" { // a creation may restore a backup
 			all = append(all, slices.DeleteFunc(want.App.Owned(), func(name string) bool { return slices.Contains(all, name) })...)
 		}
 	}
 	return all
 }
 
-// lockGroup is lockAll for lockedApps.
-func (e *Engine) lockGroup(ctx context.Context, wants []plan.Request) (*Engine, context.Context, func(), error) {
+// LockGroup locks Apps, and the upstreams whose data they may restore. If a lock is lost, the returned engine refuses writes and the returned
+// context is cancelled.
+func (e *Engine) LockGroup(ctx context.Context, wants []plan.Request) (*Engine, context.Context, func(), error) {
 	names := newGroup(wants).names
 	locked, whileLocked, release, err := e.lockAll(ctx, lockedApps(wants))
 	if f := (*Failure)(nil); errors.As(err, &f) && !slices.Contains(names, f.App) {
@@ -41,7 +42,7 @@ func (e *Engine) lockGroup(ctx context.Context, wants []plan.Request) (*Engine, 
 			f.Advice = "Refer to the upstream by its id, so that Terraform changes it first."
 		}
 	}
-	return locked, withLogPrefix(whileLocked, strings.Join(names, ", ")), release, err
+	return locked, withLogPrefix(whileLocked, strings.Join(names, ", ")), release, adviseRetry(ctx, err)
 }
 
 // resumeUpstreams starts the stopped upstreams that an App owns. An interrupted apply may have stopped them.
@@ -58,6 +59,16 @@ func resumeUpstreams(r *run, ctx context.Context) error {
 		return r.stopped(f.Doing, "", f.Cause)
 	}
 	return nil
+}
+
+// unlessJoint leaves a stage out if the rollout stops all instances anyway.
+func unlessJoint(do func(*run, context.Context) error) func(*run, context.Context) error {
+	return func(r *run, ctx context.Context) error {
+		if r.group.isJoint() {
+			return nil
+		}
+		return do(r, ctx)
+	}
 }
 
 // startOwned starts the upstreams that takePoint has stopped.
@@ -98,14 +109,10 @@ func (g *group) startUpstreams(ctx context.Context, upstreams []inventory.App) e
 }
 
 // RestoreOwned returns the upstreams of an App that has no instances to a restore point of spare volumes. Their present volumes become spares.
+// The engine must have their locks.
 func (e *Engine) RestoreOwned(ctx context.Context, upstreams []string, p restore.Point) ([]plan.Warning, error) {
-	locked, ctx, release, err := e.lockAll(ctx, upstreams)
-	if err != nil {
-		return nil, err
-	}
-	defer release()
-	s := locked.newScope(p.Owner)
-	s.volumes = locked.newVolumes(inventory.App{}, s.warn)
-	err = uninterrupted(ctx, func(ctx context.Context) error { return s.points().RestoreApps(ctx, upstreams, p) })
+	s := e.newScope(p.Owner)
+	s.volumes = e.newVolumes(inventory.App{}, s.warn)
+	err := uninterrupted(ctx, func(ctx context.Context) error { return s.points().RestoreApps(ctx, upstreams, p) })
 	return s.warnings, err
 }

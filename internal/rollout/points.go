@@ -6,6 +6,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/temporary"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
@@ -31,6 +32,11 @@ func (e *Engine) ReadLive(ctx context.Context, wants []plan.Request) (restore.Li
 
 // Points returns the restore points for a caller that changes no App.
 func (e *Engine) Points() *restore.Store { return e.pointsOn(e.Volumes(nil)) }
+
+// Sweeper returns the sweeper for an apply or a destroy. pools are searched if the client can't list all pools.
+func (e *Engine) Sweeper(pools []string) temporary.Sweeper {
+	return temporary.Sweeper{Points: e.pointsOn(e.Volumes(pools)), Networks: e.Incus, LockNetworks: e.LockNetworks}
+}
 
 func (e *Engine) pointsOn(volumes *volume.Store) *restore.Store {
 	instances := e.Instances() // without an App's stop_timeout, because it also stops other Apps

@@ -12,7 +12,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
-// This file has the stages of the strategies recreate and alone that act on instances and traffic.
+// This file has the stages of the strategies recreate and withoutData that act on instances and traffic.
 
 // createAll creates the new instances while the old ones still serve.
 func createAll(r *run, ctx context.Context) error {

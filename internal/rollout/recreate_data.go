@@ -19,6 +19,13 @@ import (
 // readPoint reads what the restore point needs, and gives each App the image of the restore point that it returns to.
 func readPoint(lead *run, ctx context.Context) (err error) {
 	g := lead.group
+	if !g.isJoint() {
+		return nil
+	}
+	if lead.want.Alone { // no data can change
+		g.Rollout = restore.Without(restoreChange(lead).Owner())
+		return nil
+	}
 	g.Rollout, err = lead.points().Prepare(ctx, g.changes())
 	if err != nil {
 		return lead.unchanged(nil, "prepare a restore point", err)
@@ -33,12 +40,6 @@ func readPoint(lead *run, ctx context.Context) (err error) {
 			r.want.Expected.Fingerprint, r.want.Expected.Digest = then.Fingerprint, then.Digest
 		}
 	}
-	return nil
-}
-
-// skipPoint takes the place of readPoint if no data can change.
-func skipPoint(r *run, _ context.Context) error {
-	r.group.Rollout = restore.Without(restoreChange(r).Owner())
 	return nil
 }
 
@@ -58,18 +59,6 @@ func adoptFiles(r *run, ctx context.Context) error {
 		}
 		return failedTo("move its writable files to volumes", err)
 	})
-}
-
-// fillVolumes calls Engine.FillVolumes.
-func fillVolumes(r *run, ctx context.Context) error {
-	if r.FillVolumes == nil {
-		return nil
-	}
-	warnings, err := r.FillVolumes(ctx)
-	for _, w := range warnings {
-		r.add(w)
-	}
-	return failedTo("import its data", err)
 }
 
 // takePoint stops the upstreams, takes the restore point, and changes the data if the rollout returns to another one.

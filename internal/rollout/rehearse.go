@@ -1,7 +1,6 @@
 package rollout
 
 import (
-	"context"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -11,42 +10,35 @@ import (
 // Rehearses reports whether the rollout of a group begins with a rehearsal. A return and a major upgrade don't start on the present data, and
 // after an interrupted update the downtime has already begun.
 func Rehearses(apps ...Planned) bool {
-	some := func(is func(Planned) bool) bool { return slices.ContainsFunc(apps, is) }
-	return apps[0].Want.Rollout.Rehearse &&
-		some(func(a Planned) bool { return !a.Want.Prior.New }) &&
-		some(func(a Planned) bool { return a.Plan.Has(plan.Replace) || (a.Plan.Joint && a.Plan.Has(plan.Create)) }) &&
-		!some(func(a Planned) bool {
-			return a.Want.Alone || a.Plan.RestorePoint != "" || a.Plan.Strategy == plan.MajorUpgrade ||
-				slices.ContainsFunc(a.Plan.Tasks, func(t plan.Task) bool { return t.Current != nil && t.Current.Suspended })
-		})
+	exists := func(a Planned) bool { return !a.Want.Prior.New }
+	getsInstance := func(a Planned) bool { return a.Plan.Has(plan.Replace) || (a.Plan.Joint && a.Plan.Has(plan.Create)) }
+	hasNoUse := func(a Planned) bool {
+		isDown := slices.ContainsFunc(a.Plan.Tasks, func(t plan.Task) bool { return t.Current != nil && t.Current.Suspended })
+		return a.Want.Alone || a.Plan.RestorePoint != "" || a.Plan.Strategy == plan.MajorUpgrade || isDown
+	}
+	return apps[0].Want.Rollout.Rehearse && slices.ContainsFunc(apps, exists) && slices.ContainsFunc(apps, getsInstance) && !slices.ContainsFunc(apps, hasNoUse)
 }
 
-// rehearse gives the images that prepare has found to Engine.Rehearse. It is the last stage before anything is created or stopped.
-func rehearse(lead *run, ctx context.Context) error {
+// Rehearsal returns the requests with the images that Prepare has found; nil if the rollout is not to be rehearsed.
+func (r *Rollout) Rehearsal() []plan.Request {
 	var (
 		apps  []Planned
 		wants []plan.Request
 	)
-	for _, r := range lead.group.runs {
-		want := r.want
-		want.Start.Listens = r.guessFor == 0
-		if r.image.Fingerprint != "" {
-			want.Expected.Fingerprint = r.image.Fingerprint
+	for _, one := range r.group.runs {
+		want := one.want
+		want.Start.Listens = one.guessFor == 0
+		if one.image.Fingerprint != "" {
+			want.Expected.Fingerprint = one.image.Fingerprint
 		}
-		for _, i := range r.seen.Instances() {
+		for _, i := range one.seen.Instances() {
 			want.Start.Tries = max(want.Start.Tries, plan.TriesAfter(i.Config[app.KeyRetried] != ""))
 		}
-		apps, wants = append(apps, Planned{Want: r.want, Plan: r.plan}), append(wants, want)
+		apps = append(apps, Planned{Want: one.want, Plan: one.plan})
+		wants = append(wants, want)
 	}
 	if !Rehearses(apps...) {
 		return nil
 	}
-	warnings, err := lead.Rehearse(ctx, lead.Engine, wants)
-	for _, w := range warnings {
-		lead.add(w)
-	}
-	for _, r := range lead.group.runs {
-		r.begun = err == nil
-	}
-	return err
+	return wants
 }

@@ -70,9 +70,10 @@ func (s *scope) failure(cause error) *Failure {
 
 // outcome is the state of an App after a rollback.
 type outcome struct {
-	kind   error // ErrRolledBack, ErrRollbackFailed, or nil if there was nothing to roll back, or if some replicas stay updated
-	now    []string
-	advice string
+	kind        error // ErrRolledBack, ErrRollbackFailed, or nil if there was nothing to roll back, or if some replicas stay updated
+	now         []string
+	advice      string // see Failure
+	usualAdvice string
 }
 
 // report completes a Failure with the outcome of its rollback in each App.
@@ -90,6 +91,7 @@ func report(ctx context.Context, failure *Failure, all []*rollback) error {
 			failure.Now = append(failure.Now, now)
 		}
 		failure.Advice = cmp.Or(o.advice, failure.Advice)
+		failure.UsualAdvice = cmp.Or(o.usualAdvice, failure.UsualAdvice)
 	}
 	switch {
 	case errors.Is(kind, ErrRollbackFailed):
@@ -113,9 +115,12 @@ func (b *rollback) outcome() outcome {
 	case len(committed) > 0:
 		return outcome{now: committed, advice: "Apply again to update the other replicas. The cluster can't return to the previous version."}
 	case !replaced && len(b.undos) > 0:
-		return outcome{ErrRolledBack, []string{"All replicas have their previous configuration. The next plan shows the same change again."}, fixAndApply}
+		return outcome{
+			kind: ErrRolledBack, now: []string{"All replicas have their previous configuration. The next plan shows the same change again."},
+			usualAdvice: fixAndApply,
+		}
 	case !replaced && b.plan.Order == plan.Members:
-		return outcome{now: []string{"This apply has not added or replaced any instance."}, advice: fixAndApply}
+		return outcome{now: []string{"This apply has not added or replaced any instance."}, usualAdvice: fixAndApply}
 	}
 	return outcome{kind: ErrRolledBack, now: b.restored()}
 }

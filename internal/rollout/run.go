@@ -2,6 +2,7 @@ package rollout
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -59,7 +60,9 @@ func (e *Engine) newRun(ctx context.Context, want plan.Request, kind renderer.Re
 	}
 	r := &run{scope: e.newScope(want.App.Name), id: e.runID(), want: want, kind: kind, plan: p, seen: seen, site: at, startup: newStartup()}
 	r.instances.StopTimeout = want.App.Lifecycle.StopTimeout
-	r.volumes = volume.NewStore(e.volumeEnv(r.id, r.warn), at, kind, want, p)
+	env := e.volumeEnv(r.id, r.warn)
+	env.Note = r.add
+	r.volumes = volume.NewStore(env, at, kind, want, p)
 	route := traffic.Route{
 		Before: seen, App: want.App, Type: kind, Endpoint: want.Endpoint, Network: at.Network, DrainTimeout: want.Rollout.DrainTimeout, Outdated: p.Outdated,
 		Attached: at.Attached, Ports: r.newPublisher(seen, want.App.Ports, p.Instances()),
@@ -93,7 +96,7 @@ func (r *run) newMembers() *members.Cluster {
 }
 
 // finish releases what the run holds, and completes its result with the App as it is now.
-func (r *run) finish(ctx context.Context, result *Result, succeeded bool) {
+func (r *run) finish(ctx context.Context, result *Result, outcome error) {
 	for _, release := range r.unlock {
 		release(true)
 	}
@@ -108,7 +111,7 @@ func (r *run) finish(ctx context.Context, result *Result, succeeded bool) {
 		unused[r.image.Fingerprint] = true // if the rollout failed, no instance uses this image
 	}
 	r.images(nil).DeleteUnused(ctx, unused)
-	after, lost := r.readBack(ctx, succeeded)
+	after, lost := r.readBack(ctx, outcome == nil)
 	switch {
 	case lost == nil:
 		plan.FindDrift(after, r.plan.Rendered)
@@ -117,7 +120,8 @@ func (r *run) finish(ctx context.Context, result *Result, succeeded bool) {
 		result.App = r.expectedApp()
 		r.warn("State may be out of date", "could not read the instances after the run: %s. The next refresh corrects the state.", lost)
 	}
-	result.Warnings = r.warnings
+	rolledBack := errors.Is(outcome, ErrRolledBack)
+	result.Warnings = slices.DeleteFunc(r.warnings, func(w plan.Warning) bool { return rolledBack && w.UnlessRolledBack })
 }
 
 // createsApp reports whether the App is new: it is not in Terraform's state, and no earlier apply has promoted any of its instances.

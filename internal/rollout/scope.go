@@ -72,7 +72,7 @@ func (s *scope) unchanged(kind error, doing string, cause error) *Failure {
 func (s *scope) stopped(doing, instance string, cause error) *Failure {
 	return &Failure{
 		Kind: cause, App: s.name, Instance: instance, Doing: doing, Cause: cause,
-		Now:    []string{"Earlier steps were not undone. The next plan shows which changes remain."},
-		Advice: fixAndApply,
+		Now:         []string{"Earlier steps were not undone. The next plan shows which changes remain."},
+		UsualAdvice: fixAndApply,
 	}
 }

@@ -1,36 +1,40 @@
 package rollout
 
-import "slices"
+import "github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+
+// preparation comes before each strategy. It leaves the Apps running.
+var preparation = []stage[*run]{
+	{readPoint, once}, {planPruning, once}, {unlessJoint(resumeUpstreams), inTurn}, {(*run).prepare, inTurn}, {getImages, once}, {resolveUpgrade, once},
+}
 
 // strategy is how a group of Apps gets from one state to the next. Its stages take the steps that plan/steps.go gives each replica.
 type strategy struct {
 	Prepare []stage[*run]      // leaves the Apps running
-	Forward []stage[*run]      // can be undone
+	Stop    []stage[*run]      // ends with the instances stopped, and can be undone
+	Start   []stage[*run]      // ends with the new instances in service, and can be undone
 	Commit  []stage[*run]      // can't be undone
-	Back    []stage[*rollback] // undoes Forward, however far it has come
+	Back    []stage[*rollback] // undoes Stop and Start, however far they have come
+
+	PlansAgain bool // Commit leaves a new plan, which another strategy carries out
 }
 
-// byReplica is for changes in place, and for an App whose replicas each protect their own data.
+// byReplica is for changes in place, and for an App whose replicas each protect their own data. They never stop all at once.
 var byReplica = strategy{
-	Prepare: []stage[*run]{
-		{planPruning, once}, {resumeUpstreams, inTurn}, {(*run).prepare, inTurn}, {getImages, once},
-		{upgradeMajor, once}, {undoLeftovers, once}, {rehearse, once},
-	},
-	Forward: []stage[*run]{{resizeAll, inTurn}, {(*run).forward, alongUpstreams}},
+	Prepare: []stage[*run]{{undoLeftovers, once}},
+	Start:   []stage[*run]{{resizeAll, inTurn}, {(*run).forward, alongUpstreams}},
 	Commit:  []stage[*run]{{(*run).checkUnsettled, inTurn}, {(*run).commit, regardless}, {prune, once}},
 	Back:    []stage[*rollback]{{removeNew, backward}, {resumeOld, inTurn}},
 }
 
 // recreate stops all instances for one restore point. It is for Apps whose data belongs together, and for a return to a restore point.
 var recreate = strategy{
-	Prepare: []stage[*run]{
-		{readPoint, once}, {planPruning, once}, {(*run).prepare, inTurn}, {getImages, once},
-		{upgradeMajor, once}, {undoLeftovers, once}, {rehearse, once},
-	},
-	Forward: []stage[*run]{
+	Prepare: []stage[*run]{{undoLeftovers, once}},
+	Stop: []stage[*run]{
 		{createAll, inTurn}, {resizeAll, inTurn}, {clearPoint, once},
-		{closePorts, together}, {stopAll, againstUpstreams}, {suspendAll, together},
-		{adoptFiles, inTurn}, {fillVolumes, once}, {takePoint, once}, {startOwned, once}, {copyFolders, inTurn}, {shareVolumes, inTurn},
+		{closePorts, together}, {stopAll, againstUpstreams}, {suspendAll, together}, {adoptFiles, inTurn},
+	},
+	Start: []stage[*run]{
+		{takePoint, once}, {startOwned, once}, {copyFolders, inTurn}, {shareVolumes, inTurn},
 		{renameAll, together}, {noteHandover, inTurn}, {startAll, alongUpstreams}, {promoteAll, together},
 		{keepIfKilled, once}, {openPorts, together}, {settleAll, together},
 	},
@@ -41,24 +45,38 @@ var recreate = strategy{
 	},
 }
 
-// alone is recreate for Apps that can't touch data. The others of their group keep running.
-var alone = strategy{
-	Prepare: []stage[*run]{{skipPoint, once}, {planPruning, once}, {(*run).prepare, inTurn}, {getImages, once}, {undoLeftovers, once}},
-	Forward: []stage[*run]{
+// withoutData is recreate for Apps that can't touch data. The others of their group keep running.
+var withoutData = strategy{
+	Prepare: []stage[*run]{{undoLeftovers, once}},
+	Stop: []stage[*run]{
 		{createAll, inTurn}, {resizeAll, inTurn}, {ifReplaced(closePorts), together}, {ifReplaced(stopAll), againstUpstreams}, {suspendAll, together},
+	},
+	Start: []stage[*run]{
 		{renameAll, together}, {startAll, alongUpstreams}, {promoteAll, together}, {keepIfKilled, once}, {openPorts, together}, {settleAll, together},
 	},
 	Commit: []stage[*run]{{recordCommit, once}, {(*run).commit, regardless}, {prune, once}},
 	Back:   []stage[*rollback]{{revokeKeeping, once}, {ifReplaced(closePortsAgain), inTurn}, {removeNew, backward}, {resumeOld, alongUpstreams}},
 }
 
+// majorUpgrade converts the data of one replica, the writer. The new plan has the other replicas.
+var majorUpgrade = strategy{
+	Prepare: []stage[*run]{{beginUpgrade, once}},
+	Start:   []stage[*run]{{upgradeWriter, once}},
+	Commit:  []stage[*run]{{commitUpgrade, once}},
+	Back:    []stage[*rollback]{{undoUpgrade, once}},
+
+	PlansAgain: true,
+}
+
 // strategyOf returns the strategy for the plans of a group.
-func strategyOf(runs []*run) strategy {
-	switch {
-	case !slices.ContainsFunc(runs, func(r *run) bool { return r.plan.Joint }):
+func strategyOf(g *group) strategy {
+	switch first := g.runs[0]; {
+	case first.plan.Strategy == plan.MajorUpgrade:
+		return majorUpgrade
+	case !g.isJoint():
 		return byReplica
-	case runs[0].want.Alone:
-		return alone
+	case first.want.Alone:
+		return withoutData
 	}
 	return recreate
 }

@@ -16,19 +16,20 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/upgrade"
 )
 
-// upgradeMajor finishes or rolls back an interrupted major upgrade, and then runs a planned one. Each changes the App, so the rest of the rollout
-// continues with a new plan.
-func upgradeMajor(r *run, ctx context.Context) (err error) {
-	defer func() { r.group.runs[0] = r }()
-	undone := r.seen.Upgrading() && r.seen.Upgraded() == nil
-	if r, err = r.resolveUpgrade(ctx); err != nil || r.plan.Strategy != plan.MajorUpgrade {
-		return err
-	}
-	u, err := r.beginUpgrade(ctx)
+// This file has the stages of the strategy majorUpgrade, and the end of an upgrade that was interrupted.
+
+// writerUpgrade is a major upgrade under way.
+type writerUpgrade struct {
+	*upgrade.Upgrade
+	writer *replica
+}
+
+func beginUpgrade(r *run, ctx context.Context) error {
+	u, err := r.openUpgrade(ctx)
 	if err != nil {
 		failure := r.explain(ctx, &stepError{kind: inventory.ErrRefused, doing: "begin the major upgrade", err: err})
 		failure.Now = r.unchanged(nil, "", err).Now
-		if undone {
+		if r.group.undoneUpgrade {
 			failure.Now = []string{"An interrupted major upgrade was rolled back. The old version runs with all its data."}
 		}
 		return failure
@@ -38,20 +39,68 @@ func upgradeMajor(r *run, ctx context.Context) (err error) {
 	rep.next.App = u.Writer.App
 	rep.volumes = u.Writer.Volumes
 	rep.upgradeSteps = u.Steps(writerRollout{r, rep})
-	if err := r.takeForward(ctx, rep); err != nil {
-		return r.rollBackUpgrade(ctx, rep, u, err)
+	r.group.upgrade = &writerUpgrade{u, rep}
+	return nil
+}
+
+func (r *run) openUpgrade(ctx context.Context) (*upgrade.Upgrade, error) {
+	if err := upgrade.Supported(r.plan, r.members); err != nil {
+		return nil, err
 	}
-	// Clients can write to the new version from here on.
+	if r.image.Container && !container.AllowsLowLevel(r.site) {
+		return nil, errors.New("the upgrade needs a clean shutdown, but in this project Incus kills containers one second after asking them to stop: " +
+			"set restricted.containers.lowlevel = allow on the project")
+	}
+	return r.upgrades().Begin(ctx)
+}
+
+func upgradeWriter(r *run, ctx context.Context) error {
+	return r.takeForward(ctx, r.group.upgrade.writer)
+}
+
+// commitUpgrade lets clients write to the new version, and plans the rest.
+func commitUpgrade(r *run, ctx context.Context) error {
 	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
 	defer stop()
-	if err = retry.WhileTemporary(ctx, r.Clock, func() error { return r.takeCommit(ctx, rep) }); err == nil {
+	writer := r.group.upgrade.writer
+	r.group.upgrade = nil
+	err := retry.WhileTemporary(ctx, r.Clock, func() error { return r.takeCommit(ctx, writer) })
+	if err == nil {
 		r, err = r.planAgain(ctx)
 	}
 	if err != nil {
-		return r.stopped("finish the major upgrade", rep.next.Name, err)
+		return r.stopped("finish the major upgrade", writer.next.Name, err)
 	}
-	r, err = r.resolveUpgrade(ctx)
-	return err
+	return resolveUpgrade(r, ctx)
+}
+
+// undoUpgrade undoes a major upgrade that has failed before clients could connect to the new version. It ends the rollback.
+func undoUpgrade(b *rollback, ctx context.Context) error {
+	u, failure := b.group.upgrade, b.reason
+	rep := u.writer
+	failure.UsualAdvice = fixAndApply
+	err := retry.WhileTemporary(ctx, b.Clock, func() error {
+		if err := b.instances.Await(ctx, rep.next.Name, rep.requested.creation); err != nil {
+			return err
+		}
+		rep.requested.creation = nil
+		rep.stage = untouched
+		rep.Current = rep.planned.Current
+		return u.Back(ctx)
+	})
+	now := "The old version still runs with all its data. There was no downtime."
+	switch {
+	case err != nil:
+		failure.Kind = ErrRollbackFailed
+		failure.Now = append(failure.Now, fmt.Sprintf("The rollback is incomplete: %s.", err), "The old data is unchanged. The next apply continues from here.")
+		return failure
+	case !rep.stopped.IsZero():
+		b.noteDowntime(rep.Replica.Key, b.Clock.Now().Sub(rep.stopped))
+		now = "The old version runs again with all its data."
+	}
+	failure.Kind = errors.Join(ErrRolledBack, failure.Kind)
+	failure.Now = append(failure.Now, now)
+	return failure
 }
 
 // upgrades returns the App for package upgrade; nil if its type has no major upgrades.
@@ -67,42 +116,32 @@ func (r *run) upgrades() *upgrade.App {
 	return &upgrade.App{Cluster: r.members, Upgrader: upgrader, Incus: r.Incus, Site: r.site, Points: r.points(), Restart: restart}
 }
 
-func (r *run) beginUpgrade(ctx context.Context) (*upgrade.Upgrade, error) {
-	if err := upgrade.Supported(r.plan, r.members); err != nil {
-		return nil, err
-	}
-	if r.image.Container && !container.AllowsLowLevel(r.site) {
-		return nil, errors.New("the upgrade needs a clean shutdown, but in this project Incus kills containers one second after asking them to stop: " +
-			"set restricted.containers.lowlevel = allow on the project")
-	}
-	return r.upgrades().Begin(ctx)
-}
-
-// resolveUpgrade handles an unfinished upgrade, and returns the run that continues. It returns r if there is none, or after an error.
-func (r *run) resolveUpgrade(ctx context.Context) (*run, error) {
+// resolveUpgrade finishes or rolls back an unfinished major upgrade. That changes the App, so the rollout continues with a new plan.
+func resolveUpgrade(r *run, ctx context.Context) error {
 	a := r.upgrades()
 	if a == nil || !r.seen.Upgrading() {
-		return r, nil
+		return nil
 	}
-	doing, next := "roll back an interrupted major upgrade", r
-	if r.seen.Upgraded() != nil {
-		doing = "delete the instances of the old major version"
+	doing := "delete the instances of the old major version"
+	if r.seen.Upgraded() == nil {
+		doing = "roll back an interrupted major upgrade"
+		r.group.undoneUpgrade = true
 	}
 	err := a.Resolve(ctx)
 	if err == nil {
-		next, err = r.planAgain(ctx)
+		r, err = r.planAgain(ctx)
 	}
-	if err == nil && next.plan.Strategy == plan.Refused {
-		err = fmt.Errorf("%w: %s", inventory.ErrRefused, next.plan.Reason)
+	if err == nil && r.plan.Strategy == plan.Refused {
+		err = fmt.Errorf("%w: %s", inventory.ErrRefused, r.plan.Reason)
 	}
 	if err != nil {
-		return next, r.stopped(doing, "", err)
+		return r.stopped(doing, "", err)
 	}
-	return next, nil
+	return nil
 }
 
-// planAgain reads the App again, and returns a run for the rest. New instances keep the generations and nodes of the previous plan. After an
-// error, it returns r.
+// planAgain reads the App again, and gives the group a run for the rest. New instances keep the generations and nodes of the previous plan. After
+// an error, it returns r.
 func (r *run) planAgain(ctx context.Context) (*run, error) {
 	next, nodes := *r, map[string]string{}
 	next.want.Prior.Generations = map[string]int{}
@@ -124,40 +163,8 @@ func (r *run) planAgain(ctx context.Context) (*run, error) {
 	r.router.Observed(next.seen)
 	next.members = next.newMembers()
 	next.addReplicas(nodes)
+	r.group.runs[0] = &next
 	return &next, nil
-}
-
-// rollBackUpgrade undoes a major upgrade that failed before clients could connect to the new version.
-func (r *run) rollBackUpgrade(ctx context.Context, rep *replica, u *upgrade.Upgrade, cause error) error {
-	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
-	defer stop()
-	failure := r.explain(ctx, cause)
-	if lost := r.lostLock(ctx); lost != nil {
-		return r.lost(failure, errors.Join(lost, cause))
-	}
-	r.log(ctx, fmt.Sprintf("roll back: could not %s: %s", failure.Doing, failure.Cause), nil)
-	failure.Advice = fixAndApply
-	err := retry.WhileTemporary(ctx, r.Clock, func() error {
-		if err := r.instances.Await(ctx, rep.next.Name, rep.requested.creation); err != nil {
-			return err
-		}
-		rep.requested.creation = nil
-		rep.stage = untouched
-		rep.Current = rep.planned.Current
-		return u.Back(ctx)
-	})
-	now := "The old version still runs with all its data. There was no downtime."
-	switch {
-	case err != nil:
-		failure.Kind = ErrRollbackFailed
-		failure.Now = append(failure.Now, fmt.Sprintf("The rollback is incomplete: %s.", err), "The old data is unchanged. The next apply continues from here.")
-		return failure
-	case !rep.stopped.IsZero():
-		r.noteDowntime(rep.Replica.Key, r.Clock.Now().Sub(rep.stopped))
-		now = "The old version runs again with all its data."
-	}
-	failure.Kind, failure.Now = errors.Join(ErrRolledBack, failure.Kind), append(failure.Now, now)
-	return failure
 }
 
 // acceptClients reconfigures the new instance to accept clients. After an interruption, the next apply does this as an in-place update.

@@ -3,6 +3,7 @@ package sandbox
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -12,30 +13,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/temporary"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
-// Rehearsing returns a copy of the engine that can rehearse the updates of the group.
-func (s Sandbox) Rehearsing() *rollout.Engine {
-	e := *s.Engine
-	e.Rehearse = func(ctx context.Context, locked *rollout.Engine, wants []plan.Request) ([]plan.Warning, error) {
-		if wants[0].App.Owner == "" { // otherwise the apply has this lock
-			var (
-				release func(bool)
-				err     error
-			)
-			if locked, ctx, release, err = locked.LockOwner(ctx, wants[0].App.Name); err != nil {
-				return nil, err
-			}
-			defer release(true)
-		}
-		return Sandbox{locked, wants, s.Layout}.rehearse(ctx)
-	}
-	return &e
-}
-
-func (s Sandbox) rehearse(ctx context.Context) ([]plan.Warning, error) {
-	startups, f := s.Run(ctx, s.clone)
+// Rehearse starts the group on clones of its volumes. The error is a *rollout.Failure.
+func (s Sandbox) Rehearse(ctx context.Context) ([]plan.Warning, error) {
+	r := &rehearsal{Sandbox: s}
+	startups, f := s.Run(ctx, r.clone)
 	if f == nil {
 		return []plan.Warning{{Title: "Rehearsal passed", Text: "on a copy of its data, the new version was healthy: " + startups + "."}}, nil
 	}
@@ -43,32 +28,60 @@ func (s Sandbox) rehearse(ctx context.Context) ([]plan.Warning, error) {
 	if errors.Is(f.Kind, ErrUnhealthy) {
 		f.Kind, f.Now = rollout.ErrRehearsal, append(f.Now, f.Advice+" If the software needs that to start, set rollout.rehearse = false.")
 		f.Advice = "Fix the cause and apply again, or undo your change."
+		if r.skewed {
+			f.Now = append(f.Now, "The volumes were cloned one after the other. If a database spans several, add a homelabops_backup to the project: "+
+				"with its agent, a rehearsal freezes the instances for a moment.")
+		}
 	}
 	return nil, f
 }
 
-// clone is the Fill of a rehearsal.
-func (s Sandbox) clone(ctx context.Context, live restore.Live, names map[string]string) error {
-	problems, err := s.poolProblems(ctx, live)
+type rehearsal struct {
+	Sandbox
+	skewed bool // the clones are of slightly different moments
+}
+
+// clone is the Fill of a rehearsal. It freezes the instances only if an agent would thaw them after a kill. Nothing else on a server can.
+func (r *rehearsal) clone(ctx context.Context, present restore.Live, names map[string]string) error {
+	problems, err := r.poolProblems(ctx, present)
 	if err = errors.Join(err, inventory.Errors(problems)); err != nil {
 		return err
 	}
-	m := restore.Moment{Live: live, Purpose: Name(rollout.OwnerOf(s.Wants)), Limit: restore.DefaultPause}
-	if len(live.Volumes) < 2 { // one snapshot is of one moment
-		m.Instances = nil
+	project, err := inventory.ReadProject(ctx, r.Engine.Incus, inventory.NoStates)
+	if err != nil {
+		return err
 	}
+	owner, instances := rollout.OwnerOf(r.Wants), r.Engine.Instances()
+	m := restore.Moment{Live: restore.Live{Volumes: present.Volumes}, Purpose: temporary.SandboxName(owner), Limit: restore.DefaultPause}
+	cloneAll := func() error {
+		instances.Log(ctx, "clone the volumes for the rehearsal", nil)
+		_, err := r.Engine.Points().CloneMoment(ctx, m, func(v volume.Stored) incus.StorageVolume {
+			clone := v.Identity().For(names[v.Identity().Holder()])
+			maps.Copy(clone.Config, volume.Untagged(v.Config))
+			return incus.StorageVolume{Name: clone.Name, Description: "volume " + v.Name + " during a rehearsal", Config: clone.Config}
+		})
+		return err
+	}
+	agent, thaws := temporary.Thawer(project)
+	several := len(present.Volumes) > 1 // one snapshot is of one moment
+	if !several || !thaws {
+		r.skewed = several
+		return cloneAll()
+	}
+	m.Instances = present.Instances
 	for _, raw := range m.Instances {
 		if raw.Status != incus.StatusStopped {
 			m.Freeze = append(m.Freeze, raw.Name)
 		}
 	}
-	s.Engine.Instances().Log(ctx, "clone the volumes for the rehearsal", nil)
-	_, err = s.Engine.Points().CloneMoment(ctx, m, func(v volume.Stored) incus.StorageVolume {
-		clone := v.Identity().For(names[v.Identity().Holder()])
-		maps.Copy(clone.Config, volume.Untagged(v.Config))
-		return incus.StorageVolume{Name: clone.Name, Description: "volume " + v.Name + " during a rehearsal", Config: clone.Config}
-	})
-	return err
+	freeze := temporary.Freeze{Owner: owner, Purpose: temporary.ForRehearsal, Instances: m.Freeze, Deadline: r.Engine.Clock.Now().Add(m.Limit)}
+	if err := freeze.Record(ctx, instances, agent); err != nil {
+		return fmt.Errorf("could not record the pause on %s: %w", agent.Name, err)
+	}
+	if err := cloneAll(); err != nil {
+		return err // the sweeper ends the record
+	}
+	return freeze.Forget(ctx, instances, agent)
 }
 
 // CheckRehearsal is Check for a rehearsal.
@@ -85,7 +98,7 @@ func (s Sandbox) poolProblems(ctx context.Context, live restore.Live) ([]invento
 	pools, err := fleet.Pools(ctx, s.Engine.Incus, inventory.Project{Instances: live.Instances}.Pools()...)
 	for _, v := range live.Volumes {
 		if fleet.Find(pools, v.Pool).Driver == "dir" {
-			return []inventory.Problem{inventory.Refusal("pool %q has the driver dir, so a rehearsal would freeze the instances while it copies all data. "+
+			return []inventory.Problem{inventory.Refusal("pool %q has the driver dir, which has no instant snapshots, so a rehearsal would copy data that is changing. "+
 				"Use a pool with btrfs, ZFS or LVM, or remove rollout.rehearse", v.Pool)}, nil
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/temporary"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/toolbox"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
@@ -46,7 +47,8 @@ func (s Sandbox) read(ctx context.Context) (t *trial, err error) {
 	if len(s.Wants) == 0 {
 		return nil, inventory.Refusal("a sandbox would have nothing to start. Remove rehearse and drill_every").Err
 	}
-	t = &trial{Sandbox: s, name: Name(owner), network: networkOf(e, owner), names: map[string]string{owner: Name(owner)}}
+	t = &trial{Sandbox: s, name: temporary.SandboxName(owner), network: temporary.SandboxNetwork(e.Incus.Project(), owner)}
+	t.names = map[string]string{owner: t.name}
 	t.project, err = inventory.ReadProject(ctx, e.Incus, inventory.AllStates)
 	if err != nil {
 		return nil, err
@@ -102,15 +104,15 @@ func (t *trial) readServer(ctx context.Context) error {
 func (t *trial) request(want plan.Request, at toolbox.Place) plan.Request {
 	live := want.App
 	in := plan.Request{
-		DesiredState: want.DesiredState, Prior: plan.Prior{New: true}, Start: want.Start,
+		DesiredState: plan.DesiredState{
+			App:      renderer.App{AppSpec: softwareOf(live.AppSpec), Secrets: live.Secrets, Variables: live.Variables},
+			Replicas: want.Replicas, Nodes: want.Nodes, Node: t.node, OfflineNodes: want.OfflineNodes, Overrides: want.Overrides,
+			Rollout: want.Rollout, Health: want.Health, OnFailure: plan.Keep,
+			FixedName: want.FixedName, VersionImplied: want.VersionImplied, FollowTag: want.FollowTag, Spellings: want.Spellings,
+		},
+		Prior: plan.Prior{New: true}, Start: want.Start,
 		Expected: plan.Expected{Fingerprint: want.Expected.Fingerprint, Digest: want.Expected.Digest},
 	}
-	in.Endpoint = nil
-	in.RestorePoint = ""
-	in.Arguments = ""
-	in.Group = ""
-	in.Node = t.node
-	in.OnFailure = plan.Keep
 	in.Rollout.Rehearse = false
 	in.Rollout.MinHealthyTime += in.Rollout.SettleTime // a creation has none
 	in.Rollout.HealthyDeadline += in.Rollout.SettleTime
@@ -118,10 +120,6 @@ func (t *trial) request(want plan.Request, at toolbox.Place) plan.Request {
 	a.Name = t.names[live.Name]
 	a.Owner = t.names[live.Owner]
 	a.Network = t.network.Name()
-	a.Ports = nil
-	a.Floating = nil
-	a.Restore = nil
-	a.Backup = app.Backup{}
 	a.Config = map[string]string{}
 	maps.Copy(a.Config, live.Config)
 	maps.Copy(a.Config, t.config)

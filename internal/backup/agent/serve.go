@@ -39,6 +39,7 @@ func (p *Process) Serve(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	go p.watchFreezes(ctx)
 	for next, last := times.Next(p.Clock.Now()), ""; p.Clock.Sleep(ctx, time.Second) == nil; {
 		switch {
 		case !p.Clock.Now().Before(next):

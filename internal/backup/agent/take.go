@@ -6,12 +6,11 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
@@ -19,6 +18,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/temporary"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
@@ -73,17 +73,15 @@ func (t *taking) lockAndClone(ctx context.Context, owner string) (err error) {
 	if err != nil {
 		return err
 	}
-	if t.self.Config[app.KeyFreezes] != "" {
+	ofBackup := func(f temporary.Freeze) bool { return f.Purpose == temporary.ForBackup }
+	if slices.ContainsFunc(slices.Collect(maps.Values(temporary.FreezesOn(t.self.Instance))), ofBackup) {
 		return errors.New("the last backup is not cleaned up")
 	}
 	s, wanted := subjectsOf(t.self, project)[owner]
 	if !wanted {
 		return errors.New("it was deleted or moved during the backup")
 	}
-	locks := slices.Sorted(slices.Values(s.apps))
-	if len(locks) == 0 {
-		locks = []string{lease.OfOwner(owner)}
-	}
+	locks := slices.Insert(slices.Sorted(slices.Values(s.apps)), 0, lease.OfOwner(owner))
 	ctx, lost := context.WithCancelCause(ctx)
 	defer lost(nil)
 	for _, name := range locks {
@@ -92,7 +90,14 @@ func (t *taking) lockAndClone(ctx context.Context, owner string) (err error) {
 			return err
 		}
 		held.Keep(ctx, lost)
-		defer held.Release(ctx) //nolint:errcheck // it expires
+		release := held.Release
+		if name == locks[0] {
+			release = held.Forget // no term of this lock is stored
+		}
+		defer release(ctx) //nolint:errcheck // it expires
+	}
+	if err := (temporary.Sweeper{Points: t.points}).Sweep(ctx, owner); err != nil {
+		t.Log.Printf("%s: could not clean up after a killed apply: %s", owner, t.Masked(err))
 	}
 	return t.clone(ctx, s)
 }
@@ -119,7 +124,8 @@ func (t *taking) clone(ctx context.Context, s subject) error {
 			m.Freeze = append(m.Freeze, raw.Name)
 		}
 	}
-	if err := t.self.Tag(ctx, map[string]string{app.KeyFreezes: strings.Join(m.Freeze, ",")}); err != nil {
+	freeze := temporary.Freeze{Owner: s.owner, Purpose: temporary.ForBackup, Instances: m.Freeze, Deadline: t.Clock.Now().Add(m.Limit)}
+	if err := freeze.Record(ctx, t.points.Instances, t.self.Instance); err != nil {
 		return err
 	}
 	t.pause, err = t.points.CloneMoment(ctx, m, func(v volume.Stored) incus.StorageVolume {
@@ -138,5 +144,5 @@ func (t *taking) clone(ctx context.Context, s subject) error {
 	if err != nil {
 		return err
 	}
-	return t.self.Tag(ctx, map[string]string{app.KeyFreezes: ""})
+	return freeze.Forget(ctx, t.points.Instances, t.self.Instance)
 }

@@ -77,6 +77,15 @@ func (a *Agents) RunScheduled(ctx context.Context, instance string) error {
 	return p.RunScheduled(ctx)
 }
 
+// ThawOverdue does at the clock's present time what the agent in an instance does every few seconds.
+func (a *Agents) ThawOverdue(ctx context.Context, instance string) error {
+	p, err := a.process(ctx, instance)
+	if err != nil {
+		return err
+	}
+	return p.ThawOverdue(ctx)
+}
+
 // RunNow runs `backup now` in an instance, at the clock's present time.
 func (a *Agents) RunNow(ctx context.Context, instance string, arguments ...string) error {
 	p, err := a.process(ctx, instance)

@@ -131,7 +131,7 @@ func (b Backup) Apply(ctx context.Context, isNew bool) (instances []string, warn
 	if err != nil {
 		return nil, nil, err
 	}
-	defer release(true)
+	defer release()
 	b.Engine = locked
 	sites, err := b.checkedSites(ctx, isNew)
 	if err != nil {

@@ -37,7 +37,7 @@ func (b Backup) request(s site, secrets backup.Secrets) (plan.Request, error) {
 	a.Container = renderer.Container{Command: []string{backup.Program, "serve"}, PrefersInit: true}
 	a.Health = &renderer.Health{Exec: &renderer.ExecProbe{Command: []string{backup.Program, "ready"}}}
 	a.Lifecycle = renderer.Lifecycle{StopTimeout: 30 * time.Second}
-	a.Config = map[string]string{app.KeyAgent: text(secrets.Settings), "boot.autostart": "true"}
+	a.Config = map[string]string{app.KeyAgent: text(secrets.Settings), app.KeyThaws: "true", "boot.autostart": "true"}
 	if s.node != "" {
 		a.Config["cluster.evacuate"] = "stop"
 	}

@@ -68,7 +68,7 @@ func (d *DataSource) Read(ctx context.Context, req datasource.ReadRequest, resp 
 		return
 	}
 	hidden := strings.Join(o.Hidden, ", ")
-	first := replica.First(o)
+	first := o.First()
 	switch {
 	case first == nil && hidden != "":
 		resp.Diagnostics.AddAttributeError(path.Root("name"), "App is not available", fmt.Sprintf("Can't read App %q in project %q: the node of %s is offline. Bring the node back.", name, project, hidden))

@@ -9,7 +9,6 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/machine"
 )
 
@@ -21,7 +20,7 @@ func (r *Resource) ImportState(ctx context.Context, req resource.ImportStateRequ
 		return
 	}
 	name, project := observed.Name, r.Connection.Project
-	first := replica.First(observed)
+	first := observed.First()
 	switch {
 	case first == nil && len(observed.Hidden) > 0:
 		r.ImportFailed(ctx, name, observed.HiddenError(), resp)

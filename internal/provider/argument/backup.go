@@ -49,7 +49,7 @@ func BackupAttribute() schema.Attribute {
 
 // DrillAttribute returns the schema of the attribute "backup_drill".
 func DrillAttribute() schema.Attribute {
-	return schema.StringAttribute{Computed: true, MarkdownDescription: "With `backup.drill_every`: `waiting` for a backup, `due`, or `passed`."}
+	return schema.StringAttribute{Computed: true, MarkdownDescription: "With `backup.drill_every`: `waiting` for a backup, `due`, `passed`, or `failed`."}
 }
 
 // SandboxAttribute returns the schema of the attribute "sandbox".

@@ -63,7 +63,13 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 	if resp.Diagnostics.Append(req.Plan.Get(ctx, &next)...); resp.Diagnostics.HasError() || next.Status.ValueString() == install.Running {
 		return // the framework makes it unknown if an argument changes
 	}
-	next.Status, next.Instances = types.StringValue(install.Running), types.ListUnknown(types.StringType)
+	repairs := !next.Status.IsUnknown() // no argument changes
+	next.Status = types.StringValue(install.Running)
+	next.Instances = types.ListUnknown(types.StringType)
+	if repairs {
+		next.Status = types.StringUnknown()
+		defer func() { resp.Diagnostics = workload.Postpone(resp.Diagnostics) }()
+	}
 	if name := next.Name.ValueString(); r.Connection.Known() && name != "" {
 		next.ID = types.StringValue(r.Connection.Project + "/" + name)
 		switch err := next.on(r.Connection.Reader).Check(ctx); {
@@ -82,8 +88,23 @@ func (r *Resource) Create(ctx context.Context, req resource.CreateRequest, resp 
 }
 
 // Update implements resource.Resource. If it fails, state keeps the old arguments.
+// If only the agent needs a repair, a failure is a warning: Terraform would skip all stacks and Apps that refer to the backup.
 func (r *Resource) Update(ctx context.Context, req resource.UpdateRequest, resp *resource.UpdateResponse) {
-	resp.Diagnostics.Append(r.apply(ctx, "update", workload.Applied(req.Config, req.Plan), &resp.State, resp.Identity)...)
+	var next, state model
+	if resp.Diagnostics.Append(slices.Concat(req.Plan.Get(ctx, &next), req.State.Get(ctx, &state))...); resp.Diagnostics.HasError() {
+		return
+	}
+	diags := r.apply(ctx, "update", workload.Applied(req.Config, req.Plan), &resp.State, resp.Identity)
+	if repairs := next.Status.IsUnknown(); !repairs || !diags.HasError() || ctx.Err() != nil {
+		resp.Diagnostics.Append(diags...)
+		return
+	}
+	resp.Diagnostics.Append(diags.Warnings()...)
+	for _, failure := range diags.Errors() {
+		resp.Diagnostics.AddWarning("Agent was not repaired", fmt.Sprintf("The agent is still %s. The next apply tries again.\n\n%s",
+			state.Status.ValueString(), failure.Detail()))
+	}
+	resp.Diagnostics.Append(identity.Set(ctx, resp.Identity, r.Connection.ProjectOr(state.ID.ValueString()), state.Name)...)
 }
 
 func (r *Resource) apply(ctx context.Context, verb string, written tfsdk.Config, state *tfsdk.State, id *tfsdk.ResourceIdentity) diag.Diagnostics {

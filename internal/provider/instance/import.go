@@ -14,7 +14,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/machine"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
@@ -28,7 +27,7 @@ func (r *Resource) ImportState(ctx context.Context, req resource.ImportStateRequ
 		return
 	}
 	name, project := observed.Name, r.Connection.Project
-	i := replica.First(observed)
+	i := observed.First()
 	switch {
 	case i != nil && i.Tags.Type != machine.TypeName:
 		resp.Diagnostics.AddError("Not an instance", fmt.Sprintf("%s in project %q is an App of type %s. Import it as a homelabops_app.", name, project, i.Tags.Type))

@@ -71,8 +71,8 @@ func Failure(ctx context.Context, c *connection.Connection, noun string, err err
 		paragraphs = append(paragraphs, strings.Join(f.Now, "\n"))
 	}
 	switch {
-	case f.Advice != "":
-		paragraphs = append(paragraphs, f.Advice)
+	case f.Instruction() != "":
+		paragraphs = append(paragraphs, f.Instruction())
 	case isContact:
 		paragraphs = append(paragraphs, advice)
 	case advices[kind] != "":

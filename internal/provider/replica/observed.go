@@ -5,7 +5,6 @@ import (
 
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -49,16 +48,4 @@ func of(i *inventory.Instance) Model {
 		Instance: types.StringValue(i.Name), Node: outcome.Text(i.Node), Generation: types.Int64Value(int64(i.Tags.Generation)),
 		Version: outcome.Text(i.Tags.Version), IPv4: outcome.Text(i.IPv4), IPv6: outcome.Text(i.IPv6), Status: types.StringValue(Running),
 	}
-}
-
-// First returns the active instance with the lowest replica key, or nil.
-func First(o inventory.App) *inventory.Instance {
-	keys := o.Keys()
-	slices.SortFunc(keys, app.CompareKeys)
-	for _, key := range keys {
-		if i := o.Replicas[key].Active; i != nil {
-			return i
-		}
-	}
-	return nil
 }

@@ -1,210 +1,154 @@
 package stack
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
-
-	"github.com/hashicorp/terraform-plugin-framework/attr"
 	"github.com/hashicorp/terraform-plugin-framework/diag"
-	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/tfsdk"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/deploy"
+	"github.com/homelabops/terraform-provider-homelabops/internal/operation"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/identity"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
-// Create implements resource.Resource. A stack that fails is saved to state only if instances of it are left.
-func (r *Resource) Create(ctx context.Context, req resource.CreateRequest, resp *resource.CreateResponse) {
-	var next model
-	if resp.Diagnostics.Append(req.Plan.Get(ctx, &next)...); resp.Diagnostics.HasError() {
-		return
-	}
-	var known memory
-	begun, diags := r.apply(ctx, "create", workload.Applied(req.Config, req.Plan), &next, nil, &known)
-	if resp.Diagnostics.Append(diags...); diags.HasError() && (!begun || known.Services.empty()) {
-		return
-	}
-	resp.Diagnostics.Append(resp.State.Set(ctx, &next)...)
-	resp.Diagnostics.Append(identity.Set(ctx, resp.Identity, r.Connection.Project, next.Name)...)
-	resp.Diagnostics.Append(known.remember(ctx, resp.Private)...)
+// opened is a stack in one call of Terraform.
+type opened struct {
+	*Resource
+	next, state *model // either may be nil; see workload.Stored
+	private     workload.Private
+	known       stack.Memory
+	work        *stack.Work // set by Change
 }
 
-// Update implements resource.Resource. If it fails, state keeps the old arguments, so that the next plan shows the same change.
-func (r *Resource) Update(ctx context.Context, req resource.UpdateRequest, resp *resource.UpdateResponse) {
-	var next, state model
-	known, diags := recall(ctx, req.Private)
-	if resp.Diagnostics.Append(slices.Concat(diags, req.Plan.Get(ctx, &next), req.State.Get(ctx, &state))...); resp.Diagnostics.HasError() {
-		return
+// Open implements workload.Opener.
+func (r *Resource) Open(ctx context.Context, stored workload.Stored) (workload.Workload, diag.Diagnostics) {
+	o := &opened{Resource: r, private: stored.Private}
+	var diags diag.Diagnostics
+	o.known, diags = recall(ctx, stored.Private)
+	if stored.Plan != nil {
+		o.next = &model{}
+		diags.Append(stored.Plan.Get(ctx, o.next)...)
 	}
-	_, diags = r.apply(ctx, "update", workload.Applied(req.Config, req.Plan), &next, &state, &known)
-	if resp.Diagnostics.Append(diags...); diags.HasError() {
-		next = state
+	if stored.State != nil {
+		o.state = &model{}
+		diags.Append(stored.State.Get(ctx, o.state)...)
 	}
-	resp.Diagnostics.Append(resp.State.Set(ctx, &next)...)
-	resp.Diagnostics.Append(identity.Set(ctx, resp.Identity, r.Connection.ProjectOr(next.ID.ValueString()), next.Name)...)
-	resp.Diagnostics.Append(known.remember(ctx, resp.Private)...)
+	return o, diags
 }
 
-// prepare reads the files again, and the server.
-func (r *Resource) prepare(ctx context.Context, written tfsdk.Config, next, state *model, known memory) (*live, diag.Diagnostics) {
+// Header implements workload.Workload.
+func (o *opened) Header() workload.Header {
+	m := cmp.Or(o.next, o.state)
+	return workload.Header{ID: cmp.Or(o.state, o.next).ID, Name: m.Name, Limits: m.limits()}
+}
+
+// Change implements workload.Workload. It reads the files again, and the server.
+func (o *opened) Change(ctx context.Context, written tfsdk.Config) (change workload.Change, diags diag.Diagnostics) {
 	var config model
-	diags := written.Get(ctx, &config)
-	d := readArguments(ctx, &config)
-	if diags.Append(d.Diagnostics()...); diags.HasError() {
-		return nil, diags
+	diags = written.Get(ctx, &config)
+	arguments, more := readArguments(ctx, &config, o.Connection.Project)
+	if diags.Append(more...); diags.HasError() {
+		return change, diags
 	}
-	if diags.Append(d.load(ctx, r.network(&config))...); diags.HasError() {
-		return nil, diags
+	arguments.Packed = argument.Pack(written)
+	d, more := load(ctx, arguments)
+	if diags.Append(more...); diags.HasError() {
+		return change, diags
 	}
-	name, c := d.input.Name, newChange(d, state, known)
-	if !next.Digest.IsUnknown() && next.Digest.ValueString() != c.project.Digest {
+	name, c := d.Input.Name, d.Plan(o.state.prior(), o.known)
+	if !o.next.Digest.IsUnknown() && o.next.Digest.ValueString() != c.Project.Digest {
 		diags.AddError("Plan is stale", fmt.Sprintf("Stack %q: its files have changed since the plan was created. Nothing was changed. "+
 			"Run `terraform plan` again.", name))
-		return nil, diags
+		return change, diags
 	}
-	l := &live{change: c, connection: r.Connection, engine: r.Connection.Engine, arguments: argument.Pack(written)}
-	return l, append(diags, r.readLive(ctx, l)...)
-}
-
-func (r *Resource) readLive(ctx context.Context, l *live) (diags diag.Diagnostics) {
-	name := l.input.Name
-	if err := l.read(ctx); err != nil {
-		diags.Append(r.refusal(ctx, name, err))
-	} else if len(l.unread) > 0 {
+	w, err := c.Inspect(ctx, o.Connection.Engine, o.Connection.Client)
+	if err != nil {
+		return change, append(diags, o.refusal(ctx, name, err))
+	}
+	if len(w.Unread) > 0 {
 		diags.AddError("Image not available",
-			fmt.Sprintf("Stack %q: %s\n\nNothing was changed.\n\n%s", name, outcome.Cause(errors.Join(l.unread...)), unreadAdvice(l.unread...)))
+			fmt.Sprintf("Stack %q: %s\n\nNothing was changed.\n\n%s", name, outcome.Cause(errors.Join(w.Unread...)), unreadAdvice(w.Unread...)))
 	}
-	return diags
+	o.work = w
+	if o.next.Drill.IsUnknown() {
+		o.next.Plan(o.state.protection(), c.OutdatesBackup() || c.Repairs())
+	}
+	return workload.Change{Request: o.next.request(w, o.state), Secrets: maskOf(w)}, diags
 }
 
-// apply runs the rollout. It completes next, or after a failure updates state. begun is true if the rollout has left something to destroy.
-func (r *Resource) apply(ctx context.Context, verb string, written tfsdk.Config, next, state *model, known *memory) (begun bool, diags diag.Diagnostics) {
-	bounded, stop, diags := r.Begin(ctx, verb, next.ID, next.limits())
-	defer stop()
-	if diags.HasError() {
-		return false, diags
+// request returns the operation that leads from a state, which may be nil, to m.
+func (m *model) request(w *stack.Work, state *model) operation.Request {
+	q := m.Request(state.protection())
+	q.Stack = w
+	return q
+}
+
+// Record implements workload.Workload.
+func (o *opened) Record(ctx context.Context, report operation.Report) (saved any, diags diag.Diagnostics) {
+	c, failed := o.work.Change, !report.Committed
+	c.NoteRollback(ctx, report.Err)
+	if o.state == nil {
+		adviseOnCheck(report.Err)
 	}
-	l, diags := r.prepare(bounded, written, next, state, *known)
-	if diags.HasError() {
-		return false, diags
-	}
-	secrets := l.mask()
-	defer func() { diags = secrets.Diagnostics(diags) }()
-	job, restored := r.restoreBackup(ctx, secrets.In(bounded), l)
-	if diags.Append(restored...); diags.HasError() {
-		return false, diags
-	}
-	results, err := l.stack.Apply(secrets.In(bounded), job.Rehearsing())
-	var warnings []plan.Warning
-	for _, result := range results {
-		for _, w := range result.Warnings {
-			undone := errors.Is(err, rollout.ErrRolledBack) && w.Title == volume.FileReplaced
-			if !w.OfImage && w.Title != volume.Kept && !slices.Contains(warnings, w) && !undone {
-				warnings = append(warnings, w)
-			}
-		}
-		begun = begun || result.Remains(err)
-	}
-	l.noteRollback(ctx, err)
-	if f := (*rollout.Failure)(nil); errors.As(err, &f) && errors.Is(err, rollout.ErrGate) && state == nil && f.Advice == "" &&
-		!errors.Is(err, health.ErrExited) && !errors.Is(err, health.ErrNoAddress) {
-		f.Advice = "Fix the cause and apply again. If the check doesn't suit the service, set its health in overrides."
-	}
-	if diags.Append(r.Report(ctx, l.input.Name, warnings, err)...); err == nil {
-		diags.Append(r.Report(ctx, l.input.Name, job.Finish(ctx), nil)...)
-		l.noteReturn()
-		known.Services = nil // without the removed ones
-		if !next.FollowTags.ValueBool() {
-			known.Tags = nil
+	if !failed {
+		c.NoteReturn()
+		o.known.Services = nil // without the removed ones
+		if !c.FollowTags {
+			o.known.Tags = nil
 		}
 	}
-	ctx, stop = retry.Detached(ctx, retry.ReadBackLimit)
+	ctx, stop := retry.Detached(ctx, retry.ReadBackLimit)
 	defer stop()
-	now := *next
-	if err != nil && state != nil {
-		now = *state
+	now := *o.next
+	if failed && o.state != nil {
+		now = *o.state
 	}
-	for _, unread := range r.refresh(ctx, r.Connection.Engine, &now, known) {
+	for _, unread := range o.observe(ctx, o.Connection.Engine, &now) {
 		diags.AddWarning("State may be out of date", unread.Detail())
 	}
 	switch {
-	case err == nil:
-		next.settle(l.change, now)
-	case state != nil:
-		*state = now
+	case !failed:
+		o.next.settle(c, o.state, now)
+		o.next.NoteDrill(report)
+	case o.state != nil:
+		o.next = &now
+	case !report.Remains() || o.known.Services.Empty():
+		return nil, diags
 	default:
-		next.settle(l.change, now)
-		next.Services, next.Digest = now.Services, types.StringNull()
-		next.settle(l.change, *next)
+		o.next.settle(c, nil, now)
+		o.next.Services, o.next.Digest = now.Services, types.StringNull()
+		o.next.settle(c, nil, *o.next)
 	}
-	return begun, diags
+	return o.next, append(diags, remember(ctx, o.private, o.known)...)
 }
 
-// settle sets the attributes that were unknown in the plan.
-func (m *model) settle(c *change, now model) {
-	planned := *m
-	c.fill(&planned)
-	for to, value := range map[*types.String]types.String{
-		&m.ID: planned.ID, &m.Digest: planned.Digest, &m.Network: planned.Network, &m.NetworkStatus: planned.NetworkStatus,
-	} {
-		if to.IsUnknown() {
-			*to = value
-		}
+// adviseOnCheck adds to the failure of a creation that the health check may be the wrong one.
+func adviseOnCheck(err error) {
+	hasCause := errors.Is(err, health.ErrExited) || errors.Is(err, health.ErrNoAddress)
+	if f := (*rollout.Failure)(nil); errors.As(err, &f) && errors.Is(err, rollout.ErrGate) && f.Instruction() == "" && !hasCause {
+		f.Advice = "Fix the cause and apply again. If the check doesn't suit the service, set its health in overrides."
 	}
-	if m.Services.IsUnknown() {
-		m.Services, m.Endpoints = planned.Services, planned.Endpoints
-		m.RolloutPlan, _ = c.rolloutPlan()
-	}
-	if m.RestorePoints.IsUnknown() {
-		m.RestorePoints = types.ListValueMust(types.StringType, append([]attr.Value{}, now.RestorePoints.Elements()...))
-	}
-	entries, seen := entriesOf(m.Services), entriesOf(now.Services)
-	for name, one := range entries {
-		for key, value := range one {
-			if value.IsUnknown() {
-				text, _ := seen[name][key].(types.String)
-				one[key] = outcome.KnownOrNull(text)
-			}
-		}
-	}
-	m.Services = servicesValue(entries)
 }
 
-// Delete implements resource.Resource. It reads no files. If it fails, the stack stays in state, and the next attempt deletes the rest.
-func (r *Resource) Delete(ctx context.Context, req resource.DeleteRequest, resp *resource.DeleteResponse) {
-	var state model
-	resp.Diagnostics.Append(req.State.Get(ctx, &state)...)
-	bounded, stop, diags := r.Begin(ctx, "delete", state.ID, state.limits())
-	defer stop()
-	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
-		return
-	}
-	name := state.Name.ValueString()
-	all, err := observe(bounded, r.Connection.Engine, name, nil)
+// Removal implements workload.Workload. It reads no files.
+func (o *opened) Removal(ctx context.Context) (operation.Removal, diag.Diagnostics) {
+	q := o.state.Removal(o.state.Name.ValueString(), o.state.Rollout)
+	q.Network = new(o.state.network(o.Connection.Project))
+	all, err := stack.Observe(ctx, o.Connection.Engine, q.Owner, nil)
 	if err != nil {
-		resp.Diagnostics.Append(r.Connection.Diagnose(ctx, fmt.Sprintf("read stack %q", name), err))
-		return
+		return q, diag.Diagnostics{o.Connection.Diagnose(ctx, fmt.Sprintf("read stack %q", q.Owner), err)}
 	}
-	var apps []inventory.App
-	for _, s := range all.sorted() {
-		apps = append(apps, s.seen)
+	for _, s := range all.Sorted() {
+		q.Apps = append(q.Apps, s.Seen)
 	}
-	warnings, err := deploy.Destroy(bounded, r.Connection.Engine, r.network(&state), apps)
-	if err == nil {
-		err = r.Sweep(bounded, name, state.Protection, state.Rollout)
-	}
-	resp.Diagnostics.Append(r.Report(ctx, name, warnings, err)...)
+	return q, nil
 }

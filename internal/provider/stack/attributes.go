@@ -14,6 +14,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
 // Statuses that replicas of an App don't have.
@@ -48,10 +49,10 @@ func servicesValue(all map[string]entry) types.Map {
 	return types.MapValueMust(serviceType, elements)
 }
 
-// status returns the first problem of the service's replicas, if there is one.
-func (s *service) status() string {
-	replicas := replica.Observed(nil, s.seen, s.rendered)
-	if len(replicas) == 0 || (s.record != nil && len(replicas) < s.record.Config.Replicas.Count) {
+// statusOf returns the first problem of the service's replicas, if there is one.
+func statusOf(s *stack.Service) string {
+	replicas := replica.Observed(nil, s.Seen, s.Rendered)
+	if config, _ := s.Config(); len(replicas) < max(config.Replicas.Count, 1) {
 		return replica.Missing
 	}
 	status := replica.Running
@@ -66,12 +67,12 @@ func (s *service) status() string {
 	return status
 }
 
-// entries returns the attribute "services" as the server shows it.
-func (all services) entries(project string) map[string]entry {
+// observedEntries returns the attribute "services" as the server shows it.
+func observedEntries(all stack.Services, project string) map[string]entry {
 	entries := map[string]entry{}
 	for name, s := range all {
 		var instance, address, digest, version string
-		if i := replica.First(s.seen); i != nil {
+		if i := s.Seen.First(); i != nil {
 			instance = i.Name
 			address = i.IPv4
 			digest = i.Tags.Digest
@@ -79,7 +80,7 @@ func (all services) entries(project string) map[string]entry {
 		}
 		entries[s.Name] = entry{
 			"id": types.StringValue(project + "/" + name), "image": outcome.Text(s.Image), "digest": outcome.Text(cmp.Or(digest, s.Facts.Digest)),
-			"version": outcome.Text(version), "instance": outcome.Text(instance), "address": outcome.Text(address), "status": types.StringValue(s.status()),
+			"version": outcome.Text(version), "instance": outcome.Text(instance), "address": outcome.Text(address), "status": types.StringValue(statusOf(s)),
 		}
 	}
 	return entries

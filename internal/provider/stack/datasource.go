@@ -20,6 +20,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
 type healthModel struct {
@@ -56,11 +57,11 @@ func NewHealthSource() datasource.DataSource {
 func readHealth(ctx context.Context, c *connection.Connection, config tfsdk.Config) (any, diag.Diagnostics) {
 	m := healthModel{Healthy: true, Services: map[string]*serviceHealth{}}
 	diags := config.GetAttribute(ctx, path.Root("name"), &m.Name)
-	all, err := observe(ctx, c.Engine, m.Name, nil)
+	all, err := stack.Observe(ctx, c.Engine, m.Name, nil)
 	if err != nil {
 		return nil, append(diags, c.Diagnose(ctx, fmt.Sprintf("check stack %q", m.Name), err))
 	}
-	if m.Name == "" || all.empty() {
+	if m.Name == "" || all.Empty() {
 		diags.AddError("No such stack", fmt.Sprintf("Project %q has no stack %q. Check the name and the project.", c.Project, m.Name))
 		return nil, diags
 	}
@@ -68,13 +69,11 @@ func readHealth(ctx context.Context, c *connection.Connection, config tfsdk.Conf
 	for _, s := range all {
 		one := &serviceHealth{}
 		m.Services[s.Name] = one
-		checks.Go(func() { *one = s.health(ctx, c.Engine) })
+		checks.Go(func() { *one = healthOf(ctx, c.Engine, s) })
 	}
 	checks.Wait()
-	for _, s := range all {
-		for _, name := range cmp.Or(s.record, &record{}).Services {
-			m.Services[name] = cmp.Or(m.Services[name], &serviceHealth{Status: replica.Missing})
-		}
+	for _, name := range all.Expected() {
+		m.Services[name] = cmp.Or(m.Services[name], &serviceHealth{Status: replica.Missing})
 	}
 	for _, one := range m.Services {
 		m.Healthy = m.Healthy && one.Healthy
@@ -82,18 +81,18 @@ func readHealth(ctx context.Context, c *connection.Connection, config tfsdk.Conf
 	return &m, diags
 }
 
-func (s *service) health(ctx context.Context, e *rollout.Engine) serviceHealth {
-	switch status := s.status(); {
-	case s.record == nil || replica.First(s.seen) == nil:
+func healthOf(ctx context.Context, e *rollout.Engine, s *stack.Service) serviceHealth {
+	want, stored := s.Config()
+	switch status := statusOf(s); {
+	case !stored || s.Seen.First() == nil:
 		return serviceHealth{Status: replica.Missing}
 	case status == completed, status == replica.Stopped, status == replica.Missing:
 		return serviceHealth{status == completed, status}
 	}
-	want := s.record.Config.load()
 	if h := want.App.Health; h != nil && h.Exec != nil && renderer.HasPlaceholder(strings.Join(h.Exec.Command, " ")) {
 		want.App.Health, want.App.IgnoresImageCheck = nil, true
 	}
-	switch checked, err := e.CheckNow(ctx, kind, want, s.seen); {
+	switch checked, err := e.CheckNow(ctx, stack.Kind, want, s.Seen); {
 	case errors.Is(err, health.ErrRestarting):
 		return serviceHealth{Status: "restarting"}
 	case err != nil:

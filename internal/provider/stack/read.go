@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,58 +9,46 @@ import (
 	"slices"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
-	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
-// Read implements resource.Resource. It reads no files, so a refresh works without them.
-func (r *Resource) Read(ctx context.Context, req resource.ReadRequest, resp *resource.ReadResponse) {
-	var state model
-	if resp.Diagnostics.Append(req.State.Get(ctx, &state)...); resp.Diagnostics.HasError() {
-		return
+// Refresh implements workload.Workload. It reads no files, so a refresh works without them.
+func (o *opened) Refresh(ctx context.Context) (saved any, diags diag.Diagnostics) {
+	m := o.state
+	if diags = o.observe(ctx, o.Connection.Reader, m); diags.HasError() {
+		return nil, diags
 	}
-	if !r.Refreshes(ctx, state.ID, state.Name, resp) {
-		return
-	}
-	ctx, stop, diags := r.Begin(ctx, "read", state.ID, state.limits())
-	defer stop()
-	known, more := recall(ctx, req.Private)
-	if resp.Diagnostics.Append(slices.Concat(diags, more)...); resp.Diagnostics.HasError() {
-		return
-	}
-	if resp.Diagnostics.Append(r.refresh(ctx, r.Connection.Reader, &state, &known)...); resp.Diagnostics.HasError() {
-		return
-	}
-	if known.Services.empty() {
-		if exists, err := r.network(&state).Exists(ctx, r.Connection.Client); err == nil && !exists {
-			resp.State.RemoveResource(ctx)
-			return
+	if o.known.Services.Empty() {
+		if exists, err := m.network(o.Connection.Project).Exists(ctx, o.Connection.Client); err == nil && !exists {
+			return nil, diags
 		}
 	}
-	if all := known.Services.sorted(); len(all) > 0 {
-		resp.Diagnostics.Append(r.RefreshProtection(ctx, state.Name.ValueString(), &state.Protection, state.Rollout, all[0].seen.Project)...)
+	if all := o.known.Services.Sorted(); len(all) > 0 {
+		diags.Append(o.RefreshProtection(ctx, m.Name.ValueString(), &m.Protection, m.Rollout, all[0].Seen.Project)...)
 	}
-	resp.Diagnostics.Append(r.refreshTags(ctx, &state, known)...)
-	resp.Diagnostics.Append(resp.State.Set(ctx, &state)...)
-	resp.Diagnostics.Append(known.remember(ctx, resp.Private)...)
+	diags.Append(o.refreshTags(ctx)...)
+	return m, append(diags, remember(ctx, o.private, o.known)...)
 }
 
-// refresh updates the computed attributes and the memory from the server.
-func (r *Resource) refresh(ctx context.Context, e *rollout.Engine, m *model, known *memory) diag.Diagnostics {
-	name, n := m.Name.ValueString(), r.network(m)
+// observe updates the computed attributes of m and the memory from the server.
+func (o *opened) observe(ctx context.Context, e *rollout.Engine, m *model) diag.Diagnostics {
+	name, n := m.Name.ValueString(), m.network(o.Connection.Project)
 	failed := func(err error) diag.Diagnostics {
-		return diag.Diagnostics{r.Connection.Diagnose(ctx, fmt.Sprintf("refresh stack %q", name), err)}
+		return diag.Diagnostics{o.Connection.Diagnose(ctx, fmt.Sprintf("refresh stack %q", name), err)}
 	}
-	all, err := observe(ctx, e, name, known.Services)
+	all, err := stack.Observe(ctx, e, name, o.known.Services)
 	if err != nil {
 		return failed(err)
 	}
-	matches, err := n.Matches(ctx, e.Incus, all.layout())
+	matches, err := n.Matches(ctx, e.Incus, all.Layout())
 	if err != nil && !errors.Is(err, incus.ErrNotFound) {
 		return failed(err)
 	}
@@ -69,27 +58,49 @@ func (r *Resource) refresh(ctx context.Context, e *rollout.Engine, m *model, kno
 	}
 	var endpoints []string
 	for s := range maps.Values(all) {
-		if s.record != nil {
-			endpoints = append(endpoints, endpointsOf(s.record.Config.load())...)
+		if config, stored := s.Config(); stored {
+			endpoints = append(endpoints, endpointsOf(config)...)
 		}
 	}
-	known.Services = all
-	m.Network = types.StringValue(all.bridges().main(n))
-	m.ID, m.NetworkStatus = types.StringValue(r.Connection.Project+"/"+name), types.StringValue(ready)
+	o.known.Services = all
+	m.ID = types.StringValue(n.Project + "/" + name)
+	m.Network = types.StringValue(all.MainNetwork(n))
+	m.NetworkStatus = types.StringValue(ready)
 	if !matches {
 		m.NetworkStatus = types.StringValue(replica.Drifted)
 	}
-	m.Services = servicesValue(all.entries(r.Connection.Project))
+	m.Services = servicesValue(observedEntries(all, n.Project))
 	m.Endpoints = sortedTexts(endpoints)
 	m.RestorePoints = outcome.Texts(points)
 	return nil
 }
 
-func restorePoints(ctx context.Context, e *rollout.Engine, stack string, all services) ([]string, error) {
-	points, err := e.RestorePoints(ctx, stack, slices.Sorted(maps.Keys(all))...)
+func restorePoints(ctx context.Context, e *rollout.Engine, owner string, all stack.Services) ([]string, error) {
+	points, err := e.RestorePoints(ctx, owner, slices.Sorted(maps.Keys(all))...)
 	names := []string{}
 	for _, p := range points {
 		names = append(names, p.Name)
 	}
 	return names, err
+}
+
+// refreshTags asks the registries about the tags of the services.
+func (o *opened) refreshTags(ctx context.Context) diag.Diagnostics {
+	var warnings []plan.Warning
+	asked, tags := map[string]bool{}, o.known.Tags
+	for _, s := range o.known.Services.Sorted() {
+		source, ok := o.TagSource(s.Image, stack.Kind)
+		i := s.Seen.First()
+		if !o.state.FollowTags.ValueBool() || !ok || i == nil || asked[s.Image] {
+			continue
+		}
+		asked[s.Image] = true
+		tags[s.Image] = cmp.Or(tags[s.Image], &follow.Record{})
+		tags[s.Image].NoteDevices(s.Seen)
+		if err := tags[s.Image].Refresh(ctx, source, i.Tags.Digest, i.Tags.Image); err != nil {
+			warnings = append(warnings, o.TagNotChecked(s.Image, source, err))
+		}
+	}
+	maps.DeleteFunc(tags, func(image string, _ *follow.Record) bool { return !asked[image] })
+	return outcome.Warnings(noun, o.state.Name.ValueString(), warnings)
 }

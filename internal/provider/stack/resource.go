@@ -1,27 +1,22 @@
-// Package stack implements homelabops_stack. Package compose turns the files into Apps, and the engine rolls them out as one group.
+// Package stack implements homelabops_stack. It has the schema, the state and the diagnostics; internal/stack has the logic.
 package stack
 
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/hashicorp/terraform-plugin-framework/path"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/generic"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
 const noun = "Stack"
 
-// kind is the App type of all services; see compose.AppType.
-var kind = generic.Stateful{}
-
 // Resource implements homelabops_stack.
-type Resource struct{ workload.Base }
+type Resource struct{ workload.Lifecycle }
 
 var (
 	_ resource.ResourceWithConfigure      = (*Resource)(nil)
@@ -32,7 +27,11 @@ var (
 )
 
 // NewResource returns the homelabops_stack resource.
-func NewResource() resource.Resource { return &Resource{workload.NewBase(noun, "stack")} }
+func NewResource() resource.Resource {
+	r := &Resource{}
+	r.Lifecycle = workload.NewLifecycle(r, noun, "stack")
+	return r
+}
 
 // Metadata implements resource.Resource.
 func (r *Resource) Metadata(_ context.Context, req resource.MetadataRequest, resp *resource.MetadataResponse) {
@@ -43,12 +42,9 @@ func (r *Resource) Metadata(_ context.Context, req resource.MetadataRequest, res
 func (r *Resource) ValidateConfig(ctx context.Context, req resource.ValidateConfigRequest, resp *resource.ValidateConfigResponse) {
 	var config model
 	if resp.Diagnostics.Append(req.Config.Get(ctx, &config)...); !resp.Diagnostics.HasError() {
-		resp.Diagnostics.Append(readArguments(ctx, &config).Diagnostics()...)
+		_, diags := readArguments(ctx, &config, "")
+		resp.Diagnostics.Append(diags...)
 	}
-}
-
-func (r *Resource) network(m *model) network.Network {
-	return network.Network{Project: r.Connection.Project, Owner: m.Name.ValueString(), Uplink: m.Uplink.ValueString()}
 }
 
 // ImportState implements resource.ResourceWithImportState. It reads the arguments that are stored on the stack's instances.
@@ -57,19 +53,18 @@ func (r *Resource) ImportState(ctx context.Context, req resource.ImportStateRequ
 	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 		return
 	}
-	all, err := observe(ctx, r.Connection.Engine, name, nil)
+	all, err := stack.Observe(ctx, r.Connection.Engine, name, nil)
 	if err != nil {
 		r.ImportFailed(ctx, name, err, resp)
 		return
 	}
-	n := slices.IndexFunc(all.sorted(), func(s *service) bool { return s.record != nil })
-	if n < 0 {
+	record, found := all.Stored()
+	if !found {
 		resp.Diagnostics.AddError("No such stack", fmt.Sprintf("Project %q has no stack %q, or the stack is still being created. "+
 			"Check the name and the project.",
 			r.Connection.Project, name))
 		return
 	}
-	record := all.sorted()[n].record
 	argument.Restore(ctx, &resp.State, record.Arguments) // arguments that are missing appear as changes in the next plan
 	resp.Diagnostics.Append(resp.State.SetAttribute(ctx, path.Root("digest"), record.Digest)...)
 	r.Imported(ctx, name, resp)

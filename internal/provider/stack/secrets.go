@@ -4,35 +4,17 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
-// withFormerSecrets gives the secrets to the App of an instance that exists. Its check can't run if it needs a secret that has changed since.
-func (l *live) withFormerSecrets(a renderer.App) renderer.App {
-	a.Variables = l.secrets
-	if a.Health == nil || a.Health.Exec == nil {
-		return a
-	}
-	probe := a.Health.Exec
-	command, rotated := strings.Join(probe.Command, " "), a.SecretsVersion != "" && a.SecretsVersion != fmt.Sprint(l.SecretsVersion.ValueInt64())
-	switch {
-	case !renderer.HasPlaceholder(command) || (!rotated && !renderer.HasPlaceholder(a.Reveal(command)[0])):
-	case probe.Listens != 0:
-		a.Health = &renderer.Health{TCP: &renderer.TCPProbe{Port: probe.Listens}}
-	default:
-		a.Health, a.IgnoresImageCheck = nil, true
-	}
-	return a
-}
-
-// mask returns what hides the secrets of the stack, and those of its present instances.
-func (l *live) mask() *mask.Mask {
+// maskOf returns what hides the secrets of the stack, and those of its present instances.
+func maskOf(w *stack.Work) *mask.Mask {
 	m := &mask.Mask{}
 	var apps []renderer.App
-	for _, want := range l.stack.Services {
+	for _, want := range w.Deployment.Services {
 		if apps = append(apps, want.App); want.Prior.Config != nil {
 			apps = append(apps, want.Prior.Config.App)
 		}
@@ -41,10 +23,10 @@ func (l *live) mask() *mask.Mask {
 			m.Public += fmt.Sprintln(want.VolumeName("0", v), v.Path)
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(l.secrets)) {
-		m.Secret(name, l.secrets[name])
+	for _, name := range slices.Sorted(maps.Keys(w.Secrets)) {
+		m.Secret(name, w.Secrets[name])
 	}
-	for _, v := range l.project.Private {
+	for _, v := range w.Project.Private {
 		if v.Secret {
 			m.Secret(v.Name, v.Text)
 		} else {
@@ -56,8 +38,8 @@ func (l *live) mask() *mask.Mask {
 			m.Variable(name, a.Environment[name], false)
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(l.input.Variables)) {
-		m.Variable(name, l.input.Variables[name], false)
+	for _, name := range slices.Sorted(maps.Keys(w.Input.Variables)) {
+		m.Variable(name, w.Input.Variables[name], false)
 	}
 	return m
 }

@@ -2,181 +2,68 @@ package stack
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"maps"
 	"path"
 	"slices"
-	"strings"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	tfpath "github.com/hashicorp/terraform-plugin-framework/path"
+	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
+	"github.com/hashicorp/terraform-plugin-framework/types"
+
 	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/deploy"
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
-// volumeKeys tells which Incus volume a named volume of the Compose file is. As in Docker, its name decides, and its key may change.
-type volumeKeys struct {
-	stack  string
-	exists map[string]bool   // by the name in Incus
-	kept   map[string]bool   // no service mounts it now
-	named  map[string]string // the name in Incus, by the name in Docker
-	// written has the key that follows from the files, by the name in Incus. draft.store adds to it.
-	written map[string]string
+// This file has the argument volumes.
+
+type storageModel struct {
+	Size       types.String `tfsdk:"size"`
+	Pool       types.String `tfsdk:"pool"`
+	ImportFrom types.String `tfsdk:"import_from"`
 }
 
-func knownVolumes(stack string, all services) volumeKeys {
-	k := volumeKeys{stack, map[string]bool{}, map[string]bool{}, map[string]string{}, map[string]string{}}
-	for _, s := range all {
-		maps.Copy(k.named, s.Named)
-		for _, name := range s.Volumes {
-			k.exists[name] = true
+func volumesAttribute() schema.Attribute {
+	return schema.MapNestedAttribute{
+		Optional:            true,
+		MarkdownDescription: "Settings of volumes: of a named one by its key (`db`), of a relative folder (`./data`), or of any other (`web:/uploads`).",
+		NestedObject: schema.NestedAttributeObject{Attributes: map[string]schema.Attribute{
+			"size": schema.StringAttribute{
+				Optional: true, Validators: argument.IsSize, MarkdownDescription: "Size, such as `500GiB`. It grows without downtime, and can't shrink.",
+			},
+			"pool": text("Storage pool in which the volume is created. Defaults to `storage_pool`."),
+			"import_from": text("[Fills the volume](../guides/move-from-docker.md) if it doesn't exist yet: from the absolute path of a folder on the " +
+				"Incus server, or from a local file that ends with `.tar`, `.tar.gz` or `.tgz`."),
+		}},
+	}
+}
+
+func (m *model) imports() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(entriesOf(m.Volumes))), func(e entry) bool { return !e["import_from"].IsNull() })
+}
+
+func (d *reader) readStorage(ctx context.Context) {
+	d.Storage = map[string]stack.Storage{}
+	elements := d.m.Volumes.Elements()
+	for _, name := range slices.Sorted(maps.Keys(elements)) {
+		var one storageModel
+		at, key := tfpath.Root("volumes").AtMapKey(name), compose.KeyOf(name)
+		if object, _ := elements[name].(types.Object); !d.Given("volumes", object) || !d.Fields(ctx, at, object, &one) {
+			continue
 		}
-	}
-	return k
-}
-
-// addKept adds the volumes that no service mounts. A service that mounts one gets a new instance anyway, so its plan stays the same.
-func (k volumeKeys) addKept(all map[string]volume.Stored) {
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		if named := all[name].Config[app.KeyNamed]; !k.exists[name] && named != "" && k.named[named] == "" {
-			k.named[named] = name
+		s := stack.Storage{Written: name, Size: one.Size.ValueString(), Pool: one.Pool.ValueString(), From: one.ImportFrom.ValueString()}
+		if other, twice := d.Storage[key]; twice {
+			d.Refuse(at, "Invalid volume", "%q and %q are the same volume. Remove one of the two.", other.Written, name)
 		}
-		k.kept[name], k.exists[name] = !k.exists[name], true
-	}
-}
-
-// keyOf returns the key in the name of the Incus volume.
-func (k volumeKeys) keyOf(v renderer.CommonVolume, project *compose.Project) string {
-	name := k.named[v.Named]
-	if key, usual := strings.CutPrefix(v.Named, k.stack+"_"); name == "" && usual { // Docker's name for a volume with that key
-		name = k.stack + "-" + compose.VolumeKey(key)
-	}
-	// 4a513180 has ignored names. A volume of that time gives way neither to one that stays mounted, nor to one that the stack has left.
-	unnamed := k.exists[v.Name()] && !slices.Contains(slices.Collect(maps.Values(k.named)), v.Name())
-	apart := unnamed && (project.Mounts(name) || (k.kept[name] && !k.kept[v.Name()]))
-	if v.Named == "" || !k.exists[name] || apart {
-		return v.Key
-	}
-	return strings.TrimPrefix(name, k.stack+"-")
-}
-
-// checkVolumes returns an error if two volumes of the files would become one, or if a service would find no files where it has data now.
-func (l *live) checkVolumes(ctx context.Context) error {
-	named := map[string]string{}
-	for _, want := range l.stack.Services {
-		for _, v := range want.App.Volumes {
-			if v.Common == nil {
-				continue
-			}
-			if other, there := named[v.Common.Name()]; there && other != v.Common.Named {
-				return fmt.Errorf("%w: the volumes named %q and %q would both be the Incus volume %s, which has the data of the former key. "+
-					"Give the new volume another key", inventory.ErrRefused, other, v.Common.Named, v.Common.Name())
-			}
-			named[v.Common.Name()] = v.Common.Named
+		d.Storage[key] = s
+		if s.From == "" {
+			continue
 		}
-	}
-	for _, m := range l.moves {
-		if err := l.checkMove(ctx, m); err != nil && !errors.Is(err, incus.ErrUnsupported) {
-			return fmt.Errorf("service %q: %w", m.service, err)
+		if !deploy.IsArchive(s.From) && (!path.IsAbs(s.From) || path.Clean(s.From) == "/") {
+			d.Refuse(at.AtName("import_from"), "Invalid volume", "import_from is %q. Write the absolute path of a folder on the Incus server, "+
+				"or the path of a local file that ends with .tar, .tar.gz or .tgz.", s.From)
 		}
+		d.Input.Imported = append(d.Input.Imported, key)
 	}
-	l.warnOfLeftFolders()
-	return nil
-}
-
-func (l *live) checkMove(ctx context.Context, m move) error {
-	if m.to.inStack() && !l.isImported(m.to.volume) {
-		if err := l.checkHome(m.service, m.before, m.to.volume); err != nil {
-			return err
-		}
-	}
-	switch {
-	case m.from.volume.ReadOnly:
-		if m.from.onServer() && m.to.inStack() && !l.isImported(m.to.volume) {
-			l.warn("Folder is no longer mounted", "in service %s, %s becomes %s, which doesn't get the files of %s.", m.service, m.at, m.to, m.from)
-		}
-		return nil
-	case m.to.onServer():
-		return l.checkToFolder(ctx, m)
-	case !m.to.inStack(): // the user has filled an external volume
-		return nil
-	case !m.from.inStack():
-		return l.checkFromOutside(ctx, m)
-	case l.isImported(m.to.volume):
-		return nil
-	}
-	data, err := l.findData(ctx, m.from)
-	if err != nil || data == "" {
-		return err
-	}
-	found, err := l.findData(ctx, m.to)
-	if err != nil || found != "" || l.brings(ctx, l.treeOf(m.from), m.from.folder, m.to, data) {
-		return err
-	}
-	return emptiedError(m.service, m.at, m.from, m.to, data)
-}
-
-func (l *live) isImported(v renderer.Volume) bool {
-	return slices.ContainsFunc(l.stack.Imports, func(i deploy.Import) bool { return i.Volume.Common.Name() == v.Common.Name() })
-}
-
-// brings reports whether a local file gives a place the content that a file has in another place. The user has then carried the data over.
-func (l *live) brings(ctx context.Context, from incus.FileTree, folder string, to place, data string) bool {
-	found, _ := l.connection.Client.FindFiles(ctx, from, []string{data})
-	target := path.Join(to.folder, strings.TrimPrefix(data, folder))
-	return found[data] != nil && slices.ContainsFunc(to.volume.Common.Files, func(f renderer.File) bool {
-		return f.Path == target && volume.Untouched(*found[data], f.Digest())
-	})
-}
-
-func (l *live) treeOf(at place) incus.FileTree {
-	have := l.volumes[at.volume.Common.Name()]
-	return incus.FileTree{Pool: have.Pool, Volume: have.Name, Member: have.Node}
-}
-
-// findData returns a file that is not as the provider has copied it there; empty for none.
-func (l *live) findData(ctx context.Context, at place) (string, error) {
-	name := at.volume.Common.Name()
-	if _, exists := l.volumes[name]; !exists {
-		return "", nil
-	}
-	copied, err := l.copiedTo(ctx, name)
-	if err != nil {
-		return "", err
-	}
-	var ours []string
-	data, err := l.connection.Client.FindAnyFile(ctx, l.treeOf(at), at.folder, func(path string) bool {
-		ours = append(ours, path)
-		return copied[path] == ""
-	})
-	if err != nil || data != "" || len(ours) == 0 {
-		return data, err
-	}
-	found, err := l.connection.Client.FindFiles(ctx, l.treeOf(at), ours)
-	for _, path := range ours {
-		if found[path] != nil && !volume.Untouched(*found[path], strings.TrimPrefix(copied[path], gonePrefix)) {
-			return path, nil
-		}
-	}
-	return "", err
-}
-
-func emptiedError(service, at string, from, to place, data string) error {
-	old := from.volume.Common
-	steps := "undo this change, move the files inside the running service to where the new mount expects them, and apply again"
-	if from.volume.IsFile() || to.volume.IsFile() {
-		steps = "copy the file from the running service to its new place beside the Compose file, with `incus file pull`"
-	} else if from.folder == "/" && to.folder == "/" {
-		steps = fmt.Sprintf("mount a named volume at %s, and give it `name: %s_%s` in the Compose file", at, old.Owner, old.Key)
-	} else if old.Name() != to.volume.Common.Name() {
-		steps = fmt.Sprintf("first mount volume %s at another path, copy the files there inside the running service, and then apply this change",
-			to.volume.Common.Name())
-	}
-	return fmt.Errorf("%w: %s would be empty, but has data now, such as %s in volume %s. To keep using the data, %s. "+
-		"To start without it, set overrides = { %q = { start_empty = [%q] } }; the old volume is kept",
-		inventory.ErrRefused, at, data, old.Name(), steps, service, at)
 }

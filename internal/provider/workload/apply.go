@@ -1,121 +1,152 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
-	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/tfsdk"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/follow"
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/identity"
+	"github.com/homelabops/terraform-provider-homelabops/internal/follow"
+	"github.com/homelabops/terraform-provider-homelabops/internal/operation"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
-	"github.com/homelabops/terraform-provider-homelabops/internal/sandbox"
 )
 
-// Create implements resource.Resource. On failure, it deletes the new instances. If any are left over, it saves the workload to state
-// (see rollout.Result.Remains).
-func (r *Resource) Create(ctx context.Context, req resource.CreateRequest, resp *resource.CreateResponse) {
-	next := r.kind.NewModel()
-	if resp.Diagnostics.Append(req.Plan.Get(ctx, next)...); resp.Diagnostics.HasError() {
-		return
-	}
-	bounded, stop, diags := r.Begin(ctx, "create", types.StringNull(), next.Shared().limits())
-	defer stop()
-	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
-		return
-	}
-	d, diags := r.prepare(ctx, Applied(req.Config, req.Plan), next)
-	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
-		return
-	}
-	d.Want.Prior.New = true
-	result, diags, err := r.apply(ctx, bounded, d, &follow.Record{}, next.Shared().Protection, Protection{})
-	resp.Diagnostics.Append(diags...)
-	if err != nil && !result.Remains(err) {
-		return
-	}
-	if err != nil {
-		r.observed(ctx, next, d, result.App, result.App)
-	} else {
-		next.SetReplicas(replica.Settled(next.Replicas(), result.App))
-	}
-	r.settle(next, result, true)
-	resp.Diagnostics.Append(r.settleTag(ctx, resp.Private, next.Shared(), d, follow.Record{}, result.App)...)
-	resp.Diagnostics.Append(resp.State.Set(ctx, next)...)
-	resp.Diagnostics.Append(identity.Set(ctx, resp.Identity, r.Connection.Project, next.Shared().Name)...)
-	resp.Diagnostics.Append(outcome.Remember(ctx, resp.Private, result.App)...)
+// opened is an App or an instance in one call of Terraform.
+type opened struct {
+	*Resource
+	next, state Model // either may be nil; see Stored
+	private     Private
+
+	// Only with a state.
+	before   *Draft        // the desired state of the previous apply
+	seen     inventory.App // at the last refresh
+	takeover Takeover
+
+	// Set by Change.
+	draft *Draft
+	tag   follow.Record
 }
 
-// Update implements resource.Resource. If it fails, state keeps the old arguments, so that the next plan shows the same change. The computed
-// attributes get their observed values.
-func (r *Resource) Update(ctx context.Context, req resource.UpdateRequest, resp *resource.UpdateResponse) {
-	next, prior := r.kind.NewModel(), r.kind.NewModel()
-	resp.Diagnostics.Append(req.Plan.Get(ctx, next)...)
-	resp.Diagnostics.Append(req.State.Get(ctx, prior)...)
-	if resp.Diagnostics.HasError() {
-		return
+// Open implements Opener.
+func (r *Resource) Open(ctx context.Context, stored Stored) (Workload, diag.Diagnostics) {
+	o := &opened{Resource: r, private: stored.Private}
+	var diags, more diag.Diagnostics
+	if stored.Plan != nil {
+		o.next = r.kind.NewModel()
+		diags.Append(stored.Plan.Get(ctx, o.next)...)
 	}
-	bounded, stop, diags := r.Begin(ctx, "update", prior.Shared().ID, next.Shared().limits())
-	defer stop()
-	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
-		return
+	if stored.State == nil {
+		return o, diags
 	}
-	d, diags := r.prepare(ctx, Applied(req.Config, req.Plan), next)
-	resp.Diagnostics.Append(diags...)
-	takeover, diags := recallTakeover(ctx, req.Private)
-	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
-		return
+	o.state = r.kind.NewModel()
+	if diags.Append(stored.State.Get(ctx, o.state)...); diags.HasError() {
+		return o, diags
 	}
-	if takeover.Pending {
-		prior.Shared().Image = next.Shared().Image // the plan has checked that the configured image is the imported one, perhaps under another name
-		if err := r.Connection.Engine.Adopt(bounded, r.kind.Kept(ctx, prior).Want.DesiredState); err != nil {
-			resp.Diagnostics.Append(outcome.Failure(ctx, r.Connection, r.Noun, err))
-			return
-		}
-		resp.Diagnostics.Append(Takeover{}.Remember(ctx, resp.Private)...)
+	o.takeover, more = recallTakeover(ctx, o.private)
+	diags.Append(more...)
+	if o.takeover.Pending && o.next != nil {
+		o.state.Shared().Image = o.next.Shared().Image // the plan has checked that the configured image is the imported one, perhaps under another name
 	}
-	before := r.kind.Kept(ctx, prior)
-	seen, diags := r.recall(ctx, req.Private, prior, before)
+	o.before = r.kind.Kept(ctx, o.state)
+	o.seen, more = r.recall(ctx, o.private, o.state, o.before)
+	return o, append(diags, more...)
+}
+
+// Header implements Workload.
+func (o *opened) Header() Header {
+	c := cmp.Or(o.next, o.state).Shared()
+	return Header{ID: cmp.Or(o.state, o.next).Shared().ID, Name: c.Name, Limits: c.limits()}
+}
+
+// adopt gives an imported instance the provider's tags, without which the engine doesn't know it.
+func (o *opened) adopt(ctx context.Context) diag.Diagnostics {
+	if !o.takeover.Pending {
+		return nil
+	}
+	if err := o.Connection.Engine.Adopt(ctx, o.before.Want.DesiredState); err != nil {
+		return diag.Diagnostics{outcome.Failure(context.WithoutCancel(ctx), o.Connection, o.Noun, err)}
+	}
+	return Takeover{}.Remember(ctx, o.private)
+}
+
+// Change implements Workload.
+func (o *opened) Change(ctx context.Context, written tfsdk.Config) (Change, diag.Diagnostics) {
+	d, diags := o.prepare(ctx, written, o.next)
 	if diags.HasError() {
-		resp.Diagnostics.Append(diags...)
-		return
+		return Change{}, diags
 	}
-	d.follow(prior, before, seen)
-	record, diags := recallTag(ctx, req.Private, d, before)
-	resp.Diagnostics.Append(diags...)
-	record.Retry(d.retry)
-	d.expectDigest(record, next.Shared().ImageDigest.ValueString())
-	rejected := record.Rejected
-	result, diags, err := r.apply(ctx, bounded, d, &record, next.Shared().Protection, prior.Shared().Protection)
-	resp.Diagnostics.Append(diags...)
-	now := next
+	o.draft = d
+	d.Want.Prior.New = o.state == nil
+	var prior Protection
+	if o.state != nil {
+		if diags.Append(o.adopt(ctx)...); diags.HasError() {
+			return Change{}, diags
+		}
+		prior = o.state.Shared().Protection
+		d.follow(o.state, o.before, o.seen)
+		var more diag.Diagnostics
+		o.tag, more = recallTag(ctx, o.private, d, o.before)
+		diags.Append(more...)
+		o.tag.Retry(d.retry)
+		d.expectDigest(o.tag, o.next.Shared().ImageDigest.ValueString())
+	}
+	q := o.next.Shared().Request(prior)
+	q.App = &d.Want
+	return Change{Request: q, Secrets: maskOf(d.Want)}, diags
+}
+
+// Record implements Workload.
+func (o *opened) Record(ctx context.Context, report operation.Report) (saved any, diags diag.Diagnostics) {
+	if len(report.Results) == 0 {
+		return nil, nil
+	}
+	result, d, rejected := report.Results[0], o.draft, o.tag.Rejected
+	noteRollback(ctx, &o.tag, d, result, report.Err)
+	diags = outcome.Measured(o.Noun, result)
 	switch {
-	case err != nil && result.App.Replicas == nil:
-		resp.Diagnostics.Append(resp.State.Set(ctx, prior)...) // the apply failed without reading the workload
-		return
-	case err != nil:
-		now = prior
-		r.observed(ctx, prior, before, seen, result.App)
-		if record.Rejected != rejected {
-			resp.Diagnostics.Append(rememberTag(ctx, resp.Private, record)...)
-		}
+	case report.Committed:
+		o.next.SetReplicas(replica.Settled(o.next.Replicas(), result.App))
+		o.next.Shared().NoteDrill(report)
+		o.noteReturn(result)
+	case o.state == nil && report.Remains():
+		o.observed(ctx, o.next, d, result.App, result.App)
+	case o.state == nil, result.App.Replicas == nil: // the apply may have failed without reading the workload
+		return nil, diags
 	default:
-		next.SetReplicas(replica.Settled(next.Replicas(), result.App))
-		r.settle(next, result, false)
-		if left := prior.Shared().ImageDigest.ValueString(); result.Plan.RestorePoint != "" && left != "" {
-			record.Reject(left, d.retry) // or the next plan would follow the tag again
+		o.observed(ctx, o.state, o.before, o.seen, result.App)
+		if o.tag.Rejected != rejected {
+			diags.Append(rememberTag(ctx, o.private, o.tag)...)
 		}
-		resp.Diagnostics.Append(r.settleTag(ctx, resp.Private, next.Shared(), d, record, result.App)...)
+		return o.state, append(diags, outcome.Remember(ctx, o.private, result.App)...)
 	}
-	resp.Diagnostics.Append(resp.State.Set(ctx, now)...)
-	resp.Diagnostics.Append(identity.Set(ctx, resp.Identity, r.Connection.Project, now.Shared().Name)...)
-	resp.Diagnostics.Append(outcome.Remember(ctx, resp.Private, result.App)...)
+	o.settle(o.next, result, o.state == nil)
+	diags.Append(o.settleTag(ctx, o.private, o.next.Shared(), d, o.tag, result.App)...)
+	return o.next, append(diags, outcome.Remember(ctx, o.private, result.App)...)
+}
+
+// noteReturn rejects the build that a return to a restore point has left. Otherwise the next plan would follow the tag again.
+func (o *opened) noteReturn(result rollout.Result) {
+	if o.state == nil || result.Plan.RestorePoint == "" {
+		return
+	}
+	if left := o.state.Shared().ImageDigest.ValueString(); left != "" {
+		o.tag.Reject(left, o.draft.retry)
+	}
+}
+
+// Removal implements Workload.
+func (o *opened) Removal(ctx context.Context) (operation.Removal, diag.Diagnostics) {
+	c := o.state.Shared()
+	q := c.Removal(c.Name.ValueString(), c.Rollout)
+	o.seen.Name = q.Owner
+	q.Apps = []inventory.App{o.seen}
+	return q, o.adopt(ctx)
 }
 
 // prepare returns the desired state to apply.
@@ -142,25 +173,6 @@ func (r *Resource) prepare(ctx context.Context, written tfsdk.Config, next Model
 	return d, nil
 }
 
-// apply runs the rollout. The `bounded` context has the user's timeout and may expire, so failures are diagnosed with ctx.
-func (r *Resource) apply(ctx, bounded context.Context, d *Draft, tag *follow.Record, next, prior Protection) (rollout.Result, diag.Diagnostics, error) {
-	secrets := maskOf(d.Want)
-	job := next.Job(prior, sandbox.Sandbox{Engine: r.Connection.Engine, Wants: []plan.Request{d.Want}})
-	warnings, err := Prepare(secrets.In(bounded), job, prior)
-	if err != nil {
-		return rollout.Result{}, secrets.Diagnostics(r.Report(ctx, d.Want.App.Name, warnings, err)), err
-	}
-	job.Pin(&d.Want)
-	result, err := job.Rehearsing().Apply(secrets.In(bounded), d.Want)
-	result.Warnings = append(warnings, result.Warnings...)
-	if err == nil {
-		result.Warnings = append(result.Warnings, job.Finish(ctx)...)
-	}
-	noteRollback(ctx, tag, d, result, err)
-	diags := append(outcome.Measured(r.Noun, result), r.Report(ctx, d.Want.App.Name, result.Warnings, err)...)
-	return result, secrets.Diagnostics(diags), err
-}
-
 // observed updates the computed attributes, given the previous and current observations of the workload.
 func (r *Resource) observed(ctx context.Context, m Model, d *Draft, before, now inventory.App) {
 	rendered := d.Render()
@@ -177,7 +189,7 @@ func (r *Resource) settle(m Model, result rollout.Result, created bool) {
 	}
 	if c.ImageFingerprint.IsUnknown() {
 		fingerprint := result.Fingerprint
-		if i := replica.First(result.App); fingerprint == "" && i != nil {
+		if i := result.App.First(); fingerprint == "" && i != nil {
 			fingerprint = i.Tags.Image
 		}
 		c.ImageFingerprint = outcome.Text(fingerprint)

@@ -12,13 +12,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/operation"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/recovery"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
-	"github.com/homelabops/terraform-provider-homelabops/internal/sandbox"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/temporary"
 )
 
 // Protection has the attributes about backups and sandboxes, for all three resources.
@@ -39,8 +39,9 @@ func (p Protection) Extend(l TimeLimits, restorePoint types.String) TimeLimits {
 	return l
 }
 
-// Plan plans the computed attributes. A drill waits if the apply outdates the latest backup.
-func (p *Protection) Plan(prior Protection, outdates bool) {
+// Plan plans the computed attributes. postpone is set if the apply outdates the latest backup, or repairs something: a drill that
+// fails would keep Terraform from the resources that depend on this one.
+func (p *Protection) Plan(prior Protection, postpone bool) {
 	p.Sandbox = types.StringNull()
 	var r argument.Reader
 	switch policy := r.Backup(context.Background(), p.Backup); {
@@ -50,18 +51,30 @@ func (p *Protection) Plan(prior Protection, outdates bool) {
 		p.Drill = types.StringNull()
 	case prior.Drill.IsNull() || policy.To != prior.policy().To:
 		p.Drill = types.StringValue(recovery.Waiting)
-	case prior.Drill.ValueString() == recovery.Due && !outdates:
+	case prior.Drill.ValueString() == recovery.Due && !postpone:
 		p.Drill = types.StringValue(recovery.Passed)
 	default:
 		p.Drill = prior.Drill
 	}
 }
 
-// Job returns the backup's part in the change from prior.
-func (p Protection) Job(prior Protection, of sandbox.Sandbox) *recovery.Job {
-	return &recovery.Job{
-		Sandbox: of, Policy: p.policy(), Before: prior.policy(), FirstDrill: prior.Drill.IsNull() && !p.Drill.IsNull(),
+// Request returns the part of an apply that follows from these attributes and their prior values.
+func (p Protection) Request(prior Protection) operation.Request {
+	return operation.Request{SandboxLeft: !prior.Sandbox.IsNull(), Backup: recovery.Intent{
+		Policy: p.policy(), Before: prior.policy(), FirstDrill: prior.Drill.IsNull() && !p.Drill.IsNull(),
 		Drills: prior.Drill.ValueString() == recovery.Due && p.Drill.ValueString() == recovery.Passed,
+	}}
+}
+
+// Removal is Request for a destroy.
+func (p Protection) Removal(owner string, rolloutArgument types.Object) operation.Removal {
+	return operation.Removal{Owner: owner, HasTemporaries: !p.Sandbox.IsNull() || !p.Backup.IsNull() || rehearses(rolloutArgument)}
+}
+
+// NoteDrill corrects the planned attributes after a drill that has failed.
+func (p *Protection) NoteDrill(report operation.Report) {
+	if errors.Is(report.Err, recovery.ErrDrill) {
+		p.Drill = types.StringValue(recovery.Failed)
 	}
 }
 
@@ -75,58 +88,17 @@ func (r *Base) RefreshProtection(ctx context.Context, name string, p *Protection
 			return diag.Diagnostics{r.Connection.Diagnose(ctx, fmt.Sprintf("read the backups of %s %q", r.noun, name), err)}
 		}
 		p.Drill, warnings = outcome.Text(policy.DrillState(agents, project, name, e.Clock.Now())), agents.Warnings(name, e.Clock.Now())
-	}
-	running := project.Where(func(raw incus.Instance) bool { return strings.HasPrefix(raw.Name, sandbox.Name(name)) })
-	p.Sandbox = types.StringNull()
-	if (rehearses(rolloutArgument) || policy.DrillEvery > 0 || len(running) > 0) && sandbox.Exists(ctx, e, name) {
-		p.Sandbox = types.StringValue(sandbox.Name(name))
-		warnings = append(warnings, plan.Warning{Title: "Sandbox is left", Text: fmt.Sprintf("%s belongs to an apply that is running or was killed. "+
-			"The next apply deletes it, and thaws what it has frozen.", sandbox.Name(name))})
-	}
-	return outcome.Warnings(r.Noun, name, warnings)
-}
-
-// CheckProtection returns the problems of a plan with backups, drills and rehearsals.
-func CheckProtection(ctx context.Context, j *recovery.Job, apps ...rollout.Planned) ([]inventory.Problem, error) {
-	all, err := j.Check(ctx)
-	now := rollout.Rehearses(apps...)
-	before := apps[0].Want.Prior.Config
-	if err == nil && (now || (apps[0].Want.Rollout.Rehearse && (before == nil || !before.Rollout.Rehearse))) {
-		var more []inventory.Problem
-		more, err = j.CheckRehearsal(ctx)
-		all = append(all, more...)
-	}
-	if now {
-		all = append(all, inventory.Notice("Update is rehearsed", "the new version first starts in a sandbox, on a copy of the data. "+
-			"If it fails there, the old version is never stopped"))
-	}
-	if apps[0].Want.Rollout.DiscardsFailedData {
-		all = append(all, inventory.Notice("A rollback keeps no copy", "with rollout.keep_failed_data = false, a rollback discards what clients "+
-			"have written to the new version. So does the rollback of an earlier apply that has not ended. Remove the argument to keep that data"))
-	}
-	if errors.Is(err, inventory.ErrRefused) {
-		return append(all, inventory.Problem{Err: err}), nil
-	}
-	return all, err
-}
-
-// Prepare deletes the sandbox of a killed apply, restores a backup and runs a drill, as far as these are needed.
-func Prepare(ctx context.Context, j *recovery.Job, prior Protection) ([]plan.Warning, error) {
-	if !prior.Sandbox.IsNull() {
-		if err := sandbox.Sweep(ctx, j.Engine, rollout.OwnerOf(j.Wants)); err != nil {
-			return nil, err
+		if p.Drill.ValueString() == recovery.Failed {
+			warnings = append(warnings, plan.Warning{Title: "Last drill failed", Text: fmt.Sprintf("its backup did not come back in the drill of %s. "+
+				"Fix the cause, and back up again. The next apply then repeats the drill.", backup.When(agents.FailedDrill(name)))})
 		}
 	}
-	return j.Prepare(ctx)
-}
-
-// Sweep deletes the sandbox and the downloads of a resource that is being destroyed.
-func (r *Base) Sweep(ctx context.Context, name string, p Protection, rolloutArgument types.Object) (err error) {
-	if !p.Sandbox.IsNull() || !p.Drill.IsNull() || rehearses(rolloutArgument) {
-		err = sandbox.Sweep(ctx, r.Connection.Engine, name)
+	running := project.Where(func(raw incus.Instance) bool { return strings.HasPrefix(raw.Name, temporary.SandboxName(name)) })
+	p.Sandbox = types.StringNull()
+	if (rehearses(rolloutArgument) || policy.DrillEvery > 0 || len(running) > 0) && e.Sweeper(nil).HasSandbox(ctx, name) {
+		p.Sandbox = types.StringValue(temporary.SandboxName(name))
+		warnings = append(warnings, plan.Warning{Title: "Sandbox is left", Text: fmt.Sprintf("%s belongs to an apply that is running or was killed. "+
+			"The next apply deletes it.", temporary.SandboxName(name))})
 	}
-	if err == nil && !p.Backup.IsNull() {
-		err = recovery.Sweep(ctx, r.Connection.Engine, name)
-	}
-	return err
+	return outcome.Warnings(r.Noun, name, warnings)
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 	"github.com/hashicorp/terraform-plugin-go/tftypes"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/identity"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"

@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/follow"
+	"github.com/homelabops/terraform-provider-homelabops/internal/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"

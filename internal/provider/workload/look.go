@@ -8,12 +8,12 @@ import (
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/operation"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
-	"github.com/homelabops/terraform-provider-homelabops/internal/sandbox"
 )
 
 // look queries the server for problems that would fail the apply. Missing objects are only warnings, because the same apply may create them.
@@ -63,8 +63,9 @@ func (p *Planning) findProblems(ctx context.Context, name string) ([]inventory.P
 	if err != nil {
 		return nil, err
 	}
-	job := p.backup.Job(p.State.Shared().Protection, sandbox.Sandbox{Engine: p.Connection.Reader, Wants: []plan.Request{want}})
-	more, err := CheckProtection(ctx, job, planned)
+	q := p.backup.Request(p.State.Shared().Protection)
+	q.App = &want
+	more, err := operation.Check(ctx, p.Connection.Reader, q, []rollout.Planned{planned})
 	return append(all, more...), err
 }
 

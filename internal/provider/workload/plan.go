@@ -180,7 +180,8 @@ func (p *Planning) fill(next Model) {
 
 func (p *Planning) planDrill(next *Common) {
 	prior := p.State.Shared()
-	next.Plan(prior.Protection, p.Replaces() && (p.Plan.RestorePoint != "" || p.Plan.Strategy == plan.MajorUpgrade || !next.Image.Equal(prior.Image)))
+	outdates := p.Replaces() && (p.Plan.RestorePoint != "" || p.Plan.Strategy == plan.MajorUpgrade || !next.Image.Equal(prior.Image))
+	next.Plan(prior.Protection, outdates || (p.Plan != nil && p.Plan.Has(plan.Start)))
 	p.backup = next.Protection
 	if p.Plan == nil && !next.Drill.IsNull() {
 		next.Drill = types.StringUnknown()

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
-	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -18,52 +17,33 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
-// Read implements resource.Resource. It removes a workload from state only if all its instances and non-retained volumes are gone.
-func (r *Resource) Read(ctx context.Context, req resource.ReadRequest, resp *resource.ReadResponse) {
-	state := r.kind.NewModel()
-	if resp.Diagnostics.Append(req.State.Get(ctx, state)...); resp.Diagnostics.HasError() {
-		return
-	}
+// Refresh implements Workload. A workload is gone only if all its instances and non-retained volumes are.
+func (o *opened) Refresh(ctx context.Context) (saved any, diags diag.Diagnostics) {
+	state, d := o.state, o.before
 	c := state.Shared()
 	name := c.Name.ValueString()
-	if !r.Refreshes(ctx, c.ID, c.Name, resp) {
-		return
-	}
-	ctx, stop, diags := r.Begin(ctx, "read", c.ID, c.limits())
-	defer stop()
-	resp.Diagnostics.Append(diags...)
-	d := r.kind.Kept(ctx, state)
-	before, diags := r.recall(ctx, req.Private, state, d)
-	resp.Diagnostics.Append(diags...)
-	takeover, diags := recallTakeover(ctx, req.Private)
-	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
-		return
-	}
-	now, err := r.observe(ctx, name, d, takeover, before)
+	now, err := o.observe(ctx, name, d, o.takeover, o.seen)
 	if err != nil {
-		resp.Diagnostics.Append(r.Connection.Diagnose(ctx, fmt.Sprintf("refresh %s %q", r.noun, name), err))
-		return
+		return nil, diag.Diagnostics{o.Connection.Diagnose(ctx, fmt.Sprintf("refresh %s %q", o.noun, name), err)}
 	}
-	if err := now.CheckTags(r.Connection.Project); err != nil {
+	if err := now.CheckTags(o.Connection.Project); err != nil {
 		// An error would also stop `terraform destroy`, which refreshes and plans first.
-		resp.Diagnostics.AddWarning("Invalid tag", fmt.Sprintf("%s %q: %s\n\nUntil then, the %s can be destroyed, but an apply that updates it fails.",
-			r.Noun, name, outcome.Cause(err), r.noun))
+		diags.AddWarning("Invalid tag", fmt.Sprintf("%s %q: %s\n\nUntil then, the %s can be destroyed, but an apply that updates it fails.",
+			o.Noun, name, outcome.Cause(err), o.noun))
 	}
 	if now.Empty() && len(now.Hidden) == 0 {
-		if takeover.Moved {
-			resp.Diagnostics.AddError("No such instance", fmt.Sprintf("Project %q on the server at %s has no instance %q. This resource was moved from an incus_instance, so the instance may be on another server or in another project. Check address and project in the provider configuration. "+
-				"If the instance no longer exists, remove it with `terraform state rm`.", r.Connection.Project, r.Connection.Client.Address(), name))
-			return
+		if o.takeover.Moved {
+			diags.AddError("No such instance", fmt.Sprintf("Project %q on the server at %s has no instance %q. This resource was moved from an "+
+				"incus_instance, so the instance may be on another server or in another project. Check address and project in the provider configuration. "+
+				"If the instance no longer exists, remove it with `terraform state rm`.", o.Connection.Project, o.Connection.Client.Address(), name))
+			return nil, diags
 		}
-		gone, diags := r.gone(ctx, state, d, now)
-		if resp.Diagnostics.Append(diags...); gone || resp.Diagnostics.HasError() {
-			if gone {
-				resp.State.RemoveResource(ctx)
-			}
-			return
+		gone, more := o.gone(ctx, state, d, now)
+		if diags.Append(more...); gone || diags.HasError() {
+			return nil, diags
 		}
 	}
-	if i := replica.First(now); i != nil && c.ImageFingerprint.IsNull() {
+	if i := now.First(); i != nil && c.ImageFingerprint.IsNull() {
 		c.ImageFingerprint = outcome.Text(i.Tags.Image)
 	}
 	if imported := state.Replicas() == nil; imported && c.Version.IsNull() {
@@ -72,16 +52,16 @@ func (r *Resource) Read(ctx context.Context, req resource.ReadRequest, resp *res
 	if class, ok := d.Class(); ok {
 		c.Class = types.StringValue(class.String())
 	}
-	c.ID = types.StringValue(r.Connection.Project + "/" + name)
-	r.observed(ctx, state, d, before, now)
-	resp.Diagnostics.Append(r.refreshTag(ctx, req.Private, resp.Private, c, d, now)...)
-	resp.Diagnostics.Append(r.RefreshProtection(ctx, name, &c.Protection, c.Rollout, now.Project)...)
-	resp.Diagnostics.Append(resp.State.Set(ctx, state)...)
-	resp.Diagnostics.Append(outcome.Remember(ctx, resp.Private, now)...)
-	if takeover.Moved {
-		takeover.Moved = false
-		resp.Diagnostics.Append(takeover.Remember(ctx, resp.Private)...)
+	c.ID = types.StringValue(o.Connection.Project + "/" + name)
+	o.observed(ctx, state, d, o.seen, now)
+	diags.Append(o.refreshTag(ctx, o.private, o.private, c, d, now)...)
+	diags.Append(o.RefreshProtection(ctx, name, &c.Protection, c.Rollout, now.Project)...)
+	diags.Append(outcome.Remember(ctx, o.private, now)...)
+	if o.takeover.Moved {
+		o.takeover.Moved = false
+		diags.Append(o.takeover.Remember(ctx, o.private)...)
 	}
+	return state, diags
 }
 
 // recall returns the result of the last refresh from private state. If it is missing, recall derives it from the attributes.

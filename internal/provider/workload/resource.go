@@ -11,17 +11,19 @@ import (
 
 // Resource implements the behavior that homelabops_app and homelabops_instance share.
 type Resource struct {
-	Base
+	Lifecycle
 	kind Kind
 }
 
 // New returns a Resource for the implementation of Kind to embed. See NewBase for the strings.
 func New(kind Kind, capitalized, noun string) Resource {
-	return Resource{NewBase(capitalized, noun), kind}
+	return Resource{NewLifecycle(kind, capitalized, noun), kind}
 }
 
 // Kind is the behavior that differs between homelabops_app and homelabops_instance.
 type Kind interface {
+	Opener // Resource implements it
+
 	// NewModel returns an empty model.
 	NewModel() Model
 	// Written returns the desired state that a configuration describes, including write-only arguments.

@@ -11,6 +11,8 @@ type Warning struct {
 	Title   string // the same for all warnings of a kind
 	Text    string
 	OfImage bool // see inventory.Problem
+
+	UnlessRolledBack bool // it is about a change that a rollback undoes
 }
 
 func (w Warning) String() string { return w.Title + ": " + w.Text }

@@ -225,9 +225,9 @@ func (c Change) moveNotices(ctx context.Context, t plan.Task) []inventory.Proble
 }
 
 // removalNotices returns a notice for each removed replica whose volumes are kept. Clusters such as etcd get no notices: a removed member's
-// volumes are deleted, because the other members have the data.
+// volumes are deleted, because the other members have the data. A stack names the volumes that it leaves itself.
 func (c Change) removalNotices() []inventory.Problem {
-	if c.Plan.Class.Rolls() {
+	if c.Plan.Class.Rolls() || c.Want.App.IsService() {
 		return nil
 	}
 	var all []inventory.Problem

@@ -17,6 +17,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/temporary"
 )
 
 // Place says where a toolbox runs.
@@ -49,21 +50,9 @@ type Toolbox struct {
 // ErrNoLauncher means that a toolbox has no program.
 var ErrNoLauncher = errors.New("this build of the provider has no launcher")
 
-func nameOf(owner string) string { return "homelab-ops-toolbox-" + owner }
-
-// Remove deletes the toolbox that a killed apply may have left.
-func Remove(ctx context.Context, instances *instance.Client, owner string) error {
-	return retry.WhileTemporary(ctx, instances.Clock, func() error {
-		if _, _, err := instances.Incus.GetInstance(ctx, nameOf(owner)); errors.Is(err, incus.ErrNotFound) {
-			return nil
-		}
-		return instances.Discard(ctx, nameOf(owner))
-	})
-}
-
 // Use starts a toolbox, calls use, and deletes the toolbox.
 func Use(ctx context.Context, instances *instance.Client, at Place, use func(*Toolbox) error) error {
-	t := &Toolbox{instances: instances, name: nameOf(at.Owner), maps: map[string]bool{}}
+	t := &Toolbox{instances: instances, name: temporary.ToolboxName(at.Owner), maps: map[string]bool{}}
 	post := incus.InstancesPost{Name: t.name, Type: "container", Source: incus.InstanceSource{Type: "none"}}
 	post.Description, post.Profiles = "temporary container of "+at.Owner, []string{}
 	post.Config, post.Devices = map[string]string{inventory.BootKey: inventory.NoBoot}, map[string]map[string]string{"root": at.Root()}
@@ -83,7 +72,11 @@ func Use(ctx context.Context, instances *instance.Client, at Place, use func(*To
 	}
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), retry.DeleteLimit)
 	defer stop()
-	return errors.Join(err, instances.Await(ctx, t.name, creation), Remove(ctx, instances, at.Owner))
+	return errors.Join(err, instances.Await(ctx, t.name, creation), t.remove(ctx))
+}
+
+func (t *Toolbox) remove(ctx context.Context) error {
+	return retry.WhileTemporary(ctx, t.instances.Clock, func() error { return t.instances.Discard(ctx, t.name) })
 }
 
 func (t *Toolbox) start(ctx context.Context) error {

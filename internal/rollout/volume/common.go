@@ -18,7 +18,7 @@ func (s *Store) OfOwner(ctx context.Context, owner string) (map[string]Stored, e
 	all := map[string]Stored{}
 	for _, v := range volumes {
 		switch other, twice := all[v.Name]; {
-		case v.Name != owner+"-"+v.Config[app.KeyVolume], v.Config[unusedKey] != "":
+		case v.Name != owner+"-"+v.Config[app.KeyVolume]:
 		case twice && len(other.UsedBy) == len(v.UsedBy):
 			return nil, fmt.Errorf("the pools %q and %q both have the volume %s. Rename or delete the outdated one", other.Pool, v.Pool, v.Name)
 		case !twice || len(other.UsedBy) < len(v.UsedBy):

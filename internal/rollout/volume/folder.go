@@ -55,7 +55,7 @@ func Conflict(v renderer.Volume, found incus.FoundFile, local renderer.File) (pl
 	}
 	switch fate := FateOf(found, local, copied); {
 	case fate == incus.SetAside:
-		return plan.Warning{Title: FileReplaced, Text: fmt.Sprintf("both you and a service have changed %s. Your version replaces it. "+
+		return plan.Warning{Title: FileReplaced, UnlessRolledBack: true, Text: fmt.Sprintf("both you and a service have changed %s. Your version replaces it. "+
 			"The service's version becomes %s, with a number if that name is taken. Copy what you need from it into your file.", at, aside)}, true
 	case fate == incus.Keep && copied == "":
 		return plan.Warning{Title: FileKept, Text: fmt.Sprintf("a service has written %s, so it stays, and your file has no effect. "+
@@ -91,7 +91,7 @@ func (s *Set) CopyFolders(ctx context.Context) error {
 			entry := s.entry(f.Path, cmp.Or(modes[f.Path], renderer.Mode{FileMode: fs.FileMode(f.Permissions())}))
 			entry.Content, entry.IfFound = f.Content, func(found incus.FoundFile) incus.Fate {
 				if w, conflict := Conflict(v.Want, found, f); conflict {
-					s.store.Warn(w.Title, "%s", w.Text)
+					s.store.Note(w)
 				}
 				return FateOf(found, f, v.Want.Common.Copied[f.Path])
 			}

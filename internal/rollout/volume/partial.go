@@ -18,7 +18,7 @@ import (
 
 const (
 	partialPrefix = "homelab-ops-partial-"
-	// unusedKey marks an imported volume until its first instance is created. After a kill, its source may change, so the next apply fills it again.
+	// unusedKey is on an import of b3915cf7 until its first instance is created. That release would delete such a volume.
 	unusedKey = app.TagPrefix + "unused"
 )
 
@@ -36,7 +36,7 @@ type Partial struct {
 
 // PartialOf returns the Partial for an import into a common volume.
 func (s *Store) PartialOf(v renderer.Volume, at inventory.Place) Partial {
-	config := inventory.Patched(commonTags(v), map[string]string{app.KeyRun: s.Run, unusedKey: "true"})
+	config := inventory.Patched(commonTags(v), map[string]string{app.KeyRun: s.Run})
 	return Partial{Place: at, Owner: v.Common.Owner, Final: v.Common.Name(), Config: config}
 }
 
@@ -91,12 +91,13 @@ func (s *Store) complete(ctx context.Context, p Partial) error {
 	return s.at(p.Place).RenameStoragePoolVolume(ctx, p.Pool, p.Name(), p.Final)
 }
 
-// DeletePartials deletes the volumes of FillAll that their owner has not come to use.
+// DeletePartials deletes the volumes that FillAll has not completed for an owner.
 func (s *Store) DeletePartials(ctx context.Context, owner string) error {
-	return s.DiscardWhere(ctx, func(v Stored) bool {
-		return strings.HasPrefix(v.Name, partialsOf(owner)) || (v.Config[app.KeyStack] == owner && v.Config[unusedKey] != "" && len(v.UsedBy) == 0)
-	})
+	return s.DiscardWhere(ctx, func(v Stored) bool { return IsPartialOf(owner, v.Name) })
 }
+
+// IsPartialOf reports whether a volume is that of a Partial of an owner.
+func IsPartialOf(owner, name string) bool { return strings.HasPrefix(name, partialsOf(owner)) }
 
 // Copied removes the phase app.Copying, with which the deletion of a volume waits for all copies of the server.
 func (s *Store) Copied(ctx context.Context, p Partial) error {

@@ -75,22 +75,22 @@ type move struct {
 }
 
 // findMoves returns the moves that could leave data behind.
-func (l *live) findMoves() (all []move) {
-	for _, want := range l.stack.Services {
-		now, service := l.now[want.App.Name], want.App.Config[app.KeyService]
-		if now == nil || now.record == nil || l.restores() || len(l.unread) > 0 || want.Replicas.Count == 0 {
+func (w *Work) findMoves() (all []move) {
+	for _, want := range w.Deployment.Services {
+		now, service := w.now[want.App.Name], want.App.Config[app.KeyService]
+		if now == nil || now.record == nil || w.restores() || len(w.Unread) > 0 || want.Replicas.Count == 0 {
 			continue
 		}
-		before, checked := now.record.Config.load().App, slices.Clone(l.overrides[service].empty)
+		before, checked := now.record.Config.load().App, slices.Clone(w.Overrides[service].StartEmpty)
 		for _, top := range slices.Concat(mountsOf(before), mountsOf(want.App)) {
 			at := top.volume.Path
 			from, had := placeOf(before, at)
 			to, has := placeOf(want.App, at)
 			stays := from.holder() == to.holder() && from.folder == to.folder
 			leavesFolder := from.onServer() && !to.onServer()
-			startsAnew := l.majors[service] && !leavesFolder // a new major version of a database may need an empty place
+			startsAnew := w.majors[service] && !leavesFolder // a new major version of a database may need an empty place
 			if had && has && !stays && !startsAnew && !slices.Contains(checked, at) {
-				all = append(all, move{service, at, from, to, before, now.seen})
+				all = append(all, move{service, at, from, to, before, now.Seen})
 			}
 			checked = append(checked, at)
 		}

@@ -43,7 +43,7 @@ type record struct {
 	Aliases   []string `json:"aliases"`
 	// Access is empty as long as the stack ignores its networks.
 	Access network.Access `json:"access,omitzero"`
-	// Services has the names of all services of the stack, so that one without instances is missed.
+	// Services has the names of all Services of the stack, so that one without instances is missed.
 	Services []string `json:"services,omitempty"`
 	// Copied has the digest of each file that was copied from a folder, by volume and path.
 	Copied map[string]map[string]string `json:"copied,omitempty"`
@@ -66,18 +66,18 @@ func shortDigests(keys map[string]string) map[string]string {
 	return all
 }
 
-func newRecord(d *draft, s compose.Service, order int, facts compose.Image, want plan.DesiredState) *record {
+func newRecord(d *Draft, s compose.Service, order int, facts compose.Image, want plan.DesiredState) *record {
 	r := &record{
-		Format: app.Format, Digest: d.project.Digest, Copied: map[string]map[string]string{}, Config: storeConfig(want),
+		Format: app.Format, Digest: d.Project.Digest, Copied: map[string]map[string]string{}, Config: storeConfig(want),
 		Aliases: slices.Concat(s.Aliases, s.Containers),
 		Summary: summary{Name: s.Name, Order: order, Image: want.App.Image, Version: want.App.Version, Facts: facts, Keys: shortDigests(s.Keys)},
 	}
 	r.Summary.Secrets = want.App.SecretsVersion
 	r.Summary.Named = map[string]string{}
 	r.Summary.Options = !d.withoutOptions
-	r.Env, r.Private = d.project.Env.Sets, map[string][]string{}
+	r.Env, r.Private = d.Project.Env.Sets, map[string][]string{}
 	r.Summary.Bridge, r.Access = d.bridges[want.App.Name], d.access(s.Segment)
-	for _, other := range d.project.Services {
+	for _, other := range d.Project.Services {
 		r.Services = append(r.Services, other.Name)
 	}
 	for _, v := range want.App.Volumes {

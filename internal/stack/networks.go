@@ -6,24 +6,10 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/hashicorp/terraform-plugin-framework/path"
-
 	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
 )
-
-func (d *draft) readNetwork() {
-	d.input.Overlay = !d.Uplink.IsNull()
-	if text := d.Text("subnet", d.Subnet); text != "" {
-		var err error
-		d.input.Subnet, err = compose.ParseSubnet(text)
-		if err != nil {
-			d.Refuse(path.Root("subnet"), "Invalid subnet", "%s.", err)
-		}
-	}
-}
 
 // bridges has the bridge of each service, by the name of its App.
 type bridges map[string]network.Bridge
@@ -36,7 +22,13 @@ func (all bridges) main(n network.Network) string {
 	return n.Name()
 }
 
-func (all services) bridges() bridges {
+// MainNetwork returns the name of the present main bridge, or of the overlay.
+func (all Services) MainNetwork(n network.Network) string { return all.bridges().main(n) }
+
+// MainNetwork returns the name of the main bridge after the change, or of the overlay.
+func (c *Change) MainNetwork() string { return c.bridges.main(c.Network) }
+
+func (all Services) bridges() bridges {
 	found := bridges{}
 	for name, s := range all {
 		if s.Image != "" { // an interrupted creation leaves instances without a record
@@ -47,12 +39,12 @@ func (all services) bridges() bridges {
 }
 
 // assignBridges sets c.bridges.
-func (c *change) assignBridges() {
-	if c.input.Overlay {
+func (c *Change) assignBridges() {
+	if c.Input.Overlay {
 		return
 	}
 	var groups []network.Group
-	for _, s := range c.project.Services {
+	for _, s := range c.Project.Services {
 		for len(groups) <= s.Segment.Index {
 			groups = append(groups, network.Group{})
 		}
@@ -63,22 +55,22 @@ func (c *change) assignBridges() {
 	c.bridges = network.Assign(groups, former)
 	for name, b := range c.bridges {
 		if old, exists := former[name]; exists && old != b {
-			c.warn("Services move to new bridges", "all services get new instances and addresses, because the networks or subnets of some change. "+
+			c.Warn("Services move to new bridges", "all Services get new instances and addresses, because the networks or subnets of some change. "+
 				"Services that share no network don't reach each other. A firewall on the server must allow the bridges %s*.", network.Prefix)
 		}
 	}
 }
 
 // attach puts the App of a service on its bridge.
-func (d *draft) attach(s compose.Service, a *renderer.App) {
-	a.Network = d.network.On(d.bridges[a.Name]).Name()
+func (d *Draft) attach(s compose.Service, a *renderer.App) {
+	a.Network = d.Network.On(d.bridges[a.Name]).Name()
 	if s.Segment.Address.IsValid() {
 		a.Devices["eth0"] = map[string]string{"type": "nic", "name": "eth0", "network": a.Network, "ipv4.address": s.Segment.Address.String()}
 	}
 }
 
-func (d *draft) access(at compose.Segment) network.Access {
-	exact := at.Address.IsValid() || (at.Index == 0 && d.input.Subnet.IsValid())
+func (d *Draft) access(at compose.Segment) network.Access {
+	exact := at.Address.IsValid() || (at.Index == 0 && d.Input.Subnet.IsValid())
 	return network.Access{Networks: at.Networks, Internal: at.Internal, Address: at.Address, Exact: exact}
 }
 
@@ -95,9 +87,10 @@ func (r *record) member(first string) network.Member {
 	return m
 }
 
-func (all services) layout() (l network.Layout) {
-	for _, s := range all.sorted() {
-		if i := replica.First(s.seen); i != nil && s.record != nil {
+// Layout returns the network that the present instances need.
+func (all Services) Layout() (l network.Layout) {
+	for _, s := range all.Sorted() {
+		if i := s.Seen.First(); i != nil && s.record != nil {
 			l = append(l, s.record.member(i.Name))
 		}
 	}
@@ -105,14 +98,14 @@ func (all services) layout() (l network.Layout) {
 }
 
 // lacksBridge reports whether the apply may have to create the bridge of an App.
-func (l *live) lacksBridge(a renderer.App) bool {
-	return !slices.ContainsFunc(l.stack.Former, func(m network.Member) bool { return l.network.On(m.Bridge).Name() == a.Network })
+func (w *Work) lacksBridge(a renderer.App) bool {
+	return !slices.ContainsFunc(w.Deployment.Former, func(m network.Member) bool { return w.Network.On(m.Bridge).Name() == a.Network })
 }
 
-func (l *live) checkBridges(ctx context.Context) error {
-	conflicts, err := l.network.Check(ctx, l.engine.Incus, l.stack.Layout)
+func (w *Work) checkBridges(ctx context.Context) error {
+	conflicts, err := w.Network.Check(ctx, w.engine.Incus, w.Deployment.Layout)
 	for _, text := range conflicts {
-		l.warn("Subnet is in use", "%s", text)
+		w.Warn("Subnet is in use", "%s", text)
 	}
 	return err
 }

@@ -12,15 +12,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/deploy"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
 // This file has the moves from and to folders of the server.
 
 // writtenFolders returns the folders of the server to which the present services can write.
-func (l *live) writtenFolders() (all []string) {
-	for _, s := range l.now.sorted() {
+func (w *Work) writtenFolders() (all []string) {
+	for _, s := range w.now.Sorted() {
 		if s.record == nil {
 			continue
 		}
@@ -34,47 +33,47 @@ func (l *live) writtenFolders() (all []string) {
 }
 
 // writesTo reports whether the present services may write to the source of an import. A link may give their folder another name.
-func (l *live) writesTo(source, volume string) bool {
-	if deploy.IsArchive(source) || !l.stops() {
+func (w *Work) writesTo(source, volume string) bool {
+	if deploy.IsArchive(source) || !w.Stops() {
 		return false
 	}
-	return slices.ContainsFunc(l.writtenFolders(), func(folder string) bool { return overlap(folder, path.Clean(source)) }) ||
-		slices.ContainsFunc(l.moves, func(m move) bool { return m.from.onServer() && m.to.holder() == volume })
+	return slices.ContainsFunc(w.writtenFolders(), func(folder string) bool { return overlap(folder, path.Clean(source)) }) ||
+		slices.ContainsFunc(w.moves, func(m move) bool { return m.from.onServer() && m.to.holder() == volume })
 }
 
 // isMounted reports whether a present service mounts a volume.
-func (l *live) isMounted(name string) bool {
-	return slices.ContainsFunc(l.now.sorted(), func(s *service) bool { return slices.Contains(s.Volumes, name) })
+func (w *Work) isMounted(name string) bool {
+	return slices.ContainsFunc(w.now.Sorted(), func(s *Service) bool { return slices.Contains(s.Volumes, name) })
 }
 
 // isUnfinished reports whether a volume has only what the import of a failed update has left.
-func (l *live) isUnfinished(name string) bool {
-	return l.volumes[name].Config[app.KeyImporting] != "" && !l.isMounted(name)
+func (w *Work) isUnfinished(name string) bool {
+	return w.volumes[name].Config[app.KeyImporting] != "" && !w.isMounted(name)
 }
 
 // importStopped plans an import for the downtime of the stack.
-func (l *live) importStopped(i deploy.Import, written string) {
+func (w *Work) importStopped(i deploy.Import, written string) {
 	i.Stopped = true
-	l.stack.Imports = append(l.stack.Imports, i)
-	l.tagVolume(i.Volume.Common.Name(), app.KeyImporting, "")
-	text := fmt.Sprintf("%s is volume %s, and gets a copy of %s while all services are stopped, which adds to the downtime. "+
+	w.Deployment.Imports = append(w.Deployment.Imports, i)
+	w.tagVolume(i.Volume.Common.Name(), app.KeyImporting, "")
+	text := fmt.Sprintf("%s is volume %s, and gets a copy of %s while all Services are stopped, which adds to the downtime. "+
 		"The source stays as it is, and a failed update returns to it.", written, i.Volume.Common.Name(), i.From)
-	if l.policy.Rehearse {
+	if w.Policy.Rehearse {
 		text += " This update is not rehearsed, because the volume has no data before the stop."
 	}
-	l.warn("Folder is copied into a volume", "%s", text)
-	for n := range l.stack.Services {
-		l.stack.Services[n].Rollout.Rehearse = false
+	w.Warn("Folder is copied into a volume", "%s", text)
+	for n := range w.Deployment.Services {
+		w.Deployment.Services[n].Rollout.Rehearse = false
 	}
 }
 
 // findOutside is findData for a place that only the old instance shows. If that can't tell, it returns the path itself.
-func (l *live) findOutside(ctx context.Context, m move) string {
-	old := replica.First(m.old)
+func (w *Work) findOutside(ctx context.Context, m move) string {
+	old := m.old.First()
 	if old == nil || !old.Running || old.Frozen {
 		return m.at
 	}
-	found, err := l.connection.Client.FindAnyFile(ctx, incus.FileTree{Instance: old.Name}, m.at, func(name string) bool {
+	found, err := w.files.FindAnyFile(ctx, incus.FileTree{Instance: old.Name}, m.at, func(name string) bool {
 		at, _ := placeOf(m.before, name)
 		return at.volume.Path == m.from.volume.Path
 	})
@@ -85,78 +84,78 @@ func (l *live) findOutside(ctx context.Context, m move) string {
 }
 
 // checkFromOutside returns an error if a volume of the stack takes the place of a folder or an external volume, and doesn't get its data.
-func (l *live) checkFromOutside(ctx context.Context, m move) error {
-	name, source := m.to.holder(), l.storageOf(m.to.volume).from
-	if l.isImported(m.to.volume) {
+func (w *Work) checkFromOutside(ctx context.Context, m move) error {
+	name, source := m.to.holder(), w.storageOf(m.to.volume).From
+	if w.isImported(m.to.volume) {
 		misplaced := m.from.onServer() && overlap(path.Clean(source), m.from.folder) && path.Join(source, m.to.folder) != m.from.folder
 		if !misplaced {
 			return nil
 		}
-		return m.refusal(fmt.Sprintf("would get %s, but has %s now", path.Join(source, m.to.folder), m.from.folder), l.importSteps(m))
+		return m.refusal(fmt.Sprintf("would get %s, but has %s now", path.Join(source, m.to.folder), m.from.folder), w.importSteps(m))
 	}
-	data := l.findOutside(ctx, m)
+	data := w.findOutside(ctx, m)
 	if data == "" {
 		return nil
 	}
-	if have, exists := l.volumes[name]; exists && !l.isMounted(name) && !l.isUnfinished(name) {
+	if have, exists := w.volumes[name]; exists && !w.isMounted(name) && !w.isUnfinished(name) {
 		return m.refusal(fmt.Sprintf("would get the earlier data of volume %s, but has the data of %s now", name, m.from),
 			fmt.Sprintf("run `incus storage volume rename %s %s old-%[2]s`, and fill the new volume with import_from", have.Pool, name))
 	}
-	found, err := l.findData(ctx, m.to)
-	if filled := found != "" && !l.isUnfinished(name); err != nil || filled {
+	found, err := w.findData(ctx, m.to)
+	if filled := found != "" && !w.isUnfinished(name); err != nil || filled {
 		return err
 	}
-	if old := replica.First(m.old); old != nil && l.brings(ctx, incus.FileTree{Instance: old.Name}, m.at, m.to, data) {
+	if old := m.old.First(); old != nil && w.brings(ctx, incus.FileTree{Instance: old.Name}, m.at, m.to, data) {
 		return nil
 	}
-	return m.refusal("would be empty, but has the data of "+m.from.String()+" now", l.importSteps(m))
+	return m.refusal("would be empty, but has the data of "+m.from.String()+" now", w.importSteps(m))
 }
 
 // importSteps says how a volume gets the data of a move.
-func (l *live) importSteps(m move) string {
-	key := l.keys.written[m.to.holder()]
+func (w *Work) importSteps(m move) string {
+	key := w.keys.written[m.to.holder()]
 	source, fits := strings.CutSuffix(m.from.folder, strings.TrimSuffix(m.to.folder, "/"))
-	_, exists := l.volumes[m.to.holder()]
+	_, exists := w.volumes[m.to.holder()]
 	switch {
 	case m.to.volume.IsFile():
 		return "copy the file from the running service to its new place beside the Compose file, with `incus file pull`"
 	case !m.from.onServer():
 		return "stop the service, pack that volume into a tar file, and set import_from in `volumes` to that file"
-	case !fits, source == "", exists && !l.isUnfinished(m.to.holder()):
+	case !fits, source == "", exists && !w.isUnfinished(m.to.holder()):
 		return fmt.Sprintf("mount a new volume at %s, and set its import_from in `volumes` to %q", m.at, m.from.folder)
 	}
 	return fmt.Sprintf("set volumes = { %q = { import_from = %q } }. The apply then stops the stack, and copies the folder",
-		cmp.Or(l.project.Folders[key], key), source)
+		cmp.Or(w.Project.Folders[key], key), source)
 }
 
 // checkToFolder makes the apply check that a folder which takes the place of data has files. A plan can't look at the server's folders.
-func (l *live) checkToFolder(ctx context.Context, m move) error {
+func (w *Work) checkToFolder(ctx context.Context, m move) error {
 	if m.from.inStack() {
-		if data, err := l.findData(ctx, m.from); err != nil || data == "" {
+		if data, err := w.findData(ctx, m.from); err != nil || data == "" {
 			return err
 		}
-	} else if l.findOutside(ctx, m) == "" {
+	} else if w.findOutside(ctx, m) == "" {
 		return nil
 	}
-	l.warn("Data is not copied to the folder", "in service %s, %s becomes %s, and has the data of %s now. Copy that data there before the apply, "+
+	w.Warn("Data is not copied to the folder", "in service %s, %s becomes %s, and has the data of %s now. Copy that data there before the apply, "+
 		"while the service is stopped. The apply refuses an empty folder.", m.service, m.at, m.to, m.from)
 	refusal := m.refusal(fmt.Sprintf("has the data of %s now, but %s has no files", m.from, m.to), "stop the service, copy the data there, and apply again")
-	l.stack.Folders = append(l.stack.Folders, deploy.Folder{Path: m.to.folder, Refusal: fmt.Errorf("service %q: %w", m.service, refusal)})
+	w.Deployment.Folders = append(w.Deployment.Folders, deploy.Folder{Path: m.to.folder, Refusal: fmt.Errorf("service %q: %w", m.service, refusal)})
 	return nil
 }
 
 // warnOfLeftFolders names the folders whose data no service gets any more.
-func (l *live) warnOfLeftFolders() {
+func (w *Work) warnOfLeftFolders() {
 	left := map[string]bool{}
-	for _, folder := range l.writtenFolders() {
+	for _, folder := range w.writtenFolders() {
 		left[folder] = true
 	}
 	var used []string
-	for _, i := range l.stack.Imports {
+	for _, i := range w.Deployment.Imports {
 		used = append(used, path.Clean(i.From))
 	}
-	for _, s := range l.steps {
-		for _, top := range mountsOf(s.want.App) {
+	for _, s := range w.Services {
+		for _, top := range mountsOf(s.Want.App) {
 			if top.onServer() {
 				used = append(used, top.folder)
 			}
@@ -164,7 +163,7 @@ func (l *live) warnOfLeftFolders() {
 	}
 	for _, folder := range slices.Sorted(maps.Keys(left)) {
 		if !slices.ContainsFunc(used, func(other string) bool { return within(folder, other) }) {
-			l.warn("Folder is no longer mounted", "no service mounts %s any more. Its files stay on the server, and the stack doesn't get them.", folder)
+			w.Warn("Folder is no longer mounted", "no service mounts %s any more. Its files stay on the server, and the stack doesn't get them.", folder)
 		}
 	}
 }

@@ -11,15 +11,15 @@ import (
 )
 
 // checkNode returns an error unless the argument node says where the stack and its data are. Call it on a cluster.
-func (l *live) checkNode(ctx context.Context) error {
-	nodes, err := fleet.Read(ctx, l.engine.Incus)
+func (w *Work) checkNode(ctx context.Context) error {
+	nodes, err := fleet.Read(ctx, w.engine.Incus)
 	if err != nil {
 		return err
 	}
-	node, elsewhere := l.Node.ValueString(), ""
+	node, elsewhere := w.Node, ""
 	var used []string
-	for _, s := range l.now.sorted() {
-		for _, i := range s.seen.Instances() {
+	for _, s := range w.now.Sorted() {
+		for _, i := range s.Seen.Instances() {
 			used = append(used, i.Node)
 		}
 	}
@@ -27,8 +27,8 @@ func (l *live) checkNode(ctx context.Context) error {
 	if len(used) > 0 && !slices.Contains(used, node) {
 		elsewhere = used[0]
 	}
-	for _, name := range slices.Sorted(maps.Keys(l.volumes)) {
-		if at := l.volumes[name].Node; at != "" && at != node {
+	for _, name := range slices.Sorted(maps.Keys(w.volumes)) {
+		if at := w.volumes[name].Node; at != "" && at != node {
 			what, elsewhere = "volume "+name, at
 		}
 	}

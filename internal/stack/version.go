@@ -10,7 +10,7 @@ import (
 )
 
 // checkVersion returns an error if a database gets data of another major version. A service without a history has only its volumes to tell.
-func (l *live) checkVersion(s *step, a renderer.App, facts compose.Image) error {
+func (w *Work) checkVersion(s *ServiceChange, a renderer.App, facts compose.Image) error {
 	var before []compose.Image
 	if s.before != nil {
 		before = append(before, s.before.Facts)
@@ -19,14 +19,14 @@ func (l *live) checkVersion(s *step, a renderer.App, facts compose.Image) error 
 		if v.Common == nil || v.ReadOnly || facts.Software == "" {
 			continue
 		}
-		if software, release, tagged := strings.Cut(l.volumes[v.Common.Name()].Config[app.KeyData], " "); tagged && s.before == nil {
+		if software, release, tagged := strings.Cut(w.volumes[v.Common.Name()].Config[app.KeyData], " "); tagged && s.before == nil {
 			before = append(before, compose.Image{Database: version.Database{Software: software, Version: release}})
 		}
-		l.tagVolume(v.Common.Name(), app.KeyData, facts.Software+" "+facts.Version)
+		w.tagVolume(v.Common.Name(), app.KeyData, facts.Software+" "+facts.Version)
 	}
 	for _, data := range before {
-		l.majors[s.name] = l.majors[s.name] || data.CheckStep(s.name, facts, "") != nil
-		if err := data.CheckStep(s.name, facts, l.overrides[s.name].version); err != nil && !l.restores() {
+		w.majors[s.Name] = w.majors[s.Name] || data.CheckStep(s.Name, facts, "") != nil
+		if err := data.CheckStep(s.Name, facts, w.Overrides[s.Name].Version); err != nil && !w.restores() {
 			return err
 		}
 	}
@@ -34,9 +34,9 @@ func (l *live) checkVersion(s *step, a renderer.App, facts compose.Image) error 
 }
 
 // tagVolume gives a volume a tag if the apply succeeds.
-func (l *live) tagVolume(name, key, value string) {
-	if l.stack.Tags[name] == nil {
-		l.stack.Tags[name] = map[string]string{}
+func (w *Work) tagVolume(name, key, value string) {
+	if w.Deployment.Tags[name] == nil {
+		w.Deployment.Tags[name] = map[string]string{}
 	}
-	l.stack.Tags[name][key] = value
+	w.Deployment.Tags[name][key] = value
 }

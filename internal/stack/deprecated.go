@@ -11,7 +11,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
@@ -24,68 +23,68 @@ import (
 
 // asBefore returns the change of a stack that keeps running as an earlier release has read its files; nil if there is no such change. Those
 // releases also ignored the keys that need the launcher.
-func (d *draft) asBefore(state *model, known memory) *change {
+func (d *Draft) asBefore(prior *Prior, known Memory) *Change {
 	former := *d
 	var waiting []string
-	if !slices.ContainsFunc(known.Services.sorted(), func(s *service) bool { return s.Options }) {
-		if state != nil && d.keepsFilesInInstances(known) {
-			former.project = cmp.Or(d.former(), d.project)
+	if !slices.ContainsFunc(known.Services.Sorted(), func(s *Service) bool { return s.Options }) {
+		if prior != nil && d.keepsFilesInInstances(known) {
+			former.Project = cmp.Or(d.former(), d.Project)
 		}
-		former.project, waiting = former.project.WithoutOptions()
+		former.Project, waiting = former.Project.WithoutOptions()
 		former.withoutOptions = true
 	}
-	if state == nil || former.project == d.project || (former.withoutOptions && d.input.Subnet.IsValid()) {
+	if prior == nil || former.Project == d.Project || (former.withoutOptions && d.Input.Subnet.IsValid()) {
 		return nil
 	}
-	c := planSteps(&former, state, known)
-	if c.stops() {
+	c := planServices(&former, prior, known)
+	if c.Stops() {
 		return nil
 	}
 	if len(waiting) > 0 {
-		c.warn("Compose keys not yet in effect", "an earlier provider has created the instances, and has ignored %s. "+
+		c.Warn("Compose keys not yet in effect", "an earlier provider has created the instances, and has ignored %s. "+
 			"These keys take effect with the next update that replaces a service. To start one, add any variable to a service.", strings.Join(waiting, ", "))
 	}
 	moves := func(s compose.Service) bool { return s.Segment.Index > 0 || s.Segment.Gateway.IsValid() }
-	if slices.ContainsFunc(d.project.Services, moves) {
-		c.warn("Compose keys not yet in effect", "that update moves the services to new bridges. If the server has a firewall, allow the bridges %s* now. "+
+	if slices.ContainsFunc(d.Project.Services, moves) {
+		c.Warn("Compose keys not yet in effect", "that update moves the services to new bridges. If the server has a firewall, allow the bridges %s* now. "+
 			"A subnet with fixed addresses must be free by then.", network.Prefix)
 	}
 	return c
 }
 
 // keepsFilesInInstances reports whether the stack may run without the volumes of its writable files.
-func (d *draft) keepsFilesInInstances(known memory) bool {
-	return len(known.Services) > 0 && !slices.ContainsFunc(known.Services.sorted(), func(s *service) bool {
-		return slices.ContainsFunc(d.project.FileVolumes(), func(name string) bool { return slices.Contains(s.Volumes, name) })
+func (d *Draft) keepsFilesInInstances(known Memory) bool {
+	return len(known.Services) > 0 && !slices.ContainsFunc(known.Services.Sorted(), func(s *Service) bool {
+		return slices.ContainsFunc(d.Project.FileVolumes(), func(name string) bool { return slices.Contains(s.Volumes, name) })
 	})
 }
 
 // modeNotices names the files that lose their readers when a stack of 4a513180 is first replaced.
-func (c *change) modeNotices() (all []plan.Warning) {
-	for _, s := range c.steps {
+func (c *Change) modeNotices() (all []plan.Warning) {
+	for _, s := range c.Services {
 		if s.before == nil || s.before.Options || c.withoutOptions {
 			continue
 		}
 		var paths []string
-		for _, v := range s.want.App.Volumes {
+		for _, v := range s.Want.App.Volumes {
 			paths = append(paths, each(compose.PrivatePaths(v.Common), func(name string) string { return v.Path + name })...)
 		}
-		for _, f := range s.want.App.Files {
+		for _, f := range s.Want.App.Files {
 			if f.ForUser && f.Permissions()&0o004 == 0 {
 				paths = append(paths, f.Path)
 			}
 		}
 		if len(paths) > 0 {
 			all = append(all, plan.Warning{Title: "Files become private", Text: fmt.Sprintf("as in Docker, other users in service %s can no longer read %s. "+
-				"If they must, run `chmod o+rX` on the local files first.", s.name, inventory.Joined(paths))})
+				"If they must, run `chmod o+rX` on the local files first.", s.Name, inventory.Joined(paths))})
 		}
 	}
 	return all
 }
 
 // checkHome refuses to put an empty volume in the place of a home folder. For ~ in an included file, 4a513180 has mounted a folder of the server.
-func (l *live) checkHome(service string, before renderer.App, v renderer.Volume) error {
-	folder := l.project.Folders[v.Common.Key]
+func (w *Work) checkHome(service string, before renderer.App, v renderer.Volume) error {
+	folder := w.Project.Folders[v.Common.Key]
 	for _, device := range before.Devices {
 		if strings.HasPrefix(folder, "~") && app.OfItsHost(device) && device["path"] == v.Path {
 			return fmt.Errorf("%w: %s is the server's %s now, but %s is a volume. To keep using the data, write its absolute path. "+
@@ -102,12 +101,12 @@ type movedFile struct {
 	copied  map[string]string // see renderer.CommonVolume.Copied
 }
 
-// findMovedFiles sets l.moved, and warns of the writable files whose changes end with their instances.
-func (l *live) findMovedFiles(ctx context.Context) {
-	l.moved = map[string]*movedFile{}
-	for _, s := range l.steps {
-		now := l.now[s.want.App.Name]
-		if now == nil || now.record == nil || replica.First(now.seen) == nil || (!s.removed() && !s.plan.Has(plan.Replace)) {
+// findMovedFiles sets w.moved, and warns of the writable files whose changes end with their instances.
+func (w *Work) findMovedFiles(ctx context.Context) {
+	w.moved = map[string]*movedFile{}
+	for _, s := range w.Services {
+		now := w.now[s.Want.App.Name]
+		if now == nil || now.record == nil || now.Seen.First() == nil || (!s.Removed() && !s.Plan.Has(plan.Replace)) {
 			continue
 		}
 		before := now.record.Config.load().App
@@ -115,32 +114,32 @@ func (l *live) findMovedFiles(ctx context.Context) {
 		if len(writable) == 0 {
 			continue
 		}
-		found := l.filesOf(ctx, now, before)
+		found := w.filesOf(ctx, now, before)
 		pushed := pushedDigests(s, now, before, found)
 		for _, f := range writable {
-			at := slices.IndexFunc(s.want.App.Volumes, func(v renderer.Volume) bool { return v.IsFile() && v.Path == f.Path })
+			at := slices.IndexFunc(s.Want.App.Volumes, func(v renderer.Volume) bool { return v.IsFile() && v.Path == f.Path })
 			switch {
 			case at >= 0:
-				l.move(s, s.want.App.Volumes[at], found[f.Path], pushed[f.Path])
+				w.move(s, s.Want.App.Volumes[at], found[f.Path], pushed[f.Path])
 			case found[f.Path] == nil || !volume.Untouched(*found[f.Path], pushed[f.Path]):
-				l.warn("Changes to a file are lost", "service %s has its own copy of %s, which this apply deletes. "+
-					"To keep it, first run `incus file pull %s%[2]s .`", s.name, f.Path, replica.First(now.seen).Name)
+				w.Warn("Changes to a file are lost", "service %s has its own copy of %s, which this apply deletes. "+
+					"To keep it, first run `incus file pull %s%[2]s .`", s.Name, f.Path, now.Seen.First().Name)
 			}
 		}
 	}
 }
 
-// move adds the copy of a service. The first one that its service has changed becomes the file of all services.
-func (l *live) move(s *step, v renderer.Volume, found *incus.FoundFile, pushed string) {
-	name, self := v.Common.Name(), s.want.App.Name
-	m := cmp.Or(l.moved[name], &movedFile{targets: map[string]string{}})
-	l.moved[name] = m
+// move adds the copy of a service. The first one that its service has changed becomes the file of all Services.
+func (w *Work) move(s *ServiceChange, v renderer.Volume, found *incus.FoundFile, pushed string) {
+	name, self := v.Common.Name(), s.Want.App.Name
+	m := cmp.Or(w.moved[name], &movedFile{targets: map[string]string{}})
+	w.moved[name] = m
 	changed := func(f *incus.FoundFile, digest string) bool { return f == nil || !volume.Untouched(*f, digest) }
 	if len(m.targets) > 0 && (!changed(found, pushed) || changed(m.found, m.copied[renderer.OnlyFile])) {
 		m.targets[self] = renderer.OnlyFile + "." + self
 		if changed(found, pushed) && (found == nil || m.found == nil || *found != *m.found) {
-			l.warn(volume.FileReplaced, "from now on, the services share %s. The version of service %s becomes the file %s of volume %s.",
-				v.Path, s.name, m.targets[self], name)
+			w.Warn(volume.FileReplaced, "from now on, the services share %s. The version of service %s becomes the file %s of volume %s.",
+				v.Path, s.Name, m.targets[self], name)
 		}
 		return
 	}
@@ -156,11 +155,11 @@ func (l *live) move(s *step, v renderer.Volume, found *incus.FoundFile, pushed s
 }
 
 // filesOf reads the files that a service has got. It leaves out those that it can't read.
-func (l *live) filesOf(ctx context.Context, now *service, before renderer.App) map[string]*incus.FoundFile {
-	i, all := replica.First(now.seen), map[string]*incus.FoundFile{}
+func (w *Work) filesOf(ctx context.Context, now *Service, before renderer.App) map[string]*incus.FoundFile {
+	i, all := now.Seen.First(), map[string]*incus.FoundFile{}
 	for _, f := range before.Files {
 		tree, inside := volume.TreeAt(i, f.Path)
-		if found, _ := l.connection.Client.FindFiles(ctx, tree, []string{inside}); found[inside] != nil {
+		if found, _ := w.files.FindFiles(ctx, tree, []string{inside}); found[inside] != nil {
 			all[f.Path] = found[inside]
 		}
 	}
@@ -172,8 +171,8 @@ const maxDoubts = 8
 
 // pushedDigests returns the digest of each file as a service has got it, by its path; nil if that is unknown. The record has only a digest of them
 // all. Unless both sides have changed a file, it was either what the instance has now, or what the local file has.
-func pushedDigests(s *step, now *service, before renderer.App, found map[string]*incus.FoundFile) map[string]string {
-	local, digests := compose.ContentOf(s.want.App), map[string]string{}
+func pushedDigests(s *ServiceChange, now *Service, before renderer.App, found map[string]*incus.FoundFile) map[string]string {
+	local, digests := compose.ContentOf(s.Want.App), map[string]string{}
 	for _, v := range before.Volumes {
 		if v.Common != nil {
 			for path, digest := range now.record.Copied[v.Common.Name()] {

@@ -1,0 +1,158 @@
+// Package operation owns an apply and a destroy of a stack, an App or an instance. It has the locks from the start to the end, and takes the
+// phases in their order. No phase takes a lock of its own, and none calls another.
+package operation
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/recovery"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/sandbox"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
+)
+
+// applyPhases are the phases of an apply. Each one does nothing if the request doesn't need it.
+var applyPhases = []phase{
+	// The application runs.
+	{run: sweep},          // ends what a killed apply has left temporary
+	{run: restoreBackup},  // into new volumes, or as a restore point
+	{run: connectNetwork}, // of a stack
+	{run: importData},     // into new volumes of a stack
+	{run: prepareRollout}, // repairs an interrupted update, plans, and gets the images
+	{run: rehearse},       // starts the new version on a copy of the data
+
+	// It may be down. Each of these rolls back if it fails.
+	{run: stopInstances},
+	{run: importWhileStopped},
+	{run: startInstances},
+
+	// It runs again, in the new version or the old one.
+	{run: endRollout, afterFailure: true},
+	{run: tidyStack, afterFailure: true},
+	{run: finishRestore},
+	{run: drill}, // last, so that trouble with backups keeps nothing down
+}
+
+type phase struct {
+	run          func(context.Context, *operation) error
+	afterFailure bool // it also runs if an earlier phase has failed
+}
+
+// Request is what an apply has to do.
+type Request struct {
+	// Either Stack or App is set.
+	Stack *stack.Work
+	App   *plan.Request
+
+	Backup      recovery.Intent
+	SandboxLeft bool // the last refresh has found one
+}
+
+// apps returns the requests of the group. An App is a group of one.
+func (q Request) apps() []plan.Request {
+	if q.Stack != nil {
+		return q.Stack.Deployment.Services
+	}
+	return []plan.Request{*q.App}
+}
+
+func (q Request) owner() string { return rollout.OwnerOf(q.apps()) }
+
+// hasTemporaries reports whether this apply, or an earlier one, may make anything temporary.
+func (q Request) hasTemporaries() bool {
+	return q.Stack != nil || q.SandboxLeft || q.Backup.To != "" || q.Backup.Before.To != "" || q.App.Rollout.Rehearse
+}
+
+// sandbox returns the sandbox for some requests of the group.
+func (q Request) sandbox(e *rollout.Engine, wants []plan.Request) sandbox.Sandbox {
+	s := sandbox.Sandbox{Engine: e, Wants: wants}
+	if q.Stack != nil {
+		s.Layout = q.Stack.Deployment.Layout
+	}
+	return s
+}
+
+func (q Request) backupJob(e *rollout.Engine) *recovery.Job {
+	return &recovery.Job{Sandbox: q.sandbox(e, q.apps()), Intent: q.Backup}
+}
+
+// Report is the outcome of an apply.
+type Report struct {
+	Results   []rollout.Result // one for each App; none if the rollout has not begun
+	Warnings  []plan.Warning
+	Committed bool  // the Apps are as requested, even if a later phase has failed
+	Err       error // the first failure; it contains a *rollout.Failure
+}
+
+// Remains reports whether a creation that has failed must be saved to state; see rollout.Result.Remains.
+func (r Report) Remains() bool {
+	return slices.ContainsFunc(r.Results, func(result rollout.Result) bool { return result.Remains(r.Err) })
+}
+
+// operation is an apply under way.
+type operation struct {
+	Request
+	Report
+	engine    *rollout.Engine // it has the locks
+	backup    *recovery.Job
+	rollout   *rollout.Rollout // nil before prepareRollout
+	connected bool             // connectNetwork has begun
+}
+
+// Apply changes a stack, an App or an instance.
+func Apply(ctx context.Context, e *rollout.Engine, q Request) Report {
+	e, ctx, release, err := lock(ctx, e, q.owner(), q.hasTemporaries(), q.apps())
+	if err != nil {
+		return Report{Err: err}
+	}
+	defer release()
+	o := &operation{Request: q, engine: e, backup: q.backupJob(e)}
+	for _, p := range applyPhases {
+		if o.Err == nil || p.afterFailure {
+			err := p.run(ctx, o)
+			o.Err = cmp.Or(o.Err, err)
+		}
+	}
+	return o.Report
+}
+
+// lock takes the locks of the Apps, and that of their owner if it has more than Apps. A stack and an App may have the same name, and an App
+// without anything temporary must not wait for that stack.
+func lock(ctx context.Context, e *rollout.Engine, owner string, withOwner bool, apps []plan.Request) (*rollout.Engine, context.Context, func(), error) {
+	if !withOwner {
+		return e.LockGroup(ctx, apps)
+	}
+	e, ctx, releaseOwner, err := e.LockOwner(ctx, owner)
+	if err != nil {
+		return nil, ctx, nil, err
+	}
+	e, ctx, releaseApps, err := e.LockGroup(ctx, apps)
+	if err != nil {
+		releaseOwner()
+		return nil, ctx, nil, err
+	}
+	return e, ctx, func() {
+		releaseApps()
+		releaseOwner()
+	}, nil
+}
+
+// warn adds warnings to the report, each one once.
+func (r *Report) warn(warnings ...plan.Warning) {
+	for _, w := range warnings {
+		if !slices.Contains(r.Warnings, w) {
+			r.Warnings = append(r.Warnings, w)
+		}
+	}
+}
+
+// unchanged returns the error of a phase that has failed before it changed anything; nil if cause is nil.
+func unchanged(owner, doing string, cause error) error {
+	if cause == nil {
+		return nil
+	}
+	return &rollout.Failure{Kind: cause, App: owner, Doing: doing, Cause: cause, Now: []string{"Nothing was changed."}}
+}

@@ -1,0 +1,78 @@
+package operation
+
+import (
+	"context"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/deploy"
+	"github.com/homelabops/terraform-provider-homelabops/internal/recovery"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+)
+
+// Removal is what a destroy has to do.
+type Removal struct {
+	Owner   string
+	Apps    []inventory.App  // as they were last seen, in the order in which they start
+	Network *network.Network // of a stack; nil for an App
+	// HasTemporaries is set if an apply of an App may have made anything temporary. One of a stack always may.
+	HasTemporaries bool
+}
+
+// Destroy deletes the Apps in reverse order, then all that is temporary, and then the network of a stack. It keeps the volumes with data. If it
+// fails, it can be called again. Errors contain a *rollout.Failure.
+func Destroy(ctx context.Context, e *rollout.Engine, q Removal) (warnings []plan.Warning, err error) {
+	isStack := q.Network != nil
+	if !isStack && !q.HasTemporaries {
+		return destroyApps(ctx, e, q.Apps)
+	}
+	e, ctx, release, err := e.LockOwner(ctx, q.Owner)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	if isStack {
+		if err := deploy.FinishImports(ctx, e, q.Owner, q.Apps); err != nil {
+			return nil, unchanged(q.Owner, "delete it", err)
+		}
+	}
+	warnings, err = destroyApps(ctx, e, q.Apps)
+	if err != nil {
+		return warnings, err
+	}
+	kept, err := destroyRest(ctx, e, q)
+	if err != nil {
+		return warnings, &rollout.Failure{
+			Kind: err, App: q.Owner, Doing: "delete it", Cause: err, Now: []string{"All its instances are deleted."}, Advice: "Fix the cause and destroy again.",
+		}
+	}
+	return append(warnings, kept...), nil
+}
+
+func destroyApps(ctx context.Context, e *rollout.Engine, apps []inventory.App) (warnings []plan.Warning, err error) {
+	for _, a := range slices.Backward(apps) {
+		result, err := e.Destroy(ctx, a.Name, a)
+		warnings = append(warnings, result.Warnings...)
+		if err != nil {
+			return warnings, err
+		}
+	}
+	return warnings, nil
+}
+
+// destroyRest returns the warnings about the volumes of a stack, which stay.
+func destroyRest(ctx context.Context, e *rollout.Engine, q Removal) ([]plan.Warning, error) {
+	var pools []string
+	for _, a := range q.Apps {
+		pools = append(pools, a.MountedPools()...)
+	}
+	if err := e.Sweeper(pools).Sweep(ctx, q.Owner); err != nil {
+		return nil, err
+	}
+	if err := recovery.DeleteDownloads(ctx, e, q.Owner); err != nil || q.Network == nil {
+		return nil, err
+	}
+	return deploy.Disconnect(ctx, e, *q.Network, pools)
+}

@@ -1,0 +1,176 @@
+package stack
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/terraform-plugin-framework/attr"
+	"github.com/hashicorp/terraform-plugin-framework/diag"
+	"github.com/hashicorp/terraform-plugin-framework/path"
+	"github.com/hashicorp/terraform-plugin-framework/types"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
+)
+
+var variableName = regexp.MustCompile(`^[A-Za-z_]\w*$`)
+
+// reader reads the arguments of a stack.
+type reader struct {
+	argument.Reader
+	stack.Arguments
+	m *model
+}
+
+// readArguments reads and checks a configuration, without its files. Arguments with unknown values are left out.
+func readArguments(ctx context.Context, m *model, project string) (stack.Arguments, diag.Diagnostics) {
+	d := &reader{m: m}
+	d.Arguments = stack.Arguments{
+		Secrets: map[string]string{}, SecretsVersion: m.SecretsVersion.ValueInt64(), Overrides: map[string]stack.Override{},
+		Network: m.network(project), Node: m.Node.ValueString(), StoragePool: m.StoragePool.ValueString(),
+		OnFailure: plan.OnFailure(m.OnFailure.ValueString()), RestorePoint: m.RestorePoint.ValueString(),
+		FollowTags: m.FollowTags.ValueBool(), FollowRetry: m.FollowRetry.ValueString(),
+	}
+	d.Input = compose.Input{
+		Root: ".", // Terraform starts providers in the folder of the configuration
+		Name: d.Name(m.Name), Files: d.List("files", m.Files), Variables: d.Texts("variables", m.Variables), Overrides: map[string]compose.Override{},
+	}
+	if len(d.Input.Name) > compose.MaxStackName {
+		d.Refuse(path.Root("name"), "Invalid name", "Name %q has %d characters. Use at most %d.", d.Input.Name, len(d.Input.Name), compose.MaxStackName)
+	}
+	d.Profiles = d.List("profiles", m.Profiles)
+	if m.Profiles.IsNull() {
+		d.Profiles = []string{"default"}
+	}
+	_, d.DefaultChecks = d.Health(ctx, types.Object{})
+	policy := d.Reader.Backup(ctx, m.Backup)
+	d.Arguments.Backup = policy.Backup
+	d.RestoresBackup = policy.Restores()
+	d.readPolicy(ctx)
+	d.readSecrets()
+	d.readStorage(ctx)
+	d.readNetwork()
+	for name, value := range m.Overrides.Elements() {
+		var one overrideModel
+		if object, _ := value.(types.Object); d.Given("overrides", object) && d.Fields(ctx, path.Root("overrides").AtMapKey(name), object, &one) {
+			d.readOverride(ctx, name, one)
+		}
+	}
+	return d.Arguments, d.Diagnostics()
+}
+
+func (m *model) network(project string) network.Network {
+	return network.Network{Project: project, Owner: m.Name.ValueString(), Uplink: m.Uplink.ValueString()}
+}
+
+func (d *reader) readNetwork() {
+	d.Listen = d.Text("listen_address", d.m.ListenAddress)
+	if d.Listen != "" {
+		if ip, err := netip.ParseAddr(d.Listen); err != nil || !ip.Is4() || !ip.IsGlobalUnicast() {
+			d.Refuse(path.Root("listen_address"), "Invalid listen address", "%q is not an IPv4 address that clients can reach, such as 203.0.113.7.", d.Listen)
+		}
+	}
+	d.Input.Overlay = !d.m.Uplink.IsNull()
+	if text := d.Text("subnet", d.m.Subnet); text != "" {
+		var err error
+		d.Input.Subnet, err = compose.ParseSubnet(text)
+		if err != nil {
+			d.Refuse(path.Root("subnet"), "Invalid subnet", "%s.", err)
+		}
+	}
+}
+
+// readPolicy reads "rollout", which is that of an App without allow_downtime: choosing a stack is consent.
+func (d *reader) readPolicy(ctx context.Context) {
+	object := d.m.Rollout
+	if argument.Written(object) {
+		of, values := object.AttributeTypes(ctx), object.Attributes()
+		of["allow_downtime"], values["allow_downtime"] = types.BoolType, types.BoolNull()
+		object = types.ObjectValueMust(of, values)
+	}
+	d.Policy = d.Rollout(ctx, object)
+	d.Policy.AllowDowntime = true
+	d.HasDeadline = workload.WrittenDeadline(d.m.Rollout) > 0
+}
+
+func (d *reader) readSecrets() {
+	for name, value := range d.m.Secrets.Elements() {
+		text, _ := value.(types.String)
+		refuse := func(why string) { d.Refuse(path.Root("secrets_wo"), "Invalid secret", "The secret %q %s.", name, why) }
+		switch _, twice := d.Input.Variables[name]; {
+		case !variableName.MatchString(name):
+			refuse("needs the name of a variable: letters, digits and underscores")
+		case twice:
+			refuse("is also in variables. Remove it there")
+		case text.IsUnknown():
+		case text.ValueString() == "" || strings.ContainsRune(text.ValueString(), 0):
+			refuse("is empty, or contains a NUL character")
+		default:
+			d.Secrets[name] = text.ValueString()
+		}
+		d.Input.Secrets = append(d.Input.Secrets, name)
+	}
+}
+
+func (d *reader) readOverride(ctx context.Context, name string, m overrideModel) {
+	var r argument.Reader // its paths are those of an App
+	o := stack.Override{Version: m.Version.ValueString(), Config: r.Texts("config", m.Config), HasTimeout: argument.HasTimeout(m.Health)}
+	o.StartEmpty = r.List("start_empty", m.StartEmpty)
+	o.Health, o.Checks = r.Health(ctx, m.Health)
+	o.Devices = r.Devices(m.Devices, nil, map[string]string{"eth0": "name", "root": "storage_pool"})
+	d.Overrides[name], d.Input.Overrides[name] = o, compose.Override{Skip: m.Skip.ValueBool(), Ignore: r.List("ignore", m.Ignore)}
+	if r.Known("health", "config") {
+		for _, p := range renderer.CheckApp(renderer.App{AppSpec: renderer.AppSpec{Health: o.Health, Config: o.Config}}) {
+			r.AddProblem(p)
+		}
+	}
+	for _, problem := range r.Diagnostics() {
+		d.Refuse(path.Root("overrides").AtMapKey(name), problem.Summary(), "%s", problem.Detail())
+	}
+}
+
+// known reports whether Terraform knows all that the plan of a stack depends on. That excludes the values of secrets.
+func (m *model) known(ctx context.Context) bool {
+	return !m.Secrets.IsUnknown() && !slices.ContainsFunc([]attr.Value{
+		m.Volumes, m.Backup,
+		m.Name, m.Files, m.Variables, m.SecretsVersion, m.FollowTags, m.FollowRetry, m.Overrides, m.Rollout, m.RestorePoint, m.StoragePool, m.Profiles,
+		m.Node, m.Subnet, m.Uplink, m.ListenAddress, m.OnFailure,
+	}, func(v attr.Value) bool {
+		raw, err := v.ToTerraformValue(ctx)
+		return err != nil || !raw.IsFullyKnown()
+	})
+}
+
+const invalidProject = "Invalid Compose project"
+
+// load reads the files.
+func load(ctx context.Context, a stack.Arguments) (d *stack.Draft, diags diag.Diagnostics) {
+	d, err := stack.Load(ctx, a)
+	if err != nil {
+		lines := slices.Compact(strings.Split(err.Error(), "\n"))
+		for n := range lines {
+			lines[n] = sentence.End(lines[n])
+		}
+		diags.AddAttributeError(path.Root("files"), invalidProject,
+			fmt.Sprintf("Stack %q:\n%s\n\nNothing was changed.", a.Input.Name, strings.Join(lines, "\n")))
+	}
+	return d, diags
+}
+
+// prior returns what a state says; nil without a state.
+func (m *model) prior() *stack.Prior {
+	if m == nil {
+		return nil
+	}
+	return &stack.Prior{Digest: m.Digest.ValueString(), RestorePoint: m.RestorePoint.ValueString(), Applied: !m.RolloutPlan.IsNull()}
+}

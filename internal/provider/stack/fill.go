@@ -1,0 +1,104 @@
+package stack
+
+import (
+	"maps"
+
+	"github.com/hashicorp/terraform-plugin-framework/attr"
+	"github.com/hashicorp/terraform-plugin-framework/types"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
+)
+
+// This file gives the computed attributes their values, in a plan and after an apply.
+
+// protection returns the attributes about backups of a state, which may be nil.
+func (m *model) protection() workload.Protection {
+	if m == nil {
+		return workload.Protection{}
+	}
+	return m.Protection
+}
+
+// fill plans the computed attributes, except rollout_plan.
+func (m *model) fill(c *stack.Change, state *model) {
+	var (
+		prior     map[string]entry
+		endpoints []string
+	)
+	if state != nil {
+		prior = entriesOf(state.Services)
+		m.RestorePoints = state.RestorePoints
+	}
+	m.Plan(state.protection(), c.OutdatesBackup() || c.Repairs())
+	all := map[string]entry{}
+	for _, s := range c.Services {
+		if !s.Removed() {
+			all[s.Name] = plannedEntry(c, s, prior[s.Name])
+			endpoints = append(endpoints, endpointsOf(s.Want.DesiredState)...)
+		}
+	}
+	m.ID = types.StringValue(c.Network.Project + "/" + c.Input.Name)
+	m.Digest = types.StringValue(c.Project.Digest)
+	m.Network = types.StringValue(c.MainNetwork())
+	m.NetworkStatus = types.StringValue(ready)
+	m.Services = servicesValue(all)
+	m.Endpoints = sortedTexts(endpoints)
+}
+
+func plannedEntry(c *stack.Change, s *stack.ServiceChange, prior entry) entry {
+	a, unknown := s.Want.App, types.StringUnknown()
+	e := entry{"digest": unknown, "version": unknown, "address": unknown, "status": unknown}
+	if prior != nil && !s.Plan.Has(plan.Create, plan.Replace) {
+		maps.Copy(e, prior)
+	}
+	e["id"] = types.StringValue(c.Network.Project + "/" + a.Name)
+	e["image"] = types.StringValue(a.Image)
+	e["instance"] = outcome.Text(s.Plan.Tasks[0].Instance)
+	for name, text := range map[string]string{"digest": s.Want.Expected.Digest, "version": a.Version} {
+		if text != "" {
+			e[name] = types.StringValue(text)
+		}
+	}
+	starts := s.Plan.Has(plan.Start) || c.StopsService(s) || prior == nil
+	if s.Plan.Has(plan.Start) || (starts && s.MayEnd()) {
+		e["address"], e["status"] = unknown, unknown
+	}
+	if !s.MayEnd() || (!starts && !s.Want.Ended) {
+		e["status"] = types.StringValue(replica.Running)
+	}
+	return e
+}
+
+// settle sets the attributes that were unknown in the plan. now is the stack after the apply.
+func (m *model) settle(c *stack.Change, state *model, now model) {
+	planned := *m
+	planned.fill(c, state)
+	for to, value := range map[*types.String]types.String{
+		&m.ID: planned.ID, &m.Digest: planned.Digest, &m.Network: planned.Network, &m.NetworkStatus: planned.NetworkStatus,
+	} {
+		if to.IsUnknown() {
+			*to = value
+		}
+	}
+	if m.Services.IsUnknown() {
+		m.Services, m.Endpoints = planned.Services, planned.Endpoints
+		m.RolloutPlan = planValue(c.Strategy(), c.Descriptions())
+	}
+	if m.RestorePoints.IsUnknown() {
+		m.RestorePoints = types.ListValueMust(types.StringType, append([]attr.Value{}, now.RestorePoints.Elements()...))
+	}
+	entries, seen := entriesOf(m.Services), entriesOf(now.Services)
+	for name, one := range entries {
+		for key, value := range one {
+			if value.IsUnknown() {
+				text, _ := seen[name][key].(types.String)
+				one[key] = outcome.KnownOrNull(text)
+			}
+		}
+	}
+	m.Services = servicesValue(entries)
+}

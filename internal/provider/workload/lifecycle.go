@@ -1,0 +1,156 @@
+package workload
+
+import (
+	"context"
+	"slices"
+
+	"github.com/hashicorp/terraform-plugin-framework/diag"
+	"github.com/hashicorp/terraform-plugin-framework/resource"
+	"github.com/hashicorp/terraform-plugin-framework/tfsdk"
+	"github.com/hashicorp/terraform-plugin-framework/types"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/operation"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/identity"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/mask"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
+)
+
+// Lifecycle has Create, Read, Update and Delete of homelabops_stack, homelabops_app and homelabops_instance.
+type Lifecycle struct {
+	Base
+	opener Opener
+}
+
+// NewLifecycle returns a Lifecycle for a resource to embed. See NewBase for the strings.
+func NewLifecycle(opener Opener, capitalized, noun string) Lifecycle {
+	return Lifecycle{NewBase(capitalized, noun), opener}
+}
+
+// Opener is a resource.
+type Opener interface {
+	// Open reads what Terraform has sent.
+	Open(ctx context.Context, stored Stored) (Workload, diag.Diagnostics)
+}
+
+// Private is the private state of a resource.
+type Private interface {
+	outcome.Private
+	outcome.PrivateSetter
+}
+
+// Stored is what Terraform has about a resource.
+type Stored struct {
+	Plan    *tfsdk.Plan  // nil in a refresh and a destroy
+	State   *tfsdk.State // nil in a creation
+	Private Private
+}
+
+// Workload is a stack, an App or an instance in one call of Terraform. Its methods write its private state.
+type Workload interface {
+	Header() Header
+	// Change returns what an apply has to do.
+	Change(ctx context.Context, written tfsdk.Config) (Change, diag.Diagnostics)
+	// Record returns the model for the state after an apply; nil to leave the state as it is. It may add to the text of the report's error.
+	Record(ctx context.Context, report operation.Report) (saved any, diags diag.Diagnostics)
+	// Refresh returns the model as the server shows it; nil if the workload is gone.
+	Refresh(ctx context.Context) (saved any, diags diag.Diagnostics)
+	// Removal returns what a destroy has to do.
+	Removal(ctx context.Context) (operation.Removal, diag.Diagnostics)
+}
+
+// Header has the attributes that each call needs.
+type Header struct {
+	ID, Name types.String
+	Limits   TimeLimits
+}
+
+// Change is what an apply has to do.
+type Change struct {
+	Request operation.Request
+	Secrets *mask.Mask
+}
+
+// Create implements resource.Resource. A workload that fails is saved to state only if something of it is left; see rollout.Result.Remains.
+func (r *Lifecycle) Create(ctx context.Context, req resource.CreateRequest, resp *resource.CreateResponse) {
+	stored := Stored{Plan: &req.Plan, Private: resp.Private}
+	resp.Diagnostics.Append(r.apply(ctx, "create", req.Config, stored, &resp.State, resp.Identity)...)
+}
+
+// Update implements resource.Resource. If it fails, state keeps the old arguments, so that the next plan shows the same change. The computed
+// attributes get their observed values.
+func (r *Lifecycle) Update(ctx context.Context, req resource.UpdateRequest, resp *resource.UpdateResponse) {
+	stored := Stored{Plan: &req.Plan, State: &req.State, Private: resp.Private}
+	resp.Diagnostics.Append(r.apply(ctx, "update", req.Config, stored, &resp.State, resp.Identity)...)
+}
+
+// apply runs the operation within the user's timeout. That may have expired afterwards, so failures are diagnosed with ctx.
+func (r *Lifecycle) apply(
+	ctx context.Context, verb string, config tfsdk.Config, stored Stored, state *tfsdk.State, id *tfsdk.ResourceIdentity,
+) diag.Diagnostics {
+	w, diags := r.opener.Open(ctx, stored)
+	if diags.HasError() {
+		return diags
+	}
+	header := w.Header()
+	bounded, stop, more := r.Begin(ctx, verb, header.ID, header.Limits)
+	defer stop()
+	if diags.Append(more...); diags.HasError() {
+		return diags
+	}
+	change, more := w.Change(bounded, Applied(config, *stored.Plan))
+	if diags.Append(more...); diags.HasError() {
+		return diags
+	}
+	report := operation.Apply(change.Secrets.In(bounded), r.Connection.Engine, change.Request)
+	saved, more := w.Record(ctx, report)
+	diags = slices.Concat(diags, more, r.Report(ctx, header.Name.ValueString(), report.Warnings, report.Err))
+	if saved != nil {
+		diags.Append(state.Set(ctx, saved)...)
+		diags.Append(identity.Set(ctx, id, r.Connection.Project, header.Name)...)
+	}
+	return change.Secrets.Diagnostics(diags)
+}
+
+// Read implements resource.Resource.
+func (r *Lifecycle) Read(ctx context.Context, req resource.ReadRequest, resp *resource.ReadResponse) {
+	w, diags := r.opener.Open(ctx, Stored{State: &req.State, Private: resp.Private})
+	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
+		return
+	}
+	header := w.Header()
+	if !r.Refreshes(ctx, header.ID, header.Name, resp) {
+		return
+	}
+	ctx, stop, diags := r.Begin(ctx, "read", header.ID, header.Limits)
+	defer stop()
+	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
+		return
+	}
+	saved, diags := w.Refresh(ctx)
+	resp.Diagnostics.Append(diags...)
+	if saved != nil {
+		resp.Diagnostics.Append(resp.State.Set(ctx, saved)...)
+	} else if !diags.HasError() {
+		resp.State.RemoveResource(ctx)
+	}
+}
+
+// Delete implements resource.Resource. If it fails, the workload stays in state, and the next attempt deletes the rest.
+func (r *Lifecycle) Delete(ctx context.Context, req resource.DeleteRequest, resp *resource.DeleteResponse) {
+	w, diags := r.opener.Open(ctx, Stored{State: &req.State, Private: req.Private})
+	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
+		return
+	}
+	header := w.Header()
+	bounded, stop, diags := r.Begin(ctx, "delete", header.ID, header.Limits)
+	defer stop()
+	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
+		return
+	}
+	removal, diags := w.Removal(bounded)
+	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
+		return
+	}
+	warnings, err := operation.Destroy(bounded, r.Connection.Engine, removal)
+	resp.Diagnostics.Append(r.Report(ctx, header.Name.ValueString(), warnings, err)...)
+}

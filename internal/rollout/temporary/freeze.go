@@ -1,0 +1,105 @@
+package temporary
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+)
+
+const (
+	// freezePrefix and an owner are the key of a Freeze.
+	freezePrefix = app.TagPrefix + "freeze."
+	// formerKey is where the agent of b3915cf7 has the comma-separated instances of its own freeze.
+	formerKey = app.TagPrefix + "freezes"
+)
+
+// The values of Freeze.Purpose.
+const (
+	ForBackup    = "backup"
+	ForRehearsal = "rehearsal"
+)
+
+// Freeze is the record of a pause. It is a tag of the agent that ends the pause if nothing else does. Its JSON names are part of app.Format.
+type Freeze struct {
+	Owner     string    `json:"owner"`
+	Purpose   string    `json:"purpose"`
+	Instances []string  `json:"instances"`
+	Deadline  time.Time `json:"deadline"`
+}
+
+// FreezesOn returns the freezes that an agent has to end, by their keys.
+func FreezesOn(agent incus.Instance) map[string]Freeze {
+	all := map[string]Freeze{}
+	for key, text := range agent.Config {
+		var f Freeze
+		if strings.HasPrefix(key, freezePrefix) && json.Unmarshal([]byte(text), &f) == nil {
+			all[key] = f
+		}
+	}
+	if names := agent.Config[formerKey]; names != "" {
+		all[formerKey] = Freeze{Purpose: ForBackup, Instances: strings.Split(names, ",")}
+	}
+	return all
+}
+
+// WillThaw reports whether an agent has to thaw an instance.
+func WillThaw(agent incus.Instance, name string) bool {
+	for f := range maps.Values(FreezesOn(agent)) {
+		if slices.Contains(f.Instances, name) {
+			return true
+		}
+	}
+	return false
+}
+
+// Thawer returns a running agent that ends a freeze at its deadline. It reports false if the project has none.
+func Thawer(project inventory.Project) (incus.Instance, bool) {
+	agents := project.Where(func(raw incus.Instance) bool { return raw.Config[app.KeyThaws] != "" && raw.Running() })
+	if len(agents) == 0 {
+		return incus.Instance{}, false
+	}
+	return agents[0], true
+}
+
+// Record writes the freeze on an agent. Call it before any instance is frozen.
+func (f Freeze) Record(ctx context.Context, instances *instance.Client, agent incus.Instance) error {
+	text, _ := json.Marshal(f) // can't fail for strings and a time of these days
+	return tag(ctx, instances, agent, freezePrefix+f.Owner, string(text))
+}
+
+// Forget removes the record. Call it only if all instances are thawed.
+func (f Freeze) Forget(ctx context.Context, instances *instance.Client, agent incus.Instance) error {
+	return tag(ctx, instances, agent, freezePrefix+f.Owner, "")
+}
+
+// Thaw ends those freezes on an agent that match.
+func Thaw(ctx context.Context, instances *instance.Client, agent incus.Instance, matches func(Freeze) bool) error {
+	var errs []error
+	for key, f := range FreezesOn(agent) {
+		if !matches(f) {
+			continue
+		}
+		err := instances.Thaw(ctx, f.Instances)
+		if err == nil {
+			err = tag(ctx, instances, agent, key, "")
+		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+func tag(ctx context.Context, instances *instance.Client, agent incus.Instance, key, value string) error {
+	return retry.WhileTemporary(ctx, instances.Clock, func() error {
+		return instances.Tag(ctx, agent.Name, agent.Description, map[string]string{key: value})
+	})
+}

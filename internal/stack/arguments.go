@@ -1,0 +1,73 @@
+// Package stack turns a Compose project, the arguments of its resource and what was observed into the requests of a group. It knows nothing of
+// Terraform, and changes nothing on the server.
+//
+// Load reads the files. Draft.Plan returns a Change, without I/O. Change.Inspect asks the server and the registries, and returns the Work, which
+// package operation carries out.
+package stack
+
+import (
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/generic"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+)
+
+// Kind is the App type of all services; see compose.AppType.
+var Kind = generic.Stateful{}
+
+// Arguments are those of a homelabops_stack.
+type Arguments struct {
+	Input          compose.Input
+	Network        network.Network
+	Secrets        map[string]string // values may be missing until the apply
+	SecretsVersion int64
+	Overrides      map[string]Override // by service
+	Storage        map[string]Storage  // by the key of the volume
+	Policy         plan.Policy
+	HasDeadline    bool // the user has set Policy.HealthyDeadline
+	DefaultChecks  plan.HealthChecks
+	OnFailure      plan.OnFailure
+	Backup         app.Backup
+	RestoresBackup bool // new volumes get the data of a backup
+	Profiles       []string
+	Listen         string // the address of the ports on an overlay
+	Node           string
+	StoragePool    string
+	RestorePoint   string
+	FollowTags     bool
+	FollowRetry    string
+	Packed         string // all of them but the secrets, to be stored for an import
+}
+
+// Override is what Compose can't say about a service.
+type Override struct {
+	Version    string
+	StartEmpty []string
+	Health     *renderer.Health
+	Checks     plan.HealthChecks
+	HasTimeout bool // the user has set Checks.Timeout
+	Config     map[string]string
+	Devices    map[string]map[string]string
+}
+
+// Storage is an element of the argument volumes.
+type Storage struct {
+	Written string // its key as the user has written it
+	Size    string
+	Pool    string
+	From    string // import_from
+}
+
+// Prior is what Terraform's state says about a stack.
+type Prior struct {
+	Digest       string // of the project
+	RestorePoint string
+	Applied      bool // false after an import
+}
+
+// imports reports whether any volume has import_from.
+func (a Arguments) imports() bool {
+	return len(a.Input.Imported) > 0
+}

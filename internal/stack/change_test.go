@@ -1,0 +1,75 @@
+package stack
+
+import (
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+)
+
+const shop = `services:
+  db: {image: "example/db:1", volumes: [db:/data]}
+  web: {image: "example/web:1", depends_on: [db], environment: {MODE: a}}
+  clock: {image: "example/clock:1", environment: {ZONE: a}}
+volumes: {db: }
+`
+
+func draftOf(t *testing.T, text string) *Draft {
+	t.Helper()
+	root := t.TempDir()
+	if err := os.WriteFile(filepath.Join(root, "compose.yaml"), []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	d, err := Load(t.Context(), Arguments{
+		Input:   compose.Input{Name: "shop", Root: root, Files: []string{filepath.Join(root, "compose.yaml")}},
+		Network: network.Network{Project: "default", Owner: "shop"}, Profiles: []string{"default"}, Policy: plan.Policy{AllowDowntime: true},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return d
+}
+
+// applied returns what a refresh would find after the creation of a stack.
+func applied(d *Draft) Memory {
+	known := Memory{Services: Services{}}
+	c := d.Plan(nil, Memory{})
+	for order, s := range c.Services {
+		a, rendered := s.Want.App, s.Plan.Rendered["0"]
+		tags := app.Tags{App: a.Name, Type: a.Type, Replica: "0", Version: a.Version, Spec: rendered.Cold, InPlace: rendered.InPlace, Phase: app.Active}
+		i := &inventory.Instance{Name: a.Name, Running: true, Tags: tags}
+		known.Services[a.Name] = &Service{
+			summary: newRecord(c.Draft, *s.service, order, compose.Image{}, s.Want.DesiredState).Summary,
+			Seen:    inventory.App{Name: a.Name, Type: a.Type, Replicas: map[string]*inventory.Replica{"0": {Active: i}}},
+		}
+	}
+	return known
+}
+
+func TestWhatAnEditStops(t *testing.T) {
+	for _, c := range []struct {
+		what, from, to string
+		strategy       string
+		services       map[string]string
+	}{
+		{"no edit changes nothing", "", "", "in-place", map[string]string{}},
+		{"a limit changes in place", "{ZONE: a}", "{ZONE: a}, mem_limit: 64m", "in-place", map[string]string{"clock": "update in place: mem_limit"}},
+		{"a service without data is replaced alone", "ZONE: a", "ZONE: b", "replace", map[string]string{"clock": "replace: environment"}},
+		{"one that reaches data stops all", "MODE: a", "MODE: b", "recreate",
+			map[string]string{"web": "replace: environment", "db": "restart", "clock": "restart"}},
+		{"so does a new image", "clock:1", "clock:2", "recreate", map[string]string{"clock": "replace 1 → 2: image", "db": "restart", "web": "restart"}},
+		{"a removal stops no other", "  clock:", "  #", "in-place", map[string]string{"clock": "remove"}},
+	} {
+		change := draftOf(t, strings.Replace(shop, c.from, c.to, 1)).Plan(&Prior{Applied: true}, applied(draftOf(t, shop)))
+		if change.Strategy() != c.strategy || !maps.Equal(change.Descriptions(), c.services) {
+			t.Errorf("%s: got %s with %q", c.what, change.Strategy(), change.Descriptions())
+		}
+	}
+}

@@ -1,0 +1,90 @@
+package stack
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/publish"
+)
+
+// Check runs the engine's checks, and adds the warnings that only a plan has. It also returns the plans of the services as they are now.
+func (w *Work) Check(ctx context.Context) ([]rollout.Planned, []inventory.Problem, error) {
+	w.warnOfConflicts(ctx)
+	for _, gate := range w.gates {
+		w.Warn("Health checks", "%s", gate)
+	}
+	if err := w.checkBridges(ctx); err != nil {
+		return nil, nil, err
+	}
+	services, err := w.planAgain(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := w.warnOfDowntime(ctx, services); err != nil {
+		return nil, nil, err
+	}
+	for n := range services {
+		services[n].Want.App.Upstreams = nil // they are all in the stack
+	}
+	all, err := w.engine.Preflight(ctx, services...)
+	bringsBridge := slices.ContainsFunc(w.Deployment.Services, func(want plan.Request) bool { return w.lacksBridge(want.App) })
+	return services, slices.DeleteFunc(all, func(p inventory.Problem) bool {
+		return p.OfImage || (bringsBridge && errors.Is(p.Err, publish.ErrNoNetwork)) // the stack reads its images itself
+	}), err
+}
+
+// planAgain plans each service with its present instances.
+func (w *Work) planAgain(ctx context.Context) (services []rollout.Planned, err error) {
+	for _, want := range w.Deployment.Services {
+		seen, err := w.engine.Observe(ctx, want.App.Name, inventory.App{})
+		if err != nil {
+			return nil, err
+		}
+		if w.lacksBridge(want.App) { // without the stack's network, the engine would check nothing else
+			want.App.Network = ""
+			want.Endpoint = nil
+			want.App.Devices = maps.Clone(want.App.Devices)
+			delete(want.App.Devices, "eth0")
+		}
+		if len(w.Unread) > 0 {
+			want.App.Container.Args = nil // they need the image, about which the plan has a warning
+		}
+		p, err := plan.Of(Kind, want, seen)
+		if err != nil {
+			return nil, err
+		}
+		services = append(services, rollout.Planned{Want: want, Seen: seen, Plan: p})
+	}
+	return services, nil
+}
+
+func (w *Work) warnOfDowntime(ctx context.Context, services []rollout.Planned) error {
+	if !w.Stops() {
+		return nil
+	}
+	estimate, err := w.engine.EstimateDowntime(ctx, services...)
+	var stopped []string
+	for _, s := range w.Services {
+		if w.StopsService(s) && s.before != nil {
+			stopped = append(stopped, s.Name)
+		}
+	}
+	switch names := strings.Join(stopped, ", "); {
+	case err != nil:
+	case w.withoutData:
+		w.Warn(fmt.Sprintf("A part of stack %q will be down for %s", w.Input.Name, estimate.About()), "the update stops only %s, which can't touch "+
+			"data. The other services keep running, and no restore point is taken. After a failure, the old instances start again.\n\n%s", names, estimate)
+	default:
+		w.Warn(fmt.Sprintf("Stack %q will be down for %s", w.Input.Name, estimate.About()), "the update stops all Services (%s), takes a restore point, "+
+			"and starts them again. If a service fails its health check, all versions and the volumes of the stack are restored.\n\n%s",
+			names, estimate)
+	}
+	return err
+}

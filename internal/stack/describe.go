@@ -1,0 +1,120 @@
+package stack
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+// This file has what a plan shows of a change.
+
+// Strategy returns the word for how the change is made.
+func (c *Change) Strategy() string {
+	switch {
+	case c.prior == nil:
+		return "create"
+	case c.withoutData:
+		return "replace"
+	case c.Stops():
+		return string(plan.Recreate)
+	}
+	return string(plan.InPlace)
+}
+
+// Descriptions says what happens to each service. It leaves out those to which nothing happens.
+func (c *Change) Descriptions() map[string]string {
+	all := map[string]string{}
+	for _, s := range c.Services {
+		if text := s.describe(); text != "" {
+			all[s.Name] = text
+		} else if c.StopsService(s) {
+			all[s.Name] = "restart"
+		}
+	}
+	return all
+}
+
+// describe says what happens to a service; empty for nothing.
+func (s *ServiceChange) describe() string {
+	switch {
+	case s.Removed():
+		return "remove"
+	case s.Plan.Has(plan.Create) && !s.Plan.Has(plan.Replace):
+		return "create"
+	case s.Plan.Empty():
+		return ""
+	}
+	var keys []string
+	now := shortDigests(s.service.Keys)
+	for _, key := range slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(slices.Collect(maps.Keys(now)), maps.Keys(s.before.Keys))))) {
+		if now[key] != s.before.Keys[key] {
+			keys = append(keys, key)
+		}
+	}
+	if s.Want.App.SecretsVersion != s.before.Secrets {
+		keys = append(keys, "secrets_wo_version")
+	}
+	from, to := s.before.Version, s.Want.App.Version
+	if s.moved != nil {
+		from = s.moved.Present.String()
+		to = s.moved.Latest.String()
+		keys = append(keys, "the tag has moved")
+	}
+	text := "update in place"
+	if s.Plan.Has(plan.Replace) {
+		text = "replace"
+	} else if s.Plan.Has(plan.Start) {
+		text = "start"
+	}
+	if from != to {
+		text += fmt.Sprintf(" %s → %s", cmp.Or(from, "unknown"), cmp.Or(to, "unknown"))
+	}
+	if n := slices.IndexFunc(s.Plan.Tasks, func(t plan.Task) bool { return len(t.Reasons) > 0 }); len(keys) == 0 && n >= 0 {
+		keys = s.Plan.Tasks[n].Reasons
+	}
+	return strings.TrimSuffix(text+": "+strings.Join(keys, ", "), ": ")
+}
+
+// Notices returns the warnings about a plan with changes.
+func (c *Change) Notices() []plan.Warning {
+	all := c.modeNotices()
+	notes := c.Project.Notes
+	if c.prior == nil {
+		notes = append(slices.Clone(notes), compose.Everywhere())
+	}
+	for _, note := range notes {
+		all = append(all, plan.Warning{Title: note.Title, Text: note.Text})
+	}
+	if !c.applied() && c.RestorePoint != "" && (c.prior == nil || c.RestorePoint != c.prior.RestorePoint) {
+		all = append(all, plan.Warning{Title: "Argument has no effect", Text: "restore_point is only recorded, because the stack is new or imported. " +
+			"To return to it, remove it and apply. Then set it again."})
+	}
+	mounted := map[string]bool{}
+	for _, s := range c.Services {
+		for _, v := range s.Want.App.Volumes {
+			mounted[s.Want.VolumeName("0", v)] = true
+		}
+	}
+	for _, s := range c.Services {
+		if s.before == nil {
+			continue
+		}
+		for _, name := range s.before.Volumes {
+			if !mounted[name] {
+				mounted[name] = true
+				all = append(all, plan.Warning{Title: volume.Kept, Text: fmt.Sprintf("no service mounts volume %s any more. It is kept with its data. "+
+					"If you have renamed a service, a volume or a folder, the new one starts empty.", name)})
+			}
+		}
+		for _, w := range s.Plan.ManualChanges() {
+			all = append(all, plan.Warning{Title: w.Title, Text: fmt.Sprintf("service %s: %s", s.Name, w.Text)})
+		}
+	}
+	return all
+}

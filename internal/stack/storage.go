@@ -1,0 +1,100 @@
+package stack
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/deploy"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+)
+
+// This file applies the argument volumes.
+
+// store applies the argument to the volumes of an App, and gives them the keys under which they exist.
+func (d *Draft) store(a *renderer.App) {
+	for n, v := range a.Volumes {
+		if v.Common == nil {
+			continue
+		}
+		own, settings := *v.Common, d.Storage[v.Common.Key]
+		own.Key, own.Pool = d.keys.keyOf(own, d.Project), settings.Pool
+		a.Volumes[n].Common, a.Volumes[n].Size = &own, settings.Size
+		d.keys.written[own.Name()] = v.Common.Key
+	}
+}
+
+// storageOf returns the settings of a volume that has been through store.
+func (d *Draft) storageOf(v renderer.Volume) Storage {
+	return d.Storage[d.keys.written[v.Common.Name()]]
+}
+
+// planStorage sets the imports, and tells the user what each new volume starts with.
+func (w *Work) planStorage() error {
+	mounted := map[string]renderer.Volume{}
+	for _, want := range w.Deployment.Services {
+		for _, v := range want.App.Volumes {
+			if v.Common != nil && want.Replicas.Count > 0 && (!v.ReadOnly || !w.isWritten(v.Common.Name())) {
+				mounted[w.keys.written[v.Common.Name()]] = v
+			}
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(w.Storage)) {
+		if mounted[key].Common == nil && len(w.Unread) == 0 {
+			return fmt.Errorf("%w: volumes has %q, but the stack has no such volume. It has: %s", inventory.ErrRefused, w.Storage[key].Written,
+				strings.Join(each(slices.Sorted(maps.Keys(mounted)), func(key string) string { return cmp.Or(w.Project.Folders[key], key) }), ", "))
+		}
+	}
+	for name := range w.volumes {
+		if w.isMounted(name) || w.Project.Mounts(name) { // an apply may have been killed after its commit
+			w.tagVolume(name, app.KeyImporting, "")
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(mounted)) {
+		if err := w.planVolume(mounted[key], w.Project.Folders[key]); err != nil {
+			return fmt.Errorf("%w: %w", inventory.ErrRefused, err)
+		}
+	}
+	return nil
+}
+
+const whereData = "Folders and volumes"
+
+// planVolume is planStorage for one volume. folder is the relative path for which it stands, if any.
+func (w *Work) planVolume(v renderer.Volume, folder string) error {
+	name, s := v.Common.Name(), w.storageOf(v)
+	switch have, exists := w.volumes[name]; {
+	case exists && s.Pool != "" && s.Pool != have.Pool:
+		return fmt.Errorf("volume %s is in pool %q, and stays there. To move it, destroy the stack, which keeps its volumes, "+
+			"run `incus storage volume move %[2]s/%[1]s %[3]s/%[1]s`, and apply again", name, have.Pool, s.Pool)
+	case have.Config[app.KeyRestoring] != "":
+	case s.From != "" && w.isUnfinished(name), s.From != "" && !exists && w.writesTo(s.From, name):
+		w.importStopped(deploy.Import{Volume: v, From: s.From, Exists: exists}, s.Written)
+	case w.isUnfinished(name):
+		w.Warn("Import is unfinished", "volume %s has what the import of a failed update has copied, which may be outdated or incomplete. "+
+			"To copy again, set import_from. To start empty, give the volume another name.", name)
+	case exists && s.From != "" && (w.keys.kept[name] || !strings.HasPrefix(have.Config[app.KeyImported], "from "+s.From+" at ")):
+		w.Warn("Nothing is imported", "volume %s exists, so %s is not read. Its last import: %s. To import, destroy the stack, and rename the volume "+
+			"with `incus storage volume rename %s %[1]s old-%[1]s`.", name, s.From, cmp.Or(have.Config[app.KeyImported], "none"), have.Pool)
+	case exists && folder != "" && w.keys.kept[name]:
+		w.Warn(whereData, "%s is the existing volume %s, not a folder of the server.", folder, name)
+	case exists, w.RestoresBackup && w.now.Empty() && len(w.volumes) == 0:
+	case s.From != "":
+		if info, err := os.Stat(s.From); deploy.IsArchive(s.From) && (err != nil || !info.Mode().IsRegular()) {
+			return fmt.Errorf("import_from of %q is %s, but the machine that runs Terraform has no such file", s.Written, s.From)
+		}
+		w.Deployment.Imports = append(w.Deployment.Imports, deploy.Import{Volume: v, From: s.From})
+		w.Warn(whereData, "%s is the new volume %s, and gets only a copy of %s. Stop all that uses the source before the apply.", s.Written, name, s.From)
+	case folder != "" && len(v.Common.Files) == 0:
+		w.Warn(whereData, "%s is the new volume %s, and starts empty. To use a folder of the server, write its absolute path. "+
+			"To bring data in, set import_from in `volumes`.", folder, name)
+	case folder != "":
+		w.Warn(whereData, "%s is the new volume %s, and gets a copy of its files (%d). Nothing is copied back.", folder, name, len(v.Common.Files))
+	}
+	return nil
+}

@@ -1,0 +1,182 @@
+package stack
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/deploy"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+// volumeKeys tells which Incus volume a named volume of the Compose file is. As in Docker, its name decides, and its key may change.
+type volumeKeys struct {
+	stack  string
+	exists map[string]bool   // by the name in Incus
+	kept   map[string]bool   // no service mounts it now
+	named  map[string]string // the name in Incus, by the name in Docker
+	// written has the key that follows from the files, by the name in Incus. Draft.store adds to it.
+	written map[string]string
+}
+
+func knownVolumes(stack string, all Services) volumeKeys {
+	k := volumeKeys{stack, map[string]bool{}, map[string]bool{}, map[string]string{}, map[string]string{}}
+	for _, s := range all {
+		maps.Copy(k.named, s.Named)
+		for _, name := range s.Volumes {
+			k.exists[name] = true
+		}
+	}
+	return k
+}
+
+// addKept adds the volumes that no service mounts. A service that mounts one gets a new instance anyway, so its plan stays the same.
+func (k volumeKeys) addKept(all map[string]volume.Stored) {
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if named := all[name].Config[app.KeyNamed]; !k.exists[name] && named != "" && k.named[named] == "" {
+			k.named[named] = name
+		}
+		k.kept[name], k.exists[name] = !k.exists[name], true
+	}
+}
+
+// keyOf returns the key in the name of the Incus volume.
+func (k volumeKeys) keyOf(v renderer.CommonVolume, project *compose.Project) string {
+	name := k.named[v.Named]
+	if key, usual := strings.CutPrefix(v.Named, k.stack+"_"); name == "" && usual { // Docker's name for a volume with that key
+		name = k.stack + "-" + compose.VolumeKey(key)
+	}
+	// 4a513180 has ignored names. A volume of that time gives way neither to one that stays mounted, nor to one that the stack has left.
+	unnamed := k.exists[v.Name()] && !slices.Contains(slices.Collect(maps.Values(k.named)), v.Name())
+	apart := unnamed && (project.Mounts(name) || (k.kept[name] && !k.kept[v.Name()]))
+	if v.Named == "" || !k.exists[name] || apart {
+		return v.Key
+	}
+	return strings.TrimPrefix(name, k.stack+"-")
+}
+
+// checkVolumes returns an error if two volumes of the files would become one, or if a service would find no files where it has data now.
+func (w *Work) checkVolumes(ctx context.Context) error {
+	named := map[string]string{}
+	for _, want := range w.Deployment.Services {
+		for _, v := range want.App.Volumes {
+			if v.Common == nil {
+				continue
+			}
+			if other, there := named[v.Common.Name()]; there && other != v.Common.Named {
+				return fmt.Errorf("%w: the volumes named %q and %q would both be the Incus volume %s, which has the data of the former key. "+
+					"Give the new volume another key", inventory.ErrRefused, other, v.Common.Named, v.Common.Name())
+			}
+			named[v.Common.Name()] = v.Common.Named
+		}
+	}
+	for _, m := range w.moves {
+		if err := w.checkMove(ctx, m); err != nil && !errors.Is(err, incus.ErrUnsupported) {
+			return fmt.Errorf("service %q: %w", m.service, err)
+		}
+	}
+	w.warnOfLeftFolders()
+	return nil
+}
+
+func (w *Work) checkMove(ctx context.Context, m move) error {
+	if m.to.inStack() && !w.isImported(m.to.volume) {
+		if err := w.checkHome(m.service, m.before, m.to.volume); err != nil {
+			return err
+		}
+	}
+	switch {
+	case m.from.volume.ReadOnly:
+		if m.from.onServer() && m.to.inStack() && !w.isImported(m.to.volume) {
+			w.Warn("Folder is no longer mounted", "in service %s, %s becomes %s, which doesn't get the files of %s.", m.service, m.at, m.to, m.from)
+		}
+		return nil
+	case m.to.onServer():
+		return w.checkToFolder(ctx, m)
+	case !m.to.inStack(): // the user has filled an external volume
+		return nil
+	case !m.from.inStack():
+		return w.checkFromOutside(ctx, m)
+	case w.isImported(m.to.volume):
+		return nil
+	}
+	data, err := w.findData(ctx, m.from)
+	if err != nil || data == "" {
+		return err
+	}
+	found, err := w.findData(ctx, m.to)
+	if err != nil || found != "" || w.brings(ctx, w.treeOf(m.from), m.from.folder, m.to, data) {
+		return err
+	}
+	return emptiedError(m.service, m.at, m.from, m.to, data)
+}
+
+func (w *Work) isImported(v renderer.Volume) bool {
+	return slices.ContainsFunc(w.Deployment.Imports, func(i deploy.Import) bool { return i.Volume.Common.Name() == v.Common.Name() })
+}
+
+// brings reports whether a local file gives a place the content that a file has in another place. The user has then carried the data over.
+func (w *Work) brings(ctx context.Context, from incus.FileTree, folder string, to place, data string) bool {
+	found, _ := w.files.FindFiles(ctx, from, []string{data})
+	target := path.Join(to.folder, strings.TrimPrefix(data, folder))
+	return found[data] != nil && slices.ContainsFunc(to.volume.Common.Files, func(f renderer.File) bool {
+		return f.Path == target && volume.Untouched(*found[data], f.Digest())
+	})
+}
+
+func (w *Work) treeOf(at place) incus.FileTree {
+	have := w.volumes[at.volume.Common.Name()]
+	return incus.FileTree{Pool: have.Pool, Volume: have.Name, Member: have.Node}
+}
+
+// findData returns a file that is not as the provider has copied it there; empty for none.
+func (w *Work) findData(ctx context.Context, at place) (string, error) {
+	name := at.volume.Common.Name()
+	if _, exists := w.volumes[name]; !exists {
+		return "", nil
+	}
+	copied, err := w.copiedTo(ctx, name)
+	if err != nil {
+		return "", err
+	}
+	var ours []string
+	data, err := w.files.FindAnyFile(ctx, w.treeOf(at), at.folder, func(path string) bool {
+		ours = append(ours, path)
+		return copied[path] == ""
+	})
+	if err != nil || data != "" || len(ours) == 0 {
+		return data, err
+	}
+	found, err := w.files.FindFiles(ctx, w.treeOf(at), ours)
+	for _, path := range ours {
+		if found[path] != nil && !volume.Untouched(*found[path], strings.TrimPrefix(copied[path], gonePrefix)) {
+			return path, nil
+		}
+	}
+	return "", err
+}
+
+func emptiedError(service, at string, from, to place, data string) error {
+	old := from.volume.Common
+	steps := "undo this change, move the files inside the running service to where the new mount expects them, and apply again"
+	if from.volume.IsFile() || to.volume.IsFile() {
+		steps = "copy the file from the running service to its new place beside the Compose file, with `incus file pull`"
+	} else if from.folder == "/" && to.folder == "/" {
+		steps = fmt.Sprintf("mount a named volume at %s, and give it `name: %s_%s` in the Compose file", at, old.Owner, old.Key)
+	} else if old.Name() != to.volume.Common.Name() {
+		steps = fmt.Sprintf("first mount volume %s at another path, copy the files there inside the running service, and then apply this change",
+			to.volume.Common.Name())
+	}
+	return fmt.Errorf("%w: %s would be empty, but has data now, such as %s in volume %s. To keep using the data, %s. "+
+		"To start without it, set overrides = { %q = { start_empty = [%q] } }; the old volume is kept",
+		inventory.ErrRefused, at, data, old.Name(), steps, service, at)
+}

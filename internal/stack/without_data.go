@@ -1,0 +1,63 @@
+package stack
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+// StopsService reports whether the change stops a service.
+func (c *Change) StopsService(s *ServiceChange) bool {
+	return c.Stops() && (!c.withoutData || s.Plan.Has(plan.Replace))
+}
+
+// touchesNoData reports whether the change replaces only services that can't touch data.
+func (c *Change) touchesNoData() bool {
+	return c.Stops() && !c.restores() && !slices.ContainsFunc(c.Services, func(s *ServiceChange) bool {
+		switch {
+		case s.Plan.Has(plan.Create, plan.Remove) || s.Removed():
+			return true
+		case !s.Plan.Has(plan.Replace):
+			return false
+		}
+		return !s.keepsImage() || s.copiesFiles() || s.changesIDs() ||
+			s.service.Followed || s.service.Ends == app.MustEnd || c.leadsToData(s, map[string]bool{})
+	})
+}
+
+func (s *ServiceChange) keepsImage() bool {
+	return s.before != nil && s.before.Image == s.Want.App.Image && s.moved == nil
+}
+
+// copiesFiles reports whether the provider may change a volume of the service. Only a restore point can undo that.
+func (s *ServiceChange) copiesFiles() bool {
+	now := shortDigests(s.service.Keys)
+	return len(s.Want.App.Volumes) > 0 &&
+		slices.ContainsFunc([]string{"files", "volumes", "modes"}, func(key string) bool { return now[key] != s.before.Keys[key] })
+}
+
+// changesIDs reports whether the volumes of the service may need other settings, which Incus changes only while nothing uses them.
+func (s *ServiceChange) changesIDs() bool {
+	return len(s.Want.App.Volumes) > 0 && (volume.HasOwnIDs(s.Want.App.Config) || !slices.Equal(s.Want.App.Profiles, []string{"default"}))
+}
+
+// leadsToData reports whether a service can write to a volume or a folder, itself or through the services that it reaches.
+func (c *Change) leadsToData(s *ServiceChange, seen map[string]bool) bool {
+	if seen[s.Name] || s.Removed() {
+		return false
+	}
+	seen[s.Name] = true
+	for key := range c.Overrides[s.Name].Config {
+		if strings.HasPrefix(key, "environment.") { // it may name any service
+			return true
+		}
+	}
+	return app.HasDataDisk(s.Want.App.Devices) || slices.ContainsFunc(s.Want.App.Volumes, func(v renderer.Volume) bool { return !v.ReadOnly }) ||
+		slices.ContainsFunc(c.Services, func(other *ServiceChange) bool {
+			return slices.Contains(s.service.Reaches, other.Name) && c.leadsToData(other, seen)
+		})
+}
