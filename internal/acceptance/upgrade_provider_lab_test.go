@@ -237,6 +237,7 @@ func TestLabUpgradeAfterKilledApply(t *testing.T) {
 				}
 				return u.withProvider(proxy.Socket(), fmt.Sprintf(interruptedConfigs[c.resource], "notes/"+version, deadline))
 			}
+			t.Logf("SEED=%d repeats these kills", sample.Seed())
 			from, first, step, kills := startsAnInstance, 1+(n+sample.Seed())%2, 100, 0 // the candidate is about to start, or runs
 			if sample.All() {
 				from, first, step = regexp.MustCompile(""), 1, 1

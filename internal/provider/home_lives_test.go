@@ -39,6 +39,7 @@ func TestNothingIsLostInTheLifeOfAHomeServer(t *testing.T) {
 					Folder: t.TempDir(), ServerFolder: libraryFolder, Registry: strings.TrimPrefix(followedServer, "https://"),
 					Repository: "s3:https://s3.example.net/homelab", Deadline: "8s",
 				}
+				t.Logf("SEED=%d repeats this life", sample.Seed())
 				life.Live(t, newMemoryHome(t, []string{"btrfs", "zfs"}[n%2]), settings, rand.New(rand.NewPCG(uint64(sample.Seed()), uint64(n))))
 			})
 		})

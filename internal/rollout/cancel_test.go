@@ -130,6 +130,7 @@ func TestRunMayBeCancelledDuringEachAPICall(t *testing.T) {
 				continue // without TORTURE, test one ending per scenario
 			}
 			t.Run(sc.name+"/"+e.name, func(t *testing.T) {
+				t.Logf("SEED=%d repeats this ending", sample.Seed())
 				t.Parallel()
 				var calls []time.Duration
 				var goal string

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -25,6 +26,8 @@ type job struct {
 	code     string // hash of its source code
 	alone    bool   // it needs its server for itself
 	subtests bool
+	subject  string // the file and the name of a real test
+	turn     int    // from 1, see turns; 0 for the core
 
 	last result
 }
@@ -38,6 +41,7 @@ type result struct {
 	Flaky  bool // it has also failed on this code
 	Seed   int
 	Whole  bool // with TORTURE=all
+	Sample bool // Seed has chosen its cases
 	Took   time.Duration
 }
 
@@ -61,9 +65,14 @@ func (j *job) passed() bool { return j.last.Passed && j.seen() }
 func (j *job) failed() bool { return !j.last.Passed && j.seen() }
 func (j *job) flaky() bool  { return j.last.Flaky && j.seen() }
 
+// passedSample reports whether the job has passed, but only with a sample of its cases.
+func (j *job) passedSample() bool { return j.passed() && j.last.Sample }
+
 // due reports whether a suite has to run the job.
 func (j *job) due() bool {
-	return !j.passed() || os.Getenv("SEED") != "" || sample.All() && !j.last.Whole
+	otherSample := j.last.Sample && j.last.Seed != sample.Seed()
+	largerTable := sample.All() && !j.last.Whole
+	return !j.passed() || os.Getenv("SEED") != "" || otherSample || largerTable
 }
 
 // nextRun returns the seed and the extent of the job's tables. After a failure they stay, also on new code: another sample would hide it.
@@ -84,8 +93,13 @@ func (j *job) verdict() string {
 	return "ok"
 }
 
+// tellsSeed matches what a test logs if the seed chooses its cases.
+var tellsSeed = regexp.MustCompile(`SEED=\d+ repeats`)
+
 func (j *job) record(r result) {
 	r.Code, r.Flaky = j.code, j.flaky() || j.seen() && j.last.Seed == r.Seed && j.last.Whole == r.Whole && j.last.Passed != r.Passed
+	log, _ := os.ReadFile(j.file(".log")) // it is missing only if the job could not start
+	r.Sample = tellsSeed.Match(log)
 	r.Files = j.filesRead()
 	r.Inputs = hashFiles(r.Files)
 	j.last = r

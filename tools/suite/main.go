@@ -51,12 +51,16 @@ func main() {
 // run reports whether all jobs have passed.
 func run(name string, jobs []*job) bool {
 	began := time.Now()
-	due := slices.DeleteFunc(slices.Clone(jobs), func(j *job) bool { return !j.due() })
+	var due, waiting []*job
 	if pattern, _, _ := strings.Cut(os.Getenv("RUN"), "/"); pattern != "" {
-		jobs = slices.DeleteFunc(jobs, func(j *job) bool { return !named(pattern)(j) })
+		jobs = only(jobs, named(pattern))
 		if due = jobs; len(jobs) == 0 {
 			log.Fatalf("%s has no test that matches %s", name, pattern)
 		}
+	} else {
+		waiting = only(jobs, func(j *job) bool { return j.waits() && !j.passed() })
+		jobs = only(jobs, func(j *job) bool { return !j.waits() })
+		due = only(jobs, (*job).due)
 	}
 	fmt.Printf("%s: %d of %d jobs are due; SEED=%d\n", name, len(due), len(jobs), sample.Seed())
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
@@ -67,6 +71,9 @@ func run(name string, jobs []*job) bool {
 	listProblems(jobs)
 	if ran < len(due) {
 		fmt.Printf("%d jobs have not run. `make %s` continues with them.\n", len(due)-ran, name)
+	}
+	if len(waiting) > 0 {
+		fmt.Printf("%d more jobs wait for their turn. `make %s TURNS=all` runs them.\n", len(waiting), name)
 	}
 	passed := count(jobs, (*job).passed)
 	fmt.Printf("%d passed, %d failed\n", passed, count(jobs, (*job).failed))
@@ -82,11 +89,21 @@ func status(all map[string][]*job) {
 		} else {
 			fmt.Printf("make %-10s all %d jobs have passed on this code\n", name, len(jobs))
 		}
+		if waiting := count(jobs, func(j *job) bool { return j.waits() && !j.passed() }); waiting > 0 {
+			fmt.Printf("%16s%d of them wait for their turn; TURNS=all runs them\n", "", waiting)
+		}
+		if samples := count(jobs, (*job).passedSample); samples > 0 {
+			fmt.Printf("%16s%d have passed with a sample of their cases; another seed runs another sample\n", "", samples)
+		}
 		if name != "test" { // test-all includes it
 			problems = append(problems, jobs...)
 		}
 	}
 	listProblems(problems)
+}
+
+func only(jobs []*job, matches func(*job) bool) []*job {
+	return slices.DeleteFunc(slices.Clone(jobs), func(j *job) bool { return !matches(j) })
 }
 
 func listProblems(jobs []*job) {

@@ -30,6 +30,7 @@ type goPackage struct {
 
 	hash      string            // of the package, its imports and its test files, but without the functions in tests and realTests
 	functions map[string]string // text of all functions in test files, by name
+	files     map[string]string // of the real tests, by name
 	tests     []string
 	realTests []string // with the build tag "lab"
 }
@@ -40,7 +41,7 @@ func readSource() *source {
 	code, byPath := &source{}, map[string]*goPackage{}
 	root := must(os.Getwd())
 	for list := json.NewDecoder(bytes.NewReader(output("go", "list", "-tags", "lab", "-json", "./..."))); list.More(); {
-		p := &goPackage{functions: map[string]string{}}
+		p := &goPackage{functions: map[string]string{}, files: map[string]string{}}
 		check(list.Decode(p))
 		p.Dir = must(filepath.Rel(root, p.Dir))
 		code.packages, byPath[p.ImportPath] = append(code.packages, p), p
@@ -87,7 +88,8 @@ func withImports(byPath map[string]*goPackage, path string) (all []*goPackage) {
 // readTests finds the tests, and returns the rest of their files. No test calls another, so a change to one doesn't concern the others.
 func (p *goPackage) readTests() (rest string) {
 	for _, name := range slices.Concat(p.TestGoFiles, p.XTestGoFiles) {
-		text := string(must(os.ReadFile(filepath.Join(p.Dir, name))))
+		file := filepath.Join(p.Dir, name)
+		text := string(must(os.ReadFile(file)))
 		rest += function.ReplaceAllStringFunc(text, func(body string) string {
 			name := function.FindStringSubmatch(body)[1]
 			p.functions[name] += body
@@ -96,6 +98,7 @@ func (p *goPackage) readTests() (rest string) {
 				return body
 			case strings.HasPrefix(text, "//go:build lab"):
 				p.realTests = append(p.realTests, name)
+				p.files[name] = file
 			default:
 				p.tests = append(p.tests, name)
 			}
@@ -171,6 +174,7 @@ func (s *source) onServer(on server, pattern string) (jobs []*job) {
 				if j.code = hash(j.code, s.lab); slices.ContainsFunc(slices.Concat(p.TestImports, p.XTestImports), runsCLI) {
 					j.code = hash(j.code, s.provider) // the CLI gets a build of it
 				}
+				j.subject = p.files[test] + " " + test
 				j.alone = on.name == host.name || strings.Contains(p.functions[test], "Alone(t)")
 				j.subtests = strings.Contains(p.functions[test], "t.Run(") || strings.Contains(p.functions[test], "sample.One(")
 				jobs = append(jobs, j)

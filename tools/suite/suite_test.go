@@ -49,7 +49,7 @@ func TestSuiteContinuesAndReportsFlakyTests(t *testing.T) {
 	expect := func(command, seed string, passes bool, want ...string) {
 		t.Helper()
 		cmd := exec.CommandContext(t.Context(), program, command)
-		cmd.Env = append(os.Environ(), "RUN=", "TORTURE=", "SEED="+seed)
+		cmd.Env = append(os.Environ(), "RUN=", "TURNS=", "TORTURE=", "SEED="+seed)
 		out, err := cmd.CombinedOutput()
 		if (err == nil) != passes || slices.ContainsFunc(want, func(part string) bool { return !strings.Contains(string(out), part) }) {
 			t.Fatalf("want success: %t, and %q. Got %v:\n%s", passes, want, err, out)
@@ -71,4 +71,10 @@ func TestSuiteContinuesAndReportsFlakyTests(t *testing.T) {
 	write("b/b.go", "package p\n")
 	expect("status", "", true, "3 of 4 jobs have not passed")
 	expect("test", "", true, "s  memory b\n", "4 passed, 0 failed")
+
+	write("a/a_test.go", header+"func TestA(t *testing.T) { t.Log(\"SEED=\" + os.Getenv(\"SEED\") + \" repeats this sample\") }\n")
+	expect("test", "7", true, "4 passed")
+	expect("status", "", true, "1 have passed with a sample")
+	expect("test", "", true, "1 of 4 jobs are due", "s  memory a")
+	expect("test", "", true, "0 of 4 jobs are due")
 }

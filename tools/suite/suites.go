@@ -50,10 +50,6 @@ func suites(code *source) map[string][]*job {
 		[]*job{code.check("vet"), code.check("docs-check")},
 		code.inMemory(nil), code.inMemory(concurrent),
 	)
-	tofu := code.onServer(cluster, dependOnCLI)
-	for _, j := range tofu {
-		j.variant, j.prefix = "tofu", []string{"bash", "-ec", `cli=$(tools/get tofu); TF_ACC_TERRAFORM_PATH=$cli exec tools/with-lab "$@"`, "tofu"}
-	}
 	torture := slices.Concat(
 		code.tables(),
 		slices.DeleteFunc(code.onServer(cluster, `^TestTorture`), named(`^TestTortureOfficial`)),
@@ -64,13 +60,21 @@ func suites(code *source) map[string][]*job {
 	}
 	return map[string][]*job{
 		"test": slices.Concat(quick, code.onServer(incus6, `^TestSmoke`), code.onServer(quickIncus7, quickOn7)),
-		"test-all": slices.Concat(quick, code.inMemory(concurrentProvider), tofu,
-			code.onServer(cluster, `^Test(Smoke|Lab)`), code.onServer(incus7, `^Test(Official|LabRealServerContract)`)),
+		"test-all": inTurns(slices.Concat(quick, code.inMemory(concurrentProvider), withTofu(code),
+			code.onServer(cluster, `^Test(Smoke|Lab)`), code.onServer(incus7, `^Test(Official|LabRealServerContract)`))),
 		"test-docker": code.onServer(withDocker, `^TestOfficialDocker`),
-		"test-tofu":   tofu,
-		"torture":     torture,
+		"test-tofu":   withTofu(code),
+		"torture":     inTurns(torture),
 		"test-host":   code.onServer(host, `^TestOnHost`),
 	}
+}
+
+func withTofu(code *source) []*job {
+	jobs := code.onServer(cluster, dependOnCLI)
+	for _, j := range jobs {
+		j.variant, j.prefix = "tofu", []string{"bash", "-ec", `cli=$(tools/get tofu); TF_ACC_TERRAFORM_PATH=$cli exec tools/with-lab "$@"`, "tofu"}
+	}
+	return jobs
 }
 
 func named(pattern string) func(*job) bool {
