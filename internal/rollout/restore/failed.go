@@ -93,9 +93,6 @@ func (s *Store) NoteServed(ctx context.Context, name string, p Point) error {
 
 // keepServed takes the restore point that NoteServed has asked for.
 func (s *Store) keepServed(ctx context.Context, p Point, keep Keeping) error {
-	if keep == KeepNothing {
-		return s.Delete(ctx, p) // the snapshots of an attempt would hold on to the space
-	}
 	err := s.Keep(ctx, p)
 	if err == nil && keep == KeepAll {
 		s.Volumes.Warn(KeptTitle, "an earlier apply was interrupted in its rollback. %s", KeptText(p.Name))

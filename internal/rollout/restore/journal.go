@@ -107,28 +107,32 @@ func (s *Store) Resolve(ctx context.Context, name string, keep Keeping) (Outcome
 	for _, one := range apps {
 		instances = append(instances, one.Instances()...)
 	}
-	switch {
-	case !j.Restoring && slices.ContainsFunc(instances, func(i *inventory.Instance) bool { return i.Config[app.KeyCommitted] == j.Group }):
+	switch j.ending(instances) {
+	case endCommitted:
 		return Outcome{}, s.close(ctx, on)
-	case !j.awaited(instances):
+	case endSetAside:
 		if err := s.setAside(ctx, j); err != nil {
 			return Outcome{}, err
 		}
 		return Outcome{}, s.close(ctx, on)
+	case endRestored:
 	}
 	done := Outcome{Point: j.Point, Restored: j.Apps}
 	if done.Stopped, err = s.stopAll(ctx, j, apps, instances); err != nil {
 		return done, err
 	}
 	starts, err := s.lastStarts(ctx, j.Apps)
-	ran := starts.latest().After(j.LastStart)
-	if err == nil && keep == KeepAll && ran {
+	first := j.beforeRestore(keep, starts.latest())
+	if err == nil && first.keepInterrupted {
 		err = s.keepInterrupted(ctx, j, apps, starts)
 	}
-	if err == nil && j.Served != nil && !j.Restoring {
+	if err == nil && first.keepServed {
 		err = s.keepServed(ctx, *j.Served, keep)
 	}
-	if err == nil && (ran || !j.Restoring) {
+	if err == nil && first.deleteServed {
+		err = s.Delete(ctx, *j.Served) // the snapshots of an attempt would hold on to the space
+	}
+	if err == nil && first.noteRestoring {
 		j.Restoring, j.LastStart = true, starts.latest()
 		err = s.write(ctx, on.Name, on.Description, j)
 	}
@@ -169,13 +173,6 @@ func (s *Store) readJournal(ctx context.Context, on *incus.Instance) (Journal, [
 		apps = append(apps, a)
 	}
 	return j, apps, nil
-}
-
-// awaited reports whether the old instances still wait for their data. If a user has started one, or has deleted all, the volumes have data
-// that must not be overwritten.
-func (j Journal) awaited(instances []*inventory.Instance) bool {
-	old := slices.DeleteFunc(slices.Clone(instances), func(i *inventory.Instance) bool { return i.SuspendedFor() != j.Name })
-	return (len(old) > 0 || !j.Replaces) && !slices.ContainsFunc(old, (*inventory.Instance).WasSuspended)
 }
 
 func (j Journal) created(i *inventory.Instance) bool { return i.Config[app.KeyPending] == j.Group }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -185,38 +184,4 @@ func (p Point) recorded() bool { return p.Format > 0 }
 func (p Point) automatic() bool {
 	_, _, named := parseName(p.Owner, p.Name)
 	return named
-}
-
-// markLeftovers finds the restore points whose instances are still the active ones. After a destroy, a new instance can have the generation
-// of an earlier one, but is younger than its restore points.
-func (s *Store) markLeftovers(ctx context.Context, all []Point) ([]Point, error) {
-	if len(all) == 0 {
-		return nil, nil
-	}
-	project, err := inventory.ReadProject(ctx, s.Reader.Incus, inventory.NoStates)
-	if err != nil {
-		return nil, err
-	}
-	type active struct {
-		generation int
-		created    time.Time
-	}
-	newest := map[string]active{}
-	for _, raw := range project.Instances {
-		tags, ours, _ := app.ParseTags(raw.Config)
-		serves := ours && tags.Phase == app.Active && raw.Config[app.KeyPending] == ""
-		if other, there := newest[tags.App]; serves && (!there || tags.Generation > other.generation) {
-			newest[tags.App] = active{tags.Generation, raw.CreatedAt}
-		}
-	}
-	for n, p := range all {
-		all[n].leftover = isTemporary(p.Owner, p.Name) || p.automatic() && (!p.Adds || len(p.Apps) == 0) && !slices.ContainsFunc(p.Apps, func(a App) bool {
-			i, exists := newest[a.Name]
-			if !exists { // without a record, these are the first snapshots of a stack's restore point
-				return !a.Upstream && p.recorded()
-			}
-			return !a.Upstream && (i.generation != a.Generation || p.taken().Before(i.created))
-		})
-	}
-	return all, nil
 }
