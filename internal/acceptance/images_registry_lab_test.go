@@ -90,13 +90,19 @@ func TestOfficialImageOfOtherProject(t *testing.T) {
 		`{"source": {"type": "image", "mode": "pull", "server": "https://docker.io", "protocol": "oci", "alias": "library/busybox:1.37"}}`)
 	run := s.cli()
 	run.write(s.confined(s.Confined(t, s.project)) + busybox("docker:busybox:1.37"))
-	// Whether one of the provider's downloads succeeds is chance: see incus.ErrImageHidden. If none does, the advice of the error must work.
-	if out, err := run.w.Apply(t.Context()); err != nil || out.Code != 0 {
+	// All downloads of about one apply in 60 fail by chance: see incus.ErrImageHidden. The error says to apply again, and that must be enough.
+	out, err := run.w.Apply(t.Context())
+	for again := 0; again < 2 && out.Code != 0; again++ {
 		says(t, run.expect(1, out, err), "incus image copy <fingerprint> local: --project <other project> --target-project "+s.project)
-		fingerprint := named(t, out.Text, `Image "([0-9a-f]{64})"`)[0]
-		s.onServer("image", "copy", fingerprint, "local:", "--project", other, "--target-project", s.project)
-		run.apply("")
+		out, err = run.w.Apply(t.Context())
 	}
+	run.expect(0, out, err)
+	run.destroy()
+
+	// With the copy that the error suggests to an administrator, the first apply succeeds.
+	s.deleteImages(s.project)
+	s.onServer("image", "copy", s.imagesOf(other)[0], "local:", "--project", other, "--target-project", s.project)
+	run.apply("")
 	run.destroy()
 }
 
@@ -104,9 +110,18 @@ func TestOfficialImageOfOtherProject(t *testing.T) {
 func (s *stage) ownImages(project string) {
 	s.t.Helper()
 	s.onServer("project", "set", project, "features.images=true")
-	s.t.Cleanup(func() {
-		for _, image := range strings.Fields(s.onServer("image", "list", "--project", project, "--format", "csv", "--columns", "F")) {
-			s.onServer("image", "delete", image, "--project", project)
-		}
-	})
+	s.t.Cleanup(func() { s.deleteImages(project) })
+}
+
+// imagesOf returns the fingerprints of a project's images.
+func (s *stage) imagesOf(project string) []string {
+	s.t.Helper()
+	return strings.Fields(s.onServer("image", "list", "--project", project, "--format", "csv", "--columns", "F"))
+}
+
+func (s *stage) deleteImages(project string) {
+	s.t.Helper()
+	for _, image := range s.imagesOf(project) {
+		s.onServer("image", "delete", image, "--project", project)
+	}
 }

@@ -79,7 +79,10 @@ func TestOfficialStacksBehindAProxyStack(t *testing.T) {
 		for n, tag := range tags {
 			name := []string{"one", "two", "three"}[n]
 			apps.file(name+"/compose.yaml", fmt.Sprintf(`services:
-  web: {image: "example/service:%d", container_name: %s, restart: always, networks: [default, edge], environment: {STANDIN_FAILS: 1}}`+edge, tag, name))
+  web:
+    {image: "example/service:%d", container_name: %s, restart: always, networks: [default, edge], volumes: [data:/data],
+     environment: {STANDIN_FAILS: 1, STANDIN_DATA: /data}}
+volumes: {data: }`+edge, tag, name))
 			all += stack(name)
 		}
 		return all
@@ -92,6 +95,8 @@ func TestOfficialStacksBehindAProxyStack(t *testing.T) {
 	t.Logf("while a stack joins: %s", requests.Stop())
 	answers(t, other.Dial, url+"three", "1")
 
+	s.inside("one-web", "echo one >/data/rows")
+	s.inside("two-web", "echo two >/data/rows") // release 3 overwrites it before it fails
 	requests = load.StartFrom(t.Context(), other.Dial, url+"three", 2)
 	if out := apps.fails(config(2, 3, 1)); !words("Error: Rolled back").MatchString(out) {
 		t.Errorf("want a rollback:\n%s", out)
@@ -102,6 +107,8 @@ func TestOfficialStacksBehindAProxyStack(t *testing.T) {
 	}
 	answers(t, other.Dial, url+"one", "2")
 	answers(t, other.Dial, url+"two", "1")
+	s.prints("one-web", "cat /data/rows", "one")
+	s.prints("two-web", "cat /data/rows", "two")
 	door.settled()
 	door.destroy()
 	s.prints("one-web", fetch("three:8080/name")+";"+fetch("web:8080/name"), "three-web\none-web")

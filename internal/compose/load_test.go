@@ -2,6 +2,7 @@ package compose
 
 import (
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -112,7 +113,15 @@ func TestAServiceStartsAfterThoseThatItCalls(t *testing.T) {
 }
 
 func TestServicesBecomeAppsInTheOrderOfTheirStart(t *testing.T) {
-	p := load(t, input(t, shopFiles()))
+	in := input(t, shopFiles())
+	modes := map[string]renderer.Mode{}
+	for name, mode := range map[string]fs.FileMode{"/": fs.ModeDir | 0o755, "/a": fs.ModeDir | 0o750, "/a/b.ini": 0o640} {
+		if err := os.Chmod(filepath.Join(in.Root, "app/config", name), mode); err != nil {
+			t.Fatal(err)
+		}
+		modes[name] = renderer.Mode{FileMode: mode, UID: os.Getuid(), GID: os.Getgid()}
+	}
+	p := load(t, in)
 	var names []string
 	for _, s := range p.Services {
 		names = append(names, s.App.Name)
@@ -132,7 +141,7 @@ func TestServicesBecomeAppsInTheOrderOfTheirStart(t *testing.T) {
 	equal(t, "read-only", cron.App.Volumes[0].ReadOnly, true)
 	equal(t, "folder", *web.App.Volumes[1].Common, renderer.CommonVolume{
 		Owner: "shop", Key: "dir-config", Empty: true, Files: []renderer.File{{Path: "/a/b.ini", Content: "b", Secret: true}},
-		Modes: web.App.Volumes[1].Common.Modes, // they depend on the user and the umask
+		Modes: modes,
 	})
 	equal(t, "file", web.App.Files, []renderer.File{{Path: "/etc/nginx.conf", Content: "a", Secret: true, ReadOnly: true}})
 }

@@ -1,6 +1,7 @@
 package lxc
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -31,6 +32,9 @@ func parse(t *testing.T, raw string) []string {
 	return words
 }
 
+// needsEscapes matches an argument with a line break, or with both kinds of quotes.
+var needsEscapes = regexp.MustCompile(`[\r\n]|".*'|'.*"`)
+
 func FuzzLXCReadsWhatItCanPass(f *testing.F) {
 	for _, argument := range []string{
 		"", " ", "a b", "it's", `"q"`, `a"b'c`, `'a' "b"`, `"'`, `\`, `\\n \c %s \0101`, "a\nb\n\n", "\r", "\t1", "$(id) `id` *", "-n", "ä ö", "x",
@@ -40,7 +44,14 @@ func FuzzLXCReadsWhatItCanPass(f *testing.F) {
 		f.Add("\n", argument)
 	}
 	f.Fuzz(func(t *testing.T, a, b string) {
-		if command := []string{"printf", a, b}; CanPass(command) && !slices.Equal(parse(t, MainProcess(command)), command) {
+		command := []string{"printf", a, b}
+		if !CanPass(command) {
+			if !needsEscapes.MatchString(a) && !needsEscapes.MatchString(b) {
+				t.Errorf("%q is refused, but quotes are enough for it", command)
+			}
+			return
+		}
+		if !slices.Equal(parse(t, MainProcess(command)), command) {
 			t.Errorf("LXC reads %q, want %q", parse(t, MainProcess(command)), command)
 		}
 	})
