@@ -4,7 +4,8 @@ package labtest_test
 
 import (
 	"errors"
-	"slices"
+	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -27,15 +28,71 @@ func volumesIn(t *testing.T, client *incus.Client, pools ...string) []string {
 	t.Helper()
 	all := []string{}
 	for _, pool := range pools {
-		volumes, err := client.GetStoragePoolVolumes(t.Context(), pool, incus.StorageVolumesFilter{})
+		volumes, err := rollouttest.VolumesIn(t.Context(), client, pool)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, v := range slices.DeleteFunc(volumes, rollouttest.IsSpare) {
+		for _, v := range volumes {
 			all = append(all, pool+"/"+v.Name)
 		}
 	}
 	return all
+}
+
+func TestLabWebAppMovesToAnotherPool(t *testing.T) {
+	l := lab.Attach(t)
+	pools := []string{l.Pool(), l.ExtraPool(t, "dir"), l.ExtraPool(t, "btrfs")}
+	r := generic.WebApp{}
+	params, problems := renderer.CheckParams(r.Type().Params, nil)
+	if len(problems) > 0 {
+		t.Fatal(problems)
+	}
+	a := renderer.App{Params: params, Volumes: []renderer.Volume{{Name: "data", Path: "/var/lib/app", Size: "64MiB", Pool: pools[0]}}}
+	p := newVolumeBench(t, r, a, 8080, "notes/1.0.0", "notes/1.1.0", "notes/2.0.0-corrupt")
+	p.succeeded(t, "web active 1.0.0 running")(p.to(t, "notes/1.0.0", "1.0.0"))
+	const rows = 1000
+	for n := 1; n <= rows; n++ {
+		p.ask(t, http.MethodPost, "rows", strconv.Itoa(n))
+	}
+	holds := func(pool string) {
+		t.Helper()
+		count, sum := p.ask(t, http.MethodGet, "count", ""), p.ask(t, http.MethodGet, "sum", "")
+		if count != strconv.Itoa(rows) || sum != strconv.Itoa(rows*(rows+1)/2) {
+			t.Errorf("the table has %s rows with the sum %s, want it unchanged", count, sum)
+		}
+		if got := strings.Join(volumesIn(t, p.client, pools...), " "); got != pool+"/web-0-data" {
+			t.Errorf("the volumes are %s, want only one, in %s", got, pool)
+		}
+	}
+	holds(pools[0])
+	setPool := func(pool string) {
+		p.desired.App.Volumes = []renderer.Volume{{Name: "data", Path: "/var/lib/app", Size: "64MiB", Pool: pool}}
+	}
+	move := func(pool, image, version, want string) {
+		t.Helper()
+		setPool(pool)
+		var result rollout.Result
+		seen := p.outage("", func() { result = p.succeeded(t, want)(p.to(t, image, version)) })
+		p.checkDowntime(t, "to pool "+pool, result, seen)
+		t.Logf("%s\n%s\nwarnings: %v", result.Plan.Downtime, strings.Join(result.Plan.Steps(), "\n"), result.Warnings)
+		holds(pool)
+		again, err := p.to(t, image, version)
+		if err != nil || !again.Plan.Empty() {
+			t.Errorf("the plan of another apply is %v (%v), want none", again.Plan.Steps(), err)
+		}
+	}
+	// Move to a pool with another driver, then to a third pool together with a new version.
+	move(pools[1], "notes/1.0.0", "1.0.0", "web active 1.0.0 running")
+	move(pools[2], "notes/1.1.0", "1.1.0", "web active 1.1.0 running")
+
+	// The next version damages the data on the copied volume and never becomes healthy.
+	setPool(pools[0])
+	p.desired.Rollout.HealthyDeadline = 6 * time.Second
+	result, err := p.to(t, "notes/2.0.0-corrupt", "2.0.0")
+	if !errors.Is(err, rollout.ErrRolledBack) || !errors.Is(err, rollout.ErrGate) || state(result.App) != "web active 1.1.0 running" {
+		t.Errorf("after the failed move: %s: %v", state(result.App), err)
+	}
+	holds(pools[2])
 }
 
 // clusterBench returns a bench on a real Incus cluster, for an App whose volume is local to one node.
