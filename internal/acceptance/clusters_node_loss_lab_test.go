@@ -14,19 +14,24 @@ import (
 // refreshTime is the longest that a plan without changes may take, even right after a node was lost.
 const refreshTime = 25 * time.Second
 
-// newAgents returns a scene on its own cluster with an agent on each node. lost is a node that the test can take down: it is not the
-// leader, and the provider does not connect to it.
-func newAgents(t *testing.T) (s *scene, lost string) {
+// newAgents returns a scene on its own cluster with an agent on each node.
+func newAgents(t *testing.T) *scene {
 	t.Helper()
-	s = newPrivateScene(t, "agent/1.0.0", "agent/1.1.0")
-	leader, err := s.Leader(t.Context())
-	s.do(err)
-	if lost = "m3"; leader == lost {
-		lost = "m2"
-	}
+	s := newPrivateScene(t, "agent/1.0.0", "agent/1.1.0")
 	s.write(agents("agent", "agent/1.0.0"))
 	s.apply()
-	return s, lost
+	return s
+}
+
+// follower returns a node that the test can take down: it is not the leader, and the provider does not connect to it.
+func (s *scene) follower() string {
+	s.t.Helper()
+	leader, err := s.Leader(s.t.Context())
+	s.do(err)
+	if leader == "m3" {
+		return "m2"
+	}
+	return "m3"
 }
 
 func (s *scene) waitUntilOffline(node string) {
@@ -69,9 +74,20 @@ func (s *scene) endFault(node string) {
 	s.timed("online again", start)
 }
 
-func TestLabClusterReplicaOfAKilledNodeIsUpdatedOnItsReturn(t *testing.T) {
+func TestLabClusterReplicaOfALostNodeIsKeptAndUpdatedOnItsReturn(t *testing.T) {
 	t.Parallel()
-	s, lost := newAgents(t)
+	s := newAgents(t)
+	frozen := s.follower()
+	s.lose(frozen, s.Freeze)
+	s.endFault(frozen)
+	s.settled("after the return of the frozen node")
+
+	cut := s.follower()
+	s.lose(cut, func(node string) error { return s.Cut(t.Context(), node) })
+	s.endFault(cut)
+	s.settled("after the return of the disconnected node")
+
+	lost := s.follower()
 	s.lose(lost, s.Kill)
 
 	s.write(agents("agent", "agent/1.1.0", `offline_nodes = "fail"`))
@@ -95,27 +111,14 @@ func TestLabClusterReplicaOfAKilledNodeIsUpdatedOnItsReturn(t *testing.T) {
 	s.settled("after the update of the remaining replica")
 }
 
-func TestLabClusterReplicaOfAFrozenNodeIsKept(t *testing.T) {
+func TestLabClusterKeepsItsReplicasWithoutQuorumAndInAnEvacuation(t *testing.T) {
 	t.Parallel()
-	s, lost := newAgents(t)
-	s.lose(lost, s.Freeze)
-	s.endFault(lost)
-	s.settled("after the return")
+	s := newAgents(t)
+	keepsStateWithoutQuorum(t, s)
+	keepsReplicaOfEvacuatedNode(t, s)
 }
 
-func TestLabClusterReplicaOfADisconnectedNodeIsKept(t *testing.T) {
-	t.Parallel()
-	s, lost := newAgents(t)
-	s.lose(lost, func(node string) error { return s.Cut(t.Context(), node) })
-	s.endFault(lost)
-	s.settled("after the return")
-}
-
-func TestLabClusterWithoutQuorumKeepsState(t *testing.T) {
-	t.Parallel()
-	s := newPrivateScene(t, "agent/1.0.0")
-	s.write(agents("agent", "agent/1.0.0"))
-	s.apply()
+func keepsStateWithoutQuorum(t *testing.T, s *scene) {
 	for _, node := range []string{"m2", "m3"} {
 		s.do(s.Kill(node))
 	}
@@ -137,9 +140,8 @@ func TestLabClusterWithoutQuorumKeepsState(t *testing.T) {
 	s.checkIdentity("1.0.0", 0, lab.FoundingMembers...)
 }
 
-func TestLabClusterEvacuatedNodeKeepsItsReplica(t *testing.T) {
-	t.Parallel()
-	s, lost := newAgents(t)
+func keepsReplicaOfEvacuatedNode(t *testing.T, s *scene) {
+	lost := s.follower()
 	start := time.Now()
 	s.do(s.Evacuate(t.Context(), lost))
 	s.timed("evacuation", start)

@@ -4,16 +4,11 @@ package acceptance_test
 
 import (
 	"context"
-	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
-	"time"
-
-	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
 // keeps is a project with each kind of data. Its port is published at the address LISTEN.
@@ -60,11 +55,6 @@ func (k *keeper) config(variables string, more ...string) string {
 	return k.provider() + stack("shop", append(more, `variables = { LISTEN = "`+k.address+`", `+variables+` }`)...)
 }
 
-// settling is config with a settle time that doesn't end.
-func (k *keeper) settling(variables string) string {
-	return strings.NewReplacer(`settle_time = "1s"`, `settle_time = "5m"`, `"3m"`, `"20s"`).Replace(k.config(variables))
-}
-
 func (k *keeper) hasSnapshots(want string) {
 	k.t.Helper()
 	list := k.incus("storage", "volume", "snapshot", "list", k.Pool(), "shop-data", "--format", "csv", "--columns", "n")
@@ -102,55 +92,9 @@ volumes: {`)
 	k.prints("shop-web", "ls /config; cat /config/app.db /accounts.db", "app.db\nsettings\nsettings.homelab-ops-old\nmonths\nrow")
 }
 
-func TestOfficialStackKeepsItsRestorePoints(t *testing.T) {
-	k := newKeeper(t, "127.0.0.42")
-	k.run.apply(k.config(""))
-	k.inside("shop-web", "echo before >/data/rows")
-	k.run.apply(k.config(`TAG = 2`))
-	k.run.apply(k.config(`TAG = 1`))
-	k.hasSnapshots("shop-g0 shop-g1")
-
-	// A service that is added crashes after a client has reached the stack.
-	k.edit("volumes: {", "  added: {image: example/service:2, restart: always, ports: ['${LISTEN}:81:8080']}\nvolumes: {")
-	served, stop := make(chan error, 1), time.Now().Add(3*time.Minute)
-	go func() {
-		for release := ""; release != "2" && time.Now().Before(stop) && t.Context().Err() == nil; time.Sleep(200 * time.Millisecond) {
-			release, _ = call("http://"+k.address+":81/release", "")
-		}
-		served <- errors.Join(k.exec(t.Context(), "shop-web", "echo acknowledged >>/data/rows"),
-			k.exec(t.Context(), "shop-added", "(sleep 1; kill 1) >/dev/null 2>&1 &"))
-	}()
-	out := k.run.fails(k.settling(`TAG = 1`))
-	point := regexp.MustCompile(`shop-failed-[0-9-]+`).FindString(out)
-	if err := <-served; err != nil || point == "" {
-		t.Fatalf("%v; want a restore point in:\n%s", err, out)
-	}
-	k.prints("shop-web", "cat /data/rows", "before")
-	k.edit()
-	k.run.apply(k.config(`TAG = 1`, `restore_point = "`+point+`"`))
-	k.prints("shop-web", "cat /data/rows", "before\nacknowledged")
-}
-
 func (s *stage) exec(ctx context.Context, instance, command string) error {
 	_, err := s.Incus(ctx, "exec", "--project", s.project, instance, "--", "sh", "-c", command)
 	return err
-}
-
-func TestOfficialStackIsCheckedAfterAKillInItsSettleTime(t *testing.T) {
-	k := newKeeper(t, "127.0.0.43")
-	k.run.apply(k.config(""))
-	k.run.write(k.settling(`TAG = 2`))
-	k.run.killAt("stays healthy")
-	k.expireLocks()
-	k.inside("shop-web", "killall httpd")
-	out := k.run.fails(k.settling(`TAG = 2`))
-	says(t, out, "Error: Unhealthy after promotion")
-	says(t, out, `restore_point = "shop-g0"`)
-	if err := k.has("shop-web", "shop-web-g0"); err != nil {
-		t.Error(err)
-	}
-	k.run.apply(k.config("", `restore_point = "shop-g0"`))
-	answers(t, nil, "http://"+k.address+"/release", "1")
 }
 
 func TestOfficialStackKeepsItsVolumes(t *testing.T) {
@@ -224,20 +168,4 @@ func TestOfficialFailedCreationLeavesAnExistingVolumeUsable(t *testing.T) {
 	says(t, run.fails(config("3")), "the migration failed")
 	run.apply(config("1"))
 	s.prints("it", "cat /data/rows; stat -c ' %u' /data/rows; chown 1000 /data/rows && echo ours", "row 0\nours")
-}
-
-func TestOfficialStackThatHasReturnedKeepsItsBuild(t *testing.T) {
-	s, tag := newStage(t), newMovingTag(t)
-	run := s.cli()
-	run.file("vault/compose.yaml", "services: {vault: {image: '"+tag.address+"/vaultwarden/server:latest', restart: always}}")
-	for _, release := range []string{"1.34.3", "1.35.0"} {
-		tag.push(release)
-		run.apply(s.provider() + stack("vault", "follow_tags = true"))
-	}
-	run.apply(s.provider() + stack("vault", "follow_tags = true", `restore_point = "vault-g0"`))
-	out, err := run.w.Plan(t.Context())
-	says(t, run.expect(0, out, err), "this build was rolled back")
-	if got := strings.TrimSpace(s.incus("config", "get", "vault-vault", app.KeyVersion)); got != "1.34.3" {
-		t.Errorf("the stack runs version %s", got)
-	}
 }

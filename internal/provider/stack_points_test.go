@@ -287,6 +287,7 @@ func TestStackThatHasReturnedDoesNotFollowItsTagBack(t *testing.T) {
 		n.mustApply(next)
 		n.mustBeSettled(next)
 	}
+	mentions(t, n.plan(with(config, "restore_point", "shop-g0")).diagnostics, "this build was rolled back")
 	n.expect("services.web.version", "1.0.0")
 	n.hasPoints("shop-g1", "shop-g0")
 }

@@ -31,14 +31,17 @@ func loaded(t *testing.T, c *renderertest.Container) string {
 	return body
 }
 
-func TestLabAlloyReloads(t *testing.T) {
+func TestLabAlloyReportsSyntaxErrorsAndReloads(t *testing.T) {
 	for image, where := range map[string]string{"alloy-standin/1.0.0": "listens everywhere", "alloy-standin/1.1.0": "listens on its loopback"} {
 		t.Run(where, func(t *testing.T) {
 			t.Parallel()
 			r := Renderer{}
-			a := alloyApp(t, level("old"))
-			c := renderertest.Deploy(t, r, a, image)
-			c.AwaitHealthy(t, r, a)
+			a, invalid := alloyApp(t, level("old")), alloyApp(t, "logging }\n")
+			c := renderertest.Deploy(t, r, invalid, image)
+			err := r.Healthy(t.Context(), c.Prober, invalid, c.Target)
+			if !errors.Is(err, renderer.ErrTerminal) || !strings.Contains(err.Error(), Path+":1:9: expected block") {
+				t.Errorf("%v", err)
+			}
 			reload := func(config string) error {
 				next := alloyApp(t, config)
 				return r.Reload(t.Context(), c, next, c.Target.Instance, renderertest.Desired(t, r, next))
@@ -57,12 +60,17 @@ func TestLabAlloyReloads(t *testing.T) {
 					t.Errorf("the folder contains %v (%v)", info.Entries, err)
 				}
 			}
+			// Alloy isn't running, because its configuration is invalid. The init system restarts it with the fixed configuration.
+			if err := reload(level("old")); err != nil {
+				t.Fatal(err)
+			}
+			c.AwaitHealthy(t, r, a)
 			expect(level("old"))
 			if err := reload(level("new")); err != nil {
 				t.Fatal(err)
 			}
 			expect(level("new"))
-			err := reload("logging {\n")
+			err = reload("logging {\n")
 			if !errors.Is(err, daemon.ErrRefused) || !strings.Contains(err.Error(), Path+":2:1: expected }, got EOF") {
 				t.Errorf("error for an invalid configuration: %v", err)
 			}
@@ -76,24 +84,5 @@ func TestLabAlloyReloads(t *testing.T) {
 			}
 			expect(level("newer"))
 		})
-	}
-}
-
-func TestLabAlloyReportsSyntaxErrors(t *testing.T) {
-	t.Parallel()
-	r := Renderer{}
-	c := renderertest.Deploy(t, r, alloyApp(t, "logging }\n"), "alloy-standin/1.0.0")
-	err := r.Healthy(t.Context(), c.Prober, alloyApp(t, "logging }\n"), c.Target)
-	if !errors.Is(err, renderer.ErrTerminal) || !strings.Contains(err.Error(), Path+":1:9: expected block") {
-		t.Errorf("%v", err)
-	}
-	// Alloy isn't running, because its configuration is invalid. The init system restarts it with the fixed configuration.
-	fixed := alloyApp(t, level("fixed"))
-	if err := r.Reload(t.Context(), c, fixed, c.Target.Instance, renderertest.Desired(t, r, fixed)); err != nil {
-		t.Error(err)
-	}
-	c.AwaitHealthy(t, r, fixed)
-	if got := loaded(t, c); got != level("fixed") {
-		t.Errorf("%q is loaded", got)
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/probe"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/renderertest"
 )
 
@@ -72,10 +73,18 @@ func TestLabEtcdGrowsAndShrinksUnderLoad(t *testing.T) {
 	r.expectMembers("dcs-2-g0 dcs-3-g0 dcs-4-g0", "")
 }
 
-func TestLabEtcdRepairsDeadMemberAndRefusesUnsafeSteps(t *testing.T) {
+func TestLabEtcdRecoversFromFaults(t *testing.T) {
 	t.Parallel()
 	r := newReal(t, etcdApp(t, nil))
 	r.form("etcd/trixie", 3)
+	l := r.load()
+	updatesChangedAddress(t, r)
+	rollsBackInterruptedJoin(t, r)
+	l.end()
+	repairsDeadMemberAndRefusesUnsafeSteps(t, r)
+}
+
+func repairsDeadMemberAndRefusesUnsafeSteps(t *testing.T, r *real) {
 	members := r.all()
 	r.stop(members[2])
 	r.expectError(Renderer{}.Preflight(t.Context(), r.clusterOf(members[1]), renderer.StepReplace), "3 voters, 2 healthy, quorum 2 (dcs-2-g0 is not running", "only if all voters are healthy")
@@ -111,11 +120,7 @@ func TestLabEtcdRepairsDeadMemberAndRefusesUnsafeSteps(t *testing.T) {
 	r.expectMembers("dcs-0-g1 dcs-1-g0 dcs-2-g1", "")
 }
 
-func TestLabEtcdRollsBackInterruptedJoin(t *testing.T) {
-	t.Parallel()
-	r := newReal(t, etcdApp(t, nil))
-	r.form("etcd/trixie", 3)
-	l := r.load()
+func rollsBackInterruptedJoin(t *testing.T, r *real) {
 	blue := r.all()[1]
 	for generation, wait := range []time.Duration{0, 5 * time.Second} {
 		green := r.create("etcd/forky", blue.Replica, generation+1, nil)
@@ -141,26 +146,9 @@ func TestLabEtcdRollsBackInterruptedJoin(t *testing.T) {
 	r.must(Renderer{}.Leave(t.Context(), r.clusterOf(green)))
 	r.remove(green)
 	r.expectMembers("dcs-0-g0 dcs-1-g0 dcs-2-g0", "")
-	l.end()
 }
 
-func TestLabEtcdUsesTLS(t *testing.T) {
-	t.Parallel()
-	r := newReal(t, secureApp(t, map[string]any{"client_tls": true}))
-	r.form("etcd/bookworm", 3)
-	green := r.replace("etcd/trixie", r.all()[0])
-	r.awaitHealthy(green)
-	if err := r.Prober.HTTP(t.Context(), green.Target, renderer.HTTPProbe{Port: 2379, Path: "/health"}); err == nil {
-		t.Error("a client without TLS is served")
-	}
-	r.expectMembers("dcs-0-g1 dcs-1-g0 dcs-2-g0", "")
-}
-
-func TestLabEtcdUpdatesChangedAddress(t *testing.T) {
-	t.Parallel()
-	r := newReal(t, etcdApp(t, nil))
-	r.form("etcd/trixie", 3)
-	l := r.load()
+func updatesChangedAddress(t *testing.T, r *real) {
 	p := r.all()[1]
 	before := p.Addresses[0]
 	r.stop(p)
@@ -185,7 +173,6 @@ func TestLabEtcdUpdatesChangedAddress(t *testing.T) {
 	r.log("the cluster has the new address")
 	r.awaitHealthy(p)
 	r.expectMembers("dcs-0-g0 dcs-1-g0 dcs-2-g0", "")
-	l.end()
 }
 
 func TestLabEtcdContinuesWithDataOnVolume(t *testing.T) {
@@ -227,7 +214,7 @@ func TestLabEtcdContinuesWithDataOnVolume(t *testing.T) {
 	r.expectMembers("dcs-1-g0 dcs-g1", "")
 }
 
-func TestLabEtcdUpdatesThroughServerOnly(t *testing.T) {
+func TestLabEtcdUpdatesWithTLSThroughServerOnly(t *testing.T) {
 	t.Parallel()
 	r := newReal(t, secureApp(t, map[string]any{"client_tls": true}))
 	r.Prober.Direct = func(context.Context, string, string) (net.Conn, error) {
@@ -245,5 +232,11 @@ func TestLabEtcdUpdatesThroughServerOnly(t *testing.T) {
 			}
 			return err
 		})
+	}
+
+	r.Prober = &probe.Prober{Server: r.Client} // with a route
+	r.awaitHealthy(green)
+	if err := r.Prober.HTTP(t.Context(), green.Target, renderer.HTTPProbe{Port: 2379, Path: "/health"}); err == nil {
+		t.Error("a client without TLS is served")
 	}
 }

@@ -66,10 +66,17 @@ func TestLabHAProxyReloadsUnderLoad(t *testing.T) {
 
 // "haproxy -c" accepts an address that the instance doesn't have; only the reload fails. haproxy's old workers then
 // close their ports for about a second, so this test ignores failed requests during that reload.
-func TestLabHAProxyKeepsOldConfigurationIfBindFails(t *testing.T) {
+func TestLabHAProxyReportsInvalidConfigurationAndKeepsTheOldIfBindFails(t *testing.T) {
 	r := Renderer{}
+	invalid := renderertest.App(t, r, configReturning("x", "    nonsense\n"))
+	c := renderertest.Deploy(t, r, invalid, "haproxy/bookworm")
+	if err := r.Healthy(t.Context(), c.Prober, invalid, c.Target); !errors.Is(err, renderer.ErrTerminal) || !strings.Contains(err.Error(), "nonsense") {
+		t.Errorf("%v", err)
+	}
 	a := renderertest.App(t, r, configReturning("old", ""))
-	c := renderertest.Deploy(t, r, a, "haproxy/bookworm")
+	if err := r.Reload(t.Context(), c, a, c.Target.Instance, renderertest.Desired(t, r, a)); err != nil {
+		t.Error(err)
+	}
 	c.AwaitHealthy(t, r, a)
 	unbindable := renderertest.App(t, r, configReturning("new", "    bind 192.0.2.1:81\n"))
 	if err := r.Reload(t.Context(), c, unbindable, c.Target.Instance, renderertest.Desired(t, r, unbindable)); !errors.Is(err, daemon.ErrNotTaken) {
@@ -85,19 +92,4 @@ func TestLabHAProxyKeepsOldConfigurationIfBindFails(t *testing.T) {
 	if result.Failed != 0 || result.Bodies["old"] == 0 || result.Bodies["new"] != 0 {
 		t.Errorf("%s, answers %v", result, result.Bodies)
 	}
-}
-
-func TestLabHAProxyReportsInvalidConfiguration(t *testing.T) {
-	r := Renderer{}
-	a := renderertest.App(t, r, configReturning("x", "    nonsense\n"))
-	c := renderertest.Deploy(t, r, a, "haproxy/bookworm")
-	err := r.Healthy(t.Context(), c.Prober, a, c.Target)
-	if !errors.Is(err, renderer.ErrTerminal) || !strings.Contains(err.Error(), "nonsense") {
-		t.Errorf("%v", err)
-	}
-	fixed := renderertest.App(t, r, configReturning("fixed", ""))
-	if err := r.Reload(t.Context(), c, fixed, c.Target.Instance, renderertest.Desired(t, r, fixed)); err != nil {
-		t.Error(err)
-	}
-	c.AwaitHealthy(t, r, fixed)
 }

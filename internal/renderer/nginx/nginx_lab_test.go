@@ -56,13 +56,22 @@ func TestLabNginxReloadsUnderLoad(t *testing.T) {
 	}
 }
 
-func TestLabNginxKeepsOldConfigurationIfBindFails(t *testing.T) {
+func TestLabNginxReportsInvalidConfigurationAndKeepsTheOldIfBindFails(t *testing.T) {
 	r := Renderer{}
 	listening := func(text, more string) renderer.App {
 		return renderertest.App(t, r, map[string]any{"config": fmt.Sprintf("error_log /var/log/nginx/error.log;\nevents {}\nhttp { server { listen 80; return 200 %s; } %s }\n", text, more)})
 	}
+	invalid := listening("invalid", "nonsense;")
+	c := renderertest.Deploy(t, r, invalid, "nginx/bookworm")
+	err := r.Healthy(t.Context(), c.Prober, invalid, c.Target)
+	if !errors.Is(err, renderer.ErrTerminal) || !strings.Contains(err.Error(), `unknown directive "nonsense"`) {
+		t.Errorf("%v", err)
+	}
+	// nginx exited because of the invalid configuration. When init restarts it, it must use the fixed one.
 	a := listening("old", "")
-	c := renderertest.Deploy(t, r, a, "nginx/bookworm")
+	if err := r.Reload(t.Context(), c, a, c.Target.Instance, renderertest.Desired(t, r, a)); err != nil {
+		t.Error(err)
+	}
 	c.AwaitHealthy(t, r, a)
 	usePort := incus.ExecPost{Command: []string{"sh", "-c", "busybox nc -ll -p 82 -e cat </dev/null >/dev/null 2>&1 &"}}
 	if result, err := c.Exec(t.Context(), c.Target.Instance, usePort); err != nil || result.ExitCode != 0 {
@@ -89,20 +98,4 @@ func TestLabNginxKeepsOldConfigurationIfBindFails(t *testing.T) {
 	if result.Failed != 0 || result.Bodies["new"] != 0 || result.Bodies["old"] == 0 {
 		t.Errorf("%s, answers %v", result, result.Bodies)
 	}
-}
-
-func TestLabNginxReportsInvalidConfiguration(t *testing.T) {
-	r := Renderer{}
-	a := renderertest.App(t, r, map[string]any{"config": "events {}\nhttp { nonsense; }\n"})
-	c := renderertest.Deploy(t, r, a, "nginx/bookworm")
-	err := r.Healthy(t.Context(), c.Prober, a, c.Target)
-	if !errors.Is(err, renderer.ErrTerminal) || !strings.Contains(err.Error(), `unknown directive "nonsense"`) {
-		t.Errorf("%v", err)
-	}
-	// nginx exited because of the invalid configuration. When init restarts it, it must use the fixed one.
-	fixed := renderertest.App(t, r, siteReturning("fixed"))
-	if err := r.Reload(t.Context(), c, fixed, c.Target.Instance, renderertest.Desired(t, r, fixed)); err != nil {
-		t.Error(err)
-	}
-	c.AwaitHealthy(t, r, fixed)
 }

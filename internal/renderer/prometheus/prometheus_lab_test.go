@@ -50,13 +50,24 @@ func status(t *testing.T, c *renderertest.Container, page string) map[string]str
 	return texts
 }
 
-func TestLabPrometheusReloadsWithoutARestart(t *testing.T) {
+func TestLabPrometheusReportsInvalidConfigurationAndReloadsWithoutARestart(t *testing.T) {
 	for _, image := range []string{"prometheus/bookworm", "prometheus/trixie"} {
 		t.Run(image, func(t *testing.T) {
 			t.Parallel()
 			r := Renderer{}
-			a := prometheusApp(t, map[string]any{"config": job("old"), "retention": "3d", "args": []any{"--web.page-title=lab"}})
-			c := renderertest.Deploy(t, r, a, image)
+			with := func(config string) renderer.App {
+				return prometheusApp(t, map[string]any{"config": config, "retention": "3d", "args": []any{"--web.page-title=lab"}})
+			}
+			a, broken := with(job("old")), with("nonsense: 1\n")
+			c := renderertest.Deploy(t, r, broken, image)
+			err := r.Healthy(t.Context(), c.Prober, broken, c.Target)
+			if !errors.Is(err, renderer.ErrTerminal) || !strings.Contains(err.Error(), "field nonsense not found") {
+				t.Errorf("%v", err)
+			}
+			// Prometheus exited because of the invalid configuration. When init restarts it, it must use the fixed one.
+			if err := r.Reload(t.Context(), c, a, c.Target.Instance, renderertest.Desired(t, r, a)); err != nil {
+				t.Error(err)
+			}
 			c.AwaitHealthy(t, r, a)
 			expectJob := func(job string) {
 				t.Helper()
@@ -127,21 +138,4 @@ func TestLabPrometheusRejectsInvalidConfigurationWithoutPromtool(t *testing.T) {
 			t.Errorf("the active configuration is %s, want job %s", got, want)
 		}
 	}
-}
-
-func TestLabPrometheusReportsInvalidConfiguration(t *testing.T) {
-	t.Parallel()
-	r := Renderer{}
-	broken := prometheusApp(t, map[string]any{"config": "nonsense: 1\n"})
-	c := renderertest.Deploy(t, r, broken, "prometheus/bookworm")
-	err := r.Healthy(t.Context(), c.Prober, broken, c.Target)
-	if !errors.Is(err, renderer.ErrTerminal) || !strings.Contains(err.Error(), "field nonsense not found") {
-		t.Errorf("%v", err)
-	}
-	// Prometheus exited because of the invalid configuration. When init restarts it, it must use the fixed one.
-	fixed := prometheusApp(t, nil)
-	if err := r.Reload(t.Context(), c, fixed, c.Target.Instance, renderertest.Desired(t, r, fixed)); err != nil {
-		t.Error(err)
-	}
-	c.AwaitHealthy(t, r, fixed)
 }
