@@ -31,7 +31,7 @@ func (s *Sim) Volumes() []incus.StorageVolume {
 	must(s.T, err)
 	all = nil
 	for _, pool := range pools {
-		some, err := VolumesIn(s.T.Context(), s.Incus, pool.Name)
+		some, err := VolumesIn(s.T.Context(), s.Incus.UseTarget(""), pool.Name)
 		must(s.T, err)
 		all = append(all, some...)
 	}
