@@ -106,7 +106,9 @@ func (o *opened) Record(ctx context.Context, report operation.Report) (saved any
 	if len(report.Results) == 0 {
 		return nil, nil
 	}
-	result, d, rejected := report.Results[0], o.draft, o.tag.Rejected
+	result := report.Results[0]
+	d := o.draft
+	rejected := o.tag.Rejected
 	noteRollback(ctx, &o.tag, d, result, report.Err)
 	diags = outcome.Measured(o.Noun, result)
 	switch {
