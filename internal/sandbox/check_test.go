@@ -9,6 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/temporary"
 )
 
 func TestSecondCopyNeedsMemoryAndSpace(t *testing.T) {
@@ -18,7 +19,7 @@ func TestSecondCopyNeedsMemoryAndSpace(t *testing.T) {
 	server.SetHardware(hardware)
 	db := incus.Instance{Config: map[string]string{app.KeyApp: "db"}, State: &incus.InstanceState{}}
 	box := &trial{
-		Sandbox: Sandbox{Engine: &rollout.Engine{Incus: server.Client(t)}}, names: map[string]string{"db": Name("db")},
+		Sandbox: Sandbox{Engine: &rollout.Engine{Incus: server.Client(t)}}, names: map[string]string{"db": temporary.SandboxName("db")},
 		project: inventory.Project{Instances: []incus.Instance{db}},
 	}
 	for gibibytes, want := range map[int64]string{1: "", 100: "uses 100 GiB, but the server has 1.0 GiB free"} {

@@ -61,9 +61,9 @@ func TestWhatAnEditStops(t *testing.T) {
 	}{
 		{"no edit changes nothing", "", "", "in-place", map[string]string{}},
 		{"a limit changes in place", "{ZONE: a}", "{ZONE: a}, mem_limit: 64m", "in-place", map[string]string{"clock": "update in place: mem_limit"}},
-		{"a service without data is replaced alone", "ZONE: a", "ZONE: b", "replace", map[string]string{"clock": "replace: environment"}},
+		{"a service without data is replaced alone", "ZONE: a", "ZONE: b", "replace", map[string]string{"clock": "replace: environment.ZONE"}},
 		{"one that reaches data stops all", "MODE: a", "MODE: b", "recreate",
-			map[string]string{"web": "replace: environment", "db": "restart", "clock": "restart"}},
+			map[string]string{"web": "replace: environment.MODE", "db": "restart", "clock": "restart"}},
 		{"so does a new image", "clock:1", "clock:2", "recreate", map[string]string{"clock": "replace 1 → 2: image", "db": "restart", "web": "restart"}},
 		{"a removal stops no other", "  clock:", "  #", "in-place", map[string]string{"clock": "remove"}},
 	} {

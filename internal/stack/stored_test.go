@@ -56,7 +56,7 @@ func leavesOfRecord(t *testing.T, text string) []string {
 }
 
 func TestRecordsOfEarlierReleasesAreReadWhole(t *testing.T) {
-	files, err := filepath.Glob("../testdata/releases/*/containers.json")
+	files, err := filepath.Glob("../provider/testdata/releases/*/containers.json")
 	must(t, err)
 	records := 0
 	for _, file := range files {
