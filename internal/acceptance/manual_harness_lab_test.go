@@ -43,7 +43,7 @@ func newLearner(t *testing.T, transcript string) *learner {
 	run.file("compose.yaml", fromPage(t, "README.md", "", "yaml"))
 	r.ofTheLab = []string{r.project, "default", `"` + r.Pool() + `"`, `"default"`, " " + r.Pool() + " ", " default ", run.w.Dir, "/srv/homelab"}
 	t.Cleanup(func() {
-		if !*record || t.Failed() {
+		if !*record || t.Failed() || transcript == "" {
 			return
 		}
 		text := strings.NewReplacer(r.ofTheLab...).Replace(ofALocalBuild.ReplaceAllString(r.transcript.String(), ""))

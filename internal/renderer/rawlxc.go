@@ -13,9 +13,11 @@ const configMarker = "\n# From the argument config:\n"
 // With Incus's `readonly`, it could create none.
 const ReadOnlyRoot = `lxc.hook.mount = /bin/sh -c 'mount -n -o remount,bind,ro "$LXC_ROOTFS_MOUNT"'`
 
-// readOnlyHook is what a new instance gets for ReadOnlyRoot. LXC runs a hook on the server, but with the container's PATH. The last folder is
-// that of NixOS.
-const readOnlyHook = `lxc.hook.mount = /bin/sh -c 'PATH=/usr/sbin:/usr/bin:/sbin:/bin:/run/current-system/sw/bin; ` +
+// ServerPath is a PATH for any server. The last folder is that of NixOS.
+const ServerPath = "/usr/sbin:/usr/bin:/sbin:/bin:/run/current-system/sw/bin"
+
+// readOnlyHook is what a new instance gets for ReadOnlyRoot. LXC runs a hook on the server, but with the container's PATH.
+const readOnlyHook = `lxc.hook.mount = /bin/sh -c 'PATH=` + ServerPath + `; ` +
 	`mount -n -o remount,bind,ro "$LXC_ROOTFS_MOUNT"'`
 
 // RawLXC returns the value of raw.lxc for a container image. In Incus, an instance's own value hides that of its profiles, so the result

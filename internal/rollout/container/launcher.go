@@ -80,6 +80,9 @@ func (s *Setup) settings(spec renderer.Spec) launcher.Settings {
 	if l.OnFailure {
 		l.StopSignal = s.signal(spec)
 	}
+	if own := s.unusualPath(spec); own != "" {
+		l.Variables["PATH"] = own
+	}
 	l.Daemon = l.Init && c.Init && !s.App.IsService()
 	if c.User == "" { // otherwise the launcher looks them up
 		l.Groups = slices.Concat(l.Groups, s.groups(spec))
@@ -110,6 +113,16 @@ func (s *Setup) derive(spec renderer.Spec, l *launcher.Settings) {
 			l.Derived = append(l.Derived, name)
 		}
 	}
+}
+
+// unusualPath returns the container's PATH if the server's programs are not in it. LXC 6.0 runs its hooks, such as that of lxcfs, on the server
+// but with that PATH. So LXC gets another one, and the launcher sets this one.
+func (s *Setup) unusualPath(spec renderer.Spec) string {
+	own := cmp.Or(variables(spec)["PATH"], fromProfiles(s.Site, "environment.PATH"), s.process.variables["PATH"])
+	if slices.Contains(strings.Split(own, ":"), "/usr/bin") {
+		return ""
+	}
+	return own
 }
 
 // variables returns all variables of a spec.
@@ -143,6 +156,9 @@ func (s *Setup) launch(spec renderer.Spec, config map[string]string) []string {
 	}
 	if settings.Dir != "" { // it may not exist yet
 		lines = append(lines, "lxc.init.cwd = /")
+	}
+	if s.unusualPath(spec) != "" {
+		lines = append(lines, "lxc.environment = PATH="+renderer.ServerPath)
 	}
 	const lowPorts = "sysctl.net.ipv4.ip_unprivileged_port_start" // Incus sets it after the user's value
 	if port, err := strconv.Atoi(configured(s.Site, spec, "linux."+lowPorts)); err == nil {
