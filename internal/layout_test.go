@@ -73,6 +73,8 @@ var mayImport = map[string][]string{
 	"follow":            {"app", "incus", "registry", "renderer", "rollout", "rollout/", "version"},
 	"stack":             {"app", "compose", "deploy", "fleet", "follow", "incus", "launcher", "renderer", "renderer/generic", "rollout", "rollout/", "version"},
 	"operation":         {"deploy", "recovery", "rollout", "rollout/", "sandbox", "stack"},
+	"rollout/schedule":  {"rollout/retry"},
+	"rollout/gate":      {"app", "rollout/health", "rollout/instance", "rollout/inventory", "rollout/plan", "rollout/retry", "rollout/schedule"},
 	"rollout/temporary": {"app", "incus", "rollout/instance", "rollout/inventory", "rollout/network", "rollout/restore", "rollout/retry", "rollout/volume"},
 	"connect":           {"incus", "registry", "renderer/probe", "rollout", "rollout/"},
 	"provider": {

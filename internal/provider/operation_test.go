@@ -89,9 +89,8 @@ func TestAgentEndsTheFreezeAndTheSandboxOfAKilledRehearsal(t *testing.T) {
 			s.incus.Revive()
 		}
 		killAtFirst("/instances/shop-web/state")
-		s.must(o.agents.ThawOverdue(t.Context(), theAgent))
 		if !s.hasFrozen() {
-			t.Fatal("nothing is frozen before the deadline")
+			t.Fatal("the rehearsal has frozen nothing")
 		}
 		s.serves(o, "shop-db", "shop-web")
 

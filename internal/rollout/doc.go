@@ -4,6 +4,6 @@
 // A new instance is a candidate until it is promoted and replaces the old instance. Tags are configuration keys in which the provider stores
 // its own data on instances and volumes.
 //
-// apply.go has the main flow, strategy.go the stages of a group, and plan/steps.go the steps of a replica. steps.go maps the steps of Forward
+// apply.go has the calls of a Rollout, strategy.go the stages of a group, and plan/steps.go the steps of a replica. steps.go maps the steps of Forward
 // and Commit to their functions, and undo.go those of Back.
 package rollout

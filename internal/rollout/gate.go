@@ -4,22 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/gate"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/mount"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
-// gate is what a started instance has to pass.
-type gate struct {
-	minHealthy, limit time.Duration
-	deadline          time.Time
-	retries           int // how often its program may exit before it is healthy
-
-	exits int // set by pass
+func (r *run) gate() gate.Gate {
+	return gate.Gate{Checker: r.checker, Instances: r.instances, Turn: r.turn, Warn: r.warn}
 }
 
 // getHealthy waits until the new instance has passed its health gate.
@@ -36,11 +30,11 @@ func (r *run) getHealthy(ctx context.Context, rep *replica) error {
 	if r.guessFor > 0 {
 		s.GuessUntil = r.Clock.Now().Add(r.guessFor)
 	}
-	g := &gate{minHealthy: policy.MinHealthyTime, limit: policy.HealthyDeadline, deadline: rep.deadline, retries: r.retries(rep)}
+	limits := gate.Limits{MinHealthy: policy.MinHealthyTime, Limit: policy.HealthyDeadline, Deadline: rep.deadline, Retries: r.retries(rep)}
 	if r.servesEarly() {
-		g.minHealthy = 0
+		limits.MinHealthy = 0
 	}
-	since, err := r.pass(ctx, s, g)
+	passed, err := r.gate().Pass(ctx, s, limits)
 	if err := r.checkMounts(ctx, rep, err); err != nil {
 		return err
 	}
@@ -53,36 +47,14 @@ func (r *run) getHealthy(ctx context.Context, rep *replica) error {
 			"A version that runs but doesn't work is not rolled back. Give it a health check.", rep.Instance, s.Unanswered)
 	}
 	rep.stage = healthy
-	rep.healthySince = since
-	rep.retried = g.exits > 0
+	rep.healthySince = passed.Since
+	rep.retried = passed.Exits > 0
 	return nil
 }
 
 // servesEarly reports whether min_healthy_time passes after the ports have opened. Clients can then write nothing that a rollback discards.
 func (r *run) servesEarly() bool {
 	return r.want.Alone && (len(r.want.App.Ports) > 0 || r.want.Endpoint != nil)
-}
-
-// timeForGuess returns how long new instances may take to listen on a guessed port before the gate does without it; 0 if they must listen.
-func (r *run) timeForGuess(ctx context.Context) time.Duration {
-	limit := min(retry.GuessLimit, (r.want.Rollout.HealthyDeadline-r.want.Rollout.MinHealthyTime)/2)
-	if r.want.Start.Listens {
-		limit = 0
-	}
-	for _, replica := range r.seen.Replicas {
-		switch i := replica.Active; {
-		case i == nil:
-		case i.Config[app.KeyUnanswered] == "":
-			limit = 0
-		case !i.Running:
-		case r.checker.AnswersNow(ctx, i):
-			limit = 0
-			_ = r.instances.Tag(ctx, i.Name, i.Description, map[string]string{app.KeyUnanswered: ""}) // the next apply tries again
-		default:
-			limit = min(limit, time.Second)
-		}
-	}
-	return limit
 }
 
 // retries returns how often a new instance is started again. On existing data it gets one try, unless its predecessor has needed more: a
@@ -97,34 +69,6 @@ func (r *run) retries(rep *replica) int {
 		return 2
 	}
 	return 0
-}
-
-// pass waits until an instance has passed a gate, and returns when it became healthy. As Docker would, it starts a program again that exits
-// before it has been healthy. An exit is free while a loose upstream is not ready.
-func (r *run) pass(ctx context.Context, s *health.Subject, g *gate) (time.Time, error) {
-	for starts := 1; ; starts++ {
-		since, err := r.checker.Await(ctx, s, g.minHealthy, g.limit, g.deadline)
-		if err == nil && starts > 1 {
-			r.warn("Started again", "the program of %s exited before it was healthy, and became healthy at start number %d.", s.Name, starts)
-		}
-		early := slices.ContainsFunc(r.startup.upstreams, func(upstream *startup) bool { return !upstream.ready.happened() })
-		if !errors.Is(err, health.ErrExited) || r.checker.Proven(s) || (!early && g.exits == g.retries) || !r.Clock.Now().Before(g.deadline) {
-			return since, err
-		}
-		r.log(ctx, s.Name+" has exited; start it again", nil)
-		if r.startup.tried.happen(); early {
-			for _, upstream := range r.startup.upstreams {
-				r.waitFor(ctx, upstream.ready, g.deadline)
-			}
-		} else {
-			g.exits++
-			r.awaitNeighbours(ctx)
-		}
-		s.Restarted()
-		if err := retry.WhileBusy(ctx, r.Clock, g.deadline, func() error { return r.instances.Start(ctx, s.Name) }); err != nil {
-			return since, retry.ExplainCancel(err)
-		}
-	}
 }
 
 // checkMounts completes the health gate of a new instance: it returns an error if the instance doesn't see its volumes or files.

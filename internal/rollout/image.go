@@ -66,7 +66,7 @@ func useImage(r *run, ctx context.Context) error {
 			return err
 		}
 	}
-	r.guessFor = r.timeForGuess(ctx)
+	r.guessFor = r.gate().TimeForGuess(ctx, r.want, r.seen)
 	r.begun = true
 	if r.members != nil {
 		r.members.Recover(ctx)

@@ -112,7 +112,7 @@ func (r *run) startNew(ctx context.Context) error {
 		starting <- struct{}{}
 		unproven.Add(1)
 		passed := sync.OnceFunc(func() { <-starting; unproven.Done() })
-		rep.next.OnPass = func() { r.notePass(&rep.next); passed() }
+		rep.next.OnPass = func() { r.gate().NotePass(&rep.next); passed() }
 		context.AfterFunc(ctx, passed) // after a failure, when no further instance can start
 		rep.deadline, rep.next.Urgent = r.Clock.Now().Add(r.want.Rollout.HealthyDeadline), true
 		gates.Go(func() error {
@@ -124,7 +124,7 @@ func (r *run) startNew(ctx context.Context) error {
 		})
 	}
 	if unproven.Wait(); ctx.Err() == nil {
-		r.startup.isReady()
+		r.turn.NoteReady()
 	}
 	return gates.Wait()
 }

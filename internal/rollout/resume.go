@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/gate"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
@@ -87,13 +88,13 @@ func (r *run) startAgain(ctx context.Context, s *health.Subject, i *inventory.In
 			return nil, time.Time{}, err
 		}
 	}
-	since, err := r.pass(ctx, s, &gate{minHealthy: minHealthy, limit: limit, deadline: deadline})
+	passed, err := r.gate().Pass(ctx, s, gate.Limits{MinHealthy: minHealthy, Limit: limit, Deadline: deadline})
 	if err != nil {
 		return nil, time.Time{}, fmt.Errorf("%s was started again but is not healthy: %w", i.Name, err)
 	}
-	r.notePass(s)
+	r.gate().NotePass(s)
 	r.router.Reset(i.Name)
 	r.router.TryRefresh(ctx, s.Seen) // the replicas of its upstreams may have changed during the start
 	s.Seen.Mounts = i.Mounts         // only a read of the whole App tells which volumes are local to a node
-	return s.Seen, since, nil
+	return s.Seen, passed.Since, nil
 }

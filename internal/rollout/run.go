@@ -15,6 +15,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/members"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/schedule"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/site"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
@@ -32,13 +33,13 @@ type run struct {
 	site    site.Site
 	members *members.Cluster // nil unless the instances form a cluster
 	checker *health.Checker
-	startup *startup
+	turn    *schedule.App
 
 	// Set by prepare.
 	image      image.Image
 	containers *container.Setup // nil unless the run creates instances of a container image
 	replicas   []*replica
-	guessFor   time.Duration        // see timeForGuess
+	guessFor   time.Duration        // see gate.Gate.TimeForGuess
 	unlock     []func(deleted bool) // releases the locks of existing volumes
 	begun      bool                 // instances may have been created or deleted
 	leftovers  []*undo              // of interrupted applies
@@ -58,7 +59,7 @@ func (e *Engine) newRun(ctx context.Context, want plan.Request, kind renderer.Re
 		}
 		want.App = want.App.WithReplicas(now)
 	}
-	r := &run{scope: e.newScope(want.App.Name), id: e.runID(), want: want, kind: kind, plan: p, seen: seen, site: at, startup: newStartup()}
+	r := &run{scope: e.newScope(want.App.Name), id: e.runID(), want: want, kind: kind, plan: p, seen: seen, site: at, turn: e.newTurn(want)}
 	r.instances.StopTimeout = want.App.Lifecycle.StopTimeout
 	env := e.volumeEnv(r.id, r.warn)
 	env.Note = r.add
