@@ -20,7 +20,12 @@ func sweep(ctx context.Context, o *operation) error {
 	if o.Stack != nil {
 		pools = o.Stack.Deployment.Pools
 	}
-	return unchanged(o.owner(), "clean up after an earlier apply", o.engine.Sweeper(pools).Sweep(ctx, o.owner()))
+	if err := o.engine.Sweeper(pools).Sweep(ctx, o.owner()); err != nil { // a phase that needs one of the names fails by itself
+		o.warn(plan.Warning{
+			Title: "Cleanup incomplete", Text: fmt.Sprintf("could not delete what an earlier apply has left: %s. The next apply tries again.", err),
+		})
+	}
+	return nil
 }
 
 func restoreBackup(ctx context.Context, o *operation) error {

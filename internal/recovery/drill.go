@@ -52,7 +52,9 @@ func (j *Job) Drill(ctx context.Context) ([]plan.Warning, error) {
 	}
 	j.warnings = nil
 	err := j.drill(ctx)
-	if ctx.Err() == nil && len(j.agents) > 0 {
+	if byUser := errors.Is(context.Cause(ctx), context.Canceled); !byUser && len(j.agents) > 0 {
+		ctx, stop := retry.Detached(ctx, retry.OperationLimit) // the drill may have used up the timeout
+		defer stop()
 		err = cmp.Or(err, j.agents[0].NoteDrill(ctx, j.owner(), j.Engine.Clock.Now(), err == nil))
 	}
 	if err == nil {

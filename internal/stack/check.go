@@ -82,7 +82,7 @@ func (w *Work) warnOfDowntime(ctx context.Context, services []rollout.Planned) e
 		w.Warn(fmt.Sprintf("A part of stack %q will be down for %s", w.Input.Name, estimate.About()), "the update stops only %s, which can't touch "+
 			"data. The other services keep running, and no restore point is taken. After a failure, the old instances start again.\n\n%s", names, estimate)
 	default:
-		w.Warn(fmt.Sprintf("Stack %q will be down for %s", w.Input.Name, estimate.About()), "the update stops all Services (%s), takes a restore point, "+
+		w.Warn(fmt.Sprintf("Stack %q will be down for %s", w.Input.Name, estimate.About()), "the update stops all services (%s), takes a restore point, "+
 			"and starts them again. If a service fails its health check, all versions and the volumes of the stack are restored.\n\n%s",
 			names, estimate)
 	}

@@ -129,7 +129,7 @@ func (w *Work) findMovedFiles(ctx context.Context) {
 	}
 }
 
-// move adds the copy of a service. The first one that its service has changed becomes the file of all Services.
+// move adds the copy of a service. The first one that its service has changed becomes the file of all services.
 func (w *Work) move(s *ServiceChange, v renderer.Volume, found *incus.FoundFile, pushed string) {
 	name, self := v.Common.Name(), s.Want.App.Name
 	m := cmp.Or(w.moved[name], &movedFile{targets: map[string]string{}})

@@ -101,7 +101,7 @@ func (d *Draft) desired(s compose.Service, image compose.Image) (plan.DesiredSta
 	return want, gate
 }
 
-// onOverlay gives a service a fixed address, the names of all Services in /etc/hosts, and an endpoint for its ports.
+// onOverlay gives a service a fixed address, the names of all services in /etc/hosts, and an endpoint for its ports.
 func (d *Draft) onOverlay(name string, want *plan.DesiredState) {
 	var names []string
 	for _, s := range d.Project.Services {

@@ -56,7 +56,7 @@ func (w *Work) importStopped(i deploy.Import, written string) {
 	i.Stopped = true
 	w.Deployment.Imports = append(w.Deployment.Imports, i)
 	w.tagVolume(i.Volume.Common.Name(), app.KeyImporting, "")
-	text := fmt.Sprintf("%s is volume %s, and gets a copy of %s while all Services are stopped, which adds to the downtime. "+
+	text := fmt.Sprintf("%s is volume %s, and gets a copy of %s while all services are stopped, which adds to the downtime. "+
 		"The source stays as it is, and a failed update returns to it.", written, i.Volume.Common.Name(), i.From)
 	if w.Policy.Rehearse {
 		text += " This update is not rehearsed, because the volume has no data before the stop."

@@ -55,7 +55,7 @@ func (c *Change) assignBridges() {
 	c.bridges = network.Assign(groups, former)
 	for name, b := range c.bridges {
 		if old, exists := former[name]; exists && old != b {
-			c.Warn("Services move to new bridges", "all Services get new instances and addresses, because the networks or subnets of some change. "+
+			c.Warn("Services move to new bridges", "all services get new instances and addresses, because the networks or subnets of some change. "+
 				"Services that share no network don't reach each other. A firewall on the server must allow the bridges %s*.", network.Prefix)
 		}
 	}

@@ -43,7 +43,7 @@ type record struct {
 	Aliases   []string `json:"aliases"`
 	// Access is empty as long as the stack ignores its networks.
 	Access network.Access `json:"access,omitzero"`
-	// Services has the names of all Services of the stack, so that one without instances is missed.
+	// Services has the names of all services of the stack, so that one without instances is missed.
 	Services []string `json:"services,omitempty"`
 	// Copied has the digest of each file that was copied from a folder, by volume and path.
 	Copied map[string]map[string]string `json:"copied,omitempty"`

@@ -66,8 +66,10 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 	repairs := !next.Status.IsUnknown() // no argument changes
 	next.Status = types.StringValue(install.Running)
 	next.Instances = types.ListUnknown(types.StringType)
-	if repairs {
+	if repairs || !req.Config.Raw.IsFullyKnown() { // the apply may find that nothing changes
 		next.Status = types.StringUnknown()
+	}
+	if repairs {
 		defer func() { resp.Diagnostics = workload.Postpone(resp.Diagnostics) }()
 	}
 	if name := next.Name.ValueString(); r.Connection.Known() && name != "" {

@@ -79,7 +79,8 @@ func (f Freeze) Record(ctx context.Context, instances *instance.Client, agent in
 
 // Forget removes the record. Call it only if all instances are thawed.
 func (f Freeze) Forget(ctx context.Context, instances *instance.Client, agent incus.Instance) error {
-	return tag(ctx, instances, agent, freezePrefix+f.Owner, "")
+	_, err := retry.Gone(tag(ctx, instances, agent, freezePrefix+f.Owner, "")) // another apply may have replaced the agent
+	return err
 }
 
 // Thaw ends those freezes on an agent that match.
