@@ -36,6 +36,12 @@ func (c *cli) killAt(text string) {
 
 func (c *cli) signalAt(text string, signal syscall.Signal) {
 	c.t.Helper()
+	c.signalAfter(text, func() {}, signal)
+}
+
+// signalAfter is signalAt, and first waits for something that follows the text.
+func (c *cli) signalAfter(text string, await func(), signal syscall.Signal) {
+	c.t.Helper()
 	cmd := c.w.Command(c.t.Context(), "apply", "-auto-approve", "-lock=false")
 	cmd.Env, cmd.SysProcAttr = append(cmd.Env, "TF_LOG_PROVIDER=INFO"), &syscall.SysProcAttr{Setpgid: true}
 	log, err := cmd.StderrPipe()
@@ -45,6 +51,7 @@ func (c *cli) signalAt(text string, signal syscall.Signal) {
 	defer func() { _ = cmd.Wait() }() // it is killed
 	for lines := bufio.NewScanner(log); lines.Scan(); {
 		if strings.Contains(lines.Text(), text) {
+			await()
 			_ = syscall.Kill(-cmd.Process.Pid, signal) // if that fails, the checks of the test do too
 			_, _ = io.Copy(io.Discard, log)
 			return
