@@ -104,11 +104,14 @@ func BenchmarkDataBackup(b *testing.B) {
 	}
 	apply("")
 	empty := copyOf("none")
-	live := map[string]map[string]string{"live": {"type": "disk", "pool": r.lab.Pool(), "source": "shop-data", "path": "/live"}}
+	live := map[string]map[string]string{
+		"live":   {"type": "disk", "pool": r.lab.Pool(), "source": "shop-data", "path": "/live"},
+		"folder": {"type": "disk", "source": source + "/ours", "path": "/ours", "shift": "true"},
+	}
 	r.must(r.client.PatchInstance(b.Context(), theAgent, incus.InstancePatch{Devices: live}, ""))
-	const plain = "backup restic --quiet --repo /repository/plain "
+	const plain = "RESTIC_PASSWORD=secret XDG_CACHE_HOME=/var/cache restic --quiet --repo /ours/plain "
 	for pair := range dataPairs {
-		r.inAgent("rm -r /repository/*; backup restic init; " + plain + "init")
+		r.inAgent("rm -r /ours/*; backup restic init; " + plain + "init")
 		var here, floor time.Duration
 		for _, which := range []string{"first", "second"} {
 			inTurn(pair, func() { here = r.inAgent("backup now") }, func() { floor = r.inAgent(plain + "backup /live") })

@@ -66,7 +66,7 @@ var mayImport = map[string][]string{
 	"deploy":            {"app", "incus", "launcher", "renderer", "rollout", "rollout/"},
 	"backup":            {"app", "backup", "incus", "launcher/binary", "rollout/"}, // the agent contains no engine
 	"backup/backuptest": {"app", "backup", "backup/agent", "incus", "incus/incustest", "rollout/retry"},
-	"backup/program":    {"backup", "backup/agent", "incus", "rollout/retry"},
+	"backup/program":    {"app", "backup", "backup/agent", "incus", "rollout/retry"},
 	"backup/install":    {"app", "backup", "backup/binary", "fleet", "incus", "renderer", "renderer/generic", "rollout", "rollout/"},
 	"sandbox":           {"app", "fleet", "incus", "renderer", "rollout", "rollout/"},
 	"recovery":          {"app", "backup", "fleet", "incus", "renderer", "rollout", "rollout/", "sandbox", "version"},

@@ -36,7 +36,16 @@ type Backup struct {
 // BackupTag tells an agent what it can't see on an instance. Its JSON names are part of Format.
 type BackupTag struct {
 	Backup
+	Scope
 	Image string `json:"image"` // as the user wrote it
+}
+
+// Destinations returns the names of all its homelabops_backup.
+func (t BackupTag) Destinations() []string {
+	if t.To == "" {
+		return nil
+	}
+	return append([]string{t.To}, t.AlsoTo...)
 }
 
 // Text returns the value of KeyBackup.

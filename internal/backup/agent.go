@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -125,6 +126,14 @@ func (a Agent) Tidy(ctx context.Context) error {
 	return a.Points.Volumes.DeletePartials(ctx, a.Settings.Instance)
 }
 
+// DamageError names the files that a restore could not give whole, because the repository is damaged. It has given all others.
+type DamageError string
+
+func (e DamageError) Error() string { return string(e) }
+
+// DamageStatus is the exit status of Program after a DamageError.
+const DamageStatus = 3
+
 // Run runs a command of Program, and returns its output.
 func (a Agent) Run(ctx context.Context, arguments ...string) ([]byte, error) {
 	var output bytes.Buffer
@@ -132,6 +141,8 @@ func (a Agent) Run(ctx context.Context, arguments ...string) ([]byte, error) {
 	switch text := strings.TrimSpace(string(ended.Stderr)); {
 	case err != nil:
 		return nil, fmt.Errorf("could not run a command in %s: %w", a.Name, retry.ExplainCancel(err))
+	case ended.ExitCode == DamageStatus:
+		return nil, DamageError(cmp.Or(text, "some files are damaged in the repository"))
 	case ended.ExitCode != 0 && text == "":
 		return nil, fmt.Errorf("`backup %s` in %s has ended with status %d", arguments[0], a.Name, ended.ExitCode)
 	case ended.ExitCode != 0:

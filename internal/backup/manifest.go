@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -23,6 +24,30 @@ type Manifest struct {
 	Time    time.Time `json:"time"`
 	Apps    []App     `json:"apps"`
 	Volumes []Volume  `json:"volumes"`
+
+	Folders       []Folder `json:"folders,omitempty"`
+	Exclude       []string `json:"exclude,omitempty"` // see app.Scope
+	ExcludeCaches bool     `json:"exclude_caches,omitempty"`
+}
+
+// Folder is a folder of the server in a backup.
+type Folder struct {
+	Path   string `json:"path"`   // on the server
+	Folder string `json:"folder"` // beside the volumes
+	Empty  bool   `json:"empty,omitempty"`
+}
+
+// Excluded lists what the user has left out.
+func (m Manifest) Excluded() []string {
+	if m.ExcludeCaches {
+		return append(slices.Clone(m.Exclude), "folders with a CACHEDIR.TAG")
+	}
+	return m.Exclude
+}
+
+// VolumeKey names a volume in the same way in all its generations.
+func VolumeKey(v volume.Identity) string {
+	return path.Join(v.Holder(), v.Config[app.KeyReplica], v.Config[app.KeyVolume])
 }
 
 // App is an App at the time of a backup. Empty texts are unknown.
@@ -86,7 +111,8 @@ func (m Manifest) App(name string) (App, bool) {
 
 // For returns the manifest with the names of another owner and its upstreams, which are by their keys. It leaves out other upstreams.
 func (m Manifest) For(owner string, upstreams map[string]string) Manifest {
-	renamed, holders := Manifest{Format: m.Format, Owner: owner, Time: m.Time}, map[string]string{m.Owner: owner}
+	renamed := Manifest{Format: m.Format, Owner: owner, Time: m.Time, Folders: m.Folders, Exclude: m.Exclude, ExcludeCaches: m.ExcludeCaches}
+	holders := map[string]string{m.Owner: owner}
 	for _, a := range m.Apps {
 		name := owner + strings.TrimPrefix(a.Name, m.Owner)
 		if a.Upstream != "" {
@@ -117,6 +143,7 @@ type Snapshot struct {
 	Added    int64             `json:"added"` // to the repository
 	Versions map[string]string `json:"versions"`
 	Manual   bool              `json:"manual,omitempty"` // made by `backup now`
+	Failed   bool              `json:"failed,omitempty"` // the agent has tagged it, because restic could not read all files
 
 	// Complete is set if restic has read all files. If Unverified is set instead, the record of that is lost, as after `restic tag --set`.
 	Complete   bool `json:"complete"`

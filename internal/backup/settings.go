@@ -5,15 +5,10 @@
 package backup
 
 import (
-	"cmp"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
-	_ "time/tzdata" // Windows and small images have no time zones
-
-	"github.com/robfig/cron/v3"
 )
 
 // Paths and addresses in the agent's container.
@@ -41,6 +36,14 @@ type Settings struct {
 	Server      string         `json:"server"`            // fingerprint of the server's certificate
 	Certificate string         `json:"certificate"`       // fingerprint of the agent's
 	Program     string         `json:"program,omitempty"` // digest of the agent; empty for one of b3915cf7
+	Check       Check          `json:"check,omitzero"`
+	UploadLimit uint64         `json:"upload_limit,omitempty"` // in KiB per second; 0 for none
+}
+
+// Check says how the repository is checked. The zero value is never.
+type Check struct {
+	Every   time.Duration `json:"every"`
+	Percent int           `json:"percent"` // of the data that one check reads
 }
 
 // Secrets is the content of SecretsFile.
@@ -65,37 +68,4 @@ func (s Settings) Folder() string {
 // Origin identifies the server and the project. Others may use the same repository and the same names, for example after a trial restore.
 func (s Settings) Origin() string {
 	return fmt.Sprintf("%.4x", sha256.Sum256([]byte(s.Server+s.Project)))
-}
-
-// leastInterval keeps a schedule from freezing instances all the time.
-const leastInterval = 10 * time.Second
-
-// Times parses the schedule.
-func (s Settings) Times() (cron.Schedule, error) {
-	if _, err := time.LoadLocation(s.TimeZone); err != nil || s.TimeZone == "Local" {
-		return nil, fmt.Errorf("%q is not a time zone such as \"Europe/Berlin\"", s.TimeZone)
-	}
-	times, err := cron.ParseStandard("CRON_TZ=" + cmp.Or(s.TimeZone, "UTC") + " " + s.Schedule)
-	if err == nil {
-		switch first := times.Next(time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC)); {
-		case first.IsZero():
-			err = errors.New("that day never comes")
-		case times.Next(first).Sub(first) < leastInterval:
-			err = fmt.Errorf("its interval is shorter than %s", leastInterval)
-		}
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%q is not a schedule such as \"30 3 * * *\" (minute, hour, day, month, weekday): %w", s.Schedule, err)
-	}
-	return times, nil
-}
-
-// Overdue reports whether the backup after a given time should have ended. A backup may take one interval, but at most six hours.
-func (s Settings) Overdue(since, now time.Time) bool {
-	times, err := s.Times()
-	if err != nil {
-		return true
-	}
-	due := times.Next(since)
-	return now.Sub(due) > min(times.Next(due).Sub(due), 6*time.Hour)
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
@@ -14,6 +15,7 @@ import (
 const (
 	statusPrefix = "user.backup."
 	drillPrefix  = "user.backup-drill."
+	taskPrefix   = "user.backup-task."
 )
 
 // WholeRun takes the place of an owner in the Status of what concerns them all: pruning, the schedule and the ping.
@@ -29,6 +31,42 @@ type Status struct {
 	Good       time.Time     `json:"good,omitzero"` // when the latest one began that has succeeded
 	Pause      time.Duration `json:"pause,omitempty"`
 	Failed     []string      `json:"failed,omitempty"` // IDs of the snapshots that restic has saved in a backup that failed
+
+	Saved   []string          `json:"saved,omitzero"`    // the folders, and the VolumeKey of the volumes, in the latest good backup; nil if unknown
+	Folders map[string]Mounts `json:"folders,omitempty"` // the file systems of each folder that had files then
+	Read    time.Time         `json:"read,omitzero"`     // when a backup last read all files that it could only tell by their size and time
+	Checks  int               `json:"checks,omitempty"`  // for Checking: the number of checks that have passed
+}
+
+// Mounts describes file systems by their paths in a folder, which is "/".
+type Mounts map[string]string
+
+// Task is what an agent does besides the backups.
+type Task string
+
+// The tasks.
+const (
+	Scheduling Task = "schedule" // up to Status.Good, no time of the schedule is left to make up
+	Checking   Task = "check"
+)
+
+// Task returns the status of a task.
+func (a Agent) Task(t Task) Status { return a.notes(taskPrefix)[string(t)] }
+
+// SetTask records the status of a task.
+func (a Agent) SetTask(ctx context.Context, t Task, s Status) error {
+	return a.note(ctx, taskPrefix+string(t), s)
+}
+
+// FailedCheck returns why the latest check of the repository has failed, and what to do; nil if it has not.
+func (a Agent) FailedCheck() error {
+	s := a.Task(Checking)
+	if s.Error == "" {
+		return nil
+	}
+	return fmt.Errorf("the check of the repository at %s has failed. No backup is deleted until a check passes.\n\n%s\n\n"+
+		"To repair it, see %sguides/backup.md#repair-the-repository. Then run `incus exec --project %s %s -- backup check`",
+		When(s.Began), s.Error, app.Manual, a.Settings.Project, a.Name)
 }
 
 // maxFailed limits the size of a Status. Earlier snapshots stay in the repository.
@@ -97,6 +135,7 @@ func (all Agents) LastDrill(owner string) (last time.Time) {
 const (
 	FailedTitle  = "Backup failed"
 	OverdueTitle = "Backup is overdue"
+	CheckTitle   = "Backup check failed"
 )
 
 // When returns a time for a message.

@@ -11,6 +11,7 @@ import (
 	"log"
 	"net/http"
 	"path"
+	"slices"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup"
@@ -25,6 +26,8 @@ import (
 
 const usage = `usage:
   backup now [-wait 1m] [NAME...]   back up everything, or some stacks, Apps and instances
+    -accept-folders                 also if a folder of the server has become empty, or is on another disk
+  backup check                      read the whole repository, and report damage
   backup restic ARGUMENT...         run restic with this repository and its secrets`
 
 // Env is what is outside a process.
@@ -44,6 +47,8 @@ type Process struct {
 	leases *lease.Leases
 	wait   time.Duration // for a lock, or for a repository that fails
 	manual bool          // it runs `backup now`
+
+	acceptsFolders bool // as they are now
 }
 
 // New returns a process of the agent that has these secrets.
@@ -51,7 +56,7 @@ func New(secrets backup.Secrets, env Env) *Process {
 	silent := func(context.Context, string, map[string]any) {}
 	s := secrets.Settings
 	return &Process{
-		Secrets: secrets, Env: env, wait: 10 * time.Second,
+		Secrets: secrets, Env: env, wait: shortWait,
 		points: &restore.Store{
 			Incus:     env.Incus,
 			Reader:    inventory.Reader{Incus: env.Incus, Clock: env.Clock},
@@ -80,25 +85,42 @@ func (p *Process) Command(ctx context.Context, words []string, output io.Writer)
 		return nil
 	case name == "idle":
 		return p.takeTurn(ctx, func() error { return nil })
+	case name == "check" && len(arguments) == 0:
+		return p.alone(ctx, func() error { return p.checkNow(ctx) })
 	case name == "list":
-		all, err := p.list(ctx, arguments...)
-		return errors.Join(err, json.NewEncoder(output).Encode(all))
+		return p.WithRepository(ctx, func() error {
+			all, err := p.list(ctx, arguments...)
+			return errors.Join(err, json.NewEncoder(output).Encode(all))
+		})
 	case name == "manifest" && len(arguments) == 2:
-		text, err := p.restic(ctx, "dump", "--no-lock", arguments[0], path.Join(backup.SourceFolder, arguments[1], backup.ManifestFile))
-		if err == nil {
-			_, err = output.Write(text)
-		}
-		return err
+		return p.WithRepository(ctx, func() error {
+			text, err := p.restic(ctx, "dump", "--no-lock", arguments[0], path.Join(backup.SourceFolder, arguments[1], backup.ManifestFile))
+			if err == nil {
+				_, err = output.Write(text)
+			}
+			return err
+		})
 	case name == "fill" && len(arguments) > 3:
-		return p.whileLocked(ctx, packsFile, Shared, func() error { return p.fill(ctx, arguments[0], arguments[1], arguments[2], arguments[3:]) })
+		return p.fill(ctx, arguments[0], arguments[1], arguments[2], arguments[3:])
+	case len(arguments) == 1 && slices.Contains([]string{"vacant", "fetch", "publish"}, name):
+		return p.transfer(ctx, name, arguments[0], output)
 	}
 	return errors.New(usage)
+}
+
+// ExitStatus returns that of a command that has failed.
+func ExitStatus(err error) int {
+	if errors.As(err, new(backup.DamageError)) {
+		return backup.DamageStatus
+	}
+	return 1
 }
 
 func (p *Process) now(ctx context.Context, arguments []string) error {
 	flags := flag.NewFlagSet("backup now", flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
 	flags.DurationVar(&p.wait, "wait", time.Minute, "")
+	flags.BoolVar(&p.acceptsFolders, "accept-folders", false, "")
 	if err := flags.Parse(arguments); err != nil {
 		return fmt.Errorf("%w\n%s", err, usage)
 	}

@@ -1,9 +1,13 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strconv"
+	"strings"
 	"time"
 )
 
@@ -15,11 +19,10 @@ const (
 	WrongPassword = 12
 )
 
-// ErrIncomplete is the meaning of the exit code Incomplete.
-var ErrIncomplete = errors.New("it could not do all of its work")
+var errIncomplete = errors.New("it could not do all of its work")
 
 var meanings = map[int]string{
-	Incomplete:    ErrIncomplete.Error(),
+	Incomplete:    errIncomplete.Error(),
 	NoRepository:  "the repository does not exist",
 	Locked:        "another client has locked the repository",
 	WrongPassword: "RESTIC_PASSWORD is wrong, or this is not a repository of restic",
@@ -43,15 +46,62 @@ func (p *Process) restic(ctx context.Context, arguments ...string) ([]byte, erro
 	}
 }
 
+// resticError is the failure of a command of restic.
+type resticError struct {
+	command string
+	cause   error
+	*messages
+}
+
+func (e *resticError) Error() string {
+	return fmt.Sprintf("restic %s: %s\n%s", e.command, e.cause, strings.Join(e.last, "\n"))
+}
+
+func (e *resticError) Unwrap() error { return e.cause }
+
 func (p *Process) resticOnce(ctx context.Context, arguments ...string) ([]byte, error) {
-	output, messages, err := p.Machine.Restic(ctx, p.wait/2, arguments...)
+	ctx, giveUp := context.WithCancelCause(ctx)
+	defer giveUp(nil)
+	heard := &messages{patience: p.wait / 2, unrestored: map[string]bool{}}
+	output, err := p.Machine.Restic(ctx, Call{
+		Arguments: slices.Concat(arguments, p.options()),
+		Stall:     min(15*max(p.wait, time.Second), 30*time.Minute), // a first upload may take days, so only a standstill ends a command
+		Hear: func(line string) {
+			if ctx.Err() != nil {
+				return
+			}
+			if reason := heard.add(line); reason != nil {
+				giveUp(reason)
+			}
+		},
+	})
+	if ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
 	if err == nil {
 		return output, nil
+	}
+	if errors.Is(err, errUnreachable) || exited(err, 1) {
+		err = cmp.Or(heard.cause, err)
 	}
 	for code, meaning := range meanings {
 		if exited(err, code) {
 			err = fmt.Errorf("%s (%w)", meaning, err)
 		}
 	}
-	return output, fmt.Errorf("restic %s: %w\n%s", arguments[0], err, messages)
+	return output, &resticError{arguments[0], err, heard}
 }
+
+// options returns the arguments for each command.
+func (p *Process) options() (all []string) {
+	if limit := p.Settings.UploadLimit; limit > 0 {
+		all = append(all, "--limit-upload", strconv.FormatUint(limit, 10))
+	}
+	if strings.HasPrefix(p.Settings.Repository, "sftp:") { // by default, ssh waits for ever, and lets an idle connection expire
+		all = append(all, "--option", "sftp.args=-oServerAliveInterval=15 -oServerAliveCountMax=8 -oConnectTimeout=60")
+	}
+	return all
+}
+
+// literal returns the pattern of restic that matches only this path.
+var literal = strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`, "]", `\]`).Replace

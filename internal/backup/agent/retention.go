@@ -26,7 +26,7 @@ func (r retention) surplus(all []backup.Snapshot, now time.Time) (ids []string) 
 	if len(r.keep) == 0 {
 		return nil
 	}
-	failed := func(s backup.Snapshot) bool { return slices.Contains(r.failed, s.ID) }
+	failed := func(s backup.Snapshot) bool { return s.Failed || slices.Contains(r.failed, s.ID) }
 	own := where(all, func(s backup.Snapshot) bool { return s.Owner == r.owner && s.Origin == r.origin })
 	counted := where(own, func(s backup.Snapshot) bool { return s.Complete && !failed(s) && !s.Time.After(now) })
 	scheduled := where(counted, func(s backup.Snapshot) bool { return !s.Manual })

@@ -14,15 +14,20 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
 // subject is a stack, or an App with the upstreams that it restores.
 type subject struct {
+	app.Scope
 	owner    string
 	apps     []string // see restore.Store.ReadLive
 	location string   // the agent there backs it up
 	maxPause time.Duration
 }
+
+// owns reports whether a volume is not that of an upstream, to which Scope doesn't apply.
+func (s subject) owns(v volume.Identity) bool { return len(s.apps) == 0 || v.Holder() == s.owner }
 
 // subjectsOf returns what an agent has to back up, by owner.
 func subjectsOf(self backup.Agent, project inventory.Project) map[string]subject {
@@ -34,9 +39,10 @@ func subjectsOf(self backup.Agent, project inventory.Project) map[string]subject
 	}
 	for _, raw := range project.Instances {
 		tag, s := app.BackupOf(raw.Config), subject{owner: app.OwnerOf(raw.Config)}
-		if tag.To != self.Settings.Name {
+		if !slices.Contains(tag.Destinations(), self.Settings.Name) {
 			continue
 		}
+		s.Scope = tag.Scope
 		s.maxPause = tag.MaxPause
 		if s.owner == "" {
 			s.owner = raw.Config[app.KeyApp]
@@ -73,19 +79,59 @@ func (p *Process) run(ctx context.Context, only []string, next time.Time) error 
 	if err != nil {
 		return errors.Join(err, p.ping(ctx, err))
 	}
-	good, failed := p.backUpAll(ctx, self, subjects)
-	general := p.prune(ctx, good)
+	failed, general := p.work(ctx, self, subjects)
 	if !next.IsZero() && p.Clock.Now().After(next) {
 		general = errors.Join(general, fmt.Errorf("the run took %s, so the one at %s was left out. If that happens again, choose a longer interval",
 			retry.Seconds(p.Clock.Now().Sub(whole.Began)), backup.When(next)))
 	}
-	if outcome := errors.Join(failed, general); outcome != nil || (len(only) == 0 && p.othersAreWell(ctx)) {
-		general = errors.Join(general, p.ping(ctx, outcome))
-	}
+	general = errors.Join(general, p.report(ctx, errors.Join(failed, general), len(only) == 0))
 	if err := errors.Join(failed, general, p.end(ctx, self, backup.WholeRun, whole, general)); err != nil {
 		return err
 	}
 	return p.Machine.Remove(untidyFile)
+}
+
+// work returns the failures of the owners, and those of what concerns them all.
+func (p *Process) work(ctx context.Context, self backup.Agent, subjects map[string]subject) (failed, general error) {
+	release, away := p.useRepository(ctx)
+	defer release()
+	if away == nil {
+		away = p.probe(ctx)
+	}
+	if away != nil { // nothing is frozen for a repository that doesn't answer
+		_, failed = p.backUpAll(ctx, self, subjects, awayError{away})
+		return failed, nil
+	}
+	good, failed := p.backUpAll(ctx, self, subjects, nil)
+	if errors.Is(failed, errFull) {
+		deleted, err := p.prune(ctx, slices.Collect(maps.Keys(subjects)), "--max-repack-size", "0") // repacking would need space
+		if deleted == 0 {
+			return failed, err
+		}
+		self, _, err = p.self(ctx)
+		if err != nil {
+			return failed, err
+		}
+		maps.DeleteFunc(subjects, func(name string, _ subject) bool { return slices.Contains(good, name) })
+		good, failed = p.backUpAll(ctx, self, subjects, nil)
+	}
+	if !p.manual && len(good) > 0 {
+		general = p.checkIfDue(ctx, self)
+	}
+	_, err := p.prune(ctx, good)
+	return failed, errors.Join(general, err)
+}
+
+// report pings. A success counts only for a whole run, and must not hide a failed check.
+func (p *Process) report(ctx context.Context, outcome error, whole bool) error {
+	if p.PingURL == "" {
+		return nil
+	}
+	outcome = errors.Join(outcome, p.failedCheck(ctx))
+	if outcome == nil && (!whole || !p.othersAreWell(ctx)) {
+		return nil
+	}
+	return p.ping(ctx, outcome)
 }
 
 // othersAreWell reports whether a ping of success would hide nothing that is wrong on another node.
@@ -93,6 +139,9 @@ func (p *Process) othersAreWell(ctx context.Context) bool {
 	self, project, err := p.self(ctx)
 	agents, newer := backup.AgentsIn(project, p.points, p.Settings.Name)
 	for _, other := range agents {
+		if other.FailedCheck() != nil {
+			return false
+		}
 		for owner := range subjectsOf(other, project) {
 			if other.Name != self.Name && (len(agents.Warnings(owner, p.Clock.Now())) > 0 || other.Statuses()[backup.WholeRun].Error != "") {
 				return false
@@ -102,9 +151,8 @@ func (p *Process) othersAreWell(ctx context.Context) bool {
 	return err == nil && newer == nil && len(project.Where(func(raw incus.Instance) bool { return raw.Unreachable() })) == 0
 }
 
-// backUpAll returns the owners that have a new backup.
-func (p *Process) backUpAll(ctx context.Context, self backup.Agent, subjects map[string]subject) (good []string, failed error) {
-	_, unusable := p.restic(ctx, "unlock") // removes stale locks. Nothing is frozen for a repository that doesn't answer.
+// backUpAll returns the owners that have a new backup. With unusable, it only records that failure for each.
+func (p *Process) backUpAll(ctx context.Context, self backup.Agent, subjects map[string]subject, unusable error) (good []string, failed error) {
 	for _, name := range slices.Sorted(maps.Keys(subjects)) {
 		status, err := p.begin(ctx, self, subjects[name])
 		if err = cmp.Or(err, unusable); err == nil {

@@ -19,6 +19,8 @@ const (
 
 	// nightlyWait outlasts the 30 minutes after which restic calls any lock stale.
 	nightlyWait = 45 * time.Minute
+	// shortWait is for the commands that a user waits for.
+	shortWait = 10 * time.Second
 	// openLimit ends a first start before the health gate would, which could not tell the cause.
 	openLimit = 2 * time.Minute
 )
@@ -39,11 +41,11 @@ func (p *Process) Serve(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for next, last := times.Next(p.Clock.Now()), ""; p.Clock.Sleep(ctx, time.Second) == nil; {
+	schedule := &timetable{Process: p, times: times}
+	for last := ""; p.Clock.Sleep(ctx, time.Second) == nil; {
 		switch {
-		case !p.Clock.Now().Before(next):
-			err = p.RunScheduled(ctx)
-			next = times.Next(p.Clock.Now())
+		case schedule.due():
+			err = schedule.act(ctx)
 		case p.Machine.Exists(untidyFile):
 			err = p.alone(ctx, func() error { return nil })
 		}
@@ -62,8 +64,12 @@ func (p *Process) RunScheduled(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	return p.runBefore(ctx, times.Next(p.Clock.Now()))
+}
+
+func (p *Process) runBefore(ctx context.Context, next time.Time) error {
 	p.wait = nightlyWait
-	return p.alone(ctx, func() error { return p.run(ctx, nil, times.Next(p.Clock.Now())) })
+	return p.alone(ctx, func() error { return p.run(ctx, nil, next) })
 }
 
 // firstStart is the only place that creates a repository. If it is missing later, a disk is not mounted or the backups are lost.
@@ -77,7 +83,9 @@ func (p *Process) firstStart(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("the agent can't use Incus at %s: %w", p.Settings.Address, err)
 	}
-	if err := p.open(ctx); err != nil {
+	err = p.WithRepository(ctx, func() error { return p.open(ctx) })
+	diskIsAway := p.MustExist && errors.Is(err, errNoDisk) // each run reports that
+	if err != nil && !diskIsAway {
 		return err
 	}
 	return p.Machine.Write(readyFile, nil)
@@ -126,6 +134,7 @@ func (p *Process) recover(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	p.releaseRepository(ctx)
 	for owner, s := range self.Statuses() {
 		if !s.Running {
 			continue

@@ -13,17 +13,20 @@ import (
 )
 
 // A backup is a snapshot of restic whose host is the owner, with these tags. restic also saves a snapshot if it could not read some files, and an
-// append-only server keeps that. So a tag says how many files it must have read.
+// append-only server keeps that. So a tag says how many files it must have read. If that can't be known, as for a live folder, a
+// snapshot that lacks files gets failedTag afterwards.
 const (
 	ourTag     = "homelab-ops"
 	manualTag  = "manual"
 	filesTag   = "files="
+	uncounted  = "unknown" // after filesTag
+	failedTag  = "homelab-ops-failed"
 	originTag  = "origin="
 	versionTag = "@" // between an App and its version
 )
 
-func (p *Process) tagsOf(m backup.Manifest, files int) []string {
-	tags := []string{ourTag, originTag + p.Settings.Origin(), filesTag + strconv.Itoa(files)}
+func (p *Process) tagsOf(m backup.Manifest, files string) []string {
+	tags := []string{ourTag, originTag + p.Settings.Origin(), filesTag + files}
 	if p.manual {
 		tags = append(tags, manualTag)
 	}
@@ -62,9 +65,12 @@ func parseSnapshots(text []byte) (all []backup.Snapshot, err error) {
 	slices.SortFunc(entries, func(a, b listed) int {
 		return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(a.rank(), b.rank()), strings.Compare(a.ID, b.ID))
 	})
+	// An append-only server also keeps the snapshot that had no failedTag yet.
+	tagged := slices.DeleteFunc(slices.Clone(entries), func(l listed) bool { return !slices.Contains(l.Tags, failedTag) })
 	for _, one := range entries {
 		if one.owner() != "" {
-			all = append(all, one.backup())
+			failed := slices.ContainsFunc(tagged, func(other listed) bool { return other.Time.Equal(one.Time) && other.owner() == one.owner() })
+			all = append(all, one.backup(failed))
 		}
 	}
 	return all, nil
@@ -104,18 +110,21 @@ func (l listed) value(prefix string) string {
 	return ""
 }
 
-func (l listed) backup() backup.Snapshot {
+func (l listed) backup(failed bool) backup.Snapshot {
 	s := backup.Snapshot{
 		ID: l.ID, Owner: l.owner(), Time: l.Time, Size: l.Summary.Size, Added: l.Summary.Added, Versions: map[string]string{},
-		Manual: slices.Contains(l.Tags, manualTag),
+		Manual: slices.Contains(l.Tags, manualTag), Failed: failed,
 	}
 	if s.Owner == l.Hostname && slices.Contains(l.Tags, ourTag) {
 		s.Origin = l.value(originTag)
 	}
 	read := l.Summary.New + l.Summary.Changed + l.Summary.Unmodified
 	files, err := strconv.Atoi(l.value(filesTag))
-	s.Unverified = err != nil || read == 0 // each backup has a manifest
-	s.Complete = !s.Unverified && read == files
+	if l.value(filesTag) == uncounted {
+		files, err = read, nil
+	}
+	s.Unverified = !failed && (err != nil || read == 0) // each backup has a manifest
+	s.Complete = !failed && !s.Unverified && read == files
 	for _, tag := range l.Tags {
 		if name, version, is := strings.Cut(tag, versionTag); is {
 			s.Versions[name] = version

@@ -26,6 +26,7 @@ import (
 type taking struct {
 	*Process
 	self     backup.Agent
+	subject  subject // as it was under the locks
 	manifest backup.Manifest
 	clones   map[string]volume.Partial // by the name of the original
 	pause    time.Duration
@@ -49,11 +50,7 @@ func (p *Process) backUp(ctx context.Context, owner string, status *backup.Statu
 	if err := t.self.Mount(ctx, folder, t.clones); err != nil {
 		return err
 	}
-	saved, err := p.upload(ctx, folder, t.manifest)
-	if err != nil && saved != "" {
-		status.NoteFailed(saved)
-	}
-	return err
+	return p.upload(ctx, t.subject, t.manifest, status)
 }
 
 func (t *taking) awaitLocksAndClone(ctx context.Context, owner string) error {
@@ -80,6 +77,7 @@ func (t *taking) lockAndClone(ctx context.Context, owner string) (err error) {
 	if !wanted {
 		return errors.New("it was deleted or moved during the backup")
 	}
+	t.subject = s
 	locks := slices.Sorted(slices.Values(s.apps))
 	if len(locks) == 0 {
 		locks = []string{lease.OfOwner(owner)}

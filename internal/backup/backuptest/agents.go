@@ -2,6 +2,7 @@ package backuptest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/semaphore"
 
@@ -21,7 +23,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
-// Agents runs the agents in the default project of one server. They all have the same Repository. No schedule runs by itself.
+// Agents runs the agents in the default project of one server. They have the same Repository, except after Add. No schedule runs by itself.
 type Agents struct {
 	repository *Repository
 	server     *incustest.Server
@@ -30,6 +32,8 @@ type Agents struct {
 	mu    sync.Mutex
 	disks map[string]*disk // by the agent's certificate, which is new for each instance
 	pings []string
+	more  map[string]*Repository // see Add
+	files map[string]string      // of the server, by their paths
 }
 
 // Attach gives a server what a homelabops_backup needs: the image of restic and core.https_address. The server must run container images.
@@ -37,7 +41,14 @@ type Agents struct {
 func (r *Repository) Attach(server *incustest.Server, clock retry.Clock) *Agents {
 	server.SetHTTPSAddress("127.0.0.1:8443")
 	server.AddContainerImage("https://docker.io", "restic/restic:0.18.1", app.ImageConfig{Entrypoint: []string{"/usr/bin/restic"}})
-	return &Agents{repository: r, server: server, clock: clock, disks: map[string]*disk{}}
+	return &Agents{repository: r, server: server, clock: clock, disks: map[string]*disk{}, more: map[string]*Repository{}, files: map[string]string{}}
+}
+
+// Add gives the agents with one value of the argument repository another Repository. For a folder, that is like a disk that is mounted there.
+func (a *Agents) Add(address string, r *Repository) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.more[address] = r
 }
 
 // Exec is the type of incustest.Server.OnExec.
@@ -63,7 +74,7 @@ func (a *Agents) exec(ctx context.Context, c incustest.Command) incus.ExecResult
 		err = p.Command(ctx, c.Command[1:], &output)
 	}
 	if err != nil {
-		return incus.ExecResult{ExitCode: 1, Stdout: output.Bytes(), Stderr: []byte(err.Error())}
+		return incus.ExecResult{ExitCode: agent.ExitStatus(err), Stdout: output.Bytes(), Stderr: []byte(err.Error())}
 	}
 	return incus.ExecResult{Stdout: output.Bytes()}
 }
@@ -84,6 +95,33 @@ func (a *Agents) RunNow(ctx context.Context, instance string, arguments ...strin
 		return err
 	}
 	return p.Command(ctx, append([]string{"now"}, arguments...), io.Discard)
+}
+
+// Serve runs the schedule of an instance from a new start, while the clock advances by a duration.
+func (a *Agents) Serve(ctx context.Context, instance string, d time.Duration) error {
+	p, err := a.process(ctx, instance)
+	if err != nil {
+		return err
+	}
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	p.Clock = endingClock{a.clock, a.clock.Now().Add(d), stop}
+	return p.Serve(ctx)
+}
+
+// endingClock calls stop at a time.
+type endingClock struct {
+	retry.Clock
+	end  time.Time
+	stop func()
+}
+
+// Sleep implements retry.Clock.
+func (c endingClock) Sleep(ctx context.Context, d time.Duration) error {
+	if c.Now().After(c.end) {
+		c.stop()
+	}
+	return cmp.Or(ctx.Err(), c.Clock.Sleep(ctx, d))
 }
 
 // process returns a new process in an instance. The first one after a start does what the container's own process would have done.

@@ -1,6 +1,7 @@
 package backuptest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io/fs"
@@ -31,22 +32,32 @@ type disk struct {
 }
 
 func (m *machine) CheckMounted(folder string) error {
-	if _, mounted := m.server.ReadMounted(m.instance, folder); !mounted {
-		return fmt.Errorf("no volume is mounted at %s", folder)
+	if m.deviceOf(folder)["path"] != folder {
+		return fmt.Errorf("nothing is mounted at %s", folder)
 	}
 	return nil
 }
 
-func (m *machine) Measure(_ context.Context, folder string) (files int, bytes uint64, err error) {
-	data, _ := m.server.ReadMounted(m.instance, folder)
-	for _, content := range data.Files() {
-		files++
-		bytes += uint64(len(content))
+// repo returns what restic finds now.
+func (m *machine) repo() *Repository {
+	if m.secrets.Settings.Folder() != "" && m.CheckMounted(backup.LocalFolder) != nil {
+		return NewRepository()
 	}
-	return files, bytes, nil
+	m.Agents.mu.Lock()
+	defer m.Agents.mu.Unlock()
+	return cmp.Or(m.more[m.secrets.Settings.Repository], m.repository)
 }
 
-func (m *machine) Sync(folder string) error { return m.CheckMounted(folder) }
+func (m *machine) Measure(_ context.Context, folder string) (u agent.Usage, err error) {
+	data, _ := m.server.ReadMounted(m.instance, folder)
+	for _, content := range data.Files() {
+		u.Files++
+		u.Bytes += uint64(len(content))
+	}
+	return u, nil
+}
+
+func (m *machine) Sync(string) error { return nil }
 
 func (d *disk) List(folder string) (names []string) {
 	d.mu.Lock()
@@ -59,7 +70,12 @@ func (d *disk) List(folder string) (names []string) {
 	return names
 }
 
-func (d *disk) Exists(file string) bool { return d.read(file) != nil }
+func (m *machine) Exists(file string) bool {
+	if file == path.Join(backup.LocalFolder, "config") {
+		return m.repo().exists()
+	}
+	return m.read(file) != nil || len(m.filesIn(file)) > 0
+}
 
 func (d *disk) read(file string) []byte {
 	d.mu.Lock()
@@ -98,7 +114,11 @@ func (d *disk) Lock(ctx context.Context, file string, how agent.LockMode) (unloc
 	if how == agent.Shared {
 		weight = 1
 	}
-	if err := lock.Acquire(ctx, weight); err != nil {
+	if how == agent.IfFree {
+		if !lock.TryAcquire(weight) {
+			return nil, agent.ErrInUse
+		}
+	} else if err := lock.Acquire(ctx, weight); err != nil {
 		return nil, err
 	}
 	return func() { lock.Release(weight) }, nil

@@ -28,6 +28,11 @@ type Repository struct {
 	snapshots  []Snapshot // in the order of their creation
 	saved      int        // number of IDs that were given out
 	unreadable string     // see FailToRead
+	damaged    string     // see Damage
+	cutAfter   int        // see CutRestoreAfter
+	room       int        // see Limit
+	downloads  int
+	commands   []string
 }
 
 // NewRepository returns a repository that the first agent will create.
@@ -39,7 +44,7 @@ type Snapshot struct {
 	Owner string // restic's host
 	Time  time.Time
 	Tags  []string
-	// Volumes has the data by the name of the volume.
+	// Volumes has the data by the name of the volume, or by the backup.FolderName of a folder.
 	Volumes map[string]incustest.VolumeData
 
 	folder   string
@@ -73,6 +78,47 @@ func (r *Repository) FailToRead(name string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.unreadable = name
+}
+
+// Damage makes the stored data of the files with this name unreadable. The empty name ends that.
+func (r *Repository) Damage(name string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.damaged = name
+}
+
+// CutRestoreAfter makes the connection fail once, when restores have downloaded so many more files.
+func (r *Repository) CutRestoreAfter(files int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.cutAfter = r.downloads + files
+}
+
+// Downloads returns the number of files that restores have downloaded.
+func (r *Repository) Downloads() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.downloads
+}
+
+// Limit makes the repository full with so many snapshots.
+func (r *Repository) Limit(snapshots int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.room = snapshots
+}
+
+// Calls returns the command lines so far that begin with a command of restic.
+func (r *Repository) Calls(command string) []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(r.commands), func(line string) bool { return !strings.HasPrefix(line, command+" ") })
+}
+
+func (r *Repository) exists() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.passwords) > 0
 }
 
 // AddKey is `restic key add`.

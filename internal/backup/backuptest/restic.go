@@ -7,11 +7,9 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup/agent"
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 )
 
 // exit is the exit code of a restic that has failed.
@@ -26,6 +24,7 @@ func (e exit) ExitCode() int { return int(e) }
 type call struct {
 	words []string
 	flags map[string][]string
+	hear  func(string)
 }
 
 // parseCall refuses the flags that are not simulated.
@@ -33,8 +32,10 @@ func parseCall(arguments []string) (call, error) {
 	c := call{flags: map[string][]string{}}
 	for n := 0; n < len(arguments); n++ {
 		switch word := arguments[n]; word {
-		case "--quiet", "--no-lock", "--no-scan", "--json", "--sparse":
-		case "--host", "--tag", "--target", "--include":
+		case "--quiet", "--no-lock", "--no-scan", "--json", "--sparse", "--read-data":
+		case "--exclude-caches":
+			c.flags[word] = []string{}
+		case "--host", "--tag", "--target", "--include", "--exclude", "--add", "--read-data-subset", "--max-repack-size", "--limit-upload", "--option":
 			n++
 			c.flags[word] = append(c.flags[word], arguments[n])
 		default:
@@ -48,22 +49,23 @@ func parseCall(arguments []string) (call, error) {
 }
 
 // Restic implements agent.Machine.
-func (m *machine) Restic(ctx context.Context, _ time.Duration, arguments ...string) ([]byte, string, error) {
-	c, err := parseCall(arguments[1:])
+func (m *machine) Restic(ctx context.Context, given agent.Call) ([]byte, error) {
+	c, err := parseCall(given.Arguments[1:])
 	if err != nil {
-		return nil, "", err
+		return nil, err
 	}
 	if ctx.Err() != nil {
-		return nil, "", context.Cause(ctx)
+		return nil, context.Cause(ctx)
 	}
-	output, err := m.restic(arguments[0], c)
-	return output, "", err
-}
-
-func (m *machine) restic(command string, c call) ([]byte, error) {
-	r := m.repository
+	c.hear = given.Hear
+	r := m.repo()
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.commands = append(r.commands, strings.Join(given.Arguments, " "))
+	return m.restic(r, given.Arguments[0], c)
+}
+
+func (m *machine) restic(r *Repository, command string, c call) ([]byte, error) {
 	password := m.secrets.Variables["RESTIC_PASSWORD"]
 	switch {
 	case command == "version":
@@ -84,9 +86,13 @@ func (m *machine) restic(command string, c call) ([]byte, error) {
 	case "forget":
 		return nil, r.forget(c.words)
 	case "backup":
-		return m.backUp(c)
+		return m.backUp(r, c)
 	case "restore":
-		return nil, m.restore(c)
+		return nil, m.restore(r, c)
+	case "check":
+		return nil, r.check(c)
+	case "tag":
+		return nil, r.addTags(c.words[0], c.flags["--add"])
 	case "dump":
 		return r.dump(c.words[0], c.words[1])
 	}
@@ -138,48 +144,20 @@ func (r *Repository) dump(id, file string) ([]byte, error) {
 	return r.snapshots[at].manifest, nil
 }
 
-func (m *machine) backUp(c call) ([]byte, error) {
-	zone, err := time.LoadLocation(m.secrets.Settings.TimeZone)
-	if err != nil {
-		return nil, err
+func (r *Repository) check(c call) error {
+	if r.damaged == "" {
+		return nil
 	}
-	r, folder := m.repository, c.words[0]
-	s := Snapshot{
-		ID: r.newID(), Owner: c.flags["--host"][0], Time: m.clock.Now().In(zone), Tags: c.flags["--tag"], Volumes: map[string]incustest.VolumeData{},
-		folder: folder, manifest: m.read(path.Join(folder, backup.ManifestFile)),
-	}
-	own, _ := m.server.Instance(m.instance)
-	for _, device := range own.Devices {
-		if data, mounted := m.server.ReadMounted(m.instance, device["path"]); mounted && path.Dir(device["path"]) == folder {
-			s.Volumes[path.Base(device["path"])] = data
-		}
-	}
-	present := len(s.Files())
-	s.Volumes = without(s.Volumes, r.unreadable)
-	s.read = len(s.Files()) + 1
-	r.snapshots = append(r.snapshots, s)
-	output := fmt.Appendf(nil, "snapshot %s saved\n", s.ID)
-	if len(s.Files()) < present {
-		return output, exit(agent.Incomplete)
-	}
-	return output, nil
+	c.hear("Fatal: repository contains errors")
+	return exit(1)
 }
 
-func (m *machine) restore(c call) error {
-	id, folder, _ := strings.Cut(c.words[0], ":")
-	at, err := m.repository.find(id)
+func (r *Repository) addTags(id string, tags []string) error {
+	at, err := r.find(id)
 	if err != nil {
 		return err
 	}
-	s := m.repository.snapshots[at]
-	if folder != s.folder {
-		return fmt.Errorf("path %s: not found", folder)
-	}
-	for _, include := range c.flags["--include"] {
-		target := path.Join(c.flags["--target"][0], include)
-		if !m.server.WriteMounted(m.instance, target, s.Volumes[path.Base(include)]) {
-			return fmt.Errorf("%s was unmounted", target)
-		}
-	}
+	r.snapshots[at].ID = r.newID()
+	r.snapshots[at].Tags = slices.Concat(r.snapshots[at].Tags, tags)
 	return nil
 }

@@ -100,6 +100,9 @@ func (b Backup) Read(ctx context.Context) (states map[string]string, warnings []
 			if run := a.Statuses()[backup.WholeRun]; run.Error != "" {
 				warnings = append(warnings, plan.Warning{Title: backup.FailedTitle, Text: run.Error + "\n\n" + a.Advice()})
 			}
+			if failed := a.FailedCheck(); failed != nil {
+				warnings = append(warnings, plan.Warning{Title: backup.CheckTitle, Text: failed.Error() + "."})
+			}
 		}
 	}
 	return states, warnings, err
@@ -160,12 +163,11 @@ func (b Backup) Apply(ctx context.Context, isNew bool) (instances []string, warn
 	return instances, warnings, nil
 }
 
-// prepare waits for a backup that is under way, and returns the request for a new agent.
+// prepare ends a backup that is under way, and returns the request for a new agent.
 func (b Backup) prepare(ctx context.Context, s site) (want plan.Request, err error) {
 	for _, a := range s.agents {
 		if a.Running() {
-			b.Engine.Instances().Log(ctx, "wait until "+a.Name+" is idle", nil)
-			_, err = a.Run(ctx, "idle")
+			err = b.awaitIdle(ctx, a)
 		} else {
 			err = a.Tidy(ctx)
 		}
@@ -212,14 +214,10 @@ func (b Backup) Destroy(ctx context.Context) error {
 func (b Backup) retire(ctx context.Context, a backup.Agent) error {
 	ctx, stop := retry.Detached(ctx, retry.OperationLimit)
 	defer stop()
-	if err := a.Points.Instances.Stop(ctx, a.Name, false); err != nil {
-		return err
-	}
-	now, _, err := b.Engine.Incus.GetInstance(ctx, a.Name)
+	a, err := b.stop(ctx, a)
 	if err != nil {
 		return err
 	}
-	a.Instance = *now
 	attached := func(v volume.Stored) bool { return volume.IsPartial(v.Name) && a.Devices[v.Name] != nil }
 	return errors.Join(a.Tidy(ctx), a.Points.Volumes.DiscardWhere(ctx, attached))
 }

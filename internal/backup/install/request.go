@@ -44,17 +44,13 @@ func (b Backup) request(s site, secrets backup.Secrets) (plan.Request, error) {
 	a.Devices = map[string]map[string]string{
 		"incus": {"type": "proxy", "bind": "instance", "listen": "tcp:" + backup.API, "connect": "tcp:" + s.settings.Address},
 	}
-	if folder := b.Settings.Folder(); folder != "" {
-		a.Devices["repository"] = map[string]string{"type": "disk", "source": path.Clean(folder), "path": backup.LocalFolder, "shift": "true"}
-		a.HostPaths = map[string]renderer.HostPath{"repository": renderer.ExistingPath}
-	}
 	served := slices.DeleteFunc(slices.Clone(s.agents), func(a backup.Agent) bool { return a.Config[app.KeyPhase] != string(app.Active) })
 	secrets.MustExist = len(served) > 0 && served[0].Settings.Repository == b.Settings.Repository
 	secrets.PingURL = b.PingURL
 	secrets.Variables, secrets.Files = b.splitSecrets()
 	for _, name := range slices.Sorted(maps.Keys(b.Secrets)) {
 		if path.IsAbs(name) {
-			a.Files = append(a.Files, renderer.File{Path: name, Content: b.Secrets[name], Mode: 0o600, Secret: true})
+			a.Files = append(a.Files, renderer.File{Path: name, Content: asFile(b.Secrets[name]), Mode: 0o600, Secret: true})
 		}
 	}
 	a.Files = append(a.Files,

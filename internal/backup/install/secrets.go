@@ -8,6 +8,7 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup"
 )
@@ -23,6 +24,15 @@ func (b Backup) splitSecrets() (variables, files map[string]string) {
 		}
 	}
 	return variables, files
+}
+
+// asFile returns the content of a secret file. OpenSSH 10 reads a key only with the line breaks of Unix, and with one at its end, which
+// password managers and chomp drop.
+func asFile(secret string) string {
+	if key := strings.TrimSpace(secret); strings.HasSuffix(key, "-----END OPENSSH PRIVATE KEY-----") {
+		return strings.ReplaceAll(key, "\r\n", "\n") + "\n"
+	}
+	return secret
 }
 
 // ChangedSecrets returns a running agent, and the names of the secrets that differ from its own. An empty secret is one that is not known yet.

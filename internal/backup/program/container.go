@@ -5,11 +5,9 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"time"
 
@@ -23,25 +21,23 @@ import (
 // container implements agent.Machine.
 type container struct{ backup.Secrets }
 
-func (container) CheckMounted(folder string) error {
-	table, err := os.ReadFile("/proc/self/mountinfo")
-	if err == nil && !strings.Contains(string(table), " "+folder+" ") {
-		return fmt.Errorf("no volume is mounted at %s", folder)
-	}
-	return err
-}
-
-func (container) Measure(ctx context.Context, folder string) (files int, bytes uint64, err error) {
-	err = filepath.WalkDir(folder, func(file string, entry fs.DirEntry, err error) error {
-		if err == nil && entry.Type().IsRegular() {
-			var info unix.Stat_t
-			err = unix.Lstat(file, &info)
-			files++
-			bytes += uint64(info.Blocks) * 512 / max(uint64(info.Nlink), 1) //nolint:unconvert // it has 32 bits on ARM
+func (container) Measure(ctx context.Context, folder string) (agent.Usage, error) {
+	u := agent.Usage{Changed: time.Now()}
+	err := filepath.WalkDir(folder, func(file string, entry fs.DirEntry, err error) error {
+		var info unix.Stat_t
+		if err = errors.Join(err, unix.Lstat(file, &info), ctx.Err()); err != nil {
+			return err
 		}
-		return errors.Join(err, ctx.Err())
+		if changed := time.Unix(info.Ctim.Unix()); changed.Before(u.Changed) {
+			u.Changed = changed
+		}
+		if entry.Type().IsRegular() {
+			u.Files++
+			u.Bytes += uint64(info.Blocks) * 512 / max(uint64(info.Nlink), 1) //nolint:unconvert // it has 32 bits on ARM
+		}
+		return nil
 	})
-	return files, bytes, err
+	return u, err
 }
 
 func (container) Sync(folder string) error {
@@ -74,6 +70,10 @@ func (container) Write(file string, content []byte) error {
 
 func (container) Remove(file string) error { return os.Remove(file) }
 
+func (container) RemoveAll(folder string) error { return os.RemoveAll(folder) }
+
+func (container) MakeFolder(folder string) error { return os.MkdirAll(folder, 0o755) }
+
 func (container) Lock(ctx context.Context, name string, how agent.LockMode) (unlock func(), err error) {
 	if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
 		return nil, err
@@ -91,7 +91,11 @@ func (container) Lock(ctx context.Context, name string, how agent.LockMode) (unl
 		if err == nil {
 			return func() { _ = file.Close() }, nil
 		}
-		if errors.Is(err, syscall.EWOULDBLOCK) {
+		switch {
+		case !errors.Is(err, syscall.EWOULDBLOCK):
+		case how == agent.IfFree:
+			err = agent.ErrInUse
+		default:
 			err = retry.SystemClock{}.Sleep(ctx, 200*time.Millisecond)
 		}
 		if err != nil {

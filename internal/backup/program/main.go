@@ -31,9 +31,13 @@ func main() {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	if err := run(p, os.Args[1:]); err != nil {
+	err = run(p, os.Args[1:])
+	if status, is := err.(*exec.ExitError); is { //nolint:errorlint // only that of `backup restic`, which has said all
+		os.Exit(max(status.ExitCode(), 1))
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, p.Masked(err))
-		os.Exit(1)
+		os.Exit(agent.ExitStatus(err))
 	}
 }
 
@@ -61,11 +65,11 @@ func run(p *agent.Process, words []string) error {
 	defer stop()
 	switch {
 	case len(words) > 0 && words[0] == "restic":
-		program, err := exec.LookPath("restic")
-		if err != nil {
-			return err
-		}
-		return syscall.Exec(program, words, container{p.Secrets}.environment())
+		cmd := container{p.Secrets}.command(ctx, words[1:])
+		cmd.Stdin = os.Stdin
+		cmd.Stdout = os.Stdout
+		cmd.Stderr = os.Stderr
+		return p.WithRepository(ctx, cmd.Run)
 	case len(words) > 0 && words[0] == "serve":
 		return serve(ctx, p)
 	}

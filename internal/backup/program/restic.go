@@ -6,17 +6,16 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"errors"
+	"fmt"
 	"io"
 	"os"
 	"os/exec"
-	"regexp"
-	"strings"
 	"syscall"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup/agent"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
 // environment has the secrets, so that they are in no process list.
@@ -35,47 +34,55 @@ func (c container) environment() []string {
 	return all
 }
 
-var (
-	// retrying announces the next try. The pauses double, and restic gives up only after 15 minutes.
-	retrying = regexp.MustCompile(`returned error, retrying after ([0-9.a-zµ]+):`)
-	// overlooked is the message of restic 0.18.0 if it can't forget or read a snapshot. It then exits with 0.
-	overlooked = regexp.MustCompile(`(?i)^unable to remove |^ignoring "[0-9a-f]+"|^could not load snapshots`)
-)
-
-const shownLines = 6
+func (c container) command(ctx context.Context, arguments []string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, "restic", arguments...)
+	cmd.Env = c.environment()
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, 5*time.Second // it removes its lock
+	return cmd
+}
 
 // Restic implements agent.Machine.
-func (c container) Restic(ctx context.Context, patience time.Duration, arguments ...string) ([]byte, string, error) {
+func (c container) Restic(ctx context.Context, call agent.Call) ([]byte, error) {
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
 	var output bytes.Buffer
 	messages, stderr := io.Pipe()
-	cmd := exec.CommandContext(ctx, "restic", arguments...)
-	cmd.Env = c.environment()
+	cmd := c.command(ctx, call.Arguments)
 	cmd.Stdout, cmd.Stderr = &output, stderr
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, 5*time.Second // it removes its lock
-	go func() { stderr.CloseWithError(cmd.Run()) }()
-	var last []string
+	if err := cmd.Start(); err != nil {
+		return nil, err
+	}
+	go func() { giveUp(awaitStall(ctx, cmd.Process.Pid, call.Stall)) }()
+	go func() { stderr.CloseWithError(cmd.Wait()) }()
 	lines := bufio.NewScanner(messages)
 	for lines.Buffer(nil, 1<<30); lines.Scan(); {
-		line := strings.TrimSpace(lines.Text())
-		if ctx.Err() != nil || line == "" {
-			continue
-		}
-		last = append(last[max(0, len(last)+1-shownLines):], line)
-		if overlooked.MatchString(line) {
-			giveUp(agent.ErrIncomplete)
-		}
-		if found := retrying.FindStringSubmatch(line); found != nil {
-			if pause, _ := time.ParseDuration(found[1]); pause > patience {
-				last = []string{line}
-				giveUp(errors.New("the repository is unreachable or full"))
-			}
+		if ctx.Err() == nil {
+			call.Hear(lines.Text())
 		}
 	}
 	if ctx.Err() != nil {
-		return nil, strings.Join(last, "\n"), context.Cause(ctx)
+		return output.Bytes(), context.Cause(ctx)
 	}
-	return output.Bytes(), strings.Join(last, "\n"), lines.Err()
+	return output.Bytes(), lines.Err()
+}
+
+// idleRate is more than restic needs to refresh its lock, in bytes per second.
+const idleRate = 100
+
+// awaitStall returns agent.ErrStalled when a process has read and written next to nothing for a time.
+func awaitStall(ctx context.Context, pid int, limit time.Duration) error {
+	var before uint64
+	for {
+		if err := (retry.SystemClock{}).Sleep(ctx, limit); err != nil {
+			return err
+		}
+		var read, written uint64
+		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid)) // a kernel may lack it
+		_, err := fmt.Sscanf(string(text), "rchar: %d\nwchar: %d", &read, &written)
+		if err == nil && read+written-before < idleRate*uint64(limit.Seconds()) {
+			return fmt.Errorf("%w for %s. Check the repository's server and its disk", agent.ErrStalled, limit)
+		}
+		before = read + written
+	}
 }

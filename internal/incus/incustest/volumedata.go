@@ -1,5 +1,7 @@
 package incustest
 
+import "path"
+
 // VolumeData is a copy of all that a volume holds. It can be put into a volume of another server.
 type VolumeData struct {
 	Content string // see Server.VolumeContent
@@ -64,4 +66,16 @@ func (s *Server) mounted(instance, at string) *volume {
 		}
 	}
 	return nil
+}
+
+// With returns the data with more regular files, given their contents by their paths.
+func (d VolumeData) With(files map[string]string) VolumeData {
+	d.files = d.files.clone()
+	for at, content := range files {
+		d.files[at] = &file{kind: "file", mode: 0o644, content: []byte(content)}
+		for folder := path.Dir(at); d.files.find(folder) == nil; folder = path.Dir(folder) {
+			d.files[folder] = &file{kind: "directory", mode: 0o755}
+		}
+	}
+	return d
 }

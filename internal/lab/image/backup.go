@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// backupImages returns restic like https://github.com/restic/restic/blob/master/docker/Dockerfile.release, and two servers for its repositories.
+// backupImages returns restic like https://github.com/restic/restic/blob/master/docker/Dockerfile.release, and servers for its repositories.
+// The official image also has ssh.
 func backupImages() []Recipe {
 	one := func(name, repository, tag string, c Config, packages ...string) Recipe {
 		c.Env = []string{defaultPath}
@@ -23,6 +24,7 @@ func backupImages() []Recipe {
 		one("restic", "restic/restic", "0.18.1", Config{Entrypoint: []string{"/usr/bin/restic"}}, "restic"),
 		one("rest-server", "restic/rest-server", "0.13.0", Config{Entrypoint: []string{"restic-rest-server"}}, "restic-rest-server"),
 		garage,
+		one("restic-ssh", "example/restic-ssh", "1", Config{Entrypoint: []string{"/usr/bin/restic"}}, "restic", "openssh-client", "openssh-server"),
 	}
 }
 

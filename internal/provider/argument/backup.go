@@ -76,15 +76,15 @@ func (r *Reader) Backup(ctx context.Context, object types.Object) (p recovery.Po
 	if Written(m.From) && (app.CheckName(p.From) != nil || m.Restore.IsNull()) {
 		r.Refuse(at.AtName("from"), "Invalid backup", "from needs the name of a stack, an App or an instance, and the argument restore.")
 	}
-	p.MaxPause, p.DrillEvery = r.Duration("backup", m.MaxPause, 0), parseInterval(r.Text("backup", m.DrillEvery))
+	p.MaxPause, p.DrillEvery = r.Duration("backup", m.MaxPause, 0), ParseInterval(r.Text("backup", m.DrillEvery))
 	if Written(m.DrillEvery) && p.DrillEvery <= 0 {
 		r.Refuse(at.AtName("drill_every"), "Invalid backup", `%s is not an interval such as "30d" or "12h".`, m.DrillEvery)
 	}
 	return p
 }
 
-// parseInterval reads a duration or a number of days. It returns 0 for any other text.
-func parseInterval(text string) time.Duration {
+// ParseInterval reads a duration or a number of days. It returns 0 for any other text.
+func ParseInterval(text string) time.Duration {
 	if digits, is := strings.CutSuffix(text, "d"); is {
 		if days, err := strconv.ParseUint(digits, 10, 15); err == nil {
 			return time.Duration(days) * 24 * time.Hour

@@ -24,6 +24,16 @@ type listModel struct {
 	Name    types.String           `tfsdk:"name"`
 	Backups []snapshotModel        `tfsdk:"backups"`
 	Status  map[string]statusModel `tfsdk:"status"`
+	Data    []itemModel            `tfsdk:"data"`
+}
+
+type itemModel struct {
+	Name        string       `tfsdk:"name"`
+	Kind        string       `tfsdk:"kind"`
+	Source      string       `tfsdk:"source"`
+	LastSuccess types.String `tfsdk:"last_success"`
+	Reason      types.String `tfsdk:"reason"`
+	Excluded    []string     `tfsdk:"excluded"`
 }
 
 type snapshotModel struct {
@@ -51,7 +61,7 @@ func NewDataSource() datasource.DataSource {
 		return schema.StringAttribute{Computed: true, MarkdownDescription: description}
 	}
 	return source.New(source.Source{Name: "backups", Attempted: "list the backups", Read: readBackups, Schema: schema.Schema{
-		MarkdownDescription: "Lists the backups in a repository, and how the last runs ended. Times are in RFC 3339 format.",
+		MarkdownDescription: "Lists the backups in a repository, how the last runs ended, and which data has no backup. Times are in RFC 3339 format.",
 		Attributes: map[string]schema.Attribute{
 			"backup": schema.StringAttribute{Required: true, MarkdownDescription: "`id` of a `homelabops_backup`."},
 			"name":   schema.StringAttribute{Optional: true, MarkdownDescription: "List only this stack, App or instance."},
@@ -67,6 +77,17 @@ func NewDataSource() datasource.DataSource {
 					"versions":      schema.MapAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "Known versions, by App."},
 					"outcome": text("`complete`; `incomplete` if restic could not read all files; `unverified` if its tags were removed. " +
 						"An incomplete backup is never restored, and an unverified one only by its ID."),
+				}},
+			},
+			"data": schema.ListNestedAttribute{
+				Computed: true, MarkdownDescription: "Each volume and each folder of the server that a stack, an App or an instance of the project mounts.",
+				NestedObject: schema.NestedAttributeObject{Attributes: map[string]schema.Attribute{
+					"name":         text("Name of the stack, App or instance."),
+					"kind":         text("`volume` or `folder`."),
+					"source":       text("Name of the volume in Incus, or path on the server."),
+					"last_success": text("Start of the last good backup that has it. Null for none."),
+					"reason":       text("Why it has no backup here. Null if it has one."),
+					"excluded":     schema.ListAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "Patterns that are left out of it."},
 				}},
 			},
 			"status": schema.MapNestedAttribute{
@@ -105,6 +126,17 @@ func readBackups(ctx context.Context, c *connection.Connection, config tfsdk.Con
 			m.Status[owner] = statusModel{
 				timeText(s.Began), timeText(s.Good), timeText(agents.LastDrill(owner)), outcome.Text(s.Error), s.Pause.Round(time.Millisecond).String(),
 			}
+		}
+	}
+	items, err := backup.Coverage(ctx, c.Engine.Points(), name)
+	if err != nil {
+		return nil, append(diags, c.Diagnose(ctx, fmt.Sprintf("read the data of backup %q", name), err))
+	}
+	m.Data = []itemModel{}
+	for _, item := range items {
+		one := itemModel{item.Owner, item.Kind, item.Source, timeText(item.Good), outcome.Text(item.Reason), append([]string{}, item.Excluded...)}
+		if wanted(item.Owner) {
+			m.Data = append(m.Data, one)
 		}
 	}
 	all, err := agents.List(ctx)

@@ -1,13 +1,17 @@
 package backup
 
 import (
+	"cmp"
+	"context"
 	"maps"
 	"net/url"
 	gopath "path"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
+	"github.com/dustin/go-humanize"
 	"github.com/hashicorp/terraform-plugin-framework/path"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
@@ -65,8 +69,43 @@ func readArguments(m *model) *draft {
 		d.App.Profiles = []string{"default"}
 	}
 	d.readKeep(m.Keep)
+	d.readCheck(m.Check)
+	d.readUploadLimit(m.UploadLimit)
 	d.readVariables(m)
 	return d
+}
+
+const defaultRead = "5%"
+
+func (d *draft) readCheck(check types.Object) {
+	var m checkModel
+	if !argument.Written(check) || !d.Fields(context.Background(), path.Root("check"), check, &m) {
+		return
+	}
+	d.Settings.Check.Every = argument.ParseInterval(m.Every.ValueString())
+	if argument.Written(m.Every) && d.Settings.Check.Every <= 0 {
+		d.refuse("check", `check.every is %s, which is not an interval such as "7d" or "12h".`, m.Every)
+	}
+	digits, isShare := strings.CutSuffix(cmp.Or(m.Read.ValueString(), defaultRead), "%")
+	percent, err := strconv.ParseUint(digits, 10, 8)
+	if !isShare || err != nil || percent > 100 {
+		d.refuse("check", `check.read is %s. Write a whole percentage from "0%%" to "100%%".`, m.Read)
+	}
+	d.Settings.Check.Percent = int(percent)
+}
+
+// maxUploadLimit is in KiB. restic converts it to bytes, which have 32 bits on ARM.
+const maxUploadLimit = 1 << 20
+
+func (d *draft) readUploadLimit(limit types.String) {
+	bytes, err := humanize.ParseBytes(limit.ValueString())
+	if err != nil { // it is unset, or the validator reports it
+		return
+	}
+	d.Settings.UploadLimit = bytes / humanize.KiByte
+	if d.Settings.UploadLimit == 0 || d.Settings.UploadLimit > maxUploadLimit {
+		d.refuse("upload_limit", `upload_limit is %s per second. Write a size from "1KiB" to "1GiB".`, limit)
+	}
 }
 
 func (d *draft) checkRepository(m *model) {

@@ -21,6 +21,8 @@ type model struct {
 	Schedule       types.String   `tfsdk:"schedule"`
 	TimeZone       types.String   `tfsdk:"time_zone"`
 	Keep           types.Map      `tfsdk:"keep"`
+	Check          types.Object   `tfsdk:"check"`
+	UploadLimit    types.String   `tfsdk:"upload_limit"`
 	PingURL        types.String   `tfsdk:"ping_url"`
 	Environment    types.Map      `tfsdk:"environment"`
 	Secrets        types.Map      `tfsdk:"secrets_wo"`
@@ -33,6 +35,11 @@ type model struct {
 	ID        types.String `tfsdk:"id"`
 	Status    types.String `tfsdk:"status"`
 	Instances types.List   `tfsdk:"instances"`
+}
+
+type checkModel struct {
+	Every types.String `tfsdk:"every"`
+	Read  types.String `tfsdk:"read"`
 }
 
 func (m *model) limits() workload.TimeLimits { return workload.TimeLimits{Timeouts: m.Timeouts} }
@@ -61,6 +68,16 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 				Optional: true, ElementType: types.Int64Type,
 				MarkdownDescription: "Number of `last`, `hourly`, `daily`, `weekly`, `monthly` and `yearly` backups to keep, " +
 					"besides those of the last 48 hours. Without it, none is deleted.",
+			},
+			"check": schema.SingleNestedAttribute{
+				Optional: true, MarkdownDescription: "[Checks the repository](../guides/backup.md#notice-a-failure) for damage, after a scheduled backup.",
+				Attributes: map[string]schema.Attribute{
+					"every": schema.StringAttribute{Required: true, MarkdownDescription: "Interval, such as `7d`."},
+					"read":  text("Share of the data that each check downloads, from `0%` to `100%`. Each check reads the next part. Defaults to `5%`."),
+				},
+			},
+			"upload_limit": schema.StringAttribute{
+				Optional: true, Validators: argument.IsSize, MarkdownDescription: "Maximum upload per second, such as `2MiB`. Defaults to no limit.",
 			},
 			"ping_url": schema.StringAttribute{
 				Optional: true, Sensitive: true,

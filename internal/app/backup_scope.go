@@ -1,0 +1,55 @@
+package app
+
+import (
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Scope is what a backup has besides the managed volumes, what it leaves out, and where else it goes. Its JSON names are part of Format.
+type Scope struct {
+	AlsoTo        []string `json:"also_to,omitempty"`
+	Folders       []string `json:"folders,omitempty"` // of the server
+	Exclude       []string `json:"exclude,omitempty"` // each is a key of a volume, or a pattern that begins with such a key or with a folder
+	ExcludeCaches bool     `json:"exclude_caches,omitempty"`
+}
+
+// Excludes reports whether a whole volume is left out, given its KeyVolume.
+func (s Scope) Excludes(key string) bool { return slices.Contains(s.Exclude, key) }
+
+// ExcludedIn returns the patterns that are left out of a folder, or of the volume with a key. They are relative to it.
+func (s Scope) ExcludedIn(root string) (patterns []string) {
+	for _, entry := range s.Exclude {
+		if pattern, is := strings.CutPrefix(entry, root+"/"); is {
+			patterns = append(patterns, pattern)
+		}
+	}
+	return patterns
+}
+
+// FolderOf returns the one of Folders that has a path of the server; empty for none.
+func (s Scope) FolderOf(source string) string {
+	for _, folder := range s.Folders {
+		if Within(source, folder) {
+			return folder
+		}
+	}
+	return ""
+}
+
+// Within reports whether a path is a folder, or is below it.
+func Within(file, folder string) bool {
+	return strings.HasPrefix(path.Clean(file)+"/", strings.TrimSuffix(path.Clean(folder), "/")+"/")
+}
+
+// ofSystem matches the paths that a new server brings along.
+var ofSystem = regexp.MustCompile(`^/(dev|etc|lib|proc|run|sys|usr|var/run)(/|$)`)
+
+// ServerData returns the path of the server that a device mounts, unless each server has it.
+func ServerData(device map[string]string) (source string, is bool) {
+	if !OfItsHost(device) || device[KeyPartOf] != "" || ofSystem.MatchString(device["source"]) {
+		return "", false
+	}
+	return path.Clean(device["source"]), true
+}
