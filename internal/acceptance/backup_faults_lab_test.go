@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/temporary"
 )
 
 // watched is a backed-up stack whose pings the test receives.
@@ -191,8 +191,7 @@ func TestOfficialBackupRepositoryFaults(t *testing.T) {
 	// A restore that is cut off, and then one that passes over the incomplete backup.
 	copied := w.config + stackLike("copy", "shop", backedUp(latest, `from = "shop"`))
 	unwrap = s.wrapRestic("restore", `echo half >/restore/copy/shop-media/rows; kill -9 $$`)
-	says(t, w.run.fails(copied), "Error: Restore failed")
-	s.isTidy()
+	says(t, w.run.fails(copied), "the next apply continues")
 	w.run.killAt("restore backup")
 	unwrap()
 	s.expireLocks()
@@ -316,7 +315,7 @@ func TestOfficialBackupIsInterrupted(t *testing.T) {
 		reached func() bool
 		kill    string
 	}{
-		{is(theAgent, func(raw *incus.Instance) bool { return raw.Config[app.KeyFreezes] != "" }), all},
+		{is(theAgent, func(raw *incus.Instance) bool { return len(temporary.FreezesOn(*raw)) > 0 }), all},
 		{frozen, worker}, {frozen, all},
 		{func() bool {
 			found, _ := client.GetStoragePoolVolumeSnapshots(t.Context(), s.Pool(), "shop-db")

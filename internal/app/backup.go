@@ -10,7 +10,7 @@ import (
 const (
 	KeyBackup    = TagPrefix + "backup"    // a BackupTag, as JSON
 	KeyAgent     = TagPrefix + "agent"     // for the agent of a backup: its settings, as JSON
-	KeyFreezes   = TagPrefix + "freezes"   // for such an agent: the comma-separated instances that it has to thaw
+	KeyThaws     = TagPrefix + "thaws"     // for such an agent: it ends each temporary.Freeze at its deadline
 	KeyRestoring = TagPrefix + "restoring" // for volumes: the backup that has filled it, until an apply succeeds
 	KeyDownload  = TagPrefix + "download"  // for volumes that hold a backup as a restore point: whose backup it is
 	KeyInBackup  = TagPrefix + "in-backup" // for volumes of an upstream: the App with which it is backed up. No restore takes it for a new volume.
@@ -31,21 +31,21 @@ func BackupID(point string) string {
 type Backup struct {
 	To       string        `json:"to"`
 	MaxPause time.Duration `json:"max_pause,omitempty"` // 0 for the default
+	Scope
 }
 
 // BackupTag tells an agent what it can't see on an instance. Its JSON names are part of Format.
 type BackupTag struct {
 	Backup
-	Scope
 	Image string `json:"image"` // as the user wrote it
 }
 
 // Destinations returns the names of all its homelabops_backup.
-func (t BackupTag) Destinations() []string {
-	if t.To == "" {
+func (b Backup) Destinations() []string {
+	if b.To == "" {
 		return nil
 	}
-	return append([]string{t.To}, t.AlsoTo...)
+	return append([]string{b.To}, b.AlsoTo...)
 }
 
 // Text returns the value of KeyBackup.

@@ -15,6 +15,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/temporary"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
@@ -92,8 +93,13 @@ func (a Agent) Mount(ctx context.Context, folder string, volumes map[string]volu
 	return nil
 }
 
-// Purpose is that of the restore.Moment of a backup.
-const Purpose = "backup"
+// Purpose returns that of the restore.Moment of its backups. An owner can have several agents.
+func (a Agent) Purpose() string {
+	if a.Settings.Program == "" { // of b3915cf7
+		return "backup"
+	}
+	return "backup-" + a.Settings.Name
+}
 
 // Clone returns the temporary volume from which the agent backs up another one.
 func (a Agent) Clone(v volume.Stored) volume.Partial {
@@ -103,13 +109,12 @@ func (a Agent) Clone(v volume.Stored) volume.Partial {
 
 // Tidy thaws what an interrupted backup has frozen, and deletes its snapshots and clones. No backup may be under way.
 func (a Agent) Tidy(ctx context.Context) error {
-	if frozen := a.Config[app.KeyFreezes]; frozen != "" {
-		if err := a.Points.Instances.Thaw(ctx, strings.Split(frozen, ",")); err != nil {
-			return err
-		}
-		if err := a.Tag(ctx, map[string]string{app.KeyFreezes: ""}); err != nil {
-			return err
-		}
+	ofBackup := func(f temporary.Freeze) bool { return f.Purpose == temporary.ForBackup }
+	if err := temporary.Thaw(ctx, a.Points.Instances, a.Instance, ofBackup); err != nil {
+		return err
+	}
+	if err := a.UnmountFolders(ctx, SourceFolder); err != nil {
+		return err
 	}
 	for owner, status := range a.Statuses() {
 		if !status.Running || owner == WholeRun {
@@ -117,7 +122,7 @@ func (a Agent) Tidy(ctx context.Context) error {
 		}
 		l, err := a.Points.ReadLive(ctx, owner, status.Apps...)
 		if err == nil {
-			err = a.Points.DeleteMoment(ctx, restore.Moment{Live: l, Purpose: Purpose})
+			err = a.Points.DeleteMoment(ctx, restore.Moment{Live: l, Purpose: a.Purpose()})
 		}
 		if err != nil {
 			return err

@@ -9,9 +9,11 @@ import (
 	"maps"
 	"path"
 	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/mount"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
@@ -31,36 +33,54 @@ func FolderName(source string) string {
 	return fmt.Sprintf("folder.%.80s.%.3x", readable, sha256.Sum256([]byte(source)))
 }
 
-// MountFolder attaches a folder of the server with its owners, and with the file systems below it.
-func (a Agent) MountFolder(ctx context.Context, source, at string) error {
-	return a.mountPath(ctx, map[string]string{"source": source, "path": at, "shift": "true", "recursive": "true"})
-}
-
-// MountRepository attaches the folder of the repository at LocalFolder. It does nothing if the server lacks it: the device is optional, so that
-// the agent also starts after a power cut without its disk.
-func (a Agent) MountRepository(ctx context.Context) error {
-	device := map[string]string{"source": path.Clean(a.Settings.Folder()), "path": LocalFolder, "shift": "true", "required": "false"}
-	err := a.mountPath(ctx, device)
-	if errors.Is(err, ErrNoOwners) {
-		delete(device, "shift")
-		err = a.mountPath(ctx, device)
+// MountFolder attaches a folder of the server with its owners, and with the file systems below it. Each of these gets a device: Incus 7.0 leaves
+// them out if it maps the owners of a recursive mount in a running container.
+func (a Agent) MountFolder(ctx context.Context, source, at string, readOnly bool) error {
+	if err := a.mountPaths(ctx, at, map[string]string{"source": source, "path": at, "recursive": "true"}); err != nil {
+		return err
 	}
-	return err
+	points, err := mount.Below(ctx, a.Points.Instances.Incus, a.Name, at)
+	if err != nil {
+		return err
+	}
+	var devices []map[string]string
+	for _, p := range points {
+		devices = append(devices, map[string]string{
+			"source": path.Join(source, p.Path), "path": path.Join(at, p.Path), "shift": "true", "readonly": strconv.FormatBool(readOnly),
+			"propagation": "private", "required": "false",
+		})
+	}
+	return a.mountPaths(ctx, at, devices...)
 }
 
-func (a Agent) mountPath(ctx context.Context, device map[string]string) error {
-	device["type"] = "disk"
-	if err := a.UnmountFolders(ctx, device["path"]); err != nil { // a killed process may have left it
+// mountPaths replaces the folders that the agent has at a path. A killed process may have left some.
+func (a Agent) mountPaths(ctx context.Context, at string, disks ...map[string]string) error {
+	if err := a.UnmountFolders(ctx, at); err != nil {
 		return err
 	}
 	err := a.editDevices(ctx, func(devices map[string]map[string]string) {
-		devices[fmt.Sprintf("server.%.6x", sha256.Sum256([]byte(device["path"])))] = device
+		for _, disk := range disks {
+			disk["type"] = "disk"
+			devices[fmt.Sprintf("server.%.6x", sha256.Sum256([]byte(disk["path"])))] = disk
+		}
 	})
 	switch text := fmt.Sprint(err); { // Incus has no codes for the errors of devices
 	case strings.Contains(text, "Missing source path"), strings.Contains(text, "recursive option is only supported"):
 		return ErrNoFolder
 	case strings.Contains(text, "idmapping abilities"), strings.Contains(text, `"shift" property`):
 		return ErrNoOwners
+	}
+	return err
+}
+
+// MountRepository attaches the folder of the repository at LocalFolder. It does nothing if the server lacks it: the device is optional, so that
+// the agent also starts after a power cut without its disk.
+func (a Agent) MountRepository(ctx context.Context) error {
+	device := map[string]string{"source": path.Clean(a.Settings.Folder()), "path": LocalFolder, "shift": "true", "required": "false"}
+	err := a.mountPaths(ctx, LocalFolder, device)
+	if errors.Is(err, ErrNoOwners) {
+		delete(device, "shift")
+		err = a.mountPaths(ctx, LocalFolder, device)
 	}
 	return err
 }

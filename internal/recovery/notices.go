@@ -11,16 +11,16 @@ import (
 
 // titles are those of the notices of a recovery. Terraform shows only the first warning of each title, and an apply also prints the warnings of its
 // plan. So each fact has a title of its own, and the apply has other titles than the plan.
-type titles struct{ restore, empty, upstream, newer string }
+type titles struct{ restore, empty, upstream, newer, folder string }
 
 var (
 	inPlan = titles{
 		restore: "Restore from a backup", empty: "Volume will start empty",
-		upstream: "Upstream will not be restored", newer: "A newer backup exists",
+		upstream: "Upstream will not be restored", newer: "A newer backup exists", folder: "Folder will not be restored",
 	}
 	inApply = titles{
 		restore: "Restored from a backup", empty: "Volume was not restored",
-		upstream: "Upstream was not restored", newer: "An older backup was restored",
+		upstream: "Upstream was not restored", newer: "An older backup was restored", folder: folderNotRestored,
 	}
 )
 
@@ -42,11 +42,16 @@ func (s situation) notices(f *found, t titles) []inventory.Problem {
 			others = append(others, inventory.Notice(t.upstream, "backup %s lacks volume %s of its upstream, which stays as it is", f.snapshot.ID, have.Name))
 		}
 	}
+	for _, folder := range f.Folders {
+		if !slices.Contains(s.Folders, folder.Path) {
+			others = append(others, inventory.Notice(t.folder, "backup %s has folder %s, which is not in backup.folders", f.snapshot.ID, folder.Path))
+		}
+	}
 	if newest := f.newest; newest.Time.After(f.snapshot.Time) { // the ID may be left from an earlier recovery
 		others = append(others, inventory.Notice(t.newer, "it gets backup %s, but the newest is %s (%s, origin %s)",
 			f.snapshot.ID, newest.ID, backup.When(newest.Time), newest.Origin))
 	}
-	return slices.Insert(others, 0, inventory.Notice(t.restore, "it starts with the data of %s%s", f, replaced))
+	return slices.Insert(others, 0, inventory.Notice(t.restore, "it starts with the data of %s%s%s", f, f.without(), replaced))
 }
 
 // startsEmpty is the notice for None.

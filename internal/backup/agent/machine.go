@@ -22,8 +22,6 @@ type Machine interface {
 
 	// Mounts returns the file system of a folder, and those below it.
 	Mounts(folder string) (backup.Mounts, error)
-	// Protect makes a mount read-only, with those below it. Incus 7.0 can't.
-	Protect(folder string) error
 	// HasFiles reports whether there is anything but folders below a folder. It doesn't look into those whose names begin with DownloadPrefix.
 	HasFiles(ctx context.Context, folder string) (bool, error)
 	// Merge moves what one folder has into another one, except where that has a file of the same name. The first may be missing.

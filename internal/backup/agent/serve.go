@@ -41,6 +41,7 @@ func (p *Process) Serve(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	go p.watchFreezes(ctx)
 	schedule := &timetable{Process: p, times: times}
 	for last := ""; p.Clock.Sleep(ctx, time.Second) == nil; {
 		switch {

@@ -6,9 +6,9 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -19,6 +19,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/temporary"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
@@ -70,7 +71,8 @@ func (t *taking) lockAndClone(ctx context.Context, owner string) (err error) {
 	if err != nil {
 		return err
 	}
-	if t.self.Config[app.KeyFreezes] != "" {
+	ofBackup := func(f temporary.Freeze) bool { return f.Purpose == temporary.ForBackup }
+	if slices.ContainsFunc(slices.Collect(maps.Values(temporary.FreezesOn(t.self.Instance))), ofBackup) {
 		return errors.New("the last backup is not cleaned up")
 	}
 	s, wanted := subjectsOf(t.self, project)[owner]
@@ -78,10 +80,7 @@ func (t *taking) lockAndClone(ctx context.Context, owner string) (err error) {
 		return errors.New("it was deleted or moved during the backup")
 	}
 	t.subject = s
-	locks := slices.Sorted(slices.Values(s.apps))
-	if len(locks) == 0 {
-		locks = []string{lease.OfOwner(owner)}
-	}
+	locks := slices.Insert(slices.Sorted(slices.Values(s.apps)), 0, lease.OfOwner(owner))
 	ctx, lost := context.WithCancelCause(ctx)
 	defer lost(nil)
 	for _, name := range locks {
@@ -90,7 +89,14 @@ func (t *taking) lockAndClone(ctx context.Context, owner string) (err error) {
 			return err
 		}
 		held.Keep(ctx, lost)
-		defer held.Release(ctx) //nolint:errcheck // it expires
+		release := held.Release
+		if name == locks[0] {
+			release = held.Forget // no term of this lock is stored
+		}
+		defer release(ctx) //nolint:errcheck // it expires
+	}
+	if err := (temporary.Sweeper{Points: t.points}).Sweep(ctx, owner); err != nil {
+		t.Log.Printf("%s: could not clean up after a killed apply: %s", owner, t.Masked(err))
 	}
 	return t.clone(ctx, s)
 }
@@ -102,6 +108,7 @@ func (t *taking) clone(ctx context.Context, s subject) error {
 	}
 	elsewhere := func(v volume.Stored) bool { return v.Node != "" && v.Node != t.self.Node() }
 	l.Volumes = slices.DeleteFunc(l.Volumes, func(v volume.Stored) bool { return elsewhere(v) && !l.Mounts(v) })
+	l.Volumes = slices.DeleteFunc(l.Volumes, func(v volume.Stored) bool { return s.owns(v.Identity()) && s.Excludes(v.Config[app.KeyVolume]) })
 	t.manifest = backup.Describe(s.owner, l, t.Clock.Now())
 	switch {
 	case l.Unsettled():
@@ -111,13 +118,14 @@ func (t *taking) clone(ctx context.Context, s subject) error {
 	case slices.ContainsFunc(l.Volumes, elsewhere):
 		return fmt.Errorf("its volumes are on the nodes %s, but a backup needs them on one. Use one node, or a shared pool", inventory.Joined(l.Nodes()))
 	}
-	m := restore.Moment{Live: l, Purpose: backup.Purpose, Limit: cmp.Or(s.maxPause, restore.DefaultPause)}
+	m := restore.Moment{Live: l, Purpose: t.self.Purpose(), Limit: cmp.Or(s.maxPause, restore.DefaultPause)}
 	for _, raw := range l.Instances {
 		if raw.Running() {
 			m.Freeze = append(m.Freeze, raw.Name)
 		}
 	}
-	if err := t.self.Tag(ctx, map[string]string{app.KeyFreezes: strings.Join(m.Freeze, ",")}); err != nil {
+	freeze := temporary.Freeze{Owner: s.owner, Purpose: temporary.ForBackup, Instances: m.Freeze, Deadline: t.Clock.Now().Add(m.Limit)}
+	if err := freeze.Record(ctx, t.points.Instances, t.self.Instance); err != nil {
 		return err
 	}
 	t.pause, err = t.points.CloneMoment(ctx, m, func(v volume.Stored) incus.StorageVolume {
@@ -136,5 +144,5 @@ func (t *taking) clone(ctx context.Context, s subject) error {
 	if err != nil {
 		return err
 	}
-	return t.self.Tag(ctx, map[string]string{app.KeyFreezes: ""})
+	return freeze.Forget(ctx, t.points.Instances, t.self.Instance)
 }

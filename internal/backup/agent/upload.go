@@ -89,10 +89,10 @@ func (u *uploading) addFolder(ctx context.Context, source string, before backup.
 	}
 	name := backup.FolderName(source)
 	at := path.Join(u.folder, name)
-	if err := u.own().MountFolder(ctx, source, at); err != nil {
+	if err := u.own().MountFolder(ctx, source, at, true); err != nil {
 		return err
 	}
-	if err := u.Machine.Protect(at); err != nil {
+	if err := u.Machine.CheckMounted(at); err != nil {
 		return err
 	}
 	now, err := u.Machine.Mounts(at)

@@ -84,8 +84,6 @@ func (m *machine) filesIn(folder string) (found map[string]string) {
 
 func (m *machine) Mounts(string) (backup.Mounts, error) { return backup.Mounts{"/": "memory"}, nil }
 
-func (m *machine) Protect(folder string) error { return m.CheckMounted(folder) }
-
 func (m *machine) MakeFolder(string) error { return nil }
 
 func (m *machine) HasFiles(_ context.Context, folder string) (bool, error) {

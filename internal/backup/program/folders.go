@@ -54,13 +54,6 @@ func (container) Mounts(folder string) (backup.Mounts, error) {
 	return all, err
 }
 
-func (container) Protect(folder string) error {
-	if err := unix.MountSetattr(unix.AT_FDCWD, folder, unix.AT_RECURSIVE, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY}); err != nil {
-		return fmt.Errorf("could not make it read-only: %w", err)
-	}
-	return nil
-}
-
 func (container) HasFiles(ctx context.Context, folder string) (found bool, err error) {
 	err = filepath.WalkDir(folder, func(_ string, entry fs.DirEntry, err error) error {
 		switch {

@@ -12,13 +12,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
 // A volume that is filled from elsewhere has another name until it is complete, so that no apply can use a part of its data.
 
 const (
 	partialPrefix = "homelab-ops-partial-"
-	// unusedKey marks an imported volume until its first instance is created. After a kill, its source may change, so the next apply fills it again.
+	// unusedKey is on an import of b3915cf7 until its first instance is created. That release would delete such a volume.
 	unusedKey = app.TagPrefix + "unused"
 )
 
@@ -32,11 +33,12 @@ type Partial struct {
 	Owner  string // whose DeletePartials finds it
 	Final  string // its name when it is complete
 	Config map[string]string
+	Source string // if set, the volume outlasts a failure, and the next FillAll from the same source continues with it
 }
 
 // PartialOf returns the Partial for an import into a common volume.
 func (s *Store) PartialOf(v renderer.Volume, at inventory.Place) Partial {
-	config := inventory.Patched(commonTags(v), map[string]string{app.KeyRun: s.Run, unusedKey: "true"})
+	config := inventory.Patched(commonTags(v), map[string]string{app.KeyRun: s.Run})
 	return Partial{Place: at, Owner: v.Common.Owner, Final: v.Common.Name(), Config: config}
 }
 
@@ -45,12 +47,12 @@ func (p Partial) Name() string {
 	return fmt.Sprintf("%s%.8x", partialsOf(p.Owner), sha256.Sum256([]byte(p.Final)))
 }
 
-// FillAll creates volumes, calls fill, and gives them their names. If that fails, it deletes them. fill may leave them attached.
+// FillAll creates volumes, calls fill, and gives them their names. If that fails, it deletes those without a Source. fill may leave them attached.
 func (s *Store) FillAll(ctx context.Context, all []Partial, fill func() error) (err error) {
 	defer func() {
 		for _, p := range all {
 			if err != nil {
-				err = errors.Join(err, s.Discard(context.WithoutCancel(ctx), p.Place, p.Name()))
+				err = errors.Join(err, s.abandon(context.WithoutCancel(ctx), p))
 			}
 		}
 	}()
@@ -70,15 +72,54 @@ func (s *Store) FillAll(ctx context.Context, all []Partial, fill func() error) (
 	return nil
 }
 
+func (s *Store) abandon(ctx context.Context, p Partial) error {
+	if p.Source == "" {
+		return s.Discard(ctx, p.Place, p.Name())
+	}
+	_, err := s.release(ctx, p.Place, p.Name())
+	_, err = retry.Gone(err)
+	return err
+}
+
+func (p Partial) description() string {
+	if p.Source == "" {
+		return "volume " + p.Final
+	}
+	return "volume " + p.Final + " from " + p.Source
+}
+
+// Begun reports whether an earlier FillAll has left a volume to continue with.
+func (s *Store) Begun(ctx context.Context, p Partial) (bool, error) {
+	if p.Source == "" {
+		return false, nil
+	}
+	have, _, err := s.at(p.Place).GetStoragePoolVolume(ctx, p.Pool, p.Name())
+	if err != nil {
+		_, err = retry.Gone(err)
+		return false, err
+	}
+	return have.Description == p.description(), nil
+}
+
 // createPartial leaves out the tags, by which an App would find the volume.
 func (s *Store) createPartial(ctx context.Context, p Partial) error {
+	switch begun, err := s.Begun(ctx, p); {
+	case err != nil:
+		return err
+	case begun: // it may have been too small
+		return s.setTags(ctx, s.at(p.Place), p.Pool, p.Name(), map[string]string{"size": p.Config["size"]})
+	case p.Source != "":
+		if err := s.Discard(ctx, p.Place, p.Name()); err != nil {
+			return err
+		}
+	}
 	pools, err := fleet.Pools(ctx, s.Incus, p.Pool)
 	if err != nil {
 		return err
 	}
 	config := inventory.Patched(Untagged(p.Config), map[string]string{"initial.mode": "0755"})
 	excludeSnapshotsFromSize(config, fleet.Find(pools, p.Pool))
-	return s.at(p.Place).CreateStoragePoolVolume(ctx, p.Pool, incus.StorageVolume{Name: p.Name(), Description: "volume " + p.Final, Config: config})
+	return s.at(p.Place).CreateStoragePoolVolume(ctx, p.Pool, incus.StorageVolume{Name: p.Name(), Description: p.description(), Config: config})
 }
 
 func (s *Store) complete(ctx context.Context, p Partial) error {
@@ -91,12 +132,13 @@ func (s *Store) complete(ctx context.Context, p Partial) error {
 	return s.at(p.Place).RenameStoragePoolVolume(ctx, p.Pool, p.Name(), p.Final)
 }
 
-// DeletePartials deletes the volumes of FillAll that their owner has not come to use.
+// DeletePartials deletes the volumes that FillAll has not completed for an owner.
 func (s *Store) DeletePartials(ctx context.Context, owner string) error {
-	return s.DiscardWhere(ctx, func(v Stored) bool {
-		return strings.HasPrefix(v.Name, partialsOf(owner)) || (v.Config[app.KeyStack] == owner && v.Config[unusedKey] != "" && len(v.UsedBy) == 0)
-	})
+	return s.DiscardWhere(ctx, func(v Stored) bool { return IsPartialOf(owner, v.Name) })
 }
+
+// IsPartialOf reports whether a volume is that of a Partial of an owner.
+func IsPartialOf(owner, name string) bool { return strings.HasPrefix(name, partialsOf(owner)) }
 
 // Copied removes the phase app.Copying, with which the deletion of a volume waits for all copies of the server.
 func (s *Store) Copied(ctx context.Context, p Partial) error {
