@@ -102,7 +102,7 @@ func (j *Job) checkImages(ctx context.Context, f *found) error {
 
 // isDeleted reports whether a registry has an App's tag, but not a build. The engine explains all other failures.
 func (j *Job) isDeleted(ctx context.Context, want plan.Request, digest string) bool {
-	tag, inRegistry := image.RegistryName(want.App.Image, j.Engine.ImageRemotes)
+	tag, inRegistry := image.RegistryName(want.App.Image, j.Engine.Remotes)
 	if !inRegistry || j.Engine.Registry == nil {
 		return false
 	}
