@@ -37,6 +37,7 @@ resource "homelabops_backup" "offsite" {
   repository = local.repository
   schedule   = "0 1 * * *"
   keep       = { daily = 7, weekly = 4, monthly = 12 }
+  check      = { every = "7d", read = "5%" }
 
   secrets_wo         = { RESTIC_PASSWORD = var.backup_password }
   secrets_wo_version = 1
@@ -60,7 +61,7 @@ resource "homelabops_stack" "media" {
   files       = ["${path.module}/media.yaml"]
   variables   = { MEDIA = local.media_folder }
   follow_tags = true
-  backup      = local.backup
+  backup      = merge(local.backup, { exclude = ["cache"] }) # for the films too, add folders = [local.media_folder]
 }
 
 resource "homelabops_stack" "news" {

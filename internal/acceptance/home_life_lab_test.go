@@ -275,7 +275,7 @@ func (h *realHome) Folder(file string) string {
 
 func (h *realHome) Wait(time.Duration) time.Time { return time.Now() }
 
-func (h *realHome) BackUp() error { return h.tryBackup() }
+func (h *realHome) BackUp(agent string) error { return h.exec(h.t.Context(), agent, "backup now") }
 
 func (h *realHome) Backups() (all []life.Backup) {
 	var listed []struct {

@@ -29,6 +29,8 @@ func TestBackupRefusesBadInput(t *testing.T) {
 		{"repository", "rclone:nas:", "lacks rclone"}, {"ping_url", "canary", "must be a URL"},
 		{"keep", values{"dayly": 7}, "Its keys are"}, {"keep", values{"daily": 0}, "at least 1"}, {"keep", values{}, "keep is empty"},
 		{"secrets_wo", values{"PASSWORD": "canary"}, "lacks RESTIC_PASSWORD"}, {"secrets_wo", values{"RESTIC_PASSWORD": ""}, "is empty"},
+		{"check", values{"every": "weekly"}, "not an interval"}, {"check", values{"every": "7d", "read": "5"}, "whole percentage"},
+		{"upload_limit", "100", "Write a size from"},
 		{"environment", values{"RESTIC_REPOSITORY": "/tmp"}, "another argument sets it"},
 	} {
 		found := r.validate(with(good, c.argument, c.value))

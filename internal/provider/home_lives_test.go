@@ -37,7 +37,7 @@ func TestNothingIsLostInTheLifeOfAHomeServer(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				settings := life.Settings{
 					Folder: t.TempDir(), ServerFolder: libraryFolder, Registry: strings.TrimPrefix(followedServer, "https://"),
-					Repository: "s3:https://s3.example.net/homelab", Deadline: "8s",
+					Repository: lifeRepository, Deadline: "8s",
 				}
 				t.Logf("SEED=%d repeats this life", sample.Seed())
 				life.Live(t, newMemoryHome(t, []string{"btrfs", "zfs"}[n%2]), settings, rand.New(rand.NewPCG(uint64(sample.Seed()), uint64(n))))
@@ -49,8 +49,9 @@ func TestNothingIsLostInTheLifeOfAHomeServer(t *testing.T) {
 }
 
 const (
-	mostLives     = 12 // in make torture; make test runs one of them
-	libraryFolder = "/srv/library"
+	mostLives      = 12 // in make torture; make test runs one of them
+	libraryFolder  = "/srv/library"
+	lifeRepository = "s3:https://s3.example.net/homelab/"
 )
 
 // memoryHome is a life.Server in memory. Clients write at each health check, and just before each stop.
@@ -62,10 +63,9 @@ type memoryHome struct {
 	resources  map[string]*testResource
 	round      func()
 
-	mu      sync.Mutex
-	builds  []life.Build
-	library map[string]string // the files in libraryFolder
-	served  map[string]bool   // the instances that have had a write by a published port since their start
+	mu     sync.Mutex
+	builds []life.Build
+	served map[string]bool // the instances that have had a write by a published port since their start
 }
 
 func newMemoryHome(t *testing.T, driver string) *memoryHome {
@@ -77,10 +77,11 @@ func newMemoryHome(t *testing.T, driver string) *memoryHome {
 func (h *memoryHome) Lose() {
 	h.incus = incustest.New(stackIncus, incustest.WithPool(incustest.DefaultPool, h.driver))
 	h.t.Cleanup(h.incus.Close)
-	h.library, h.served = map[string]string{}, map[string]bool{}
+	h.served = map[string]bool{}
 	h.incus.OnStart, h.incus.OnExec = h.start, h.check
 	h.incus.OnStop = func(incus.Instance, incus.InstanceStatePut) error { h.round(); return nil }
 	h.offsite = h.newOffsite(h.repository)
+	h.offsite.agents.Add(lifeRepository+life.SecondRepository, backuptest.NewRepository())
 	for _, b := range h.builds {
 		h.push(b)
 	}
@@ -115,7 +116,7 @@ func (h *memoryHome) start(i incus.Instance) error {
 	h.served[i.Name] = false
 	if libraryPath(i) != "" {
 		major, _, _ := strings.Cut(i.Config[app.KeyVersion], ".")
-		h.library[life.FormatFile] += major + "\n"
+		h.offsite.agents.Append(path.Join(libraryFolder, life.FormatFile), major+"\n")
 	}
 	return nil
 }
@@ -157,7 +158,7 @@ func (h *memoryHome) Send(w life.Write) bool {
 	h.served[i.Name] = h.served[i.Name] || w.Way == life.ByPort
 	switch {
 	case path.Dir(w.File) == libraryPath(i):
-		h.library[path.Base(w.File)] += w.Text
+		h.offsite.agents.Append(path.Join(libraryFolder, path.Base(w.File)), w.Text)
 		return true
 	case w.Text == "":
 		return h.incus.WriteMounted(w.Instance, path.Dir(w.File), incustest.VolumeData{})
@@ -294,9 +295,7 @@ func (h *memoryHome) Copies() (all []life.Copy) {
 }
 
 func (h *memoryHome) Folder(file string) string {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.library[file]
+	return h.offsite.agents.Append(path.Join(libraryFolder, file), "")
 }
 
 func (h *memoryHome) Wait(d time.Duration) time.Time {
@@ -305,7 +304,7 @@ func (h *memoryHome) Wait(d time.Duration) time.Time {
 	return h.clock.Now()
 }
 
-func (h *memoryHome) BackUp() error { return h.offsite.backUpNow() }
+func (h *memoryHome) BackUp(agent string) error { return h.offsite.agents.RunNow(h.t.Context(), agent) }
 
 func (h *memoryHome) Backups() (all []life.Backup) {
 	for _, s := range h.repository.Snapshots() {

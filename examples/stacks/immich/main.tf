@@ -17,6 +17,9 @@ resource "homelabops_stack" "immich" {
 
   rollout = { healthy_deadline = "15m" }
 
+  # With a homelabops_backup. Immich downloads its models again.
+  # backup = { to = homelabops_backup.offsite.id, exclude = ["models"] }
+
   secrets_wo         = { DB_PASSWORD = var.database_password }
   secrets_wo_version = 1
 }

@@ -7,12 +7,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/temporary"
 )
 
-// thawInterval is how long a freeze can outlast its deadline.
-const thawInterval = 10 * time.Second
+// ThawInterval is how long a freeze can outlast its deadline.
+const ThawInterval = 10 * time.Second
 
 // watchFreezes runs beside the backups, which may take days.
 func (p *Process) watchFreezes(ctx context.Context) {
-	for p.Clock.Sleep(ctx, thawInterval) == nil {
+	for p.Clock.Sleep(ctx, ThawInterval) == nil {
 		_ = p.ThawOverdue(ctx) // it tries again
 	}
 }

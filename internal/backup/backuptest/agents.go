@@ -127,6 +127,9 @@ type endingClock struct {
 
 // Sleep implements retry.Clock.
 func (c endingClock) Sleep(ctx context.Context, d time.Duration) error {
+	if d == agent.ThawInterval { // that goroutine would advance the clock too
+		<-ctx.Done()
+	}
 	if c.Now().After(c.end) {
 		c.stop()
 	}

@@ -2,7 +2,6 @@ package life
 
 import (
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -125,6 +124,7 @@ func (l *life) majorRelease() {
 	l.config.Accepted = l.latest["media"].String()
 	l.accepted = l.latest["media"].major
 	l.applyUntil(l.config, "media", 0)
+	l.backUp() // the configuration no longer fits the earlier ones
 }
 
 // accident erases a file of wiki in the morning. The user first runs `backup now`, and then returns to the backup of the night.
@@ -155,11 +155,10 @@ func (l *life) loseServer() {
 	l.clients.forgive(func(string, route) bool { return true })
 	clear(l.interrupted)
 	clear(l.leftAfter)
-	l.push("media", l.latest["media"].nextMinor(), Sound) // it has no backup that could name a sound build
 	recovery := l.config
 	recovery.Recovers = true
 	l.mustApply(recovery)
-	for _, name := range slices.Sorted(maps.Keys(withVolumes)) {
+	for _, name := range backedUp {
 		l.mustBeLive(l.newestBackup(name))
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -27,8 +28,8 @@ volumes: {data: , db: }
 networks: {edge: {external: true}}
 `,
 	"wiki": `services:
-  web: {image: "REGISTRY/life/wiki:latest", SERVICE, container_name: wiki-web, networks: [edge], volumes: [pages:/pages]}
-volumes: {pages: }
+  web: {image: "REGISTRY/life/wiki:latest", SERVICE, container_name: wiki-web, networks: [edge], volumes: [pages:/pages, cache:/tmp/cache]}
+volumes: {pages: , cache: }
 networks: {edge: {external: true}}
 `,
 	"media": `services:
@@ -50,8 +51,11 @@ var routes = []route{
 	{"nas", Write{Way: ByAddress, Instance: "nas", File: "/data/rows"}},
 }
 
-// withVolumes has the main instance of each resource that has volumes. These resources are backed up.
+// withVolumes has the main instance of each resource that has volumes.
 var withVolumes = map[string]string{"shop": "shop-web", "wiki": "wiki-web", "notes": "notes", "nas": "nas"}
+
+// backedUp are the resources with the argument backup.
+var backedUp = []string{"media", "nas", "notes", "shop", "wiki"}
 
 // The tags of life/shop, which the App and the instance use too.
 var tags = map[string]Flaw{"1.0.0": Sound, "1.1.0": Sound, "1.2.0": Late, "1.3.0": Broken}
@@ -85,8 +89,11 @@ func (c config) returningTo(name, point string) config {
 func (c config) resources(s Settings) []Resource {
 	offsite := Resource{Type: "homelabops_backup", Name: "offsite", Arguments: arguments{
 		"name": "offsite", "repository": s.Repository, "schedule": "@every 9000h", "keep": arguments{"daily": 7, "weekly": 4, "monthly": 12},
-		"secrets_wo": arguments{"RESTIC_PASSWORD": "of the life"}, "secrets_wo_version": 1,
+		"secrets_wo": arguments{"RESTIC_PASSWORD": "of the life"}, "secrets_wo_version": 1, "check": arguments{"every": "7d"}, "upload_limit": "1GiB",
 	}}
+	second := Resource{Type: offsite.Type, Name: "second", Arguments: maps.Clone(offsite.Arguments)}
+	maps.Copy(second.Arguments, arguments{"name": second.Name, "repository": s.Repository + SecondRepository})
+
 	shop := c.stack(s, "shop")
 	shop.Arguments["variables"] = arguments{"TAG": c.Tags["shop"], "DB": c.Tags["db"], "MODE": c.Mode}
 
@@ -104,7 +111,7 @@ func (c config) resources(s Settings) []Resource {
 	notes.After = append(notes.After, "shop")
 	maps.Copy(notes.Arguments, arguments{"type": "generic-stateful", "replicas": "1", "upstreams": arguments{"db": arguments{"app": "shop-db"}}})
 
-	return []Resource{offsite, c.stack(s, "door"), shop, wiki, media, notes, c.single(s, "homelabops_instance", "nas")}
+	return []Resource{offsite, second, c.stack(s, "door"), shop, wiki, media, notes, c.single(s, "homelabops_instance", "nas")}
 }
 
 func (c config) stack(s Settings, name string) Resource {
@@ -130,15 +137,24 @@ func (c config) workload(s Settings, kind, name string) Resource {
 	if point := c.Returns[name]; point != "" {
 		r.Arguments["restore_point"] = point
 	}
-	if withVolumes[name] == "" {
+	if !slices.Contains(backedUp, name) {
 		return r
 	}
 	backup := arguments{"to": "offsite"}
+	r.After = []string{"offsite"}
+	switch name {
+	case "media":
+		backup["folders"] = []any{s.ServerFolder}
+	case "wiki":
+		maps.Copy(backup, arguments{"exclude": []any{"cache", "pages/*.tmp"}, "also_to": []any{"second"}})
+		r.After = append(r.After, "second")
+	case "notes":
+		backup["exclude_caches"] = true
+	}
 	if c.Recovers {
 		backup["restore"] = "latest"
 	}
 	r.Arguments["backup"] = backup
-	r.After = []string{"offsite"}
 	return r
 }
 

@@ -162,10 +162,13 @@ func (l *life) noteNewPoints(owner string, run Run, before, after sight) {
 // backUp runs a backup, and checks the rules for backups: a new one has all live data, and none of the last two days is forgotten.
 func (l *life) backUp() {
 	before := l.look()
-	err := l.server.BackUp()
+	if err := l.server.BackUp("backup-second"); err != nil && !l.interrupted["wiki"] {
+		l.t.Fatalf("wiki has no backup at its second destination: %v", err)
+	}
+	err := l.server.BackUp("backup-offsite")
 	l.t.Logf("  backup: %v", err)
 	all := l.server.Backups()
-	for _, name := range slices.Sorted(maps.Keys(withVolumes)) {
+	for _, name := range backedUp {
 		at := slices.IndexFunc(all, func(b Backup) bool { return b.Owner == name && !b.isIn(l.backups) })
 		if at < 0 && !l.interrupted[name] {
 			l.t.Fatalf("%s has no new backup: %v", name, err)

@@ -25,8 +25,8 @@ type Server interface {
 	Folder(file string) string
 	// Wait lets time pass, as far as the server can do that quickly. It returns the time.
 	Wait(time.Duration) time.Time
-	// BackUp runs `backup now`.
-	BackUp() error
+	// BackUp runs `backup now` in an agent.
+	BackUp(agent string) error
 	// Backups returns what the repository has, newest first.
 	Backups() []Backup
 	// Saved returns the content of all files in a backup.
@@ -56,6 +56,9 @@ const (
 	Proxy     = "door-proxy"
 	Dependent = "notes"
 )
+
+// SecondRepository follows Settings.Repository in the address of the second destination.
+const SecondRepository = "second/"
 
 // HealthCheck is the script that the health checks run.
 const HealthCheck = "/healthy"

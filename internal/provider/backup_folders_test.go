@@ -1,0 +1,330 @@
+package provider_test
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/backup/backuptest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+const photoFolder = "/srv/photos"
+
+// withPhotos makes a holder mount photoFolder, and /srv/films.
+func (h *holder) withPhotos() *holder {
+	if files, isStack := h.config["files"].([]any); isStack {
+		s := &shop{testResource: h.testResource, folder: strings.TrimSuffix(fmt.Sprint(files[0]), "compose.yaml")}
+		s.write("compose.yaml", "services: {db: {image: registry.example.net/web:1.0.0, restart: always, "+
+			`volumes: [db:/data, /srv/photos:/photos, "/srv/films:/films:ro"]}}`+"\nvolumes: {db: }")
+		return h
+	}
+	h.config = with(h.config, "devices", values{
+		"photos": values{"type": "disk", "source": photoFolder, "path": "/photos"},
+		"films":  values{"type": "disk", "source": "/srv/films", "path": "/films", "readonly": "true"},
+	})
+	return h
+}
+
+// photoScope returns arguments for backedUp.
+func photoScope(more ...any) []any {
+	return append([]any{"folders", []any{photoFolder}, "exclude", []any{photoFolder + "/thumbs/**"}}, more...)
+}
+
+var threePhotos = map[string]string{"/a": "1", "/b": "2", "/2024/c": "3"}
+
+// startWithPhotos returns a backup that has threePhotos, and the text "rows" in the volume.
+func (h *holder) startWithPhotos(more ...any) (*offsite, backuptest.Snapshot) {
+	h.t.Helper()
+	o := h.withPhotos().start(backuptest.NewRepository(), photoScope(more...)...)
+	for file, content := range threePhotos {
+		o.agents.Append(photoFolder+file, content)
+	}
+	o.agents.Append(photoFolder+"/thumbs/a", "small")
+	return o, h.backsUp(o, "rows")
+}
+
+func (o *offsite) hasInFolder(want map[string]string) {
+	o.t.Helper()
+	if got := o.agents.Folder(photoFolder); !maps.Equal(got, want) {
+		o.t.Errorf("the folder has %q, want %q", got, want)
+	}
+}
+
+func TestRecoveryFillsOnlyAnEmptyFolder(t *testing.T) {
+	t.Parallel()
+	forEachHolder(t, func(t *testing.T, onNewServer func() *holder) {
+		first, _ := onNewServer().startWithPhotos()
+		h := onNewServer().withPhotos()
+		o := h.runningOffsite(first.repository)
+		config := backedUp(h.config, photoScope("restore", "latest")...)
+		warns(t, h.apply(config), "Folder was restored", "without what was excluded: /srv/photos/thumbs/**")
+		h.holds("rows")
+		o.hasInFolder(threePhotos)
+		h.mustBeSettled(config)
+
+		// The volumes survive the disk of the folder.
+		h.mustNot("destroy", h.destroy())
+		o.agents.Erase(photoFolder)
+		mentions(t, h.apply(backedUp(h.config, photoScope()...)), "folder /srv/photos is missing or empty")
+		h.mustApply(config)
+		o.hasInFolder(threePhotos)
+
+		h = onNewServer().withPhotos()
+		o = h.runningOffsite(first.repository)
+		o.agents.Append(photoFolder+"/a", "newer")
+		warns(t, h.apply(backedUp(h.config, photoScope("restore", "latest")...)), "Folder was not restored", "has files")
+		h.holds("rows")
+		o.hasInFolder(map[string]string{"/a": "newer"})
+	})
+}
+
+func TestFolderThatHasBecomeEmptyIsNoBackup(t *testing.T) {
+	t.Parallel()
+	forEachHolder(t, func(t *testing.T, onNewServer func() *holder) {
+		o, _ := onNewServer().startWithPhotos()
+		o.agents.Erase(photoFolder)
+		for range 2 {
+			failsWith(t, o.night(), "/srv/photos had files at the last backup")
+		}
+		o.hasBackups(1)
+		o.must(o.backUpNow("-accept-folders"))
+		o.must(o.night())
+	})
+}
+
+func TestBackupThatLacksAFileOfAFolderIsNeverLatest(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		first, good := newStackHolder(t).startWithPhotos()
+		first.repository.FailToRead("b")
+		failsWith(t, first.night(), "could not do all of its work")
+		h := newStackHolder(t).withPhotos()
+		o := h.runningOffsite(first.repository)
+		warns(t, h.apply(backedUp(h.config, photoScope("restore", "latest")...)), "Restored from a backup", good.ID)
+		o.hasInFolder(threePhotos)
+	})
+}
+
+func TestRestoreOfAFolderContinuesAndOverwritesNothing(t *testing.T) {
+	t.Parallel()
+	forEachHolder(t, func(t *testing.T, onNewServer func() *holder) {
+		first, _ := onNewServer().startWithPhotos()
+		h := onNewServer().withPhotos()
+		o := h.runningOffsite(first.repository)
+		config := backedUp(h.config, photoScope("restore", "latest")...)
+		o.repository.CutRestoreAfter(2)
+		mentions(t, h.apply(config), "Restore failed", "the next apply continues")
+		o.agents.Append(photoFolder+"/a", "written meanwhile")
+		h.mustApply(config)
+		o.hasInFolder(map[string]string{"/a": "written meanwhile", "/b": "2", "/2024/c": "3"})
+		if got := o.repository.Downloads(); got != 3 {
+			t.Errorf("%d files were downloaded, want 3", got)
+		}
+	})
+}
+
+func (w *world) partials() (names []string) {
+	for _, v := range w.incus.Volumes() {
+		if volume.IsPartial(v.Name) {
+			names = append(names, v.Name)
+		}
+	}
+	return names
+}
+
+// shopWithUploads returns a backup with three files in the volume media.
+func shopWithUploads(t *testing.T, more ...any) (*shop, *offsite) {
+	t.Helper()
+	s, o := backedUpShop(t, backuptest.NewRepository(), more...)
+	for _, name := range []string{"a", "b", "c"} {
+		s.upload(name, "photo "+name)
+	}
+	s.must(o.night())
+	return s, o
+}
+
+func TestRestoreOfVolumesContinuesUntilADestroy(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		home, o := shopWithUploads(t)
+		s := newShop(t)
+		s.runningOffsite(o.repository)
+		o.repository.CutRestoreAfter(2)
+		mentions(t, s.apply(backedUp(s.config, "restore", "latest")), "the next apply continues")
+		s.mustApply(backedUp(s.config, "restore", "latest"))
+		s.hasUpload("a", "photo a")
+		s.hasUpload("c", "photo c")
+		if got := o.repository.Downloads(); got != 3 || len(s.partials()) > 0 {
+			t.Errorf("%d files were downloaded, want 3. Left: %q", got, s.partials())
+		}
+
+		o.repository.CutRestoreAfter(1)
+		mentions(t, home.apply(with(home.config, "restore_point", app.BackupPoint(o.repository.Snapshots()[0].ID))), "the next apply continues")
+		kept := home.partials()
+		home.mustNot("destroy", home.destroy())
+		if len(kept) != 2 || len(home.partials()) > 0 {
+			t.Errorf("the return has kept %q, and the destroy %q", kept, home.partials())
+		}
+	})
+}
+
+func TestDamagedFilesAreNamedAndNeedConsent(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		_, o := shopWithUploads(t)
+		id := o.repository.Snapshots()[0].ID
+		o.repository.Damage("b")
+		s := newShop(t)
+		s.runningOffsite(o.repository)
+		for _, accepted := range []any{nil, "0123abcd"} {
+			said := s.apply(backedUp(s.config, "restore", "latest", "accept_damage", accepted))
+			mentions(t, said, "Restore failed", "- shop-media/b\n", `accept_damage = "`+id)
+		}
+		warns(t, s.apply(backedUp(s.config, "restore", "latest", "accept_damage", id)), "Damaged files were accepted", "shop-media/b")
+		s.hasUpload("a", "photo a")
+		s.hasUpload("c", "photo c")
+		if got := o.repository.Downloads(); got != 2 {
+			t.Errorf("%d files were downloaded, want 2", got)
+		}
+	})
+}
+
+func TestExcludedVolumeStartsEmptyAndSurvivesAReturn(t *testing.T) {
+	t.Parallel()
+	forEachHolder(t, func(t *testing.T, onNewServer func() *holder) {
+		h, repository := onNewServer(), backuptest.NewRepository()
+		h.config = h.withLogs()
+		scope := []any{"exclude", []any{"logs"}, "drill_every", "30d"}
+		saved := h.backsUp(h.start(repository, scope...), "rows")
+		if len(saved.Volumes) != 1 {
+			t.Errorf("the backup has %v", saved.Volumes)
+		}
+		h.mustNot("refresh", h.refresh())
+		warns(t, h.apply(backedUp(h.config, scope...)), "Drill passed")
+		h.must(h.incus.SetVolumeContent(incustest.DefaultPool, h.volume, "accident"))
+		warns(t, h.apply(with(backedUp(h.config, scope...), "restore_point", app.BackupPoint(saved.ID))), "without what was excluded: logs")
+		h.holds("rows")
+
+		h = onNewServer()
+		h.config = h.withLogs()
+		h.runningOffsite(repository)
+		said := h.apply(backedUp(h.config, append(scope, "restore", "latest")...))
+		warns(t, said, "without what was excluded: logs")
+		if h.holds("rows"); strings.Contains(texts(said), "Volume was not restored") {
+			t.Errorf("the apply warns of the excluded volume:\n%s", texts(said))
+		}
+	})
+}
+
+func TestDrillSeesOnlyWhatARecoveryWouldHave(t *testing.T) {
+	t.Parallel()
+	for _, sees := range [][]any{{}, {"/srv/films"}} {
+		forEachHolder(t, func(t *testing.T, onNewServer func() *holder) {
+			h := onNewServer()
+			more := []any{"drill_every", "30d", "drill_sees", sees}
+			h.startWithPhotos(more...)
+			sources := map[string]string{}
+			var photo string
+			h.incus.OnStart = func(i incus.Instance) error {
+				for _, device := range i.Devices {
+					if device["path"] == "/photos" || device["path"] == "/films" {
+						sources[device["path"]] = device["source"]
+					}
+				}
+				name, _, _ := strings.Cut(sources["/photos"], "/")
+				photo += h.incus.VolumeFiles(incustest.DefaultPool, name)[photoFolder+"/a"]
+				return nil
+			}
+			h.mustNot("refresh", h.refresh())
+			want := map[bool]string{false: "only the backup's files in /srv/films", true: "has seen the live /srv/films"}[len(sees) > 0]
+			warns(t, h.apply(backedUp(h.config, photoScope(more...)...)), "Drill passed", want)
+			if photo != "1" || (sources["/films"] == "/srv/films") != (len(sees) > 0) {
+				t.Errorf("the sandbox had %q, and the photo %q", sources, photo)
+			}
+		})
+	}
+}
+
+func TestRecoveryGoesOnWithoutADeletedBuild(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		home, o := shopWithUploads(t)
+		web, _ := home.incus.Instance("shop-web")
+		s := newShop(t)
+		s.runningOffsite(o.repository)
+		s.incus.AddContainerImage(followedServer, "web:1.0.0", app.ImageConfig{Command: []string{"rebuilt"}})
+		s.incus.Registry().Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+			deleted := strings.HasSuffix(r.URL.Path, web.Config[app.KeyDigest])
+			if deleted {
+				http.NotFound(w, r)
+			}
+			return deleted
+		})
+		mentions(t, s.apply(backedUp(s.config, "restore", "latest")), "which the registry has deleted", "backup.pin_images = false")
+		s.mustApply(backedUp(s.config, "restore", "latest", "pin_images", false))
+		s.hasUpload("a", "photo a")
+	})
+}
+
+func TestListsOfABackupTakeEffectOrAreRefused(t *testing.T) {
+	t.Parallel()
+	h := newStackHolder(t).withPhotos()
+	for _, c := range []struct {
+		argument, want string
+		entries        []any
+	}{
+		{"folders", "is not a folder of the server", []any{"photos"}},
+		{"folders", "overlaps", []any{photoFolder, photoFolder + "/2024"}},
+		{"folders", "which it doesn't mount", []any{"/srv/fotos"}},
+		{"exclude", "Its volumes are: db", []any{"cache"}},
+		{"exclude", "is not a volume or a pattern", []any{"db/[a"}},
+		{"exclude", "is not a volume or a pattern", []any{"db/../x"}},
+		{"exclude", "is in none of backup.folders", []any{"/data/cache"}},
+		{"exclude", "is empty", []any{""}},
+		{"also_to", "is named twice", []any{"offsite"}},
+		{"also_to", "Each project needs its own", []any{"other/usb"}},
+		{"drill_sees", "needs the argument drill_every", []any{"/srv/films"}},
+	} {
+		config := backedUp(h.config, c.argument, c.entries)
+		said := h.validate(config)
+		if !hasError(said) {
+			said = h.plan(config).diagnostics
+		}
+		mentions(t, said, c.want)
+	}
+}
+
+func TestDataSourceSaysWhatIsNotInTheBackup(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		h := newStackHolder(t)
+		h.startWithPhotos()
+		h.machine().mustApply(with(nas(probed), "volumes", values{"data": values{"path": "/data"}}))
+		ty := h.schema.DataSourceSchemas["homelabops_backups"].ValueType()
+		request := &tfprotov6.ReadDataSourceRequest{TypeName: "homelabops_backups", Config: h.dynamic(ty, h.encode(ty, values{"backup": "offsite"}))}
+		resp, err := h.server.ReadDataSource(t.Context(), request)
+		h.must(err)
+		h.mustNot("read", resp.Diagnostics)
+		state := h.decode(ty, resp.State)
+		good := at(state, "status.shop.last_success")
+		for path, want := range map[string]string{
+			"0.source": "nas-data", "0.reason": "its resource has no argument backup",
+			"1.source": "/srv/films", "1.reason": "it is not in backup.folders",
+			"2.source": photoFolder, "2.last_success": good, "2.excluded.0": "thumbs/**",
+			"3.source": "shop-db", "3.last_success": good,
+		} {
+			if got := at(state, "data."+path); got != want {
+				t.Errorf("data.%s is %s, want %s", path, got, want)
+			}
+		}
+	})
+}
