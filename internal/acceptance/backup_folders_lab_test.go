@@ -185,11 +185,14 @@ func (a *album) survivesDamage(nas *stage, before map[string]string) {
 	if a.exec(t.Context(), theAgent, "backup check") == nil {
 		t.Fatal("the check has passed")
 	}
-	out, err := a.run.w.Plan(t.Context())
-	says(t, a.run.expect(0, out, err), "Backup check failed")
+	plan := func() string {
+		out, err := a.run.w.Plan(t.Context())
+		return a.run.expect(0, out, err)
+	}
+	says(t, plan(), "Backup check failed")
 
 	a.lose()
-	out = a.run.fails(a.config(latest))
+	out := a.run.fails(a.config(latest))
 	says(t, out, `accept_damage = "`+id+`"`)
 	named := regexp.MustCompile(`- folder\.\S+?(/\S+)`).FindAllStringSubmatch(out, -1)
 	says(t, a.run.applies(a.config(latest, `accept_damage = "`+id+`"`)), "Damaged files were accepted")
@@ -204,8 +207,7 @@ func (a *album) survivesDamage(nas *stage, before map[string]string) {
 	a.inside(theAgent, "backup "+regexp.MustCompile(`restic repair packs \w+`).FindString(report))
 	a.backUp()
 	a.inside(theAgent, "backup restic repair snapshots --forget && backup check")
-	out, err = a.run.w.Plan(t.Context())
-	if out = a.run.expect(0, out, err); strings.Contains(out, "Warning: Backup") {
+	if out := plan(); strings.Contains(out, "Warning: Backup") {
 		t.Errorf("the plan still warns:\n%s", out)
 	}
 }
