@@ -82,9 +82,9 @@ func TestOfficialBackupToADiskThatComesAndGoes(t *testing.T) {
 }
 
 const sshServer = `resource "homelabops_instance" "nas" {
-  name       = "nas"
-  image      = "example/restic-ssh:1"
-  entrypoint = ["sh", "-c", <<-END
+  name    = "nas"
+  image   = "example/restic-ssh:1"
+  command = ["sh", "-c", <<-END
     set -e; mkdir -p /run/sshd /root/.ssh
     grep -q ^sshd: /etc/passwd || echo sshd:x:99:65534::/run/sshd:/bin/false >>/etc/passwd
     ssh-keygen -q -t ed25519 -N '' -f /host; ssh-keygen -q -t ed25519 -N '' -f /key; cp /key.pub /root/.ssh/authorized_keys
