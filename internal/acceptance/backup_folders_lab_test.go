@@ -108,7 +108,9 @@ func (a *album) lose() {
 }
 
 func TestOfficialBackupOfAFolder(t *testing.T) {
-	photos, m, nas := 40, &meter{}, newStage(t)
+	photos := 40
+	m := &meter{}
+	nas := newStage(t)
 	if sample.All() {
 		photos = 500
 	}

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"path"
 	"strings"
 
@@ -113,7 +114,10 @@ func (a Agent) Tidy(ctx context.Context) error {
 	if err := temporary.Thaw(ctx, a.Points.Instances, a.Instance, ofBackup); err != nil {
 		return err
 	}
-	if err := a.UnmountFolders(ctx, SourceFolder); err != nil {
+	err := a.editDevices(ctx, func(devices map[string]map[string]string) { // all clones and folders in one request
+		maps.DeleteFunc(devices, func(_ string, device map[string]string) bool { return app.Within(device["path"], SourceFolder) })
+	})
+	if err != nil {
 		return err
 	}
 	for owner, status := range a.Statuses() {

@@ -179,7 +179,7 @@ func (j *Job) uncovered(project inventory.Project) []inventory.Problem {
 	}
 	switch {
 	case len(outside) > 0:
-		return []inventory.Problem{inventory.Notice(notCovered, "a backup has only the volumes that the provider creates for it, and backup.folders. It lacks %s",
+		return []inventory.Problem{inventory.Notice(notCovered, "a backup has only backup.folders, and the volumes that the provider creates. It lacks %s",
 			strings.Join(slices.Compact(slices.Sorted(slices.Values(outside))), ", "))}
 	case len(j.wanted())+len(j.Wants[0].App.Owned())+len(j.Folders) == 0:
 		return []inventory.Problem{inventory.Notice(notCovered, "it has no volumes, so its backups have no data. Root disks are not backed up")}

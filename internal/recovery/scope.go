@@ -67,7 +67,7 @@ func (j *Job) checkExclude() error {
 		case slices.Contains(j.Folders, entry):
 			return refuse("%s is in both backup.folders and backup.exclude. Remove it from both", entry)
 		case key == "" && j.FolderOf(entry) == "":
-			return refuse("backup.exclude has %s, which is in none of backup.folders. To leave out a path in a volume, begin with the name of that volume", entry)
+			return refuse("backup.exclude has %s, which is in none of backup.folders. For a path in a volume, begin with the name of that volume", entry)
 		case key != "" && !slices.Contains(keys, key):
 			return refuse("backup.exclude has %q, but it has no volume %q. Its volumes are: %s", entry, key, cmp.Or(inventory.Joined(keys), "none"))
 		}

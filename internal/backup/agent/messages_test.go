@@ -18,12 +18,12 @@ func hear(lines ...string) *messages {
 
 func TestMessagesOfResticGetTheirCause(t *testing.T) {
 	for line, want := range map[string]string{
-		`Stat(<config/>) returned error, retrying after 1s: Head "https://nas/config": tls: x509: certificate signed by unknown authority`: "RESTIC_CACERT",
-		"tls: failed to verify certificate: x509: certificate is valid for nas, not nas.lan":                                               "not valid for its name",
-		`subprocess ssh: Load key "/root/.ssh/id_ed25519": error in libcrypto`:                                                             "can't read the key",
-		"subprocess ssh: root@nas: Permission denied (publickey,password).":                                                                "refuses the user",
-		"Save(<data/01>) failed: unexpected HTTP response (507): 507 Insufficient Storage":                                                 "is full",
-		"write /tmp/restic-temp-pack-1: no space left on device":                                                                           "<nil>",
+		`Stat(<config/>) returned error, retrying after 1s: tls: x509: certificate signed by unknown authority`: "RESTIC_CACERT",
+		"tls: failed to verify certificate: x509: certificate is valid for nas, not nas.lan":                    "not valid for its name",
+		`subprocess ssh: Load key "/root/.ssh/id_ed25519": error in libcrypto`:                                  "can't read the key",
+		"subprocess ssh: root@nas: Permission denied (publickey,password).":                                     "refuses the user",
+		"Save(<data/01>) failed: unexpected HTTP response (507): 507 Insufficient Storage":                      "is full",
+		"write /tmp/restic-temp-pack-1: no space left on device":                                                "<nil>",
 	} {
 		if got := fmt.Sprint(hear(line).cause); !strings.Contains(got, want) {
 			t.Errorf("%s: the cause is %q, want %q", line, got, want)

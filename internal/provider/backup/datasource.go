@@ -87,7 +87,7 @@ func NewDataSource() datasource.DataSource {
 					"source":       text("Name of the volume in Incus, or path on the server."),
 					"last_success": text("Start of the last good backup that has it. Null for none."),
 					"reason":       text("Why it has no backup here. Null if it has one."),
-					"excluded":     schema.ListAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "Patterns that are left out of it."},
+					"excluded":     schema.ListAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "Patterns left out of it."},
 				}},
 			},
 			"status": schema.MapNestedAttribute{
