@@ -69,7 +69,7 @@ func TestOfficialBackupToADiskThatComesAndGoes(t *testing.T) {
 	w.succeeds()
 	s.hasBackups("shop", "complete", "complete")
 
-	// The disk is away at the time of the schedule, and while the agent is replaced.
+	// The disk is offline at the time of the schedule, and while the agent is replaced.
 	second.unplug()
 	due := time.Now().UTC().Add(80 * time.Second)
 	w.run.apply(strings.Replace(w.config, "@every 9000h", fmt.Sprintf("%d %d * * *", due.Minute(), due.Hour()), 1))

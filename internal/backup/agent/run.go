@@ -93,13 +93,13 @@ func (p *Process) run(ctx context.Context, only []string, next time.Time) error 
 
 // work returns the failures of the owners, and those of what concerns them all.
 func (p *Process) work(ctx context.Context, self backup.Agent, subjects map[string]subject) (failed, general error) {
-	release, away := p.useRepository(ctx)
+	release, offline := p.useRepository(ctx)
 	defer release()
-	if away == nil {
-		away = p.probe(ctx)
+	if offline == nil {
+		offline = p.probe(ctx)
 	}
-	if away != nil { // nothing is frozen for a repository that doesn't answer
-		_, failed = p.backUpAll(ctx, self, subjects, awayError{away})
+	if offline != nil { // nothing is frozen for a repository that doesn't answer
+		_, failed = p.backUpAll(ctx, self, subjects, offlineError{offline})
 		return failed, nil
 	}
 	good, failed := p.backUpAll(ctx, self, subjects, nil)

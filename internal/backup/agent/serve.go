@@ -85,8 +85,8 @@ func (p *Process) firstStart(ctx context.Context) error {
 		return fmt.Errorf("the agent can't use Incus at %s: %w", p.Settings.Address, err)
 	}
 	err = p.WithRepository(ctx, func() error { return p.open(ctx) })
-	diskIsAway := p.MustExist && errors.Is(err, errNoDisk) // each run reports that
-	if err != nil && !diskIsAway {
+	diskIsMissing := p.MustExist && errors.Is(err, errNoDisk) // each run reports that
+	if err != nil && !diskIsMissing {
 		return err
 	}
 	return p.Machine.Write(readyFile, nil)

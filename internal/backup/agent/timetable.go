@@ -13,17 +13,17 @@ import (
 const (
 	// bootWait lets the applications and the network start before a missed time is made up.
 	bootWait = time.Minute
-	// The pauses between the looks for a repository that was away at the time of a backup double from firstLook to lastLook.
+	// The pauses between the looks for a repository that was offline at the time of a backup double from firstLook to lastLook.
 	firstLook = 15 * time.Second
 	lastLook  = 15 * time.Minute
 )
 
-// awayError is the failure of a run that has not reached the repository. Nothing was frozen for it.
-type awayError struct{ error }
+// offlineError is the failure of a run that has not reached the repository. Nothing was frozen for it.
+type offlineError struct{ error }
 
-func (e awayError) Unwrap() error { return e.error }
+func (e offlineError) Unwrap() error { return e.error }
 
-// timetable decides when Serve backs up. It makes up for the times at which the server was off, or the repository was away.
+// timetable decides when Serve backs up. It makes up for the times at which the server was off, or the repository was offline.
 type timetable struct {
 	*Process
 	times  cron.Schedule
@@ -61,7 +61,7 @@ func (t *timetable) act(ctx context.Context) error {
 	err := t.runBefore(ctx, after)
 	t.next = t.times.Next(t.now())
 	t.missed = false
-	if errors.As(err, new(awayError)) {
+	if errors.As(err, new(offlineError)) {
 		t.lookAgain()
 		return err
 	}
