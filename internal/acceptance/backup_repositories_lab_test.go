@@ -88,7 +88,7 @@ const sshServer = `resource "homelabops_instance" "nas" {
     set -e; mkdir -p /run/sshd /root/.ssh
     grep -q ^sshd: /etc/passwd || echo sshd:x:99:65534::/run/sshd:/bin/false >>/etc/passwd
     ssh-keygen -q -t ed25519 -N '' -f /host; ssh-keygen -q -t ed25519 -N '' -f /key; cp /key.pub /root/.ssh/authorized_keys
-    /usr/sbin/sshd -D -e -f /dev/null -h /host -o 'Subsystem sftp internal-sftp' -o UsePAM=yes
+    /usr/sbin/sshd -D -e -f /dev/null -h /host -o 'Subsystem sftp internal-sftp'
   END
   ]
   init    = true

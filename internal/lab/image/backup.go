@@ -24,7 +24,8 @@ func backupImages() []Recipe {
 		one("restic", "restic/restic", "0.18.1", Config{Entrypoint: []string{"/usr/bin/restic"}}, "restic"),
 		one("rest-server", "restic/rest-server", "0.13.0", Config{Entrypoint: []string{"restic-rest-server"}}, "restic-rest-server"),
 		garage,
-		one("restic-ssh", "example/restic-ssh", "1", Config{Entrypoint: []string{"/usr/bin/restic"}}, "restic", "openssh-client", "openssh-server"),
+		one("restic-ssh", "example/restic-ssh", "1", Config{Entrypoint: []string{"/usr/bin/restic"}},
+			"restic", "openssh-client", "openssh-server", "libpam0g", "libaudit1"),
 	}
 }
 
