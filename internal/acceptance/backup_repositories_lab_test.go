@@ -121,8 +121,10 @@ func TestOfficialBackupOverSFTP(t *testing.T) {
 
 	// The server stands still.
 	s.incus("pause", "nas")
-	w.fails("it has made no progress")
+	err := s.tryBackup("-wait", "1s")
 	s.incus("resume", "nas")
+	says(t, fmt.Sprint(err), "it has made no progress")
+	w.reports("it has made no progress")
 
 	// A change does not wait for an upload of ten minutes, and the next agent has none of its leftovers.
 	s.inside("shop-web", "head -c 60000000 /dev/urandom >/cache/film")
@@ -132,6 +134,9 @@ func TestOfficialBackupOverSFTP(t *testing.T) {
 	began = time.Now()
 	w.run.apply(strings.Replace(w.config, "1MiB", "100MiB", 1))
 	t.Logf("the apply during an upload: %s", time.Since(began).Round(time.Second))
-	w.reports("the backup was interrupted")
+	w.pinged("POST /ping/fail")
+	s.inside(theAgent, "backup idle")
+	s.isTidy()
+	says(t, w.plan(), "Warning: Backup failed")
 	s.hasBackups("shop", "complete")
 }
