@@ -66,10 +66,10 @@ var mayImport = map[string][]string{
 	"deploy":            {"app", "incus", "launcher", "renderer", "rollout", "rollout/"},
 	"backup":            {"app", "backup", "incus", "launcher/binary", "rollout/"}, // the agent contains no engine
 	"backup/backuptest": {"app", "backup", "backup/agent", "incus", "incus/incustest", "rollout/retry"},
-	"backup/program":    {"backup", "backup/agent", "incus", "rollout/retry"},
+	"backup/program":    {"app", "backup", "backup/agent", "incus", "rollout/retry"},
 	"backup/install":    {"app", "backup", "backup/binary", "fleet", "incus", "renderer", "renderer/generic", "rollout", "rollout/"},
 	"sandbox":           {"app", "fleet", "incus", "renderer", "rollout", "rollout/"},
-	"recovery":          {"app", "backup", "fleet", "incus", "renderer", "rollout", "rollout/", "sandbox", "version"},
+	"recovery":          {"app", "backup", "fleet", "incus", "registry", "renderer", "rollout", "rollout/", "sandbox", "version"},
 	"follow":            {"app", "incus", "registry", "renderer", "rollout", "rollout/", "version"},
 	"stack":             {"app", "compose", "deploy", "fleet", "follow", "incus", "launcher", "renderer", "renderer/generic", "rollout", "rollout/", "version"},
 	"operation":         {"deploy", "recovery", "rollout", "rollout/", "sandbox", "stack"},

@@ -31,12 +31,21 @@ func BackupID(point string) string {
 type Backup struct {
 	To       string        `json:"to"`
 	MaxPause time.Duration `json:"max_pause,omitempty"` // 0 for the default
+	Scope
 }
 
 // BackupTag tells an agent what it can't see on an instance. Its JSON names are part of Format.
 type BackupTag struct {
 	Backup
 	Image string `json:"image"` // as the user wrote it
+}
+
+// Destinations returns the names of all its homelabops_backup.
+func (b Backup) Destinations() []string {
+	if b.To == "" {
+		return nil
+	}
+	return append([]string{b.To}, b.AlsoTo...)
 }
 
 // Text returns the value of KeyBackup.

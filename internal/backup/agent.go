@@ -2,10 +2,12 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"path"
 	"strings"
 
@@ -92,8 +94,13 @@ func (a Agent) Mount(ctx context.Context, folder string, volumes map[string]volu
 	return nil
 }
 
-// Purpose is that of the restore.Moment of a backup.
-const Purpose = "backup"
+// Purpose returns that of the restore.Moment of its backups. An owner can have several agents.
+func (a Agent) Purpose() string {
+	if a.Settings.Program == "" { // of b3915cf7
+		return "backup"
+	}
+	return "backup-" + a.Settings.Name
+}
 
 // Clone returns the temporary volume from which the agent backs up another one.
 func (a Agent) Clone(v volume.Stored) volume.Partial {
@@ -107,13 +114,19 @@ func (a Agent) Tidy(ctx context.Context) error {
 	if err := temporary.Thaw(ctx, a.Points.Instances, a.Instance, ofBackup); err != nil {
 		return err
 	}
+	err := a.editDevices(ctx, func(devices map[string]map[string]string) { // all clones and folders in one request
+		maps.DeleteFunc(devices, func(_ string, device map[string]string) bool { return app.Within(device["path"], SourceFolder) })
+	})
+	if err != nil {
+		return err
+	}
 	for owner, status := range a.Statuses() {
 		if !status.Running || owner == WholeRun {
 			continue
 		}
 		l, err := a.Points.ReadLive(ctx, owner, status.Apps...)
 		if err == nil {
-			err = a.Points.DeleteMoment(ctx, restore.Moment{Live: l, Purpose: Purpose})
+			err = a.Points.DeleteMoment(ctx, restore.Moment{Live: l, Purpose: a.Purpose()})
 		}
 		if err != nil {
 			return err
@@ -122,6 +135,14 @@ func (a Agent) Tidy(ctx context.Context) error {
 	return a.Points.Volumes.DeletePartials(ctx, a.Settings.Instance)
 }
 
+// DamageError names the files that a restore could not give whole, because the repository is damaged. It has given all others.
+type DamageError string
+
+func (e DamageError) Error() string { return string(e) }
+
+// DamageStatus is the exit status of Program after a DamageError.
+const DamageStatus = 3
+
 // Run runs a command of Program, and returns its output.
 func (a Agent) Run(ctx context.Context, arguments ...string) ([]byte, error) {
 	var output bytes.Buffer
@@ -129,6 +150,8 @@ func (a Agent) Run(ctx context.Context, arguments ...string) ([]byte, error) {
 	switch text := strings.TrimSpace(string(ended.Stderr)); {
 	case err != nil:
 		return nil, fmt.Errorf("could not run a command in %s: %w", a.Name, retry.ExplainCancel(err))
+	case ended.ExitCode == DamageStatus:
+		return nil, DamageError(cmp.Or(text, "some files are damaged in the repository"))
 	case ended.ExitCode != 0 && text == "":
 		return nil, fmt.Errorf("`backup %s` in %s has ended with status %d", arguments[0], a.Name, ended.ExitCode)
 	case ended.ExitCode != 0:

@@ -3,8 +3,9 @@ package recovery
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"regexp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -29,7 +30,7 @@ func (j *Job) Check(ctx context.Context) ([]inventory.Problem, error) {
 	all, err := j.coverage(ctx)
 	if err == nil && (j.Drills || j.FirstDrill) {
 		var more []inventory.Problem
-		more, err = j.Sandbox.Check(ctx)
+		more, err = j.drillSandbox("").Check(ctx)
 		all = append(all, more...)
 	}
 	if j.Drills {
@@ -45,6 +46,10 @@ func (j *Job) foresee(ctx context.Context) []inventory.Problem {
 	all, err := j.foreseeRestore(ctx, s)
 	if err != nil {
 		return []inventory.Problem{{Notice: "Update will fail", Err: err}}
+	}
+	if j.Restores() && !s.serves && len(j.Folders) > 0 {
+		all = append(all, inventory.Notice("Folders will be restored", "the apply fills %s from the backup, but only if missing or empty. "+
+			"Mount their disks first", inventory.Joined(j.Folders)))
 	}
 	return append(all, s.withoutEffect(j.Before)...)
 }
@@ -65,8 +70,12 @@ func (j *Job) foreseeRestore(ctx context.Context, s situation) ([]inventory.Prob
 		if err != nil {
 			return nil, err
 		}
-		return []inventory.Problem{inventory.Notice("Data will be restored", "the data returns to %s. The download comes before the downtime. "+
-			"The present data first becomes a restore point, so that you can undo this", f)}, nil
+		folders := ""
+		if len(f.Folders) > 0 {
+			folders = ". The folders of the server stay as they are"
+		}
+		return []inventory.Problem{inventory.Notice("Data will be restored", "the data returns to %s%s. The download comes before the downtime. "+
+			"The present data first becomes a restore point, so that you can undo this%s", f, f.without(), folders)}, nil
 	}
 	f, err := j.decide(ctx, s)
 	if f == nil || err != nil {
@@ -87,7 +96,8 @@ func (j *Job) coverage(ctx context.Context) ([]inventory.Problem, error) {
 		return nil, err
 	}
 	namesakes := project.Where(func(raw incus.Instance) bool {
-		return app.BackupOf(raw.Config).To == j.To && cmp.Or(app.OwnerOf(raw.Config), raw.Config[app.KeyApp]) == j.owner() &&
+		shared := slices.ContainsFunc(app.BackupOf(raw.Config).Destinations(), func(name string) bool { return slices.Contains(j.Destinations(), name) })
+		return shared && cmp.Or(app.OwnerOf(raw.Config), raw.Config[app.KeyApp]) == j.owner() &&
 			app.OwnerOf(raw.Config) != first.App.Owner
 	})
 	switch class, _ := plan.ClassOf(kind, first.App); {
@@ -100,6 +110,11 @@ func (j *Job) coverage(ctx context.Context) ([]inventory.Problem, error) {
 		return []inventory.Problem{inventory.Refusal("%s belongs to another resource that has its backups under the same name. "+
 			"Use another name or another homelabops_backup", namesakes[0].Name)}, nil
 	}
+	if err := j.checkScope(ctx); errors.Is(err, inventory.ErrRefused) {
+		return []inventory.Problem{{Err: err}}, nil
+	} else if err != nil {
+		return nil, err
+	}
 	all, err := j.poolProblems(ctx, project)
 	return append(all, j.uncovered(project)...), err
 }
@@ -108,7 +123,9 @@ func (j *Job) poolProblems(ctx context.Context, project inventory.Project) ([]in
 	like, _ := j.Engine.PlaceLike(ctx, j.Wants) // the engine reports what is missing
 	var used []string
 	for _, v := range j.live.Volumes {
-		used = append(used, v.Pool)
+		if !j.owns(v.Identity()) || !j.Excludes(v.Config[app.KeyVolume]) {
+			used = append(used, v.Pool)
+		}
 	}
 	for _, w := range j.situation().missing {
 		used = append(used, cmp.Or(w.pool, like.Root()["pool"]))
@@ -133,9 +150,13 @@ func (j *Job) poolProblems(ctx context.Context, project inventory.Project) ([]in
 func (j *Job) uncovered(project inventory.Project) []inventory.Problem {
 	var outside []string
 	for _, want := range j.Wants {
-		outside = append(outside, app.DataDisks(want.App.Devices)...)
-		for _, device := range want.App.Devices {
-			if app.OfItsHost(device) && app.IsTrue(device["readonly"]) && !ofSystem.MatchString(device["source"]) {
+		devices := maps.Clone(want.App.Devices)
+		maps.DeleteFunc(devices, func(_ string, device map[string]string) bool {
+			return app.OfItsHost(device) && j.FolderOf(device["source"]) != ""
+		})
+		outside = append(outside, app.DataDisks(devices)...)
+		for _, device := range devices {
+			if _, isData := app.ServerData(device); isData && app.IsTrue(device["readonly"]) {
 				outside = append(outside, "folder "+device["source"]+" of the host")
 			}
 		}
@@ -158,13 +179,10 @@ func (j *Job) uncovered(project inventory.Project) []inventory.Problem {
 	}
 	switch {
 	case len(outside) > 0:
-		return []inventory.Problem{inventory.Notice(notCovered, "a backup has only the volumes that the provider creates for it. It lacks %s",
+		return []inventory.Problem{inventory.Notice(notCovered, "a backup has only backup.folders, and the volumes that the provider creates. It lacks %s",
 			strings.Join(slices.Compact(slices.Sorted(slices.Values(outside))), ", "))}
-	case len(j.wanted())+len(j.Wants[0].App.Owned()) == 0:
+	case len(j.wanted())+len(j.Wants[0].App.Owned())+len(j.Folders) == 0:
 		return []inventory.Problem{inventory.Notice(notCovered, "it has no volumes, so its backups have no data. Root disks are not backed up")}
 	}
 	return nil
 }
-
-// ofSystem matches the paths that a new server brings along.
-var ofSystem = regexp.MustCompile(`^/(dev|etc|lib|proc|run|sys|usr|var/run)(/|$)`)

@@ -32,7 +32,7 @@ func (s situation) obstacle() string {
 	switch {
 	case s.serves:
 		return "its instances exist"
-	case len(s.begun) > 0:
+	case len(s.begun) > 0, len(s.Folders) > 0:
 		return ""
 	case len(s.data) > 0:
 		return "the server has the volumes " + names(s.data)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -85,10 +86,15 @@ func (j *Job) drill(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(j.checkVersions(f), j.checkComplete(f)); err != nil {
+	if err := errors.Join(j.checkImages(ctx, f), j.checkComplete(f)); err != nil {
 		return err
 	}
-	box := j.Sandbox
+	like, err := j.Engine.PlaceLike(ctx, j.Wants)
+	if err != nil {
+		return err
+	}
+	pool := like.Root()["pool"]
+	box := j.drillSandbox(pool)
 	box.Wants = slices.Clone(j.Wants)
 	for n := range box.Wants {
 		want := &box.Wants[n]
@@ -101,20 +107,30 @@ func (j *Job) drill(ctx context.Context) error {
 		}
 	}
 	startups, failure := box.Run(ctx, func(ctx context.Context, _ restore.Live, names map[string]string) error {
+		if err := j.fillStandIn(ctx, f, pool); err != nil {
+			return err
+		}
 		return j.fillSandbox(ctx, f, names)
 	})
 	if failure != nil {
 		failure.Doing = "start " + f.String() + " in a sandbox"
+		failure.Advice = strings.TrimSpace(failure.Advice + j.sight())
 		return failure
 	}
-	j.warnings = append(j.warnings, plan.Warning{Title: "Drill passed", Text: fmt.Sprintf("%s was restored, and was healthy: %s.", f, startups)})
+	j.warn("Drill passed", "%s was restored, and was healthy: %s.%s", f, startups, j.sight())
 	return nil
 }
 
 // checkComplete returns an error if a volume would start empty. Most software is healthy without its data.
 func (j *Job) checkComplete(f *found) error {
+	for _, source := range j.Folders {
+		if f.folder(source) == nil {
+			return fmt.Errorf("%s lacks folder %s", f, source)
+		}
+	}
 	for _, live := range j.live.Volumes {
-		if j.live.Mounts(live) && !slices.ContainsFunc(f.Volumes, func(v backup.Volume) bool { return v.Same(live.Identity()) }) {
+		excluded := j.owns(live.Identity()) && j.Excludes(live.Config[app.KeyVolume])
+		if !excluded && j.live.Mounts(live) && !slices.ContainsFunc(f.Volumes, func(v backup.Volume) bool { return v.Same(live.Identity()) }) {
 			return fmt.Errorf("%s lacks volume %s", f, live.Name)
 		}
 	}
@@ -135,5 +151,13 @@ func (j *Job) fillSandbox(ctx context.Context, f *found, names map[string]string
 		in := volume.Identity{Name: p.Final, Config: p.Config}.For(names[v.Holder()])
 		volumes[v.Folder] = volume.Partial{Place: p.Place, Owner: temporary.SandboxName(j.owner()), Final: in.Name, Config: in.Config}
 	}
-	return j.fill(ctx, f, volumes)
+	return j.fillFor(ctx, temporary.SandboxName(j.owner()), f, volumes, func(err error) error { return damageInDrill(f, err) })
+}
+
+// damageInDrill explains a backup.DamageError, which no drill accepts.
+func damageInDrill(f *found, err error) error {
+	if errors.As(err, new(backup.DamageError)) {
+		return fmt.Errorf("%s is damaged in the repository. These files would be incomplete:\n\n%w", f, err)
+	}
+	return err
 }

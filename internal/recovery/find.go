@@ -1,13 +1,19 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/version"
@@ -22,6 +28,14 @@ type found struct {
 
 func (f *found) String() string {
 	return fmt.Sprintf("backup %s of %s (%s, %s)", f.snapshot.ID, f.snapshot.Owner, backup.When(f.Time), content(f.snapshot))
+}
+
+// without continues a sentence about the backup with what was excluded from it.
+func (f *found) without() string {
+	if len(f.Excluded()) == 0 {
+		return ""
+	}
+	return ", without what was excluded: " + strings.Join(f.Excluded(), ", ")
 }
 
 func (f *found) pin(want *plan.Request) {
@@ -58,10 +72,47 @@ func (j *Job) open(ctx context.Context, c catalog, s backup.Snapshot) (*found, e
 	if err != nil {
 		return nil, err
 	}
+	if j.Unpinned {
+		for n := range m.Apps {
+			m.Apps[n].Digest = ""
+		}
+	}
 	a := j.Wants[0].App
 	owned := maps.Clone(a.Uses())
 	maps.DeleteFunc(owned, func(_, name string) bool { return !a.Restore[name] })
 	return &found{Manifest: m.For(j.owner(), owned), snapshot: s, newest: c.of(s.Owner)[0]}, nil
+}
+
+// checkImages returns an error if the images can't start on the data of a backup.
+func (j *Job) checkImages(ctx context.Context, f *found) error {
+	if err := j.checkVersions(f); err != nil {
+		return err
+	}
+	for _, want := range j.Wants {
+		then, _ := f.App(want.App.Name)
+		runs := slices.ContainsFunc(j.live.Instances, func(raw incus.Instance) bool { return raw.Config[app.KeyDigest] == then.Digest })
+		if then.Digest != "" && want.HasImage(then.Image) && !runs && j.isDeleted(ctx, want, then.Digest) {
+			return refuse("%s has the data of the build %s of %s, which the registry has deleted. To start with the build that the tag has now, "+
+				"set backup.pin_images = false. Or set the image to a tag with the version of that time (%s)",
+				f, then.Digest, then.Image, cmp.Or(then.Version, "unknown"))
+		}
+	}
+	return nil
+}
+
+// isDeleted reports whether a registry has an App's tag, but not a build. The engine explains all other failures.
+func (j *Job) isDeleted(ctx context.Context, want plan.Request, digest string) bool {
+	tag, inRegistry := image.RegistryName(want.App.Image, j.Engine.Remotes)
+	if !inRegistry || j.Engine.Registry == nil {
+		return false
+	}
+	build := tag
+	build.Reference = digest
+	if _, err := j.Engine.Registry.Digest(ctx, build); !errors.Is(err, registry.ErrNotFound) {
+		return false
+	}
+	_, err := j.Engine.Registry.Digest(ctx, tag)
+	return err == nil
 }
 
 // checkVersions returns an error if the type of an App knows that it can't open the data. A stack checks the tags of its volumes.

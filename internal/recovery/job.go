@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -33,6 +34,11 @@ type Policy struct {
 	Restore    string
 	From       string // whose backups are restored; empty for the own ones
 	DrillEvery time.Duration
+
+	AlsoIn       []string // the projects of Backup.AlsoTo, as far as the user has written them
+	DrillSees    []string // folders of the server
+	AcceptDamage string   // the ID of a backup
+	Unpinned     bool     // restored data starts with the present builds
 }
 
 // Restores reports whether new volumes get the data of a backup.
@@ -54,6 +60,7 @@ type Job struct {
 	agents   backup.Agents
 	live     restore.Live
 	restored *found // what RestoreData has restored, now or in an earlier apply; nil for nothing
+	damage   string // lists the files that the downloads could not give whole, until judgeDamage
 	warnings []plan.Warning
 }
 
@@ -121,6 +128,14 @@ func (j *Job) admit(ctx context.Context) error {
 	if hadAgent := j.serves() && j.Before.To == j.To; len(j.agents) == 0 && !hadAgent {
 		return inventory.Refusal("this project has no homelabops_backup named %q. Refer to its id in backup.to", j.To).Err
 	}
+	for _, name := range j.AlsoTo {
+		if j.serves() && slices.Contains(j.Before.Destinations(), name) {
+			continue
+		}
+		if agents, err := backup.FindAgents(ctx, j.Engine.Points(), name); err != nil || len(agents) == 0 {
+			return cmp.Or(err, refuse("this project has no homelabops_backup named %q. Refer to its id in backup.also_to", name))
+		}
+	}
 	problems, err := j.coverage(ctx)
 	return errors.Join(err, inventory.Errors(problems))
 }
@@ -164,10 +179,12 @@ func (j *Job) tagVolumes(ctx context.Context, restoring string) error {
 	return err
 }
 
-// DeleteDownloads deletes an owner's downloads, and the snapshots that a return has copied from them.
+// DeleteDownloads deletes an owner's downloads, also the unfinished ones, and the snapshots that a return has copied from them.
 func DeleteDownloads(ctx context.Context, e *rollout.Engine, owner string) error {
 	volumes := e.Volumes(nil)
-	all, err := volumes.Where(ctx, nil, func(v volume.Stored) bool { return v.Config[app.KeyDownload] == owner })
+	all, err := volumes.Where(ctx, nil, func(v volume.Stored) bool {
+		return v.Config[app.KeyDownload] == owner || volume.IsPartialOf(unfinished(owner), v.Name)
+	})
 	for _, v := range all {
 		if at := strings.LastIndex(v.Name, app.BackupPoint("")); at >= 0 {
 			err = errors.Join(err, volumes.DeleteSnapshot(ctx, v.Place, v.Original(), v.Name[at:]))

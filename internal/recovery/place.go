@@ -3,14 +3,10 @@ package recovery
 import (
 	"cmp"
 	"context"
-	"errors"
 	"maps"
-	"path"
 	"slices"
-	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
@@ -25,6 +21,14 @@ type wanted struct {
 }
 
 func (w wanted) is(v volume.Identity) bool { return v.Is(w.app, w.replica, w.Volume) }
+
+// key returns the app.KeyVolume of its volume.
+func (w wanted) key() string {
+	if w.Common != nil {
+		return w.Common.Key
+	}
+	return w.Name
+}
 
 func (j *Job) wanted() (all []wanted) {
 	for _, want := range j.Wants {
@@ -91,45 +95,4 @@ func (j *Job) node(ctx context.Context) (string, error) {
 		}
 	}
 	return cmp.Or(choices...), nil
-}
-
-// fill restores folders of a backup into new volumes, all or nothing.
-func (j *Job) fill(ctx context.Context, f *found, volumes map[string]volume.Partial) error {
-	all := slices.SortedFunc(maps.Values(volumes), func(a, b volume.Partial) int { return strings.Compare(a.Final, b.Final) })
-	if len(all) == 0 {
-		return nil
-	}
-	if j.serves() || j.From != "" { // an estimate must not block the recovery of an empty server
-		if err := j.checkSpace(ctx, f, volumes); err != nil {
-			return err
-		}
-	}
-	agent, err := j.agents.On(slices.MaxFunc(all, func(a, b volume.Partial) int { return strings.Compare(a.Node, b.Node) }).Node)
-	if err != nil {
-		return err
-	}
-	return j.Engine.Volumes(nil).FillAll(ctx, all, func() error {
-		target := path.Join(backup.TargetFolder, all[0].Owner)
-		if err := agent.Mount(ctx, target, volumes); err != nil {
-			return err
-		}
-		j.Engine.Instances().Log(ctx, "restore "+f.String(), nil)
-		_, err := agent.Run(ctx, append([]string{"fill", f.snapshot.ID, f.snapshot.Owner, target}, slices.Sorted(maps.Keys(volumes))...)...)
-		return err
-	})
-}
-
-// checkSpace keeps a second copy from filling the pool of running instances.
-func (j *Job) checkSpace(ctx context.Context, f *found, volumes map[string]volume.Partial) error {
-	pools, err := fleet.Pools(ctx, j.Engine.Incus, inventory.Project{Instances: j.live.Instances}.Pools()...)
-	needs := map[inventory.Place]uint64{}
-	for _, v := range f.Volumes {
-		if p, used := volumes[v.Folder]; used {
-			needs[p.Place] += v.Bytes
-			if fleet.Find(pools, p.Pool).Driver == "dir" { // its restore point is another copy
-				needs[p.Place] += v.Bytes
-			}
-		}
-	}
-	return errors.Join(err, inventory.Errors(j.SpaceProblems(ctx, needs)))
 }

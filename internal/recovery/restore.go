@@ -17,6 +17,7 @@ func (j *Job) situation() situation {
 	s := situation{Policy: j.Policy, owner: j.owner(), origin: j.origin(), serves: j.serves()}
 	for _, v := range j.live.Volumes {
 		switch own := j.owns(v.Identity()); {
+		case own && j.Excludes(v.Config[app.KeyVolume]) && v.Config[app.KeyRestoring] == "": // it needs no moment
 		case !own && v.Config[app.KeyInBackup] == "":
 			s.fresh = append(s.fresh, v)
 		case v.Config[app.KeyRestoring] != "":
@@ -26,7 +27,7 @@ func (j *Job) situation() situation {
 		}
 	}
 	s.missing = slices.DeleteFunc(j.wanted(), func(w wanted) bool {
-		return slices.ContainsFunc(j.live.Volumes, func(v volume.Stored) bool { return w.is(v.Identity()) })
+		return j.Excludes(w.key()) || slices.ContainsFunc(j.live.Volumes, func(v volume.Stored) bool { return w.is(v.Identity()) })
 	})
 	return s
 }
@@ -57,16 +58,34 @@ func (j *Job) decide(ctx context.Context, s situation) (*found, error) {
 	if accepted, err := s.accepts(f); !accepted {
 		return nil, err
 	}
-	return f, j.checkVersions(f)
+	return f, j.checkImages(ctx, f)
 }
 
-// restore gives a group without instances the volumes of a backup, as backup.restore says.
+// restore gives a group without instances the volumes and the folders of a backup, as backup.restore says.
 func (j *Job) restore(ctx context.Context) error {
 	s := j.situation()
 	f, err := j.decide(ctx, s)
-	if f == nil || err != nil {
+	if err != nil {
 		return err
 	}
+	folders, err := j.chooseFolders(ctx, s, f)
+	if err != nil {
+		return err
+	}
+	if err := j.fetchFolders(ctx, folders); err != nil {
+		return err
+	}
+	if f != nil {
+		if err := j.restoreVolumes(ctx, s, f); err != nil {
+			return err
+		}
+	} else if len(s.data) == 0 {
+		j.restored = folders.from
+	}
+	return j.publishFolders(ctx, folders)
+}
+
+func (j *Job) restoreVolumes(ctx context.Context, s situation, f *found) error {
 	volumes, err := j.place(ctx, f)
 	if err != nil {
 		return err

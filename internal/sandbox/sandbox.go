@@ -25,6 +25,8 @@ type Sandbox struct {
 	Engine *rollout.Engine
 	Wants  []plan.Request
 	Layout network.Layout // has the names under which the Apps find each other; empty for a single App
+	// StandIn returns the device that takes the place of a path of the server; nil to see that path read-only. It is optional.
+	StandIn func(device map[string]string) map[string]string
 }
 
 // Fill creates the volumes of a sandbox. names has the name in the sandbox for the owner and for each App; see volume.Identity.For.

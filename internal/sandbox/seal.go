@@ -33,6 +33,8 @@ func (t *trial) seal(of string, config map[string]string, devices map[string]map
 		written := app.DataDisks(map[string]map[string]string{name: device})
 		switch kind := device["type"]; {
 		case kind == "none", kind == "tpm":
+		case t.StandIn != nil && app.OfItsHost(device) && !mayHaveSockets(device) && t.StandIn(device) != nil:
+			sealed[name] = t.StandIn(device)
 		case kind == "disk" && !mayHaveSockets(device):
 			if app.OfItsHost(device) { // what is mounted below a path would be writable
 				sealed[name] = inventory.Patched(device, map[string]string{"readonly": "true", "recursive": "", "propagation": "private"})

@@ -158,7 +158,7 @@ func (t *trial) mount(live renderer.App, a *renderer.App, at toolbox.Place) {
 	}
 	maps.Copy(a.Devices, t.seal(live.Name, at.Config, at.Devices))
 	for name := range live.HostPaths {
-		if a.Devices[name]["type"] != "none" {
+		if a.Devices[name]["type"] != "none" && a.Devices[name]["pool"] == "" {
 			a.HostPaths[name] = renderer.ExistingPath // a missing one is not created
 		}
 	}

@@ -53,6 +53,14 @@ type storedApp struct {
 type storedBackup struct {
 	To       string        `json:"to"`
 	MaxPause time.Duration `json:"max_pause,omitzero"`
+	Scope    storedScope   `json:"scope,omitzero"`
+}
+
+type storedScope struct {
+	AlsoTo        []string `json:"also_to,omitempty"`
+	Folders       []string `json:"folders,omitempty"`
+	Exclude       []string `json:"exclude,omitempty"`
+	ExcludeCaches bool     `json:"exclude_caches,omitempty"`
 }
 
 type storedReplicas struct {

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
@@ -26,6 +27,7 @@ import (
 type taking struct {
 	*Process
 	self     backup.Agent
+	subject  subject // as it was under the locks
 	manifest backup.Manifest
 	clones   map[string]volume.Partial // by the name of the original
 	pause    time.Duration
@@ -49,11 +51,7 @@ func (p *Process) backUp(ctx context.Context, owner string, status *backup.Statu
 	if err := t.self.Mount(ctx, folder, t.clones); err != nil {
 		return err
 	}
-	saved, err := p.upload(ctx, folder, t.manifest)
-	if err != nil && saved != "" {
-		status.NoteFailed(saved)
-	}
-	return err
+	return p.upload(ctx, t.subject, t.manifest, status)
 }
 
 func (t *taking) awaitLocksAndClone(ctx context.Context, owner string) error {
@@ -81,6 +79,7 @@ func (t *taking) lockAndClone(ctx context.Context, owner string) (err error) {
 	if !wanted {
 		return errors.New("it was deleted or moved during the backup")
 	}
+	t.subject = s
 	locks := slices.Insert(slices.Sorted(slices.Values(s.apps)), 0, lease.OfOwner(owner))
 	ctx, lost := context.WithCancelCause(ctx)
 	defer lost(nil)
@@ -109,6 +108,7 @@ func (t *taking) clone(ctx context.Context, s subject) error {
 	}
 	elsewhere := func(v volume.Stored) bool { return v.Node != "" && v.Node != t.self.Node() }
 	l.Volumes = slices.DeleteFunc(l.Volumes, func(v volume.Stored) bool { return elsewhere(v) && !l.Mounts(v) })
+	l.Volumes = slices.DeleteFunc(l.Volumes, func(v volume.Stored) bool { return s.owns(v.Identity()) && s.Excludes(v.Config[app.KeyVolume]) })
 	t.manifest = backup.Describe(s.owner, l, t.Clock.Now())
 	switch {
 	case l.Unsettled():
@@ -118,7 +118,7 @@ func (t *taking) clone(ctx context.Context, s subject) error {
 	case slices.ContainsFunc(l.Volumes, elsewhere):
 		return fmt.Errorf("its volumes are on the nodes %s, but a backup needs them on one. Use one node, or a shared pool", inventory.Joined(l.Nodes()))
 	}
-	m := restore.Moment{Live: l, Purpose: backup.Purpose, Limit: cmp.Or(s.maxPause, restore.DefaultPause)}
+	m := restore.Moment{Live: l, Purpose: t.self.Purpose(), Limit: cmp.Or(s.maxPause, restore.DefaultPause)}
 	for _, raw := range l.Instances {
 		if raw.Running() {
 			m.Freeze = append(m.Freeze, raw.Name)

@@ -23,12 +23,26 @@ type backupModel struct {
 	From       types.String `tfsdk:"from"`
 	MaxPause   types.String `tfsdk:"max_pause"`
 	DrillEvery types.String `tfsdk:"drill_every"`
+
+	AlsoTo        types.List   `tfsdk:"also_to"`
+	Folders       types.List   `tfsdk:"folders"`
+	Exclude       types.List   `tfsdk:"exclude"`
+	ExcludeCaches types.Bool   `tfsdk:"exclude_caches"`
+	DrillSees     types.List   `tfsdk:"drill_sees"`
+	AcceptDamage  types.String `tfsdk:"accept_damage"`
+	PinImages     types.Bool   `tfsdk:"pin_images"`
 }
 
-var restorePattern = regexp.MustCompile(`^(` + recovery.Latest + `|` + recovery.None + `|[0-9a-f]{8,64})$`)
+var (
+	restorePattern = regexp.MustCompile(`^(` + recovery.Latest + `|` + recovery.None + `|[0-9a-f]{8,64})$`)
+	idPattern      = regexp.MustCompile(`^[0-9a-f]{8,64}$`)
+)
 
 // BackupAttribute returns the schema of the argument "backup".
 func BackupAttribute() schema.Attribute {
+	list := func(description string) schema.Attribute {
+		return schema.ListAttribute{Optional: true, ElementType: types.StringType, MarkdownDescription: description}
+	}
 	return schema.SingleNestedAttribute{
 		Optional: true, MarkdownDescription: "[Backups](../guides/backup.md) of the volumes. Updated in place.",
 		Attributes: map[string]schema.Attribute{
@@ -43,6 +57,21 @@ func BackupAttribute() schema.Attribute {
 				MarkdownDescription: "How long a backup may freeze the instances. Defaults to `1m`. Required in a `dir` pool.",
 			},
 			"drill_every": schema.StringAttribute{Optional: true, MarkdownDescription: "Interval of [drills](../guides/sandbox.md), such as `30d`."},
+			"drill_sees":  list("Folders of the server that a drill sees live and read-only. Other folders come from the backup, or are empty."),
+			"also_to":     list("`id` of each further `homelabops_backup`. Restores and drills use only `to`."),
+			"folders":     list("Folders of the server to back up too. It must mount each, or a part of it."),
+			"exclude": list("What to leave out: volumes such as `cache`, and patterns in volumes or `folders`, " +
+				"such as `data/thumbs/**` or `/srv/photos/**/*.tmp`."),
+			"exclude_caches": schema.BoolAttribute{
+				Optional: true, MarkdownDescription: "Leave out the content of folders with a `CACHEDIR.TAG`. Defaults to `false`.",
+			},
+			"accept_damage": schema.StringAttribute{
+				Optional: true, MarkdownDescription: "ID of a backup to restore although some of its files are damaged.",
+				Validators: []validator.String{stringvalidator.RegexMatches(idPattern, "must be the ID of a backup")},
+			},
+			"pin_images": schema.BoolAttribute{
+				Optional: true, MarkdownDescription: "Start restored data with the builds of the backup's time, even if a tag has moved. Defaults to `true`.",
+			},
 		},
 	}
 }
@@ -76,15 +105,18 @@ func (r *Reader) Backup(ctx context.Context, object types.Object) (p recovery.Po
 	if Written(m.From) && (app.CheckName(p.From) != nil || m.Restore.IsNull()) {
 		r.Refuse(at.AtName("from"), "Invalid backup", "from needs the name of a stack, an App or an instance, and the argument restore.")
 	}
-	p.MaxPause, p.DrillEvery = r.Duration("backup", m.MaxPause, 0), parseInterval(r.Text("backup", m.DrillEvery))
+	p.MaxPause, p.DrillEvery = r.Duration("backup", m.MaxPause, 0), ParseInterval(r.Text("backup", m.DrillEvery))
 	if Written(m.DrillEvery) && p.DrillEvery <= 0 {
 		r.Refuse(at.AtName("drill_every"), "Invalid backup", `%s is not an interval such as "30d" or "12h".`, m.DrillEvery)
 	}
+	p.AcceptDamage = r.Text("backup", m.AcceptDamage)
+	p.Unpinned = !r.Bool("backup", m.PinImages, true)
+	r.readScope(m, &p)
 	return p
 }
 
-// parseInterval reads a duration or a number of days. It returns 0 for any other text.
-func parseInterval(text string) time.Duration {
+// ParseInterval reads a duration or a number of days. It returns 0 for any other text.
+func ParseInterval(text string) time.Duration {
 	if digits, is := strings.CutSuffix(text, "d"); is {
 		if days, err := strconv.ParseUint(digits, 10, 15); err == nil {
 			return time.Duration(days) * 24 * time.Hour

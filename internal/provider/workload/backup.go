@@ -88,6 +88,15 @@ func (r *Base) RefreshProtection(ctx context.Context, name string, p *Protection
 			return diag.Diagnostics{r.Connection.Diagnose(ctx, fmt.Sprintf("read the backups of %s %q", r.noun, name), err)}
 		}
 		p.Drill, warnings = outcome.Text(policy.DrillState(agents, project, name, e.Clock.Now())), agents.Warnings(name, e.Clock.Now())
+		for _, other := range policy.AlsoTo {
+			more, err := backup.AgentsIn(project, e.Points(), other)
+			if err != nil {
+				return diag.Diagnostics{r.Connection.Diagnose(ctx, fmt.Sprintf("read the backups of %s %q", r.noun, name), err)}
+			}
+			for _, w := range more.Warnings(name, e.Clock.Now()) {
+				warnings = append(warnings, plan.Warning{Title: backup.FurtherTitle, Text: fmt.Sprintf("to %q: %s", other, w.Text)})
+			}
+		}
 		if p.Drill.ValueString() == recovery.Failed {
 			warnings = append(warnings, plan.Warning{Title: "Last drill failed", Text: fmt.Sprintf("its backup did not come back in the drill of %s. "+
 				"Fix the cause, and back up again. The next apply then repeats the drill.", backup.When(agents.FailedDrill(name)))})

@@ -222,7 +222,9 @@ func (s *Store) Prepare(ctx context.Context, changes []Change) (Rollout, error) 
 // spares reports whether a return to the restore point leaves a volume as it is: an update of single replicas takes no snapshot of a shared
 // volume, and no update takes one of a volume that other instances use. Earlier releases had no volumes for single files.
 func (p Point) spares(v Volume) bool {
-	return v.external || ((v.file || (v.Shared && (v.Existing || !p.Joint))) && !slices.ContainsFunc(p.Volumes, v.is))
+	then, had := p.App(v.App)
+	excluded := p.Reason == Backup && (v.App == p.Owner || (had && !then.Upstream)) // package recovery refuses a backup that lacks any other
+	return v.external || ((excluded || v.file || (v.Shared && (v.Existing || !p.Joint))) && !slices.ContainsFunc(p.Volumes, v.is))
 }
 
 // named returns the restore point with a name, even an incomplete one; nil for none.

@@ -1,0 +1,77 @@
+package argument
+
+import (
+	gopath "path"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/terraform-plugin-framework/path"
+	"github.com/hashicorp/terraform-plugin-framework/types"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/recovery"
+)
+
+// readScope reads the lists of the argument "backup". Package recovery compares them with the volumes and the mounts.
+func (r *Reader) readScope(m backupModel, p *recovery.Policy) {
+	for _, id := range r.backupList("also_to", m.AlsoTo) {
+		name := id
+		if project, rest, is := strings.Cut(id, "/"); is {
+			name = rest
+			p.AlsoIn = append(p.AlsoIn, project)
+		}
+		if app.CheckName(name) != nil || name == p.To || slices.Contains(p.AlsoTo, name) {
+			r.refuseBackup("also_to", "%q is not the id of a homelabops_backup, or is named twice.", id)
+		}
+		p.AlsoTo = append(p.AlsoTo, name)
+	}
+	p.Folders = r.backupFolders("folders", m.Folders)
+	p.DrillSees = r.backupFolders("drill_sees", m.DrillSees)
+	if len(p.DrillSees) > 0 && m.DrillEvery.IsNull() {
+		r.refuseBackup("drill_sees", "drill_sees needs the argument drill_every.")
+	}
+	p.ExcludeCaches = r.Bool("backup", m.ExcludeCaches, false)
+	for _, entry := range r.backupList("exclude", m.Exclude) {
+		if _, err := gopath.Match(entry, ""); err != nil || slices.Contains(strings.Split(entry, "/"), "..") {
+			r.refuseBackup("exclude", `%q is not a volume or a pattern, such as "cache" or "data/thumbs/**".`, entry)
+		}
+		p.Exclude = append(p.Exclude, gopath.Clean(entry))
+	}
+}
+
+func (r *Reader) refuseBackup(name, format string, args ...any) {
+	r.Refuse(path.Root("backup").AtName(name), "Invalid backup", format, args...)
+}
+
+// backupList returns the entries of a list that are known.
+func (r *Reader) backupList(name string, list types.List) (entries []string) {
+	if list.IsUnknown() {
+		r.NotKnown("backup")
+	}
+	for _, element := range list.Elements() {
+		value, _ := element.(types.String)
+		switch text := r.Text("backup", value); {
+		case value.IsUnknown():
+		case text == "" || strings.ContainsAny(text, "\r\n\x00"):
+			r.refuseBackup(name, "%s has an entry that is empty, or has a line break.", name)
+		default:
+			entries = append(entries, text)
+		}
+	}
+	return entries
+}
+
+func (r *Reader) backupFolders(name string, list types.List) (folders []string) {
+	for _, entry := range r.backupList(name, list) {
+		folder := gopath.Clean(entry)
+		overlaps := func(other string) bool { return app.Within(folder, other) || app.Within(other, folder) }
+		switch {
+		case !gopath.IsAbs(folder) || folder == "/":
+			r.refuseBackup(name, `%q is not a folder of the server, such as "/srv/photos".`, entry)
+		case slices.ContainsFunc(folders, overlaps):
+			r.refuseBackup(name, "%q overlaps with another entry of %s. Keep only the outer folder.", entry, name)
+		}
+		folders = append(folders, folder)
+	}
+	return folders
+}
