@@ -33,7 +33,7 @@ func (r *testResource) killedAt(write int, config values) bool {
 func (w *world) serves(o *offsite, names ...string) {
 	w.t.Helper()
 	if o != nil {
-		w.pass(restore.DefaultPause + time.Second)
+		w.pass(restore.DefaultPause + 10*time.Second)
 		w.must(o.agents.ThawOverdue(w.t.Context(), theAgent))
 	}
 	for _, name := range names {

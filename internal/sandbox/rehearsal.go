@@ -3,7 +3,6 @@ package sandbox
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -53,35 +52,27 @@ func (r *rehearsal) clone(ctx context.Context, present restore.Live, names map[s
 	}
 	owner, instances := rollout.OwnerOf(r.Wants), r.Engine.Instances()
 	m := restore.Moment{Live: restore.Live{Volumes: present.Volumes}, Purpose: temporary.SandboxName(owner), Limit: restore.DefaultPause}
-	cloneAll := func() error {
-		instances.Log(ctx, "clone the volumes for the rehearsal", nil)
-		_, err := r.Engine.Points().CloneMoment(ctx, m, func(v volume.Stored) incus.StorageVolume {
-			clone := v.Identity().For(names[v.Identity().Holder()])
-			maps.Copy(clone.Config, volume.Untagged(v.Config))
-			return incus.StorageVolume{Name: clone.Name, Description: "volume " + v.Name + " during a rehearsal", Config: clone.Config}
-		})
-		return err
-	}
 	agent, thaws := temporary.Thawer(project)
-	several := len(present.Volumes) > 1 // one snapshot is of one moment
-	if !several || !thaws {
-		r.skewed = several
-		return cloneAll()
+	switch {
+	case len(present.Volumes) < 2: // one snapshot is of one moment
+	case !thaws:
+		r.skewed = true
+	default:
+		m.Record = temporary.FreezeRecord{Instances: instances, Agent: agent, Owner: owner, Purpose: temporary.ForRehearsal}
+		m.Instances = present.Instances
 	}
-	m.Instances = present.Instances
 	for _, raw := range m.Instances {
 		if raw.Status != incus.StatusStopped {
 			m.Freeze = append(m.Freeze, raw.Name)
 		}
 	}
-	freeze := temporary.Freeze{Owner: owner, Purpose: temporary.ForRehearsal, Instances: m.Freeze, Deadline: r.Engine.Clock.Now().Add(m.Limit)}
-	if err := freeze.Record(ctx, instances, agent); err != nil {
-		return fmt.Errorf("could not record the pause on %s: %w", agent.Name, err)
-	}
-	if err := cloneAll(); err != nil {
-		return err // the sweeper ends the record
-	}
-	return freeze.Forget(ctx, instances, agent)
+	instances.Log(ctx, "clone the volumes for the rehearsal", nil)
+	_, err = r.Engine.Points().CloneMoment(ctx, m, func(v volume.Stored) incus.StorageVolume {
+		clone := v.Identity().For(names[v.Identity().Holder()])
+		maps.Copy(clone.Config, volume.Untagged(v.Config))
+		return incus.StorageVolume{Name: clone.Name, Description: "volume " + v.Name + " during a rehearsal", Config: clone.Config}
+	})
+	return err
 }
 
 // CheckRehearsal is Check for a rehearsal.

@@ -124,10 +124,7 @@ func (t *taking) clone(ctx context.Context, s subject) error {
 			m.Freeze = append(m.Freeze, raw.Name)
 		}
 	}
-	freeze := temporary.Freeze{Owner: s.owner, Purpose: temporary.ForBackup, Instances: m.Freeze, Deadline: t.Clock.Now().Add(m.Limit)}
-	if err := freeze.Record(ctx, t.points.Instances, t.self.Instance); err != nil {
-		return err
-	}
+	m.Record = temporary.FreezeRecord{Instances: t.points.Instances, Agent: t.self.Instance, Owner: s.owner, Purpose: temporary.ForBackup}
 	t.pause, err = t.points.CloneMoment(ctx, m, func(v volume.Stored) incus.StorageVolume {
 		clone := t.self.Clone(v)
 		t.clones[v.Name] = clone
@@ -141,8 +138,5 @@ func (t *taking) clone(ctx context.Context, s subject) error {
 			err = t.points.Volumes.Copied(ctx, clone)
 		}
 	}
-	if err != nil {
-		return err
-	}
-	return freeze.Forget(ctx, t.points.Instances, t.self.Instance)
+	return err
 }

@@ -89,6 +89,13 @@ type Moment struct {
 	Purpose string        // moments with different purposes can exist side by side
 	Freeze  []string      // the instances to freeze
 	Limit   time.Duration // of the pause
+	Record  PauseRecord   // needed if anything is frozen
+}
+
+// PauseRecord lets another process end a pause if this one is killed.
+type PauseRecord interface {
+	Write(ctx context.Context, instances []string, limit time.Duration) error
+	Remove(ctx context.Context) error
 }
 
 func (m Moment) point() Point {
@@ -109,18 +116,33 @@ func (s *Store) CloneMoment(ctx context.Context, m Moment, clone func(volume.Sto
 	if err := s.Delete(ctx, p); err != nil {
 		return 0, err
 	}
-	pause, err := s.Instances.WhileFrozen(ctx, m.Freeze, m.Limit, func(ctx context.Context) error {
-		if err := s.snapshot(ctx, p); err != nil {
-			return err
-		}
-		return s.checkStill(ctx, m)
-	})
+	pause, err := s.takeMoment(ctx, m)
 	ctx, stop := retry.Detached(ctx, retry.CleanupLimit) // the server would finish a copy anyway
 	defer stop()
 	if err == nil {
 		err = s.Clone(ctx, p, func(v Volume) incus.StorageVolume { return clone(m.Volumes[slices.IndexFunc(p.Volumes, v.is)]) })
 	}
 	return pause, errors.Join(err, s.Delete(ctx, p))
+}
+
+// takeMoment takes the snapshots. After an error, the record of the pause stays for the sweeper.
+func (s *Store) takeMoment(ctx context.Context, m Moment) (time.Duration, error) {
+	freezes := len(m.Freeze) > 0
+	if freezes {
+		if err := m.Record.Write(ctx, m.Freeze, m.Limit); err != nil {
+			return 0, fmt.Errorf("could not record the pause: %w", err)
+		}
+	}
+	pause, err := s.Instances.WhileFrozen(ctx, m.Freeze, m.Limit, func(ctx context.Context) error {
+		if err := s.snapshot(ctx, m.point()); err != nil {
+			return err
+		}
+		return s.checkStill(ctx, m)
+	})
+	if err == nil && freezes {
+		err = m.Record.Remove(ctx)
+	}
+	return pause, err
 }
 
 // checkStill returns an error if an instance may have written between two snapshots, such as one that Incus has restarted after a crash.

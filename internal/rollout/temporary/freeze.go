@@ -71,15 +71,26 @@ func Thawer(project inventory.Project) (incus.Instance, bool) {
 	return agents[0], true
 }
 
-// Record writes the freeze on an agent. Call it before any instance is frozen.
-func (f Freeze) Record(ctx context.Context, instances *instance.Client, agent incus.Instance) error {
-	text, _ := json.Marshal(f) // can't fail for strings and a time of these days
-	return tag(ctx, instances, agent, freezePrefix+f.Owner, string(text))
+// FreezeRecord writes a Freeze on an agent. It is a restore.PauseRecord.
+type FreezeRecord struct {
+	Instances      *instance.Client
+	Agent          incus.Instance
+	Owner, Purpose string
 }
 
-// Forget removes the record. Call it only if all instances are thawed.
-func (f Freeze) Forget(ctx context.Context, instances *instance.Client, agent incus.Instance) error {
-	_, err := retry.Gone(tag(ctx, instances, agent, freezePrefix+f.Owner, "")) // another apply may have replaced the agent
+// writeMargin is the time for writing the record. The agent must not end it before the freeze has begun.
+const writeMargin = 5 * time.Second
+
+// Write implements restore.PauseRecord.
+func (r FreezeRecord) Write(ctx context.Context, instances []string, limit time.Duration) error {
+	f := Freeze{Owner: r.Owner, Purpose: r.Purpose, Instances: instances, Deadline: r.Instances.Clock.Now().Add(writeMargin + limit)}
+	text, _ := json.Marshal(f) // can't fail for strings and a time of these days
+	return tag(ctx, r.Instances, r.Agent, freezePrefix+r.Owner, string(text))
+}
+
+// Remove implements restore.PauseRecord.
+func (r FreezeRecord) Remove(ctx context.Context) error {
+	_, err := retry.Gone(tag(ctx, r.Instances, r.Agent, freezePrefix+r.Owner, "")) // another apply may have replaced the agent
 	return err
 }
 

@@ -20,7 +20,7 @@ func SandboxName(owner string) string {
 	return fmt.Sprintf("sandbox-%.4x", sha256.Sum256([]byte(owner)))
 }
 
-// SandboxNetwork returns the network of an owner's sandbox. Its ACL is created first and deleted last, so one request tells whether anything is left.
+// SandboxNetwork returns the network of an owner's sandbox. Its ACL is created first and deleted last, so one request finds what is left.
 func SandboxNetwork(project, owner string) network.Network {
 	return network.Network{Project: cmp.Or(project, "default"), Owner: SandboxName(owner), Bridge: network.Bridge{Generation: 1}}
 }
