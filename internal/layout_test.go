@@ -20,6 +20,7 @@ var mayImport = map[string][]string{
 	"acceptance":            {},
 	"app":                   {},
 	"version":               {},
+	"traefik":               {},
 	"launcher":              {"launcher", "launcher/transfer"},
 	"rollout/toolbox":       {"launcher", "launcher/binary", "incus", "renderer", "rollout/"},
 	"rollout/hostpath":      {"app", "launcher", "incus", "renderer", "rollout/inventory", "rollout/toolbox"},
@@ -29,7 +30,7 @@ var mayImport = map[string][]string{
 	"renderer/renderertest": {"app", "incus", "renderer", "renderer/probe", "lab"},
 	"registry":              {"app"},
 	"rollout/image":         {"app", "version", "incus", "registry", "renderer", "rollout/inventory", "rollout/plan", "rollout/retry"},
-	"compose":               {"app", "launcher", "version", "renderer"},
+	"compose":               {"app", "launcher", "version", "renderer", "traefik"},
 	"rollout/network":       {"app", "incus", "rollout/inventory"},
 	"fleet":                 {"app", "incus"},
 	"rollout":               {"app", "version", "incus", "renderer", "fleet", "registry", "rollout/"},
@@ -75,7 +76,8 @@ var mayImport = map[string][]string{
 		"provider", "app", "compose", "connect", "deploy", "version", "incus", "renderer", "renderer/", "fleet", "registry", "rollout", "rollout/", "provider/",
 		"launcher", "backup", "backup/install", "recovery", "sandbox",
 	},
-	"lab": {"lab", "lab/"},
+	"provider/function": {"version", "renderer", "traefik"},
+	"lab":               {"lab", "lab/"},
 }
 
 // shared lists the packages below renderer that App types may import.

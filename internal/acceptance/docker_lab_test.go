@@ -45,7 +45,7 @@ type side struct {
 
 func compareWithDocker(t *testing.T, topic string) {
 	t.Parallel()
-	l, engine := lab.Attach(t), docker.Start(t, "library/probe")
+	l, engine := lab.Attach(t), docker.Start(t, "library/probe", "library/capable")
 	holdImage(t, l, "library/probe:latest", topic)
 	totals := map[string]int{}
 	for _, s := range scenarios(t, topic) {

@@ -90,3 +90,54 @@ func TestEachHonouredKeyAndEachDifferenceHasAScenario(t *testing.T) {
 		}
 	}
 }
+
+// longForms has the keys below each honoured key that has a long form. * stands for any name.
+var longForms = map[string]string{
+	"volumes":     "type source target read_only bind.create_host_path bind.propagation volume.nocopy volume.subpath tmpfs.size tmpfs.mode",
+	"ports":       "target published host_ip protocol mode name app_protocol",
+	"env_file":    "path required format",
+	"depends_on":  "*.condition *.restart *.required",
+	"devices":     "source target permissions",
+	"configs":     "source target uid gid mode",
+	"secrets":     "source target uid gid mode",
+	"networks":    "*.aliases *.ipv4_address *.mac_address",
+	"ulimits":     "*.soft *.hard",
+	"healthcheck": "test interval timeout retries start_period start_interval disable",
+	"deploy":      "replicas resources.limits.cpus resources.limits.memory resources.limits.pids restart_policy.condition",
+	"extends":     "file service",
+	"post_start":  "command user working_dir environment",
+	"pre_stop":    "command user working_dir environment",
+}
+
+// writes reports whether a value has a path, in any item of its lists.
+func writes(value any, path []string) bool {
+	if len(path) == 0 {
+		return true
+	}
+	if list, is := value.([]any); is {
+		return slices.ContainsFunc(list, func(item any) bool { return writes(item, path) })
+	}
+	object, _ := value.(map[string]any)
+	for key, below := range object {
+		if (key == path[0] || path[0] == "*") && writes(below, path[1:]) {
+			return true
+		}
+	}
+	return false
+}
+
+func TestEachLongFormHasAScenario(t *testing.T) {
+	var services []any
+	for _, s := range scenarios(t, "*") {
+		for _, service := range s.services {
+			services = append(services, service)
+		}
+	}
+	for key, paths := range longForms {
+		for path := range strings.FieldsSeq(paths) {
+			if !writes(services, strings.Split(key+"."+path, ".")) {
+				t.Errorf("no scenario has %s.%s", key, path)
+			}
+		}
+	}
+}

@@ -25,6 +25,15 @@ var Differences = []Difference{
 	{"identity", "There are further variables, and /etc/resolv.conf names the bridge.", nil},
 	{"run", "If /run is empty in the image, each start empties it.", nil},
 	{"update", "An update that can touch data restarts all services.", nil},
+	{"file capabilities", "Programs lose the capabilities that the image has given them with setcap.", nil},
+	{
+		"host", "It has its own address on the home network, not the server's. Its localhost leads only to the ports that its stack publishes.",
+		func(_ Service, c types.ServiceConfig) bool { return c.NetworkMode == "host" },
+	},
+	{
+		"follows", "When the service whose network it shares has restarted, it restarts too. Without a restart policy, it is killed for that.",
+		func(s Service, _ types.ServiceConfig) bool { return s.App.Container.Options.Network.Joins != "" },
+	},
 	{
 		"setuid", "With cap_drop and a user other than root, a setuid program can still get SETUID, SETGID and SETPCAP, unless you set no-new-privileges.",
 		func(s Service, _ types.ServiceConfig) bool { return s.App.Container.Options.Dropped != 0 },

@@ -49,6 +49,10 @@ func (c *converter) addRelative(m mount) {
 			err = missingError{c.shown(local)}
 		case errors.Is(err, fs.ErrNotExist):
 			err = nil
+			if m.Bind != nil && !bool(m.Bind.CreateHostPath) {
+				c.absent[key] = &Error{c.where("services." + c.config.Name + "." + m.key), fmt.Sprintf("service %q: the folder %s does not exist, "+
+					"and create_host_path is false. Create the folder, or import its data with `volumes`", c.config.Name, c.shown(local))}
+			}
 		case err == nil && !info.IsDir():
 			c.addMountedFile(m, name, local, modeOf(info))
 			return

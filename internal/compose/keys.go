@@ -4,8 +4,11 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
 // Treatment is what the provider does with a key of a service.
@@ -22,25 +25,46 @@ var honoured = []string{
 	"command", "configs", "container_name", "cpu_count", "cpus", "cpuset", "depends_on", "deploy", "devices", "dns", "dns_search", "domainname", "entrypoint",
 	"env_file", "environment", "expose", "extends", "extra_hosts", "healthcheck", "hostname", "image", "init", "links", "mem_limit", "network_mode", "networks",
 	"pids_limit", "ports", "profiles", "read_only", "restart", "scale", "secrets", "shm_size", "stop_grace_period", "stop_signal", "sysctls", "tmpfs",
-	"ulimits", "user", "volumes", "volumes_from", "working_dir",
+	"ulimits", "user", "volumes", "volumes_from", "working_dir", "labels", "mac_address",
 }
 
 // refusals has the reason for each key without which an application can't work.
 var refusals = map[string]string{
-	"credential_spec": "is for Windows containers",
+	"credential_spec": "is for Windows containers. Use an image for Linux",
 	"gpus":            `names Docker's GPU drivers. Add the GPU with devices = { gpu = { type = "gpu" } } in overrides`,
-	"models":          "needs Docker's model runner",
-	"pid":             "shares processes with the host or another service, which Incus can't do",
+	"models":          "needs Docker's model runner. Add a model server such as Ollama as a service, and set its URL in environment",
+	"pid":             "shares processes with the host or another service, which Incus can't do. Install a monitor of the server's processes on the server itself",
 	"pre_start":       "is a hook, which the provider doesn't run. Put the command into a service that ends",
-	"provider":        "needs a plugin of Docker",
-	"use_api_socket":  "needs Docker's socket, and Incus has none",
+	"provider":        "needs a plugin of Docker. Create that resource with Terraform, and pass its address in `variables`",
+	"use_api_socket":  noSocket,
+}
+
+const noSocket = "needs Docker's socket, and Incus has none"
+
+// insteadOfSocket says what takes the place of Docker's socket, by a part of the image's name.
+var insteadOfSocket = []struct {
+	images *regexp.Regexp
+	advice string
+}{
+	{regexp.MustCompile(`traefik`), "Give Traefik its routes with the function traefik_config: see " + app.Manual + "guides/traefik.md"},
+	{regexp.MustCompile(`watchtower|diun|ouroboros|wud`), "Set skip = true in its overrides, and follow_tags = true on each stack"},
+	{regexp.MustCompile(`portainer|dockge|dozzle|yacht|socket-proxy`), "It only manages Docker, so set skip = true in its overrides, and use the command incus"},
+}
+
+// socketRefusal returns why a service can't have Docker's socket, and what to do.
+func (c *converter) socketRefusal() string {
+	for _, instead := range insteadOfSocket {
+		if instead.images.MatchString(c.config.Image) {
+			return noSocket + ". " + instead.advice
+		}
+	}
+	return noSocket
 }
 
 // hints say what to do about a key that has no effect.
 var hints = map[string]string{
 	"build":       "the image is pulled",
-	"labels":      "no proxy reads them",
-	"mac_address": "Incus chooses it",
+	"label_file":  "move its lines to labels",
 	"privileged":  `if the service needs it, set config = { "security.privileged" = "true" } in overrides`,
 	"pull_policy": "see follow_tags",
 }
@@ -64,6 +88,8 @@ func (c *converter) checkKeys() {
 	for _, key := range slices.Sorted(maps.Keys(c.written)) {
 		switch v := reflect.ValueOf(c.written[key]); {
 		case strings.HasPrefix(key, "x-"), !v.IsValid(), v.IsZero():
+		case key == "use_api_socket":
+			c.rejectKey(key, key, key+" "+c.socketRefusal())
 		case TreatmentOf(key) == Refused:
 			c.rejectKey(key, key, key+" "+refusals[key])
 		case TreatmentOf(key) == Warned:
@@ -102,11 +128,17 @@ func (r *reader) checkProjectKeys() error {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(used)) {
-		if driver := r.project.Networks[name].Driver; driver != "" && driver != "bridge" && driver != "overlay" {
-			return &Error{r.where("networks." + name + ".driver"), fmt.Sprintf("network %q has the driver %s, but a stack has only bridges or an overlay. "+
-				`Set ignore = ["networks"] in the overrides of its services, and add a device of type "nic" there`, name, driver)}
+		network := object(r.model["networks"])[name]
+		switch driver := r.project.Networks[name].Driver; driver {
+		case "", "bridge", "overlay":
+			r.ignoreOthers("network "+name, "", network, "name", "driver", "external", "internal", "ipam", "attachable")
+		case "macvlan":
+			r.ignoreOthers("network "+name, "", network, "name", "driver", "driver_opts", "ipam", "attachable")
+			r.ignoreOthers("network "+name, "driver_opts.", object(network)["driver_opts"], "parent")
+		default:
+			return &Error{r.where("networks." + name + ".driver"), fmt.Sprintf("network %q has the driver %s. In a further Compose file, "+
+				"set its driver to macvlan for an address on your home network, or else to bridge", name, driver)}
 		}
-		r.ignoreOthers("network "+name, "", object(r.model["networks"])[name], "name", "driver", "external", "internal", "ipam", "attachable")
 	}
 	return nil
 }

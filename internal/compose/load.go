@@ -32,6 +32,9 @@ type reader struct {
 	ignored  map[string][]string
 	relative map[string]string // see Project.Folders
 	env      Env
+	recent   []string
+	absent   map[string]error
+	withheld map[string][]string // the results of each text that has a private variable
 }
 
 // Load reads a project. The error has an *Error for each problem.
@@ -45,8 +48,8 @@ func Load(ctx context.Context, in Input) (*Project, error) {
 	}
 	r := &reader{
 		Input: in, folder: filepath.Dir(under(files.root, in.Files[0])), keys: map[string]string{}, ignored: map[string][]string{},
-		relative: map[string]string{},
-		scanner:  &scanner{source: files, places: map[string]string{}, seen: map[string]bool{}},
+		relative: map[string]string{}, absent: map[string]error{}, withheld: map[string][]string{},
+		scanner: &scanner{source: files, places: map[string]string{}, seen: map[string]bool{}},
 	}
 	if err := r.parse(ctx); err != nil {
 		return nil, err
@@ -60,7 +63,17 @@ func Load(ctx context.Context, in Input) (*Project, error) {
 	}
 	r.noteOverrideFile()
 	notes := slices.Concat(r.ignoredNotes(), r.differenceNotes(services), r.notes)
-	return &Project{Services: services, Digest: digestOf(services), Notes: notes, Private: r.private, Folders: r.relative, Env: r.env}, nil
+	return &Project{
+		Services: services, Digest: digestOf(services), Notes: notes, Private: r.private, Folders: r.relative, Env: r.env, Recent: r.recent, Absent: r.absent,
+	}, nil
+}
+
+// honoursRecent adds a setting to Project.Recent, and reports whether it takes effect.
+func (r *reader) honoursRecent(service, setting string) bool {
+	if text := setting + " of " + service; !slices.Contains(r.recent, text) {
+		r.recent = append(r.recent, text)
+	}
+	return !r.Lenient && !r.AsBefore
 }
 
 func digestOf(services []Service) string {
@@ -120,6 +133,7 @@ func (r *reader) parse(ctx context.Context) (err error) {
 	if err := r.override(); err != nil {
 		return err
 	}
+	r.resolveContainers()
 	// ModelToProject changes its argument.
 	options := loader.ToOptions(&details, []func(*loader.Options){r.configure})
 	r.project, err = loader.ModelToProject(cloned(r.model).(map[string]any), options, details)
@@ -150,9 +164,13 @@ func (r *reader) configure(o *loader.Options) {
 	o.SkipResolveLabels = true
 	o.Profiles = strings.FieldsFunc(r.variables["COMPOSE_PROFILES"], func(c rune) bool { return c == ',' || c == ' ' })
 	size := 0
-	o.Interpolate.Substitute = func(text string, lookUp template.Mapping) (string, error) {
-		text, err := template.SubstituteWithOptions(text, func(name string) (string, bool) {
+	o.Interpolate.Substitute = func(written string, lookUp template.Mapping) (string, error) {
+		private := false
+		text, err := template.SubstituteWithOptions(written, func(name string) (string, bool) {
 			value, set := lookUp(name)
+			if public, _ := r.lookUpPublic(name); value != public {
+				private = true
+			}
 			if !set && !slices.Contains(r.env.Unset, name) {
 				r.env.Unset = append(r.env.Unset, name)
 			}
@@ -163,6 +181,9 @@ func (r *reader) configure(o *loader.Options) {
 		}, template.WithoutLogging)
 		if size > MaxExpansion {
 			err = fmt.Errorf("the values of the variables exceed the limit of %d MiB", MaxExpansion>>20)
+		}
+		if private {
+			r.withheld[written] = append(r.withheld[written], text)
 		}
 		return text, err
 	}

@@ -211,7 +211,7 @@ func TestBadInputNamesFileLineAndCause(t *testing.T) {
 		{web("extends: {file: ../../a.yaml, service: a}"), "app/compose.yaml:4: ../a.yaml is outside"},
 		{web("depends_on: [web]"), "app/compose.yaml:2: dependency cycle detected: web -> web"},
 		{web("volumes: [/var/run/docker.sock:/sock]"), `Incus has none. To run the service without it, set overrides = { "web" = { ignore = ["/sock"] } }`},
-		{web("network_mode: host"), `app/compose.yaml:4: service "web": it needs the network of the host`},
+		{web("network_mode: host"), `app/compose.yaml:4: service "web": it needs an address of its own on your home network`},
 		{files{"compose.yaml": "services:\n  web:\n    build: ."}, "it has build, but no image"},
 		{web(`hostname: "a\nlxc.hook.start = x"`), "is not a host name"},
 		{web(`networks: {default: {aliases: ["a,b"]}}`), "is not a host name"},

@@ -41,7 +41,8 @@ func (c *converter) mountsOf(config types.ServiceConfig) []mount {
 		name, mode, _ := strings.Cut(from, ":")
 		other, known := c.project.Services[name]
 		if !known {
-			c.rejectKey("volumes_from", "volumes_from", fmt.Sprintf("volumes_from has %q, which is not a service of the stack", from))
+			c.rejectKey("volumes_from", "volumes_from", fmt.Sprintf("volumes_from has %q, which is not a service of the stack. "+
+				"Mount an absolute path of the server in both", from))
 		}
 		for _, m := range c.mountsOf(other) {
 			m.ReadOnly, m.key = m.ReadOnly || mode == "ro", "volumes_from"
@@ -67,7 +68,7 @@ func (c *converter) readMounts() {
 		host := m.Type == types.VolumeTypeBind && path.IsAbs(m.Source)
 		switch err := renderer.CheckPath(m.Target); {
 		case host && dockerSocket.MatchString(m.Source):
-			c.rejectKey(m.key, written, "it needs Docker's socket, and Incus has none")
+			c.rejectKey(m.key, written, "it "+c.socketRefusal())
 		case m.Target == "/etc/localtime" || m.Target == "/etc/timezone": // a link in most images, and LXC mounts nothing on a link
 			c.ignore("the mount at "+m.Target, "set the variable TZ")
 		case m.Type == types.VolumeTypeTmpfs:
@@ -79,6 +80,9 @@ func (c *converter) readMounts() {
 				}
 			}
 			c.addTmpfs(m.key, t)
+			if m.ReadOnly {
+				c.lock(t)
+			}
 		case host:
 			c.addHostPath(m, m.Source)
 		case err != nil:
@@ -86,7 +90,7 @@ func (c *converter) readMounts() {
 		case m.Type == types.VolumeTypeBind:
 			c.addRelative(m)
 		case m.Type != types.VolumeTypeVolume:
-			c.rejectKey(m.key, written, "the provider mounts only volumes, folders, files and tmpfs")
+			c.rejectKey(m.key, written, "the provider mounts only volumes, folders, files and tmpfs. Copy the files into a volume with a service that ends")
 		case m.Volume != nil && m.Volume.Subpath != "" && (!filepath.IsLocal(m.Volume.Subpath) || hasControl(m.Volume.Subpath)):
 			c.reject(m.key, "subpath is %q. Write a relative path inside the volume", m.Volume.Subpath)
 		case m.Source == "":
@@ -184,6 +188,8 @@ func (c *converter) readTmpfs() {
 				if err != nil {
 					c.reject("tmpfs", "%q is not a size such as 64m", value)
 				}
+			case option == "ro":
+				c.lock(t)
 			case tmpfsOption.MatchString(option):
 				t.Options[name] = value
 			case !slices.Contains([]string{"", "rw", "exec"}, option):
@@ -209,6 +215,13 @@ func (c *converter) addTmpfs(key string, t renderer.Tmpfs) {
 		c.reject(key, "%s is both a volume and a tmpfs. Remove one of the two", t.Path)
 	}
 	c.App.Tmpfs = append(slices.DeleteFunc(c.App.Tmpfs, func(other renderer.Tmpfs) bool { return other.Path == t.Path }), t)
+}
+
+// lock makes a tmpfs read-only.
+func (c *converter) lock(t renderer.Tmpfs) {
+	if c.honoursRecent(c.config.Name, "the read-only tmpfs") {
+		c.App.Container.Options.Locked = append(c.App.Container.Options.Locked, withoutLink(t.Path))
+	}
 }
 
 // withoutLink replaces /var/run, which is a link in nearly all images. LXC mounts nothing through a link.

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/compose-spec/compose-go/v2/types"
+
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
@@ -18,17 +20,15 @@ var hostName = regexp.MustCompile(`^\w[\w-]{0,62}(\.\w[\w-]{0,62}){0,10}$`)
 
 func (c *converter) readNetwork() {
 	config := c.config
-	switch mode := config.NetworkMode; mode {
-	case "", "bridge", "default":
-	case "host":
-		c.rejectKey("network_mode", "network_mode", "it needs the network of the host, which Incus doesn't share. "+
-			"Publish its ports in a further Compose file, or add a device of type \"nic\" in overrides")
-	case "none":
+	switch mode := config.NetworkMode; {
+	case slices.Contains([]string{"", "bridge", "default", "host"}, mode), strings.HasPrefix(mode, types.ServicePrefix):
+	case strings.HasPrefix(mode, types.ContainerPrefix):
+		c.rejectKey("network_mode", "network_mode", fmt.Sprintf("network_mode is %q, but the stack has no such container. "+
+			"Add the Compose file with that container to the stack's `files`", mode))
+	case mode == "none":
 		c.rejectKey("network_mode", "network_mode", `network_mode is "none", but each service has an address. Give it an internal network of its own`)
 	default:
-		c.rejectKey("network_mode", "network_mode", fmt.Sprintf("network_mode is %q, but each service has a network device of its own. "+
-			`For a VPN, put the service on an internal network and use the VPN's proxy: see "A service behind a VPN" (%s)`,
-			mode, app.Manual+"guides/networking.md#a-service-behind-a-vpn"))
+		c.rejectKey("network_mode", "network_mode", fmt.Sprintf("network_mode is %q. To join a network, name it in networks", mode))
 	}
 	c.alias("", config.Name)
 	c.alias("container_name", config.ContainerName)
@@ -47,7 +47,7 @@ func (c *converter) readNetwork() {
 	for name, network := range config.Networks {
 		if network != nil {
 			c.alias("networks", network.Aliases...)
-			c.ignoreOthers(config.Name, "networks.*.", object(c.written["networks"])[name], "aliases", "ipv4_address")
+			c.ignoreOthers(config.Name, "networks.*.", object(c.written["networks"])[name], "aliases", "ipv4_address", "mac_address")
 		}
 	}
 	for _, other := range c.project.Services {

@@ -11,6 +11,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
@@ -45,18 +46,20 @@ func (r *reader) services() ([]Service, error) {
 			add(other)
 			s.App.Upstreams[label(other)] = renderer.Upstream{App: byName[other].App.Name}
 			awaited := r.project.Services[name].DependsOn[other].Condition == types.ServiceConditionHealthy
+			awaited = awaited || (other == r.lenderOf(name) && r.lending(other) == launcher.LendsWhenHealthy)
 			if upstream := byName[other]; !awaited && !upstream.database && upstream.Ends != app.MustEnd && s.Ends != app.MustEnd {
 				s.Loose = append(s.Loose, upstream.App.Name)
 			}
 		}
 		s.Reaches, s.Containers = r.reachedBy(s, byName), r.containerNames(s, byName)
 		s.Followed = slices.ContainsFunc(names, func(other string) bool { return r.project.Services[other].DependsOn[name].Restart })
+		s.Followed = s.Followed || s.App.Container.Options.Network.Lends != ""
 		all = append(all, s)
 	}
 	for _, name := range names {
 		add(name)
 	}
-	errs = slices.Concat(errs, r.checkNetwork(all), r.checkFolders())
+	errs = slices.Concat(errs, r.checkNetwork(all), r.checkFolders(), r.connectHome(all))
 	r.place(all)
 	return all, errors.Join(errs...)
 }
@@ -116,9 +119,11 @@ func (r *reader) reachedBy(s Service, byName map[string]Service) (all []string) 
 	}
 	mentioned := func(name string) bool { return words[strings.Split(name, ".")[0]] }
 	secret := renderer.HasPlaceholder(text)
+	sharers := r.sharersOf(s.Name)
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		other := byName[name]
 		_, depends := r.project.Services[s.Name].DependsOn[name]
+		depends = depends || slices.Contains(sharers, name)
 		if depends || secret || mentioned(other.App.Name) || slices.ContainsFunc(slices.Concat(other.Aliases, r.containerNames(other, byName)), mentioned) {
 			all = append(all, name)
 		}

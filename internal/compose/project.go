@@ -39,6 +39,10 @@ type Input struct {
 	AsBefore bool
 	Subnet   netip.Prefix // of the main bridge, from ParseSubnet; it overrides the files
 	Overlay  bool         // the stack has an overlay instead of bridges
+	Home     HomeNetwork
+	Project  string // of Incus
+	// Lenient leaves out the settings in Project.Recent, as b3915cf7 did. AsBefore implies it.
+	Lenient bool
 }
 
 // Override leaves out a service, or parts of it.
@@ -55,6 +59,10 @@ type Project struct {
 	Private  []Private
 	Folders  map[string]string // the relative path for which a volume stands, by its key
 	Env      Env
+	// Recent has the settings that earlier releases have ignored, such as "mac_address of web".
+	Recent []string
+	// Absent has an error for each missing folder that must not be created, by the key of its volume. It counts if that is missing too.
+	Absent map[string]error
 }
 
 // Env describes the file .env.
@@ -97,6 +105,10 @@ type Service struct {
 	Reaches    []string // the services that it depends on, or may name
 	Followed   bool     // another service wants a restart after its update
 	Segment    Segment
+	NIC        map[string]string // further keys of its device on the stack's network
+	// Labels are in no hash. A value from a secret or an env file is nil, and such a part of a name stays a variable.
+	Labels  map[string]*string
+	Exposed int // the lowest port in expose and ports; 0 for none
 
 	stack     string
 	unchecked bool // the file turns the health check off

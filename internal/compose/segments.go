@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
 )
 
 // Segment is the place of a service in the networks. Services with the same networks share a bridge.
@@ -38,14 +40,18 @@ func isHostOf(subnet netip.Prefix, address netip.Addr) bool {
 
 // networksOf returns the keys of a service's networks. If overrides has taken its networks, it is on all of the stack's own.
 func (r *reader) networksOf(name string) []string {
+	name = r.lenderOf(name)
 	config := r.project.Services[name]
-	keys := slices.Collect(maps.Keys(config.Networks))
-	if (len(keys) == 0 && config.NetworkMode == "") || slices.Contains(r.Overrides[name].Ignore, "networks") {
+	bridged := func(config types.ServiceConfig) []string {
+		return slices.DeleteFunc(slices.Collect(maps.Keys(config.Networks)), r.isHome)
+	}
+	keys := bridged(config)
+	if (len(keys) == 0 && (config.NetworkMode == "" || config.NetworkMode == "host")) || slices.Contains(r.Overrides[name].Ignore, "networks") {
 		keys = nil
 		for _, other := range r.project.Services {
-			own := slices.DeleteFunc(slices.Collect(maps.Keys(other.Networks)), r.shared)
+			own := slices.DeleteFunc(bridged(other), r.shared)
 			if keys = append(keys, own...); len(own) == 0 {
-				keys = slices.AppendSeq(keys, maps.Keys(other.Networks))
+				keys = append(keys, bridged(other)...)
 			}
 		}
 		if r.internal(keys) {

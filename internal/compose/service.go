@@ -47,13 +47,13 @@ func (c *converter) ignore(key, hint string) { c.ignoreIn(c.config.Name, key, hi
 
 func (r *reader) convert(config types.ServiceConfig) (Service, []error) {
 	c := &converter{reader: r, config: config, written: object(object(r.model["services"])[config.Name])}
-	c.Service = Service{Name: config.Name, stack: r.Name, Keys: map[string]string{}, App: renderer.App{AppSpec: renderer.AppSpec{
+	c.Service = Service{Name: config.Name, stack: r.Name, Keys: map[string]string{}, NIC: map[string]string{}, App: renderer.App{AppSpec: renderer.AppSpec{
 		Name: AppName(r.Name, config.Name), Type: AppType, Replicas: config.GetScale(),
 		Owner: r.Name, Config: map[string]string{app.KeyStack: r.Name, app.KeyService: config.Name},
 		Limits: map[string]string{}, Devices: map[string]map[string]string{}, HostPaths: map[string]renderer.HostPath{},
 	}}}
 	for key, value := range c.written {
-		if TreatmentOf(key) == Honoured && key != "env_file" {
+		if TreatmentOf(key) == Honoured && key != "env_file" && key != "labels" {
 			c.Keys[key] = digest(value)
 		}
 	}
@@ -61,8 +61,8 @@ func (r *reader) convert(config types.ServiceConfig) (Service, []error) {
 		c.reject("", "%s. Choose a shorter name for the stack", err)
 	}
 	for _, read := range []func(){
-		c.checkKeys, c.readImage, c.readProcess, c.readEnvironment, c.readResources, c.readDevices, c.readNetwork, c.readPorts, c.readMounts, c.readHealth,
-		c.readOptions, c.readRestart, c.check,
+		c.checkKeys, c.readImage, c.readProcess, c.readEnvironment, c.readResources, c.readDevices, c.readNetwork, c.readPorts,
+		c.readHome, c.readMAC, c.readSharing, c.readMounts, c.readHealth, c.readLabels, c.readOptions, c.readRestart, c.check,
 	} {
 		read()
 	}
@@ -205,10 +205,11 @@ func (c *converter) readRestart() {
 		}
 	}
 	never := slices.Contains([]string{"no", "none", "false"}, policy)
+	serves := c.App.Health != nil || len(c.config.Ports) > 0 || c.database || c.App.Container.Options.Network.Lends != ""
 	switch {
 	case !never && !slices.Contains([]string{"always", "unless-stopped", "any", "on-failure"}, policy):
 		c.reject("restart", "restart is %q. Write no, always, on-failure or unless-stopped", policy)
-	case c.Ends == "" && (never || policy == "on-failure") && c.App.Health == nil && len(c.config.Ports) == 0 && !c.database:
+	case c.Ends == "" && (never || policy == "on-failure") && !serves:
 		c.Ends = app.MayEnd
 	}
 	if c.Ends != "" {
@@ -238,7 +239,7 @@ func (c *converter) check() {
 	}
 	for _, key := range slices.Sorted(maps.Keys(c.written)) {
 		text, _ := json.Marshal(c.written[key]) // a value that JSON lacks is no text
-		allowed := slices.Contains([]string{"environment", "command", "entrypoint", "healthcheck", "post_start", "pre_stop"}, key) ||
+		allowed := slices.Contains([]string{"environment", "command", "entrypoint", "healthcheck", "labels", "post_start", "pre_stop"}, key) ||
 			TreatmentOf(key) != Honoured
 		if !allowed && renderer.HasPlaceholder(string(text)) && len(c.errs) == 0 {
 			c.reject(key, "%s has a secret. %s", key, secretAdvice)

@@ -121,23 +121,43 @@ func (s *scanner) parseEnv(file, format string, lookUp dotenv.LookupFn) (map[str
 // environment returns the variables of a service: those of its env files, overridden by its own.
 func (r *reader) environment(config types.ServiceConfig) (map[string]string, error) {
 	own, all := config.Environment.Resolve(r.lookUp).ToMapping(), map[string]string{}
-	for _, file := range config.EnvFiles {
-		read, err := r.readEnv(under(r.folder, file.Path), file.Format, func(name string) (string, bool) {
-			for _, known := range []map[string]string{r.variables, own, all} {
-				if text, set := known[name]; set {
-					return text, true
-				}
+	lookUp := func(name string) (string, bool) {
+		for _, known := range []map[string]string{r.variables, own, all} {
+			if text, set := known[name]; set {
+				return text, true
 			}
-			return "", false
-		})
+		}
+		return "", false
+	}
+	for _, file := range config.EnvFiles {
+		read, err := r.readEnv(under(r.folder, file.Path), file.Format, lookUp)
 		if err != nil && (bool(file.Required) || !errors.As(err, new(missingError))) {
 			return nil, err
 		}
 		r.overrideEnv(under(r.folder, file.Path), read)
 		maps.Copy(all, read)
+		for _, name := range r.bareNames(file) {
+			if text, set := lookUp(name); set && r.honoursRecent(config.Name, "the variable "+name) {
+				all[name] = text
+			}
+		}
 	}
 	maps.Copy(all, own)
 	return all, nil
+}
+
+// bareNames returns the variables that a raw env file names without a value. They have that of the stack.
+func (r *reader) bareNames(file types.EnvFile) (names []string) {
+	if file.Format != "raw" {
+		return nil
+	}
+	content, _ := r.text(under(r.folder, file.Path)) // it may be optional
+	for line := range strings.Lines(string(content)) {
+		if name := strings.TrimSpace(line); name != "" && !strings.ContainsAny(name, "=#") {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // overrideEnv applies the stack's variables to .env if it is also an env file. Otherwise a database would get the new password through

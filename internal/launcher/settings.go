@@ -40,8 +40,14 @@ type Settings struct {
 	ReadOnly []string `json:"read_only,omitempty"` // paths of files
 	Init     bool     `json:"init,omitempty"`      // the launcher stays process 1, passes signals on, and reaps orphans
 	Daemon   bool     `json:"daemon,omitempty"`    // with Init: the program may move itself to the background
-	// StopSignal is set with OnFailure, which restarts nothing after it.
+	// StopSignal is set with OnFailure, which restarts nothing after it, and with Joins if Incus restarts the instance.
 	StopSignal string `json:"stop_signal,omitempty"`
+	// StopSeconds is how long the program may take to end after StopSignal. It is set with Joins.
+	StopSeconds int `json:"stop_seconds,omitempty"`
+	// Bridge is the address of the server on eth0. It is set with Home.
+	Bridge string `json:"bridge,omitempty"`
+	// Check is the command of the health check. It is set with LendsWhenHealthy.
+	Check []string `json:"check,omitempty"`
 	Options
 }
 
@@ -59,6 +65,10 @@ type Options struct {
 	PreStop   []Hook `json:"pre_stop,omitempty"`
 	// Staged has the paths of the files that belong into a tmpfs.
 	Staged []string `json:"staged,omitempty"`
+	// Locked has the paths of the tmpfs that are read-only, which Incus 7.0 can't mount.
+	Locked []string `json:"locked,omitempty"`
+	// Network is set if the service has more than its device on the stack's bridge, or less.
+	Network Network `json:"network,omitzero"`
 }
 
 // Hook is a command that runs beside the main process. Its empty fields are those of the Settings.

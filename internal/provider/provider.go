@@ -123,5 +123,6 @@ func (p *Provider) Functions(context.Context) []func() function.Function {
 		func() function.Function { return functions.NewClassifyChange(p.types) },
 		func() function.Function { return functions.NewCheckChange(p.types) },
 		functions.NewParseImage,
+		functions.NewTraefikConfig,
 	}
 }

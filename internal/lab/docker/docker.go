@@ -84,6 +84,9 @@ func (d *Docker) await(ctx context.Context) (err error) {
 	return fmt.Errorf("%w\n%s", err, log)
 }
 
+// Pid returns the first process of the engine's namespaces.
+func (d *Docker) Pid() int { return d.pid }
+
 // Run runs a command on Docker's server, and returns what it prints.
 func (d *Docker) Run(ctx context.Context, command ...string) (string, error) {
 	ctx, stop := context.WithTimeout(ctx, 3*time.Minute)

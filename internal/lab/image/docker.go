@@ -48,7 +48,28 @@ func probes() []Recipe {
 			},
 		}
 	}
+	capable := probe("capable", Config{User: "app"})
+	capable.Official.Repository, capable.Official.Tag = "library/capable", "latest"
+	capable.Official.Capable = []string{"/usr/bin/busybox"}
+
+	home := probe("home", Config{})
+	home.Official.Repository, home.Official.Tag = "library/home", "latest"
+	home.Packages = append(home.Packages, "avahi-daemon", "libnss-mdns", "openvpn")
+	home.Without = []string{"dbus", "dbus-*", "bind9-*", "systemd*", "adduser", "perl*", "debconf"}
+	home.Users = append(home.Users, User{Name: "avahi", ID: 105, Home: "/run/avahi-daemon"})
+	home.Files["/etc/group"] += "avahi:x:105:\n"
+	home.Files["/etc/nsswitch.conf"] = "hosts: files mdns4_minimal dns\n"
+	home.Files["/etc/avahi/avahi-daemon.conf"] = "[server]\nhost-name=player\nenable-dbus=no\nuse-ipv6=no\n"
+
+	traefik := Recipe{
+		Name: "official-traefik", Version: "v3.7", Suite: "trixie", Description: "Traefik like the official image", Packages: []string{"libc-bin"},
+		Conda: "traefik=3.7.1", Remove: []string{"usr/lib/*/gconv", "usr/lib/locale"},
+		Official: &Official{Repository: "library/traefik", Tag: "v3.7", Busybox: true, Config: Config{
+			Entrypoint: []string{"traefik"}, Env: []string{defaultPath}, ExposedPorts: map[string]struct{}{"80/tcp": {}},
+		}},
+	}
 	return []Recipe{
+		capable, home, traefik,
 		probe("latest", Config{}),
 		probe("declared", Config{
 			User: "app", WorkingDir: "/srv", StopSignal: "SIGQUIT", Env: []string{"HOSTNAME=0.0.0.0", "HOME=/declared"},

@@ -31,6 +31,8 @@ type Official struct {
 	Architecture string `json:",omitempty"`
 	// Releases are additional tags that reuse the image's files. Each adds or replaces environment variables.
 	Releases map[string][]string `json:",omitempty"`
+	// Capable has the paths of the programs that get CAP_NET_RAW, as from setcap.
+	Capable []string `json:",omitempty"`
 }
 
 // Config is the part of an image's configuration that says how to run it.
@@ -88,7 +90,7 @@ func packOfficial(ctx context.Context, root, directory string, recipe Recipe) er
 			return err
 		}
 	}
-	layer, contents, err := writeLayer(ctx, root, directory)
+	layer, contents, err := writeLayer(ctx, root, directory, official.Capable)
 	if err != nil {
 		return fmt.Errorf("write layer: %w", err)
 	}
@@ -133,7 +135,7 @@ func writePart(directory, mediaType string, content any) (descriptor, error) {
 }
 
 // writeLayer packs the root file system. contents is the digest of the uncompressed archive.
-func writeLayer(ctx context.Context, root, directory string) (layer descriptor, contents string, err error) {
+func writeLayer(ctx context.Context, root, directory string, capable []string) (layer descriptor, contents string, err error) {
 	path := filepath.Join(directory, "layer")
 	file, err := os.Create(path)
 	if err != nil {
@@ -143,7 +145,7 @@ func writeLayer(ctx context.Context, root, directory string) (layer descriptor, 
 	compressed, plain := sha256.New(), sha256.New()
 	zip, _ := gzip.NewWriterLevel(io.MultiWriter(file, compressed), gzip.BestSpeed)
 	archive := tar.NewWriter(io.MultiWriter(zip, plain))
-	if err := addTree(ctx, archive, root); err != nil {
+	if err := addTree(ctx, archive, root, capable); err != nil {
 		return descriptor{}, "", err
 	}
 	if err := errors.Join(archive.Close(), zip.Close()); err != nil {
@@ -157,8 +159,11 @@ func writeLayer(ctx context.Context, root, directory string) (layer descriptor, 
 	return layer, fmt.Sprintf("sha256:%x", plain.Sum(nil)), os.Rename(path, filepath.Join(directory, layer.Digest))
 }
 
+// netRaw is the attribute that `setcap cap_net_raw=ep` writes.
+const netRaw = "\x01\x00\x00\x02" + "\x00\x20\x00\x00\x00\x00\x00\x00" + "\x00\x00\x00\x00\x00\x00\x00\x00"
+
 // addTree adds all files below root to the archive, with fixed timestamps.
-func addTree(ctx context.Context, archive *tar.Writer, root string) error {
+func addTree(ctx context.Context, archive *tar.Writer, root string, capable []string) error {
 	return filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 		if err = errors.Join(err, ctx.Err()); err != nil || path == root {
 			return err
@@ -183,6 +188,9 @@ func addTree(ctx context.Context, archive *tar.Writer, root string) error {
 		}
 		owner := info.Sys().(*syscall.Stat_t)
 		header.Name, header.ModTime, header.Uid, header.Gid, header.Uname, header.Gname = name, creation, int(owner.Uid), int(owner.Gid), "", ""
+		if slices.Contains(capable, "/"+name) {
+			header.PAXRecords = map[string]string{"SCHILY.xattr.security.capability": netRaw}
+		}
 		if err := archive.WriteHeader(header); err != nil || !info.Mode().IsRegular() {
 			return err
 		}

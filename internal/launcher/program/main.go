@@ -15,6 +15,8 @@ import (
 	"strconv"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 )
 
@@ -54,6 +56,8 @@ func run(arguments []string) error {
 		return start(s)
 	case len(arguments) > 1 && arguments[0] == launcher.Exec:
 		return become(s, arguments[1:])
+	case len(arguments) == 1 && arguments[0] == asCompanion:
+		return accompany(s)
 	case len(arguments) == 2 && arguments[0] == launcher.Connect:
 		return connect(arguments[1])
 	case len(arguments) == 2 && (arguments[0] == launcher.PostStart || arguments[0] == launcher.PreStop):
@@ -75,6 +79,9 @@ func start(s launcher.Settings) error {
 	}
 	if err := placeStaged(s.Staged); err != nil {
 		return err
+	}
+	for _, folder := range s.Locked {
+		note("make "+folder+" read-only", remount(folder, unix.MS_RDONLY))
 	}
 	if !s.Stdin {
 		if err := closeInput(); err != nil {

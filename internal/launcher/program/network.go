@@ -3,22 +3,46 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"slices"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 )
 
-// prepareNetwork writes the files with names. Incus has waited for DHCP, but starts the container after five seconds without an answer.
+// prepareNetwork returns when the program has its network.
 func prepareNetwork(s launcher.Settings) error {
+	if !s.Network.Special() {
+		return writeNames(s)
+	}
+	_ = os.WriteFile(launcher.Waiting, []byte(launcher.WaitsForNetwork), 0o644)
+	defer os.RemoveAll(launcher.Waiting)
+	if s.Network.Home != nil {
+		if err := joinHome(*s.Network.Home, s.Bridge); err != nil {
+			return err
+		}
+	}
+	if s.Network.Joins == "" { // otherwise it gets the files of the lender
+		if err := writeNames(s); err != nil {
+			return err
+		}
+	}
+	return startCompanion(s.Network)
+}
+
+// writeNames writes the files with names. Incus has waited for DHCP, but starts the container after five seconds without an answer.
+func writeNames(s launcher.Settings) error {
 	name, _ := os.Hostname()
-	own := ownAddress()
-	err := cover("/etc/hosts", hosts(name, own, s.Hosts))
+	own := cmp.Or(addressOf("eth0").Addr(), withoutNetwork)
+	known := own
+	if s.Network.Home != nil {
+		known = addressOf(launcher.HomeDevice).Addr()
+	}
+	err := cover("/etc/hosts", hosts(name, known, s.Hosts))
 	if err != nil && len(s.Hosts) > 0 {
 		return fmt.Errorf("could not write extra_hosts to /etc/hosts: %w", err)
 	}
@@ -26,7 +50,7 @@ func prepareNetwork(s launcher.Settings) error {
 	note("write /etc/hostname", cover("/etc/hostname", name+"\n"))
 	resolver, _ := os.ReadFile("/etc/resolv.conf")
 	if server := nameServer(string(resolver)); server.IsValid() && !own.IsLoopback() { // otherwise Incus has yet to complete its own file
-		note("write /etc/resolv.conf", cover("/etc/resolv.conf", string(resolver)))
+		note("write /etc/resolv.conf", cover("/etc/resolv.conf", withOnly(s.Bridge, string(resolver))))
 		note("answer at "+dockerDNS.String(), forwardDNS(own, server))
 	}
 	return nil
@@ -35,21 +59,36 @@ func prepareNetwork(s launcher.Settings) error {
 // withoutNetwork is where the own name leads if the container has no address.
 var withoutNetwork = netip.AddrFrom4([4]byte{127, 0, 1, 1})
 
-func ownAddress() netip.Addr {
-	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+// addressOf returns the first IPv4 address of an interface; an invalid one if it has none.
+func addressOf(name string) netip.Prefix {
+	if all := addressesOf(name); len(all) > 0 {
+		return all[0]
+	}
+	return netip.Prefix{}
+}
+
+func addressesOf(name string) (all []netip.Prefix) {
+	link, err := net.InterfaceByName(name)
 	if err != nil {
-		return withoutNetwork
+		return nil
 	}
-	defer unix.Close(fd) //nolint:errcheck // nothing was written
-	request, _ := unix.NewIfreq("eth0")
-	if unix.IoctlIfreq(fd, unix.SIOCGIFADDR, request) != nil {
-		return withoutNetwork
+	addresses, _ := link.Addrs()
+	for _, address := range addresses {
+		if prefix, _ := netip.ParsePrefix(address.String()); prefix.Addr().Is4() {
+			all = append(all, prefix)
+		}
 	}
-	address, err := request.Inet4Addr()
-	if err != nil {
-		return withoutNetwork
+	return all
+}
+
+// withOnly removes the other name servers from a resolv.conf that has a server. The router knows no services, and musl would ask both.
+func withOnly(server, resolver string) string {
+	own := "nameserver " + server
+	lines := strings.Split(resolver, "\n")
+	if !slices.Contains(lines, own) {
+		return resolver
 	}
-	return netip.AddrFrom4([4]byte(address))
+	return strings.Join(slices.DeleteFunc(lines, func(line string) bool { return strings.HasPrefix(line, "nameserver") && line != own }), "\n")
 }
 
 func hosts(name string, own netip.Addr, further []string) string {

@@ -80,6 +80,7 @@ func (s *Setup) settings(spec renderer.Spec) launcher.Settings {
 	if l.OnFailure {
 		l.StopSignal = s.signal(spec)
 	}
+	s.completeMode(spec, &l)
 	l.Daemon = l.Init && c.Init && !s.App.IsService()
 	if c.User == "" { // otherwise the launcher looks them up
 		l.Groups = slices.Concat(l.Groups, s.groups(spec))
@@ -148,7 +149,7 @@ func (s *Setup) launch(spec renderer.Spec, config map[string]string) []string {
 	if port, err := strconv.Atoi(configured(s.Site, spec, "linux."+lowPorts)); err == nil {
 		lines = append(lines, fmt.Sprintf("lxc.%s = %d", lowPorts, port))
 	}
-	return lines
+	return append(lines, s.joinLines(spec)...)
 }
 
 // Files returns the files that a new container needs besides those of its spec.

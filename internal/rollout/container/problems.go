@@ -26,7 +26,7 @@ const allowLowLevel = "set restricted.containers.lowlevel = allow on the project
 
 // Problems returns the ways in which a new container would not run as its spec and its image say. image is nil if it is unknown.
 func Problems(where site.Site, spec renderer.Spec, image *app.ImageConfig) []inventory.Problem {
-	var all []inventory.Problem
+	all := modeProblems(where, spec)
 	add := func(notice string, err error) { all = append(all, inventory.Problem{Notice: notice, Err: err}) }
 	c := spec.Container
 	switch {
@@ -75,6 +75,11 @@ func restrictions(s site.Site, spec renderer.Spec) []inventory.Problem {
 		all = append(all, inventory.Problem{
 			Notice: "Compose keys without effect",
 			Err:    fmt.Errorf("%s, so root can change its copy of a file with :ro. To avoid this, %s", forbids, allowLowLevel),
+		})
+	}
+	if len(spec.Container.Options.Locked) > 0 {
+		all = append(all, inventory.Problem{
+			Notice: "Compose keys without effect", Err: fmt.Errorf("%s, so a read-only tmpfs may be writable. To avoid this, %s", forbids, allowLowLevel),
 		})
 	}
 	if len(spec.Container.Hosts) > 0 {

@@ -89,5 +89,5 @@ func (s *Setup) check(spec renderer.Spec) error {
 	if s.networks.gateway == "" && slices.ContainsFunc(spec.Container.Hosts, func(h renderer.Host) bool { return h.Address == renderer.HostGateway }) {
 		return errors.New("extra_hosts uses host-gateway, but the instance is on no managed bridge with an address. Write the address of the server instead")
 	}
-	return s.checkLauncher(spec)
+	return cmp.Or(s.checkMode(spec), s.checkLauncher(spec))
 }

@@ -47,6 +47,8 @@ type Setup struct {
 	process  process
 	account  *launcher.Account // the user whom the specs name; nil if they have no user, or a numeric one
 	launcher string            // the program; empty if there is none for the image
+
+	homeIsBridge bool
 }
 
 // Prepare reads the image and the networks, and leaves nothing on the server. It returns nil if the plan creates no instance of a container
@@ -65,6 +67,7 @@ func Prepare(ctx context.Context, server Incus, instances *instance.Client, q Re
 	if err != nil {
 		return nil, err
 	}
+	s.homeIsBridge = homeIsBridge(ctx, server, s.specs[0])
 	s.process, err = readProcess(ctx, server, q.Image)
 	if err != nil {
 		instances.Log(ctx, "could not read the configuration of the image from the server", map[string]any{"error": err.Error()})
@@ -106,6 +109,7 @@ func (s *Setup) Configure(spec renderer.Spec, config map[string]string, devices 
 			fromProfiles(s.Site, renderer.SignalKey), spec.Config[renderer.SignalKey])
 	}
 	s.networks.turnOffIPv6(config, devices)
+	s.fitHome(devices)
 }
 
 // Idle changes the configuration of a new instance so that it starts none of the image's software. LXC's init then reaps the processes

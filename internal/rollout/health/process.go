@@ -40,13 +40,17 @@ var ErrRestarting = errors.New("its program has exited several times, and waits 
 
 // launched returns ErrRestarting while the launcher delays a start. Incus shows such an instance as running.
 func (c *Checker) launched(ctx context.Context, s *Subject) error {
-	if s.Run != "" || s.Seen.Config[launcher.Key] == "" { // a new instance starts without delay, and sameProcess notices its restarts
+	settings, launches := launcher.Parse(s.Seen.Config[launcher.Key])
+	if !launches || (s.Run != "" && !settings.Network.Special()) { // a new instance starts without delay, and sameProcess notices its restarts
 		return nil
 	}
-	if text, _, _ := c.ReadFile(ctx, s.Name, launcher.Waiting); text != "" {
-		return ErrRestarting
+	switch text, _, _ := c.ReadFile(ctx, s.Name, launcher.Waiting); text {
+	case "":
+		return nil
+	case launcher.WaitsForNetwork:
+		return errors.New("it waits for its network")
 	}
-	return nil
+	return ErrRestarting
 }
 
 // HasOwnInit reports whether the launcher has left process 1 to the image's init. It is false for an instance that has ended, which must stay stopped.

@@ -143,3 +143,40 @@ x-scenario:
 include: [more/compose.yaml]
 services:
   a: {extends: {file: base/base.yaml, service: base}, environment: {B: own, SEE: "echo $$A $$B; cat /motd; soon get included"}}
+---
+x-scenario: {name: read-only tmpfs}
+services:
+  a:
+    image: probe
+    tmpfs: ["/short:ro"]
+    volumes: [{type: tmpfs, target: /long, read_only: true}, {type: tmpfs, target: /private, tmpfs: {mode: 0700}}]
+    environment: {SEE: "for d in short long private; do can \"touch /$$d/new\"; done; stat -c %a /private"}
+---
+x-scenario: {name: long form of secrets and folders, files: {.env: "TOKEN=s3cret\n", conf/a: a}}
+services:
+  a:
+    image: probe
+    secrets: [{source: token, target: /etc/token, uid: "1000", gid: "44", mode: 0440}]
+    volumes:
+      - {type: bind, source: ./conf, target: /conf, bind: {create_host_path: false}}
+      - {type: bind, source: ./new, target: /new, bind: {create_host_path: true}}
+      - {type: bind, source: /SERVER, target: /server, read_only: true, bind: {propagation: rprivate}}
+    environment: {SEE: "stat -c '%u:%g %a' /etc/token; ls /conf /new; can 'touch /server/new'"}
+secrets: {token: {environment: TOKEN}}
+---
+x-scenario: {name: missing relative folder that must exist, fails: true, says: create_host_path is false}
+services:
+  a: {image: probe, volumes: [{type: bind, source: ./none, target: /none, bind: {create_host_path: false}}]}
+---
+# Compose 2.26 knows neither of the two forms.
+x-scenario:
+  name: long form of devices and a raw env file
+  files: {.env: "V_BARE=passed\n", raw.env: "V_RAW=\"a\" $b # c\nV_BARE\nV_UNSET\n"}
+  expect: "a: V_BARE=passed\na: V_RAW=\"a\" $b # c\na: 1:5\na: can't: echo >/dev/own\n"
+services:
+  a:
+    image: probe
+    user: "1000"
+    env_file: [{path: raw.env, format: raw}]
+    devices: [{source: /dev/zero, target: /dev/own, permissions: r}]
+    environment: {SEE: "env | grep ^V_ | sort; stat -c %t:%T /dev/own; can 'echo >/dev/own'"}

@@ -24,7 +24,7 @@ services:
     environment: {STOP: sleep 2; echo $$SIGNAL >/tmp/stopped, SEE: "cat /tmp/stopped; status 'PPid|SigBlk'; stat -c %u /proc/1; can 'echo >/proc/1/fd/1'"}
 ---
 # Compose 2.26 doesn't know hooks.
-x-scenario: {name: hooks, then: V=2, expect: "a: start 0 /srv hook\nthen\na: start 0 /srv hook\na: stop 1000\na: TERM\na: start 0 /srv hook\n"}
+x-scenario: {name: hooks, then: V=2, expect: "a: start 0 /srv hook\nthen\na: start 0 /srv hook\na: stop 1000\na: stop 0 /srv last\na: TERM\na: start 0 /srv hook\n"}
 services:
   a:
     image: probe
@@ -34,7 +34,9 @@ services:
       - {command: [sh, -c, "echo start $$(id -u) $$PWD $$V >>/owned/log"], user: root, working_dir: /srv, environment: {V: hook}}
       - {command: chmod 666 /owned/log, user: "0"}
       - {command: touch /tmp/hooked}
-    pre_stop: [{command: "sh -c 'echo stop $$(id -u) >>/owned/log'"}]
+    pre_stop:
+      - {command: "sh -c 'echo stop $$(id -u) >>/owned/log'"}
+      - {command: "sh -c 'echo stop $$(id -u) $$PWD $$V >>/owned/log'", user: root, working_dir: /srv, environment: {V: last}}
     environment: {V: "${V:-1}", STOP: echo $$SIGNAL >>/owned/log, SEE: soon cat /tmp/hooked; cat /owned/log}
 ---
 x-scenario: {name: hook that fails, fails: true, expect: fails, says: post_start hook 1 of shop-a failed}
@@ -133,3 +135,15 @@ x-scenario: {name: update of a service with data, differs: update, then: V=2}
 services:
   a: {image: probe, restart: always, volumes: [/data], environment: {SEE: "echo ${V:-1}"}}
   b: {image: probe, restart: always, environment: {SEE: starts}}
+---
+x-scenario: {name: long forms of depends_on and healthcheck}
+services:
+  a:
+    image: probe
+    depends_on: {db: {condition: service_healthy, restart: true}, other: {condition: service_started, required: false}}
+    environment: {SEE: get db}
+  db:
+    image: probe
+    environment: {FIRST: sleep 2}
+    healthcheck: {test: sleep 2; wget -q -O - localhost:8080, interval: 1m, timeout: 20s, start_period: 1m, start_interval: 1s}
+  other: {image: probe, profiles: [never]}

@@ -91,3 +91,47 @@ services:
   chosen: {image: probe, profiles: [with]}
   other: {image: probe, profiles: [without]}
   none: {image: probe, scale: 0}
+---
+x-scenario: {name: mac_address, then: V=2}
+x-a: &a {image: probe, environment: {SEE: "cat /sys/class/net/eth0/address; echo ${V:-1}"}}
+services:
+  a: {<<: *a, mac_address: "02:42:AC:11:73:01"}
+  b: {<<: *a, networks: {default: {mac_address: "02:42:ac:11:73:02"}}}
+---
+x-scenario: {name: long form of ports, connect: ["tcp 127.0.0.3:28109", "tcp 127.0.0.1:28109", "tcp 127.0.0.1:28110"]}
+services:
+  a:
+    image: probe
+    ports:
+      - {name: web, target: 8080, published: "28109", host_ip: 127.0.0.3, protocol: tcp, mode: host, app_protocol: http}
+      - {target: 8080, published: "28110", protocol: udp}
+---
+x-scenario: {name: network of another service, connect: ["tcp 127.0.0.1:28111"], then: V=2}
+x-see: &see "hostname; getent hosts nas; own; soon get localhost; soon wget -q -O - localhost:8081; soon get db; echo ${V:-1}"
+services:
+  a:
+    image: probe
+    container_name: shop-a-1
+    hostname: box
+    extra_hosts: ["nas:192.0.2.7"]
+    ports: ["28111:8081"]
+    networks: {default: {ipv4_address: 172.30.73.5}}
+    environment: {SEE: *see}
+  b: {image: probe, network_mode: "service:a", depends_on: [a], environment: {FIRST: "httpd -p 8081 -h /www; httpd() { :; }", SEE: *see}}
+  c: {image: probe, user: "1000", network_mode: "container:shop-a-1", depends_on: [a], environment: {FIRST: "httpd() { :; }", SEE: *see}}
+  db: {image: probe}
+networks: {default: {ipam: {config: [{subnet: 172.30.73.0/24}]}}}
+---
+x-scenario: {name: restart of the service with the network, differs: follows, then: restart}
+services:
+  a: {image: probe, environment: {SEE: "can 'timeout 20 sh -c \"until wget -q -O - localhost:8081; do sleep 1; done\"'"}}
+  client: {image: probe, network_mode: "service:a", depends_on: [a], environment: {FIRST: "httpd -p 8081 -h /www; httpd() { :; }"}}
+---
+x-scenario:
+  name: network of the host
+  differs: host
+  before: ip link add name home73 up type veth peer name home73b; ip link set home73b up; ip address add 198.19.250.1/24 dev home73
+  after: ip link delete home73
+  stack: host_network = { parent = "home73", addresses = { a = "198.19.250.9/24" } }
+services:
+  a: {image: probe, network_mode: host, environment: {SEE: "ip -o address | grep -o '198.19.250.[0-9]*/24'"}}

@@ -177,3 +177,14 @@ x-scenario:
   expect: "limits.cpu.allowance = 50ms/100ms\nlimits.cpu = 0-0\nlimits.memory = 67108864B\nlimits.processes = 50\n"
 services:
   a: {image: probe, cpus: "0.5", cpuset: "0", cpu_count: 1, mem_limit: 64M, pids_limit: 50}
+---
+x-scenario: {name: file capabilities, differs: file capabilities}
+services:
+  a: {image: capable, environment: {SEE: status CapEff}}
+---
+x-scenario:
+  name: limits in deploy
+  config: [limits.cpu.allowance, limits.memory, limits.processes]
+  expect: "limits.cpu.allowance = 25ms/100ms\nlimits.memory = 67108864B\nlimits.processes = 50\n"
+services:
+  a: {image: probe, deploy: {resources: {limits: {cpus: "0.25", memory: 64M, pids: 50}}}}

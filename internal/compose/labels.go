@@ -1,0 +1,73 @@
+package compose
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/template"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/traefik"
+)
+
+// lookUpPublic knows only the variables that a plan may show.
+func (r *reader) lookUpPublic(name string) (string, bool) {
+	if name == "COMPOSE_PROJECT_NAME" {
+		return r.Name, true
+	}
+	text, set := r.Variables[name]
+	return text, set
+}
+
+// withheldLabels returns the name that a plan may show for each "NAME=VALUE" with a private variable. compose-go doesn't tell where a value is from.
+func (r *reader) withheldLabels() map[string]string {
+	all := map[string]string{}
+	for _, v := range r.values {
+		if len(v.path) != 4 || v.path[0] != "services" || v.path[2] != "labels" {
+			continue
+		}
+		for _, result := range r.withheld[v.text] {
+			all[v.path[3]+"="+result] = v.path[3]
+			if _, err := strconv.Atoi(v.path[3]); err != nil { // no item of a list
+				continue
+			}
+			name, value, _ := strings.Cut(result, "=")
+			shown, _, _ := strings.Cut(v.text, "=")
+			if public, _ := template.SubstituteWithOptions(shown, r.lookUpPublic, template.WithoutLogging); public == name {
+				shown = name
+			}
+			all[name+"="+value] = shown
+		}
+	}
+	return all
+}
+
+// readLabels sets what a proxy needs to know about the service.
+func (c *converter) readLabels() {
+	c.Labels = map[string]*string{}
+	withheld := c.withheldLabels()
+	for name, value := range c.config.Labels {
+		if shown, private := withheld[name+"="+value]; private {
+			c.Labels[shown] = nil
+		} else {
+			c.Labels[name] = &value
+		}
+	}
+	if len(c.config.LabelFiles) > 0 {
+		c.Labels[traefik.LabelFile] = nil
+	}
+	for _, port := range c.config.Ports {
+		c.Exposed = lowest(c.Exposed, int(port.Target))
+	}
+	for _, text := range c.config.Expose {
+		first, _, _ := strings.Cut(strings.ReplaceAll(text, "/", "-"), "-")
+		port, _ := strconv.Atoi(first)
+		c.Exposed = lowest(c.Exposed, port)
+	}
+}
+
+// LowestPort returns the lowest port that the file or the image exposes; 0 for none.
+func (s Service) LowestPort(image Image) int { return lowest(s.Exposed, image.Port) }
+
+// lowest takes 0 for none.
+func lowest(a, b int) int { return min(cmp.Or(a, b), cmp.Or(b, a)) }

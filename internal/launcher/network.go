@@ -1,0 +1,53 @@
+package launcher
+
+// Network says what takes the place of Compose's network_mode. The JSON names in this file are part of app.Format.
+type Network struct {
+	Home  *Home       `json:"home,omitempty"`
+	Local []LocalPort `json:"local,omitempty"`
+	Lends Lending     `json:"lends,omitempty"`
+	// Joins is the instance whose network this one shares.
+	Joins string `json:"joins,omitempty"`
+	// Return is the socket at which a proxy device leads to the LenderSocket of Joins, also from a network that this has left.
+	Return string `json:"return,omitempty"`
+}
+
+// Special reports whether a service can't start without the launcher, and may have to wait for its network.
+func (n Network) Special() bool {
+	return n.Home != nil || len(n.Local) > 0 || n.Lends != "" || n.Joins != ""
+}
+
+// WaitsForNetwork is the content of Waiting until the network is there.
+const WaitsForNetwork = "network\n"
+
+// HomeDevice is the name of the device and the interface on the home network.
+const HomeDevice = "eth1"
+
+// Home is the place of a service on the home network.
+type Home struct {
+	Address string `json:"address,omitempty"` // with the length of its subnet; empty for DHCP
+	Gateway string `json:"gateway,omitempty"` // with Address; empty to leave through the server
+	// Publishes keeps the device off a bridge. Incus 7.0 could choose such a device for the NAT of ports.
+	Publishes bool `json:"publishes,omitempty"`
+}
+
+// LocalPort is a range of ports on the loopback interface that leads to another service.
+type LocalPort struct {
+	Protocol string `json:"protocol"`
+	Address  string `json:"address,omitempty"` // empty for localhost
+	Listen   int    `json:"listen"`
+	Host     string `json:"host"`
+	Target   int    `json:"target"`
+	Count    int    `json:"count"`
+}
+
+// Lending says when the services that share the network of an instance may start.
+type Lending string
+
+// The values of Lending.
+const (
+	LendsAtOnce      Lending = "at once"
+	LendsWhenHealthy Lending = "when healthy"
+)
+
+// LenderSocket answers once an instance lends its network. As an abstract socket, it exists only in that network.
+const LenderSocket = "@homelabops/network"

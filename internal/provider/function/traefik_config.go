@@ -1,0 +1,164 @@
+package function
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/big"
+	"slices"
+	"strconv"
+
+	"github.com/hashicorp/terraform-plugin-framework/function"
+	"github.com/hashicorp/terraform-plugin-framework/types"
+	"github.com/hashicorp/terraform-plugin-go/tftypes"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/traefik"
+)
+
+// TraefikConfig implements provider::homelabops::traefik_config.
+type TraefikConfig struct{}
+
+// NewTraefikConfig returns the traefik_config function.
+func NewTraefikConfig() function.Function { return TraefikConfig{} }
+
+// Metadata implements function.Function.
+func (TraefikConfig) Metadata(_ context.Context, _ function.MetadataRequest, resp *function.MetadataResponse) {
+	resp.Name = "traefik_config"
+}
+
+// Definition implements function.Function.
+func (TraefikConfig) Definition(_ context.Context, _ function.DefinitionRequest, resp *function.DefinitionResponse) {
+	resp.Definition = function.Definition{
+		Summary: "Turn Traefik's labels into a file for its file provider",
+		MarkdownDescription: "Returns the routers, services and middlewares that the labels of stacks describe, as YAML. " +
+			"If a label can't be translated, the function fails and names it. See [Traefik and its labels](../guides/traefik.md).",
+		Parameters: []function.Parameter{
+			function.DynamicParameter{
+				Name: "stacks", AllowUnknownValues: true, // a plan knows the labels, but not the addresses
+				MarkdownDescription: "The attribute `services` of each stack, by the name of the stack. Only `labels`, `instance` and `port` are read.",
+			},
+			function.BoolParameter{
+				Name: "exposed_by_default", MarkdownDescription: "Whether a service with labels of Traefik is routed without `traefik.enable=true`.",
+			},
+		},
+		Return: function.StringReturn{},
+	}
+}
+
+// Run implements function.Function.
+func (TraefikConfig) Run(ctx context.Context, req function.RunRequest, resp *function.RunResponse) {
+	var (
+		stacks  types.Dynamic
+		exposed bool
+	)
+	resp.Error = req.Arguments.Get(ctx, &stacks, &exposed)
+	if resp.Error != nil {
+		return
+	}
+	text, err := traefikConfig(ctx, stacks, exposed)
+	switch {
+	case errors.Is(err, traefik.ErrUnknown):
+		resp.Error = resp.Result.Set(ctx, types.StringUnknown())
+	case err != nil:
+		resp.Error = function.NewArgumentFuncError(0, err.Error())
+	default:
+		resp.Error = resp.Result.Set(ctx, text)
+	}
+}
+
+func traefikConfig(ctx context.Context, argument types.Dynamic, exposed bool) (string, error) {
+	value, err := argument.ToTerraformValue(ctx)
+	if err != nil {
+		return "", err
+	}
+	stacks, err := fieldsOf(value)
+	if err != nil {
+		return "", err
+	}
+	var all []traefik.Service
+	for _, stack := range slices.Sorted(maps.Keys(stacks)) {
+		services, err := fieldsOf(stacks[stack])
+		if err != nil {
+			return "", fmt.Errorf("stack %q: %w", stack, err)
+		}
+		for _, name := range slices.Sorted(maps.Keys(services)) {
+			s := traefik.Service{Stack: stack, Name: name}
+			if err := readService(services[name], &s); err != nil {
+				return "", fmt.Errorf("%s: %w", s, err)
+			}
+			all = append(all, s)
+		}
+	}
+	return traefik.Config(all, exposed)
+}
+
+// fieldsOf returns the elements of a map, or the attributes of an object.
+func fieldsOf(value tftypes.Value) (fields map[string]tftypes.Value, err error) {
+	if !value.IsKnown() {
+		return nil, traefik.ErrUnknown
+	}
+	if value.IsNull() || value.As(&fields) != nil {
+		return nil, errors.New("expected a map, as in { wiki = homelabops_stack.wiki.services }")
+	}
+	return fields, nil
+}
+
+// textOf returns a string, a number or a bool as text; nil for null.
+func textOf(value tftypes.Value) (*string, error) {
+	var (
+		text   string
+		on     bool
+		number big.Float
+	)
+	switch {
+	case !value.IsKnown():
+		return nil, traefik.ErrUnknown
+	case value.IsNull():
+		return nil, nil
+	case value.As(&text) == nil:
+		return &text, nil
+	case value.As(&on) == nil:
+		return new(strconv.FormatBool(on)), nil
+	case value.As(&number) == nil:
+		return new(number.Text('f', -1)), nil
+	}
+	return nil, errors.New("expected text")
+}
+
+func readService(value tftypes.Value, s *traefik.Service) error {
+	fields, err := fieldsOf(value)
+	if err != nil {
+		return err
+	}
+	if fields["labels"].IsNull() {
+		return errors.New("it has no attribute labels. A stack from an earlier provider or an import gets it with its next change. " +
+			`To make one without downtime, set follow_tags_retry = "labels" on the stack`)
+	}
+	labels, err := fieldsOf(fields["labels"])
+	if err != nil {
+		return fmt.Errorf("labels: %w", err)
+	}
+	s.Labels = map[string]*string{}
+	for name, label := range labels {
+		s.Labels[name], err = textOf(label)
+		if err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	host, err := textOf(fields["instance"])
+	if err != nil {
+		return fmt.Errorf("instance: %w", err)
+	}
+	s.Host = *cmp.Or(host, new(s.Stack+"-"+s.Name))
+	port, err := textOf(fields["port"])
+	switch {
+	case errors.Is(err, traefik.ErrUnknown):
+		s.Port = traefik.UnknownPort
+		return nil
+	case port != nil:
+		s.Port, err = strconv.Atoi(*port)
+	}
+	return err
+}

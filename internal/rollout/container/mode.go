@@ -1,0 +1,104 @@
+package container
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/site"
+)
+
+// modeProblems returns why a container can't have its launcher.Network.
+func modeProblems(where site.Site, spec renderer.Spec) (all []inventory.Problem) {
+	n := spec.Container.Options.Network
+	refuse := func(format string, args ...any) {
+		all = append(all, inventory.Problem{Err: fmt.Errorf(format, args...)})
+	}
+	if n.Special() && !AllowsLowLevel(where) {
+		refuse("%s, which network_mode and macvlan networks need: %s", forbidsLowLevel(where), allowLowLevel)
+	}
+	if n.Joins == "" && n.Lends == "" {
+		return all
+	}
+	for _, key := range []string{"security.privileged", "security.idmap.isolated", "security.idmap.base", "raw.idmap"} {
+		if value := configured(where, spec, key); value != "" && value != "false" {
+			refuse("services with one network share their user IDs, so they can't have %s. Remove it", key)
+		}
+	}
+	devices := devicesOf(where, spec)
+	for _, name := range slices.Sorted(maps.Keys(devices)) {
+		if n.Joins != "" && name != "eth0" && devices[name]["type"] == "nic" {
+			refuse(`it has the network of %s, so it can't have the device %q. Set devices = { %[2]q = { type = "none" } } in its overrides`, n.Joins, name)
+		}
+	}
+	return all
+}
+
+// completeMode adds what the launcher needs for its launcher.Network.
+func (s *Setup) completeMode(spec renderer.Spec, l *launcher.Settings) {
+	n := l.Network
+	if n.Home != nil {
+		l.Bridge = s.networks.gateway
+	}
+	if n.Joins != "" && s.Site.Boot.Restart(spec) != "false" {
+		l.StopSignal = s.signal(spec)
+		l.StopSeconds = int(cmp.Or(s.App.Lifecycle.StopTimeout, retry.StopLimit).Seconds())
+	}
+	switch own, image := s.App.Health, s.Image.Config; {
+	case n.Lends != launcher.LendsWhenHealthy:
+	case own != nil && own.Exec != nil:
+		l.Check = s.App.Reveal(own.Exec.Command...)
+	case image != nil && image.Health != nil && !s.App.IgnoresImageCheck:
+		l.Check = image.Health.Command
+	}
+}
+
+// checkMode returns an error if a container would start without the network that it needs.
+func (s *Setup) checkMode(spec renderer.Spec) error {
+	n := spec.Container.Options.Network
+	if why := s.withoutLauncher(spec); why != "" && n.Special() {
+		return fmt.Errorf("network_mode and macvlan networks need the launcher, but %s", why)
+	}
+	if n.Lends == launcher.LendsWhenHealthy && s.Image.Config == nil && s.App.Health == nil {
+		return errors.New("the services on its network wait for its health check, but the registry doesn't tell that of the image. Apply again later")
+	}
+	return nil
+}
+
+// joinLines returns the lines of raw.lxc that start a container in the network of another. Without the users of that one, LXC 6.0 can't
+// mount /sys. The hook would start a second DHCP client.
+func (s *Setup) joinLines(spec renderer.Spec) []string {
+	name := spec.Container.Options.Network.Joins
+	if name == "" {
+		return nil
+	}
+	if project := s.Site.Project; project != "" && project != "default" {
+		name = project + "_" + name
+	}
+	return []string{"lxc.namespace.share.net = " + name, "lxc.namespace.share.user = " + name, "lxc.hook.start-host ="}
+}
+
+// homeIsBridge reports whether the device on the home network should be a port of its parent. Unlike with macvlan, the server then reaches it.
+func homeIsBridge(ctx context.Context, server Incus, spec renderer.Spec) bool {
+	home := spec.Container.Options.Network.Home
+	device := spec.Devices[launcher.HomeDevice]
+	if home == nil || home.Publishes || device["nictype"] != "macvlan" || device["vlan"]+device["mode"] != "" {
+		return false
+	}
+	parent, err := server.GetNetwork(ctx, device["parent"])
+	return err == nil && parent.Type == "bridge" // macvlan works on any parent
+}
+
+func (s *Setup) fitHome(devices map[string]map[string]string) {
+	if device := devices[launcher.HomeDevice]; s.homeIsBridge && device != nil {
+		devices[launcher.HomeDevice] = app.Fitted(device, map[string]string{"nictype": "bridged"})
+	}
+}
