@@ -21,6 +21,11 @@ type HomeNetwork struct {
 	Gateway   netip.Addr
 }
 
+// IsHostAddress reports whether a machine can have an IPv4 address in its subnet.
+func IsHostAddress(address netip.Prefix) bool {
+	return address.Addr().Is4() && address.Addr().IsGlobalUnicast() && isHostOf(address, address.Addr())
+}
+
 // maxLocalPorts limits a range of ports that localhost leads to. Each takes two sockets.
 const maxLocalPorts = 100
 

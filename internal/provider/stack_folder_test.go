@@ -36,6 +36,10 @@ func TestComposeFolder(t *testing.T) {
 		if standIns != "" {
 			standIns = ", with empty files for" + standIns
 		}
+		if strings.Contains(texts(c.diagnostics), "host_network = ") {
+			c = w.stack().plan(with(config, "host_network", values{"parent": "eth0"}))
+			standIns += ", with host_network"
+		}
 		if !hasError(c.diagnostics) {
 			planned++
 			t.Logf("%s: plans%s", name, standIns)

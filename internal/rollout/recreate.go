@@ -12,7 +12,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
-// This file has the stages of the strategies recreate and alone that act on instances and traffic.
+// This file has the stages of the strategies recreate and withoutData that act on instances and traffic.
 
 // createAll creates the new instances while the old ones still serve.
 func createAll(r *run, ctx context.Context) error {
@@ -112,7 +112,7 @@ func (r *run) startNew(ctx context.Context) error {
 		starting <- struct{}{}
 		unproven.Add(1)
 		passed := sync.OnceFunc(func() { <-starting; unproven.Done() })
-		rep.next.OnPass = func() { r.notePass(&rep.next); passed() }
+		rep.next.OnPass = func() { r.gate().NotePass(&rep.next); passed() }
 		context.AfterFunc(ctx, passed) // after a failure, when no further instance can start
 		rep.deadline, rep.next.Urgent = r.Clock.Now().Add(r.want.Rollout.HealthyDeadline), true
 		gates.Go(func() error {
@@ -124,7 +124,7 @@ func (r *run) startNew(ctx context.Context) error {
 		})
 	}
 	if unproven.Wait(); ctx.Err() == nil {
-		r.startup.isReady()
+		r.turn.NoteReady()
 	}
 	return gates.Wait()
 }

@@ -12,7 +12,7 @@ import (
 type arguments = map[string]any
 
 // The Compose files. door is a proxy for the others. shop has each kind of volume, and a published port. wiki can be reached only through the
-// proxy. media has its data in a folder of the server.
+// proxy, and lends its network. media has its data in a folder of the server.
 var composeFiles = map[string]string{
 	"door": `services:
   proxy: {image: "REGISTRY/life/door:1.0.0", SERVICE, ports: ["PROXY_PORT:8080"]}
@@ -22,12 +22,13 @@ networks: {default: {name: edge}}
   web:
     {image: "REGISTRY/life/shop:${TAG}", SERVICE, container_name: shop-web, ports: ["SHOP_PORT:8080"], environment: {MODE: "${MODE}"},
      networks: [default, edge], volumes: [data:/data, ./config:/config, ./accounts.db:/accounts.db], depends_on: [db]}
-  db: {image: "REGISTRY/life/shop:${DB}", SERVICE, volumes: [db:/db, "./accounts.db:/accounts.db:ro"]}
+  db: {image: "REGISTRY/life/shop:${DB}", SERVICE, mac_address: "02:00:00:00:73:01", volumes: [db:/db, "./accounts.db:/accounts.db:ro"]}
 volumes: {data: , db: }
 networks: {edge: {external: true}}
 `,
 	"wiki": `services:
   web: {image: "REGISTRY/life/wiki:latest", SERVICE, container_name: wiki-web, networks: [edge], volumes: [pages:/pages]}
+  side: {image: "REGISTRY/life/door:1.0.0", restart: always, init: true, entrypoint: [sleep, 365d], network_mode: "service:web"}
 volumes: {pages: }
 networks: {edge: {external: true}}
 `,

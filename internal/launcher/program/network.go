@@ -21,6 +21,9 @@ func prepareNetwork(s launcher.Settings) error {
 	}
 	_ = os.WriteFile(launcher.Waiting, []byte(launcher.WaitsForNetwork), 0o644)
 	defer os.RemoveAll(launcher.Waiting)
+	if _, err := net.InterfaceByName(launcher.HomeDevice); err != nil { // as in a sandbox
+		s.Network.Home = nil
+	}
 	if s.Network.Home != nil {
 		if err := joinHome(*s.Network.Home, s.Bridge); err != nil {
 			return err

@@ -1,0 +1,213 @@
+package stack
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+// 4a513180 copied a writable file into each instance that mounts it. Such a stack stays as it is until it next stops. Each file then moves to
+// its volume.
+
+// asBefore returns the change of a stack that keeps running as an earlier release has read its files; nil if there is no such change. Those
+// releases also ignored the keys that need the launcher, or those in compose.Project.Recent.
+func (d *Draft) asBefore(prior *Prior, known Memory) *Change {
+	former := *d
+	var waiting, recent []string
+	if prior != nil && len(d.Project.Recent) > 0 && !slices.ContainsFunc(known.Services.Sorted(), func(s *Service) bool { return s.Strict }) {
+		former.Project = cmp.Or(d.former(false), d.Project)
+		former.lenient = true
+		recent = d.Project.Recent
+	}
+	if !slices.ContainsFunc(known.Services.Sorted(), func(s *Service) bool { return s.Options }) {
+		if prior != nil && d.keepsFilesInInstances(known) {
+			former.Project = cmp.Or(d.former(true), former.Project)
+		}
+		former.Project, waiting = former.Project.WithoutOptions()
+		former.withoutOptions = true
+	}
+	if prior == nil || former.Project == d.Project || (former.withoutOptions && d.Input.Subnet.IsValid()) {
+		return nil
+	}
+	c := planServices(&former, prior, known)
+	if c.Stops() {
+		return nil
+	}
+	waiting = append(waiting, recent...)
+	if len(waiting) > 0 {
+		c.Warn("Compose keys not yet in effect", "an earlier provider has created the instances, and has ignored %s. "+
+			"These keys take effect with the next update that replaces a service. To start one, add any variable to a service.", strings.Join(waiting, ", "))
+	}
+	moves := func(s compose.Service) bool { return s.Segment.Index > 0 || s.Segment.Gateway.IsValid() }
+	if former.withoutOptions && slices.ContainsFunc(d.Project.Services, moves) {
+		c.Warn("Compose keys not yet in effect", "that update moves the services to new bridges. If the server has a firewall, allow the bridges %s* now. "+
+			"A subnet with fixed addresses must be free by then.", network.Prefix)
+	}
+	return c
+}
+
+// keepsFilesInInstances reports whether the stack may run without the volumes of its writable files.
+func (d *Draft) keepsFilesInInstances(known Memory) bool {
+	return len(known.Services) > 0 && !slices.ContainsFunc(known.Services.Sorted(), func(s *Service) bool {
+		return slices.ContainsFunc(d.Project.FileVolumes(), func(name string) bool { return slices.Contains(s.Volumes, name) })
+	})
+}
+
+// modeNotices names the files that lose their readers when a stack of 4a513180 is first replaced.
+func (c *Change) modeNotices() (all []plan.Warning) {
+	for _, s := range c.Services {
+		if s.before == nil || s.before.Options || c.withoutOptions {
+			continue
+		}
+		var paths []string
+		for _, v := range s.Want.App.Volumes {
+			paths = append(paths, each(compose.PrivatePaths(v.Common), func(name string) string { return v.Path + name })...)
+		}
+		for _, f := range s.Want.App.Files {
+			if f.ForUser && f.Permissions()&0o004 == 0 {
+				paths = append(paths, f.Path)
+			}
+		}
+		if len(paths) > 0 {
+			all = append(all, plan.Warning{Title: "Files become private", Text: fmt.Sprintf("as in Docker, other users in service %s can no longer read %s. "+
+				"If they must, run `chmod o+rX` on the local files first.", s.Name, inventory.Joined(paths))})
+		}
+	}
+	return all
+}
+
+// checkHome refuses to put an empty volume in the place of a home folder. For ~ in an included file, 4a513180 has mounted a folder of the server.
+func (w *Work) checkHome(service string, before renderer.App, v renderer.Volume) error {
+	folder := w.Project.Folders[v.Common.Key]
+	for _, device := range before.Devices {
+		if strings.HasPrefix(folder, "~") && app.OfItsHost(device) && device["path"] == v.Path {
+			return fmt.Errorf("%w: %s is the server's %s now, but %s is a volume. To keep using the data, write its absolute path. "+
+				"To start without it, set overrides = { %q = { start_empty = [%[2]q] } }", inventory.ErrRefused, v.Path, device["source"], folder, service)
+		}
+	}
+	return nil
+}
+
+// movedFile is a writable file that moves from instances to a volume.
+type movedFile struct {
+	targets map[string]string // the path in the volume for the copy of each App
+	found   *incus.FoundFile  // the copy that the services get; nil if it is unknown
+	copied  map[string]string // see renderer.CommonVolume.Copied
+}
+
+// findMovedFiles sets w.moved, and warns of the writable files whose changes end with their instances.
+func (w *Work) findMovedFiles(ctx context.Context) {
+	w.moved = map[string]*movedFile{}
+	for _, s := range w.Services {
+		now := w.now[s.Want.App.Name]
+		if now == nil || now.record == nil || now.Seen.First() == nil || (!s.Removed() && !s.Plan.Has(plan.Replace)) {
+			continue
+		}
+		before := now.record.Config.load().App
+		writable := slices.DeleteFunc(slices.Clone(before.Files), func(f renderer.File) bool { return !f.ForUser || !compose.MayBeData(f.Path) })
+		if len(writable) == 0 {
+			continue
+		}
+		found := w.filesOf(ctx, now, before)
+		pushed := pushedDigests(s, now, before, found)
+		for _, f := range writable {
+			at := slices.IndexFunc(s.Want.App.Volumes, func(v renderer.Volume) bool { return v.IsFile() && v.Path == f.Path })
+			switch {
+			case at >= 0:
+				w.move(s, s.Want.App.Volumes[at], found[f.Path], pushed[f.Path])
+			case found[f.Path] == nil || !volume.Untouched(*found[f.Path], pushed[f.Path]):
+				w.Warn("Changes to a file are lost", "service %s has its own copy of %s, which this apply deletes. "+
+					"To keep it, first run `incus file pull %s%[2]s .`", s.Name, f.Path, now.Seen.First().Name)
+			}
+		}
+	}
+}
+
+// move adds the copy of a service. The first one that its service has changed becomes the file of all Services.
+func (w *Work) move(s *ServiceChange, v renderer.Volume, found *incus.FoundFile, pushed string) {
+	name, self := v.Common.Name(), s.Want.App.Name
+	m := cmp.Or(w.moved[name], &movedFile{targets: map[string]string{}})
+	w.moved[name] = m
+	changed := func(f *incus.FoundFile, digest string) bool { return f == nil || !volume.Untouched(*f, digest) }
+	if len(m.targets) > 0 && (!changed(found, pushed) || changed(m.found, m.copied[renderer.OnlyFile])) {
+		m.targets[self] = renderer.OnlyFile + "." + self
+		if changed(found, pushed) && (found == nil || m.found == nil || *found != *m.found) {
+			w.Warn(volume.FileReplaced, "from now on, the services share %s. The version of service %s becomes the file %s of volume %s.",
+				v.Path, s.Name, m.targets[self], name)
+		}
+		return
+	}
+	for other := range m.targets {
+		m.targets[other] = renderer.OnlyFile + "." + other
+	}
+	m.targets[self] = renderer.OnlyFile
+	m.found = found
+	m.copied = map[string]string{}
+	if pushed != "" {
+		m.copied[renderer.OnlyFile] = pushed
+	}
+}
+
+// filesOf reads the files that a service has got. It leaves out those that it can't read.
+func (w *Work) filesOf(ctx context.Context, now *Service, before renderer.App) map[string]*incus.FoundFile {
+	i, all := now.Seen.First(), map[string]*incus.FoundFile{}
+	for _, f := range before.Files {
+		tree, inside := volume.TreeAt(i, f.Path)
+		if found, _ := w.files.FindFiles(ctx, tree, []string{inside}); found[inside] != nil {
+			all[f.Path] = found[inside]
+		}
+	}
+	return all
+}
+
+// maxDoubts limits the files for which pushedDigests tries both possibilities.
+const maxDoubts = 8
+
+// pushedDigests returns the digest of each file as a service has got it, by its path; nil if that is unknown. The record has only a digest of them
+// all. Unless both sides have changed a file, it was either what the instance has now, or what the local file has.
+func pushedDigests(s *ServiceChange, now *Service, before renderer.App, found map[string]*incus.FoundFile) map[string]string {
+	local, digests := compose.ContentOf(s.Want.App), map[string]string{}
+	for _, v := range before.Volumes {
+		if v.Common != nil {
+			for path, digest := range now.record.Copied[v.Common.Name()] {
+				digests[v.Path+path] = digest
+			}
+		}
+	}
+	guesses := []map[string]string{digests}
+	for _, f := range before.Files {
+		digests := []string{local[f.Path]}
+		if present := found[f.Path]; present != nil {
+			f.Content = present.Content
+			if f.Digest() != local[f.Path] && len(guesses) < 1<<maxDoubts {
+				digests = append(digests, f.Digest())
+			}
+		}
+		var more []map[string]string
+		for _, guess := range guesses {
+			for _, digest := range digests {
+				more = append(more, maps.Clone(guess))
+				more[len(more)-1][f.Path] = digest
+			}
+		}
+		guesses = more
+	}
+	for _, guess := range guesses {
+		if shortDigests(map[string]string{"files": compose.ContentDigest(guess)})["files"] == now.Keys["files"] {
+			return guess
+		}
+	}
+	return nil
+}

@@ -1,0 +1,129 @@
+package stack
+
+import (
+	"bytes"
+	"compress/gzip"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+)
+
+// summary is what a plan needs to know about a service. Private state has it, so it contains no values from the files.
+// Its JSON names are part of app.Format.
+type summary struct {
+	Name    string            `json:"name"`
+	Order   int               `json:"order"` // position in the order of start
+	Image   string            `json:"image"`
+	Version string            `json:"version,omitempty"`
+	Secrets string            `json:"secrets,omitempty"` // secrets_wo_version, if it uses a secret
+	Facts   compose.Image     `json:"facts"`
+	Keys    map[string]string `json:"keys"` // see shortDigests
+	Volumes []string          `json:"volumes,omitempty"`
+	Named   map[string]string `json:"named,omitempty"` // the name of each named volume in Incus, by its name in Docker
+	// Options is set once the stack honours the keys that need the launcher.
+	Options bool `json:"options,omitempty"`
+	// Strict is set once the stack honours compose.Project.Recent.
+	Strict bool `json:"strict,omitempty"`
+	// Bridge is the network of its instances.
+	Bridge network.Bridge `json:"bridge,omitzero"`
+}
+
+// record is stored on the instances of a service, in app.KeyArguments. It is written and rolled back with them.
+type record struct {
+	Format    int      `json:"format"`
+	Arguments string   `json:"arguments"` // of the stack, for an import
+	Digest    string   `json:"digest"`    // of the project
+	Summary   summary  `json:"summary"`
+	Aliases   []string `json:"aliases"`
+	// Access is empty as long as the stack ignores its networks.
+	Access network.Access `json:"access,omitzero"`
+	// Services has the names of all Services of the stack, so that one without instances is missed.
+	Services []string `json:"services,omitempty"`
+	// Copied has the digest of each file that was copied from a folder, by volume and path.
+	Copied map[string]map[string]string `json:"copied,omitempty"`
+	// Private has the copied paths that other users can't read, by volume.
+	Private map[string][]string `json:"private,omitempty"`
+	// Env has the names of the variables from .env.
+	Env []string `json:"env,omitempty"`
+	// Config counts only if it gives the hashes that the instance has.
+	Config storedConfig `json:"config"`
+}
+
+const recordPrefix = "stack:"
+
+// shortDigests shortens the digests of a service's keys. They still tell which key has changed, but don't identify a password.
+func shortDigests(keys map[string]string) map[string]string {
+	all := map[string]string{}
+	for key, digest := range keys {
+		all[key] = digest[:4]
+	}
+	return all
+}
+
+func newRecord(d *Draft, s compose.Service, order int, facts compose.Image, want plan.DesiredState) *record {
+	r := &record{
+		Format: app.Format, Digest: d.Project.Digest, Copied: map[string]map[string]string{}, Config: storeConfig(want),
+		Aliases: slices.Concat(s.Aliases, s.Containers),
+		Summary: summary{Name: s.Name, Order: order, Image: want.App.Image, Version: want.App.Version, Facts: facts, Keys: shortDigests(s.Keys)},
+	}
+	r.Summary.Secrets = want.App.SecretsVersion
+	r.Summary.Named = map[string]string{}
+	r.Summary.Options = !d.withoutOptions
+	r.Summary.Strict = !d.withoutOptions && !d.lenient
+	r.Env, r.Private = d.Project.Env.Sets, map[string][]string{}
+	r.Summary.Bridge, r.Access = d.bridges[want.App.Name], d.access(s.Segment)
+	for _, other := range d.Project.Services {
+		r.Services = append(r.Services, other.Name)
+	}
+	for _, v := range want.App.Volumes {
+		if v.Common == nil {
+			continue
+		}
+		name := v.Common.Name()
+		r.Summary.Volumes = append(r.Summary.Volumes, name)
+		if v.Common.Named != "" {
+			r.Summary.Named[v.Common.Named] = name
+		}
+		if paths := compose.PrivatePaths(v.Common); len(paths) > 0 {
+			r.Private[name] = paths
+		}
+		if len(v.Common.Files) > 0 {
+			r.Copied[name] = map[string]string{}
+		}
+		for _, f := range v.Common.Files {
+			r.Copied[name][f.Path] = f.Digest()
+		}
+	}
+	return r
+}
+
+func (r *record) text() string {
+	var packed bytes.Buffer
+	w := gzip.NewWriter(&packed)
+	if err := json.NewEncoder(w).Encode(r); err != nil || w.Close() != nil {
+		panic(fmt.Sprintf("stack: a record can't be written as JSON: %v", err)) // can't happen: it has only strings, numbers and addresses
+	}
+	return recordPrefix + base64.RawStdEncoding.EncodeToString(packed.Bytes())
+}
+
+// parseRecord returns nil if the text is no record, as after a change by hand. The only error is app.ErrNewerFormat.
+func parseRecord(text string) (*record, error) {
+	unpacked, err := gzip.NewReader(base64.NewDecoder(base64.RawStdEncoding, strings.NewReader(strings.TrimPrefix(text, recordPrefix))))
+	if err != nil {
+		return nil, nil
+	}
+	var r record
+	err = json.NewDecoder(io.LimitReader(unpacked, 4*compose.MaxExpansion)).Decode(&r)
+	if newer := app.CheckFormat("the record of a service", r.Format); newer != nil || err != nil {
+		return nil, newer
+	}
+	return &r, nil
+}

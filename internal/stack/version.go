@@ -1,0 +1,42 @@
+package stack
+
+import (
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/version"
+)
+
+// checkVersion returns an error if a database gets data of another major version. A service without a history has only its volumes to tell.
+func (w *Work) checkVersion(s *ServiceChange, a renderer.App, facts compose.Image) error {
+	var before []compose.Image
+	if s.before != nil {
+		before = append(before, s.before.Facts)
+	}
+	for _, v := range a.Volumes {
+		if v.Common == nil || v.ReadOnly || facts.Software == "" {
+			continue
+		}
+		if software, release, tagged := strings.Cut(w.volumes[v.Common.Name()].Config[app.KeyData], " "); tagged && s.before == nil {
+			before = append(before, compose.Image{Database: version.Database{Software: software, Version: release}})
+		}
+		w.tagVolume(v.Common.Name(), app.KeyData, facts.Software+" "+facts.Version)
+	}
+	for _, data := range before {
+		w.majors[s.Name] = w.majors[s.Name] || data.CheckStep(s.Name, facts, "") != nil
+		if err := data.CheckStep(s.Name, facts, w.Overrides[s.Name].Version); err != nil && !w.restores() {
+			return err
+		}
+	}
+	return nil
+}
+
+// tagVolume gives a volume a tag if the apply succeeds.
+func (w *Work) tagVolume(name, key, value string) {
+	if w.Deployment.Tags[name] == nil {
+		w.Deployment.Tags[name] = map[string]string{}
+	}
+	w.Deployment.Tags[name][key] = value
+}
