@@ -22,7 +22,7 @@ func TestARehearsalHasNoWayIntoTheHomeNetwork(t *testing.T) {
 	s := rehearsingShop(t, "btrfs")
 	s.write("compose.yaml", withKeys(withKeys(shopFile, "web", "network_mode: host"), "cron", "network_mode: service:web"))
 	says(t, s.plan(s.config).diagnostics, "Invalid Compose project", "host_network = ")
-	says(t, s.plan(with(s.config, "host_network", values{"parent": "enp9"})).diagnostics, "", `"enp9"`, "does not exist")
+	mentions(t, s.plan(with(s.config, "host_network", values{"parent": "enp9"})).diagnostics, `"enp9" of device "eth1" does not exist`)
 	bad := values{"parent": "eth0", "addresses": values{"web": "192.168.1.50"}}
 	says(t, s.plan(with(s.config, "host_network", bad)).diagnostics, "Invalid address", "192.168.1.50/24")
 	s.config = with(s.config, "host_network", values{"parent": "eth0", "addresses": values{"web": "192.168.1.50/24"}})
@@ -44,7 +44,9 @@ func TestARehearsalHasNoWayIntoTheHomeNetwork(t *testing.T) {
 		}
 		return nil
 	}
-	mentions(t, s.apply(s.tag("1.1.0")), "Rehearsal passed")
+	updated := s.apply(s.tag("1.1.0"))
+	s.mustNot("update", updated)
+	mentions(t, updated, "Rehearsal passed")
 	if _, started := copies.Load("cron"); !started {
 		t.Error("the sandbox lacks a service")
 	}

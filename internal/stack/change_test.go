@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -71,5 +72,24 @@ func TestWhatAnEditStops(t *testing.T) {
 		if change.Strategy() != c.strategy || !maps.Equal(change.Descriptions(), c.services) {
 			t.Errorf("%s: got %s with %q", c.what, change.Strategy(), change.Descriptions())
 		}
+	}
+}
+
+func TestSettingsThatAnEarlierReleaseIgnoredWaitForAReplacement(t *testing.T) {
+	file := strings.Replace(shop, "{MODE: a}", `{MODE: a}, mac_address: "02:00:00:00:00:01", tmpfs: ["/a:ro"], labels: [a=b]`, 1)
+	earlier := draftOf(t, file)
+	earlier.Project = earlier.former(false)
+	earlier.lenient = true
+	prior := &Prior{Applied: true, Digest: earlier.Project.Digest}
+	same := draftOf(t, file).Plan(prior, applied(earlier))
+	if len(same.Descriptions()) > 0 || same.Project.Digest != prior.Digest || !strings.Contains(fmt.Sprint(same.Warnings), "mac_address of web") {
+		t.Errorf("the upgrade plans %q, and warns %q", same.Descriptions(), same.Warnings)
+	}
+	next := draftOf(t, strings.Replace(file, "ZONE: a", "ZONE: b", 1)).Plan(prior, applied(earlier))
+	if got := next.Descriptions()["web"]; got != "replace: mac_address" {
+		t.Errorf("the next update plans %q", got)
+	}
+	if got := draftOf(t, file).Plan(prior, applied(draftOf(t, shop))).Descriptions()["web"]; !strings.HasPrefix(got, "replace") {
+		t.Errorf("a present stack plans %q", got)
 	}
 }
