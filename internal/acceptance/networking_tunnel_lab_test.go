@@ -88,12 +88,12 @@ func TestOfficialNothingLeavesOutsideATunnel(t *testing.T) {
 	const device = `overrides = { vpn = { devices = { tun = { type = "unix-char", source = "/dev/net/tun", path = "/dev/tunnel" } } } }` // ours is private
 	config := func(variables string) string {
 		media := stack("media", device, "variables = {"+variables+"}", "depends_on = [homelabops_stack.exit]")
-		return s.provider() + stack("exit", device) + strings.Replace(media, `"3m"`, `"25s"`, 1)
+		return s.provider() + stack("exit", device) + strings.Replace(media, `"3m"`, `"40s"`, 1)
 	}
 	flows := func(when string) {
 		t.Helper()
 		const count = "cat /sys/class/net/tun0/statistics/rx_packets"
-		s.eventually("media-client", "cat /etc/resolv.conf; ping -c 1 -W 1 172.31.73.1 >/dev/null", func(out string) bool { return out == "nameserver 172.31.73.1" })
+		s.eventually("media-client", "cat /etc/resolv.conf; ip -o link | grep -q tun0", func(out string) bool { return out == "nameserver 172.31.73.1" })
 		before, _ := strconv.Atoi(s.eventually("exit-vpn", count, func(string) bool { return true }))
 		now := s.eventually("exit-vpn", count, func(out string) bool { n, _ := strconv.Atoi(out); return n > before+20 })
 		if t.Logf("%s: %s packets through the tunnel, %d outside", when, now, outside.Load()); outside.Load() > 0 {
@@ -103,6 +103,7 @@ func TestOfficialNothingLeavesOutsideATunnel(t *testing.T) {
 	run.apply(config(""))
 	flows("created")
 	run.settled()
+	s.prints("media-client", "grep -c cgroup2 /proc/self/mountinfo; touch /new && ls -d /sys/devices/system", "1\n/sys/devices/system")
 	s.prints("media-client", "hostname; "+fetch("localhost:8080"), "media-vpn\nanswer")
 	s.prints("exit-vpn", "ping -c 1 172.31.73.2 >/dev/null; "+fetch("172.31.73.2:8080"), "answer")
 	if err := knock("tcp 127.0.0.1:39273"); err != nil {
@@ -124,7 +125,7 @@ func TestOfficialNothingLeavesOutsideATunnel(t *testing.T) {
 	flows("killed")
 
 	s.incus("stop", "media-vpn")
-	s.eventually("media-client", "ls /sys/class/net", func(out string) bool { return out == "lo" })
+	s.eventually("media-client", "ip -o link | cut -d : -f 2", func(out string) bool { return out == "lo" })
 	s.incus("start", "media-vpn")
 	flows("stopped and started")
 

@@ -100,6 +100,15 @@ func (c *converter) readSharing() {
 			c.reject(key, "it has the network of %s, so it can't have %s, as in Docker. Move that key to %[1]s", lender, key)
 		}
 	}
+	for key := range c.App.Config {
+		if setting, is := strings.CutPrefix(key, "linux.sysctl.net."); is {
+			c.ignore("sysctls net."+setting, "move it to "+lender)
+			delete(c.App.Config, key)
+		}
+	}
+	if isTunnel(c.config) {
+		c.ignore("NET_ADMIN", "only "+lender+" can change the shared network")
+	}
 	network.Joins = AppName(c.stack, lender)
 	network.Return = "@homelabops/lender/" + c.App.Name
 	c.App.Devices[sharingDevice] = map[string]string{"type": "proxy", "bind": "instance", "listen": "unix:" + network.Return, "connect": onServer}

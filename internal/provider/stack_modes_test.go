@@ -70,8 +70,6 @@ func TestAServiceFollowsTheOneWhoseNetworkItShares(t *testing.T) {
 	s.plan(s.config).expect(t, "rollout_plan.services.client", "restart")
 	s.mustApply(s.config)
 	s.mustBeSettled(s.config)
-	privileged := values{"vpn": values{"config": values{"security.privileged": "true"}}}
-	says(t, s.plan(with(s.config, "overrides", privileged)).diagnostics, "Change refused", "share their user IDs")
 	own := values{"vpn": values{"devices": values{"eth0": values{"type": "nic"}}}}
 	says(t, s.plan(with(s.config, "overrides", own)).diagnostics, "Duplicate device", "host_network")
 }

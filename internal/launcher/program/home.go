@@ -139,15 +139,3 @@ func (l link) routeAnswers(table byte) error {
 		l.route(table, l.address, netip.Addr{}), l.route(table, everywhere, l.router),
 		send(unix.NETLINK_ROUTE, message(unix.RTM_NEWRULE, rule, field(unix.FRA_SRC, l.address.Addr().AsSlice()))))
 }
-
-// disconnect takes all interfaces but the loopback down.
-func disconnect() error {
-	all, err := net.Interfaces()
-	for _, one := range all {
-		if one.Flags&net.FlagLoopback == 0 {
-			down := slices.Concat(native(unix.AF_UNSPEC), native(one.Index), native(0), native(unix.IFF_UP))
-			err = errors.Join(err, send(unix.NETLINK_ROUTE, message(unix.RTM_SETLINK, down)))
-		}
-	}
-	return err
-}

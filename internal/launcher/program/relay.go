@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"io"
 	"net"
 	"strconv"
@@ -14,9 +15,9 @@ import (
 
 // relay passes on what arrives at some ports. It looks up the host for each client, because that service may start later.
 func relay(p launcher.LocalPort) {
-	addresses := []string{p.Address}
-	if p.Address == "" {
-		addresses = []string{"127.0.0.1", "::1"}
+	addresses := []string{cmp.Or(p.Address, "127.0.0.1")}
+	if addresses[0] == "127.0.0.1" { // some programs try only the first address of localhost
+		addresses = append(addresses, "::1")
 	}
 	serve := relayStreams
 	if p.Protocol == "udp" {

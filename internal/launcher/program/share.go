@@ -90,7 +90,7 @@ func ask(socket string) *lender {
 	return l
 }
 
-// follow lets the program start when the lender is ready. When that ends, follow cuts off the network that it has left behind. Only a new
+// follow lets the program start when the lender is ready. When that ends, Incus takes its devices out of the network. Only a new
 // start of the container can join the lender's next network, and such a start fails while the lender is stopped.
 func follow(s launcher.Settings, ready func()) error {
 	back := s.Network.Return
@@ -120,7 +120,6 @@ func follow(s launcher.Settings, ready func()) error {
 		note("write /etc/hosts", os.WriteFile(launcher.Folder+"/hosts", []byte(l.names.Hosts), 0o644))
 		note("write /etc/resolv.conf", os.WriteFile(launcher.Folder+"/resolv.conf", []byte(l.names.Resolver), 0o644))
 	}
-	note("disconnect", disconnect())
 	fmt.Fprintf(os.Stderr, "launcher: %s has stopped. This service has no network, and restarts when that is back\n", s.Network.Joins)
 	for ask(back) == nil {
 		time.Sleep(time.Second)

@@ -25,14 +25,6 @@ func modeProblems(where site.Site, spec renderer.Spec) (all []inventory.Problem)
 	if n.Special() && !AllowsLowLevel(where) {
 		refuse("%s, which network_mode and macvlan networks need: %s", forbidsLowLevel(where), allowLowLevel)
 	}
-	if n.Joins == "" && n.Lends == "" {
-		return all
-	}
-	for _, key := range []string{"security.privileged", "security.idmap.isolated", "security.idmap.base", "raw.idmap"} {
-		if value := configured(where, spec, key); value != "" && value != "false" {
-			refuse("services with one network share their user IDs, so they can't have %s. Remove it", key)
-		}
-	}
 	devices := devicesOf(where, spec)
 	for _, name := range slices.Sorted(maps.Keys(devices)) {
 		if n.Joins != "" && name != "eth0" && devices[name]["type"] == "nic" {
@@ -73,8 +65,9 @@ func (s *Setup) checkMode(spec renderer.Spec) error {
 	return nil
 }
 
-// joinLines returns the lines of raw.lxc that start a container in the network of another. Without the users of that one, LXC 6.0 can't
-// mount /sys. The hook would start a second DHCP client.
+// joinLines returns the lines of raw.lxc that start a container in the network of another. It keeps its own users, because LXC 6.0.4 would
+// otherwise leave its root disk unmapped. So it may neither change that network nor mount a sysfs for it, and gets parts of the server's /sys.
+// All of that would include the cgroups of other containers. The hook would start a second DHCP client.
 func (s *Setup) joinLines(spec renderer.Spec) []string {
 	name := spec.Container.Options.Network.Joins
 	if name == "" {
@@ -83,7 +76,16 @@ func (s *Setup) joinLines(spec renderer.Spec) []string {
 	if project := s.Site.Project; project != "" && project != "default" {
 		name = project + "_" + name
 	}
-	return []string{"lxc.namespace.share.net = " + name, "lxc.namespace.share.user = " + name, "lxc.hook.start-host ="}
+	lines := []string{
+		"lxc.namespace.share.net = " + name, "lxc.hook.start-host =",
+		"lxc.sysctl.net.ipv4.ping_group_range =", "lxc.sysctl.net.ipv4.ip_unprivileged_port_start =",
+		"lxc.mount.auto =", "lxc.mount.auto = proc:rw cgroup:rw:force",
+		"lxc.mount.entry = none sys tmpfs mode=755,create=dir 0 0", "lxc.mount.entry = none sys/fs/cgroup tmpfs mode=755,create=dir 0 0",
+	}
+	for _, part := range []string{"block", "bus", "class", "dev", "devices", "kernel", "module"} {
+		lines = append(lines, fmt.Sprintf("lxc.mount.entry = /sys/%s sys/%[1]s none rbind,ro,create=dir,optional 0 0", part))
+	}
+	return lines
 }
 
 // homeIsBridge reports whether the device on the home network should be a port of its parent. Unlike with macvlan, the server then reaches it.
