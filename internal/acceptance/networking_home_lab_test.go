@@ -95,7 +95,9 @@ func discovery(t *testing.T, n lab.Neighbour, shell func(command string) string)
 
 func TestOfficialDockerHomeNetwork(t *testing.T) {
 	s, engine := newStage(t), docker.Start(t, "library/home")
-	run, ours, theirs := s.cli(), lab.NewNeighbour(t), lab.NewNeighbour(t)
+	run := s.cli()
+	ours := lab.NewNeighbour(t)
+	theirs := lab.NewNeighbour(t)
 	theirs.MoveServer(t, engine.Pid())
 	ours.ServeDHCP(t)
 	answerMDNS(t, theirs)
@@ -119,7 +121,7 @@ func TestOfficialDockerHomeNetwork(t *testing.T) {
 	const rehearsed = "after a rehearsed update"
 	apply := func(when, network string, more ...string) (address, mac string) {
 		t.Helper()
-		const output = `output "player" { value = "${homelabops_stack.house.services.player.home_address} ${homelabops_stack.house.services.player.mac_address}" }`
+		const output = `output "player" { value = [for s in [homelabops_stack.house.services.player] : "${s.home_address} ${s.mac_address}"][0] }`
 		config := stack("house", append(more, "host_network = {"+network+"}")...)
 		run.apply(s.provider() + strings.Replace(config, "rollout = {", "rollout = { rehearse = "+fmt.Sprint(when == rehearsed)+",", 1) + output)
 		got, address := discovery(t, ours, func(command string) string { return s.shows("house-player", command) })

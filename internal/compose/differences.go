@@ -27,7 +27,7 @@ var Differences = []Difference{
 	{"update", "An update that can touch data restarts all services.", nil},
 	{"file capabilities", "Programs lose the capabilities that the image has given them with setcap.", nil},
 	{
-		"host", "It has its own address on the home network, not the server's. Its localhost leads only to the ports that its stack publishes.",
+		"host", "It has its own address on the home network, not the server's. Its localhost reaches only the ports that its stack publishes.",
 		func(_ Service, c types.ServiceConfig) bool { return c.NetworkMode == "host" },
 	},
 	{

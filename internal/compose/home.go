@@ -26,7 +26,7 @@ func IsHostAddress(address netip.Prefix) bool {
 	return address.Addr().Is4() && address.Addr().IsGlobalUnicast() && isHostOf(address, address.Addr())
 }
 
-// maxLocalPorts limits a range of ports that localhost leads to. Each takes two sockets.
+// maxLocalPorts limits a range of ports that localhost reaches. Each takes two sockets.
 const maxLocalPorts = 100
 
 var interfaceName = regexp.MustCompile(`^([\w-][\w.-]{0,14}?)(?:\.(\d{1,4}))?$`)
@@ -211,7 +211,7 @@ func (r *reader) localPorts(of Service) (all []launcher.LocalPort) {
 		switch {
 		case !onLocalhost(p):
 		case p.Count > maxLocalPorts:
-			r.note(Differs, "%s: localhost doesn't lead to a range of more than %d ports. Use the name of the service.", of.Name, maxLocalPorts)
+			r.note(Differs, "%s: localhost doesn't reach a range of more than %d ports. Use the name of the service.", of.Name, maxLocalPorts)
 		default:
 			all = append(all, local)
 		}

@@ -33,7 +33,7 @@ var refusals = map[string]string{
 	"credential_spec": "is for Windows containers. Use an image for Linux",
 	"gpus":            `names Docker's GPU drivers. Add the GPU with devices = { gpu = { type = "gpu" } } in overrides`,
 	"models":          "needs Docker's model runner. Add a model server such as Ollama as a service, and set its URL in environment",
-	"pid":             "shares processes with the host or another service, which Incus can't do. Install a monitor of the server's processes on the server itself",
+	"pid":             "shares processes with the host or another service, which Incus can't do. Install a monitor of processes on the server itself",
 	"pre_start":       "is a hook, which the provider doesn't run. Put the command into a service that ends",
 	"provider":        "needs a plugin of Docker. Create that resource with Terraform, and pass its address in `variables`",
 	"use_api_socket":  noSocket,
@@ -48,7 +48,7 @@ var insteadOfSocket = []struct {
 }{
 	{regexp.MustCompile(`traefik`), "Give Traefik its routes with the function traefik_config: see " + app.Manual + "guides/traefik.md"},
 	{regexp.MustCompile(`watchtower|diun|ouroboros|wud`), "Set skip = true in its overrides, and follow_tags = true on each stack"},
-	{regexp.MustCompile(`portainer|dockge|dozzle|yacht|socket-proxy`), "It only manages Docker, so set skip = true in its overrides, and use the command incus"},
+	{regexp.MustCompile(`portainer|dockge|dozzle|yacht|socket-proxy`), "It only manages Docker. Set skip = true in its overrides, and use the command incus"},
 }
 
 // socketRefusal returns why a service can't have Docker's socket, and what to do.

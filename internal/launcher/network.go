@@ -7,7 +7,7 @@ type Network struct {
 	Lends Lending     `json:"lends,omitempty"`
 	// Joins is the instance whose network this one shares.
 	Joins string `json:"joins,omitempty"`
-	// Return is the socket at which a proxy device leads to the LenderSocket of Joins, also from a network that this has left.
+	// Return is the socket at which a proxy device connects to the LenderSocket of Joins, also from a network that this has left.
 	Return string `json:"return,omitempty"`
 }
 
@@ -30,7 +30,7 @@ type Home struct {
 	Publishes bool `json:"publishes,omitempty"`
 }
 
-// LocalPort is a range of ports on the loopback interface that leads to another service.
+// LocalPort is a range of ports on the loopback interface that routes to another service.
 type LocalPort struct {
 	Protocol string `json:"protocol"`
 	Address  string `json:"address,omitempty"` // empty for localhost

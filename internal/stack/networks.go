@@ -91,7 +91,7 @@ func (r *record) member(first string) network.Member {
 	for _, alias := range append([]string{first}, r.Aliases...) {
 		m.Names[alias] = cmp.Or(lender, first)
 	}
-	if lender != "" { // other bridges learn by themselves only the names that lead to no other
+	if lender != "" { // other bridges learn by themselves only the names that are no alias
 		m.Networks = maps.Clone(m.Networks)
 		for name, names := range m.Networks {
 			m.Networks[name] = append(slices.Clone(names), first)

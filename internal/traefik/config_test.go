@@ -33,7 +33,8 @@ func compact(t *testing.T, services ...Service) string {
 
 func TestLabelsBecomeTheOptionsOfAFile(t *testing.T) {
 	for label, want := range map[string]string{
-		"other=1": "{http:{routers:{web-shop:{rule:Host(`web-shop`),service:web-shop}},services:{web-shop:{loadBalancer:{servers:[{url:http://shop-web:80}]}}}}}",
+		"other=1": "{http:{routers:{web-shop:{rule:Host(`web-shop`),service:web-shop}}," +
+			"services:{web-shop:{loadBalancer:{servers:[{url:http://shop-web:80}]}}}}}",
 
 		"traefik.http.routers.a.TLS=true":                                       "tls:{}",
 		"traefik.http.routers.a.tls=false traefik.http.routers.A.tls.options=x": "tls:false",
@@ -55,7 +56,8 @@ func TestLabelsBecomeTheOptionsOfAFile(t *testing.T) {
 
 func TestServicesWithOneNameShareTheLoad(t *testing.T) {
 	labels := []string{"traefik.http.services.a.loadbalancer.server.port=81", "traefik.http.routers.a.rule=Path(`/`)"}
-	if got := compact(t, labelled("one", labels...), labelled("two", labels...)); !strings.Contains(got, "[{url:http://shop-one:81},{url:http://shop-two:81}]") {
+	got := compact(t, labelled("one", labels...), labelled("two", labels...))
+	if !strings.Contains(got, "[{url:http://shop-one:81},{url:http://shop-two:81}]") {
 		t.Error(got)
 	}
 }
