@@ -36,6 +36,9 @@ const homeFile = `services:
 volumes: {data: }
 `
 
+// lookUp returns a command substitution for the address of a name. The static busybox can't load the image's module for mDNS.
+func lookUp(name string) string { return "$(getent ahostsv4 " + name + " | awk '{ print $1; exit }')" }
+
 var mDNS = &net.UDPAddr{IP: net.IPv4(224, 0, 0, 251), Port: 5353}
 
 // nameInDNS returns NAME.local with the type A and the class IN.
@@ -130,8 +133,8 @@ func TestOfficialDockerHomeNetwork(t *testing.T) {
 		if t.Logf("%s, at %s with %s:\n%s", when, address, mac, got); got != want || must(string(shown), err) != address+" "+mac {
 			t.Errorf("that differs from Docker, or from the attributes %s", shown)
 		}
-		s.prints("house-player", fetch("db:8080"), "answer")
-		s.prints("house-db", fetch("player:8080"), "answer")
+		s.prints("house-player", fetch(lookUp("db")+":8080"), "answer")
+		s.prints("house-db", fetch(lookUp("player")+":8080"), "answer")
 		run.settled()
 		return address, mac
 	}

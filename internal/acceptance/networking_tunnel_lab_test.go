@@ -136,7 +136,7 @@ func TestOfficialNothingLeavesOutsideATunnel(t *testing.T) {
 	run.write(config("RELEASE = 2"))
 	run.settled()
 
-	s.shows("media-vpn", "ip route add "+far.Address+" via $(ip route | awk '/^"+far.Server+" / { print $3 }')")
+	s.shows("media-vpn", "ip route replace "+far.Address+" via $(ip route | awk '/^"+far.Server+" / { print $3 }') && echo direct")
 	s.eventually("media-client", "true", func(string) bool { return outside.Load() > 0 }) // the neighbour would have noticed
 	run.destroy()
 }

@@ -22,7 +22,7 @@ services:
       - traefik.http.middlewares.marks.headers.STSSeconds=600
       - traefik.http.middlewares.small.compress=true
       - traefik.http.services.wiki.loadbalancer.server.port=8080
-      - traefik.http.services.wiki.loadbalancer.sticky.cookie=true
+      - traefik.http.services.wiki.loadbalancer.sticky.cookie.name=wiki
   my_files:
     <<: *service
     expose: ["9000", "8080"]
