@@ -11,7 +11,6 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
@@ -46,7 +45,7 @@ func (r *reader) services() ([]Service, error) {
 			add(other)
 			s.App.Upstreams[label(other)] = renderer.Upstream{App: byName[other].App.Name}
 			awaited := r.project.Services[name].DependsOn[other].Condition == types.ServiceConditionHealthy
-			awaited = awaited || (other == r.lenderOf(name) && r.lending(other) == launcher.LendsWhenHealthy)
+			awaited = awaited || slices.Contains(r.sharersOf(name), other) // it can't start before the network exists
 			if upstream := byName[other]; !awaited && !upstream.database && upstream.Ends != app.MustEnd && s.Ends != app.MustEnd {
 				s.Loose = append(s.Loose, upstream.App.Name)
 			}

@@ -56,7 +56,7 @@ func isTunnel(config types.ServiceConfig) bool {
 	return config.Privileged || slices.ContainsFunc(config.CapAdd, administers) || slices.ContainsFunc(config.Devices, isTun)
 }
 
-// lending returns when the services on the network of a lender may start. Any other lender than a VPN may be healthy only with them.
+// lending returns when the services on the network of a lender may start. An apply always waits for its check.
 func (r *reader) lending(lender string) launcher.Lending {
 	awaits := func(other string) bool {
 		return r.project.Services[other].DependsOn[lender].Condition == types.ServiceConditionHealthy
@@ -90,9 +90,7 @@ func (c *converter) readSharing() {
 		network.Lends = c.lending(name)
 		c.App.Devices[sharingDevice] = map[string]string{"type": "proxy", "listen": onServer, "connect": "unix:" + launcher.LenderSocket}
 		c.Keys["shared network"] = digest(network.Lends)
-		if network.Lends == launcher.LendsWhenHealthy {
-			c.port = 0 // it may be that of a service that waits for this one
-		}
+		c.port = 0 // it may be that of a service that waits for this one
 		return
 	}
 	for _, key := range []string{"ports", "hostname", "dns", "extra_hosts", "links", "mac_address"} {

@@ -3,7 +3,6 @@ package instance
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -42,9 +41,6 @@ func (c *Client) setState(ctx context.Context, name, action string, timeout time
 func (c *Client) Start(ctx context.Context, name string) error {
 	raw, err := c.resumeRestarts(ctx, name)
 	if err == nil {
-		err = c.awaitLender(ctx, raw)
-	}
-	if err == nil {
 		err = c.start(ctx, name)
 	}
 	if err != nil || raw.Running() {
@@ -55,24 +51,6 @@ func (c *Client) Start(ctx context.Context, name string) error {
 		return nil // the program has exited, which its health gate finds
 	}
 	return err
-}
-
-// awaitLender waits for the instance whose network another one shares. The two may start at the same time.
-func (c *Client) awaitLender(ctx context.Context, raw *incus.Instance) error {
-	settings, _ := launcher.Parse(raw.Config[launcher.Key])
-	name := settings.Network.Joins
-	if name == "" || raw.Running() {
-		return nil
-	}
-	for end := c.Clock.Now().Add(retry.SwitchLimit); c.isStopped(ctx, name); {
-		if c.Clock.Now().After(end) {
-			return fmt.Errorf("it needs the network of %s, which is not running", name)
-		}
-		if err := c.Clock.Sleep(ctx, retry.DowntimeCheckPause); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // start starts an instance. The request can fail because an earlier apply is already starting it, so after a failure start waits

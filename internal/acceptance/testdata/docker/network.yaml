@@ -95,8 +95,12 @@ services:
 x-scenario: {name: mac_address, then: V=2}
 x-a: &a {image: probe, environment: {SEE: "cat /sys/class/net/eth0/address; echo ${V:-1}"}}
 services:
-  a: {<<: *a, mac_address: "02:42:AC:11:73:01"}
   b: {<<: *a, networks: {default: {mac_address: "02:42:ac:11:73:02"}}}
+---
+# The lab's Docker ignores the short form.
+x-scenario: {name: mac_address of a service, expect: "a: 02:42:ac:11:73:01\n"}
+services:
+  a: {image: probe, mac_address: "02:42:AC:11:73:01", environment: {SEE: cat /sys/class/net/eth0/address}}
 ---
 x-scenario: {name: long form of ports, connect: ["tcp 127.0.0.3:28109", "tcp 127.0.0.1:28109", "tcp 127.0.0.1:28110"]}
 services:
