@@ -113,7 +113,7 @@ func TestOfficialStackGetsAnInternalNetwork(t *testing.T) {
 	run, outside := s.cli(), other.Server+":39220"
 	asked := listenOutside(t, outside)
 	run.file("shop/site", "server { listen 80; listen 8888; location / { proxy_pass http://"+outside+"; } }")
-	run.file("shop/vpn.yaml", strings.ReplaceAll(fromNetworkingGuide(t, "A service behind a VPN"), "8080:8080", "39221:8080"))
+	run.file("shop/vpn.yaml", strings.ReplaceAll(fromNetworkingGuide(t, "The proxy of a VPN"), "8080:8080", "39221:8080"))
 	config := func(tag int, mode, files string, more ...string) string {
 		run.file("shop/compose.yaml", fmt.Sprintf(`services:
   vpn: {image: %q, restart: always, volumes: ["./site:/etc/nginx/conf.d/default.conf:ro"]}
@@ -126,7 +126,7 @@ func TestOfficialStackGetsAnInternalNetwork(t *testing.T) {
 		return s.provider() + strings.Replace(stack("shop", more...), `.yaml"]`, `.yaml", `+files+"]", 1)
 	}
 	ways := fmt.Sprintf("unset http_proxy; %s; ping -c 1 -W 5 %s >/dev/null && echo open || echo closed", fetch(outside), other.Address)
-	run.refuses(config(1, "service:vpn", ""), "A service behind a VPN")
+	run.refuses(config(1, "container:other", ""), "the stack has no such container")
 	run.apply(config(1, "bridge", ""))
 	if out := run.fails(config(3, "service:vpn", `"shop/vpn.yaml"`)); !words("Error: Rolled back").MatchString(out) {
 		t.Errorf("want a rollback:\n%s", out)

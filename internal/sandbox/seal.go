@@ -49,6 +49,9 @@ func (t *trial) seal(of string, config map[string]string, devices map[string]map
 			t.lack("the address " + device["ipv4.address"])
 		default:
 			sealed[name] = map[string]string{"type": "none"}
+			if kind == "nic" && device["parent"] != "" {
+				t.lack("the network of " + device["parent"])
+			}
 			if kind != "nic" && kind != "proxy" {
 				t.lack(fmt.Sprintf("device %q of %s", name, of))
 			}

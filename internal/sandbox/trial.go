@@ -133,6 +133,10 @@ func (t *trial) request(want plan.Request, at toolbox.Place) plan.Request {
 		return !strings.HasPrefix(h.Address, "127.") && slices.ContainsFunc(t.Layout, func(m network.Member) bool { return m.Names[h.Name] != "" })
 	})
 	t.mount(live, a, at)
+	if shared := &a.Container.Options.Network; shared.Joins != "" {
+		shared.Joins = cmp.Or(t.names[shared.Joins], t.name) // never a live instance
+		a.Devices["eth0"] = map[string]string{"type": "none"}
+	}
 	t.renameUpstreams(want, &in)
 	return in
 }
@@ -189,17 +193,18 @@ func (t *trial) layout() (network.Layout, error) {
 			return nil, fmt.Errorf("could not plan %s: %w", want.App.Name, err)
 		}
 		live := t.Wants[n].App.Name
-		all.Names[live] = p.Tasks[0].Instance
+		first := cmp.Or(want.App.Container.Options.Network.Joins, p.Tasks[0].Instance)
 		for _, m := range t.Layout {
 			for name := range m.Names {
 				if m.App == live {
-					all.Names[name] = p.Tasks[0].Instance
+					all.Names[name] = first
 				}
 			}
 		}
 		for _, task := range p.Tasks {
 			all.Names[live+strings.TrimPrefix(task.Instance, want.App.Name)] = task.Instance
 		}
+		all.Names[live] = first
 	}
 	for _, raw := range t.upstreams {
 		all.Names[raw.Name] = t.nameOfCopy(raw)

@@ -34,6 +34,7 @@ type ServiceChange struct {
 	service *compose.Service // nil if it is removed
 	before  *Service         // nil if it is new
 	moved   *follow.Record   // nil unless it gets the latest build of its tag
+	facts   *compose.Image   // set by Inspect
 }
 
 // Removed reports whether the files no longer have the service.

@@ -22,13 +22,18 @@ import (
 // its volume.
 
 // asBefore returns the change of a stack that keeps running as an earlier release has read its files; nil if there is no such change. Those
-// releases also ignored the keys that need the launcher.
+// releases also ignored the keys that need the launcher, or those in compose.Project.Recent.
 func (d *Draft) asBefore(prior *Prior, known Memory) *Change {
 	former := *d
-	var waiting []string
+	var waiting, recent []string
+	if prior != nil && len(d.Project.Recent) > 0 && !slices.ContainsFunc(known.Services.Sorted(), func(s *Service) bool { return s.Strict }) {
+		former.Project = cmp.Or(d.former(false), d.Project)
+		former.lenient = true
+		recent = d.Project.Recent
+	}
 	if !slices.ContainsFunc(known.Services.Sorted(), func(s *Service) bool { return s.Options }) {
 		if prior != nil && d.keepsFilesInInstances(known) {
-			former.Project = cmp.Or(d.former(), d.Project)
+			former.Project = cmp.Or(d.former(true), former.Project)
 		}
 		former.Project, waiting = former.Project.WithoutOptions()
 		former.withoutOptions = true
@@ -40,12 +45,13 @@ func (d *Draft) asBefore(prior *Prior, known Memory) *Change {
 	if c.Stops() {
 		return nil
 	}
+	waiting = append(waiting, recent...)
 	if len(waiting) > 0 {
 		c.Warn("Compose keys not yet in effect", "an earlier provider has created the instances, and has ignored %s. "+
 			"These keys take effect with the next update that replaces a service. To start one, add any variable to a service.", strings.Join(waiting, ", "))
 	}
 	moves := func(s compose.Service) bool { return s.Segment.Index > 0 || s.Segment.Gateway.IsValid() }
-	if slices.ContainsFunc(d.Project.Services, moves) {
+	if former.withoutOptions && slices.ContainsFunc(d.Project.Services, moves) {
 		c.Warn("Compose keys not yet in effect", "that update moves the services to new bridges. If the server has a firewall, allow the bridges %s* now. "+
 			"A subnet with fixed addresses must be free by then.", network.Prefix)
 	}

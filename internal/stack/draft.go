@@ -18,23 +18,26 @@ import (
 type Draft struct {
 	Arguments
 	Project *compose.Project
-	former  func() *compose.Project // reads it with compose.Input.AsBefore; nil if the stack can't have run that way
+	former  func(asBefore bool) *compose.Project // reads it with compose.Input.Lenient; nil if the stack can't have run that way
 
 	// Set by Plan.
 	keys           volumeKeys
 	bridges        bridges
 	withoutOptions bool // see asBefore
+	lenient        bool
 }
 
 // Load reads the files of a stack.
 func Load(ctx context.Context, a Arguments) (*Draft, error) {
+	a.Input.Project = a.Network.Project
 	project, err := compose.Load(ctx, a.Input)
 	if err != nil {
 		return nil, err
 	}
 	d := &Draft{Arguments: a, Project: project}
-	d.former = func() *compose.Project {
-		a.Input.AsBefore = true
+	d.former = func(asBefore bool) *compose.Project {
+		a.Input.Lenient = true
+		a.Input.AsBefore = asBefore
 		p, _ := compose.Load(ctx, a.Input)
 		return p
 	}
@@ -97,6 +100,7 @@ func (d *Draft) desired(s compose.Service, image compose.Image) (plan.DesiredSta
 	}
 	if d.Network.Uplink != "" {
 		d.onOverlay(s.Name, &want)
+		maps.Copy(want.App.Devices["eth0"], s.NIC)
 	}
 	return want, gate
 }

@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -64,8 +65,13 @@ func (c *Change) assignBridges() {
 // attach puts the App of a service on its bridge.
 func (d *Draft) attach(s compose.Service, a *renderer.App) {
 	a.Network = d.Network.On(d.bridges[a.Name]).Name()
+	own := maps.Clone(s.NIC)
 	if s.Segment.Address.IsValid() {
-		a.Devices["eth0"] = map[string]string{"type": "nic", "name": "eth0", "network": a.Network, "ipv4.address": s.Segment.Address.String()}
+		own["ipv4.address"] = s.Segment.Address.String()
+	}
+	if len(own) > 0 {
+		maps.Copy(own, map[string]string{"type": "nic", "name": "eth0", "network": a.Network})
+		a.Devices["eth0"] = own
 	}
 }
 
@@ -74,15 +80,22 @@ func (d *Draft) access(at compose.Segment) network.Access {
 	return network.Access{Networks: at.Networks, Internal: at.Internal, Address: at.Address, Exact: exact}
 }
 
-// member returns a service as a member of its bridge. Its aliases resolve to the instance first.
+// member returns a service as a member of its bridge. Its aliases resolve to the instance first, or to the one whose network that shares.
 func (r *record) member(first string) network.Member {
-	m := network.Member{App: r.Config.App.Name, Bridge: r.Summary.Bridge, Access: r.Access, Names: map[string]string{first: first}}
+	m := network.Member{App: r.Config.App.Name, Bridge: r.Summary.Bridge, Access: r.Access, Names: map[string]string{}}
 	for n := 1; n < r.Config.Replicas.Count; n++ {
 		name := fmt.Sprint(m.App, "-", n)
 		m.Names[name] = name
 	}
-	for _, alias := range r.Aliases {
-		m.Names[alias] = first
+	lender := r.Config.App.Container.Options.Network.Joins
+	for _, alias := range append([]string{first}, r.Aliases...) {
+		m.Names[alias] = cmp.Or(lender, first)
+	}
+	if lender != "" { // other bridges learn by themselves only the names that are no alias
+		m.Networks = maps.Clone(m.Networks)
+		for name, names := range m.Networks {
+			m.Networks[name] = append(slices.Clone(names), first)
+		}
 	}
 	return m
 }

@@ -30,6 +30,8 @@ type summary struct {
 	Named   map[string]string `json:"named,omitempty"` // the name of each named volume in Incus, by its name in Docker
 	// Options is set once the stack honours the keys that need the launcher.
 	Options bool `json:"options,omitempty"`
+	// Strict is set once the stack honours compose.Project.Recent.
+	Strict bool `json:"strict,omitempty"`
 	// Bridge is the network of its instances.
 	Bridge network.Bridge `json:"bridge,omitzero"`
 }
@@ -75,6 +77,7 @@ func newRecord(d *Draft, s compose.Service, order int, facts compose.Image, want
 	r.Summary.Secrets = want.App.SecretsVersion
 	r.Summary.Named = map[string]string{}
 	r.Summary.Options = !d.withoutOptions
+	r.Summary.Strict = !d.withoutOptions && !d.lenient
 	r.Env, r.Private = d.Project.Env.Sets, map[string][]string{}
 	r.Summary.Bridge, r.Access = d.bridges[want.App.Name], d.access(s.Segment)
 	for _, other := range d.Project.Services {

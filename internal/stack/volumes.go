@@ -77,6 +77,10 @@ func (w *Work) checkVolumes(ctx context.Context) error {
 					"Give the new volume another key", inventory.ErrRefused, other, v.Common.Named, v.Common.Name())
 			}
 			named[v.Common.Name()] = v.Common.Named
+			_, exists := w.volumes[v.Common.Name()]
+			if err := w.Project.Absent[v.Common.Key]; err != nil && !exists && !w.RestoresBackup {
+				return fmt.Errorf("%w: %w", inventory.ErrRefused, err)
+			}
 		}
 	}
 	for _, m := range w.moves {

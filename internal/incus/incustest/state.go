@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/http"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -136,11 +137,21 @@ func (s *Server) startInstance(project, name string) error {
 	return nil
 }
 
-// checkParents returns an error if the parent of a network device is missing. The caller holds the lock.
+var sharedNetwork = regexp.MustCompile(`(?m)^lxc\.namespace\.share\.net = (.+)$`)
+
+// checkParents returns an error if the parent of a network device is missing, or the instance whose network is shared. The caller holds the lock.
 func (s *Server) checkParents(i *instance) error {
+	if m := sharedNetwork.FindStringSubmatch(i.Config["raw.lxc"]); m != nil {
+		lends := func(other *instance) bool {
+			return other.Running() && strings.TrimPrefix(other.Project+"_"+other.Name, "default_") == m[1]
+		}
+		if !slices.ContainsFunc(s.sorted(), lends) {
+			return fail(http.StatusInternalServerError, "Failed to inherit the network namespace of "+m[1])
+		}
+	}
 	_, devices := s.expand(i)
 	for name, device := range devices {
-		if parent := device["parent"]; device["type"] == "nic" && parent != "" && s.network(parent) == nil {
+		if parent := device["parent"]; device["type"] == "nic" && parent != "" && parent != "eth0" && s.network(parent) == nil {
 			return fail(http.StatusInternalServerError, fmt.Sprintf("Failed to start device %q: Parent device %q doesn't exist", name, parent))
 		}
 	}

@@ -60,6 +60,7 @@ func readArguments(ctx context.Context, m *model, project string) (stack.Argumen
 	d.readSecrets()
 	d.readStorage(ctx)
 	d.readNetwork()
+	d.readHostNetwork(ctx)
 	for name, value := range m.Overrides.Elements() {
 		var one overrideModel
 		if object, _ := value.(types.Object); d.Given("overrides", object) && d.Fields(ctx, path.Root("overrides").AtMapKey(name), object, &one) {
@@ -127,7 +128,11 @@ func (d *reader) readOverride(ctx context.Context, name string, m overrideModel)
 	o := stack.Override{Version: m.Version.ValueString(), Config: r.Texts("config", m.Config), HasTimeout: argument.HasTimeout(m.Health)}
 	o.StartEmpty = r.List("start_empty", m.StartEmpty)
 	o.Health, o.Checks = r.Health(ctx, m.Health)
-	o.Devices = r.Devices(m.Devices, nil, map[string]string{"eth0": "name", "root": "storage_pool"})
+	o.Devices = r.Devices(m.Devices, nil, map[string]string{"root": "storage_pool"})
+	if o.Devices["eth0"] != nil {
+		r.Refuse(path.Root("devices"), "Duplicate device", "The device eth0 connects the service to its stack. For an address on your home network, "+
+			"use network_mode: host with host_network. For a MAC address, use mac_address. Give any other device another name.")
+	}
 	d.Overrides[name], d.Input.Overrides[name] = o, compose.Override{Skip: m.Skip.ValueBool(), Ignore: r.List("ignore", m.Ignore)}
 	if r.Known("health", "config") {
 		for _, p := range renderer.CheckApp(renderer.App{AppSpec: renderer.AppSpec{Health: o.Health, Config: o.Config}}) {
@@ -144,7 +149,7 @@ func (m *model) known(ctx context.Context) bool {
 	return !m.Secrets.IsUnknown() && !slices.ContainsFunc([]attr.Value{
 		m.Volumes, m.Backup,
 		m.Name, m.Files, m.Variables, m.SecretsVersion, m.FollowTags, m.FollowRetry, m.Overrides, m.Rollout, m.RestorePoint, m.StoragePool, m.Profiles,
-		m.Node, m.Subnet, m.Uplink, m.ListenAddress, m.OnFailure,
+		m.Node, m.Subnet, m.HostNetwork, m.Uplink, m.ListenAddress, m.OnFailure,
 	}, func(v attr.Value) bool {
 		raw, err := v.ToTerraformValue(ctx)
 		return err != nil || !raw.IsFullyKnown()

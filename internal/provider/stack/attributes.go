@@ -68,7 +68,8 @@ func statusOf(s *stack.Service) string {
 }
 
 // observedEntries returns the attribute "services" as the server shows it.
-func observedEntries(all stack.Services, project string) map[string]entry {
+// It keeps from the prior entries what only the files say.
+func observedEntries(all stack.Services, project string, prior map[string]entry) map[string]entry {
 	entries := map[string]entry{}
 	for name, s := range all {
 		var instance, address, digest, version string
@@ -81,9 +82,33 @@ func observedEntries(all stack.Services, project string) map[string]entry {
 		entries[s.Name] = entry{
 			"id": types.StringValue(project + "/" + name), "image": outcome.Text(s.Image), "digest": outcome.Text(cmp.Or(digest, s.Facts.Digest)),
 			"version": outcome.Text(version), "instance": outcome.Text(instance), "address": outcome.Text(address), "status": types.StringValue(statusOf(s)),
+			"home_address": outcome.Text(s.Addresses().Home), "mac_address": outcome.Text(s.Addresses().MAC),
+		}
+		for key, null := range ofFiles {
+			entries[s.Name][key] = null
+			if value := prior[s.Name][key]; value != nil && !value.IsUnknown() {
+				entries[s.Name][key] = value
+			}
 		}
 	}
 	return entries
+}
+
+// ofFiles has the null values of the attributes that the server doesn't know.
+var ofFiles = entry{"labels": types.MapNull(types.StringType), "port": types.Int64Null()}
+
+// withoutNewLabels leaves ofFiles null where an earlier release or an import has, so that these alone cause no change.
+func withoutNewLabels(planned types.Map, state *model) types.Map {
+	if state == nil {
+		return planned
+	}
+	entries := entriesOf(planned)
+	for name, prior := range entriesOf(state.Services) {
+		if prior["labels"].IsNull() && entries[name] != nil {
+			maps.Copy(entries[name], ofFiles)
+		}
+	}
+	return servicesValue(entries)
 }
 
 // endpointsOf returns the published ports of a service.

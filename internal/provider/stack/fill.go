@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"context"
 	"maps"
 
 	"github.com/hashicorp/terraform-plugin-framework/attr"
@@ -51,7 +52,7 @@ func (m *model) fill(c *stack.Change, state *model) {
 
 func plannedEntry(c *stack.Change, s *stack.ServiceChange, prior entry) entry {
 	a, unknown := s.Want.App, types.StringUnknown()
-	e := entry{"digest": unknown, "version": unknown, "address": unknown, "status": unknown}
+	e := entry{"digest": unknown, "version": unknown, "address": unknown, "home_address": unknown, "status": unknown}
 	if prior != nil && !s.Plan.Has(plan.Create, plan.Replace) {
 		maps.Copy(e, prior)
 	}
@@ -66,11 +67,30 @@ func plannedEntry(c *stack.Change, s *stack.ServiceChange, prior entry) entry {
 	starts := s.Plan.Has(plan.Start) || c.StopsService(s) || prior == nil
 	if s.Plan.Has(plan.Start) || (starts && s.MayEnd()) {
 		e["address"], e["status"] = unknown, unknown
+		e["home_address"] = unknown
 	}
+	addresses := stack.AddressesOf(a)
+	e["mac_address"] = outcome.Text(addresses.MAC)
+	if !addresses.Leased {
+		e["home_address"] = outcome.Text(addresses.Home)
+	}
+	e["labels"], _ = types.MapValueFrom(context.Background(), types.StringType, s.Labels()) // can't fail for strings
+	e["port"] = plannedPort(s)
 	if !s.MayEnd() || (!starts && !s.Want.Ended) {
 		e["status"] = types.StringValue(replica.Running)
 	}
 	return e
+}
+
+func plannedPort(s *stack.ServiceChange) types.Int64 {
+	switch port, known := s.LowestPort(); {
+	case !known:
+		return types.Int64Unknown()
+	case port == 0:
+		return types.Int64Null()
+	default:
+		return types.Int64Value(int64(port))
+	}
 }
 
 // settle sets the attributes that were unknown in the plan. now is the stack after the apply.
@@ -92,6 +112,11 @@ func (m *model) settle(c *stack.Change, state *model, now model) {
 		m.RestorePoints = types.ListValueMust(types.StringType, append([]attr.Value{}, now.RestorePoints.Elements()...))
 	}
 	entries, seen := entriesOf(m.Services), entriesOf(now.Services)
+	for _, s := range c.Services {
+		if one := entries[s.Name]; !s.Removed() && one != nil && one["port"].IsUnknown() {
+			one["port"] = plannedPort(s)
+		}
+	}
 	for name, one := range entries {
 		for key, value := range one {
 			if value.IsUnknown() {

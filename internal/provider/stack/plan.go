@@ -71,11 +71,14 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 		}
 	}
 	next.fill(c, state)
+	services := next.Services
+	next.Services = withoutNewLabels(services, state)
 	if state != nil {
 		next.RolloutPlan = state.RolloutPlan
 	}
 	resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)
 	if len(c.Descriptions()) > 0 || !resp.Plan.Raw.Equal(req.State.Raw) {
+		next.Services = services
 		next.RolloutPlan = planValue(c.Strategy(), c.Descriptions())
 		next.RestorePoints = types.ListUnknown(types.StringType) // any apply may prune restore points, or keep the data of a killed apply as one
 		resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)

@@ -69,7 +69,7 @@ func (o *opened) observe(ctx context.Context, e *rollout.Engine, m *model) diag.
 	if !matches {
 		m.NetworkStatus = types.StringValue(replica.Drifted)
 	}
-	m.Services = servicesValue(observedEntries(all, n.Project))
+	m.Services = servicesValue(observedEntries(all, n.Project, entriesOf(m.Services)))
 	m.Endpoints = sortedTexts(endpoints)
 	m.RestorePoints = outcome.Texts(points)
 	return nil

@@ -40,6 +40,7 @@ type model struct {
 	Profiles       types.List     `tfsdk:"profiles"`
 	Node           types.String   `tfsdk:"node"`
 	Subnet         types.String   `tfsdk:"subnet"`
+	HostNetwork    types.Object   `tfsdk:"host_network"`
 	Uplink         types.String   `tfsdk:"uplink"`
 	ListenAddress  types.String   `tfsdk:"listen_address"`
 	OnFailure      types.String   `tfsdk:"on_failure"`
@@ -134,6 +135,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			"backup_drill":   argument.DrillAttribute(),
 			"sandbox":        argument.SandboxAttribute(),
 			"subnet":         subnet,
+			"host_network":   hostNetworkAttribute(),
 			"uplink":         uplink,
 			"listen_address": listen,
 			"on_failure":     workload.OnFailureAttribute(),
@@ -197,6 +199,14 @@ func servicesAttribute() schema.Attribute {
 			"instance": computed("Name of the first instance."),
 			"address":  computed("IPv4 address of the first instance."),
 			"status":   computed("`running`, `completed`, or a [problem](../guides/rollout-rules.md#drift) such as `stopped`."),
+
+			"home_address": computed("IPv4 address on the [home network](../guides/networking.md#an-address-on-your-home-network). Null if it has none."),
+			"mac_address":  computed("MAC address on the home network, or else the one in the file. Null if it has neither."),
+			"port":         schema.Int64Attribute{Computed: true, MarkdownDescription: "Lowest port that the file or the image exposes. Null for none."},
+			"labels": schema.MapAttribute{
+				Computed: true, ElementType: types.StringType,
+				MarkdownDescription: "Labels, for example [for Traefik](../guides/traefik.md). A value from `secrets_wo` or an env file is null.",
+			},
 		}},
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
