@@ -51,6 +51,9 @@ const (
 	KeyOrder       = TagPrefix + "order"        // <key>=<value> pairs: the boot.* keys that the provider has derived from upstreams
 )
 
+// KeyHalted is on an instance that `running = false` has stopped: its previous boot.autostart, or "unset".
+const KeyHalted = TagPrefix + "halted"
+
 // KeyHandover is how long the update that created an instance took from the stop of the old one to the start of the new one, such as "1.2s".
 const KeyHandover = TagPrefix + "handover"
 

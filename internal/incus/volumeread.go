@@ -134,3 +134,15 @@ func (c *Client) CopyFileToVolume(ctx context.Context, from FileTree, name, pool
 		return c.WriteStoragePoolVolumeFiles(ctx, pool, volume, []VolumeFile{f})
 	})
 }
+
+// ListFiles returns the names in a folder.
+func (c *Client) ListFiles(ctx context.Context, t FileTree, folder string) (names []string, err error) {
+	err = c.inTree(ctx, t, func(client *sftp.Client) error {
+		entries, err := client.ReadDir(folder)
+		for _, entry := range entries {
+			names = append(names, entry.Name())
+		}
+		return err
+	})
+	return names, err
+}

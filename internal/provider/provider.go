@@ -15,6 +15,7 @@ import (
 	functions "github.com/homelabops/terraform-provider-homelabops/internal/provider/function"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/nodes"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/said"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/server"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/stack"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
@@ -50,6 +51,8 @@ type Options struct {
 	Registries http.RoundTripper
 	// Manifests is registry.Client.Cache.
 	Manifests string
+
+	said said.Folder // set by Serve
 }
 
 var (

@@ -14,6 +14,8 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/providerserver"
 	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
 	"github.com/hashicorp/terraform-plugin-go/tfprotov6/tf6server"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/said"
 )
 
 // address is the provider's registry address.
@@ -30,7 +32,7 @@ func NewServer(options Options) (tfprotov6.ProviderServer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return numbersAsText{unfoldedWarnings{sizeLimits{unknownObjects{absoluteLinks{providerserver.NewProtocol6(served)()}}}}}, nil
+	return numbersAsText{unfoldedWarnings{sizeLimits{unknownObjects{absoluteLinks{providerserver.NewProtocol6(served)()}}}, options.said}}, nil
 }
 
 // Serve serves the provider to the CLI that started this process, or to a debugger. Interrupted changes can continue or roll back during
@@ -38,6 +40,9 @@ func NewServer(options Options) (tfprotov6.ProviderServer, error) {
 func Serve(options Options, debugger bool) error {
 	disableFrameworkLog()
 	debug.SetGCPercent(150) // uses more memory to save CPU time
+	if !debugger { // one process then serves many commands
+		options.said = said.ToParent()
+	}
 	served, err := NewServer(options)
 	if err != nil {
 		return fmt.Errorf("could not serve the provider: %w", err)

@@ -7,11 +7,16 @@ import (
 	"strings"
 
 	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/said"
 )
 
 // unfoldedWarnings gives each warning of a run a title of its own, because the CLI shows only the first warning of each title. With
-// -auto-approve, it compares the warnings of the plan and of the apply together.
-type unfoldedWarnings struct{ tfprotov6.ProviderServer }
+// -auto-approve, it compares the warnings of the plan and of the apply together. A warning that the command has already got is left out.
+type unfoldedWarnings struct {
+	tfprotov6.ProviderServer
+	said said.Folder
+}
 
 // nouns has the word for each resource in a title.
 var nouns = map[string]string{"homelabops_app": "App", "homelabops_instance": "instance", "homelabops_stack": "stack", "homelabops_backup": "backup"}
@@ -22,7 +27,8 @@ func (s unfoldedWarnings) ValidateResourceConfig(
 ) (*tfprotov6.ValidateResourceConfigResponse, error) {
 	resp, err := s.ProviderServer.ValidateResourceConfig(ctx, req)
 	if err == nil && len(resp.Diagnostics) > 0 {
-		resp.Diagnostics = unfold(resp.Diagnostics, s.subject(ctx, req.TypeName, req.Config))
+		subject := s.subject(ctx, req.TypeName, req.Config)
+		resp.Diagnostics = unfold(s.once(resp.Diagnostics, subject), subject)
 	}
 	return resp, err
 }
@@ -40,7 +46,8 @@ func (s unfoldedWarnings) ReadResource(ctx context.Context, req *tfprotov6.ReadR
 func (s unfoldedWarnings) PlanResourceChange(ctx context.Context, req *tfprotov6.PlanResourceChangeRequest) (*tfprotov6.PlanResourceChangeResponse, error) {
 	resp, err := s.ProviderServer.PlanResourceChange(ctx, req)
 	if err == nil && len(resp.Diagnostics) > 0 {
-		resp.Diagnostics = unfold(resp.Diagnostics, s.subject(ctx, req.TypeName, req.Config, req.PriorState))
+		subject := s.subject(ctx, req.TypeName, req.Config, req.PriorState)
+		resp.Diagnostics = unfold(s.once(resp.Diagnostics, subject), subject)
 	}
 	return resp, err
 }
@@ -49,7 +56,8 @@ func (s unfoldedWarnings) PlanResourceChange(ctx context.Context, req *tfprotov6
 func (s unfoldedWarnings) ApplyResourceChange(ctx context.Context, req *tfprotov6.ApplyResourceChangeRequest) (*tfprotov6.ApplyResourceChangeResponse, error) {
 	resp, err := s.ProviderServer.ApplyResourceChange(ctx, req)
 	if err == nil && len(resp.Diagnostics) > 0 {
-		resp.Diagnostics = unfold(resp.Diagnostics, "apply of "+s.subject(ctx, req.TypeName, req.Config, req.PriorState))
+		subject := s.subject(ctx, req.TypeName, req.Config, req.PriorState)
+		resp.Diagnostics = unfold(s.once(resp.Diagnostics, subject), "apply of "+subject)
 	}
 	return resp, err
 }
@@ -68,6 +76,13 @@ func (s unfoldedWarnings) subject(ctx context.Context, resource string, values .
 		}
 	}
 	return ""
+}
+
+// once removes the warnings about a subject that the command has already got.
+func (s unfoldedWarnings) once(diagnostics []*tfprotov6.Diagnostic, subject string) []*tfprotov6.Diagnostic {
+	return slices.DeleteFunc(diagnostics, func(d *tfprotov6.Diagnostic) bool {
+		return d.Severity == tfprotov6.DiagnosticSeverityWarning && s.said.Repeats(fmt.Sprintln(subject, d.Summary, d.Detail, d.Attribute))
+	})
 }
 
 // unfold adds the subject to the title of each warning that doesn't name it, and joins the warnings that still have the same title.

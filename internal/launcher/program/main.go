@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher/logs"
 )
 
 // Capabilities belong to a thread, so the thread that drops them must be the one that executes the program.
@@ -35,6 +36,9 @@ func main() {
 		toolbox(os.Args[1:])
 	}
 	err := run(os.Args[1:])
+	if err == nil {
+		return
+	}
 	fmt.Fprintln(os.Stderr, "launcher:", err)
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
 		os.Exit(127)
@@ -42,12 +46,14 @@ func main() {
 	os.Exit(126)
 }
 
-// run returns only if the program could not be started.
+// run returns only if the program could not be started, or has printed the log.
 func run(arguments []string) error {
 	s, known := launcher.Parse(os.Getenv(launcher.Variable))
 	switch {
 	case len(arguments) > 1 && os.Getpid() == 1 && (arguments[0] == asInit || arguments[0] == asDaemonInit):
 		return runAsInit(arguments[1:], arguments[0] == asDaemonInit)
+	case len(arguments) > 0 && arguments[0] == launcher.Logs:
+		return logs.Print(os.Stdout, launcher.LogFolder, arguments[1:], pauseForOutput)
 	case !known:
 		return fmt.Errorf("%s is not set. Start the launcher with `incus exec`", launcher.Variable)
 	case len(arguments) == 0 && (os.Getpid() == 1 || os.Getppid() == 1):
@@ -61,7 +67,12 @@ func run(arguments []string) error {
 			return runHook(s, s.Hooks(arguments[0])[n])
 		}
 	}
-	return fmt.Errorf("usage: %s %s COMMAND [ARGUMENT...]", launcher.Path, launcher.Exec)
+	return fmt.Errorf("usage: %[1]s %[2]s COMMAND [ARGUMENT...], or %[1]s %[3]s [-f] [--tail LINES]", launcher.Path, launcher.Exec, launcher.Logs)
+}
+
+func pauseForOutput() bool {
+	time.Sleep(200 * time.Millisecond)
+	return true
 }
 
 // start prepares the container, and starts its main process.

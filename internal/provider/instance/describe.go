@@ -96,6 +96,7 @@ func (d *description) readDevices(raw *incus.Instance) {
 	others := map[string]attr.Value{}
 	for name, device := range raw.Devices {
 		switch {
+		case name == domain.LogDevice:
 		case name == "eth0" && d.readNetwork(device):
 		case name == "root" && maps.Equal(device, map[string]string{"type": "disk", "path": "/", "pool": device["pool"]}):
 			d.StoragePool = types.StringValue(device["pool"])

@@ -42,6 +42,8 @@ type storedInstance struct {
 	Drift       []string                     `json:"drift,omitempty"`
 	Added       []string                     `json:"added,omitempty"`
 	Stale       []string                     `json:"stale,omitempty"`
+	Halted      bool                         `json:"halted,omitempty"`
+	Restarted   *inventory.Restarts          `json:"restarted,omitempty"`
 }
 
 // storedTags, storedMount and storedPort have the fields of the types that they store, so the compiler reports a change of those.
@@ -112,7 +114,7 @@ func store(i *inventory.Instance) *storedInstance {
 	return &storedInstance{
 		Name: i.Name, Node: i.Node, Tags: storedTags(i.Tags), Running: i.Running, Frozen: i.Frozen, Unreachable: i.Unreachable, IPv4: i.IPv4, IPv6: i.IPv6,
 		Suspended: i.Suspended, Devices: i.Devices, Defaults: i.Defaults, Drift: i.Drift, Added: i.Added, Stale: i.Stale, Unaddressed: i.Unaddressed,
-		Mounts: convertMap(i.Mounts, func(m inventory.Mount) storedMount { return storedMount(m) }),
+		Mounts: convertMap(i.Mounts, func(m inventory.Mount) storedMount { return storedMount(m) }), Restarted: i.Restarted, Halted: i.Halted,
 	}
 }
 
@@ -123,7 +125,7 @@ func load(i *storedInstance) *inventory.Instance {
 	return &inventory.Instance{
 		Name: i.Name, Node: i.Node, Tags: app.Tags(i.Tags), Running: i.Running, Frozen: i.Frozen, Unreachable: i.Unreachable, IPv4: i.IPv4, IPv6: i.IPv6,
 		Suspended: i.Suspended, Devices: i.Devices, Defaults: i.Defaults, Drift: i.Drift, Added: i.Added, Stale: i.Stale, Unaddressed: i.Unaddressed,
-		Mounts: convertMap(i.Mounts, func(m storedMount) inventory.Mount { return inventory.Mount(m) }),
+		Mounts: convertMap(i.Mounts, func(m storedMount) inventory.Mount { return inventory.Mount(m) }), Restarted: i.Restarted, Halted: i.Halted,
 	}
 }
 

@@ -2,6 +2,7 @@ package container
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/logs"
 )
 
 // turnOffIPv6 sets ipv6.address = none on the devices of networks without IPv6. Otherwise Incus 7.0 waits 5 seconds for DHCPv6 at each start.
@@ -30,14 +32,20 @@ func (n networks) turnOffIPv6(config map[string]string, devices map[string]map[s
 	}
 }
 
-// Create creates an instance. If the server refuses the ipv6.address = none that Setup.Configure has added, as releases before 7.0.2 do,
+// Create creates an instance, with its log. If the server refuses the ipv6.address = none that Setup.Configure has added, as releases before 7.0.2 do,
 // it tries again with the plain devices. No API extension tells the releases apart.
 func Create(
 	ctx context.Context, c *instance.Client, node string, post incus.InstancesPost, plain map[string]map[string]string, deadline time.Time,
 ) (*instance.Creation, error) {
+	if err := logs.Provide(ctx, c.Incus.UseTarget(node), post); err != nil {
+		return nil, fmt.Errorf("could not create the volume for its log: %w", err)
+	}
 	creation, err := c.Create(ctx, node, post, deadline)
 	if err == nil || !strings.Contains(err.Error(), `Cannot specify "ipv6.address"`) {
 		return creation, err
+	}
+	if log := post.Devices[app.LogDevice]; log != nil {
+		plain[app.LogDevice] = log
 	}
 	post.Devices, post.Config = plain, maps.Clone(post.Config)
 	delete(post.Config, app.KeyNICs)

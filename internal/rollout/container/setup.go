@@ -7,7 +7,9 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/launcher/binary"
@@ -18,6 +20,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/logs"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/site"
 )
@@ -36,6 +39,8 @@ type Request struct {
 	Plan  plan.Plan
 	Image image.Image
 	Run   string // ID of the apply
+
+	WithoutLog bool // see package logs
 }
 
 // Setup has all that is needed to configure the new containers of an apply. A nil Setup changes nothing.
@@ -105,7 +110,20 @@ func (s *Setup) Configure(spec renderer.Spec, config map[string]string, devices 
 		config[renderer.SignalKey] = renderer.RawLXC(s.signal(spec), s.App.Container.StopSignal != "", lines,
 			fromProfiles(s.Site, renderer.SignalKey), spec.Config[renderer.SignalKey])
 	}
+	if keepsLog := AllowsLowLevel(s.Site) && len(lines) > 0 && !s.WithoutLog && config[app.KeyAgent] == ""; keepsLog {
+		logs.Attach(s.Site, config, devices, s.build())
+	}
 	s.networks.turnOffIPv6(config, devices)
+}
+
+// build names the image in a log: its version or else its tag, and the beginning of its digest.
+func (s *Setup) build() string {
+	name, _, _ := strings.Cut(path.Base(s.App.Image), "@")
+	text := cmp.Or(s.Image.Version, name[strings.LastIndex(name, ":")+1:])
+	if _, digest, known := strings.Cut(s.Image.Tags()[app.KeyDigest], ":"); known {
+		return fmt.Sprintf("%s@%.12s", text, digest)
+	}
+	return text
 }
 
 // Idle changes the configuration of a new instance so that it starts none of the image's software. LXC's init then reaps the processes

@@ -40,13 +40,13 @@ func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool
 		c.Log(ctx, "could not read the output of an instance", map[string]any{"instance": instance, "error": err.Error()})
 		return ""
 	}
-	return excerpt(output)
+	return Excerpt(output)
 }
 
 var errorLine = regexp.MustCompile(`(?i)error|fatal|panic|exception|fail`)
 
-// excerpt returns the last lines of an output, after the last errors before them. An explanation or a stack trace often follows the error.
-func excerpt(output string) string {
+// Excerpt returns the last lines of an output, after the last errors before them. An explanation or a stack trace often follows the error.
+func Excerpt(output string) string {
 	const lastLines, errorLines = 25, 5
 	all := strings.Split(strings.TrimSpace(terminalCodes.ReplaceAllString(strings.ToValidUTF8(output, "�"), "")), "\n")
 	cut := max(0, len(all)-lastLines)

@@ -134,6 +134,11 @@ func (a App) Upstreams() map[string]string {
 	return nil
 }
 
+// Halted reports whether `running = false` has stopped the App.
+func (a App) Halted() bool {
+	return slices.ContainsFunc(a.Instances(), func(i *Instance) bool { return i.Halted && !i.Running })
+}
+
 // Unfinished reports whether the App's creation is incomplete. That is the case if any of these is true:
 //   - It has no instances.
 //   - An instance still has app.KeyCreating set.

@@ -18,7 +18,7 @@ const (
 	ShutdownTimeoutKey = "boot.host_shutdown_timeout" // seconds for a clean stop
 )
 
-// unset is the value of app.KeyPaused if the instance itself had no value for renderer.RestartKey.
+// unset is the value of app.KeyPaused and app.KeyHalted if the instance itself had no value for their key.
 const unset = "unset"
 
 // PauseRestarts returns the keys that turn off the automatic restarts of an instance with this configuration, and record its setting.
@@ -26,16 +26,26 @@ func PauseRestarts(config map[string]string) map[string]string {
 	return map[string]string{renderer.RestartKey: "false", app.KeyPaused: cmp.Or(config[renderer.RestartKey], unset)}
 }
 
-// ResumeRestarts returns the keys that undo PauseRestarts, or nil if restarts aren't paused. An empty value removes its key.
-func ResumeRestarts(config map[string]string) map[string]string {
-	was := config[app.KeyPaused]
-	switch was {
-	case "":
-		return nil
-	case unset:
-		was = ""
+// Halt returns the keys that keep an instance from starting when the server boots, and record its setting.
+func Halt(config map[string]string) map[string]string {
+	return map[string]string{BootKey: NoBoot, app.KeyHalted: cmp.Or(config[app.KeyHalted], config[BootKey], unset)}
+}
+
+// ResumeRestarts returns the keys that undo PauseRestarts and Halt, or nil if there is nothing to undo. An empty value removes its key.
+func ResumeRestarts(config map[string]string) (keys map[string]string) {
+	for tag, key := range map[string]string{app.KeyPaused: renderer.RestartKey, app.KeyHalted: BootKey} {
+		if config[tag] == "" {
+			continue
+		}
+		if keys == nil {
+			keys = map[string]string{}
+		}
+		keys[tag], keys[key] = "", config[tag]
+		if config[tag] == unset {
+			keys[key] = ""
+		}
 	}
-	return map[string]string{renderer.RestartKey: was, app.KeyPaused: ""}
+	return keys
 }
 
 // Patched returns a copy of config with the given keys. An empty value removes its key, as in Incus.

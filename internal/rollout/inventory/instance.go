@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -60,8 +61,20 @@ type Instance struct {
 	Agent bool
 	// RestartsPaused reports whether the provider has turned off automatic restarts to stop the instance. Config doesn't show this.
 	RestartsPaused bool
+	// Halted reports whether `running = false` has stopped the instance, and no apply has started it since. Config doesn't show this.
+	Halted bool
 	// Undecided reports whether the instance is from a rollout of several Apps that is not committed.
 	Undecided bool
+	// Started is when the server has last started the instance.
+	Started time.Time
+	// Restarted is nil unless the instance has started since an apply has last seen it healthy; see app.KeyWatched.
+	Restarted *Restarts
+}
+
+// Restarts says when an instance has started without an apply. Private state has it, so its JSON names never change.
+type Restarts struct {
+	Since time.Time `json:"since"`
+	Last  time.Time `json:"last"`
 }
 
 // newInstance converts an Incus instance to an Instance. On a standalone server, Node is the server's name.
@@ -84,6 +97,11 @@ func newInstance(raw *incus.Instance, tags app.Tags, server *incus.Server) *Inst
 	metrics := raw.ExpandedConfig["security.agent.metrics"]
 	i.Agent = (raw.State != nil && raw.State.Processes > 0) || (metrics != "" && !app.IsTrue(metrics)) // without the agent, Incus reports -1 processes
 	i.RestartsPaused = raw.Config[app.KeyPaused] != ""
+	i.Halted = raw.Config[app.KeyHalted] != ""
+	i.Started = raw.LastUsedAt
+	if watched, err := strconv.ParseInt(raw.Config[app.KeyWatched], 10, 64); err == nil && i.Started.Unix() > watched {
+		i.Restarted = &Restarts{Since: time.Unix(watched, 0).UTC(), Last: i.Started}
+	}
 	i.readAddresses(raw.State)
 	return i
 }
@@ -98,10 +116,11 @@ func HasCloudInit(config map[string]string) bool {
 	return false
 }
 
-// ownDevices returns an instance's own devices, except those for published ports and network devices that the provider has copied from profiles.
+// ownDevices returns an instance's own devices, except those for ports and the log, and network devices that the provider has copied from profiles.
 func ownDevices(raw *incus.Instance) map[string]map[string]string {
 	own := maps.Clone(raw.Devices)
 	maps.DeleteFunc(own, IsPortDevice)
+	delete(own, app.LogDevice)
 	for name := range strings.SplitSeq(raw.Config[app.KeyNICs], ",") {
 		delete(own, name)
 	}

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
 // Mount is a custom volume of an instance.
@@ -27,11 +29,11 @@ func (p Place) String() string {
 	return fmt.Sprintf("pool %s on node %s", p.Pool, p.Node)
 }
 
-// MountsOf returns the custom volumes that the devices mount, keyed by device name.
+// MountsOf returns the custom volumes that the devices mount, keyed by device name. A log is not among them.
 func MountsOf(devices map[string]map[string]string) map[string]Mount {
 	mounts := map[string]Mount{}
 	for name, device := range devices {
-		if device["type"] == "disk" && device["pool"] != "" && device["source"] != "" {
+		if device["type"] == "disk" && device["pool"] != "" && device["source"] != "" && name != app.LogDevice {
 			mounts[name] = Mount{Volume: volumeOf(device), Pool: device["pool"]}
 		}
 	}

@@ -172,7 +172,7 @@ func keep(s Request, want Rendered, class app.Class, r *inventory.Replica, t Tas
 		t.InPlace = true
 		because(Update, now.StaleText())
 	}
-	if !now.Running && (!s.Ended || now.Suspended) {
+	if now.Halted || (!now.Running && (!s.Ended || now.Suspended)) {
 		t.InPlace = t.InPlace || len(now.Drift) > 0
 		because(Start, "not running")
 	}

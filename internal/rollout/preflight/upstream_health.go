@@ -28,7 +28,7 @@ func AwaitUpstream(ctx context.Context, c Change, name string, deadline time.Tim
 // checkUpstream returns an error unless at least one replica of an App is healthy.
 func (c Change) checkUpstream(ctx context.Context, name string) error {
 	upstream, err := c.Reader.List(ctx, name)
-	if err != nil {
+	if err != nil || upstream.Halted() { // it is meant to be down
 		return err
 	}
 	unhealthy := errors.New("none of its instances is running")

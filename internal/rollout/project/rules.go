@@ -29,6 +29,16 @@ func (r Rules) Limited() bool {
 	return false
 }
 
+// AllowsAnyVolume reports whether a small volume can't break a rule: the project allows such disks, and counts no space.
+func (r Rules) AllowsAnyVolume() bool {
+	for key := range r.Config {
+		if strings.HasPrefix(key, "limits.disk") {
+			return false
+		}
+	}
+	return !r.Restricted() || r.Config["restricted.devices.disk"] != "block"
+}
+
 // blocks reports whether a restriction that blocks by default is in force.
 func (r Rules) blocks(key string) bool { return r.Restricted() && r.Config[key] != "allow" }
 

@@ -30,8 +30,15 @@ type volumeKey struct{ replica, volume string }
 
 func (v Stored) key() volumeKey { return volumeKey{v.Config[app.KeyReplica], v.Config[app.KeyVolume]} }
 
-// List returns the App's volumes in all pools.
+func (v Stored) isLog() bool { return v.Config[app.KeyLog] != "" }
+
+// List returns the App's volumes in all pools, without its logs.
 func (s *Store) List(ctx context.Context) ([]Stored, error) {
+	all, err := s.listWithLogs(ctx)
+	return slices.DeleteFunc(all, Stored.isLog), err
+}
+
+func (s *Store) listWithLogs(ctx context.Context) ([]Stored, error) {
 	pools, err := fleet.Pools(ctx, s.Incus, s.KnownPools...)
 	if err != nil {
 		return nil, err
@@ -142,7 +149,7 @@ func placeOf(pool, location string) inventory.Place {
 
 // Orphans returns the names of unattached volumes that should have been deleted with the App (retain = false).
 func (s *Store) Orphans(ctx context.Context) ([]string, error) {
-	all, err := s.List(ctx)
+	all, err := s.listWithLogs(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("could not find the volumes left by App %q: %w", s.App, err)
 	}
@@ -157,7 +164,7 @@ func (s *Store) Orphans(ctx context.Context) ([]string, error) {
 
 // DeleteAll deletes the volumes of a deleted App, apart from data that the user wants to keep.
 func (s *Store) DeleteAll(ctx context.Context) error {
-	all, err := s.List(ctx)
+	all, err := s.listWithLogs(ctx)
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"maps"
 	"strings"
 
@@ -20,7 +21,7 @@ import (
 // spareKey is the key of a spare volume that names the volume whose snapshots it keeps.
 const spareKey = "user.copy-of"
 
-// InPool returns all custom volumes of a pool.
+// InPool returns all custom volumes of a pool, without logs.
 func (s *Store) InPool(ctx context.Context, pool string) ([]Stored, error) {
 	volumes, err := s.Incus.GetStoragePoolVolumes(ctx, pool, incus.StorageVolumesFilter{})
 	if err != nil && !errors.Is(err, incus.ErrNotFound) {
@@ -30,7 +31,7 @@ func (s *Store) InPool(ctx context.Context, pool string) ([]Stored, error) {
 	for _, v := range volumes {
 		all = append(all, Stored{v, placeOf(pool, v.Location)})
 	}
-	return all, nil
+	return slices.DeleteFunc(all, Stored.isLog), nil
 }
 
 // Placed is a volume of a replica, with its node. Node is empty if all nodes share the pool.

@@ -1,0 +1,83 @@
+#!/bin/bash
+# Applies the configuration in this folder, and reports what needs your attention. It needs jq and curl.
+#
+# A good night calls the URL in the file ping_url. Any other night posts its problems to that URL with /fail, and prints them.
+# The folder logs has the output of the last 30 days.
+set -uo pipefail
+umask 077
+cd "$(dirname "$0")" && mkdir -p logs && work=$(mktemp -d) || exit 1
+trap 'rm -rf "$work"' EXIT
+find logs -name '*.log' -mtime +30 -delete
+log=logs/$(date +%F).log problems=$work/problems
+: >"$problems"
+
+# events applies a filter of jq to the output of the last run.
+events() { jq -R -r "fromjson? | $1" "$work/events"; }
+
+# run runs Terraform, and keeps its output. Each error is a problem.
+run() {
+	echo "--- $(date '+%F %T'): terraform $*" >>"$log"
+	"${TERRAFORM:-terraform}" "$@" -json -input=false -lock-timeout=10m >"$work/events" 2>"$work/stderr"
+	local status=$?
+	events '.["@message"], (.diagnostic.detail // empty)' | cat - "$work/stderr" >>"$log"
+	note '.severity == "error"'
+	if [ $status != 0 ] && [ -z "$(events '.diagnostic | select(.severity == "error") | .summary')" ]; then
+		{ echo "terraform $1 ended with status $status."; tail -n 20 "$work/stderr"; } | jq -R -s . >>"$problems"
+	fi
+	return $status
+}
+
+# note adds the diagnostics that match a condition to the problems.
+note() { events ".diagnostic | select($1)"' | [.address // empty, .summary + "\n" + .detail] | join(": ") | tojson' >>"$problems"; }
+
+failed() { events '.diagnostic | select(.severity == "error") | .address // empty'; }
+pending() { events 'select(.type == "planned_change").change | select(.action != "read" and .action != "noop").resource.addr'; }
+began() { [ -n "$(events 'select(.type == "apply_start" and .hook.action != "read") | .type')" ]; }
+
+update() {
+	run apply -auto-approve && return
+	failed >"$work/failed"
+	[ -s "$work/failed" ] || return
+	if ! began; then
+		# An error in the plan of one resource stops all. So apply the others one by one.
+		"${TERRAFORM:-terraform}" state list | grep -E '(^|\.)homelabops_' | grep -vE '(^|\.)data\.' | grep -vxFf "$work/failed" >"$work/others"
+		while read -r address <&3; do run apply -auto-approve -target="$address"; done 3<"$work/others"
+	elif run plan && [ -n "$(pending)" ] && ! pending | grep -xFf "$work/failed" >/dev/null; then
+		# Terraform has skipped what depends on a failed resource. That resource has nothing left to try, so go on.
+		run apply -auto-approve
+	fi
+}
+
+# After an update, a plan warns only of what is still wrong: a held update, a crashing or unhealthy service, a failed or overdue backup.
+review() {
+	HOMELABOPS_CHECK_HEALTH=true run plan
+	note '.severity == "warning" and .range' # those without a place in the configuration are about Terraform itself
+	pending | jq -R '. + ": Not applied\nThe plan still has a change for this resource."' >>"$problems"
+}
+
+# ping calls the URL with a suffix to its path, and with further arguments for curl. The URL is a secret, so it is no argument.
+ping() {
+	[ -e ping_url ] || return 0
+	local url path
+	url=$(<ping_url)
+	path=${url%%\?*}
+	[ -z "$1" ] || url=${path%/}$1${url#"$path"}
+	shift
+	curl --config - --globoff --fail --silent --show-error --max-time 15 --retry 2 --retry-all-errors --output /dev/null "$@" <<<"url = \"$url\""
+}
+
+if type jq >/dev/null; then
+	update
+	review
+	jq -r -s 'reduce .[] as $p ([]; if index([$p]) then . else . + [$p] end) | .[] | . + "\n"' "$problems" >"$work/report" ||
+		echo "The report could not be written. See $log." >"$work/report"
+else
+	echo "jq is not installed, so nothing was applied." >"$work/report"
+fi
+if [ -s "$work/report" ]; then
+	{ echo "--- Problems"; cat "$work/report"; } >>"$log"
+	cat "$work/report"
+	ping /fail --data-binary "@$work/report" --header 'Content-Type: text/plain; charset=utf-8'
+	exit 1
+fi
+ping ''

@@ -1,0 +1,122 @@
+//go:build lab
+
+package acceptance_test
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
+)
+
+// talkative has three services. web crashes once for each line in /owned/crashes, and release 3 never starts.
+const talkative = `services:
+  db: {image: probe, restart: always, volumes: [db:/data], healthcheck: {test: pidof httpd}, environment: {FIRST: echo rows}}
+  cron: {image: probe, environment: {FIRST: echo tick}}
+  web:
+    image: probe
+    restart: always
+    user: app
+    read_only: true
+    depends_on: [db]
+    ports: ["39711:8080"]
+    volumes: [data:/owned]
+    healthcheck: {test: pidof httpd}
+    environment:
+      PASSWORD: ${PASSWORD}
+      FIRST: |
+        echo release ${RELEASE}
+        if [ -s /owned/crashes ]; then echo "panic $$(head -n 1 /owned/crashes): $$PASSWORD"; sed -i 1d /owned/crashes; exit 1; fi
+        if [ ${RELEASE} = 3 ]; then rm /owned/seed; echo migration failed; exit 1; fi
+volumes: {db: , data: }
+`
+
+func (s *stage) talkative(release int, more ...string) string {
+	more = append(more, fmt.Sprintf("variables = { RELEASE = %d }", release), `secrets_wo = { PASSWORD = "canary-password" }`, "secrets_wo_version = 1")
+	return s.provider() + stack("shop", more...)
+}
+
+var startMark = regexp.MustCompile(`(?m)^--- \d{4}-\d\d-\d\d \d\d:\d\d:\d\d UTC: start of latest@[0-9a-f]{12} \(generation (\d+)\)$|^launcher: .*\n`)
+
+// logs fails unless the log of an instance is as given, with "gN" for each mark.
+func (s *stage) logs(instance, arguments, want string) {
+	s.t.Helper()
+	text := s.shows(instance, "/.launcher logs "+arguments)
+	s.t.Logf("logs %s of %s:\n%s", arguments, instance, text)
+	got := strings.Join(strings.Fields(strings.ReplaceAll(startMark.ReplaceAllString(text, " g$1 "), " g ", " ")), " ")
+	if got != want {
+		s.t.Errorf("the log of %s is\n%s\nwant\n%s", instance, got, want)
+	}
+}
+
+// warns fails unless an output has exactly these warnings.
+func warns(t *testing.T, output string, titles ...string) {
+	t.Helper()
+	output = ofALocalBuild.ReplaceAllString(output, "")
+	t.Logf("%d lines:\n%s", strings.Count(output, "\n"), output)
+	got := regexp.MustCompile(`Warning: (.*)`).FindAllString(output, -1)
+	if len(got) != len(titles) || strings.Contains(output, "similar warning") {
+		t.Errorf("the warnings are %q, want %q", got, titles)
+	}
+	outputHas(t, strings.Join(got, "\n"), titles...)
+}
+
+func TestOfficialLogsLastAndAStackRests(t *testing.T) {
+	s := newStage(t)
+	run := s.cli()
+	run.file("shop/compose.yaml", talkative)
+	warns(t, run.applies(s.talkative(1)), "Differences from Docker", "Health checks")
+
+	s.inside("shop-web", "seq 3 >/owned/crashes")
+	s.incus("restart", "shop-web")
+	s.prints("shop-db", "until wget -q -O - web:8080 2>/dev/null; do sleep 0.5; done", "answer")
+	warned := run.planned()
+	warns(t, warned, "Keeps crashing")
+	if outputHas(t, warned, "panic 3:"); strings.Contains(warned, "canary") {
+		t.Error("the warning has the secret")
+	}
+	s.incus("console", "--show-log", "shop-web") // it empties LXC's buffer
+
+	warns(t, run.applies(s.talkative(2)), "will be down for")
+	failed := run.fails(s.talkative(3))
+	warns(t, failed, "will be down for")
+	outputHas(t, failed, `Stack "shop", service "web"`, "migration failed", "All services run as before the update.")
+	const history = "g0 release 1 g0 release 1 panic 1: canary-password g0 release 1 panic 2: canary-password g0 release 1 panic 3: canary-password " +
+		"g0 release 1 g1 release 2 g2 release 3 migration failed g1 release 2"
+	s.logs("shop-web", "", history)
+	s.logs("shop-web", "--tail 2", "g2 migration failed g1 release 2")
+	s.logs("shop-db", "", "g0 rows g0 rows g0 rows g0 rows")
+	run.write(s.talkative(2))
+	warns(t, run.planned())
+
+	s.prints("shop-db", `mount -o remount,rw,bind /.launcher-logs 2>/dev/null; cd /.launcher-logs
+		(rm -f *; touch new; for f in *; do echo forged >>$f; done) 2>/dev/null; cat * | tr -d '\r' | uniq -c | xargs`, "4 rows")
+	s.prints("shop-db", "(sleep 1; echo later >/proc/1/fd/1) & timeout 5 /.launcher logs -f --tail 0 | tail -n 1", "later")
+	s.floods("shop-db")
+	s.rests(run)
+
+	run.destroy()
+	if left := s.incus("storage", "volume", "list", s.Pool(), "type=custom", "--format", "csv", "--columns", "n"); strings.Contains(left, ".log") {
+		t.Errorf("the destroy has left:\n%s", left)
+	}
+}
+
+// floods writes much more than a log holds.
+func (s *stage) floods(instance string) {
+	size := 20_000_000
+	if sample.All() {
+		size = 1_000_000_000
+	}
+	s.inside(instance, fmt.Sprintf("yes %s | head -c %d >/proc/1/fd/1; echo the end >/proc/1/fd/1", strings.Repeat("x", 199), size))
+	s.prints(instance, "sleep 1; /.launcher logs --tail 1 | tail -n 1", "the end")
+	used, err := strconv.Atoi(strings.Fields(s.shows(instance, "du -sk /.launcher-logs"))[0])
+	s.t.Logf("after %d bytes, the log uses %d KiB", size, used)
+	if err != nil || used > 4200 {
+		s.t.Errorf("the log is too large (%v)", err)
+	}
+}
+
+func (s *stage) rests(*cli) {}

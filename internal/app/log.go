@@ -1,0 +1,19 @@
+package app
+
+// Keys of the tags about logs.
+const (
+	KeyLog = TagPrefix + "log" // for custom volumes: "true" if it has the log of a replica. Such a volume is no data.
+	// KeyWatched is the last start of an instance that an apply has seen healthy, in the server's Unix time. Later starts are restarts.
+	KeyWatched = TagPrefix + "watched"
+)
+
+// LogDevice is the device with the log of an instance's replica. The provider adds it, and no hash has it.
+const LogDevice = "homelab-ops.log"
+
+// LogVolume returns the name of the volume with the log of a replica. No App has a dot in its name.
+func LogVolume(app, key string) string {
+	if key == "0" {
+		return app + ".log"
+	}
+	return app + "." + hostLabel(key) + ".log"
+}
