@@ -3,8 +3,8 @@ package app
 // Keys of the tags about logs.
 const (
 	KeyLog = TagPrefix + "log" // for custom volumes: "true" if it has the log of a replica. Such a volume is no data.
-	// KeyWatched is the last start of an instance that an apply has seen healthy, in the server's Unix time. Later starts are restarts.
-	KeyWatched = TagPrefix + "watched"
+	// KeyStarted is when an apply has last started an instance with a log, in the server's Unix time. Later starts are restarts.
+	KeyStarted = TagPrefix + "started"
 )
 
 // LogDevice is the device with the log of an instance's replica. The provider adds it, and no hash has it.

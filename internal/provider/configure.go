@@ -1,6 +1,7 @@
 package provider
 
 import (
+	"os"
 	"cmp"
 	"context"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/provider"
 	"github.com/hashicorp/terraform-plugin-log/tflog"
 
+	domain "github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/connect"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -86,6 +88,7 @@ func (p *Provider) connect(ctx context.Context, m model) (*connection.Connection
 	return &connection.Connection{
 		Client: client, Engine: engine, Reader: &reader, Project: client.Project(), Remotes: remotes,
 		ManagerGroup: cmp.Or(s.managerGroup, fleet.DefaultManagerGroup), Claims: &connection.Claims{},
+		ChecksHealth: domain.IsTrue(os.Getenv(environmentPrefix + "CHECK_HEALTH")), RepeatsNotes: domain.IsTrue(os.Getenv(environmentPrefix + "REPEAT_NOTES")),
 	}, diags
 }
 

@@ -1,6 +1,7 @@
 package provider
 
 import (
+	"encoding/json"
 	"context"
 	"fmt"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/said"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 )
 
 // unfoldedWarnings gives each warning of a run a title of its own, because the CLI shows only the first warning of each title. With
@@ -47,7 +49,7 @@ func (s unfoldedWarnings) PlanResourceChange(ctx context.Context, req *tfprotov6
 	resp, err := s.ProviderServer.PlanResourceChange(ctx, req)
 	if err == nil && len(resp.Diagnostics) > 0 {
 		subject := s.subject(ctx, req.TypeName, req.Config, req.PriorState)
-		resp.Diagnostics = unfold(s.once(resp.Diagnostics, subject), subject)
+		resp.Diagnostics = unfold(joinToDowntime(s.once(resp.Diagnostics, subject)), subject)
 	}
 	return resp, err
 }
@@ -58,6 +60,9 @@ func (s unfoldedWarnings) ApplyResourceChange(ctx context.Context, req *tfprotov
 	if err == nil && len(resp.Diagnostics) > 0 {
 		subject := s.subject(ctx, req.TypeName, req.Config, req.PriorState)
 		resp.Diagnostics = unfold(s.once(resp.Diagnostics, subject), "apply of "+subject)
+	}
+	if err == nil {
+		resp.Private = withNotes(resp.Private, req.PlannedPrivate)
 	}
 	return resp, err
 }
@@ -82,6 +87,37 @@ func (s unfoldedWarnings) subject(ctx context.Context, resource string, values .
 func (s unfoldedWarnings) once(diagnostics []*tfprotov6.Diagnostic, subject string) []*tfprotov6.Diagnostic {
 	return slices.DeleteFunc(diagnostics, func(d *tfprotov6.Diagnostic) bool {
 		return d.Severity == tfprotov6.DiagnosticSeverityWarning && s.said.Repeats(fmt.Sprintln(subject, d.Summary, d.Detail, d.Attribute))
+	})
+}
+
+// withNotes adds outcome.NotesKey of the plan to the private state after an apply. The framework (1.19) drops it in a creation.
+func withNotes(private, planned []byte) []byte {
+	var after, before map[string][]byte
+	if json.Unmarshal(private, &after) != nil || json.Unmarshal(planned, &before) != nil || after == nil || before[outcome.NotesKey] == nil {
+		return private
+	}
+	after[outcome.NotesKey] = before[outcome.NotesKey]
+	text, _ := json.Marshal(after) // can't fail for bytes
+	return text
+}
+
+// routine has the titles of the warnings that describe an ordinary update.
+var routine = []string{"Restore points will be deleted", "Other Apps are affected", "Update is rehearsed", "Root disk will be replaced"}
+
+// joinToDowntime makes the routine warnings paragraphs of the warning about downtime, if a plan has one.
+func joinToDowntime(diagnostics []*tfprotov6.Diagnostic) []*tfprotov6.Diagnostic {
+	at := slices.IndexFunc(diagnostics, func(d *tfprotov6.Diagnostic) bool { return strings.Contains(d.Summary, outcome.WillBeDown) })
+	if at < 0 {
+		return diagnostics
+	}
+	downtime := diagnostics[at]
+	return slices.DeleteFunc(diagnostics, func(d *tfprotov6.Diagnostic) bool {
+		if !slices.Contains(routine, d.Summary) {
+			return false
+		}
+		_, text, _ := strings.Cut(d.Detail, ":") // after the name of the resource
+		downtime.Detail += "\n\n" + d.Summary + ":" + text
+		return true
 	})
 }
 

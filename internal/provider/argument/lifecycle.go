@@ -21,6 +21,15 @@ func RestartAttribute() schema.Attribute {
 	}
 }
 
+// RunningAttribute returns the schema of the argument "running".
+func RunningAttribute() schema.Attribute {
+	return schema.BoolAttribute{
+		Optional: true,
+		MarkdownDescription: "If `false`, all instances [stay stopped](../guides/stack-commands.md#stop-a-stack), and other changes wait for the next start. " +
+			"Defaults to `true`.",
+	}
+}
+
 // StopTimeoutAttribute returns the schema of the argument "stop_timeout".
 func StopTimeoutAttribute() schema.Attribute {
 	return schema.StringAttribute{

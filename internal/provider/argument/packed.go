@@ -34,6 +34,14 @@ const packedLimit = 64 << 10
 // Pack encodes the configuration as a string, omitting write-only attributes and any that the caller names. It returns "" if a value
 // is unknown or the result would be too long.
 func Pack(config tfsdk.Config, leave ...string) string {
+	if text := PackWhole(config, leave...); len(text) <= packedLimit {
+		return text
+	}
+	return ""
+}
+
+// PackWhole is Pack without a limit.
+func PackWhole(config tfsdk.Config, leave ...string) string {
 	given := map[string]tftypes.Value{}
 	if config.Raw.As(&given) != nil {
 		return ""
@@ -64,11 +72,7 @@ func Pack(config tfsdk.Config, leave ...string) string {
 	if _, err := w.Write(value); err != nil || w.Close() != nil {
 		return ""
 	}
-	text := packedFormat + base64.RawStdEncoding.EncodeToString(packed.Bytes())
-	if len(text) > packedLimit {
-		return ""
-	}
-	return text
+	return packedFormat + base64.RawStdEncoding.EncodeToString(packed.Bytes())
 }
 
 // plain converts a known value to plain Go values whose JSON encoding matches Terraform's.

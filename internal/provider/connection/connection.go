@@ -26,6 +26,8 @@ type Connection struct {
 	ManagerGroup string
 	// Claims records which nodes this configuration's per-node Apps use.
 	Claims *Claims
+	// ChecksHealth makes each plan run the health checks, and RepeatsNotes makes it repeat what it says once.
+	ChecksHealth, RepeatsNotes bool
 }
 
 // ProjectOr returns the provider's project. If the provider's configuration is unknown, it returns the project in id

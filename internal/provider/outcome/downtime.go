@@ -15,6 +15,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
 )
 
+// WillBeDown is in the title of each warning about downtime.
+const WillBeDown = " will be down for "
+
 // Downtime returns a warning for a planned rollout with downtime. The title names the App, because the CLI shows only the first of several
 // warnings with the same title. estimate is nil if the server was not asked.
 func Downtime(noun string, p plan.Plan, estimate *preflight.Estimate) diag.Diagnostics {
@@ -33,18 +36,17 @@ func Downtime(noun string, p plan.Plan, estimate *preflight.Estimate) diag.Diagn
 		reason += ". This time excludes snapshots of volumes, which in some pools take longer with more data"
 	}
 	text := fmt.Sprintf("%sThe update causes downtime%s. Steps:\n- %s", expected, reason, strings.Join(p.Steps(), "\n- "))
-	return diag.Diagnostics{diag.NewWarningDiagnostic(fmt.Sprintf("%s %q will be down for %s", noun, p.App, duration), text)}
+	return diag.Diagnostics{diag.NewWarningDiagnostic(fmt.Sprintf("%s %q", noun, p.App)+WillBeDown+duration, text)}
 }
 
-// Measured returns a warning with the measured downtime of each replica.
-func Measured(noun string, r rollout.Result) diag.Diagnostics {
-	var all []plan.Warning
+// Measured returns a line for the log with the measured downtime of each replica.
+func Measured(r rollout.Result) (lines []string) {
 	for _, key := range slices.SortedFunc(maps.Keys(r.Downtime), app.CompareKeys) {
 		name := "replica " + key
 		if m := r.App.Replicas[key]; m != nil && m.Active != nil {
 			name = "instance " + m.Active.Name
 		}
-		all = append(all, plan.Warning{Title: "Downtime", Text: fmt.Sprintf("%s was down for %s.", name, r.Downtime[key].Round(100*time.Millisecond))})
+		lines = append(lines, fmt.Sprintf("%s was down for %s", name, r.Downtime[key].Round(100*time.Millisecond)))
 	}
-	return Warnings(noun, r.Plan.App, all)
+	return lines
 }

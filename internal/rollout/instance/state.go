@@ -1,6 +1,7 @@
 package instance
 
 import (
+	"strconv"
 	"context"
 	"errors"
 	"slices"
@@ -47,11 +48,21 @@ func (c *Client) Start(ctx context.Context, name string) error {
 	if err != nil || raw.Running() {
 		return err
 	}
+	if raw.Devices[app.LogDevice] != nil {
+		c.noteStart(ctx, name)
+	}
 	err = c.runHooks(ctx, raw, launcher.PostStart)
 	if err != nil && raw.Config[app.KeyEnds] == "" && c.soon(ctx, func() bool { return c.isStopped(ctx, name) }) {
 		return nil // the program has exited, which its health gate finds
 	}
 	return err
+}
+
+// noteStart writes app.KeyStarted. After an error, this start counts as one restart.
+func (c *Client) noteStart(ctx context.Context, name string) {
+	if raw, _, err := c.Incus.GetInstance(ctx, name); err == nil {
+		_ = c.Tag(ctx, name, raw.Description, map[string]string{app.KeyStarted: strconv.FormatInt(raw.LastUsedAt.Unix(), 10)})
+	}
 }
 
 // start starts an instance. The request can fail because an earlier apply is already starting it, so after a failure start waits

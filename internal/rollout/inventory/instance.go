@@ -65,9 +65,7 @@ type Instance struct {
 	Halted bool
 	// Undecided reports whether the instance is from a rollout of several Apps that is not committed.
 	Undecided bool
-	// Started is when the server has last started the instance.
-	Started time.Time
-	// Restarted is nil unless the instance has started since an apply has last seen it healthy; see app.KeyWatched.
+	// Restarted is nil unless the instance has started since an apply has last started it; see app.KeyStarted.
 	Restarted *Restarts
 }
 
@@ -98,9 +96,8 @@ func newInstance(raw *incus.Instance, tags app.Tags, server *incus.Server) *Inst
 	i.Agent = (raw.State != nil && raw.State.Processes > 0) || (metrics != "" && !app.IsTrue(metrics)) // without the agent, Incus reports -1 processes
 	i.RestartsPaused = raw.Config[app.KeyPaused] != ""
 	i.Halted = raw.Config[app.KeyHalted] != ""
-	i.Started = raw.LastUsedAt
-	if watched, err := strconv.ParseInt(raw.Config[app.KeyWatched], 10, 64); err == nil && i.Started.Unix() > watched {
-		i.Restarted = &Restarts{Since: time.Unix(watched, 0).UTC(), Last: i.Started}
+	if started, err := strconv.ParseInt(raw.Config[app.KeyStarted], 10, 64); err == nil && raw.LastUsedAt.Unix() > started {
+		i.Restarted = &Restarts{Since: time.Unix(started, 0).UTC(), Last: raw.LastUsedAt}
 	}
 	i.readAddresses(raw.State)
 	return i

@@ -58,7 +58,7 @@ func (c Change) nodeProblems() []inventory.Problem {
 		}
 	}
 	for _, t := range c.Plan.Tasks {
-		if t.WasStopped() && !c.Plan.Joint {
+		if t.WasStopped() && !t.Current.Halted && !c.Plan.Joint {
 			all = append(all, inventory.Problem{Notice: "Instance is stopped", Err: fmt.Errorf("%s is stopped. "+
 				"It will be started before the update, so that a rollback is possible", t.Current.Name)})
 		}

@@ -80,7 +80,7 @@ func (s *Store) Stopped(ctx context.Context, names []string) ([]inventory.App, e
 			return nil, err
 		}
 		down := func(i *inventory.Instance) bool { return !i.Running || i.RestartsPaused }
-		if !unfinished(a) && len(a.Unreachable()) == 0 && slices.ContainsFunc(serving(a), down) {
+		if !unfinished(a) && !a.Halted() && len(a.Unreachable()) == 0 && slices.ContainsFunc(serving(a), down) {
 			all = append(all, a)
 		}
 	}

@@ -84,6 +84,8 @@ func (s *Store) upstreamProblems(ctx context.Context, c Change, a inventory.App)
 		return refuse("its data is restored only with its stack %q. Set restore = false", i.Config[app.KeyStack])
 	case len(wanted) == 0 && (configured || i != nil):
 		return refuse("it has no volumes. Add volumes to that App, or set restore = false")
+	case a.Halted() && !planned:
+		return refuse("it has running = false, and this update would start it. Start that App first")
 	case unfinished(a) && !planned:
 		return refuse("its own last apply was interrupted. Apply App %q first", a.Name)
 	case i == nil || unfinished(a):

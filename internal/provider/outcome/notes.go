@@ -1,0 +1,72 @@
+package outcome
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/terraform-plugin-framework/diag"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+)
+
+// A note is a warning about a configuration that may be right as it is. A plan shows it until an apply with that plan has begun.
+
+// noteTitles are the titles of notes. A warning that announces a loss of data is never among them.
+var noteTitles = []string{
+	compose.Differs, compose.Ignored, compose.NotRead, compose.NotRestored, "Health checks", "Health check from the image", "No health check",
+	"Image without a version", "Not in the backup", "Sandbox differs",
+}
+
+// NotesKey is the key of private state with the notes that the user has seen.
+const NotesKey = "notes"
+
+// maxNotes limits the size of private state. Earlier notes are shown again.
+const maxNotes = 1000
+
+type storedNotes struct {
+	Format int      `json:"format"`
+	Seen   []string `json:"seen"` // digests
+}
+
+// Notes says which notes a plan leaves out.
+type Notes struct {
+	Before Private // nil to leave out none
+	After  PrivateSetter
+}
+
+// Filter returns the warnings without the notes that the user has seen, and remembers the others. If a note begins with the names of several
+// services, it keeps those to which it is new.
+func (n Notes) Filter(ctx context.Context, warnings []plan.Warning) (shown []plan.Warning, diags diag.Diagnostics) {
+	var stored storedNotes
+	if n.Before != nil {
+		_, diags = Load(ctx, n.Before, NotesKey, &stored)
+	}
+	before := len(stored.Seen)
+	seen := func(title, text string) bool {
+		digest := fmt.Sprintf("%.6x", sha256.Sum256([]byte(title+"\n"+text)))
+		if slices.Contains(stored.Seen, digest) {
+			return true
+		}
+		stored.Seen = append(stored.Seen, digest)
+		return false
+	}
+	for _, w := range warnings {
+		if names, text, _ := strings.Cut(w.Text, ": "); w.Title == compose.Differs {
+			concerned := slices.DeleteFunc(strings.Split(names, ", "), func(name string) bool { return seen(w.Title, name+": "+text) })
+			if len(concerned) > 0 {
+				shown = append(shown, plan.Warning{Title: w.Title, Text: strings.Join(concerned, ", ") + ": " + text})
+			}
+		} else if !slices.Contains(noteTitles, w.Title) || !seen(w.Title, w.Text) {
+			shown = append(shown, w)
+		}
+	}
+	if len(stored.Seen) > before {
+		diags.Append(Save(ctx, n.After, NotesKey, storedNotes{app.Format, stored.Seen[max(0, len(stored.Seen)-maxNotes):]})...)
+	}
+	return shown, diags
+}
