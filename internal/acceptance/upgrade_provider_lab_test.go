@@ -237,6 +237,7 @@ func TestLabUpgradeAfterKilledApply(t *testing.T) {
 				}
 				return u.withProvider(proxy.Socket(), fmt.Sprintf(interruptedConfigs[c.resource], "notes/"+version, deadline))
 			}
+			t.Logf("SEED=%d repeats these kills", sample.Seed())
 			from := startsAnInstance
 			first := 1 + (n+sample.Seed())%2
 			step := 100
