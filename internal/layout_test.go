@@ -32,7 +32,7 @@ var mayImport = map[string][]string{
 	"compose":               {"app", "launcher", "version", "renderer"},
 	"rollout/network":       {"app", "incus", "rollout/inventory"},
 	"fleet":                 {"app", "incus"},
-	"rollout":               {"app", "version", "incus", "renderer", "fleet", "registry", "rollout/"},
+	"rollout":               {"app", "launcher", "version", "incus", "renderer", "fleet", "registry", "rollout/"},
 	"rollout/rollouttest":   {"app", "version", "incus", "incus/incustest", "renderer", "rollout", "rollout/"},
 	"rollout/retry":         {"incus"},
 	"rollout/lease":         {"app", "incus", "rollout/retry"},

@@ -107,6 +107,9 @@ type Service struct {
 // Note is something that the user should know about a project.
 type Note struct{ Title, Text string }
 
+// IsMistake reports whether the note is about something that the user has to correct.
+func (n Note) IsMistake() bool { return n.Title == Variables }
+
 // The titles of notes.
 const (
 	Ignored     = "Compose keys without effect"

@@ -22,7 +22,7 @@ func Check(ctx context.Context, e *rollout.Engine, q Request, apps []rollout.Pla
 	}
 	if rehearses {
 		all = append(all, inventory.Notice("Update is rehearsed", "the new version first starts in a sandbox, on a copy of the data. "+
-			"If it fails there, the old version is never stopped"))
+			"If it fails there, the old version is never stopped").As(inventory.Routine))
 	}
 	if want.Rollout.DiscardsFailedData {
 		all = append(all, inventory.Notice("A rollback keeps no copy", "with rollout.keep_failed_data = false, a rollback discards what clients "+

@@ -1,16 +1,16 @@
 package provider
 
 import (
-	"encoding/json"
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/said"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/said"
 )
 
 // unfoldedWarnings gives each warning of a run a title of its own, because the CLI shows only the first warning of each title. With
@@ -49,7 +49,7 @@ func (s unfoldedWarnings) PlanResourceChange(ctx context.Context, req *tfprotov6
 	resp, err := s.ProviderServer.PlanResourceChange(ctx, req)
 	if err == nil && len(resp.Diagnostics) > 0 {
 		subject := s.subject(ctx, req.TypeName, req.Config, req.PriorState)
-		resp.Diagnostics = unfold(joinToDowntime(s.once(resp.Diagnostics, subject)), subject)
+		resp.Diagnostics = unfold(s.once(resp.Diagnostics, subject), subject)
 	}
 	return resp, err
 }
@@ -99,26 +99,6 @@ func withNotes(private, planned []byte) []byte {
 	after[outcome.NotesKey] = before[outcome.NotesKey]
 	text, _ := json.Marshal(after) // can't fail for bytes
 	return text
-}
-
-// routine has the titles of the warnings that describe an ordinary update.
-var routine = []string{"Restore points will be deleted", "Other Apps are affected", "Update is rehearsed", "Root disk will be replaced"}
-
-// joinToDowntime makes the routine warnings paragraphs of the warning about downtime, if a plan has one.
-func joinToDowntime(diagnostics []*tfprotov6.Diagnostic) []*tfprotov6.Diagnostic {
-	at := slices.IndexFunc(diagnostics, func(d *tfprotov6.Diagnostic) bool { return strings.Contains(d.Summary, outcome.WillBeDown) })
-	if at < 0 {
-		return diagnostics
-	}
-	downtime := diagnostics[at]
-	return slices.DeleteFunc(diagnostics, func(d *tfprotov6.Diagnostic) bool {
-		if !slices.Contains(routine, d.Summary) {
-			return false
-		}
-		_, text, _ := strings.Cut(d.Detail, ":") // after the name of the resource
-		downtime.Detail += "\n\n" + d.Summary + ":" + text
-		return true
-	})
 }
 
 // unfold adds the subject to the title of each warning that doesn't name it, and joins the warnings that still have the same title.

@@ -10,6 +10,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/logs"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/settings"
@@ -85,6 +86,7 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 	files := slices.Concat(rep.want.Spec.Files, inPlace, r.containers.Files(rep.want.Spec))
 	issuer, issues := r.kind.(renderer.Issuer)
 	post := r.post(rep)
+	rep.log = logs.In(post.Devices)
 	fills := r.image.Container && rep.volumes.Unused()
 	// Create and start the instance in one request if nothing has to be done in between.
 	post.Start = r.site.StartsOnCreate && len(files) == 0 && !issues && !fills && rep.node != "" && r.plan.Strategy != plan.Recreate

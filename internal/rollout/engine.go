@@ -33,6 +33,8 @@ type Engine struct {
 	Registry *registry.Client
 	// TokenExpiry is the time at which the server stops accepting the client's token; zero for never.
 	TokenExpiry time.Time
+	// WithoutLogs is set in a sandbox, whose instances get no log volumes.
+	WithoutLogs bool
 	// RunID returns a unique ID for a run. The default is a random ID.
 	RunID func() string
 	Log   func(ctx context.Context, message string, fields map[string]any)

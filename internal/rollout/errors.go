@@ -39,6 +39,7 @@ var (
 type Failure struct {
 	Kind     error // a sentinel error, or the cause if none applies
 	App      string
+	Service  string   // the App's name in its stack; empty for none
 	Instance string   // the instance that failed; empty if none
 	Doing    string   // the action that failed, such as "start web-0-g1"
 	Cause    error    // why it failed

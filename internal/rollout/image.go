@@ -103,7 +103,8 @@ func checkImage(ctx context.Context, r *run) (err error) {
 	if n := slices.IndexFunc(problems, func(p inventory.Problem) bool { return p.Notice == "" }); n >= 0 {
 		return r.unchanged(inventory.ErrRefused, "start the rollout", problems[n].Err)
 	}
-	r.containers, err = container.Prepare(ctx, r.Incus, r.instances, container.Request{Site: r.site, App: r.want.App, Plan: r.plan, Image: found, Run: r.id})
+	request := container.Request{Site: r.site, App: r.want.App, Plan: r.plan, Image: found, Run: r.id, WithoutLog: r.WithoutLogs}
+	r.containers, err = container.Prepare(ctx, r.Incus, r.instances, request)
 	if errors.Is(err, inventory.ErrRefused) {
 		return r.unchanged(ErrUnfitImage, "use its image", err)
 	} else if err != nil {

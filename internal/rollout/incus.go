@@ -9,6 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/logs"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/publish"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
@@ -19,6 +20,7 @@ import (
 type Incus interface {
 	image.Incus
 	inventory.Incus
+	logs.Incus
 	instance.Incus
 	volume.Incus
 	health.Instances

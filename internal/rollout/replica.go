@@ -10,6 +10,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/logs"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
@@ -37,6 +38,7 @@ type replica struct {
 	node    string         // node of the new instance
 	next    health.Subject // the new instance
 	volumes *volume.Set
+	log     logs.Volume   // of the new instance
 	point   restore.Point // with the data of the old instance
 	found   restore.Point // with the data that a first instance has found; see app.KeyFound
 

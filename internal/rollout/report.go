@@ -72,6 +72,7 @@ func (s *scope) failure(cause error) *Failure {
 type outcome struct {
 	kind        error // ErrRolledBack, ErrRollbackFailed, or nil if there was nothing to roll back, or if some replicas stay updated
 	now         []string
+	asBefore    bool   // the first of now says only that the App runs as before
 	advice      string // see Failure
 	usualAdvice string
 }
@@ -79,20 +80,18 @@ type outcome struct {
 // report completes a Failure with the outcome of its rollback in each App.
 func report(ctx context.Context, failure *Failure, all []*rollback) error {
 	var kind error
+	var outcomes []outcome
 	for _, b := range all {
 		o := b.outcome()
 		if o.kind != nil && !errors.Is(kind, ErrRollbackFailed) {
 			kind = o.kind
 		}
-		for _, now := range append(o.now, b.upstreamData(ctx, o.kind)...) {
-			if len(all) > 1 {
-				now = fmt.Sprintf("App %q: %s", b.name, now)
-			}
-			failure.Now = append(failure.Now, now)
-		}
+		o.now = append(o.now, b.upstreamData(ctx, o.kind)...)
+		outcomes = append(outcomes, o)
 		failure.Advice = cmp.Or(o.advice, failure.Advice)
 		failure.UsualAdvice = cmp.Or(o.usualAdvice, failure.UsualAdvice)
 	}
+	failure.Now = append(failure.Now, nowTexts(all, outcomes)...)
 	switch {
 	case errors.Is(kind, ErrRollbackFailed):
 		failure.Kind = kind
@@ -117,19 +116,22 @@ func (b *rollback) outcome() outcome {
 	case !replaced && len(b.undos) > 0:
 		return outcome{
 			kind: ErrRolledBack, now: []string{"All replicas have their previous configuration. The next plan shows the same change again."},
-			usualAdvice: fixAndApply,
+			usualAdvice: fixAndApply, asBefore: true,
 		}
 	case !replaced && b.plan.Order == plan.Members:
 		return outcome{now: []string{"This apply has not added or replaced any instance."}, usualAdvice: fixAndApply}
 	}
-	return outcome{kind: ErrRolledBack, now: b.restored()}
+	return b.restored()
 }
 
 // incomplete returns the outcome of a rollback that could not undo everything, or the zero outcome.
 func (b *rollback) incomplete() outcome {
 	o := outcome{kind: ErrRollbackFailed, now: slices.Clone(b.left)}
 	for _, u := range b.undos {
-		key := u.rep.Replica.Key
+		subject := fmt.Sprintf("Replica %q", u.rep.Replica.Key)
+		if b.want.App.IsService() {
+			subject = "Instance " + u.rep.Instance
+		}
 		switch {
 		case u.err == nil:
 			continue
@@ -137,9 +139,9 @@ func (b *rollback) incomplete() outcome {
 			o.now = append(o.now, fmt.Sprintf("Could not restore the previous configuration: %s.", u.err))
 			o.advice = "Fix the cause and apply again. The next plan shows which changes remain."
 		case slices.Contains(u.rep.Steps.Back, plan.ResumeOld) && !slices.Contains(u.todo, plan.ResumeOld):
-			o.now = append(o.now, fmt.Sprintf("Replica %q was restored (%s), but its rollback is incomplete: %s.", key, u.old.Name, u.err))
+			o.now = append(o.now, fmt.Sprintf("%s was restored (%s), but its rollback is incomplete: %s.", subject, u.old.Name, u.err))
 		default:
-			o.now = append(o.now, fmt.Sprintf("Replica %q could not be rolled back: %s.", key, u.err))
+			o.now = append(o.now, fmt.Sprintf("%s could not be rolled back: %s.", subject, u.err))
 		}
 		if errors.Is(u.err, restore.ErrNotKept) {
 			o.advice = adviceOnRestore(u.err)
@@ -153,7 +155,7 @@ func (b *rollback) incomplete() outcome {
 	case len(o.now) == 0:
 		return outcome{}
 	case b.want.Prior.New && !b.createsApp():
-		o.now = append(o.now, "The App is not in state yet. The next apply continues with the remaining instances.")
+		o.now = append(o.now, "The resource is not in state yet. The next apply continues with the remaining instances.")
 	case slices.ContainsFunc(b.replicas, (*replica).needsRollback) || len(b.left) > 0:
 		o.now = append(o.now, "The remaining instances are in state. The next apply continues with them.")
 	}
@@ -177,7 +179,7 @@ func (b *rollback) versions() (all []string) {
 }
 
 // restored describes a complete rollback.
-func (b *rollback) restored() []string {
+func (b *rollback) restored() outcome {
 	var stopped, died, deleted, data []string
 	for _, u := range slices.Backward(b.undos) {
 		switch {
@@ -194,7 +196,7 @@ func (b *rollback) restored() []string {
 			data = append(data, fmt.Sprintf("The volumes of %s have their data from before the update.", u.old.Name))
 		}
 	}
-	now := "All replicas run as before the update."
+	now, asBefore := "All replicas run as before the update.", false
 	switch {
 	case len(died) > 0:
 		now = "The new instances were deleted. The following old instances have stopped or disappeared during the update: " +
@@ -206,8 +208,11 @@ func (b *rollback) restored() []string {
 		now = "The new instances were deleted. Changes that were made in place were not undone."
 	case len(deleted) > 0:
 		now += " The provider deleted " + inventory.Joined(deleted) + "."
+		asBefore = true
+	default:
+		asBefore = true
 	}
-	return slices.Concat([]string{now}, data, b.keptTexts())
+	return outcome{kind: ErrRolledBack, now: slices.Concat([]string{now}, data, b.keptTexts()), asBefore: asBefore}
 }
 
 // keptTexts names the restore points with what the new instances of single replicas have written.

@@ -118,7 +118,7 @@ func removeNew(b *rollback, ctx context.Context) error {
 func resumeOld(b *rollback, ctx context.Context) error {
 	err := b.resumeStopped(ctx, func(rep *replica) bool {
 		wasDown := (rep.Action == plan.Start || rep.Action == plan.Remove) && !rep.planned.Current.Running && rep.next.Seen == nil
-		return rep.paused && !wasDown
+		return rep.paused && (!wasDown || rep.planned.Current.Halted)
 	})
 	if err != nil {
 		b.left = append(b.left, fmt.Sprintf("Its data was restored, but the rollback is incomplete: %s.", err))
@@ -134,7 +134,8 @@ func (b *rollback) begin(ctx context.Context) {
 		u := &undo{scope: r.scope, run: r, rep: rep, task: rep.planned, todo: rep.Steps.Back, set: rep.volumes, found: rep.found, requested: rep.requested}
 		switch {
 		case rep.needsRollback():
-			u.leftover, u.wasDown = rep.Candidate != nil || !rep.Creates(), rep.WasStopped()
+			u.leftover = rep.Candidate != nil || !rep.Creates()
+			u.wasDown = rep.WasStopped() && (!r.plan.Joint || !rep.Current.Halted) // any other rollout has tried to start it
 			u.written = !u.leftover && r.keepsDataOf(rep)
 			b.undos, b.unseen = append(b.undos, u), append(b.unseen, u)
 		case len(r.group.runs) > 1 && rep.Action == plan.Start && rep.requested.configure && rep.want.Previous != nil:

@@ -116,6 +116,7 @@ func (r *run) finish(ctx context.Context, result *Result, outcome error) {
 	case lost == nil:
 		plan.FindDrift(after, r.plan.Rendered)
 		result.App = after
+		r.deleteUnusedLogs(ctx, after)
 	case r.begun: // save all instances that may exist; the next refresh removes missing instances from state
 		result.App = r.expectedApp()
 		r.warn("State may be out of date", "could not read the instances after the run: %s. The next refresh corrects the state.", lost)

@@ -48,7 +48,8 @@ func (t *trial) problems(ctx context.Context) (all []inventory.Problem) {
 		refuse("the provider doesn't copy the existing volume %s", want.App.Volumes[at].Existing)
 	}
 	if len(t.lacks) > 0 {
-		all = append(all, inventory.Notice("Sandbox differs", "it lacks %s. Software that needs these to start fails there", strings.Join(t.lacks, ", ")))
+		all = append(all, inventory.Notice("Sandbox differs", "it lacks %s. Software that needs these to start fails there",
+			strings.Join(t.lacks, ", ")).As(inventory.Once))
 	}
 	needs := map[inventory.Place]uint64{{Pool: t.rootPool, Node: t.node}: 0}
 	for _, v := range t.live.Volumes {

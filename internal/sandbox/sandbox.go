@@ -75,6 +75,7 @@ func (s Sandbox) Run(ctx context.Context, fill Fill) (startups string, failure *
 func (t *trial) start(ctx context.Context, fill Fill) ([]rollout.Result, error) {
 	e := *t.Engine
 	e.Leases = nil
+	e.WithoutLogs = true
 	e.Instances().Log(ctx, "create the sandbox "+t.name, nil)
 	layout, err := t.layout()
 	if err == nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/logs"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
@@ -85,6 +86,10 @@ func (t *trial) devicesOfCopy(raw incus.Instance, copies []volume.Stored) map[st
 		}
 		delete(rest, name)
 	}
+	if rest[app.LogDevice] != nil {
+		own[app.LogDevice] = map[string]string{"type": "none"}
+		delete(rest, app.LogDevice)
+	}
 	maps.Copy(own, t.seal(of, raw.ExpandedConfig, rest))
 	own["eth0"]["ipv6.address"] = "none" // or a container image waits for DHCPv6
 	return own
@@ -102,7 +107,7 @@ func (t *trial) copyUpstreams(ctx context.Context, copies []volume.Stored) error
 		for _, key := range []string{app.KeyBackup, app.KeyPorts, app.KeyUses, app.KeyBinding, app.KeyFloating} { // Incus copies the keys that a request lacks
 			post.Config[key] = ""
 		}
-		post.Config[renderer.SignalKey] = raw.Config[renderer.SignalKey]
+		post.Config[renderer.SignalKey] = logs.Without(raw.Config[renderer.SignalKey])
 		if raw.Config[renderer.SignalKey] != "" {
 			t.keepHostName(post.Config, raw.ExpandedConfig, raw.Name)
 		}

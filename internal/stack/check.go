@@ -18,7 +18,7 @@ import (
 func (w *Work) Check(ctx context.Context) ([]rollout.Planned, []inventory.Problem, error) {
 	w.warnOfConflicts(ctx)
 	for _, gate := range w.gates {
-		w.Warn("Health checks", "%s", gate)
+		w.Warnings = append(w.Warnings, plan.Warning{Title: "Health checks", Text: gate, Kind: inventory.Once})
 	}
 	if err := w.checkBridges(ctx); err != nil {
 		return nil, nil, err
@@ -76,15 +76,19 @@ func (w *Work) warnOfDowntime(ctx context.Context, services []rollout.Planned) e
 			stopped = append(stopped, s.Name)
 		}
 	}
-	switch names := strings.Join(stopped, ", "); {
-	case err != nil:
-	case w.withoutData:
-		w.Warn(fmt.Sprintf("A part of stack %q will be down for %s", w.Input.Name, estimate.About()), "the update stops only %s, which can't touch "+
-			"data. The other services keep running, and no restore point is taken. After a failure, the old instances start again.\n\n%s", names, estimate)
-	default:
-		w.Warn(fmt.Sprintf("Stack %q will be down for %s", w.Input.Name, estimate.About()), "the update stops all Services (%s), takes a restore point, "+
-			"and starts them again. If a service fails its health check, all versions and the volumes of the stack are restored.\n\n%s",
-			names, estimate)
+	if err != nil {
+		return err
 	}
-	return err
+	names := strings.Join(stopped, ", ")
+	subject := fmt.Sprintf("Stack %q", w.Input.Name)
+	text := fmt.Sprintf("the update stops all services (%s), takes a restore point, and starts them again. "+
+		"If a service fails its health check, all versions and the volumes of the stack are restored.", names)
+	if w.withoutData {
+		subject = fmt.Sprintf("A part of stack %q", w.Input.Name)
+		text = fmt.Sprintf("the update stops only %s, which can't touch data. The other services keep running, and no restore point is taken. "+
+			"After a failure, the old instances start again.", names)
+	}
+	title := subject + " will be down for " + estimate.About()
+	w.Warnings = append(w.Warnings, plan.Warning{Title: title, Text: text + "\n\n" + estimate.String(), Kind: inventory.Downtime})
+	return nil
 }

@@ -2,12 +2,15 @@ package stack
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
@@ -84,12 +87,12 @@ func (s *ServiceChange) describe() string {
 // Notices returns the warnings about a plan with changes.
 func (c *Change) Notices() []plan.Warning {
 	all := c.modeNotices()
-	notes := c.Project.Notes
-	if c.prior == nil {
-		notes = append(slices.Clone(notes), compose.Everywhere())
-	}
-	for _, note := range notes {
-		all = append(all, plan.Warning{Title: note.Title, Text: note.Text})
+	for _, note := range append(slices.Clone(c.Project.Notes), compose.Everywhere()) {
+		w := plan.Warning{Title: note.Title, Text: note.Text}
+		if !note.IsMistake() {
+			w.Kind = inventory.Once
+		}
+		all = append(all, w)
 	}
 	if !c.applied() && c.RestorePoint != "" && (c.prior == nil || c.RestorePoint != c.prior.RestorePoint) {
 		all = append(all, plan.Warning{Title: "Argument has no effect", Text: "restore_point is only recorded, because the stack is new or imported. " +
@@ -117,4 +120,29 @@ func (c *Change) Notices() []plan.Warning {
 		}
 	}
 	return all
+}
+
+// NameService adds the name of the service to the failure of an App.
+func (c *Change) NameService(err error) {
+	var f *rollout.Failure
+	for _, s := range c.Services {
+		if errors.As(err, &f) && f.App == s.Want.App.Name {
+			f.Service = s.Name
+		}
+	}
+}
+
+// Summary says in one line what happens to the services, such as "replace cron, web; restart db".
+func (c *Change) Summary() string {
+	services := map[string][]string{}
+	descriptions := c.Descriptions()
+	for _, name := range slices.Sorted(maps.Keys(descriptions)) {
+		verb := strings.TrimSuffix(strings.Fields(descriptions[name])[0], ":")
+		services[verb] = append(services[verb], name)
+	}
+	var parts []string
+	for _, verb := range slices.Sorted(maps.Keys(services)) {
+		parts = append(parts, verb+" "+strings.Join(services[verb], ", "))
+	}
+	return cmp.Or(strings.Join(parts, "; "), "no service changes")
 }

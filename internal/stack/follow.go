@@ -3,12 +3,14 @@ package stack
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/follow"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
@@ -83,6 +85,9 @@ func (c *Change) NoteRollback(ctx context.Context, err error) {
 			s.moved.Reject(s.Want.Expected.Digest, c.FollowRetry)
 			failure.Now = append(failure.Now, fmt.Sprintf("The build %s of %s is not tried again until its tag moves, or follow_tags_retry changes.",
 				s.moved.Latest, s.Want.App.Image))
+			if !errors.Is(err, rollout.ErrRollbackFailed) {
+				failure.Advice = "Wait for a fixed build, or fix the cause and set follow_tags_retry to a new value, such as today's date."
+			}
 		}
 	}
 }

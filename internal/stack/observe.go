@@ -133,7 +133,7 @@ func (s *Service) complete(ctx context.Context, e *rollout.Engine) (err error) {
 			failure, known, unread = e.Incus.GetInstanceExit(ctx, i.Name)
 			known = known && unread == nil // a reboot may delete the log. The service then runs again.
 		}
-		s.Ended = s.Ended && known && failure == "" && !i.Frozen && !i.Suspended
+		s.Ended = s.Ended && known && failure == "" && !i.Frozen && !i.Suspended && !i.Halted
 	}
 	return nil
 }

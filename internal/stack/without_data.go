@@ -19,7 +19,7 @@ func (c *Change) StopsService(s *ServiceChange) bool {
 func (c *Change) touchesNoData() bool {
 	return c.Stops() && !c.restores() && !slices.ContainsFunc(c.Services, func(s *ServiceChange) bool {
 		switch {
-		case s.Plan.Has(plan.Create, plan.Remove) || s.Removed():
+		case s.Plan.Has(plan.Create, plan.Remove) || s.Removed() || s.seen().Halted():
 			return true
 		case !s.Plan.Has(plan.Replace):
 			return false

@@ -17,7 +17,7 @@ var deck = []func(*life){
 	(*life).changeVariable, (*life).editFile, (*life).editFile, (*life).changeClone,
 	(*life).returnToPoint, (*life).returnToPoint,
 	night("wiki", Sound), night("wiki", Broken), night("wiki", LiveOnly), night("media", Broken), (*life).majorRelease,
-	(*life).accident, (*life).loseServer,
+	(*life).accident, (*life).loseServer, (*life).winter,
 }
 
 // resourceOf returns the resource that has one of the tags in config.
@@ -125,6 +125,30 @@ func (l *life) majorRelease() {
 	l.config.Accepted = l.latest["media"].String()
 	l.accepted = l.latest["media"].major
 	l.applyUntil(l.config, "media", 0)
+}
+
+// winter stops a resource, changes it, and backs it up. The start is an update, which may fail.
+func (l *life) winter() {
+	name := l.pick("shop", "notes", "nas")
+	l.t.Logf("%s is stopped for the winter", name)
+	l.applyUntil(l.config, name, 0) // it ends an interrupted apply, during which there is no backup
+	stopped := l.config
+	stopped.Stopped = name
+	spring := stopped.withTag(name, l.pick("1.0.0", "1.1.0", "1.3.0"))
+	for _, c := range []config{stopped, spring} {
+		if run := l.applyUntil(c, name, 0); run.failed() {
+			l.t.Fatalf("%s can't be stopped:\n%s", name, run)
+		}
+	}
+	if own := routes[slices.IndexFunc(routes, func(r route) bool { return r.owner == name })]; l.server.Send(own.Write) {
+		l.t.Fatalf("%s answers with running = false", name)
+	}
+	l.server.Wait(90 * 24 * time.Hour)
+	l.backUp()
+	spring.Stopped = ""
+	if run := l.applyUntil(spring, name, 0); !run.failed() {
+		l.config = spring
+	}
 }
 
 // accident erases a file of wiki in the morning. The user first runs `backup now`, and then returns to the backup of the night.

@@ -64,6 +64,7 @@ type config struct {
 	Rehearses bool              // wiki does
 	Returns   map[string]string // restore_point, by resource
 	Recovers  bool
+	Stopped   string // the resource with running = false
 }
 
 func firstConfig() config {
@@ -129,6 +130,9 @@ func (c config) workload(s Settings, kind, name string) Resource {
 	r := Resource{Type: kind, Name: name, Arguments: arguments{"name": name, "rollout": rollout(s, arguments{})}}
 	if point := c.Returns[name]; point != "" {
 		r.Arguments["restore_point"] = point
+	}
+	if c.Stopped == name {
+		r.Arguments["running"] = false
 	}
 	if withVolumes[name] == "" {
 		return r

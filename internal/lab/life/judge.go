@@ -79,7 +79,7 @@ func (l *life) judge(c config, run Run, before, after sight) {
 func namedForDeletion(run Run, before sight) (named []string) {
 	for _, m := range run.Planned {
 		for point := range before.points {
-			if strings.HasPrefix(m.Title, "Restore points will be deleted") && strings.Contains(m.Text, " "+point+" (") {
+			if _, text, _ := strings.Cut(m.Title+m.Text, "Restore points will be deleted"); strings.Contains(text, " "+point+" (") {
 				named = append(named, point)
 			}
 		}

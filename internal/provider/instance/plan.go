@@ -10,6 +10,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
 // NewModel implements workload.Kind.
@@ -32,7 +33,9 @@ func (r *Resource) Check(p *workload.Planning) diag.Diagnostics {
 			}
 			kept = strings.Join(names, ", ")
 		}
-		diags.AddWarning("Root disk will be replaced", fmt.Sprintf("Instance %q: the new instance gets a new root disk from its image. Volumes that are kept: %s. All other data of the old instance is deleted when the new instance is healthy.", a.Name, kept))
+		text := fmt.Sprintf("the new instance gets a new root disk from its image. Volumes that are kept: %s. "+
+			"All other data of the old instance is deleted when the new instance is healthy.", kept)
+		p.Warnings = append(p.Warnings, plan.Warning{Title: "Root disk will be replaced", Text: text, Kind: inventory.Routine})
 	}
 	return diags
 }

@@ -7,20 +7,16 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hashicorp/terraform-plugin-framework/diag"
-
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
 )
 
-// WillBeDown is in the title of each warning about downtime.
-const WillBeDown = " will be down for "
-
 // Downtime returns a warning for a planned rollout with downtime. The title names the App, because the CLI shows only the first of several
 // warnings with the same title. estimate is nil if the server was not asked.
-func Downtime(noun string, p plan.Plan, estimate *preflight.Estimate) diag.Diagnostics {
+func Downtime(noun string, p plan.Plan, estimate *preflight.Estimate) []plan.Warning {
 	if p.Downtime == "" {
 		return nil
 	}
@@ -36,7 +32,7 @@ func Downtime(noun string, p plan.Plan, estimate *preflight.Estimate) diag.Diagn
 		reason += ". This time excludes snapshots of volumes, which in some pools take longer with more data"
 	}
 	text := fmt.Sprintf("%sThe update causes downtime%s. Steps:\n- %s", expected, reason, strings.Join(p.Steps(), "\n- "))
-	return diag.Diagnostics{diag.NewWarningDiagnostic(fmt.Sprintf("%s %q", noun, p.App)+WillBeDown+duration, text)}
+	return []plan.Warning{{Title: fmt.Sprintf("%s %q will be down for %s", noun, p.App, duration), Text: text, Kind: inventory.Downtime}}
 }
 
 // Measured returns a line for the log with the measured downtime of each replica.

@@ -1,6 +1,7 @@
 package outcome
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,7 +58,7 @@ func Failure(ctx context.Context, c *connection.Connection, noun string, err err
 	if !errors.As(err, &f) {
 		return diag.NewErrorDiagnostic(title, err.Error())
 	}
-	paragraphs := []string{fmt.Sprintf("%s %q: %s.", noun, f.App, headline(f))}
+	paragraphs := []string{fmt.Sprintf("%s %q: %s.", noun, cmp.Or(f.Service, f.App), headline(f))}
 	if f.Cause != nil {
 		paragraphs[0] += "\nCause: " + Cause(f.Cause)
 	}

@@ -4,23 +4,21 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
-// A note is a warning about a configuration that may be right as it is. A plan shows it until an apply with that plan has begun.
+// A note is a warning of the kind inventory.Once. Plans show it until an apply with such a plan has begun.
 
-// noteTitles are the titles of notes. A warning that announces a loss of data is never among them.
-var noteTitles = []string{
-	compose.Differs, compose.Ignored, compose.NotRead, compose.NotRestored, "Health checks", "Health check from the image", "No health check",
-	"Image without a version", "Not in the backup", "Sandbox differs",
-}
+// ofServices matches a note that begins with the names of services.
+var ofServices = regexp.MustCompile(`(?s)^([\w.-]+(?:, [\w.-]+)*)(: .*)`)
 
 // NotesKey is the key of private state with the notes that the user has seen.
 const NotesKey = "notes"
@@ -56,12 +54,16 @@ func (n Notes) Filter(ctx context.Context, warnings []plan.Warning) (shown []pla
 		return false
 	}
 	for _, w := range warnings {
-		if names, text, _ := strings.Cut(w.Text, ": "); w.Title == compose.Differs {
-			concerned := slices.DeleteFunc(strings.Split(names, ", "), func(name string) bool { return seen(w.Title, name+": "+text) })
-			if len(concerned) > 0 {
-				shown = append(shown, plan.Warning{Title: w.Title, Text: strings.Join(concerned, ", ") + ": " + text})
-			}
-		} else if !slices.Contains(noteTitles, w.Title) || !seen(w.Title, w.Text) {
+		if w.Kind != inventory.Once {
+			shown = append(shown, w)
+			continue
+		}
+		names, text := "", w.Text
+		if match := ofServices.FindStringSubmatch(w.Text); match != nil {
+			names, text = match[1], match[2]
+		}
+		if concerned := slices.DeleteFunc(strings.Split(names, ", "), func(name string) bool { return seen(w.Title, name+text) }); len(concerned) > 0 {
+			w.Text = strings.Join(concerned, ", ") + text
 			shown = append(shown, w)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
@@ -14,7 +15,7 @@ import (
 func Warnings(noun, name string, warnings []plan.Warning) diag.Diagnostics {
 	var titles []string
 	texts := map[string][]string{}
-	for _, w := range warnings {
+	for _, w := range joinToDowntime(warnings) {
 		if !slices.Contains(titles, w.Title) {
 			titles = append(titles, w.Title)
 		}
@@ -29,4 +30,19 @@ func Warnings(noun, name string, warnings []plan.Warning) diag.Diagnostics {
 		diags.AddWarning(title, fmt.Sprintf("%s %q:%s", noun, name, text))
 	}
 	return diags
+}
+
+// joinToDowntime makes the routine warnings paragraphs of the warning about downtime, if there is one.
+func joinToDowntime(warnings []plan.Warning) []plan.Warning {
+	others := slices.DeleteFunc(slices.Clone(warnings), func(w plan.Warning) bool { return w.Kind == inventory.Routine })
+	at := slices.IndexFunc(others, func(w plan.Warning) bool { return w.Kind == inventory.Downtime })
+	if at < 0 {
+		return warnings
+	}
+	for _, w := range warnings {
+		if w.Kind == inventory.Routine {
+			others[at].Text += "\n\n" + w.String()
+		}
+	}
+	return others
 }

@@ -96,6 +96,7 @@ func (m *model) request(w *stack.Work, state *model) operation.Request {
 func (o *opened) Record(ctx context.Context, report operation.Report) (saved any, diags diag.Diagnostics) {
 	c, failed := o.work.Change, !report.Committed
 	c.NoteRollback(ctx, report.Err)
+	c.NameService(report.Err)
 	if o.state == nil {
 		adviseOnCheck(report.Err)
 	}

@@ -3,6 +3,7 @@ package stack
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"net"
 	"slices"
@@ -25,7 +26,7 @@ const (
 
 var (
 	serviceType = servicesAttribute().GetType().(types.MapType).ElemType.(types.ObjectType)
-	planType    = map[string]attr.Type{"strategy": types.StringType, "services": types.MapType{ElemType: types.StringType}}
+	planType    = map[string]attr.Type{"strategy": types.StringType, "summary": types.StringType, "services": types.MapType{ElemType: types.StringType}}
 )
 
 // entry is an element of the attribute "services".
@@ -108,7 +109,15 @@ func sortedTexts(texts []string) types.List {
 	return outcome.Texts(append([]string{}, slices.Sorted(slices.Values(texts))...))
 }
 
-func planValue(strategy string, changes map[string]string) types.Object {
-	services, _ := types.MapValueFrom(context.Background(), types.StringType, changes) // can't fail for strings
-	return types.ObjectValueMust(planType, map[string]attr.Value{"strategy": types.StringValue(strategy), "services": services})
+// planValue returns the attribute rollout_plan. state may be nil. Terraform hides what is the same as in the last change, so the summary has a number.
+func planValue(c *stack.Change, state *model) types.Object {
+	number := 0
+	if state != nil {
+		summary, _ := state.RolloutPlan.Attributes()["summary"].(types.String)
+		_, _ = fmt.Sscanf(summary.ValueString(), "#%d", &number) // earlier releases have no summary
+	}
+	services, _ := types.MapValueFrom(context.Background(), types.StringType, c.Descriptions()) // can't fail for strings
+	return types.ObjectValueMust(planType, map[string]attr.Value{
+		"strategy": types.StringValue(c.Strategy()), "services": services, "summary": types.StringValue(fmt.Sprintf("#%d: %s", number+1, c.Summary())),
+	})
 }

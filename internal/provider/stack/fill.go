@@ -86,7 +86,7 @@ func (m *model) settle(c *stack.Change, state *model, now model) {
 	}
 	if m.Services.IsUnknown() {
 		m.Services, m.Endpoints = planned.Services, planned.Endpoints
-		m.RolloutPlan = planValue(c.Strategy(), c.Descriptions())
+		m.RolloutPlan = planValue(c, state)
 	}
 	if m.RestorePoints.IsUnknown() {
 		m.RestorePoints = types.ListValueMust(types.StringType, append([]attr.Value{}, now.RestorePoints.Elements()...))

@@ -17,11 +17,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
 // ModifyPlan implements resource.ResourceWithModifyPlan.
 func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
+	r.PlanRunning(ctx, req, resp, r.plan)
+}
+
+func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
 	if req.Plan.Raw.IsNull() {
 		return // a deletion
 	}
@@ -76,7 +81,7 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 	}
 	resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)
 	if len(c.Descriptions()) > 0 || !resp.Plan.Raw.Equal(req.State.Raw) {
-		next.RolloutPlan = planValue(c.Strategy(), c.Descriptions())
+		next.RolloutPlan = planValue(c, state)
 		next.RestorePoints = types.ListUnknown(types.StringType) // any apply may prune restore points, or keep the data of a killed apply as one
 		resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)
 		c.Warnings = append(c.Warnings, c.Notices()...)
@@ -85,8 +90,34 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 			diags = workload.Postpone(diags)
 		}
 		resp.Diagnostics.Append(diags...)
+	} else if r.Connection.RepeatsNotes {
+		c.Warnings = append(c.Warnings, c.Notices()...)
 	}
-	resp.Diagnostics.Append(outcome.Warnings(noun, d.Input.Name, c.Warnings)...)
+	warnings, diags := r.Notes(req, resp).Filter(ctx, c.Warnings)
+	resp.Diagnostics.Append(slices.Concat(diags, outcome.Warnings(noun, d.Input.Name, warnings), r.troubles(ctx, c, known))...)
+}
+
+// troubles returns the warnings about services that keep crashing or, on request, are unhealthy.
+func (r *Resource) troubles(ctx context.Context, c *stack.Change, known stack.Memory) diag.Diagnostics {
+	var all []plan.Warning
+	settled := map[string]bool{}
+	for _, s := range c.Services {
+		if before := known.Services[s.Want.App.Name]; before != nil {
+			crashes := r.Connection.Reader.Crashes(ctx, before.Seen)
+			all = append(all, crashes...)
+			settled[s.Want.App.Name] = len(crashes) == 0 && s.Plan.Empty() && !before.Ended
+		}
+	}
+	if len(all) == 0 && !r.Connection.ChecksHealth {
+		return nil
+	}
+	w, _ := c.Inspect(ctx, r.Connection.Reader, r.Connection.Client) // after an error, it still has the secrets of the files
+	for _, want := range w.Deployment.Services {
+		if r.Connection.ChecksHealth && settled[want.App.Name] {
+			all = append(all, r.Connection.Engine.Unhealthy(ctx, stack.Kind, want.DesiredState)...)
+		}
+	}
+	return maskOf(w).Diagnostics(outcome.Warnings(noun, c.Input.Name, all))
 }
 
 func (m *model) leaveUnknown(fresh bool) {
@@ -155,7 +186,9 @@ func (r *Resource) look(ctx context.Context, c *stack.Change, next, state *model
 	}
 	warnings, diags := r.Judge(name, append(problems, more...))
 	for _, warning := range warnings {
-		c.Warn(warning.Title, "%s", warning.Text)
+		if !slices.Contains(c.Warnings, warning) {
+			c.Warnings = append(c.Warnings, warning)
+		}
 	}
 	return diags
 }

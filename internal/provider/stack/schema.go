@@ -30,6 +30,7 @@ type model struct {
 	Variables      types.Map      `tfsdk:"variables"`
 	Secrets        types.Map      `tfsdk:"secrets_wo"`
 	SecretsVersion types.Int64    `tfsdk:"secrets_wo_version"`
+	Running        types.Bool     `tfsdk:"running"`
 	FollowTags     types.Bool     `tfsdk:"follow_tags"`
 	FollowRetry    types.String   `tfsdk:"follow_tags_retry"`
 	Overrides      types.Map      `tfsdk:"overrides"`
@@ -118,6 +119,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 				Optional: true, MarkdownDescription: "Plan an [update when a tag moves](../guides/updates.md#update-every-night). Defaults to `false`.",
 			},
 			"follow_tags_retry": text("Change this to try builds again that were rolled back."),
+			"running":           argument.RunningAttribute(),
 			"overrides":         overridesAttribute(),
 			"volumes":           volumesAttribute(),
 			"rollout":           rollout,
@@ -155,6 +157,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 				Attributes: map[string]schema.Attribute{
 					"strategy": computed("`create`, `in-place`, `replace` if only the changed services stop, or `recreate` if all stop."),
 					"services": schema.MapAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "What changes in each service."},
+					"summary":  computed("Number of the change, and all services that it concerns, such as `#2: replace web; restart db`."),
 				},
 			},
 		},

@@ -110,7 +110,9 @@ func (o *opened) Record(ctx context.Context, report operation.Report) (saved any
 	d := o.draft
 	rejected := o.tag.Rejected
 	noteRollback(ctx, &o.tag, d, result, report.Err)
-	diags = outcome.Measured(o.Noun, result)
+	for _, line := range outcome.Measured(result) {
+		o.Connection.Engine.Log(ctx, line, nil)
+	}
 	switch {
 	case report.Committed:
 		o.next.SetReplicas(replica.Settled(o.next.Replicas(), result.App))

@@ -104,8 +104,20 @@ func (r *Base) Report(ctx context.Context, name string, warnings []plan.Warning,
 	subject := r.Noun
 	if f := (*rollout.Failure)(nil); errors.As(err, &f) && f.App != name {
 		subject = fmt.Sprintf("%s %q, App", r.Noun, name)
+		if f.Service != "" {
+			subject = fmt.Sprintf("%s %q, service", r.Noun, name)
+		}
 	}
 	return append(diags, outcome.Failure(ctx, r.Connection, subject, err))
+}
+
+// Notes returns the filter for the notes of a plan. A replacement has the private state of its predecessor, but no state.
+func (r *Base) Notes(req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) outcome.Notes {
+	notes := outcome.Notes{After: resp.Private}
+	if repeats := r.Connection.Known() && r.Connection.RepeatsNotes; !repeats && !req.State.Raw.IsNull() {
+		notes.Before = req.Private
+	}
+	return notes
 }
 
 // Judge sorts the problems that the engine has found for a plan into warnings and errors. Missing objects are only warnings, because the same apply
@@ -123,7 +135,7 @@ func (r *Base) Judge(name string, problems []inventory.Problem) (warnings []plan
 			warnings = append(warnings, plan.Warning{Title: "Address is still in use", Text: fmt.Sprintf("%s If the same apply removes the address from "+
 				"App %q, ignore this warning. If that apply fails because the address is not free yet, apply again.", text, p.Holder)})
 		case p.Notice != "":
-			warnings = append(warnings, plan.Warning{Title: p.Notice, Text: text})
+			warnings = append(warnings, plan.Warning{Title: p.Notice, Text: text, Kind: p.Kind})
 		case p.Missing:
 			missing = append(missing, sentence.Of(p.Err))
 		case errors.Is(p.Err, inventory.ErrExists):

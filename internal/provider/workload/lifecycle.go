@@ -13,6 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/identity"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 )
 
 // Lifecycle has Create, Read, Update and Delete of homelabops_stack, homelabops_app and homelabops_instance.
@@ -74,12 +75,30 @@ type Change struct {
 func (r *Lifecycle) Create(ctx context.Context, req resource.CreateRequest, resp *resource.CreateResponse) {
 	stored := Stored{Plan: &req.Plan, Private: resp.Private}
 	resp.Diagnostics.Append(r.apply(ctx, "create", req.Config, stored, &resp.State, resp.Identity)...)
+	if isHalted(req.Plan.Raw) && !resp.Diagnostics.HasError() {
+		for _, d := range r.halt(ctx, resp.State, resp.Private) { // an error would taint it, and the next plan stops it anyway
+			resp.Diagnostics.AddWarning(d.Summary(), d.Detail())
+		}
+		resp.State.Raw = whenStopped(tfsdk.Plan(resp.State), replica.Stopped)
+	}
 }
 
 // Update implements resource.Resource. If it fails, state keeps the old arguments, so that the next plan shows the same change. The computed
 // attributes get their observed values.
 func (r *Lifecycle) Update(ctx context.Context, req resource.UpdateRequest, resp *resource.UpdateResponse) {
-	stored := Stored{Plan: &req.Plan, State: &req.State, Private: resp.Private}
+	applied, diags := asApplied(ctx, req.State, resp.Private)
+	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
+		return
+	}
+	if isHalted(req.Plan.Raw) {
+		if resp.Diagnostics.Append(r.halt(ctx, applied, resp.Private)...); !resp.Diagnostics.HasError() {
+			resp.State.Raw = req.Plan.Raw
+		}
+		return
+	}
+	resp.State.Raw = applied.Raw // also if the start fails
+	resp.Diagnostics.Append(resp.Private.SetKey(ctx, appliedKey, nil)...)
+	stored := Stored{Plan: &req.Plan, State: &applied, Private: resp.Private}
 	resp.Diagnostics.Append(r.apply(ctx, "update", req.Config, stored, &resp.State, resp.Identity)...)
 }
 
@@ -111,9 +130,19 @@ func (r *Lifecycle) apply(
 	return change.Secrets.Diagnostics(diags)
 }
 
+// open opens a workload for a refresh or a destroy.
+func (r *Lifecycle) open(ctx context.Context, state tfsdk.State, private Private) (Workload, diag.Diagnostics) {
+	applied, diags := asApplied(ctx, state, private)
+	if diags.HasError() {
+		return nil, diags
+	}
+	w, more := r.opener.Open(ctx, Stored{State: &applied, Private: private})
+	return w, append(diags, more...)
+}
+
 // Read implements resource.Resource.
 func (r *Lifecycle) Read(ctx context.Context, req resource.ReadRequest, resp *resource.ReadResponse) {
-	w, diags := r.opener.Open(ctx, Stored{State: &req.State, Private: resp.Private})
+	w, diags := r.open(ctx, req.State, resp.Private)
 	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 		return
 	}
@@ -130,6 +159,9 @@ func (r *Lifecycle) Read(ctx context.Context, req resource.ReadRequest, resp *re
 	resp.Diagnostics.Append(diags...)
 	if saved != nil {
 		resp.Diagnostics.Append(resp.State.Set(ctx, saved)...)
+		if isHalted(req.State.Raw) {
+			resp.State = withArguments(ctx, resp.State, attributesOf(req.State.Raw))
+		}
 	} else if !diags.HasError() {
 		resp.State.RemoveResource(ctx)
 	}
@@ -137,7 +169,7 @@ func (r *Lifecycle) Read(ctx context.Context, req resource.ReadRequest, resp *re
 
 // Delete implements resource.Resource. If it fails, the workload stays in state, and the next attempt deletes the rest.
 func (r *Lifecycle) Delete(ctx context.Context, req resource.DeleteRequest, resp *resource.DeleteResponse) {
-	w, diags := r.opener.Open(ctx, Stored{State: &req.State, Private: req.Private})
+	w, diags := r.open(ctx, req.State, req.Private)
 	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 		return
 	}

@@ -34,7 +34,8 @@ func (p *Planning) look(ctx context.Context) diag.Diagnostics {
 		}
 	}
 	warnings, errs := p.Judge(name, problems)
-	diags = slices.Concat(diags, outcome.Warnings(p.Noun, name, warnings), errs)
+	p.Warnings = append(p.Warnings, warnings...)
+	diags.Append(errs...)
 	if p.New() {
 		diags.Append(outcome.Warnings(p.Noun, p.Plan.App, p.Plan.Warnings())...)
 		if len(p.Plan.Tasks) > 0 && !slices.ContainsFunc(p.Plan.Tasks, func(t plan.Task) bool { return t.Action != plan.Skip }) {
@@ -83,4 +84,20 @@ func (p *Planning) estimate(ctx context.Context) *preflight.Estimate {
 		return nil
 	}
 	return &estimate
+}
+
+// troubles returns the warnings about instances that keep crashing or, on request, are unhealthy.
+func (p *Planning) troubles(ctx context.Context) diag.Diagnostics {
+	if !p.Connection.Known() {
+		return nil
+	}
+	want := p.Draft.Want
+	all := p.Connection.Reader.Crashes(ctx, p.seen)
+	if len(all) == 0 && p.Connection.ChecksHealth && p.Plan.Empty() {
+		all = p.Connection.Engine.Unhealthy(ctx, p.Draft.Renderer, want.DesiredState)
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	return maskOf(want).Diagnostics(outcome.Warnings(p.Noun, want.App.Name, all))
 }

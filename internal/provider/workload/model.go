@@ -45,6 +45,7 @@ type Common struct {
 	User         types.String   `tfsdk:"user"`
 	WorkingDir   types.String   `tfsdk:"working_dir"`
 	StopSignal   types.String   `tfsdk:"stop_signal"`
+	Running      types.Bool     `tfsdk:"running"`
 	Restart      types.Bool     `tfsdk:"restart"`
 	StopTimeout  types.String   `tfsdk:"stop_timeout"`
 	Volumes      types.Map      `tfsdk:"volumes"`

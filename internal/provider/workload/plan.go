@@ -26,6 +26,8 @@ type Planning struct {
 	Before *Draft     // desired state of the previous apply; nil for a new workload
 	Plan   *plan.Plan // nil if it depends on unknown values
 
+	Warnings []plan.Warning // they become diagnostics at the end of the plan
+
 	seen     inventory.App // the workload as the latest refresh found it
 	rendered map[string]plan.Rendered
 	takeover Takeover
@@ -38,6 +40,10 @@ func (p *Planning) New() bool { return p.Before == nil }
 
 // ModifyPlan implements resource.ResourceWithModifyPlan.
 func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
+	r.PlanRunning(ctx, req, resp, r.plan)
+}
+
+func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
 	if req.Plan.Raw.IsNull() {
 		return // a deletion
 	}
@@ -113,13 +119,16 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 	resp.Diagnostics.Append(p.claimPorts(ctx)...)
 	if p.Plan != nil && !p.New() {
 		resp.Diagnostics.Append(p.heldBack()...)
-		resp.Diagnostics.Append(outcome.Downtime(r.Noun, *p.Plan, p.estimate(ctx))...)
+		resp.Diagnostics.Append(p.troubles(ctx)...)
+		p.Warnings = append(p.Warnings, outcome.Downtime(r.Noun, *p.Plan, p.estimate(ctx))...)
 		resp.Diagnostics.Append(outcome.Caution(r.Noun, *p.Plan)...)
 		resp.Diagnostics.Append(outcome.Warnings(r.Noun, p.Plan.App, append(p.Plan.ManualChanges(), p.Plan.Warnings()...))...)
 	}
 	if changes && r.Connection.Known() && !resp.Diagnostics.HasError() {
 		resp.Diagnostics.Append(p.tolerate(p.look(ctx))...)
 	}
+	warnings, diags := r.Notes(req, resp).Filter(ctx, p.Warnings)
+	resp.Diagnostics.Append(append(diags, outcome.Warnings(r.Noun, p.Draft.Want.App.Name, warnings)...)...)
 }
 
 // replaces reports whether the change forces a new resource.

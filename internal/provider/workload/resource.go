@@ -6,6 +6,8 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 
+	"github.com/hashicorp/terraform-plugin-framework/path"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
@@ -53,5 +55,9 @@ func (r *Resource) ValidateConfig(ctx context.Context, req resource.ValidateConf
 		resp.Diagnostics.Append(d.Diagnostics()...)
 		resp.Diagnostics.Append(warnOfDeprecated(req.Config, d)...)
 		resp.Diagnostics.Append(warnOfIdleRetry(config.Shared())...)
+		if class, known := d.Class(); known && class.Rolls() && isHalted(req.Config.Raw) {
+			resp.Diagnostics.AddAttributeError(path.Root("running"), outcome.Refused, "The instances of this App form a cluster, "+
+				"which may not come back by itself after all of them have stopped. Remove running = false.")
+		}
 	}
 }

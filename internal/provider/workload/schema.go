@@ -106,6 +106,7 @@ func (r *Resource) Attributes(ctx context.Context, own map[string]schema.Attribu
 		"sandbox":           argument.SandboxAttribute(),
 		"on_failure":        OnFailureAttribute(),
 		"restore_point":     restorePointAttribute(),
+		"running":           argument.RunningAttribute(),
 		"restart":           argument.RestartAttribute(),
 		"stop_timeout":      argument.StopTimeoutAttribute(),
 		"timeouts":          TimeoutsAttribute(ctx),

@@ -130,7 +130,7 @@ func ImageNotices(kind renderer.Renderer, a renderer.App, image *app.ImageConfig
 		title, text = "No health check", why+", so an instance counts as healthy if it keeps running. "+
 			"A version that runs but doesn't work is not rolled back. Set health with http, tcp or exec"
 	}
-	return []inventory.Problem{{Notice: title, OfImage: true, Err: errors.New(text)}}
+	return []inventory.Problem{{Notice: title, Kind: inventory.Once, OfImage: true, Err: errors.New(text)}}
 }
 
 // UnreadCheck returns an error if a new instance would lose the check that its predecessor has from its image, only because the

@@ -45,8 +45,8 @@ func (s *search) checkInRegistry(ctx context.Context) []inventory.Problem {
 	if s.Follows || s.ref.Digest != "" || (s.ref.Tag != "" && s.ref.Tag != "latest") {
 		return nil
 	}
-	return []inventory.Problem{{Notice: "Image without a version", OfImage: true, Err: fmt.Errorf("image %q has no version tag. "+
-		"New releases are not deployed until you change `image`. Use a tag with a version, or set `follow_tag`", s.App.Image)}}
+	return []inventory.Problem{{Notice: "Image without a version", Kind: inventory.Once, OfImage: true, Err: fmt.Errorf("image %q has no "+
+		"version tag. New releases are not deployed until you change `image`. Use a tag with a version, or set `follow_tag`", s.App.Image)}}
 }
 
 // checkOnServer reports a missing local image, and suggests setting `version` if the image declares one.

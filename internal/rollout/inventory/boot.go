@@ -26,9 +26,9 @@ func PauseRestarts(config map[string]string) map[string]string {
 	return map[string]string{renderer.RestartKey: "false", app.KeyPaused: cmp.Or(config[renderer.RestartKey], unset)}
 }
 
-// Halt returns the keys that keep an instance from starting when the server boots, and record its setting.
+// Halt returns the keys that keep an instance from starting when the server boots, and record its setting. config is the result of Given.
 func Halt(config map[string]string) map[string]string {
-	return map[string]string{BootKey: NoBoot, app.KeyHalted: cmp.Or(config[app.KeyHalted], config[BootKey], unset)}
+	return map[string]string{BootKey: NoBoot, app.KeyHalted: cmp.Or(config[BootKey], unset)}
 }
 
 // ResumeRestarts returns the keys that undo PauseRestarts and Halt, or nil if there is nothing to undo. An empty value removes its key.

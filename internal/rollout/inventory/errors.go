@@ -31,6 +31,7 @@ type Problem struct {
 	App string
 	// Notice, if set, makes the problem a warning with this title. Otherwise the problem stops the run.
 	Notice string
+	Kind   NoticeKind
 	// OfImage is set for a notice about what the image says or lacks. A caller that reads the image itself has its own words for that.
 	OfImage bool
 	// OfServer is set for a problem that is the same for each App of a group, so that a plan says it once.
@@ -66,4 +67,20 @@ func Errors(all []Problem) (err error) {
 		}
 	}
 	return err
+}
+
+// NoticeKind says how a plan shows a warning. Without one, each plan shows it by itself.
+type NoticeKind int
+
+// The kinds of warnings.
+const (
+	Once     NoticeKind = iota + 1 // it is about a configuration that may be right as it is, and later plans leave it out
+	Downtime                       // it says what will be down
+	Routine                        // it describes an ordinary update, and is a paragraph of the warning about Downtime if there is one
+)
+
+// As returns the notice with a kind.
+func (p Problem) As(kind NoticeKind) Problem {
+	p.Kind = kind
+	return p
 }

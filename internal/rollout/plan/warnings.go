@@ -4,12 +4,15 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
 // Warning is a message to the user that doesn't make the run fail.
 type Warning struct {
 	Title   string // the same for all warnings of a kind
 	Text    string
+	Kind    inventory.NoticeKind
 	OfImage bool // see inventory.Problem
 
 	UnlessRolledBack bool // it is about a change that a rollback undoes

@@ -62,7 +62,7 @@ func (p Pruning) Notices() []inventory.Problem {
 		names = append(names, one.Name+" ("+one.When()+")")
 	}
 	return []inventory.Problem{inventory.Notice("Restore points will be deleted",
-		"this apply deletes %s. Export what you need first%s", strings.Join(names, ", "), more)}
+		"this apply deletes %s. Export what you need first%s", strings.Join(names, ", "), more).As(inventory.Routine)}
 }
 
 // reuses reports whether the update of a single replica needs the name of a restore point. A destroyed App of the same name may have taken it.

@@ -21,6 +21,7 @@ func (u *Upstreams) DowntimeNotices(ctx context.Context, name string) ([]invento
 	}
 	return []inventory.Problem{{
 		Notice: "Other Apps are affected",
+		Kind:   inventory.Routine,
 		Err:    fmt.Errorf("this update causes downtime. The following Apps depend on this App and will lose their connections: %s", inventory.Joined(users)),
 	}}, nil
 }

@@ -1,0 +1,175 @@
+package workload
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/hashicorp/terraform-plugin-framework/diag"
+	"github.com/hashicorp/terraform-plugin-framework/resource"
+	"github.com/hashicorp/terraform-plugin-framework/tfsdk"
+	"github.com/hashicorp/terraform-plugin-go/tftypes"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/operation"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
+)
+
+// With running = false, an apply only stops the instances. Terraform's state must have the new arguments all the same, so private state keeps
+// those that the instances have. All other code gets a state with these, and so a start is an ordinary update.
+
+const (
+	running    = "running"
+	appliedKey = "applied"
+)
+
+type storedApplied struct {
+	Format    int    `json:"format"`
+	Arguments string `json:"arguments"` // see argument.Pack
+}
+
+// attributesOf returns a copy of the attributes of a plan or a state.
+func attributesOf(object tftypes.Value) map[string]tftypes.Value {
+	var all map[string]tftypes.Value
+	_ = object.As(&all) // it stays empty for null
+	return maps.Clone(all)
+}
+
+// isHalted reports whether a plan or a state has running = false.
+func isHalted(object tftypes.Value) bool {
+	return attributesOf(object)[running].Equal(tftypes.NewValue(tftypes.Bool, false))
+}
+
+// withArguments returns a state with other arguments. Those that are missing become null.
+func withArguments(ctx context.Context, state tfsdk.State, arguments map[string]tftypes.Value) tfsdk.State {
+	all := attributesOf(state.Raw)
+	for name, a := range state.Schema.GetAttributes() {
+		if value, given := arguments[name]; a.IsRequired() || a.IsOptional() {
+			all[name] = value
+			if !given {
+				all[name] = tftypes.NewValue(a.GetType().TerraformType(ctx), nil)
+			}
+		}
+	}
+	state.Raw = tftypes.NewValue(state.Schema.Type().TerraformType(ctx), all)
+	return state
+}
+
+// asApplied returns a state with the arguments that the instances have.
+func asApplied(ctx context.Context, state tfsdk.State, private outcome.Private) (tfsdk.State, diag.Diagnostics) {
+	if !isHalted(state.Raw) {
+		return state, nil
+	}
+	var stored storedApplied
+	arguments := attributesOf(state.Raw)
+	kept, diags := outcome.Load(ctx, private, appliedKey, &stored)
+	if kept {
+		var err error
+		arguments, err = argument.Unpack(stored.Arguments, state.Schema.Type().TerraformType(ctx).(tftypes.Object))
+		if err != nil {
+			diags.AddError("Could not read private state", fmt.Sprintf("The arguments from before running = false can't be decoded: %s. "+
+				"Remove the resource from state with `terraform state rm`, and import it.", err))
+			return state, diags
+		}
+	}
+	delete(arguments, running)
+	return withArguments(ctx, state, arguments), diags
+}
+
+// whenStopped returns a plan or a state in which no instance runs or has an address. status takes the place of the status of one that runs.
+func whenStopped(of tfsdk.Plan, status any) tftypes.Value {
+	attributes := of.Schema.GetAttributes()
+	runs := []string{replica.Running, replica.Drifted, replica.NoAddress, replica.Unfinished}
+	stopped, _ := tftypes.Transform(of.Raw, func(at *tftypes.AttributePath, value tftypes.Value) (tftypes.Value, error) {
+		root, _ := at.NextStep().(tftypes.AttributeName)
+		if a := attributes[string(root)]; a == nil || a.IsOptional() || a.IsRequired() {
+			return value, nil
+		}
+		var text string
+		switch name, _ := at.LastStep().(tftypes.AttributeName); {
+		case name == "status" && value.As(&text) == nil && slices.Contains(runs, text):
+			return tftypes.NewValue(tftypes.String, status), nil
+		case name == "address" || name == "ipv4" || name == "ipv6":
+			return tftypes.NewValue(tftypes.String, nil), nil
+		}
+		return value, nil
+	})
+	return stopped
+}
+
+// PlanRunning is ModifyPlan for the argument running. It calls plan for all that it doesn't decide itself.
+func (r *Lifecycle) PlanRunning(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse,
+	plan func(context.Context, resource.ModifyPlanRequest, *resource.ModifyPlanResponse),
+) {
+	planned, prior := attributesOf(req.Plan.Raw), attributesOf(req.State.Raw)
+	exists := !req.State.Raw.IsNull() && planned["name"].Equal(prior["name"])
+	halts := isHalted(req.Plan.Raw)
+	undecided := !req.Plan.Raw.IsNull() && !planned[running].IsKnown()
+	switch {
+	case undecided: // the framework has made the computed attributes unknown
+		if exists {
+			planned["id"] = prior["id"]
+			resp.Plan.Raw = tftypes.NewValue(req.Plan.Raw.Type(), planned)
+		}
+	case halts && exists:
+		r.planHalt(ctx, req, resp)
+	default:
+		state, diags := asApplied(ctx, req.State, req.Private)
+		if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
+			return
+		}
+		req.State = state
+		plan(ctx, req, resp)
+		if halts {
+			resp.Plan.Raw = whenStopped(resp.Plan, replica.Stopped)
+		}
+	}
+}
+
+// planHalt plans an existing workload with running = false. It reads neither files nor the server.
+func (r *Lifecycle) planHalt(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
+	planned, prior, written := attributesOf(req.Plan.Raw), attributesOf(req.State.Raw), attributesOf(req.Config.Raw)
+	var id, name string
+	_, _ = prior["id"].As(&id), prior["name"].As(&name) // both are strings
+	resp.Diagnostics.Append(r.Connection.CheckProject(r.Noun, id)...)
+	waits := false
+	for key, a := range req.Plan.Schema.GetAttributes() {
+		if a.IsComputed() && written[key].IsNull() {
+			planned[key] = prior[key]
+		}
+		waits = waits || (key != running && !planned[key].Equal(prior[key]))
+	}
+	resp.Plan.Raw = tftypes.NewValue(req.Plan.Raw.Type(), planned)
+	if stopped := whenStopped(resp.Plan, replica.Stopped); !isHalted(req.State.Raw) || !stopped.Equal(whenStopped(resp.Plan, nil)) { // something runs
+		resp.Plan.Raw = stopped
+	}
+	if waits {
+		resp.Diagnostics.AddWarning("Changes wait for the next start",
+			fmt.Sprintf("%s %q has running = false, so this apply only records the other changes.", r.Noun, name))
+	}
+}
+
+// halt stops a workload, and keeps the arguments that its instances have. applied is its state with those.
+func (r *Lifecycle) halt(ctx context.Context, applied tfsdk.State, private Private) diag.Diagnostics {
+	w, diags := r.opener.Open(ctx, Stored{State: &applied, Private: private})
+	if diags.HasError() {
+		return diags
+	}
+	header := w.Header()
+	bounded, stop, more := r.Begin(ctx, "update", header.ID, header.Limits)
+	defer stop()
+	if diags.Append(more...); diags.HasError() {
+		return diags
+	}
+	apps, more := w.Removal(bounded)
+	if diags.Append(more...); diags.HasError() {
+		return diags
+	}
+	warnings, err := operation.Halt(bounded, r.Connection.Engine, apps)
+	arguments := argument.PackWhole(tfsdk.Config{Raw: applied.Raw, Schema: applied.Schema})
+	diags.Append(outcome.Save(ctx, private, appliedKey, storedApplied{app.Format, arguments})...)
+	return append(diags, r.Report(ctx, header.Name.ValueString(), warnings, err)...)
+}

@@ -1,0 +1,52 @@
+package rollout
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
+)
+
+// Halt stops an App until an apply starts it, also across reboots. It leaves the rest of an interrupted rollout to that apply. Errors are of
+// type *Failure.
+func (e *Engine) Halt(ctx context.Context, name string, prior inventory.App) ([]plan.Warning, error) {
+	locked, ctx, release, err := e.lock(ctx, name)
+	if err != nil {
+		return nil, adviseRetry(ctx, err)
+	}
+	defer release(false)
+	seen, err := locked.Observe(ctx, name, prior)
+	if err != nil {
+		return nil, unchanged(nil, name, "read its instances", err)
+	}
+	if offline := seen.Unreachable(); len(offline) > 0 {
+		return nil, unchanged(inventory.ErrOffline, name, "stop it", fmt.Errorf("the node of %s can't be reached", inventory.Joined(offline)))
+	}
+	s := locked.newScope(name)
+	s.router = traffic.NewRouter(locked.Incus, locked.newUpstreams(), traffic.Route{Before: seen, Ports: s.newPublisher(seen, nil, nil)}, s.warn)
+	defer s.router.Close()
+	s.router.Abandon(ctx)
+	for _, i := range slices.Backward(seen.Instances()) {
+		if err := retry.WhileTemporary(ctx, s.Clock, func() error { return s.halt(ctx, i) }); err != nil {
+			return s.warnings, adviseRetry(ctx, s.stopped("stop "+i.Name, i.Name, err))
+		}
+	}
+	return s.warnings, nil
+}
+
+func (s *scope) halt(ctx context.Context, i *inventory.Instance) error {
+	hasEnded := !i.Running && i.Config[app.KeyEnds] != "" && !app.IsTrue(i.Config[inventory.BootKey])
+	if hasEnded || i.Suspended { // nothing starts these
+		return nil
+	}
+	s.log(ctx, "stop "+i.Name, nil)
+	if err := s.instances.Tag(ctx, i.Name, i.Description, inventory.Halt(i.Config)); err != nil {
+		return err
+	}
+	return s.instances.Stop(ctx, i.Name, i.VM)
+}

@@ -1,0 +1,78 @@
+package rollout
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/logs"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+)
+
+// deleteUnusedLogs deletes the logs of the replicas that the run has removed, or has failed to create.
+func (r *run) deleteUnusedLogs(ctx context.Context, after inventory.App) {
+	var all []logs.Volume
+	for _, i := range r.seen.Instances() {
+		all = append(all, logs.In(i.Devices))
+	}
+	for _, rep := range r.replicas {
+		all = append(all, rep.log)
+	}
+	err := uninterrupted(ctx, func(ctx context.Context) error {
+		return retry.WhileTemporary(ctx, r.Clock, func() error { return logs.DeleteUnused(ctx, r.Incus, all, after) })
+	})
+	if err != nil {
+		r.log(ctx, "could not delete an unused log; a destroy does", map[string]any{"error": err.Error()})
+	}
+}
+
+// Crashes returns a warning for each active instance that keeps crashing. Its text may have secrets.
+func (e *Engine) Crashes(ctx context.Context, seen inventory.App) (all []plan.Warning) {
+	for _, key := range seen.Keys() {
+		i := seen.Replicas[key].Active
+		if i == nil || i.Halted {
+			continue
+		}
+		c, err := logs.FindCrashes(ctx, e.Incus, i, e.Clock.Now())
+		if err != nil { // the client may not be allowed to use SFTP
+			e.log(ctx, "could not read the log of "+i.Name, map[string]any{"error": err.Error()})
+		}
+		if c == nil {
+			continue
+		}
+		text := fmt.Sprintf("%s was restarted at least %d times since %s UTC, last at %s.", i.Name, c.Restarts, c.First.Format(time.DateTime),
+			c.Last.Format(time.TimeOnly))
+		if output := instance.Excerpt(c.Output); output != "" {
+			text += " Its last output:\n" + output
+		}
+		text += fmt.Sprintf("\n\nFor more, run `incus exec --project %s %s -- %s %s`.", e.reader().Project(), i.Name, launcher.Path, launcher.Logs)
+		all = append(all, plan.Warning{Title: "Keeps crashing", Text: text})
+	}
+	return all
+}
+
+// Unhealthy returns a warning if the health check of an App fails three times in a row. Its text may have secrets. The members of a cluster are
+// not checked, because their checks need a rollout's view of the cluster.
+func (e *Engine) Unhealthy(ctx context.Context, kind renderer.Renderer, want plan.DesiredState) []plan.Warning {
+	const tries = 3
+	if class, _ := plan.ClassOf(kind, want.App); class.Rolls() {
+		return nil
+	}
+	for try := 1; ; try++ {
+		seen, err := e.Observe(ctx, want.App.Name, inventory.App{})
+		if err == nil {
+			_, err = e.CheckNow(ctx, kind, want, seen)
+		}
+		if err == nil {
+			return nil
+		}
+		if try == tries || e.Clock.Sleep(ctx, want.Health.Interval) != nil {
+			return []plan.Warning{{Title: "Not healthy", Text: fmt.Sprintf("the health check of %s fails: %s", want.App.Name, err)}}
+		}
+	}
+}
