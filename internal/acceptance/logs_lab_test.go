@@ -4,11 +4,14 @@ package acceptance_test
 
 import (
 	"fmt"
+	"os/exec"
 	"regexp"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 )
 
@@ -65,7 +68,12 @@ func warns(t *testing.T, output string, titles ...string) {
 }
 
 func TestOfficialLogsLastAndAStackRests(t *testing.T) {
-	s := newStage(t)
+	var s *stage
+	if sample.All() {
+		s = newStageOn(t, lab.AttachAlone(t)) // it reboots
+	} else {
+		s = newStage(t)
+	}
 	run := s.cli()
 	run.file("shop/compose.yaml", talkative)
 	warns(t, run.applies(s.talkative(1)), "Differences from Docker", "Health checks")
@@ -119,4 +127,99 @@ func (s *stage) floods(instance string) {
 	}
 }
 
-func (s *stage) rests(*cli) {}
+// rests stops the stack for the winter, and starts it with a broken release and a good one.
+func (s *stage) rests(run *cli) {
+	s.t.Helper()
+	states := func(want string) {
+		s.t.Helper()
+		if got := strings.Join(strings.Fields(s.incus("list", "--format", "csv", "--columns", "s")), " "); got != want+" "+want+" "+want {
+			s.t.Fatalf("the services are %s, want %s", got, want)
+		}
+	}
+	const off = "running = false"
+	s.inside("shop-web", "echo summer >/owned/seed")
+	warns(s.t, run.applies(s.talkative(2, off)))
+	states("STOPPED")
+	run.settled()
+	for range 2 {
+		outputHas(s.t, s.incus("console", "--show-log", "shop-web"), "release 2")
+	}
+	s.incus("storage", "volume", "file", "pull", "--recursive", s.Pool(), "shop-web.log/", run.w.Dir+"/pulled")
+	pulled, err := exec.CommandContext(s.t.Context(), "grep", "-r", "", run.w.Dir+"/pulled").CombinedOutput()
+	s.t.Logf("pulled (%v):\n%s", err, pulled)
+	outputHas(s.t, string(pulled), "panic 1", "migration failed")
+
+	warns(s.t, run.applies(s.talkative(3, off)), "Changes wait for the next start")
+	if sample.All() {
+		if err := s.Reboot(s.t.Context()); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+	warns(s.t, run.planned())
+	states("STOPPED")
+
+	outputHas(s.t, run.fails(s.talkative(3)), "Error: Rolled back", "migration failed")
+	s.prints("shop-web", "cat /owned/seed", "summer")
+	run.apply(s.talkative(2))
+	states("RUNNING")
+}
+
+// TestOfficialWeekOfNights runs the nightly job of the home server, with one event of each kind.
+func TestOfficialWeekOfNights(t *testing.T) {
+	r := newLearner(t, "")
+	publish, monitor := r.mirrorsDockerHub(), installNightly(t, r.cli.w.Dir)
+	night := func(event string, problems ...string) {
+		t.Helper()
+		r.types(min(len(problems), 1), "TERRAFORM=$CLI ./nightly.sh >/dev/null")
+		ping := monitor.only(t)
+		t.Logf("%s: the monitor has got:\n%s", event, ping)
+		if (ping == goodNight) != (problems == nil) || strings.Contains(ping, "canary") {
+			t.Errorf("%s: that is wrong", event)
+		}
+		outputHas(t, ping, problems...)
+	}
+	shop := func(release int) { r.cli.file("shop.tf", strings.TrimPrefix(r.talkative(release), r.provider())) }
+	publish("")
+	shop(1)
+	r.cli.file("shop/compose.yaml", strings.Replace(talkative, "39711", "39712", 1))
+	r.cli.file("backup.tf", offsite(serverFolder(t)))
+	r.hurries("39713")
+	r.edits("compose.yaml", "2.7.4", "latest\n    healthcheck: {test: 'test ! -e /tmp/broken || ! echo no database'}")
+	r.sets("follow_tags = true\n" + backedUp())
+	night("first apply")
+
+	publish("2.8.0")
+	shop(2)
+	night("broken build", badNight, "homelabops_stack.dashboard: Rolled back")
+	r.prints("shop-web", "/.launcher logs --tail 1 | tail -n 1", "release 2")
+	night("same build", badNight, "Update held back", "this build was rolled back")
+
+	publish("2.7.5")
+	r.inside("shop-web", "seq 3 >/owned/crashes")
+	r.incus("restart", "shop-web")
+	r.prints("shop-db", "until wget -q -O - web:8080 2>/dev/null; do sleep 0.5; done", "answer")
+	night("crashes", badNight, "homelabops_stack.shop: Keeps crashing", "panic 3")
+	r.sees("2.7.5")
+
+	shop(4)
+	r.inside("dashboard-heimdall", "touch /tmp/broken")
+	unwrap := r.wrapRestic("backup", "echo no space left >&2; exit 1")
+	if r.tryBackup() == nil {
+		t.Fatal("the backup has passed")
+	}
+	night("unhealthy service and failed backup", badNight, "Not healthy", "no database", "Backup failed", "no space left")
+
+	unwrap()
+	r.backUp()
+	r.inside("dashboard-heimdall", "rm /tmp/broken")
+	shop(5)
+	night("good update")
+
+	r.edits("backup.tf", "9000h", "10s")
+	r.types(0, tfApply)
+	r.wrapRestic("backup", "until [ -e /go ]; do sleep 1; done")
+	time.Sleep(22 * time.Second) // two backups are due
+	night("hanging backup", badNight, "Backup is overdue")
+	r.inside(theAgent, "touch /go")
+	r.cli.destroy()
+}

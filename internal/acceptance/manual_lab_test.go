@@ -51,12 +51,10 @@ func TestOfficialManualOnFailedUpdates(t *testing.T) {
 
 func playNights(r *learner) {
 	publish := r.mirrorsDockerHub()
-	job := r.finds(`cd /srv/homelab && (.*)`, fromPage(r.t, updatesPage, "Update every night", "text"))
-	night := func(status int) string {
-		r.cli.file("apply.log", "")
-		r.types(status, strings.Replace(job, " -no-color", "", 1)) // TF_CLI_ARGS has it
-		return r.types(0, "cat apply.log")
-	}
+	installNightly(r.t, r.cli.w.Dir)
+	r.cli.w.Env = append(r.cli.w.Env, "TERRAFORM="+r.cli.w.CLI)
+	job := r.finds(`/srv/homelab(/\S*)`, fromPage(r.t, updatesPage, "Update every night", "text"))
+	night := func(status int) string { return r.types(status, "."+job) }
 	publish("")
 	r.hurries("39701")
 	r.edits("compose.yaml", "2.7.4", "latest")
@@ -66,16 +64,17 @@ func playNights(r *learner) {
 
 	publish("2.7.5")
 	night(0)
+	r.types(0, "cat logs/*.log")
 	r.writes("second")
 	r.sees("2.7.5", "first", "second")
 	r.sets(fmt.Sprintf("restore_point = %q", r.finds(`"(dashboard-g\d+)"`, r.types(0, listPoints))))
 	r.types(0, tfApply)
-	outputHas(r.t, night(0), "Update held back")
+	outputHas(r.t, night(1), "Update held back")
 	r.sees("2.7.4", "first")
 
 	publish("2.8.0")
-	outputHas(r.t, night(1), "Error: Rolled back")
-	outputHas(r.t, night(0), "Update held back")
+	outputHas(r.t, night(1), "Rolled back")
+	outputHas(r.t, night(1), "Update held back")
 	r.sees("2.7.4", "first")
 	r.cli.destroy()
 }

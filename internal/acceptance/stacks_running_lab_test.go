@@ -55,8 +55,8 @@ func TestOfficialCommandsOfTheStackGuide(t *testing.T) {
 		for try := 0; try < 3 && out == "" && wants[n] != ""; try++ { // see prints
 			out = s.incus(strings.Fields(command[1])...)
 		}
-		if outputHas(t, out, wants[n]); wants[n] == "hello" && strings.Contains(s.incus(strings.Fields(command[1])...), "hello") {
-			t.Error("the log can be read twice, unlike the guide says")
+		if outputHas(t, out, wants[n]); wants[n] == "hello" && !strings.Contains(s.shows("shop-web", "/.launcher logs"), "hello") {
+			t.Error("the log can't be read twice")
 		}
 	}
 	if copied, err := os.ReadFile(run.w.Dir + "/copy.txt"); string(copied) != "notes" {

@@ -51,9 +51,7 @@ func instanceKeepsItsNameThroughAnUpdate(t *testing.T) {
 	c.expect(t, "rollout_plan.downtime", "a few seconds")
 	warns(t, c.diagnostics, `Instance "nas" will be down for about `, "- stop the old instance nas\n- start the new instance nas\n"+
 		"- wait until the new instance nas is healthy\n- promote the new instance nas (mark it as active)\n- delete the old instance nas")
-	diagnostics := r.carryOut(c)
-	w.mustNot("update", diagnostics)
-	warns(t, diagnostics, "Downtime", "was down for")
+	r.carriesOutQuietly(c, "instance nas was down for")
 	r.mustBeSettled(to)
 	w.has("nas")
 

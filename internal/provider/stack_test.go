@@ -149,7 +149,7 @@ func TestStackIsCreatedUpdatedRolledBackAndDestroyed(t *testing.T) {
 	s.mustNot("update", s.carryOut(c))
 	s.mustBeSettled(s.tag("1.1.0"))
 
-	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back", `Stack "shop", App "shop-web"`)
+	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back", `Stack "shop", service "web"`, "All services run as before the update.")
 	s.holds("1.0.0 1.1.0")
 	s.mustBeSettled(s.tag("1.1.0"))
 

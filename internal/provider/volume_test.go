@@ -62,13 +62,11 @@ func volumeMakesAnAppExclusive(t *testing.T) {
 	c.expect(t, "instances.0.instance", "web")
 	c.expect(t, "instances.0.generation", "1")
 	c.expect(t, "rollout_plan.downtime", "up to 5m")
-	diagnostics := r.carryOut(c)
-	w.mustNot("update", diagnostics)
-	warns(t, diagnostics, "Downtime", "instance web was down for")
+	r.carriesOutQuietly(c, "instance web was down for")
 	r.mustBeSettled(to)
 
 	// The volume is kept. A new App with the same name uses it again.
-	diagnostics = r.destroy()
+	diagnostics := r.destroy()
 	w.mustNot("destroy", diagnostics)
 	warns(t, diagnostics, "Volumes kept", `App "web"`, "web-0-data", "was kept")
 	if w.volume("web-0-data") == nil || len(w.incus.Names()) > 0 {

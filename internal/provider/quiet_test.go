@@ -1,0 +1,122 @@
+package provider_test
+
+import (
+	"bytes"
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
+	"github.com/hashicorp/terraform-plugin-log/tflogtest"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
+)
+
+// carriesOutQuietly fails unless an apply has no diagnostic, and a line in its log.
+func (r *testResource) carriesOutQuietly(c change, line string) {
+	r.t.Helper()
+	var log bytes.Buffer
+	hasTitles(r.t, r.carryOutIn(tflogtest.RootLogger(r.t.Context(), &log), c))
+	if !strings.Contains(log.String(), line) {
+		r.t.Errorf("the log lacks %q:\n%s", line, &log)
+	}
+}
+
+// hasTitles fails unless there is one diagnostic for each part of a title, and no other.
+func hasTitles(t *testing.T, diagnostics []*tfprotov6.Diagnostic, parts ...string) {
+	t.Helper()
+	if len(diagnostics) != len(parts) {
+		t.Errorf("want only %q, but:\n%s", parts, texts(diagnostics))
+	}
+	mentions(t, diagnostics, parts...)
+}
+
+func TestARoutineUpdateOfAStackHasOneWarning(t *testing.T) {
+	t.Parallel()
+	s := runningShop(t)
+	for _, tag := range []string{"1.1.0", "1.0.0", "1.1.0"} {
+		s.mustNot("refresh", s.refresh())
+		c := s.plan(s.tag(tag))
+		if tag == "1.1.0" { // a return to an earlier image is no routine
+			mentions(t, c.diagnostics, "will be down for")
+			for _, d := range c.diagnostics {
+				if !strings.Contains(d.Summary, "will be down for") && !strings.HasPrefix(d.Summary, "Restore point available") {
+					t.Errorf("the update warns with %s: %s", d.Summary, d.Detail)
+				}
+			}
+		}
+		if summary := at(c.planned, "rollout_plan.summary"); !strings.Contains(summary, "restart db") || summary == at(s.state, "rollout_plan.summary") {
+			t.Errorf("the plan doesn't show the summary %q", summary)
+		}
+		s.carriesOutQuietly(c, "")
+	}
+}
+
+func TestANoteIsShownWhenItBeginsToApplyToAService(t *testing.T) {
+	s := newShop(t)
+	const first, second = "    entrypoint: /cron.sh\n", "    depends_on: [db]\n"
+	const key = "    oom_kill_disable: true\n"
+	s.write("compose.yaml", strings.Replace(shopFile, first, first+key, 1))
+	mentions(t, s.plan(s.config).diagnostics, "oom_kill_disable", "cron is healthy if")
+	s.mustApply(s.config)
+	hasTitles(t, s.plan(s.config).diagnostics)
+	hasTitles(t, s.plan(s.tag("1.1.0")).diagnostics, "will be down for")
+
+	s.write("compose.yaml", strings.NewReplacer(first, first+key, second, second+key).Replace(shopFile))
+	for range 2 { // a plan alone doesn't count as seen
+		warns(t, s.plan(s.tag("1.1.0")).diagnostics, "web", "oom_kill_disable")
+	}
+	s.mustApply(s.tag("1.1.0"))
+	hasTitles(t, s.plan(s.tag("1.1.0")).diagnostics)
+
+	t.Setenv("HOMELABOPS_REPEAT_NOTES", "true")
+	mentions(t, s.plan(s.tag("1.1.0")).diagnostics, "oom_kill_disable", "Differences from Docker", "cron is healthy if")
+}
+
+// crashes lets an instance look as if it had printed a text and exited three times, just now.
+func (w *world) crashes(name, text string) {
+	w.t.Helper()
+	now := w.clock.Now()
+	w.edit(name, func(i *incus.Instance) {
+		i.LastUsedAt = now
+		i.Config[app.KeyStarted] = strconv.FormatInt(now.Unix()-60, 10)
+	})
+	data, _ := w.incus.ReadMounted(name, "/.launcher-logs")
+	for n := range int64(3) {
+		data = data.With(fmt.Sprint("/", now.Unix()-n, launcher.RunSuffix(0, "1.0.0")), text)
+	}
+	if !w.incus.WriteMounted(name, "/.launcher-logs", data) {
+		w.t.Fatalf("%s has no log", name)
+	}
+}
+
+func TestAPlanWarnsOfCrashesWithoutSecrets(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	secrets := values{"secrets_wo": values{"PASSWORD": "canary"}, "secrets_wo_version": 1}
+	image := values{"image": "registry.example.net/web:1.0.0"}
+	for name, c := range map[string]struct {
+		*testResource
+		config values
+	}{
+		"shop-web": {s.testResource, with(with(s.config, "secrets_wo", secrets["secrets_wo"]), "secrets_wo_version", 1)},
+		"web":      {s.app(), keeper(image, secrets)},
+		"nas":      {s.machine(), nas(image, probed, secrets)},
+	} {
+		c.mustApply(c.config)
+		s.crashes(name, "panic: wrong password canary\r\n")
+		c.mustNot("refresh", c.refresh())
+		said := c.plan(c.config).diagnostics
+		warns(t, said, "Keeps crashing", name+" was restarted at least 3 times", "panic: wrong password ${PASSWORD}")
+		if strings.Contains(texts(said), "canary") {
+			t.Errorf("the warning has the secret:\n%s", texts(said))
+		}
+		s.pass(10 * time.Minute)
+		c.mustNot("refresh", c.refresh())
+		hasTitles(t, c.plan(c.config).diagnostics)
+	}
+}
