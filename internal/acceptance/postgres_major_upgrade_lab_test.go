@@ -106,6 +106,7 @@ func (p singlePostgres) refuses(t *testing.T, reason string) {
 func (p singlePostgres) hasVolumes(t *testing.T, want ...string) {
 	t.Helper()
 	got := strings.Fields(p.incus("storage", "volume", "list", p.Pool(), "type=custom", "--format", "csv", "--columns", "n"))
+	got = slices.DeleteFunc(got, func(name string) bool { return name == "db.log" || name == "db.0.log" }) // of a container image
 	if !slices.Equal(got, want) {
 		t.Fatalf("the volumes are %v, want %v", got, want)
 	}

@@ -139,7 +139,7 @@ cd %[2]s; head -c 1M good.tar >cut.tar`, source, run.w.Dir))
 	run.killAt("shop-web: create from") // after both copies
 	s.expireLocks()
 	mustShell(t, "rm "+source+"/file") // the copy is the only one now
-	if says(t, run.applies(""), "Nothing is imported"); volumes() != "shop-a1 shop-web-cache shop-b1" || s.has("shop-web") != nil {
+	if says(t, run.applies(""), "Nothing is imported"); volumes() != "shop-a1 shop-web-cache shop-web.log shop-b1" || s.has("shop-web") != nil {
 		t.Errorf("there are the volumes %q (%v)", volumes(), s.has("shop-web"))
 	}
 	s.prints("shop-web", "touch /dev/shm/running; cmp /a/file /b/file && md5sum </b/file; stat -c %u:%g /a/file /b/file", sum+"\n7:8\n7:8")

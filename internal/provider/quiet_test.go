@@ -74,6 +74,7 @@ func TestANoteIsShownWhenItBeginsToApplyToAService(t *testing.T) {
 	hasTitles(t, s.plan(s.tag("1.1.0")).diagnostics)
 
 	t.Setenv("HOMELABOPS_REPEAT_NOTES", "true")
+	s.configure(values{})
 	mentions(t, s.plan(s.tag("1.1.0")).diagnostics, "oom_kill_disable", "Differences from Docker", "cron is healthy if")
 }
 
@@ -105,7 +106,7 @@ func TestAPlanWarnsOfCrashesWithoutSecrets(t *testing.T) {
 	}{
 		"shop-web": {s.testResource, with(with(s.config, "secrets_wo", secrets["secrets_wo"]), "secrets_wo_version", 1)},
 		"web":      {s.app(), keeper(image, secrets)},
-		"nas":      {s.machine(), nas(image, probed, secrets)},
+		"nas":      {s.machine(), nas(image, probed, values{"environment": values{"PASSWORD": "canary"}})},
 	} {
 		c.mustApply(c.config)
 		s.crashes(name, "panic: wrong password canary\r\n")

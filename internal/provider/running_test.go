@@ -122,7 +122,7 @@ func TestALogLastsAsLongAsItsServiceAndIsInNoBackup(t *testing.T) {
 
 func TestAppsAndInstancesStopAndStart(t *testing.T) {
 	t.Parallel()
-	for name, config := range map[string]values{"web": keeper(allowed), "nas": nas(probed), "web-0-g0": web(values{"replicas": 1})} {
+	for name, config := range map[string]values{"web": keeper(allowed), "nas": nas(probed), "web-g0": web(values{"replicas": 1})} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t)

@@ -127,7 +127,7 @@ func (g *trio) checkSettled(version string) {
 func TestFailedCreationOfAGroupLeavesNothing(t *testing.T) {
 	withTrio(t, func(t *testing.T, g *trio) {
 		results, err := g.ApplyGroup(t.Context(), g.requests("2.0.0"))
-		g.Fails(rollout.Result{}, err).As(rollout.ErrGate, `App "db": Everything that was created has been removed.`)
+		g.Fails(rollout.Result{}, err).As(rollout.ErrGate, "Everything that was created has been removed.")
 		if len(g.Server.Instances())+len(g.Server.Volumes()) > 0 || slices.ContainsFunc(results, func(r rollout.Result) bool { return r.Remains(err) }) {
 			t.Errorf("left %v and %v, with the results %+v", g.Server.Instances(), g.Server.Volumes(), results)
 		}
@@ -143,7 +143,7 @@ func TestGroupUndoesChangesInPlace(t *testing.T) {
 			db.Prior.Config = new(db.DesiredState)
 			db.App.Limits = map[string]string{"limits.memory": "1GiB"}
 			_, err := g.ApplyGroup(t.Context(), []plan.Request{db, g.request("web", "2.0.0")})
-			g.Fails(rollout.Result{}, err).As(rollout.ErrRolledBack, `App "db": All replicas have their previous configuration.`)
+			g.Fails(rollout.Result{}, err).As(rollout.ErrRolledBack, "All services run as before the update.")
 			if i, _ := g.Server.Instance("db"); i.Config["limits.memory"] != "" {
 				t.Errorf("%s: db has kept the limit %s", status, i.Config["limits.memory"])
 			}
