@@ -88,7 +88,7 @@ func TestOfficialLogsLastAndAStackRests(t *testing.T) {
 	}
 	s.incus("console", "--show-log", "shop-web") // it empties LXC's buffer
 
-	warns(t, run.applies(s.talkative(2)), "will be down for")
+	run.apply(s.talkative(2)) // whether it still warns of the crashes depends on the time
 	failed := run.fails(s.talkative(3))
 	warns(t, failed, "will be down for")
 	outputHas(t, failed, `Stack "shop", service "web"`, "migration failed", "All services run as before the update.")
@@ -160,7 +160,7 @@ func (s *stage) rests(run *cli) {
 
 	outputHas(s.t, run.fails(s.talkative(3)), "Error: Rolled back", "migration failed")
 	s.prints("shop-web", "cat /owned/seed", "summer")
-	run.apply(s.talkative(2))
+	warns(s.t, run.applies(s.talkative(4)), "will be down for")
 	states("RUNNING")
 }
 
