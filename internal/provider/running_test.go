@@ -38,7 +38,8 @@ var shopServices = []string{"shop-cron", "shop-db", "shop-web"}
 func TestAStoppedStackKeepsItsBackupsAndStartsWithAnUpdate(t *testing.T) {
 	t.Parallel()
 	s, o := backedUpShop(t, backuptest.NewRepository())
-	s.mustApply(halted(s.config))
+	s.identity = nil // as in Terraform 1.11
+	hasTitles(t, s.apply(halted(s.config)))
 	s.mustBeSettled(halted(s.config))
 	s.must(o.night())
 	if len(o.repository.Snapshots()) == 0 {

@@ -30,7 +30,7 @@ func (e *Engine) Halt(ctx context.Context, name string, prior inventory.App) ([]
 	s := locked.newScope(name)
 	s.router = traffic.NewRouter(locked.Incus, locked.newUpstreams(), traffic.Route{Before: seen, Ports: s.newPublisher(seen, nil, nil)}, s.warn)
 	defer s.router.Close()
-	s.router.Abandon(ctx)
+	s.router.Pause(ctx)
 	for _, i := range slices.Backward(seen.Instances()) {
 		if err := retry.WhileTemporary(ctx, s.Clock, func() error { return s.halt(ctx, i) }); err != nil {
 			return s.warnings, adviseRetry(ctx, s.stopped("stop "+i.Name, i.Name, err))

@@ -14,6 +14,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/identity"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 )
@@ -153,12 +154,13 @@ func (r *Lifecycle) planHalt(ctx context.Context, req resource.ModifyPlanRequest
 }
 
 // halt stops a workload, and keeps the arguments that its instances have. applied is its state with those.
-func (r *Lifecycle) halt(ctx context.Context, applied tfsdk.State, private Private) diag.Diagnostics {
+func (r *Lifecycle) halt(ctx context.Context, applied tfsdk.State, private Private, id *tfsdk.ResourceIdentity) diag.Diagnostics {
 	w, diags := r.opener.Open(ctx, Stored{State: &applied, Private: private})
 	if diags.HasError() {
 		return diags
 	}
 	header := w.Header()
+	diags.Append(identity.Set(ctx, id, r.Connection.ProjectOr(header.ID.ValueString()), header.Name)...)
 	bounded, stop, more := r.Begin(ctx, "update", header.ID, header.Limits)
 	defer stop()
 	if diags.Append(more...); diags.HasError() {

@@ -165,3 +165,20 @@ func (a *announcer) Withdraw(ctx context.Context, project inventory.Project, all
 		}
 	}
 }
+
+// Pause removes a stopped App's replicas from the running Apps that use it. A failure is only a warning.
+func (a *announcer) Pause(ctx context.Context, project inventory.Project, all []*inventory.Instance) {
+	a.Exclude(all...)
+	d := a.Upstreams.dependenciesIn(project)
+	users, instances := d.users(a.App), d.of(a.App)
+	for _, other := range slices.Sorted(maps.Keys(users)) {
+		running := slices.DeleteFunc(instances[other], func(u user) bool { return !u.running })
+		if len(running) == 0 {
+			continue
+		}
+		a.Warn(NoReplicas, "App %q keeps running without its upstream %s. Set running = false there too, unless it works without it.", other, users[other])
+		if err := a.announceTo(ctx, running, nil, all); err != nil {
+			a.Warn(NotAnnounced, "could not %s. Apply App %q again to retry.", err, other)
+		}
+	}
+}

@@ -156,6 +156,11 @@ func (r *Router) Abandon(ctx context.Context) {
 	r.dependents.Withdraw(ctx, r.route.Before.Project, r.route.Before.Instances())
 }
 
+// Pause tells dependent Apps that the App is being stopped. A failure is only a warning.
+func (r *Router) Pause(ctx context.Context) {
+	r.dependents.Pause(ctx, r.route.Before.Project, r.route.Before.Instances())
+}
+
 // Switched reports whether this apply has switched an endpoint.
 func (r *Router) Switched() bool { return r.endpoint.wasSwitched() }
 
