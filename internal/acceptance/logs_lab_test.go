@@ -16,6 +16,7 @@ import (
 )
 
 // talkative has three services. web crashes once for each line in /owned/crashes, and release 3 never starts.
+// The crashes take a moment, because `incus restart` can fail if the program exits at once.
 const talkative = `services:
   db: {image: probe, restart: always, volumes: [db:/data], healthcheck: {test: pidof httpd}, environment: {FIRST: echo rows}}
   cron: {image: probe, environment: {FIRST: echo tick}}
@@ -32,7 +33,7 @@ const talkative = `services:
       PASSWORD: ${PASSWORD}
       FIRST: |
         echo release ${RELEASE}
-        if [ -s /owned/crashes ]; then echo "panic $$(head -n 1 /owned/crashes): $$PASSWORD"; sed -i 1d /owned/crashes; exit 1; fi
+        if [ -s /owned/crashes ]; then echo "panic $$(head -n 1 /owned/crashes): $$PASSWORD"; sed -i 1d /owned/crashes; sleep 2; exit 1; fi
         if [ ${RELEASE} = 3 ]; then rm /owned/seed; echo migration failed; exit 1; fi
 volumes: {db: , data: }
 `
