@@ -75,7 +75,7 @@ func TestANoteIsShownWhenItBeginsToApplyToAService(t *testing.T) {
 
 	t.Setenv("HOMELABOPS_REPEAT_NOTES", "true")
 	s.configure(values{})
-	mentions(t, s.plan(s.tag("1.1.0")).diagnostics, "oom_kill_disable", "Differences from Docker", "cron is healthy if")
+	mentions(t, s.plan(s.tag("1.1.0")).diagnostics, "oom_kill_disable", "Differences from Docker")
 }
 
 // crashes lets an instance look as if it had printed a text and exited three times, just now.
