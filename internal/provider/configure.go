@@ -1,9 +1,9 @@
 package provider
 
 import (
-	"os"
 	"cmp"
 	"context"
+	"os"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/path"

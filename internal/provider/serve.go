@@ -40,7 +40,7 @@ func NewServer(options Options) (tfprotov6.ProviderServer, error) {
 func Serve(options Options, debugger bool) error {
 	disableFrameworkLog()
 	debug.SetGCPercent(150) // uses more memory to save CPU time
-	if !debugger { // one process then serves many commands
+	if !debugger {          // one process then serves many commands
 		options.said = said.ToParent()
 	}
 	served, err := NewServer(options)

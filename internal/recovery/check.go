@@ -161,7 +161,8 @@ func (j *Job) uncovered(project inventory.Project) []inventory.Problem {
 		return []inventory.Problem{inventory.Notice(notCovered, "a backup has only the volumes that the provider creates for it. It lacks %s",
 			strings.Join(slices.Compact(slices.Sorted(slices.Values(outside))), ", ")).As(inventory.Once)}
 	case len(j.wanted())+len(j.Wants[0].App.Owned()) == 0:
-		return []inventory.Problem{inventory.Notice(notCovered, "it has no volumes, so its backups have no data. Root disks are not backed up").As(inventory.Once)}
+		note := inventory.Notice(notCovered, "it has no volumes, so its backups have no data. Root disks are not backed up")
+		return []inventory.Problem{note.As(inventory.Once)}
 	}
 	return nil
 }

@@ -132,7 +132,9 @@ func (r *Lifecycle) PlanRunning(ctx context.Context, req resource.ModifyPlanRequ
 
 // planHalt plans an existing workload with running = false. It reads neither files nor the server.
 func (r *Lifecycle) planHalt(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
-	planned, prior, written := attributesOf(req.Plan.Raw), attributesOf(req.State.Raw), attributesOf(req.Config.Raw)
+	planned := attributesOf(req.Plan.Raw)
+	prior := attributesOf(req.State.Raw)
+	written := attributesOf(req.Config.Raw)
 	var id, name string
 	_, _ = prior["id"].As(&id), prior["name"].As(&name) // both are strings
 	resp.Diagnostics.Append(r.Connection.CheckProject(r.Noun, id)...)

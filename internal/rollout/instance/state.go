@@ -1,10 +1,10 @@
 package instance
 
 import (
-	"strconv"
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
