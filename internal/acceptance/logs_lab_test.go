@@ -182,7 +182,7 @@ func TestOfficialWeekOfNights(t *testing.T) {
 	shop := func(release int) { r.cli.file("shop.tf", strings.TrimPrefix(r.talkative(release), r.provider())) }
 	publish("")
 	shop(1)
-	r.cli.file("shop/compose.yaml", strings.Replace(talkative, "39711", "39712", 1))
+	r.cli.file("shop/compose.yaml", strings.NewReplacer("39711", "39712", "sed -i 1d /owned/crashes; ", "").Replace(talkative))
 	r.cli.file("backup.tf", offsite(serverFolder(t)))
 	r.hurries("39713")
 	r.edits("compose.yaml", "2.7.4", "latest\n    healthcheck: {test: 'test ! -e /tmp/broken || ! echo no database'}")
@@ -196,12 +196,15 @@ func TestOfficialWeekOfNights(t *testing.T) {
 	night("same build", badNight, "Update held back", "this build was rolled back")
 
 	publish("2.7.5")
-	r.inside("shop-web", "seq 3 >/owned/crashes")
+	r.inside("shop-web", "echo forever >/owned/crashes")
 	r.incus("restart", "shop-web")
-	r.prints("shop-db", "until wget -q -O - web:8080 2>/dev/null; do sleep 0.5; done", "answer")
-	night("crashes", badNight, "homelabops_stack.shop: Keeps crashing", "panic 3")
+	for try := 0; try < 20 && !strings.Contains(r.cli.planned(), "Keeps crashing"); try++ {
+		time.Sleep(3 * time.Second)
+	}
+	night("crashes", badNight, "homelabops_stack.shop: Keeps crashing", "panic forever")
 	r.sees("2.7.5")
 
+	r.incus("storage", "volume", "file", "delete", r.Pool(), "shop-data/crashes")
 	shop(4)
 	r.inside("dashboard-heimdall", "touch /tmp/broken")
 	unwrap := r.wrapRestic("backup", "echo no space left >&2; exit 1")
