@@ -173,6 +173,9 @@ func (r *Lifecycle) halt(ctx context.Context, applied tfsdk.State, private Priva
 		return diags
 	}
 	warnings, err := operation.Halt(bounded, r.Connection.Engine, apps)
+	if err == nil {
+		_, _ = w.Refresh(bounded) // only for private state, which the next refresh corrects anyway
+	}
 	arguments := argument.PackWhole(tfsdk.Config{Raw: applied.Raw, Schema: applied.Schema})
 	diags.Append(outcome.Save(ctx, private, appliedKey, storedApplied{app.Format, arguments})...)
 	return append(diags, r.Report(ctx, header.Name.ValueString(), warnings, err)...)
