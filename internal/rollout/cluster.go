@@ -105,7 +105,7 @@ func (r *run) retireMembers(ctx context.Context) error {
 			return r.stopped("remove replica "+rep.Replica.Key, rep.Current.Name, err)
 		}
 	}
-	if err := r.volumes.SweepGenerations(ctx); err != nil {
+	if err := r.volumes.DeleteUnusedGenerations(ctx); err != nil {
 		return r.stopped("delete unused volumes of earlier applies", "", err)
 	}
 	return nil

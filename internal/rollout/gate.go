@@ -54,7 +54,7 @@ func (r *run) getHealthy(ctx context.Context, rep *replica) error {
 
 // servesEarly reports whether min_healthy_time passes after the ports have opened. Clients can then write nothing that a rollback discards.
 func (r *run) servesEarly() bool {
-	return r.want.Alone && (len(r.want.App.Ports) > 0 || r.want.Endpoint != nil)
+	return r.want.WithoutData && (len(r.want.App.Ports) > 0 || r.want.Endpoint != nil)
 }
 
 // retries returns how often a new instance is started again. On existing data it gets one try, unless its predecessor has needed more: a

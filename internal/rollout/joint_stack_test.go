@@ -163,7 +163,7 @@ func TestAppThatIsReplacedAloneKilledAtEachWrite(t *testing.T) {
 			withWiki(t, incustest.DefaultPool, func(t *testing.T, w *wiki) {
 				alone := func(version string) []plan.Request {
 					wants := w.asStack(version, "")
-					wants[0].Alone, wants[1].Alone = true, true
+					wants[0].WithoutData, wants[1].WithoutData = true, true
 					return wants
 				}
 				before, _ := w.Server.Instance("db")

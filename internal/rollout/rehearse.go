@@ -14,7 +14,7 @@ func Rehearses(apps ...Planned) bool {
 	getsInstance := func(a Planned) bool { return a.Plan.Has(plan.Replace) || (a.Plan.Joint && a.Plan.Has(plan.Create)) }
 	hasNoUse := func(a Planned) bool {
 		isDown := slices.ContainsFunc(a.Plan.Tasks, func(t plan.Task) bool { return t.Current != nil && t.Current.Suspended })
-		return a.Want.Alone || a.Plan.RestorePoint != "" || a.Plan.Strategy == plan.MajorUpgrade || isDown
+		return a.Want.WithoutData || a.Plan.RestorePoint != "" || a.Plan.Strategy == plan.MajorUpgrade || isDown
 	}
 	return apps[0].Want.Rollout.Rehearse && slices.ContainsFunc(apps, exists) && slices.ContainsFunc(apps, getsInstance) && !slices.ContainsFunc(apps, hasNoUse)
 }

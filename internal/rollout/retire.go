@@ -129,7 +129,7 @@ func (r *run) retire(ctx context.Context) error {
 	if err := retiring.Wait(); err != nil {
 		return err
 	}
-	if err := r.volumes.SweepCopies(ctx, sets); err != nil {
+	if err := r.volumes.DeleteUnusedCopies(ctx, sets); err != nil {
 		return r.stopped("delete unused volumes of earlier applies", "", err)
 	}
 	return nil

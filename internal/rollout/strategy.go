@@ -75,7 +75,7 @@ func strategyOf(g *group) strategy {
 		return majorUpgrade
 	case !g.isJoint():
 		return byReplica
-	case first.want.Alone:
+	case first.want.WithoutData:
 		return withoutData
 	}
 	return recreate

@@ -22,7 +22,7 @@ type Change struct {
 
 	prior       *Prior // nil for a new stack
 	known       Memory
-	withoutData bool // see plan.Request.Alone
+	withoutData bool // see plan.Request.WithoutData
 }
 
 // ServiceChange is the plan of one service.

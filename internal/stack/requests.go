@@ -68,7 +68,7 @@ func (w *Work) add(ctx context.Context, order int, s *ServiceChange, architectur
 	if err := w.checkVersion(s, want.App, facts); err != nil {
 		return fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 	}
-	want.Alone = w.withoutData
+	want.WithoutData = w.withoutData
 	want.Start = plan.Startup{
 		Listens: s.service.Listens(facts), Loose: s.service.Loose, Retry: s.service.Retry, Tries: want.Start.Tries, Patience: w.patience(s, now, want.App),
 	}

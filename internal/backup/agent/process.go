@@ -86,7 +86,7 @@ func (p *Process) Command(ctx context.Context, words []string, output io.Writer)
 	case name == "idle":
 		return p.takeTurn(ctx, func() error { return nil })
 	case name == "check" && len(arguments) == 0:
-		return p.alone(ctx, func() error { return p.checkNow(ctx) })
+		return p.afterTidying(ctx, func() error { return p.checkNow(ctx) })
 	case name == "list":
 		return p.WithRepository(ctx, func() error {
 			all, err := p.list(ctx, arguments...)
@@ -125,7 +125,7 @@ func (p *Process) now(ctx context.Context, arguments []string) error {
 		return fmt.Errorf("%w\n%s", err, usage)
 	}
 	p.manual = true
-	return p.alone(ctx, func() error { return p.run(ctx, flags.Args(), time.Time{}) })
+	return p.afterTidying(ctx, func() error { return p.run(ctx, flags.Args(), time.Time{}) })
 }
 
 // self reads the agent's instance, and the project around it.

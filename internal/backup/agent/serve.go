@@ -48,7 +48,7 @@ func (p *Process) Serve(ctx context.Context) error {
 		case schedule.due():
 			err = schedule.act(ctx)
 		case p.Machine.Exists(untidyFile):
-			err = p.alone(ctx, func() error { return nil })
+			err = p.afterTidying(ctx, func() error { return nil })
 		}
 		if text := p.Masked(err); text != last {
 			if last = text; err != nil {
@@ -70,7 +70,7 @@ func (p *Process) RunScheduled(ctx context.Context) error {
 
 func (p *Process) runBefore(ctx context.Context, next time.Time) error {
 	p.wait = nightlyWait
-	return p.alone(ctx, func() error { return p.run(ctx, nil, next) })
+	return p.afterTidying(ctx, func() error { return p.run(ctx, nil, next) })
 }
 
 // firstStart is the only place that creates a repository. If it is missing later, a disk is not mounted or the backups are lost.
@@ -106,8 +106,8 @@ func (p *Process) whileLocked(ctx context.Context, file string, how LockMode, do
 	return do()
 }
 
-// alone is takeTurn, and first cleans up after the last run. If that fails, do still runs and reports it.
-func (p *Process) alone(ctx context.Context, do func() error) error {
+// afterTidying is takeTurn, and first cleans up after the last run. If that fails, do still runs and reports it.
+func (p *Process) afterTidying(ctx context.Context, do func() error) error {
 	return p.takeTurn(ctx, func() (err error) {
 		if p.Machine.Exists(untidyFile) {
 			err = p.recover(ctx)

@@ -15,9 +15,9 @@ type Request struct {
 	Others   Others
 	// Ended is set if the main processes have ended as app.KeyEnds allows. The instances then stay stopped.
 	Ended bool
-	// Alone is set for all Apps of a group if those that get new instances can't touch data. Only they stop, and no restore point is taken.
-	Alone bool
-	Start Startup
+	// WithoutData is set for all Apps of a group if those that get new instances can't touch data. Only they stop, and no restore point is taken.
+	WithoutData bool
+	Start       Startup
 }
 
 // Startup is how an App starts among the others of its group. The zero value waits for each upstream until that is healthy.

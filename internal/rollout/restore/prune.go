@@ -17,7 +17,7 @@ type Pruning struct {
 	Named []Point // the existing restore points that are deleted if the apply succeeds
 
 	changes []Change
-	spared  []string // the names of the other ones
+	kept    []string // the names of the other ones
 }
 
 // PlanPruning finds what the changes of one owner's Apps will make surplus.
@@ -37,7 +37,7 @@ func (s *Store) PlanPruning(ctx context.Context, changes []Change) (Pruning, err
 		if (len(snapshots) > 0 && (!result.returns() || all[n].Reason == Failed)) || changes[0].reuses(all[n].Name) {
 			result.Named = append(result.Named, all[n])
 		} else {
-			result.spared = append(result.spared, all[n].Name)
+			result.kept = append(result.kept, all[n].Name)
 		}
 	}
 	return result, nil
@@ -62,7 +62,7 @@ func (p Pruning) Notices() []inventory.Problem {
 		names = append(names, one.Name+" ("+one.When()+")")
 	}
 	return []inventory.Problem{inventory.Notice("Restore points will be deleted",
-		"this apply deletes %s. Export what you need first%s", strings.Join(names, ", "), more)}
+		"this apply deletes %s. Export what you need first%s", strings.Join(names, ", "), more).As(inventory.Routine)}
 }
 
 // reuses reports whether the update of a single replica needs the name of a restore point. A destroyed App of the same name may have taken it.
@@ -93,7 +93,7 @@ func expectedPoint(changes []Change, volumes []Volume) []Point {
 			p.Reason = Update
 		}
 	}
-	if !takes || changes[0].Want.Alone {
+	if !takes || changes[0].Want.WithoutData {
 		return nil
 	}
 	for _, v := range withVolumes(nil, volumes) {
@@ -139,7 +139,7 @@ func (s *Store) Prune(ctx context.Context, p Pruning, succeeded bool) (map[strin
 	}
 	images := map[string]bool{}
 	for n, snapshots := range surplus(all, changes[0].Want.Rollout.KeepSnapshots, running) {
-		if len(snapshots) == 0 || slices.Contains(p.spared, all[n].Name) || (!deletesAll && all[n].Reason != Failed) {
+		if len(snapshots) == 0 || slices.Contains(p.kept, all[n].Name) || (!deletesAll && all[n].Reason != Failed) {
 			if err := s.removeExpiry(ctx, all[n]); err != nil {
 				return images, err
 			}

@@ -205,9 +205,9 @@ func (v Stored) newerThan(other Stored) bool {
 	return app.VolumeGeneration(v.Name) > app.VolumeGeneration(other.Name)
 }
 
-// SweepGenerations cleans up after interrupted applies: it deletes unattached volumes that were never promoted, or that Forgo has marked
+// DeleteUnusedGenerations cleans up after interrupted applies: it deletes unattached volumes that were never promoted, or that Forgo has marked
 // as unneeded.
-func (s *Store) SweepGenerations(ctx context.Context) error {
+func (s *Store) DeleteUnusedGenerations(ctx context.Context) error {
 	if len(s.Volumes) == 0 {
 		return nil
 	}

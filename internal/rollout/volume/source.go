@@ -83,8 +83,8 @@ func (s *Set) deleteSource(ctx context.Context, v Volume, from, to inventory.Pla
 // Settled ends the move: from now on, the copies are the replica's normal volumes.
 func (s *Set) Settled() { s.copies = nil }
 
-// SweepCopies deletes unused copies left over from earlier applies.
-func (s *Store) SweepCopies(ctx context.Context, sets []*Set) error {
+// DeleteUnusedCopies deletes unused copies left over from earlier applies.
+func (s *Store) DeleteUnusedCopies(ctx context.Context, sets []*Set) error {
 	if !slices.ContainsFunc(sets, func(set *Set) bool { return len(set.Own()) > 0 }) {
 		return nil
 	}
