@@ -107,7 +107,7 @@ func TestOfficialNothingLeavesOutsideATunnel(t *testing.T) {
 	s.prints("media-client", "hostname; "+fetch("localhost:8080"), "media-vpn\nanswer")
 	s.prints("exit-vpn", "ping -c 1 172.31.73.2 >/dev/null; "+fetch("172.31.73.2:8080"), "answer")
 	if err := knock("tcp 127.0.0.1:39273"); err != nil {
-		t.Errorf("the port of the VPN doesn't lead to the client: %v", err)
+		t.Errorf("the port of the VPN doesn't reach the client: %v", err)
 	}
 
 	run.apply(config("RELEASE = 2"))

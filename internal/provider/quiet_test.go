@@ -88,7 +88,7 @@ func (w *world) crashes(name, text string) {
 	})
 	data, _ := w.incus.ReadMounted(name, "/.launcher-logs")
 	for n := range int64(3) {
-		data = data.With(fmt.Sprint("/", now.Unix()-n, launcher.RunSuffix(0, "1.0.0")), text)
+		data = data.With(map[string]string{fmt.Sprint("/", now.Unix()-n, launcher.RunSuffix(0, "1.0.0")): text})
 	}
 	if !w.incus.WriteMounted(name, "/.launcher-logs", data) {
 		w.t.Fatalf("%s has no log", name)

@@ -19,13 +19,6 @@ func (d VolumeData) Files() map[string]string {
 	return all
 }
 
-// With returns the data with a further regular file.
-func (d VolumeData) With(path, content string) VolumeData {
-	d.files = d.files.clone()
-	d.files[path] = &file{kind: "file", mode: 0o644, content: []byte(content)}
-	return d
-}
-
 // Without returns the data without the regular files whose paths match.
 func (d VolumeData) Without(match func(path string) bool) VolumeData {
 	d.files = d.files.clone()
