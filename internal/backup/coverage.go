@@ -47,7 +47,10 @@ func Coverage(ctx context.Context, points *restore.Store, name string) ([]Item, 
 	}
 	all := map[string]Item{}
 	for _, raw := range project.Where(func(raw incus.Instance) bool { return raw.Config[app.KeyApp] != "" && raw.Config[app.KeyAgent] == "" }) {
-		for _, device := range raw.Devices {
+		for name, device := range raw.Devices {
+			if name == app.LogDevice {
+				continue
+			}
 			for _, item := range c.itemsOf(raw, device) {
 				all[item.Owner+" "+item.Kind+" "+item.Source] = item
 			}

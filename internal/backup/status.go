@@ -36,6 +36,9 @@ type Status struct {
 	Folders map[string]Mounts `json:"folders,omitempty"` // the file systems of each folder that had files then
 	Read    time.Time         `json:"read,omitzero"`     // when a backup last read all files that it could only tell by their size and time
 	Checks  int               `json:"checks,omitempty"`  // for Checking: the number of checks that have passed
+	Options []string          `json:"options,omitempty"` // for Checking: those of the latest `restic check`
+
+	Unmarked []string `json:"unmarked,omitempty"` // those of Failed that may still look complete in the repository
 }
 
 // Mounts describes file systems by their paths in a folder, which is "/".

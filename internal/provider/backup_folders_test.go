@@ -239,3 +239,26 @@ func TestDataSourceSaysWhatIsNotInTheBackup(t *testing.T) {
 		}
 	})
 }
+
+func TestNewAgentKnowsThatAFolderHadFiles(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		h := newStackHolder(t)
+		first, _ := h.startWithPhotos()
+		first.mustNot("destroy", first.destroy())
+		o := h.runningOffsite(first.repository)
+		o.agents.Erase(photoFolder)
+		failsWith(t, o.night(), "/srv/photos had files at the last backup")
+		o.hasBackups(1)
+	})
+}
+
+func TestRecoveryRefusesAFolderWhosePathHasChanged(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		first, _ := newStackHolder(t).startWithPhotos()
+		h := newStackHolder(t).withPhotos()
+		h.runningOffsite(first.repository)
+		mentions(t, h.apply(backedUp(h.config, "folders", []any{"/srv/films"}, "restore", "latest")), "but has the files of /srv/photos")
+	})
+}

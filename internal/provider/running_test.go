@@ -72,6 +72,7 @@ func TestAStoppedStackFollowsNoTagAndIsStoppedAgain(t *testing.T) {
 	s.mustApply(halted(config))
 	s.rests(shopServices...)
 	s.incus.AddContainerImage(followedServer, "web:1.0.0", app.ImageConfig{Command: []string{"web"}, Layers: []string{"sha256:later"}})
+	s.configure(values{}) // a provider process asks for a tag only once
 	s.mustBeSettled(halted(config))
 
 	s.edit("shop-db", func(i *incus.Instance) { i.Status = "Running" })
@@ -79,8 +80,9 @@ func TestAStoppedStackFollowsNoTagAndIsStoppedAgain(t *testing.T) {
 	s.mustApply(halted(config))
 	s.rests(shopServices...)
 
-	if step := at(s.plan(config).planned, "rollout_plan.services.web"); !strings.Contains(step, "the tag has moved") {
-		t.Errorf("the start plans %q", step)
+	start := s.plan(config)
+	if step := at(start.planned, "rollout_plan.services.web"); !strings.Contains(step, "the tag has moved") {
+		t.Errorf("the start plans %q, and says:\n%s", step, texts(start.diagnostics))
 	}
 	s.mustNot("destroy", s.destroy())
 	s.has()
@@ -154,4 +156,19 @@ func TestAppsAndInstancesStopAndStart(t *testing.T) {
 			w.boots(w.incus.Names()...)
 		})
 	}
+}
+
+func TestAStoppedAppRefusesWhatCannotWait(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	r := w.app()
+	config := func(retain bool) values {
+		return with(keeper(allowed), "volumes", values{"data": values{"path": "/data", "retain": retain}})
+	}
+	r.mustApply(halted(config(false)))
+	mentions(t, r.plan(halted(config(true))).diagnostics, "Change refused", "a change of retain can't wait")
+
+	machine := w.machine()
+	machine.mustApply(halted(nas(probed)))
+	mentions(t, machine.plan(halted(with(nas(probed), "type", "virtual-machine"))).diagnostics, "Change refused", "a change of type can't wait")
 }

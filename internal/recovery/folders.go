@@ -49,8 +49,12 @@ func (j *Job) chooseFolders(ctx context.Context, s situation, f *found) (r folde
 	if f == nil || err != nil {
 		return r, err
 	}
+	unlisted := slices.IndexFunc(f.Folders, func(one backup.Folder) bool { return !one.Empty && !slices.Contains(j.Folders, one.Path) })
 	for _, source := range vacant {
 		switch folder := f.folder(source); {
+		case folder == nil && s.Restores() && unlisted >= 0:
+			return r, refuse("%s lacks folder %s, which would start empty, but has the files of %s. Restore with that path in backup.folders and "+
+				"in the mounts, and change the paths afterwards", f, source, f.Folders[unlisted].Path)
 		case folder == nil && s.Restores():
 			j.warn(folderNotRestored, "backup %s lacks folder %s, which starts empty.", f.snapshot.ID, source)
 		case folder == nil, folder.Empty && !s.Restores():

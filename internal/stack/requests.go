@@ -56,9 +56,11 @@ func (w *Work) add(ctx context.Context, order int, s *ServiceChange, architectur
 		w.Unread = append(w.Unread, fmt.Errorf("service %q: could not read the configuration of image %q: %w", s.Name, want.App.Image, err))
 	}
 	s.facts = &facts
-	if facts.Digest != "" && s.service.Unguarded(facts) {
+	effective := *s.service
+	effective.App.Health = cmp.Or(w.Overrides[s.Name].Health, effective.App.Health)
+	if facts.Digest != "" && effective.Unguarded(facts) {
 		w.Warn("VPN without a health check", "the services on the network of %s may start before its tunnel is up, and then connect directly. "+
-			"Give it a healthcheck that passes only when the tunnel works.", s.Name)
+			"Give it a health check with a command that passes only when the tunnel works.", s.Name)
 	}
 	var gate string
 	want.DesiredState, gate = w.desired(*s.service, facts)

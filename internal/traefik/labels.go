@@ -101,7 +101,8 @@ func mayBeOurs(label string) bool {
 	return strings.HasPrefix(known, prefix) || (hidden && strings.HasPrefix(prefix, known)) || label == LabelFile
 }
 
-var errWithheld = errors.New("has a value from secrets_wo or an env file, which a stack doesn't show. Set that variable in the stack's `variables`")
+var errWithheld = errors.New("has a value from secrets_wo or an env file, which a stack doesn't show. " +
+	"Set that variable in the stack's `variables`, which are in the state. Give passwords to Traefik in a usersfile")
 
 // parse returns what the labels of a service say, and an error for each label that can't be translated.
 func parse(labels map[string]*string) (*node, []error) {

@@ -9,13 +9,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup"
 )
 
-// checkIfDue checks the repository as Settings.Check says. A check that has failed is repeated after each run.
+// checkIfDue checks the repository as Settings.Check says. A check that has failed is repeated after each run, on the same data.
 func (p *Process) checkIfDue(ctx context.Context, self backup.Agent) error {
 	wanted, last := p.Settings.Check, self.Task(backup.Checking)
 	age := p.Clock.Now().Sub(last.Good)
 	recent := age >= 0 && age < wanted.Every-wanted.Every/20 // the runs take different times, which must not cost a day
 	if wanted.Every == 0 || (recent && last.Error == "") {
 		return nil
+	}
+	if last.Error != "" {
+		return p.check(ctx, self, last.Options...)
 	}
 	if wanted.Percent == 0 {
 		return p.check(ctx, self)
@@ -45,6 +48,7 @@ func (p *Process) checkNow(ctx context.Context) error {
 func (p *Process) check(ctx context.Context, self backup.Agent, options ...string) error {
 	s := self.Task(backup.Checking)
 	s.Began = p.Clock.Now().UTC()
+	s.Options = options
 	_, err := p.restic(ctx, append([]string{"check", "--quiet"}, options...)...)
 	if ctx.Err() != nil || exited(err, Locked) {
 		return err

@@ -36,6 +36,7 @@ type uploading struct {
 
 // upload changes the status if it succeeds, or if restic saves a snapshot without some files.
 func (p *Process) upload(ctx context.Context, s subject, m backup.Manifest, status *backup.Status) (err error) {
+	p.markFailed(ctx, status)
 	u := &uploading{Process: p, subject: s, folder: path.Join(backup.SourceFolder, s.owner), manifest: m, status: *status}
 	u.manifest.Exclude, u.manifest.ExcludeCaches = s.Exclude, s.ExcludeCaches
 	u.status.Saved = []string{}
@@ -55,10 +56,29 @@ func (p *Process) upload(ctx context.Context, s subject, m backup.Manifest, stat
 	case saved != "":
 		status.NoteFailed(saved)
 		if !u.counts() {
-			_, _ = p.restic(context.WithoutCancel(ctx), "tag", "--quiet", "--add", failedTag, saved) // an append-only server keeps both, and fails
+			status.Unmarked = append(status.Unmarked, saved)
+			p.markFailed(context.WithoutCancel(ctx), status)
 		}
 	}
 	return err
+}
+
+// markFailed gives failedTag to the snapshots of status.Unmarked. What it can't do now, it does before the next upload.
+func (p *Process) markFailed(ctx context.Context, status *backup.Status) {
+	if len(status.Unmarked) == 0 {
+		return
+	}
+	all, err := p.list(ctx)
+	if err != nil {
+		return
+	}
+	status.Unmarked = slices.DeleteFunc(slices.Clone(status.Unmarked), func(id string) bool {
+		if !slices.ContainsFunc(all, func(s backup.Snapshot) bool { return s.ID == id && s.Complete }) {
+			return true
+		}
+		_, err := p.restic(ctx, "tag", "--quiet", "--add", failedTag, id) // an append-only server keeps both snapshots, and fails
+		return err == nil
+	})
 }
 
 func (u *uploading) addVolumes(ctx context.Context) error {
@@ -109,6 +129,11 @@ func (u *uploading) addFolder(ctx context.Context, source string, before backup.
 			delete(now, part)
 		}
 	}
+	if before == nil && len(now) == 0 { // a new agent has no record
+		if before, err = u.mountsInRepository(ctx, source); err != nil {
+			return err
+		}
+	}
 	for _, part := range slices.Sorted(maps.Keys(before)) {
 		if now[part] != before[part] && !u.acceptsFolders {
 			return fmt.Errorf("%s had files at the last backup, but is empty or on another file system now. Mount its disk. "+
@@ -121,6 +146,27 @@ func (u *uploading) addFolder(ctx context.Context, source string, before backup.
 	u.status.Saved = append(u.status.Saved, source)
 	u.status.Folders[source] = now
 	return nil
+}
+
+// mountsInRepository returns what the owner's latest complete backup tells about a folder: whether it has had files.
+func (u *uploading) mountsInRepository(ctx context.Context, source string) (backup.Mounts, error) {
+	all, err := u.list(ctx)
+	at := slices.IndexFunc(all, func(s backup.Snapshot) bool { return s.Owner == u.owner && s.Complete })
+	if at < 0 {
+		return nil, err
+	}
+	text, err := u.restic(ctx, "dump", "--no-lock", all[at].ID, path.Join(u.folder, backup.ManifestFile))
+	if err != nil {
+		return nil, err
+	}
+	var m backup.Manifest
+	if err := json.Unmarshal(text, &m); err != nil {
+		return nil, fmt.Errorf("could not read backup %s: %w", all[at].ID, err)
+	}
+	if slices.ContainsFunc(m.Folders, func(f backup.Folder) bool { return f.Path == source && !f.Empty }) {
+		return backup.Mounts{"/": "unknown"}, nil
+	}
+	return nil, nil
 }
 
 func (u *uploading) exclude(folder string, patterns []string) {

@@ -95,20 +95,22 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		resp.Diagnostics.Append(diags...)
 	} else if r.Connection.RepeatsNotes {
 		c.Warnings = append(c.Warnings, c.Notices()...)
+		resp.Diagnostics.Append(workload.Postpone(r.look(ctx, c, &next, state))...)
 	}
 	warnings, diags := r.Notes(req, resp).Filter(ctx, c.Warnings)
 	resp.Diagnostics.Append(slices.Concat(diags, outcome.Warnings(noun, d.Input.Name, warnings), r.troubles(ctx, c, known))...)
 }
 
 // troubles returns the warnings about services that keep crashing or, on request, are unhealthy.
+// It leaves out those that the plan changes, because their output may have secrets that the configuration no longer has.
 func (r *Resource) troubles(ctx context.Context, c *stack.Change, known stack.Memory) diag.Diagnostics {
 	var all []plan.Warning
 	settled := map[string]bool{}
 	for _, s := range c.Services {
-		if before := known.Services[s.Want.App.Name]; before != nil {
+		if before := known.Services[s.Want.App.Name]; before != nil && s.Plan.Empty() {
 			crashes := r.Connection.Reader.Crashes(ctx, before.Seen)
 			all = append(all, crashes...)
-			settled[s.Want.App.Name] = len(crashes) == 0 && s.Plan.Empty() && !before.Ended
+			settled[s.Want.App.Name] = len(crashes) == 0 && !before.Ended
 		}
 	}
 	if len(all) == 0 && !r.Connection.ChecksHealth {

@@ -87,13 +87,14 @@ func (p *Planning) estimate(ctx context.Context) *preflight.Estimate {
 }
 
 // troubles returns the warnings about instances that keep crashing or, on request, are unhealthy.
+// It leaves out those that the plan changes, because their output may have secrets that the configuration no longer has.
 func (p *Planning) troubles(ctx context.Context) diag.Diagnostics {
-	if !p.Connection.Known() {
+	if !p.Connection.Known() || !p.Plan.Empty() {
 		return nil
 	}
 	want := p.Draft.Want
 	all := p.Connection.Reader.Crashes(ctx, p.seen)
-	if len(all) == 0 && p.Connection.ChecksHealth && p.Plan.Empty() {
+	if len(all) == 0 && p.Connection.ChecksHealth {
 		all = p.Connection.Engine.Unhealthy(ctx, p.Draft.Renderer, want.DesiredState)
 	}
 	if len(all) == 0 {

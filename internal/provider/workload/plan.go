@@ -124,7 +124,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		resp.Diagnostics.Append(outcome.Caution(r.Noun, *p.Plan)...)
 		resp.Diagnostics.Append(outcome.Warnings(r.Noun, p.Plan.App, append(p.Plan.ManualChanges(), p.Plan.Warnings()...))...)
 	}
-	if changes && r.Connection.Known() && !resp.Diagnostics.HasError() {
+	if (changes || r.Connection.RepeatsNotes) && r.Connection.Known() && !resp.Diagnostics.HasError() {
 		resp.Diagnostics.Append(p.tolerate(p.look(ctx))...)
 	}
 	warnings, diags := r.Notes(req, resp).Filter(ctx, p.Warnings)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
@@ -35,7 +36,7 @@ type storedApplied struct {
 // attributesOf returns a copy of the attributes of a plan or a state.
 func attributesOf(object tftypes.Value) map[string]tftypes.Value {
 	var all map[string]tftypes.Value
-	_ = object.As(&all) // it stays empty for null
+	_ = object.As(&all) // it stays empty for null and for unknown
 	return maps.Clone(all)
 }
 
@@ -138,21 +139,46 @@ func (r *Lifecycle) planHalt(ctx context.Context, req resource.ModifyPlanRequest
 	var id, name string
 	_, _ = prior["id"].As(&id), prior["name"].As(&name) // both are strings
 	resp.Diagnostics.Append(r.Connection.CheckProject(r.Noun, id)...)
-	waits := false
+	var waiting []string
 	for key, a := range req.Plan.Schema.GetAttributes() {
 		if a.IsComputed() && written[key].IsNull() {
 			planned[key] = prior[key]
 		}
-		waits = waits || (key != running && !planned[key].Equal(prior[key]))
+		if key != running && !planned[key].Equal(prior[key]) {
+			waiting = append(waiting, key)
+		}
+	}
+	slices.Sort(waiting)
+	if argument := cannotWait(planned, prior); argument != "" {
+		resp.Diagnostics.AddError(outcome.Refused, fmt.Sprintf("%s %q has running = false, and a change of %s can't wait for the next start. "+
+			"Apply it without running = false, or undo it.\n\nNothing was changed.", r.Noun, name, argument))
+		return
 	}
 	resp.Plan.Raw = tftypes.NewValue(req.Plan.Raw.Type(), planned)
 	if stopped := whenStopped(resp.Plan, replica.Stopped); !isHalted(req.State.Raw) || !stopped.Equal(whenStopped(resp.Plan, nil)) { // something runs
 		resp.Plan.Raw = stopped
 	}
-	if waits {
+	if len(waiting) > 0 {
 		resp.Diagnostics.AddWarning("Changes wait for the next start",
-			fmt.Sprintf("%s %q has running = false, so this apply only records the other changes.", r.Noun, name))
+			fmt.Sprintf("%s %q has running = false, so this apply only records the change of %s.", r.Noun, name, strings.Join(waiting, ", ")))
 	}
+}
+
+// cannotWait returns a changed argument that would make Terraform replace the resource, or that says what a destroy deletes.
+func cannotWait(planned, prior map[string]tftypes.Value) string {
+	for _, key := range []string{"type", "uplink"} {
+		if planned[key].IsKnown() && !planned[key].Equal(prior[key]) {
+			return key
+		}
+	}
+	before := attributesOf(prior["volumes"])
+	for name, volume := range attributesOf(planned["volumes"]) {
+		retain := attributesOf(volume)["retain"]
+		if old, existed := before[name]; existed && retain.IsKnown() && !retain.Equal(attributesOf(old)["retain"]) {
+			return "retain"
+		}
+	}
+	return ""
 }
 
 // halt stops a workload, and keeps the arguments that its instances have. applied is its state with those.

@@ -59,7 +59,8 @@ func (s *Setup) checkMode(spec renderer.Spec) error {
 	if why := s.withoutLauncher(spec); why != "" && n.Special() {
 		return fmt.Errorf("network_mode and macvlan networks need the launcher, but %s", why)
 	}
-	if n.Lends == launcher.LendsWhenHealthy && s.Image.Config == nil && s.App.Health == nil {
+	hasCommand := s.App.Health != nil && s.App.Health.Exec != nil
+	if n.Lends == launcher.LendsWhenHealthy && s.Image.Config == nil && !hasCommand {
 		return errors.New("the services on its network wait for its health check, but the registry doesn't tell that of the image. Apply again later")
 	}
 	return nil
