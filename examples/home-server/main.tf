@@ -46,6 +46,9 @@ resource "homelabops_backup" "offsite" {
 locals {
   # To recover a lost server, add restore = "latest". Only a dir pool needs max_pause.
   backup = { to = homelabops_backup.offsite.id, drill_every = "30d", max_pause = "10m" }
+
+  # Each update is rehearsed, so its stop can be short. A dir pool can't rehearse: write {} there.
+  unattended = { rehearse = true, min_healthy_time = "0s", settle_time = "10s" }
 }
 
 resource "homelabops_stack" "vault" {
@@ -53,6 +56,7 @@ resource "homelabops_stack" "vault" {
   files       = ["${path.module}/vault.yaml"]
   variables   = { URL = "https://vault.${local.domain}" }
   follow_tags = true
+  rollout     = local.unattended
   backup      = local.backup
 }
 
@@ -61,6 +65,7 @@ resource "homelabops_stack" "media" {
   files       = ["${path.module}/media.yaml"]
   variables   = { MEDIA = local.media_folder }
   follow_tags = true
+  rollout     = local.unattended
   backup      = merge(local.backup, { exclude = ["cache"] }) # for the films too, add folders = [local.media_folder]
 }
 
@@ -69,6 +74,7 @@ resource "homelabops_stack" "news" {
   files       = ["${path.module}/news.yaml"]
   variables   = { URL = "https://news.${local.domain}" }
   follow_tags = true
+  rollout     = local.unattended
   backup      = local.backup
 
   secrets_wo         = { DB_PASSWORD = var.database_password, ADMIN_PASSWORD = var.admin_password }
@@ -92,9 +98,9 @@ resource "homelabops_app" "door" {
 
   params = {
     sites = {
-      "vault.${local.domain}" = { upstream = "vault", port = 80 }
-      "media.${local.domain}" = { upstream = "media", port = 8096 }
-      "news.${local.domain}"  = { upstream = "news", port = 8080 }
+      "vault.${local.domain}" = { upstream = "vault", port = 80, hold = "1m" }
+      "media.${local.domain}" = { upstream = "media", port = 8096, hold = "1m" }
+      "news.${local.domain}"  = { upstream = "news", port = 8080, hold = "1m" }
     }
   }
 }

@@ -40,7 +40,10 @@ func (v *browser) homeServer(tags *movingTag) string {
 	return stack("outside") + strings.NewReplacer(
 		`"localhost"`, `"home.test"`, `"caddy:2"`, `"`+tags.address+`/caddy:2"`,
 		"rest:http://nas.lan:8000/homelab", serverFolder(v.cli.t), "0 1 * * *", "@every 9000h",
-		"follow_tags = true", "follow_tags = true\n"+quickStack,
+		// The vault is not rehearsed and holds no requests, so its failure is a rollback that visitors see.
+		"${local.domain}\" }\n  follow_tags = true\n  rollout     = local.unattended\n  backup      = local.backup\n}",
+		"${local.domain}\" }\n  follow_tags = true\n"+quickStack+"\n  backup      = local.backup\n}",
+		`port = 80, hold = "1m"`, "port = 80",
 		`"80:80", "443:443"`, fmt.Sprintf(`"%s:80:80", "%[1]s:443:443"`, v.lan.Server), // other tests have these ports at other addresses
 		"upstreams = {", `upstreams = {
     echo = { app = homelabops_stack.outside.services["pebble"].id }`,
@@ -95,7 +98,7 @@ func TestOfficialHomeServer(t *testing.T) {
 		}
 	}
 	only(failing(), "1.37.5", backSoon)
-	only(updated(), "10.11.11", "10.11.12", backSoon)
+	only(updated(), "10.11.11", "10.11.12")
 	only(third(), "OK")
 	v.sees(vault, "1.37.5")
 	echoes()

@@ -14,6 +14,7 @@ var siteParams = []renderer.Param{
 	{Name: "upstream", Kind: renderer.String, Required: true, Description: "Key in `upstreams`."},
 	{Name: "port", Kind: renderer.Port, Required: true, Description: "Port on which the upstream's instances serve HTTP. It doesn't have to be published."},
 	{Name: "config", Kind: renderer.String, Description: "More directives for the site's block, such as `tls internal`."},
+	{Name: "hold", Kind: renderer.Duration, Description: "How long a request [waits for the upstream](domains.md#hold-requests-during-an-update)."},
 }
 
 // proxyOptions keep WebSockets open through a reload, and leave no idle connection that would delay the drain of an old instance.
@@ -24,6 +25,15 @@ const proxyOptions = ` {
 		}
 	}
 `
+
+// holdOptions make Caddy try to connect until a time is over. It would also repeat a GET that the upstream has received, unless a matcher for
+// such requests is given. This one matches none.
+const holdOptions = ` {
+		lb_try_duration %s
+		lb_try_interval 100ms
+		lb_retry_match {
+			not path *
+		}`
 
 // unavailable answers if Caddy can't reach the upstream. The upstream's own responses are not errors for Caddy, whatever their status.
 const unavailable = `	handle_errors {
@@ -57,12 +67,22 @@ func siteBlock(a renderer.App, name string, site renderer.Params) string {
 		block += "\t" + more + "\n"
 	}
 	to := placeholder(site)
-	if len(a.Upstreams[site.String("upstream")].Replicas) <= 1 {
-		// The address is also in a comment, because the rollout of an upstream only updates files that contain it.
+	hold := site.Duration("hold")
+	// The address from a file is also in a comment, because the rollout of an upstream only updates files that contain it.
+	switch {
+	case len(a.Upstreams[site.String("upstream")].Replicas) > 1:
+	case hold > 0: // Caddy reads the file at each try. Without "tcp/", it would take the start of the path for a network.
+		block += fmt.Sprintf("\t# %s\n", to)
+		to = fmt.Sprintf("tcp/{file.%s}", addressPath(site))
+	default:
 		block += fmt.Sprintf("\tvars site_upstream {file.%s} # %s\n", addressPath(site), to)
 		to = "{vars.site_upstream}"
 	}
-	return block + "\treverse_proxy " + to + proxyOptions + unavailable + "}\n"
+	options := proxyOptions
+	if hold > 0 {
+		options = fmt.Sprintf(holdOptions, hold) + strings.TrimPrefix(proxyOptions, " {")
+	}
+	return block + "\treverse_proxy " + to + options + unavailable + "}\n"
 }
 
 func placeholder(site renderer.Params) string {

@@ -46,6 +46,16 @@ func TestSitesFollowTheConfiguration(t *testing.T) {
 	}
 }
 
+func TestASiteThatHoldsRequestsReadsItsAddressAtEachTry(t *testing.T) {
+	a := site(t, ":81")
+	withUpstreams(&a)
+	a.Params["sites"] = fields{"a.test": fields{"upstream": "down", "port": int64(80), "hold": "90s"}}
+	got := renderertest.Desired(t, Renderer{}, a).InPlace.Files[0].Content
+	if want := "\t# 127.0.0.1:1\n\treverse_proxy tcp/{file./etc/caddy/upstream-down-80} {\n\t\tlb_try_duration 1m30s\n"; !strings.Contains(got, want) {
+		t.Errorf("got:\n%s\nwant it to have:\n%s", got, want)
+	}
+}
+
 func TestAddressIsWrittenBeforeAReloadThatIsNotForced(t *testing.T) {
 	a := site(t, ":81")
 	m := renderertest.NewMachine(t)
@@ -76,6 +86,7 @@ func TestInvalidSitesAreReported(t *testing.T) {
 	} {
 		refused(fields{name: fields{"upstream": "docs", "port": 80}}, "is not a domain")
 	}
+	refused(fields{"a.test": fields{"upstream": "docs", "port": 80, "hold": "1m }"}}, "must be a duration")
 	refused(fields{}, `unless "sites" has an entry`)
 	refused([]any{}, "must be a map of objects")
 	refused(fields{"a.test": "docs"}, `"a.test" must be an object`)
