@@ -45,7 +45,8 @@ func Destroy(ctx context.Context, e *rollout.Engine, q Removal) (warnings []plan
 	kept, err := destroyRest(ctx, e, q)
 	if err != nil {
 		return warnings, &rollout.Failure{
-			Kind: err, App: q.Owner, Doing: "delete it", Cause: err, Now: []string{"All its instances are deleted."}, Advice: "Fix the cause and destroy again.",
+			Kind: err, App: q.Owner, Doing: "delete it", Cause: err, Now: []string{"All its instances are deleted."},
+			Advice: "Fix the cause and destroy again.",
 		}
 	}
 	return append(warnings, kept...), nil

@@ -31,7 +31,8 @@ func subject(r renderer.Renderer) renderer.App {
 	volume := renderer.Volume{Name: "data", Path: "/var/lib/app", Size: "1GiB"}
 	replicas := []renderer.UpstreamReplica{{Replica: "0", Instance: "db-g0", Address: "192.0.2.1"}}
 	a := renderer.App{AppSpec: renderer.AppSpec{
-		Name: "web", Type: r.Type().Name, Image: "web/1.0.0", Version: "1.0.0", Replicas: 1, Health: &renderer.Health{TCP: &renderer.TCPProbe{Port: 80}}, Params: renderer.Params{},
+		Name: "web", Type: r.Type().Name, Image: "web/1.0.0", Version: "1.0.0", Replicas: 1,
+		Health: &renderer.Health{TCP: &renderer.TCPProbe{Port: 80}}, Params: renderer.Params{},
 	}}
 	switch a.Type {
 	case "haproxy":

@@ -2,6 +2,7 @@ package provider_test
 
 import (
 	"errors"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -82,7 +83,7 @@ func TestAgentEndsTheFreezeAndTheSandboxOfAKilledRehearsal(t *testing.T) {
 		s.config = backedUp(s.config)
 		s.mustApply(s.config)
 		killAtFirst := func(path string) {
-			s.incus.Kill(1, func(r incustest.Request) bool { return r.Method != "GET" && strings.Contains(r.Path, path) }, true)
+			s.incus.Kill(1, func(r incustest.Request) bool { return r.Method != http.MethodGet && strings.Contains(r.Path, path) }, true)
 			state, private := s.state, s.private
 			s.apply(s.tag("1.1.0"))
 			s.state, s.private = state, private

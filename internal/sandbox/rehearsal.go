@@ -89,8 +89,8 @@ func (s Sandbox) poolProblems(ctx context.Context, live restore.Live) ([]invento
 	pools, err := fleet.Pools(ctx, s.Engine.Incus, inventory.Project{Instances: live.Instances}.Pools()...)
 	for _, v := range live.Volumes {
 		if fleet.Find(pools, v.Pool).Driver == "dir" {
-			return []inventory.Problem{inventory.Refusal("pool %q has the driver dir, which has no instant snapshots, so a rehearsal would copy data that is changing. "+
-				"Use a pool with btrfs, ZFS or LVM, or remove rollout.rehearse", v.Pool)}, nil
+			return []inventory.Problem{inventory.Refusal("pool %q has the driver dir, which has no instant snapshots, "+
+				"so a rehearsal would copy data that is changing. Use a pool with btrfs, ZFS or LVM, or remove rollout.rehearse", v.Pool)}, nil
 		}
 	}
 	return nil, err

@@ -202,7 +202,7 @@ func (r *Lifecycle) halt(ctx context.Context, applied tfsdk.State, private Priva
 	if err == nil {
 		_, _ = w.Refresh(bounded) // only for private state, which the next refresh corrects anyway
 	}
-	arguments := argument.PackWhole(tfsdk.Config{Raw: applied.Raw, Schema: applied.Schema})
+	arguments := argument.PackWhole(tfsdk.Config(applied))
 	diags.Append(outcome.Save(ctx, private, appliedKey, storedApplied{app.Format, arguments})...)
 	return append(diags, r.Report(ctx, header.Name.ValueString(), warnings, err)...)
 }

@@ -47,7 +47,8 @@ func TestLabWebAppMovesToAnotherPool(t *testing.T) {
 	if len(problems) > 0 {
 		t.Fatal(problems)
 	}
-	a := renderer.App{AppSpec: renderer.AppSpec{Params: params, Volumes: []renderer.Volume{{Name: "data", Path: "/var/lib/app", Size: "64MiB", Pool: pools[0]}}}}
+	data := renderer.Volume{Name: "data", Path: "/var/lib/app", Size: "64MiB", Pool: pools[0]}
+	a := renderer.App{AppSpec: renderer.AppSpec{Params: params, Volumes: []renderer.Volume{data}}}
 	p := newVolumeBench(t, r, a, 8080, "notes/1.0.0", "notes/1.1.0", "notes/2.0.0-corrupt")
 	p.succeeded(t, "web active 1.0.0 running")(p.to(t, "notes/1.0.0", "1.0.0"))
 	const rows = 1000

@@ -145,8 +145,10 @@ func (s *Store) DeleteCreatedFor(ctx context.Context, candidate *inventory.Insta
 	for device, mounted := range candidate.Mounts {
 		at := s.at(candidate.PlaceOf(device))
 		have, _, err := at.GetStoragePoolVolume(ctx, mounted.Pool, mounted.Volume)
-		if errors.Is(err, incus.ErrNotFound) ||
-			(err == nil && (run == "" || have.Config[app.KeyRun] != run || have.Config[app.KeyApp] != s.App || app.Current(have.Config)[app.KeyReplica] == "")) {
+		if errors.Is(err, incus.ErrNotFound) {
+			continue
+		}
+		if err == nil && (run == "" || have.Config[app.KeyRun] != run || have.Config[app.KeyApp] != s.App || app.Current(have.Config)[app.KeyReplica] == "") {
 			continue
 		}
 		if err == nil {
