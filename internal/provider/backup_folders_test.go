@@ -172,8 +172,9 @@ func TestDrillSeesOnlyWhatARecoveryWouldHave(t *testing.T) {
 						sources[device["path"]] = device["source"]
 					}
 				}
-				name, _, _ := strings.Cut(sources["/photos"], "/")
-				photo += h.incus.VolumeFiles(incustest.DefaultPool, name)[photoFolder+"/a"]
+				if name, _, mounted := strings.Cut(sources["/photos"], "/"); mounted {
+					photo += h.incus.VolumeFiles(incustest.DefaultPool, name)[photoFolder+"/a"]
+				}
 				return nil
 			}
 			h.mustNot("refresh", h.refresh())

@@ -33,7 +33,7 @@ func newStackHolder(t *testing.T) *holder {
 func holderOf(r *testResource, config values, volume string) *holder {
 	data := values{"data": values{"path": "/data"}}
 	return &holder{testResource: r, config: with(config, "volumes", data), volume: volume, withLogs: func() values {
-		return with(config, "volumes", with(data, "logs", values{"path": "/logs"}))
+		return with(with(config, "rollout", allowed["rollout"]), "volumes", with(data, "logs", values{"path": "/logs"}))
 	}}
 }
 
