@@ -39,6 +39,7 @@ for app; do
 		versions="$versions$instance $(incus config get "$instance" $tag.version)
 "
 		for device in $(incus config device list "$instance"); do
+			[ "$device" != homelab-ops.log ] || continue
 			pool=$(incus config device get "$instance" "$device" pool)
 			source=$(incus config device get "$instance" "$device" source)
 			[ -n "$pool" ] && [ -n "$source" ] || continue

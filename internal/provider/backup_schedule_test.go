@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup/backuptest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 )
 
 // serveFor runs the agent's schedule for a while, as from a new start.
@@ -159,5 +160,15 @@ func TestTwoDestinationsFailIndependently(t *testing.T) {
 		if len(second.Snapshots()) != 1 || len(o.repository.Snapshots()) != 1 {
 			t.Errorf("the repositories have %v and %v", o.repository.Snapshots(), second.Snapshots())
 		}
+	})
+}
+
+func TestBackupSurvivesALostRequestToFreeze(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s, o := backedUpShop(t, backuptest.NewRepository())
+		s.incus.LoseNth(1, func(r incustest.Request) bool { return strings.Contains(string(r.Body), `"freeze"`) })
+		s.must(o.night())
+		o.hasBackups(1)
 	})
 }

@@ -26,7 +26,10 @@ func (c *Client) WhileFrozen(ctx context.Context, names []string, limit time.Dur
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		if failed = atOnce(names, func(name string) error { return c.freeze(lasting, name) }); failed == nil && ctx.Err() == nil {
+		failed = atOnce(names, func(name string) error {
+			return retry.WhileTemporary(ctx, c.Clock, func() error { return c.freeze(lasting, name) })
+		})
+		if failed == nil && ctx.Err() == nil {
 			failed = take(lasting)
 		}
 	}()
