@@ -49,8 +49,8 @@ func TestTortureOfficialKilledPhasesKeepTheStackServing(t *testing.T) {
 	withImport := strings.NewReplacer("media: }", "media: , more: }", "media:/cache", "media:/cache, more:/more").Replace(twoVolumes)
 
 	withAgent := s.provider() + offsite(serverFolder(t))
-	for _, base := range []string{s.provider(), withAgent} {
-		run.apply(base + stack("shop"))
+	for round, base := range []string{s.provider(), withAgent} {
+		run.apply(base + stack("shop", fmt.Sprintf("variables = { ROUND = %d }", round))) // without a change, Terraform would not call the provider
 		s.isTidy()
 		killAtEach(base+update, append(inSandbox, "clone the volumes")...)
 		if base == withAgent {

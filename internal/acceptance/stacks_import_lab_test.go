@@ -131,7 +131,8 @@ cd %[2]s; head -c 1M good.tar >cut.tar`, source, run.w.Dir))
 			t.Fatalf("%s: the volumes %q are left (%v)", text, volumes(), s.has())
 		}
 	}
-	run.write(config(`import_from = "good.tar", size = "50MiB"`))
+	good := config(`import_from = "good.tar", size = "50MiB"`)
+	run.write(good)
 	if run.killAt("import good.tar into volume shop-b1"); strings.Contains(volumes(), "shop-") {
 		t.Fatalf("after the kill, there are the volumes %s", volumes())
 	}
@@ -139,7 +140,7 @@ cd %[2]s; head -c 1M good.tar >cut.tar`, source, run.w.Dir))
 	run.killAt("shop-web: create from") // after both copies
 	s.expireLocks()
 	mustShell(t, "rm "+source+"/file") // the copy is the only one now
-	if says(t, run.applies(""), "Nothing is imported"); volumes() != "shop-a1 shop-web-cache shop-web.log shop-b1" || s.has("shop-web") != nil {
+	if says(t, run.applies(good), "Nothing is imported"); volumes() != "shop-a1 shop-web-cache shop-web.log shop-b1" || s.has("shop-web") != nil {
 		t.Errorf("there are the volumes %q (%v)", volumes(), s.has("shop-web"))
 	}
 	s.prints("shop-web", "touch /dev/shm/running; cmp /a/file /b/file && md5sum </b/file; stat -c %u:%g /a/file /b/file", sum+"\n7:8\n7:8")
