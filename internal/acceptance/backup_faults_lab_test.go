@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -323,7 +324,7 @@ func TestOfficialBackupIsInterrupted(t *testing.T) {
 		}, all},
 		{func() bool {
 			found, _ := client.GetStoragePoolVolumes(t.Context(), s.Pool(), incus.StorageVolumesFilter{})
-			return len(found) > 2
+			return slices.ContainsFunc(found, func(v incus.StorageVolume) bool { return strings.HasSuffix(v.Description, " during a backup") })
 		}, all},
 	} {
 		reach(step.reached)

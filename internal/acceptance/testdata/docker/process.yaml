@@ -79,6 +79,10 @@ x-scenario: {name: unknown user, fails: true, says: the image has no user "nemo"
 services:
   a: {image: probe, user: nemo}
 ---
+x-scenario: {name: labels are no variables}
+services:
+  a: {image: probe, labels: {OWNER: me}, environment: {SEE: "echo [$$OWNER]"}}
+---
 x-scenario: {name: group_add}
 services:
   a: {image: probe, user: "1000:1000", group_add: [video, 992, "993"], environment: {SEE: id}}
