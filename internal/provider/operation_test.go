@@ -30,6 +30,15 @@ func (r *testResource) killedAt(write int, config values) bool {
 	return killed
 }
 
+// killedAtFirst applies, and kills the provider after its first write to a path. The state stays as it was.
+func (r *testResource) killedAtFirst(path string, config values) {
+	state, private := r.state, r.private
+	r.incus.Kill(1, func(q incustest.Request) bool { return q.Method != http.MethodGet && strings.Contains(q.Path, path) }, true)
+	r.apply(config)
+	r.state, r.private = state, private
+	r.incus.Revive()
+}
+
 // serves fails unless instances run. With an agent, it first lets the deadline of a pause pass.
 func (w *world) serves(o *offsite, names ...string) {
 	w.t.Helper()
@@ -82,20 +91,13 @@ func TestAgentEndsTheFreezeAndTheSandboxOfAKilledRehearsal(t *testing.T) {
 		o := s.runningOffsite(backuptest.NewRepository())
 		s.config = backedUp(s.config)
 		s.mustApply(s.config)
-		killAtFirst := func(path string) {
-			s.incus.Kill(1, func(r incustest.Request) bool { return r.Method != http.MethodGet && strings.Contains(r.Path, path) }, true)
-			state, private := s.state, s.private
-			s.apply(s.tag("1.1.0"))
-			s.state, s.private = state, private
-			s.incus.Revive()
-		}
-		killAtFirst("/instances/shop-web/state")
+		s.killedAtFirst("/instances/shop-web/state", s.tag("1.1.0"))
 		if !s.hasFrozen() {
 			t.Fatal("the rehearsal has frozen nothing")
 		}
 		s.serves(o, "shop-db", "shop-web")
 
-		killAtFirst("/instances/" + temporary.SandboxName("shop") + "-web/state")
+		s.killedAtFirst("/instances/"+temporary.SandboxName("shop")+"-web/state", s.tag("1.1.0"))
 		time.Sleep(2 * time.Minute) // the locks expire
 		s.must(o.night())
 		for _, name := range s.incus.Names() {
@@ -103,6 +105,29 @@ func TestAgentEndsTheFreezeAndTheSandboxOfAKilledRehearsal(t *testing.T) {
 				t.Errorf("%s is left after the nightly backup", name)
 			}
 		}
+	})
+}
+
+func TestApplyEndsAFreezeThatItsAgentDoesNotEnd(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := rehearsingShop(t, "btrfs")
+		s.configure(values{"lock_timeout": "2m"})
+		s.runningOffsite(backuptest.NewRepository())
+		s.mustApply(s.config)
+		s.killedAtFirst("/instances/shop-web/state", s.tag("1.1.0"))
+		if !s.hasFrozen() {
+			t.Fatal("the rehearsal has frozen nothing")
+		}
+		began := s.clock.Now()
+		s.mustNot("refresh", s.refresh())
+		if waited := s.clock.Now().Sub(began); waited > 2*restore.DefaultPause {
+			t.Errorf("the refresh has waited %s for the agent", waited)
+		}
+		s.mustApply(s.config)
+		s.serves(nil, "shop-db", "shop-web")
+		s.holds("1.0.0")
+		s.hasNoSandbox()
 	})
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -34,7 +33,7 @@ type Freeze struct {
 	Owner     string    `json:"owner"`
 	Purpose   string    `json:"purpose"`
 	Instances []string  `json:"instances"`
-	Deadline  time.Time `json:"deadline"`
+	Deadline  time.Time `json:"deadline"` // zero for the agent of b3915cf7
 }
 
 // FreezesOn returns the freezes that an agent has to end, by their keys.
@@ -52,14 +51,14 @@ func FreezesOn(agent incus.Instance) map[string]Freeze {
 	return all
 }
 
-// WillThaw reports whether an agent has to thaw an instance.
-func WillThaw(agent incus.Instance, name string) bool {
-	for f := range maps.Values(FreezesOn(agent)) {
+// FreezeOf returns the freeze of an instance that an agent has to end. It reports false if there is none.
+func FreezeOf(agent incus.Instance, name string) (Freeze, bool) {
+	for _, f := range FreezesOn(agent) {
 		if slices.Contains(f.Instances, name) {
-			return true
+			return f, true
 		}
 	}
-	return false
+	return Freeze{}, false
 }
 
 // Thawer returns a running agent that ends a freeze at its deadline. It reports false if the project has none.

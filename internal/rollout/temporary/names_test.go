@@ -35,7 +35,9 @@ func TestWhatTheSweeperTakes(t *testing.T) {
 func TestFreezeOfAnEarlierAgentIsRead(t *testing.T) {
 	var agent incus.Instance
 	agent.Config = map[string]string{"user.homelab-ops.freezes": "shop-db,shop-web"}
-	if !WillThaw(agent, "shop-web") || WillThaw(agent, "shop") {
+	_, ofService := FreezeOf(agent, "shop-web")
+	_, ofOther := FreezeOf(agent, "shop")
+	if !ofService || ofOther {
 		t.Errorf("the freezes are %v", FreezesOn(agent))
 	}
 }
