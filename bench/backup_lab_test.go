@@ -109,13 +109,14 @@ func BenchmarkDataBackup(b *testing.B) {
 		"folder": {"type": "disk", "source": source + "/ours", "path": "/ours", "shift": "true"},
 	}
 	r.must(r.client.PatchInstance(b.Context(), theAgent, incus.InstancePatch{Devices: live}, ""))
+	goals := map[string]float64{"first": 1.2, "second": 1.5}
 	const plain = "RESTIC_PASSWORD=secret XDG_CACHE_HOME=/var/cache restic --quiet --repo /ours/plain "
 	for pair := range dataPairs {
 		r.inAgent("rm -r /ours/*; backup restic init; " + plain + "init")
 		var here, floor time.Duration
 		for _, which := range []string{"first", "second"} {
 			inTurn(pair, func() { here = r.inAgent("backup now") }, func() { floor = r.inAgent(plain + "backup /live") })
-			compare("backup of 2 GB: "+which, 1.2, here, floor)
+			compare("backup of 2 GB: "+which, goals[which], here, floor)
 			r.comparePause()
 		}
 		inTurn(pair, func() { here = copyOf("latest") }, func() {

@@ -22,6 +22,7 @@ type row struct {
 	goal            float64   // the highest median; 0 for none
 	provider, floor []float64 // seconds; empty for a figure without a floor
 	results         []float64
+	besideDocker    bool // it belongs into the first table
 }
 
 var rows []*row
@@ -36,11 +37,17 @@ func record(what, unit string, goal, result float64) *row {
 	return rows[at]
 }
 
+// compareWithDocker adds a pair to a row of the first table.
+func compareWithDocker(what string, goal float64, provider, docker time.Duration) {
+	compare(what, goal, provider, docker).besideDocker = true
+}
+
 // compare adds a pair to a row.
-func compare(what string, goal float64, provider, floor time.Duration) {
+func compare(what string, goal float64, provider, floor time.Duration) *row {
 	r := record(what, "×", goal, provider.Seconds()/floor.Seconds())
 	r.provider, r.floor = append(r.provider, provider.Seconds()), append(r.floor, floor.Seconds())
 	fmt.Printf("%s: %.2f s beside %.2f s\n", what, provider.Seconds(), floor.Seconds())
+	return r
 }
 
 // inTurn measures a pair. Every second pair begins with the provider.
@@ -75,32 +82,36 @@ func (r *row) String() string {
 	return fmt.Sprintf("| %s | %s | %s | "+format+"%s | %s | %s |\n", r.what, provider, floor, median(r.results), r.unit, spread, goal)
 }
 
-const table = `
-- Machine: %d cores of %s, Linux %s
-- Versions: provider %s, Incus %s, %s, %s
-
-| measured | provider | floor | median | spread | goal |
-| --- | --- | --- | --- | --- | --- |
-`
-
-// TestMain prints the results. After a complete run, it replaces their section of RESULTS.md.
-func TestMain(m *testing.M) {
-	failed := m.Run() != 0
-	if len(rows) == 0 {
-		return
-	}
-	text := fmt.Sprintf(table, runtime.NumCPU(), firstLine("sed -n 's/^model name[^:]*: //p' /proc/cpuinfo"), firstLine("uname -r | cut -d- -f1"),
-		os.Getenv("COMMIT"), firstLine("incus --version"), firstLine(`"$TF_ACC_TERRAFORM_PATH" version`), runtime.Version())
-	for _, r := range rows {
+// table returns rows as Markdown, with what they were measured on.
+func table(columns string, of []*row) string {
+	text := "\n" + columns + "\n| --- | --- | --- | --- | --- | --- |\n"
+	for _, r := range of {
 		text += r.String()
 	}
-	fmt.Print(text)
-	title, complete := map[string]string{".": "make bench", "^BenchmarkData": "make bench-data"}[flag.Lookup("test.bench").Value.String()]
-	if failed || !complete {
-		return
+	processor := firstLine("sed -n 's/^model name[^:]*: //p' /proc/cpuinfo")
+	text += fmt.Sprintf("\n- Machine: %d cores of %s, Linux %s\n", runtime.NumCPU(), processor, firstLine("uname -r | cut -d- -f1"))
+	cli := firstLine(`"$TF_ACC_TERRAFORM_PATH" version`)
+	return text + fmt.Sprintf("- Versions: provider %s, Incus %s, %s, %s\n", os.Getenv("COMMIT"), firstLine("incus --version"), cli, runtime.Version())
+}
+
+// TestMain prints the results. It replaces each section of RESULTS.md that the run has measured whole.
+func TestMain(m *testing.M) {
+	failed := m.Run() != 0
+	publish := func(title, text string) {
+		fmt.Print(text)
+		if failed || title == "" {
+			return
+		}
+		if err := replaceSection("RESULTS.md", title, text); err != nil {
+			log.Fatal(err)
+		}
 	}
-	if err := replaceSection("RESULTS.md", title, text); err != nil {
-		log.Fatal(err)
+	if first := slices.DeleteFunc(slices.Clone(rows), func(r *row) bool { return !r.besideDocker }); len(first) > 0 {
+		publish("Beside Docker", table("| measured | this provider | Docker | ratio | spread | goal |", first))
+	}
+	if others := slices.DeleteFunc(rows, func(r *row) bool { return r.besideDocker }); len(others) > 0 {
+		titles := map[string]string{".": "make bench", "^BenchmarkData": "make bench-data"}
+		publish(titles[flag.Lookup("test.bench").Value.String()], table("| measured | provider | floor | median | spread | goal |", others))
 	}
 }
 

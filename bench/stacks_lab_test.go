@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// wait is the default of min_healthy_time, which these benchmarks keep.
+	// wait is the default of min_healthy_time.
 	wait        = 10 * time.Second
 	dockerPairs = 3
 	// The ports are below those of outgoing connections.
@@ -94,39 +94,20 @@ func (w twins) closedInDocker(port string) time.Duration {
 	}, func() { w.up() })
 }
 
-// report adds two rows: beside the time that the goal allows, and beside what users of Docker know.
-func (w twins) report(what, goal string, here, allowed, plain time.Duration) {
-	compare(fmt.Sprintf("%s: %s, beside %s", w.what, what, goal), 1, here, allowed)
-	if plain > 0 {
-		compare(fmt.Sprintf("%s: %s, beside Docker's `up`", w.what, what), 0, here, plain)
-	}
-}
+func (w twins) apply() { w.run(w.Apply) }
 
-func (w twins) measure(pair int) {
-	var (
-		here, there time.Duration
-		output      string
-	)
-	apply := func() { output = w.run(w.Apply).Text }
+// measureLikeDocker measures a stack that opens its ports at the first passing check, and is watched afterwards.
+func (w twins) measureLikeDocker(pair int) {
+	var here, there time.Duration
 	w.set(1, 1)
-	inTurn(pair, func() { here = w.run(w.Apply).Took }, func() { there = w.up() })
-	w.report("from nothing", "Docker + W + 3 s", here, there+wait+3*time.Second, there)
+	inTurn(pair, func() { here = w.closedHere(webPort, w.apply) }, func() { there = w.up() })
+	compareWithDocker(w.what+": from nothing", 1.5, here, there)
 	inTurn(pair, func() { here = w.run(w.Plan).Took }, func() { there = w.up() })
-	w.report("plan without changes", "Docker's `up`", here, there, 0)
+	compareWithDocker(w.what+": nothing to change", 1, here, there)
 
-	restart := w.compose("stop") + w.up()
 	w.set(2, 1)
-	inTurn(pair, func() { here = w.closedHere(webPort, apply) }, func() { there = w.closedInDocker(webPort) })
-	w.report("port closed, new image", "R + W + 1 s", here, restart+wait+time.Second, there)
-	w.compareEstimate(w.what, output, here)
-
-	w.set(3, 1)
-	here = w.closedHere(webPort, func() {
-		if out, err := w.Apply(w.b.Context()); err != nil || !strings.Contains(out.Text, "Error: Rolled back") {
-			w.b.Fatalf("want a rollback: %v\n%s", err, out.Text)
-		}
-	})
-	w.report("port closed, a release that exits at once", "2 R + 2 s", here, 2*restart+2*time.Second, 0)
+	inTurn(pair, func() { here = w.closedHere(webPort, w.apply) }, func() { there = w.closedInDocker(webPort) })
+	compareWithDocker(w.what+": port closed, new image", 2, here, there)
 
 	w.set(2, 2)
 	failed := 0.0
@@ -138,16 +119,45 @@ func (w twins) measure(pair int) {
 		}
 		return err == nil
 	}
-	inTurn(pair, func() { w.downtime(other, func() { here = w.closedHere(cachePort, apply) }) }, func() { there = w.closedInDocker(cachePort) })
-	w.report("port closed, a service that is replaced alone", "1.5 × Docker", here, there*3/2, there)
+	replaceAlone := func() { here = w.closedHere(cachePort, w.apply) }
+	inTurn(pair, func() { w.downtime(other, replaceAlone) }, func() { there = w.closedInDocker(cachePort) })
+	compareWithDocker(w.what+": port closed, a service that is replaced alone", 1.5, here, there)
 	record(w.what+": failed requests to another service meanwhile", "", 0, failed)
-
-	w.compose("down", "--volumes")
-	w.run(w.Destroy)
 }
 
-// BenchmarkStackBesideDocker creates, plans and updates two projects, here and in a real Docker.
-func BenchmarkStackBesideDocker(b *testing.B) {
+// measureDefaults measures a stack that is watched before its ports open.
+func (w twins) measureDefaults(int) {
+	w.set(1, 1)
+	w.apply()
+	w.up()
+	restart := w.compose("stop") + w.up()
+
+	var output string
+	w.set(2, 1)
+	here := w.closedHere(webPort, func() { output = w.run(w.Apply).Text })
+	compare(w.what+": port closed, new image, beside R + W + 1 s", 1, here, restart+wait+time.Second)
+	w.compareEstimate(w.what, output, here)
+
+	w.set(3, 1)
+	here = w.closedHere(webPort, func() {
+		if out, err := w.Apply(w.b.Context()); err != nil || !strings.Contains(out.Text, "Error: Rolled back") {
+			w.b.Fatalf("want a rollback: %v\n%s", err, out.Text)
+		}
+	})
+	compare(w.what+": port closed, a release that exits at once, beside 2 R + 2 s", 1, here, 2*restart+2*time.Second)
+}
+
+// BenchmarkBesideDocker creates, plans and updates two projects, here and in a real Docker.
+func BenchmarkBesideDocker(b *testing.B) {
+	withTwins(b, `{ min_healthy_time = "0s", settle_time = "1s" }`, twins.measureLikeDocker)
+}
+
+// BenchmarkStackWithDefaults updates and rolls back the same projects.
+func BenchmarkStackWithDefaults(b *testing.B) {
+	withTwins(b, `{ settle_time = "0s" }`, twins.measureDefaults)
+}
+
+func withTwins(b *testing.B, rollout string, measure func(w twins, pair int)) {
 	engine, holder := docker.Start(b, "example/service", "library/probe"), newRig(b)
 	holder.must(holder.Write("compose.yaml", `services: {a: {image: probe}, b: {image: "example/service:1"}}`)) // it keeps the images on the server
 	holder.must(holder.Write("main.tf", "resource \"homelabops_stack\" \"held\" {\n  name = \"held\"\n  files = [\"compose.yaml\"]\n}\n"))
@@ -166,10 +176,12 @@ func BenchmarkStackBesideDocker(b *testing.B) {
 			w.must(w.Write("main.tf", fmt.Sprintf(`resource "homelabops_stack" "shop" {
   name    = "shop%d%d" # with new volumes
   files   = ["shop/compose.yaml"]
-  rollout = { settle_time = "0s" }
+  rollout = %s
 }
-`, len(project.levels), pair)))
-			w.measure(pair)
+`, len(project.levels), pair, rollout)))
+			measure(w, pair)
+			w.compose("down", "--volumes")
+			w.run(w.Destroy)
 		}
 	}
 	holder.run(holder.Destroy)
