@@ -2,8 +2,10 @@ package incus
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"net/url"
+	"strings"
 )
 
 // GetInstances lists the instances of the client's project. Concurrent callers share the result, see sharedList.
@@ -84,6 +86,20 @@ func (c *Client) GetInstanceState(ctx context.Context, name string) (*InstanceSt
 		return nil, err
 	}
 	return &state, nil
+}
+
+// InstanceHasProcess reports whether any process of an instance is left. Incus shows a container as running until it has cleaned up after its
+// last process, and meanwhile fails to read the state.
+func (c *Client) InstanceHasProcess(ctx context.Context, name string) (bool, error) {
+	state, err := c.GetInstanceState(ctx, name)
+	var failure *Error
+	switch {
+	case errors.As(err, &failure) && strings.HasPrefix(failure.Message, "Invalid PID"):
+		return false, nil
+	case err != nil:
+		return false, err
+	}
+	return state.Pid > 0 || state.Status == StatusError, nil
 }
 
 // UpdateInstanceState starts, stops, restarts, freezes or unfreezes an instance.

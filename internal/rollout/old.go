@@ -59,7 +59,7 @@ func (r *run) stopOld(ctx context.Context, rep *replica) error {
 	if err := r.router.Vacate(ctx, rep.Current); err != nil {
 		return err
 	}
-	if err := r.instances.Stop(ctx, rep.Current.Name, r.want.App.VM); err != nil {
+	if err := r.instances.StopAndTell(ctx, rep.Current.Name, r.want.App.VM, rep.onExit); err != nil {
 		return err
 	}
 	if rep.Current.WasSuspended() {

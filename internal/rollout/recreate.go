@@ -38,8 +38,11 @@ func closePorts(r *run, ctx context.Context) error {
 	return failedTo("close its ports", r.router.ClosePorts(ctx))
 }
 
-// stopAll stops all instances of an App, also those that stay.
+// stopAll stops all instances of an App, also those that stay. The upstreams of a single instance go on as soon as its program has ended.
 func stopAll(r *run, ctx context.Context) error {
+	if len(r.replicas) == 1 && len(r.turn.Upstreams) > 0 {
+		r.replicas[0].onExit = r.turn.NoteReady
+	}
 	for _, rep := range r.replicas {
 		if rep.Creates() || rep.Current == nil {
 			continue
@@ -55,7 +58,9 @@ func stopAll(r *run, ctx context.Context) error {
 		err := r.router.Withdraw(ctx, rep.Current)
 		rep.Current = &stopped
 		if err == nil {
-			err = uninterrupted(ctx, func(ctx context.Context) error { return r.instances.Stop(ctx, stopped.Name, stopped.VM) })
+			err = uninterrupted(ctx, func(ctx context.Context) error {
+				return r.instances.StopAndTell(ctx, stopped.Name, stopped.VM, rep.onExit)
+			})
 		}
 		if err != nil {
 			return failedTo("stop "+stopped.Name, err)

@@ -56,6 +56,7 @@ type replica struct {
 	restarted    *health.Subject     // the instance that stays, once the rollout has started it again
 	retried      bool                // see app.KeyRetried
 	paused       bool                // it keeps its instance, which a joint rollout may have stopped
+	onExit       func()              // is called early in a stop of the old instance, when its program has ended; optional
 }
 
 // addReplicas sets r.replicas. nodes has the chosen node of each new instance that isn't pinned to one.

@@ -21,6 +21,11 @@ import (
 
 // Stop stops an instance, by force and with a warning if it doesn't stop in time. It succeeds if the instance is already stopped or gone.
 func (c *Client) Stop(ctx context.Context, name string, vm bool) error {
+	return c.StopAndTell(ctx, name, vm, nil)
+}
+
+// StopAndTell is Stop. If the last process of the instance ends well before the stop is complete, it calls exited, unless that is nil.
+func (c *Client) StopAndTell(ctx context.Context, name string, vm bool, exited func()) error {
 	raw, err := c.endRestarts(ctx, name)
 	if raw == nil {
 		return err
@@ -29,6 +34,10 @@ func (c *Client) Stop(ctx context.Context, name string, vm bool) error {
 		if err := c.runHooks(ctx, raw, launcher.PreStop); err != nil && c.Warn != nil {
 			c.Warn("Hook failed", "%s\nThe instance was stopped all the same.", err)
 		}
+	}
+	if exited != nil {
+		endWatch := c.watchExit(ctx, name, exited)
+		defer endWatch()
 	}
 	limit := c.stopLimit(raw, vm)
 	if err = c.shutDown(ctx, name, limit); err == nil || ctx.Err() != nil {

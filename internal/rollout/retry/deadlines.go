@@ -84,6 +84,8 @@ const (
 	FileServerPause = 20 * time.Second
 	// PollPause is the pause between checks of background work on the server.
 	PollPause = time.Second
+	// ExitPause is the pause between a request to stop and the first look for the end of the last process.
+	ExitPause = 100 * time.Millisecond
 	// FirstCheckPause is the pause before the first health check. A container that has just started has no address yet.
 	FirstCheckPause = 75 * time.Millisecond
 	// CheckPause caps the health check interval until the first check passes.
