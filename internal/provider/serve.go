@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -39,8 +38,7 @@ func NewServer(options Options) (tfprotov6.ProviderServer, error) {
 // exitDelay.
 func Serve(options Options, debugger bool) error {
 	disableFrameworkLog()
-	debug.SetGCPercent(150) // uses more memory to save CPU time
-	if !debugger {          // one process then serves many commands
+	if !debugger { // one process then serves many commands
 		options.said = said.ToParent()
 	}
 	served, err := NewServer(options)
@@ -48,6 +46,7 @@ func Serve(options Options, debugger bool) error {
 		return fmt.Errorf("could not serve the provider: %w", err)
 	}
 	server := &delayedExit{ProviderServer: served}
+	tuneGC(&server.applies)
 	how := []tf6server.ServeOpt{tf6server.WithoutLogLocation()}
 	if debugger {
 		how = append(how, tf6server.WithManagedDebug())
@@ -74,11 +73,13 @@ func disableFrameworkLog() {
 type delayedExit struct {
 	tfprotov6.ProviderServer
 	changes atomic.Int64
+	applies atomic.Bool // a change has begun
 }
 
 // ApplyResourceChange implements tfprotov6.ProviderServer.
 func (l *delayedExit) ApplyResourceChange(ctx context.Context, request *tfprotov6.ApplyResourceChangeRequest) (*tfprotov6.ApplyResourceChangeResponse, error) {
 	l.changes.Add(1)
+	l.applies.Store(true)
 	response, err := l.ProviderServer.ApplyResourceChange(ctx, request)
 	if ctx.Err() == nil {
 		l.changes.Add(-1)
