@@ -131,7 +131,7 @@ func (r *reader) differenceNotes(services []Service) (all []Note) {
 			}
 		}
 		if len(names) > 0 {
-			all = append(all, Note{Differs, strings.Join(names, ", ") + ": " + d.Text})
+			all = append(all, Note{Title: Differs, Text: strings.Join(names, ", ") + ": " + d.Text})
 		}
 	}
 	return all

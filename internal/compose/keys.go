@@ -151,7 +151,7 @@ func (r *reader) ignoredNotes() []Note {
 		if hinted {
 			text += ": " + hint
 		}
-		all = append(all, Note{Ignored, text + "."})
+		all = append(all, Note{Title: Ignored, Text: text + "."})
 	}
 	return all
 }

@@ -85,7 +85,15 @@ func digestOf(services []Service) string {
 }
 
 func (s *scanner) note(title, format string, args ...any) {
-	if n := (Note{title, fmt.Sprintf(format, args...)}); !slices.Contains(s.notes, n) {
+	s.addNote(Note{Title: title, Text: fmt.Sprintf(format, args...)})
+}
+
+func (s *scanner) noteMistake(title, format string, args ...any) {
+	s.addNote(Note{Title: title, Text: fmt.Sprintf(format, args...), Mistake: true})
+}
+
+func (s *scanner) addNote(n Note) {
+	if !slices.Contains(s.notes, n) {
 		s.notes = append(s.notes, n)
 	}
 }
@@ -298,7 +306,7 @@ func (r *reader) checkUsed(services []Service) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Variables)) {
 		if name != "COMPOSE_PROFILES" && !r.mentions(name) {
-			r.note(Variables, "no file uses the variable %[1]s. To pass it to a service, list it under `environment` in a further Compose file.", name)
+			r.noteMistake(Variables, "no file uses the variable %[1]s. To pass it to a service, list it under `environment` in a further Compose file.", name)
 		}
 	}
 	return nil

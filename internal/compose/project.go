@@ -117,10 +117,10 @@ type Service struct {
 }
 
 // Note is something that the user should know about a project.
-type Note struct{ Title, Text string }
-
-// IsMistake reports whether the note is about something that the user has to correct.
-func (n Note) IsMistake() bool { return n.Title == Variables }
+type Note struct {
+	Title, Text string
+	Mistake     bool // the user has to correct something
+}
 
 // The titles of notes.
 const (

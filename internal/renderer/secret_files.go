@@ -40,19 +40,29 @@ func (t Type) takes(name string) bool {
 	return slices.ContainsFunc(t.Secrets, func(s SecretSpec) bool { return s.Name == name })
 }
 
-// MissingSecret is the Problem.Summary for a required secret that is not set.
-const MissingSecret = "Missing secret"
-
 // CheckSecrets returns the problems in an App's secrets. The messages never contain a secret's value.
 func CheckSecrets(t Type, a App) []Problem {
+	return append(missingSecrets(t, a), CheckGivenSecrets(t, a)...)
+}
+
+func missingSecrets(t Type, a App) (problems []Problem) {
+	for _, s := range t.Secrets {
+		_, given := a.Secrets[s.Name]
+		_, used := a.Upstreams[s.Upstream]
+		if (s.Required || used) && !given {
+			text := fmt.Sprintf("Apps of type %s need the secret %s: %s", t.Name, s.Name, s.Description)
+			problems = append(problems, Problem{"secrets_wo", "Missing secret", text})
+		}
+	}
+	return problems
+}
+
+// CheckGivenSecrets is CheckSecrets without the secrets that are not set.
+func CheckGivenSecrets(t Type, a App) []Problem {
 	var problems []Problem
 	secrets := a.Secrets
 	for _, s := range t.Secrets {
 		value, given := secrets[s.Name]
-		_, used := a.Upstreams[s.Upstream]
-		if (s.Required || used) && !given {
-			problems = append(problems, Problem{"secrets_wo", MissingSecret, fmt.Sprintf("Apps of type %s need the secret %s: %s", t.Name, s.Name, s.Description)})
-		}
 		if given && s.Check != nil {
 			if err := s.Check(value); err != nil {
 				problems = append(problems, Problem{"secrets_wo", "Invalid secret", fmt.Sprintf("The secret %s %s", s.Name, sentence(err))})

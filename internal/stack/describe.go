@@ -89,7 +89,7 @@ func (c *Change) Notices() []plan.Warning {
 	all := c.modeNotices()
 	for _, note := range append(slices.Clone(c.Project.Notes), compose.Everywhere()) {
 		w := plan.Warning{Title: note.Title, Text: note.Text}
-		if !note.IsMistake() {
+		if !note.Mistake {
 			w.Kind = inventory.Once
 		}
 		all = append(all, w)

@@ -76,11 +76,12 @@ func (d *draft) readSecretValues(config *model) {
 
 func (d *draft) checkSecrets() {
 	reported := map[renderer.Problem]bool{}
+	check := renderer.CheckSecrets
+	if !d.Known("replicas", "nodes") { // a missing secret may be set for each replica
+		check = renderer.CheckGivenSecrets
+	}
 	report := func(a renderer.App) {
-		for _, p := range renderer.CheckSecrets(d.Renderer.Type(), a) {
-			if p.Summary == renderer.MissingSecret && !d.Known("replicas", "nodes") {
-				continue // the secret may be set per replica, and the replicas aren't known yet
-			}
+		for _, p := range check(d.Renderer.Type(), a) {
 			if !reported[p] {
 				reported[p] = true
 				d.AddProblem(p)
