@@ -3,7 +3,9 @@ package provider_test
 import (
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/backup/backuptest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 )
 
@@ -61,4 +63,23 @@ func TestPlanSaysWhatABackupLacks(t *testing.T) {
 
 	etcd := values{"name": "etcd", "type": "etcd", "image": "web/1.0.0", "version": "3.5.16", "replicas": "3", "backup": values{"to": "offsite"}}
 	mentions(t, s.app().plan(etcd).diagnostics, "Change refused", "its instances form a cluster")
+}
+
+func TestCopiesInADirPoolAreReadOnlyOnceAMonth(t *testing.T) {
+	t.Parallel()
+	s := newShop(t, incustest.WithPool(incustest.DefaultPool, "dir"))
+	o := s.runningOffsite(backuptest.NewRepository())
+	o.agents.ClonesAreCopies = true
+	s.mustApply(backedUp(s.config, "max_pause", "10m"))
+	s.incus.Append("shop-web", "/media/photo", "pixels")
+	for night, c := range []struct {
+		daysBefore int
+		flag       string
+	}{{0, "--force"}, {0, "--ignore-inode"}, {27, "--ignore-inode"}, {1, "--force"}, {0, "--ignore-inode"}} {
+		s.pass(time.Duration(c.daysBefore) * 24 * time.Hour)
+		s.must(o.night())
+		if call := o.repository.Calls("backup")[night]; !strings.Contains(call, c.flag) {
+			t.Errorf("backup %d lacks %s: %s", night+1, c.flag, call)
+		}
+	}
 }

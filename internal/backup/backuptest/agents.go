@@ -25,6 +25,8 @@ import (
 
 // Agents runs the agents in the default project of one server. They have the same Repository, except after Add. No schedule runs by itself.
 type Agents struct {
+	ClonesAreCopies bool // the files of a clone are new, as in a dir pool
+
 	repository *Repository
 	server     *incustest.Server
 	clock      retry.Clock

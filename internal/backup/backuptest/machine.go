@@ -54,6 +54,9 @@ func (m *machine) Measure(_ context.Context, folder string) (u agent.Usage, err 
 		u.Files++
 		u.Bytes += uint64(len(content))
 	}
+	if m.ClonesAreCopies {
+		u.Changed = m.clock.Now().Add(time.Second)
+	}
 	return u, nil
 }
 

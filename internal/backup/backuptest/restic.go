@@ -32,7 +32,7 @@ func parseCall(arguments []string) (call, error) {
 	c := call{flags: map[string][]string{}}
 	for n := 0; n < len(arguments); n++ {
 		switch word := arguments[n]; word {
-		case "--quiet", "--no-lock", "--no-scan", "--json", "--sparse", "--read-data":
+		case "--quiet", "--no-lock", "--no-scan", "--json", "--sparse", "--read-data", "--ignore-inode", "--force":
 		case "--exclude-caches":
 			c.flags[word] = []string{}
 		case "--host", "--tag", "--target", "--include", "--exclude", "--add", "--read-data-subset", "--max-repack-size", "--limit-upload", "--option":
