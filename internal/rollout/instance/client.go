@@ -138,6 +138,9 @@ func (c *Client) Rename(ctx context.Context, from, to string, addresses map[stri
 	}
 	if err == nil {
 		err = c.rename(limited, from, to)
+		if err != nil && c.stopLateRestart(limited, from) {
+			err = c.rename(limited, from, to)
+		}
 	}
 	if err != nil {
 		_, _, old := c.Incus.GetInstance(ctx, from)

@@ -187,3 +187,14 @@ func (c *Client) isStopped(ctx context.Context, name string) bool {
 	now, _, err := c.Incus.GetInstance(ctx, name)
 	return errors.Is(err, incus.ErrNotFound) || (err == nil && now.Status == incus.StatusStopped)
 }
+
+// stopLateRestart stops an instance that runs although Stop has succeeded, and reports whether it has done so. A busy server may finish
+// the restart after a crash later than awaitRestart waits.
+func (c *Client) stopLateRestart(ctx context.Context, name string) bool {
+	raw, _, err := c.Incus.GetInstance(ctx, name)
+	if err != nil || !raw.Running() || raw.Config[app.KeyPaused] == "" {
+		return false
+	}
+	c.Log(ctx, name+" has started by itself after its stop; stop it again", nil)
+	return c.Stop(ctx, name, raw.Type == "virtual-machine") == nil
+}

@@ -1,0 +1,56 @@
+package provider_test
+
+import (
+	"context"
+	"net/http"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+)
+
+func TestDatabaseStopsAsSoonAsItsClientHasEnded(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const saving, cleanup = 3 * time.Second, 2 * time.Second
+		s := runningShop(t)
+		var exited atomic.Bool
+		var webStops, dbStops atomic.Int64
+		s.incus.OnState = func(i incus.Instance, state *incus.InstanceState) {
+			if i.Name == "shop-web" && exited.Load() {
+				state.Pid = -1
+			}
+		}
+		s.incus.OnStop = func(i incus.Instance, _ incus.InstanceStatePut) error {
+			switch i.Name {
+			case "shop-db":
+				dbStops.Store(time.Now().UnixNano())
+			case "shop-web":
+				webStops.Store(time.Now().UnixNano())
+				time.Sleep(saving)
+				exited.Store(true)
+				time.Sleep(cleanup)
+				exited.Store(false)
+			}
+			return nil
+		}
+		s.mustApply(s.tag("1.1.0"))
+		if after := time.Duration(dbStops.Load() - webStops.Load()); after < saving || after >= saving+cleanup {
+			t.Errorf("db was stopped %s after web, whose program has ended after %s", after, saving)
+		}
+		s.holds("1.0.0 1.1.0")
+	})
+}
+
+func TestUpdateSurvivesARestartThatEndsAfterTheStop(t *testing.T) {
+	t.Parallel()
+	s := runningShop(t)
+	s.incus.Meanwhile(1, incustest.To(http.MethodPost, "/1.0/instances/shop-web"), func(context.Context) bool {
+		return s.incus.Edit("shop-web", func(i *incus.Instance) { i.Status = incus.StatusRunning }) == nil
+	})
+	s.mustApply(s.tag("1.1.0"))
+	s.holds("1.0.0 1.1.0")
+}
