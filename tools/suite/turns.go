@@ -4,33 +4,40 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"strconv"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 )
 
-// turns has the real tests that concern one App type, or one subject beside the engine. The seed chooses one turn for a run of test-all or
-// torture. All other tests are the core, which always runs. A pattern matches a job's subject. The turns should take about the same time.
+// turns has the real tests that concern one App type or one feature. The seed chooses one turn for a run of test-all or torture. All other
+// tests are the core, which always runs: the engine, the data of stacks, and earlier releases. A pattern matches a job's subject.
+// The turns should take about the same time.
 var turns = [][]string{
 	{
 		`/renderer/postgres/`, `/postgres_\w+_test`, `/kill_upgrade_`, `PatroniExample`, `KilledSwitchover`,
 		`/renderer/(nginx|caddy|staticsite)/`, `/connecting_apps_`,
 		`/acceptance/instance_`,
 		`^internal/lab/`,
+		`/acceptance/docker_`, `/acceptance/networking_(dhcp|ports|server|stacks)_`, `/acceptance/stacks_(running|shares)_`,
 	},
 	{
 		`/(kill_)?k8s_`,
 		`/renderer/(prometheus|alloy)/`, `TestLabPrometheus`,
-		`/renderer/agent/`, `/labtest/identity_`, `/acceptance/clusters_lab_`, // the type agent, which runs on each node
+		`/renderer/agent/`, `/labtest/identity_`, `/acceptance/clusters_(lab|node_loss)_`, // the type agent runs on each node
 		`TestLabWebApp`, `/acceptance/stateless_`, `/acceptance/examples_lab_`,
 		`/acceptance/restricted_`,
 		`^internal/incus/\w+\.go`,
+		`/acceptance/(manual|getting_started|home_server|logs|selfhosted|stacks_folder|traefik)_`,
+		`/acceptance/(cloudinit|limits|secrets)_`, `/acceptance/updates_\w+_test.go TestLab`, `/acceptance/networking_(dns|shared|home|tunnel)_`,
 	},
 	{
 		`/renderer/etcd/`, `/acceptance/etcd_`, `RolloutOfAQuorum`,
 		`Galera`,
 		`/renderer/haproxy/`, `/networking_vrrp_`,
-		`/acceptance/images_(lab|config|container|defaults|registry|stateful)_`, // the generic types with container images
+		`/acceptance/images_`, `/acceptance/move_ahead_`,
 		`/renderer/probe/`,
+		`/acceptance/backup_(faults|folders|repositories|restricted)_`, `BackupReturns`, `BackupsAreOfOneMoment`, `BackupOfAClusterToS3`,
+		`DrillFinds`, `/acceptance/(mediawiki|stacks_applications|stacks_cluster|stacks_import)_`,
 	},
 }
 
@@ -57,5 +64,13 @@ func (j *job) concerns(pattern string) bool {
 func (j *job) waits() bool {
 	everyTurn := sample.All() || os.Getenv("TURNS") == "all"
 	failedLast := j.last.Code != "" && !j.last.Passed
-	return j.turn != 0 && j.turn != 1+sample.Seed()%len(turns) && !everyTurn && !failedLast
+	return j.turn != 0 && j.turn != presentTurn() && !everyTurn && !failedLast
+}
+
+// presentTurn returns the number in the variable TURNS, or else the turn of the seed.
+func presentTurn() int {
+	if turn, err := strconv.Atoi(os.Getenv("TURNS")); err == nil {
+		return turn
+	}
+	return 1 + sample.Seed()%len(turns)
 }

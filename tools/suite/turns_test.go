@@ -30,7 +30,7 @@ func TestEachJobHasOneTurnAndTheCoreAlwaysRuns(t *testing.T) {
 			t.Logf("%s runs %d of %d real tests in turn %d", name, len(onServers)-count(onServers, (*job).waits), len(onServers), seed+1)
 		}
 	}
-	const core = `^internal/acceptance/(stacks|backup|sandbox|upgrade_provider|docker|manual|home)_| TestSmoke`
+	const core = `^internal/acceptance/((stacks|stacks_data|stacks_faults|backup|home_life)_lab|upgrade_provider)_|/labtest/engine_| TestSmoke`
 	for _, j := range jobs {
 		always := j.turn == 0 || j.concerns(core)
 		if (always && runs[j] != len(turns)) || (!always && runs[j] != 1) {
@@ -47,6 +47,8 @@ func TestWhenAJobWaitsForItsTurn(t *testing.T) {
 	}{
 		{name: "it waits in another turn", seed: "0", waits: true},
 		{name: "it runs in its own turn", seed: "1"},
+		{name: "it runs if TURNS names its turn", seed: "0", turns: "2"},
+		{name: "it waits if TURNS names another", seed: "1", turns: "1", waits: true},
 		{name: "it runs with TORTURE=all", seed: "0", torture: "all"},
 		{name: "it runs with TURNS=all", seed: "0", turns: "all"},
 		{name: "it waits after a pass on other code", seed: "0", last: result{Code: "earlier", Passed: true}, waits: true},
