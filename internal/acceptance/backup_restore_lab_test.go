@@ -223,6 +223,7 @@ func TestOfficialBackupsAreOfOneMoment(t *testing.T) {
 
 const garage = `resource "homelabops_instance" "garage" {
   name    = "garage"
+  node    = "m1"
   image   = "dxflrs/garage:v2.2.0"
   health  = { tcp = { port = 3900 } }
   rollout = { min_healthy_time = "1s", settle_time = "0s" }
@@ -240,35 +241,43 @@ const garage = `resource "homelabops_instance" "garage" {
 
 const garageKey, garageSecret = "GK0123456789abcdef01234567", "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 
+// inside runs a command in an instance.
+func (s *scene) inside(instance, command string) {
+	s.t.Helper()
+	_, err := s.Incus(s.t.Context(), "exec", instance, "--", "sh", "-ec", command)
+	s.do(err)
+}
+
+// withGarage starts an S3 server on m1. It returns the configuration of that server and of a backup to it.
+func (s *scene) withGarage(run *cli) string {
+	s.t.Helper()
+	base := s.block() + garage
+	run.apply(base)
+	s.inside("garage", "garage layout assign -z lab -c 1G $(garage node id -q | cut -c 1-16); garage layout apply --version 1; garage bucket create homelab;"+
+		"garage key import --yes "+garageKey+" "+garageSecret+"; garage bucket allow --read --write homelab --key "+garageKey)
+	return base + strings.Replace(offsite("s3:http://${homelabops_instance.garage.ipv4}:3900/homelab",
+		`environment = { AWS_DEFAULT_REGION = "garage" }`, "keep = { last = 1 }"),
+		"secrets_wo = {", fmt.Sprintf("secrets_wo = { AWS_ACCESS_KEY_ID = %q, AWS_SECRET_ACCESS_KEY = %q,", garageKey, garageSecret), 1)
+}
+
 // TestOfficialBackupOfAClusterToS3 also restores on another node.
 func TestOfficialBackupOfAClusterToS3(t *testing.T) {
 	t.Parallel()
 	s := newPrivateScene(t)
 	s.ShareRegistry(t)
 	run := &cli{t: t, w: s.w}
-	inside := func(instance, command string) {
-		t.Helper()
-		_, err := s.Incus(t.Context(), "exec", instance, "--", "sh", "-ec", command)
-		s.do(err)
-	}
 	run.file("shop/compose.yaml", twoVolumes)
-	base := s.block() + garage
-	run.apply(base)
-	inside("garage", "garage layout assign -z lab -c 1G $(garage node id -q | cut -c 1-16); garage layout apply --version 1; garage bucket create homelab;"+
-		"garage key import --yes "+garageKey+" "+garageSecret+"; garage bucket allow --read --write homelab --key "+garageKey)
-	base += strings.Replace(offsite("s3:http://${homelabops_instance.garage.ipv4}:3900/homelab",
-		`environment = { AWS_DEFAULT_REGION = "garage" }`, "keep = { last = 1 }"),
-		"secrets_wo = {", fmt.Sprintf("secrets_wo = { AWS_ACCESS_KEY_ID = %q, AWS_SECRET_ACCESS_KEY = %q,", garageKey, garageSecret), 1)
+	base := s.withGarage(run)
 
 	base += stack("shop", `node = "m2"`, backedUp(`drill_every = "30d"`))
 	run.apply(base)
-	inside("shop-web", "echo old >/cache/rows")
-	inside(theAgent+"-m2", "backup now; backup restic rewrite --forget --new-time "+longAgo)
-	inside("shop-web", "echo new >/cache/rows")
-	inside(theAgent+"-m2", "backup now")
-	inside(theAgent+"-m3", "backup now 2>&1 | grep 'nothing uses'; test $(backup restic list snapshots | wc -l) = 1")
+	s.inside("shop-web", "echo old >/cache/rows")
+	s.inside(theAgent+"-m2", "backup now; backup restic rewrite --forget --new-time "+longAgo)
+	s.inside("shop-web", "echo new >/cache/rows")
+	s.inside(theAgent+"-m2", "backup now")
+	s.inside(theAgent+"-m3", "backup now 2>&1 | grep 'nothing uses'; test $(backup restic list snapshots | wc -l) = 1")
 	says(t, run.applies(base+stackLike("copy", "shop", `node = "m3"`, backedUp(latest, `from = "shop"`))), "Drill passed")
-	inside("copy-web", "grep new /cache/rows")
+	s.inside("copy-web", "grep new /cache/rows")
 	run.settled()
 	says(t, run.fails(strings.Replace(base, quickStack, rehearsed(quickStack)+"\nvariables = { TAG = 3 }", 1)), "Error: Rehearsal failed")
 }

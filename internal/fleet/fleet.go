@@ -115,5 +115,15 @@ func (f Fleet) All() []string {
 	return names
 }
 
+// Offline returns the names of the nodes that don't answer. While there is one, Incus changes no network and no ACL that is in use.
+func (f Fleet) Offline() (names []string) {
+	for _, n := range f.Nodes {
+		if n.Status == "offline" {
+			names = append(names, n.Name)
+		}
+	}
+	return names
+}
+
 // Names returns a comma-separated list of all node names.
 func (f Fleet) Names() string { return strings.Join(f.All(), ", ") }

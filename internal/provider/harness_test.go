@@ -356,16 +356,22 @@ func (r *testResource) refresh() []*tfprotov6.Diagnostic {
 
 func (r *testResource) destroy() []*tfprotov6.Diagnostic {
 	r.t.Helper()
+	c := r.planDestroy()
+	if hasError(c.diagnostics) {
+		return c.diagnostics
+	}
+	return r.carryOut(c)
+}
+
+func (r *testResource) planDestroy() change {
+	r.t.Helper()
 	null := tftypes.NewValue(r.ty(), nil)
 	ty := r.ty()
 	resp, err := r.server.PlanResourceChange(r.t.Context(), &tfprotov6.PlanResourceChangeRequest{
 		TypeName: r.kind, PriorState: r.dynamic(ty, r.state), Config: r.dynamic(ty, null), ProposedNewState: r.dynamic(ty, null), PriorPrivate: r.private, PriorIdentity: r.identity,
 	})
 	r.must(err)
-	if hasError(resp.Diagnostics) {
-		return resp.Diagnostics
-	}
-	return r.carryOut(change{config: null, planned: null, private: resp.PlannedPrivate})
+	return change{config: null, planned: null, private: resp.PlannedPrivate, diagnostics: resp.Diagnostics}
 }
 
 func (r *testResource) importBy(id string, identity *tfprotov6.ResourceIdentityData) []*tfprotov6.Diagnostic {

@@ -8,6 +8,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
@@ -29,6 +30,10 @@ func (t *trial) problems(ctx context.Context) (all []inventory.Problem) {
 	}
 	if len(t.leaks) > 0 {
 		refuse("raw.lxc or raw.qemu of %s may reach outside", inventory.Joined(t.leaks))
+	}
+	if nodes, err := fleet.Read(ctx, t.Engine.Incus); err == nil && len(nodes.Offline()) > 0 {
+		all = append(all, inventory.Refusal("a sandbox needs a new network, but Incus creates none while a node is offline: %s. "+
+			"Bring the node back, or do without rollout.rehearse until then", inventory.Joined(nodes.Offline())))
 	}
 	want := t.Wants[0]
 	if len(t.live.Nodes()) > 1 || len(want.Nodes) > 1 {

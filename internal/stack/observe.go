@@ -100,7 +100,7 @@ func Observe(ctx context.Context, e *rollout.Engine, stack string, prior Service
 		return nil, err
 	}
 	for name, s := range all {
-		if i := s.Seen.First(); i != nil && i.Config[app.KeyStack] != stack { // another resource has taken the name since
+		if i := s.Seen.First(); i != nil && !i.Unreachable && i.Config[app.KeyStack] != stack { // another resource has taken the name since
 			delete(all, name)
 		} else if err := s.complete(ctx, e); err != nil {
 			return nil, err

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/deploy"
+	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
@@ -76,8 +77,12 @@ func (w *Work) read(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if server.Environment.ServerClustered {
-		if err := w.checkNode(ctx); err != nil {
+	nodes, err := fleet.Read(ctx, w.engine.Incus)
+	if err != nil {
+		return err
+	}
+	if nodes.Mode == fleet.Cluster {
+		if err := w.checkNode(nodes); err != nil {
 			return err
 		}
 	}
@@ -96,7 +101,7 @@ func (w *Work) read(ctx context.Context) (err error) {
 		return err
 	}
 	w.moves = w.findMoves()
-	if err := cmp.Or(w.checkEnv(), w.planStorage()); err != nil {
+	if err := cmp.Or(w.checkEnv(), w.planStorage(), w.checkOfflineNodes(ctx, nodes)); err != nil {
 		return err
 	}
 	return w.checkVolumes(ctx)

@@ -1,6 +1,7 @@
 package incustest
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
 
@@ -84,4 +85,17 @@ func (s *Server) getPoolResources(r *http.Request) (reply, error) {
 		return nil, fail(http.StatusInternalServerError, "Storage pool not found")
 	}
 	return object(map[string]any{"space": map[string]uint64{"used": 0, "total": 100 << 30}}), nil
+}
+
+// onAllMembers refuses a request while a member is offline, as Incus does if it must tell all members.
+func (s *Server) onAllMembers(handle handler) handler {
+	return func(r *http.Request) (reply, error) {
+		s.mu.Lock()
+		down := slices.IndexFunc(s.members, func(m *incus.ClusterMember) bool { return s.offline(m.ServerName) })
+		s.mu.Unlock()
+		if down >= 0 {
+			return nil, fail(http.StatusInternalServerError, fmt.Sprintf("peer node 192.0.2.%d:8443 is down", down+1))
+		}
+		return handle(r)
+	}
 }

@@ -144,7 +144,7 @@ func adviseOnCheck(err error) {
 func (o *opened) Removal(ctx context.Context) (operation.Removal, diag.Diagnostics) {
 	q := o.state.Removal(o.state.Name.ValueString(), o.state.Rollout)
 	q.Network = new(o.state.network(o.Connection.Project))
-	all, err := stack.Observe(ctx, o.Connection.Engine, q.Owner, nil)
+	all, err := stack.Observe(ctx, o.Connection.Engine, q.Owner, o.known.Services)
 	if err != nil {
 		return q, diag.Diagnostics{o.Connection.Diagnose(ctx, fmt.Sprintf("read stack %q", q.Owner), err)}
 	}

@@ -95,6 +95,15 @@ func observedEntries(all stack.Services, project string, prior map[string]entry)
 	return entries
 }
 
+// withStatus returns the attribute "services" with one status for all.
+func withStatus(services types.Map, status string) types.Map {
+	entries := entriesOf(services)
+	for _, one := range entries {
+		one["status"] = types.StringValue(status)
+	}
+	return servicesValue(entries)
+}
+
 // ofFiles has the null values of the attributes that the server doesn't know.
 var ofFiles = entry{"labels": types.MapNull(types.StringType), "port": types.Int64Null()}
 

@@ -28,7 +28,8 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 
 func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
 	if req.Plan.Raw.IsNull() {
-		return // a deletion
+		resp.Diagnostics.Append(r.checkDeletion(ctx, req.State)...)
+		return
 	}
 	var (
 		config, next model
@@ -67,6 +68,11 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	if d == nil || !r.Connection.Known() {
 		next.leaveUnknown(state == nil || replaced)
 		resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)
+		return
+	}
+	if outage := known.Services.Outage(); outage != nil {
+		unchanged := req.Plan.Raw.Equal(req.State.Raw) && d.Project.Digest == state.Digest.ValueString()
+		resp.Diagnostics.Append(duringOutage(d.Input.Name, *outage, unchanged)...)
 		return
 	}
 	c := d.Plan(state.prior(), known)

@@ -48,6 +48,11 @@ func (o *opened) observe(ctx context.Context, e *rollout.Engine, m *model) diag.
 	if err != nil {
 		return failed(err)
 	}
+	if outage := all.Outage(); outage != nil && outage.Offline { // the server tells only the names of the instances
+		o.known.Services = all
+		m.Services = withStatus(m.Services, replica.Unreachable)
+		return nil
+	}
 	matches, err := n.Matches(ctx, e.Incus, all.Layout())
 	if err != nil && !errors.Is(err, incus.ErrNotFound) {
 		return failed(err)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup"
+	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
@@ -87,7 +88,11 @@ func (r *Base) RefreshProtection(ctx context.Context, name string, p *Protection
 		if err != nil {
 			return diag.Diagnostics{r.Connection.Diagnose(ctx, fmt.Sprintf("read the backups of %s %q", r.noun, name), err)}
 		}
-		p.Drill, warnings = outcome.Text(policy.DrillState(agents, project, name, e.Clock.Now())), agents.Warnings(name, e.Clock.Now())
+		drill := policy.DrillState(agents, project, name, e.Clock.Now())
+		if drill == recovery.Due && r.hasOfflineNode(ctx) { // its sandbox would get no network
+			drill = recovery.Waiting
+		}
+		p.Drill, warnings = outcome.Text(drill), agents.Warnings(name, e.Clock.Now())
 		for _, other := range policy.AlsoTo {
 			more, err := backup.AgentsIn(project, e.Points(), other)
 			if err != nil {
@@ -110,4 +115,9 @@ func (r *Base) RefreshProtection(ctx context.Context, name string, p *Protection
 			"The next apply deletes it.", temporary.SandboxName(name))})
 	}
 	return outcome.Warnings(r.Noun, name, warnings)
+}
+
+func (r *Base) hasOfflineNode(ctx context.Context) bool {
+	nodes, err := fleet.Read(ctx, r.Connection.Reader.Incus)
+	return err == nil && len(nodes.Offline()) > 0
 }

@@ -106,6 +106,11 @@ func (f firewall) guards(raw incus.Instance) bool {
 
 func (f firewall) has(name string) bool { return slices.ContainsFunc(f.list.OfApp(name), f.guards) }
 
+// isOffline reports whether the services are on an offline node. Their instances then have no tags, from which the rules would follow.
+func (f firewall) isOffline() bool {
+	return slices.ContainsFunc(f.list.Instances, func(raw incus.Instance) bool { return raw.Unreachable() && f.Names[raw.Name] != "" })
+}
+
 // admit returns the rules for the upstreams of an App on a network. It has none for an App that comes from no bridge of the server.
 func (f firewall) admit(ctx context.Context, name, network string, upstreams []string) ([]incus.NetworkACLRule, error) {
 	upstreams = slices.DeleteFunc(slices.Clone(upstreams), func(other string) bool { return !f.has(other) })
@@ -177,6 +182,9 @@ func destinationOf(rules []incus.NetworkACLRule, description string) string {
 
 // next returns the ACL as it should be, with its ETag; nil if it is so already. edit changes the present rules first.
 func (f firewall) next(ctx context.Context, edit func(*incus.NetworkACL)) (*incus.NetworkACL, string, error) {
+	if f.isOffline() {
+		return nil, "", nil
+	}
 	acl, etag, err := f.server.GetNetworkACL(ctx, f.Name)
 	if err != nil {
 		return nil, "", fmt.Errorf("could not read ACL %s: %w", f.Name, err)
