@@ -103,7 +103,7 @@ func (l *life) applyUntil(c config, target string, killAt int) Run {
 	run := l.server.Apply(c.resources(l.Settings), target, killAt)
 	l.t.Logf("  apply %q: %s", target, run.outcome())
 	l.judge(c, run, before, l.look())
-	for name := range withVolumes {
+	for _, name := range backedUp {
 		applied := target == "" || target == name
 		asUpstream := target == Dependent && name == "shop"
 		if run.Killed && (applied || asUpstream) {
