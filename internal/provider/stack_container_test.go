@@ -1,6 +1,7 @@
 package provider_test
 
 import (
+	"net/http"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -54,8 +55,12 @@ func TestIncusRestartsAServiceThatHasItsOwnInit(t *testing.T) {
 		return (&rollout.Engine{Incus: client, Clock: retry.SystemClock{}}).Instances().
 			PushFile(t.Context(), i.Name, renderer.File{Path: launcher.OwnInit, Content: "own init"})
 	}
+	asksForOwnInit := func(r incustest.Request) bool {
+		return !r.Mutating() && strings.Contains(r.Path, "/shop-s6/") && r.Query.Get("path") == launcher.OwnInit
+	}
 	for _, limit := range []string{"1g", "2g"} {
 		s.write("compose.yaml", strings.Replace(file, "1g", limit, 1))
+		s.incus.FailNth(1, asksForOwnInit, http.StatusInternalServerError, "connection reset by peer")
 		s.mustApply(s.config)
 		s.mustBeSettled(s.config)
 		if own, plain := s.configOf("shop-s6")[renderer.RestartKey], s.configOf("shop-plain")[renderer.RestartKey]; own != "true" || plain != "false" {

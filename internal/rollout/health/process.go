@@ -9,6 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
 // Instances reads an instance without its runtime state, which is four times faster on Incus 6.0.4.
@@ -55,8 +56,13 @@ func (c *Checker) launched(ctx context.Context, s *Subject) error {
 
 // HasOwnInit reports whether the launcher has left process 1 to the image's init. It is false for an instance that has ended, which must stay stopped.
 func (c *Checker) HasOwnInit(ctx context.Context, s *Subject) bool {
-	text, _, _ := c.ReadFile(ctx, s.Name, launcher.OwnInit)
-	return text != ""
+	const tries = 3 // the ports are closed meanwhile
+	for try := 1; ; try++ {
+		text, _, err := c.ReadFile(ctx, s.Name, launcher.OwnInit)
+		if !retry.Temporary(err) || try == tries || c.Reader.Clock.Sleep(ctx, retry.BusyPause) != nil {
+			return text != ""
+		}
+	}
 }
 
 // sameProcess returns an error if the instance was restarted since it first passed a check. Software that comes back between two checks
