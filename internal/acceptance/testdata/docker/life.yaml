@@ -117,10 +117,10 @@ x-scenario:
   files:
     init: "#!/bin/sh\n[ $$ = 1 ] || { echo s6-overlay-suexec: fatal: can only run as pid 1; exit 100; }\nexec probe\n"
     entry.sh: "#!/bin/sh\nexec /init\n"
-x-a: &a
+x-a: &a # Incus doesn't restart a program that exits before `incus restart` has returned, which takes seconds on a busy server
   image: probe
   volumes: ["./init:/init:ro", "./entry.sh:/entry.sh:ro"]
-  environment: {FIRST: "[ $$(starts) != 2 ] || { sleep 3; exit 1; }", SEE: "status PPid; wc -l /tmp/starts; ls /.dockerenv"}
+  environment: {FIRST: "[ $$(starts) != 2 ] || { sleep 10; exit 1; }", SEE: "status PPid; wc -l /tmp/starts; ls /.dockerenv"}
 services:
   a: {<<: *a, restart: on-failure, entrypoint: /entry.sh}
   b: {<<: *a, restart: on-failure, entrypoint: /init}

@@ -134,7 +134,7 @@ services:
 x-scenario:
   name: network of the host
   differs: host
-  before: ip link add name home73 up type veth peer name home73b; ip link set home73b up; ip address add 198.19.250.1/24 dev home73
+  before: ip link add name home73 type bridge; ip link set home73 up; ip address add 198.19.250.1/24 dev home73
   after: ip link delete home73
   stack: host_network = { parent = "home73", addresses = { a = "198.19.250.9/24" } }
 services:
