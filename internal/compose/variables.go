@@ -208,7 +208,8 @@ func (r *reader) checkUnset(runs func(service string) bool) error {
 		}
 	}
 	if names := slices.DeleteFunc(slices.Sorted(maps.Keys(empty)), func(n string) bool { return r.includes && r.definedInEnvFile(n) }); len(names) > 0 {
-		r.noteMistake(Variables, "these variables are not set, so they are empty: %s. Set them in `variables`, `secrets_wo` or .env.", strings.Join(names, ", "))
+		r.noteMistake(Variables, "these variables are not set, so they are empty: %s. Set them in `variables`, `secrets_wo` or .env.",
+			strings.Join(names, ", "))
 		if r.env.Missing {
 			r.noteMistake(Variables, "there is no %s. A saved plan that was made with it fails here as an inconsistent final plan.", r.env.File)
 		}
