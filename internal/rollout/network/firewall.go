@@ -108,7 +108,8 @@ func (f firewall) has(name string) bool { return slices.ContainsFunc(f.list.OfAp
 
 // isOffline reports whether the services are on an offline node. Their instances then have no tags, from which the rules would follow.
 func (f firewall) isOffline() bool {
-	return slices.ContainsFunc(f.list.Instances, func(raw incus.Instance) bool { return raw.Unreachable() && f.Names[raw.Name] != "" })
+	hidden := func(raw incus.Instance) bool { return raw.Unreachable() && f.Names[raw.Name] != "" }
+	return slices.ContainsFunc(f.list.Instances, hidden) && !slices.ContainsFunc(f.Apps, f.has)
 }
 
 // admit returns the rules for the upstreams of an App on a network. It has none for an App that comes from no bridge of the server.
