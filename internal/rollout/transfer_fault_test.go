@@ -1,8 +1,12 @@
 package rollout_test
 
 import (
+	"bytes"
 	"cmp"
+	"net/http"
+	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
@@ -82,4 +86,24 @@ func TestEveryCallOfAMoveToAnotherNodeMayFail(t *testing.T) {
 	everyCall(t, append(k.scenarios(),
 		scenario{k.name + ", failing version that damages the data, then a good version on the new node", k.ready, k.run("2.0.0"), k.again("1.1.0", true), k.new},
 	), incustest.WithMembers("m1", "m2"))
+}
+
+func TestRepeatedRollbackOfAMoveLeavesNoCopyWithoutAWord(t *testing.T) {
+	t.Parallel()
+	k := relocation{"App", (*sim).Exclusive, (*sim).toPool, "web active 1.0.0 Running → nothing", "web active 1.1.0 Running → nothing"}
+	sc := scenario{"failing version, then the old one", k.ready, k.run("2.0.0"), k.again("1.0.0", false), k.old}
+	for what, calls := range map[string]incustest.Match{
+		"the copy": func(r incustest.Request) bool { return bytes.Contains(r.Body, []byte("before a rollback")) },
+		"the deletion of the snapshot": func(r incustest.Request) bool {
+			return r.Method == http.MethodDelete && strings.Contains(r.Path, "/snapshots/web-failed-")
+		},
+	} {
+		for _, f := range []fault{failsWithError, losesResponse} {
+			synctest.Test(t, func(t *testing.T) {
+				if !runWithFault(t, sc, calls, f, 1, new(int), incustest.WithPool("fast", "btrfs")) {
+					t.Errorf("the rollback has not requested %s", what)
+				}
+			})
+		}
+	}
 }

@@ -2,6 +2,7 @@ package volume
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
 func (s *Store) restoresOnlyLatest(ctx context.Context, pool string) (bool, error) {
@@ -60,10 +62,16 @@ func (s *Store) MoveSnapshot(ctx context.Context, place inventory.Place, volume,
 	}
 	spare := spareOf(volume, have.Config)
 	from := incus.StorageVolumeSource{Pool: place.Pool, Name: volume}
-	if err := s.copyInPool(ctx, place.Node, from, incus.StorageVolume{Name: name, Description: spare.Description, Config: spare.Config}); err != nil {
+	err = s.copyInPool(ctx, place.Node, from, incus.StorageVolume{Name: name, Description: spare.Description, Config: spare.Config})
+	// The caller's next attempt makes a new copy, so none may stay after a temporary error. The volume still has the snapshot.
+	if retry.Temporary(err) {
+		unfinished := incus.StorageVolume{Name: name, Config: map[string]string{app.KeyPhase: string(app.Copying)}}
+		err = errors.Join(err, s.deleteCopy(ctx, place, &unfinished))
+	}
+	if err != nil {
 		return "", err
 	}
-	return name, deleteSnapshot(ctx, at, place.Pool, volume, snapshot)
+	return name, retry.WhileTemporary(ctx, s.Clock, func() error { return deleteSnapshot(ctx, at, place.Pool, volume, snapshot) })
 }
 
 // blockers returns the later snapshots that keep the pool from restoring a snapshot. With zfs.remove_snapshots, it would delete them.
