@@ -39,7 +39,7 @@ func TestAnotherOfflineNodeBlocksOnlyChangesOfTheNetwork(t *testing.T) {
 	s.write("compose.yaml", strings.Replace(shopFile, "8000:80", "8001:80", 1))
 	s.mustApply(s.config)
 	if got := s.incus.PortLeadsTo("m2", "tcp", incustest.HostAddress, 8001); got != "shop-web" {
-		t.Errorf("the new port leads to %q", got)
+		t.Errorf("the new port is routed to %q", got)
 	}
 	rehearsed := with(s.tag("1.0.0"), "rollout", values{"rehearse": true})
 	says(t, s.plan(rehearsed).diagnostics, "Change refused", "a sandbox needs a new network", "m3")
