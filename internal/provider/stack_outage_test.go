@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup/backuptest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
@@ -106,4 +107,17 @@ func TestStackOnAnEvacuatedNodeWarns(t *testing.T) {
 	mentions(t, s.plan(s.config).diagnostics, "incus cluster restore m2")
 	s.expect("services.web.status", "evacuated")
 	says(t, s.plan(s.tag("1.1.0")).diagnostics, "Node is offline", "is evacuated")
+}
+
+func TestDestroyLeavesTheCandidateOfAnAppThatHasTakenTheNameOfAService(t *testing.T) {
+	t.Parallel()
+	s := runningShop(t)
+	s.must(s.incus.Edit("shop-cron", func(i *incus.Instance) {
+		delete(i.Config, app.KeyStack)
+		i.Config[app.KeyPhase] = string(app.Candidate)
+		i.Config[app.KeyCreating] = "true"
+		i.Devices = nil
+	}))
+	s.mustNot("destroy", s.destroy())
+	s.has("shop-cron")
 }

@@ -99,9 +99,10 @@ func Observe(ctx context.Context, e *rollout.Engine, stack string, prior Service
 	if err := reads.Wait(); err != nil {
 		return nil, err
 	}
+	mayBeOurs := func(i *inventory.Instance) bool { return i.Unreachable || i.Config[app.KeyStack] == stack }
 	for name, s := range all {
-		if i := s.Seen.First(); i != nil && !i.Unreachable && i.Config[app.KeyStack] != stack { // another resource has taken the name since
-			delete(all, name)
+		if instances := s.Seen.Instances(); len(instances) > 0 && !slices.ContainsFunc(instances, mayBeOurs) {
+			delete(all, name) // another resource has taken the name since
 		} else if err := s.complete(ctx, e); err != nil {
 			return nil, err
 		}
