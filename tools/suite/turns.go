@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"regexp"
 	"slices"
@@ -69,8 +70,12 @@ func (j *job) waits() bool {
 
 // presentTurn returns the number in the variable TURNS, or else the turn of the seed.
 func presentTurn() int {
-	if turn, err := strconv.Atoi(os.Getenv("TURNS")); err == nil {
-		return turn
+	turn, err := strconv.Atoi(os.Getenv("TURNS"))
+	if err != nil {
+		return 1 + sample.Seed()%len(turns)
 	}
-	return 1 + sample.Seed()%len(turns)
+	if turn < 1 || turn > len(turns) {
+		check(fmt.Errorf("TURNS must be all, or a number from 1 to %d", len(turns)))
+	}
+	return turn
 }
