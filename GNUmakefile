@@ -159,4 +159,4 @@ launcher: ## build the programs that the provider puts into containers; go build
 
 .PHONY: clean
 clean: ## delete build output
-	rm -rf bin dist internal/launcher/binary/built/launcher-* internal/backup/binary/built/agent-*
+	rm -rf bin dist internal/launcher/binary/built/launcher-* internal/backup/binary/built/agent-* internal/link/binary/built/link-*

@@ -1,0 +1,107 @@
+//go:build linux
+
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"log"
+	"net"
+	"net/netip"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/mdlayher/arp"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/link"
+)
+
+// This file finds out where each address is.
+
+// watchBridge asks for all addresses of the services. It also takes the questions of a new instance as its answer.
+func (n *node) watchBridge() error {
+	device, err := net.InterfaceByName(bridgeDevice)
+	if err != nil {
+		return err
+	}
+	client, err := arp.Dial(device)
+	if err != nil {
+		return err
+	}
+	go func() {
+		for ; ; time.Sleep(link.Pulse) {
+			for _, address := range n.current().Addresses {
+				_ = client.Request(address) // the next pulse asks again
+			}
+		}
+	}()
+	for {
+		packet, _, err := client.Read()
+		if errors.As(err, new(*net.OpError)) { // any other error is about one packet
+			return err
+		}
+		if err == nil && !bytes.Equal(packet.SenderHardwareAddr, device.HardwareAddr) {
+			logFailure(n.noteLocal(packet.SenderIP))
+		}
+	}
+}
+
+// reportPort is the port from and to which the links send their reports: four bytes for each address of the node.
+const reportPort = 7
+
+// exchangeReports takes reports only from the tunnel, so that no service can send one.
+func (n *node) exchangeReports() error {
+	listener := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
+		var refused error
+		err := raw.Control(func(fd uintptr) { refused = syscall.BindToDevice(int(fd), tunnelDevice) })
+		return errors.Join(err, refused)
+	}}
+	opened, err := listener.ListenPacket(context.Background(), "udp4", netip.AddrPortFrom(n.Tunnel.Own, reportPort).String())
+	if err != nil {
+		return err
+	}
+	socket := opened.(*net.UDPConn)
+	go n.sendReports(socket)
+	buffer := make([]byte, 1<<16)
+	for {
+		size, from, err := socket.ReadFromUDPAddrPort(buffer)
+		if err != nil {
+			return err
+		}
+		if from.Port() != reportPort || size%net.IPv4len != 0 {
+			continue
+		}
+		var addresses []netip.Addr
+		for four := range slices.Chunk(buffer[:size], net.IPv4len) {
+			addresses = append(addresses, netip.AddrFrom4([4]byte(four)))
+		}
+		logFailure(n.noteReport(from.Addr().Unmap(), addresses))
+	}
+}
+
+func (n *node) sendReports(socket *net.UDPConn) {
+	pulse := time.Tick(link.Pulse)
+	for {
+		select {
+		case <-pulse:
+		case <-n.news:
+		}
+		var report []byte
+		n.mu.Lock()
+		for _, address := range n.seen.Local(time.Now()) {
+			report = append(report, address.AsSlice()...)
+		}
+		n.mu.Unlock()
+		for _, peer := range n.current().Peers {
+			_, _ = socket.WriteToUDPAddrPort(report, netip.AddrPortFrom(peer.Own, reportPort)) // that peer then finds this one silent
+		}
+	}
+}
+
+func logFailure(err error) {
+	if err != nil {
+		log.Print(err)
+	}
+}

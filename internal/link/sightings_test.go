@@ -1,0 +1,54 @@
+package link
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+)
+
+var (
+	first  = netip.MustParseAddr("10.0.0.2")
+	second = netip.MustParseAddr("10.0.0.3")
+	start  = time.Unix(1000, 0)
+)
+
+func TestRouteFollowsAnAddressOnlyAfterItHasLeftTheOwnNode(t *testing.T) {
+	s := Sightings{}
+	for _, step := range []struct {
+		node  string
+		after time.Duration
+		moved bool
+	}{
+		{"m2", 0, true}, {"m2", Pulse, false}, {Here, 2 * Pulse, true}, {"m2", 3 * Pulse, false}, {"m3", 2*Pulse + Memory, true},
+	} {
+		if got := s.Note(first, step.node, start.Add(step.after)); got != step.moved {
+			t.Errorf("seen on %q after %s: moved is %t", step.node, step.after, got)
+		}
+	}
+}
+
+func TestNameLosesTheReplicasThatAreNotSeenUnlessNoneIs(t *testing.T) {
+	s := Sightings{}
+	both := []netip.Addr{first, second}
+	s.Note(first, "m2", start)
+	s.Note(second, Here, start.Add(Pulse))
+	for after, want := range map[time.Duration][]netip.Addr{Pulse: both, Memory: {second}, 2 * Memory: both} {
+		if got := s.Answer(both, start.Add(after)); !slices.Equal(got, want) {
+			t.Errorf("after %s: %v, want %v", after, got, want)
+		}
+	}
+	if got := s.Local(start.Add(Pulse)); !slices.Equal(got, []netip.Addr{second}) {
+		t.Errorf("it reports %v", got)
+	}
+}
+
+func TestAddressesOfAFormerPeerAreForgotten(t *testing.T) {
+	s := Sightings{}
+	s.Note(first, "m2", start)
+	s.Note(second, "m3", start)
+	dropped := s.Forget(Config{Peers: []Peer{{Node: "m3"}}, Addresses: []netip.Addr{first, second}})
+	if !slices.Equal(dropped, []netip.Addr{first}) || !s.Present(second, start) {
+		t.Errorf("it drops %v, and keeps %v", dropped, s)
+	}
+}
