@@ -87,10 +87,13 @@ func InstanceName(app string, single bool, key string, generation int) string {
 var generationPattern = regexp.MustCompile(`-g[0-9]+$`)
 
 // MayBeInstance reports whether an instance name could belong to the App, that is, whether it has the form <app>[-<ordinal or
-// node>][-g<generation>].
+// node>][-on-<node>][-g<generation>].
 func MayBeInstance(app, instance string, nodes []string) bool {
 	rest, ok := strings.CutPrefix(instance, app)
 	rest = generationPattern.ReplaceAllString(rest, "")
+	for _, node := range nodes {
+		rest = strings.TrimSuffix(rest, StandInName("", node))
+	}
 	if rest == "" {
 		return ok
 	}

@@ -131,7 +131,8 @@ func (r *reader) checkProjectKeys() error {
 		network := object(r.model["networks"])[name]
 		switch driver := r.project.Networks[name].Driver; driver {
 		case "", "bridge", "overlay":
-			r.ignoreOthers("network "+name, "", network, "name", "driver", "external", "internal", "ipam", "attachable")
+			r.ignoreOthers("network "+name, "", network, "name", "driver", "driver_opts", "external", "internal", "ipam", "attachable")
+			r.ignoreOthers("network "+name, "driver_opts.", object(network)["driver_opts"], "encrypted")
 		case "macvlan":
 			r.ignoreOthers("network "+name, "", network, "name", "driver", "driver_opts", "ipam", "attachable")
 			r.ignoreOthers("network "+name, "driver_opts.", object(network)["driver_opts"], "parent")

@@ -65,6 +65,7 @@ func Load(ctx context.Context, in Input) (*Project, error) {
 	notes := slices.Concat(r.ignoredNotes(), r.differenceNotes(services), r.notes)
 	return &Project{
 		Services: services, Digest: digestOf(services), Notes: notes, Private: r.private, Folders: r.relative, Env: r.env, Recent: r.recent, Absent: r.absent,
+		Overlays: r.overlays(),
 	}, nil
 }
 

@@ -111,9 +111,7 @@ func (c *converter) readMounts() {
 			c.App.Config[app.KeyContent] = digest(c.App.Config[app.KeyContent], c.Keys["modes"])
 		}
 	}
-	if c.App.Replicas > 1 && (len(c.App.Volumes) > 0 || app.HasDataDisk(c.App.Devices)) {
-		c.reject("volumes", "several replicas can't share volumes. Run one replica")
-	}
+	c.readSharedMounts()
 }
 
 // VolumeKey returns the end of the name in Incus for a key under `volumes`.

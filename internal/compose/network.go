@@ -32,7 +32,9 @@ func (c *converter) readNetwork() {
 	}
 	c.alias("", config.Name)
 	c.alias("container_name", config.ContainerName)
-	if name := config.Hostname; name != "" {
+	if name := config.Hostname; app.HasTemplate(name) {
+		c.readHostnameTemplate()
+	} else if name != "" {
 		if config.DomainName != "" {
 			name += "." + config.DomainName
 		}
@@ -62,6 +64,15 @@ func (c *converter) readNetwork() {
 	c.readResolver()
 }
 
+// readHostnameTemplate reads a host name that differs for each replica, and so is no name of the service.
+func (c *converter) readHostnameTemplate() {
+	name := strings.TrimSuffix(c.config.Hostname+"."+c.config.DomainName, ".")
+	if example := (app.Identity{App: "a", Replica: "0", Node: "a", Instance: "a"}); !hostName.MatchString(example.FillTemplates(name, "a")) {
+		c.reject("hostname", "%q is not a host name. Use letters, digits, dashes, underscores, dots, and templates such as {{.Node.Hostname}}", name)
+	}
+	c.App.Container.Options.Hostname = name
+}
+
 func (c *converter) alias(key string, names ...string) {
 	for _, name := range names {
 		if name != "" && !hostName.MatchString(name) {
@@ -75,8 +86,11 @@ func (c *converter) alias(key string, names ...string) {
 // containerNames returns the value of Service.Containers.
 func (r *reader) containerNames(s Service, byName map[string]Service) (names []string) {
 	config := r.project.Services[s.Name]
-	if s.App.Replicas == 1 && config.ContainerName == "" { // the instances of several replicas have such names themselves
+	if s.App.Replicas == 1 && !s.Deploy.Global && config.ContainerName == "" { // the instances of several replicas have such names themselves
 		names = append(names, strings.ToLower(r.Name+"-"+s.Name+"-1"))
+	}
+	if r.isForSwarm() && !r.Lenient {
+		names = append(names, strings.ToLower("tasks."+s.Name), strings.ToLower(r.Name+"_"+s.Name), strings.ToLower("tasks."+r.Name+"_"+s.Name))
 	}
 	for network := range config.Networks {
 		names = append(names, strings.ToLower(s.Name+"."+r.project.Networks[network].Name))
@@ -151,7 +165,7 @@ func (c *converter) readPorts() {
 		}
 	}
 	if len(c.App.Ports) > 0 && c.App.Replicas > 1 {
-		c.reject("ports", "several replicas can't publish the same port. Put a proxy in front of them, or run one replica")
+		c.note(Differs, "%s: each node that runs it publishes its ports, for one of its replicas. To use all of them, put a proxy in front.", c.config.Name)
 	}
 }
 

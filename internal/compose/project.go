@@ -47,8 +47,9 @@ type Input struct {
 
 // Override leaves out a service, or parts of it.
 type Override struct {
-	Skip   bool
-	Ignore []string // keys of the service, or the paths of mounts in the container
+	Skip      bool
+	Ignore    []string // keys of the service, or the paths of mounts in the container
+	ShareSafe string   // why several instances may write to its volumes and folders
 }
 
 // Project is what a stack runs.
@@ -59,6 +60,7 @@ type Project struct {
 	Private  []Private
 	Folders  map[string]string // the relative path for which a volume stands, by its key
 	Env      Env
+	Overlays []string // the networks with that driver
 	// Recent has the settings that earlier releases have ignored, such as "mac_address of web".
 	Recent []string
 	// Absent has an error for each missing folder that must not be created, by the key of its volume. It counts if that is missing too.
@@ -105,7 +107,10 @@ type Service struct {
 	Reaches    []string // the services that it depends on, or may name
 	Followed   bool     // another service wants a restart after its update
 	Segment    Segment
-	NIC        map[string]string // further keys of its device on the stack's network
+	Deploy     Deploy
+	// Unplaceable is the error of a constraint. It counts only if the stack uses several nodes.
+	Unplaceable error
+	NIC         map[string]string // further keys of its device on the stack's network
 	// Labels are in no hash. A value from a secret or an env file is nil, and such a part of a name stays a variable.
 	Labels  map[string]*string
 	Exposed int // the lowest port in expose and ports; 0 for none

@@ -27,7 +27,6 @@ func (c *converter) readResources() {
 	own := types.Resource{NanoCPUs: types.NanoCPUs(config.CPUS), MemoryBytes: config.MemLimit, Pids: config.PidsLimit}
 	if d := config.Deploy; d != nil {
 		deploy := object(c.written["deploy"])
-		c.ignoreOthers(config.Name, "deploy.", deploy, "replicas", "resources", "restart_policy")
 		c.ignoreOthers(config.Name, "deploy.restart_policy.", deploy["restart_policy"], "condition")
 		c.ignoreOthers(config.Name, "deploy.resources.reservations.", object(deploy["resources"])["reservations"], "devices")
 		if l := d.Resources.Limits; l != nil {

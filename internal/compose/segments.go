@@ -17,6 +17,7 @@ type Segment struct {
 	Gateway  netip.Prefix        // the server's address and the subnet; invalid for any free one
 	Networks map[string][]string // the service's names, by the name of each network in Docker
 	Internal bool                // all its networks are internal
+	Plain    bool                // all its networks have encrypted: "false"
 	Address  netip.Addr          // if it is fixed
 
 	neighbours bool // a service on its bridge may call its published ports
@@ -164,6 +165,10 @@ func (r *reader) place(services []Service) {
 		taken[b.gateway.Addr()] = true
 		for _, s := range b.services {
 			at := Segment{Index: index, Gateway: b.gateway, Networks: map[string][]string{}, Internal: r.internal(b.networks)}
+			at.Plain = r.isPlain(b.networks)
+			if at.Plain && r.honoursRecent(s.Name, "the network without encryption") {
+				s.Keys["encrypted"] = digest(false)
+			}
 			special := len(bridges) > 1 || at.Internal || at.Gateway.IsValid()
 			for _, key := range b.networks {
 				name := cmp.Or(r.project.Networks[key].Name, r.Name+"_"+key)
@@ -172,7 +177,7 @@ func (r *reader) place(services []Service) {
 				if config == nil || config.Ipv4Address == "" {
 					continue
 				}
-				if ip, _ := netip.ParseAddr(config.Ipv4Address); isHostOf(b.gateway, ip) && !taken[ip] && !at.Address.IsValid() && s.App.Replicas == 1 {
+				if ip, _ := netip.ParseAddr(config.Ipv4Address); isHostOf(b.gateway, ip) && !taken[ip] && !at.Address.IsValid() && s.App.Replicas == 1 && !s.Deploy.Global {
 					at.Address, taken[ip] = ip, true
 				} else {
 					r.ignoreIn(s.Name, "ipv4_address "+config.Ipv4Address, "an instance has one address, which must be free in the subnet of its bridge")

@@ -61,8 +61,8 @@ func (r *reader) convert(config types.ServiceConfig) (Service, []error) {
 		c.reject("", "%s. Choose a shorter name for the stack", err)
 	}
 	for _, read := range []func(){
-		c.checkKeys, c.readImage, c.readProcess, c.readEnvironment, c.readResources, c.readDevices, c.readNetwork, c.readPorts,
-		c.readHome, c.readMAC, c.readSharing, c.readMounts, c.readHealth, c.readLabels, c.readOptions, c.readRestart, c.check,
+		c.checkKeys, c.readImage, c.readProcess, c.readEnvironment, c.readTemplates, c.readDeploy, c.readResources, c.readDevices, c.readNetwork,
+		c.readPorts, c.readHome, c.readMAC, c.readSharing, c.readMounts, c.readHealth, c.readLabels, c.readOptions, c.readRestart, c.check,
 	} {
 		read()
 	}

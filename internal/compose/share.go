@@ -79,7 +79,7 @@ func (c *converter) readSharing() {
 	switch {
 	case c.Overlay:
 		c.reject("network_mode", "services on an overlay can't share a network. Remove uplink")
-	case c.App.Replicas > 1:
+	case c.App.Replicas > 1, c.Deploy.Global:
 		c.reject("network_mode", "several replicas can't share a network with another service. Run one replica")
 	case c.project.Services[lender].Name == "":
 		c.rejectKey("network_mode", "network_mode", "it needs the network of "+lender+", which doesn't run. Enable that service")

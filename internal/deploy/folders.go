@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -12,6 +13,8 @@ import (
 type Folder struct {
 	Path    string
 	Refusal error // if it has none
+	// Node has the folder, unless it is that of the data. With From, the folder may be empty if that node's is.
+	Node, From string
 }
 
 // CheckFolders returns the Refusal of the first folder without files.
@@ -23,15 +26,42 @@ func (s Stack) CheckFolders(ctx context.Context, e *rollout.Engine) error {
 	if err != nil {
 		return err
 	}
-	return toolbox.Use(ctx, e.Instances(), at, func(tools *toolbox.Toolbox) error {
+	empty := map[string]map[string]bool{} // by node and path
+	isEmpty := func(node, path string) (bool, error) {
+		if empty[node] != nil {
+			return empty[node][path], nil
+		}
+		on := at
+		on.Node = cmp.Or(node, at.Node)
+		empty[node], err = s.emptyFolders(ctx, e, on)
+		return empty[node][path], err
+	}
+	for _, folder := range s.Folders {
+		lacksFiles, err := isEmpty(folder.Node, folder.Path)
+		hadNone := false
+		if err == nil && lacksFiles && folder.From != "" {
+			hadNone, err = isEmpty(folder.From, folder.Path)
+		}
+		if err != nil {
+			return err
+		}
+		if lacksFiles && !hadNone {
+			return folder.Refusal
+		}
+	}
+	return nil
+}
+
+// emptyFolders tells for each of the folders whether it is empty or missing on a node.
+func (s Stack) emptyFolders(ctx context.Context, e *rollout.Engine, at toolbox.Place) (map[string]bool, error) {
+	all := map[string]bool{}
+	return all, toolbox.Use(ctx, e.Instances(), at, func(tools *toolbox.Toolbox) error {
 		for _, folder := range s.Folders {
 			empty, err := tools.IsEmpty(ctx, folder.Path)
-			if empty || errors.Is(err, toolbox.ErrMissing) {
-				return folder.Refusal
-			}
-			if err != nil {
+			if err != nil && !errors.Is(err, toolbox.ErrMissing) {
 				return err
 			}
+			all[folder.Path] = empty || err != nil
 		}
 		return nil
 	})

@@ -8,7 +8,10 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
@@ -25,6 +28,13 @@ type Stack struct {
 	Imports  []Import
 	Folders  []Folder
 	Pools    []string // to search if the client can't list all pools
+
+	OnCluster bool
+	Fenced    []string              // the nodes on which its instances have a fence
+	MovesTo   string                // the node that gets its volumes; empty if they stay
+	Abandons  []inventory.Abandoned // the copies that it leaves on offline nodes
+	Retires   []inventory.Abandoned // those that an earlier apply has left, and whose nodes are back or gone
+	Partial   bool                  // Former lacks the services of an abandoned copy
 }
 
 // Volumes returns the volumes of a stack by name. pools are searched if the client can't list all pools.
@@ -36,9 +46,53 @@ func connect(ctx context.Context, e *rollout.Engine, n network.Network, l networ
 	return retry.WhileTemporary(ctx, e.Clock, func() error { return n.Connect(ctx, e.Incus, e.LockNetworks, l, final) })
 }
 
-// Connect gives the network what the present and the new instances need.
-func (s Stack) Connect(ctx context.Context, e *rollout.Engine) error {
-	return connect(ctx, e, s.Network, slices.Concat(s.Layout, s.Former), false)
+// hasAddresses reports whether the stack has fixed addresses before or after the apply.
+func (s Stack) hasAddresses() bool {
+	return slices.ContainsFunc(slices.Concat(s.Layout, s.Former), func(m network.Member) bool { return m.Addressed })
+}
+
+// Connect gives the network what the present and the new instances need. It completes the Spots of the services.
+func (s Stack) Connect(ctx context.Context, e *rollout.Engine, links *Links) error {
+	if err := connect(ctx, e, s.Network, slices.Concat(s.Layout, s.Former), false); err != nil || !s.hasAddresses() {
+		return err
+	}
+	if err := s.provideFences(ctx, e); err != nil {
+		return err
+	}
+	if err := s.takeSpots(ctx, e); err != nil {
+		return err
+	}
+	if err := links.Provide(ctx, s.Services, true); err != nil {
+		return err
+	}
+	return links.Await(ctx)
+}
+
+// leave gives the network its final layout. It begins with the links of the bridges that go, because Incus deletes no bridge that is in use.
+func leave(ctx context.Context, e *rollout.Engine, n network.Network, l network.Layout) error {
+	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
+	if err != nil {
+		return err
+	}
+	stays := func(raw incus.Instance) bool {
+		return slices.ContainsFunc(l.Bridges(), func(b network.Bridge) bool { return n.On(b).Name() == raw.Config[app.KeyLink] })
+	}
+	if err := deleteLinks(ctx, e, slices.DeleteFunc(linksOf(project, n.Owner), stays)); err != nil {
+		return err
+	}
+	return connect(ctx, e, n, l, true)
+}
+
+// finishNetwork adjusts the bridges, their links and the fences to a layout.
+func (s Stack) finishNetwork(ctx context.Context, e *rollout.Engine, l network.Layout) error {
+	if !s.hasAddresses() {
+		return connect(ctx, e, s.Network, l, true)
+	}
+	errs := []error{leave(ctx, e, s.Network, l), (&Links{Engine: e, Network: s.Network}).Provide(ctx, s.Services, false)}
+	if s.OnCluster {
+		errs = append(errs, deleteUnusedFences(ctx, e, s.Network))
+	}
+	return errors.Join(errs...)
 }
 
 // Finish adjusts the network and the volumes to the instances that an apply has left. results is empty if the rollout has not begun.
@@ -49,12 +103,12 @@ func (s Stack) Finish(ctx context.Context, e *rollout.Engine, results []rollout.
 	pools := slices.Clone(s.Pools)
 	for n, result := range results {
 		pools = append(pools, result.App.MountedPools()...)
-		if want := s.Services[n]; outcome == nil && want.Replicas.Count == 0 {
+		if want := s.Services[n]; outcome == nil && len(want.ReplicaList()) == 0 {
 			_, err := e.Destroy(ctx, want.App.Name, result.App) // for its lock and its image
 			errs = append(errs, err)
 		}
 	}
-	errs = append(errs, connect(ctx, e, s.Network, s.layoutAfter(results, outcome), true))
+	errs = append(errs, s.finishNetwork(ctx, e, s.layoutAfter(results, outcome)))
 	store := e.Volumes(pools)
 	volumes, err := store.OfOwner(ctx, s.Network.Owner)
 	for name, v := range volumes {
@@ -72,6 +126,8 @@ func (s Stack) layoutAfter(results []rollout.Result, outcome error) network.Layo
 	hasInstances := slices.ContainsFunc(results, func(r rollout.Result) bool { return !r.App.Empty() })
 	begun := slices.ContainsFunc(results, func(r rollout.Result) bool { return r.Begun })
 	switch {
+	case s.Partial:
+		return s.Layout
 	case len(s.Former) == 0 && !hasInstances:
 		return nil
 	case len(s.Former) == 0, outcome == nil:
@@ -92,5 +148,8 @@ func Disconnect(ctx context.Context, e *rollout.Engine, n network.Network, pools
 		warnings = append(warnings, plan.Warning{Title: volume.Kept, Text: fmt.Sprintf("volume %s was kept with its data. A new stack of this name "+
 			"will use it again. To delete it, run `incus storage volume delete %s %[1]s`.", name, volumes[name].Pool)})
 	}
-	return warnings, connect(ctx, e, n, nil, true)
+	if err := leave(ctx, e, n, nil); err != nil {
+		return warnings, err
+	}
+	return warnings, deleteUnusedFences(ctx, e, n)
 }

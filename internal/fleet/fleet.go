@@ -48,6 +48,7 @@ type Node struct {
 	Architecture string
 	Groups       []string
 	Roles        []string
+	Config       map[string]string
 }
 
 // StatusOnline is the status of a node that can run instances.
@@ -78,7 +79,7 @@ func Read(ctx context.Context, server Incus) (Fleet, error) {
 	for _, m := range members {
 		f.Nodes = append(f.Nodes, Node{
 			Name: m.ServerName, Status: strings.ToLower(m.Status), Message: m.Message, Address: m.URL, Description: m.Description,
-			Architecture: m.Architecture, Groups: m.Groups, Roles: m.Roles,
+			Architecture: m.Architecture, Groups: m.Groups, Roles: m.Roles, Config: m.Config,
 		})
 	}
 	slices.SortFunc(f.Nodes, func(a, b Node) int { return strings.Compare(a.Name, b.Name) })

@@ -78,6 +78,7 @@ type Profile struct {
 	Description string                       `json:"description"`
 	Config      map[string]string            `json:"config"`
 	Devices     map[string]map[string]string `json:"devices"`
+	UsedBy      []string                     `json:"used_by,omitempty"` // URLs; also of instances on offline nodes
 }
 
 // StoragePool is a storage pool of the server.

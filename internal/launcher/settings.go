@@ -67,6 +67,9 @@ type Options struct {
 	Staged []string `json:"staged,omitempty"`
 	// Locked has the paths of the tmpfs that are read-only, which Incus 7.0 can't mount.
 	Locked []string `json:"locked,omitempty"`
+	// Templates makes the provider fill in the templates of Docker Swarm, in the variables and in Hostname.
+	Templates bool   `json:"templates,omitempty"`
+	Hostname  string `json:"hostname,omitempty"`
 	// Network is set if the service has more than its device on the stack's bridge, or less.
 	Network Network `json:"network,omitzero"`
 }

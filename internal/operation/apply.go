@@ -7,6 +7,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/deploy"
 	"github.com/homelabops/terraform-provider-homelabops/internal/recovery"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -17,21 +18,27 @@ import (
 // applyPhases are the phases of an apply. Each one does nothing if the request doesn't need it.
 var applyPhases = []phase{
 	// The application runs.
+	{run: leaveNodes},     // abandons the copy of a stack on an offline node, and deletes one whose node is back
 	{run: sweep},          // ends what a killed apply has left temporary
 	{run: restoreBackup},  // into new volumes, or as a restore point
 	{run: connectNetwork}, // of a stack
 	{run: importData},     // into new volumes of a stack
 	{run: prepareRollout}, // repairs an interrupted update, plans, and gets the images
+	{run: settleVolumes},  // ends an interrupted move to another node
 	{run: rehearse},       // starts the new version on a copy of the data
+	{run: beginMove},      // copies the volumes of a stack to its new node
 
 	// It may be down. Each of these rolls back if it fails.
 	{run: stopInstances},
 	{run: importWhileStopped},
+	{run: takeRestorePoint},
+	{run: completeMove},
 	{run: startInstances},
 
 	// It runs again, in the new version or the old one.
 	{run: endRollout, afterFailure: true},
 	{run: tidyStack, afterFailure: true},
+	{run: reclaimNodes, afterFailure: true},
 	{run: finishRestore},
 	{run: drill}, // last, so that trouble with backups keeps nothing down
 }
@@ -100,6 +107,8 @@ type operation struct {
 	backup    *recovery.Job
 	rollout   *rollout.Rollout // nil before prepareRollout
 	connected bool             // connectNetwork has begun
+	links     *deploy.Links    // of a stack
+	move      *deploy.Move     // nil unless beginMove has copied volumes
 }
 
 // Apply changes a stack, an App or an instance.

@@ -37,8 +37,13 @@ func Destroy(ctx context.Context, e *rollout.Engine, q Removal) (warnings []plan
 		if err := deploy.FinishImports(ctx, e, q.Owner, q.Apps); err != nil {
 			return nil, unchanged(q.Owner, "delete it", err)
 		}
+		warnings, err = deploy.SettleForDestroy(ctx, e, q.Owner, q.Apps)
+		if err != nil {
+			return warnings, unchanged(q.Owner, "delete it", err)
+		}
 	}
-	warnings, err = destroyApps(ctx, e, q.Apps)
+	more, err := destroyApps(ctx, e, q.Apps)
+	warnings = append(warnings, more...)
 	if err != nil {
 		return warnings, err
 	}
@@ -75,5 +80,10 @@ func destroyRest(ctx context.Context, e *rollout.Engine, q Removal) ([]plan.Warn
 	if err := recovery.DeleteDownloads(ctx, e, q.Owner); err != nil || q.Network == nil {
 		return nil, err
 	}
-	return deploy.Disconnect(ctx, e, *q.Network, pools)
+	aside, err := deploy.SettleForDestroy(ctx, e, q.Owner, q.Apps) // the copies that an interrupted move had in use
+	if err != nil {
+		return aside, err
+	}
+	kept, err := deploy.Disconnect(ctx, e, *q.Network, pools)
+	return append(aside, kept...), err
 }

@@ -4,13 +4,29 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/deploy"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
 // This file has the phases of an apply, in their order.
+
+func leaveNodes(ctx context.Context, o *operation) error {
+	if o.Stack == nil {
+		return nil
+	}
+	s := o.Stack.Deployment
+	warnings, err := deploy.Retire(ctx, o.engine, s.Retires, s.Pools)
+	o.warn(warnings...)
+	if err != nil {
+		return &rollout.Failure{Kind: err, App: o.owner(), Doing: "delete its abandoned instances", Cause: err, Now: []string{"The stack runs as before."}}
+	}
+	return unchanged(o.owner(), "leave its offline node", s.Abandon(ctx, o.engine))
+}
 
 func sweep(ctx context.Context, o *operation) error {
 	if !o.hasTemporaries() {
@@ -49,7 +65,8 @@ func connectNetwork(ctx context.Context, o *operation) error {
 		return nil
 	}
 	o.connected = true
-	return unchanged(o.owner(), "prepare its network", o.Stack.Deployment.Connect(ctx, o.engine))
+	o.links = &deploy.Links{Engine: o.engine, Network: o.Stack.Network}
+	return unchanged(o.owner(), "prepare its network", o.Stack.Deployment.Connect(ctx, o.engine, o.links))
 }
 
 func importData(ctx context.Context, o *operation) error {
@@ -71,8 +88,21 @@ func importData(ctx context.Context, o *operation) error {
 }
 
 func prepareRollout(ctx context.Context, o *operation) error {
-	o.rollout = o.engine.NewRollout(o.apps())
+	e := *o.engine
+	if o.links != nil {
+		e.Names = o.links
+	}
+	o.rollout = e.NewRollout(o.apps())
 	return o.rollout.Prepare(ctx)
+}
+
+func settleVolumes(ctx context.Context, o *operation) error {
+	if o.Stack == nil {
+		return nil
+	}
+	warnings, err := o.Stack.Deployment.Settle(ctx, o.engine)
+	o.warn(warnings...)
+	return unchanged(o.owner(), "end an earlier move", err)
 }
 
 func rehearse(ctx context.Context, o *operation) error {
@@ -87,6 +117,22 @@ func rehearse(ctx context.Context, o *operation) error {
 	})
 }
 
+func beginMove(ctx context.Context, o *operation) error {
+	if o.Stack == nil {
+		return nil
+	}
+	return o.rollout.BeforeExpiry(ctx, func(ctx context.Context) (err error) {
+		o.move, err = o.Stack.Deployment.BeginMove(ctx, o.engine)
+		if err == nil {
+			return nil
+		}
+		return &rollout.Failure{
+			Kind: err, App: o.owner(), Doing: "move its data", Cause: retry.ExplainCancel(err), Now: []string{"It was not stopped, and stays on its node."},
+			Advice: "Check that the new node is up, and that its pool has room. The next apply starts again.",
+		}
+	})
+}
+
 func stopInstances(ctx context.Context, o *operation) error { return o.rollout.Stop(ctx) }
 
 func importWhileStopped(ctx context.Context, o *operation) error {
@@ -98,6 +144,22 @@ func importWhileStopped(ctx context.Context, o *operation) error {
 		o.warn(warnings...)
 		if err != nil {
 			return o.rollout.Abort(ctx, "import its data", err)
+		}
+		return nil
+	})
+}
+
+func takeRestorePoint(ctx context.Context, o *operation) error { return o.rollout.Save(ctx) }
+
+func completeMove(ctx context.Context, o *operation) error {
+	if o.move == nil {
+		return nil
+	}
+	return o.rollout.BeforeExpiry(ctx, func(ctx context.Context) error {
+		err := o.move.Complete(ctx, o.rollout.ID())
+		o.warn(o.move.Warnings...)
+		if err != nil {
+			return o.rollout.Abort(ctx, "move its data", err)
 		}
 		return nil
 	})
@@ -125,8 +187,27 @@ func tidyStack(ctx context.Context, o *operation) error {
 	if !o.connected || errors.Is(o.Err, lease.ErrLost) {
 		return nil
 	}
+	settling, stop := retry.Detached(ctx, retry.CleanupLimit)
+	defer stop()
+	warnings, err := o.Stack.Deployment.Settle(settling, o.engine)
+	o.warn(warnings...)
+	if err != nil {
+		o.warn(plan.Warning{Title: "Cleanup incomplete", Text: fmt.Sprintf("two nodes may have its volumes: %s. Apply again.", err)})
+	}
 	if err := o.Stack.Deployment.Finish(ctx, o.engine, o.Results, o.Err); err != nil {
 		o.warn(plan.Warning{Title: "Cleanup incomplete", Text: fmt.Sprintf("%s. Published ports may be closed to other machines. Apply again.", err)})
+	}
+	return nil
+}
+
+// reclaimNodes lets the old copy start again when its node returns, if the stack could not start without it.
+func reclaimNodes(ctx context.Context, o *operation) error {
+	begun := slices.ContainsFunc(o.Results, func(r rollout.Result) bool { return r.Begun })
+	if o.Err == nil || !o.Backup.LostData || (begun && !errors.Is(o.Err, rollout.ErrRolledBack)) || errors.Is(o.Err, lease.ErrLost) {
+		return nil
+	}
+	if err := o.Stack.Deployment.Reclaim(ctx, o.engine); err != nil {
+		o.warn(plan.Warning{Title: "Cleanup incomplete", Text: fmt.Sprintf("its instances on the offline node stay abandoned: %s.", err)})
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"github.com/dustin/go-humanize"
 	"maps"
 	"slices"
 	"strings"
@@ -81,7 +82,12 @@ func (j *Job) foreseeRestore(ctx context.Context, s situation) ([]inventory.Prob
 	if f == nil || err != nil {
 		return nil, err
 	}
-	return s.notices(f, inPlan), nil
+	all := s.notices(f, inPlan)
+	if j.LostData {
+		age := strings.TrimSpace(humanize.RelTime(f.Time, j.Engine.Clock.Now(), "", ""))
+		all[0].Err = fmt.Errorf("%w. The backup's age is %s, and it lacks all that was written since", all[0].Err, strings.Replace(age, "now", "0 seconds", 1))
+	}
+	return all, nil
 }
 
 // coverage returns what no backup can have.

@@ -50,6 +50,7 @@ type Intent struct {
 	Before     Policy // in the state
 	Drills     bool   // in this apply
 	FirstDrill bool   // this apply turns drills on
+	LostData   bool   // the node with the data of a stack is gone, although services on other nodes may run
 }
 
 // Job is the backup's part in one plan or apply. In an apply, its engine has the locks.

@@ -33,7 +33,7 @@ func (j *Job) situation() situation {
 }
 
 func (j *Job) serves() bool {
-	return slices.ContainsFunc(j.live.Instances, func(raw incus.Instance) bool {
+	return !j.LostData && slices.ContainsFunc(j.live.Instances, func(raw incus.Instance) bool {
 		return !j.Wants[0].App.Restore[raw.Config[app.KeyApp]] && app.Current(raw.Config)[app.KeyPhase] == string(app.Active)
 	})
 }

@@ -29,12 +29,15 @@ func (e *Engine) ApplyGroup(ctx context.Context, wants []plan.Request) ([]Result
 		err = r.Stop(ctx)
 	}
 	if err == nil {
+		err = r.Save(ctx)
+	}
+	if err == nil {
 		err = r.Start(ctx)
 	}
 	return r.End(ctx, err)
 }
 
-// Rollout changes Apps that have their restore points together, all or nothing. Call Prepare, Stop and Start until one fails, and then End.
+// Rollout changes Apps that have their restore points together, all or nothing. Call Prepare, Stop, Save and Start until one fails, and then End.
 // After an interrupted apply, each does only what is still missing.
 type Rollout struct {
 	engine  *Engine
@@ -82,6 +85,14 @@ func (r *Rollout) Stop(ctx context.Context) error {
 	return r.group.beforeExpiry(ctx, func(ctx context.Context) error { return r.goForward(ctx, r.strategy.Stop) })
 }
 
+// Save takes the restore point of the stopped instances, and returns to another one if the request says so. It rolls back after a failure.
+func (r *Rollout) Save(ctx context.Context) error {
+	return r.group.beforeExpiry(ctx, func(ctx context.Context) error { return r.goForward(ctx, r.strategy.Save) })
+}
+
+// ID returns what the new instances have in app.KeyCommitted once the rollout is committed. It is set by Stop.
+func (r *Rollout) ID() string { return r.group.pending }
+
 // Abort takes the place of Start if the caller has failed at something. It rolls back.
 func (r *Rollout) Abort(ctx context.Context, doing string, cause error) error {
 	return r.group.back(ctx, r.strategy.Back, r.group.runs[0], failedTo(doing, cause))
@@ -97,7 +108,7 @@ func (r *Rollout) Start(ctx context.Context) error {
 		if _, err := take(ctx, r.group.runs, r.strategy.Prepare...); err != nil {
 			return err
 		}
-		if err := r.goForward(ctx, r.strategy.Stop); err != nil {
+		if err := r.goForward(ctx, slices.Concat(r.strategy.Stop, r.strategy.Save)); err != nil {
 			return err
 		}
 		return r.startAndCommit(ctx)

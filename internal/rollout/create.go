@@ -3,6 +3,7 @@ package rollout
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -164,6 +165,10 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 		Tags: map[string]string{app.KeyRun: r.id, app.KeyPending: r.group.pending, app.KeyFound: rep.found.Name, app.KeyArguments: r.want.Arguments},
 	}
 	c.Tags[app.KeyRestored] = r.plan.RestorePoint
+	c.Spot = rep.spot
+	if rep.inheritsAddress() {
+		c.Spot.Address = netip.Addr{}
+	}
 	if r.want.Prior.New && rep == r.replicas[0] {
 		c.Tags[app.KeyCreating] = "true"
 	}

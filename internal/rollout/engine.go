@@ -33,6 +33,8 @@ type Engine struct {
 	Registry *registry.Client
 	// TokenExpiry is the time at which the server stops accepting the client's token; zero for never.
 	TokenExpiry time.Time
+	// Names has the names of the replicas during a rolling update; see plan.Request.Rolls.
+	Names traffic.Names
 	// WithoutLogs is set in a sandbox, whose instances get no log volumes.
 	WithoutLogs bool
 	// RunID returns a unique ID for a run. The default is a random ID.
@@ -74,6 +76,13 @@ func (r Result) Remains(err error) bool {
 // Observe reads an App. prior is the last known state of the App; see inventory.Reader.Read.
 func (e *Engine) Observe(ctx context.Context, name string, prior inventory.App) (inventory.App, error) {
 	return e.readWith(ctx, e.reader(), name, prior)
+}
+
+// ObserveIn returns the instances of an App from a project that was just read. They lack their addresses.
+func (e *Engine) ObserveIn(ctx context.Context, project inventory.Project, name string) (inventory.App, error) {
+	reader := e.reader()
+	reader.States, reader.Known = inventory.NoStates, project
+	return reader.List(ctx, name)
 }
 
 func (e *Engine) readWith(ctx context.Context, reader inventory.Reader, name string, prior inventory.App) (inventory.App, error) {

@@ -21,7 +21,7 @@ import (
 
 // PlaceLike returns the place for a toolbox beside the Apps of a group.
 func (e *Engine) PlaceLike(ctx context.Context, group []plan.Request) (toolbox.Place, error) {
-	want := group[max(0, slices.IndexFunc(group, func(want plan.Request) bool { return want.Replicas.Count > 0 }))]
+	want := group[max(0, slices.IndexFunc(group, func(want plan.Request) bool { return len(want.ReplicaList()) > 0 }))]
 	want.App.Network = "" // it may not exist yet
 	s, err := site.Read(ctx, e.Incus, want, plan.Plan{Tasks: []plan.Task{{Action: plan.Create}}}, inventory.App{})
 	return placeAt(s, want.App, renderer.Base(want.App, app.Identity{}), want.Node), errors.Join(append(s.Missing, err)...)

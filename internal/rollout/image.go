@@ -56,7 +56,7 @@ func getImages(first *run, ctx context.Context) error {
 
 // needsImage is also true if no instance needs the image, but its fingerprint is unknown. Otherwise the state would keep a stale one.
 func (r *run) needsImage() bool {
-	return r.plan.Has(plan.Create, plan.Replace) || r.want.Expected.Fingerprint == ""
+	return r.want.App.Image != plan.NoImage && (r.plan.Has(plan.Create, plan.Replace) || r.want.Expected.Fingerprint == "")
 }
 
 // useImage ends the preparation of an App.

@@ -37,5 +37,8 @@ type Incus interface {
 	GetProject(ctx context.Context, name string) (*incus.Project, error)
 	GetProjectState(ctx context.Context, name string) (*incus.ProjectState, error)
 	GetProfile(ctx context.Context, name string) (*incus.Profile, string, error)
+	CreateProfile(ctx context.Context, profile incus.Profile) error
+	UpdateProfile(ctx context.Context, name string, profile incus.Profile, etag string) error
+	DeleteProfile(ctx context.Context, name string) error
 	GetImageContainerConfig(ctx context.Context, fingerprint string) (map[string]string, error)
 }

@@ -114,11 +114,15 @@ func (r *run) avoid(rep *replica, i *inventory.Instance, cause error) {
 		"Fix the problem on the server. The next apply tries to delete the instance again.", i.Name, errors.Unwrap(cause))
 }
 
-// freeNames deletes each old instance that an interrupted apply has replaced, if it still has the name that a new instance needs.
+// freeNames deletes each old instance that an interrupted apply has replaced, if it still has the name or the address that a new instance needs.
 func (r *run) freeNames(ctx context.Context) error {
 	for _, rep := range r.replicas {
-		at := slices.IndexFunc(rep.Discard, func(i *inventory.Instance) bool { return i.Tags.Phase != app.Candidate && i.Name == rep.Instance })
-		if at < 0 || !r.plan.StableNames || !rep.Creates() {
+		at := slices.IndexFunc(rep.Discard, func(i *inventory.Instance) bool {
+			hasName := r.plan.StableNames && i.Name == rep.Instance
+			hasAddress := rep.spot.Address.IsValid() && inventory.FixedAddress(i.Devices) == rep.spot.Address
+			return i.Tags.Phase != app.Candidate && (hasName || hasAddress)
+		})
+		if at < 0 || !rep.Creates() {
 			continue
 		}
 		i := rep.Discard[at]

@@ -154,6 +154,11 @@ func (r *run) renameNew(ctx context.Context, rep *replica) error {
 	}
 	rep.next.Reset()
 	rep.stage = created
+	if rep.inheritsAddress() {
+		if err := r.instances.SetAddress(ctx, rep.next.Name, rep.spot.Address); err != nil {
+			return err
+		}
+	}
 	rep.deadline = r.Clock.Now().Add(r.want.Rollout.HealthyDeadline)
 	if !push {
 		return nil

@@ -182,6 +182,9 @@ func keepIfWritten(b *rollback, ctx context.Context) error {
 	}
 	var failing []restore.Failing
 	for _, n := range g.newcomers() {
+		if n.run.want.App.IsService() && n.rep.leavesVolumes() { // the stack keeps the copies on the new node
+			return nil
+		}
 		if n.rep.next.Seen != nil {
 			failing = append(failing, restore.Failing{Change: restoreChange(n.run), Instance: n.rep.next.Seen, Volumes: n.rep.volumes})
 		}

@@ -35,7 +35,8 @@ type replica struct {
 	plan.Task
 	planned plan.Task // the task with the original instances, for messages
 	want    plan.Rendered
-	node    string         // node of the new instance
+	node    string // node of the new instance
+	spot    plan.Spot
 	next    health.Subject // the new instance
 	volumes *volume.Set
 	log     logs.Volume   // of the new instance
@@ -65,6 +66,7 @@ func (r *run) addReplicas(nodes map[string]string) {
 	for _, t := range r.plan.Tasks {
 		key := t.Replica.Key
 		rep := &replica{Task: t, planned: t, want: r.plan.Rendered[key], node: cmp.Or(r.site.NodeOf(t), nodes[key])}
+		rep.spot = r.want.Spots[key]
 		rep.next = health.Subject{Name: r.plan.InitialName(t), App: r.want.AppOf(key)}
 		rep.volumes = r.volumes.OfTask(r.seen, t, rep.node)
 		if rep.Creates() {
@@ -86,6 +88,11 @@ func (r *run) replica(key string) *replica {
 
 func (rep *replica) identity() app.Identity {
 	return app.Identity{App: rep.next.App.Name, Replica: rep.Replica.Key, Node: rep.node, Instance: rep.Instance, Generation: rep.Generation}
+}
+
+// inheritsAddress reports whether the new instance gets its address only with its name. Incus gives no address to two instances of a node.
+func (rep *replica) inheritsAddress() bool {
+	return rep.spot.Address.IsValid() && rep.Steps.Has(plan.RenameNew)
 }
 
 // needsRollback reports whether a rollback has to change the replica.

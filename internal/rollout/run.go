@@ -68,6 +68,9 @@ func (e *Engine) newRun(ctx context.Context, want plan.Request, kind renderer.Re
 		Before: seen, App: want.App, Type: kind, Endpoint: want.Endpoint, Network: at.Network, DrainTimeout: want.Rollout.DrainTimeout, Outdated: p.Outdated,
 		Attached: at.Attached, Ports: r.newPublisher(seen, want.App.Ports, p.Instances()),
 	}
+	if want.Rolls {
+		route.Names = e.Names
+	}
 	if want.Prior.Config != nil {
 		route.Previous = want.Prior.Config.Endpoint
 	}

@@ -11,14 +11,15 @@ var preparation = []stage[*run]{
 type strategy struct {
 	Prepare []stage[*run]      // leaves the Apps running
 	Stop    []stage[*run]      // ends with the instances stopped, and can be undone
+	Save    []stage[*run]      // takes the restore point
 	Start   []stage[*run]      // ends with the new instances in service, and can be undone
 	Commit  []stage[*run]      // can't be undone
-	Back    []stage[*rollback] // undoes Stop and Start, however far they have come
+	Back    []stage[*rollback] // undoes Stop, Save and Start, however far they have come
 
 	PlansAgain bool // Commit leaves a new plan, which another strategy carries out
 }
 
-// byReplica is for changes in place, and for an App whose replicas each protect their own data. They never stop all at once.
+// byReplica is for changes in place, for a rolling update, and for an App whose replicas each protect their own data. They never stop all at once.
 var byReplica = strategy{
 	Prepare: []stage[*run]{{undoLeftovers, once}},
 	Start:   []stage[*run]{{resizeAll, inTurn}, {(*run).forward, alongUpstreams}},
@@ -33,8 +34,9 @@ var recreate = strategy{
 		{createAll, inTurn}, {resizeAll, inTurn}, {clearPoint, once},
 		{closePorts, together}, {stopAll, againstUpstreams}, {suspendAll, together}, {adoptFiles, inTurn},
 	},
+	Save: []stage[*run]{{takePoint, once}},
 	Start: []stage[*run]{
-		{takePoint, once}, {startOwned, once}, {copyFolders, inTurn}, {shareVolumes, inTurn},
+		{startOwned, once}, {copyFolders, inTurn}, {shareVolumes, inTurn},
 		{renameAll, together}, {noteHandover, inTurn}, {startAll, alongUpstreams}, {promoteAll, together},
 		{keepIfKilled, once}, {openPorts, together}, {settleAll, together},
 	},

@@ -36,7 +36,7 @@ func (t *trial) problems(ctx context.Context) (all []inventory.Problem) {
 			"Bring the node back, or do without rollout.rehearse until then", inventory.Joined(nodes.Offline())))
 	}
 	want := t.Wants[0]
-	if len(t.live.Nodes()) > 1 || len(want.Nodes) > 1 {
+	if len(t.live.Nodes()) > 1 || len(t.requests[0].Nodes) > 1 {
 		refuse("it is on several nodes")
 	}
 	if kind, err := t.Engine.Types.Get(want.App.Type); err == nil {

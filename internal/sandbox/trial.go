@@ -113,6 +113,10 @@ func (t *trial) request(want plan.Request, at toolbox.Place) plan.Request {
 		Prior: plan.Prior{New: true}, Start: want.Start,
 		Expected: plan.Expected{Fingerprint: want.Expected.Fingerprint, Digest: want.Expected.Digest},
 	}
+	if live.IsService() && want.Replicas.PerNode { // a sandbox is on one node
+		in.Replicas, in.Nodes = app.Replicas{Count: 1}, nil
+	}
+	in.SharesSafely = want.SharesSafely
 	in.Rollout.Rehearse = false
 	in.Rollout.MinHealthyTime += in.Rollout.SettleTime // a creation has none
 	in.Rollout.HealthyDeadline += in.Rollout.SettleTime

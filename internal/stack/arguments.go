@@ -31,6 +31,7 @@ type Arguments struct {
 	OnFailure      plan.OnFailure
 	Backup         app.Backup
 	RestoresBackup bool // new volumes get the data of a backup
+	StartsEmpty    bool // the user has said that they don't
 	Profiles       []string
 	Listen         string // the address of the ports on an overlay
 	Node           string

@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -19,10 +20,16 @@ type Change struct {
 	Warnings []plan.Warning
 	// Unattended is set if only moved tags cause new instances.
 	Unattended bool
+	// Outage is set if the stack can't be changed now, and Refusal if it can't be placed. Services is then empty.
+	Outage  *Outage
+	Refusal error
 
-	prior       *Prior // nil for a new stack
-	known       Memory
-	withoutData bool // see plan.Request.WithoutData
+	prior             *Prior   // nil for a new stack
+	known             Memory   // without what the change abandons
+	formerServices    Services // with it
+	withoutData       bool     // see plan.Request.WithoutData
+	rolling           bool
+	abandons, retires []Copy
 }
 
 // ServiceChange is the plan of one service.
@@ -31,10 +38,11 @@ type ServiceChange struct {
 	Want plan.Request
 	Plan plan.Plan
 
-	service *compose.Service // nil if it is removed
-	before  *Service         // nil if it is new
-	moved   *follow.Record   // nil unless it gets the latest build of its tag
-	facts   *compose.Image   // set by Inspect
+	service   *compose.Service // nil if it is removed
+	before    *Service         // nil if it is new
+	moved     *follow.Record   // nil unless it gets the latest build of its tag
+	facts     *compose.Image   // set by Inspect
+	shareSafe string           // see compose.Override
 }
 
 // Removed reports whether the files no longer have the service.
@@ -68,6 +76,7 @@ func (c *Change) applied() bool { return c.prior != nil && c.prior.Applied }
 // Plan returns the change from what the last refresh has found. prior is nil for a new stack.
 func (d *Draft) Plan(prior *Prior, known Memory) *Change {
 	d.keys = knownVolumes(d.Input.Name, known.Services)
+	d.cluster = known.Cluster
 	if c := d.asBefore(prior, known); c != nil {
 		return c
 	}
@@ -75,17 +84,28 @@ func (d *Draft) Plan(prior *Prior, known Memory) *Change {
 }
 
 func planServices(d *Draft, prior *Prior, known Memory) *Change {
-	c := &Change{Draft: d, prior: prior, known: known}
+	c := &Change{Draft: d, prior: prior, known: known, formerServices: known.Services}
+	formerFacts := func(s compose.Service) compose.Image { // if the image changes, so does the hash, whatever the new one says
+		return cmp.Or(known.Services[s.App.Name], &Service{}).Facts
+	}
+	if err := c.place(formerFacts); err != nil {
+		c.Refusal = fmt.Errorf("%w: %w", inventory.ErrRefused, err)
+		return c
+	}
+	if c.cluster != nil {
+		c.sortCopies()
+		c.known.Services = known.Services.without(c.abandons)
+	}
+	c.Outage = cmp.Or(c.Outage, c.known.Services.evacuation())
+	if c.Outage != nil {
+		return c
+	}
 	c.assignBridges()
-	left := maps.Clone(known.Services)
+	left := maps.Clone(c.known.Services)
 	for _, one := range d.Project.Services {
-		s := &ServiceChange{Name: one.Name, service: &one, before: left[one.App.Name]}
+		s := &ServiceChange{Name: one.Name, service: &one, before: left[one.App.Name], shareSafe: d.Input.Overrides[one.Name].ShareSafe}
 		delete(left, one.App.Name)
-		var facts compose.Image
-		if s.before != nil {
-			facts = s.before.Facts // if the image changes, so does the hash, whatever the new one says
-		}
-		s.Want.DesiredState, _ = d.desired(one, facts)
+		s.Want.DesiredState, _ = d.desired(one, formerFacts(one))
 		c.Services = append(c.Services, s)
 	}
 	for _, before := range left.Sorted() {
@@ -100,7 +120,8 @@ func planServices(d *Draft, prior *Prior, known Memory) *Change {
 		c.decide(s)
 	}
 	c.followTags()
-	c.withoutData = c.touchesNoData()
+	c.planRolling()
+	c.withoutData = !c.rolling && c.touchesNoData()
 	return c
 }
 
@@ -133,7 +154,7 @@ func (c *Change) decide(s *ServiceChange) {
 	s.Plan = plan.Decide(Kind, *want, s.seen(), rendered)
 }
 
-// Stops reports whether the change stops services.
+// Stops reports whether the change gives an existing stack new instances. See StopsService for which services are down meanwhile.
 func (c *Change) Stops() bool {
 	return c.prior != nil && slices.ContainsFunc(c.Services, func(s *ServiceChange) bool { return s.Plan.Has(plan.Create, plan.Replace) })
 }

@@ -17,6 +17,7 @@ import (
 // Check runs the engine's checks, and adds the warnings that only a plan has. It also returns the plans of the services as they are now.
 func (w *Work) Check(ctx context.Context) ([]rollout.Planned, []inventory.Problem, error) {
 	w.warnOfConflicts(ctx)
+	w.Warnings = append(w.Warnings, w.placementNotice()...)
 	for _, gate := range w.gates {
 		w.Warnings = append(w.Warnings, plan.Warning{Title: "Health checks", Text: gate, Kind: inventory.Once})
 	}
@@ -66,7 +67,10 @@ func (w *Work) planAgain(ctx context.Context) (services []rollout.Planned, err e
 }
 
 func (w *Work) warnOfDowntime(ctx context.Context, services []rollout.Planned) error {
-	if !w.Stops() {
+	if w.rolling {
+		w.Warnings = append(w.Warnings, w.rollingNotice())
+	}
+	if !w.Stops() || w.rolling || w.LostData {
 		return nil
 	}
 	estimate, err := w.engine.EstimateDowntime(ctx, services...)

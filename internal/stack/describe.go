@@ -22,6 +22,8 @@ func (c *Change) Strategy() string {
 	switch {
 	case c.prior == nil:
 		return "create"
+	case c.rolling:
+		return "rolling"
 	case c.withoutData:
 		return "replace"
 	case c.Stops():
@@ -38,6 +40,8 @@ func (c *Change) Descriptions() map[string]string {
 			all[s.Name] = text
 		} else if c.StopsService(s) {
 			all[s.Name] = "restart"
+		} else if c.tidies() != "" {
+			all[s.Name] = c.tidies()
 		}
 	}
 	return all
@@ -48,6 +52,8 @@ func (s *ServiceChange) describe() string {
 	switch {
 	case s.Removed():
 		return "remove"
+	case s.Want.Rolls && !s.Plan.Has(plan.Replace):
+		return fmt.Sprintf("scale to %d", len(s.Want.ReplicaList()))
 	case s.Plan.Has(plan.Create) && !s.Plan.Has(plan.Replace):
 		return "create"
 	case s.Plan.Empty():
@@ -86,7 +92,7 @@ func (s *ServiceChange) describe() string {
 
 // Notices returns the warnings about a plan with changes.
 func (c *Change) Notices() []plan.Warning {
-	all := c.modeNotices()
+	all := append(c.modeNotices(), c.copyNotices()...)
 	for _, note := range append(slices.Clone(c.Project.Notes), compose.Everywhere()) {
 		w := plan.Warning{Title: note.Title, Text: note.Text}
 		if !note.Mistake {

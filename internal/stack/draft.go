@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"github.com/homelabops/terraform-provider-homelabops/internal/placement"
 	"maps"
 	"slices"
 	"strings"
@@ -25,6 +26,11 @@ type Draft struct {
 	bridges        bridges
 	withoutOptions bool // see asBefore
 	lenient        bool
+	cluster        *Cluster // nil on a standalone server
+	placed         placement.Placement
+	addressed      bool // see network.Access
+	spans          bool
+	reserved       []string // the names of abandoned instances on nodes that are still offline
 }
 
 // Load reads the files of a stack.
@@ -64,9 +70,12 @@ func (d *Draft) desired(s compose.Service, image compose.Image) (plan.DesiredSta
 	maps.Copy(s.App.Devices, o.Devices)
 	s.App.HostPaths = maps.Clone(s.App.HostPaths)
 	maps.DeleteFunc(s.App.HostPaths, func(name string, _ renderer.HostPath) bool { return o.Devices[name] != nil })
+	if s.Deploy.Global && d.spans {
+		s.App.Replicas = len(d.placed.NodesOf(s.Name))
+	}
 	a, gate := s.WithImage(image)
 	d.store(&a)
-	if d.Node != "" {
+	if d.Node != "" || d.cluster != nil {
 		a.Config["cluster.evacuate"] = "stop" // on another node, a service would lack its volumes and the other services
 	}
 	for key, value := range o.Config {
@@ -86,8 +95,9 @@ func (d *Draft) desired(s compose.Service, image compose.Image) (plan.DesiredSta
 	want := plan.DesiredState{
 		App: a, Replicas: app.Replicas{Count: a.Replicas}, Rollout: d.Policy, OnFailure: cmp.Or(d.OnFailure, plan.Undo),
 		OfflineNodes: plan.FailOffline,
-		FollowTag:    d.FollowTags, Health: o.Checks, Node: d.Node,
+		FollowTag:    d.FollowTags, Health: o.Checks,
 	}
+	d.replicate(s, &want)
 	if want.Health == (plan.HealthChecks{}) {
 		want.Health = d.DefaultChecks
 	}

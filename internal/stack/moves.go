@@ -78,7 +78,7 @@ type move struct {
 func (w *Work) findMoves() (all []move) {
 	for _, want := range w.Deployment.Services {
 		now, service := w.now[want.App.Name], want.App.Config[app.KeyService]
-		if now == nil || now.record == nil || w.restores() || len(w.Unread) > 0 || want.Replicas.Count == 0 {
+		if now == nil || now.record == nil || w.restores() || len(w.Unread) > 0 || len(want.ReplicaList()) == 0 {
 			continue
 		}
 		before, checked := now.record.Config.load().App, slices.Clone(w.Overrides[service].StartEmpty)

@@ -5,10 +5,15 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/deploy"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
 )
 
@@ -75,21 +80,37 @@ func (d *Draft) attach(s compose.Service, a *renderer.App) {
 	}
 }
 
-func (d *Draft) access(at compose.Segment) network.Access {
+func (d *Draft) access(s compose.Service) network.Access {
+	at := s.Segment
 	exact := at.Address.IsValid() || (at.Index == 0 && d.Input.Subnet.IsValid())
-	return network.Access{Networks: at.Networks, Internal: at.Internal, Address: at.Address, Exact: exact}
+	return network.Access{
+		Networks: at.Networks, Internal: at.Internal, Address: at.Address, Exact: exact,
+		Addressed: d.addressed, Pooled: s.Deploy.Pooled, Spare: s.Deploy.StartsFirst, Spans: d.spans, Plain: d.spans && at.Plain,
+	}
 }
 
-// member returns a service as a member of its bridge. Its aliases resolve to the instance first, or to the one whose network that shares.
-func (r *record) member(first string) network.Member {
+// member returns a service as a member of its bridge. Its aliases resolve to the instance first, to the one whose network that shares, or to
+// all its replicas. With fixed addresses, no name depends on an instance.
+func (r *record) member(first string, seen inventory.App) network.Member {
 	m := network.Member{App: r.Config.App.Name, Bridge: r.Summary.Bridge, Access: r.Access, Names: map[string]string{}}
+	lender := r.Config.App.Container.Options.Network.Joins
+	if want := r.Config.load(); m.Addressed && want.Replicas.PerNode {
+		first = m.App
+	} else if m.Addressed {
+		first = app.StableName(m.App, want.Replicas.Single(), "0")
+	}
+	if lender == "" {
+		m.Replicas = r.addresses(seen)
+	}
 	for n := 1; n < r.Config.Replicas.Count; n++ {
 		name := fmt.Sprint(m.App, "-", n)
 		m.Names[name] = name
 	}
-	lender := r.Config.App.Container.Options.Network.Joins
 	for _, alias := range append([]string{first}, r.Aliases...) {
 		m.Names[alias] = cmp.Or(lender, first)
+		if m.Pooled {
+			m.Names[alias] = alias
+		}
 	}
 	if lender != "" { // other bridges learn by themselves only the names that are no alias
 		m.Networks = maps.Clone(m.Networks)
@@ -100,19 +121,43 @@ func (r *record) member(first string) network.Member {
 	return m
 }
 
+// addresses returns the value of network.Member.Replicas.
+func (r *record) addresses(seen inventory.App) map[string]netip.Addr {
+	want, all := r.Config.load(), map[string]netip.Addr{}
+	for _, replica := range want.ReplicaList() {
+		var address netip.Addr
+		if now := seen.Replicas[replica.Key]; now != nil && now.Active != nil {
+			leased, _ := netip.ParseAddr(now.Active.IPv4)
+			address = cmp.Or(inventory.FixedAddress(now.Active.Devices), leased)
+		}
+		all[app.StableName(want.App.Name, want.Replicas.Single(), replica.Key)] = address
+	}
+	return all
+}
+
 // Layout returns the network that the present instances need.
 func (all Services) Layout() (l network.Layout) {
 	for _, s := range all.Sorted() {
 		if i := s.Seen.First(); i != nil && s.record != nil {
-			l = append(l, s.record.member(i.Name))
+			l = append(l, s.record.member(i.Name, s.Seen))
 		}
 	}
 	return l
 }
 
+// NetworkMatches reports whether the bridges and their links suit the present instances. While a node is offline, the links go on with what they know.
+func (all Services) NetworkMatches(ctx context.Context, e *rollout.Engine, n network.Network, on *Cluster) (bool, error) {
+	layout := all.Layout()
+	matches, err := n.Matches(ctx, e.Incus, layout)
+	if !matches || len(on.Offline()) > 0 || !slices.ContainsFunc(layout, func(m network.Member) bool { return m.Addressed }) {
+		return matches, err
+	}
+	return (&deploy.Links{Engine: e, Network: n}).Match(ctx)
+}
+
 // lacksBridge reports whether the apply may have to create the bridge of an App.
 func (w *Work) lacksBridge(a renderer.App) bool {
-	return !slices.ContainsFunc(w.Deployment.Former, func(m network.Member) bool { return w.Network.On(m.Bridge).Name() == a.Network })
+	return !w.Deployment.Partial && !slices.ContainsFunc(w.Deployment.Former, func(m network.Member) bool { return w.Network.On(m.Bridge).Name() == a.Network })
 }
 
 func (w *Work) checkBridges(ctx context.Context) error {

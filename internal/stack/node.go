@@ -1,29 +1,34 @@
 package stack
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
-// Outage is the loss of the node that has a stack.
+// This file has the checks of a stack whose nodes are offline.
+
+// Outage is the loss of a node on which the configuration has services run.
 type Outage struct {
-	Node    string
-	Offline bool // otherwise it is evacuated
+	Node     string
+	Offline  bool // otherwise it is evacuated
+	Services []string
+	Pinned   bool // by the argument node
 }
 
-// Outage returns nil unless the node of the services is offline or evacuated.
-func (all Services) Outage() *Outage {
+// evacuation returns nil unless a node of the services is evacuated.
+func (all Services) evacuation() *Outage {
 	for _, s := range all.Sorted() {
 		for _, r := range s.Seen.Replicas {
-			if instances := r.Instances(); r.Offline != "" {
-				return &Outage{Node: instances[0].Node, Offline: instances[0].Unreachable}
+			if i := cmp.Or(r.Active, r.Candidate); r.Offline != "" && i != nil {
+				return &Outage{Node: i.Node, Offline: i.Unreachable, Pinned: true}
 			}
 		}
 	}
@@ -32,47 +37,115 @@ func (all Services) Outage() *Outage {
 
 // String says what has happened, and what the user can do.
 func (o Outage) String() string {
-	if !o.Offline {
-		return fmt.Sprintf("its node %s is evacuated, so its services are stopped. To start them, run `incus cluster restore %[1]s`", o.Node)
+	switch {
+	case !o.Offline:
+		return fmt.Sprintf("its node %s is evacuated, so its services there are stopped. To start them, run `incus cluster restore %[1]s`", o.Node)
+	case len(o.Services) == 0:
+		return fmt.Sprintf("it has instances or volumes on node %s, which is offline. %s", o.Node, removalAdvice(o.Node))
+	case o.Pinned:
+		return fmt.Sprintf("its node %s is offline. Bring it back. If it stays down, set another node and backup.restore = \"latest\", "+
+			"to start the stack from its backup", o.Node)
 	}
-	return fmt.Sprintf("its node %s is offline. %s", o.Node, lostNodeAdvice(o.Node))
+	return fmt.Sprintf("node %s, which runs %s, is offline. Bring it back. To go on without it, give these services the constraint "+
+		"node.hostname != %[1]s, or set node. If it has the volumes, also set backup.restore = \"latest\"", o.Node, inventory.Joined(o.Services))
 }
 
-func lostNodeAdvice(node string) string {
+func removalAdvice(node string) string {
 	return fmt.Sprintf("Bring it back. If it is lost for good, run `incus cluster remove --force %s`, which gives up its volumes. "+
 		"Then apply with another node, and with backup.restore = \"latest\"", node)
 }
 
-// checkNode returns an error unless the argument node says where the stack and its data are. Call it on a cluster.
-func (w *Work) checkNode(nodes fleet.Fleet) error {
-	node, elsewhere := w.Node, ""
-	var used []string
-	for _, s := range w.now.Sorted() {
-		for _, i := range s.Seen.Instances() {
-			used = append(used, i.Node)
+func refuse(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", inventory.ErrRefused, fmt.Sprintf(format, args...))
+}
+
+// checkNodes returns an error if the nodes are not as the plan has seen them, or can't take the replicas.
+func (w *Work) checkNodes(now fleet.Fleet) error {
+	for _, n := range now.Nodes {
+		hasReplicas := len(w.placed.ServicesOn(n.Name)) > 0
+		switch then := w.cluster.node(n.Name); {
+		case hasReplicas && !n.Online() && then.Status == n.Status:
+			return refuse("its node %s is %s. Bring it back, and apply again", n.Name, n.Status)
+		case then.Status != n.Status && (w.spans || hasReplicas || len(w.cluster.Copies) > 0):
+			return refuse("node %s was %s when the plan was made, and is %s now. Run `terraform plan` again", n.Name, then.Status, n.Status)
 		}
 	}
-	what := "the stack"
-	if len(used) > 0 && !slices.Contains(used, node) {
-		elsewhere = used[0]
-	}
-	for _, name := range slices.Sorted(maps.Keys(w.volumes)) {
-		if at := w.volumes[name].Node; at != "" && at != node {
-			what, elsewhere = "volume "+name, at
+	for _, then := range w.cluster.Nodes {
+		if _, exists := now.Node(then.Name); !exists && len(w.placed.ServicesOn(then.Name)) > 0 {
+			return refuse("node %s has left the cluster since the plan was made. Run `terraform plan` again", then.Name)
 		}
-	}
-	switch target, exists := nodes.Node(node); {
-	case slices.Contains(nodes.Offline(), elsewhere):
-		return fmt.Errorf("%w: %s is on node %s, which is offline. %s", inventory.ErrRefused, what, elsewhere, lostNodeAdvice(elsewhere))
-	case elsewhere != "":
-		return fmt.Errorf("%w: %s is on node %s. Set node = %[3]q. To move a stack, destroy it, move its volumes with `incus storage volume move`, "+
-			"and apply with the new node", inventory.ErrRefused, what, elsewhere)
-	case !exists:
-		return fmt.Errorf("%w: the server is a cluster. Set node to the node that runs the stack, one of %s", inventory.ErrRefused, nodes.Names())
-	case !target.Online():
-		return fmt.Errorf("%w: its node %s is %s. Bring it back, and apply again", inventory.ErrRefused, node, target.Status)
 	}
 	return nil
+}
+
+// checkAbandons returns an error unless the stack can run beside the copies that it leaves.
+func (w *Work) checkAbandons() error {
+	for _, found := range w.abandons {
+		why := ""
+		for _, s := range w.formerServices.Sorted() {
+			why = cmp.Or(why, s.whyNotElsewhere(found.Node))
+		}
+		switch {
+		case w.Network.Uplink != "":
+			why = "OVN gives no address to a second instance"
+		case !found.Fenced:
+			why = "an earlier provider has created its instances, so nothing would keep them from starting when that node returns"
+		case slices.ContainsFunc(w.Project.Services, func(s compose.Service) bool { return s.App.Container.Options.Network.Joins != "" }):
+			why = "its services share a network by the name of an instance, which that node still has"
+		}
+		if why != "" {
+			return refuse("it can't start elsewhere while node %s is offline: %s. %s", found.Node, why, removalAdvice(found.Node))
+		}
+	}
+	return nil
+}
+
+func (s *Service) whyNotElsewhere(node string) string {
+	for _, i := range s.Seen.Instances() {
+		for _, m := range i.Mounts {
+			if i.Node == node && !m.Local {
+				return "if it is only cut off, it may still write to volume " + m.Volume + " in the shared pool"
+			}
+		}
+	}
+	return ""
+}
+
+// lostVolumes returns the volumes of services that have lost their instances, and which no node that is in use has.
+func (w *Work) lostVolumes() (names []string) {
+	for name, s := range w.formerServices {
+		if now := w.now[name]; now == nil || now.Seen.First() == nil {
+			names = append(names, s.Volumes...)
+		}
+	}
+	names = slices.DeleteFunc(names, func(name string) bool {
+		have, exists := w.volumes[name]
+		return exists && have.Config[app.KeyRestoring] == ""
+	})
+	return slices.Compact(slices.Sorted(slices.Values(names)))
+}
+
+// checkLostData sets w.LostData, and refuses to start the services of a lost node on empty volumes without a word of the user.
+func (w *Work) checkLostData() error {
+	for _, found := range w.retires {
+		if len(w.lostVolumes()) > 0 && found.Node == w.placed.Data {
+			return refuse("an interrupted apply has given up its instances on node %s, which is back. To use them and their data again, run "+
+				"`incus profile set --project %s %s %s= %s= %s=`. To go on from the backup, choose another node",
+				found.Node, found.Project, found.Fence().Name, app.KeyAbandoned, inventory.BootKey, inventory.NoStartKey)
+		}
+	}
+	lost := w.lostVolumes()
+	gaveUp := len(w.abandons)+len(w.reserved) > 0
+	w.LostData = len(lost) > 0 && (gaveUp || w.spans)
+	switch {
+	case !w.LostData || w.RestoresBackup || w.StartsEmpty:
+		return nil
+	case w.Backup.To != "":
+		return refuse("no node that it can use has the volumes %s. Set backup.restore = \"latest\" to start from its backup, or \"none\" to start empty",
+			inventory.Joined(lost))
+	}
+	return refuse("no node that it can use has the volumes %s, and it has no backup. Bring their node back. If that is lost for good, "+
+		"remove it with `incus cluster remove --force`, destroy the stack, and apply to start empty", inventory.Joined(lost))
 }
 
 // checkOfflineNodes refuses a change that needs another network or firewall while any node is offline.
@@ -89,21 +162,22 @@ func (w *Work) checkOfflineNodes(ctx context.Context, nodes fleet.Fleet) error {
 
 // changesFirewall reports whether a request opens or closes a port of its service for other machines.
 func (w *Work) changesFirewall(want plan.Request) bool {
-	var present []app.Published
+	var present []string
 	if now := w.now[want.App.Name]; now != nil && now.Seen.First() != nil {
-		present = app.PortsOf(now.Seen.First().Config)
+		present = openPorts(app.PortsOf(now.Seen.First().Config))
+	} else if before := w.known.Services[want.App.Name]; before != nil {
+		present = before.Open
 	}
-	return !maps.Equal(openPorts(present), openPorts(want.App.Ports))
+	return !slices.Equal(present, openPorts(want.App.Ports))
 }
 
-func openPorts(ports []app.Published) map[string]bool {
-	open := map[string]bool{}
+func openPorts(ports []app.Published) (open []string) {
 	for _, p := range ports {
 		if !p.Address.IsLoopback() {
-			open[p.Protocol+"/"+p.TargetText()] = true
+			open = append(open, p.Protocol+"/"+p.TargetText())
 		}
 	}
-	return open
+	return slices.Compact(slices.Sorted(slices.Values(open)))
 }
 
 // NetworkIsFixed returns inventory.ErrRefused if a node is offline. why says what needs a change of the stack's network.
@@ -111,6 +185,6 @@ func NetworkIsFixed(nodes fleet.Fleet, why string) error {
 	if len(nodes.Offline()) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: %s, but Incus changes no network while a node is offline: %s. Bring the node back, or remove it from the cluster",
-		inventory.ErrRefused, why, inventory.Joined(nodes.Offline()))
+	return refuse("%s, but Incus changes no network while a node is offline: %s. Bring the node back, or remove it from the cluster",
+		why, inventory.Joined(nodes.Offline()))
 }

@@ -143,5 +143,6 @@ func (s *Service) complete(ctx context.Context, e *rollout.Engine) (err error) {
 type Memory struct {
 	Format   int                       `json:"format"`
 	Services Services                  `json:"services"`
+	Cluster  *Cluster                  `json:"cluster,omitempty"`
 	Tags     map[string]*follow.Record `json:"tags,omitempty"` // by image, so that the services of an image move together
 }

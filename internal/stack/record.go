@@ -34,6 +34,11 @@ type summary struct {
 	Strict bool `json:"strict,omitempty"`
 	// Bridge is the network of its instances.
 	Bridge network.Bridge `json:"bridge,omitzero"`
+	// These repeat what the record has, because nobody can read that while its node is offline. See network.Access and openPorts.
+	Addressed bool     `json:"addressed,omitempty"`
+	Pooled    bool     `json:"pooled,omitempty"`
+	Spans     bool     `json:"spans,omitempty"`
+	Open      []string `json:"open,omitempty"`
 }
 
 // record is stored on the instances of a service, in app.KeyArguments. It is written and rolled back with them.
@@ -79,7 +84,9 @@ func newRecord(d *Draft, s compose.Service, order int, facts compose.Image, want
 	r.Summary.Options = !d.withoutOptions
 	r.Summary.Strict = !d.withoutOptions && !d.lenient
 	r.Env, r.Private = d.Project.Env.Sets, map[string][]string{}
-	r.Summary.Bridge, r.Access = d.bridges[want.App.Name], d.access(s.Segment)
+	r.Summary.Bridge, r.Access = d.bridges[want.App.Name], d.access(s)
+	r.Summary.Addressed, r.Summary.Open = r.Access.Addressed, openPorts(want.App.Ports)
+	r.Summary.Pooled, r.Summary.Spans = r.Access.Pooled, r.Access.Spans
 	for _, other := range d.Project.Services {
 		r.Services = append(r.Services, other.Name)
 	}

@@ -38,8 +38,28 @@ func (w *Work) facts(ctx context.Context, s *ServiceChange, architectures []stri
 	return compose.ImageOf(config), nil
 }
 
+// readFacts sets the facts of each service. A new image may bring volumes, so it places the services again.
+func (w *Work) readFacts(ctx context.Context, architectures []string) error {
+	w.Unread = nil
+	all := map[string]compose.Image{}
+	for _, s := range w.Services {
+		if s.Removed() {
+			continue
+		}
+		facts, err := w.facts(ctx, s, architectures)
+		if err != nil {
+			w.Unread = append(w.Unread, fmt.Errorf("service %q: could not read the configuration of image %q: %w", s.Name, s.Want.App.Image, err))
+		}
+		s.facts, all[s.Name] = &facts, facts
+	}
+	if err := w.place(func(s compose.Service) compose.Image { return all[s.Name] }); err != nil {
+		return fmt.Errorf("%w: %w", inventory.ErrRefused, err)
+	}
+	return nil
+}
+
 // add adds the request for a service.
-func (w *Work) add(ctx context.Context, order int, s *ServiceChange, architectures []string) error {
+func (w *Work) add(ctx context.Context, order int, s *ServiceChange) error {
 	want, now := s.Want, w.now[s.Want.App.Name]
 	if now == nil {
 		seen, err := w.engine.Observe(ctx, want.App.Name, inventory.App{})
@@ -51,12 +71,7 @@ func (w *Work) add(ctx context.Context, order int, s *ServiceChange, architectur
 		}
 		now = &Service{Seen: seen}
 	}
-	facts, err := w.facts(ctx, s, architectures)
-	if err != nil {
-		w.Unread = append(w.Unread, fmt.Errorf("service %q: could not read the configuration of image %q: %w", s.Name, want.App.Image, err))
-	}
-	s.facts = &facts
-	effective := *s.service
+	facts, effective := *s.facts, *s.service
 	effective.App.Health = cmp.Or(w.Overrides[s.Name].Health, effective.App.Health)
 	if facts.Digest != "" && effective.Unguarded(facts) {
 		w.Warn("VPN without a health check", "the services on the network of %s may start before its tunnel is up, and then connect directly. "+
@@ -71,6 +86,7 @@ func (w *Work) add(ctx context.Context, order int, s *ServiceChange, architectur
 		return fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 	}
 	want.WithoutData = w.withoutData
+	s.roll(&want)
 	want.Start = plan.Startup{
 		Listens: s.service.Listens(facts), Loose: s.service.Loose, Retry: s.service.Retry, Tries: want.Start.Tries, Patience: w.patience(s, now, want.App),
 	}
@@ -96,7 +112,7 @@ func (w *Work) add(ctx context.Context, order int, s *ServiceChange, architectur
 			want.Expected.Generations[t.Replica.Key] = t.Generation
 		}
 	}
-	w.Deployment.Layout = append(w.Deployment.Layout, record.member(s.Plan.Tasks[0].Instance))
+	w.Deployment.Layout = append(w.Deployment.Layout, record.member(s.Plan.Tasks[0].Instance, now.Seen))
 	w.Deployment.Services = append(w.Deployment.Services, want)
 	return nil
 }
@@ -141,7 +157,8 @@ func (w *Work) addRemoved(ctx context.Context) error {
 			want.App = w.withFormerSecrets(want.App)
 			want.Prior.Config = new(want.DesiredState)
 		}
-		want.Replicas = app.Replicas{}
+		want.Replicas, want.Nodes = app.Replicas{}, nil
+		want.Node = cmp.Or(w.placed.Data, want.Node)
 		want.App.Replicas = 0
 		want.Rollout = w.Policy
 		want.Endpoint = nil

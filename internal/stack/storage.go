@@ -39,7 +39,7 @@ func (w *Work) planStorage() error {
 	mounted := map[string]renderer.Volume{}
 	for _, want := range w.Deployment.Services {
 		for _, v := range want.App.Volumes {
-			if v.Common != nil && want.Replicas.Count > 0 && (!v.ReadOnly || !w.isWritten(v.Common.Name())) {
+			if v.Common != nil && len(want.ReplicaList()) > 0 && (!v.ReadOnly || !w.isWritten(v.Common.Name())) {
 				mounted[w.keys.written[v.Common.Name()]] = v
 			}
 		}
@@ -83,7 +83,7 @@ func (w *Work) planVolume(v renderer.Volume, folder string) error {
 			"with `incus storage volume rename %s %[1]s old-%[1]s`.", name, s.From, cmp.Or(have.Config[app.KeyImported], "none"), have.Pool)
 	case exists && folder != "" && w.keys.kept[name]:
 		w.Warn(whereData, "%s is the existing volume %s, not a folder of the server.", folder, name)
-	case exists, w.RestoresBackup && w.now.Empty() && len(w.volumes) == 0:
+	case exists, w.RestoresBackup && (w.now.Empty() || w.LostData) && len(w.volumes) == 0:
 	case s.From != "":
 		if info, err := os.Stat(s.From); deploy.IsArchive(s.From) && (err != nil || !info.Mode().IsRegular()) {
 			return fmt.Errorf("import_from of %q is %s, but the machine that runs Terraform has no such file", s.Written, s.From)

@@ -17,6 +17,8 @@ type storedConfig struct {
 	Health       storedChecks    `json:"Health"`
 	OnFailure    string          `json:"OnFailure"`
 	Node         string          `json:"Node,omitzero"`
+	Nodes        []string        `json:"Nodes,omitzero"`
+	SharesSafely bool            `json:"SharesSafely,omitzero"`
 	OfflineNodes string          `json:"OfflineNodes"`
 	FollowTag    bool            `json:"FollowTag,omitzero"`
 }
@@ -64,7 +66,8 @@ type storedScope struct {
 }
 
 type storedReplicas struct {
-	Count int `json:"Count"`
+	Count   int  `json:"Count"`
+	PerNode bool `json:"PerNode,omitzero"`
 }
 
 type storedEndpoint struct {
@@ -107,15 +110,16 @@ type storedFile struct {
 }
 
 type storedVolume struct {
-	Name     string             `json:"Name"`
-	Path     string             `json:"Path"`
-	Shared   bool               `json:"Shared,omitzero"`
-	Existing string             `json:"Existing,omitzero"`
-	Mode     string             `json:"Mode,omitzero"`
-	ReadOnly bool               `json:"ReadOnly,omitzero"`
-	Subpath  string             `json:"Subpath,omitzero"`
-	Size     string             `json:"Size,omitzero"`
-	Stack    *storedStackVolume `json:"Stack,omitzero"`
+	Name      string             `json:"Name"`
+	Path      string             `json:"Path"`
+	Shared    bool               `json:"Shared,omitzero"`
+	ShareSafe string             `json:"ShareSafe,omitzero"`
+	Existing  string             `json:"Existing,omitzero"`
+	Mode      string             `json:"Mode,omitzero"`
+	ReadOnly  bool               `json:"ReadOnly,omitzero"`
+	Subpath   string             `json:"Subpath,omitzero"`
+	Size      string             `json:"Size,omitzero"`
+	Stack     *storedStackVolume `json:"Stack,omitzero"`
 }
 
 type storedStackVolume struct {

@@ -8,7 +8,8 @@ import (
 
 func storeConfig(s plan.DesiredState) storedConfig {
 	c := storedConfig{
-		App: storeApp(s.App), Replicas: storedReplicas{s.Replicas.Count}, Rollout: storedPolicy(s.Rollout), Health: storedChecks(s.Health),
+		App: storeApp(s.App), Replicas: storedReplicas{s.Replicas.Count, s.Replicas.PerNode}, Nodes: s.Nodes, SharesSafely: s.SharesSafely,
+		Rollout: storedPolicy(s.Rollout), Health: storedChecks(s.Health),
 		OnFailure: string(s.OnFailure), Node: s.Node, OfflineNodes: string(s.OfflineNodes), FollowTag: s.FollowTag,
 	}
 	if e := s.Endpoint; e != nil {
@@ -19,7 +20,8 @@ func storeConfig(s plan.DesiredState) storedConfig {
 
 func (c storedConfig) load() plan.DesiredState {
 	s := plan.DesiredState{
-		App: c.App.load(), Replicas: app.Replicas{Count: c.Replicas.Count}, Rollout: plan.Policy(c.Rollout), Health: plan.HealthChecks(c.Health),
+		App: c.App.load(), Replicas: app.Replicas{Count: c.Replicas.Count, PerNode: c.Replicas.PerNode}, Nodes: c.Nodes, SharesSafely: c.SharesSafely,
+		Rollout: plan.Policy(c.Rollout), Health: plan.HealthChecks(c.Health),
 		OnFailure: plan.OnFailure(c.OnFailure), Node: c.Node, OfflineNodes: plan.OfflineNodes(c.OfflineNodes), FollowTag: c.FollowTag,
 	}
 	if e := c.Endpoint; e != nil {
@@ -71,6 +73,7 @@ func (f storedFile) load() renderer.File {
 
 func storeVolume(v renderer.Volume) storedVolume {
 	s := storedVolume{Name: v.Name, Path: v.Path, Shared: v.Shared, Existing: v.Existing, Mode: v.Mode, ReadOnly: v.ReadOnly, Subpath: v.Subpath, Size: v.Size}
+	s.ShareSafe = v.ShareSafe
 	if v.Common != nil {
 		s.Stack = &storedStackVolume{Stack: v.Common.Owner, Key: v.Common.Key, Empty: v.Common.Empty, Named: v.Common.Named, File: v.Common.File}
 	}
@@ -80,6 +83,7 @@ func storeVolume(v renderer.Volume) storedVolume {
 func (s storedVolume) load() renderer.Volume {
 	v := renderer.Volume{
 		Name: s.Name, Path: s.Path, Shared: s.Shared, Existing: s.Existing, Mode: s.Mode, ReadOnly: s.ReadOnly, Subpath: s.Subpath, Size: s.Size,
+		ShareSafe: s.ShareSafe,
 	}
 	if s.Stack != nil {
 		v.Common = &renderer.CommonVolume{Owner: s.Stack.Stack, Key: s.Stack.Key, Empty: s.Stack.Empty, Named: s.Stack.Named, File: s.Stack.File}

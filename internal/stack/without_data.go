@@ -12,12 +12,12 @@ import (
 
 // StopsService reports whether the change stops a service.
 func (c *Change) StopsService(s *ServiceChange) bool {
-	return c.Stops() && (!c.withoutData || s.Plan.Has(plan.Replace))
+	return c.Stops() && !c.rolling && (!c.withoutData || s.Plan.Has(plan.Replace))
 }
 
 // touchesNoData reports whether the change replaces only services that can't touch data.
 func (c *Change) touchesNoData() bool {
-	return c.Stops() && !c.restores() && !slices.ContainsFunc(c.Services, func(s *ServiceChange) bool {
+	return c.Stops() && !c.restores() && !c.movesData() && !slices.ContainsFunc(c.Services, func(s *ServiceChange) bool {
 		switch {
 		case s.Plan.Has(plan.Create, plan.Remove) || s.Removed() || s.seen().Halted():
 			return true

@@ -21,6 +21,7 @@ type Work struct {
 	*Change
 	Deployment deploy.Stack
 	Unread     []error // images whose configuration is unknown
+	LostData   bool    // see recovery.Intent
 
 	engine  *rollout.Engine // only to read
 	files   *incus.Client
@@ -35,9 +36,18 @@ type Work struct {
 // Inspect returns the work for a change. files reads files of instances and volumes. The error is inventory.ErrRefused or inventory.ErrExists if
 // the change must not be applied.
 func (c *Change) Inspect(ctx context.Context, e *rollout.Engine, files *incus.Client) (*Work, error) {
-	w := &Work{Change: c, engine: e, files: files}
+	w := &Work{Change: c, engine: e.Assuming(recordsOf(c.abandons)), files: files}
+	if c.Outage != nil {
+		return w, refuse("%s", c.Outage)
+	}
+	if c.Refusal != nil {
+		return w, c.Refusal
+	}
 	return w, w.read(ctx)
 }
+
+// Reader returns an engine that sees the server as the apply will; see rollout.Engine.Assuming.
+func (w *Work) Reader() *rollout.Engine { return w.engine }
 
 // UseRestored reads the server again, after a backup has given the stack its volumes. Their tags change the requests, and so do the builds of the
 // backup, which pin sets.
@@ -81,8 +91,11 @@ func (w *Work) read(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if nodes.Mode == fleet.Cluster {
-		if err := w.checkNode(nodes); err != nil {
+	if err := w.readFacts(ctx, server.Environment.Architectures); err != nil {
+		return err
+	}
+	if w.cluster != nil {
+		if err := cmp.Or(w.checkNodes(nodes), w.checkAbandons(), w.checkLostData()); err != nil {
 			return err
 		}
 	}
@@ -92,13 +105,18 @@ func (w *Work) read(ctx context.Context) (err error) {
 	w.findMovedFiles(ctx)
 	for n, s := range w.Services {
 		if !s.Removed() {
-			if err := w.add(ctx, n, s, server.Environment.Architectures); err != nil {
+			if err := w.add(ctx, n, s); err != nil {
 				return fmt.Errorf("service %q: %w", s.Name, err)
 			}
 		}
 	}
 	if err := w.addRemoved(ctx); err != nil {
 		return err
+	}
+	if w.cluster != nil {
+		if err := w.planRelocation(ctx); err != nil {
+			return err
+		}
 	}
 	w.moves = w.findMoves()
 	if err := cmp.Or(w.checkEnv(), w.planStorage(), w.checkOfflineNodes(ctx, nodes)); err != nil {

@@ -31,12 +31,7 @@ func (s subject) owns(v volume.Identity) bool { return len(s.apps) == 0 || v.Hol
 
 // subjectsOf returns what an agent has to back up, by owner.
 func subjectsOf(self backup.Agent, project inventory.Project) map[string]subject {
-	all, withData := map[string]subject{}, map[string]string{}
-	for _, raw := range project.Instances {
-		if name := raw.Config[app.KeyApp]; len(inventory.MountsOf(raw.Devices)) > 0 {
-			withData[name] = max(withData[name], raw.Location)
-		}
-	}
+	all := map[string]subject{}
 	for _, raw := range project.Instances {
 		tag, s := app.BackupOf(raw.Config), subject{owner: app.OwnerOf(raw.Config)}
 		if !slices.Contains(tag.Destinations(), self.Settings.Name) {
@@ -49,13 +44,29 @@ func subjectsOf(self backup.Agent, project inventory.Project) map[string]subject
 			s.apps = append([]string{s.owner}, app.Restores(raw.Config)...)
 		}
 		for _, name := range s.apps {
-			s.location = cmp.Or(s.location, withData[name])
+			s.location = cmp.Or(s.location, dataNode(project.OfApp(name), s.Scope))
 		}
-		s.location = cmp.Or(s.location, max(all[s.owner].location, raw.Location))
+		s.location = cmp.Or(s.location, dataNode(project.OfOwner(app.OwnerOf(raw.Config)), s.Scope), max(all[s.owner].location, raw.Location))
 		all[s.owner] = s
 	}
 	maps.DeleteFunc(all, func(_ string, s subject) bool { return s.location != self.Location })
 	return all
+}
+
+// dataNode returns the node on which instances have volumes, or else folders of a backup; empty for none.
+func dataNode(instances []incus.Instance, scope app.Scope) string {
+	var withVolumes, withFolders string
+	for _, raw := range instances {
+		if len(inventory.MountsOf(raw.Devices)) > 0 {
+			withVolumes = max(withVolumes, raw.Location)
+		}
+		for _, device := range raw.Devices {
+			if app.OfItsHost(device) && scope.FolderOf(device["source"]) != "" {
+				withFolders = max(withFolders, raw.Location)
+			}
+		}
+	}
+	return cmp.Or(withVolumes, withFolders)
 }
 
 // run backs up some owners, or all, and reports the outcome. next is the time of the run after it; zero for none.

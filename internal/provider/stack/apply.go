@@ -48,7 +48,14 @@ func (r *Resource) Open(ctx context.Context, stored workload.Stored) (workload.W
 // Header implements workload.Workload.
 func (o *opened) Header() workload.Header {
 	m := cmp.Or(o.next, o.state)
-	return workload.Header{ID: cmp.Or(o.state, o.next).ID, Name: m.Name, Limits: m.limits()}
+	limits := m.limits()
+	limits.Copies = limits.Copies || o.mayMove()
+	return workload.Header{ID: cmp.Or(o.state, o.next).ID, Name: m.Name, Limits: limits}
+}
+
+// mayMove reports whether an apply may copy the volumes to another node. Without the argument node, the files decide that.
+func (o *opened) mayMove() bool {
+	return o.next != nil && o.known.Cluster != nil && o.known.Cluster.Data != "" && o.known.Cluster.Data != o.next.Node.ValueString()
 }
 
 // Change implements workload.Workload. It reads the files again, and the server.
@@ -61,6 +68,10 @@ func (o *opened) Change(ctx context.Context, written tfsdk.Config) (change workl
 	}
 	arguments.Packed = argument.Pack(written)
 	d, more := load(ctx, arguments)
+	if diags.Append(more...); diags.HasError() {
+		return change, diags
+	}
+	o.known, more = o.withCluster(ctx, &config, o.known)
 	if diags.Append(more...); diags.HasError() {
 		return change, diags
 	}
@@ -89,6 +100,7 @@ func (o *opened) Change(ctx context.Context, written tfsdk.Config) (change workl
 func (m *model) request(w *stack.Work, state *model) operation.Request {
 	q := m.Request(state.protection())
 	q.Stack = w
+	q.Backup.LostData = w.LostData
 	return q
 }
 

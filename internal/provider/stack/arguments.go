@@ -17,6 +17,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
+	"github.com/homelabops/terraform-provider-homelabops/internal/recovery"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -56,6 +57,7 @@ func readArguments(ctx context.Context, m *model, project string) (stack.Argumen
 	policy := d.Reader.Backup(ctx, m.Backup)
 	d.Arguments.Backup = policy.Backup
 	d.RestoresBackup = policy.Restores()
+	d.StartsEmpty = policy.Restore == recovery.None
 	d.readPolicy(ctx)
 	d.readSecrets()
 	d.readStorage(ctx)
@@ -133,7 +135,8 @@ func (d *reader) readOverride(ctx context.Context, name string, m overrideModel)
 		r.Refuse(path.Root("devices"), "Duplicate device", "The device eth0 connects the service to its stack. For an address on your home network, "+
 			"use network_mode: host with host_network. For a MAC address, use mac_address. Give any other device another name.")
 	}
-	d.Overrides[name], d.Input.Overrides[name] = o, compose.Override{Skip: m.Skip.ValueBool(), Ignore: r.List("ignore", m.Ignore)}
+	d.Overrides[name] = o
+	d.Input.Overrides[name] = compose.Override{Skip: m.Skip.ValueBool(), Ignore: r.List("ignore", m.Ignore), ShareSafe: m.ShareSafe.ValueString()}
 	if r.Known("health", "config") {
 		for _, p := range renderer.CheckApp(renderer.App{AppSpec: renderer.AppSpec{Health: o.Health, Config: o.Config}}) {
 			r.AddProblem(p)

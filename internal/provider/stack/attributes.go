@@ -14,6 +14,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
@@ -53,7 +54,7 @@ func servicesValue(all map[string]entry) types.Map {
 // statusOf returns the first problem of the service's replicas, if there is one.
 func statusOf(s *stack.Service) string {
 	replicas := replica.Observed(nil, s.Seen, s.Rendered)
-	if config, _ := s.Config(); len(replicas) < max(config.Replicas.Count, 1) {
+	if config, _ := s.Config(); len(replicas) < max(len(config.ReplicaList()), 1) {
 		return replica.Missing
 	}
 	status := replica.Running
@@ -83,7 +84,7 @@ func observedEntries(all stack.Services, project string, prior map[string]entry)
 		entries[s.Name] = entry{
 			"id": types.StringValue(project + "/" + name), "image": outcome.Text(s.Image), "digest": outcome.Text(cmp.Or(digest, s.Facts.Digest)),
 			"version": outcome.Text(version), "instance": outcome.Text(instance), "address": outcome.Text(address), "status": types.StringValue(statusOf(s)),
-			"home_address": outcome.Text(s.Addresses().Home), "mac_address": outcome.Text(s.Addresses().MAC),
+			"home_address": outcome.Text(s.Addresses().Home), "mac_address": outcome.Text(s.Addresses().MAC), "nodes": nodesValue(s.Nodes()),
 		}
 		for key, null := range ofFiles {
 			entries[s.Name][key] = null
@@ -95,13 +96,26 @@ func observedEntries(all stack.Services, project string, prior map[string]entry)
 	return entries
 }
 
-// withStatus returns the attribute "services" with one status for all.
-func withStatus(services types.Map, status string) types.Map {
-	entries := entriesOf(services)
-	for _, one := range entries {
-		one["status"] = types.StringValue(status)
+func nodesValue(nodes []string) types.List {
+	if len(nodes) == 0 {
+		return types.ListNull(types.StringType)
 	}
-	return servicesValue(entries)
+	return outcome.Texts(nodes)
+}
+
+// withUnreachable returns the attribute "services" with that status for those that have a replica on an offline node. It reports false if none has.
+func withUnreachable(services types.Map, all stack.Services) (types.Map, bool) {
+	entries, found := entriesOf(services), false
+	for _, s := range all {
+		if !slices.ContainsFunc(s.Seen.Instances(), func(i *inventory.Instance) bool { return i.Unreachable }) {
+			continue
+		}
+		found = true
+		if entries[s.Name] != nil {
+			entries[s.Name]["status"] = types.StringValue(replica.Unreachable)
+		}
+	}
+	return servicesValue(entries), found
 }
 
 // ofFiles has the null values of the attributes that the server doesn't know.

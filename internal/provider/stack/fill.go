@@ -56,9 +56,18 @@ func plannedEntry(c *stack.Change, s *stack.ServiceChange, prior entry) entry {
 	if prior != nil && !s.Plan.Has(plan.Create, plan.Replace) {
 		maps.Copy(e, prior)
 	}
+	if prior == nil || s.Plan.Has(plan.Create, plan.Replace, plan.Remove) {
+		e["nodes"] = types.ListUnknown(types.StringType)
+	}
+	if !c.OnCluster() {
+		e["nodes"] = nodesValue(nil)
+	}
 	e["id"] = types.StringValue(c.Network.Project + "/" + a.Name)
 	e["image"] = types.StringValue(a.Image)
 	e["instance"] = outcome.Text(s.Plan.Tasks[0].Instance)
+	if s.Want.Replicas.PerNode && s.Plan.Has(plan.Create, plan.Remove) { // the first node may change
+		e["instance"], e["address"] = unknown, unknown
+	}
 	for name, text := range map[string]string{"digest": s.Want.Expected.Digest, "version": a.Version} {
 		if text != "" {
 			e[name] = types.StringValue(text)
@@ -119,7 +128,12 @@ func (m *model) settle(c *stack.Change, state *model, now model) {
 	}
 	for name, one := range entries {
 		for key, value := range one {
-			if value.IsUnknown() {
+			if value.IsUnknown() && key == "nodes" {
+				one[key] = nodesValue(nil)
+				if found := seen[name][key]; found != nil && !found.IsUnknown() {
+					one[key] = found
+				}
+			} else if value.IsUnknown() {
 				text, _ := seen[name][key].(types.String)
 				one[key] = outcome.KnownOrNull(text)
 			}

@@ -70,12 +70,20 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)
 		return
 	}
-	if outage := known.Services.Outage(); outage != nil {
-		unchanged := req.Plan.Raw.Equal(req.State.Raw) && d.Project.Digest == state.Digest.ValueString()
-		resp.Diagnostics.Append(duringOutage(d.Input.Name, *outage, unchanged)...)
+	known, diags = r.withCluster(ctx, &config, known)
+	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 		return
 	}
 	c := d.Plan(state.prior(), known)
+	if c.Outage != nil {
+		unchanged := req.Plan.Raw.Equal(req.State.Raw) && d.Project.Digest == state.Digest.ValueString()
+		resp.Diagnostics.Append(duringOutage(d.Input.Name, *c.Outage, unchanged)...)
+		return
+	}
+	if c.Refusal != nil {
+		resp.Diagnostics.Append(r.refusal(ctx, d.Input.Name, c.Refusal))
+		return
+	}
 	for _, s := range c.Services {
 		if !s.Removed() && known.Services[s.Want.App.Name] == nil {
 			r.Connection.Claims.See(s.Want.App.Name) // Apps that use the new service don't report it as missing
@@ -191,7 +199,7 @@ func (r *Resource) look(ctx context.Context, c *stack.Change, next, state *model
 	if err != nil {
 		return diag.Diagnostics{r.refusal(ctx, name, err)}
 	}
-	more, err := operation.Check(ctx, r.Connection.Reader, next.request(w, state), services)
+	more, err := operation.Check(ctx, w.Reader(), next.request(w, state), services)
 	if err != nil {
 		return diag.Diagnostics{r.refusal(ctx, name, err)}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
@@ -48,12 +49,15 @@ func (o *opened) observe(ctx context.Context, e *rollout.Engine, m *model) diag.
 	if err != nil {
 		return failed(err)
 	}
-	if outage := all.Outage(); outage != nil && outage.Offline { // the server tells only the names of the instances
-		o.known.Services = all
-		m.Services = withStatus(m.Services, replica.Unreachable)
+	o.known.Cluster, err = stack.ReadCluster(ctx, e, o.siteOf(m), all)
+	if err != nil {
+		return failed(err)
+	}
+	if services, hidden := withUnreachable(m.Services, all); hidden { // the server tells only the names of the instances
+		o.known.Services, m.Services = all, services
 		return nil
 	}
-	matches, err := n.Matches(ctx, e.Incus, all.Layout())
+	matches, err := all.NetworkMatches(ctx, e, n, o.known.Cluster)
 	if err != nil && !errors.Is(err, incus.ErrNotFound) {
 		return failed(err)
 	}
@@ -78,6 +82,28 @@ func (o *opened) observe(ctx context.Context, e *rollout.Engine, m *model) diag.
 	m.Endpoints = sortedTexts(endpoints)
 	m.RestorePoints = outcome.Texts(points)
 	return nil
+}
+
+func (r *Resource) siteOf(m *model) stack.Site {
+	at := stack.Site{Stack: m.Name.ValueString(), ManagerGroup: r.Connection.ManagerGroup, StoragePool: m.StoragePool.ValueString()}
+	at.Profiles = new(argument.Reader).List("profiles", m.Profiles)
+	if m.Profiles.IsNull() {
+		at.Profiles = []string{"default"}
+	}
+	return at
+}
+
+// withCluster completes a memory that no refresh has written: that of a new stack, or of an earlier release.
+func (r *Resource) withCluster(ctx context.Context, m *model, known stack.Memory) (stack.Memory, diag.Diagnostics) {
+	if known.Cluster != nil {
+		return known, nil
+	}
+	var err error
+	known.Cluster, err = stack.ReadCluster(ctx, r.Connection.Reader, r.siteOf(m), known.Services)
+	if err != nil {
+		return known, diag.Diagnostics{r.refusal(ctx, m.Name.ValueString(), err)}
+	}
+	return known, nil
 }
 
 func restorePoints(ctx context.Context, e *rollout.Engine, owner string, all stack.Services) ([]string, error) {

@@ -65,6 +65,7 @@ type overrideModel struct {
 	Skip       types.Bool   `tfsdk:"skip"`
 	Ignore     types.List   `tfsdk:"ignore"`
 	Version    types.String `tfsdk:"version"`
+	ShareSafe  types.String `tfsdk:"share_safe"`
 	StartEmpty types.List   `tfsdk:"start_empty"`
 	Health     types.Object `tfsdk:"health"`
 	Config     types.Map    `tfsdk:"config"`
@@ -132,7 +133,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 				Optional: true, ElementType: types.StringType,
 				MarkdownDescription: "Incus profiles, in order. Defaults to `[\"default\"]`. For Compose's profiles, set the variable `COMPOSE_PROFILES`.",
 			},
-			"node":           text("Node that runs all services. Required [on a cluster](../guides/clusters.md#a-stack-on-a-cluster)."),
+			"node":           text("Node that runs all services. Changing it [moves the stack](../guides/stack-nodes.md). Without it, a stack uses all nodes."),
 			"backup":         argument.BackupAttribute(),
 			"backup_drill":   argument.DrillAttribute(),
 			"sandbox":        argument.SandboxAttribute(),
@@ -180,9 +181,10 @@ func overridesAttribute() schema.Attribute {
 				MarkdownDescription: "Paths in the container that may get an [empty volume](../guides/data.md#a-path-gets-another-volume), " +
 					"although they have data.",
 			},
-			"version": text("Software version. Set it to accept a new major version."),
-			"health":  argument.HealthAttribute("the service's [own check](../guides/rollout-rules.md#health-checks-of-a-stack)"),
-			"config":  schema.MapAttribute{Optional: true, ElementType: types.StringType, MarkdownDescription: "Additional Incus configuration."},
+			"share_safe": text("Why [several instances](../guides/replicas.md#replicas-that-share-data) may write to the volumes and folders of the service."),
+			"version":    text("Software version. Set it to accept a new major version."),
+			"health":     argument.HealthAttribute("the service's [own check](../guides/rollout-rules.md#health-checks-of-a-stack)"),
+			"config":     schema.MapAttribute{Optional: true, ElementType: types.StringType, MarkdownDescription: "Additional Incus configuration."},
 			"devices": schema.MapAttribute{
 				Optional: true, ElementType: types.MapType{ElemType: types.StringType},
 				MarkdownDescription: "Additional [Incus devices](../guides/networking.md#gpus-and-usb-devices).",
@@ -205,6 +207,7 @@ func servicesAttribute() schema.Attribute {
 
 			"home_address": computed("IPv4 address on the [home network](../guides/networking.md#an-address-on-your-home-network). Null if it has none."),
 			"mac_address":  computed("MAC address on the home network, or else the one in the file. Null if it has neither."),
+			"nodes":        schema.ListAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "Nodes of its replicas. Null on a single server."},
 			"port":         schema.Int64Attribute{Computed: true, MarkdownDescription: "Lowest port that the file or the image exposes. Null for none."},
 			"labels": schema.MapAttribute{
 				Computed: true, ElementType: types.StringType,

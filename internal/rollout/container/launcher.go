@@ -147,6 +147,7 @@ func (s *Setup) launch(spec renderer.Spec, config map[string]string) []string {
 		return nil
 	}
 	settings := s.settings(spec)
+	personal := personalize(spec, config, &settings)
 	config[launcher.Key] = settings.Text()
 	if !AllowsLowLevel(s.Site) || !lxc.CanPass(settings.Command) { // Incus 7.0.2 would refuse to start
 		config[renderer.CommandKey] = cmp.Or(spec.Config[renderer.CommandKey], launcher.Path)
@@ -165,7 +166,7 @@ func (s *Setup) launch(spec renderer.Spec, config map[string]string) []string {
 	if port, err := strconv.Atoi(configured(s.Site, spec, "linux."+lowPorts)); err == nil {
 		lines = append(lines, fmt.Sprintf("lxc.%s = %d", lowPorts, port))
 	}
-	return append(lines, s.joinLines(spec)...)
+	return slices.Concat(lines, personal, s.joinLines(spec))
 }
 
 // Files returns the files that a new container needs besides those of its spec.

@@ -11,6 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/logs"
 )
 
@@ -46,6 +47,9 @@ func Create(
 	}
 	if log := post.Devices[app.LogDevice]; log != nil {
 		plain[app.LogDevice] = log
+	}
+	if address := inventory.FixedAddress(post.Devices); address != inventory.FixedAddress(plain) && plain["eth0"] != nil {
+		plain = inventory.WithAddress(plain, address)
 	}
 	post.Devices, post.Config = plain, maps.Clone(post.Config)
 	delete(post.Config, app.KeyNICs)

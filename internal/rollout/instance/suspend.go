@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -110,6 +111,15 @@ func (c *Client) SetBoot(ctx context.Context, name, value string) error {
 		return nil
 	}
 	return c.Update(ctx, name, put, etag)
+}
+
+// SetAddress gives an instance a fixed address; see inventory.WithAddress.
+func (c *Client) SetAddress(ctx context.Context, name string, address netip.Addr) error {
+	return c.Change(ctx, name, func(raw *incus.Instance) incus.InstancePut {
+		put := raw.Put()
+		put.Devices = inventory.WithAddress(put.Devices, address)
+		return put
+	})
 }
 
 // Detach stops an instance and removes devices from it. It succeeds if the instance is already gone.

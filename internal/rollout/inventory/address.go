@@ -2,6 +2,7 @@ package inventory
 
 import (
 	"context"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -45,4 +46,17 @@ func (r Reader) readLeases(ctx context.Context, a App) {
 			i.Unaddressed = r.SilentBridge(ctx, i) != ""
 		}
 	}
+}
+
+// FixedAddress returns the address that the device eth0 asks for; an invalid one if DHCP chooses.
+func FixedAddress(devices map[string]map[string]string) netip.Addr {
+	address, _ := netip.ParseAddr(devices["eth0"]["ipv4.address"])
+	return address
+}
+
+// WithAddress returns devices whose eth0 has a fixed address that is no part of the configuration, and so no drift.
+func WithAddress(devices map[string]map[string]string, address netip.Addr) map[string]map[string]string {
+	devices = maps.Clone(devices)
+	devices["eth0"] = app.Fitted(app.AsWritten(devices["eth0"]), map[string]string{"ipv4.address": address.String()})
+	return devices
 }

@@ -80,8 +80,9 @@ func newInstance(raw *incus.Instance, tags app.Tags, server *incus.Server) *Inst
 	i := &Instance{
 		Name: raw.Name, Node: raw.Location, Tags: tags, Running: raw.Running(), Frozen: raw.Status == incus.StatusFrozen,
 		Suspended: IsSuspended(raw), Mounts: MountsOf(withDetachedVolumes(raw, raw.Devices)), Devices: raw.ExpandedDevices,
-		Config: Given(raw), Description: raw.Description, OwnDevices: ownDevices(raw), Profiles: raw.Profiles, Status: raw.Status,
-		VM: raw.Type == "virtual-machine", CloudInit: HasCloudInit(raw.ExpandedConfig), Created: raw.CreatedAt,
+		Config: Given(raw), Description: raw.Description, OwnDevices: ownDevices(raw), Status: raw.Status,
+		Profiles: slices.DeleteFunc(slices.Clone(raw.Profiles), app.IsFence),
+		VM:       raw.Type == "virtual-machine", CloudInit: HasCloudInit(raw.ExpandedConfig), Created: raw.CreatedAt,
 	}
 	maps.Copy(i.Mounts, MountsOf(withExchangedVolumes(raw, nil)))
 	i.OwnDevices = withExchangedVolumes(raw, i.OwnDevices)

@@ -98,7 +98,7 @@ func (r Reader) list(ctx context.Context, states States) (l List, err error) {
 
 // App extracts the named App from the list. It matches instances by name first, because tags are unavailable on offline nodes.
 func (l List) App(name string) (App, error) {
-	a := App{Name: name, Replicas: map[string]*Replica{}, Taken: map[string]bool{}, Project: Project{l.instances}}
+	a := App{Name: name, Replicas: map[string]*Replica{}, Taken: map[string]bool{}, Project: Project{Instances: l.instances}}
 	prefix := name + "-"
 	var instances []*Instance
 	for n := range l.instances {

@@ -12,10 +12,12 @@ import (
 // Project is the instances of all Apps at one moment. An App has the Project from which it was read, so that no check lists them again.
 type Project struct {
 	Instances []incus.Instance
+	Abandoned []incus.Instance // they are not among Instances; see the type Abandoned
 }
 
 // Lister lists instances.
 type Lister interface {
+	Profiles
 	GetInstances(ctx context.Context, filter incus.InstancesFilter) ([]incus.Instance, error)
 }
 
@@ -25,7 +27,7 @@ func ReadProject(ctx context.Context, server Lister, states States) (Project, er
 	if err != nil {
 		return Project{}, fmt.Errorf("could not list the instances: %w", err)
 	}
-	return Project{instances}, nil
+	return withoutAbandoned(ctx, server, instances)
 }
 
 // Where returns the instances that match.

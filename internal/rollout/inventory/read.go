@@ -16,8 +16,6 @@ import (
 type Incus interface {
 	fleet.Incus
 	fleet.PoolLister
-	// Project returns the client's Incus project, or "" for the default project.
-	Project() string
 	GetProject(ctx context.Context, name string) (*incus.Project, error)
 	Lister
 	GetInstanceFull(ctx context.Context, name string) (*incus.Instance, error)

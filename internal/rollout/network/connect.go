@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
@@ -21,6 +22,7 @@ type view struct {
 	Network
 	server  Incus
 	list    inventory.Project
+	nodes   fleet.Fleet // only if a member has fixed addresses
 	all     []segment
 	own     []segment // those of the layout, and those that it has left to other instances
 	others  []segment // those of other stacks that are peers, or have been
@@ -38,6 +40,12 @@ func (n Network) read(ctx context.Context, server Incus, l Layout, final bool) (
 	v.list, err = inventory.ReadProject(ctx, server, inventory.AllStates)
 	if err != nil {
 		return v, err
+	}
+	if slices.ContainsFunc(l, func(m Member) bool { return m.Addressed }) {
+		v.nodes, err = fleet.Read(ctx, server)
+		if err != nil {
+			return v, err
+		}
 	}
 	var touched []segment
 	for _, have := range networks {
@@ -58,6 +66,10 @@ func (n Network) read(ctx context.Context, server Incus, l Layout, final bool) (
 				continue
 			case at >= 0:
 				s.members = l.on(v.missing[at])
+				s.Addressing, err = v.allocate(have, networks, l.only(v.missing[at]))
+				if err != nil {
+					return v, err
+				}
 				v.own, v.missing = append(v.own, s), slices.Delete(v.missing, at, at+1)
 			case !final || slices.ContainsFunc(users, func(raw incus.Instance) bool { return raw.Running() && app.OwnerOf(raw.Config) == n.Owner }):
 			case len(users) == 0 || len(l) == 0:
@@ -103,6 +115,15 @@ func (n Network) Matches(ctx context.Context, server Incus, l Layout) (bool, err
 	return v.matches(ctx, v.own)
 }
 
+// Peers returns the other stacks that share a network with a layout.
+func (n Network) Peers(ctx context.Context, server Incus, l Layout) (stacks []string, err error) {
+	v, err := n.read(ctx, server, l, false)
+	for _, other := range v.others {
+		stacks = append(stacks, other.owner())
+	}
+	return stacks, err
+}
+
 // Exists reports whether the stack has a network.
 func (n Network) Exists(ctx context.Context, server Incus) (bool, error) {
 	all, err := server.GetNetworks(ctx)
@@ -138,9 +159,12 @@ func (n Network) Connect(ctx context.Context, server Incus, lock Lock, l Layout,
 	})
 }
 
-// shared reports whether the apply of another stack is likely to change the same bridges.
+// shared reports whether the apply of another stack is likely to change the same bridges, or to depend on them.
 func (v view) shared() bool {
 	for _, s := range v.own {
+		if s.Link != nil && s.Link.Port != 0 { // no other may get its port
+			return true
+		}
 		for network := range s.Networks {
 			if !strings.HasPrefix(network, v.Owner+"_") {
 				return true

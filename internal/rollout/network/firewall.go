@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -21,8 +22,15 @@ import (
 // upstreamRule is the description of the rule that admits an App to a service's App.
 const upstreamRule = "upstream: %s uses %s"
 
-// peerRule is the description of the rules for the peers of a bridge.
-const peerRule = "shares a network"
+// The descriptions of the rules that follow from the members of a bridge.
+const (
+	peerRule = "shares a network"
+	linkRule = "tunnel to other nodes"
+)
+
+func isOfMembers(rule incus.NetworkACLRule) bool {
+	return rule.Description == peerRule || rule.Description == linkRule
+}
 
 // writing serializes this process's changes of ACLs, because Incus doesn't check their ETags atomically.
 var writing sync.Mutex
@@ -53,8 +61,8 @@ func subnetOf(network incus.Network) string {
 // openTo returns the edit that admits the peers of a bridge. From an internal bridge, it opens the way to them, but not to the server.
 func (s segment) openTo(peers []segment) func(*incus.NetworkACL) {
 	return func(acl *incus.NetworkACL) {
-		ours := func(rule incus.NetworkACLRule) bool { return rule.Description == peerRule }
-		acl.Ingress, acl.Egress = slices.DeleteFunc(acl.Ingress, ours), slices.DeleteFunc(acl.Egress, ours)
+		acl.Ingress, acl.Egress = slices.DeleteFunc(acl.Ingress, isOfMembers), slices.DeleteFunc(acl.Egress, isOfMembers)
+		s.openTunnel(acl)
 		if s.Sealed { // with br_netfilter, the firewall also sees the traffic within a bridge
 			acl.Egress = append(acl.Egress, allow(incus.NetworkACLRule{Description: peerRule, Destination: rangesWithout(gatewayOf(s.Network), nil)}))
 		}
@@ -65,6 +73,34 @@ func (s segment) openTo(peers []segment) func(*incus.NetworkACL) {
 			}
 		}
 	}
+}
+
+// openTunnel lets the link talk to those of the other nodes, also from an internal bridge.
+func (s segment) openTunnel(acl *incus.NetworkACL) {
+	if s.Link == nil || len(s.Link.Nodes) == 0 {
+		return
+	}
+	var nodes []netip.Addr
+	for _, node := range s.Link.Nodes {
+		nodes = append(nodes, node.Endpoint)
+	}
+	link, port := s.Link.Address.String(), fmt.Sprint(s.Link.Port)
+	in := incus.NetworkACLRule{Description: linkRule, Source: listOf(nodes), Destination: link, Protocol: "udp", DestinationPort: port}
+	acl.Ingress = append(acl.Ingress, in)
+	if s.Internal {
+		out := incus.NetworkACLRule{Description: linkRule, Source: link, Destination: in.Source, Protocol: "udp", DestinationPort: port}
+		acl.Egress = append(acl.Egress, allow(out))
+	}
+}
+
+// listOf returns addresses as a rule has them.
+func listOf(addresses []netip.Addr) string {
+	var all []string
+	for _, address := range addresses {
+		all = append(all, address.String())
+	}
+	slices.Sort(all)
+	return strings.Join(all, ",")
 }
 
 // attached reports whether an instance has a device on the bridge.
@@ -79,24 +115,29 @@ type firewall struct {
 	list   inventory.Project // with the states
 }
 
-// addressesOf returns the IPv4 addresses of an App's running instances, separated by commas. An App that is about to move to the bridge may
-// get any address.
+// addressesOf returns the fixed addresses of an App, or else those of its running instances, separated by commas. An App that is about to move
+// to the bridge may get any address.
 func (f firewall) addressesOf(name string) string {
+	if fixed := f.AddressesOf(name); len(fixed) > 0 {
+		return listOf(fixed)
+	}
 	if !slices.ContainsFunc(f.list.OfApp(name), f.attached) {
 		return subnetOf(f.Network)
 	}
-	var all []string
+	var all []netip.Addr
 	for _, raw := range f.list.OfApp(name) {
-		if raw.State != nil && f.attached(raw) {
-			for _, a := range raw.State.Network["eth0"].Addresses {
-				if a.Family == "inet" && a.Scope == "global" {
-					all = append(all, a.Address)
-				}
-			}
+		if f.attached(raw) {
+			all = append(all, runningAddresses(raw)...)
 		}
 	}
-	slices.Sort(all)
-	return strings.Join(all, ",")
+	return listOf(all)
+}
+
+// hasHidden reports whether a service may have an instance on an offline node. That has no tags, from which its rules would follow.
+func (f firewall) hasHidden() bool {
+	return slices.ContainsFunc(slices.Concat(f.list.Instances, f.list.Abandoned), func(raw incus.Instance) bool {
+		return raw.Unreachable() && slices.ContainsFunc(f.Apps, func(name string) bool { return strings.HasPrefix(raw.Name+"-", name+"-") })
+	})
 }
 
 // guards reports whether an instance is behind the firewall, or its successor will be.
@@ -105,12 +146,6 @@ func (f firewall) guards(raw incus.Instance) bool {
 }
 
 func (f firewall) has(name string) bool { return slices.ContainsFunc(f.list.OfApp(name), f.guards) }
-
-// isOffline reports whether the services are on an offline node. Their instances then have no tags, from which the rules would follow.
-func (f firewall) isOffline() bool {
-	hidden := func(raw incus.Instance) bool { return raw.Unreachable() && f.Names[raw.Name] != "" }
-	return slices.ContainsFunc(f.list.Instances, hidden) && !slices.ContainsFunc(f.Apps, f.has)
-}
 
 // admit returns the rules for the upstreams of an App on a network. It has none for an App that comes from no bridge of the server.
 func (f firewall) admit(ctx context.Context, name, network string, upstreams []string) ([]incus.NetworkACLRule, error) {
@@ -130,7 +165,7 @@ func (f firewall) admit(ctx context.Context, name, network string, upstreams []s
 }
 
 // rules returns the rules that follow from the instances. Of the present ones, it keeps those for upstreams, because their Apps may not have
-// an instance yet, those of stopped services, and those for peers.
+// an instance yet, those of stopped and hidden services, and those for peers and links.
 func (f firewall) rules(ctx context.Context, present []incus.NetworkACLRule) ([]incus.NetworkACLRule, error) {
 	all := []incus.NetworkACLRule{{Description: "the stack and the server", Source: subnetOf(f.Network)}}
 	pending := slices.Clone(present)
@@ -156,7 +191,7 @@ func (f firewall) rules(ctx context.Context, present []incus.NetworkACLRule) ([]
 	}
 	for _, rule := range pending {
 		var client, service string
-		if rule.Description == peerRule {
+		if isOfMembers(rule) {
 			all = append(all, rule)
 		} else if _, err := fmt.Sscanf(rule.Description, upstreamRule, &client, &service); err == nil && f.has(service) {
 			rule.Destination = cmp.Or(f.addressesOf(service), destinationOf(present, rule.Description))
@@ -164,6 +199,9 @@ func (f firewall) rules(ctx context.Context, present []incus.NetworkACLRule) ([]
 				all = append(all, rule)
 			}
 		}
+	}
+	if f.hasHidden() {
+		all = append(all, slices.DeleteFunc(slices.Clone(present), func(rule incus.NetworkACLRule) bool { return rule.Action == "" })...)
 	}
 	for n := range all {
 		all[n] = allow(all[n])
@@ -183,9 +221,6 @@ func destinationOf(rules []incus.NetworkACLRule, description string) string {
 
 // next returns the ACL as it should be, with its ETag; nil if it is so already. edit changes the present rules first.
 func (f firewall) next(ctx context.Context, edit func(*incus.NetworkACL)) (*incus.NetworkACL, string, error) {
-	if f.isOffline() {
-		return nil, "", nil
-	}
 	acl, etag, err := f.server.GetNetworkACL(ctx, f.Name)
 	if err != nil {
 		return nil, "", fmt.Errorf("could not read ACL %s: %w", f.Name, err)

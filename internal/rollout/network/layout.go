@@ -26,13 +26,23 @@ type Access struct {
 	Sealed   bool                `json:"-"`                  // with Internal: not even the name servers of other bridges, which Incus exempts from an ACL
 	Address  netip.Addr          `json:"address,omitzero"`   // if it is fixed
 	Exact    bool                `json:"exact,omitempty"`    // it can't do with another subnet than that of Bridge.Gateway
+
+	// Addressed gives each replica a fixed address, so that its names and its firewall don't depend on its instance or its node.
+	Addressed bool `json:"addressed,omitempty"`
+	// The rest need Addressed.
+	Pooled bool `json:"pooled,omitempty"` // its names are those of all replicas that serve
+	Spare  bool `json:"spare,omitempty"`  // each replica has a second address, for an instance that starts beside the old one
+	Spans  bool `json:"spans,omitempty"`  // all nodes reach it
+	Plain  bool `json:"plain,omitempty"`  // without encryption
 }
 
 // Member is a service on its bridge.
 type Member struct {
 	App    string
 	Bridge Bridge
-	Names  map[string]string // the instance for each name
+	Names  map[string]string // the instance for each name; with Access.Pooled, the name itself
+	// Replicas has the name of each replica that needs an address, with the address that its instance has now, if any.
+	Replicas map[string]netip.Addr
 	Access
 }
 
@@ -48,6 +58,11 @@ func (l Layout) Bridges() (all []Bridge) {
 	}
 	slices.SortFunc(all, Bridge.Compare)
 	return all
+}
+
+// only returns the members of a bridge.
+func (l Layout) only(b Bridge) Layout {
+	return slices.DeleteFunc(slices.Clone(l), func(m Member) bool { return m.Bridge != b })
 }
 
 // Group is the Apps that have the same networks, and so share a bridge.

@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
@@ -23,6 +24,7 @@ import (
 // Incus is the part of Incus's API that the package uses.
 type Incus interface {
 	inventory.Lister
+	fleet.Incus
 	GetProject(ctx context.Context, name string) (*incus.Project, error)
 	GetHostAddresses(ctx context.Context) ([]incus.HostAddress, error)
 	GetNetworkACLs(ctx context.Context) ([]incus.NetworkACL, error)

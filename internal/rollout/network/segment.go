@@ -25,6 +25,7 @@ type members struct {
 	Fixed      []netip.Addr        `json:"fixed,omitempty"`
 	Internal   bool                `json:"internal,omitempty"`
 	Sealed     bool                `json:"-"`
+	Addressing
 }
 
 func set(texts ...[]string) []string {
@@ -33,10 +34,7 @@ func set(texts ...[]string) []string {
 
 func (l Layout) on(b Bridge) members {
 	all := members{Generation: b.Generation, Names: map[string]string{}, Networks: map[string][]string{}}
-	for _, m := range slices.Backward(l) {
-		if m.Bridge != b {
-			continue
-		}
+	for _, m := range slices.Backward(l.only(b)) {
 		all.Apps = set(all.Apps, []string{m.App})
 		all.Internal = m.Internal
 		all.Sealed = m.Sealed
@@ -105,7 +103,7 @@ func (s segment) config(peers []segment) map[string]string {
 		"raw.dnsmasq": s.dnsmasq(peers), "ipv4.dhcp.expiry": "8760h", // the firewall has the addresses, so they must outlast a long shutdown
 		"security.acls": s.Name, "security.acls.default.ingress.action": "reject", "security.acls.default.egress.action": "allow", keyMembers: "",
 	}
-	if len(s.Networks) > 0 {
+	if len(s.Networks)+len(s.Slots) > 0 {
 		text, _ := json.Marshal(s.members) // can't fail for strings and addresses
 		config[keyMembers] = string(text)
 	}
@@ -116,8 +114,8 @@ func (s segment) config(peers []segment) map[string]string {
 		s.Fixed = []netip.Addr{gateway.Addr().Next()}
 		config["ipv4.dhcp.gateway"], config["ipv4.nat"] = s.Fixed[0].String(), "false"
 	}
-	if len(s.Fixed) > 0 {
-		config["ipv4.dhcp.ranges"] = rangesWithout(gatewayOf(s.Network), s.Fixed)
+	if fixed := append(s.taken(), s.Fixed...); len(fixed) > 0 {
+		config["ipv4.dhcp.ranges"] = rangesWithout(gatewayOf(s.Network), fixed)
 	}
 	return config
 }
@@ -135,10 +133,22 @@ func (s segment) dnsmasq(peers []segment) string {
 			lines = append(lines, fmt.Sprintf("cname=%[1]s,%[1]s.incus,%[2]s.incus", name, s.Names[name]))
 		}
 	}
+	passOn := func(name string, server netip.Addr) { // without the second line, a service "app" would get the questions for all of the domain .app
+		lines = append(lines, fmt.Sprintf("server=/%[1]s/%[1]s.incus/%[2]s\nserver=/*.%[1]s/%[3]s", name, server, outside))
+	}
+	linked := s.LinkedNames()
+	for _, name := range slices.Sorted(maps.Keys(linked)) {
+		passOn(name, s.Link.Address)
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.Slots)) {
+		if isAlias := cmp.Or(s.Names[name], name) != name; linked[name] == nil && !isAlias {
+			lines = append(lines, fmt.Sprintf("host-record=%[1]s,%[1]s.incus,%[2]s", name, s.Slots[name].Addresses[0]))
+		}
+	}
 	for _, peer := range peers {
 		for _, name := range peer.namesFor(s) {
-			if !known[name] { // without the second line, a service "app" would get the questions for all of the domain .app
-				lines = append(lines, fmt.Sprintf("server=/%[1]s/%[1]s.incus/%[2]s\nserver=/*.%[1]s/%[3]s", name, gatewayOf(peer.Network).Addr(), outside))
+			if !known[name] {
+				passOn(name, gatewayOf(peer.Network).Addr())
 			}
 			known[name] = true
 		}

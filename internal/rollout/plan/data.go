@@ -38,8 +38,11 @@ func (d DataMove) Route() string {
 }
 
 // DataMoves returns the volume moves that a task needs, because a pool has changed or the replica must leave its node. Volumes configured as
-// shared or existing never move.
+// shared or existing never move. A stack moves the volumes of all its services itself.
 func DataMoves(seen inventory.App, s DesiredState, t Task) []DataMove {
+	if s.App.IsService() {
+		return nil
+	}
 	var all []DataMove
 	for _, v := range s.App.Volumes {
 		at, mounted := t.Current.Mounts[v.Name]

@@ -57,6 +57,9 @@ func Of(kind renderer.Renderer, want Request, seen inventory.App) (Plan, error) 
 // where a refresh has recorded the changes by hand.
 func Decide(kind renderer.Renderer, want Request, seen inventory.App, rendered map[string]Rendered) Plan {
 	class, exclusive := classOfChange(kind, want.DesiredState, seen)
+	if want.Rolls {
+		class, exclusive = app.Stateless, nil
+	}
 	p := Plan{
 		App: want.App.Name, Type: want.App.Type, Class: class, From: want.Prior.Version, To: want.App.Version, Strategy: None,
 		Versions: kind.Type().Versions, StableNames: want.stableNames(class), Rendered: rendered, policy: want.Rollout, volumes: len(want.App.Volumes) > 0,

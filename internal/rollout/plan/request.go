@@ -17,7 +17,9 @@ type Request struct {
 	Ended bool
 	// WithoutData is set for all Apps of a group if those that get new instances can't touch data. Only they stop, and no restore point is taken.
 	WithoutData bool
-	Start       Startup
+	// Rolls is set if the new instances of a service start beside the old ones, while the other Apps of its group keep running.
+	Rolls bool
+	Start Startup
 }
 
 // Startup is how an App starts among the others of its group. The zero value waits for each upstream until that is healthy.

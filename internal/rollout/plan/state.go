@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -27,6 +28,10 @@ type DesiredState struct {
 	Group string
 	// Node pins all replicas to one node.
 	Node string
+	// Spots has the place of each replica of a stack's service, by its key. A Spot's node wins over Node, which is then that of the data.
+	Spots map[string]Spot
+	// SharesSafely is set if the user says that several instances may write to the same folders.
+	SharesSafely bool
 	// OfflineNodes says what happens to replicas whose node is offline.
 	OfflineNodes OfflineNodes
 	// VersionImplied is set if App.Version is a tag that only this App type understands, such as "pg17". Instances that earlier releases
@@ -48,9 +53,7 @@ type DesiredState struct {
 func (s DesiredState) ReplicaList() []app.Replica {
 	replicas := s.Replicas.ReplicaList(s.Nodes)
 	for n := range replicas {
-		if replicas[n].Node == "" {
-			replicas[n].Node = s.Node
-		}
+		replicas[n].Node = cmp.Or(replicas[n].Node, s.Spots[replicas[n].Key].Node, s.Node)
 	}
 	return replicas
 }
@@ -65,10 +68,10 @@ func (s DesiredState) stableNames(class app.Class) bool {
 // the active instance, or else the candidate, or else nil.
 func (s DesiredState) instanceName(class app.Class, key string, generation int, now *inventory.Instance) string {
 	single := s.Replicas.Single()
+	stable, other := s.usualOrStandIn(key, app.StableName(s.App.Name, single, key)), s.usualOrStandIn(key, app.StableName(s.App.Name, !single, key))
 	if !s.stableNames(class) {
-		return app.InstanceName(s.App.Name, single, key, generation)
+		return app.WithGeneration(stable, generation)
 	}
-	stable, other := app.StableName(s.App.Name, single, key), app.StableName(s.App.Name, !single, key)
 	is := func(name string) bool {
 		return now.Name == name || now.Name == app.WithGeneration(name, now.Tags.Generation)
 	}

@@ -104,7 +104,7 @@ func taskOf(seen inventory.App, s Request, want Rendered, class app.Class) Task 
 		t.Instance, t.Generation = s.instanceName(class, key, known, nil), known
 		return skip(t, why)
 	}
-	relocates := s.Relocates() && node != "" && r.Active != nil && r.Active.Node != node
+	relocates := s.leavesNode(r.Active, want.Replica)
 	switch {
 	case r.Active == nil:
 		t.Action = Create
@@ -182,7 +182,7 @@ func keep(s Request, want Rendered, class app.Class, r *inventory.Replica, t Tas
 	// Names had a generation in format 0. A running instance keeps such a name, unless the plan has promised another to a new App.
 	name := s.instanceName(class, t.Replica.Key, t.Generation, now)
 	promised := len(s.Prior.Generations) == 0 && s.Expected.Instances[t.Replica.Key] == name
-	if s.stableNames(class) && now.Name != name && (s.FixedName || !now.Running || promised) {
+	if s.stableNames(class) && !s.hasLastingName(now, name) && (s.FixedName || !now.Running || promised) {
 		t.Instance = name
 		because(Start, "the instance is still named "+now.Name)
 	}

@@ -84,7 +84,7 @@ func CheckWriters(s DesiredState, class app.Class) []error {
 	for _, disk := range app.ScarceIn(s.App.Devices) {
 		device := s.App.Devices[disk.Device]
 		switch {
-		case device["type"] != "disk":
+		case device["type"] != "disk", s.SharesSafely:
 		case len(s.ReplicaList()) > 1 && (!s.Replicas.PerNode || !app.OfItsHost(device) && device["pool"] == ""):
 			all = append(all, SeveralWriters(s, disk))
 		case !class.Atomic() && class != app.ExclusiveHolder:

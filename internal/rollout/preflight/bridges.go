@@ -9,6 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
@@ -24,13 +25,13 @@ func (c Change) bridgeProblems(ctx context.Context) ([]inventory.Problem, error)
 		if at < 0 || !c.mayLeave(instances[at].Location) {
 			continue
 		}
-		network, err := c.Incus.GetNetwork(ctx, inventory.ManagedNetwork(instances[at].ExpandedDevices))
+		bridge, err := c.Incus.GetNetwork(ctx, inventory.ManagedNetwork(instances[at].ExpandedDevices))
 		if err != nil {
 			return nil, err
 		}
-		if network.Type == "bridge" {
+		if bridge.Type == "bridge" && !network.Spans(*bridge) {
 			all = append(all, inventory.Problem{Err: fmt.Errorf("%w: upstream %s is on the bridge of its stack, which only instances on node %s reach. "+
-				"Set cluster_group to a group with only that node, or use a port that the stack publishes",
+				"Set cluster_group to a group with only that node, remove node from the stack, or use a port that it publishes",
 				inventory.ErrRefused, name, instances[at].Location)})
 		}
 	}

@@ -166,7 +166,8 @@ func (c Change) dataProblems(t plan.Task) []inventory.Problem {
 	own := map[string]bool{}
 	for _, v := range c.Want.App.Volumes {
 		own[v.Name] = true
-		if mounted := t.Current.Mounts[v.Name]; mounted.Local && !t.MovesData(v.Name) {
+		moves := t.MovesData(v.Name) || (c.Want.App.IsService() && v.Existing == "")
+		if mounted := t.Current.Mounts[v.Name]; mounted.Local && !moves {
 			refuse(fmt.Sprintf("volume %q", v.Name), mounted.Pool)
 		}
 	}

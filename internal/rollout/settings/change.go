@@ -54,7 +54,8 @@ func (c Change) Put(raw *incus.Instance) incus.InstancePut {
 	if c.Version != "" {
 		put.Config[app.KeyVersion] = c.Version
 	}
-	put.Description, put.Profiles = spec.InPlace.Description, slices.Clone(spec.Profiles)
+	fences := slices.DeleteFunc(slices.Clone(raw.Profiles), func(name string) bool { return !app.IsFence(name) })
+	put.Description, put.Profiles = spec.InPlace.Description, append(slices.Clone(spec.Profiles), fences...)
 	if put.Devices == nil && len(spec.Devices) > 0 {
 		put.Devices = map[string]map[string]string{}
 	}

@@ -3,6 +3,7 @@ package settings
 
 import (
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -36,6 +37,7 @@ type Candidate struct {
 	Term       int64             // see app.Tags
 	Tags       map[string]string // further tags; empty values are left out
 	NoBoot     bool              // the instance must not start when the server boots
+	Spot       plan.Spot
 }
 
 // Post returns the request that creates the instance.
@@ -67,13 +69,24 @@ func (c Candidate) Post() incus.InstancesPost {
 	}
 	devices := Devices(spec, c.Volumes)
 	c.Containers.Configure(spec, config, devices)
+	if c.Spot.Address.IsValid() {
+		devices = inventory.WithAddress(devices, c.Spot.Address)
+	}
+	profiles := spec.Profiles
+	if c.Spot.Fence != "" {
+		profiles = append(slices.Clone(profiles), c.Spot.Fence)
+	}
+	source := incus.InstanceSource{Type: "image", Fingerprint: c.Image.Fingerprint}
+	if c.Image.Fingerprint == "" { // see plan.NoImage
+		source.Type = "none"
+	}
 	instanceType := "container"
 	if c.VM {
 		instanceType = "virtual-machine"
 	}
 	return incus.InstancesPost{
-		Name: c.Name, Type: instanceType, Source: incus.InstanceSource{Type: "image", Fingerprint: c.Image.Fingerprint},
-		InstancePut: incus.InstancePut{Config: config, Devices: devices, Profiles: spec.Profiles, Description: spec.InPlace.Description},
+		Name: c.Name, Type: instanceType, Source: source,
+		InstancePut: incus.InstancePut{Config: config, Devices: devices, Profiles: profiles, Description: spec.InPlace.Description},
 	}
 }
 

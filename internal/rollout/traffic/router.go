@@ -28,6 +28,7 @@ type Route struct {
 	Network      string
 	Attached     *incus.Network // see Endpoint.Attached
 	Ports        *publish.Publisher
+	Names        Names // nil for none
 	DrainTimeout time.Duration
 	// Outdated reports whether an instance has the previous configuration and is being replaced.
 	Outdated func(*inventory.Instance) bool
@@ -68,6 +69,9 @@ func NewRouter(server Incus, u *Upstreams, route Route, warn func(title, format 
 	}
 	r.switcher = endpoint.kind()
 	r.addresses = append(r.addresses, r.switcher, published{route.Ports})
+	if route.Names != nil {
+		r.addresses = append(r.addresses, &named{Names: route.Names, clock: u.Clock})
+	}
 	return r
 }
 

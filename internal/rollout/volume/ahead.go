@@ -56,7 +56,7 @@ func (s *Set) copyAhead(ctx context.Context, c *dataCopy) error {
 	from, driver := s.store.at(c.from), fleet.Find(s.store.Pools, c.Pool).Driver
 	c.based = driver == fleet.Find(s.store.Pools, c.from.Pool).Driver && (driver == "btrfs" || driver == "zfs")
 	if c.based {
-		if err = s.deleteBase(ctx, c); err == nil { // of an interrupted apply
+		if err = s.store.deleteBase(ctx, c.source()); err == nil { // of an interrupted apply
 			err = takeSnapshot(ctx, from, c.from.Pool, c.Name, BaseSnapshot)
 		}
 		if err != nil {
@@ -111,6 +111,9 @@ func (s *Set) refresh(ctx context.Context, c *dataCopy, source *incus.StorageVol
 // discard deletes a first copy that can't be completed.
 func (s *Set) discard(ctx context.Context, c *dataCopy, cause error) error {
 	s.store.Warn("Data moves", "all of volume %s had to be copied during the downtime, because its first copy was of no use: %s.", c.Name, cause)
+	if c.inPlace {
+		return s.startEmpty(ctx, c)
+	}
 	c.ahead = false
 	if c.under == "" {
 		return nil
@@ -118,11 +121,13 @@ func (s *Set) discard(ctx context.Context, c *dataCopy, cause error) error {
 	return s.deleteCopy(ctx, c, c.under)
 }
 
-// deleteBase deletes BaseSnapshot from the source. It looks first, because a cluster answers the deletion of a missing snapshot with status 500.
-func (s *Set) deleteBase(ctx context.Context, c *dataCopy) error {
-	at := s.store.at(c.from)
-	if there, err := hasSnapshot(ctx, at, c.from.Pool, c.Name, BaseSnapshot); err != nil || !there {
+// deleteBase deletes BaseSnapshot. It looks first, because a cluster answers the deletion of a missing snapshot with status 500.
+func (s *Store) deleteBase(ctx context.Context, v Stored) error {
+	at := s.at(v.Place)
+	if there, err := hasSnapshot(ctx, at, v.Pool, v.Name, BaseSnapshot); err != nil || !there {
 		return err
 	}
-	return deleteSnapshot(ctx, at, c.from.Pool, c.Name, BaseSnapshot)
+	return deleteSnapshot(ctx, at, v.Pool, v.Name, BaseSnapshot)
 }
+
+func (c *dataCopy) source() Stored { return Stored{incus.StorageVolume{Name: c.Name}, c.from} }

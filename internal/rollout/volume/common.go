@@ -20,7 +20,7 @@ func (s *Store) OfOwner(ctx context.Context, owner string) (map[string]Stored, e
 		switch other, twice := all[v.Name]; {
 		case v.Name != owner+"-"+v.Config[app.KeyVolume]:
 		case twice && len(other.UsedBy) == len(v.UsedBy):
-			return nil, fmt.Errorf("the pools %q and %q both have the volume %s. Rename or delete the outdated one", other.Pool, v.Pool, v.Name)
+			return nil, fmt.Errorf("%s and %s both have the volume %s. Rename or delete the outdated one", other.Place, v.Place, v.Name)
 		case !twice || len(other.UsedBy) < len(v.UsedBy):
 			all[v.Name] = v
 		}

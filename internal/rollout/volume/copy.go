@@ -28,12 +28,13 @@ type dataCopy struct {
 	lost     bool   // the answer to the copy request was lost
 	ahead    bool   // CopyAhead has made a first copy
 	based    bool   // the source and the copy may have BaseSnapshot
+	inPlace  bool   // it is part of a Transfer: the copy has the name and the tags of its source from the start
 }
 
 // FindMoves finds the volumes that have to be copied for the replica's next instance.
 func (s *Set) FindMoves(old *inventory.Instance) {
 	s.copies = nil
-	for _, v := range s.Own() {
+	for _, v := range s.movable() {
 		if mounted, there := old.Mounts[v.Want.Name]; !there || mounted.Volume != v.Name || v.Want.Existing != "" {
 			continue
 		}
@@ -137,6 +138,9 @@ func (s *Set) copy(ctx context.Context, c *dataCopy) error {
 			err = fmt.Errorf("the copy may differ from its source: %w", err)
 		}
 	}
+	if c.inPlace { // new instances have it already, so it can't be copied anew
+		return err
+	}
 	if err != nil && c.ahead && ctx.Err() == nil && !errors.Is(err, incus.ErrOutcomeUnknown) {
 		if err = s.discard(ctx, c, err); err == nil {
 			return s.copy(ctx, c)
@@ -154,8 +158,8 @@ func (s *Set) copy(ctx context.Context, c *dataCopy) error {
 // readSource returns the volume to copy. It removes the tags that an earlier move has left on it.
 func (s *Set) readSource(ctx context.Context, c *dataCopy) (*incus.StorageVolume, error) {
 	source, etag, err := s.store.at(c.from).GetStoragePoolVolume(ctx, c.from.Pool, c.Name)
-	if err != nil {
-		return nil, err
+	if err != nil || c.inPlace {
+		return source, err
 	}
 	if !s.store.owns(source, c.Volume) {
 		return nil, s.store.foreign()
@@ -173,6 +177,9 @@ func (s *Set) send(ctx context.Context, c *dataCopy, source *incus.StorageVolume
 		return err
 	}
 	c.under = s.store.copyName(c.Name)
+	if c.inPlace {
+		c.under = c.Name
+	}
 	s.store.Log(ctx, "copy volume "+c.Name, map[string]any{"from": c.from.String(), "to": c.to.String(), "under": c.under, "only_changes": refresh})
 	from := incus.StorageVolumeSource{Pool: c.from.Pool, Name: c.Name, Location: c.from.Node, Project: s.store.Project, Refresh: refresh}
 	op, err := s.copier(c).CopyStoragePoolVolume(ctx, c.Pool, from, incus.StorageVolume{Name: c.under, Description: source.Description, Config: config})
@@ -215,6 +222,10 @@ func (s *Set) copyConfig(c *dataCopy, source *incus.StorageVolume) (map[string]s
 		case c.Pool == c.from.Pool, kind == "user", kind == "size", kind == "security", kind == "snapshots", kind == "volatile":
 			config[key] = value
 		}
+	}
+	if c.inPlace {
+		config[app.KeyMove] = ahead
+		return config, nil
 	}
 	grows, err := outgrows(c.Want, source.Config)
 	if err != nil {
@@ -261,7 +272,7 @@ func withoutCopyTags(v *incus.StorageVolume) (incus.StorageVolumePut, bool) {
 func (s *Set) DeleteCopies(ctx context.Context) {
 	for _, c := range s.copies {
 		if c.based {
-			_ = s.deleteBase(ctx, c) // or else package restore prunes it
+			_ = s.store.deleteBase(ctx, c.source()) // or else package restore prunes it
 		}
 		names := []string{c.Name}
 		if c.under != "" {

@@ -63,7 +63,7 @@ func (s *Store) listWithLogs(ctx context.Context) ([]Stored, error) {
 			all = append(all, Stored{v, placeOf(pool.Name, v.Location)})
 		}
 	}
-	return all, nil
+	return s.withoutShadows(ctx, all)
 }
 
 // split separates the volumes that hold the App's live data from leftovers. A leftover is an incomplete copy, an unpromoted copy whose

@@ -23,15 +23,22 @@ const spareKey = "user.copy-of"
 
 // InPool returns all custom volumes of a pool, without logs.
 func (s *Store) InPool(ctx context.Context, pool string) ([]Stored, error) {
+	all, err := s.allInPool(ctx, pool)
+	if err != nil {
+		return nil, err
+	}
+	return s.withoutShadows(ctx, slices.DeleteFunc(all, Stored.isLog))
+}
+
+func (s *Store) allInPool(ctx context.Context, pool string) (all []Stored, err error) {
 	volumes, err := s.Incus.GetStoragePoolVolumes(ctx, pool, incus.StorageVolumesFilter{})
 	if err != nil && !errors.Is(err, incus.ErrNotFound) {
 		return nil, fmt.Errorf("could not list the volumes of pool %q: %w", pool, err)
 	}
-	var all []Stored
 	for _, v := range volumes {
 		all = append(all, Stored{v, placeOf(pool, v.Location)})
 	}
-	return slices.DeleteFunc(all, Stored.isLog), nil
+	return all, nil
 }
 
 // Placed is a volume of a replica, with its node. Node is empty if all nodes share the pool.

@@ -65,6 +65,14 @@ func (s *Set) Own() []Volume {
 	return slices.DeleteFunc(s.All(), func(v Volume) bool { return v.Want.Shared })
 }
 
+// movable returns the volumes that follow the replica to another pool or node.
+func (s *Set) movable() []Volume {
+	if s.store.ofStack {
+		return nil
+	}
+	return s.Own()
+}
+
 // pool returns the pool of a volume: the configured one, else the current one, else the default.
 func (s *Set) pool(v renderer.Volume) string {
 	now := ""

@@ -21,7 +21,7 @@ func (s *Set) Sources(old *inventory.Instance) map[string]inventory.Place {
 		maps.Copy(mounts, inventory.MountsOf(held.Devices))
 	}
 	sources := map[string]inventory.Place{}
-	for _, v := range s.Own() {
+	for _, v := range s.movable() {
 		mounted, there := mounts[v.Want.Name]
 		if !there || mounted.Volume != v.Name {
 			continue

@@ -20,6 +20,7 @@ import (
 // Incus is the part of Incus's API for volumes.
 type Incus interface {
 	fleet.PoolLister
+	inventory.Lister
 	UseTarget(member string) *incus.Client
 	GetInstance(ctx context.Context, name string) (*incus.Instance, string, error)
 	UpdateInstance(ctx context.Context, name string, put incus.InstancePut, etag string) (incus.Operation, error)
@@ -74,6 +75,8 @@ type Store struct {
 	forming bool // there is no cluster yet: the new instances form it
 	rolls   bool // a new instance joins the cluster of the old one
 
+	ofStack bool // the stack moves the volumes; see Transfer
+
 	adopted map[volumeKey]string // volumes of an earlier cluster
 	sharing sync.Mutex           // held while a shared volume is created
 }
@@ -85,7 +88,7 @@ func NewStore(env Env, at site.Site, kind renderer.Renderer, want plan.Request, 
 		Env: env, App: want.App.Name, Project: at.Project, Cluster: at.Mode == fleet.Cluster,
 		Volumes: want.App.Volumes, FixedName: want.FixedName, PerGeneration: clustered,
 		DefaultPool: at.DefaultPool, Pools: at.Pools, KnownPools: at.KnownPools, CopiesAhead: at.Server.HasExtension("custom_volume_sftp"),
-		forming: p.Forming, rolls: p.Order == plan.Members,
+		forming: p.Forming, rolls: p.Order == plan.Members, ofStack: want.App.IsService(),
 	}
 }
 
@@ -143,7 +146,7 @@ func (s *Store) delete(ctx context.Context, at Incus, pool, name string) error {
 // files behind (see CopyStoragePoolVolume). The server doesn't report which volume it is copying, so deleteCopy waits for all copy
 // operations in the project.
 func (s *Store) deleteCopy(ctx context.Context, at inventory.Place, copied *incus.StorageVolume) error {
-	for deadline := s.Clock.Now().Add(retry.DeleteLimit); copied.Config[app.KeyPhase] == string(app.Copying); {
+	for deadline := s.Clock.Now().Add(retry.DeleteLimit); copied.Config[app.KeyPhase] == string(app.Copying) || copied.Config[app.KeyMove] == ahead; {
 		tasks, err := s.Incus.GetOperations(ctx)
 		if err != nil {
 			return err

@@ -1,0 +1,43 @@
+package app
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"strings"
+)
+
+// This file has the names and the tags with which a stack uses a cluster, and leaves a node.
+
+// Keys of tags.
+const (
+	KeyFence      = TagPrefix + "fence"       // for a fence: <project>/<stack>
+	KeyAbandoned  = TagPrefix + "abandoned"   // for a fence: an inventory.Abandoned, as JSON
+	KeyMove       = TagPrefix + "move"        // for the volumes of a stack that moves; see volume.Transfer
+	KeyLink       = TagPrefix + "link"        // for a link: the name of its bridge
+	KeyLinkOf     = TagPrefix + "link-of"     // for a link: the name of its stack
+	KeyLinkBuild  = TagPrefix + "link-build"  // for a link: the digest of its program
+	KeyLinkKey    = TagPrefix + "link-key"    // for a link: its public key
+	KeyLinkConfig = TagPrefix + "link-config" // for a link: the digest of what it was told last
+)
+
+const fencePrefix = "homelab-ops-fence-"
+
+// FenceName returns the name of the profile that all instances of a stack on a node have. It is empty until the stack abandons that node.
+// A profile is all of an instance that Incus changes while the node is offline. Projects may share their profiles.
+func FenceName(project, stack, node string) string {
+	return fmt.Sprintf("%s%.30s-%.4x", fencePrefix, stack, sha256.Sum256(fmt.Appendf(nil, "%s/%s/%s", project, stack, node)))
+}
+
+// IsFence reports whether a profile has a name from FenceName.
+func IsFence(profile string) bool { return strings.HasPrefix(profile, fencePrefix) }
+
+// StandInName returns the name of an instance whose usual name belongs to an instance on an offline node.
+func StandInName(usual, node string) string { return usual + "-on-" + hostLabel(node) }
+
+// UsualName undoes StandInName. It returns the name of any other instance of the App as it is.
+func UsualName(app, instance, node string) string {
+	if usual := strings.TrimSuffix(instance, StandInName("", node)); strings.HasPrefix(usual, app) {
+		return usual
+	}
+	return instance
+}

@@ -1,0 +1,151 @@
+package deploy
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/link"
+	"github.com/homelabops/terraform-provider-homelabops/internal/link/binary"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/generic"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/toolbox"
+)
+
+// This file has the App of a link.
+
+func (s *linkSite) settings() string {
+	shared := s.bridge.Link
+	settings := link.Settings{Address: netip.PrefixFrom(shared.Address, s.bridge.Gateway.Bits()), Gateway: s.bridge.Gateway.Addr()}
+	if own, has := shared.Nodes[s.node.Name]; has {
+		settings.Tunnel = &link.Tunnel{Own: own.Own, Port: shared.Port, Plain: shared.Plain}
+	}
+	text, _ := json.Marshal(settings) // can't fail for addresses
+	return string(text)
+}
+
+func (s *linkSite) devices() map[string]map[string]string {
+	shared := s.bridge.Link
+	all := map[string]map[string]string{"eth0": {"type": "nic", "name": "eth0", "network": s.bridge.Name, "ipv4.address": shared.Address.String()}}
+	if own, has := shared.Nodes[s.node.Name]; has {
+		all["tun"] = map[string]string{"type": "unix-char", "path": "/dev/net/tun", "mode": "0666"} // without udev, that of the node may be private
+		all["tunnel"] = map[string]string{
+			"type": "proxy", "nat": "true",
+			"listen":  "udp:" + netip.AddrPortFrom(own.Endpoint, shared.Port).String(),
+			"connect": "udp:" + netip.AddrPortFrom(shared.Address, shared.Port).String(),
+		}
+	}
+	return all
+}
+
+// isCurrent reports whether the link runs as this provider would create it.
+func (s *linkSite) isCurrent() bool {
+	if len(s.instances) != 1 {
+		return false
+	}
+	raw := s.instances[0]
+	program, err := binary.For(s.node.Architecture)
+	hasProgram := err != nil || raw.Config[app.KeyLinkBuild] == program.Digest // after an error, this provider has none to put in its place
+	hasSettings := raw.Config["environment."+link.Variable] == s.settings() && maps.Equal(raw.Devices["tunnel"], s.devices()["tunnel"])
+	return raw.Running() && raw.Name == s.name() && raw.Config[app.KeyPhase] == string(app.Active) && hasProgram && hasSettings
+}
+
+func descriptionOf(stack string) string { return "link of stack " + stack }
+
+// request returns the App of a link. like has the root disk of the services, and the limits that the project requires.
+func (s *linkSite) request(stack string, like toolbox.Place) (plan.Request, error) {
+	program, err := binary.For(s.node.Architecture)
+	a := renderer.App{AppSpec: renderer.AppSpec{
+		Name: s.name(), Type: generic.Stateless{}.Type().Name, Image: plan.NoImage, Replicas: 1, StableName: true,
+		Description: descriptionOf(stack), Profiles: []string{}, Network: s.bridge.Name, StoragePool: like.Root()["pool"], Devices: s.devices(),
+		Environment: map[string]string{link.Variable: s.settings()},
+		Files:       []renderer.File{{Path: link.Program, Content: program.Content, Mode: 0o755, Secret: true}},
+		Health:      &renderer.Health{Exec: &renderer.ExecProbe{Command: []string{link.Program, link.ReadStatus}}},
+		Limits:      map[string]string{},
+		Config: map[string]string{
+			app.KeyLinkOf: stack, app.KeyLink: s.bridge.Name, app.KeyLinkBuild: program.Digest,
+			inventory.BootKey: "true", inventory.StopPriorityKey: "-1", // services need it until they have stopped
+		},
+	}}
+	for key, value := range like.Config {
+		if app.IsLimit(key) {
+			a.Limits[key] = value
+		}
+	}
+	want := plan.DesiredState{
+		App: a, Replicas: app.Replicas{Count: 1}, OnFailure: plan.Undo, OfflineNodes: plan.FailOffline,
+		Rollout: plan.Policy{HealthyDeadline: time.Minute, AllowDowntime: true}, Health: plan.HealthChecks{Interval: time.Second, Timeout: time.Minute},
+	}
+	if s.clustered {
+		want.Node = s.node.Name
+		want.App.Config["cluster.evacuate"] = "stop"
+	}
+	served := slices.ContainsFunc(s.instances, func(raw incus.Instance) bool { return raw.Config[app.KeyPhase] == string(app.Active) })
+	return plan.Request{DesiredState: want, Prior: plan.Prior{New: !served}}, err
+}
+
+// withoutLeases returns the engine for the Apps of links. The lock of their stack covers them.
+func withoutLeases(e *rollout.Engine) *rollout.Engine {
+	own := *e
+	own.Leases = nil
+	return &own
+}
+
+// start makes a link run, and asks for its key.
+func (l *Links) start(ctx context.Context, s *linkSite, services []plan.Request) error {
+	if !s.isCurrent() {
+		like, err := l.Engine.PlaceLike(ctx, services)
+		if err != nil {
+			return err
+		}
+		want, err := s.request(l.Network.Owner, like)
+		if err != nil {
+			return err
+		}
+		if _, err := withoutLeases(l.Engine).Apply(ctx, want); err != nil {
+			return causeOf(err)
+		}
+	}
+	status, err := l.run(ctx, s, link.ReadStatus, nil)
+	s.key = status.Key
+	return err
+}
+
+// deleteLinks deletes the Apps of some links.
+func deleteLinks(ctx context.Context, e *rollout.Engine, links []incus.Instance) error {
+	var calls errgroup.Group
+	calls.SetLimit(linksAtOnce)
+	names := map[string]bool{}
+	for _, raw := range links {
+		names[raw.Config[app.KeyApp]] = true
+	}
+	for name := range names {
+		calls.Go(func() error {
+			if _, err := withoutLeases(e).Destroy(ctx, name, inventory.App{}); err != nil {
+				return fmt.Errorf("link %s: %w", name, causeOf(err))
+			}
+			return nil
+		})
+	}
+	return calls.Wait()
+}
+
+// causeOf leaves out what a failure says about the App of a link, which the user doesn't know.
+func causeOf(err error) error {
+	if f := (*rollout.Failure)(nil); errors.As(err, &f) {
+		return fmt.Errorf("could not %s: %w", f.Doing, f.Cause)
+	}
+	return err
+}

@@ -1,0 +1,93 @@
+// Package placement chooses the nodes for the replicas of a stack, without I/O.
+package placement
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Node is a member of a cluster. Private state has it, so its JSON names never change.
+type Node struct {
+	Name         string            `json:"name"`
+	Status       string            `json:"status"`
+	Architecture string            `json:"architecture"`
+	Manager      bool              `json:"manager,omitempty"`
+	Labels       map[string]string `json:"labels,omitempty"` // its user.* keys, without that prefix
+}
+
+// Online reports whether a node can get new instances.
+func (n Node) Online() bool { return n.Status == "online" }
+
+// Rules are what a Compose file says about the nodes of a service.
+type Rules struct {
+	Global      bool // one replica on each node
+	Constraints []Constraint
+	MaxPerNode  int // 0 for any number
+}
+
+// Constraint is an element of deploy.placement.constraints.
+type Constraint struct {
+	Key, Operator, Value string
+}
+
+func (c Constraint) String() string { return c.Key + " " + c.Operator + " " + c.Value }
+
+const labelPrefix = "node.labels."
+
+var (
+	constraintPattern = regexp.MustCompile(`^\s*([\w.-]+)\s*(==|!=)\s*(\S.*?)\s*$`)
+	// architectures has the names of Go, which Docker also accepts.
+	architectures = map[string]string{"amd64": "x86_64", "arm64": "aarch64"}
+)
+
+// ParseConstraint reads a constraint as Docker Swarm does.
+func ParseConstraint(text string) (Constraint, error) {
+	parts := constraintPattern.FindStringSubmatch(text)
+	if parts == nil {
+		return Constraint{}, fmt.Errorf("the constraint %q is not KEY == VALUE or KEY != VALUE", text)
+	}
+	c := Constraint{Key: parts[1], Operator: parts[2], Value: parts[3]}
+	if _, known := c.valueOf(Node{}); !known {
+		return c, fmt.Errorf("the constraint %q has an unknown key. Use node.hostname, node.role, node.platform.arch or %sNAME", text, labelPrefix)
+	}
+	if c.Key == "node.role" && !slices.Contains([]string{"manager", "worker"}, strings.ToLower(c.Value)) {
+		return c, fmt.Errorf("the constraint %q has an unknown role. Use manager or worker", text)
+	}
+	return c, nil
+}
+
+func (c Constraint) valueOf(n Node) (value string, known bool) {
+	switch c.Key {
+	case "node.hostname", "node.id":
+		return n.Name, true
+	case "node.platform.os":
+		return "linux", true
+	case "node.platform.arch":
+		return n.Architecture, true
+	case "node.role":
+		if n.Manager {
+			return "manager", true
+		}
+		return "worker", true
+	}
+	label, known := strings.CutPrefix(c.Key, labelPrefix)
+	return n.Labels[label], known && label != ""
+}
+
+// Allows reports whether a node meets the constraint. Like Docker, it ignores the case of values.
+func (c Constraint) Allows(n Node) bool {
+	have, _ := c.valueOf(n)
+	want := c.Value
+	if c.Key == "node.platform.arch" {
+		want = cmp.Or(architectures[want], want)
+	}
+	return strings.EqualFold(have, want) == (c.Operator == "==")
+}
+
+// Allows reports whether a node meets all constraints.
+func (r Rules) Allows(n Node) bool {
+	return !slices.ContainsFunc(r.Constraints, func(c Constraint) bool { return !c.Allows(n) })
+}

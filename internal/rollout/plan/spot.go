@@ -1,0 +1,38 @@
+package plan
+
+import (
+	"net/netip"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+)
+
+// NoImage is the App.Image of an instance that has nothing but its files.
+const NoImage = "-"
+
+// Spot is the place that a stack has chosen for a replica. It is in no hash.
+type Spot struct {
+	Node    string     // the replica moves there; empty on a standalone server
+	Address netip.Addr // of a new instance; invalid for any
+	Fence   string     // a further profile of a new instance; see app.FenceName
+	StandIn bool       // an abandoned instance may have the usual name
+}
+
+// usualOrStandIn returns the name that takes the place of a replica's stable name.
+func (s DesiredState) usualOrStandIn(key, usual string) string {
+	if spot := s.Spots[key]; spot.StandIn {
+		return app.StandInName(usual, spot.Node)
+	}
+	return usual
+}
+
+// hasLastingName reports whether an instance has its stable name, or that of a stand-in. Either stays until the instance is replaced.
+func (s DesiredState) hasLastingName(i *inventory.Instance, wanted string) bool {
+	return app.UsualName(s.App.Name, i.Name, i.Node) == app.UsualName(s.App.Name, wanted, i.Node)
+}
+
+// leavesNode reports whether an instance must be replaced by one on the node of its replica.
+func (r Request) leavesNode(i *inventory.Instance, replica app.Replica) bool {
+	forced := r.Relocates() || r.Spots[replica.Key].Node != ""
+	return forced && i != nil && replica.Node != "" && i.Node != replica.Node
+}

@@ -1,0 +1,98 @@
+package volume
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+)
+
+// Settle ends a move, whether it was committed or rolled back. It leaves abandoned volumes alone. No instance may run on a shadow.
+func (s *Store) Settle(ctx context.Context, all []Judged) error {
+	if !Unsettled(all) {
+		return nil
+	}
+	steps := []struct {
+		fate Fate
+		do   func(context.Context, Stored) error
+	}{
+		// The tags come before any deletion. From then on, the tags of the volumes suffice, also without the instances.
+		{Superseded, func(ctx context.Context, v Stored) error { return s.tagMove(ctx, v, left) }},
+		{Arrived, s.deleteBase},
+		{Arrived, func(ctx context.Context, v Stored) error { return s.tagMove(ctx, v, "") }},
+		{Stays, s.deleteBase},
+		{Superseded, func(ctx context.Context, v Stored) error { return s.Discard(ctx, v.Place, v.Name) }},
+		{Incomplete, func(ctx context.Context, v Stored) error { return s.Discard(ctx, v.Place, v.Name) }},
+		{Diverged, func(ctx context.Context, v Stored) error {
+			return s.SetAside(ctx, v, "the stack doesn't run there, but may have for a moment")
+		}},
+	}
+	for _, step := range steps {
+		for _, v := range all {
+			if v.Fate != step.fate {
+				continue
+			}
+			if err := step.do(ctx, v.Stored); err != nil {
+				return fmt.Errorf("volume %s in %s: %w", v.Name, v.Place, err)
+			}
+		}
+	}
+	return nil
+}
+
+// Unsettled reports whether Settle has anything to do.
+func Unsettled(all []Judged) bool {
+	return slices.ContainsFunc(all, func(v Judged) bool { return v.Fate != Stays && v.Fate != Abandoned })
+}
+
+func (s *Store) tagMove(ctx context.Context, v Stored, value string) error {
+	return s.setTags(ctx, s.at(v.Place), v.Pool, v.Name, map[string]string{app.KeyMove: value})
+}
+
+// SetAside gives a shadow a name and tags with which it belongs to nothing, and tells the user why.
+func (s *Store) SetAside(ctx context.Context, v Stored, why string) error {
+	name := s.spareName("old-" + v.Name)
+	if _, err := s.release(ctx, v.Place, v.Name); err != nil {
+		return err
+	}
+	if err := s.at(v.Place).RenameStoragePoolVolume(ctx, v.Pool, v.Name, name); err != nil {
+		return err
+	}
+	s.Warn(Kept, "volume %s on node %s is kept as %s: %s. To delete it, run `incus storage volume delete %s %[3]s --target %[2]s`.",
+		v.Name, v.Node, name, why, v.Pool)
+	removed := map[string]string{}
+	for key := range v.Config {
+		if app.OurKey(key) {
+			removed[key] = ""
+		}
+	}
+	return s.setTags(ctx, s.at(v.Place), v.Pool, name, removed)
+}
+
+// Retire sets the volumes of an abandoned copy aside, and deletes those that have no data of their own.
+func (s *Store) Retire(ctx context.Context, a inventory.Abandoned) error {
+	pools, err := fleet.Pools(ctx, s.Incus, s.KnownPools...)
+	if err != nil {
+		return err
+	}
+	for _, pool := range pools {
+		all, err := s.allInPool(ctx, pool.Name)
+		if err != nil {
+			return err
+		}
+		for _, v := range slices.DeleteFunc(all, func(v Stored) bool { return !a.HasVolume(v.Name, v.Node) }) {
+			if v.isLog() || v.Config[app.KeyMove] == ahead {
+				err = s.Discard(ctx, v.Place, v.Name)
+			} else {
+				err = s.SetAside(ctx, v, "it has what was written there before the stack started elsewhere, and while that node was cut off")
+			}
+			if err != nil {
+				return fmt.Errorf("volume %s in %s: %w", v.Name, v.Place, err)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,149 @@
+package stack
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/placement"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/toolbox"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+// Cluster is what a plan knows about the cluster of a stack. Private state has it, so its JSON names never change.
+type Cluster struct {
+	Nodes       []placement.Node `json:"nodes"`
+	Pools       map[string]Reach `json:"pools"` // a pool that is missing is local
+	DefaultPool string           `json:"default_pool"`
+	Data        string           `json:"data,omitempty"` // the node that has the local volumes of the stack
+	Copies      []Copy           `json:"copies,omitempty"`
+	Unsettled   bool             `json:"unsettled,omitempty"` // a move has left volumes on a second node
+}
+
+// Reach says how the nodes share a pool.
+type Reach string
+
+// The values of Reach.
+const (
+	oneAtATime Reach = "one node at a time"
+	allAtOnce  Reach = "all nodes"
+)
+
+// Copy is what a stack has on a node that is offline, or was when an apply abandoned it.
+type Copy struct {
+	inventory.Abandoned
+	Recorded bool `json:"recorded,omitempty"` // it is abandoned already
+	Fenced   bool `json:"fenced,omitempty"`   // all its instances have the fence
+	Running  bool `json:"running,omitempty"`  // the node is back, and has kept it running
+}
+
+func (c *Cluster) node(name string) placement.Node {
+	at := slices.IndexFunc(c.Nodes, func(n placement.Node) bool { return n.Name == name })
+	if at < 0 {
+		return placement.Node{Name: name, Status: "no member"}
+	}
+	return c.Nodes[at]
+}
+
+// IsOffline reports whether a node doesn't answer.
+func (c *Cluster) IsOffline(name string) bool { return c.node(name).Status == "offline" }
+
+// Offline returns the nodes that don't answer; none for a nil Cluster.
+func (c *Cluster) Offline() (names []string) {
+	for _, n := range cmp.Or(c, &Cluster{}).Nodes {
+		if c.IsOffline(n.Name) {
+			names = append(names, n.Name)
+		}
+	}
+	return names
+}
+
+// Site has the settings that ReadCluster needs.
+type Site struct {
+	Stack, ManagerGroup, StoragePool string
+	Profiles                         []string
+}
+
+// ReadCluster returns nil for a standalone server. services are those that Observe has found.
+func ReadCluster(ctx context.Context, e *rollout.Engine, at Site, services Services) (*Cluster, error) {
+	nodes, err := fleet.Read(ctx, e.Incus)
+	if err != nil || nodes.Mode != fleet.Cluster {
+		return nil, err
+	}
+	c := &Cluster{Nodes: nodesOf(nodes, at.ManagerGroup), Pools: map[string]Reach{}}
+	profiles, err := e.Incus.GetProfiles(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("could not list the profiles: %w", err)
+	}
+	c.DefaultPool = cmp.Or(at.StoragePool, rootPool(profiles, at.Profiles))
+	known := []string{c.DefaultPool}
+	for _, s := range services {
+		known = append(known, s.Seen.MountedPools()...)
+	}
+	pools, err := fleet.Pools(ctx, e.Incus, known...)
+	if err != nil {
+		return nil, err
+	}
+	for _, pool := range pools {
+		if pool.OneNodeAtATime {
+			c.Pools[pool.Name] = oneAtATime
+		} else if pool.Reach == fleet.EveryNode {
+			c.Pools[pool.Name] = allAtOnce
+		}
+	}
+	volumes, err := e.Volumes(known).OfStack(ctx, at.Stack, slices.Collect(maps.Keys(services)))
+	if err != nil {
+		return nil, err
+	}
+	c.Data = dataNode(volumes)
+	c.Unsettled = volume.Unsettled(slices.DeleteFunc(slices.Clone(volumes), func(v volume.Judged) bool { return c.IsOffline(v.Node) }))
+	return c, c.readCopies(ctx, e, at.Stack, services, volumes, profiles)
+}
+
+func nodesOf(nodes fleet.Fleet, managerGroup string) (all []placement.Node) {
+	for _, n := range nodes.Nodes {
+		one := placement.Node{
+			Name: n.Name, Status: n.Status, Architecture: n.Architecture, Manager: slices.Contains(n.Groups, managerGroup), Labels: map[string]string{},
+		}
+		for key, value := range n.Config {
+			if label, is := strings.CutPrefix(key, "user."); is {
+				one.Labels[label] = value
+			}
+		}
+		all = append(all, one)
+	}
+	return all
+}
+
+// rootPool returns the pool that some profiles give to a root disk. The last one wins.
+func rootPool(all []incus.Profile, names []string) (pool string) {
+	for _, name := range names {
+		for _, profile := range all {
+			if profile.Name == name {
+				pool = cmp.Or(toolbox.Place{Devices: profile.Devices}.Root()["pool"], pool)
+			}
+		}
+	}
+	return pool
+}
+
+// dataNode prefers the volumes that are in use.
+func dataNode(volumes []volume.Judged) (node string) {
+	for _, v := range volumes {
+		switch {
+		case !v.HasData() || v.IsLog():
+		case len(v.UsedBy) > 0:
+			return v.Node
+		default:
+			node = v.Node
+		}
+	}
+	return node
+}

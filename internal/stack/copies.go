@@ -1,0 +1,156 @@
+package stack
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/url"
+	"path"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+// This file finds what a stack has on offline nodes, and decides whether a change abandons it.
+
+// readCopies sets c.Copies.
+func (c *Cluster) readCopies(
+	ctx context.Context, e *rollout.Engine, stack string, services Services, volumes []volume.Judged, profiles []incus.Profile,
+) error {
+	recorded, err := inventory.ReadAbandoned(ctx, e.Incus)
+	if err != nil {
+		return err
+	}
+	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
+	if err != nil {
+		return err
+	}
+	for _, a := range recorded {
+		runs := func(raw incus.Instance) bool { return raw.Running() && slices.Contains(a.Instances, raw.Name) }
+		if a.Stack == stack {
+			c.Copies = append(c.Copies, Copy{Abandoned: a, Recorded: true, Running: slices.ContainsFunc(project.Abandoned, runs)})
+		}
+	}
+	for _, node := range c.Offline() {
+		found := Copy{Abandoned: inventory.Abandoned{Project: cmp.Or(e.Incus.Project(), "default"), Stack: stack, Node: node}, Fenced: true}
+		fenced := usersOf(profiles, found.Fence().Name)
+		for _, raw := range project.Instances {
+			hasFence := slices.Contains(fenced, raw.Name)
+			if raw.Location == node && (hasFence || services.mayHave(raw.Name)) {
+				found.Instances = append(found.Instances, raw.Name)
+				found.Fenced = found.Fenced && hasFence
+			}
+		}
+		matters := len(found.Instances) > 0 || c.Data == node
+		for _, v := range volumes {
+			if v.Node == node && v.Fate != volume.Abandoned {
+				found.Volumes = append(found.Volumes, v.Name)
+				matters = matters || v.Fate == volume.Superseded // only the instances tell that it is outdated
+			}
+		}
+		if matters && !slices.ContainsFunc(c.Copies, func(other Copy) bool { return other.Node == node }) {
+			c.Copies = append(c.Copies, found)
+		}
+	}
+	return nil
+}
+
+// usersOf returns the instances that have a profile.
+func usersOf(profiles []incus.Profile, name string) (instances []string) {
+	for _, profile := range profiles {
+		for _, user := range profile.UsedBy {
+			if u, err := url.Parse(user); err == nil && profile.Name == name {
+				instances = append(instances, path.Base(u.Path))
+			}
+		}
+	}
+	return instances
+}
+
+// mayHave reports whether an instance on an offline node may be that of a service.
+func (all Services) mayHave(instance string) bool {
+	return slices.ContainsFunc(all.Sorted(), func(s *Service) bool { return slices.Contains(s.Seen.Unreachable(), instance) })
+}
+
+// without returns the services as they are when some copies are abandoned.
+func (all Services) without(copies []Copy) Services {
+	rest := Services{}
+	for name, s := range all {
+		one := *s
+		one.Seen.Replicas = map[string]*inventory.Replica{}
+		for key, replica := range s.Seen.Replicas {
+			staying := slices.DeleteFunc(replica.Instances(), func(i *inventory.Instance) bool {
+				return slices.ContainsFunc(copies, func(c Copy) bool { return c.Node == i.Node })
+			})
+			if len(staying) == len(replica.Instances()) {
+				one.Seen.Replicas[key] = replica
+			} else if len(staying) > 0 {
+				one.Seen.Replicas[key] = inventory.Arrange(staying)
+			}
+		}
+		rest[name] = &one
+	}
+	return rest
+}
+
+// sortCopies decides what the change does with each Copy. A node that is offline is given up only if the configuration has nothing run there.
+func (c *Change) sortCopies() {
+	for _, found := range c.cluster.Copies {
+		switch needed := c.placed.ServicesOn(found.Node); {
+		case found.Recorded && !c.cluster.IsOffline(found.Node):
+			c.retires = append(c.retires, found)
+		case found.Recorded:
+			c.reserved = append(c.reserved, found.Instances...)
+		case len(needed) > 0 || c.prior == nil:
+			c.Outage = &Outage{Node: found.Node, Offline: true, Services: needed, Pinned: c.Node != ""}
+		default:
+			c.abandons = append(c.abandons, found)
+			c.reserved = append(c.reserved, found.Instances...)
+		}
+	}
+}
+
+func recordsOf(copies []Copy) []inventory.Abandoned {
+	return each(copies, func(c Copy) inventory.Abandoned { return c.Abandoned })
+}
+
+// tidies says what the change cleans up after earlier applies; empty for nothing.
+func (c *Change) tidies() string {
+	switch {
+	case len(c.retires) > 0:
+		return "tidy: the abandoned copy on " + c.retires[0].Node
+	case c.prior != nil && c.cluster != nil && c.cluster.Unsettled:
+		return "tidy: the volumes of an interrupted move"
+	}
+	return ""
+}
+
+func (c *Change) copyNotices() (all []plan.Warning) {
+	for _, found := range c.abandons {
+		all = append(all, plan.Warning{Title: "Node is given up", Text: fmt.Sprintf("node %s is offline, and this apply goes on without what it has: %s. "+
+			"Make sure that the node is really off, or its services keep running beside the new ones. When it boots again, they stay stopped. "+
+			"The next apply then deletes them, and keeps their volumes under other names.", found.Node, found.contents())})
+	}
+	for _, found := range c.retires {
+		text := fmt.Sprintf("node %s is back. This apply deletes the instances that were given up there, and keeps their volumes under other names.",
+			found.Node)
+		if found.Running {
+			text += " They STILL RUN, because the node was only cut off. Clients that reach them write to the old data, so apply now."
+		}
+		if len(found.Instances)+len(found.Volumes) > 0 && c.cluster.node(found.Node).Architecture != "" {
+			all = append(all, plan.Warning{Title: "Old copy is deleted", Text: text})
+		}
+	}
+	return all
+}
+
+func (c Copy) contents() string {
+	if len(c.Instances) == 0 {
+		return "the volumes " + inventory.Joined(c.Volumes)
+	}
+	return inventory.Joined(c.Instances)
+}

@@ -1,0 +1,104 @@
+package stack
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+)
+
+// In a rolling update, the new instances of some services start beside the old ones. Nothing stops, so there is no restore point.
+
+func (s *ServiceChange) changesReplicas() bool {
+	return s.Plan.Has(plan.Create, plan.Replace, plan.Remove)
+}
+
+// asksToRoll reports whether the file allows a rolling update. A global service also gains and loses nodes that way.
+func (s *ServiceChange) asksToRoll() bool {
+	return !s.Removed() && (s.service.Deploy.StartsFirst || (s.service.Deploy.Global && !s.Plan.Has(plan.Replace)))
+}
+
+// obstacle says why a service that asks for it can't roll; empty if it can.
+func (s *ServiceChange) obstacle() string {
+	scarce := slices.DeleteFunc(app.ScarceIn(s.Want.App.Devices), func(one app.Scarce) bool { return s.Want.App.Devices[one.Device]["type"] == "disk" })
+	imageVolumes := len(s.Want.App.Volumes) > len(s.service.App.Volumes) // of the image
+	switch {
+	case s.before == nil || s.seen().First() == nil:
+		return "it has no instance yet"
+	case !s.before.Pooled:
+		return "this update first gives it the names for that"
+	case !s.Plan.Has(plan.Replace):
+		return ""
+	case !s.service.Deploy.SharesSafely || (imageVolumes && s.shareSafe == ""):
+		return "the old and the new instance would write to the same volume or folder. If the software allows that, say why in share_safe of its overrides"
+	case len(scarce) > 0:
+		return "only one instance can have " + scarce[0].String()
+	case s.copiesFiles() || s.changesIDs():
+		return "the update changes its volumes"
+	case s.service.Followed || s.service.Ends == app.MustEnd || s.Want.App.Container.Options.Network.Special():
+		return "other services must start again after it, or share its network"
+	}
+	return ""
+}
+
+// whyNotRolling says why the change can't be a rolling update; empty if it can.
+func (c *Change) whyNotRolling() string {
+	for _, s := range c.Services {
+		suspended := slices.ContainsFunc(s.seen().Instances(), func(i *inventory.Instance) bool { return i.Suspended || i.Halted })
+		switch {
+		case suspended:
+			return "it is stopped"
+		case !s.changesReplicas():
+		case !s.asksToRoll():
+			return fmt.Sprintf("service %s changes too, and has no order: start-first", s.Name)
+		case s.obstacle() != "":
+			return fmt.Sprintf("service %s can't start first: %s", s.Name, s.obstacle())
+		case s.before.Bridge != c.bridges[s.Want.App.Name]:
+			return "its networks change"
+		}
+	}
+	if c.restores() || c.movesData() {
+		return "its data is restored or moves"
+	}
+	return ""
+}
+
+// planRolling plans the services again if the change can be a rolling update.
+func (c *Change) planRolling() {
+	asks := func(s *ServiceChange) bool { return s.changesReplicas() && s.asksToRoll() }
+	if c.prior == nil || !slices.ContainsFunc(c.Services, asks) {
+		return
+	}
+	if why := c.whyNotRolling(); why != "" {
+		c.Warn("Update doesn't roll", "the replicas are not replaced one by one, because %s.", why)
+		return
+	}
+	c.rolling = true
+	for _, s := range c.Services {
+		s.Want.Rolls = s.changesReplicas()
+		c.decide(s)
+	}
+}
+
+// roll applies update_config to a request that rolls.
+func (s *ServiceChange) roll(want *plan.Request) {
+	if update := s.service.Deploy; want.Rolls {
+		want.Rollout.MaxParallel = update.Parallelism
+		want.Rollout.SettleTime = max(want.Rollout.SettleTime, update.Pause)
+	}
+}
+
+func (c *Change) rollingNotice() plan.Warning {
+	var names []string
+	for _, s := range c.Services {
+		if s.Want.Rolls {
+			names = append(names, s.Name)
+		}
+	}
+	return plan.Warning{Title: "Rolling update", Text: fmt.Sprintf("the replicas of %s are replaced while the stack serves. If one fails, all return to "+
+		"the old version. The other services keep running, so no restore point is taken, and a rollback doesn't undo what the new version has written.",
+		strings.Join(names, ", "))}
+}
