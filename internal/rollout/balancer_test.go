@@ -286,7 +286,7 @@ func TestStoppedBackendOfAnotherAppDoesNotBlockAnUpdate(t *testing.T) {
 	})
 }
 
-// Incus refuses to change a load balancer while a node is offline, and OVN's health check covers that node.
+// Incus refuses to change a load balancer while a node is offline.
 func TestBackendOnAnOfflineNodeStays(t *testing.T) {
 	onNetwork(t, incustest.OverlayNetwork, 3, func(t *testing.T, s *sim) {
 		before := s.Must(s.Create())
@@ -298,6 +298,16 @@ func TestBackendOnAnOfflineNodeStays(t *testing.T) {
 		if n := s.Server.Count(incustest.To(http.MethodPatch, "/1.0/networks/*/load-balancers/*")); n > 0 {
 			t.Errorf("the load balancer was changed %d times: %s", n, s.routes())
 		}
+	}, incustest.WithMembers("n1", "n2", "n3"))
+}
+
+func TestUpdateBehindALoadBalancerIsRefusedWhileANodeIsOffline(t *testing.T) {
+	onNetwork(t, incustest.OverlayNetwork, 2, func(t *testing.T, s *sim) {
+		s.Must(s.Create())
+		s.Server.OfflineMember("n3") // it has no replica
+		s.Desired.App.Environment = map[string]string{"CHANGED": "1"}
+		s.Fails(s.Apply(t.Context(), rollouttest.ToUpdate(s.Desired))).
+			As(inventory.ErrRefused, "Incus changes no load balancer while a node is offline: n3", "Nothing was changed")
 	}, incustest.WithMembers("n1", "n2", "n3"))
 }
 

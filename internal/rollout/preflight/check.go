@@ -50,7 +50,8 @@ type Change struct {
 
 // Check returns the problems that would stop a change, and notices for the user. CheckInstances adds those that depend on the image.
 func Check(ctx context.Context, c Change) ([]inventory.Problem, error) {
-	all := slices.Concat(c.planProblems(), c.nodeProblems(), image.Unsupported(c.Site.Server, c.Remotes, c.Want.App, c.Plan), c.bootProblems())
+	all := slices.Concat(c.planProblems(), c.nodeProblems(), c.balancerProblems(),
+		image.Unsupported(c.Site.Server, c.Remotes, c.Want.App, c.Plan), c.bootProblems())
 	if len(c.Want.App.Upstreams) > 0 && !c.Plan.Empty() {
 		found, err := c.Upstreams.Check(ctx, c.Want.App, c.Want.Others.Uses)
 		if err != nil {

@@ -77,6 +77,17 @@ func (c Change) nodeProblems() []inventory.Problem {
 	return all
 }
 
+// balancerProblems refuses to take an instance out of a load balancer while any node is offline, as Incus 7.0 would in the middle of the rollout.
+func (c Change) balancerProblems() []inventory.Problem {
+	offline := c.Site.Offline()
+	balanced := slices.IndexFunc(c.Seen.Forwards, func(f inventory.Forward) bool { return len(f.Backends) > 0 })
+	if len(offline) == 0 || balanced < 0 || !c.Plan.ReplacesActive() {
+		return nil
+	}
+	return []inventory.Problem{{Err: fmt.Errorf("%w: the backends of %s change, but Incus changes no load balancer while a node is offline: %s. "+
+		"Bring the node back, or remove it from the cluster", inventory.ErrRefused, c.Seen.Forwards[balanced].ListenAddress, inventory.Joined(offline))}}
+}
+
 // bootProblems returns a problem for each argument about restarts and shutdowns that can't take effect.
 func (c Change) bootProblems() []inventory.Problem {
 	if !c.Plan.Has(plan.Create, plan.Replace, plan.Update, plan.Start) {
