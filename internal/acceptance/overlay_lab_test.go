@@ -15,7 +15,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/load"
 )
 
-// overlayApp returns an App on the OVN network of the emulated server, with one port of an address.
+// overlayApp returns an App on the OVN network lab.HostOverlay, with one port of an address.
 func overlayApp(name, kind, image string, replicas int, listen string, port, target int, more ...string) string {
 	return fmt.Sprintf(`
 resource "homelabops_app" %[1]q {
@@ -53,15 +53,15 @@ func answer(ctx context.Context, url string, limit time.Duration) (string, error
 
 // awaitAnswers waits until 20 requests in a row succeed and have the given number of different answers. It returns how many requests
 // have failed, and when the last of them was sent.
-func (s *stage) awaitAnswers(url string, different int) (failed int, last time.Time) {
-	s.t.Helper()
+func awaitAnswers(t *testing.T, url string, different int) (failed int, last time.Time) {
+	t.Helper()
 	for end := time.Now().Add(3 * time.Minute); ; {
 		seen := map[string]bool{}
 		var err error
 		for n := 0; n < 20 && err == nil; n++ {
 			var body string
 			sent := time.Now()
-			if body, err = answer(s.t.Context(), url, 900*time.Millisecond); err != nil { // a repeated SYN would hide the failure
+			if body, err = answer(t.Context(), url, 900*time.Millisecond); err != nil { // a repeated SYN would hide the failure
 				failed, last = failed+1, sent
 			}
 			seen[body] = true
@@ -71,7 +71,7 @@ func (s *stage) awaitAnswers(url string, different int) (failed int, last time.T
 			return failed, last
 		}
 		if time.Now().After(end) {
-			s.t.Fatalf("%s has the answers %v (%v), want %d different ones", url, seen, err, different)
+			t.Fatalf("%s has the answers %v (%v), want %d different ones", url, seen, err, different)
 		}
 	}
 }
@@ -89,7 +89,7 @@ func TestOnHostLoadBalancer(t *testing.T) {
 	}
 	run.apply(config("web/1.0.0", listen))
 	identity := "http://" + listen + "/identity"
-	s.awaitAnswers(identity, 2)
+	awaitAnswers(t, identity, 2)
 
 	stream := load.Start(t.Context(), "http://"+listen+"/", 2) // one of the workers keeps its connection open
 	run.apply(config("web/1.1.0", listen))
@@ -99,21 +99,21 @@ func TestOnHostLoadBalancer(t *testing.T) {
 		t.Errorf("during the update: %s; answers %v", result, result.Bodies)
 	}
 	run.settled()
-	s.awaitAnswers(identity, 2)
+	awaitAnswers(t, identity, 2)
 
 	pid := strings.TrimSpace(h.Shell(t, fmt.Sprintf("incus list --project %s --format csv --columns p ^web-0-g1", s.project)))
 	h.Shell(t, "kill -9 "+pid)
 	killed := time.Now()
-	failed, last := s.awaitAnswers(identity, 1)
+	failed, last := awaitAnswers(t, identity, 1)
 	t.Logf("one replica killed: %d requests failed, the last one %.1f s after the kill", failed, max(0, last.Sub(killed).Seconds()))
 
 	s.incus("start", "web-0-g1")
-	s.awaitAnswers(identity, 2)
+	awaitAnswers(t, identity, 2)
 	run.settled()
 
 	s.inside("web-1-g1", "ip link set eth0 down") // like the loss of a node: nothing answers, and OVN still has the port
 	cut := time.Now()
-	failed, last = s.awaitAnswers(identity, 1)
+	failed, last = awaitAnswers(t, identity, 1)
 	t.Logf("one replica cut off: %d requests failed, the last one %.1f s after the cut", failed, max(0, last.Sub(cut).Seconds()))
 	run.destroy()
 	if left := s.incus("network", "load-balancer", "list", lab.HostOverlay, "--format", "csv"); strings.Contains(left, listen+",") {
@@ -138,7 +138,7 @@ func TestOnHostOverlayNamesAndUpstreams(t *testing.T) {
 		t.Helper()
 		for _, port := range []string{"80", "81"} {
 			url := "http://" + listen + ":" + port + "/"
-			s.awaitAnswers(url, 1)
+			awaitAnswers(t, url, 1)
 			if got, err := answer(t.Context(), url, 20*time.Second); got != version {
 				t.Errorf("%s, port %s answers %q (%v), want %s", when, port, got, err, version)
 			}

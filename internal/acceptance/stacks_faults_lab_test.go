@@ -98,7 +98,7 @@ func TestOnHostStack(t *testing.T) {
 	serves := func() {
 		t.Helper()
 		s.prints("shop-web", "cat /db/rows /media/rows; echo $RELEASE; "+fetch("db:8080/name"), "row\nrow\n1\nshop-db")
-		s.awaitAnswers("http://"+listen+":39080/release", 1)
+		awaitAnswers(t, "http://"+listen+":39080/release", 1)
 	}
 	run.apply(config(1))
 	overlay := network.Network{Project: s.project, Owner: "shop"}.Name()

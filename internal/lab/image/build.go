@@ -96,7 +96,7 @@ func (b Builder) Build(ctx context.Context, recipe Recipe) (Image, error) {
 
 // BuildAll builds all images that aren't cached, except those with cloud-init, a Go module or Kubernetes: they take long, and few tests use them.
 func (b Builder) BuildAll(ctx context.Context) error {
-	for _, recipe := range slices.Concat(Recipes(), Officials(), []Recipe{Bindfs()}) {
+	for _, recipe := range slices.Concat(Recipes(), Officials(), []Recipe{Bindfs(), OVN()}) {
 		if recipe.CloudInit || recipe.Module != "" || recipe.Conda != "" || recipe.Kubernetes != nil {
 			continue
 		}

@@ -13,7 +13,7 @@ func (b Builder) BuildMatching(ctx context.Context, pattern string) error {
 	if err != nil {
 		return fmt.Errorf("select images: %w", err)
 	}
-	for _, recipe := range slices.Concat(Recipes(), Officials(), []Recipe{Docker()}) {
+	for _, recipe := range slices.Concat(Recipes(), Officials(), []Recipe{Docker(), OVN()}) {
 		if !selected.MatchString(recipe.Alias()) {
 			continue
 		}
