@@ -84,7 +84,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 	uplink := text("Uplink network. If it is set, the stack's network is an [OVN overlay](../guides/overlay.md#a-stack-on-an-overlay) instead of a bridge. " +
 		"Changing this forces a new resource.")
 	uplink.PlanModifiers = []planmodifier.String{argument.ReplaceIfKnown("")}
-	listen := text("With `uplink`: the address on which the ports are published. It must be in the uplink's `ipv4.routes`.")
+	listen := text("With `uplink`: the address on which the ports are published. It must be in the uplink's subnet or `ipv4.routes`.")
 	listen.Validators = []validator.String{stringvalidator.AlsoRequires(path.MatchRoot("uplink"))}
 	subnet := text("[Subnet](../guides/network-rules.md#subnets) of the stack's main bridge, such as `172.30.5.0/24`. " +
 		"Defaults to the `ipam` of the files, or else to a free one.")
