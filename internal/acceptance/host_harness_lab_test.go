@@ -136,9 +136,11 @@ func (n *notes) serves(t *testing.T, scenario, version string) {
 }
 
 // says fails unless the output of the CLI contains a text.
-func says(t *testing.T, output, text string) {
+func says(t *testing.T, output string, texts ...string) {
 	t.Helper()
-	if !words(text).MatchString(output) {
-		t.Fatalf("the output does not contain %q:\n%s", text, output)
+	for _, text := range texts {
+		if !words(text).MatchString(output) {
+			t.Fatalf("the output does not contain %q:\n%s", text, output)
+		}
 	}
 }

@@ -3,112 +3,181 @@
 package acceptance_test
 
 import (
+	"cmp"
+	"context"
 	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
 )
 
-// TestOfficialStackOnACluster runs a stack on another node than the one that the provider connects to.
-func TestOfficialStackOnACluster(t *testing.T) {
-	t.Parallel()
-	s := newPrivateScene(t)
-	s.ShareRegistry(t)
-	run := &cli{t: t, w: s.w}
-	run.file("shop/compose.yaml", twoServices)
-	config := func(node string, tag int) string {
-		return s.block() + stack("shop", fmt.Sprintf("variables = { TAG = %d }", tag), node)
-	}
-	incus := func(arguments ...string) string {
-		t.Helper()
-		out, err := s.Incus(t.Context(), arguments...)
-		s.do(err)
-		return strings.TrimSpace(out)
-	}
-	m2, err := s.Member("m2")
-	s.do(err)
-	serves := func(release int) {
-		t.Helper()
-		command := "cat /db/rows /media/rows; " + fetch("db:8080/name") + "; " + fetch(m2.IP().String()+":39080/release")
-		got := strings.Fields(incus("exec", "shop-db", "--", "sh", "-c", "cat /data/rows") + " " + incus("exec", "shop-web", "--", "sh", "-c", command))
-		if want := fmt.Sprint("row row row shop-db ", release); strings.Join(got, " ") != want {
-			t.Errorf("the services print %q, want %q", got, want)
-		}
-		if nodes := incus("list", "--format", "csv", "--columns", "L"); nodes != "m2\nm2" {
-			t.Errorf("the instances are on %q", nodes)
-		}
-	}
-	const node = `node = "m2"`
-	run.write(config("", 1))
-	s.refused("Set node to the node that runs the stack")
-	run.apply(config(node, 1))
-	run.settled()
-	incus("exec", "shop-web", "--", "sh", "-c", "echo row >/db/rows; echo row >/media/rows")
-	serves(1)
-	run.apply(config(node, 2))
-	serves(2)
-	says(t, run.fails(config(node, 3)), "Error: Rolled back")
-	serves(2)
-	run.write(config(node, 2))
-	run.settled()
+// ledgerWithWeb continues ledger. Release 3 of web fails.
+const ledgerWithWeb = `    ports: ["39432:5432"]
+  web:
+    image: example/service:${TAG}
+    restart: always
+    ports: ["39080:8080"]
+    environment: {STANDIN_DATA: /files, STANDIN_FAILS: 1}
+    volumes: [files:/files, ./config:/config]
+    depends_on: [db]
+`
 
-	run.destroy()
-	run.write(config(`node = "m3"`, 2))
-	s.refused("is on node m2")
-	run.apply(config(node, 2))
-	serves(2)
-	run.destroy()
-	if left := incus("network", "list", "--format", "csv") + incus("network", "acl", "list", "--format", "csv"); strings.Contains(left, "shop-") {
-		t.Errorf("left: %s", left)
-	}
+// wanderer writes numbered rows to the database, on whichever node answers.
+type wanderer struct {
+	confirmed []int
+	times     []time.Time
+	stop      func()
 }
 
-// TestOfficialStackAndLostNodes follows the guide: first another node is off, then that of the stack is lost for good.
-func TestOfficialStackAndLostNodes(t *testing.T) {
+func startWanderer(t *testing.T, s *scene, first int) *wanderer {
+	ctx, cancel := context.WithCancel(t.Context())
+	w, ended := &wanderer{}, make(chan struct{})
+	w.stop = func() {
+		cancel()
+		<-ended
+	}
+	go func() {
+		defer close(ended)
+		for n, try := first, 0; ctx.Err() == nil; try++ {
+			config, _ := pgx.ParseConfig(fmt.Sprintf("host=%s port=39432 user=postgres sslmode=disable connect_timeout=1", s.Members()[1+try%2].IP()))
+			config.DialFunc = s.Members()[0].Dial
+			db, err := pgx.ConnectConfig(ctx, config)
+			for ; err == nil; time.Sleep(20 * time.Millisecond) {
+				n++
+				brief, done := context.WithTimeout(ctx, 3*time.Second)
+				if _, err = db.Exec(brief, "insert into rows values ($1)", n); err == nil {
+					w.confirmed, w.times = append(w.confirmed, n), append(w.times, time.Now())
+				}
+				done()
+			}
+			time.Sleep(50 * time.Millisecond)
+		}
+	}()
+	return w
+}
+
+// lost returns the confirmed rows that an instance lacks, and when the first of them was written.
+func (w *wanderer) lost(s *scene, instance string) (count int, since time.Time) {
+	s.t.Helper()
+	out, err := s.Incus(s.t.Context(), "exec", instance, "--", "psql", "-U", "postgres", "-Atc", "select n from rows")
+	s.do(err)
+	have := strings.Fields(out)
+	for at, n := range w.confirmed {
+		if !slices.Contains(have, strconv.Itoa(n)) {
+			count++
+			since = cmp.Or(since, w.times[at])
+		}
+	}
+	return count, since
+}
+
+func (w *wanderer) longestPause() (longest time.Duration) {
+	for n := 1; n < len(w.times); n++ {
+		longest = max(longest, w.times[n].Sub(w.times[n-1]))
+	}
+	return longest
+}
+
+// TestOfficialStackMovesAndOutlivesItsNode follows the guide on the node of a stack.
+func TestOfficialStackMovesAndOutlivesItsNode(t *testing.T) {
 	t.Parallel()
 	s := newPrivateScene(t)
 	s.ShareRegistry(t)
 	run := &cli{t: t, w: s.w}
-	run.file("shop/compose.yaml", twoServices)
+	run.file("shop/compose.yaml", ledger+ledgerWithWeb)
+	run.file("shop/config/color", "red")
 	base := s.withGarage(run)
-	config := func(node string, tag int) string {
-		return base + stack("shop", fmt.Sprintf("node = %q\nvariables = { TAG = %d }", node, tag), backedUp(latest))
+	config := func(node string, tag int, backup ...string) string {
+		return base + stack("shop", fmt.Sprintf("node = %q\nvariables = { TAG = %d }", node, tag), backedUp(backup...))
 	}
-	answers := func(node string, release int) {
+	list := func(arguments ...string) string {
 		t.Helper()
-		member, err := s.Member(node)
+		out, err := s.Incus(t.Context(), append(arguments, "--format", "csv")...)
 		s.do(err)
-		s.inside("shop-web", fmt.Sprintf("test $(%s) = %d", fetch(member.IP().String()+":39080/release"), release))
+		return strings.Join(strings.Fields(out), " ")
 	}
-	run.apply(strings.Replace(config("m2", 1), latest, "", 1))
+	runs := func(want string) {
+		t.Helper()
+		if got := list("list", "^shop-", "--columns", "nsL"); got != want {
+			t.Errorf("the instances are %q, want %q", got, want)
+		}
+	}
+	volumes := func() string { return list("storage", "volume", "list", s.Pool(), "type=custom", "--columns", "nL") }
+	run.apply(config("m2", 1))
+	s.inside("shop-db", psql("create table rows (n int); create table ballast as select n, (select string_agg(md5(n || '.' || m), '') "+
+		"from generate_series(1, 30) m) from generate_series(1, 180000) n")+"; "+psql("checkpoint"))
+	run.apply(config("m2", 2))
 
-	t.Log("another node is off")
+	t.Log("a move fails on the new node")
+	w := startWanderer(t, s, 0)
+	says(t, run.fails(config("m3", 3)), "Error: Rolled back", "on node m3 is kept as old-shop-db-")
+	w.stop()
+	runs("shop-db,RUNNING,m2 shop-web,RUNNING,m2")
+	if lost, _ := w.lost(s, "shop-db"); lost > 0 {
+		t.Errorf("the rollback has lost %d rows", lost)
+	}
+
+	t.Log("a move")
+	w = startWanderer(t, s, 100_000)
+	run.file("shop/config/color", "blue") // it is written while two nodes have its volume
+	said := run.applies(config("m3", 2))
+	says(t, said, "go from node m2 to m3")
+	time.Sleep(time.Second)
+	w.stop()
+	lost, _ := w.lost(s, "shop-db")
+	t.Logf("%s: %d of %d rows lost, down for %.1f s", regexp.MustCompile(`shop-db \(.*?\)`).FindString(said), lost, len(w.confirmed), w.longestPause().Seconds())
+	if lost > 0 || strings.Contains(" "+volumes(), " shop-db,m2") {
+		t.Errorf("%d rows are lost. The volumes: %s", lost, volumes())
+	}
+	runs("shop-db,RUNNING,m3 shop-web,RUNNING,m3")
+	s.inside("shop-web", "grep blue /config/color; test $(stat -c %u /config/color) = 0")
+	says(t, list("storage", "volume", "snapshot", "list", s.Pool(), "shop-db", "--target", "m3"), "shop-g0")
+	run.settled()
+
+	t.Log("its node is killed")
+	w = startWanderer(t, s, 200_000)
+	s.inside(theAgent+"-m3", "backup now")
 	s.do(s.Crash("m3"))
+	w.stop()
 	s.waitUntilOffline("m3")
-	run.apply(strings.Replace(config("m2", 2), latest, "", 1))
-	answers("m2", 2)
+	says(t, s.settled("without the node of the stack").Text, "its node m3 is offline")
+	run.write(config("m2", 2))
+	s.refused(`Set backup.restore = "latest"`)
+	began := time.Now()
+	said = run.applies(config("m2", 2, latest))
+	s.timed("the start from its backup", began)
+	says(t, said, "Node is given up", "The backup's age is")
+	lost, since := w.lost(s, "shop-db-on-m2")
+	t.Logf("%d of %d rows are lost, all since %s. The plan said: %s", lost, len(w.confirmed), since.UTC().Format(time.TimeOnly),
+		regexp.MustCompile(`it starts with the data of .*? written since`).FindString(strings.Join(strings.Fields(said), " ")))
+	s.inside("shop-web-on-m2", "test $(hostname) = shop-web; nc -z db 5432; test $("+fetch(s.Members()[1].IP().String()+":39080/release")+") = 2")
 	run.settled()
-	run.file("shop/compose.yaml", strings.Replace(twoServices, "39080:8080", "39080:8081", 1))
+
+	t.Log("an update while that node is off")
+	run.file("shop/config/color", "green")
+	run.apply(config("m2", 1, latest))
+	s.inside("shop-web-on-m2", "grep green /config/color")
+	run.file("shop/compose.yaml", ledger+strings.Replace(ledgerWithWeb, "39080:8080", "39080:8081", 1))
 	s.refused("Incus changes no network while a node is offline: m3")
-	run.file("shop/compose.yaml", twoServices)
+	run.file("shop/compose.yaml", ledger+ledgerWithWeb)
+
+	t.Log("the node returns")
 	s.endFault("m3")
-	s.inside("shop-web", "echo row >/db/rows")
-	s.inside(theAgent+"-m2", "backup now")
-
-	t.Log("its own node is off")
-	s.do(s.Crash("m2"))
-	s.waitUntilOffline("m2")
-	says(t, s.settled("without the node of the stack").Text, "its node m2 is offline")
-	if out, err := s.w.Destroy(t.Context()); err != nil || out.Code != 1 || !words("a destroy deletes its network").MatchString(out.Text) {
-		t.Errorf("destroy: %v, code %d\n%s", err, out.Code, out.Text)
+	runs("shop-db,STOPPED,m3 shop-db-on-m2,RUNNING,m2 shop-web,STOPPED,m3 shop-web-on-m2,RUNNING,m2")
+	if out, err := s.Incus(t.Context(), "exec", theAgent+"-m3", "--", "backup", "now", "shop"); err == nil {
+		t.Errorf("its agent has backed up the old copy: %s", out)
 	}
-	run.write(config("m3", 2))
-	s.refused("incus cluster remove --force m2")
-
-	t.Log("it is lost for good")
-	_, err := s.Incus(t.Context(), "cluster", "remove", "--force", "--yes", "m2")
-	s.do(err)
-	run.apply(config("m3", 2))
-	answers("m3", 2)
-	s.inside("shop-db", "grep row /data/rows")
+	says(t, run.applies(config("m2", 1, latest)), "Old copy is deleted", "volume shop-db on node m3 is kept as old-shop-db-")
+	runs("shop-db-on-m2,RUNNING,m2 shop-web-on-m2,RUNNING,m2")
+	t.Logf("the volumes: %s", volumes())
 	run.settled()
+	run.destroy()
+	if left := list("network", "list") + list("network", "acl", "list") + list("profile", "list"); strings.Contains(left, "shop-") {
+		t.Errorf("left: %s", left)
+	}
 }

@@ -89,8 +89,8 @@ var Differences = []Difference{
 		},
 	},
 	{
-		"replicas", "The name of a service leads only to its first replica.",
-		func(s Service, _ types.ServiceConfig) bool { return s.App.Replicas > 1 },
+		"replica ports", "Each node that runs replicas publishes their ports, for only one of them. To use all replicas, put a proxy in front.",
+		func(s Service, _ types.ServiceConfig) bool { return s.App.Replicas > 1 && len(s.App.Ports) > 0 },
 	},
 	{
 		"on-failure", "on-failure has no limit. A service that may end then runs under an init. " +

@@ -164,9 +164,6 @@ func (c *converter) readPorts() {
 			c.App.Ports = append(all, p)
 		}
 	}
-	if len(c.App.Ports) > 0 && c.App.Replicas > 1 {
-		c.note(Differs, "%s: each node that runs it publishes its ports, for one of its replicas. To use all of them, put a proxy in front.", c.config.Name)
-	}
 }
 
 // checkNetwork refuses ports and names that two services claim.

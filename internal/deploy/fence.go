@@ -58,9 +58,17 @@ func deleteUnusedFences(ctx context.Context, e *rollout.Engine, n network.Networ
 // Abandon keeps the instances on offline nodes from ever starting again.
 func (s Stack) Abandon(ctx context.Context, e *rollout.Engine) error {
 	for _, a := range s.Abandons {
+		server, err := e.Incus.GetServer(ctx)
+		if err != nil {
+			return err
+		}
+		fence := a.Fence()
+		if !server.HasExtension("instance_protection_start") {
+			delete(fence.Config, inventory.NoStartKey)
+		}
 		e.Instances().Log(ctx, "abandon the instances on node "+a.Node, nil)
-		if err := putFence(ctx, e, a.Fence()); err != nil {
-			return fmt.Errorf("could not change profile %s: %w", a.Fence().Name, err)
+		if err := putFence(ctx, e, fence); err != nil {
+			return fmt.Errorf("could not change profile %s: %w", fence.Name, err)
 		}
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/toolbox"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
@@ -51,6 +52,14 @@ func Leaving(all []volume.Judged, node string) (leaving []volume.Stored) {
 // Complete is volume.Transfer.Complete.
 func (m *Move) Complete(ctx context.Context, rollout string) error {
 	return m.transfer.Complete(ctx, rollout)
+}
+
+// WithDoor returns an engine that writes to the volumes of the stack also while two nodes have them: during a move, and beside an abandoned copy.
+func (s Stack) WithDoor(e *rollout.Engine) *rollout.Engine {
+	with := *e
+	like := func(ctx context.Context) (toolbox.Place, error) { return e.PlaceLike(ctx, s.Services) }
+	with.Incus = e.Incus.UseTarget("").WithVolumeDoor(toolbox.Door(e.Instances(), like))
+	return &with
 }
 
 func (s Stack) apps() (names []string) {

@@ -8,6 +8,7 @@ const (
 	Access = "access" // prints Unreadable, Unwritable or nothing
 	Nodes  = "nodes"  // prints the relative path of each character device and each link in a folder
 	Mkdir  = "mkdir"
+	Enter  = "enter"  // makes a mounted folder the root of the container. No further command can run.
 	Clear  = "clear"  // deletes all that is in a folder
 	Empty  = "empty"  // prints Empty if there are only folders at and below the path
 	Copy   = "copy"   // copies the folder Source into a folder, and prints lines of Progress as JSON

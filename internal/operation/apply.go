@@ -118,6 +118,9 @@ func Apply(ctx context.Context, e *rollout.Engine, q Request) Report {
 		return Report{Err: err}
 	}
 	defer release()
+	if q.Stack != nil && q.Stack.Deployment.OnCluster {
+		e = q.Stack.Deployment.WithDoor(e)
+	}
 	o := &operation{Request: q, engine: e, backup: q.backupJob(e)}
 	for _, p := range applyPhases {
 		if o.Err == nil || p.afterFailure {

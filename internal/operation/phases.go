@@ -202,8 +202,11 @@ func tidyStack(ctx context.Context, o *operation) error {
 
 // reclaimNodes lets the old copy start again when its node returns, if the stack could not start without it.
 func reclaimNodes(ctx context.Context, o *operation) error {
-	begun := slices.ContainsFunc(o.Results, func(r rollout.Result) bool { return r.Begun })
-	if o.Err == nil || !o.Backup.LostData || (begun && !errors.Is(o.Err, rollout.ErrRolledBack)) || errors.Is(o.Err, lease.ErrLost) {
+	if o.Err == nil || !o.Backup.LostData || errors.Is(o.Err, lease.ErrLost) {
+		return nil
+	}
+	remains := slices.ContainsFunc(o.Results, func(r rollout.Result) bool { return r.Begun && !r.App.Empty() })
+	if remains && !errors.Is(o.Err, rollout.ErrRolledBack) {
 		return nil
 	}
 	if err := o.Stack.Deployment.Reclaim(ctx, o.engine); err != nil {

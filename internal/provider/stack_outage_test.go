@@ -76,11 +76,11 @@ func TestStackOnAnOfflineNodeWarnsAndIsKept(t *testing.T) {
 		s.expect("services.web.status", "unreachable")
 		s.expect("services.web.instance", "shop-web")
 	}
-	says(t, s.plan(s.tag("1.1.0")).diagnostics, "Node is offline", "incus cluster remove --force m2")
-	says(t, s.plan(with(s.config, "node", "m3")).diagnostics, "Node is offline", "backup.restore")
+	says(t, s.plan(s.tag("1.1.0")).diagnostics, "Node is offline", "set another node")
+	says(t, s.plan(with(s.config, "node", "m3")).diagnostics, "Change refused", "shop-db", "it has no backup")
 	says(t, s.apply(with(s.config, "running", false)), "Node is offline")
 	says(t, s.destroy(), "Change refused", "m2")
-	says(t, s.stack().plan(with(s.config, "node", "m3")).diagnostics, "Change refused", "is on node m2, which is offline")
+	says(t, s.stack().plan(with(s.config, "node", "m3")).diagnostics, "Node is offline", "on node m2, which is offline")
 
 	s.incus.OnlineMember("m2")
 	s.mustBeSettled(s.config)

@@ -94,12 +94,6 @@ func (rep *replica) travellingVolumes() []string {
 	return devices
 }
 
-// leavesVolumes reports whether the old instance has volumes that only its node reaches, and the new one runs elsewhere.
-func (rep *replica) leavesVolumes() bool {
-	moves := rep.Current != nil && rep.node != rep.Current.Node
-	return moves && len(rep.travellingVolumes()) < len(rep.Current.Mounts)
-}
-
 // lockExisting locks the volumes configured with `existing` that a replica is about to attach. Until then, Incus doesn't list the replica
 // as a user of the volume, so another App could take it too. The locks last until the end of the apply.
 func (r *run) lockExisting(ctx context.Context) error {

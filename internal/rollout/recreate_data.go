@@ -182,12 +182,13 @@ func keepIfWritten(b *rollback, ctx context.Context) error {
 	}
 	var failing []restore.Failing
 	for _, n := range g.newcomers() {
-		if n.run.want.App.IsService() && n.rep.leavesVolumes() { // the stack keeps the copies on the new node
+		if n.rep.next.Seen == nil {
+			continue
+		}
+		if hasCopies(n.rep.next.Seen, n.rep.planned.Current) {
 			return nil
 		}
-		if n.rep.next.Seen != nil {
-			failing = append(failing, restore.Failing{Change: restoreChange(n.run), Instance: n.rep.next.Seen, Volumes: n.rep.volumes})
-		}
+		failing = append(failing, restore.Failing{Change: restoreChange(n.run), Instance: n.rep.next.Seen, Volumes: n.rep.volumes})
 	}
 	p := b.points().AfterFailure(g.Point, failing...)
 	if len(g.Point.Apps) == 0 { // a failed creation deletes the volumes that it has created

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -125,13 +126,20 @@ func (u *undo) discardsData() bool {
 
 // keepsData reports whether the data that the rollback discards becomes a restore point first.
 func (u *undo) keepsData() bool {
-	if u.new == nil || !u.discardsData() {
+	if u.new == nil || !u.discardsData() || hasCopies(u.new, u.old) {
 		return false
 	}
 	if u.run != nil && u.run.want.Rollout.DiscardsFailedData {
 		return false
 	}
 	return u.leftover || u.written
+}
+
+// hasCopies reports whether the new instance of a service has its volumes on another node than the old one. Its stack keeps those as a whole.
+func hasCopies(next, old *inventory.Instance) bool {
+	isLocal := func(m inventory.Mount) bool { return m.Local }
+	moved := old != nil && old.Node != next.Node && next.Config[app.KeyStack] != ""
+	return moved && slices.ContainsFunc(slices.Collect(maps.Values(old.Mounts)), isLocal)
 }
 
 // keepData saves what clients may have written to the new instance.

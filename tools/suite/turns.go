@@ -38,7 +38,7 @@ var turns = [][]string{
 		`/acceptance/images_`, `/acceptance/move_ahead_`,
 		`/renderer/probe/`,
 		`/acceptance/backup_(faults|folders|repositories|restricted)_`, `BackupReturns`, `BackupsAreOfOneMoment`, `BackupOfAClusterToS3`,
-		`DrillFinds`, `/acceptance/(mediawiki|stacks_applications|stacks_cluster|stacks_import|ovn_cluster)_`,
+		`DrillFinds`, `/acceptance/(mediawiki|stacks_applications|stacks_cluster|stacks_swarm|stacks_import|ovn_cluster)_`,
 	},
 }
 

@@ -30,6 +30,30 @@ func (s *Server) setMember(name, status, message string) {
 	}
 }
 
+// EditMember changes a cluster member.
+func (s *Server) EditMember(name string, change func(*incus.ClusterMember)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	change(s.members[slices.IndexFunc(s.members, func(m *incus.ClusterMember) bool { return m.ServerName == name })])
+}
+
+// JoinMember adds a member to the cluster.
+func (s *Server) JoinMember(name string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	WithMembers(name)(s)
+}
+
+// BootMember brings an offline member back after a power cut. Its instances run only if they ran before and may start by themselves.
+func (s *Server) BootMember(name string) {
+	s.OnlineMember(name)
+	for _, i := range s.Instances() {
+		if i.Location == name && i.ExpandedConfig["boot.autostart"] == "false" {
+			_ = s.Edit(i.Name, func(i *incus.Instance) { i.Status = incus.StatusStopped })
+		}
+	}
+}
+
 // offline reports whether a member is unreachable. The caller holds the lock.
 func (s *Server) offline(name string) bool {
 	return slices.ContainsFunc(s.members, func(m *incus.ClusterMember) bool { return m.ServerName == name && m.Status == "Offline" })
@@ -84,7 +108,7 @@ func (s *Server) getPoolResources(r *http.Request) (reply, error) {
 	if _, err := s.getPool(r); err != nil {
 		return nil, fail(http.StatusInternalServerError, "Storage pool not found")
 	}
-	return object(map[string]any{"space": map[string]uint64{"used": 0, "total": 100 << 30}}), nil
+	return object(map[string]any{"space": map[string]uint64{"used": s.UsedSpace, "total": 100 << 30}}), nil
 }
 
 // onAllMembers refuses a request while a member is offline, as Incus does if it must tell all members.

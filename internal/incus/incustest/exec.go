@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"github.com/homelabops/terraform-provider-homelabops/internal/link"
 	"io"
 	"net"
 	"net/http"
@@ -230,6 +231,15 @@ func (s *Server) command(ctx context.Context, command Command, streams Streams) 
 			}
 			_ = conn.Close()
 		}
+		return 0, nil
+	}
+	if c := command.Command; len(c) == 2 && c[0] == link.Program {
+		return 0, s.runLink(command.Instance, c[1], streams)
+	}
+	if c := command.Command; len(c) == 3 && c[0] == launcher.Toolbox && c[1] == launcher.Enter {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.named(command.Instance).entered = true
 		return 0, nil
 	}
 	if s.OnRun != nil {

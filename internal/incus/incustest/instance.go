@@ -2,6 +2,7 @@ package incustest
 
 import (
 	"fmt"
+	"github.com/homelabops/terraform-provider-homelabops/internal/link"
 	"maps"
 	"net/http"
 	"net/netip"
@@ -27,6 +28,9 @@ type instance struct {
 
 	restarts   []time.Time // recent automatic restarts
 	restarting bool
+
+	link    link.Config // what it was told, if it is a link
+	entered bool        // it is a toolbox whose root is a volume
 }
 
 var nameRule = regexp.MustCompile(`^[A-Za-z]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?$`)

@@ -21,10 +21,21 @@ func (s *Server) listProfiles(r *http.Request) (reply, error) {
 	for k, profile := range s.profiles {
 		if k.project == home {
 			shown = append(shown, *profile)
+			shown[len(shown)-1].UsedBy = s.usersOfProfile(k)
 		}
 	}
 	slices.SortFunc(shown, func(a, b incus.Profile) int { return strings.Compare(a.Name, b.Name) })
 	return list(r, shown, func(p incus.Profile) string { return "/1.0/profiles/" + p.Name }), nil
+}
+
+// usersOfProfile returns the URLs of the instances that have a profile. The caller holds the lock.
+func (s *Server) usersOfProfile(k key) (urls []string) {
+	for _, i := range s.sorted() {
+		if home, err := s.holder(i.Project, "features.profiles"); err == nil && home == k.project && slices.Contains(i.Profiles, k.name) {
+			urls = append(urls, "/1.0/instances/"+i.Name)
+		}
+	}
+	return urls
 }
 
 // profile returns the profile that a request reads or changes. The error message begins with the argument "doing".
@@ -122,10 +133,8 @@ func (s *Server) deleteProfile(r *http.Request) (reply, error) {
 	if k.name == DefaultProfile {
 		return nil, fail(http.StatusForbidden, "The \"default\" profile cannot be deleted")
 	}
-	for _, i := range s.instances {
-		if home, err := s.holder(i.Project, "features.profiles"); err == nil && home == k.project && slices.Contains(i.Profiles, k.name) {
-			return nil, fail(http.StatusInternalServerError, "Profile is currently in use")
-		}
+	if len(s.usersOfProfile(k)) > 0 {
+		return nil, fail(http.StatusInternalServerError, "Profile is currently in use")
 	}
 	delete(s.profiles, k)
 	return empty(), nil

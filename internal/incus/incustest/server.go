@@ -29,6 +29,11 @@ const (
 // Server is an in-memory Incus server. It is safe for concurrent use. Set the hooks (OnStart and so on) before the
 // first request. Hooks may call methods of the Server.
 type Server struct {
+	// UsedSpace is what each pool reports as used, of 100 GiB.
+	UsedSpace uint64
+	// CutOff is a member whose links hear no others.
+	CutOff string
+
 	// OnStart is called when an instance starts. An error makes the start fail.
 	OnStart func(instance incus.Instance) error
 	// OnStop is called when an instance stops. An error makes the stop fail.
@@ -107,7 +112,7 @@ func WithMembers(names ...string) Option {
 		s.clustered = true
 		for _, name := range names {
 			s.members = append(s.members, &incus.ClusterMember{
-				ServerName: name, URL: "https://" + name + ":8443", Status: "Online", Message: "Fully operational",
+				ServerName: name, URL: fmt.Sprintf("https://192.0.2.%d:8443", 101+len(s.members)), Status: "Online", Message: "Fully operational",
 				Architecture: "x86_64", Roles: []string{"database"}, Groups: []string{"default"}, Config: map[string]string{},
 			})
 		}

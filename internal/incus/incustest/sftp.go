@@ -28,6 +28,9 @@ func (s *Server) getSFTP(r *http.Request) (reply, error) {
 	if err != nil {
 		return nil, err
 	}
+	if disk := i.Devices["disk1"]; i.entered { // see launcher.Enter
+		return sftpReply{s: s, v: s.volumeFor(i, disk)}, nil
+	}
 	return sftpReply{s: s, i: i}, nil
 }
 
@@ -37,7 +40,9 @@ func (s *Server) getVolumeSFTP(r *http.Request) (reply, error) {
 	if target := r.URL.Query().Get("target"); target != "" && target != s.members[0].ServerName { // as Incus 7.0.2
 		return nil, fail(http.StatusBadRequest, "Targeting another cluster member isn't supported on this endpoint")
 	}
-	v, err := s.volumeOf(r)
+	untargeted := r.Clone(r.Context()) // nor does it use the target to tell two volumes apart
+	untargeted.URL.RawQuery = "project=" + projectOf(r)
+	v, err := s.volumeOf(untargeted)
 	if err != nil {
 		return nil, err
 	}

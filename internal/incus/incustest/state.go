@@ -91,7 +91,7 @@ func (s *Server) startInstance(project, name string) error {
 	if err == nil && i.Status != incus.StatusStopped {
 		err = fail(http.StatusInternalServerError, "The instance is already running")
 	}
-	if err == nil && i.Config[startProtection] == "true" {
+	if err == nil && s.show(i, false).ExpandedConfig[startProtection] == "true" {
 		err = fail(http.StatusInternalServerError, "Instance has startup protection enabled")
 	}
 	if err == nil {

@@ -61,6 +61,8 @@ func useTool(tool, path string) error {
 			}
 			return err
 		})
+	case launcher.Enter:
+		return unix.Mount(path, "/", "", unix.MS_BIND, "")
 	case launcher.Mkdir:
 		return os.MkdirAll(path, 0o755)
 	case launcher.Clear:

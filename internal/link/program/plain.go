@@ -25,6 +25,7 @@ type plain struct {
 	port    uint16
 	peers   atomic.Pointer[[]link.Peer]
 	nodes   sync.Map // the endpoint for each address
+	ports   sync.Map // the port from which each endpoint has last sent. After a reboot, the NAT of its node may have chosen another one.
 }
 
 // headroom is the space that the device needs before each packet.
@@ -50,7 +51,7 @@ func (p *plain) setPeers(_, peers []link.Peer) error {
 }
 
 func (p *plain) assign(address netip.Addr, to link.Peer) error {
-	p.nodes.Store(address, netip.AddrPortFrom(to.Endpoint, p.port))
+	p.nodes.Store(address, to.Endpoint)
 	return nil
 }
 
@@ -73,7 +74,8 @@ func (p *plain) send() {
 				continue
 			}
 			if to, known := p.nodes.Load(netip.AddrFrom4([4]byte(packet[destinationOffset:]))); known {
-				_, _ = p.socket.WriteToUDPAddrPort(packet, to.(netip.AddrPort))
+				port, _ := p.ports.LoadOrStore(to, p.port)
+				_, _ = p.socket.WriteToUDPAddrPort(packet, netip.AddrPortFrom(to.(netip.Addr), port.(uint16)))
 			}
 		}
 	}
@@ -87,6 +89,7 @@ func (p *plain) receive() {
 			return
 		}
 		if slices.ContainsFunc(*p.peers.Load(), func(peer link.Peer) bool { return peer.Endpoint == from.Addr().Unmap() }) {
+			p.ports.Store(from.Addr().Unmap(), from.Port())
 			_, _ = p.packets.Write([][]byte{buffer[:headroom+size]}, headroom)
 		}
 	}

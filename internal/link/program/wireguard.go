@@ -56,7 +56,7 @@ func ownKey() (*ecdh.PrivateKey, error) {
 
 func (w *wireGuard) publicKey() string { return w.public }
 
-// setPeers keeps the sessions of the peers that stay.
+// setPeers keeps the sessions of the peers that stay, and the ports that the NAT of their nodes has given them.
 func (w *wireGuard) setPeers(former, peers []link.Peer) error {
 	var text strings.Builder
 	for _, old := range former {
@@ -65,7 +65,9 @@ func (w *wireGuard) setPeers(former, peers []link.Peer) error {
 		}
 	}
 	for _, peer := range peers {
-		fmt.Fprintf(&text, "public_key=%s\nendpoint=%s\n", peer.Key, netip.AddrPortFrom(peer.Endpoint, w.port))
+		if !slices.Contains(former, peer) {
+			fmt.Fprintf(&text, "public_key=%s\nendpoint=%s\n", peer.Key, netip.AddrPortFrom(peer.Endpoint, w.port))
+		}
 	}
 	return w.device.IpcSet(text.String())
 }

@@ -147,7 +147,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			"id":             computed("`<project>/<name>`."),
 			"digest":         computed("Digest of the files and variables."),
 			"network":        computed("Name of the stack's main bridge, or of its overlay."),
-			"network_status": computed("`ready`, or `drifted` if the names or the firewall of the network need a repair."),
+			"network_status": computed("`ready`, or `drifted` if the names, the firewall or the links of the network need a repair."),
 			"services":       servicesAttribute(),
 			"endpoints": schema.ListAttribute{
 				Computed: true, ElementType: types.StringType, MarkdownDescription: "Published ports, such as `tcp://0.0.0.0:8000`.",
@@ -158,7 +158,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			"rollout_plan": schema.SingleNestedAttribute{
 				Computed: true, MarkdownDescription: "Planned or most recent change.",
 				Attributes: map[string]schema.Attribute{
-					"strategy": computed("`create`, `in-place`, `replace` if only the changed services stop, or `recreate` if all stop."),
+					"strategy": computed("`create`, `in-place`, `rolling` if nothing stops, `replace` if only the changed services stop, or `recreate` if all stop."),
 					"services": schema.MapAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "What changes in each service."},
 					"summary":  computed("Number of the change, and all services that it concerns, such as `#2: replace web; restart db`."),
 				},

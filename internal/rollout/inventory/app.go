@@ -190,7 +190,7 @@ func (a *App) recall(prior App, nodes fleet.Fleet) {
 	var unknown []string
 	for _, name := range a.Hidden {
 		key, known := prior.Find(name)
-		if known == nil {
+		if known == nil || a.hasRenamed(key, known) {
 			if app.MayBeInstance(a.Name, name, nodes.All()) {
 				unknown = append(unknown, name)
 			}
@@ -206,6 +206,14 @@ func (a *App) recall(prior App, nodes fleet.Fleet) {
 		*r = *Arrange(append(r.Instances(), &i))
 	}
 	a.Hidden = unknown
+}
+
+// hasRenamed reports whether an instance is still there under another name. Its former name then belongs to its successor.
+func (a *App) hasRenamed(key string, i *Instance) bool {
+	same := func(other *Instance) bool {
+		return other.Tags.Generation == i.Tags.Generation && other.Node == i.Node && !other.Unreachable
+	}
+	return a.Replicas[key] != nil && slices.ContainsFunc(a.Replicas[key].Instances(), same)
 }
 
 // locate adds the cluster's nodes, and sets Replica.Offline if a replica's node is offline.

@@ -37,9 +37,13 @@ func (v view) allocate(bridge incus.Network, networks []incus.Network, on Layout
 	for _, m := range on {
 		a.used = append(a.used, m.Address)
 	}
+	others := slices.Clone(v.own) // they may just have got their ports
 	for _, other := range networks {
-		if link := segmentOf(other).Link; link != nil {
-			a.ports = append(a.ports, link.Port)
+		others = append(others, segmentOf(other))
+	}
+	for _, other := range others {
+		if other.Link != nil {
+			a.ports = append(a.ports, other.Link.Port)
 		}
 	}
 	next := Addressing{Slots: a.slots(on), Pools: poolsOf(on), Link: a.link(on)}

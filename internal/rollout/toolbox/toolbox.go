@@ -52,6 +52,15 @@ var ErrNoLauncher = errors.New("this build of the provider has no launcher")
 
 // Use starts a toolbox, calls use, and deletes the toolbox.
 func Use(ctx context.Context, instances *instance.Client, at Place, use func(*Toolbox) error) error {
+	t, remove, err := open(ctx, instances, at)
+	if err == nil {
+		err = use(t)
+	}
+	return errors.Join(err, remove())
+}
+
+// open starts a toolbox. The caller must call remove, also after an error.
+func open(ctx context.Context, instances *instance.Client, at Place) (_ *Toolbox, remove func() error, _ error) {
 	t := &Toolbox{instances: instances, name: temporary.ToolboxName(at.Owner), maps: map[string]bool{}}
 	post := incus.InstancesPost{Name: t.name, Type: "container", Source: incus.InstanceSource{Type: "none"}}
 	post.Description, post.Profiles = "temporary container of "+at.Owner, []string{}
@@ -67,12 +76,12 @@ func Use(ctx context.Context, instances *instance.Client, at Place, use func(*To
 	}
 	if err != nil {
 		err = fmt.Errorf("could not start the temporary container %s: %w", t.name, err)
-	} else {
-		err = use(t)
 	}
-	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), retry.DeleteLimit)
-	defer stop()
-	return errors.Join(err, instances.Await(ctx, t.name, creation), t.remove(ctx))
+	return t, func() error {
+		ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), retry.DeleteLimit)
+		defer stop()
+		return errors.Join(instances.Await(ctx, t.name, creation), t.remove(ctx))
+	}, err
 }
 
 func (t *Toolbox) remove(ctx context.Context) error {

@@ -15,7 +15,7 @@ import (
 // WriteFiles writes those files of a spec that belong into volumes. No instance may be running on the volumes. In an update, call it after
 // the snapshot, so that a rollback restores the previous files.
 func (s *Set) WriteFiles(ctx context.Context, files []renderer.File) error {
-	for _, v := range s.Own() {
+	for _, v := range s.withFiles() {
 		var inside []incus.VolumeFile
 		for _, f := range files {
 			if f.Volume == v.Want.Name {

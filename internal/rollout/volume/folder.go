@@ -66,7 +66,7 @@ func Conflict(v renderer.Volume, found incus.FoundFile, local renderer.File) (pl
 
 // CopyFolders writes the files that the volumes of a stack get from folders. It has the same requirements as WriteFiles.
 func (s *Set) CopyFolders(ctx context.Context) error {
-	for _, v := range s.Own() {
+	for _, v := range s.withFiles() {
 		if v.Want.Common == nil {
 			continue
 		}

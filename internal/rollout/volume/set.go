@@ -65,6 +65,11 @@ func (s *Set) Own() []Volume {
 	return slices.DeleteFunc(s.All(), func(v Volume) bool { return v.Want.Shared })
 }
 
+// withFiles returns the volumes into which the provider may write files for the replica.
+func (s *Set) withFiles() []Volume {
+	return slices.DeleteFunc(s.All(), func(v Volume) bool { return v.Want.Shared && v.Want.Common == nil })
+}
+
 // movable returns the volumes that follow the replica to another pool or node.
 func (s *Set) movable() []Volume {
 	if s.store.ofStack {

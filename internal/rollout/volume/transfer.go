@@ -69,5 +69,9 @@ func (s *Set) startEmpty(ctx context.Context, c *dataCopy) error {
 		}
 	}
 	c.under, c.ahead = c.Name, true
-	return s.store.at(c.to).CreateStoragePoolVolume(ctx, c.Pool, incus.StorageVolume{Name: c.Name, Description: source.Description, Config: config})
+	at := s.store.at(c.to)
+	if err := at.CreateStoragePoolVolume(ctx, c.Pool, incus.StorageVolume{Name: c.Name, Description: source.Description, Config: config}); err != nil {
+		return err
+	}
+	return s.store.setTags(ctx, at, c.Pool, c.Name, map[string]string{incus.LastIDMapKey: config[incus.LastIDMapKey]}) // a refresh keeps the settings
 }

@@ -1,0 +1,47 @@
+package toolbox
+
+import (
+	"context"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
+)
+
+// Door returns an incus.VolumeDoor that uses the toolbox of an owner, for one volume at a time. like returns its place, on any node.
+func Door(instances *instance.Client, like func(context.Context) (Place, error)) incus.VolumeDoor {
+	turn := semaphore.NewWeighted(1)
+	return func(ctx context.Context, member, pool, volume string) (string, func(), error) {
+		at, err := like(ctx)
+		if err == nil {
+			err = turn.Acquire(ctx, 1)
+		}
+		if err != nil {
+			return "", nil, err
+		}
+		at.Node = member
+		t, remove, err := open(ctx, instances, at)
+		closeDoor := func() {
+			_ = remove() // the next toolbox reports it, and the sweeper of the next apply deletes it
+			turn.Release(1)
+		}
+		if err == nil {
+			err = t.enter(ctx, pool, volume)
+		}
+		if err != nil {
+			closeDoor()
+			return "", nil, err
+		}
+		return t.name, closeDoor, nil
+	}
+}
+
+func (t *Toolbox) enter(ctx context.Context, pool, volume string) error {
+	path, err := t.Mount(ctx, map[string]string{"pool": pool, "source": volume})
+	if err == nil {
+		_, err = t.Run(ctx, launcher.Enter, path, incus.ExecPost{})
+	}
+	return err
+}
