@@ -22,8 +22,14 @@ type row struct {
 	goal            float64   // the highest median; 0 for none
 	provider, floor []float64 // seconds; empty for a figure without a floor
 	results         []float64
-	besideDocker    bool // it belongs into the first table
+	section         string // empty for that of the make target
 }
+
+// The sections that one benchmark measures whole.
+const (
+	besideDocker = "Beside Docker"
+	links        = "Between nodes"
+)
 
 var rows []*row
 
@@ -39,7 +45,7 @@ func record(what, unit string, goal, result float64) *row {
 
 // compareWithDocker adds a pair to a row of the first table.
 func compareWithDocker(what string, goal float64, provider, docker time.Duration) {
-	compare(what, goal, provider, docker).besideDocker = true
+	compare(what, goal, provider, docker).section = besideDocker
 }
 
 // compare adds a pair to a row.
@@ -97,7 +103,12 @@ func table(columns string, of []*row) string {
 // TestMain prints the results. It replaces each section of RESULTS.md that the run has measured whole.
 func TestMain(m *testing.M) {
 	failed := m.Run() != 0
-	publish := func(title, text string) {
+	publish := func(section, title, columns string) {
+		measured := slices.DeleteFunc(slices.Clone(rows), func(r *row) bool { return r.section != section })
+		if len(measured) == 0 {
+			return
+		}
+		text := table(columns, measured)
 		fmt.Print(text)
 		if failed || title == "" {
 			return
@@ -106,13 +117,11 @@ func TestMain(m *testing.M) {
 			log.Fatal(err)
 		}
 	}
-	if first := slices.DeleteFunc(slices.Clone(rows), func(r *row) bool { return !r.besideDocker }); len(first) > 0 {
-		publish("Beside Docker", table("| measured | this provider | Docker | ratio | spread | goal |", first))
-	}
-	if others := slices.DeleteFunc(rows, func(r *row) bool { return r.besideDocker }); len(others) > 0 {
-		titles := map[string]string{".": "make bench", "^BenchmarkData": "make bench-data"}
-		publish(titles[flag.Lookup("test.bench").Value.String()], table("| measured | provider | floor | median | spread | goal |", others))
-	}
+	const withFloor = "| measured | provider | floor | median | spread | goal |"
+	target := map[string]string{".": "make bench", "^BenchmarkData": "make bench-data"}[flag.Lookup("test.bench").Value.String()]
+	publish(besideDocker, besideDocker, "| measured | this provider | Docker | ratio | spread | goal |")
+	publish("", target, withFloor)
+	publish(links, links, withFloor)
 }
 
 func replaceSection(file, title, text string) error {

@@ -130,13 +130,15 @@ func TestOfficialStackMovesAndOutlivesItsNode(t *testing.T) {
 	time.Sleep(time.Second)
 	w.stop()
 	lost, _ := w.lost(s, "shop-db")
-	t.Logf("%s: %d of %d rows lost, down for %.1f s", regexp.MustCompile(`shop-db \(.*?\)`).FindString(said), lost, len(w.confirmed), w.longestPause().Seconds())
+	size, err := s.Incus(t.Context(), "exec", "shop-db", "--", "psql", "-U", "postgres", "-Atc", "select pg_size_pretty(pg_database_size('postgres'))")
+	s.do(err)
+	t.Logf("%d of %d rows lost, down for %.1f s, with a database of %s", lost, len(w.confirmed), w.longestPause().Seconds(), size)
 	if lost > 0 || strings.Contains(" "+volumes(), " shop-db,m2") {
 		t.Errorf("%d rows are lost. The volumes: %s", lost, volumes())
 	}
 	runs("shop-db,RUNNING,m3 shop-web,RUNNING,m3")
 	s.inside("shop-web", "grep blue /config/color; test $(stat -c %u /config/color) = 0")
-	says(t, list("storage", "volume", "snapshot", "list", s.Pool(), "shop-db", "--target", "m3"), "shop-g0")
+	says(t, list("storage", "volume", "snapshot", "list", s.Pool(), "shop-db"), "shop-g0")
 	run.settled()
 
 	t.Log("its node is killed")
@@ -155,7 +157,7 @@ func TestOfficialStackMovesAndOutlivesItsNode(t *testing.T) {
 	lost, since := w.lost(s, "shop-db-on-m2")
 	t.Logf("%d of %d rows are lost, all since %s. The plan said: %s", lost, len(w.confirmed), since.UTC().Format(time.TimeOnly),
 		regexp.MustCompile(`it starts with the data of .*? written since`).FindString(strings.Join(strings.Fields(said), " ")))
-	s.inside("shop-web-on-m2", "test $(hostname) = shop-web; nc -z db 5432; test $("+fetch(s.Members()[1].IP().String()+":39080/release")+") = 2")
+	s.inside("shop-web-on-m2", "test $(hostname) = shop-web; nc -w 2 db 5432 </dev/null; test $("+fetch(s.Members()[1].IP().String()+":39080/release")+") = 2")
 	run.settled()
 
 	t.Log("an update while that node is off")

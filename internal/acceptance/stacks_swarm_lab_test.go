@@ -100,6 +100,17 @@ func (s *swarm) destroyAll() {
 	}
 }
 
+func TestOfficialSwarmFileOnOneServer(t *testing.T) {
+	on := newStage(t)
+	s := &swarm{
+		cli: on.cli(), provider: on.provider(), dial: new(net.Dialer).DialContext, url: fmt.Sprintf("http://%s:39081", on.Record().Subnet.Gateway()),
+		incus: func(arguments ...string) (string, error) { return on.incus(arguments...), nil },
+	}
+	s.create()
+	s.rolls(s.run("exec", "shop-agent", "--", "cat", "/etc/hostname"))
+	s.destroyAll()
+}
+
 // TestOfficialSwarmFileOnThreeNodes follows the guide on replicas.
 func TestOfficialSwarmFileOnThreeNodes(t *testing.T) {
 	t.Parallel()

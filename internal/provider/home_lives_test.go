@@ -2,6 +2,7 @@ package provider_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -37,10 +38,10 @@ func TestNothingIsLostInTheLifeOfAHomeServer(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				settings := life.Settings{
 					Folder: t.TempDir(), ServerFolder: libraryFolder, Registry: strings.TrimPrefix(followedServer, "https://"),
-					Repository: lifeRepository, Deadline: "8s",
+					Repository: lifeRepository, Deadline: "14s", Clustered: n%3 == 2,
 				}
 				t.Logf("SEED=%d repeats this life", sample.Seed())
-				life.Live(t, newMemoryHome(t, []string{"btrfs", "zfs"}[n%2]), settings, rand.New(rand.NewPCG(uint64(sample.Seed()), uint64(n))))
+				life.Live(t, newMemoryHome(t, []string{"btrfs", "zfs"}[n%2], settings.Clustered), settings, rand.New(rand.NewPCG(uint64(sample.Seed()), uint64(n))))
 			})
 		})
 		return true
@@ -57,7 +58,8 @@ const (
 // memoryHome is a life.Server in memory. Clients write at each health check, and just before each stop.
 type memoryHome struct {
 	*world
-	driver     string
+	options    []incustest.Option
+	members    []string // one without a name on a single server
 	repository *backuptest.Repository
 	offsite    *offsite
 	resources  map[string]*testResource
@@ -68,14 +70,19 @@ type memoryHome struct {
 	served map[string]bool // the instances that have had a write by a published port since their start
 }
 
-func newMemoryHome(t *testing.T, driver string) *memoryHome {
-	h := &memoryHome{world: newWorld(t), driver: driver, repository: backuptest.NewRepository(), resources: map[string]*testResource{}}
+func newMemoryHome(t *testing.T, driver string, clustered bool) *memoryHome {
+	h := &memoryHome{world: newWorld(t), members: []string{""}, repository: backuptest.NewRepository(), resources: map[string]*testResource{}}
+	h.options = []incustest.Option{stackIncus, incustest.WithPool(incustest.DefaultPool, driver)}
+	if clustered {
+		h.members = life.Nodes
+		h.options = append(h.options, incustest.WithMembers(life.Nodes...), incustest.WithGroup("manager", life.Nodes[0]))
+	}
 	h.Lose()
 	return h
 }
 
 func (h *memoryHome) Lose() {
-	h.incus = incustest.New(stackIncus, incustest.WithPool(incustest.DefaultPool, h.driver))
+	h.incus = incustest.New(h.options...)
 	h.t.Cleanup(h.incus.Close)
 	h.served = map[string]bool{}
 	h.incus.OnStart, h.incus.OnExec = h.start, h.check
@@ -169,12 +176,14 @@ func (h *memoryHome) Send(w life.Write) bool {
 
 // leadsTo reports whether the way of a write is open, by the devices and the firewalls on the server.
 func (h *memoryHome) leadsTo(w life.Write) bool {
-	behind := func(port int) string { return h.incus.PortLeadsTo("", "tcp", incustest.HostAddress, port) }
+	onAnyNode := func(port int, wanted func(instance string) bool) bool {
+		return slices.ContainsFunc(h.members, func(node string) bool { return wanted(h.incus.PortLeadsTo(node, "tcp", incustest.HostAddress, port)) })
+	}
 	switch w.Way {
 	case life.ByPort:
-		return behind(life.ShopPort) == w.Instance
+		return onAnyNode(life.ShopPort, func(instance string) bool { return instance == w.Instance })
 	case life.ByProxy:
-		return behind(life.ProxyPort) == life.Proxy && h.admits(life.Proxy, w.Instance)
+		return onAnyNode(life.ProxyPort, func(proxy string) bool { return strings.HasPrefix(proxy, life.Proxy) && h.admits(proxy, w.Instance) })
 	case life.ByDependent:
 		return h.admits(life.Dependent, w.Instance)
 	}
@@ -281,8 +290,8 @@ func contentOf(files map[string]string) string {
 }
 
 func (h *memoryHome) Copies() (all []life.Copy) {
-	client := h.incus.Client(h.t)
 	for _, v := range h.incus.Volumes() {
+		client := h.incus.Client(h.t).UseTarget(v.Location)
 		all = append(all, life.Copy{Volume: v.Name, Config: v.Config, Content: contentOf(h.incus.VolumeFiles(incustest.DefaultPool, v.Name))})
 		snapshots, err := client.GetStoragePoolVolumeSnapshots(h.t.Context(), incustest.DefaultPool, v.Name)
 		h.must(err)
@@ -304,7 +313,14 @@ func (h *memoryHome) Wait(d time.Duration) time.Time {
 	return h.clock.Now()
 }
 
-func (h *memoryHome) BackUp(agent string) error { return h.offsite.agents.RunNow(h.t.Context(), agent) }
+func (h *memoryHome) BackUp(agent string) (err error) {
+	for _, name := range h.incus.Names() {
+		if strings.HasPrefix(name, agent) { // on a cluster, each node has one
+			err = errors.Join(err, h.offsite.agents.RunNow(h.t.Context(), name))
+		}
+	}
+	return err
+}
 
 func (h *memoryHome) Backups() (all []life.Backup) {
 	for _, s := range h.repository.Snapshots() {

@@ -111,6 +111,8 @@ func TestSwarmFileUsesAllNodes(t *testing.T) {
 	door := s.beside("door", "services:\n  proxy: {SERVICE, restart: always}\nnetworks: {default: {name: edge}}\n")
 	door.mustApply(door.on("m3"))
 	s.resolves("door-proxy", "web", "shop-web-0", "shop-web-1", "shop-web-2")
+	s.expect("services.web.host", "shop-web")
+	s.resolves("door-proxy", "shop-web", "shop-web-0", "shop-web-1", "shop-web-2")
 	client := s.app()
 	client.mustApply(counted(2, values{"upstreams": values{"db": values{"app": "shop-db"}}}))
 	for _, r := range []*testResource{client, door.testResource, s.testResource} {

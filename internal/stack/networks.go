@@ -106,7 +106,7 @@ func (r *record) member(first string, seen inventory.App) network.Member {
 		name := fmt.Sprint(m.App, "-", n)
 		m.Names[name] = name
 	}
-	for _, alias := range append([]string{first}, r.Aliases...) {
+	for _, alias := range append([]string{first, cmp.Or(r.host(), first)}, r.Aliases...) {
 		m.Names[alias] = cmp.Or(lender, first)
 		if m.Pooled {
 			m.Names[alias] = alias
@@ -120,6 +120,16 @@ func (r *record) member(first string, seen inventory.App) network.Member {
 	}
 	return m
 }
+
+func (r *record) host() string {
+	if r == nil || !r.Access.Addressed {
+		return ""
+	}
+	return r.Config.App.Name
+}
+
+// Host returns the name that leads to all replicas, on any node. It is empty if the service has only the name of its instance.
+func (s *Service) Host() string { return s.record.host() }
 
 // addresses returns the value of network.Member.Replicas.
 func (r *record) addresses(seen inventory.App) map[string]netip.Addr {

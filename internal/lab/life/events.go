@@ -17,6 +17,7 @@ var deck = []func(*life){
 	(*life).returnToPoint, (*life).returnToPoint,
 	night("wiki", Sound), night("wiki", Broken), night("wiki", LiveOnly), night("media", Broken), (*life).majorRelease,
 	(*life).accident, (*life).loseServer, (*life).winter,
+	(*life).rollProxy, (*life).moveShop,
 }
 
 // resourceOf returns the resource that has one of the tags in config.
@@ -60,6 +61,21 @@ func (l *life) killedUpdate() {
 func (l *life) changeVariable() {
 	l.t.Logf("a variable of shop changes")
 	l.config.Mode = fmt.Sprint(l.dice.Int())
+	l.apply(l.config, "shop")
+}
+
+func (l *life) rollProxy() {
+	l.t.Logf("the replicas of the proxy are replaced")
+	l.config.Round++
+	l.apply(l.config, "door")
+}
+
+// moveShop tries a move together with a version that fails, and then moves without it.
+func (l *life) moveShop() {
+	l.config.Node = Nodes[2]
+	l.t.Logf("the data of shop moves to %s", l.config.Node)
+	l.apply(l.config.withTag("shop", l.pick("1.2.0", "1.3.0")), "shop")
+	l.server.Wait(2 * time.Minute)
 	l.apply(l.config, "shop")
 }
 

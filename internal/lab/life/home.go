@@ -12,18 +12,23 @@ import (
 // arguments are those of a resource, or of a nested object.
 type arguments = map[string]any
 
-// The Compose files. door is a proxy for the others. shop has each kind of volume, and a published port. wiki can be reached only through the
-// proxy, and lends its network. media has its data in a folder of the server.
+// The Compose files. door is a proxy for the others, with two replicas that roll. shop has each kind of volume, a published port, and replicas.
+// wiki can be reached only through the proxy, and lends its network. media has its data in a folder of the server.
 var composeFiles = map[string]string{
 	"door": `services:
-  proxy: {image: "REGISTRY/life/door:1.0.0", SERVICE, ports: ["PROXY_PORT:8080"]}
+  proxy:
+    {image: "REGISTRY/life/door:1.0.0", SERVICE, ports: ["PROXY_PORT:8080"], environment: {ROUND: "${ROUND}"},
+     deploy: {replicas: 2, update_config: {order: start-first}}}
 networks: {default: {name: edge}}
 `,
 	"shop": `services:
   web:
     {image: "REGISTRY/life/shop:${TAG}", SERVICE, container_name: shop-web, ports: ["SHOP_PORT:8080"], environment: {MODE: "${MODE}"},
      networks: [default, edge], volumes: [data:/data, ./config:/config, ./accounts.db:/accounts.db], depends_on: [db]}
-  db: {image: "REGISTRY/life/shop:${DB}", SERVICE, mac_address: "02:00:00:00:73:01", volumes: [db:/db, "./accounts.db:/accounts.db:ro"]}
+  db:
+    {image: "REGISTRY/life/shop:${DB}", SERVICE, mac_address: "02:00:00:00:73:01", volumes: [db:/db, "./accounts.db:/accounts.db:ro"],
+     deploy: {placement: {constraints: ["node.hostname == ${NODE}"]}}}
+  worker: {image: "REGISTRY/life/door:1.0.0", SERVICE, deploy: {replicas: 2}}
 volumes: {data: , db: }
 networks: {edge: {external: true}}
 `,
@@ -65,6 +70,8 @@ var tags = map[string]Flaw{"1.0.0": Sound, "1.1.0": Sound, "1.2.0": Late, "1.3.0
 type config struct {
 	Tags      map[string]string // of shop's web, of "db", and of notes and nas
 	Mode      string
+	Round     int               // of door's updates
+	Node      string            // of shop's data. It has no effect on a single server.
 	Accepted  string            // the version of media that the user has accepted; empty for the first one
 	Rehearses bool              // wiki does
 	Returns   map[string]string // restore_point, by resource
@@ -73,7 +80,7 @@ type config struct {
 }
 
 func firstConfig() config {
-	return config{Tags: map[string]string{"shop": "1.0.0", "db": "1.0.0", "notes": "1.0.0", "nas": "1.0.0"}, Mode: "first"}
+	return config{Tags: map[string]string{"shop": "1.0.0", "db": "1.0.0", "notes": "1.0.0", "nas": "1.0.0"}, Mode: "first", Node: Nodes[1]}
 }
 
 func (c config) withTag(name, tag string) config {
@@ -97,7 +104,10 @@ func (c config) resources(s Settings) []Resource {
 	maps.Copy(second.Arguments, arguments{"name": second.Name, "repository": s.Repository + SecondRepository})
 
 	shop := c.stack(s, "shop")
-	shop.Arguments["variables"] = arguments{"TAG": c.Tags["shop"], "DB": c.Tags["db"], "MODE": c.Mode}
+	shop.Arguments["variables"] = arguments{"TAG": c.Tags["shop"], "DB": c.Tags["db"], "MODE": c.Mode, "NODE": c.Node}
+
+	door := c.stack(s, "door")
+	door.Arguments["variables"] = arguments{"ROUND": fmt.Sprint(c.Round)}
 
 	wiki := c.stack(s, "wiki")
 	wiki.Arguments["follow_tags"] = true
@@ -113,7 +123,12 @@ func (c config) resources(s Settings) []Resource {
 	notes.After = append(notes.After, "shop")
 	maps.Copy(notes.Arguments, arguments{"type": "generic-stateful", "replicas": "1", "upstreams": arguments{"db": arguments{"app": "shop-db"}}})
 
-	return []Resource{offsite, second, c.stack(s, "door"), shop, wiki, media, notes, c.single(s, "homelabops_instance", "nas")}
+	nas := c.single(s, "homelabops_instance", "nas")
+	if s.Clustered {
+		notes.Arguments["deployment_mode"] = "standalone"
+		nas.Arguments["node"] = Nodes[2]
+	}
+	return []Resource{offsite, second, door, shop, wiki, media, notes, nas}
 }
 
 func (c config) stack(s Settings, name string) Resource {

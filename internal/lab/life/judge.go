@@ -12,11 +12,14 @@ import (
 // backupPoint begins the name of a backup in restore_point, and of the temporary snapshots of its download.
 const backupPoint = "backup."
 
+// keptVolume begins the name of a volume with what a service has written during a move that failed.
+const keptVolume = "old-"
+
 // sight is the data on the server at one moment.
 type sight struct {
 	owed    map[string]route  // the clients' record, from just before
 	live    writes            // in the volumes of the workloads, and in the folder of the server
-	points  map[string]writes // in the snapshots, by their names
+	points  map[string]writes // in the snapshots and the kept volumes, by their names
 	version string            // of shop-web
 }
 
@@ -30,6 +33,8 @@ func (l *life) look() sight {
 				s.points[c.Snapshot] = writes{}
 			}
 			s.points[c.Snapshot].addFrom(c.Content)
+		case strings.HasPrefix(c.Volume, keptVolume):
+			s.points[c.Volume] = writesIn(c.Content)
 		case c.isLive():
 			s.live.addFrom(c.Content)
 		}

@@ -42,6 +42,7 @@ type Settings struct {
 	Registry     string // its host
 	Repository   string // of restic
 	Deadline     string // rollout.healthy_deadline
+	Clustered    bool   // the server has the Nodes
 }
 
 // The ports that the stacks publish. The software listens on SoftwarePort.
@@ -51,7 +52,10 @@ const (
 	SoftwarePort = 8080
 )
 
-// The instances that pass writes on.
+// Nodes are the names of the members of a cluster.
+var Nodes = []string{"m1", "m2", "m3"}
+
+// The Apps that pass writes on.
 const (
 	Proxy     = "door-proxy"
 	Dependent = "notes"

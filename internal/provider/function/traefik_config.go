@@ -37,7 +37,7 @@ func (TraefikConfig) Definition(_ context.Context, _ function.DefinitionRequest,
 		Parameters: []function.Parameter{
 			function.DynamicParameter{
 				Name: "stacks", AllowUnknownValues: true, // a plan knows the labels, but not the addresses
-				MarkdownDescription: "The attribute `services` of each stack, by the name of the stack. Only `labels`, `instance` and `port` are read.",
+				MarkdownDescription: "The attribute `services` of each stack, by the name of the stack. Only `labels`, `host`, `instance` and `port` are read.",
 			},
 			function.BoolParameter{
 				Name: "exposed_by_default", MarkdownDescription: "Whether a service with labels of Traefik is routed without `traefik.enable=true`.",
@@ -147,9 +147,13 @@ func readService(value tftypes.Value, s *traefik.Service) error {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
-	host, err := textOf(fields["instance"])
+	source := "host"
+	if fields[source].IsNull() {
+		source = "instance"
+	}
+	host, err := textOf(fields[source])
 	if err != nil {
-		return fmt.Errorf("instance: %w", err)
+		return fmt.Errorf("%s: %w", source, err)
 	}
 	s.Host = *cmp.Or(host, new(s.Stack+"-"+s.Name))
 	port, err := textOf(fields["port"])

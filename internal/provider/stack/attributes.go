@@ -85,6 +85,7 @@ func observedEntries(all stack.Services, project string, prior map[string]entry)
 			"id": types.StringValue(project + "/" + name), "image": outcome.Text(s.Image), "digest": outcome.Text(cmp.Or(digest, s.Facts.Digest)),
 			"version": outcome.Text(version), "instance": outcome.Text(instance), "address": outcome.Text(address), "status": types.StringValue(statusOf(s)),
 			"home_address": outcome.Text(s.Addresses().Home), "mac_address": outcome.Text(s.Addresses().MAC), "nodes": nodesValue(s.Nodes()),
+			"host": outcome.Text(s.Host()),
 		}
 		for key, null := range ofFiles {
 			entries[s.Name][key] = null

@@ -65,6 +65,7 @@ func plannedEntry(c *stack.Change, s *stack.ServiceChange, prior entry) entry {
 	e["id"] = types.StringValue(c.Network.Project + "/" + a.Name)
 	e["image"] = types.StringValue(a.Image)
 	e["instance"] = outcome.Text(s.Plan.Tasks[0].Instance)
+	e["host"] = outcome.Text(s.Host)
 	if s.Want.Replicas.PerNode && s.Plan.Has(plan.Create, plan.Remove) { // the first node may change
 		e["instance"], e["address"] = unknown, unknown
 	}

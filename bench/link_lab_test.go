@@ -1,0 +1,105 @@
+//go:build lab
+
+package bench
+
+import (
+	"bufio"
+	"crypto/ecdh"
+	"crypto/rand"
+	"fmt"
+	"net"
+	"net/netip"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
+)
+
+const twoNodes = `services:
+  near: {image: "example/service:1", deploy: {placement: {constraints: [node.hostname == m1]}}}
+  far: {image: "example/service:1", deploy: {placement: {constraints: [node.hostname == m2]}}}
+`
+
+// tunnelEnd is wireguard-go, directly in the network of a member.
+type tunnelEnd struct {
+	lab.Member
+	address netip.Addr
+	key     *ecdh.PrivateKey
+}
+
+func (r *rig) tunnelEndOn(m lab.Member, address string) tunnelEnd {
+	key, err := ecdh.X25519().GenerateKey(rand.Reader)
+	r.must(err)
+	return tunnelEnd{m, netip.MustParseAddr(address), key}
+}
+
+// startTunnel runs the program of wireguard-go, in the version that the links have.
+func (r *rig) startTunnel(program string, own, peer tunnelEnd) {
+	device := "bench-" + own.Name
+	daemon := own.Command(r.b.Context(), program, "--foreground", device)
+	daemon.Cancel = func() error { return daemon.Process.Signal(syscall.SIGTERM) } // it then deletes its socket
+	r.must(daemon.Start())
+	r.b.Cleanup(func() { _ = daemon.Wait() })
+
+	socket := "/var/run/wireguard/" + device + ".sock"
+	control, err := net.Dial("unix", socket)
+	for began := time.Now(); err != nil && time.Since(began) < 10*time.Second; time.Sleep(50 * time.Millisecond) {
+		control, err = net.Dial("unix", socket)
+	}
+	r.must(err)
+	_, err = fmt.Fprintf(control, "set=1\nprivate_key=%x\nlisten_port=51820\npublic_key=%x\nendpoint=%s:51820\nallowed_ip=%s/32\n\n",
+		own.key.Bytes(), peer.key.PublicKey().Bytes(), peer.IP(), peer.address)
+	r.must(err)
+	if answer, err := bufio.NewReader(control).ReadString('\n'); answer != "errno=0\n" {
+		r.b.Fatalf("wireguard-go answers %q: %v", answer, err)
+	}
+	r.must(control.Close())
+	r.must(own.Command(r.b.Context(), "ip", "address", "add", own.address.String()+"/24", "dev", device).Run())
+	r.must(own.Command(r.b.Context(), "ip", "link", "set", device, "up").Run())
+}
+
+// BenchmarkLink sends data between services on two nodes.
+func BenchmarkLink(b *testing.B) {
+	c := lab.PrivateCluster(b)
+	c.ShareRegistry(b)
+	r := newRigOn(b, c.Socket("m1"), "default")
+	r.must(r.Write("shop/compose.yaml", twoNodes))
+	r.must(r.Write("main.tf", "resource \"homelabops_stack\" \"shop\" {\n  name = \"shop\"\n  files = [\"shop/compose.yaml\"]\n}\n"))
+	r.run(r.Apply)
+	column := func(instance, letter string) string {
+		out, err := c.Incus(b.Context(), "list", instance+"$", "--format", "csv", "--columns", letter)
+		r.must(err)
+		return strings.Fields(out)[0]
+	}
+	memory := func(when string, goal float64) {
+		kilobytes := field("/proc/"+column("link-m2", "p")+"/status", "VmRSS:", 0)
+		record("memory of a link "+when, " MB", goal, float64(kilobytes)*1024/1e6).section = links
+	}
+	memory("at rest", 30)
+
+	program := filepath.Join(b.TempDir(), "wireguard-go")
+	r.must(exec.CommandContext(b.Context(), "go", "build", "-o", program, "golang.zx2c4.com/wireguard").Run())
+	near, far := r.tunnelEndOn(c.Members()[0], "192.0.2.1"), r.tunnelEndOn(c.Members()[1], "192.0.2.2")
+	r.startTunnel(program, near, far)
+	r.startTunnel(program, far, near)
+	transfer := func(from, to string, address netip.Addr) time.Duration {
+		took, err := lab.Transfer(b.Context(), from, to, address, 1000)
+		r.must(err)
+		return took
+	}
+	namespace := func(instance string) string { return "/proc/" + column(instance, "p") + "/ns/net" }
+	for pair := range pairs {
+		var linked, bare time.Duration
+		inTurn(pair,
+			func() {
+				linked = transfer(namespace("shop-near"), namespace("shop-far"), netip.MustParseAddr(column("shop-far", "4")))
+			},
+			func() { bare = transfer(near.NetworkNamespace(), far.NetworkNamespace(), far.address) })
+		compare("1 GB between services on two nodes", 1.11, linked, bare).section = links
+	}
+	memory("just after that", 0)
+}

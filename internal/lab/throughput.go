@@ -1,0 +1,49 @@
+package lab
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/netip"
+	"time"
+)
+
+// NetworkNamespace returns the path of the member's network namespace.
+func (m Member) NetworkNamespace() string { return m.networkNamespace() }
+
+// Transfer measures how long one TCP connection needs for some megabytes, from one network namespace to an address in another.
+func Transfer(ctx context.Context, from, to string, address netip.Addr, megabytes int) (time.Duration, error) {
+	listener, err := openIn(to, func() (net.Listener, error) { return net.Listen("tcp", netip.AddrPortFrom(address, 0).String()) })
+	if err != nil {
+		return 0, err
+	}
+	defer listener.Close() //nolint:errcheck // nothing is lost
+	sender, err := dialIn(ctx, from, "tcp", listener.Addr().String())
+	if err != nil {
+		return 0, err
+	}
+	defer sender.Close() //nolint:errcheck // all has arrived, or there is an error
+	receiver, err := listener.Accept()
+	if err != nil {
+		return 0, err
+	}
+	defer receiver.Close() //nolint:errcheck // it was only read
+	began := time.Now()
+	if err := errors.Join(sender.SetDeadline(began.Add(2*time.Minute)), receiver.SetDeadline(began.Add(2*time.Minute))); err != nil {
+		return 0, err
+	}
+	const megabyte = 1_000_000
+	sent := make(chan error, 1)
+	go func() {
+		var err error
+		for n, block := 0, make([]byte, megabyte); n < megabytes && err == nil; n++ {
+			_, err = sender.Write(block)
+		}
+		sent <- err
+	}()
+	for n, block := 0, make([]byte, megabyte); n < megabytes && err == nil; n++ {
+		_, err = io.ReadFull(receiver, block)
+	}
+	return time.Since(began), errors.Join(err, <-sent)
+}
