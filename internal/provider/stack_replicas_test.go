@@ -318,3 +318,21 @@ func TestStackWithoutANodeIsBackedUpRehearsedAndOutlivesTheNodeOfItsData(t *test
 	s.appliesWith(s.config, "Old copy is deleted")
 	s.mustBeSettled(s.config)
 }
+
+func TestEachKeyOfDeployIsHonouredOrNamed(t *testing.T) {
+	t.Parallel()
+	s := newSwarm(t, homeCluster...)
+	s.write("compose.yaml", strings.Replace(swarmFile, "update_config: {order: start-first}}", `endpoint_mode: vip, labels: [a=b],
+      update_config: {order: start-first, parallelism: 2, delay: 10s, monitor: 5s, failure_action: pause, max_failure_ratio: 0.5},
+      rollback_config: {parallelism: 1}, restart_policy: {condition: on-failure, delay: 5s, max_attempts: 3, window: 1m},
+      placement: {max_replicas_per_node: 1, preferences: [{spread: node.labels.rack}]}}`, 1))
+	said := s.plan(s.config).diagnostics
+	for _, key := range []string{
+		"endpoint_mode", "labels", "update_config.failure_action", "update_config.max_failure_ratio", "rollback_config", "placement.preferences",
+		"restart_policy.delay", "restart_policy.window",
+	} {
+		mentions(t, said, "deploy."+key)
+	}
+	s.mustApply(s.config)
+	s.answers(3, "1.0.0")
+}
