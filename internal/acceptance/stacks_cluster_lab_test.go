@@ -110,7 +110,7 @@ func TestOfficialStackMovesAndOutlivesItsNode(t *testing.T) {
 	volumes := func() string { return list("storage", "volume", "list", s.Pool(), "type=custom", "--columns", "nL") }
 	run.apply(config("m2", 1))
 	s.inside("shop-db", psql("create table rows (n int); create table ballast as select n, (select string_agg(md5(n || '.' || m), '') "+
-		"from generate_series(1, 30) m) from generate_series(1, 180000) n")+"; "+psql("checkpoint"))
+		"from generate_series(1, 30) m) from generate_series(1, 205000) n")+"; "+psql("checkpoint"))
 	run.apply(config("m2", 2))
 
 	t.Log("a move fails on the new node")

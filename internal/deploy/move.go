@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
@@ -75,6 +76,35 @@ func (s Stack) Settle(ctx context.Context, e *rollout.Engine) ([]plan.Warning, e
 		return nil, nil
 	}
 	return settle(ctx, e, s.Network.Owner, s.apps(), s.Pools)
+}
+
+// GiveUpMove ends an interrupted move whose old node is lost, so that a restore can have the names of the volumes.
+func (s Stack) GiveUpMove(ctx context.Context, e *rollout.Engine) ([]plan.Warning, error) {
+	all, err := e.Volumes(s.Pools).OfStack(ctx, s.Network.Owner, s.apps())
+	if err != nil {
+		return nil, err
+	}
+	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
+	if err != nil {
+		return nil, err
+	}
+	for _, raw := range project.OfOwner(s.Network.Owner) {
+		if !slices.ContainsFunc(all, func(v volume.Judged) bool { return !v.HasData() && v.IsMountedBy(raw) }) {
+			continue
+		}
+		if err := e.Instances().Stop(ctx, raw.Name, false); err != nil {
+			return nil, fmt.Errorf("could not stop %s: %w", raw.Name, err)
+		}
+		if err := e.Instances().Discard(ctx, raw.Name); err != nil {
+			return nil, err
+		}
+	}
+	warnings, err := s.Settle(ctx, e)
+	if len(warnings) > 0 {
+		warnings = append(warnings, plan.Warning{Title: "Newer data than the backup", Text: "an interrupted move has left volumes on another node, " +
+			"which may have data that the backup lacks. They are kept as old-NAME-TIME. Look at them before you delete them."})
+	}
+	return warnings, err
 }
 
 func settle(ctx context.Context, e *rollout.Engine, stack string, apps, pools []string) (warnings []plan.Warning, err error) {

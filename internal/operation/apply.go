@@ -20,6 +20,7 @@ var applyPhases = []phase{
 	// The application runs.
 	{run: leaveNodes},     // abandons the copy of a stack on an offline node, and deletes one whose node is back
 	{run: sweep},          // ends what a killed apply has left temporary
+	{run: giveUpMove},     // if the old node is lost
 	{run: restoreBackup},  // into new volumes, or as a restore point
 	{run: connectNetwork}, // of a stack
 	{run: importData},     // into new volumes of a stack

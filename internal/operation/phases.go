@@ -44,6 +44,18 @@ func sweep(ctx context.Context, o *operation) error {
 	return nil
 }
 
+func giveUpMove(ctx context.Context, o *operation) error {
+	if !o.Backup.LostData {
+		return nil
+	}
+	warnings, err := o.Stack.Deployment.GiveUpMove(ctx, o.engine)
+	o.warn(warnings...)
+	if err != nil {
+		return &rollout.Failure{Kind: err, App: o.owner(), Doing: "end an earlier move", Cause: err, Now: []string{"Its data was not restored."}}
+	}
+	return nil
+}
+
 func restoreBackup(ctx context.Context, o *operation) error {
 	warnings, err := o.backup.RestoreData(ctx)
 	o.warn(warnings...)
@@ -202,7 +214,10 @@ func tidyStack(ctx context.Context, o *operation) error {
 
 // reclaimNodes lets the old copy start again when its node returns, if the stack could not start without it.
 func reclaimNodes(ctx context.Context, o *operation) error {
-	if o.Err == nil || !o.Backup.LostData || errors.Is(o.Err, lease.ErrLost) {
+	if o.Err == nil || o.Stack == nil || errors.Is(o.Err, lease.ErrLost) {
+		return nil
+	}
+	if o.rollout != nil && !o.Backup.LostData { // the instances on other nodes go on without it
 		return nil
 	}
 	remains := slices.ContainsFunc(o.Results, func(r rollout.Result) bool { return r.Begun && !r.App.Empty() })

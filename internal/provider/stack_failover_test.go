@@ -1,7 +1,11 @@
 package provider_test
 
 import (
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,8 +14,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// lostShop is a stack whose node has died some hours after a backup, and after a further row.
-func lostShop(t *testing.T) (*shop, *offsite) {
+// shopWithBackup has a backup, and a further row.
+func shopWithBackup(t *testing.T) (*shop, *offsite) {
 	t.Helper()
 	s := writtenShop(t)
 	o := s.runningOffsite(backuptest.NewRepository())
@@ -20,6 +24,13 @@ func lostShop(t *testing.T) (*shop, *offsite) {
 	s.passUntil(3, 30)
 	s.must(o.agents.RunScheduled(t.Context(), theAgent+"-m2"))
 	s.appends("shop-db", rows, "c")
+	return s, o
+}
+
+// lostShop is shopWithBackup whose node has died some hours later.
+func lostShop(t *testing.T) (*shop, *offsite) {
+	t.Helper()
+	s, o := shopWithBackup(t)
 	s.pass(5 * time.Hour)
 	s.incus.OfflineMember("m2")
 	s.mustNot("refresh", s.refresh())
@@ -143,4 +154,91 @@ func TestStackOfAnEarlierReleaseCanLeaveItsNodeAfterItsNextUpdate(t *testing.T) 
 	s.incus.OfflineMember("m2")
 	s.mustNot("refresh", s.refresh())
 	s.mustApply(s.on("m3"))
+}
+
+func TestStackStartsFromItsBackupIfItsOldNodeDiesDuringAMove(t *testing.T) {
+	t.Parallel()
+	afterEachWrite(t, 29, func(t *testing.T, write int) bool {
+		s, _ := shopWithBackup(t)
+		if !s.killedAt(write, s.on("m3")) || s.incus.PortLeadsTo("m3", "tcp", incustest.HostAddress, 8000) != "" {
+			return true
+		}
+		s.incus.OfflineMember("m2")
+		s.mustNot("refresh", s.refresh())
+		s.config = s.recoversOn("m3")
+		said := s.apply(s.config)
+		s.mustNot("apply", said)
+		if data, _ := s.incus.Append(s.instanceOf("db"), rows, ""); data != "ab" && data != "abc" {
+			t.Errorf("the database has %q", data)
+		}
+		if slices.ContainsFunc(s.incus.Volumes(), func(v incus.StorageVolume) bool { return strings.HasPrefix(v.Name, "old-") }) {
+			mentions(t, said, "Newer data than the backup")
+		}
+		s.mustBeSettled(s.config)
+		return false
+	})
+}
+
+func TestStackReturnsToItsFirstNodeWithItsLatestBackup(t *testing.T) {
+	t.Parallel()
+	s, o := lostShop(t)
+	s.mustApply(s.recoversOn("m3"))
+	s.appends("shop-db-on-m3", rows, "d")
+	s.passUntil(3, 30)
+	s.must(o.agents.RunScheduled(t.Context(), theAgent+"-m3"))
+	s.incus.BootMember("m2")
+	s.incus.OfflineMember("m3")
+	s.mustNot("refresh", s.refresh())
+	mentions(t, s.apply(s.recoversOn("m2")), "volume shop-media on node m2 is kept as old-shop-media-")
+	s.sees(s.instanceOf("db"), rows, "abd")
+	s.mustBeSettled(s.recoversOn("m2"))
+}
+
+func TestAdviceLeadsBackToTheOldNodeAfterAKilledStartElsewhere(t *testing.T) {
+	t.Parallel()
+	afterEachWrite(t, 29, func(t *testing.T, write int) bool {
+		s, _ := lostShop(t)
+		if !s.killedAt(write, s.recoversOn("m3")) || s.incus.PortLeadsTo("m3", "tcp", incustest.HostAddress, 8000) != "" {
+			return true
+		}
+		s.incus.BootMember("m2")
+		s.mustNot("refresh", s.refresh())
+		advice := texts(s.plan(s.config).diagnostics)
+		if command := regexp.MustCompile("incus delete --force --project default (.*?)`").FindStringSubmatch(advice); command != nil {
+			for name := range strings.FieldsSeq(command[1]) {
+				s.incus.Remove(name)
+			}
+		}
+		if strings.Contains(advice, "incus profile set") {
+			open := inventory.OpenFence("default", "shop", "m2")
+			s.must(s.incus.Client(t).UpdateProfile(t.Context(), open.Name, open, ""))
+		}
+		s.mustNot("refresh", s.refresh())
+		s.mustApply(s.config)
+		s.runs(shopOn("m2"))
+		s.sees("shop-db", rows, "abc")
+		s.mustBeSettled(s.config)
+		return false
+	})
+}
+
+func TestServiceNeverStartsOnTheEmptyFolderOfAnotherNode(t *testing.T) {
+	t.Parallel()
+	afterEachWrite(t, 3, func(t *testing.T, write int) bool {
+		s := newShop(t, incustest.WithMembers("m1", "m2", "m3"))
+		s.configure(values{"lock_timeout": "2m"})
+		s.compose("services:\n  db: {SERVICE, restart: always, volumes: [/srv/pg:/data]}\n")
+		s.mustApply(s.on("m2"))
+		s.hasEmptyFoldersOn("m3")
+		s.incus.OfflineMember("m2")
+		s.mustNot("refresh", s.refresh())
+		killed := s.killedAt(write, s.on("m3"))
+		s.mustNot("refresh", s.refresh())
+		says(t, s.apply(s.on("m3")), "Change refused", "uses /srv/pg of node m2, but on node m3 that is missing or empty")
+		if !killed {
+			s.incus.BootMember("m2")
+			s.runs("shop-db@m2")
+		}
+		return !killed
+	})
 }

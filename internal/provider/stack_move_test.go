@@ -216,13 +216,25 @@ networks: {edge: {name: edge}}
 	warns(t, planned, "Clients can't follow", "App web on m2", "stack door on m2")
 	warns(t, planned, "Folders and devices don't move", "folder /srv/media", "device gpu")
 
+	s.hasEmptyFoldersOn("m3")
+	says(t, s.apply(s.on("m3")), "Change refused", "uses /srv/media of node m2, but on node m3 that is missing or empty", "Nothing was changed")
+	s.mustApply(s.on("m1"))
+}
+
+func (s *shop) hasEmptyFoldersOn(node string) {
 	exec := s.incus.OnExec
 	s.incus.OnExec = func(ctx context.Context, c incustest.Command) (incus.ExecResult, error) {
-		if i, _ := s.incus.Instance(c.Instance); c.Command[0] == launcher.Toolbox && c.Command[1] == launcher.Empty && i.Location == "m3" {
+		if i, _ := s.incus.Instance(c.Instance); c.Command[0] == launcher.Toolbox && c.Command[1] == launcher.Empty && i.Location == node {
 			return incus.ExecResult{Stdout: []byte(launcher.Empty)}, nil
 		}
 		return exec(ctx, c)
 	}
-	says(t, s.apply(s.on("m3")), "Change refused", "uses /srv/media of node m2, but on node m3 that is missing or empty", "Nothing was changed")
-	s.mustApply(s.on("m1"))
+}
+
+func TestVolumeThatAnotherStackMountsDoesNotMove(t *testing.T) {
+	t.Parallel()
+	s := writtenShop(t)
+	door := s.beside("door", "services:\n  x: {SERVICE, restart: always, volumes: [med:/media]}\nvolumes: {med: {external: true, name: shop-media}}\n")
+	door.mustApply(door.on("m2"))
+	says(t, s.plan(s.on("m3")).diagnostics, "Change refused", "shop-media can't leave node m2", "also mounted by door-x")
 }

@@ -336,3 +336,25 @@ func TestEachKeyOfDeployIsHonouredOrNamed(t *testing.T) {
 	s.mustApply(s.config)
 	s.answers(3, "1.0.0")
 }
+
+func TestOneAgentReachesAllThatAStackBacksUp(t *testing.T) {
+	t.Parallel()
+	s := newShop(t, append(slices.Clone(homeCluster), incustest.WithPool("shared", "cephfs"))...)
+	s.compose(`services:
+  db: {SERVICE, restart: always, volumes: [db:/data]}
+  photos: {SERVICE, restart: always, volumes: [/srv/photos:/photos], deploy: {placement: {constraints: [node.hostname == m2]}}}
+  web: {SERVICE, restart: always, volumes: [media:/media], deploy: {placement: {constraints: [node.hostname == m3]}}}
+volumes: {db: , media: }
+`)
+	o := s.runningOffsite(backuptest.NewRepository())
+	s.config = with(backedUp(s.config, "folders", []any{"/srv/photos"}), "volumes", values{"media": values{"pool": "shared"}})
+	s.appliesWith(s.config, "Placement", "db on m2", "web on m3")
+	o.agents.Append("/srv/photos/a", "a")
+	s.passUntil(3, 30)
+	for _, node := range []string{"m3", "m2"} {
+		s.must(o.agents.RunScheduled(t.Context(), theAgent+"-"+node))
+	}
+	if count := len(o.repository.Snapshots()); count != 1 {
+		t.Errorf("the repository has %d backups", count)
+	}
+}

@@ -37,7 +37,6 @@ type ServiceChange struct {
 	Name string
 	Want plan.Request
 	Plan plan.Plan
-	Host string // see Service.Host
 
 	service   *compose.Service // nil if it is removed
 	before    *Service         // nil if it is new

@@ -131,6 +131,14 @@ func (r *record) host() string {
 // Host returns the name that leads to all replicas, on any node. It is empty if the service has only the name of its instance.
 func (s *Service) Host() string { return s.record.host() }
 
+// HostOf returns what Service.Host will be for a service that gets new instances.
+func (c *Change) HostOf(s *ServiceChange) string {
+	if !c.addressed {
+		return ""
+	}
+	return s.Want.App.Name
+}
+
 // addresses returns the value of network.Member.Replicas.
 func (r *record) addresses(seen inventory.App) map[string]netip.Addr {
 	want, all := r.Config.load(), map[string]netip.Addr{}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
@@ -127,15 +128,13 @@ func (w *Work) lostVolumes() (names []string) {
 
 // checkLostData sets w.LostData, and refuses to start the services of a lost node on empty volumes without a word of the user.
 func (w *Work) checkLostData() error {
-	for _, found := range w.retires {
-		if len(w.lostVolumes()) > 0 && found.Node == w.placed.Data {
-			return refuse("an interrupted apply has given up its instances on node %s, which is back. To use them and their data again, run "+
-				"`incus profile set --project %s %s %s= %s= %s=`. To go on from the backup, choose another node",
-				found.Node, found.Project, found.Fence().Name, app.KeyAbandoned, inventory.BootKey, inventory.NoStartKey)
-		}
-	}
 	lost := w.lostVolumes()
 	gaveUp := len(w.abandons)+len(w.reserved) > 0
+	for _, found := range w.retires {
+		if len(lost) > 0 && !gaveUp && found.Node == w.placed.Data {
+			return w.refuseReturn(found)
+		}
+	}
 	w.LostData = len(lost) > 0 && (gaveUp || w.spans)
 	switch {
 	case !w.LostData || w.RestoresBackup || w.StartsEmpty:
@@ -146,6 +145,25 @@ func (w *Work) checkLostData() error {
 	}
 	return refuse("no node that it can use has the volumes %s, and it has no backup. Bring their node back. If that is lost for good, "+
 		"remove it with `incus cluster remove --force`, destroy the stack, and apply to start empty", inventory.Joined(lost))
+}
+
+// refuseReturn says how to undo a start on another node that was interrupted.
+func (w *Work) refuseReturn(found Copy) error {
+	var standIns []string
+	for _, s := range w.now.Sorted() {
+		for _, i := range s.Seen.Instances() {
+			if strings.Contains(i.Name, app.StandInName("", i.Node)) {
+				standIns = append(standIns, i.Name)
+			}
+		}
+	}
+	commands := fmt.Sprintf("`incus profile set --project %s %s %s= %s= %s=`",
+		found.Project, found.Fence().Name, app.KeyAbandoned, inventory.BootKey, inventory.NoStartKey)
+	if len(standIns) > 0 {
+		commands = fmt.Sprintf("`incus delete --force --project %s %s`, and then %s", found.Project, strings.Join(standIns, " "), commands)
+	}
+	return refuse("an interrupted apply has given up its instances on node %s, which is back. To use them and their data again, run %s. "+
+		"To go on from the backup, choose another node", found.Node, commands)
 }
 
 // checkOfflineNodes refuses a change that needs another network or firewall while any node is offline.

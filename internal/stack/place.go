@@ -84,10 +84,25 @@ func (c *Change) tiesOf(s compose.Service, facts compose.Image) (ties []string) 
 	if len(ofServer(a.Devices))+len(ofServer(c.Overrides[s.Name].Devices)) > 0 && !chosen {
 		ties = append(ties, placement.Local)
 	}
+	if c.backsUpFolderOf(a.Devices) || c.backsUpFolderOf(c.Overrides[s.Name].Devices) { // one agent makes the whole backup
+		ties = append(ties, placement.Local)
+	}
 	if network := a.Container.Options.Network; network.Joins != "" || network.Lends != "" {
 		ties = append(ties, "the network of "+cmp.Or(network.Joins, a.Name))
 	}
 	return ties
+}
+
+func (c *Change) backsUpFolderOf(devices map[string]map[string]string) bool {
+	for _, device := range devices {
+		overlaps := func(folder string) bool {
+			return app.Within(device["source"], folder) || app.Within(folder, device["source"])
+		}
+		if app.OfItsHost(device) && slices.ContainsFunc(c.Backup.Folders, overlaps) {
+			return true
+		}
+	}
+	return false
 }
 
 // ofServer returns the folders and devices of the server among some devices, for a message.
@@ -117,7 +132,7 @@ func (d *Draft) replicate(s compose.Service, want *plan.DesiredState) {
 	want.Spots = map[string]plan.Spot{}
 	for _, replica := range want.ReplicaList() {
 		spot := plan.Spot{Node: d.placed.Replicas[s.Name][replica.Key]}
-		spot.StandIn = slices.ContainsFunc(d.reserved, func(name string) bool { return strings.HasPrefix(name+"-", s.App.Name+"-") })
+		spot.StandIn = slices.ContainsFunc(d.reserved, func(name string) bool { return mayBelongTo(s.App.Name, name) })
 		if d.addressed && spot.Node != "" {
 			spot.Fence = app.FenceName(d.Network.Project, d.Input.Name, spot.Node)
 		}

@@ -1,8 +1,11 @@
 package stack
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/temporary"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 	"maps"
 	"slices"
 	"strings"
@@ -58,11 +61,19 @@ func (w *Work) planMove(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	project, err := inventory.ReadProject(ctx, w.engine.Incus, inventory.NoStates)
+	if err != nil {
+		return err
+	}
 	leaving := deploy.Leaving(all, to)
 	sizes, names := map[string]uint64{}, []string{}
 	for _, v := range leaving {
 		if w.cluster.IsOffline(v.Node) {
 			return refuse("volume %s is on node %s, which is offline. %s", v.Name, v.Node, removalAdvice(v.Node))
+		}
+		if users := w.otherUsers(project, v); len(users) > 0 {
+			return refuse("volume %s can't leave node %s, because it is also mounted by %s. Remove that mount first, or keep the stack on its node",
+				v.Name, v.Node, inventory.Joined(users))
 		}
 		used := store.Usage(ctx, v.Place, v.Name)
 		sizes[v.Pool] += uint64(max(used, 0))
@@ -86,15 +97,26 @@ func (w *Work) planMove(ctx context.Context) error {
 	return nil
 }
 
+// otherUsers returns the instances that mount a volume of the stack, and would not move with it.
+func (w *Work) otherUsers(project inventory.Project, v volume.Stored) (names []string) {
+	for _, raw := range project.Instances {
+		ours := app.OwnerOf(raw.Config) == w.Input.Name || temporary.IsInstanceOf(w.Input.Name, raw.Name) || raw.Config[app.KeyAgent] != ""
+		if !ours && v.IsMountedBy(raw) {
+			names = append(names, raw.Name)
+		}
+	}
+	return names
+}
+
 // checkServerPaths keeps a service that changes its node from getting a new, empty folder there.
 func (w *Work) checkServerPaths(want *plan.Request) {
-	before := w.formerServices[want.App.Name]
-	if before == nil || len(before.Nodes()) == 0 || want.Replicas.PerNode {
+	former := w.formerNodes(want.App.Name)
+	if len(former) == 0 || want.Replicas.PerNode {
 		return
 	}
-	from, service := before.Nodes()[0], want.App.Config[app.KeyService]
+	from, service := former[0], want.App.Config[app.KeyService]
 	for _, to := range w.placed.NodesOf(service) {
-		if slices.Contains(before.Nodes(), to) || len(ofServer(want.App.Devices)) == 0 {
+		if slices.Contains(former, to) || len(ofServer(want.App.Devices)) == 0 {
 			continue
 		}
 		w.Warn("Folders and devices don't move", "service %s gets what node %s has as %s. Put them there before the apply.",
@@ -113,6 +135,20 @@ func (w *Work) checkServerPaths(want *plan.Request) {
 		}
 	}
 }
+
+// formerNodes returns where the App of a service has run. An interrupted apply may have abandoned all its instances.
+func (w *Work) formerNodes(name string) []string {
+	nodes := cmp.Or(w.formerServices[name], &Service{}).Nodes()
+	for _, found := range w.cluster.Copies {
+		if len(nodes) == 0 && slices.ContainsFunc(found.Instances, func(instance string) bool { return mayBelongTo(name, instance) }) {
+			nodes = []string{found.Node}
+		}
+	}
+	return nodes
+}
+
+// mayBelongTo judges by the name of an instance, which is all that an offline node tells.
+func mayBelongTo(app, instance string) bool { return strings.HasPrefix(instance+"-", app+"-") }
 
 // warnOfClients names the Apps and stacks that use a service and would no longer reach it. Without the overlay, a bridge ends at its node.
 func (w *Work) warnOfClients(ctx context.Context) error {

@@ -112,7 +112,6 @@ func (w *Work) add(ctx context.Context, order int, s *ServiceChange) error {
 			want.Expected.Generations[t.Replica.Key] = t.Generation
 		}
 	}
-	s.Host = record.host()
 	w.Deployment.Layout = append(w.Deployment.Layout, record.member(s.Plan.Tasks[0].Instance, now.Seen))
 	w.Deployment.Services = append(w.Deployment.Services, want)
 	return nil

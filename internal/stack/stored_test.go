@@ -118,12 +118,12 @@ func fill(v reflect.Value) {
 
 // notStored lists what a service never has, what only an apply adds to it, and what must not be in a tag.
 var notStored = strings.Fields(`
-	Arguments FixedName Group Nodes Overrides Replicas.PerNode RestorePoint Spellings VersionImplied
+	Arguments FixedName Group Overrides RestorePoint Spellings Spots VersionImplied
 	App.Description App.Floating App.Params App.Restore App.StableName App.Unknown App.VM App.Container.PrefersInit
 	App.Secrets App.SecretsUID App.Variables App.Files.0.Content App.Files.0.Volume App.Health.Exec.As App.Health.Exec.Shown
 	App.Upstreams.key.type App.Upstreams.key.replicas App.Volumes.0.Common.Files App.Volumes.0.Common.Pool App.Volumes.0.Common.Removed
 	App.Volumes.0.Common.Adopts App.Volumes.0.Common.Copied App.Files.0.ReadOnly App.HostPaths App.Volumes.0.Common.Chmod App.Volumes.0.Common.Modes
-	App.Volumes.0.Discard App.Volumes.0.Local App.Volumes.0.Owner App.Volumes.0.Pool App.Volumes.0.ShareSafe`)
+	App.Volumes.0.Discard App.Volumes.0.Local App.Volumes.0.Owner App.Volumes.0.Pool`)
 
 func TestEachSettingOfAServiceIsStoredOrListed(t *testing.T) {
 	through := func(from, to any) {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"io"
 	"log"
 	"net/http"
@@ -48,7 +49,8 @@ type Process struct {
 	wait   time.Duration // for a lock, or for a repository that fails
 	manual bool          // it runs `backup now`
 
-	acceptsFolders bool // as they are now
+	acceptsFolders bool            // as they are now
+	sharedPools    map[string]bool // in a cluster; set by self
 }
 
 // New returns a process of the agent that has these secrets.
@@ -136,5 +138,14 @@ func (p *Process) self(ctx context.Context) (backup.Agent, inventory.Project, er
 		return backup.Agent{}, project, errors.Join(fmt.Errorf("the agent can't read its instance %s from Incus", p.Settings.Instance), err)
 	}
 	p.points.Volumes.KnownPools = project.Pools()
-	return backup.Agent{Instance: own[0], Settings: p.Settings, Points: p.points}, project, nil
+	self := backup.Agent{Instance: own[0], Settings: p.Settings, Points: p.points}
+	if self.Node() == "" {
+		return self, project, nil
+	}
+	pools, err := fleet.Pools(ctx, p.Incus, project.Pools()...)
+	p.sharedPools = map[string]bool{}
+	for _, pool := range pools {
+		p.sharedPools[pool.Name] = pool.Reach == fleet.EveryNode
+	}
+	return self, project, err
 }

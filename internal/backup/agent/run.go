@@ -30,7 +30,7 @@ type subject struct {
 func (s subject) owns(v volume.Identity) bool { return len(s.apps) == 0 || v.Holder() == s.owner }
 
 // subjectsOf returns what an agent has to back up, by owner.
-func subjectsOf(self backup.Agent, project inventory.Project) map[string]subject {
+func (p *Process) subjectsOf(self backup.Agent, project inventory.Project) map[string]subject {
 	all := map[string]subject{}
 	for _, raw := range project.Instances {
 		tag, s := app.BackupOf(raw.Config), subject{owner: app.OwnerOf(raw.Config)}
@@ -44,21 +44,25 @@ func subjectsOf(self backup.Agent, project inventory.Project) map[string]subject
 			s.apps = append([]string{s.owner}, app.Restores(raw.Config)...)
 		}
 		for _, name := range s.apps {
-			s.location = cmp.Or(s.location, dataNode(project.OfApp(name), s.Scope))
+			s.location = cmp.Or(s.location, p.dataNode(project.OfApp(name), s.Scope))
 		}
-		s.location = cmp.Or(s.location, dataNode(project.OfOwner(app.OwnerOf(raw.Config)), s.Scope), max(all[s.owner].location, raw.Location))
+		s.location = cmp.Or(s.location, p.dataNode(project.OfOwner(app.OwnerOf(raw.Config)), s.Scope), max(all[s.owner].location, raw.Location))
 		all[s.owner] = s
 	}
 	maps.DeleteFunc(all, func(_ string, s subject) bool { return s.location != self.Location })
 	return all
 }
 
-// dataNode returns the node on which instances have volumes, or else folders of a backup; empty for none.
-func dataNode(instances []incus.Instance, scope app.Scope) string {
-	var withVolumes, withFolders string
+// dataNode returns the node on which instances have local volumes, or else folders of a backup, or else any volumes; empty for none.
+func (p *Process) dataNode(instances []incus.Instance, scope app.Scope) string {
+	var withLocal, withFolders, withShared string
 	for _, raw := range instances {
-		if len(inventory.MountsOf(raw.Devices)) > 0 {
-			withVolumes = max(withVolumes, raw.Location)
+		for _, m := range inventory.MountsOf(raw.Devices) {
+			if p.sharedPools[m.Pool] {
+				withShared = max(withShared, raw.Location)
+			} else {
+				withLocal = max(withLocal, raw.Location)
+			}
 		}
 		for _, device := range raw.Devices {
 			if app.OfItsHost(device) && scope.FolderOf(device["source"]) != "" {
@@ -66,7 +70,7 @@ func dataNode(instances []incus.Instance, scope app.Scope) string {
 			}
 		}
 	}
-	return cmp.Or(withVolumes, withFolders)
+	return cmp.Or(withLocal, withFolders, withShared)
 }
 
 // run backs up some owners, or all, and reports the outcome. next is the time of the run after it; zero for none.
@@ -75,7 +79,7 @@ func (p *Process) run(ctx context.Context, only []string, next time.Time) error 
 	if err != nil {
 		return errors.Join(err, p.ping(ctx, err))
 	}
-	subjects := subjectsOf(self, project)
+	subjects := p.subjectsOf(self, project)
 	for _, name := range only {
 		if subjects[name].owner == "" {
 			return fmt.Errorf("this agent doesn't back up %q. It has: %s", name, cmp.Or(inventory.Joined(slices.Sorted(maps.Keys(subjects))), "nothing"))
@@ -153,7 +157,7 @@ func (p *Process) othersAreWell(ctx context.Context) bool {
 		if other.FailedCheck() != nil {
 			return false
 		}
-		for owner := range subjectsOf(other, project) {
+		for owner := range p.subjectsOf(other, project) {
 			if other.Name != self.Name && (len(agents.Warnings(owner, p.Clock.Now())) > 0 || other.Statuses()[backup.WholeRun].Error != "") {
 				return false
 			}

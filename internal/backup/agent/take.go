@@ -75,7 +75,7 @@ func (t *taking) lockAndClone(ctx context.Context, owner string) (err error) {
 	if slices.ContainsFunc(slices.Collect(maps.Values(temporary.FreezesOn(t.self.Instance))), ofBackup) {
 		return errors.New("the last backup is not cleaned up")
 	}
-	s, wanted := subjectsOf(t.self, project)[owner]
+	s, wanted := t.subjectsOf(t.self, project)[owner]
 	if !wanted {
 		return errors.New("it was deleted or moved during the backup")
 	}

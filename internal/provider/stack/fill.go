@@ -52,7 +52,7 @@ func (m *model) fill(c *stack.Change, state *model) {
 
 func plannedEntry(c *stack.Change, s *stack.ServiceChange, prior entry) entry {
 	a, unknown := s.Want.App, types.StringUnknown()
-	e := entry{"digest": unknown, "version": unknown, "address": unknown, "home_address": unknown, "status": unknown}
+	e := entry{"digest": unknown, "version": unknown, "address": unknown, "home_address": unknown, "status": unknown, "host": outcome.Text(c.HostOf(s))}
 	if prior != nil && !s.Plan.Has(plan.Create, plan.Replace) {
 		maps.Copy(e, prior)
 	}
@@ -65,7 +65,6 @@ func plannedEntry(c *stack.Change, s *stack.ServiceChange, prior entry) entry {
 	e["id"] = types.StringValue(c.Network.Project + "/" + a.Name)
 	e["image"] = types.StringValue(a.Image)
 	e["instance"] = outcome.Text(s.Plan.Tasks[0].Instance)
-	e["host"] = outcome.Text(s.Host)
 	if s.Want.Replicas.PerNode && s.Plan.Has(plan.Create, plan.Remove) { // the first node may change
 		e["instance"], e["address"] = unknown, unknown
 	}

@@ -2,6 +2,8 @@ package volume
 
 import (
 	"context"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"maps"
 	"slices"
 	"strings"
 
@@ -133,3 +135,9 @@ func (s *Store) OfStack(ctx context.Context, stack string, apps []string) ([]Jud
 
 // IsLog reports whether a volume has the log of a replica, and so no data.
 func (j Judged) IsLog() bool { return j.isLog() }
+
+// IsMountedBy reports whether an instance has this very volume, and not one of its name on another node.
+func (v Stored) IsMountedBy(raw incus.Instance) bool {
+	mounts := slices.Collect(maps.Values(inventory.MountsOf(raw.Devices)))
+	return raw.Location == v.Node && slices.Contains(mounts, inventory.Mount{Volume: v.Name, Pool: v.Pool})
+}

@@ -80,7 +80,12 @@ services:
   a: {<<: *a, sysctls: {net.core.somaxconn: 777, net.ipv4.ip_unprivileged_port_start: 500}}
   b: {<<: *a, sysctls: ["net.ipv4.ip_local_port_range=20000 30000"]}
 ---
-x-scenario: {name: replicas, differs: replicas}
+x-scenario: {name: ports of replicas, differs: replica ports, connect: ["tcp 127.0.0.1:28120", "tcp 127.0.0.1:28121"]}
+services:
+  a: {image: probe, depends_on: [web], environment: {SEE: "soon get web >/dev/null"}}
+  web: {image: probe, ports: ["28120-28121:8080"], deploy: {replicas: 2}}
+---
+x-scenario: {name: replicas}
 services:
   a: {image: probe, depends_on: [web], environment: {SEE: "soon get web; getent ahostsv4 web | grep -c STREAM"}}
   web: {image: probe, deploy: {replicas: 2}}
