@@ -31,18 +31,19 @@ type kube struct {
 // kubeObject has the fields of Kubernetes objects that tests read.
 type kubeObject struct {
 	Metadata struct {
-		Name, DeletionTimestamp string
-		Labels                  map[string]string
+		Name, DeletionTimestamp, ResourceVersion string
 	}
 	Spec struct {
 		NodeName      string
 		Unschedulable bool
 	}
-	Status struct{ Phase string }
+	Status struct{ Conditions []kubeCondition }
 }
 
+type kubeCondition struct{ Type, Status string }
+
 func (o kubeObject) available() bool {
-	return o.Status.Phase == "Running" && o.Metadata.DeletionTimestamp == ""
+	return slices.Contains(o.Status.Conditions, kubeCondition{"Ready", "True"}) && o.Metadata.DeletionTimestamp == ""
 }
 
 func newKube(t *testing.T) *kube {
@@ -85,7 +86,11 @@ func (k *kube) check(err error) {
 
 // logIn reads the credentials from an instance.
 func (k *kube) logIn(instance string) {
-	k.kubeconfig = strings.ReplaceAll(k.incus("file", "pull", instance+"/etc/rancher/k3s/k3s.yaml", "-"), "127.0.0.1", k.listen)
+	k.logInWith(instance + "/etc/rancher/k3s/k3s.yaml")
+}
+
+func (k *kube) logInWith(file string) {
+	k.kubeconfig = strings.ReplaceAll(k.incus("file", "pull", file, "-"), "127.0.0.1", k.listen)
 	config, err := clientcmd.RESTConfigFromKubeConfig([]byte(k.kubeconfig))
 	k.check(err)
 	secure, err := rest.TLSConfigFor(config)
@@ -154,44 +159,6 @@ func (k *kube) waitForPods(label string, want int, nodes ...string) {
 		if time.Now().After(end) {
 			k.t.Fatalf("%d pods with the label %s are available on %v, want %d", len(pods), label, nodes, want)
 		}
-	}
-}
-
-// watchPods watches the pods that have an "app" label. The returned function reports the lowest number of available pods seen for each
-// label value.
-func (k *kube) watchPods() (end func() map[string]int) {
-	lowest, available := map[string]int{}, map[string]map[string]bool{}
-	response, err := (&http.Client{Transport: k.http.Transport}).Get(k.url("/api/v1/pods?watch=1&labelSelector=app")) //nolint:bodyclose // the returned function closes it
-	k.check(err)
-	ended := make(chan error, 1)
-	go func() {
-		for events := json.NewDecoder(response.Body); ; {
-			var event struct{ Object kubeObject }
-			if err := events.Decode(&event); err != nil {
-				ended <- err
-				return
-			}
-			name, app := event.Object.Metadata.Name, event.Object.Metadata.Labels["app"]
-			if available[app] == nil {
-				available[app] = map[string]bool{}
-			}
-			if event.Object.available() {
-				available[app][name] = true
-				continue
-			}
-			delete(available[app], name)
-			if low, seen := lowest[app]; !seen || len(available[app]) < low {
-				lowest[app] = len(available[app])
-			}
-		}
-	}()
-	return func() map[string]int {
-		if len(ended) > 0 {
-			k.t.Fatalf("the watch ended early: %v", <-ended)
-		}
-		_ = response.Body.Close()
-		<-ended
-		return lowest
 	}
 }
 

@@ -47,68 +47,6 @@ func TestLabKubernetesExamples(t *testing.T) {
 	k.check(k.has())
 }
 
-// TestLabKubernetesWorkersRespectDisruptionBudgets uses the real scheduler and controllers.
-func TestLabKubernetesWorkersRespectDisruptionBudgets(t *testing.T) {
-	k := newKube(t)
-	servers := k.servers(newK8s, 1, `environment = { CONTROLLERS = "1" }`)
-	k.tf.apply(servers + k.workers(oldK8s, 3))
-	k.logIn("cp-g0")
-	const (
-		apps      = "/apis/apps/v1/namespaces/default/"
-		budgets   = "/apis/policy/v1/namespaces/default/poddisruptionbudgets"
-		budget    = "{metadata: {name: %s}, spec: {selector: {matchLabels: {%s}}, minAvailable: %d}}"
-		workload  = "{metadata: {name: %s}, spec: {replicas: %d, selector: {matchLabels: {%s}}, template: {metadata: {labels: {%[3]s}}, spec: {%s, containers: [{name: c, image: c}]}}}}"
-		onWorkers = "affinity: {nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: [{matchFields: [{key: metadata.name, operator: NotIn, values: [cp-g0]}]}]}}}"
-	)
-	minimum := map[string]int{"api": 9, "web": 8, "jobs": 9}
-	for name, n := range minimum {
-		k.check(k.create(apps+"deployments", workload, name, 10, "app: "+name, onWorkers))
-		k.check(k.create(budgets, budget, name, "app: "+name, n))
-	}
-	k.check(k.create(apps+"daemonsets", workload, "logs", 0, "logs: logs", onWorkers))
-	// This pod returns to its Node after each eviction.
-	k.check(k.create(apps+"deployments", workload, "operator", 1, "operator: a", "nodeName: w-0-g0, tolerations: [{operator: Exists}]"))
-	k.waitForPods("operator", 1, "w-0-g0")
-	k.waitForPods("app", 30, "w-0-g0", "w-1-g0", "w-2-g0")
-	k.waitForPods("logs", 3, "w-0-g0", "w-1-g0", "w-2-g0")
-
-	end := k.watchPods()
-	k.tf.apply(servers + k.workers(newK8s, 3))
-	k.waitForPods("app", 30, "w-0-g1", "w-1-g1", "w-2-g1")
-	lowest := end()
-	t.Logf("lowest numbers of available pods: %v; budgets: %v", lowest, minimum)
-	for name, n := range minimum {
-		if lowest[name] < n {
-			t.Errorf("%s had %d available pods, but its budget requires %d", name, lowest[name], n)
-		}
-	}
-	k.hasNodes("cp-g0", "w-0-g1", "w-1-g1", "w-2-g1")
-
-	t.Log("A budget that allows nothing and a pod without a controller stop the update.")
-	k.check(k.create(apps+"deployments", workload, "db", 1, "stuck: db", "nodeName: w-0-g1"))
-	k.check(k.create(budgets, budget, "db-budget", "stuck: db", 1))
-	k.check(k.create("/api/v1/namespaces/default/pods", "{metadata: {name: bare, labels: {stuck: bare}}, spec: {nodeName: w-0-g1, containers: [{name: c, image: c}]}}"))
-	k.waitForPods("stuck", 2, "w-0-g1")
-	for range 2 {
-		k.says(k.tf.fails(servers+k.workers(oldK8s, 3, `params = { drain = { timeout = "3s" } }`)),
-			"Apply failed", "not drained within 3s", "default/db-", "db-budget", "default/bare: no controller")
-		k.hasNodes("cp-g0", "w-0-g1", "w-0-g2", "w-1-g1", "w-2-g1")
-		k.waitForPods("stuck", 2, "w-0-g1")
-	}
-
-	t.Log("force ends the drain. The same apply replaces a deleted instance and removes a replica.")
-	k.incus("delete", "--force", "w-1-g1")
-	const secrets = "/api/v1/namespaces/kube-system/secrets"
-	k.check(k.create(secrets, "metadata: {name: w-1-g1.node-password.k3s}"))
-	k.tf.apply(servers + k.workers(oldK8s, 2, `params = { drain = { timeout = "3s", grace = "1s", force = true } }`))
-	k.hasNodes("cp-g0", "w-0-g2", "w-1-g2")
-	k.waitForPods("stuck%3Dbare", 0, "w-0-g1")
-	if left := k.list(secrets); len(left) > 0 {
-		t.Errorf("the password of a deleted Node remains: %v", left)
-	}
-	k.tf.settled()
-}
-
 func TestLabKubernetesControlPlaneKeepsQuorumAndWrites(t *testing.T) {
 	k := newKube(t)
 	k.tf.apply(k.servers(oldK8s, 3) + k.workers(oldK8s, 1))

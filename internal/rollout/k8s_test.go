@@ -12,6 +12,7 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -44,6 +45,9 @@ func TestSingleWorkerIsReplacedWithoutDowntime(t *testing.T) {
 		}
 		s.Expect("afterwards", "web-g1 active 1.1.0 Running → nothing")
 		kubernetes.checkNodes()
+		if want := map[string]bool{"web-g0": false, "web-g1": false}; !maps.Equal(kubernetes.testPods, want) {
+			t.Errorf("the test pods are %v, want %v", kubernetes.testPods, want)
+		}
 	})
 }
 
@@ -55,6 +59,8 @@ type apiServer struct {
 
 	nodesMu sync.Mutex
 	nodes   map[string]*kubeNode
+	// testPods has each Node that has had a test pod, and whether the pod still exists.
+	testPods map[string]bool
 }
 
 type kubeNode struct {
@@ -108,7 +114,7 @@ func newAPIServer(s *sim) *apiServer {
 	must(s.T, err)
 	certificatePEM := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate})
 
-	k := &apiServer{sim: s, connections: make(chan net.Conn), nodes: map[string]*kubeNode{}}
+	k := &apiServer{sim: s, connections: make(chan net.Conn), nodes: map[string]*kubeNode{}, testPods: map[string]bool{}}
 	k.kubeconfig, err = clientcmd.Write(api.Config{
 		CurrentContext: "admin",
 		Contexts:       map[string]*api.Context{"admin": {Cluster: "test", AuthInfo: "admin"}},
@@ -155,6 +161,8 @@ func (k *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch n := k.nodes[name]; {
 	case r.URL.Path == "/readyz", r.URL.Path == "/version":
 		fmt.Fprint(w, `{"gitVersion": "v1.1.0"}`)
+	case strings.HasPrefix(r.URL.Path, "/api/v1/namespaces/kube-system/pods"):
+		k.serveTestPod(w, r, string(body))
 	case n == nil:
 		http.NotFound(w, r)
 	case r.URL.Path == "/api/v1/pods" && n.drained:
@@ -169,11 +177,29 @@ func (k *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if !n.drained {
 			k.Violated("the Node %s was deleted before it was drained", name)
 		}
+		if k.testPods[name] {
+			k.Violated("the Node %s was deleted before its test pod", name)
+		}
 		delete(k.nodes, name)
 	default:
 		fmt.Fprintf(w, `{"metadata": {"name": %q, "annotations": {"homelab-ops/cordoned": %q}}, "spec": {"unschedulable": %t},
 			"status": {"conditions": [{"type": "Ready", "status": "True"}], "nodeInfo": {"kubeletVersion": %q}}}`,
 			name, map[bool]string{true: "true"}[n.cordoned], n.cordoned, n.version)
+	}
+}
+
+var testPodName = regexp.MustCompile(`homelab-ops-test-([\w-]+)`)
+
+func (k *apiServer) serveTestPod(w http.ResponseWriter, r *http.Request, body string) {
+	switch node := testPodName.FindStringSubmatch(r.URL.String() + " " + body)[1]; {
+	case r.Method == http.MethodPost:
+		k.testPods[node] = true
+	case !k.testPods[node]:
+		fmt.Fprint(w, `{}`)
+	case r.Method == http.MethodDelete:
+		k.testPods[node] = false
+	default:
+		fmt.Fprint(w, `{"items": [{"status": {"podIP": "192.0.2.1"}}]}`)
 	}
 }
 

@@ -8,6 +8,8 @@ terraform {
 
 provider "homelabops" {}
 
+# This example is not tested. For a tested cluster without privileges, see examples/kubernetes.
+
 variable "token" {
   description = "Secret with which nodes join the cluster."
   type        = string
@@ -20,7 +22,9 @@ locals {
   # Command that installs and starts k3s. The Apps append its arguments.
   install = "curl -sfL https://get.k3s.io | INSTALL_K3S_VERSION=v${local.version}+k3s1 K3S_TOKEN_FILE=/etc/homelab-ops/secrets/token sh -s -"
 
-  # Kubernetes needs these privileges to run in a container. Root in such a container can become root on the host.
+  # These privileges end the isolation from the server: root in a node, or in a privileged pod, is root on the server and can use all its devices.
+  # Incus loads br_netfilter, so the server's firewall then also filters traffic within its bridges. k3s changes settings of the server's kernel,
+  # such as kernel.panic, vm.overcommit_memory and the limits of conntrack. They stay until the server reboots.
   # On IncusOS, use virtual machines instead: there, br_netfilter breaks the published ports of all instances.
   privileges = {
     "security.privileged"  = "true"

@@ -8,6 +8,8 @@ terraform {
 
 provider "homelabops" {}
 
+# This example is not tested. For a tested cluster without privileges, see examples/kubernetes.
+
 variable "cluster" {
   description = "Join token and content of a kubeconfig of an existing k3s cluster."
   type        = object({ token = string, kubeconfig = string })
@@ -24,7 +26,10 @@ resource "homelabops_app" "workers" {
   image    = "images:debian/13/cloud"
   version  = local.worker_version
   replicas = 3
-  profiles = ["default", "kubernetes"] # create this Incus profile with the settings in `privileges` of the k8s-control-plane example
+
+  # Create this Incus profile with the settings in `privileges` of the k8s-control-plane example.
+  # With them, root in a node is root on the server, and k3s changes settings of the server's kernel.
+  profiles = ["default", "kubernetes"]
 
   config = {
     "cloud-init.user-data" = <<-EOT

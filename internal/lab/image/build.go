@@ -97,7 +97,7 @@ func (b Builder) Build(ctx context.Context, recipe Recipe) (Image, error) {
 // BuildAll builds all images that aren't cached, except those with cloud-init, a Go module or Kubernetes: they take long, and few tests use them.
 func (b Builder) BuildAll(ctx context.Context) error {
 	for _, recipe := range slices.Concat(Recipes(), Officials(), []Recipe{Bindfs()}) {
-		if recipe.CloudInit || recipe.Module != "" || recipe.Conda != "" || recipe.Kubernetes != nil {
+		if recipe.CloudInit || recipe.Module != "" || recipe.Conda != "" || recipe.Kubernetes != nil || recipe.SimulatedKubelet {
 			continue
 		}
 		if _, err := b.Build(ctx, recipe); err != nil {
@@ -236,7 +236,11 @@ const (
 
 // packIncus adds the lab's init and service to the root file system, and writes an image for Incus to directory.
 func packIncus(ctx context.Context, root, directory string, recipe Recipe, version string) error {
-	if err := addSkeleton(root, recipe); err != nil {
+	addInit := addSkeleton
+	if recipe.Systemd {
+		addInit = addSystemd
+	}
+	if err := addInit(root, recipe); err != nil {
 		return err
 	}
 	if err := pack(ctx, root, filepath.Join(directory, rootfsFile)); err != nil {

@@ -14,11 +14,13 @@ func debian() Recipe {
 		Name: "debian", Version: "13/cloud", Suite: "trixie", Packages: []string{"nginx"}, CloudInit: true, Description: "Debian trixie with cloud-init",
 		Files: map[string]string{
 			"/etc/apt/sources.list":          "deb [trusted=yes lang=none] file:" + localPackages + " ./\n",
-			"/etc/cloud/cloud.cfg.d/lab.cfg": "datasource_list: [NoCloud]\nnetwork: {config: disabled}\napt: {preserve_sources_list: true}\n",
+			"/etc/cloud/cloud.cfg.d/lab.cfg": labCloudConfig,
 		},
 		Service: cloudInitService, StopSignal: "TERM",
 	}
 }
+
+const labCloudConfig = "datasource_list: [NoCloud]\nnetwork: {config: disabled}\napt: {preserve_sources_list: true}\n"
 
 // cloudInitService replaces systemd, because systemd 257 doesn't start on hosts with cgroup v1. It runs the stages of cloud-init, starts
 // nginx, and stops nginx in the same way as Debian's systemd unit.
@@ -52,7 +54,7 @@ for file in *.deb; do
 done >Packages
 `
 
-// bootstrap installs Debian with cloud-init, and adds the recipe's packages as a local repository.
+// bootstrap installs Debian with cloud-init, and adds the recipe's packages as a local repository. With systemd, it installs them.
 func bootstrap(ctx context.Context, root string, recipe Recipe) error {
 	targets, err := machineTargets(ctx)
 	if err != nil {
@@ -62,8 +64,11 @@ func bootstrap(ctx context.Context, root string, recipe Recipe) error {
 	if err != nil {
 		return err
 	}
-	hook := fmt.Sprintf(addPackages, strings.Join(recipe.Packages, " "))
-	command := tool.Command(ctx, "mmdebstrap", "--quiet", "--mode=root", "--variant=minbase", "--include=cloud-init", "--customize-hook="+hook,
+	packages := "--customize-hook=" + fmt.Sprintf(addPackages, strings.Join(recipe.Packages, " "))
+	if recipe.Systemd {
+		packages = "--include=systemd,systemd-sysv,dbus," + strings.Join(recipe.Packages, ",")
+	}
+	command := tool.Command(ctx, "mmdebstrap", "--quiet", "--mode=root", "--variant=minbase", "--include=cloud-init", packages,
 		"--dpkgopt=path-exclude=/usr/share/doc/*", "--dpkgopt=path-exclude=/usr/share/man/*", "--dpkgopt=path-exclude=/usr/share/locale/*",
 		"--dpkgopt=path-exclude=/usr/share/i18n/*", recipe.Suite, root, "-")
 	command.Stdin = strings.NewReader(sources)

@@ -28,10 +28,14 @@ type Recipe struct {
 	// Companion is a shell script that controls a second program. Init calls it with `start`, and again whenever the program
 	// exits. At shutdown, init calls it with `stop` before stopping the service.
 	Companion string `json:",omitempty"`
-	// Kubernetes lists the Kubernetes programs to add to /usr/local/bin. Version selects their release. The kubelet is a substitute.
+	// Kubernetes lists the Kubernetes programs to add to /usr/local/bin. Version selects their release.
 	Kubernetes []string `json:",omitempty"`
+	// SimulatedKubelet, if set, adds kubernetes/kubelet.go as /usr/local/bin/kubelet.
+	SimulatedKubelet bool `json:",omitempty"`
 	// CloudInit, if set, makes this a complete Debian, in which cloud-init can install Packages.
 	CloudInit bool `json:",omitempty"`
+	// Systemd, if set with CloudInit, makes systemd the init, in place of the lab's init and Service. Packages are then already installed.
+	Systemd bool `json:",omitempty"`
 	// Module, if set, is a Go program (PACKAGE@VERSION) to install in /usr/bin. BuildAll skips such images, because they take minutes.
 	Module string `json:",omitempty"`
 	// Conda, if set, is a program of conda-forge (NAME=VERSION) to install in /usr/bin. Only BuildMatching builds such an image.
@@ -84,7 +88,7 @@ func (r Recipe) key() string {
 	if r.Notes {
 		hash.Write(notesSource)
 	}
-	if r.Kubernetes != nil {
+	if r.SimulatedKubelet {
 		hash.Write(kubeletSource)
 	}
 	if r.Application {

@@ -12,8 +12,9 @@ func TestRecipesAreCompleteAndDistinct(t *testing.T) {
 			t.Errorf("%s exists twice", recipe.Alias())
 		}
 		aliases[recipe.Alias()], keys[recipe.key()] = true, true
-		if !strings.HasPrefix(recipe.Service, "#!/bin/sh\n") || recipe.StopSignal == "" || recipe.Description == "" {
-			t.Errorf("%s lacks a service, a stop signal or a description", recipe.Alias())
+		hasService := strings.HasPrefix(recipe.Service, "#!/bin/sh\n") && recipe.StopSignal != ""
+		if hasService == recipe.Systemd || recipe.Description == "" {
+			t.Errorf("%s needs a description, and either systemd or a service with a stop signal", recipe.Alias())
 		}
 		if (recipe.Suite == "") != (len(recipe.Packages) == 0) || recipe.Version == "" && recipe.Suite == "" {
 			t.Errorf("%s needs a version, or a suite with packages", recipe.Alias())

@@ -46,6 +46,7 @@ func Recipes() []Recipe {
 		k8sAgent("1.34.3"),
 		sockets("bookworm"),
 		debian(),
+		kubeadmNode(),
 	}
 }
 

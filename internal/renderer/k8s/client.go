@@ -27,6 +27,14 @@ var adminKubeconfigs = []string{"/etc/rancher/k3s/k3s.yaml", "/etc/rancher/rke2/
 
 var errNotFound = errors.New("not found")
 
+// statusError is the response to a request that has failed.
+type statusError struct {
+	code   int
+	reason string
+}
+
+func (e statusError) Error() string { return e.reason }
+
 // client sends requests to a Kubernetes API server. It uses client-go only for kubeconfigs: the typed clients and kubectl's drain package
 // would more than double the code in the provider.
 type client struct {
@@ -97,7 +105,7 @@ func (c *client) do(ctx context.Context, method, path, body string, result any) 
 	case response.StatusCode == http.StatusNotFound:
 		return fmt.Errorf("%s %w", path, errNotFound)
 	case response.StatusCode >= http.StatusMultipleChoices:
-		return errors.New(cmp.Or(reason(text), response.Status))
+		return statusError{response.StatusCode, cmp.Or(reason(text), response.Status)}
 	case err != nil || result == nil:
 		return err
 	}

@@ -48,8 +48,10 @@ func (ControlPlane) Type() renderer.Type {
 		Image: "Each instance must wait until the file `" + joinPath + "` has content, and then start Kubernetes. " +
 			"If the file contains `init`, the instance must create the cluster. Otherwise it contains the IP address of the instance to join, without a port. " +
 			"The provider reads the credentials for the API server (port 6443) and etcd (port 2379) from the files that k3s, RKE2 or kubeadm write.\n\n" +
-			"kubeadm needs two more things. Its `controlPlaneEndpoint` must be an address that you manage, because the App's `endpoint` works only after all instances have joined. " +
-			"Before an upgrade, set `kubernetesVersion` in the ConfigMap `kubeadm-config`, from which `kubeadm join` takes its version.\n\n" + testedWith,
+			"kubeadm needs three more things, which [its example](kubernetes.md) does. " +
+			"Its `controlPlaneEndpoint` must work before the App's `endpoint` does, which is only after all instances have joined. " +
+			"The cluster's keys must still be there for an update, but kubeadm deletes its upload after two hours. " +
+			"An upgrade must set `kubernetesVersion` in the ConfigMap `kubeadm-config`, from which `kubeadm join` takes its version.\n\n" + testedWith,
 		Class: app.QuorumMember,
 		Params: []renderer.Param{drainParam, {
 			Name: "restart", Kind: renderer.List,

@@ -28,7 +28,10 @@ var errTerminating = errors.New("still terminating")
 type pod struct {
 	Metadata metadata
 	Spec     struct{ Tolerations []toleration }
-	Status   struct{ Phase string }
+	Status   struct {
+		Phase, PodIP string
+		Conditions   []condition
+	}
 }
 
 type toleration struct{ Key, Effect string }
@@ -45,6 +48,28 @@ func (p pod) controller() string {
 		}
 	}
 	return ""
+}
+
+// daemonSet returns the pod's DaemonSet as NAMESPACE/NAME; empty if it has none.
+func (p pod) daemonSet() string {
+	for _, owner := range p.Metadata.OwnerReferences {
+		if owner.Kind == "DaemonSet" {
+			return p.Metadata.Namespace + "/" + owner.Name
+		}
+	}
+	return ""
+}
+
+func (p pod) ready() bool {
+	return slices.ContainsFunc(p.Status.Conditions, func(c condition) bool { return c.Type == "Ready" && c.Status == "True" })
+}
+
+func (c *client) podsOf(ctx context.Context, instance string) ([]pod, error) {
+	var pods struct{ Items []pod }
+	if err := c.get(ctx, "/api/v1/pods?fieldSelector=spec.nodeName%3D"+nodeName(instance), &pods); err != nil {
+		return nil, fmt.Errorf("could not list the pods: %w", err)
+	}
+	return pods.Items, nil
 }
 
 // stays reports whether a drain ignores the pod: it belongs to a DaemonSet, is a static pod, or has finished.
@@ -119,17 +144,17 @@ func (c *client) evictAll(ctx context.Context, instance string, settings rendere
 			return fmt.Errorf("could not cordon the Node: %w", err)
 		}
 	}
-	var pods struct{ Items []pod }
-	if err := c.get(ctx, "/api/v1/pods?fieldSelector=spec.nodeName%3D"+n.Metadata.Name, &pods); err != nil {
-		return fmt.Errorf("could not list the pods: %w", err)
+	pods, err := c.podsOf(ctx, instance)
+	if err != nil {
+		return err
 	}
 	if len(original) == 0 {
-		for _, p := range pods.Items {
+		for _, p := range pods {
 			original[p.Metadata.UID] = true
 		}
 	}
 	left := remaining{}
-	for _, p := range pods.Items {
+	for _, p := range pods {
 		if !original[p.Metadata.UID] && slices.ContainsFunc(p.Spec.Tolerations, toleration.ignoresCordon) {
 			continue // a pod that tolerates the cordon could come back after every eviction; kubectl ignores it too
 		}

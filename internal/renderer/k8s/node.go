@@ -21,7 +21,7 @@ type metadata struct {
 	DeletionTimestamp    string
 	Annotations          map[string]string
 	OwnerReferences      []struct {
-		Kind       string
+		Kind, Name string
 		Controller bool
 	}
 }

@@ -1,5 +1,5 @@
-// Command kubelet is a substitute for the kubelet that runs no containers. It registers its Node, reports the Node's pods as ready, and
-// confirms their deletion. It also writes the credentials of the cluster to the paths of k3s.
+// Command kubelet is a substitute for the kubelet that runs no containers. It registers its Node, and answers the provider's test pod.
+// It also writes the credentials of the cluster to the paths of k3s.
 //
 //	kubelet VERSION    run the Node
 //	kubelet get PATH   print a response of the API server
@@ -16,7 +16,6 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/base64"
-	"encoding/json"
 	"encoding/pem"
 	"fmt"
 	"io"
@@ -52,7 +51,7 @@ func main() {
 	for registered := false; ; time.Sleep(500 * time.Millisecond) {
 		var err error
 		if registered {
-			err = syncPods(name)
+			err = answerTestPod(name)
 		} else {
 			_, err = send(http.MethodPost, "/api/v1/nodes", fmt.Sprintf(node, name, os.Args[1]))
 			registered = err == nil || strings.Contains(err.Error(), "AlreadyExists")
@@ -74,25 +73,11 @@ users: [{name: default, user: {client-certificate-data: %[1]s, client-key-data: 
 const node = `{"metadata": {"name": %q}, "status": {"nodeInfo": {"kubeletVersion": %q},
 	"capacity": {"cpu": "8", "memory": "16Gi", "pods": "110"}, "conditions": [{"type": "Ready", "status": "True"}]}}`
 
-func syncPods(name string) error {
-	text, err := send(http.MethodGet, "/api/v1/pods?resourceVersion=0&fieldSelector=spec.nodeName%3D"+name, "")
-	if err != nil {
-		return err
-	}
-	var pods struct {
-		Items []struct {
-			Metadata struct{ Name, Namespace, DeletionTimestamp string }
-			Status   struct{ Phase string }
-		}
-	}
-	err = json.Unmarshal(text, &pods)
-	for _, p := range pods.Items {
-		path := "/api/v1/namespaces/" + p.Metadata.Namespace + "/pods/" + p.Metadata.Name
-		if p.Metadata.DeletionTimestamp != "" {
-			_, err = send(http.MethodDelete, path+"?gracePeriodSeconds=0", "")
-		} else if p.Status.Phase == "Pending" {
-			_, err = send(http.MethodPatch, path+"/status", `{"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}}`)
-		}
+// answerTestPod gives an address to the pod with which the provider checks a new Node.
+func answerTestPod(name string) error {
+	_, err := send(http.MethodPatch, "/api/v1/namespaces/kube-system/pods/homelab-ops-test-"+name+"/status", `{"status": {"podIP": "192.0.2.1"}}`)
+	if err != nil && strings.Contains(err.Error(), "NotFound") {
+		return nil
 	}
 	return err
 }
