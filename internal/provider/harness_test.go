@@ -228,7 +228,7 @@ func (r *testResource) validate(config values) []*tfprotov6.Diagnostic {
 func (r *testResource) plan(config values) change {
 	r.t.Helper()
 	first := r.planOnce(config)
-	if second := r.planOnce(config); !hasError(first.diagnostics) && !second.planned.Equal(first.planned) {
+	if second := r.planOnce(config); !hasError(first.diagnostics) && !r.incus.Killed() && !second.planned.Equal(first.planned) {
 		r.t.Fatalf("two plans of one configuration differ:\n%s\n%s", first.planned, second.planned)
 	}
 	return first

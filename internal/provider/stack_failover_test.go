@@ -198,12 +198,15 @@ func TestAdviceLeadsBackToTheOldNodeAfterAKilledStartElsewhere(t *testing.T) {
 	t.Parallel()
 	afterEachWrite(t, 29, func(t *testing.T, write int) bool {
 		s, _ := lostShop(t)
-		if !s.killedAt(write, s.recoversOn("m3")) || s.incus.PortLeadsTo("m3", "tcp", incustest.HostAddress, 8000) != "" {
+		if !s.killedAt(write, s.recoversOn("m3")) {
 			return true
 		}
 		s.incus.BootMember("m2")
 		s.mustNot("refresh", s.refresh())
 		advice := texts(s.plan(s.config).diagnostics)
+		if strings.Contains(advice, "Data moves") { // the start on m3 was complete
+			return true
+		}
 		if command := regexp.MustCompile("incus delete --force --project default (.*?)`").FindStringSubmatch(advice); command != nil {
 			for name := range strings.FieldsSeq(command[1]) {
 				s.incus.Remove(name)

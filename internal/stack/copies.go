@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"net/url"
 	"path"
 	"slices"
@@ -87,25 +86,18 @@ func (all Services) without(copies []Copy) Services {
 			staying := slices.DeleteFunc(replica.Instances(), func(i *inventory.Instance) bool {
 				return slices.ContainsFunc(copies, func(c Copy) bool { return c.Node == i.Node })
 			})
-			awaitsCommit := len(copies) > 0 && slices.ContainsFunc(staying, func(i *inventory.Instance) bool { return i.Undecided })
-			if len(staying) == len(replica.Instances()) && !awaitsCommit {
+			switch {
+			case len(staying) == len(replica.Instances()) && len(copies) > 0:
+				one.Seen.Replicas[key] = s.Seen.WithoutCommit(replica)
+			case len(staying) == len(replica.Instances()):
 				one.Seen.Replicas[key] = replica
-			} else if len(staying) > 0 {
-				one.Seen.Replicas[key] = inventory.Arrange(each(staying, withoutCommit))
+			case len(staying) > 0:
+				one.Seen.Replicas[key] = inventory.Arrange(staying)
 			}
 		}
 		rest[name] = &one
 	}
 	return rest
-}
-
-// withoutCommit returns an instance as it is once no offline node can have the commit of its rollout.
-func withoutCommit(i *inventory.Instance) *inventory.Instance {
-	decided := *i
-	if i.Undecided {
-		decided.Tags.Phase = app.Candidate
-	}
-	return &decided
 }
 
 // sortCopies decides what the change does with each Copy. A node that is offline is given up only if the configuration has nothing run there.

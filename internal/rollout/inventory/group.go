@@ -2,6 +2,7 @@ package inventory
 
 import (
 	"fmt"
+	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"slices"
 	"strings"
 
@@ -61,4 +62,15 @@ func (a *App) demoteUndecided() {
 			*r = *Arrange(r.Instances())
 		}
 	}
+}
+
+// WithoutCommit returns a replica as it is once the offline node that may have the commit of its rollout is abandoned.
+func (a App) WithoutCommit(r *Replica) *Replica {
+	awaitsCommit := r.Offline != "" && r.Active != nil && r.Candidate == nil && a.Nodes[r.Active.Node] == fleet.StatusOnline
+	if !awaitsCommit {
+		return r
+	}
+	demoted := *r.Active
+	demoted.Tags.Phase = app.Candidate
+	return Arrange(append(slices.Clone(r.Retired), &demoted))
 }
