@@ -66,9 +66,12 @@ func (a *App) demoteUndecided() {
 
 // WithoutCommit returns a replica as it is once the offline node that may have the commit of its rollout is abandoned.
 func (a App) WithoutCommit(r *Replica) *Replica {
-	awaitsCommit := r.Offline != "" && r.Active != nil && r.Candidate == nil && a.Nodes[r.Active.Node] == fleet.StatusOnline
-	if !awaitsCommit {
+	away := func(i *Instance) bool { return a.Nodes[i.Node] != fleet.StatusOnline }
+	switch {
+	case r.Offline == "" || slices.ContainsFunc(r.Instances(), away):
 		return r
+	case r.Candidate != nil:
+		return Arrange(r.Instances())
 	}
 	demoted := *r.Active
 	demoted.Tags.Phase = app.Candidate

@@ -27,7 +27,7 @@ func (s *Store) Settle(ctx context.Context, all []Judged) error {
 		{Superseded, func(ctx context.Context, v Stored) error { return s.Discard(ctx, v.Place, v.Name) }},
 		{Incomplete, func(ctx context.Context, v Stored) error { return s.Discard(ctx, v.Place, v.Name) }},
 		{Diverged, func(ctx context.Context, v Stored) error {
-			return s.SetAside(ctx, v, "the stack doesn't run there, but may have for a moment")
+			return s.SetAside(ctx, v, "it is from a move or a start on that node that was not completed, and instances may have written to it")
 		}},
 	}
 	for _, step := range steps {
