@@ -245,3 +245,13 @@ func TestServiceNeverStartsOnTheEmptyFolderOfAnotherNode(t *testing.T) {
 		return !killed
 	})
 }
+
+func TestStackGetsItsAddressesOnANodeThatItHasLeftBefore(t *testing.T) {
+	t.Parallel()
+	s, _ := shopWithBackup(t)
+	s.mustApply(s.on("m3"))
+	s.incus.OfflineMember("m3")
+	s.mustNot("refresh", s.refresh())
+	s.mustApply(s.recoversOn("m2"))
+	s.resolves("shop-web-on-m2", "db", "shop-db-on-m2")
+}

@@ -104,6 +104,7 @@ func (r *run) suspendOld(ctx context.Context, rep *replica) error {
 	defer stop()
 	volumes := rep.point.Awaited(rep.Current)
 	volumes.Detach = rep.travellingVolumes()
+	volumes.KeepsMAC = rep.spot.Address.IsValid() && rep.node != rep.Current.Node
 	if err := r.instances.Suspend(ctx, rep.Current.Name, r.site.ProtectsStart, volumes); err != nil {
 		return err
 	}

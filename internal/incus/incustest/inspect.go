@@ -136,6 +136,7 @@ func (s *Server) Remove(name string) {
 	defer s.mu.Unlock()
 	if i, ok := s.instances[key{"default", name}]; ok {
 		i.die()
+		s.releaseLeases(i)
 	}
 	delete(s.instances, key{"default", name})
 }

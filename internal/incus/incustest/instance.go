@@ -304,6 +304,7 @@ func (s *Server) deleteInstance(r *http.Request) (reply, error) {
 		if i.rootless {
 			return nil, fail(http.StatusInternalServerError, fmt.Sprintf("Failed deleting instance %q in project %q: Error deleting storage volume: Failed deleting subvolume: Not a Btrfs subvolume: Invalid argument", name, project))
 		}
+		s.releaseLeases(i)
 		delete(s.instances, key{project, name})
 		return nil, nil
 	}), nil

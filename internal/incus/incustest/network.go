@@ -20,6 +20,7 @@ type network struct {
 	forwards map[netip.Addr]*incus.NetworkForward
 	inForce  map[netip.Addr]incus.NetworkForward // forwards that are applied, see putInForce
 	leases   map[string]netip.Addr               // IP address of each MAC address
+	statics  map[staticLease]string              // MAC address that has each static address
 	defined  []string                            // cluster members on which a pending network is defined
 }
 
@@ -27,7 +28,7 @@ type network struct {
 func newNetwork(name, kind, subnet string) *network {
 	n := &network{
 		Network:  incus.Network{Name: name, Type: kind, Managed: true, Status: "Created", Config: map[string]string{"ipv6.address": "none"}},
-		forwards: map[netip.Addr]*incus.NetworkForward{}, leases: map[string]netip.Addr{},
+		forwards: map[netip.Addr]*incus.NetworkForward{}, leases: map[string]netip.Addr{}, statics: map[staticLease]string{},
 	}
 	if subnet == "" {
 		n.Config["ipv4.address"] = "none"

@@ -172,13 +172,14 @@ func (s *Server) assignAddresses(i *instance) {
 			defer func() { i.Config["volatile."+name+".last_state.ip_addresses"] = i.addresses[name].String() }()
 		}
 		if static, err := netip.ParseAddr(device["ipv4.address"]); err == nil {
-			i.addresses[name] = static
+			i.addresses[name] = s.leaseStatic(n, i, name, static)
 			continue
 		}
 		if hardwareAddress(i, name, device) == "" {
 			i.Config["volatile."+name+".hwaddr"] = newHardwareAddress()
 		}
 		mac := strings.ToLower(hardwareAddress(i, name, device))
+		n.release(i.Location, mac)
 		address, leased := n.leases[mac]
 		if !leased {
 			address = s.freeAddress(n)

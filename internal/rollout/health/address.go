@@ -18,6 +18,11 @@ func (c *Checker) leased(ctx context.Context, s *Subject) error {
 	if s.Run == "" && !s.NeedsAddress {
 		return nil
 	}
+	if given := s.Seen.MissedAddress(); given.IsValid() {
+		return Finally(fmt.Errorf("it has the address %s instead of %s, which its names and ports lead to. The bridge %s has probably leased that "+
+			"to an instance that is gone. On its node, delete that line from /var/lib/incus/networks/%[3]s/dnsmasq.leases, and restart Incus",
+			s.Seen.IPv4, given, s.Seen.Devices["eth0"]["network"]))
+	}
 	s.silentBridge = c.Reader.SilentBridge(ctx, s.Seen)
 	switch {
 	case s.silentBridge == "":

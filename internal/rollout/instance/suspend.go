@@ -20,6 +20,8 @@ type Volumes struct {
 	Untouched []string // see inventory.Suspension
 	Detach    []string // for a replacement on another node
 	Point     string   // see inventory.Suspension
+	// KeepsMAC is for a replacement on a bridge of another node. Incus ends a lease only when it deletes an instance with its MAC address.
+	KeepsMAC bool
 }
 
 // Suspend frees a stopped instance's volumes and addresses for its replacement. It removes the addresses, disables autostart, and saves the
@@ -45,7 +47,10 @@ func (c *Client) Suspend(ctx context.Context, name string, noStart bool, volumes
 	for _, device := range volumes.Detach {
 		delete(put.Devices, device)
 	}
-	put.Config = withNewHardwareAddresses(inventory.WithBoot(put.Config, inventory.NoBoot))
+	put.Config = inventory.WithBoot(put.Config, inventory.NoBoot)
+	if !volumes.KeepsMAC {
+		put.Config = withNewHardwareAddresses(put.Config)
+	}
 	put.Config[app.KeyHeld] = string(text)
 	if noStart {
 		put.Config[inventory.NoStartKey] = "true"

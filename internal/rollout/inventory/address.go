@@ -2,6 +2,7 @@ package inventory
 
 import (
 	"context"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"maps"
 	"net/netip"
 	"slices"
@@ -59,4 +60,15 @@ func WithAddress(devices map[string]map[string]string, address netip.Addr) map[s
 	devices = maps.Clone(devices)
 	devices["eth0"] = app.Fitted(app.AsWritten(devices["eth0"]), map[string]string{"ipv4.address": address.String()})
 	return devices
+}
+
+// MissedAddress returns the address of WithAddress if the instance has got another one in its place.
+func (i *Instance) MissedAddress() netip.Addr {
+	given, have := FixedAddress(i.Devices), i.NICs["eth0"].Addresses
+	hasAny := slices.ContainsFunc(have, func(a incus.InstanceStateAddress) bool { return a.Family == "inet" })
+	hasGiven := slices.ContainsFunc(have, func(a incus.InstanceStateAddress) bool { return a.Address == given.String() })
+	if !hasAny || hasGiven || app.AsWritten(i.Devices["eth0"])["ipv4.address"] != "" {
+		return netip.Addr{}
+	}
+	return given
 }
