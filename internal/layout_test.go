@@ -68,7 +68,7 @@ var mayImport = map[string][]string{
 		"rollout/restore", "rollout/site", "rollout/traffic", "rollout/volume",
 	},
 	"deploy":            {"app", "fleet", "incus", "launcher", "link", "link/binary", "renderer", "renderer/generic", "rollout", "rollout/"},
-	"backup":            {"app", "backup", "incus", "launcher/binary", "rollout/"}, // the agent contains no engine
+	"backup":            {"app", "backup", "fleet", "incus", "launcher/binary", "rollout/"}, // the agent contains no engine
 	"backup/backuptest": {"app", "backup", "backup/agent", "incus", "incus/incustest", "rollout/retry"},
 	"backup/program":    {"app", "backup", "backup/agent", "incus", "rollout/retry"},
 	"backup/install":    {"app", "backup", "backup/binary", "fleet", "incus", "renderer", "renderer/generic", "rollout", "rollout/"},

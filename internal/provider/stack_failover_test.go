@@ -120,7 +120,7 @@ func TestStackWithoutAnyBackupIsNotStartedEmpty(t *testing.T) {
 
 func TestStartFromABackupConvergesAfterAKill(t *testing.T) {
 	t.Parallel()
-	afterEachWrite(t, 17, func(t *testing.T, write int) bool {
+	afterEachWrite(t, longStory, func(t *testing.T, write int) bool {
 		s, _ := lostShop(t)
 		config := s.recoversOn("m3")
 		if !s.killedAt(write, config) {
@@ -158,7 +158,7 @@ func TestStackOfAnEarlierReleaseCanLeaveItsNodeAfterItsNextUpdate(t *testing.T) 
 
 func TestStackStartsFromItsBackupIfItsOldNodeDiesDuringAMove(t *testing.T) {
 	t.Parallel()
-	afterEachWrite(t, 29, func(t *testing.T, write int) bool {
+	afterEachWrite(t, longStory, func(t *testing.T, write int) bool {
 		s, _ := shopWithBackup(t)
 		if !s.killedAt(write, s.on("m3")) || s.incus.PortLeadsTo("m3", "tcp", incustest.HostAddress, 8000) != "" {
 			return true
@@ -196,7 +196,7 @@ func TestStackReturnsToItsFirstNodeWithItsLatestBackup(t *testing.T) {
 
 func TestAdviceLeadsBackToTheOldNodeAfterAKilledStartElsewhere(t *testing.T) {
 	t.Parallel()
-	afterEachWrite(t, 29, func(t *testing.T, write int) bool {
+	afterEachWrite(t, longStory, func(t *testing.T, write int) bool {
 		s, _ := lostShop(t)
 		if !s.killedAt(write, s.recoversOn("m3")) {
 			return true

@@ -15,6 +15,9 @@ import (
 
 const rows = "/data/rows"
 
+// longStory samples the tables on a cluster, whose cases take seconds: about one case in make test, and each fourth in make torture.
+const longStory = 131
+
 // writtenShop is shopOnM2 with a restore point, and a row after it.
 func writtenShop(t *testing.T) *shop {
 	t.Helper()
@@ -105,7 +108,7 @@ func TestMoveConvergesAfterAKill(t *testing.T) {
 	t.Parallel()
 	for _, then := range []string{"m1", "m2", "m3"} {
 		t.Run("then to "+then, func(t *testing.T) {
-			afterEachWrite(t, 17, func(t *testing.T, write int) bool {
+			afterEachWrite(t, longStory, func(t *testing.T, write int) bool {
 				s := writtenShop(t)
 				if !s.killedAt(write, s.on("m3")) {
 					return true
@@ -140,7 +143,7 @@ func (w *world) hasOnly(name, node string) {
 
 func TestDestroyAfterAKilledMoveKeepsOneCopy(t *testing.T) {
 	t.Parallel()
-	afterEachWrite(t, 17, func(t *testing.T, write int) bool {
+	afterEachWrite(t, longStory, func(t *testing.T, write int) bool {
 		s := writtenShop(t)
 		if !s.killedAt(write, s.on("m3")) {
 			return true
@@ -160,7 +163,7 @@ func TestDestroyAfterAKilledMoveKeepsOneCopy(t *testing.T) {
 
 func TestStackServesAgainIfTheNewNodeDiesDuringAMove(t *testing.T) {
 	t.Parallel()
-	afterEachWrite(t, 17, func(t *testing.T, write int) bool {
+	afterEachWrite(t, longStory, func(t *testing.T, write int) bool {
 		s := writtenShop(t)
 		died, serves := false, false
 		s.incus.Meanwhile(write, changesObjects, func(context.Context) bool {

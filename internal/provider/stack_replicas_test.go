@@ -18,6 +18,7 @@ const swarmFile = `services:
     image: registry.example.net/web:1.0.0
     restart: always
     ports: ["8000:80"]
+    healthcheck: {test: [CMD, healthy]}
     networks: [front]
     deploy: {placement: {constraints: [node.role == manager]}}
   web:
@@ -52,6 +53,8 @@ func newSwarm(t *testing.T, options ...incustest.Option) *shop {
 	s := newShop(t, options...)
 	s.configure(values{"lock_timeout": "2m"})
 	s.write("compose.yaml", swarmFile)
+	// The clock of the tests adds up the pauses of all replicas.
+	s.config["rollout"] = values{"min_healthy_time": "1s", "healthy_deadline": "30s", "settle_time": "1s"}
 	return s
 }
 
@@ -158,7 +161,7 @@ func TestRollingUpdateConvergesAfterAKill(t *testing.T) {
 	onServerAndCluster(t, func(t *testing.T, running func(*testing.T) *shop) {
 		for _, then := range []string{"1.0.0", "1.1.0"} {
 			t.Run("then to "+then, func(t *testing.T) {
-				afterEachWrite(t, 37, func(t *testing.T, write int) bool {
+				afterEachWrite(t, longStory, func(t *testing.T, write int) bool {
 					s := running(t)
 					if !s.killedAt(write, s.tag("1.1.0")) {
 						return true
@@ -291,7 +294,7 @@ func TestStackWithoutANodeIsBackedUpRehearsedAndOutlivesTheNodeOfItsData(t *test
 	s.appends("shop-db", rows, "a")
 	s.passUntil(3, 30)
 	s.must(o.agents.RunScheduled(t.Context(), theAgent+"-m2"))
-	rehearsed := with(s.tag("2.0.0-bad"), "rollout", values{"rehearse": true, "healthy_deadline": "15s", "min_healthy_time": "2s"})
+	rehearsed := with(s.tag("2.0.0-bad"), "rollout", values{"rehearse": true, "healthy_deadline": "30s", "min_healthy_time": "1s"})
 	says(t, s.apply(rehearsed), "Rehearsal failed")
 	s.hasNoSandbox()
 
