@@ -20,8 +20,8 @@ import (
 )
 
 const twoNodes = `services:
-  near: {image: "example/service:1", deploy: {placement: {constraints: [node.hostname == m1]}}}
-  far: {image: "example/service:1", deploy: {placement: {constraints: [node.hostname == m2]}}}
+  near: {image: "example/service:1", tmpfs: [/cache], deploy: {placement: {constraints: [node.hostname == m1]}}}
+  far: {image: "example/service:1", tmpfs: [/cache], deploy: {placement: {constraints: [node.hostname == m2]}}}
 `
 
 // tunnelEnd is wireguard-go, directly in the network of a member.
@@ -67,8 +67,8 @@ func BenchmarkLink(b *testing.B) {
 	c := lab.PrivateCluster(b)
 	c.ShareRegistry(b)
 	r := newRigOn(b, c.Socket("m1"), "default")
-	r.must(r.Write("shop/compose.yaml", twoNodes))
-	r.must(r.Write("main.tf", "resource \"homelabops_stack\" \"shop\" {\n  name = \"shop\"\n  files = [\"shop/compose.yaml\"]\n}\n"))
+	r.must(r.Write("compose.yaml", twoNodes))
+	r.must(r.Write("main.tf", "resource \"homelabops_stack\" \"shop\" {\n  name = \"shop\"\n  files = [\"compose.yaml\"]\n}\n"))
 	r.run(r.Apply)
 	column := func(instance, letter string) string {
 		out, err := c.Incus(b.Context(), "list", instance+"$", "--format", "csv", "--columns", letter)

@@ -61,5 +61,8 @@ func (s Stack) nodeOf(g group) (string, error) {
 			return name, nil
 		}
 	}
+	if why == Local {
+		why += " (volumes, also those that an image declares, and folders of the server)"
+	}
 	return "", fmt.Errorf("%s needs one node for %s, but %s", why, strings.Join(members, ", "), s.whyNone(all.Constraints))
 }
