@@ -102,4 +102,6 @@ func BenchmarkLink(b *testing.B) {
 		compare("1 GB between services on two nodes", 1.11, linked, bare).section = links
 	}
 	memory("just after that", 0)
+	time.Sleep(65 * time.Second)
+	memory("a minute later", 30)
 }

@@ -10,6 +10,7 @@ import (
 	"log"
 	"os"
 	"os/signal"
+	"runtime"
 	"runtime/debug"
 	"time"
 
@@ -54,7 +55,8 @@ func serve() error {
 		case err := <-n.failed:
 			return err
 		case <-time.After(time.Minute):
-			debug.FreeOSMemory() // a burst leaves a hundred megabytes of buffers
+			runtime.GC() // a burst leaves hundreds of megabytes in pools, which survive one collection
+			debug.FreeOSMemory()
 		}
 	}
 }
