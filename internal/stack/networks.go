@@ -128,7 +128,7 @@ func (r *record) host() string {
 	return r.Config.App.Name
 }
 
-// Host returns the name that leads to all replicas, on any node. It is empty if the service has only the name of its instance.
+// Host returns the name that resolves to all replicas, on any node. It is empty if the service has only the name of its instance.
 func (s *Service) Host() string { return s.record.host() }
 
 // HostOf returns what Service.Host will be for a service that gets new instances.

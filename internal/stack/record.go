@@ -34,7 +34,7 @@ type summary struct {
 	Strict bool `json:"strict,omitempty"`
 	// Bridge is the network of its instances.
 	Bridge network.Bridge `json:"bridge,omitzero"`
-	// These repeat what the record has, because nobody can read that while its node is offline. See network.Access and openPorts.
+	// These repeat what the record has, because no apply can read that while its node is offline. See network.Access and openPorts.
 	Addressed bool     `json:"addressed,omitempty"`
 	Pooled    bool     `json:"pooled,omitempty"`
 	Spans     bool     `json:"spans,omitempty"`

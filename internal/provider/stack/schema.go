@@ -202,7 +202,7 @@ func servicesAttribute() schema.Attribute {
 			"digest":   computed("Digest of the image."),
 			"version":  computed("Software version. Null if unknown."),
 			"instance": computed("Name of the first instance."),
-			"host":     computed("Name that leads to all its [replicas](../guides/replicas.md), on any node. If it is null, use `instance`."),
+			"host":     computed("Name that resolves to all its [replicas](../guides/replicas.md), on any node. If it is null, use `instance`."),
 			"address":  computed("IPv4 address of the first instance."),
 			"status":   computed("`running`, `completed`, or a [problem](../guides/rollout-rules.md#drift) such as `stopped`."),
 

@@ -19,7 +19,7 @@ func (c *Checker) leased(ctx context.Context, s *Subject) error {
 		return nil
 	}
 	if given := s.Seen.MissedAddress(); given.IsValid() {
-		return Finally(fmt.Errorf("it has the address %s instead of %s, which its names and ports lead to. The bridge %s has probably leased that "+
+		return Finally(fmt.Errorf("it has the address %s instead of %s, which its names and ports use. The bridge %s has probably leased that "+
 			"to an instance that is gone. On its node, delete that line from /var/lib/incus/networks/%[3]s/dnsmasq.leases, and restart Incus",
 			s.Seen.IPv4, given, s.Seen.Devices["eth0"]["network"]))
 	}

@@ -138,7 +138,7 @@ func (s *Set) copy(ctx context.Context, c *dataCopy) error {
 			err = fmt.Errorf("the copy may differ from its source: %w", err)
 		}
 	}
-	if c.inPlace { // new instances have it already, so it can't be copied anew
+	if c.inPlace { // new instances have it already, so it can't be copied again
 		return err
 	}
 	if err != nil && c.ahead && ctx.Err() == nil && !errors.Is(err, incus.ErrOutcomeUnknown) {
