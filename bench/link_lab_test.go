@@ -41,7 +41,7 @@ func (r *rig) tunnelEndOn(m lab.Member, address string) tunnelEnd {
 func (r *rig) startTunnel(program string, own, peer tunnelEnd) {
 	device := "bench-" + own.Name
 	daemon := own.Command(r.b.Context(), program, "--foreground", device)
-	daemon.Env = []string{} // a link has no setting of Go's runtime either
+	daemon.Env = []string{}                                                        // a link has no setting of Go's runtime either
 	daemon.Cancel = func() error { return daemon.Process.Signal(syscall.SIGTERM) } // it then deletes its socket
 	r.must(daemon.Start())
 	r.b.Cleanup(func() { _ = daemon.Wait() })

@@ -177,7 +177,8 @@ func (r *reader) place(services []Service) {
 				if config == nil || config.Ipv4Address == "" {
 					continue
 				}
-				if ip, _ := netip.ParseAddr(config.Ipv4Address); isHostOf(b.gateway, ip) && !taken[ip] && !at.Address.IsValid() && s.App.Replicas == 1 && !s.Deploy.Global {
+				single := s.App.Replicas == 1 && !s.Deploy.Global
+				if ip, _ := netip.ParseAddr(config.Ipv4Address); isHostOf(b.gateway, ip) && !taken[ip] && !at.Address.IsValid() && single {
 					at.Address, taken[ip] = ip, true
 				} else {
 					r.ignoreIn(s.Name, "ipv4_address "+config.Ipv4Address, "an instance has one address, which must be free in the subnet of its bridge")

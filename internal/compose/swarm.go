@@ -98,7 +98,8 @@ func (c *converter) readPlacement(p types.Placement, written any) {
 	for _, text := range p.Constraints {
 		constraint, err := placement.ParseConstraint(text)
 		if err != nil { // it was no error on one node, where it has no effect
-			c.Unplaceable = errors.Join(c.Unplaceable, &Error{c.where("services." + c.config.Name + ".deploy"), fmt.Sprintf("service %q: %s", c.config.Name, err)})
+			at := c.where("services." + c.config.Name + ".deploy")
+			c.Unplaceable = errors.Join(c.Unplaceable, &Error{at, fmt.Sprintf("service %q: %s", c.config.Name, err)})
 		}
 		c.Deploy.Constraints = append(c.Deploy.Constraints, constraint)
 	}

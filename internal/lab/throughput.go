@@ -18,7 +18,7 @@ func Transfer(ctx context.Context, from, to string, address netip.Addr, megabyte
 	if err != nil {
 		return 0, err
 	}
-	defer listener.Close() //nolint:errcheck // nothing is lost
+	defer listener.Close()
 	sender, err := dialIn(ctx, from, "tcp", listener.Addr().String())
 	if err != nil {
 		return 0, err

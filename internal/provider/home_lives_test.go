@@ -41,7 +41,8 @@ func TestNothingIsLostInTheLifeOfAHomeServer(t *testing.T) {
 					Repository: lifeRepository, Deadline: "14s", Clustered: n%3 == 2,
 				}
 				t.Logf("SEED=%d repeats this life", sample.Seed())
-				life.Live(t, newMemoryHome(t, []string{"btrfs", "zfs"}[n%2], settings.Clustered), settings, rand.New(rand.NewPCG(uint64(sample.Seed()), uint64(n))))
+				home := newMemoryHome(t, []string{"btrfs", "zfs"}[n%2], settings.Clustered)
+				life.Live(t, home, settings, rand.New(rand.NewPCG(uint64(sample.Seed()), uint64(n))))
 			})
 		})
 		return true

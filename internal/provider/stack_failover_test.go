@@ -1,8 +1,6 @@
 package provider_test
 
 import (
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,6 +10,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup/backuptest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
 // shopWithBackup has a backup, and a further row.

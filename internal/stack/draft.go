@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"github.com/homelabops/terraform-provider-homelabops/internal/placement"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/placement"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/temporary"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 	"maps"
 	"slices"
 	"strings"
@@ -16,6 +14,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/deploy"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/temporary"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
 // This file has what a plan checks and says when services go to other nodes.

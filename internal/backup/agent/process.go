@@ -7,7 +7,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"io"
 	"log"
 	"net/http"
@@ -16,6 +15,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup"
+	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"github.com/homelabops/terraform-provider-homelabops/internal/link"
 	"io"
 	"net"
 	"net/http"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/link"
 )
 
 // Command is a command to run in an instance.

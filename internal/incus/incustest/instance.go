@@ -2,7 +2,6 @@ package incustest
 
 import (
 	"fmt"
-	"github.com/homelabops/terraform-provider-homelabops/internal/link"
 	"maps"
 	"net/http"
 	"net/netip"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/link"
 )
 
 // instance is an Incus instance with its files and addresses. The server's lock guards all fields.

@@ -158,7 +158,8 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			"rollout_plan": schema.SingleNestedAttribute{
 				Computed: true, MarkdownDescription: "Planned or most recent change.",
 				Attributes: map[string]schema.Attribute{
-					"strategy": computed("`create`, `in-place`, `rolling` if nothing stops, `replace` if only the changed services stop, or `recreate` if all stop."),
+					"strategy": computed("`create`, `in-place`, `rolling` if nothing stops, " +
+						"`replace` if only the changed services stop, or `recreate` if all stop."),
 					"services": schema.MapAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "What changes in each service."},
 					"summary":  computed("Number of the change, and all services that it concerns, such as `#2: replace web; restart db`."),
 				},
@@ -208,8 +209,10 @@ func servicesAttribute() schema.Attribute {
 
 			"home_address": computed("IPv4 address on the [home network](../guides/networking.md#an-address-on-your-home-network). Null if it has none."),
 			"mac_address":  computed("MAC address on the home network, or else the one in the file. Null if it has neither."),
-			"nodes":        schema.ListAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "Nodes of its replicas. Null on a single server."},
-			"port":         schema.Int64Attribute{Computed: true, MarkdownDescription: "Lowest port that the file or the image exposes. Null for none."},
+			"nodes": schema.ListAttribute{
+				Computed: true, ElementType: types.StringType, MarkdownDescription: "Nodes of its replicas. Null on a single server.",
+			},
+			"port": schema.Int64Attribute{Computed: true, MarkdownDescription: "Lowest port that the file or the image exposes. Null for none."},
 			"labels": schema.MapAttribute{
 				Computed: true, ElementType: types.StringType,
 				MarkdownDescription: "Labels, for example [for Traefik](../guides/traefik.md). A value from `secrets_wo` or an env file is null.",

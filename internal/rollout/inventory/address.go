@@ -2,12 +2,12 @@ package inventory
 
 import (
 	"context"
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"maps"
 	"net/netip"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
 // SilentBridge returns the bridge whose DHCP server has given no address to a running container image. It is empty if the instance has an

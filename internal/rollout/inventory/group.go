@@ -2,11 +2,11 @@ package inventory
 
 import (
 	"fmt"
-	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"slices"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 

@@ -2,13 +2,13 @@ package volume
 
 import (
 	"context"
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
