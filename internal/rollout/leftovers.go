@@ -120,7 +120,8 @@ func (r *run) freeNames(ctx context.Context) error {
 		at := slices.IndexFunc(rep.Discard, func(i *inventory.Instance) bool {
 			hasName := r.plan.StableNames && i.Name == rep.Instance
 			hasAddress := rep.spot.Address.IsValid() && inventory.FixedAddress(i.Devices) == rep.spot.Address
-			return i.Tags.Phase != app.Candidate && (hasName || hasAddress)
+			hasLease := rep.spot.Address.IsValid() && rep.Current != nil && i.Node != rep.Current.Node // see instance.Volumes.KeepsMAC
+			return i.Tags.Phase != app.Candidate && (hasName || hasAddress || hasLease)
 		})
 		if at < 0 || !rep.Creates() {
 			continue
