@@ -5,6 +5,7 @@ package acceptance_test
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -16,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/load"
 )
 
@@ -91,12 +93,20 @@ func (s *swarm) rolls(writers ...string) {
 	}
 }
 
-func (s *swarm) destroyAll() {
+func (s *swarm) destroyAll(project string) {
 	s.t.Helper()
 	s.destroy()
-	left := s.run("list", "--format", "csv") + s.run("network", "list", "--format", "csv") + s.run("profile", "list", "--format", "csv")
-	if strings.Contains(left, "shop-") {
+	if left := s.run("list", "--format", "csv") + s.run("profile", "list", "--format", "csv"); strings.Contains(left, "shop") {
 		s.t.Errorf("left: %s", left)
+	}
+	var networks []incus.Network // other tests may have some on the same server
+	if err := json.Unmarshal([]byte(s.run("network", "list", "--format", "json")), &networks); err != nil {
+		s.t.Fatal(err)
+	}
+	for _, n := range networks {
+		if n.Config["user.homelab-ops.project"] == project {
+			s.t.Errorf("left: %s", n.Name)
+		}
 	}
 }
 
@@ -108,7 +118,7 @@ func TestOfficialSwarmFileOnOneServer(t *testing.T) {
 	}
 	s.create()
 	s.rolls(s.run("exec", "shop-agent", "--", "cat", "/etc/hostname"))
-	s.destroyAll()
+	s.destroyAll(on.project)
 }
 
 // TestOfficialSwarmFileOnThreeNodes follows the guide on replicas.
@@ -198,5 +208,5 @@ func TestOfficialSwarmFileOnThreeNodes(t *testing.T) {
 		t.Error("without encryption, the capture has no plain text either")
 	}
 
-	s.destroyAll()
+	s.destroyAll("default")
 }

@@ -22,7 +22,8 @@ var textKinds = []struct {
 	{"still in use", ErrInUse},
 	{"used by running instances", ErrInUse},
 	{"instance is busy", ErrBusy},
-	{"forkfile.sock: connect", ErrBusy}, // the server's helper for file access was exiting: nothing was written
+	{"forkfile.sock: connect", ErrBusy},                // the server's helper for file access was exiting: nothing was written
+	{"forkfile.sock: read: connection reset", ErrBusy}, // it has exited without reading the request
 	// The first forward of a bridge changes each port, and is undone if a stopping instance has just detached its port.
 	{"error enabling hairpin mode on bridge port", ErrBusy},
 	{"no available cowsql leader", ErrNoQuorum},

@@ -137,11 +137,15 @@ func TestFailedCleanupDoesNotFailTheCreate(t *testing.T) {
 }
 
 func TestFilePushIsRetriedWhileIncusRestartsItsFileServer(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, s *sim) {
-		pushes := incustest.To(http.MethodPost, "/1.0/instances/*/files")
-		s.Server.FailNth(1, pushes, 500, "dial unix /proc/self/fd/26/forkfile.sock: connect: no such file or directory")
-		s.MustCreate()
-	})
+	for _, message := range []string{
+		"dial unix /proc/self/fd/26/forkfile.sock: connect: no such file or directory",
+		"read unix @->/proc/self/fd/46/forkfile.sock: read: connection reset by peer",
+	} {
+		bubble(t, 1, func(t *testing.T, s *sim) {
+			s.Server.FailNth(1, incustest.To(http.MethodPost, "/1.0/instances/*/files"), 500, message)
+			s.MustCreate()
+		})
+	}
 }
 
 // TestStartingCandidateIsReplaced starts the stopped candidate of a killed run just before the next run deletes it.
