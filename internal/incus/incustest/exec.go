@@ -90,7 +90,7 @@ func (s *Server) postExec(r *http.Request) (reply, error) {
 		sockets: map[string]*websocket.Conn{}, ready: make(chan struct{}), drop: scriptedOf(r).dropWebsocket,
 	}
 	op.metadata = map[string]any{"command": post.Command, "environment": post.Environment, "interactive": false, "fds": op.exec.secrets}
-	s.work.Go(func() { s.execute(op) })
+	s.spawn(func() { s.execute(op) })
 	return begun{op.view()}, nil
 }
 
@@ -358,8 +358,8 @@ func (u tunnel) write(w http.ResponseWriter) {
 		return
 	}
 	ended := make(chan struct{}, 2)
-	u.s.work.Go(func() { _, _ = io.Copy(client, u.conn); ended <- struct{}{} })
-	u.s.work.Go(func() { _, _ = io.Copy(u.conn, buffered); ended <- struct{}{} })
+	u.s.spawn(func() { _, _ = io.Copy(client, u.conn); ended <- struct{}{} })
+	u.s.spawn(func() { _, _ = io.Copy(u.conn, buffered); ended <- struct{}{} })
 	select {
 	case <-ended:
 	case <-u.s.stopped:

@@ -130,7 +130,7 @@ func (s *Server) run(r *http.Request, description, resource string, work func() 
 		carryOut()
 		return begun{view}
 	}
-	s.work.Go(func() {
+	s.spawn(func() {
 		timer := time.NewTimer(scripted.slow)
 		defer timer.Stop()
 		select {

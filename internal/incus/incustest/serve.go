@@ -49,7 +49,7 @@ func (s *Server) Transport() http.RoundTripper {
 		s.serving.conns = make(chan net.Conn)
 		s.serving.transport = &http.Transport{DisableKeepAlives: true, DialContext: s.dial}
 		s.serving.http = &http.Server{Handler: s, ErrorLog: log.New(io.Discard, "", 0)}
-		s.work.Go(func() { _ = s.serving.http.Serve(pipeListener{s}) })
+		s.spawn(func() { _ = s.serving.http.Serve(pipeListener{s}) })
 	})
 	return directTransport{s.serving.transport, s}
 }
@@ -57,13 +57,27 @@ func (s *Server) Transport() http.RoundTripper {
 // Close stops the server: it breaks open connections, makes slow operations fail and waits for all goroutines.
 func (s *Server) Close() {
 	s.serving.close.Do(func() {
+		s.spawning.Lock()
 		close(s.stopped)
+		s.spawning.Unlock()
 		if s.serving.http != nil {
 			_ = s.serving.http.Close()
 			s.serving.transport.CloseIdleConnections()
 		}
 		s.work.Wait()
 	})
+}
+
+// spawn starts a goroutine that Close waits for. A request that is still under way at Close must not add to the group that Close is waiting for.
+func (s *Server) spawn(do func()) {
+	s.spawning.Lock()
+	defer s.spawning.Unlock()
+	select {
+	case <-s.stopped:
+		go do()
+	default:
+		s.work.Go(do)
+	}
 }
 
 // dial passes one end of a pipe to the server.

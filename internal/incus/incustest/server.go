@@ -96,6 +96,8 @@ type Server struct {
 	script  script
 	serving serving
 	work    sync.WaitGroup // all goroutines of the server
+
+	spawning sync.Mutex // see spawn
 	stopped chan struct{}
 	mux     *http.ServeMux
 }

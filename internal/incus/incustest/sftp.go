@@ -70,7 +70,7 @@ func (u sftpReply) write(w http.ResponseWriter) {
 		io.WriteCloser
 	}{buffered, client}, handlers)
 	served := make(chan struct{})
-	u.s.work.Go(func() {
+	u.s.spawn(func() {
 		_ = server.Serve()
 		close(served)
 	})
