@@ -39,6 +39,11 @@ func TestLabKubeadmExample(t *testing.T) {
 		c = step(c)
 		t.Logf("That took %s.", time.Since(began).Round(time.Second))
 	}
+	owners := k.onServerNode("kubectl", "--kubeconfig=/etc/kubernetes/admin.conf", "-n", "kube-system", "get", "secret", "kubeadm-certs",
+		"-o", "jsonpath={.metadata.ownerReferences}")
+	if strings.TrimSpace(owners) != "" {
+		t.Errorf("each update needs the Secret kubeadm-certs, but it expires with %s", owners)
+	}
 	k.tf.settled()
 	k.tf.destroy()
 	k.check(k.has())
