@@ -293,11 +293,11 @@ func contentOf(files map[string]string) string {
 func (h *memoryHome) Copies() (all []life.Copy) {
 	for _, v := range h.incus.Volumes() {
 		client := h.incus.Client(h.t).UseTarget(v.Location)
-		all = append(all, life.Copy{Volume: v.Name, Config: v.Config, Content: contentOf(h.incus.VolumeFiles(incustest.DefaultPool, v.Name))})
+		all = append(all, life.Copy{Volume: v.Name, Config: v.Config, Content: contentOf(h.incus.VolumeFilesOn(v.Location, incustest.DefaultPool, v.Name))})
 		snapshots, err := client.GetStoragePoolVolumeSnapshots(h.t.Context(), incustest.DefaultPool, v.Name)
 		h.must(err)
 		for _, one := range snapshots {
-			files := h.incus.VolumeFiles(incustest.DefaultPool, v.Name+"/"+one.Name)
+			files := h.incus.VolumeFilesOn(v.Location, incustest.DefaultPool, v.Name+"/"+one.Name)
 			all = append(all, life.Copy{Volume: v.Name, Snapshot: one.Name, Config: v.Config, Content: contentOf(files)})
 		}
 	}

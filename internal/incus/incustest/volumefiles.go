@@ -154,11 +154,16 @@ func (u volumeFiles) Filelist(request *sftp.Request) (sftp.ListerAt, error) {
 
 // VolumeFiles returns the contents of the regular files of a volume in the default project, by their paths. The name may be "VOLUME/SNAPSHOT".
 func (s *Server) VolumeFiles(pool, name string) map[string]string {
+	return s.VolumeFilesOn("", pool, name)
+}
+
+// VolumeFilesOn is VolumeFiles for the volume on one cluster member.
+func (s *Server) VolumeFilesOn(member, pool, name string) map[string]string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	name, snapshot, _ := strings.Cut(name, "/")
 	all := map[string]string{}
-	for _, v := range s.volumesAt(volumePlace{pool: incus.StoragePool{Name: pool}, project: "default"}, name) {
+	for _, v := range s.volumesAt(volumePlace{pool: incus.StoragePool{Name: pool}, project: "default", target: member}, name) {
 		files := v.files
 		if snapshot != "" {
 			if files = nil; v.snapshot(snapshot) >= 0 {

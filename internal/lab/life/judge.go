@@ -96,18 +96,25 @@ func namedForDeletion(run Run, before sight) (named []string) {
 // restore point, or if it was written to a version that is rolled back.
 func (l *life) noWriteIsLost(c config, run Run, before, after sight) {
 	owed := l.clients.record()
+	var lost, left []string
 	for _, text := range slices.Sorted(maps.Keys(after.owed)) {
 		r, isOwed := owed[text]
 		mayGoBack := run.Killed || l.interrupted[r.owner] || c.Returns[r.owner] != ""
 		switch {
 		case !isOwed:
 		case !after.has(text):
-			l.t.Errorf("%s was acknowledged, but is lost", text)
-			return
+			lost = append(lost, text)
 		case before.live[text] && !after.live[text] && !mayGoBack:
-			l.t.Errorf("%s has left the live data", text)
-			return
+			left = append(left, text)
 		}
+	}
+	const shown = 20
+	if len(lost) > 0 {
+		l.t.Errorf("%d acknowledged writes are lost, such as %s. Before this apply, the clients had %d, and now they have %d.",
+			len(lost), lost[:min(len(lost), shown)], len(before.owed), len(after.owed))
+	}
+	if len(left) > 0 {
+		l.t.Errorf("%d writes have left the live data, such as %s", len(left), left[:min(len(left), shown)])
 	}
 }
 

@@ -102,6 +102,9 @@ func (l *life) applyUntil(c config, target string, killAt int) Run {
 	before := l.look()
 	run := l.server.Apply(c.resources(l.Settings), target, killAt)
 	l.t.Logf("  apply %q: %s", target, run.outcome())
+	if run.Killed {
+		l.t.Logf("  at step %d", killAt)
+	}
 	l.judge(c, run, before, l.look())
 	for _, name := range backedUp {
 		applied := target == "" || target == name
