@@ -135,3 +135,36 @@ func TestRollbackInAFullPoolNamesAWayWithoutACopy(t *testing.T) {
 		}
 	})
 }
+
+// The next apply completes the rollback, whose restore point makes the oldest one surplus.
+func TestPlanAfterAKilledRollbackNamesTheRestorePointThatIsDeleted(t *testing.T) {
+	t.Parallel()
+	for step, inBody := range map[string]string{"noted": "served_name", "begun": `"name":"shop-failed-`, "taken": "restoring"} {
+		t.Run("killed when the restore point is "+step, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				h := newExposed(t, stackType, "btrfs")
+				var points []string
+				for range 3 {
+					points = append(points, keptPoint(t, h.apply(h.bad)))
+					h.pass(time.Minute)
+				}
+				state, private := h.state, h.private
+				h.incus.Kill(1, func(r incustest.Request) bool { return strings.Contains(string(r.Body), inBody) }, true)
+				h.apply(h.bad)
+				if !h.incus.Killed() {
+					t.Fatal("the apply has ended by itself")
+				}
+				h.incus.Revive()
+				h.state, h.private = state, private
+				h.pass(time.Hour)
+
+				h.mustNot("refresh", h.refresh())
+				h.appliesWith(h.good, willPrune, "deletes "+points[0]+" (")
+				if h.keeps(points[0]) || !h.keeps(points[1]) {
+					t.Errorf("of %q, only the first must be deleted", points)
+				}
+			})
+		})
+	}
+}

@@ -32,7 +32,7 @@ func (s *Store) PlanPruning(ctx context.Context, changes []Change) (Pruning, err
 	for _, c := range changes {
 		after[c.Want.App.Name] = c.expected()
 	}
-	gone := surplus(slices.Concat(expectedPoint(changes, present), all), changes[0].Want.Rollout.KeepSnapshots, after)
+	gone := surplus(slices.Concat(expectedPoint(changes, present), owedPoint(changes, all), all), changes[0].Want.Rollout.KeepSnapshots, after)
 	for n, snapshots := range gone[len(gone)-len(all):] {
 		if (len(snapshots) > 0 && (!result.returns() || all[n].Reason == Failed)) || changes[0].reuses(all[n].Name) {
 			result.Named = append(result.Named, all[n])
@@ -96,10 +96,32 @@ func expectedPoint(changes []Change, volumes []Volume) []Point {
 	if !takes || changes[0].Want.WithoutData {
 		return nil
 	}
-	for _, v := range withVolumes(nil, volumes) {
-		p.Volumes, p.snapshots = append(p.Volumes, v), append(p.snapshots, snapshot{Volume: v})
+	p.Volumes = withVolumes(nil, volumes)
+	return []Point{p.asTaken()}
+}
+
+// owedPoint returns the restore point that an interrupted rollback has yet to take, if any. The apply takes it before anything else.
+func owedPoint(changes []Change, existing []Point) []Point {
+	at := slices.IndexFunc(changes, func(c Change) bool { return c.Seen.Journal != nil })
+	if at < 0 || changes[at].Want.Rollout.DiscardsFailedData {
+		return nil
 	}
-	return []Point{p}
+	j, err := parseJournal(changes[at].Seen.Journal)
+	if err != nil || j.Served == nil { // the apply stops at a journal that it can't read
+		return nil
+	}
+	if named(existing, j.ServedName) != nil {
+		return nil
+	}
+	return []Point{j.Served.asTaken()}
+}
+
+// asTaken returns the restore point with a snapshot of each of its volumes.
+func (p Point) asTaken() Point {
+	for _, v := range p.Volumes {
+		p.snapshots = append(p.snapshots, snapshot{Volume: v})
+	}
+	return p
 }
 
 // readFor returns the restore points of the changes' owner, and the volumes that its Apps use after the changes.
