@@ -109,6 +109,13 @@ func TestAPlanWarnsOfCrashesWithoutSecrets(t *testing.T) {
 		"nas":      {s.machine(), nas(image, probed, values{"environment": values{"PASSWORD": "canary"}})},
 	} {
 		c.mustApply(c.config)
+		c.mustNot("refresh", c.refresh())
+		before := string(c.private)
+		s.edit(name, func(i *incus.Instance) { i.LastUsedAt = s.clock.Now().Add(time.Minute) })
+		c.mustNot("refresh", c.refresh())
+		if string(c.private) != before {
+			t.Errorf("one restart of %s changes the state, which `plan -refresh-only` reports as drift", name)
+		}
 		s.crashes(name, "panic: wrong password canary\r\n")
 		c.mustNot("refresh", c.refresh())
 		said := c.plan(c.config).diagnostics

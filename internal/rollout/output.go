@@ -31,17 +31,32 @@ func (r *run) deleteUnusedLogs(ctx context.Context, after inventory.App) {
 	}
 }
 
+// NoteCrashes marks each active instance that keeps crashing, so that a refresh passes its restarts on to the plan.
+func (e *Engine) NoteCrashes(ctx context.Context, seen inventory.App) {
+	for _, r := range seen.Replicas {
+		if e.crashesOf(ctx, r.Active) != nil {
+			r.Active.Crashing = true
+		}
+	}
+}
+
+// crashesOf returns nil unless the instance exists and keeps crashing.
+func (e *Engine) crashesOf(ctx context.Context, i *inventory.Instance) *logs.Crashes {
+	if i == nil || i.Halted {
+		return nil
+	}
+	c, err := logs.FindCrashes(ctx, e.Incus, i, e.Clock.Now())
+	if err != nil { // the client may not be allowed to use SFTP
+		e.log(ctx, "could not read the log of "+i.Name, map[string]any{"error": err.Error()})
+	}
+	return c
+}
+
 // Crashes returns a warning for each active instance that keeps crashing. Its text may have secrets.
 func (e *Engine) Crashes(ctx context.Context, seen inventory.App) (all []plan.Warning) {
 	for _, key := range seen.Keys() {
 		i := seen.Replicas[key].Active
-		if i == nil || i.Halted {
-			continue
-		}
-		c, err := logs.FindCrashes(ctx, e.Incus, i, e.Clock.Now())
-		if err != nil { // the client may not be allowed to use SFTP
-			e.log(ctx, "could not read the log of "+i.Name, map[string]any{"error": err.Error()})
-		}
+		c := e.crashesOf(ctx, i)
 		if c == nil {
 			continue
 		}

@@ -114,8 +114,16 @@ func store(i *inventory.Instance) *storedInstance {
 	return &storedInstance{
 		Name: i.Name, Node: i.Node, Tags: storedTags(i.Tags), Running: i.Running, Frozen: i.Frozen, Unreachable: i.Unreachable, IPv4: i.IPv4, IPv6: i.IPv6,
 		Suspended: i.Suspended, Devices: i.Devices, Defaults: i.Defaults, Drift: i.Drift, Added: i.Added, Stale: i.Stale, Unaddressed: i.Unaddressed,
-		Mounts: convertMap(i.Mounts, func(m inventory.Mount) storedMount { return storedMount(m) }), Restarted: i.Restarted, Halted: i.Halted,
+		Mounts: convertMap(i.Mounts, func(m inventory.Mount) storedMount { return storedMount(m) }), Restarted: crashesOf(i), Halted: i.Halted,
 	}
+}
+
+// crashesOf leaves out other restarts, such as that of the server. `plan -refresh-only` reports any change of private state as drift.
+func crashesOf(i *inventory.Instance) *inventory.Restarts {
+	if !i.Crashing {
+		return nil
+	}
+	return i.Restarted
 }
 
 func load(i *storedInstance) *inventory.Instance {
@@ -125,7 +133,8 @@ func load(i *storedInstance) *inventory.Instance {
 	return &inventory.Instance{
 		Name: i.Name, Node: i.Node, Tags: app.Tags(i.Tags), Running: i.Running, Frozen: i.Frozen, Unreachable: i.Unreachable, IPv4: i.IPv4, IPv6: i.IPv6,
 		Suspended: i.Suspended, Devices: i.Devices, Defaults: i.Defaults, Drift: i.Drift, Added: i.Added, Stale: i.Stale, Unaddressed: i.Unaddressed,
-		Mounts: convertMap(i.Mounts, func(m storedMount) inventory.Mount { return inventory.Mount(m) }), Restarted: i.Restarted, Halted: i.Halted,
+		Mounts: convertMap(i.Mounts, func(m storedMount) inventory.Mount { return inventory.Mount(m) }), Halted: i.Halted,
+		Restarted: i.Restarted, Crashing: i.Restarted != nil,
 	}
 }
 

@@ -35,6 +35,9 @@ func (o *opened) Refresh(ctx context.Context) (saved any, diags diag.Diagnostics
 	if all := o.known.Services.Sorted(); len(all) > 0 {
 		diags.Append(o.RefreshProtection(ctx, m.Name.ValueString(), &m.Protection, m.Rollout, all[0].Seen.Project)...)
 	}
+	for _, s := range o.known.Services {
+		o.Connection.Reader.NoteCrashes(ctx, s.Seen)
+	}
 	diags.Append(o.refreshTags(ctx)...)
 	return m, append(diags, remember(ctx, o.private, o.known)...)
 }
