@@ -98,8 +98,8 @@ type Server struct {
 	work    sync.WaitGroup // all goroutines of the server
 
 	spawning sync.Mutex // see spawn
-	stopped chan struct{}
-	mux     *http.ServeMux
+	stopped  chan struct{}
+	mux      *http.ServeMux
 }
 
 // key identifies an object in a project.
