@@ -114,12 +114,12 @@ func store(i *inventory.Instance) *storedInstance {
 	return &storedInstance{
 		Name: i.Name, Node: i.Node, Tags: storedTags(i.Tags), Running: i.Running, Frozen: i.Frozen, Unreachable: i.Unreachable, IPv4: i.IPv4, IPv6: i.IPv6,
 		Suspended: i.Suspended, Devices: i.Devices, Defaults: i.Defaults, Drift: i.Drift, Added: i.Added, Stale: i.Stale, Unaddressed: i.Unaddressed,
-		Mounts: convertMap(i.Mounts, func(m inventory.Mount) storedMount { return storedMount(m) }), Restarted: crashesOf(i), Halted: i.Halted,
+		Mounts: convertMap(i.Mounts, func(m inventory.Mount) storedMount { return storedMount(m) }), Restarted: restartsIfCrashing(i), Halted: i.Halted,
 	}
 }
 
-// crashesOf leaves out other restarts, such as that of the server. `plan -refresh-only` reports any change of private state as drift.
-func crashesOf(i *inventory.Instance) *inventory.Restarts {
+// restartsIfCrashing leaves out other restarts, such as that of the server. `plan -refresh-only` reports any change of private state as drift.
+func restartsIfCrashing(i *inventory.Instance) *inventory.Restarts {
 	if !i.Crashing {
 		return nil
 	}
