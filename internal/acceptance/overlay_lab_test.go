@@ -107,6 +107,13 @@ func TestOnHostLoadBalancer(t *testing.T) {
 	failed, last := awaitAnswers(t, identity, 1)
 	t.Logf("one replica killed: %d requests failed, the last one %.1f s after the kill", failed, max(0, last.Sub(killed).Seconds()))
 
+	// The load balancer notices the kill before Incus has cleaned up. Until then, Incus refuses a start.
+	soon(t, "the killed replica", func() error {
+		if status := strings.TrimSpace(s.incus("list", "--format", "csv", "--columns", "s", "^web-0-g1")); status != "STOPPED" {
+			return fmt.Errorf("its status is %s, want STOPPED", status)
+		}
+		return nil
+	})
 	s.incus("start", "web-0-g1")
 	awaitAnswers(t, identity, 2)
 	run.settled()
