@@ -50,7 +50,6 @@ func TestNoConnectionIsLeftWithoutRequest(t *testing.T) {
 		})
 	}
 	calls.Wait()
-	time.Sleep(100 * time.Millisecond) // the server may not have read the last requests yet
 	mu.Lock()
 	defer mu.Unlock()
 	if len(unused) > 0 {

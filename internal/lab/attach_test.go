@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
-func TestAttachIsSharedOrExclusive(t *testing.T) {
+func TestAttachIsSharedOrExclusive(t *testing.T) { synctest.Test(t, attachIsSharedOrExclusive) }
+
+func attachIsSharedOrExclusive(t *testing.T) {
 	dir := t.TempDir()
 	// Each processUse simulates another process. This works because a file lock belongs to the open file, not the process.
 	var first, second, third processUse

@@ -368,7 +368,22 @@ func (f *fakeCluster) PushFile(ctx context.Context, instance string, file render
 	m := f.machine(instance)
 	f.busy.Lock()
 	defer f.busy.Unlock()
-	return m.PushFile(ctx, instance, file)
+	if err := m.PushFile(ctx, instance, file); err != nil {
+		return err
+	}
+
+	if file.Path == startPath {
+		f.startPatroni(instance)
+	}
+	return nil
+}
+
+// startPatroni lets a server respond. The first server of a cluster becomes its leader.
+func (f *fakeCluster) startPatroni(instance string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.server(instance).down = false
+	f.leader = cmp.Or(f.leader, instance)
 }
 
 // newApp returns an App with three replicas.

@@ -41,18 +41,20 @@ func TestNewClusterStartsWithOneServerInItsOwnNamespace(t *testing.T) {
 	begun := make(chan struct{})
 	r := Renderer{pause: func(ctx context.Context, _ time.Duration) error {
 		<-begun
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		f.server("db-0-g0").down, f.leader = false, "db-0-g0"
 		return ctx.Err()
 	}}
-	var group sync.WaitGroup
-	for _, name := range []string{"db-2-g0", "db-1-g0", "db-0-g0"} {
-		c := f.cluster(a, name)
+	clusters := map[string]renderer.Cluster{}
+	for _, s := range f.servers {
+		c := f.cluster(a, s.name)
 		for n := range c.Peers {
 			c.Peers[n].Running, c.Peers[n].Active = true, false
 		}
 		c.Forming = true
+		clusters[s.name] = c
+	}
+
+	var group sync.WaitGroup
+	for name, c := range clusters {
 		group.Go(func() {
 			if err := r.Join(t.Context(), c); err != nil {
 				t.Error(err)
@@ -63,6 +65,10 @@ func TestNewClusterStartsWithOneServerInItsOwnNamespace(t *testing.T) {
 		})
 	}
 	group.Wait()
+
+	if f.leader != "db-0-g0" {
+		t.Errorf("%s has started first, want db-0-g0", f.leader)
+	}
 	place := read(t, f, "db-0-g0", clusterPath)["namespace"].(string)
 	if len(place) < 20 {
 		t.Errorf("the namespace in etcd is %q, want a random one", place)

@@ -45,7 +45,7 @@ func TestIdentityShowsOnlyItsOwnVariables(t *testing.T) {
 }
 
 func TestServeFinishesOpenRequests(t *testing.T) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	listener, err := net.Listen("tcp", "127.0.0.80:0") // on 127.0.0.1, another test's connection could take the port before serve does
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +59,7 @@ func TestServeFinishesOpenRequests(t *testing.T) {
 	go func() {
 		served <- serve(ctx, address, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			close(begun)
-			time.Sleep(200 * time.Millisecond)
+			awaitClosed(address)
 			_, _ = io.WriteString(w, "done")
 		}))
 	}()
@@ -84,5 +84,17 @@ func TestServeFinishesOpenRequests(t *testing.T) {
 	}
 	if body := <-answered; body != "done" {
 		t.Errorf("the open request got %q, want \"done\"", body)
+	}
+}
+
+// awaitClosed returns when nothing listens at an address.
+func awaitClosed(address string) {
+	for {
+		conn, err := net.Dial("tcp", address)
+		if err != nil {
+			return
+		}
+		_ = conn.Close()
+		time.Sleep(5 * time.Millisecond)
 	}
 }
