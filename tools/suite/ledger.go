@@ -61,8 +61,9 @@ func (j *job) load() {
 // seen reports whether the last result is one of the present code.
 func (j *job) seen() bool { return j.last.Code == j.code && j.last.Inputs == hashFiles(j.last.Files) }
 
-func (j *job) passed() bool { return j.last.Passed && j.seen() }
-func (j *job) failed() bool { return !j.last.Passed && j.seen() }
+// A flaky job has failed, even if its last run has passed.
+func (j *job) passed() bool { return j.seen() && j.last.Passed && !j.last.Flaky }
+func (j *job) failed() bool { return j.seen() && !j.passed() }
 func (j *job) flaky() bool  { return j.last.Flaky && j.seen() }
 
 // passedSample reports whether the job has passed, but only with a sample of its cases.

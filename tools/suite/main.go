@@ -75,6 +75,9 @@ func run(name string, jobs []*job) bool {
 	if len(waiting) > 0 {
 		fmt.Printf("%d more jobs wait for their turn. `make %s TURNS=all` runs them.\n", len(waiting), name)
 	}
+	if count(jobs, (*job).flaky) > 0 {
+		fmt.Println("A flaky job has both passed and failed on the same code. Its log has the failure: fix the cause. If that was this machine, run `make clean`.")
+	}
 	passed := count(jobs, (*job).passed)
 	fmt.Printf("%d passed, %d failed\n", passed, count(jobs, (*job).failed))
 	return passed == len(jobs) && ran == len(due)
@@ -108,7 +111,7 @@ func only(jobs []*job, matches func(*job) bool) []*job {
 
 func listProblems(jobs []*job) {
 	for _, j := range jobs {
-		if j.failed() || j.flaky() {
+		if j.failed() {
 			fmt.Printf("%-6s %s (SEED=%d): %s\n", j.verdict(), j, j.last.Seed, j.file(".failed.log"))
 		}
 	}

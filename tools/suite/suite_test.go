@@ -31,7 +31,7 @@ func TestEveryRealTestIsInASuite(t *testing.T) {
 	}
 }
 
-func TestSuiteContinuesAndReportsFlakyTests(t *testing.T) {
+func TestSuiteContinuesAndFailsWithAFlakyJob(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "suite")
 	root := t.TempDir()
 	broken := filepath.Join(t.TempDir(), "broken")
@@ -65,14 +65,15 @@ func TestSuiteContinuesAndReportsFlakyTests(t *testing.T) {
 	expect("test", "", false, "3 of 4 jobs are due", "seed 7")
 	expect("status", "", true, "1 of 4 jobs have not passed")
 	check(os.Remove(broken))
-	expect("test", "", true, "1 of 4 jobs are due", "FLAKY  memory b", "4 passed, 0 failed")
-	expect("test-all", "", true, "0 of 4 jobs are due", "FLAKY  memory b")
+	expect("test", "", false, "1 of 4 jobs are due", "FLAKY  memory b", "3 passed, 1 failed")
+	expect("test-all", "", false, "1 of 4 jobs are due", "FLAKY  memory b", "3 passed, 1 failed")
 
-	write("input", "changed")
-	expect("test", "", true, "3 of 4 jobs are due", "s  memory a")
 	write("b/b.go", "package p\n")
 	expect("status", "", true, "3 of 4 jobs have not passed")
 	expect("test", "", true, "s  memory b\n", "4 passed, 0 failed")
+	expect("test-all", "", true, "0 of 4 jobs are due")
+	write("input", "changed")
+	expect("test", "", true, "3 of 4 jobs are due", "s  memory a")
 
 	write("a/a_test.go", header+"func TestA(t *testing.T) { t.Log(\"SEED=\" + os.Getenv(\"SEED\") + \" repeats this sample\") }\n")
 	expect("test", "7", true, "4 passed")
