@@ -13,21 +13,21 @@ RUN ?=
 BENCH ?= .
 # INCUS=7 runs demo and test-lab on Incus 7.0, even if this machine has another release.
 INCUS ?=
+DEBIAN ?= 13
 # The provider and the engine keep their tests on a real Incus in other packages.
 lab_packages := $(PKG) $(if $(filter ./internal/provider ./internal/provider/ ./internal/provider/...,$(PKG)),./internal/acceptance)
 lab_packages += $(if $(filter ./internal/rollout ./internal/rollout/,$(PKG)),./internal/rollout/labtest)
 on_incus7 := $(if $(filter 7,$(INCUS)),tools/incus7)
 # GOGC=400 saves a quarter of the CPU time. Git refuses to read another user's clone as root, so builds don't ask it.
-suite := go mod download && RUN='$(RUN)' GOGC=400 GOFLAGS="$${GOFLAGS:-} -buildvcs=false" go run ./tools/suite
+suite := RUN='$(RUN)' GOGC=400 GOFLAGS="$${GOFLAGS:-} -buildvcs=false" go run ./tools/suite
 
 .PHONY: help
 help: ## list these targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: demo
-demo: setup ## deploy, update and roll back a stack and Apps on a private Incus server (KEEP=1 keeps the App and the server)
-	@TF_ACC_TERRAFORM_PATH="$$(tools/cli)" KEEP= HOMELABOPS_IMAGES='^official-(service/|postgres/17.6$$)' tools/incus7 go run ./internal/lab/cmd/demo stack
-	@TF_ACC_TERRAFORM_PATH="$$(tools/cli)" $(on_incus7) go run ./internal/lab/cmd/demo
+demo: packages ## deploy, update and roll back a stack and Apps on a private Incus server (KEEP=1 keeps the App and the server)
+	@tools/demo
 
 .PHONY: compose-check
 compose-check: launcher ## plan each DIR/*/compose.yaml as a stack, with server and registries in memory (DIR defaults to examples/stacks)
@@ -38,12 +38,16 @@ install: ## build the provider and install it for terraform init and tofu init (
 	@tools/install
 
 .PHONY: test
-test: setup ## run what CI runs: unit tests, and the main flows on a real Incus
+test: setup ## run the unit tests, and the main flows on a real Incus
 	@$(suite) $@
 
 .PHONY: test-all
-test-all: setup ## run all tests except those of torture and test-host
+test-all: micromamba setup ## run all tests except those of torture and test-host
 	@$(suite) $@
+
+.PHONY: test-fresh
+test-fresh: packages ## run install, demo, test and lint-new in a minimal Debian without caches (DEBIAN=12 or 13; TARGETS=docs runs only that)
+	@tools/fresh '$(DEBIAN)' $(TARGETS)
 
 .PHONY: test-docker
 test-docker: setup ## run the same Compose files in a real Docker and as stacks, and compare what the services see
@@ -59,6 +63,7 @@ test-tofu: setup ## run a selection of the acceptance tests with OpenTofu
 
 .PHONY: test-unit
 test-unit: launcher ## run the tests that need no Incus, without the race detector
+	@tools/setup --unit
 	go test -parallel 8 $(if $(RUN),-run '$(RUN)') $(PKG)
 
 .PHONY: test-lab
@@ -71,7 +76,7 @@ test-host: setup ## run tests on an emulated server with ZFS, LVM and power cuts
 	@$(suite) $@
 
 .PHONY: torture
-torture: setup ## run the long fault tests: kills, server errors, signals, random configurations
+torture: micromamba setup ## run the long fault tests: kills, server errors, signals, random configurations
 	@$(suite) $@
 
 # Benchmarks run on Incus 7.0, which has no network to build a missing image.
@@ -112,7 +117,7 @@ docs-check: ## fail if docs/ is out of date
 	tools/docs/generate --check
 
 .PHONY: recording
-recording: ## record make demo for README.md (needs root, and installs asciinema and npm)
+recording: packages ## record make demo for README.md (needs root, and installs asciinema and npm)
 	tools/docs/record
 
 .PHONY: build
@@ -150,8 +155,17 @@ cluster-down: ## stop and delete only the test cluster
 	@go run ./internal/lab/cmd/lab cluster down
 
 .PHONY: setup
-setup: launcher ## install the packages that tests and the demo need (Debian 12 or 13, as root)
+setup: packages launcher ## install the packages and the Terraform CLI that tests need (Debian 12 or 13, as root)
+	@tools/cli >/dev/null
+
+.PHONY: packages
+packages:
 	@tools/setup
+
+# Debian has neither micromamba nor the programs that it fetches for three images.
+.PHONY: micromamba
+micromamba:
+	@type -P micromamba >/dev/null || { echo "This suite needs micromamba, to get Garage, Traefik and CoreDNS from conda-forge. Install it, or run 'make test'." >&2; exit 1; }
 
 .PHONY: launcher
 launcher: ## build the programs that the provider puts into containers; go build and go test need them

@@ -48,6 +48,6 @@ jobs:
         with:
           terraform_wrapper: false
       - if: github.event_name != 'schedule' && github.ref_type != 'tag'
-        run: make test
+        run: .ci/run demo test
       - if: github.event_name == 'schedule' || github.ref_type == 'tag'
         run: make test-all release-check
