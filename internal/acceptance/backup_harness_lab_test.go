@@ -49,7 +49,7 @@ func privateStage(t *testing.T) *stage {
 }
 
 // restServer starts restic's REST server as the instance "rest", and returns its repository.
-func (s *stage) restServer() string {
+func (s *stage) restServer(more ...string) string {
 	s.t.Helper()
 	s.cli().apply(s.provider() + `resource "homelabops_instance" "rest" {
   name    = "rest"
@@ -58,7 +58,7 @@ func (s *stage) restServer() string {
   init    = true
   health  = { tcp = { port = 8000 } }
   rollout = { min_healthy_time = "0s", settle_time = "0s" }
-}`)
+` + strings.Join(more, "\n") + "\n}")
 	return "rest:http://" + s.addressOf("rest") + ":8000/"
 }
 

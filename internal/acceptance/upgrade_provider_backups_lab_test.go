@@ -44,11 +44,12 @@ func (u *upgrade) returnToEarlierBackup() {
 	u.backUp()
 	written := u.backups("photos")[0].ID
 	says(t, u.earlier.applies(config), "Drill passed")
-	u.recordRepository(repository)
+	u.recordRepository(repository, "repository")
 	u.record("backups")
 	u.writeEach(backedUpRows, "second")
 
-	u.checkOnlyTheAgentIsReplaced()
+	u.checkOnlyAgentsAndLinksAreReplaced("homelabops_backup.offsite")
+	u.prints("door-proxy", fetch("photos:8080/name"), "photos-web")
 	u.now.file("terraform.tfvars", variables+fmt.Sprintf("restore_point = %q\n", app.BackupPoint(written)))
 	says(t, u.now.applies(config), "has the data of backup "+written)
 	u.prints("photos-db", "cat /data/origin /data/rows", "imported\nfirst")
@@ -74,25 +75,30 @@ func (u *upgrade) recoverFromRecording() {
 	u.deleteVolumes()
 }
 
-// checkOnlyTheAgentIsReplaced applies the configuration of the earlier provider with the present one.
-func (u *upgrade) checkOnlyTheAgentIsReplaced() {
+// checkOnlyAgentsAndLinksAreReplaced applies the configuration of the earlier provider with the present one, which must change these resources.
+func (u *upgrade) checkOnlyAgentsAndLinksAreReplaced(resources ...string) {
 	u.t.Helper()
 	before := u.processes()
-	if changes := u.plannedChanges(); !slices.Equal(changes, []string{"homelabops_backup.offsite"}) {
-		u.t.Errorf("the upgrade of the provider changes %q", changes)
+	if changes := u.plannedChanges(); !slices.Equal(changes, resources) {
+		u.t.Errorf("the upgrade of the provider changes %q, want %q", changes, resources)
 	}
+
 	u.now.apply("")
 	after := u.processes()
 	u.t.Logf("before the upgrade: %v\nafter it: %v", before, after)
-	if before[theAgent].uuid == after[theAgent].uuid {
-		u.t.Error("the agent was not replaced")
+	for _, i := range u.instances() {
+		isAgent := i.Config[app.KeyAgent] != ""
+		if isAgent && before[i.Name].uuid == after[i.Name].uuid {
+			u.t.Errorf("the agent %s was not replaced", i.Name)
+		}
+		if isAgent || i.Config[app.KeyLink] != "" {
+			delete(before, i.Name)
+			delete(after, i.Name)
+		}
 	}
-	delete(before, theAgent)
-	delete(after, theAgent)
 	if !maps.Equal(before, after) {
 		u.t.Error("an application was restarted or replaced")
 	}
-	u.prints("door-proxy", fetch("photos:8080/name"), "photos-web")
 	u.now.settled()
 }
 
@@ -131,14 +137,15 @@ func (u *upgrade) processes() map[string]process {
 	u.t.Helper()
 	var instances []struct {
 		Name    string
-		Config  map[string]string
-		Started string `json:"last_used_at"`
+		Config  map[string]string `json:"expanded_config"`
+		Started string            `json:"last_used_at"`
 		State   struct{ PID int }
 	}
 	u.query("/1.0/instances", &instances)
 	all := map[string]process{}
 	for _, i := range instances {
-		if i.State.PID <= 0 {
+		rests := i.Config[app.KeyHalted] != "" || i.Config[app.KeyAbandoned] != ""
+		if i.State.PID <= 0 && !rests {
 			u.t.Errorf("%s doesn't run", i.Name)
 		}
 		all[i.Name] = process{uuid: i.Config["volatile.uuid"], started: i.Started, pid: i.State.PID}
@@ -146,28 +153,29 @@ func (u *upgrade) processes() map[string]process {
 	return all
 }
 
-// readAgent adds the certificate of the agent to a recording, and what its repository has.
-func (u *upgrade) readAgent(r *recording.Stored) {
+// readAgents adds the certificates of the agents to a recording, and what their repository has.
+func (u *upgrade) readAgents(r *recording.Stored) {
 	u.t.Helper()
+	agent := u.agent()
 	u.query("/1.0/certificates", &r.Certificates)
 	r.Certificates = slices.DeleteFunc(r.Certificates, func(c incus.Certificate) bool { return !slices.Contains(c.Projects, u.project) })
 	var snapshots []json.RawMessage
-	u.must(json.Unmarshal([]byte(u.shows(theAgent, "backup restic snapshots --json")), &snapshots))
+	u.must(json.Unmarshal([]byte(u.shows(agent, "backup restic snapshots --json")), &snapshots))
 	for _, snapshot := range snapshots {
 		var s struct{ ID, Hostname string }
 		u.must(json.Unmarshal(snapshot, &s))
-		manifest := u.shows(theAgent, "backup manifest "+s.ID+" "+s.Hostname)
+		manifest := u.shows(agent, "backup manifest "+s.ID+" "+s.Hostname)
 		r.Backups = append(r.Backups, recording.Backup{Snapshot: snapshot, Manifest: []byte(manifest)})
 	}
 }
 
 // recordRepository copies a repository into the folder of the release, if the test runs with -record. Like Git, it leaves out empty folders.
-func (u *upgrade) recordRepository(folder string) {
+func (u *upgrade) recordRepository(folder, name string) {
 	u.t.Helper()
 	if !*record {
 		return
 	}
-	to := filepath.Join(recordings, u.release, "repository")
+	to := filepath.Join(recordings, u.release, name)
 	u.must(os.RemoveAll(to))
 	u.must(os.CopyFS(to, os.DirFS(folder)))
 	mustShell(u.t, "find "+to+" -type d -empty -delete")

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/image"
@@ -45,7 +46,8 @@ type upgrade struct {
 	*stage
 	release      string
 	earlier, now *cli
-	registries   []string // addresses of a movingTag
+	registries   []*movingTag
+	cluster      *scene // nil on a standalone server
 }
 
 func newUpgrade(s *stage, release string) *upgrade {
@@ -68,7 +70,13 @@ func (u *upgrade) must(err error) {
 // query decodes an answer of the Incus API.
 func (u *upgrade) query(path string, into any) {
 	u.t.Helper()
-	text, err := u.Incus(context.Background(), "query", path+"?recursion=2&project="+u.project)
+	u.queryOn("", path, into)
+}
+
+// queryOn is query for what one node has.
+func (u *upgrade) queryOn(node, path string, into any) {
+	u.t.Helper()
+	text, err := u.Incus(context.Background(), "query", path+"?recursion=2&project="+u.project+"&target="+node)
 	u.must(err)
 	u.must(json.Unmarshal([]byte(text), into))
 }
@@ -105,7 +113,15 @@ func (u *upgrade) identities() map[string][]string {
 	return all
 }
 
-func (u *upgrade) hasAgent() bool { return u.identities()[theAgent] != nil }
+// agent returns the first instance that is the agent of a backup; empty for none.
+func (u *upgrade) agent() string {
+	for _, i := range u.instances() {
+		if i.Config[app.KeyAgent] != "" {
+			return i.Name
+		}
+	}
+	return ""
+}
 
 // serving returns the first running instance of an App.
 func (u *upgrade) serving(name string) incus.Instance {
@@ -156,27 +172,68 @@ func (u *upgrade) read() recording.Stored {
 		r.Instances = append(r.Instances, recordInstance(i))
 	}
 	for _, v := range u.volumes() {
-		one := recording.Volume{Name: v.Name, Config: withoutVolatile(v.Config), Descriptions: map[string]string{}}
-		var snapshots []incus.StorageVolumeSnapshot
-		u.query(u.volumesPath()+"/"+v.Name+"/snapshots", &snapshots)
-		for _, snapshot := range snapshots {
-			name := strings.TrimPrefix(snapshot.Name, v.Name+"/")
-			one.Snapshots, one.Descriptions[name] = append(one.Snapshots, name), snapshot.Description
-		}
-		r.Volumes = append(r.Volumes, one)
+		r.Volumes = append(r.Volumes, u.readVolume(v))
 	}
 	r.Networks = u.readNetworks()
 	if len(r.Networks) > 0 {
 		r.Images = u.readImages()
 	}
-	if u.hasAgent() {
-		u.readAgent(&r)
+	if u.agent() != "" {
+		u.readAgents(&r)
+	}
+	if u.cluster != nil {
+		u.query("/1.0/cluster/members", &r.Members)
+		u.query("/1.0/profiles", &r.Fences)
+		r.Fences = slices.DeleteFunc(r.Fences, func(p incus.Profile) bool { return !app.IsFence(p.Name) })
 	}
 	forwards, err := u.Incus(context.Background(), "query", "/1.0/networks/"+u.Network()+"/forwards?recursion=1")
 	u.must(err)
 	u.must(json.Unmarshal([]byte(forwards), &r.Forwards))
 	r.Forwards = slices.DeleteFunc(r.Forwards, func(f incus.NetworkForward) bool { return f.Config["user.homelab-ops.project"] != u.project })
 	return r
+}
+
+func (u *upgrade) readVolume(v incus.StorageVolume) recording.Volume {
+	u.t.Helper()
+	one := recording.Volume{Name: v.Name, Node: nodeAt(v.Location), Config: withoutVolatile(v.Config), Descriptions: map[string]string{}}
+	var snapshots []incus.StorageVolumeSnapshot
+	u.queryOn(one.Node, u.volumesPath()+"/"+v.Name+"/snapshots", &snapshots)
+	for _, snapshot := range snapshots {
+		name := strings.TrimPrefix(snapshot.Name, v.Name+"/")
+		one.Snapshots, one.Descriptions[name] = append(one.Snapshots, name), snapshot.Description
+	}
+
+	if v.Config[app.KeyLog] != "" {
+		one.Log = u.readLog(v.Name)
+	}
+	return one
+}
+
+// readLog returns the contents of the files in the volume of a log, by their paths.
+func (u *upgrade) readLog(volume string) map[string]string {
+	u.t.Helper()
+	client, err := incus.New(incus.Config{Address: "unix://" + u.Socket(), Project: u.project})
+	u.must(err)
+	tree := incus.FileTree{Pool: u.Pool(), Volume: volume}
+	names, err := client.ListFiles(u.t.Context(), tree, "/")
+	u.must(err)
+
+	log := map[string]string{}
+	for _, name := range names {
+		path := "/" + name
+		found, err := client.FindFiles(u.t.Context(), tree, []string{path})
+		u.must(err)
+		log[path] = found[path].Content
+	}
+	return log
+}
+
+// nodeAt returns the node of a location; empty on a standalone server.
+func nodeAt(location string) string {
+	if location == "none" {
+		return ""
+	}
+	return location
 }
 
 // record writes a recording for the unit tests, if the test runs with -record. It replaces the lab's names with those of the in-memory Incus.
@@ -199,6 +256,7 @@ func (u *upgrade) record(name string) {
 func recordInstance(i incus.Instance) recording.Instance {
 	one := recording.Instance{
 		Name: i.Name, Description: i.Description, Running: i.Running(), LastUsed: i.LastUsedAt, Config: withoutVolatile(i.Config), Devices: i.Devices,
+		Node: nodeAt(i.Location), Profiles: i.Profiles,
 	}
 	if i.State != nil {
 		for _, a := range i.State.Network["eth0"].Addresses {

@@ -4,6 +4,7 @@ package acceptance_test
 
 import (
 	"encoding/json"
+	"net/http/httptest"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -16,21 +17,23 @@ func (u *upgrade) readImages() (all []recording.Image) {
 	u.t.Helper()
 	add := func(server, from, repository string, tags ...string) {
 		for _, tag := range tags {
-			manifest, err := call("https://"+from+"/v2/"+repository+"/manifests/"+tag, "")
+			manifest, err := call(from+"/v2/"+repository+"/manifests/"+tag, "")
 			u.must(err)
 			var parts struct{ Config struct{ Digest string } }
 			u.must(json.Unmarshal([]byte(manifest), &parts))
-			file, err := call("https://"+from+"/v2/"+repository+"/blobs/"+parts.Config.Digest, "")
+			file, err := call(from+"/v2/"+repository+"/blobs/"+parts.Config.Digest, "")
 			u.must(err)
 			all = append(all, recording.Image{Server: "https://" + server, Name: repository + ":" + tag, Manifest: []byte(manifest), File: []byte(file)})
 		}
 	}
-	add("docker.io", "index.docker.io", "example/service", "1", "2", "3") // tools/incus7 resolves that name to the lab's registry
-	if u.hasAgent() {
-		add("docker.io", "index.docker.io", "restic/restic", "0.18.1")
+	add("docker.io", "https://index.docker.io", "example/service", "1", "2", "3") // tools/incus7 resolves that name to the lab's registry
+	if u.agent() != "" {
+		add("docker.io", "https://index.docker.io", "restic/restic", "0.18.1")
 	}
-	for _, address := range u.registries {
-		add(address, address, "vaultwarden/server", "1.34.3", "1.35.0", "latest")
+	for _, tag := range u.registries {
+		plain := httptest.NewServer(tag.now.Load()) // Go reads the trusted certificates only once, and an earlier test may have done so
+		add(tag.address, plain.URL, "vaultwarden/server", "1.34.3", "1.35.0", "latest")
+		plain.Close()
 	}
 	return all
 }

@@ -22,16 +22,25 @@ func newStackUpgrade(t *testing.T, release string) *upgrade {
 		s.project = "default" // as in memory. The name of a stack's network depends on it, and with that all hashes.
 	}
 	u := newUpgrade(s, release)
-	u.must(os.CopyFS(filepath.Join(u.now.w.Dir, "testdata/releases", u.release), os.DirFS(filepath.Join(recordings, u.release))))
+	u.copyProjects()
 	return u
 }
 
-// configIn returns the configuration in a file of the release.
-func (u *upgrade) configIn(file string) string {
+func (u *upgrade) copyProjects() {
 	u.t.Helper()
-	text, err := os.ReadFile(filepath.Join(recordings, u.release, file))
-	u.must(err)
-	return u.withProvider(u.Socket(), string(text))
+	u.must(os.CopyFS(filepath.Join(u.now.w.Dir, "testdata/releases", u.release), os.DirFS(filepath.Join(recordings, u.release))))
+}
+
+// configIn returns the configuration in some files of the release.
+func (u *upgrade) configIn(files ...string) string {
+	u.t.Helper()
+	config := ""
+	for _, file := range files {
+		text, err := os.ReadFile(filepath.Join(recordings, u.release, file))
+		u.must(err)
+		config += string(text)
+	}
+	return u.withProvider(u.Socket(), config)
 }
 
 // writeEach appends a row to a file in each of some instances.
@@ -82,7 +91,7 @@ func (u *upgrade) returnToRestorePoints(tag *movingTag) {
 	set("release = 2\ndeadline = \"5s\"")
 	says(t, u.earlier.fails(config), "not tried again")
 	set("release = 2")
-	u.registries = append(u.registries, tag.address)
+	u.registries = append(u.registries, tag)
 	u.record("containers")
 	before := u.identities()
 

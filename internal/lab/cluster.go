@@ -79,6 +79,9 @@ func newCluster(dir string, record ClusterRecord) *Cluster {
 	return cluster
 }
 
+// FirstMember returns m1 as a standalone lab, for code that only sends requests.
+func (c *Cluster) FirstMember() *Lab { return c.lab }
+
 // checkMembers returns an error if a member is unhealthy. The error wraps errUnhealthyCluster and lists all unhealthy members.
 func (c *Cluster) checkMembers() error {
 	var unhealthy []string

@@ -30,6 +30,7 @@ type world struct {
 	oneCommand bool
 	server     tfprotov6.ProviderServer
 	schema     *tfprotov6.GetProviderSchemaResponse
+	replayed   *offsite // has the agents and the repository of a recording
 }
 
 // changesObjects reports whether a request changes anything except locks.

@@ -34,16 +34,10 @@ func replay(t *testing.T, file string) (*world, map[string]*testResource) {
 	if err != nil || json.Unmarshal(text, &r) != nil {
 		t.Fatalf("could not read %s: %v", file, err)
 	}
-	var options []incustest.Option
-	for _, i := range r.Instances {
-		if network := i.Devices["eth0"]["network"]; network != "" && len(r.Networks) == 0 {
-			options = append(options, incustest.WithNetwork(network, "bridge", i.Address[:strings.LastIndex(i.Address, ".")]+".1/24"))
-		}
+	w := newWorld(t, serverOf(r)...)
+	for _, m := range r.Members {
+		w.incus.EditMember(m.ServerName, func(is *incus.ClusterMember) { *is = m })
 	}
-	if len(r.Images) > 0 {
-		options = append(options, stackIncus, incustest.WithExtensions("instance_protection_start"))
-	}
-	w := newWorld(t, options...)
 	w.incus.OnRead = func(_, path string) []byte { // the recorded services listen on 80 or 8080
 		if path != "/proc/1/net/tcp" || len(r.Images) == 0 {
 			return nil
@@ -55,9 +49,12 @@ func replay(t *testing.T, file string) (*world, map[string]*testResource) {
 		w.must(client.CreateNetworkACL(t.Context(), n.ACL))
 		w.must(client.CreateNetwork(t.Context(), n.Name, "bridge", n.Config))
 	}
+	for _, fence := range r.Fences {
+		w.must(client.CreateProfile(t.Context(), fence))
+	}
 	containers := w.replayImages(client, r.Images)
 	for _, v := range r.Volumes {
-		w.replayVolume(client, v)
+		w.replayVolume(client.UseTarget(v.Node), v)
 	}
 	// The in-memory Incus chooses other fingerprints and addresses.
 	server, err := client.GetServer(t.Context())
@@ -81,8 +78,11 @@ func replay(t *testing.T, file string) (*world, map[string]*testResource) {
 			others = append(others, i.Config[app.KeyImage], image)
 		}
 		post := incus.InstancesPost{Name: i.Name, Source: incus.InstanceSource{Type: "image", Fingerprint: image}}
-		post.Devices, post.Profiles = i.Devices, []string{"default"}
-		w.await(client.CreateInstance(t.Context(), post))
+		if i.Config[app.KeyLink] != "" {
+			post.Source = incus.InstanceSource{Type: "none"}
+		}
+		post.Devices, post.Profiles = i.Devices, i.Profiles
+		w.await(client.UseTarget(i.Node).CreateInstance(t.Context(), post))
 		if i.Running {
 			w.await(client.UpdateInstanceState(t.Context(), i.Name, incus.InstanceStatePut{Action: "start"}))
 			addresses[i.Address] = w.incus.Address(i.Name)
@@ -105,7 +105,7 @@ func replay(t *testing.T, file string) (*world, map[string]*testResource) {
 		w.must(client.CreateNetworkForward(t.Context(), incustest.DefaultNetwork, f))
 	}
 	if len(r.Backups) > 0 {
-		w.replayAgent(client, r)
+		w.replayAgents(client, r)
 	}
 	resources := map[string]*testResource{}
 	for _, one := range r.Resources {
@@ -113,6 +113,25 @@ func replay(t *testing.T, file string) (*world, map[string]*testResource) {
 	}
 	w.incus.ResetRequests()
 	return w, resources
+}
+
+// serverOf returns the networks, the extensions and the nodes that a recording needs.
+func serverOf(r recording.Stored) (options []incustest.Option) {
+	for _, i := range r.Instances {
+		if network := i.Devices["eth0"]["network"]; network != "" && len(r.Networks) == 0 {
+			options = append(options, incustest.WithNetwork(network, "bridge", i.Address[:strings.LastIndex(i.Address, ".")]+".1/24"))
+		}
+		if card := i.Devices["eth1"]["parent"]; card != "" {
+			options = append(options, incustest.WithNetwork(card, "physical", ""))
+		}
+	}
+	if len(r.Images) > 0 {
+		options = append(options, stackIncus, incustest.WithExtensions("instance_protection_start"))
+	}
+	for _, m := range r.Members {
+		options = append(options, incustest.WithMembers(m.ServerName))
+	}
+	return options
 }
 
 // forEachRelease runs a test on the replay of a file of each release.
@@ -137,7 +156,11 @@ func (w *world) await(op incus.Operation, err error) {
 func (w *world) replayVolume(client *incus.Client, v recording.Volume) {
 	w.t.Helper()
 	w.must(client.CreateStoragePoolVolume(w.t.Context(), incustest.DefaultPool, incus.StorageVolume{Name: v.Name, Config: v.Config}))
-	w.must(w.incus.SetVolumeContent(incustest.DefaultPool, v.Name, ownData))
+	w.must(w.incus.SetVolumeContentOn(v.Node, incustest.DefaultPool, v.Name, ownData))
+	for path, content := range v.Log {
+		file := incus.VolumeFile{Path: path, Content: content, Mode: 0o644}
+		w.must(client.WriteStoragePoolVolumeFiles(w.t.Context(), incustest.DefaultPool, v.Name, []incus.VolumeFile{file}))
+	}
 	for _, name := range v.Snapshots {
 		w.await(client.CreateStoragePoolVolumeSnapshot(w.t.Context(), incustest.DefaultPool, v.Name, name))
 		w.must(client.DescribeStoragePoolVolumeSnapshot(w.t.Context(), incustest.DefaultPool, v.Name, name, v.Descriptions[name]))

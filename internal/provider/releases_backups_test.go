@@ -26,36 +26,40 @@ const (
 // applications are the resources of backups.tf besides the backup, in the order of their creation.
 var applications = []string{"door", "photos", "store", "wiki", "nas"}
 
-// recordedAgent returns the settings of the agent in a recording; empty for none.
+// recordedAgent returns the settings of an agent in a recording; empty for none.
 func (w *world) recordedAgent(r recording.Stored) (settings backup.Settings) {
 	w.t.Helper()
 	for _, i := range r.Instances {
-		if i.Name == theAgent {
+		if i.Config[app.KeyAgent] != "" {
 			w.must(json.Unmarshal([]byte(i.Config[app.KeyAgent]), &settings))
 		}
 	}
 	return settings
 }
 
-// replayAgent gives the agent of a recording its certificate, its secrets and its repository.
-func (w *world) replayAgent(client *incus.Client, r recording.Stored) {
+// replayAgents gives the agents of a recording their certificates, their secrets and their repository.
+func (w *world) replayAgents(client *incus.Client, r recording.Stored) {
 	w.t.Helper()
 	repository := backuptest.NewRepository()
 	repository.AddKey(recordedPassword)
 	for _, b := range r.Backups {
 		w.must(repository.AddRecorded(b.Snapshot, b.Manifest, incustest.VolumeData{Content: backedUpData}))
 	}
-	w.newOffsite(repository)
+	w.replayed = w.newOffsite(repository)
 	w.incus.SetHTTPSAddress(w.recordedAgent(r).Address)
 	for _, c := range r.Certificates {
 		block, _ := pem.Decode([]byte(c.Certificate))
 		c.Certificate = base64.StdEncoding.EncodeToString(block.Bytes)
 		w.must(client.CreateCertificate(w.t.Context(), c))
 	}
-	agent, _ := w.incus.Instance(theAgent)
-	secrets := fmt.Sprintf(`{"settings": %s, "variables": {"RESTIC_PASSWORD": %q}}`, agent.Config[app.KeyAgent], recordedPassword)
-	w.must(client.CreateInstanceDirectory(w.t.Context(), theAgent, path.Dir(backup.SecretsFile), 0o755, 0, 0))
-	w.must(client.CreateInstanceFile(w.t.Context(), theAgent, backup.SecretsFile, incus.File{Content: strings.NewReader(secrets)}))
+	for _, agent := range r.Instances {
+		if agent.Config[app.KeyAgent] == "" {
+			continue
+		}
+		secrets := fmt.Sprintf(`{"settings": %s, "variables": {"RESTIC_PASSWORD": %q}}`, agent.Config[app.KeyAgent], recordedPassword)
+		w.must(client.CreateInstanceDirectory(w.t.Context(), agent.Name, path.Dir(backup.SecretsFile), 0o755, 0, 0))
+		w.must(client.CreateInstanceFile(w.t.Context(), agent.Name, backup.SecretsFile, incus.File{Content: strings.NewReader(secrets)}))
+	}
 }
 
 // upgradeAgent applies the unchanged configuration of the backup.

@@ -3,6 +3,7 @@ package provider_test
 import (
 	"context"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -63,9 +64,11 @@ func TestEarlierStackCanBeImported(t *testing.T) {
 	forEachRelease(t, recording.WithStacks, "containers.json", func(t *testing.T, w *world, resources map[string]*testResource) {
 		imported := w.stack()
 		imported.mustNot("import", imported.importBy("shop", nil))
-		for _, name := range []string{"files", "variables", "overrides", "services", "endpoints", "restore_points"} {
+		for _, name := range []string{"files", "variables", "overrides", "endpoints", "restore_points"} {
 			imported.expect(name, at(resources["shop"].state, name))
 		}
+		ofFiles := regexp.MustCompile(` (labels|port)=\S+`) // an import reads no files, so it leaves these null
+		imported.expect("services", ofFiles.ReplaceAllString(at(resources["shop"].state, "services"), " $1=-"))
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"maps"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -175,8 +176,8 @@ func TestAppliesThatEarlierReleasesLeftUnfinished(t *testing.T) {
 					t.Errorf("the volume has %q, want %q", got, want)
 				}
 				snapshots, err := w.incus.Client(t).GetStoragePoolVolumeSnapshots(t.Context(), incustest.DefaultPool, volume.Name)
-				ofFormat0 := func(s incus.StorageVolumeSnapshot) bool { // the rollback keeps what the interrupted candidate has written
-					return !strings.HasPrefix(s.Name, "notes-g") && !strings.HasPrefix(s.Name, "interrupted-")
+				ofFormat0 := func(s incus.StorageVolumeSnapshot) bool { // the rollback keeps what an interrupted or failed candidate has written
+					return !regexp.MustCompile(`^(notes-g|notes-failed-|interrupted-)`).MatchString(s.Name)
 				}
 				if err != nil || slices.ContainsFunc(snapshots, ofFormat0) {
 					t.Errorf("a snapshot of format 0 is left: %v, %v", snapshots, err)

@@ -9,7 +9,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 )
 
-// AddRecorded adds a backup that a real agent has made, given its entry in `restic snapshots --json` and its manifest. Each volume gets the data.
+// AddRecorded adds a backup that a real agent has made, given its entry in `restic snapshots --json` and its manifest. Each volume gets the data,
+// and each folder the file "/rows" with its content.
 func (r *Repository) AddRecorded(entry, manifest []byte, data incustest.VolumeData) error {
 	var listed struct {
 		ID       string    `json:"short_id"`
@@ -33,6 +34,9 @@ func (r *Repository) AddRecorded(entry, manifest []byte, data incustest.VolumeDa
 	}
 	for _, v := range m.Volumes {
 		s.Volumes[v.Folder] = data
+	}
+	for _, f := range m.Folders {
+		s.Volumes[f.Folder] = incustest.VolumeData{}.With(map[string]string{"/rows": data.Content})
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

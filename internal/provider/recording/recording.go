@@ -9,13 +9,17 @@ import (
 )
 
 // Releases are the commits that users may have deployed with, oldest first. Each has a folder in provider/testdata/releases.
-var Releases = []string{"f085d6d", "abcba76", "4a513180", "b3915cf7"}
+var Releases = []string{"f085d6d", "abcba76", "4a513180", "b3915cf7", "22a7f2de"}
 
 var (
 	// WithStacks are the releases with stacks, restore points, ports and followed tags.
 	WithStacks = Releases[2:]
 	// WithBackups are those that also have backups, imports, and networks that stacks share.
 	WithBackups = Releases[3:]
+	// WithLogs are those that also have logs, host_network, stopped stacks, and folders in backups.
+	WithLogs = Releases[4:]
+	// WithClusters are those whose stacks also have links, and can leave a dead node.
+	WithClusters = Releases[4:]
 )
 
 // Stored is what an earlier release has stored in Terraform's state and on a real Incus.
@@ -29,6 +33,9 @@ type Stored struct {
 
 	Certificates []incus.Certificate `json:",omitempty"` // of agents
 	Backups      []Backup            `json:",omitempty"`
+
+	Members []incus.ClusterMember `json:",omitempty"`
+	Fences  []incus.Profile       `json:",omitempty"`
 }
 
 // Resource is a resource in Terraform's state.
@@ -46,6 +53,8 @@ type Instance struct {
 	LastUsed                   time.Time
 	Config                     map[string]string
 	Devices                    map[string]map[string]string
+	Node                       string   `json:",omitempty"`
+	Profiles                   []string // nil for the default profile
 }
 
 // Volume is a custom storage volume.
@@ -55,6 +64,9 @@ type Volume struct {
 	Snapshots []string
 	// Descriptions has the description of each snapshot, such as the record of a restore point.
 	Descriptions map[string]string `json:",omitempty"`
+	Node         string            `json:",omitempty"`
+	// Log has the contents of the files by their paths, if the volume is a log.
+	Log map[string]string `json:",omitempty"`
 }
 
 // Network is the bridge of a stack.
@@ -64,7 +76,7 @@ type Network struct {
 	ACL    incus.NetworkACL
 }
 
-// Backup is a backup in the release's folder "repository".
+// Backup is a backup in a repository in the release's folder.
 type Backup struct {
 	Snapshot json.RawMessage // as restic lists it
 	Manifest json.RawMessage

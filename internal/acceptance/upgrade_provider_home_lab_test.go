@@ -1,0 +1,91 @@
+//go:build lab
+
+package acceptance_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/recording"
+)
+
+const (
+	recordedFolder      = "/var/tmp/photos" // a backup has the path of its folder, so that is fixed
+	repositoryOfFolders = "repository-folders"
+)
+
+func TestOfficialUpgradeWithLogsAndFolders(t *testing.T) {
+	for _, release := range sample.Of(t, 1, recording.WithLogs) {
+		t.Run(release, func(t *testing.T) {
+			t.Run("running", func(t *testing.T) { newStackUpgrade(t, release).continueAtHome() })
+			t.Run("lost", func(t *testing.T) { newStackUpgrade(t, release).recoverFolderFromRecording() })
+		})
+	}
+}
+
+// emptyRecordedFolder creates recordedFolder for the time of the test.
+func (u *upgrade) emptyRecordedFolder() {
+	u.t.Helper()
+	u.must(os.Mkdir(recordedFolder, 0o755))
+	u.t.Cleanup(func() { u.must(os.RemoveAll(recordedFolder)) })
+}
+
+// continueAtHome lets an earlier provider write a log, back up a folder, and stop a stack and an instance. The present provider must replace
+// no application, continue that log, and start what was stopped.
+func (u *upgrade) continueAtHome() {
+	t, config := u.t, u.configIn("folders.tf", "home.tf")
+	repository, home := serverFolder(t), lab.NewNeighbour(t)
+	set := func(more string) {
+		const variables = "repository = %q\nparent = %q\naddress = %q\ngateway = %q\n%s\n"
+		u.now.file("terraform.tfvars", fmt.Sprintf(variables, repository, home.Parent(), home.Host(50), home.Address, more))
+	}
+	u.emptyRecordedFolder()
+	mustShell(t, "cd "+recordedFolder+"; mkdir thumbs; echo first >rows; echo small >thumbs/a")
+
+	set("")
+	u.earlier.apply(config)
+	u.writeEach(map[string]string{"album-web": "/cache/rows", "cabin-db": "/cache/rows", "attic": "/cache/rows"}, "first")
+	u.backUp()
+	set("player = 2\nrunning = false")
+	u.earlier.apply(config)
+	u.incus("restart", "house-player")
+	u.recordRepository(repository, repositoryOfFolders)
+	u.record("home")
+
+	u.checkOnlyAgentsAndLinksAreReplaced("homelabops_backup.offsite", "homelabops_stack.house")
+	u.prints("house-player", fetch("web:8080/name"), "house-web")
+
+	set("player = 1")
+	u.now.apply("")
+	u.prints("cabin-db", "cat /cache/rows", "first")
+	u.prints("attic", "cat /cache/rows", "first")
+	u.prints("house-player", "/.launcher logs | sed -n 's/^plays release //p' | uniq | xargs", "1 2 1")
+	connection, err := home.Dial(t.Context(), "tcp", home.Host(50)+":8080")
+	u.must(err)
+	u.must(connection.Close())
+
+	u.now.destroy()
+	u.deleteVolumes()
+}
+
+// recoverFolderFromRecording is like recoverFromRecording, for a folder of the server.
+func (u *upgrade) recoverFolderFromRecording() {
+	repository := serverFolder(u.t)
+	u.must(os.CopyFS(repository, os.DirFS(filepath.Join(recordings, u.release, repositoryOfFolders))))
+	u.emptyRecordedFolder()
+	u.now.file("terraform.tfvars", fmt.Sprintf("repository = %q\nrestore = \"latest\"\nrelease = 2\n", repository))
+
+	says(u.t, u.now.applies(u.configIn("folders.tf")), "Folder was restored")
+	u.prints("album-web", "cat /cache/rows /photos/rows", "first\nfirst")
+	if files := strings.Fields(mustShell(u.t, "find "+recordedFolder+" -type f")); len(files) != 1 {
+		u.t.Errorf("the folder has %q, want only the file that was not excluded", files)
+	}
+
+	u.now.destroy()
+	u.deleteVolumes()
+}
