@@ -4,6 +4,7 @@ package acceptance_test
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -25,15 +26,19 @@ const recordings = "../provider/testdata/releases"
 
 var record = flag.Bool("record", false, "write what earlier releases store to "+recordings)
 
-// earlierProvider builds a release from Git history into the lab's cache. All get the dependencies of the latest release, so that these
-// compile only once.
+// earlierProvider builds a release from Git history into the lab's cache. All get the present dependencies, which are compiled already, and are
+// the only ones that tools/incus7 downloads before it cuts the network.
 func earlierProvider(ctx context.Context, release string) (*terraform.Workspace, error) {
-	latest := recording.Releases[len(recording.Releases)-1]
-	dir := filepath.Join(image.CacheDir(), "provider-"+release+"-"+latest)
-	const script = `[ -d "$1" ] || { mkdir -p "$1.$$" && git archive "$2" | tar -xC "$1.$$" && git archive "$3" go.mod go.sum | tar -xC "$1.$$" &&
+	modules, err := os.ReadFile("../../go.mod")
+	if err != nil {
+		return nil, err
+	}
+
+	dir := filepath.Join(image.CacheDir(), fmt.Sprintf("provider-%s-%.4x", release, sha256.Sum256(modules)))
+	const script = `[ -d "$1" ] || { mkdir -p "$1.$$" && git archive "$2" | tar -xC "$1.$$" && cp go.mod go.sum "$1.$$" &&
 		{ [ ! -e "$1.$$/tools/launcher" ] || "$1.$$/tools/launcher"; } &&
 		{ mv -T "$1.$$" "$1" || rm -r "$1.$$"; }; }` // another test may have been faster
-	unpack := exec.CommandContext(ctx, "bash", "-o", "pipefail", "-c", script, "unpack", dir, release, latest)
+	unpack := exec.CommandContext(ctx, "bash", "-o", "pipefail", "-c", script, "unpack", dir, release)
 	unpack.Dir = "../.."
 	if out, err := unpack.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("could not read %s from Git history (a shallow clone needs `git fetch --unshallow`): %w\n%s", release, err, out)
