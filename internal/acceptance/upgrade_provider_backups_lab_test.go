@@ -87,14 +87,14 @@ func (u *upgrade) checkOnlyAgentsAndLinksAreReplaced(resources ...string) {
 	after := u.processes()
 	u.t.Logf("before the upgrade: %v\nafter it: %v", before, after)
 	for _, i := range u.instances() {
-		isAgent := i.Config[app.KeyAgent] != ""
-		if isAgent && before[i.Name].uuid == after[i.Name].uuid {
-			u.t.Errorf("the agent %s was not replaced", i.Name)
+		if i.Config[app.KeyAgent] == "" && i.Config[app.KeyLink] == "" {
+			continue
 		}
-		if isAgent || i.Config[app.KeyLink] != "" {
-			delete(before, i.Name)
-			delete(after, i.Name)
+		if before[i.Name].uuid == after[i.Name].uuid {
+			u.t.Errorf("%s was not replaced", i.Name)
 		}
+		delete(before, i.Name)
+		delete(after, i.Name)
 	}
 	if !maps.Equal(before, after) {
 		u.t.Error("an application was restarted or replaced")

@@ -26,6 +26,9 @@ import (
 
 // This file has the App of a link.
 
+// buildVariable makes the engine replace a link of another build. It doesn't hash the program, and it changes tags in place.
+const buildVariable = "HOMELABOPS_LINK_BUILD"
+
 func (s *linkSite) settings() string {
 	shared := s.bridge.Link
 	settings := link.Settings{Address: netip.PrefixFrom(shared.Address, s.bridge.Gateway.Bits()), Gateway: s.bridge.Gateway.Addr()}
@@ -70,7 +73,7 @@ func (s *linkSite) request(stack string, like toolbox.Place) (plan.Request, erro
 	a := renderer.App{AppSpec: renderer.AppSpec{
 		Name: s.name(), Type: generic.Stateless{}.Type().Name, Image: plan.NoImage, Replicas: 1, StableName: true,
 		Description: descriptionOf(stack), Profiles: []string{}, Network: s.bridge.Name, StoragePool: like.Root()["pool"], Devices: s.devices(),
-		Environment: map[string]string{link.Variable: s.settings()},
+		Environment: map[string]string{link.Variable: s.settings(), buildVariable: program.Digest},
 		Files:       []renderer.File{{Path: link.Program, Content: program.Content, Mode: 0o755, Secret: true}},
 		Health:      &renderer.Health{Exec: &renderer.ExecProbe{Command: []string{link.Program, link.ReadStatus}}},
 		Limits:      map[string]string{},

@@ -33,15 +33,15 @@ func upgradeLinks(r *testResource) {
 	r.mustBeSettled(r.arguments())
 }
 
-// hasReplacedOnlyAgentsAndLinks fails unless the agents are new, the links run, and all other instances are as before.
+// hasReplacedOnlyAgentsAndLinks fails unless the agents and the links are new, and all other instances are as before.
 func (w *world) hasReplacedOnlyAgentsAndLinks(before []incus.Instance) {
 	w.t.Helper()
 	for _, was := range before {
 		is, there := w.incus.Instance(was.Name)
 		replaced := is.Config["volatile.uuid"] != was.Config["volatile.uuid"]
 		restarted := !is.LastUsedAt.Equal(was.LastUsedAt)
-		isAgent := was.Config[app.KeyAgent] != ""
-		asPromised := was.Config[app.KeyLink] != "" || (replaced == isAgent && restarted == isAgent)
+		isOurs := was.Config[app.KeyAgent] != "" || was.Config[app.KeyLink] != ""
+		asPromised := replaced == isOurs && restarted == isOurs
 		if !there || is.Status != was.Status || !asPromised {
 			w.t.Errorf("%s was %s, and is %q. Replaced: %t. Restarted: %t", was.Name, was.Status, is.Status, replaced, restarted)
 		}
