@@ -269,7 +269,9 @@ func TestExecConnBlocksIfCommandReadsNothing(t *testing.T) {
 	}
 }
 
-func TestManyExecConnsAtOnce(t *testing.T) {
+func TestManyExecConnsAtOnce(t *testing.T) { synctest.Test(t, manyExecConnsAtOnce) }
+
+func manyExecConnsAtOnce(t *testing.T) {
 	server := incustest.New()
 	server.OnRun = echo
 	client := withRunning(t, server, func(cfg *incus.Config) { cfg.MaxConcurrency = 4 })

@@ -124,6 +124,7 @@ func (u upgrade) write(w http.ResponseWriter) {
 	if err != nil {
 		return // Accept has sent the response
 	}
+	defer func() { _ = socket.CloseNow() }() // also if the command never starts, because another stream is late
 	socket.SetReadLimit(-1)
 	u.exec.mu.Lock()
 	u.exec.sockets[u.stream] = socket
