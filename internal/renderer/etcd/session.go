@@ -245,7 +245,8 @@ func (s *session) respondsAt(ctx context.Context, m member) string {
 // describeError makes an etcd client error readable. If ctx has expired, the message states the timeout. Errors from the
 // etcd server get their gRPC code appended, because their wording differs between versions.
 func describeError(ctx context.Context, err error, within time.Duration) error {
-	if ctx.Err() != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+	// gRPC tells the server the deadline, and the server's reset of the stream can arrive before ctx has ended.
+	if deadline, limited := ctx.Deadline(); limited && !time.Now().Before(deadline) {
 		return fmt.Errorf("no response within %s: %w", within, err)
 	}
 	err = rpctypes.Error(err)
