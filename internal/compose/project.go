@@ -124,7 +124,8 @@ type Service struct {
 // Note is something that the user should know about a project.
 type Note struct {
 	Title, Text string
-	Mistake     bool // the user has to correct something
+	Mistake     bool   // the user has to correct something
+	Limits      string // the service whose updates it limits; empty for none
 }
 
 // The titles of notes.

@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"fmt"
 	"path"
 	"path/filepath"
 	"slices"
@@ -43,7 +44,8 @@ func (c *converter) addMountedFile(m mount, name, local string, mode renderer.Mo
 		}
 		c.addFile(m.key, local, f)
 		if !m.ReadOnly && MayBeData(m.Target) && c.App.Replicas > 1 {
-			c.note(NotRestored, "each replica of service %s gets a copy of %s. If it changes its copy, the next update undoes that.", c.config.Name, m.Source)
+			text := fmt.Sprintf("each replica of service %s gets a copy of %s. If it changes its copy, the next update undoes that.", c.config.Name, m.Source)
+			c.addNote(Note{Title: NotRestored, Text: text, Limits: c.config.Name})
 		}
 		return
 	}

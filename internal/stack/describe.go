@@ -95,7 +95,8 @@ func (c *Change) Notices() []plan.Warning {
 	all := append(c.modeNotices(), c.copyNotices()...)
 	for _, note := range append(slices.Clone(c.Project.Notes), compose.Everywhere()) {
 		w := plan.Warning{Title: note.Title, Text: note.Text}
-		if !note.Mistake {
+		limited := func(s *ServiceChange) bool { return s.Name == note.Limits && s.Plan.Has(plan.Replace) }
+		if !note.Mistake && !slices.ContainsFunc(c.Services, limited) {
 			w.Kind = inventory.Once
 		}
 		all = append(all, w)

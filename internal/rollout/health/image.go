@@ -110,11 +110,11 @@ func Probe(ctx context.Context, look renderer.Look, kind renderer.Renderer, a re
 }
 
 // ImageNotices says how new instances are checked, if that depends on their image. image is nil if its configuration is unknown.
-func ImageNotices(kind renderer.Renderer, a renderer.App, image *app.ImageConfig) []inventory.Problem {
+func ImageNotices(kind renderer.Renderer, a renderer.App, image *app.ImageConfig, replaces bool) []inventory.Problem {
 	if !usesImage(kind, a) {
 		return nil
 	}
-	title := "Health check from the image"
+	title, shown := "Health check from the image", inventory.Once
 	var text string
 	switch c := checkOfImage(image); {
 	case len(c.Command) > 0:
@@ -129,8 +129,11 @@ func ImageNotices(kind renderer.Renderer, a renderer.App, image *app.ImageConfig
 		}
 		title, text = "No health check", why+", so an instance counts as healthy if it keeps running. "+
 			"A version that runs but doesn't work is not rolled back. Set health with http, tcp or exec"
+		if replaces {
+			shown = inventory.Routine
+		}
 	}
-	return []inventory.Problem{{Notice: title, Kind: inventory.Once, OfImage: true, Err: errors.New(text)}}
+	return []inventory.Problem{{Notice: title, Kind: shown, OfImage: true, Err: errors.New(text)}}
 }
 
 // UnreadCheck returns an error if a new instance would lose the check that its predecessor has from its image, only because the
@@ -148,5 +151,5 @@ func RemovedCheck(kind renderer.Renderer, was, a renderer.App, i *inventory.Inst
 	if was.Health == nil || i == nil || !unchecked(kind, a, i) {
 		return nil
 	}
-	return ImageNotices(kind, a, nil)
+	return ImageNotices(kind, a, nil, false)
 }
