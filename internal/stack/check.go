@@ -23,6 +23,7 @@ func (w *Work) Check(ctx context.Context) ([]rollout.Planned, []inventory.Proble
 		w.Warnings = append(w.Warnings, plan.Warning{Title: "Health checks", Text: gate, Kind: inventory.Once})
 	}
 	w.Warnings = append(w.Warnings, w.uncheckedNotice()...)
+	w.warnOfPermissions()
 	if err := w.checkBridges(ctx); err != nil {
 		return nil, nil, err
 	}

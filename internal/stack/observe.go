@@ -14,6 +14,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
 )
 
 // Service is what is known about an existing service. Its JSON names are part of app.Format.
@@ -107,7 +108,23 @@ func Observe(ctx context.Context, e *rollout.Engine, stack string, prior Service
 			return nil, err
 		}
 	}
+	all.explainDrift()
 	return all, nil
+}
+
+// wasInterrupted reports whether any service has what an apply leaves if it doesn't end.
+func (all Services) wasInterrupted() bool {
+	return slices.ContainsFunc(all.Sorted(), func(s *Service) bool { return s.Seen.WasInterrupted() })
+}
+
+// explainDrift extends inventory.Instance.Interrupted to the stack, because an apply also closes the ports of the services that stay.
+func (all Services) explainDrift() {
+	interrupted := all.wasInterrupted()
+	for _, s := range all {
+		for _, i := range s.Seen.Instances() {
+			i.Interrupted = interrupted && len(i.Drift) > 0
+		}
+	}
 }
 
 // complete reads the record of a service, and finds its drift and whether it has ended.
@@ -145,4 +162,5 @@ type Memory struct {
 	Services Services                  `json:"services"`
 	Cluster  *Cluster                  `json:"cluster,omitempty"`
 	Tags     map[string]*follow.Record `json:"tags,omitempty"` // by image, so that the services of an image move together
+	Room     restore.Room              `json:"room,omitzero"`
 }

@@ -40,6 +40,7 @@ type storedInstance struct {
 	Devices     map[string]map[string]string `json:"devices,omitempty"`
 	Defaults    map[string]map[string]string `json:"defaults,omitempty"`
 	Drift       []string                     `json:"drift,omitempty"`
+	Interrupted bool                         `json:"interrupted,omitempty"`
 	Added       []string                     `json:"added,omitempty"`
 	Stale       []string                     `json:"stale,omitempty"`
 	Halted      bool                         `json:"halted,omitempty"`
@@ -115,6 +116,7 @@ func store(i *inventory.Instance) *storedInstance {
 		Name: i.Name, Node: i.Node, Tags: storedTags(i.Tags), Running: i.Running, Frozen: i.Frozen, Unreachable: i.Unreachable, IPv4: i.IPv4, IPv6: i.IPv6,
 		Suspended: i.Suspended, Devices: i.Devices, Defaults: i.Defaults, Drift: i.Drift, Added: i.Added, Stale: i.Stale, Unaddressed: i.Unaddressed,
 		Mounts: convertMap(i.Mounts, func(m inventory.Mount) storedMount { return storedMount(m) }), Restarted: restartsIfCrashing(i), Halted: i.Halted,
+		Interrupted: i.Interrupted,
 	}
 }
 
@@ -134,7 +136,7 @@ func load(i *storedInstance) *inventory.Instance {
 		Name: i.Name, Node: i.Node, Tags: app.Tags(i.Tags), Running: i.Running, Frozen: i.Frozen, Unreachable: i.Unreachable, IPv4: i.IPv4, IPv6: i.IPv6,
 		Suspended: i.Suspended, Devices: i.Devices, Defaults: i.Defaults, Drift: i.Drift, Added: i.Added, Stale: i.Stale, Unaddressed: i.Unaddressed,
 		Mounts: convertMap(i.Mounts, func(m storedMount) inventory.Mount { return inventory.Mount(m) }), Halted: i.Halted,
-		Restarted: i.Restarted, Crashing: i.Restarted != nil,
+		Restarted: i.Restarted, Crashing: i.Restarted != nil, Interrupted: i.Interrupted,
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 
-	"github.com/hashicorp/terraform-plugin-framework/attr"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
@@ -117,9 +116,7 @@ func (m *model) settle(c *stack.Change, state *model, now model) {
 		m.Services, m.Endpoints = planned.Services, planned.Endpoints
 		m.RolloutPlan = planValue(c, state)
 	}
-	if m.RestorePoints.IsUnknown() {
-		m.RestorePoints = types.ListValueMust(types.StringType, append([]attr.Value{}, now.RestorePoints.Elements()...))
-	}
+	m.RestorePoints = settledPoints(m.RestorePoints, now.RestorePoints)
 	entries, seen := entriesOf(m.Services), entriesOf(now.Services)
 	for _, s := range c.Services {
 		if one := entries[s.Name]; !s.Removed() && one != nil && one["port"].IsUnknown() {

@@ -99,7 +99,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	if len(c.Descriptions()) > 0 || !resp.Plan.Raw.Equal(req.State.Raw) {
 		next.Services = services
 		next.RolloutPlan = planValue(c, state)
-		next.RestorePoints = types.ListUnknown(types.StringType) // any apply may prune restore points, or keep the data of a killed apply as one
+		next.RestorePoints = next.plannedPoints(ctx, c, state)
 		resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)
 		c.Warnings = append(c.Warnings, c.Notices()...)
 		diags = r.look(ctx, c, &next, state)

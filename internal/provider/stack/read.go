@@ -64,7 +64,7 @@ func (o *opened) observe(ctx context.Context, e *rollout.Engine, m *model) diag.
 	if err != nil && !errors.Is(err, incus.ErrNotFound) {
 		return failed(err)
 	}
-	points, err := restorePoints(ctx, e, name, all)
+	points, err := e.RestorePoints(ctx, name, slices.Sorted(maps.Keys(all))...)
 	if err != nil {
 		return failed(err)
 	}
@@ -75,6 +75,7 @@ func (o *opened) observe(ctx context.Context, e *rollout.Engine, m *model) diag.
 		}
 	}
 	o.known.Services = all
+	o.known.NoteRoom(points, m.policy(ctx).KeepSnapshots)
 	m.ID = types.StringValue(n.Project + "/" + name)
 	m.Network = types.StringValue(all.MainNetwork(n))
 	m.NetworkStatus = types.StringValue(ready)
@@ -83,7 +84,7 @@ func (o *opened) observe(ctx context.Context, e *rollout.Engine, m *model) diag.
 	}
 	m.Services = servicesValue(observedEntries(all, n.Project, entriesOf(m.Services)))
 	m.Endpoints = sortedTexts(endpoints)
-	m.RestorePoints = outcome.Texts(points)
+	m.RestorePoints = pointNames(points)
 	return nil
 }
 
@@ -107,15 +108,6 @@ func (r *Resource) withCluster(ctx context.Context, m *model, known stack.Memory
 		return known, diag.Diagnostics{r.refusal(ctx, m.Name.ValueString(), err)}
 	}
 	return known, nil
-}
-
-func restorePoints(ctx context.Context, e *rollout.Engine, owner string, all stack.Services) ([]string, error) {
-	points, err := e.RestorePoints(ctx, owner, slices.Sorted(maps.Keys(all))...)
-	names := []string{}
-	for _, p := range points {
-		names = append(names, p.Name)
-	}
-	return names, err
 }
 
 // refreshTags asks the registries about the tags of the services.

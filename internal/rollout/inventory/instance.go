@@ -36,6 +36,8 @@ type Instance struct {
 	Defaults map[string]map[string]string
 	// Drift contains the names of settings that were changed outside Terraform.
 	Drift []string
+	// Interrupted reports whether Drift may be from an apply that has not ended.
+	Interrupted bool
 	// Added contains the names of devices and configuration keys that were added outside Terraform. A new instance doesn't get them.
 	Added []string
 	// Stale contains the names of upstreams whose replicas have changed since the instance was last updated.

@@ -50,3 +50,14 @@ func withExchangedVolumes(raw *incus.Instance, devices map[string]map[string]str
 	maps.Copy(x.Devices, devices)
 	return x.Devices
 }
+
+// WasInterrupted reports whether the App has what an apply leaves if it doesn't end. It needs an App that was just read from the server.
+func (a App) WasInterrupted() bool {
+	for _, r := range a.Replicas {
+		stopping := r.Active != nil && (r.Active.Suspended || r.Active.RestartsPaused)
+		if stopping || r.Candidate != nil || len(r.Retired) > 0 {
+			return true
+		}
+	}
+	return a.Journal != nil || len(a.Pending) > 0
+}

@@ -120,6 +120,7 @@ func FindDrift(a inventory.App, rendered map[string]Rendered) {
 			for _, tag := range i.Invalid {
 				i.Drift = append(i.Drift, tag.Key)
 			}
+			i.Interrupted = len(i.Drift) > 0 && a.WasInterrupted()
 		}
 	}
 }

@@ -166,7 +166,11 @@ func keep(s Request, want Rendered, class app.Class, r *inventory.Replica, t Tas
 	}
 	if len(now.Drift) > 0 {
 		t.InPlace = t.InPlace || slices.Contains(now.Drift, app.KeyBinding)
-		because(Update, "changed by hand: "+strings.Join(now.Drift, ", "))
+		cause := "changed by hand: "
+		if now.Interrupted {
+			cause = "left by an interrupted apply: "
+		}
+		because(Update, cause+strings.Join(now.Drift, ", "))
 	}
 	if len(now.Stale) > 0 {
 		t.InPlace = true

@@ -65,7 +65,10 @@ func (p Plan) ManualChanges() []Warning {
 		if t.Current == nil || t.Action != Replace && t.Action != Update && t.Action != Start {
 			continue
 		}
-		if len(t.Current.Drift) > 0 {
+		if t.Current.Interrupted {
+			all = append(all, Warning{Title: "Interrupted update", Text: fmt.Sprintf("%s: an apply has not ended. This one resets what differs: %s.",
+				t.Current.Name, strings.Join(t.Current.Drift, ", "))})
+		} else if len(t.Current.Drift) > 0 {
 			all = append(all, Warning{Title: title, Text: fmt.Sprintf("%s: changes outside Terraform will be reset: %s.",
 				t.Current.Name, strings.Join(t.Current.Drift, ", "))})
 		}

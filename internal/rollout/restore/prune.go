@@ -88,7 +88,7 @@ func expectedPoint(changes []Change, volumes []Volume) []Point {
 	takes := false
 	for _, c := range changes {
 		i, then := newest(c.Seen), c.expected()
-		takes = takes || c.Plan.Has(plan.Replace) || c.Plan.Joint
+		takes = takes || (c.Plan.Has(plan.Replace) && !c.Want.Rolls) || c.Plan.Joint
 		if i != nil && c.Plan.Has(plan.Replace) && then.Fingerprint != i.Tags.Image && (then.Digest == "" || then.Digest != i.Tags.Digest) {
 			p.Reason = Update
 		}
