@@ -46,6 +46,7 @@ func (c *converter) addRelative(m mount) {
 		case outside != nil:
 			err = outside
 		case errors.Is(err, fs.ErrNotExist) && fileName.MatchString("/"+name):
+			c.lacksFile = true
 			err = missingError{c.shown(local)}
 		case errors.Is(err, fs.ErrNotExist):
 			err = nil

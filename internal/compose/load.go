@@ -35,6 +35,7 @@ type reader struct {
 	recent   []string
 	absent   map[string]error
 	withheld map[string][]string // the results of each text that has a private variable
+	guesses  guesser
 }
 
 // Load reads a project. The error has an *Error for each problem.
@@ -51,6 +52,16 @@ func Load(ctx context.Context, in Input) (*Project, error) {
 		relative: map[string]string{}, absent: map[string]error{}, withheld: map[string][]string{},
 		scanner: &scanner{source: files, places: map[string]string{}, seen: map[string]bool{}},
 	}
+	r.markUnknown()
+	project, err := r.load(ctx)
+	if err != nil {
+		return nil, r.doubt(err)
+	}
+	r.markUndecided(project)
+	return project, nil
+}
+
+func (r *reader) load(ctx context.Context) (*Project, error) {
 	if err := r.parse(ctx); err != nil {
 		return nil, err
 	}
@@ -171,11 +182,11 @@ func (r *reader) configure(o *loader.Options) {
 	o.ResolvePaths = false
 	o.SkipResolveEnvironment = true
 	o.SkipResolveLabels = true
-	o.Profiles = strings.FieldsFunc(r.variables["COMPOSE_PROFILES"], func(c rune) bool { return c == ',' || c == ' ' })
+	o.Profiles = strings.FieldsFunc(r.profiles(), func(c rune) bool { return c == ',' || c == ' ' })
 	size := 0
 	o.Interpolate.Substitute = func(written string, lookUp template.Mapping) (string, error) {
 		private := false
-		text, err := template.SubstituteWithOptions(written, func(name string) (string, bool) {
+		text, err := r.substituteUnknown(written, func(name string) (string, bool) {
 			value, set := lookUp(name)
 			if public, _ := r.lookUpPublic(name); value != public {
 				private = true
@@ -187,7 +198,7 @@ func (r *reader) configure(o *loader.Options) {
 				return "", set
 			}
 			return value, set
-		}, template.WithoutLogging)
+		})
 		if size > MaxExpansion {
 			err = fmt.Errorf("the values of the variables exceed the limit of %d MiB", MaxExpansion>>20)
 		}

@@ -31,6 +31,7 @@ type Input struct {
 	Files     []string // later files override earlier ones
 	Root      string   // the folder of the configuration. Only files in it, or in the folder of one of Files, are read.
 	Variables map[string]string
+	Unknown   []string // names of variables whose values a plan lacks. Variables may have their former values.
 	Secrets   []string // names of variables that get a renderer.SecretPlaceholder as their value
 	Overrides map[string]Override
 	// Imported has the keys of the volumes that are filled from elsewhere; see KeyOf. Their folders are not read.
@@ -61,6 +62,7 @@ type Project struct {
 	Folders  map[string]string // the relative path for which a volume stands, by its key
 	Env      Env
 	Overlays []string // the networks with that driver
+	Guesses  Guesses
 	// Recent has the settings that earlier releases have ignored, such as "mac_address of web".
 	Recent []string
 	// Absent has an error for each missing folder that must not be created, by the key of its volume. It counts if that is missing too.
@@ -114,6 +116,8 @@ type Service struct {
 	// Labels are in no hash. A value from a secret or an env file is nil, and such a part of a name stays a variable.
 	Labels  map[string]*string
 	Exposed int // the lowest port in expose and ports; 0 for none
+	// Undecided is set if a plan lacks a value that may change it; see Input.Unknown.
+	Undecided bool
 
 	stack     string
 	unchecked bool // the file turns the health check off

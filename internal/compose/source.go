@@ -25,6 +25,8 @@ type source struct {
 	contents map[string][]byte
 	size     int
 	private  []Private
+
+	lacksFile bool // a file that the project needs does not exist
 }
 
 func newSource(root string, files []string) (*source, error) {
@@ -93,6 +95,7 @@ func (s *source) read(path string, limit int) ([]byte, error) {
 	}
 	switch info, err := os.Stat(path); {
 	case errors.Is(err, fs.ErrNotExist):
+		s.lacksFile = s.lacksFile || filepath.Base(path) != ".env" // which is optional
 		return nil, missingError{s.shown(path)}
 	case err != nil:
 		return nil, err

@@ -342,7 +342,11 @@ func TestUnknownValuesOfAStackPlanNoDestroy(t *testing.T) {
 		if s.mustNot("plan", c.diagnostics); c.replace {
 			t.Errorf("an unknown %s forces a new resource", name)
 		}
-		c.expect(t, "services", "?")
+		if name == "uplink" || name == "rollout" { // they can't change which services there are
+			c.expect(t, "services.db.id", "default/shop-db")
+		} else {
+			c.expect(t, "services", "?")
+		}
 	}
 }
 

@@ -24,7 +24,7 @@ func (c *Change) touchesNoData() bool {
 		case !s.Plan.Has(plan.Replace):
 			return false
 		}
-		return !s.keepsImage() || s.copiesFiles() || s.changesIDs() ||
+		return !s.keepsImage() || s.service.Undecided || s.copiesFiles() || s.changesIDs() ||
 			s.service.Followed || s.service.Ends == app.MustEnd || c.leadsToData(s, map[string]bool{})
 	})
 }

@@ -39,6 +39,9 @@ func (r *Resource) Fill(next workload.Model, p *workload.Planning) {
 
 // Check implements workload.Kind.
 func (r *Resource) Check(p *workload.Planning) diag.Diagnostics {
+	if p.Assumed { // other Apps must not take its values for real
+		return nil
+	}
 	if a := p.Draft.Want.App; r.Connection.Known() && p.Draft.Known("name") {
 		r.Connection.Claims.PlanVersion(a.Name, cmp.Or(a.Version, "unknown"))
 		r.Connection.Claims.PlanUpstreams(a.Name, a.Named())

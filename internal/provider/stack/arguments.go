@@ -162,17 +162,21 @@ func (m *model) known(ctx context.Context) bool {
 const invalidProject = "Invalid Compose project"
 
 // load reads the files.
-func load(ctx context.Context, a stack.Arguments) (d *stack.Draft, diags diag.Diagnostics) {
+func load(ctx context.Context, a stack.Arguments) (*stack.Draft, diag.Diagnostics) {
 	d, err := stack.Load(ctx, a)
 	if err != nil {
-		lines := slices.Compact(strings.Split(err.Error(), "\n"))
-		for n := range lines {
-			lines[n] = sentence.End(lines[n])
-		}
-		diags.AddAttributeError(path.Root("files"), invalidProject,
-			fmt.Sprintf("Stack %q:\n%s\n\nNothing was changed.", a.Input.Name, strings.Join(lines, "\n")))
+		return d, loadFailure(a.Input.Name, err)
 	}
-	return d, diags
+	return d, nil
+}
+
+func loadFailure(name string, err error) (diags diag.Diagnostics) {
+	lines := slices.Compact(strings.Split(err.Error(), "\n"))
+	for n := range lines {
+		lines[n] = sentence.End(lines[n])
+	}
+	diags.AddAttributeError(path.Root("files"), invalidProject, fmt.Sprintf("Stack %q:\n%s\n\nNothing was changed.", name, strings.Join(lines, "\n")))
+	return diags
 }
 
 // prior returns what a state says; nil without a state.

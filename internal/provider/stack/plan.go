@@ -53,8 +53,8 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 		return
 	}
-	replaced := state != nil && (!config.Name.Equal(state.Name) || !config.Uplink.Equal(state.Uplink)) // Terraform then plans again, without a state
-	if replaced && !config.Name.IsUnknown() && !config.Name.Equal(state.Name) {
+	replaced := state != nil && (differs(config.Name, state.Name) || differs(config.Uplink, state.Uplink)) // Terraform then plans again, without a state
+	if replaced && differs(config.Name, state.Name) {
 		resp.Diagnostics.AddWarning("The renamed stack starts without data", fmt.Sprintf("Stack %s gets new, empty volumes. Those of stack %s are kept. "+
 			"To keep using them, keep the name.", config.Name, state.Name))
 	}
@@ -66,7 +66,12 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		}
 	}
 	if d == nil || !r.Connection.Known() {
-		next.leaveUnknown(state == nil || replaced)
+		next.leaveUnknown(project)
+		if !replaced && r.Connection.Known() {
+			warnings, diags := r.planPartly(ctx, req, &next, state, known)
+			shown, more := r.Notes(req, resp).Filter(ctx, warnings)
+			resp.Diagnostics.Append(slices.Concat(diags, more, outcome.Warnings(noun, arguments.Input.Name, shown))...)
+		}
 		resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)
 		return
 	}
@@ -84,11 +89,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		resp.Diagnostics.Append(r.refusal(ctx, d.Input.Name, c.Refusal))
 		return
 	}
-	for _, s := range c.Services {
-		if !s.Removed() && known.Services[s.Want.App.Name] == nil {
-			r.Connection.Claims.See(s.Want.App.Name) // Apps that use the new service don't report it as missing
-		}
-	}
+	r.claim(c, known)
 	next.fill(c, state)
 	services := next.Services
 	next.Services = withoutNewLabels(services, state)
@@ -101,18 +102,34 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		next.RolloutPlan = planValue(c, state)
 		next.RestorePoints = next.plannedPoints(ctx, c, state)
 		resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)
-		c.Warnings = append(c.Warnings, c.Notices()...)
-		diags = r.look(ctx, c, &next, state)
-		if c.Unattended { // an error would also block other resources, and a destroy
-			diags = workload.Postpone(diags)
-		}
-		resp.Diagnostics.Append(diags...)
+		resp.Diagnostics.Append(r.review(ctx, c, &next, state)...)
 	} else if r.Connection.RepeatsNotes {
-		c.Warnings = append(c.Warnings, c.Notices()...)
-		resp.Diagnostics.Append(workload.Postpone(r.look(ctx, c, &next, state))...)
+		resp.Diagnostics.Append(workload.Postpone(r.review(ctx, c, &next, state))...)
 	}
 	warnings, diags := r.Notes(req, resp).Filter(ctx, c.Warnings)
 	resp.Diagnostics.Append(slices.Concat(diags, outcome.Warnings(noun, d.Input.Name, warnings), r.troubles(ctx, c, known))...)
+}
+
+// differs reports whether an argument is known to change.
+func differs(next, prior types.String) bool { return !next.IsUnknown() && !next.Equal(prior) }
+
+// claim keeps Apps that use a new service from reporting it as missing.
+func (r *Resource) claim(c *stack.Change, known stack.Memory) {
+	for _, s := range c.Services {
+		if !s.Removed() && known.Services[s.Want.App.Name] == nil {
+			r.Connection.Claims.See(s.Want.App.Name)
+		}
+	}
+}
+
+// review returns the errors of a change, and adds the warnings to it.
+func (r *Resource) review(ctx context.Context, c *stack.Change, next, state *model) diag.Diagnostics {
+	c.Warnings = append(c.Warnings, c.Notices()...)
+	diags := r.look(ctx, c, next, state)
+	if c.Unattended { // an error would also block other resources, and a destroy
+		return workload.Postpone(diags)
+	}
+	return diags
 }
 
 // troubles returns the warnings about services that keep crashing or, on request, are unhealthy.
@@ -139,9 +156,11 @@ func (r *Resource) troubles(ctx context.Context, c *stack.Change, known stack.Me
 	return maskOf(w).Diagnostics(outcome.Warnings(noun, c.Input.Name, all))
 }
 
-func (m *model) leaveUnknown(fresh bool) {
-	if fresh {
-		m.ID = types.StringUnknown()
+// leaveUnknown plans the attributes without the files. project is empty if it is unknown.
+func (m *model) leaveUnknown(project string) {
+	m.ID = types.StringUnknown()
+	if project != "" && !m.Name.IsUnknown() {
+		m.ID = types.StringValue(project + "/" + m.Name.ValueString())
 	}
 	m.Network = types.StringUnknown()
 	m.Drill = types.StringNull()
@@ -150,7 +169,7 @@ func (m *model) leaveUnknown(fresh bool) {
 		m.Drill = types.StringUnknown()
 	}
 	m.Digest = types.StringUnknown()
-	m.NetworkStatus = types.StringUnknown()
+	m.NetworkStatus = types.StringValue(ready)
 	m.Services = types.MapUnknown(serviceType)
 	m.Endpoints = types.ListUnknown(types.StringType)
 	m.RestorePoints = types.ListUnknown(types.StringType)

@@ -89,7 +89,7 @@ func (p *Planning) estimate(ctx context.Context) *preflight.Estimate {
 // troubles returns the warnings about instances that keep crashing or, on request, are unhealthy.
 // It leaves out those that the plan changes, because their output may have secrets that the configuration no longer has.
 func (p *Planning) troubles(ctx context.Context) diag.Diagnostics {
-	if !p.Connection.Known() || !p.Plan.Empty() {
+	if !p.Connection.Known() || !p.Plan.Empty() || p.Assumed {
 		return nil
 	}
 	want := p.Draft.Want

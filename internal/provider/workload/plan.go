@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/path"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/types"
@@ -25,6 +26,8 @@ type Planning struct {
 	State  Model      // empty for a new workload
 	Before *Draft     // desired state of the previous apply; nil for a new workload
 	Plan   *plan.Plan // nil if it depends on unknown values
+	// Assumed is set if Draft has values in place of unknown ones. Such a plan gives only warnings and errors.
+	Assumed bool
 
 	Warnings []plan.Warning // they become diagnostics at the end of the plan
 
@@ -92,7 +95,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	p.fill(next)
 	p.planDrill(next.Shared())
 	if why := p.refusal(); why != "" {
-		resp.Diagnostics.AddError(outcome.Refused, fmt.Sprintf("%s %q: %s\n\nNothing was changed.", r.Noun, p.Plan.App, why))
+		resp.Diagnostics.Append(p.refuse(why))
 		return
 	}
 	if renamed {
@@ -117,18 +120,32 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		resp.Diagnostics.Append(outcome.Warnings(r.Noun, p.Draft.Want.App.Name, limits.Warnings(p.New(), WrittenDeadline(limits.Rollout)))...)
 	}
 	resp.Diagnostics.Append(p.claimPorts(ctx)...)
-	if p.Plan != nil && !p.New() {
-		resp.Diagnostics.Append(p.heldBack()...)
-		resp.Diagnostics.Append(p.troubles(ctx)...)
-		p.Warnings = append(p.Warnings, outcome.Downtime(r.Noun, *p.Plan, p.estimate(ctx))...)
-		resp.Diagnostics.Append(outcome.Caution(r.Noun, *p.Plan)...)
-		resp.Diagnostics.Append(outcome.Warnings(r.Noun, p.Plan.App, append(p.Plan.ManualChanges(), p.Plan.Warnings()...))...)
-	}
-	if (changes || r.Connection.RepeatsNotes) && r.Connection.Known() && !resp.Diagnostics.HasError() {
-		resp.Diagnostics.Append(p.tolerate(p.look(ctx))...)
+	looks := (changes || r.Connection.RepeatsNotes) && r.Connection.Known() && !resp.Diagnostics.HasError()
+	resp.Diagnostics.Append(p.review(ctx, looks)...)
+	if looks && p.Plan == nil && !resp.Diagnostics.HasError() {
+		resp.Diagnostics.Append(p.checkPartly(ctx, req)...)
 	}
 	warnings, diags := r.Notes(req, resp).Filter(ctx, p.Warnings)
 	resp.Diagnostics.Append(append(diags, outcome.Warnings(r.Noun, p.Draft.Want.App.Name, warnings)...)...)
+}
+
+// review returns what there is to say about the plan, and adds to p.Warnings. With looks, it asks the server for problems.
+func (p *Planning) review(ctx context.Context, looks bool) (diags diag.Diagnostics) {
+	if p.Plan != nil && !p.New() {
+		diags.Append(p.heldBack()...)
+		diags.Append(p.troubles(ctx)...)
+		p.Warnings = append(p.Warnings, outcome.Downtime(p.Noun, *p.Plan, p.estimate(ctx))...)
+		diags.Append(outcome.Caution(p.Noun, *p.Plan)...)
+		diags.Append(outcome.Warnings(p.Noun, p.Plan.App, append(p.Plan.ManualChanges(), p.Plan.Warnings()...))...)
+	}
+	if looks {
+		diags.Append(p.tolerate(p.look(ctx))...)
+	}
+	return diags
+}
+
+func (p *Planning) refuse(why string) diag.Diagnostic {
+	return diag.NewErrorDiagnostic(outcome.Refused, fmt.Sprintf("%s %q: %s\n\nNothing was changed.", p.Noun, p.Plan.App, why))
 }
 
 // replaces reports whether the change forces a new resource.

@@ -116,6 +116,7 @@ func (r *Lifecycle) PlanRunning(ctx context.Context, req resource.ModifyPlanRequ
 			planned["id"] = prior["id"]
 			resp.Plan.Raw = tftypes.NewValue(req.Plan.Raw.Type(), planned)
 		}
+		resp.Diagnostics.Append(r.checkAsRunning(ctx, req, *resp, plan)...)
 	case halts && exists:
 		r.planHalt(ctx, req, resp)
 	default:
@@ -129,6 +130,24 @@ func (r *Lifecycle) PlanRunning(ctx context.Context, req resource.ModifyPlanRequ
 			resp.Plan.Raw = whenStopped(resp.Plan, replica.Stopped)
 		}
 	}
+}
+
+// checkAsRunning returns the warnings for a plan that doesn't know running. It changes only a copy of the response.
+func (r *Lifecycle) checkAsRunning(ctx context.Context, req resource.ModifyPlanRequest, resp resource.ModifyPlanResponse,
+	plan func(context.Context, resource.ModifyPlanRequest, *resource.ModifyPlanResponse),
+) diag.Diagnostics {
+	req.State, resp.Diagnostics = asApplied(ctx, req.State, req.Private)
+	if resp.Diagnostics.HasError() {
+		return resp.Diagnostics
+	}
+	plan(ctx, req, &resp)
+
+	var name string
+	_ = attributesOf(req.Plan.Raw)["name"].As(&name) // it may be unknown too
+	diags := outcome.Doubt(resp.Diagnostics)
+	diags.AddWarning(outcome.Incomplete, fmt.Sprintf("%s %q: only the apply knows running. This plan assumes true. With false, all instances stop.",
+		r.Noun, name))
+	return diags
 }
 
 // planHalt plans an existing workload with running = false. It reads neither files nor the server.

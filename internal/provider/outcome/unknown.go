@@ -1,0 +1,58 @@
+package outcome
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/hashicorp/terraform-plugin-framework/diag"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+)
+
+// Incomplete is the title of warnings about unknown values.
+const Incomplete = "Plan is incomplete"
+
+// Gap is what a plan lacks because of unknown values.
+type Gap struct {
+	Values   []string // such as `variables["PASSWORD"]`
+	Checked  bool     // the checks have run, on assumed values
+	Exists   bool     // the workload is not new
+	Restores bool     // restore_point changes, or may
+}
+
+// Warning says what the plan could not check.
+func (g Gap) Warning() plan.Warning {
+	sentences := []string{fmt.Sprintf("only the apply knows %s.", inventory.Joined(g.Values))}
+	switch {
+	case g.Checked && g.Exists:
+		sentences = append(sentences, "This plan assumes a change there, and has checked all but the new value.")
+	case g.Checked:
+		sentences = append(sentences, "This plan has checked all but that value.")
+	case g.Exists:
+		sentences = append(sentences, "This plan could not check the change, which may stop and replace all instances.")
+	default:
+		sentences = append(sentences, "This plan could not check the creation.")
+	}
+	if g.Exists && g.Restores {
+		sentences = append(sentences, "With another restore_point, the apply returns to earlier data.")
+	}
+
+	sentences = append(sentences, "The apply checks again before it changes this resource, but doesn't ask again. "+
+		"For a complete plan, first apply the resource that has the value, with -target.")
+	return plan.Warning{Title: Incomplete, Text: strings.Join(sentences, " ")}
+}
+
+// Doubt turns the errors of a plan with assumed values into a warning.
+func Doubt(diags diag.Diagnostics) diag.Diagnostics {
+	var details []string
+	for _, d := range diags.Errors() {
+		details = append(details, strings.TrimSpace(strings.TrimSuffix(d.Detail(), "Nothing was changed.")))
+	}
+
+	all := diags.Warnings()
+	if len(details) > 0 {
+		all.AddWarning("Apply may be refused", strings.Join(details, "\n\n")+"\n\nThis plan lacks some values. The apply decides when it has them.")
+	}
+	return all
+}
