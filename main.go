@@ -16,6 +16,7 @@ func main() {
 	debug := flag.Bool("debug", false, "run the provider with support for debuggers such as Delve")
 	flag.Parse()
 	options := provider.Options{Version: version, Registries: registry.Network(), Manifests: registry.DefaultCache()}
+	options.Configuration = "." // Terraform starts providers there
 	if err := provider.Serve(options, *debug); err != nil {
 		log.Fatal(err)
 	}

@@ -51,6 +51,8 @@ type Options struct {
 	Registries http.RoundTripper
 	// Manifests is registry.Client.Cache.
 	Manifests string
+	// Configuration is the folder of the root module, whose files are read for misspelt keys; empty for none.
+	Configuration string
 
 	said said.Folder // set by Serve
 }

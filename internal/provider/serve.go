@@ -31,7 +31,8 @@ func NewServer(options Options) (tfprotov6.ProviderServer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return numbersAsText{unfoldedWarnings{sizeLimits{unknownObjects{absoluteLinks{providerserver.NewProtocol6(served)()}}}, options.said}}, nil
+	framework := withSpelling(providerserver.NewProtocol6(served)(), options.Configuration)
+	return numbersAsText{unfoldedWarnings{sizeLimits{unknownObjects{absoluteLinks{framework}}}, options.said}}, nil
 }
 
 // Serve serves the provider to the CLI that started this process, or to a debugger. Interrupted changes can continue or roll back during

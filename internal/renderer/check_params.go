@@ -65,7 +65,7 @@ func checkFields(path string, spec []Param, given map[string]any) (Params, []Pro
 	for _, name := range slices.Sorted(maps.Keys(given)) {
 		if !known[name] {
 			problems = append(problems, Problem{path + "." + name, "Unknown parameter",
-				fmt.Sprintf("Unknown parameter %q. %s", name, suggestion(name, paramNames(spec), "parameters"))})
+				fmt.Sprintf("Unknown parameter %q. %s", name, Suggestion(name, paramNames(spec), "parameters"))})
 		}
 	}
 	return checked, problems

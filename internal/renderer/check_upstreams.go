@@ -48,7 +48,7 @@ func CheckUpstreams(t Type, a App) []Problem {
 	for _, name := range slices.Sorted(maps.Keys(a.Upstreams)) {
 		at, other := "upstreams."+name, a.Upstreams[name].App
 		if spec, ok := t.Upstream(name); !ok {
-			refuse(at, "Unknown upstream", "Apps of type %s have no upstream %q. %s", t.Name, name, suggestion(name, known, "upstreams"))
+			refuse(at, "Unknown upstream", "Apps of type %s have no upstream %q. %s", t.Name, name, Suggestion(name, known, "upstreams"))
 		} else if spec.Name == "" && !upstreamName.MatchString(name) {
 			refuse(at, "Invalid upstream name", "%q is not a valid name: use up to 32 lower-case letters, digits, dashes and underscores. Begin with a letter and end with a letter or digit.", name)
 		}

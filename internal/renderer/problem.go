@@ -38,8 +38,8 @@ func nearest(name string, known []string) string {
 	return best
 }
 
-// suggestion lists the known names and suggests the closest one.
-func suggestion(name string, known []string, noun string) string {
+// Suggestion lists the known names and suggests the closest one.
+func Suggestion(name string, known []string, noun string) string {
 	if len(known) == 0 {
 		return "No " + noun + " are supported."
 	}

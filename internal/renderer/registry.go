@@ -58,7 +58,7 @@ func (r *Registry) Get(name string) (Renderer, error) {
 	if renderer, ok := r.renderers[name]; ok {
 		return renderer, nil
 	}
-	return nil, fmt.Errorf("%w %q. %s", ErrUnknownType, name, strings.TrimSuffix(suggestion(name, r.Types(), "types"), "."))
+	return nil, fmt.Errorf("%w %q. %s", ErrUnknownType, name, strings.TrimSuffix(Suggestion(name, r.Types(), "types"), "."))
 }
 
 // Types returns the sorted names of all types.

@@ -1,0 +1,128 @@
+// Package spelling finds misspelt keys in the files of a configuration. Terraform drops the unknown keys of a nested argument before a provider
+// gets it. A dynamic argument would keep them, but has another type in state and in references.
+package spelling
+
+import (
+	"cmp"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	hcljson "github.com/hashicorp/hcl/v2/json"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// Configuration has the resources that the files of a configuration declare, also in its modules.
+type Configuration struct{ blocks []block }
+
+// block is a resource as a file writes it.
+type block struct {
+	kind      string
+	name      string // the argument; empty if it is no constant
+	arguments hcl.Attributes
+	locals    hcl.Attributes // of its module
+}
+
+var topLevel = &hcl.BodySchema{Blocks: []hcl.BlockHeaderSchema{
+	{Type: "resource", LabelNames: []string{"type", "name"}}, {Type: "module", LabelNames: []string{"name"}}, {Type: "locals"},
+}}
+
+// Read reads the configuration in a folder. It leaves out what it can't read or parse, because Terraform reports that.
+func Read(folder string) *Configuration {
+	c := &Configuration{}
+	c.readModule(installedModules(folder), "", folder)
+	return c
+}
+
+// installedModules returns the folder of each module that `terraform init` has found, by a key such as "home.wiki".
+func installedModules(root string) map[string]string {
+	var manifest struct{ Modules []struct{ Key, Dir string } }
+	text, _ := os.ReadFile(filepath.Join(under(root, cmp.Or(os.Getenv("TF_DATA_DIR"), ".terraform")), "modules", "modules.json"))
+	_ = json.Unmarshal(text, &manifest) // without modules, there is no such file
+
+	folders := map[string]string{}
+	for _, m := range manifest.Modules {
+		folders[m.Key] = under(root, m.Dir)
+	}
+	return folders
+}
+
+func under(folder, path string) string {
+	if filepath.IsAbs(path) {
+		return path
+	}
+	return filepath.Join(folder, path)
+}
+
+func (c *Configuration) readModule(modules map[string]string, key, folder string) {
+	locals := hcl.Attributes{}
+	for _, b := range blocksIn(folder) {
+		arguments, _ := b.Body.JustAttributes() // it complains of blocks such as lifecycle, and returns the attributes all the same
+		switch b.Type {
+		case "locals":
+			for name, one := range arguments {
+				locals[name] = one
+			}
+		case "module":
+			if child := strings.TrimPrefix(key+"."+b.Labels[0], "."); child != key && modules[child] != "" {
+				c.readModule(modules, child, modules[child])
+			}
+		default:
+			found := block{kind: b.Labels[0], arguments: arguments, locals: locals}
+			if name := arguments["name"]; name != nil {
+				found.name = constant(name.Expr)
+			}
+			c.blocks = append(c.blocks, found)
+		}
+	}
+}
+
+func blocksIn(folder string) (all hcl.Blocks) {
+	entries, _ := os.ReadDir(folder)
+	for _, entry := range entries {
+		if file := parse(filepath.Join(folder, entry.Name())); file != nil {
+			content, _, _ := file.Body.PartialContent(topLevel)
+			all = append(all, content.Blocks...)
+		}
+	}
+	return all
+}
+
+// parse returns nil for all but a valid file of Terraform or OpenTofu.
+func parse(path string) *hcl.File {
+	native, isJSON := strings.CutSuffix(path, ".json")
+	extension := filepath.Ext(native)
+	if strings.HasPrefix(filepath.Base(path), ".") || (extension != ".tf" && extension != ".tofu") {
+		return nil
+	}
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil
+	}
+
+	var (
+		file     *hcl.File
+		problems hcl.Diagnostics
+	)
+	if isJSON {
+		file, problems = hcljson.Parse(text, path)
+	} else {
+		file, problems = hclsyntax.ParseConfig(text, path, hcl.InitialPos)
+	}
+	if problems.HasErrors() {
+		return nil
+	}
+	return file
+}
+
+// constant returns the value of a string that depends on nothing; empty for any other expression.
+func constant(e hcl.Expression) string {
+	value, problems := e.Value(&hcl.EvalContext{})
+	if problems.HasErrors() || !value.IsKnown() || value.IsNull() || value.Type() != cty.String {
+		return ""
+	}
+	return value.AsString()
+}
