@@ -19,13 +19,13 @@ func (r *testResource) declares(config values, argument string) {
 	r.configure(values{})
 }
 
-func TestAMisspeltKeyIsRefused(t *testing.T) {
+func TestAMisspeltKeyIsAWarning(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	for _, one := range []struct {
 		*testResource
 		config            values // as Terraform sends it
-		argument, refusal string
+		argument, warning string
 	}{
 		{s.testResource, s.config, "rollout = { rehearsal = true }", `rollout has no key "rehearsal"`},
 		{s.testResource, with(s.config, "backup", values{"to": "default/b"}), `backup = { to = "default/b", drill = "30d" }`, "drill_every"},
@@ -35,18 +35,17 @@ func TestAMisspeltKeyIsRefused(t *testing.T) {
 		{s.machine(), nas(probed), `health = { exec = { command = ["healthy"], usr = "a" } }`, `health.exec has no key "usr"`},
 	} {
 		one.declares(one.config, one.argument)
-		warnsOf(t, one.validate(one.config), "Unknown key", "main.tf:3", one.refusal)
-		says(t, one.plan(one.config).diagnostics, "Unknown key", "main.tf:3", one.refusal)
+		warnsOf(t, one.validate(one.config), "Unknown key", "main.tf:3", one.warning)
 	}
 }
 
-func TestAConfigurationThatWasAppliedWithAMisspeltKeyKeepsWorking(t *testing.T) {
+func TestAConfigurationWithAMisspeltKeyKeepsWorking(t *testing.T) {
 	t.Parallel()
-	s := runningShop(t)
+	s := newShop(t)
 	s.declares(s.config, `rollout = { min_healthy_time = "2s", rehearsal = true }`)
 	warnsOf(t, s.validate(s.config), "Unknown key", `Did you mean "rehearse"?`)
+	s.mustApply(s.config)
 	s.mustBeSettled(s.config)
 	s.mustApply(s.tag("1.1.0"))
-	says(t, s.plan(with(s.config, "rollout", values{"min_healthy_time": "3s"})).diagnostics, "Unknown key", "rehearsal")
 	s.mustNot("destroy", s.destroy())
 }

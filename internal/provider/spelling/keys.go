@@ -17,8 +17,6 @@ type Key struct {
 	Name     string
 	Valid    []string // the keys that its object can have
 	Where    string   // "FILE:LINE"
-	// Certain is set if it is written in the resource that was asked for. A key of a local value may have another use.
-	Certain bool
 }
 
 // UnknownKeys returns the unknown keys of a resource. A provider doesn't learn the address of a resource, so its argument name has to tell the
@@ -32,7 +30,7 @@ func (c *Configuration) UnknownKeys(kind, name string, attributes []*tfprotov6.S
 	for _, b := range blocks {
 		for _, a := range attributes {
 			if written := b.arguments[a.Name]; written != nil {
-				s := search{argument: a.Name, locals: b.locals, certain: len(blocks) == 1}
+				s := search{argument: a.Name, locals: b.locals}
 				all = append(all, s.inAttribute(written.Expr, a.Name, a)...)
 			}
 		}
@@ -49,7 +47,6 @@ type search struct {
 	argument string
 	locals   hcl.Attributes
 	followed []string // the local values on the way here
-	certain  bool
 }
 
 // visit returns the unknown keys in an expression.
@@ -86,7 +83,7 @@ func (s search) inObject(e hcl.Expression, path string, of *tfprotov6.SchemaObje
 			all = append(all, s.inAttribute(pair.Value, path+"."+name, of.Attributes[n])...)
 		default:
 			where := fmt.Sprintf("%s:%d", filepath.ToSlash(at.Filename), at.Start.Line)
-			all = append(all, Key{Argument: s.argument, In: path, Name: name, Valid: valid, Where: where, Certain: s.certain})
+			all = append(all, Key{Argument: s.argument, In: path, Name: name, Valid: valid, Where: where})
 		}
 	}
 	return all
@@ -127,7 +124,6 @@ func (s search) inLocal(reference hcl.Traversal, then visit) []Key {
 	}
 
 	s.followed = append(slices.Clip(s.followed), step.Name)
-	s.certain = false
 	return s.eachResult(s.locals[step.Name].Expr, then)
 }
 

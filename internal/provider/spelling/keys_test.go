@@ -28,7 +28,7 @@ func resource(name, arguments string) string {
 	return fmt.Sprintf("resource \"stack\" \"x\" {\n  name = %s\n  %s\n  lifecycle {}\n}\n", name, arguments)
 }
 
-// found describes the unknown keys of the stack shop. One that is not certain ends with a question mark.
+// found describes the unknown keys of the stack shop.
 func found(t *testing.T, files map[string]string) string {
 	t.Helper()
 	folder := t.TempDir()
@@ -44,7 +44,7 @@ func found(t *testing.T, files map[string]string) string {
 
 	var all []string
 	for _, key := range spelling.Read(folder).UnknownKeys("stack", "shop", schema) {
-		all = append(all, key.In+"."+key.Name+map[bool]string{false: "?"}[key.Certain])
+		all = append(all, key.In+"."+key.Name)
 	}
 	return strings.Join(all, " ")
 }
@@ -63,8 +63,8 @@ func TestUnknownKeysOfAnArgument(t *testing.T) {
 		`one = { a = { ok = 1 } }["a"]`:                         "",
 		`one = { for key, value in { a = 1 } : "ok" => value }`: "",
 		`one = merge([{ ok = 1 }]...)`:                          "",
-		`one = local.shared`:                                    "one.bad?",
-		`map = { web = merge(local.shared, { worse = 1 }) }`:    `map["web"].bad? map["web"].worse`,
+		`one = local.shared`:                                    "one.bad",
+		`map = { web = merge(local.shared, { worse = 1 }) }`:    `map["web"].bad map["web"].worse`,
 		`one = local.shared.bad`:                                "",
 		`one = local.loop`:                                      "",
 	} {
@@ -87,7 +87,7 @@ func TestTheNameTellsTheBlock(t *testing.T) {
 	}{
 		"another name":       {map[string]string{"a.tf": resource(`"shop"`, good) + resource(`"wiki"`, bad) + resource("var.name", bad)}, ""},
 		"a computed name":    {map[string]string{"a.tf": resource("each.key", bad) + resource(`"wiki"`, good)}, "one.bad"},
-		"two computed names": {map[string]string{"a.tf": resource("each.key", bad) + resource(`"${var.a}-b"`, good)}, "one.bad?"},
+		"two computed names": {map[string]string{"a.tf": resource("each.key", bad) + resource(`"${var.a}-b"`, good)}, "one.bad"},
 		"a module":           {map[string]string{"a.tf": call, installed: manifest, "m/a.tf": resource("var.name", bad)}, "one.bad"},
 		"a removed module":   {map[string]string{installed: manifest, "m/a.tf": resource(`"shop"`, bad)}, ""},
 		"other files":        {map[string]string{"a.tf.old": resource(`"shop"`, bad), ".a.tf": resource(`"shop"`, bad), "b.tf": "resource {"}, ""},
