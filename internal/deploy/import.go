@@ -94,10 +94,30 @@ func (i Import) origin(e *rollout.Engine) string {
 func (i Import) copyTo(ctx context.Context, e *rollout.Engine, at toolbox.Place, pool, name string) ([]plan.Warning, error) {
 	c := copying{Import: i, into: map[string]string{"pool": pool, "source": name}, log: e.Instances().Log}
 	err := toolbox.Use(ctx, e.Instances(), at, func(tools *toolbox.Toolbox) error { return c.run(ctx, tools) })
-	if n := c.progress.Devices; n > 0 && err == nil {
-		return []plan.Warning{{Title: "Check the import", Text: fmt.Sprintf("%d device files of %s were left out.", n, i.From)}}, nil
+	if err != nil && c.progress.Unreadable != "" {
+		err = fmt.Errorf("could not read %q: %w. Change its owner. Or run `tar -C %s --xattrs -cf data.tar .` as root, and import that file",
+			c.progress.Unreadable, ErrOwner, shellquote.Join(i.From))
 	}
-	return nil, i.explain(err)
+	if err != nil {
+		return nil, i.explain(err)
+	}
+	return c.warnings(), nil
+}
+
+// ErrOwner means that no container can read a file of a folder.
+var ErrOwner = errors.New("its user or group is beyond the IDs that a container has")
+
+// warnings names what the volume lacks.
+func (c *copying) warnings() (all []plan.Warning) {
+	if n := c.progress.Devices; n > 0 {
+		all = append(all, plan.Warning{Title: "Check the import", Text: fmt.Sprintf("%d device files of %s were left out.", n, c.From)})
+	}
+	if n := c.progress.Beyond; n > 0 {
+		all = append(all, plan.Warning{Title: "Owners were not imported", Text: fmt.Sprintf("%d files and folders of %s, such as %q, have a user or "+
+			"a group beyond the IDs that a container has. In volume %s, 65534 takes the place of such an owner, and an ACL with such an ID is left out. "+
+			"Set their owners and rights inside the service.", n, c.From, c.progress.BeyondNames, c.Volume.Common.Name())})
+	}
+	return all
 }
 
 func (i Import) explain(err error) error {

@@ -15,6 +15,9 @@ const (
 	Unpack = "unpack" // the same for the tar file on its input
 )
 
+// Readlink is one more of them. It prints the target of a symbolic link, and nothing for any other path.
+const Readlink = "readlink"
+
 // Source is the folder that Copy reads.
 const Source = "/source"
 
@@ -30,4 +33,9 @@ type Progress struct {
 	Bytes   int64 `json:"bytes"`
 	Total   int64 `json:"total,omitempty"`   // in bytes; 0 if unknown
 	Devices int64 `json:"devices,omitempty"` // device files, which an unprivileged container can't create
+
+	// These are about the user and group IDs beyond the container's range.
+	Beyond      int64    `json:"beyond,omitempty"`       // entries that have lost such an ID
+	BeyondNames []string `json:"beyond_names,omitempty"` // the first of them
+	Unreadable  string   `json:"unreadable,omitempty"`   // the entry at which Copy has failed, because only such an ID may read it
 }

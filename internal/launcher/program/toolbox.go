@@ -65,6 +65,10 @@ func useTool(tool, path string) error {
 		return unix.Mount(path, "/", "", unix.MS_BIND, "")
 	case launcher.Mkdir:
 		return os.MkdirAll(path, 0o755)
+	case launcher.Readlink:
+		target, _ := os.Readlink(path) // it may be missing, or no link
+		fmt.Print(target)
+		return nil
 	case launcher.Clear:
 		entries, err := os.ReadDir(path)
 		for _, entry := range entries {

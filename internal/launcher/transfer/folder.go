@@ -28,11 +28,18 @@ func Copy(source, target string, report func(launcher.Progress)) error {
 			return nil
 		}
 		w.Total += stat.Size
+		if err := unix.Access(filepath.Join(source, name), unix.R_OK); errors.Is(err, fs.ErrPermission) {
+			return &fs.PathError{Op: "open", Path: filepath.Join(source, name), Err: err}
+		}
 		if isWritten(filepath.Join(source, name), stat.Uid) {
 			return fmt.Errorf("it is in use: a program has %q open for writing", name)
 		}
 		return nil
 	})
+	if denied := (*fs.PathError)(nil); errors.As(err, &denied) && errors.Is(err, fs.ErrPermission) { // root may read all others
+		w.Unreadable = filepath.Join(".", strings.TrimPrefix(denied.Path, source))
+		w.report(w.Progress)
+	}
 	if err != nil {
 		return err
 	}
@@ -95,9 +102,10 @@ var kinds = map[uint32]byte{
 func (c copier) copy(name string, stat *syscall.Stat_t) (err error) {
 	at, id := filepath.Join(c.source, name), inode{stat.Dev, stat.Ino}
 	h := &tar.Header{
-		Name: name, Typeflag: kinds[stat.Mode&unix.S_IFMT], Size: stat.Size, Mode: int64(stat.Mode), Uid: int(stat.Uid), Gid: int(stat.Gid),
+		Name: name, Typeflag: kinds[stat.Mode&unix.S_IFMT], Size: stat.Size, Mode: int64(stat.Mode),
 		ModTime: time.Unix(stat.Mtim.Unix()), AccessTime: time.Unix(stat.Atim.Unix()),
 	}
+	h.Uid, h.Gid = ownerOf(at, stat)
 	var content *os.File
 	switch {
 	case h.Typeflag == 0:
@@ -115,7 +123,7 @@ func (c copier) copy(name string, stat *syscall.Stat_t) (err error) {
 		}
 	}
 	if err == nil {
-		h.PAXRecords, err = c.attributes(at)
+		h.PAXRecords, err = c.attributes(name)
 	}
 	if err != nil {
 		return fmt.Errorf("could not read %q: %w", name, err)
@@ -123,7 +131,8 @@ func (c copier) copy(name string, stat *syscall.Stat_t) (err error) {
 	return c.add(h, content)
 }
 
-func (c copier) attributes(at string) (map[string]string, error) {
+func (c copier) attributes(entry string) (map[string]string, error) {
+	at := filepath.Join(c.source, entry)
 	n, err := unix.Llistxattr(at, nil)
 	if err == nil && n > 0 {
 		n, err = unix.Llistxattr(at, c.buffer)
@@ -138,7 +147,12 @@ func (c copier) attributes(at string) (map[string]string, error) {
 		if !travels(name) {
 			continue
 		}
-		if n, err = unix.Lgetxattr(at, name, c.buffer); err != nil {
+		n, err = unix.Lgetxattr(at, name, c.buffer)
+		if isBeyondRange(err) {
+			c.noteRange(entry)
+			continue
+		}
+		if err != nil {
 			return nil, err
 		}
 		all[attributePrefix+name] = string(c.buffer[:n])

@@ -37,6 +37,8 @@ type writer struct {
 	buffer   []byte
 	report   func(launcher.Progress)
 	reported time.Time
+
+	lastBeyond string // see noteRange
 }
 
 func newWriter(target string, report func(launcher.Progress)) *writer {
@@ -113,7 +115,7 @@ func (w *writer) create(at string, h *tar.Header, content io.Reader) (err error)
 	if err != nil {
 		return err
 	}
-	return describe(at, h)
+	return w.describe(at, h)
 }
 
 // writeFile leaves holes for zeros, so that a sparse file stays small.
@@ -134,21 +136,25 @@ func (w *writer) writeFile(at string, size int64, content io.Reader) error {
 }
 
 // describe sets the owner first, because that clears the setuid bit and the capabilities.
-func describe(at string, h *tar.Header) error {
-	if err := unix.Lchown(at, h.Uid, h.Gid); err != nil {
-		return fmt.Errorf("could not set the owner %d:%d: %w", h.Uid, h.Gid, err)
+func (w *writer) describe(at string, h *tar.Header) error {
+	mode, err := w.setOwner(at, h)
+	if err != nil {
+		return err
 	}
 	for key, value := range h.PAXRecords {
 		name, is := strings.CutPrefix(key, attributePrefix)
 		if !is || !travels(name) {
 			continue
 		}
-		if err := unix.Lsetxattr(at, name, []byte(value), 0); err != nil {
+		err := unix.Lsetxattr(at, name, []byte(value), 0)
+		if isBeyondRange(err) {
+			w.noteRange(h.Name)
+		} else if err != nil {
 			return fmt.Errorf("could not set the attribute %q: %w", name, err)
 		}
 	}
 	if h.Typeflag != tar.TypeSymlink {
-		if err := unix.Chmod(at, uint32(h.Mode&0o7777)); err != nil {
+		if err := unix.Chmod(at, mode); err != nil {
 			return err
 		}
 	}
@@ -180,7 +186,7 @@ func (w *writer) finish() error {
 	defer top.Close()
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(w.folders))) {
 		if h := w.folders[name]; h != nil {
-			if err := describe(filepath.Join(w.target, name), h); err != nil {
+			if err := w.describe(filepath.Join(w.target, name), h); err != nil {
 				return fmt.Errorf("%q: %w", name, err)
 			}
 		}
