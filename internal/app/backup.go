@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"encoding/json"
 	"strings"
 	"time"
@@ -15,6 +16,10 @@ const (
 	KeyDownload  = TagPrefix + "download"  // for volumes that hold a backup as a restore point: whose backup it is
 	KeyInBackup  = TagPrefix + "in-backup" // for volumes of an upstream: the App with which it is backed up. No restore takes it for a new volume.
 )
+
+// KeyHaltedBackup counts in place of KeyBackup, from a change of the backup during `running = false` until an apply has started the instance.
+// KeyBackup is a part of the instance's hashes, which only a rollout changes.
+const KeyHaltedBackup = TagPrefix + "halted-backup"
 
 // BackupPoint returns the name that a backup has as a restore point.
 func BackupPoint(id string) string { return "backup." + id }
@@ -54,8 +59,8 @@ func (t BackupTag) Text() string {
 	return string(text)
 }
 
-// BackupOf reads KeyBackup. It returns the zero value if an instance has no backup.
+// BackupOf reads KeyHaltedBackup or KeyBackup. It returns the zero value if an instance has no backup.
 func BackupOf(config map[string]string) (t BackupTag) {
-	_ = json.Unmarshal([]byte(config[KeyBackup]), &t)
+	_ = json.Unmarshal([]byte(cmp.Or(config[KeyHaltedBackup], config[KeyBackup])), &t)
 	return t
 }

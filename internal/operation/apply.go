@@ -40,6 +40,7 @@ var applyPhases = []phase{
 	{run: endRollout, afterFailure: true},
 	{run: tidyStack, afterFailure: true},
 	{run: reclaimNodes, afterFailure: true},
+	{run: endHaltedBackup},
 	{run: finishRestore},
 	{run: drill}, // last, so that trouble with backups keeps nothing down
 }

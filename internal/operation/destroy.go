@@ -15,8 +15,9 @@ import (
 // Removal is what a destroy has to do.
 type Removal struct {
 	Owner   string
-	Apps    []inventory.App  // as they were last seen, in the order in which they start
-	Network *network.Network // of a stack; nil for an App
+	Apps    []inventory.App   // as they were last seen, in the order in which they start
+	Images  map[string]string // as the user wrote them, by App
+	Network *network.Network  // of a stack; nil for an App
 	// HasTemporaries is set if an apply of an App may have made anything temporary. One of a stack always may.
 	HasTemporaries bool
 }

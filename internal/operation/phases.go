@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/deploy"
+	"github.com/homelabops/terraform-provider-homelabops/internal/recovery"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -90,10 +91,11 @@ func importData(ctx context.Context, o *operation) error {
 	}
 	warnings, err := o.Stack.Deployment.ImportAll(ctx, o.engine)
 	if err != nil {
-		return &rollout.Failure{
-			Kind: err, App: o.owner(), Doing: "import its data", Cause: err, Now: []string{"Nothing was changed."},
-			Advice: "Stop all that uses the source, and check that the pool and the volume's size have room for it. The next apply starts again.",
+		advice := "Stop all that uses the source, and check that the pool and the volume's size have room for it. The next apply starts again."
+		if errors.Is(err, deploy.ErrOwner) { // it says what to do
+			advice = "The next apply starts again."
 		}
+		return &rollout.Failure{Kind: err, App: o.owner(), Doing: "import its data", Cause: err, Now: []string{"Nothing was changed."}, Advice: advice}
 	}
 	o.warn(warnings...)
 	return nil
@@ -226,6 +228,17 @@ func reclaimNodes(ctx context.Context, o *operation) error {
 	}
 	if err := o.Stack.Deployment.Reclaim(ctx, o.engine); err != nil {
 		o.warn(plan.Warning{Title: "Cleanup incomplete", Text: fmt.Sprintf("its instances on the offline node stay abandoned: %s.", err)})
+	}
+	return nil
+}
+
+func endHaltedBackup(ctx context.Context, o *operation) error {
+	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	defer stop()
+	for _, result := range o.Results {
+		if err := recovery.EndHalted(ctx, o.engine, result.App); err != nil {
+			o.warn(plan.Warning{Title: "Cleanup incomplete", Text: fmt.Sprintf("%s. Until its next update, it has the backup of running = false.", err)})
+		}
 	}
 	return nil
 }

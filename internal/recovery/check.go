@@ -50,7 +50,7 @@ func (j *Job) foresee(ctx context.Context) []inventory.Problem {
 		return []inventory.Problem{{Notice: "Update will fail", Err: err}}
 	}
 	if j.Restores() && !s.serves && len(j.Folders) > 0 {
-		all = append(all, inventory.Notice("Folders will be restored", "the apply fills %s from the backup, but only if missing or empty. "+
+		all = append(all, inventory.Notice("Folders will be restored", "the apply can restore the files that are missing in %s, and overwrites none. "+
 			"Mount their disks first", inventory.Joined(j.Folders)))
 	}
 	return append(all, s.withoutEffect(j.Before)...)
@@ -102,28 +102,36 @@ func (j *Job) coverage(ctx context.Context) ([]inventory.Problem, error) {
 	if err != nil {
 		return nil, err
 	}
-	namesakes := project.Where(func(raw incus.Instance) bool {
-		shared := slices.ContainsFunc(app.BackupOf(raw.Config).Destinations(), func(name string) bool { return slices.Contains(j.Destinations(), name) })
-		return shared && cmp.Or(app.OwnerOf(raw.Config), raw.Config[app.KeyApp]) == j.owner() &&
-			app.OwnerOf(raw.Config) != first.App.Owner
-	})
+	namesake := j.checkNamesakes(project, j.owner(), first.App.Owner)
 	switch class, _ := plan.ClassOf(kind, first.App); {
 	case j.Project != "" && j.Project != j.Engine.Incus.Project():
 		return []inventory.Problem{inventory.Refusal("backup %q is in project %q. Each project needs its own homelabops_backup", j.To, j.Project)}, nil
 	case class.Rolls():
 		return []inventory.Problem{inventory.Refusal("its instances form a cluster, which a pause would disturb and which snapshots can't restore. " +
 			"Remove backup. Let the software write a dump (pg_dumpall, etcdctl snapshot save, mariadb-dump) to a volume of another App, and back that up")}, nil
-	case len(namesakes) > 0:
-		return []inventory.Problem{inventory.Refusal("%s belongs to another resource that has its backups under the same name. "+
-			"Use another name or another homelabops_backup", namesakes[0].Name)}, nil
+	case namesake != nil:
+		return []inventory.Problem{{Err: namesake}}, nil
 	}
-	if err := j.checkScope(ctx); errors.Is(err, inventory.ErrRefused) {
+	if err := cmp.Or(j.checkScope(ctx), j.checkRepositories(project, j.Before.Scope)); errors.Is(err, inventory.ErrRefused) {
 		return []inventory.Problem{{Err: err}}, nil
 	} else if err != nil {
 		return nil, err
 	}
 	all, err := j.poolProblems(ctx, project)
-	return append(all, j.uncovered(project)...), err
+	return slices.Concat(all, j.uncovered(project), j.staleExclusions()), err
+}
+
+// checkNamesakes refuses a name under which another resource has its backups. stack is empty for an App or an instance.
+func (p Policy) checkNamesakes(project inventory.Project, owner, stack string) error {
+	namesakes := project.Where(func(raw incus.Instance) bool {
+		shared := slices.ContainsFunc(app.BackupOf(raw.Config).Destinations(), func(name string) bool { return slices.Contains(p.Destinations(), name) })
+		return shared && cmp.Or(app.OwnerOf(raw.Config), raw.Config[app.KeyApp]) == owner && app.OwnerOf(raw.Config) != stack
+	})
+	if len(namesakes) == 0 {
+		return nil
+	}
+	return refuse("%s belongs to another resource that has its backups under the same name. Use another name or another homelabops_backup",
+		namesakes[0].Name)
 }
 
 func (j *Job) poolProblems(ctx context.Context, project inventory.Project) ([]inventory.Problem, error) {
@@ -180,7 +188,7 @@ func (j *Job) uncovered(project inventory.Project) []inventory.Problem {
 	}
 	for _, raw := range project.OfApp(j.Wants[0].App.Named()...) {
 		a, name := j.Wants[0].App, raw.Config[app.KeyApp]
-		if a.Owner == "" && !a.Restore[name] && app.HasDataDisk(raw.Devices) && raw.Config[app.KeyBackup] == "" {
+		if a.Owner == "" && !a.Restore[name] && app.HasDataDisk(raw.Devices) && app.BackupOf(raw.Config).To == "" {
 			outside = append(outside, fmt.Sprintf("the data of upstream App %q (set restore = true)", name))
 		}
 	}

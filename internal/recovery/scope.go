@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -55,22 +56,68 @@ func (j *Job) checkScope(ctx context.Context) error {
 	return err
 }
 
-func (j *Job) checkExclude() error {
-	var keys []string
+// checkRepositories refuses a new folder that has nothing but a repository. One that also has other files is backed up without it.
+func (p Policy) checkRepositories(project inventory.Project, before app.Scope) error {
+	for _, name := range p.Destinations() {
+		agents, err := backup.AgentsIn(project, nil, name)
+		if err != nil {
+			return err
+		}
+		if len(agents) == 0 || agents[0].Settings.Folder() == "" {
+			continue
+		}
+		repository := agents[0].Settings.Folder()
+		for _, folder := range p.Folders {
+			if app.Within(folder, repository) && !slices.Contains(before.Folders, folder) {
+				return refuse("backup.folders has %s, which belongs to the repository of %q. Remove it, or choose another repository", folder, name)
+			}
+		}
+	}
+	return nil
+}
+
+// volumeKeys returns what backup.exclude can name. A backup also has the volumes that were kept after their last use.
+func (j *Job) volumeKeys() (keys []string) {
 	for _, w := range j.wanted() {
 		keys = append(keys, w.key())
 	}
-	keys = slices.Compact(slices.Sorted(slices.Values(keys)))
+	for _, v := range j.live.Volumes {
+		if j.owns(v.Identity()) {
+			keys = append(keys, v.Config[app.KeyVolume])
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(keys)))
+}
+
+// lacksVolume reports whether an entry of backup.exclude begins with a volume that doesn't exist.
+func (j *Job) lacksVolume(entry string) bool {
+	key, _, _ := strings.Cut(entry, "/")
+	return key != "" && !slices.Contains(j.volumeKeys(), key)
+}
+
+func (j *Job) checkExclude() error {
+	recovers := j.Restores() && !j.serves() // no backup brings back a kept volume that was excluded
 	for _, entry := range j.Exclude {
 		key, _, _ := strings.Cut(entry, "/")
+		isNew := !recovers && !slices.Contains(j.Before.Exclude, entry)
 		switch {
 		case slices.Contains(j.Folders, entry):
 			return refuse("%s is in both backup.folders and backup.exclude. Remove it from both", entry)
 		case key == "" && j.FolderOf(entry) == "":
 			return refuse("backup.exclude has %s, which is in none of backup.folders. For a path in a volume, begin with the name of that volume", entry)
-		case key != "" && !slices.Contains(keys, key):
-			return refuse("backup.exclude has %q, but it has no volume %q. Its volumes are: %s", entry, key, cmp.Or(inventory.Joined(keys), "none"))
+		case isNew && j.lacksVolume(entry):
+			return refuse("backup.exclude has %q, but it has no volume %q. Its volumes are: %s", entry, key, cmp.Or(inventory.Joined(j.volumeKeys()), "none"))
 		}
 	}
 	return nil
+}
+
+// staleExclusions returns a notice for each entry that checkExclude has let pass without its volume.
+func (j *Job) staleExclusions() (all []inventory.Problem) {
+	for _, entry := range j.Exclude {
+		if j.lacksVolume(entry) {
+			all = append(all, inventory.Notice("Exclusion has no effect", "backup.exclude has %q, but it has no such volume. Remove that entry", entry))
+		}
+	}
+	return all
 }

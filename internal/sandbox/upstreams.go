@@ -107,6 +107,7 @@ func (t *trial) copyUpstreams(ctx context.Context, copies []volume.Stored) error
 		for _, key := range []string{app.KeyBackup, app.KeyPorts, app.KeyUses, app.KeyBinding, app.KeyFloating} { // Incus copies the keys that a request lacks
 			post.Config[key] = ""
 		}
+		post.Config[app.KeyHaltedBackup] = ""
 		post.Config[renderer.SignalKey] = logs.Without(raw.Config[renderer.SignalKey])
 		if raw.Config[renderer.SignalKey] != "" {
 			t.keepHostName(post.Config, raw.ExpandedConfig, raw.Name)

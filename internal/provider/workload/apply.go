@@ -150,6 +150,7 @@ func (o *opened) Removal(ctx context.Context) (operation.Removal, diag.Diagnosti
 	q := c.Removal(c.Name.ValueString(), c.Rollout)
 	o.seen.Name = q.Owner
 	q.Apps = []inventory.App{o.seen}
+	q.Images = map[string]string{q.Owner: o.before.Want.App.Image}
 	return q, o.adopt(ctx)
 }
 

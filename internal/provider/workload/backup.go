@@ -83,6 +83,11 @@ func (p *Protection) NoteDrill(report operation.Report) {
 func (r *Base) RefreshProtection(ctx context.Context, name string, p *Protection, rolloutArgument types.Object, project inventory.Project) diag.Diagnostics {
 	var warnings []plan.Warning
 	e, policy := r.Connection.Reader, p.policy()
+	for _, raw := range r.instancesOf(project, name) {
+		if raw.Config[app.KeyHaltedBackup] != "" {
+			policy.Backup = app.BackupOf(raw.Config).Backup
+		}
+	}
 	if policy.To != "" {
 		agents, err := backup.AgentsIn(project, e.Points(), policy.To)
 		if err != nil {
@@ -115,6 +120,14 @@ func (r *Base) RefreshProtection(ctx context.Context, name string, p *Protection
 			"The next apply deletes it.", temporary.SandboxName(name))})
 	}
 	return outcome.Warnings(r.Noun, name, warnings)
+}
+
+// instancesOf tells a stack from an App of the same name.
+func (r *Base) instancesOf(project inventory.Project, name string) []incus.Instance {
+	if r.noun == "stack" {
+		return project.OfOwner(name)
+	}
+	return project.OfApp(name)
 }
 
 func (r *Base) hasOfflineNode(ctx context.Context) bool {

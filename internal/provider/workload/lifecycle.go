@@ -76,7 +76,7 @@ func (r *Lifecycle) Create(ctx context.Context, req resource.CreateRequest, resp
 	stored := Stored{Plan: &req.Plan, Private: resp.Private}
 	resp.Diagnostics.Append(r.apply(ctx, "create", req.Config, stored, &resp.State, resp.Identity)...)
 	if isHalted(req.Plan.Raw) && !resp.Diagnostics.HasError() {
-		for _, d := range r.halt(ctx, resp.State, resp.Private, resp.Identity) { // an error would taint it, and the next plan stops it anyway
+		for _, d := range r.halt(ctx, req.Plan, resp.State, resp.Private, resp.Identity) { // an error would taint it, and the next plan stops it anyway
 			resp.Diagnostics.AddWarning(d.Summary(), d.Detail())
 		}
 		resp.State.Raw = whenStopped(tfsdk.Plan(resp.State), replica.Stopped)
@@ -91,7 +91,7 @@ func (r *Lifecycle) Update(ctx context.Context, req resource.UpdateRequest, resp
 		return
 	}
 	if isHalted(req.Plan.Raw) {
-		if resp.Diagnostics.Append(r.halt(ctx, applied, resp.Private, resp.Identity)...); !resp.Diagnostics.HasError() {
+		if resp.Diagnostics.Append(r.halt(ctx, req.Plan, applied, resp.Private, resp.Identity)...); !resp.Diagnostics.HasError() {
 			resp.State.Raw = req.Plan.Raw
 		}
 		return
@@ -100,6 +100,9 @@ func (r *Lifecycle) Update(ctx context.Context, req resource.UpdateRequest, resp
 	resp.Diagnostics.Append(resp.Private.SetKey(ctx, appliedKey, nil)...)
 	stored := Stored{Plan: &req.Plan, State: &applied, Private: resp.Private}
 	resp.Diagnostics.Append(r.apply(ctx, "update", req.Config, stored, &resp.State, resp.Identity)...)
+	if isHalted(req.State.Raw) && resp.Diagnostics.HasError() { // the instances still have app.KeyHaltedBackup
+		resp.State.Raw = withBackupOf(req.State.Raw, resp.State.Raw)
+	}
 }
 
 // apply runs the operation within the user's timeout. That may have expired afterwards, so failures are diagnosed with ctx.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
+	"github.com/hashicorp/terraform-plugin-framework/path"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/tfsdk"
 	"github.com/hashicorp/terraform-plugin-go/tftypes"
@@ -20,8 +21,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 )
 
-// With running = false, an apply only stops the instances. Terraform's state must have the new arguments all the same, so private state keeps
-// those that the instances have. All other code gets a state with these, and so a start is an ordinary update.
+// With running = false, an apply only stops the instances, and changes their backup. Terraform's state must have the new arguments all the same,
+// so private state keeps those that the instances have. All other code gets a state with these, and so a start is an ordinary update.
 
 const (
 	running    = "running"
@@ -79,6 +80,13 @@ func asApplied(ctx context.Context, state tfsdk.State, private outcome.Private) 
 	}
 	delete(arguments, running)
 	return withArguments(ctx, state, arguments), diags
+}
+
+// withBackupOf returns a state with the argument backup of another one.
+func withBackupOf(other, state tftypes.Value) tftypes.Value {
+	all := attributesOf(state)
+	all["backup"] = attributesOf(other)["backup"]
+	return tftypes.NewValue(state.Type(), all)
 }
 
 // whenStopped returns a plan or a state in which no instance runs or has an address. status takes the place of the status of one that runs.
@@ -163,7 +171,7 @@ func (r *Lifecycle) planHalt(ctx context.Context, req resource.ModifyPlanRequest
 		if a.IsComputed() && written[key].IsNull() {
 			planned[key] = prior[key]
 		}
-		if key != running && !planned[key].Equal(prior[key]) {
+		if key != running && key != "backup" && !planned[key].Equal(prior[key]) {
 			waiting = append(waiting, key)
 		}
 	}
@@ -201,8 +209,10 @@ func cannotWait(planned, prior map[string]tftypes.Value) string {
 }
 
 // halt stops a workload, and keeps the arguments that its instances have. applied is its state with those.
-func (r *Lifecycle) halt(ctx context.Context, applied tfsdk.State, private Private, id *tfsdk.ResourceIdentity) diag.Diagnostics {
+func (r *Lifecycle) halt(ctx context.Context, planned tfsdk.Plan, applied tfsdk.State, private Private, id *tfsdk.ResourceIdentity) diag.Diagnostics {
+	var wanted Protection
 	w, diags := r.opener.Open(ctx, Stored{State: &applied, Private: private})
+	diags.Append(planned.GetAttribute(ctx, path.Root("backup"), &wanted.Backup)...)
 	if diags.HasError() {
 		return diags
 	}
@@ -217,7 +227,7 @@ func (r *Lifecycle) halt(ctx context.Context, applied tfsdk.State, private Priva
 	if diags.Append(more...); diags.HasError() {
 		return diags
 	}
-	warnings, err := operation.Halt(bounded, r.Connection.Engine, apps)
+	warnings, err := operation.Halt(bounded, r.Connection.Engine, apps, wanted.policy())
 	if err == nil {
 		_, _ = w.Refresh(bounded) // only for private state, which the next refresh corrects anyway
 	}

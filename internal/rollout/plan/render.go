@@ -134,7 +134,8 @@ func drift(i *inventory.Instance, want renderer.Spec) []string {
 				value = renderer.WithConfiguredLXC(i.Config[key], value)
 			}
 			held := i.Tags.Phase == app.Candidate && (key == renderer.RestartKey || key == inventory.BootKey) // off until the promotion
-			if i.Config[key] != value && !held {
+			changedWhileHalted := key == app.KeyBackup && i.Config[app.KeyHaltedBackup] != ""
+			if i.Config[key] != value && !held && !changedWhileHalted {
 				keys = append(keys, key)
 			}
 		}
