@@ -99,10 +99,7 @@ func (t *Toolbox) canMap(ctx context.Context, kind, source string) (bool, error)
 // Create creates a folder of the server, with its parents. They belong to root.
 func (t *Toolbox) Create(ctx context.Context, folder string) error {
 	for parent := path.Dir(folder); ; parent = path.Dir(parent) {
-		at, err := t.Mount(ctx, map[string]string{"source": parent, "shift": "true"})
-		if cannotMap(err) {
-			at, err = t.Mount(ctx, map[string]string{"source": parent})
-		}
+		at, err := t.mountAsRoot(ctx, parent)
 		if err == nil {
 			_, err = t.Run(ctx, launcher.Mkdir, path.Join(at, strings.TrimPrefix(folder, parent)), incus.ExecPost{})
 		}
@@ -110,6 +107,15 @@ func (t *Toolbox) Create(ctx context.Context, folder string) error {
 			return err
 		}
 	}
+}
+
+// mountAsRoot mounts a folder of the server with its owners, if that is possible.
+func (t *Toolbox) mountAsRoot(ctx context.Context, folder string) (string, error) {
+	at, err := t.Mount(ctx, map[string]string{"source": folder, "shift": "true"})
+	if cannotMap(err) {
+		return t.Mount(ctx, map[string]string{"source": folder})
+	}
+	return at, err
 }
 
 func cannotMap(err error) bool {
