@@ -143,7 +143,7 @@ func (e DamageError) Error() string { return string(e) }
 // DamageStatus is the exit status of Program after a DamageError.
 const DamageStatus = 3
 
-// Run runs a command of Program, and returns its output.
+// Run runs a command of Program, and returns its output, also with a DamageError.
 func (a Agent) Run(ctx context.Context, arguments ...string) ([]byte, error) {
 	var output bytes.Buffer
 	ended, err := a.Points.Instances.Exec(ctx, a.Name, incus.ExecPost{Command: append([]string{Program}, arguments...), Cwd: "/", Output: &output})
@@ -151,7 +151,7 @@ func (a Agent) Run(ctx context.Context, arguments ...string) ([]byte, error) {
 	case err != nil:
 		return nil, fmt.Errorf("could not run a command in %s: %w", a.Name, retry.ExplainCancel(err))
 	case ended.ExitCode == DamageStatus:
-		return nil, DamageError(cmp.Or(text, "some files are damaged in the repository"))
+		return output.Bytes(), DamageError(cmp.Or(text, "some files are damaged in the repository"))
 	case ended.ExitCode != 0 && text == "":
 		return nil, fmt.Errorf("`backup %s` in %s has ended with status %d", arguments[0], a.Name, ended.ExitCode)
 	case ended.ExitCode != 0:
@@ -174,7 +174,7 @@ func (all Agents) Manifest(ctx context.Context, s Snapshot) (m Manifest, err err
 	return m, app.CheckFormat("backup "+s.ID, m.Format)
 }
 
-// ask runs a command that only reads, in any agent. On a busy server, Incus 7.0.2 may lose the output.
+// ask is query for any agent, with a time limit.
 func (all Agents) ask(ctx context.Context, result any, arguments ...string) error {
 	a, err := all.On("")
 	if err != nil {
@@ -182,6 +182,11 @@ func (all Agents) ask(ctx context.Context, result any, arguments ...string) erro
 	}
 	ctx, stop := context.WithTimeout(ctx, retry.OperationLimit)
 	defer stop()
+	return a.query(ctx, result, arguments...)
+}
+
+// query runs a command that only reads. On a busy server, Incus 7.0.2 may lose the output.
+func (a Agent) query(ctx context.Context, result any, arguments ...string) error {
 	for try := 1; ; try++ {
 		output, err := a.Run(ctx, arguments...)
 		if err != nil {

@@ -121,10 +121,9 @@ func (a Agent) Vacant(ctx context.Context, t Transfer) (vacant bool, err error) 
 	return vacant, err
 }
 
-// Fetch downloads the files of a transfer. After a DamageError, Publish gives what there is.
-func (a Agent) Fetch(ctx context.Context, t Transfer) error {
-	_, err := a.Run(ctx, "fetch", t.text())
-	return err
+// Fetch downloads the files that the target lacks, and lists the metadata that they don't get. After a DamageError, Publish gives what there is.
+func (a Agent) Fetch(ctx context.Context, t Transfer) (omitted []byte, err error) {
+	return a.Run(ctx, "fetch", t.text())
 }
 
 // Publish ends a transfer.

@@ -148,6 +148,17 @@ type Snapshot struct {
 	// Complete is set if restic has read all files. If Unverified is set instead, the record of that is lost, as after `restic tag --set`.
 	Complete   bool `json:"complete"`
 	Unverified bool `json:"unverified,omitempty"`
+
+	// Fuller is set if it has lost most of its data, and the user has not accepted that. It is the ID of the last backup before the loss.
+	Fuller string `json:"fuller,omitempty"`
+}
+
+// FullerIn returns the backup that Fuller names.
+func (s Snapshot) FullerIn(all []Snapshot) (fuller Snapshot, found bool) {
+	if at := slices.IndexFunc(all, func(other Snapshot) bool { return other.ID == s.Fuller }); at >= 0 && s.Fuller != "" {
+		return all[at], true
+	}
+	return Snapshot{}, false
 }
 
 // Outcome returns complete, unverified or incomplete.

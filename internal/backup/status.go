@@ -39,6 +39,7 @@ type Status struct {
 	Options []string          `json:"options,omitempty"` // for Checking: those of the latest `restic check`
 
 	Unmarked []string `json:"unmarked,omitempty"` // those of Failed that may still look complete in the repository
+	Loss     string   `json:"loss,omitempty"`     // a message, if the latest good backup has a Snapshot.Fuller
 }
 
 // Mounts describes file systems by their paths in a folder, which is "/".
@@ -154,6 +155,7 @@ const (
 	OverdueTitle = "Backup is overdue"
 	FurtherTitle = "Further backup failed or is overdue" // Terraform shows only one warning with each title
 	CheckTitle   = "Backup check failed"
+	LossTitle    = "Backup has lost most of its data"
 )
 
 // When returns a time for a message.
@@ -171,6 +173,15 @@ func (a Agent) Advice() string {
 
 // Warnings says what is wrong with the backups of an owner.
 func (all Agents) Warnings(owner string, now time.Time) []plan.Warning {
+	warnings := all.failures(owner, now)
+	if loss := all.Statuses()[owner].Loss; loss != "" {
+		warnings = append(warnings, plan.Warning{Title: LossTitle, Text: loss + "."})
+	}
+	return warnings
+}
+
+// failures returns a warning if an owner's backup has failed or is overdue.
+func (all Agents) failures(owner string, now time.Time) []plan.Warning {
 	s := all.Statuses()[owner]
 	node := ""
 	for _, a := range all {

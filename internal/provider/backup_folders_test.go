@@ -57,7 +57,7 @@ func (o *offsite) hasInFolder(want map[string]string) {
 	}
 }
 
-func TestRecoveryFillsOnlyAnEmptyFolder(t *testing.T) {
+func TestRecoveryFillsAFolderAndOverwritesNothing(t *testing.T) {
 	t.Parallel()
 	forEachHolder(t, func(t *testing.T, onNewServer func() *holder) {
 		first, _ := onNewServer().startWithPhotos()
@@ -79,9 +79,9 @@ func TestRecoveryFillsOnlyAnEmptyFolder(t *testing.T) {
 		h = onNewServer().withPhotos()
 		o = h.runningOffsite(first.repository)
 		o.agents.Append(photoFolder+"/a", "newer")
-		warns(t, h.apply(backedUp(h.config, photoScope("restore", "latest")...)), "Folder was not restored", "has files")
+		warns(t, h.apply(backedUp(h.config, photoScope("restore", "latest")...)), "Existing files were kept", `["/a"]`)
 		h.holds("rows")
-		o.hasInFolder(map[string]string{"/a": "newer"})
+		o.hasInFolder(map[string]string{"/a": "newer", "/b": "2", "/2024/c": "3"})
 	})
 }
 

@@ -70,17 +70,21 @@ func (c catalog) owners() []string {
 // aloneFor is how long a server must have been the only one to back up an owner, before Latest means its own backup to it.
 const aloneFor = 30 * 24 * time.Hour
 
-// latest returns the newest backup, unless the user may mean that of another origin.
+// latest returns the newest backup, unless the user may mean that of another origin, or one from before a loss.
 //
 // No order of backups tells a successor from a trial: a trial that was left running also outlives the real server, and keep deletes the backups
 // that show their overlap. So a server never chooses between other servers.
 func (c catalog) latest(here string) (backup.Snapshot, error) {
 	newest := c[0]
 	origins := c.byOrigin() // backups that have lost their tags may be of any server, so they count as one more
-	reason := fmt.Sprintf("several servers or projects have backed up %q, for example after a trial of the recovery", newest.Owner)
+	reason := fmt.Sprintf("several servers or projects have backed up %q, for example after a trial of the recovery. ", newest.Owner)
+	fuller, lost := newest.FullerIn(c)
 	switch {
+	case lost:
+		reason = fmt.Sprintf("the newest backup of %q has lost most of its data. The last one before that is:\n\n- %s: %s, %s\n\n",
+			newest.Owner, fuller.ID, backup.When(fuller.Time), content(fuller))
 	case newest.Unverified:
-		reason = fmt.Sprintf("the newest backup of %q has lost the tag that shows that it is complete", newest.Owner)
+		reason = fmt.Sprintf("the newest backup of %q has lost the tag that shows that it is complete. ", newest.Owner)
 	case len(origins) == 1, newest.Origin == here && newest.Time.Sub(origins[1][0].Time) >= aloneFor:
 		return newest, nil
 	}
@@ -88,7 +92,7 @@ func (c catalog) latest(here string) (backup.Snapshot, error) {
 	for _, one := range origins {
 		list.WriteString("- " + one.candidate(here) + "\n")
 	}
-	return backup.Snapshot{}, refuse("%s. The latest backup of each origin is:\n\n%s\nSet backup.restore to the ID that you want", reason, list.String())
+	return backup.Snapshot{}, refuse("%sThe latest backup of each origin is:\n\n%s\nSet backup.restore to the ID that you want", reason, list.String())
 }
 
 // candidate describes the backups of one origin.

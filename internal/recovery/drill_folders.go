@@ -71,7 +71,9 @@ func (j *Job) fillStandIn(ctx context.Context, f *found, pool string) error {
 		}
 		for _, source := range folders {
 			t := f.transfer(backup.Transfer{Mount: path.Join(target, "server"), Below: source, Owner: name}, *f.folder(source))
-			if err := agent.Fetch(ctx, t); err != nil {
+			omitted, err := agent.Fetch(ctx, t)
+			j.noteOmitted(f, omitted)
+			if err != nil {
 				return damageInDrill(f, err)
 			}
 			if err := agent.Publish(ctx, t); err != nil {

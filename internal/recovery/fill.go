@@ -63,9 +63,18 @@ func (j *Job) fillFor(ctx context.Context, name string, f *found, volumes map[st
 			return err
 		}
 		j.Engine.Instances().Log(ctx, "restore "+f.String(), nil)
-		_, err := agent.Run(ctx, append([]string{"fill", f.snapshot.ID, f.snapshot.Owner, target}, slices.Sorted(maps.Keys(volumes))...)...)
+		omitted, err := agent.Run(ctx, append([]string{"fill", f.snapshot.ID, f.snapshot.Owner, target}, slices.Sorted(maps.Keys(volumes))...)...)
+		j.noteOmitted(f, omitted)
 		return judge(err)
 	})
+}
+
+// noteOmitted warns of the metadata that a download lists.
+func (j *Job) noteOmitted(f *found, list []byte) {
+	if len(list) > 0 {
+		j.warn("Restored without some metadata", "the agent may not restore this of backup %s. The content of the files is not affected:\n\n%s\n"+
+			"If you need it, restore these files with restic, as root on the server.", f.snapshot.ID, list)
+	}
 }
 
 // noteDamage returns any other error, so that one apply downloads all that it can, and names all damage.

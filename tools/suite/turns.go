@@ -37,7 +37,7 @@ var turns = [][]string{
 		`/renderer/haproxy/`, `/networking_vrrp_`,
 		`/acceptance/images_`, `/acceptance/move_ahead_`,
 		`/renderer/probe/`,
-		`/acceptance/backup_(faults|folders|repositories|restricted)_`, `BackupReturns`, `BackupsAreOfOneMoment`, `BackupOfAClusterToS3`,
+		`/acceptance/backup_(faults|folders|metadata|repositories|restricted)_`, `BackupReturns`, `BackupsAreOfOneMoment`, `BackupOfAClusterToS3`,
 		`DrillFinds`, `/acceptance/(mediawiki|stacks_applications|stacks_cluster|stacks_swarm|stacks_import|ovn_cluster)_`,
 	},
 }

@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"io"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup"
@@ -24,6 +25,8 @@ type Machine interface {
 	Mounts(folder string) (backup.Mounts, error)
 	// HasFiles reports whether there is anything but folders below a folder. It doesn't look into those whose names begin with DownloadPrefix.
 	HasFiles(ctx context.Context, folder string) (bool, error)
+	// Look describes a file or a folder. It doesn't follow a link at the end of the path.
+	Look(file string) (e Entry, exists bool)
 	// Merge moves what one folder has into another one, except where that has a file of the same name. The first may be missing.
 	Merge(from, to string) error
 
@@ -45,6 +48,7 @@ type Machine interface {
 // Call is one run of restic.
 type Call struct {
 	Arguments []string
+	Output    io.Writer            // if set, it gets the output in place of the result
 	Hear      func(message string) // gets each line of the standard error
 	Stall     time.Duration        // Machine.Restic fails with ErrStalled if restic reads and writes next to nothing for this long
 }

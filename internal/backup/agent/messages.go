@@ -26,6 +26,7 @@ var (
 var (
 	errUnreachable = errors.New("the repository does not answer")
 	errFull        = errors.New("the repository is full. Free some space there, or lower keep")
+	errOldRestic   = errors.New("it needs restic 0.18")
 )
 
 // causes explain messages.
@@ -34,6 +35,7 @@ var causes = []struct {
 	err     error
 }{
 	{regexp.MustCompile(`(?i)Save\(.*(no space left|quota|insufficient storage|cap exceeded)`), errFull},
+	{regexp.MustCompile(`^unknown flag: --exclude-xattr`), errOldRestic},
 	{
 		regexp.MustCompile(`x509: certificate signed by unknown authority`),
 		errors.New("the certificate of the repository's server is not trusted. " +
@@ -63,6 +65,7 @@ type messages struct {
 	last       []string
 	cause      error           // the first of causes
 	unrestored map[string]bool // the files that a restore has failed on, and whether they are damaged
+	omitted    []omission      // all its other failures
 	finished   bool
 }
 
@@ -102,12 +105,22 @@ func (m *messages) decode(line string) string {
 	if json.Unmarshal([]byte(line), &event) == nil {
 		line = cmp.Or(event.Message, event.Error.Message, line)
 	}
+	if o, is := omissionOf(event.Item, line); is && event.Item != "" {
+		m.omitted = append(m.omitted, o)
+		return "" // it is no cause of a failure
+	}
 	if event.Item != "" {
 		m.unrestored[event.Item] = m.unrestored[event.Item] || damaged.MatchString(line)
 		return event.Item + ": " + line
 	}
 	m.finished = m.finished || finished.MatchString(line)
 	return strings.TrimSpace(line)
+}
+
+// gaveAllItCan reports whether a restore has failed only on damaged files and on metadata.
+func (m *messages) gaveAllItCan() bool {
+	failures := len(m.unrestored) + len(m.omitted)
+	return m.finished && failures > 0 && len(m.damage()) == len(m.unrestored)
 }
 
 // damage returns the files that a restore has failed on, if it has given all others and the repository is damaged for each.

@@ -28,6 +28,7 @@ import (
 const usage = `usage:
   backup now [-wait 1m] [NAME...]   back up everything, or some stacks, Apps and instances
     -accept-folders                 also if a folder of the server has become empty, or is on another disk
+    -accept-loss                    you have meant the backup to lose most of its data
   backup check                      read the whole repository, and report damage
   backup restic ARGUMENT...         run restic with this repository and its secrets`
 
@@ -50,6 +51,7 @@ type Process struct {
 	manual bool          // it runs `backup now`
 
 	acceptsFolders bool            // as they are now
+	acceptsLoss    bool            // of most of the data
 	sharedPools    map[string]bool // in a cluster; set by self
 }
 
@@ -103,8 +105,8 @@ func (p *Process) Command(ctx context.Context, words []string, output io.Writer)
 			return err
 		})
 	case name == "fill" && len(arguments) > 3:
-		return p.fill(ctx, arguments[0], arguments[1], arguments[2], arguments[3:])
-	case len(arguments) == 1 && slices.Contains([]string{"vacant", "fetch", "publish"}, name):
+		return p.fill(ctx, arguments[0], arguments[1], arguments[2], arguments[3:], output)
+	case len(arguments) == 1 && slices.Contains([]string{"vacant", "compare", "fetch", "publish"}, name):
 		return p.transfer(ctx, name, arguments[0], output)
 	}
 	return errors.New(usage)
@@ -123,6 +125,7 @@ func (p *Process) now(ctx context.Context, arguments []string) error {
 	flags.SetOutput(io.Discard)
 	flags.DurationVar(&p.wait, "wait", time.Minute, "")
 	flags.BoolVar(&p.acceptsFolders, "accept-folders", false, "")
+	flags.BoolVar(&p.acceptsLoss, "accept-loss", false, "")
 	if err := flags.Parse(arguments); err != nil {
 		return fmt.Errorf("%w\n%s", err, usage)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -36,11 +37,11 @@ func exited(err error, code int) bool {
 // restic returns the output of a command, also if it fails. It waits for a lock to end or to become stale.
 func (p *Process) restic(ctx context.Context, arguments ...string) ([]byte, error) {
 	for end := p.Clock.Now().Add(p.wait); ; {
-		output, err := p.resticOnce(ctx, arguments...)
+		output, err := p.resticTo(ctx, nil, arguments...)
 		if !exited(err, Locked) || p.Clock.Now().After(end) || p.Clock.Sleep(ctx, min(p.wait/4, 30*time.Second)) != nil {
 			return output, err
 		}
-		if _, err := p.resticOnce(ctx, "unlock"); err != nil {
+		if _, err := p.resticTo(ctx, nil, "unlock"); err != nil {
 			return nil, err
 		}
 	}
@@ -59,12 +60,14 @@ func (e *resticError) Error() string {
 
 func (e *resticError) Unwrap() error { return e.cause }
 
-func (p *Process) resticOnce(ctx context.Context, arguments ...string) ([]byte, error) {
+// resticTo runs a command once. to may be nil; see Call.Output.
+func (p *Process) resticTo(ctx context.Context, to io.Writer, arguments ...string) ([]byte, error) {
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
 	heard := &messages{patience: p.wait / 2, unrestored: map[string]bool{}}
 	output, err := p.Machine.Restic(ctx, Call{
 		Arguments: slices.Concat(arguments, p.options()),
+		Output:    to,
 		Stall:     min(15*max(p.wait, time.Second), 30*time.Minute), // a first upload may take days, so only a standstill ends a command
 		Hear: func(line string) {
 			if ctx.Err() != nil {

@@ -2,34 +2,29 @@ package agent
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"path"
 	"slices"
 	"strings"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup"
 )
 
 // A restore takes no lock of restic, so that a repository may be full or read-only. It can be repeated: restic 0.17 and later compare the files
 // that exist, and download only the parts that differ.
 
-// DownloadPrefix begins the name of the folder that has the files of an unfinished backup.Transfer.
-const DownloadPrefix = ".homelab-ops-restore-"
-
 // restoring is one command that restores from a backup.
 type restoring struct {
 	*Process
 	id, owner string
 	damaged   []string // paths in the backup
+	omitted   []omission
 }
 
-// restoreWith calls do, and then reports the damage that it has met. Only one restore at a time has a target.
-func (p *Process) restoreWith(ctx context.Context, id, owner, target string, do func(*restoring) error) error {
+// restoreWith calls do, prints the metadata that it has left out, and reports the damage that it has met. Only one restore at a time has a target.
+func (p *Process) restoreWith(ctx context.Context, id, owner, target string, output io.Writer, do func(*restoring) error) error {
 	r := &restoring{Process: p, id: id, owner: owner}
 	p.wait = nightlyWait
 	record := path.Join(stateFolder, target)
@@ -39,53 +34,109 @@ func (p *Process) restoreWith(ctx context.Context, id, owner, target string, do 
 				if err := do(r); err != nil {
 					return err
 				}
+				if err := r.reportOmissions(output, record+".omitted"); err != nil {
+					return err
+				}
 				return r.reportDamage(ctx, record+".damaged")
 			})
 		})
 	})
 }
 
+// maxPasses limits how often one restore goes through its files.
+const maxPasses = 8
+
 // restore restores the paths of the backup that match some patterns.
+//
+// restic 0.18 gives up the extended attributes of a file at the first one that it can't set. So each further pass leaves out one more of these,
+// and sets those behind it, such as the ACL behind Samba's security.NTACL.
 func (r *restoring) restore(ctx context.Context, target string, patterns []string) error {
 	arguments := []string{"restore", r.id + ":" + path.Join(backup.SourceFolder, r.owner), "--quiet", "--json", "--no-lock", "--sparse", "--target", target}
 	for _, pattern := range patterns {
 		arguments = append(arguments, "--include", pattern)
 	}
-	_, err := r.restic(ctx, arguments...)
-	if failed := (*resticError)(nil); errors.As(err, &failed) && len(failed.damage()) > 0 {
-		r.damaged = append(r.damaged, failed.damage()...)
+	omitted, err := r.pass(ctx, arguments)
+
+	arguments = append(arguments, "--overwrite", "if-changed") // it reads no file again
+	for range maxPasses - 1 {
+		attribute := obstacleIn(omitted)
+		if err != nil || attribute == "" {
+			break
+		}
+		arguments = append(arguments, "--exclude-xattr", literal(attribute))
+		omitted, err = r.pass(ctx, arguments)
+	}
+	if errors.Is(err, errOldRestic) {
 		return nil
 	}
 	return err
 }
 
-const shownFiles = 20
+// pass runs restic once, and returns the metadata that it has left out.
+func (r *restoring) pass(ctx context.Context, arguments []string) ([]omission, error) {
+	_, err := r.restic(ctx, arguments...)
+	failed := (*resticError)(nil)
+	if !errors.As(err, &failed) || !failed.gaveAllItCan() {
+		return nil, err
+	}
+	r.damaged = append(r.damaged, failed.damage()...)
+	r.omitted = append(r.omitted, failed.omitted...)
+	return failed.omitted, nil
+}
 
-// reportDamage returns a backup.DamageError if there is damage, and writes the whole list to a file.
-func (r *restoring) reportDamage(ctx context.Context, list string) error {
+func (r *restoring) reportOmissions(output io.Writer, file string) error {
+	if len(r.omitted) == 0 {
+		return nil
+	}
+	var lines []string
+	for _, o := range r.omitted {
+		lines = append(lines, o.String())
+	}
+	text, err := r.excerpt(lines, file)
+	if err != nil {
+		return err
+	}
+	_, err = io.WriteString(output, text)
+	return err
+}
+
+// reportDamage returns a backup.DamageError if there is damage.
+func (r *restoring) reportDamage(ctx context.Context, file string) error {
 	if len(r.damaged) == 0 {
 		return nil
 	}
 	if _, err := r.restic(ctx, "cat", "config", "--no-lock"); err != nil { // a repository that has gone away also lacks its packs
 		return err
 	}
-	slices.Sort(r.damaged)
-	if err := r.Machine.Write(list, []byte(strings.Join(r.damaged, "\n")+"\n")); err != nil {
+	text, err := r.excerpt(r.damaged, file)
+	if err != nil {
 		return err
 	}
+	return backup.DamageError(text)
+}
+
+const shownFiles = 20
+
+// excerpt writes a list about paths to a file, and returns its beginning.
+func (r *restoring) excerpt(lines []string, file string) (string, error) {
+	lines = slices.Compact(slices.Sorted(slices.Values(lines)))
+	if err := r.Machine.Write(file, []byte(strings.Join(lines, "\n")+"\n")); err != nil {
+		return "", err
+	}
+
 	var text strings.Builder
-	for _, file := range r.damaged[:min(len(r.damaged), shownFiles)] {
-		fmt.Fprintf(&text, "- %s\n", strings.TrimPrefix(file, "/"))
+	for _, line := range lines[:min(len(lines), shownFiles)] {
+		fmt.Fprintf(&text, "- %s\n", strings.TrimPrefix(line, "/"))
 	}
-	if more := len(r.damaged) - shownFiles; more > 0 {
-		fmt.Fprintf(&text, "- %d more, which `incus exec --project %s %s -- cat %s` lists\n", more, r.Settings.Project, r.Settings.Instance, list)
+	if more := len(lines) - shownFiles; more > 0 {
+		fmt.Fprintf(&text, "- %d more, which `incus exec --project %s %s -- cat %s` lists\n", more, r.Settings.Project, r.Settings.Instance, file)
 	}
-	return backup.DamageError(text.String())
+	return text.String(), nil
 }
 
 // fill restores folders of a backup into the volumes that are mounted below target.
-func (p *Process) fill(ctx context.Context, id, owner, target string, folders []string) error {
-	return p.restoreWith(ctx, id, owner, target, func(r *restoring) error {
+func (p *Process) fill(ctx context.Context, id, owner, target string, folders []string, output io.Writer) error {
+	return p.restoreWith(ctx, id, owner, target, output, func(r *restoring) error {
 		var patterns []string
 		for _, folder := range folders {
 			if err := p.Machine.CheckMounted(path.Join(target, folder)); err != nil {
@@ -104,82 +155,4 @@ func (p *Process) fill(ctx context.Context, id, owner, target string, folders []
 		}
 		return nil
 	})
-}
-
-// transferring is a backup.Transfer with the file systems of its target.
-type transferring struct {
-	*Process
-	backup.Transfer
-	target string
-	parts  []string // the mount points, relative to the target; each after its parent
-}
-
-// transfer runs one of the commands for a backup.Transfer.
-func (p *Process) transfer(ctx context.Context, command, text string, output io.Writer) error {
-	t := &transferring{Process: p}
-	if err := json.Unmarshal([]byte(text), &t.Transfer); err != nil {
-		return err
-	}
-	if err := p.Machine.CheckMounted(t.Mount); err != nil {
-		return err
-	}
-	t.target = path.Join(t.Mount, t.Below)
-	mounts, err := p.Machine.Mounts(t.target)
-	if err != nil {
-		return err
-	}
-	t.parts = slices.Sorted(maps.Keys(mounts))
-	switch command {
-	case "fetch":
-		return p.restoreWith(ctx, t.ID, t.From, t.Mount, func(r *restoring) error { return t.fetch(ctx, r) })
-	case "publish":
-		return t.publish()
-	}
-	hasFiles, err := p.Machine.HasFiles(ctx, t.target)
-	if err != nil {
-		return err
-	}
-	return json.NewEncoder(output).Encode(!hasFiles || p.Machine.Exists(t.download("/")))
-}
-
-func (t *transferring) download(part string) string {
-	return path.Join(t.target, part, DownloadPrefix+t.Owner)
-}
-
-func (t *transferring) fetch(ctx context.Context, r *restoring) error {
-	for _, part := range t.parts {
-		patterns := []string{literal(path.Join("/", t.Folder, part))}
-		for _, other := range t.parts {
-			if other != part && app.Within(other, part) {
-				patterns = append(patterns, "!"+literal(path.Join("/", t.Folder, other)))
-			}
-		}
-		if err := t.Machine.MakeFolder(t.download(part)); err != nil {
-			return err
-		}
-		if err := r.restore(ctx, path.Join(t.download(part), t.ID), patterns); err != nil {
-			return err
-		}
-		if err := t.Machine.Sync(t.download(part)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// publish ends with the top folder, whose download shows that the transfer is unfinished.
-func (t *transferring) publish() error {
-	for _, part := range slices.Backward(t.parts) {
-		place := path.Join(t.target, part)
-		if err := t.Machine.Merge(path.Join(t.download(part), t.ID, t.Folder, part), place); err != nil {
-			return err
-		}
-		if err := t.Machine.RemoveAll(t.download(part)); err != nil {
-			return err
-		}
-		if err := t.Machine.Sync(place); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -22,6 +22,7 @@ type retention struct {
 //
 // Only complete backups count for keep. Nor does one from the future, which a wrong clock has dated: it would hold its place for years.
 // keep also applies to the scheduled backups alone, so that `backup now` after an accident never takes the place of the night before.
+// While the backups lack most of their data, the last one that has it stays.
 func (r retention) surplus(all []backup.Snapshot, now time.Time) (ids []string) {
 	if len(r.keep) == 0 {
 		return nil
@@ -31,6 +32,11 @@ func (r retention) surplus(all []backup.Snapshot, now time.Time) (ids []string) 
 	counted := where(own, func(s backup.Snapshot) bool { return s.Complete && !failed(s) && !s.Time.After(now) })
 	scheduled := where(counted, func(s backup.Snapshot) bool { return !s.Manual })
 	kept := slices.Concat(r.moments(counted), r.moments(scheduled))
+	if len(counted) > 0 {
+		if fuller, lost := counted[0].FullerIn(all); lost {
+			kept = append(kept, fuller.Time)
+		}
+	}
 	for _, s := range own {
 		switch {
 		case now.Sub(s.Time) <= grace:

@@ -137,12 +137,12 @@ func (p *Process) work(ctx context.Context, self backup.Agent, subjects map[stri
 	return failed, errors.Join(general, err)
 }
 
-// report pings. A success counts only for a whole run, and must not hide a failed check.
+// report pings. A success counts only for a whole run, and must not hide a failed check or a loss.
 func (p *Process) report(ctx context.Context, outcome error, whole bool) error {
 	if p.PingURL == "" {
 		return nil
 	}
-	outcome = errors.Join(outcome, p.failedCheck(ctx))
+	outcome = errors.Join(outcome, p.failedCheck(ctx), p.losses(ctx))
 	if outcome == nil && (!whole || !p.othersAreWell(ctx)) {
 		return nil
 	}

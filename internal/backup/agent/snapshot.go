@@ -67,10 +67,18 @@ func parseSnapshots(text []byte) (all []backup.Snapshot, err error) {
 	})
 	// An append-only server also keeps the snapshot that had no failedTag yet.
 	tagged := slices.DeleteFunc(slices.Clone(entries), func(l listed) bool { return !slices.Contains(l.Tags, failedTag) })
+	var after []string
 	for _, one := range entries {
 		if one.owner() != "" {
 			failed := slices.ContainsFunc(tagged, func(other listed) bool { return other.Time.Equal(one.Time) && other.owner() == one.owner() })
 			all = append(all, one.backup(failed))
+			after = append(after, one.value(afterTag))
+		}
+	}
+
+	for n, s := range all {
+		if s.Complete {
+			all[n].Fuller = fullerThan(s, after[n], all)
 		}
 	}
 	return all, nil

@@ -52,6 +52,7 @@ func (p *Process) upload(ctx context.Context, s subject, m backup.Manifest, stat
 	saved, err := u.run(ctx)
 	switch {
 	case err == nil:
+		u.noteLoss(ctx, saved)
 		*status = u.status
 	case saved != "":
 		status.NoteFailed(saved)
@@ -104,11 +105,16 @@ func (u *uploading) addVolumes(ctx context.Context) error {
 
 // addFolder mounts a folder of the server. before has its file systems at the last good backup.
 func (u *uploading) addFolder(ctx context.Context, source string, before backup.Mounts) error {
-	if repository := u.Settings.Folder(); repository != "" && app.Within(repository, source) {
-		return errors.New("the repository is in it. Move one of them")
+	repository := u.Settings.Folder()
+	if repository != "" && app.Within(source, repository) {
+		return errors.New("it belongs to the repository. Remove it from backup.folders, or choose another repository")
 	}
 	name := backup.FolderName(source)
 	at := path.Join(u.folder, name)
+	if repository != "" && app.Within(repository, source) {
+		u.exclude(at, []string{literal(strings.TrimPrefix(path.Clean(repository), source+"/"))})
+	}
+
 	if err := u.own().MountFolder(ctx, source, at, true); err != nil {
 		return err
 	}
@@ -205,7 +211,7 @@ func (u *uploading) run(ctx context.Context) (saved string, err error) {
 	if u.counts() {
 		files = fmt.Sprint(u.files + 1) // with the manifest
 	}
-	for _, tag := range u.tagsOf(u.manifest, files) {
+	for _, tag := range append(u.tagsOf(u.manifest, files), u.afterTags(ctx)...) {
 		arguments = append(arguments, "--tag", tag)
 	}
 	output, err := u.restic(ctx, arguments...)

@@ -80,19 +80,25 @@ func (m *machine) restore(r *Repository, c call) error {
 	}
 	failures := 0
 	for _, include := range c.flags["--include"] {
-		target := path.Join(c.flags["--target"][0], include)
-		data := s.Volumes[path.Base(include)]
+		name, below, _ := strings.Cut(strings.TrimPrefix(include, "/"), "/")
+		target := path.Join(c.flags["--target"][0], name)
+		data := s.Volumes[name].Without(func(file string) bool { return !app.Within(file, "/"+below) })
 		wanted, have := data.Files(), m.filesIn(target)
 		if have == nil {
 			return fmt.Errorf("%s was unmounted", target)
 		}
 		cut := false
 		for _, file := range slices.Sorted(maps.Keys(wanted)) {
+			if path.Base(file) == r.withNTACL && !slices.Contains(c.flags["--exclude-xattr"], "security.NTACL") {
+				failures++
+				message := fmt.Sprintf("xattr.LSet %s security.NTACL: operation not permitted", target+file)
+				c.hear(fmt.Sprintf(`{"message_type":"error","error":{"message":%q},"item":%q}`, message, "/"+name+file))
+			}
 			switch content, has := have[file]; {
 			case cut, has && content == wanted[file]:
 			case path.Base(file) == r.damaged:
 				failures++
-				c.hear(fmt.Sprintf(`{"message_type":"error","error":{"message":"ciphertext verification failed"},"item":%q}`, include+file))
+				c.hear(fmt.Sprintf(`{"message_type":"error","error":{"message":"ciphertext verification failed"},"item":%q}`, "/"+name+file))
 			default:
 				have[file] = wanted[file]
 				r.downloads++

@@ -92,6 +92,13 @@ func (m *machine) HasFiles(_ context.Context, folder string) (bool, error) {
 	return len(files) > 0, nil
 }
 
+func (m *machine) Look(file string) (agent.Entry, bool) {
+	if content, exists := m.filesIn(path.Dir(file))["/"+path.Base(file)]; exists {
+		return agent.Entry{Size: int64(len(content))}, true
+	}
+	return agent.Entry{Folder: true}, len(m.filesIn(file)) > 0
+}
+
 func (m *machine) Merge(from, to string) error {
 	moved := m.filesIn(from)
 	m.edit(to, func(files map[string]string, at string) {

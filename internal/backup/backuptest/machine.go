@@ -77,7 +77,7 @@ func (m *machine) Exists(file string) bool {
 	if file == path.Join(backup.LocalFolder, "config") {
 		return m.repo().exists()
 	}
-	return m.read(file) != nil || len(m.filesIn(file)) > 0
+	return m.read(file) != nil
 }
 
 func (d *disk) read(file string) []byte {

@@ -29,6 +29,7 @@ type Repository struct {
 	saved      int        // number of IDs that were given out
 	unreadable string     // see FailToRead
 	damaged    string     // see Damage
+	withNTACL  string     // see AddNTACL
 	cutAfter   int        // see CutRestoreAfter
 	room       int        // see Limit
 	downloads  int
@@ -85,6 +86,13 @@ func (r *Repository) Damage(name string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.damaged = name
+}
+
+// AddNTACL gives the stored files with this name the attribute security.NTACL, which no agent can set.
+func (r *Repository) AddNTACL(name string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.withNTACL = name
 }
 
 // CutRestoreAfter makes the connection fail once, when restores have downloaded so many more files.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -35,7 +36,8 @@ func parseCall(arguments []string) (call, error) {
 		case "--quiet", "--no-lock", "--no-scan", "--json", "--sparse", "--read-data", "--ignore-inode", "--force":
 		case "--exclude-caches":
 			c.flags[word] = []string{}
-		case "--host", "--tag", "--target", "--include", "--exclude", "--add", "--read-data-subset", "--max-repack-size", "--limit-upload", "--option":
+		case "--host", "--tag", "--target", "--include", "--exclude", "--add", "--read-data-subset", "--max-repack-size", "--limit-upload", "--option",
+			"--overwrite", "--exclude-xattr":
 			n++
 			c.flags[word] = append(c.flags[word], arguments[n])
 		default:
@@ -58,11 +60,20 @@ func (m *machine) Restic(ctx context.Context, given agent.Call) ([]byte, error) 
 		return nil, context.Cause(ctx)
 	}
 	c.hear = given.Hear
+	output, err := m.lockAndRun(given.Arguments, c)
+	if err == nil && given.Output != nil {
+		_, err = given.Output.Write(output)
+		return nil, err
+	}
+	return output, err
+}
+
+func (m *machine) lockAndRun(arguments []string, c call) ([]byte, error) {
 	r := m.repo()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.commands = append(r.commands, strings.Join(given.Arguments, " "))
-	return m.restic(r, given.Arguments[0], c)
+	r.commands = append(r.commands, strings.Join(arguments, " "))
+	return m.restic(r, arguments[0], c)
 }
 
 func (m *machine) restic(r *Repository, command string, c call) ([]byte, error) {
@@ -83,6 +94,8 @@ func (m *machine) restic(r *Repository, command string, c call) ([]byte, error) 
 		return nil, nil
 	case "snapshots":
 		return r.list(c.words)
+	case "ls":
+		return r.listFiles(c.words[0])
 	case "forget":
 		return nil, r.forget(c.words)
 	case "backup":
@@ -120,6 +133,28 @@ func (r *Repository) list(ids []string) ([]byte, error) {
 		})
 	}
 	return json.Marshal(all)
+}
+
+// listFiles lists one volume or folder of a snapshot, each folder before its content.
+func (r *Repository) listFiles(argument string) ([]byte, error) {
+	id, folder, _ := strings.Cut(argument, ":")
+	at, err := r.find(id)
+	if err != nil {
+		return nil, err
+	}
+
+	nodes := map[string]string{}
+	for file, content := range r.snapshots[at].Volumes[path.Base(folder)].Files() {
+		nodes[file] = fmt.Sprintf(`{"path":%q,"type":"file","size":%d}`, file, len(content))
+		for above := path.Dir(file); above != "/"; above = path.Dir(above) {
+			nodes[above+"/"] = fmt.Sprintf(`{"path":%q,"type":"dir"}`, above)
+		}
+	}
+	output := []byte(`{"message_type":"snapshot"}` + "\n")
+	for _, key := range slices.Sorted(maps.Keys(nodes)) {
+		output = fmt.Appendln(output, nodes[key])
+	}
+	return output, nil
 }
 
 func (r *Repository) forget(ids []string) error {

@@ -72,6 +72,18 @@ func (container) HasFiles(ctx context.Context, folder string) (found bool, err e
 	return found, err
 }
 
+func (container) Look(file string) (e agent.Entry, exists bool) {
+	info, err := os.Lstat(file)
+	if err != nil {
+		return e, false
+	}
+	if info.Mode().IsRegular() {
+		e.Size = info.Size()
+	}
+	e.Folder = info.IsDir()
+	return e, true
+}
+
 func (c container) Merge(from, to string) error {
 	var info unix.Stat_t
 	if err := unix.Lstat(from, &info); errors.Is(err, fs.ErrNotExist) {

@@ -50,6 +50,9 @@ func (c container) Restic(ctx context.Context, call agent.Call) ([]byte, error) 
 	messages, stderr := io.Pipe()
 	cmd := c.command(ctx, call.Arguments)
 	cmd.Stdout, cmd.Stderr = &output, stderr
+	if call.Output != nil {
+		cmd.Stdout = call.Output
+	}
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
