@@ -78,7 +78,7 @@ var mayImport = map[string][]string{
 	"stack": {
 		"app", "compose", "deploy", "fleet", "follow", "incus", "launcher", "placement", "renderer", "renderer/generic", "rollout", "rollout/", "version",
 	},
-	"operation":         {"deploy", "recovery", "rollout", "rollout/", "sandbox", "stack"},
+	"operation":         {"deploy", "follow", "recovery", "rollout", "rollout/", "sandbox", "stack"},
 	"rollout/schedule":  {"rollout/retry"},
 	"rollout/gate":      {"app", "rollout/health", "rollout/instance", "rollout/inventory", "rollout/plan", "rollout/retry", "rollout/schedule"},
 	"rollout/temporary": {"app", "incus", "rollout/instance", "rollout/inventory", "rollout/network", "rollout/restore", "rollout/retry", "rollout/volume"},

@@ -141,7 +141,7 @@ func TestOfficialJobIsCompletedOnlyIfItHasRun(t *testing.T) {
 		k.edit("volumes: {", `    depends_on: {job: {condition: service_completed_successfully}}
   job: {image: example/service:3, environment: {STANDIN_ENDS: 0, STANDIN_DATA: /link}, volumes: [`+mount+"]}\nvolumes: {")
 	}
-	job("/etc:/link:ro") // LXC can't mount that
+	job("/etc:/etc/passwd:ro") // LXC can't mount a folder on a file
 	says(t, k.run.fails(k.config("")), "ended on a failed start")
 	job("data:/link")
 	k.run.apply(k.config(""))

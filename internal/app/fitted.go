@@ -17,7 +17,8 @@ func Fitted(device, changes map[string]string) map[string]string {
 	for key := range changes {
 		written[key] = device[key]
 	}
-	text, _ := json.Marshal(written) // can't fail for strings
+	_ = json.Unmarshal([]byte(device[KeyFitted]), &written) // it may have been fitted before
+	text, _ := json.Marshal(written)                        // can't fail for strings
 	device = patched(device, changes)
 	device[KeyFitted] = string(text)
 	return device

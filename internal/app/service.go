@@ -11,6 +11,9 @@ const (
 	KeyCopied  = TagPrefix + "copied"  // for volumes: digests of the files that were copied from a folder, by path, as JSON
 )
 
+// KeyHistory is the tag of a volume that says which builds have last run on it, as JSON; see plan.History.
+const KeyHistory = TagPrefix + "history"
+
 // KeyImported is the tag of a volume that says from where and when import_from has filled it.
 const KeyImported = TagPrefix + "imported"
 

@@ -61,7 +61,7 @@ var dockerSocket = regexp.MustCompile(`/(docker|podman|containerd)\.sock$|^/var/
 func (c *converter) readMounts() {
 	for _, m := range c.mountsOf(c.config) {
 		written := m.Target
-		m.Target = withoutLink(m.Target)
+		m.Target = c.usualPath(m.Target)
 		if filepath.IsAbs(m.Source) {
 			m.Source = c.withTilde(m.Source)
 		}
@@ -202,7 +202,7 @@ func (c *converter) readTmpfs() {
 }
 
 func (c *converter) addTmpfs(key string, t renderer.Tmpfs) {
-	t.Path = withoutLink(t.Path)
+	t.Path = c.usualPath(t.Path)
 	if err := renderer.CheckPath(t.Path); err != nil && t.Path != renderer.SharedMemoryPath {
 		c.reject(key, "%s", err)
 	}
@@ -222,7 +222,19 @@ func (c *converter) lock(t renderer.Tmpfs) {
 	}
 }
 
-// withoutLink replaces /var/run, which is a link in nearly all images. LXC mounts nothing through a link.
+// usualPath returns the path that a mount has in the hashes. A new instance gets the mount where its image leads from the written path.
+func (c *converter) usualPath(written string) string {
+	usual := withoutLink(written)
+	if usual != written {
+		if c.App.WrittenPaths == nil {
+			c.App.WrittenPaths = renderer.WrittenPaths{}
+		}
+		c.App.WrittenPaths[usual] = written
+	}
+	return usual
+}
+
+// withoutLink replaces /var/run, which is a link in nearly all images.
 func withoutLink(target string) string {
 	if rest, below := strings.CutPrefix(target+"/", "/var/run/"); below {
 		return path.Join("/run", rest)

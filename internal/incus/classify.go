@@ -84,6 +84,12 @@ var textKinds = []struct {
 	{"unsupported protocol", ErrInvalid},
 }
 
+// SaysNoImage reports whether the creation of an instance has missed its image. textKinds can't have that text, which other requests share.
+func SaysNoImage(err error) bool {
+	var answered *Error
+	return errors.As(err, &answered) && strings.Contains(strings.ToLower(answered.Message), "image not found")
+}
+
 // kindOf maps an HTTP status and error message to a sentinel error such as ErrNotFound, or to nil.
 func kindOf(status int, text string) error {
 	switch status {

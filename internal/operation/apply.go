@@ -22,6 +22,7 @@ var applyPhases = []phase{
 	{run: sweep},          // ends what a killed apply has left temporary
 	{run: giveUpMove},     // if the old node is lost
 	{run: restoreBackup},  // into new volumes, or as a restore point
+	{run: inheritData},    // chooses the build that starts on existing data
 	{run: connectNetwork}, // of a stack
 	{run: importData},     // into new volumes of a stack
 	{run: prepareRollout}, // repairs an interrupted update, plans, and gets the images
@@ -39,6 +40,7 @@ var applyPhases = []phase{
 	// It runs again, in the new version or the old one.
 	{run: endRollout, afterFailure: true},
 	{run: tidyStack, afterFailure: true},
+	{run: noteBuilds, afterFailure: true},
 	{run: reclaimNodes, afterFailure: true},
 	{run: endHaltedBackup},
 	{run: finishRestore},

@@ -12,8 +12,14 @@ import (
 
 // Check returns the problems of a plan with backups, drills and rehearsals. apps has the plans of the request's Apps. It changes nothing.
 func Check(ctx context.Context, e *rollout.Engine, q Request, apps []rollout.Planned) ([]inventory.Problem, error) {
+	inherited, err := checkInheritance(ctx, e, q)
+	if err != nil {
+		return nil, err
+	}
+
 	job := q.backupJob(e)
 	all, err := job.Check(ctx)
+	all = append(all, inherited...)
 	want := apps[0].Want
 	rehearses := rollout.Rehearses(apps...)
 	turnsOn := want.Rollout.Rehearse && (want.Prior.Config == nil || !want.Prior.Config.Rollout.Rehearse)

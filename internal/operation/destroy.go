@@ -20,6 +20,8 @@ type Removal struct {
 	Network *network.Network  // of a stack; nil for an App
 	// HasTemporaries is set if an apply of an App may have made anything temporary. One of a stack always may.
 	HasTemporaries bool
+	// ImageOf is as in rollout.Workload.
+	ImageOf func(*inventory.Instance) string
 }
 
 // Destroy deletes the Apps in reverse order, then all that is temporary, and then the network of a stack. It keeps the volumes with data. If it
@@ -27,7 +29,7 @@ type Removal struct {
 func Destroy(ctx context.Context, e *rollout.Engine, q Removal) (warnings []plan.Warning, err error) {
 	isStack := q.Network != nil
 	if !isStack && !q.HasTemporaries {
-		return destroyApps(ctx, e, q.Apps)
+		return destroyApps(ctx, e, q)
 	}
 	e, ctx, release, err := e.LockOwner(ctx, q.Owner)
 	if err != nil {
@@ -43,7 +45,7 @@ func Destroy(ctx context.Context, e *rollout.Engine, q Removal) (warnings []plan
 			return warnings, unchanged(q.Owner, "delete it", err)
 		}
 	}
-	more, err := destroyApps(ctx, e, q.Apps)
+	more, err := destroyApps(ctx, e, q)
 	warnings = append(warnings, more...)
 	if err != nil {
 		return warnings, err
@@ -58,8 +60,9 @@ func Destroy(ctx context.Context, e *rollout.Engine, q Removal) (warnings []plan
 	return append(warnings, kept...), nil
 }
 
-func destroyApps(ctx context.Context, e *rollout.Engine, apps []inventory.App) (warnings []plan.Warning, err error) {
-	for _, a := range slices.Backward(apps) {
+func destroyApps(ctx context.Context, e *rollout.Engine, q Removal) (warnings []plan.Warning, err error) {
+	warnings = noteDestroy(ctx, e, q)
+	for _, a := range slices.Backward(q.Apps) {
 		result, err := e.Destroy(ctx, a.Name, a)
 		warnings = append(warnings, result.Warnings...)
 		if err != nil {

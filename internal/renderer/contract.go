@@ -129,6 +129,8 @@ type App struct {
 	Secrets map[string]string
 	// Variables has the value of each SecretPlaceholder in a service of a stack. Like Secrets, it is known only during an apply.
 	Variables map[string]string
+	// WrittenPaths is set for a service of a stack.
+	WrittenPaths WrittenPaths
 	// Unknown lists the arguments that Terraform doesn't fully know yet. In the other fields of App, the unknown values are
 	// empty or missing. Unknown is set only during validation.
 	Unknown []string

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"path"
+	"regexp"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -11,6 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/logs"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
@@ -54,6 +57,9 @@ func (r *run) snapshotFound(ctx context.Context, rep *replica) error {
 		return nil // the apply that created the candidate has taken the snapshots
 	}
 	p := restoreChange(r).BeforeFirst(rep.volumes)
+	if r.changesBuild(rep) {
+		p = restoreChange(r).BeforeHeir(rep.volumes, r.want.LastRan[rep.Replica.Key], nextImage(r))
+	}
 	if err := r.points().Take(ctx, p); err != nil {
 		return err
 	}
@@ -84,13 +90,15 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 			r.warn(traffic.NoReplicas, "upstream %s (App %q) has no running replica with an address.", name, rep.upstreams[name].App)
 		}
 	}
+	rep.want.Spec = rep.next.App.WrittenPaths.Apply(rep.want.Spec)
 	files := slices.Concat(rep.want.Spec.Files, inPlace, r.containers.Files(rep.want.Spec))
 	issuer, issues := r.kind.(renderer.Issuer)
 	post := r.post(rep)
 	rep.log = logs.In(post.Devices)
 	fills := r.image.Container && rep.volumes.Unused()
 	// Create and start the instance in one request if nothing has to be done in between.
-	post.Start = r.site.StartsOnCreate && len(files) == 0 && !issues && !fills && rep.node != "" && r.plan.Strategy != plan.Recreate
+	needsMore := len(files) > 0 || issues || fills || len(r.disksOf(rep)) > 0
+	post.Start = r.site.StartsOnCreate && !needsMore && rep.node != "" && r.plan.Strategy != plan.Recreate
 	node := ""
 	if r.site.Mode == fleet.Cluster {
 		node = rep.node
@@ -108,7 +116,7 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 		return nil
 	}
 	if fills {
-		if err := rep.volumes.Fill(ctx, rep.next.Name); err != nil {
+		if err := rep.volumes.Fill(ctx, rep.next.Name, rep.next.App.WrittenPaths); err != nil {
 			return err
 		}
 	}
@@ -135,15 +143,23 @@ func (rep *replica) pushesAfterRename() bool {
 	return rep.Steps.Has(plan.SuspendOld) && rep.Candidate == nil && rep.next.Name != rep.Instance
 }
 
-func (r *run) pushFiles(ctx context.Context, rep *replica) error {
-	paths := map[string]string{}
-	for _, v := range rep.next.App.Volumes {
-		if r.want.App.IsService() {
-			paths[v.Name] = v.Path
+// outsideImage matches the paths of disks that no link of an image can affect.
+var outsideImage = regexp.MustCompile(`^/?$|^/(dev|proc|sys)(/|$)`)
+
+// disksOf returns the disks whose paths may lead through a link of a container image.
+func (r *run) disksOf(rep *replica) map[string]instance.Disk {
+	all, devices := map[string]instance.Disk{}, rep.want.Spec.Devices
+	for name, device := range devices {
+		if at := device["path"]; r.image.Container && device["type"] == "disk" && !outsideImage.MatchString(at) {
+			all[name] = instance.Disk{Path: path.Clean(at), Written: rep.next.App.WrittenPaths.OfDevice(devices, name)}
 		}
 	}
-	if err := r.instances.FollowLinks(ctx, rep.next.Name, paths); err != nil {
-		return fmt.Errorf("could not look for links at the paths of its volumes: %w", err)
+	return all
+}
+
+func (r *run) pushFiles(ctx context.Context, rep *replica) error {
+	if err := r.instances.FollowLinks(ctx, rep.next.Name, r.disksOf(rep)); err != nil {
+		return fmt.Errorf("could not look for links at the paths of its mounts: %w", err)
 	}
 	for _, file := range rep.files {
 		if err := r.instances.PushFile(ctx, rep.next.Name, file); err != nil {

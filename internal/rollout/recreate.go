@@ -21,7 +21,7 @@ func createAll(r *run, ctx context.Context) error {
 	g.pending = inventory.GroupTag(first.run.id, first.rep.Instance, first.rep.Generation)
 	for _, rep := range r.replicas {
 		rep.point = g.Point
-		if rep.Action == plan.Create && len(g.Point.Apps) > 0 { // there is something to return to
+		if rep.Action == plan.Create && !g.Creates { // there is something to return to
 			rep.Steps.Forward = append(slices.Clip(rep.Steps.Forward), plan.Settle)
 			rep.todo = rep.Steps.All()
 		}

@@ -81,6 +81,7 @@ func takePoint(r *run, ctx context.Context) (err error) {
 			g.Point.Leaves(n.run.name, nextImage(n.run))
 		}
 	}
+	g.noteHeirs()
 	existing, added := g.instances()
 	step("take restore point "+g.Point.Name, func(ctx context.Context) error { return points.Take(ctx, g.Point, existing...) })
 	// The journal is on the instance that starts first. An upstream then has it even if the App's own node is offline.
@@ -91,6 +92,30 @@ func takePoint(r *run, ctx context.Context) (err error) {
 		step("restore the data from restore point "+g.Target.Name, func(ctx context.Context) error { return points.Restore(ctx, *g.Target, g.Restores) })
 	}
 	return err
+}
+
+// noteHeirs adds the builds that have last run on the data of Apps without instances to the restore point, if any of them gets another one.
+func (g *group) noteHeirs() {
+	heirs := slices.DeleteFunc(g.newcomers(), func(n newcomer) bool {
+		_, known := n.run.want.LastRan[n.rep.Replica.Key]
+		return !known || g.Point.Has(n.run.name)
+	})
+	if !slices.ContainsFunc(heirs, func(n newcomer) bool { return n.run.changesBuild(n.rep) }) {
+		return
+	}
+
+	for _, n := range heirs {
+		g.Point.Inherits(n.run.name, n.run.want.LastRan[n.rep.Replica.Key])
+		if n.run.changesBuild(n.rep) {
+			g.Point.Leaves(n.run.name, nextImage(n.run))
+		}
+	}
+}
+
+// changesBuild reports whether the first instance of a replica starts on the data of another build.
+func (r *run) changesBuild(rep *replica) bool {
+	last, known := r.want.LastRan[rep.Replica.Key]
+	return known && !last.Is(r.image.Fingerprint, r.image.Digest)
 }
 
 // instances returns the names of the instances from before the rollout, and of the new ones that replace none, in the order in which they start.
@@ -191,7 +216,7 @@ func keepIfWritten(b *rollback, ctx context.Context) error {
 		failing = append(failing, restore.Failing{Change: restoreChange(n.run), Instance: n.rep.next.Seen, Volumes: n.rep.volumes})
 	}
 	p := b.points().AfterFailure(g.Point, failing...)
-	if len(g.Point.Apps) == 0 { // a failed creation deletes the volumes that it has created
+	if g.Creates { // a failed creation deletes the volumes that it has created
 		p.Volumes = g.Found
 	}
 	if len(p.Volumes) == 0 {

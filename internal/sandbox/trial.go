@@ -105,7 +105,7 @@ func (t *trial) request(want plan.Request, at toolbox.Place) plan.Request {
 	live := want.App
 	in := plan.Request{
 		DesiredState: plan.DesiredState{
-			App:      renderer.App{AppSpec: softwareOf(live.AppSpec), Secrets: live.Secrets, Variables: live.Variables},
+			App:      renderer.App{AppSpec: softwareOf(live.AppSpec), Secrets: live.Secrets, Variables: live.Variables, WrittenPaths: live.WrittenPaths},
 			Replicas: want.Replicas, Nodes: want.Nodes, Node: t.node, OfflineNodes: want.OfflineNodes, Overrides: want.Overrides,
 			Rollout: want.Rollout, Health: want.Health, OnFailure: plan.Keep,
 			FixedName: want.FixedName, VersionImplied: want.VersionImplied, FollowTag: want.FollowTag, Spellings: want.Spellings,

@@ -74,6 +74,7 @@ func (d *Draft) desired(s compose.Service, image compose.Image) (plan.DesiredSta
 		s.App.Replicas = len(d.placed.NodesOf(s.Name))
 	}
 	a, gate := s.WithImage(image)
+	d.dropCovered(&a, len(s.App.Volumes))
 	d.store(&a)
 	if d.Node != "" || d.cluster != nil {
 		a.Config["cluster.evacuate"] = "stop" // on another node, a service would lack its volumes and the other services

@@ -19,6 +19,11 @@ type place struct {
 
 func (p place) inStack() bool { return p.volume.Common != nil }
 
+// isAnonymous reports whether the files have no name for the volume. A folder's volume has a mode.
+func (p place) isAnonymous() bool {
+	return p.inStack() && p.volume.Common.Named == "" && p.volume.Mode == "" && !p.volume.IsFile()
+}
+
 func (p place) onServer() bool { return p.volume.Name == "" }
 
 // holder returns the name of the volume; empty on the server.
@@ -72,27 +77,93 @@ type move struct {
 	from, to place
 	before   renderer.App
 	old      inventory.App
+	replica  string // the one that gets to
+	dropped  bool   // the image has dropped this VOLUME, and nothing takes its place
 }
 
-// findMoves returns the moves that could leave data behind.
-func (w *Work) findMoves() (all []move) {
-	for _, want := range w.Deployment.Services {
-		now, service := w.now[want.App.Name], want.App.Config[app.KeyService]
-		if now == nil || now.record == nil || w.restores() || len(w.Unread) > 0 || len(want.ReplicaList()) == 0 {
+// edit is what a service mounts before and after a change.
+type edit struct {
+	service     string
+	replica     string       // the one that has now
+	before, now renderer.App // see withVolumesOf
+	old         inventory.App
+	// The VOLUME paths of its old and its new image.
+	declaredBefore, declaredNow []string
+	startEmpty                  []string
+	newMajor                    bool // of a database, which may need an empty place
+}
+
+// moves returns the moves that could leave data behind.
+func (e edit) moves() (all []move) {
+	var dropped []move // they come last, because a new mount below such a path is the more precise cause
+	checked := slices.Clone(e.startEmpty)
+	for _, top := range slices.Concat(mountsOf(e.before), mountsOf(e.now)) {
+		at := top.volume.Path
+		if slices.Contains(checked, at) {
 			continue
 		}
-		before, checked := now.record.Config.load().App, slices.Clone(w.Overrides[service].StartEmpty)
-		for _, top := range slices.Concat(mountsOf(before), mountsOf(want.App)) {
-			at := top.volume.Path
-			from, had := placeOf(before, at)
-			to, has := placeOf(want.App, at)
-			stays := from.holder() == to.holder() && from.folder == to.folder
-			leavesFolder := from.onServer() && !to.onServer()
-			startsAnew := w.majors[service] && !leavesFolder // a new major version of a database may need an empty place
-			if had && has && !stays && !startsAnew && !slices.Contains(checked, at) {
-				all = append(all, move{service, at, from, to, before, now.Seen})
-			}
-			checked = append(checked, at)
+		checked = append(checked, at)
+
+		m, moves := e.moveAt(at)
+		leavesFolder := m.from.onServer() && !m.to.onServer()
+		switch {
+		case !moves, e.newMajor && !leavesFolder:
+		case m.dropped:
+			dropped = append(dropped, m)
+		default:
+			all = append(all, m)
+		}
+	}
+	return append(all, dropped...)
+}
+
+// moveAt reports false if the software finds at a path what it has found there before.
+func (e edit) moveAt(at string) (move, bool) {
+	from, had := placeOf(e.before, at)
+	to, has := placeOf(e.now, at)
+	if !had && has && slices.Contains(e.declaredNow, at) {
+		from, had = e.formerVolume(at)
+	}
+
+	m := move{service: e.service, at: at, from: from, to: to, before: e.before, old: e.old, replica: e.replica}
+	if had && !has {
+		m.dropped = e.isDropped(at) && from.isAnonymous() && !e.stillMounts(from)
+		return m, m.dropped
+	}
+	stays := from.holder() == to.holder() && from.folder == to.folder
+	return m, had && !stays
+}
+
+// formerVolume returns the place of the VOLUME that a new VOLUME of the image replaces.
+func (e edit) formerVolume(at string) (place, bool) {
+	if slices.Contains(e.declaredBefore, at) {
+		return place{}, false
+	}
+	for _, former := range e.declaredBefore {
+		from, had := placeOf(e.before, former)
+		if had && from.inStack() && e.isDropped(former) && !overlap(former, at) && !slices.Contains(e.startEmpty, former) {
+			_, staysThere := placeOf(e.now, former)
+			to, _ := placeOf(e.now, at)
+			return from, to.isAnonymous() && (staysThere || !e.stillMounts(from))
+		}
+	}
+	return place{}, false
+}
+
+func (e edit) isDropped(at string) bool {
+	return slices.Contains(e.declaredBefore, at) && !slices.Contains(e.declaredNow, at)
+}
+
+func (e edit) stillMounts(p place) bool {
+	return slices.ContainsFunc(mountsOf(e.now), func(top place) bool { return top.holder() == p.holder() })
+}
+
+// shifted returns the writable mounts whose volume the service gets at another path, while nothing takes their place.
+func (e edit) shifted() (all []place) {
+	for _, top := range mountsOf(e.before) {
+		_, has := placeOf(e.now, top.volume.Path)
+		if !has && !top.onServer() && !top.volume.ReadOnly && e.stillMounts(top) {
+			all = append(all, top)
 		}
 	}
 	return all

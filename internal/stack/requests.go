@@ -22,10 +22,19 @@ import (
 
 // facts returns what the image of a service says. Only a new image needs the registry.
 func (w *Work) facts(ctx context.Context, s *ServiceChange, architectures []string) (compose.Image, error) {
-	name, digest := s.Want.App.Image, s.Want.Expected.Digest
+	name := s.Want.App.Image
+	if then := w.returns[s.Want.App.Name]; then != "" {
+		if facts, err := w.readImage(ctx, name, then, architectures); err == nil { // the server has it even if the registry doesn't
+			return facts, nil
+		}
+	}
 	if b := s.before; b != nil && b.Image == name && b.Facts.Digest != "" && s.moved == nil {
 		return b.Facts, nil
 	}
+	return w.readImage(ctx, name, w.digestOf(s), architectures)
+}
+
+func (w *Work) readImage(ctx context.Context, name, digest string, architectures []string) (compose.Image, error) {
 	at, ok := image.RegistryName(name, w.engine.Remotes)
 	if !ok || w.engine.Registry == nil {
 		return compose.Image{}, errors.New("it is in no container registry")
@@ -95,6 +104,7 @@ func (w *Work) add(ctx context.Context, order int, s *ServiceChange) error {
 	want.Arguments = record.text()
 	want.Ended = now.Ended
 	want.Prior.New = now.Seen.First() == nil
+	want.LastRan = w.lastRan(s, want)
 	if err := w.placeVolumes(ctx, &want.App, record); err != nil {
 		return err
 	}

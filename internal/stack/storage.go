@@ -29,6 +29,18 @@ func (d *Draft) store(a *renderer.App) {
 	}
 }
 
+// dropCovered leaves out the volumes of the image at which the files have a mount through /var/run. written is the number of volumes in the files.
+// Earlier releases have missed that, so a volume that the service already has stays.
+func (d *Draft) dropCovered(a *renderer.App, written int) {
+	ofImage := slices.DeleteFunc(slices.Clone(a.Volumes[written:]), func(v renderer.Volume) bool {
+		if v.Common == nil || (d.keys.exists[v.Common.Name()] && !d.keys.kept[v.Common.Name()]) {
+			return false
+		}
+		return slices.Contains(slices.Collect(maps.Values(a.WrittenPaths)), v.Path)
+	})
+	a.Volumes = append(a.Volumes[:written], ofImage...)
+}
+
 // storageOf returns the settings of a volume that has been through store.
 func (d *Draft) storageOf(v renderer.Volume) Storage {
 	return d.Storage[d.keys.written[v.Common.Name()]]

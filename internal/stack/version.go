@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -9,7 +10,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
-// checkVersion returns an error if a database gets data of another major version. A service without a history has only its volumes to tell.
+// checkVersion returns an error if a database gets data of another major version. A volume that is new to the service tells its own.
 func (w *Work) checkVersion(s *ServiceChange, a renderer.App, facts compose.Image) error {
 	var before []compose.Image
 	if s.before != nil {
@@ -19,7 +20,8 @@ func (w *Work) checkVersion(s *ServiceChange, a renderer.App, facts compose.Imag
 		if v.Common == nil || v.ReadOnly || facts.Software == "" {
 			continue
 		}
-		if software, release, tagged := strings.Cut(w.volumes[v.Common.Name()].Config[app.KeyData], " "); tagged && s.before == nil {
+		isNew := s.before == nil || !slices.Contains(s.before.Volumes, v.Common.Name())
+		if software, release, tagged := strings.Cut(w.volumes[v.Common.Name()].Config[app.KeyData], " "); tagged && isNew {
 			before = append(before, compose.Image{Database: version.Database{Software: software, Version: release}})
 		}
 		w.tagVolume(v.Common.Name(), app.KeyData, facts.Software+" "+facts.Version)
@@ -31,6 +33,14 @@ func (w *Work) checkVersion(s *ServiceChange, a renderer.App, facts compose.Imag
 		}
 	}
 	return nil
+}
+
+// leavesMajor reports whether an image has another major version of a database than the volumes of an App.
+func (w *Work) leavesMajor(a renderer.App, facts compose.Image) bool {
+	return slices.ContainsFunc(a.Volumes, func(v renderer.Volume) bool {
+		software, release, _ := strings.Cut(w.volumes[v.Common.Name()].Config[app.KeyData], " ")
+		return version.Database{Software: software, Version: release}.Refusal(facts.Database, "", "") != ""
+	})
 }
 
 // tagVolume gives a volume a tag if the apply succeeds.

@@ -69,7 +69,7 @@ func (w *Work) checkVolumes(ctx context.Context) error {
 	named := map[string]string{}
 	for _, want := range w.Deployment.Services {
 		for _, v := range want.App.Volumes {
-			if v.Common == nil {
+			if v.Common == nil || len(want.ReplicaList()) == 0 { // a removed service leaves its volumes to others
 				continue
 			}
 			if other, there := named[v.Common.Name()]; there && other != v.Common.Named {
@@ -89,6 +89,7 @@ func (w *Work) checkVolumes(ctx context.Context) error {
 		}
 	}
 	w.warnOfLeftFolders()
+	w.warnOfLeftReplicas()
 	return nil
 }
 
@@ -104,6 +105,8 @@ func (w *Work) checkMove(ctx context.Context, m move) error {
 			w.Warn("Folder is no longer mounted", "in service %s, %s becomes %s, which doesn't get the files of %s.", m.service, m.at, m.to, m.from)
 		}
 		return nil
+	case m.dropped:
+		return w.checkDropped(ctx, m)
 	case m.to.onServer():
 		return w.checkToFolder(ctx, m)
 	case !m.to.inStack(): // the user has filled an external volume
@@ -118,10 +121,26 @@ func (w *Work) checkMove(ctx context.Context, m move) error {
 		return err
 	}
 	found, err := w.findData(ctx, m.to)
+	if have, _ := w.stored(m.to.holder()); found != "" && len(have.UsedBy) == 0 {
+		w.Warn("Data is not copied to the volume", "in service %s, %s gets the files that %s has now, and no longer those of %s. "+
+			"If it is not a current copy, copy the data first.", m.service, m.at, m.to, m.from)
+	}
 	if err != nil || found != "" || w.brings(ctx, w.treeOf(m.from), m.from.folder, m.to, data) {
 		return err
 	}
-	return emptiedError(m.service, m.at, m.from, m.to, data)
+	return emptiedError(m, data, w.stepsToKeep(m))
+}
+
+// checkDropped returns an error if a VOLUME with data would become a folder of the root disk.
+func (w *Work) checkDropped(ctx context.Context, m move) error {
+	data, err := w.findData(ctx, m.from)
+	if err != nil || data == "" {
+		return err
+	}
+	if w.isOfReplica(m.from) {
+		return emptiedError(m, data, "keep the previous image, because the new one has no VOLUME there")
+	}
+	return emptiedError(m, data, nameSteps(m))
 }
 
 func (w *Work) isImported(v renderer.Volume) bool {
@@ -138,14 +157,14 @@ func (w *Work) brings(ctx context.Context, from incus.FileTree, folder string, t
 }
 
 func (w *Work) treeOf(at place) incus.FileTree {
-	have := w.volumes[at.volume.Common.Name()]
+	have, _ := w.stored(at.holder())
 	return incus.FileTree{Pool: have.Pool, Volume: have.Name, Member: have.Node}
 }
 
 // findData returns a file that is not as the provider has copied it there; empty for none.
 func (w *Work) findData(ctx context.Context, at place) (string, error) {
 	name := at.volume.Common.Name()
-	if _, exists := w.volumes[name]; !exists {
+	if _, exists := w.stored(name); !exists {
 		return "", nil
 	}
 	copied, err := w.copiedTo(ctx, name)
@@ -169,18 +188,60 @@ func (w *Work) findData(ctx context.Context, at place) (string, error) {
 	return "", err
 }
 
-func emptiedError(service, at string, from, to place, data string) error {
-	old := from.volume.Common
-	steps := "undo this change, move the files inside the running service to where the new mount expects them, and apply again"
-	if from.volume.IsFile() || to.volume.IsFile() {
-		steps = "copy the file from the running service to its new place beside the Compose file, with `incus file pull`"
-	} else if from.folder == "/" && to.folder == "/" {
-		steps = fmt.Sprintf("mount a named volume at %s, and give it `name: %s_%s` in the Compose file", at, old.Owner, old.Key)
-	} else if old.Name() != to.volume.Common.Name() {
-		steps = fmt.Sprintf("first mount volume %s at another path, copy the files there inside the running service, and then apply this change",
-			to.volume.Common.Name())
+func emptiedError(m move, data, steps string) error {
+	return fmt.Errorf("%w: %s would be empty, but has data now, such as %s in %s. To keep using the data, %s. "+
+		"To start without it, set overrides = { %q = { start_empty = [%[2]q] } }; the old volume is kept",
+		inventory.ErrRefused, m.at, data, m.from, steps, m.service)
+}
+
+// isOfReplica reports whether a place is in the own volume of a replica; see withVolumesOf.
+func (w *Work) isOfReplica(p place) bool { return p.volume.Common.Owner != w.Input.Name }
+
+// stepsToKeep says how the new place of a move gets the data.
+func (w *Work) stepsToKeep(m move) string {
+	whole := m.from.folder == "/" && m.to.folder == "/"
+	switch {
+	case m.from.volume.IsFile(), m.to.volume.IsFile():
+		return "copy the file from the running service to its new place beside the Compose file, with `incus file pull`"
+	case whole && (w.isOfReplica(m.from) || w.isOfReplica(m.to)):
+		return w.copySteps(m)
+	case whole:
+		return nameSteps(m)
+	case m.from.holder() != m.to.holder():
+		return fmt.Sprintf("first mount %s at another path, copy the files there inside the running service, and then apply this change", m.to)
 	}
-	return fmt.Errorf("%w: %s would be empty, but has data now, such as %s in volume %s. To keep using the data, %s. "+
-		"To start without it, set overrides = { %q = { start_empty = [%q] } }; the old volume is kept",
-		inventory.ErrRefused, at, data, old.Name(), steps, service, at)
+	return "undo this change, move the files inside the running service to where the new mount expects them, and apply again"
+}
+
+func nameSteps(m move) string {
+	old := m.from.volume.Common
+	return fmt.Sprintf("mount a named volume at %s, and give it `name: %s_%s` in the Compose file", m.at, old.Owner, old.Key)
+}
+
+// copySteps has the commands that copy a volume of a replica to one of the stack, or the other way round.
+func (w *Work) copySteps(m move) string {
+	from, _ := w.stored(m.from.holder())
+	to := m.to.volume.Common
+	tags := map[string]string{app.KeyStack: to.Owner, app.KeyVolume: to.Key, app.KeyApp: "", app.KeyReplica: ""}
+	if w.isOfReplica(m.to) {
+		tags = map[string]string{app.KeyStack: "", app.KeyVolume: m.to.volume.Name, app.KeyApp: to.Owner, app.KeyReplica: m.replica}
+	}
+	var pairs []string
+	for _, key := range slices.Sorted(maps.Keys(tags)) {
+		pairs = append(pairs, key+"="+tags[key])
+	}
+
+	target, copyTarget := "", ""
+	if from.Node != "" && w.OnCluster() {
+		target = " --target " + from.Node
+		copyTarget = target + " --destination-target " + from.Node
+	}
+	first := ""
+	if _, exists := w.stored(to.Name()); exists {
+		first = "delete the empty volume " + to.Name() + ", "
+	}
+	return fmt.Sprintf("undo the change of the replicas or the name. With several replicas, each has its own volume for a VOLUME of the image. "+
+		"To copy the data instead, stop the service, %srun `incus storage volume copy %s/%s %[2]s/%[4]s --volume-only%[5]s` and "+
+		"`incus storage volume set %[2]s %[4]s %[6]s%[7]s`, and apply again",
+		first, from.Pool, from.Name, to.Name(), copyTarget, strings.Join(pairs, " "), target)
 }

@@ -20,8 +20,9 @@ import (
 type Work struct {
 	*Change
 	Deployment deploy.Stack
-	Unread     []error // images whose configuration is unknown
-	LostData   bool    // see recovery.Intent
+	Unread     []error        // images whose configuration is unknown
+	LostData   bool           // see recovery.Intent
+	Held       []plan.Warning // about the builds that stay although their tags have moved
 
 	engine  *rollout.Engine // only to read
 	files   *incus.Client
@@ -30,7 +31,10 @@ type Work struct {
 	moved   map[string]*movedFile // by the name of the volume
 	majors  map[string]bool       // the services whose database gets another major version
 	moves   []move
-	gates   []string // the health check of each service that gets a new instance
+	past    rollout.Past
+	kept    map[string]string // the digest that an image keeps, by its name
+	returns map[string]string // see readTarget
+	gates   []string          // the health check of each service that gets a new instance
 }
 
 // Inspect returns the work for a change. files reads files of instances and volumes. The error is inventory.ErrRefused or inventory.ErrExists if
@@ -71,17 +75,26 @@ func (w *Work) read(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	unfinished := func(s *Service) bool { return s.Seen.Unfinished() }
-	if w.prior == nil && !w.now.Empty() && !slices.ContainsFunc(w.now.Sorted(), unfinished) {
-		return fmt.Errorf("%w: a stack of this name already exists. To manage it, run `terraform import homelabops_stack.<name> %s`. "+
-			"Otherwise choose another name", inventory.ErrExists, w.Input.Name)
-	}
 	pools := []string{w.StoragePool}
 	for _, s := range w.now {
 		pools = append(pools, s.Seen.MountedPools()...)
 	}
 	for _, s := range w.Storage {
 		pools = append(pools, s.Pool)
+	}
+	if err := w.readPast(ctx, pools); err != nil {
+		return err
+	}
+	if err := w.inherit(ctx); err != nil { // first, so that the plan of -replace fails before anything is destroyed
+		return err
+	}
+	unfinished := func(s *Service) bool { return s.Seen.Unfinished() }
+	if w.prior == nil && !w.now.Empty() && !slices.ContainsFunc(w.now.Sorted(), unfinished) {
+		return fmt.Errorf("%w: a stack of this name already exists. To manage it, run `terraform import homelabops_stack.<name> %s`. "+
+			"Otherwise choose another name", inventory.ErrExists, w.Input.Name)
+	}
+	if err := w.readTarget(ctx); err != nil {
+		return err
 	}
 	w.volumes, err = deploy.Volumes(ctx, w.engine, w.Input.Name, pools)
 	if err != nil {

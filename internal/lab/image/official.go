@@ -13,6 +13,7 @@ func Officials() []Recipe {
 		reporter("1.1", ""),
 		officialBusybox("library", ""),
 		officialService(),
+		officialElsewhere(),
 		officialBusybox("s390x", "s390x"),
 		officialNginx("1.28.0", ""),
 		officialNginx("1.28.1", ""),

@@ -34,3 +34,14 @@ func officialService() Recipe {
 		},
 	}
 }
+
+// officialElsewhere is officialService with a /var/run that doesn't lead to /run.
+func officialElsewhere() Recipe {
+	recipe := officialService()
+	recipe.Name = "official-elsewhere"
+	recipe.Links = map[string]string{"/var/run": "/srv/run"}
+	recipe.Directories = append(recipe.Directories, Directory{Path: "/srv/run", Mode: 0o755})
+	recipe.Official.Repository = "example/elsewhere"
+	recipe.Official.Releases = nil
+	return recipe
+}

@@ -32,6 +32,7 @@ func (r *Resource) describeOwned(ctx context.Context, p *workload.Planning) diag
 type restorePointModel struct {
 	Name    string       `tfsdk:"name"`
 	Time    string       `tfsdk:"time"`
+	Reason  string       `tfsdk:"reason"`
 	Image   types.String `tfsdk:"image"`
 	Version types.String `tfsdk:"version"`
 	Apps    []string     `tfsdk:"apps"`
@@ -51,6 +52,7 @@ func restorePointsAttribute() schema.Attribute {
 		NestedObject: schema.NestedAttributeObject{Attributes: map[string]schema.Attribute{
 			"name":    text("Value for `restore_point`, and name of the snapshots."),
 			"time":    text("Time of the data, in RFC 3339 format."),
+			"reason":  text("Why it was taken, such as `before an update`."),
 			"image":   text("Image of the App at that time. Null if unknown."),
 			"version": text("Version of the App at that time. Null if unknown."),
 			"apps":    texts("Names of the Apps whose data it has."),
@@ -72,6 +74,7 @@ func (d *DataSource) readRestorePoints(ctx context.Context, m *dataModel) (diags
 	for _, p := range points {
 		own, _ := p.App(name)
 		one := restorePointModel{Name: p.Name, Time: p.Time.UTC().Format(time.RFC3339), Image: outcome.Text(own.Image), Version: outcome.Text(own.Version)}
+		one.Reason = p.Why()
 		for _, a := range p.Apps {
 			one.Apps = append(one.Apps, a.Name)
 		}

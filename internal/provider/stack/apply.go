@@ -160,9 +160,10 @@ func (o *opened) Removal(ctx context.Context) (operation.Removal, diag.Diagnosti
 	if err != nil {
 		return q, diag.Diagnostics{o.Connection.Diagnose(ctx, fmt.Sprintf("read stack %q", q.Owner), err)}
 	}
+	w := all.Workload(q.Owner)
+	q.Apps, q.ImageOf = w.Apps, w.ImageOf
 	q.Images = map[string]string{}
 	for _, s := range all.Sorted() {
-		q.Apps = append(q.Apps, s.Seen)
 		q.Images[s.Seen.Name] = s.Image
 	}
 	return q, nil

@@ -32,6 +32,7 @@ func (m *model) fill(c *stack.Change, state *model) {
 	if state != nil {
 		prior = entriesOf(state.Services)
 		m.RestorePoints = state.RestorePoints
+		m.PointDetails = state.PointDetails
 	}
 	m.Plan(state.protection(), c.OutdatesBackup() || c.Repairs())
 	all := map[string]entry{}
@@ -117,6 +118,9 @@ func (m *model) settle(c *stack.Change, state *model, now model) {
 		m.RolloutPlan = planValue(c, state)
 	}
 	m.RestorePoints = settledPoints(m.RestorePoints, now.RestorePoints)
+	if m.PointDetails.IsUnknown() {
+		m.PointDetails = types.MapValueMust(types.StringType, now.PointDetails.Elements())
+	}
 	entries, seen := entriesOf(m.Services), entriesOf(now.Services)
 	for _, s := range c.Services {
 		if one := entries[s.Name]; !s.Removed() && one != nil && one["port"].IsUnknown() {

@@ -101,6 +101,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		next.Services = services
 		next.RolloutPlan = planValue(c, state)
 		next.RestorePoints = next.plannedPoints(ctx, c, state)
+		next.PointDetails = next.plannedDetails(state)
 		resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)
 		resp.Diagnostics.Append(r.review(ctx, c, &next, state)...)
 	} else if r.Connection.RepeatsNotes {
@@ -173,6 +174,7 @@ func (m *model) leaveUnknown(project string) {
 	m.Services = types.MapUnknown(serviceType)
 	m.Endpoints = types.ListUnknown(types.StringType)
 	m.RestorePoints = types.ListUnknown(types.StringType)
+	m.PointDetails = types.MapUnknown(types.StringType)
 	m.RolloutPlan = types.ObjectUnknown(planType)
 }
 

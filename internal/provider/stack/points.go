@@ -13,7 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
-// This file has the attribute restore_points.
+// This file has the attributes restore_points and restore_point_details.
 
 func pointNames(points []restore.Point) types.List {
 	names := []string{}
@@ -21,6 +21,14 @@ func pointNames(points []restore.Point) types.List {
 		names = append(names, p.Name)
 	}
 	return outcome.Texts(names)
+}
+
+func pointDetails(points []restore.Point) types.Map {
+	details := map[string]attr.Value{}
+	for _, p := range points {
+		details[p.Name] = types.StringValue(p.Describe())
+	}
+	return types.MapValueMust(types.StringType, details)
 }
 
 // policy returns the argument rollout.
@@ -39,6 +47,14 @@ func (m *model) plannedPoints(ctx context.Context, c *stack.Change, state *model
 
 	added := slices.Repeat([]attr.Value{types.StringUnknown()}, count)
 	return types.ListValueMust(types.StringType, append(added, state.RestorePoints.Elements()...))
+}
+
+// plannedDetails is known only if the planned restore points are the present ones, because a map can't have an unknown key.
+func (m *model) plannedDetails(state *model) types.Map {
+	if state == nil || !m.RestorePoints.Equal(state.RestorePoints) {
+		return types.MapUnknown(types.StringType)
+	}
+	return state.PointDetails
 }
 
 // settledPoints completes the planned list from the observed one. Terraform allows no other difference, so the next refresh has to record that.

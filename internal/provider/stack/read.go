@@ -85,6 +85,7 @@ func (o *opened) observe(ctx context.Context, e *rollout.Engine, m *model) diag.
 	m.Services = servicesValue(observedEntries(all, n.Project, entriesOf(m.Services)))
 	m.Endpoints = sortedTexts(endpoints)
 	m.RestorePoints = pointNames(points)
+	m.PointDetails = pointDetails(points)
 	return nil
 }
 

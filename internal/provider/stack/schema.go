@@ -54,6 +54,7 @@ type model struct {
 	Services      types.Map    `tfsdk:"services"`
 	Endpoints     types.List   `tfsdk:"endpoints"`
 	RestorePoints types.List   `tfsdk:"restore_points"`
+	PointDetails  types.Map    `tfsdk:"restore_point_details"`
 	RolloutPlan   types.Object `tfsdk:"rollout_plan"`
 }
 
@@ -154,6 +155,10 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			},
 			"restore_points": schema.ListAttribute{
 				Computed: true, ElementType: types.StringType, MarkdownDescription: "Names of the restore points, newest first.",
+			},
+			"restore_point_details": schema.MapAttribute{
+				Computed: true, ElementType: types.StringType,
+				MarkdownDescription: "Time of each restore point, why it was taken, and the versions that have written its data, by its name.",
 			},
 			"rollout_plan": schema.SingleNestedAttribute{
 				Computed: true, MarkdownDescription: "Planned or most recent change.",

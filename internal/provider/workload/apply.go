@@ -151,6 +151,12 @@ func (o *opened) Removal(ctx context.Context) (operation.Removal, diag.Diagnosti
 	o.seen.Name = q.Owner
 	q.Apps = []inventory.App{o.seen}
 	q.Images = map[string]string{q.Owner: o.before.Want.App.Image}
+	q.ImageOf = func(i *inventory.Instance) string {
+		if i.Tags.Image != c.ImageFingerprint.ValueString() { // an apply was killed before it saved the state
+			return ""
+		}
+		return c.Image.ValueString()
+	}
 	return q, o.adopt(ctx)
 }
 

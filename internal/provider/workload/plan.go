@@ -78,6 +78,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		resp.Diagnostics.AddError(outcome.Refused, fmt.Sprintf("Instance %q was imported and has not been updated since, so its name and type can't be changed yet. Restore the previous name and type, and apply an in-place update, such as a new description. Then try again. Alternatively, remove the instance from state with `terraform state rm`.\n\nNothing was changed.", p.Before.Want.App.Name))
 		return
 	case replaced:
+		resp.Diagnostics.Append(p.warnOfRename()...)
 		// Plan a new workload. Terraform then calls ModifyPlan again, without a prior state.
 		p.State, p.Before = r.kind.NewModel(), nil
 	case !p.New():

@@ -101,6 +101,9 @@ func (f Finder) Get(ctx context.Context, req Request) (Image, []plan.Warning, er
 		return Image{}, nil, err
 	}
 	found, err := s.find(ctx)
+	if errors.Is(err, errDeleted) {
+		found, err = s.find(ctx)
+	}
 	if err != nil {
 		return Image{}, nil, err
 	}
@@ -118,6 +121,9 @@ func (f Finder) Get(ctx context.Context, req Request) (Image, []plan.Warning, er
 	}
 	return s.image, warnings, nil
 }
+
+// errDeleted means that the update or the destroy of another App has taken the image for unused.
+var errDeleted = errors.New("it was deleted right after its download")
 
 // find returns the server's copy of the image.
 func (s *search) find(ctx context.Context) (*incus.Image, error) {
@@ -147,6 +153,9 @@ func (s *search) find(ctx context.Context) (*incus.Image, error) {
 		}
 	}
 	found, err := s.Incus.GetImage(ctx, fingerprint)
+	if errors.Is(err, incus.ErrNotFound) {
+		err = fmt.Errorf("%w: %w", errDeleted, err)
+	}
 	if err != nil {
 		return nil, &Error{Doing: "read its image", Cause: err}
 	}
@@ -190,6 +199,9 @@ func (s *search) adopt(ctx context.Context, found *incus.Image) {
 	s.image.Container = found.Properties["type"] == "oci"
 	s.readRegistry(ctx)
 	s.matchFingerprint()
+	if s.Fingerprint != "" && s.image.Digest != "" && s.ref.Digest == "" && s.named.Alias != "" { // for GetAgain, because the tag may have moved
+		s.image.Source.Alias = s.repository() + "@" + s.image.Digest
+	}
 	s.image.Version = cmp.Or(s.App.Version, found.Properties["version"], Version(s.Kind, s.image.Config))
 }
 

@@ -29,7 +29,7 @@ func (c *Client) Create(ctx context.Context, node string, post incus.InstancesPo
 	}
 	err := try()
 	// The rollout or destroy of another App has deleted the image as unused, or is still doing so.
-	for n := 0; n < 3 && errors.Is(err, incus.ErrNoImage) && c.Download != nil; n++ {
+	for n := 0; n < 3 && c.Download != nil && c.lacksImage(ctx, post, err); n++ {
 		if err := errors.Join(c.Clock.Sleep(ctx, time.Duration(n)*retry.RetryPause), c.Download(ctx, post.Type)); err != nil {
 			return creation, err
 		}
@@ -52,6 +52,18 @@ func (c *Client) Create(ctx context.Context, node string, post incus.InstancesPo
 	}
 	creation.Started = raw.Running()
 	return creation, nil
+}
+
+// lacksImage reports whether a creation has failed because its image is gone. Incus has a different error for each step at which that happens.
+func (c *Client) lacksImage(ctx context.Context, post incus.InstancesPost, failure error) bool {
+	if failure == nil || errors.Is(failure, incus.ErrOutcomeUnknown) || errors.Is(failure, incus.ErrAlreadyExists) {
+		return false
+	}
+	if errors.Is(failure, incus.ErrNoImage) {
+		return true
+	}
+	_, err := c.Incus.UseTarget("").GetImage(ctx, post.Source.Fingerprint)
+	return errors.Is(err, incus.ErrNotFound) || incus.SaysNoImage(failure)
 }
 
 func (c *Client) create(ctx context.Context, node string, post incus.InstancesPost, creation *Creation) error {

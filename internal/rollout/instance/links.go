@@ -3,27 +3,29 @@ package instance
 import (
 	"context"
 	"maps"
+	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// FollowLinks moves the disks of a stopped container to where the image's symbolic links lead from their paths, as Docker does. LXC mounts
-// nothing through a link. paths has the configured path of each disk.
-func (c *Client) FollowLinks(ctx context.Context, name string, paths map[string]string) error {
-	if len(paths) == 0 {
+// Disk is where a container has a disk device.
+type Disk struct {
+	Path    string // in its configuration
+	Written string // as the user wrote it; see renderer.App.WrittenPaths
+}
+
+// FollowLinks moves the disks of a stopped container to where the image's symbolic links lead from their written paths, as Docker does. LXC mounts
+// nothing through a link.
+func (c *Client) FollowLinks(ctx context.Context, name string, disks map[string]Disk) error {
+	if len(disks) == 0 {
 		return nil
 	}
 	files, err := c.Incus.OpenInstanceFiles(ctx, name)
 	if err != nil {
 		return err
 	}
-	targets := map[string]string{}
-	for disk, at := range paths {
-		if target := files.Resolve(at); target != at {
-			targets[disk] = target
-		}
-	}
+	targets := targetsOf(disks, files.Resolve)
 	if files.Close(); len(targets) == 0 {
 		return nil
 	}
@@ -35,4 +37,20 @@ func (c *Client) FollowLinks(ctx context.Context, name string, paths map[string]
 		}
 		return put
 	})
+}
+
+// targetsOf returns the new path of each disk that needs one.
+func targetsOf(disks map[string]Disk, resolve func(string) string) map[string]string {
+	var taken []string
+	for _, d := range disks {
+		taken = append(taken, d.Path)
+	}
+
+	targets := map[string]string{}
+	for name, d := range disks {
+		if target := resolve(d.Written); !slices.Contains(taken, target) { // Incus allows one disk at a path
+			targets[name] = target
+		}
+	}
+	return targets
 }

@@ -20,6 +20,8 @@ type Request struct {
 	// Rolls is set if the new instances of a service start beside the old ones, while the other Apps of its group keep running.
 	Rolls bool
 	Start Startup
+	// LastRan has the build that has last run on the data of each replica. It counts for a replica without an instance.
+	LastRan map[string]Build
 }
 
 // Startup is how an App starts among the others of its group. The zero value waits for each upstream until that is healthy.

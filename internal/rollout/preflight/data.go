@@ -2,65 +2,22 @@ package preflight
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
-// emptiedProblems returns a problem for each path that has data in one volume, and would get a new one. An App.Owner checks its own volumes.
-func (c Change) emptiedProblems(ctx context.Context, t plan.Task) ([]inventory.Problem, error) {
-	if t.Action != plan.Replace || c.Want.App.Owner != "" || c.Plan.Class.Rolls() {
-		return nil, nil
-	}
-	var all []inventory.Problem
-	old := t.Current
-	for _, v := range c.Volumes.OfTask(c.Seen, t, old.Node).Stored() {
-		devices := slices.Sorted(maps.Keys(old.Mounts))
-		at := slices.IndexFunc(devices, func(device string) bool {
-			_, stays := c.Want.App.Volume(device)
-			return old.OwnDevices[device]["path"] == v.Want.Path && !stays
-		})
-		if at < 0 {
-			hidden, err := c.hiddenFolders(ctx, old, v)
-			if err != nil {
-				return nil, err
-			}
-			all = slices.Concat(all, hidden, c.movedNotices(old, v.Want))
-		}
-		if at < 0 || v.Want.Existing != "" {
-			continue
-		}
-		server, from := c.Volumes.Incus.UseTarget(v.Node), old.Mounts[devices[at]]
-		if _, _, err := server.GetStoragePoolVolume(ctx, v.Pool, v.Name); !errors.Is(err, incus.ErrNotFound) {
-			if err != nil {
-				return nil, err
-			}
-			continue
-		}
-		found, err := server.FindAnyFile(ctx, incus.FileTree{Pool: from.Pool, Volume: from.Volume, Member: old.PlaceOf(devices[at]).Node}, "/",
-			func(string) bool { return true })
-		if found != "" || err != nil { // Incus 6.0 can't tell
-			all = append(all, inventory.Problem{Err: fmt.Errorf("%w: %s would get the new, empty volume %q, but its data is in volume %s. "+
-				"To keep using the data, call the volume %q again. "+
-				"To start without it, keep %[5]q in volumes with another path, and remove it after this apply",
-				inventory.ErrRefused, v.Want.Path, v.Want.Name, from.Volume, devices[at])})
-		}
-	}
-	return all, nil
-}
-
 // movedNotices names the paths of an old instance's volumes that are inside another mount, v, from now on. The software may be told so too.
 func (c Change) movedNotices(old *inventory.Instance, v renderer.Volume) (all []inventory.Problem) {
 	for _, device := range slices.Sorted(maps.Keys(old.Mounts)) {
-		was := old.OwnDevices[device]["path"]
+		was := app.AsWritten(old.OwnDevices[device])["path"]
 		stays := slices.ContainsFunc(c.Want.App.Volumes, func(other renderer.Volume) bool { return other.Path == was })
 		if !stays && c.Want.App.Devices[device] == nil && (device == v.Name || strings.HasPrefix(was, v.Path+"/")) {
 			all = append(all, inventory.Problem{Notice: "Data changes its path", Err: fmt.Errorf("the software no longer finds the files of volume %s at %s. "+

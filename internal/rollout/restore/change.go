@@ -146,6 +146,7 @@ type Rollout struct {
 	Target    *Point          // the restore point to return to; nil for none
 	Restores  []Volume        // the volumes that return to Target
 	Found     []Volume        // the volumes of Point that existed before this apply, unlike those that it has imported
+	Creates   bool            // no App has an instance yet
 	Outside   []string        // the volumes that the restore point leaves out
 }
 
@@ -181,6 +182,7 @@ func (s *Store) Prepare(ctx context.Context, changes []Change) (Rollout, error) 
 			r.Point.Apps = append(r.Point.Apps, App{Name: a.Name, Generation: i.Tags.Generation, Version: i.Tags.Version, Upstream: true})
 		}
 	}
+	r.Creates = len(r.Point.Apps) == 0
 	list := s.newListing()
 	for _, v := range withVolumes(slices.Clone(after), before) {
 		have, err := list.find(ctx, v)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
@@ -126,13 +127,13 @@ func choices(all []Point) string {
 	var names []string
 	for _, p := range all {
 		if p.usable() {
-			names = append(names, fmt.Sprintf("%s (%s)", p.Name, p.When()))
+			names = append(names, fmt.Sprintf("%s (%s)", p.Name, p.Describe()))
 		}
 	}
 	if len(names) == 0 {
 		return "There are no restore points. Remove restore_point"
 	}
-	return "Choose one of: " + inventory.Joined(names)
+	return "Choose one of: " + strings.Join(names, "; ")
 }
 
 // versionProblems returns a problem for each App whose version can't use the data of a restore point.

@@ -22,7 +22,7 @@ type Point struct {
 	Time    time.Time `json:"time"`
 	Joint   bool      `json:"joint,omitempty"` // all instances were stopped at once; otherwise each replica has its own record
 	Run     string    `json:"run,omitempty"`   // the apply that has updated the replicas one by one
-	Adds    bool      `json:"adds,omitempty"`  // the update has given a stack a new instance, which replaced none
+	Adds    bool      `json:"adds,omitempty"`  // the update has created an instance that replaced none
 	Apps    []App     `json:"apps"`
 	Volumes []Volume  `json:"volumes"`
 
@@ -124,6 +124,15 @@ func (p *Point) Leaves(name string, next Next) {
 	}
 	if p.Reason == SameImage {
 		p.Reason = Update
+	}
+}
+
+// Inherits adds an App that has no instance, with the build that has last run on its data.
+func (p *Point) Inherits(name string, last plan.Build) {
+	if !p.Has(name) {
+		p.Apps = append(p.Apps, App{
+			Name: name, Version: last.Version, Image: last.Image, Fingerprint: last.Fingerprint, Digest: last.Digest, Downloaded: last.Downloaded,
+		})
 	}
 }
 

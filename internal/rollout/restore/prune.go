@@ -59,10 +59,10 @@ func (p Pruning) Notices() []inventory.Problem {
 		if one.Reason == Update || one.Reason == Return {
 			more = ". To keep more from before new images, increase rollout.keep_snapshots"
 		}
-		names = append(names, one.Name+" ("+one.When()+")")
+		names = append(names, one.Name+" ("+one.Describe()+")")
 	}
 	return []inventory.Problem{inventory.Notice("Restore points will be deleted",
-		"this apply deletes %s. Export what you need first%s", strings.Join(names, ", "), more).As(inventory.Routine)}
+		"this apply deletes %s. Export what you need first%s", strings.Join(names, "; "), more).As(inventory.Routine)}
 }
 
 // reuses reports whether the update of a single replica needs the name of a restore point. A destroyed App of the same name may have taken it.

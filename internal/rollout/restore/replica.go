@@ -10,6 +10,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
@@ -41,6 +42,19 @@ func (c Change) Before(old *inventory.Instance, set *volume.Set, next Next) Poin
 func (c Change) BeforeFirst(set *volume.Set) Point {
 	name := c.Want.App.Name
 	return Point{Name: shortened(name + foundWord + c.Volumes.Run), Owner: name, Reason: Found, Volumes: atRisk(name, set)}
+}
+
+// BeforeHeir is BeforeFirst for the data of another build. It stays, like the restore point of an update. Its name has the time, because the
+// generations of a new App begin again.
+func (c Change) BeforeHeir(set *volume.Set, last plan.Build, next Next) Point {
+	name := c.Want.App.Name
+	p := Point{
+		Name: nameOf(name, 0, c.Volumes.Clock.Now().UTC().Format(timeInName)), Owner: name, Reason: Update, Run: c.Volumes.Run, Adds: true,
+		Volumes: atRisk(name, set),
+	}
+	p.Inherits(name, last)
+	p.Leaves(name, next)
+	return p
 }
 
 // Awaited returns the parts of an old instance's suspension that tell a rollback how to restore its data.

@@ -11,6 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
 // This file has what makes a volume that of an App, for copies under another name or on another server.
@@ -24,7 +25,7 @@ type Identity struct {
 // portable are the keys that describe a volume's data, and not its pool or its history.
 var portable = []string{
 	app.KeyFormat, app.KeyApp, app.KeyStack, app.KeyReplica, app.KeyVolume, app.KeyRetain, app.KeyPhase, app.KeyNamed, app.KeyData, app.KeyCopied,
-	app.KeyImported, incus.ShiftedKey, "size",
+	app.KeyImported, app.KeyHistory, incus.ShiftedKey, "size",
 }
 
 // Identity returns what a copy in any pool needs to take the place of the volume.
@@ -32,6 +33,16 @@ func (v Stored) Identity() Identity {
 	config := maps.Clone(app.Current(v.Config))
 	maps.DeleteFunc(config, func(key, _ string) bool { return !slices.Contains(portable, key) })
 	return Identity{v.Name, config}
+}
+
+// NewestHistory returns the history of those volumes that were mounted last.
+func NewestHistory(volumes []Stored) (newest plan.History) {
+	for _, v := range volumes {
+		if h := plan.ParseHistory(v.Config); h.Serial > newest.Serial {
+			newest = h
+		}
+	}
+	return newest
 }
 
 // Holder returns the App, or the owner of a common volume.

@@ -235,7 +235,7 @@ func (s *Set) Unused() bool { return len(s.unused) > 0 }
 // Fill initializes each new volume with the image's files at its mount path, as Docker does. The volume also gets the owner and mode of the
 // image's directory, unless they are configured. The instance must be stopped. Fill does nothing on Incus 6.0, which supports neither
 // copying files to volumes nor OCI images.
-func (s *Set) Fill(ctx context.Context, instance string) error {
+func (s *Set) Fill(ctx context.Context, instance string, written renderer.WrittenPaths) error {
 	for _, v := range s.unused {
 		owner := v.Want.Owner == "" && v.Want.Mode == "" && (s.Owner == "" || v.Want.Common != nil) // the services of a stack may have different users
 		if pool := fleet.Find(s.store.Pools, v.Pool); pool.OnBlockDevices() || app.IsTrue(pool.Config["volume.zfs.block_mode"]) {
@@ -247,7 +247,7 @@ func (s *Set) Fill(ctx context.Context, instance string) error {
 		if v.Want.Common != nil && v.Want.Common.Empty {
 			continue
 		}
-		err := s.here().FillStoragePoolVolume(ctx, v.Pool, v.Name, instance, v.Want.Path, owner)
+		err := s.here().FillStoragePoolVolume(ctx, v.Pool, v.Name, instance, written.Of(v.Want.Path), owner)
 		if err != nil && !errors.Is(err, incus.ErrUnsupported) {
 			return fmt.Errorf("could not copy the image's files at %s to volume %s: %w", v.Want.Path, v.Name, err)
 		}

@@ -1,0 +1,105 @@
+package follow
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+)
+
+// Inherit completes the request of an App or an instance whose new replicas start on existing data. It changes nothing on the server.
+// The error is inventory.ErrRefused if the image can't use that data.
+func Inherit(ctx context.Context, e *rollout.Engine, want *plan.Request) ([]plan.Warning, error) {
+	if !want.Prior.New && (len(want.App.Volumes) == 0 || !addsReplicas(*want)) {
+		return nil, nil
+	}
+	kind, err := e.Types.Get(want.App.Type)
+	if err != nil {
+		return nil, err
+	}
+	want.LastRan, err = lastRan(ctx, e, *want)
+	if err != nil || !want.Prior.New {
+		return nil, err // the other replicas decide on the build
+	}
+
+	replicas := want.ReplicaList()
+	at := slices.IndexFunc(replicas, func(r app.Replica) bool { return want.LastRan[r.Key].Fingerprint != "" })
+	if at < 0 || want.Expected.Digest != "" { // a backup brings the build of its data
+		return nil, nil
+	}
+
+	class, _ := plan.ClassOf(kind, want.App)
+	h := Heir{Last: want.LastRan[replicas[at].Key], Follows: want.FollowTag, Written: want.App.Version}
+	h.Plan = plan.Plan{Versions: kind.Type().Versions, Class: class}
+	h.SameName = h.Last.Image != "" && want.HasImage(h.Last.Image)
+	h.Read(ctx, e, kind, want.App.Image)
+
+	choice := h.Choose()
+	if choice.Refusal != "" {
+		return nil, fmt.Errorf("%w: %s. To start without that data, rename or delete its volumes", inventory.ErrRefused, choice.Refusal)
+	}
+	want.Expected.Digest = choice.Digest
+	if choice.Held == "" {
+		return nil, nil
+	}
+	return []plan.Warning{h.Warning(want.App.Image, choice.Held)}, nil
+}
+
+func addsReplicas(want plan.Request) bool {
+	return slices.ContainsFunc(want.ReplicaList(), func(r app.Replica) bool {
+		seen := want.Prior.App.Replicas[r.Key]
+		return seen == nil || seen.Active == nil
+	})
+}
+
+// lastRan returns the build that has last run on the data of each replica.
+func lastRan(ctx context.Context, e *rollout.Engine, want plan.Request) (map[string]plan.Build, error) {
+	a := want.App
+	w := rollout.Workload{Name: a.Name, Apps: []inventory.App{{Name: a.Name}}, Pools: []string{a.StoragePool}}
+	for _, v := range a.Volumes {
+		w.Pools = append(w.Pools, v.Pool)
+	}
+	past := rollout.Past{Outside: e.Destroyed.Of(w)}
+	if len(a.Volumes) > 0 {
+		var err error
+		past, err = e.ReadPast(ctx, w)
+		if err != nil {
+			return nil, err
+		}
+	}
+
+	all := map[string]plan.Build{}
+	for _, r := range want.ReplicaList() {
+		if last, known := past.Outside.Of(""); known && (last.DataInProfile || WritesOutside(a) || len(a.Upstreams) > 0) {
+			all[r.Key] = last
+		}
+		for _, have := range past.Volumes {
+			mounted := slices.ContainsFunc(a.Volumes, func(v renderer.Volume) bool { return have.Identity().Is(a.Name, r.Key, v) })
+			if last, known := plan.ParseHistory(have.Config).Of(""); known && mounted {
+				all[r.Key] = last
+			}
+		}
+	}
+	if len(all) == 0 {
+		return nil, nil
+	}
+
+	// An apply that was killed has not told the volumes.
+	seen, err := e.Observe(ctx, a.Name, inventory.App{})
+	for key, last := range all {
+		if r := seen.Replicas[key]; r != nil && r.Active != nil && !r.Active.Unreachable {
+			all[key], _ = plan.History{Builds: []plan.Build{last}}.With(plan.BuildOf(r.Active, "")).Of("")
+		}
+	}
+	return all, err
+}
+
+// WritesOutside reports whether an App can write to a disk other than its managed volumes.
+func WritesOutside(a renderer.App) bool {
+	return holdsData(a.Devices) || slices.ContainsFunc(a.Volumes, func(v renderer.Volume) bool { return v.Existing != "" })
+}

@@ -1,0 +1,231 @@
+package provider_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+)
+
+// heirs runs a test for a stack, an App and an instance that run the build 1.0.0 of a tag on a volume.
+func heirs(t *testing.T, follows bool, test func(*testing.T, *tracker)) {
+	t.Helper()
+	for _, kind := range []string{stackType, appType, machineType} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			if kind != stackType {
+				test(t, newTracker(t, kind, withData, values{"follow_tag": follows}))
+				return
+			}
+			f := followingStack(t, "healthcheck: {test: [CMD, healthy]}", "volumes: [/data]") // the data is that of another service
+			f.config["follow_tags"] = follows
+			f.push("1.0.0")
+			f.mustApply(f.config)
+			test(t, f)
+		})
+	}
+}
+
+// startOver destroys the workload. Neither the state nor the provider's process knows of it afterwards.
+func (f *tracker) startOver() {
+	f.t.Helper()
+	f.mustNot("destroy", f.destroy())
+	f.private, f.identity = nil, nil
+	f.configure(values{})
+}
+
+// follower returns the instance with the followed tag.
+func (f *tracker) follower() string {
+	return f.incus.Names()[len(f.incus.Names())-1]
+}
+
+func (f *tracker) runsVersion(want string) {
+	f.t.Helper()
+	if i, _ := f.incus.Instance(f.follower()); i.Config[app.KeyVersion] != want {
+		f.t.Errorf("%s runs version %q, want %q", i.Name, i.Config[app.KeyVersion], want)
+	}
+}
+
+func (f *tracker) accept(version string) {
+	if f.kind == stackType {
+		f.config["overrides"] = values{"web": values{"version": version}}
+	} else {
+		f.config["version"] = version
+	}
+}
+
+// pointOf returns the restore point that has the data of a version; empty for none.
+func (f *tracker) pointOf(version string) string {
+	f.t.Helper()
+	client := f.incus.Client(f.t)
+	all, err := client.GetAllStoragePoolVolumeSnapshots(f.t.Context(), incustest.DefaultPool)
+	f.must(err)
+	for _, one := range all {
+		before, _, _ := strings.Cut(one.Description, `"next"`)
+		if strings.Contains(before, `"version":"`+version+`","image":"registry.example.net/web:latest"`) {
+			return one.Name[strings.LastIndex(one.Name, "/")+1:]
+		}
+	}
+	return ""
+}
+
+func TestNewWorkloadStartsNoHeldMajorVersionOnKeptData(t *testing.T) {
+	t.Parallel()
+	for _, follows := range []bool{true, false} {
+		heirs(t, follows, func(t *testing.T, f *tracker) {
+			f.push("2.0.0")
+			f.startOver()
+			f.appliesWith(f.config, "Update held back", "starts as 1.0.0", "another major version than 1.0.0")
+			f.runsVersion("1.0.0")
+			f.stays()
+
+			f.startOver()
+			f.accept("2")
+			f.appliesWithout(f.config, "held back")
+			f.runsVersion("2")
+			f.stays()
+			if f.pointOf("1.0.0") == "" {
+				t.Error("no restore point has the data of 1.0.0")
+			}
+		})
+	}
+}
+
+func TestAnotherBuildOnKeptDataHasARestorePointToReturnTo(t *testing.T) {
+	t.Parallel()
+	heirs(t, false, func(t *testing.T, f *tracker) {
+		writer := f.incus.Names()[0]
+		f.appends(writer, "/data/rows", "old")
+		f.startOver()
+		f.mustApply(f.config)
+		if point := f.pointOf("1.0.0"); point != "" {
+			t.Errorf("the same build has taken restore point %s", point)
+		}
+
+		f.push("1.1.0")
+		f.startOver()
+		f.mustApply(f.config)
+		f.runsVersion("1.1.0")
+		f.appends(writer, "/data/rows", " converted")
+		f.mustApply(with(f.config, "restore_point", f.pointOf("1.0.0")))
+		f.runsVersion("1.0.0")
+		f.sees(writer, "/data/rows", "old")
+
+		f.push("2.0.0")
+		f.startOver()
+		f.appliesWith(f.config, "Update held back", "starts as 1.0.0")
+	})
+}
+
+func TestNewWorkloadStartsNoBuildThatWasRolledBack(t *testing.T) {
+	t.Parallel()
+	heirs(t, true, func(t *testing.T, f *tracker) {
+		f.push("1.1.0-bad")
+		says(t, f.carryOut(f.nightly()), "Rolled back")
+		f.startOver()
+		f.appliesWith(f.config, "Update held back", "Apply again to update")
+		f.runsVersion("1.0.0")
+
+		f.push("1.2.0")
+		f.update()
+		f.runsVersion("1.2.0")
+	})
+}
+
+func TestVolumesKnowTheirBuildAfterStateAndInstancesAreLost(t *testing.T) {
+	t.Parallel()
+	heirs(t, true, func(_ *testing.T, f *tracker) {
+		f.push("1.1.0")
+		f.update()
+		for _, name := range f.incus.Names() {
+			f.incus.Remove(name)
+		}
+		f.testResource = map[string]*testResource{stackType: f.stack(), appType: f.app(), machineType: f.machine()}[f.kind]
+		f.push("2.0.0")
+		f.configure(values{})
+		f.mustApply(f.config)
+		f.runsVersion("1.1.0")
+	})
+}
+
+func TestDestroyGivesTheVolumesOfAnEarlierReleaseTheirHistory(t *testing.T) {
+	t.Parallel()
+	heirs(t, true, func(t *testing.T, f *tracker) {
+		client := f.incus.Client(t)
+		i, _ := f.incus.Instance(f.incus.Names()[0])
+		for _, device := range i.Devices {
+			if device["path"] == "/data" {
+				put := f.volume(device["source"]).Put()
+				delete(put.Config, app.KeyHistory)
+				f.must(client.UpdateStoragePoolVolume(t.Context(), incustest.DefaultPool, device["source"], put, ""))
+			}
+		}
+		f.push("2.0.0")
+		f.startOver()
+		f.mustApply(f.config)
+		f.runsVersion("1.0.0")
+	})
+}
+
+func TestReplaceKeepsTheBuildOfAFolderButNotOfAServiceWithoutData(t *testing.T) {
+	t.Parallel()
+	for keys, want := range map[string]string{`volumes: ["/srv/appdata:/config"]`: "1.0.0", "": "2.0.0"} {
+		f := followingStack(t, keys, "")
+		f.push("1.0.0")
+		f.mustApply(f.config)
+		f.push("2.0.0")
+		f.configure(values{})
+		f.mustNot("destroy", f.destroy())
+		f.testResource = f.stack()
+		f.mustApply(f.config)
+		f.runsVersion(want)
+	}
+}
+
+func TestServiceThatComesBackKeepsTheBuildOfItsData(t *testing.T) {
+	t.Parallel()
+	f := followingStack(t, "volumes: [/data]", "")
+	f.push("1.0.0")
+	f.mustApply(f.config)
+	f.mustApply(with(f.config, "overrides", values{"web": values{"skip": true}}))
+	f.push("2.0.0")
+	f.configure(values{})
+	f.appliesWith(f.config, "Update held back", "starts as 1.0.0")
+	f.runsVersion("1.0.0")
+}
+
+func TestReplicaThatComesBackToAnotherBuildHasARestorePoint(t *testing.T) {
+	t.Parallel()
+	f := newTracker(t, appType, withData, values{"replicas": 2})
+	f.config["replicas"] = 1
+	f.update()
+	f.push("1.1.0")
+	f.update()
+	f.config["replicas"] = 2
+	f.update()
+	all, err := f.incus.Client(t).GetStoragePoolVolumeSnapshots(t.Context(), incustest.DefaultPool, "web-1-data")
+	if err != nil || len(all) != 1 || !strings.Contains(all[0].Description, `"version":"1.0.0"`) {
+		t.Errorf("the volume of the second replica has the snapshots %v (%v)", all, err)
+	}
+}
+
+func TestDatabaseThatHasReturnedKnowsItsMajorVersion(t *testing.T) {
+	t.Parallel()
+	f := followingStack(t, "volumes: [/data]", "")
+	push := func(version string) string {
+		_, digest := f.incus.AddContainerImage(followedServer, "web:latest", app.ImageConfig{Env: map[string]string{"MARIADB_VERSION": version}})
+		return digest
+	}
+	old := push("11.4.5")
+	f.mustApply(f.config)
+	push("11.8.2")
+	f.accept("11.8")
+	f.update()
+	delete(f.config, "overrides")
+	f.mustApply(with(f.config, "restore_point", "shop-g0"))
+
+	f.startOver()
+	f.appliesWith(f.config, "Update held back", "the data is from 11.4.5")
+	f.expect("services.web.digest", old)
+}

@@ -1,0 +1,163 @@
+package rollout
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+// Data outlives instances and state, so volumes record the builds that have last run on them; see plan.History.
+
+// Workload is an App or a stack with its instances.
+type Workload struct {
+	Name    string
+	IsStack bool
+	Apps    []inventory.App // of a stack, also the services without instances
+	Pools   []string        // to search if the client can't list all pools
+	// ImageOf returns the name of an instance's image; empty if that is unknown.
+	ImageOf func(*inventory.Instance) string
+}
+
+type workloadKey struct {
+	name    string
+	isStack bool
+}
+
+// serving returns the active instance of each replica that can be read, by App and then by replica.
+func (w Workload) serving() (all []*inventory.Instance) {
+	for _, a := range w.Apps {
+		for _, key := range a.Keys() {
+			if i := a.Replicas[key].Active; i != nil && !i.Unreachable {
+				all = append(all, i)
+			}
+		}
+	}
+	return all
+}
+
+// after returns a history with the builds that run now. The first replica of each App counts.
+func (w Workload) after(h plan.History) plan.History {
+	for _, i := range slices.Backward(w.serving()) {
+		h = h.With(plan.BuildOf(i, w.ImageOf(i)))
+	}
+	return h
+}
+
+// Destroyed has the histories of what this process has destroyed. Folders of the server and other Apps have no tags of ours, and -replace
+// destroys and creates in one process.
+type Destroyed struct {
+	mu  sync.Mutex
+	all map[workloadKey]plan.History
+}
+
+// Of returns the history of a workload. d may be nil.
+func (d *Destroyed) Of(w Workload) plan.History {
+	if d == nil {
+		return plan.History{}
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.all[workloadKey{w.Name, w.IsStack}]
+}
+
+func (d *Destroyed) add(w Workload) {
+	if d == nil {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+
+	if d.all == nil {
+		d.all = map[workloadKey]plan.History{}
+	}
+	d.all[workloadKey{w.Name, w.IsStack}] = w.after(plan.History{})
+}
+
+// NoteDestroy records the builds of a workload whose instances are about to be deleted.
+func (e *Engine) NoteDestroy(ctx context.Context, w Workload) error {
+	e.Destroyed.add(w)
+	return e.NoteBuilds(ctx, w, false)
+}
+
+// Past is what has run on the data of a workload.
+type Past struct {
+	Volumes []volume.Stored // the managed ones with its present data
+	// History is that of the volumes, and of the present instances.
+	History plan.History
+	// Outside is the history of data outside these volumes, as far as that is known.
+	Outside plan.History
+}
+
+// ReadPast reads the volumes of a workload.
+func (e *Engine) ReadPast(ctx context.Context, w Workload) (past Past, err error) {
+	past.Volumes, err = e.dataOf(ctx, w)
+	past.History = w.after(volume.NewestHistory(past.Volumes))
+	past.Outside = e.Destroyed.Of(w)
+	return past, err
+}
+
+func (e *Engine) dataOf(ctx context.Context, w Workload) ([]volume.Stored, error) {
+	var names []string
+	pools := slices.Clone(w.Pools)
+	for _, a := range w.Apps {
+		names = append(names, a.Name)
+		pools = append(pools, a.MountedPools()...)
+	}
+
+	stack := ""
+	if w.IsStack {
+		stack = w.Name
+	}
+	return e.Volumes(nil).WithData(ctx, pools, stack, names)
+}
+
+// NoteBuilds records on the mounted volumes of a workload what runs on them. complete says that it has no other services than those that run.
+func (e *Engine) NoteBuilds(ctx context.Context, w Workload, complete bool) error {
+	serving := w.serving()
+	if !slices.ContainsFunc(serving, func(i *inventory.Instance) bool { return len(i.Mounts) > 0 }) {
+		return nil
+	}
+	volumes, err := e.dataOf(ctx, w)
+	if err != nil {
+		return err
+	}
+
+	before := volume.NewestHistory(volumes)
+	now := before
+	if complete {
+		now = now.AllRemoved()
+	}
+	now = w.after(now)
+	if now.String() != before.String() {
+		now.Serial++
+	}
+
+	for _, v := range volumes {
+		at := slices.IndexFunc(serving, func(i *inventory.Instance) bool { return mounts(i, v) })
+		if at < 0 {
+			continue
+		}
+		h := now
+		if !w.IsStack { // the replicas of an App may run different builds
+			h = plan.ParseHistory(v.Config).With(plan.BuildOf(serving[at], w.ImageOf(serving[at])))
+			h.Serial = now.Serial
+		}
+		err = errors.Join(err, e.Volumes(nil).Tag(ctx, v, map[string]string{app.KeyHistory: h.String()}))
+	}
+	return err
+}
+
+func mounts(i *inventory.Instance, v volume.Stored) bool {
+	for device, mounted := range i.Mounts {
+		if mounted.Volume == v.Name && i.PlaceOf(device) == v.Place {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,122 @@
+package plan
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+)
+
+// Build is what an instance has run on its data. Its JSON names are part of app.Format.
+type Build struct {
+	Service     string `json:"service,omitempty"` // empty outside a stack
+	Image       string `json:"image,omitempty"`   // as the user wrote it; empty if unknown
+	Fingerprint string `json:"fingerprint"`
+	Digest      string `json:"digest,omitempty"`
+	Version     string `json:"version,omitempty"`
+	Downloaded  bool   `json:"downloaded,omitempty"`
+	// Mounts has the source of each writable volume, such as "shop-db" or "shop-db/sub", by its path.
+	Mounts map[string]string `json:"mounts,omitempty"`
+	// Removed is set once an apply has left the stack without the service.
+	Removed bool `json:"removed,omitempty"`
+
+	DataInProfile bool `json:"-"` // a profile has given the instance a disk with data
+}
+
+// BuildOf returns the build of an instance. image is the name of its image.
+func BuildOf(i *inventory.Instance, image string) Build {
+	b := Build{
+		Service: i.Config[app.KeyService], Image: image, Fingerprint: i.Tags.Image, Digest: i.Tags.Digest, Version: i.Tags.Version,
+		Downloaded: i.Config[app.KeyDownloaded] != "", Mounts: map[string]string{},
+	}
+	for name := range i.Mounts {
+		if device := app.AsWritten(i.OwnDevices[name]); device["path"] != "" && !app.IsTrue(device["readonly"]) {
+			b.Mounts[device["path"]] = device["source"]
+		}
+	}
+
+	ofProfiles := maps.Clone(i.Devices)
+	maps.DeleteFunc(ofProfiles, func(name string, _ map[string]string) bool { return i.OwnDevices[name] != nil })
+	b.DataInProfile = app.HasDataDisk(ofProfiles)
+	return b
+}
+
+// Is reports whether an image is this build. Releases of Incus compute different fingerprints, so the digest comes first.
+func (b Build) Is(fingerprint, digest string) bool {
+	if b.Digest != "" && digest != "" {
+		return b.Digest == digest
+	}
+	return b.Fingerprint == fingerprint
+}
+
+// History is the value of app.KeyHistory. A volume of a stack has the builds of all services, because each can convert the data of the others.
+// Its JSON names are part of app.Format.
+type History struct {
+	Serial int     `json:"serial"` // a volume that is no longer mounted falls behind
+	Builds []Build `json:"builds"` // sorted by service
+}
+
+// ParseHistory reads the tags of a volume. A volume without a valid history has an empty one.
+func ParseHistory(config map[string]string) History {
+	var h History
+	if json.Unmarshal([]byte(config[app.KeyHistory]), &h) != nil {
+		return History{}
+	}
+	return h
+}
+
+// String returns the value of the tag.
+func (h History) String() string {
+	text, _ := json.Marshal(h) // can't fail for strings and numbers
+	return string(text)
+}
+
+// Of returns the build of a service.
+func (h History) Of(service string) (Build, bool) {
+	return h.first(func(b Build) bool { return b.Service == service })
+}
+
+// For returns the build that a service with an image follows. A renamed service follows another one with that image.
+func (h History) For(service, image string) (Build, bool) {
+	own, has := h.Of(service)
+	if has && own.Image == image && !own.Removed {
+		return own, true
+	}
+	if other, found := h.first(func(b Build) bool { return b.Image == image && !b.Removed }); found {
+		return other, true
+	}
+	if other, found := h.first(func(b Build) bool { return b.Image == image }); found && own.Image != image {
+		return other, true
+	}
+	return own, has
+}
+
+func (h History) first(matches func(Build) bool) (Build, bool) {
+	if at := slices.IndexFunc(h.Builds, matches); at >= 0 {
+		return h.Builds[at], true
+	}
+	return Build{}, false
+}
+
+// With returns the history after a build has run. A build whose image has no name keeps the name that it had.
+func (h History) With(b Build) History {
+	if before, _ := h.Of(b.Service); before.Fingerprint == b.Fingerprint {
+		b.Image = cmp.Or(b.Image, before.Image)
+	}
+
+	others := slices.DeleteFunc(slices.Clone(h.Builds), func(other Build) bool { return other.Service == b.Service })
+	h.Builds = slices.SortedFunc(slices.Values(append(others, b)), func(x, y Build) int { return cmp.Compare(x.Service, y.Service) })
+	return h
+}
+
+// AllRemoved returns the history with Removed set for each service.
+func (h History) AllRemoved() History {
+	h.Builds = slices.Clone(h.Builds)
+	for n := range h.Builds {
+		h.Builds[n].Removed = true
+	}
+	return h
+}

@@ -1,0 +1,167 @@
+package preflight
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+// mounted is a volume at a path.
+type mounted struct {
+	key  string // in the argument volumes, or the name of a device
+	path string
+	tree incus.FileTree
+}
+
+// takeover is a path that was in one volume, and is going to be in another.
+type takeover struct {
+	at       string
+	from, to mounted
+}
+
+// holderOf returns the mount that has a path.
+func holderOf(all []mounted, at string) (found mounted, there bool) {
+	for _, m := range all {
+		if within(at, m.path) && len(m.path) > len(found.path) {
+			found, there = m, true
+		}
+	}
+	return found, there
+}
+
+// takeovers returns the paths that get another volume. A volume that gets another path is no reason: that is how a user sets data aside.
+func takeovers(before, after []mounted) (all []takeover) {
+	for _, top := range slices.Concat(before, after) {
+		from, had := holderOf(before, top.path)
+		to, has := holderOf(after, top.path)
+		setAside := slices.ContainsFunc(after, func(m mounted) bool { return m.tree.Volume == from.tree.Volume && m.path != from.path })
+		one := takeover{top.path, from, to}
+		if had && has && from.tree.Volume != to.tree.Volume && !setAside && !slices.Contains(all, one) {
+			all = append(all, one)
+		}
+	}
+	return all
+}
+
+// emptiedProblems returns a problem for each path that has data in one volume, and would get an empty one. An App.Owner checks its own volumes.
+func (c Change) emptiedProblems(ctx context.Context, t plan.Task) (all []inventory.Problem, err error) {
+	if !t.Creates() || c.Want.App.Owner != "" || c.Plan.Class.Rolls() {
+		return nil, nil
+	}
+	before, err := c.mountedBefore(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+
+	node := t.Replica.Node
+	if t.Current != nil {
+		node = t.Current.Node
+	} else if len(before) > 0 {
+		node = before[0].tree.Member
+	}
+	var after []mounted
+	for _, v := range c.Volumes.OfTask(c.Seen, t, node).Stored() {
+		after = append(after, mounted{v.Want.Name, v.Want.Path, incus.FileTree{Pool: v.Pool, Volume: v.Name, Member: v.Node}})
+		found, err := c.newPathProblems(ctx, t.Current, v)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, found...)
+	}
+	for name, m := range inventory.MountsOf(c.Want.App.Devices) {
+		after = append(after, mounted{name, c.Want.App.Devices[name]["path"], incus.FileTree{Pool: m.Pool, Volume: m.Volume}})
+	}
+
+	for _, one := range takeovers(before, after) {
+		empties, err := c.empties(ctx, one)
+		if err != nil {
+			return nil, err
+		}
+		if empties {
+			all = append(all, one.refusal())
+		}
+	}
+	return all, nil
+}
+
+// newPathProblems returns the problems of a volume at a path where an old instance has no volume that it takes over from.
+func (c Change) newPathProblems(ctx context.Context, old *inventory.Instance, v volume.Placed) ([]inventory.Problem, error) {
+	if old == nil {
+		return nil, nil
+	}
+	hidden, err := c.hiddenFolders(ctx, old, v)
+	return append(hidden, c.movedNotices(old, v.Want)...), err
+}
+
+// mountedBefore returns the volumes of a replica's old instance. Without one, the history of the kept volumes tells.
+func (c Change) mountedBefore(ctx context.Context, t plan.Task) (all []mounted, err error) {
+	if old := t.Current; old != nil {
+		for _, device := range slices.Sorted(maps.Keys(old.Mounts)) {
+			at, m := app.AsWritten(old.OwnDevices[device])["path"], old.Mounts[device]
+			if at != "" {
+				all = append(all, mounted{device, at, incus.FileTree{Pool: m.Pool, Volume: m.Volume, Member: old.PlaceOf(device).Node}})
+			}
+		}
+		return all, nil
+	}
+
+	kept, err := c.Volumes.List(ctx)
+	kept = slices.DeleteFunc(kept, func(v volume.Stored) bool {
+		return v.Config[app.KeyReplica] != "" && v.Config[app.KeyReplica] != t.Replica.Key
+	})
+	last, _ := volume.NewestHistory(kept).Of("")
+	for _, at := range slices.Sorted(maps.Keys(last.Mounts)) {
+		for _, v := range kept {
+			if v.Name == last.Mounts[at] && v.Config[app.KeyRetain] != "false" {
+				all = append(all, mounted{v.Config[app.KeyVolume], at, incus.FileTree{Pool: v.Pool, Volume: v.Name, Member: v.Node}})
+			}
+		}
+	}
+	return all, err
+}
+
+// empties reports whether a path has files before a takeover, and none after it.
+func (c Change) empties(ctx context.Context, t takeover) (bool, error) {
+	v, managed := c.Want.App.Volume(t.to.key)
+	if !managed || v.Existing != "" { // the user has filled it
+		return false, nil
+	}
+
+	server := c.Volumes.Incus.UseTarget(t.to.tree.Member)
+	_, _, err := server.GetStoragePoolVolume(ctx, t.to.tree.Pool, t.to.tree.Volume)
+	if err != nil && !errors.Is(err, incus.ErrNotFound) {
+		return false, err
+	}
+	if err == nil && c.mayHaveFiles(ctx, t.to.tree, t.to.inside(t.at)) {
+		return false, nil
+	}
+
+	found, err := server.FindAnyFile(ctx, t.from.tree, t.from.inside(t.at), func(string) bool { return true })
+	sameMount := t.from.path == t.to.path
+	return found != "" || (err != nil && sameMount), nil // Incus 6.0 can't tell
+}
+
+func (m mounted) inside(at string) string { return path.Join("/", strings.TrimPrefix(at, m.path)) }
+
+func (t takeover) refusal() inventory.Problem {
+	const problem = "%s would get the new, empty volume %q, but its data is in volume %s. "
+	if t.from.path != t.to.path {
+		return inventory.Refusal(problem+"To keep using the data, first give %[2]q another path, apply, and move the files there in the instance. "+
+			"Then apply this change. To start without the data, first move it out of the way", t.at, t.to.key, t.from.tree.Volume)
+	}
+	if t.from.key == t.to.key {
+		return inventory.Refusal(problem+"To keep using the data, set existing = %[3]q again. "+
+			"To start without it, keep that in volumes with another key and path, and remove it after this apply", t.at, t.to.key, t.from.tree.Volume)
+	}
+	return inventory.Refusal(problem+"To keep using the data, call the volume %q again. "+
+		"To start without it, keep %[4]q in volumes with another path, and remove it after this apply", t.at, t.to.key, t.from.tree.Volume, t.from.key)
+}

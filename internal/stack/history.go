@@ -1,0 +1,151 @@
+package stack
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/follow"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+// This file chooses the builds of the services that start on data which has outlived their instances.
+
+// Workload returns the services as package rollout records them.
+func (all Services) Workload(stack string) rollout.Workload {
+	w := rollout.Workload{Name: stack, IsStack: true}
+	w.ImageOf = func(i *inventory.Instance) string { return cmp.Or(all[i.Tags.App], &Service{}).Image }
+	for _, s := range all.Sorted() {
+		w.Apps = append(w.Apps, s.Seen)
+	}
+	return w
+}
+
+// readPast sets w.past.
+func (w *Work) readPast(ctx context.Context, pools []string) error {
+	workload := w.now.Workload(w.Input.Name)
+	workload.Pools = pools
+	names, err := w.formerApps(ctx, pools)
+	if err != nil {
+		return err
+	}
+	for _, s := range w.Services {
+		names = append(names, s.Want.App.Name)
+	}
+	for _, name := range names {
+		workload.Apps = append(workload.Apps, inventory.App{Name: name})
+	}
+
+	w.past, err = w.engine.ReadPast(ctx, workload)
+	if len(w.past.History.Builds) == 0 && w.hasDataOutside() {
+		w.past.History = w.past.Outside
+	}
+	return err
+}
+
+// formerApps returns the services of a destroyed stack whose replicas have left volumes. Those have the name of their App, but not of their stack.
+func (w *Work) formerApps(ctx context.Context, pools []string) (names []string, err error) {
+	if !w.now.Empty() {
+		return nil, nil
+	}
+	left, err := w.engine.Volumes(pools).Where(ctx, nil, func(v volume.Stored) bool {
+		return slices.ContainsFunc(plan.ParseHistory(v.Config).Builds, func(b plan.Build) bool {
+			return b.Service != "" && v.Config[app.KeyApp] == w.Input.Name+"-"+compose.VolumeKey(b.Service)
+		})
+	})
+	for _, v := range left {
+		names = append(names, v.Config[app.KeyApp])
+	}
+	return names, err
+}
+
+// hasDataOutside reports whether a service can write to anything but the volumes of the stack, which have their own history.
+func (w *Work) hasDataOutside() bool {
+	inProfile := slices.ContainsFunc(w.past.Outside.Builds, func(b plan.Build) bool { return b.DataInProfile })
+	return inProfile || slices.ContainsFunc(w.Services, func(s *ServiceChange) bool {
+		return follow.WritesOutside(s.Want.App) || w.joinsOtherStacks(s)
+	})
+}
+
+// inherit sets w.kept and w.Held. The services of one image get the same build.
+func (w *Work) inherit(ctx context.Context) error {
+	w.kept = map[string]string{}
+	w.Held = nil
+	if len(w.past.Volumes) == 0 && !w.hasDataOutside() {
+		return nil
+	}
+
+	for _, s := range w.Services {
+		name := s.Want.App.Image
+		last, known := w.past.History.For(s.Name, name)
+		pinned := s.before != nil || s.Want.Expected.Digest != "" || s.Want.Expected.Fingerprint != ""
+		if !known || last.Image != name || pinned || w.restores() || w.kept[name] != "" {
+			continue // checkVersion has the rules for an image that the user has changed
+		}
+
+		h := follow.Heir{Last: last, SameName: true, Follows: w.FollowTags, Written: w.Overrides[s.Name].Version}
+		h.Read(ctx, w.engine, Kind, name)
+		choice := h.Choose()
+		where := fmt.Sprintf(". In a stack, `version` is in overrides[%q]", s.Name)
+		if choice.Refusal != "" {
+			return fmt.Errorf("service %q: %w: %s%s", s.Name, inventory.ErrRefused, choice.Refusal, where)
+		}
+
+		w.kept[name] = choice.Digest
+		if choice.Held == follow.AwaitsRunningBuild {
+			where = ""
+		}
+		if choice.Held != "" {
+			held := h.Warning(name, choice.Held+where)
+			w.Held = append(w.Held, held)
+			w.Warn(held.Title, "%s", held.Text)
+		}
+	}
+	return nil
+}
+
+// digestOf returns the build that a service gets; empty for the one to which its tag refers.
+func (w *Work) digestOf(s *ServiceChange) string {
+	return cmp.Or(s.Want.Expected.Digest, w.kept[s.Want.App.Image])
+}
+
+// lastRan returns plan.Request.LastRan.
+func (w *Work) lastRan(s *ServiceChange, want plan.Request) map[string]plan.Build {
+	last, known := w.past.History.For(s.Name, want.App.Image)
+	if !known {
+		return nil
+	}
+	all := map[string]plan.Build{}
+	for _, r := range want.ReplicaList() {
+		all[r.Key] = last
+	}
+	return all
+}
+
+// readTarget sets w.returns: the build of each App in the restore point that the stack returns to.
+func (w *Work) readTarget(ctx context.Context) error {
+	w.returns = map[string]string{}
+	if !w.restores() || len(w.now) == 0 {
+		return nil
+	}
+
+	var apps []string
+	for _, s := range w.now.Sorted() {
+		apps = append(apps, s.Seen.Name)
+	}
+	points, err := w.engine.RestorePoints(ctx, w.Input.Name, apps...)
+	for _, p := range points {
+		for _, s := range w.Services {
+			if then, _ := p.App(s.Want.App.Name); p.Name == w.RestorePoint && then.Image == s.Want.App.Image {
+				w.returns[then.Name] = then.Digest
+			}
+		}
+	}
+	return err
+}
