@@ -20,6 +20,7 @@ var mayImport = map[string][]string{
 	"acceptance":            {},
 	"app":                   {},
 	"version":               {},
+	"mask":                  {},
 	"traefik":               {},
 	"placement":             {},
 	"link":                  {"link", "launcher/binary"},
@@ -127,6 +128,10 @@ func TestImportDirections(t *testing.T) {
 }
 
 func allowed(from, to string) bool {
+	if to == "mask" { // any package may have something to say
+		return true
+	}
+
 	rule := ""
 	for key := range mayImport {
 		if (from == key || strings.HasPrefix(from, key+"/")) && len(key) > len(rule) {

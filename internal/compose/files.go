@@ -73,7 +73,7 @@ func (c *converter) addObject(key, folder string, ref types.FileReferenceConfig,
 		c.App.Files = append(c.App.Files, f)
 	}
 	if n := len(c.App.Files); key == "secrets" && n > 0 && c.App.Files[n-1].Path == f.Path {
-		c.private = append(c.private, Private{Name: ref.Source, Text: c.App.Files[n-1].Content, Secret: true})
+		c.private = append(c.private, privateValue{name: ref.Source, text: c.App.Files[n-1].Content, secret: true})
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
@@ -38,7 +39,7 @@ type reader struct {
 	guesses  guesser
 }
 
-// Load reads a project. The error has an *Error for each problem.
+// Load reads a project. The error has an *Error for each problem. It gives the Mask of the context the secrets that it has read.
 func Load(ctx context.Context, in Input) (*Project, error) {
 	if len(in.Files) == 0 {
 		return nil, &Error{Text: "no Compose file is given"}
@@ -62,10 +63,12 @@ func Load(ctx context.Context, in Input) (*Project, error) {
 }
 
 func (r *reader) load(ctx context.Context) (*Project, error) {
+	var services []Service
+	defer func() { r.hideSecrets(mask.Of(ctx), services) }() // an error may quote a value too
 	if err := r.parse(ctx); err != nil {
 		return nil, err
 	}
-	services, err := r.services()
+	services, err = r.services()
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +78,7 @@ func (r *reader) load(ctx context.Context) (*Project, error) {
 	r.noteOverrideFile()
 	notes := slices.Concat(r.ignoredNotes(), r.differenceNotes(services), r.notes)
 	return &Project{
-		Services: services, Digest: digestOf(services), Notes: notes, Private: r.private, Folders: r.relative, Env: r.env, Recent: r.recent, Absent: r.absent,
+		Services: services, Digest: digestOf(services), Notes: notes, Folders: r.relative, Env: r.env, Recent: r.recent, Absent: r.absent,
 		Overlays: r.overlays(),
 	}, nil
 }

@@ -58,7 +58,6 @@ type Project struct {
 	Services []Service // each follows the services that it depends on
 	Digest   string    // of all that was read
 	Notes    []Note
-	Private  []Private
 	Folders  map[string]string // the relative path for which a volume stands, by its key
 	Env      Env
 	Overlays []string // the networks with that driver
@@ -75,12 +74,6 @@ type Env struct {
 	Missing bool
 	Sets    []string // the variables that have their value from it
 	Unset   []string // the variables that the Compose files ask for in vain, with or without a default
-}
-
-// Private is a value that no message may show: one of an env file, or a secret.
-type Private struct {
-	Name, Text string
-	Secret     bool
 }
 
 // Mounts reports whether a service mounts the volume of the stack with a name in Incus.

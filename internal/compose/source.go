@@ -24,7 +24,7 @@ type source struct {
 	folders  []string // in which files may be read, without symbolic links
 	contents map[string][]byte
 	size     int
-	private  []Private
+	private  []privateValue
 
 	lacksFile bool // a file that the project needs does not exist
 }

@@ -69,7 +69,7 @@ func (s *scanner) noteDollars(file string, content []byte, unset map[string]bool
 func (s *scanner) readEnv(file, format string, lookUp dotenv.LookupFn) (map[string]string, error) {
 	all, err := s.parseEnv(file, format, lookUp)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		s.private = append(s.private, Private{Name: name, Text: all[name]})
+		s.private = append(s.private, privateValue{name: name, text: all[name]})
 	}
 	return all, err
 }

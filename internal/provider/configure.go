@@ -14,8 +14,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/connect"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
 	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
@@ -93,7 +93,7 @@ func (p *Provider) connect(ctx context.Context, m model) (*connection.Connection
 }
 
 func logRequest(ctx context.Context, message string, fields map[string]any) {
-	message, fields = mask.Log(ctx, message, fields)
+	message, fields = maskLog(ctx, message, fields)
 	tflog.Debug(ctx, message, fields)
 }
 
@@ -104,6 +104,19 @@ func logRollout(ctx context.Context, message string, fields map[string]any) {
 	if fields[rollout.LogSkipped] != nil {
 		write = tflog.SubsystemDebug
 	}
-	message, fields = mask.Log(ctx, message, fields)
+	message, fields = maskLog(ctx, message, fields)
 	write(tflog.NewSubsystem(ctx, subsystem), subsystem, rollout.LogPrefix(ctx)+message, fields)
+}
+
+// maskLog is the door for a line of the log and its fields.
+func maskLog(ctx context.Context, message string, fields map[string]any) (string, map[string]any) {
+	m := mask.Of(ctx)
+	masked := map[string]any{}
+	for key, value := range fields {
+		if text, is := value.(string); is {
+			value = m.Message(text)
+		}
+		masked[key] = value
+	}
+	return m.Message(message), masked
 }

@@ -32,7 +32,8 @@ func NewServer(options Options) (tfprotov6.ProviderServer, error) {
 		return nil, err
 	}
 	framework := withSpelling(providerserver.NewProtocol6(served)(), options.Configuration)
-	return numbersAsText{unfoldedWarnings{sizeLimits{unknownObjects{absoluteLinks{framework}}}, options.said}}, nil
+	masked := door{sizeLimits{unknownObjects{absoluteLinks{framework}}}}
+	return numbersAsText{unfoldedWarnings{masked, options.said}}, nil
 }
 
 // Serve serves the provider to the CLI that started this process, or to a debugger. Interrupted changes can continue or roll back during

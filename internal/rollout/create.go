@@ -2,6 +2,7 @@ package rollout
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"path"
@@ -11,9 +12,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/logs"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
@@ -106,6 +109,9 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 	devices := settings.Devices(rep.want.Spec, rep.volumes.All())
 	var err error
 	rep.requested.creation, err = container.Create(ctx, r.instances, node, post, devices, rep.deadline)
+	if !errors.Is(err, inventory.ErrExists) {
+		mask.Of(ctx).Created(post.Name)
+	}
 	if err != nil {
 		return err
 	}

@@ -52,7 +52,7 @@ func (e *Engine) crashesOf(ctx context.Context, i *inventory.Instance) *logs.Cra
 	return c
 }
 
-// Crashes returns a warning for each active instance that keeps crashing. Its text may have secrets.
+// Crashes returns a warning for each active instance that keeps crashing.
 func (e *Engine) Crashes(ctx context.Context, seen inventory.App) (all []plan.Warning) {
 	for _, key := range seen.Keys() {
 		i := seen.Replicas[key].Active
@@ -62,7 +62,7 @@ func (e *Engine) Crashes(ctx context.Context, seen inventory.App) (all []plan.Wa
 		}
 		text := fmt.Sprintf("%s was restarted at least %d times since %s UTC, last at %s.", i.Name, c.Restarts, c.First.Format(time.DateTime),
 			c.Last.Format(time.TimeOnly))
-		if output := instance.Excerpt(c.Output); output != "" {
+		if output := instance.Excerpt(ctx, i.Name, c.Output); output != "" {
 			text += " Its last output:\n" + output
 		}
 		text += fmt.Sprintf("\n\nFor more, run `incus exec --project %s %s -- %s %s`.", e.reader().Project(), i.Name, launcher.Path, launcher.Logs)
@@ -71,7 +71,7 @@ func (e *Engine) Crashes(ctx context.Context, seen inventory.App) (all []plan.Wa
 	return all
 }
 
-// Unhealthy returns a warning if the health check of an App fails three times in a row. Its text may have secrets. The members of a cluster are
+// Unhealthy returns a warning if the health check of an App fails three times in a row. The members of a cluster are
 // not checked, because their checks need a rollout's view of the cluster.
 func (e *Engine) Unhealthy(ctx context.Context, kind renderer.Renderer, want plan.DesiredState) []plan.Warning {
 	const tries = 3

@@ -4,25 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/mask"
 )
 
-// Masked returns the text of an error without secrets; empty for nil.
-func (p *Process) Masked(err error) string {
-	if err == nil {
-		return ""
-	}
-	text := strings.TrimSpace(err.Error())
-	for _, name := range slices.SortedFunc(maps.Keys(p.Variables), func(x, y string) int { return len(p.Variables[y]) - len(p.Variables[x]) }) {
-		text = strings.ReplaceAll(text, p.Variables[name], "${"+name+"}")
-	}
-	return text
-}
+// maxPing limits the text of a ping in bytes. Monitors pass it on as an e-mail or a notification.
+const maxPing = 8 << 10
 
 const pingTries = 3
 
@@ -50,7 +41,8 @@ func (p *Process) pingOnce(ctx context.Context, outcome error) error {
 	if outcome != nil {
 		method, address = http.MethodPost, address.JoinPath("fail")
 	}
-	request, err := http.NewRequestWithContext(ctx, method, address.String(), strings.NewReader(p.Masked(outcome)))
+	text := mask.Shorten(p.Masked(outcome), maxPing)
+	request, err := http.NewRequestWithContext(ctx, method, address.String(), strings.NewReader(text))
 	if err != nil {
 		return err
 	}

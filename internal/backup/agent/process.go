@@ -17,6 +17,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
@@ -45,6 +46,7 @@ type Env struct {
 type Process struct {
 	backup.Secrets
 	Env
+	mask   *mask.Mask
 	points *restore.Store
 	leases *lease.Leases
 	wait   time.Duration // for a lock, or for a repository that fails
@@ -59,8 +61,10 @@ type Process struct {
 func New(secrets backup.Secrets, env Env) *Process {
 	silent := func(context.Context, string, map[string]any) {}
 	s := secrets.Settings
+	m := maskOf(secrets)
+	env.Log = log.New(maskedLog{m, env.Log}, "", 0)
 	return &Process{
-		Secrets: secrets, Env: env, wait: shortWait,
+		Secrets: secrets, Env: env, wait: shortWait, mask: m,
 		points: &restore.Store{
 			Incus:     env.Incus,
 			Reader:    inventory.Reader{Incus: env.Incus, Clock: env.Clock},

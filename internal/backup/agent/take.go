@@ -96,7 +96,7 @@ func (t *taking) lockAndClone(ctx context.Context, owner string) (err error) {
 		defer release(ctx) //nolint:errcheck // it expires
 	}
 	if err := (temporary.Sweeper{Points: t.points}).Sweep(ctx, owner); err != nil {
-		t.Log.Printf("%s: could not clean up after a killed apply: %s", owner, t.Masked(err))
+		t.Log.Printf("%s: could not clean up after a killed apply: %s", owner, err)
 	}
 	return t.clone(ctx, s)
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup/install"
+	"github.com/homelabops/terraform-provider-homelabops/internal/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/identity"
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
@@ -117,12 +117,10 @@ func (r *Resource) apply(ctx context.Context, verb string, written tfsdk.Config,
 	if diags = slices.Concat(diags, unread, readArguments(&m).Diagnostics()); diags.HasError() {
 		return diags
 	}
-	b, secrets := m.on(r.Connection.Engine), &mask.Mask{}
-	for name, value := range b.Secrets {
-		secrets.Secret(name, value)
-	}
-	instances, warnings, err := b.Apply(secrets.In(bounded), verb == "create")
-	if diags.Append(secrets.Diagnostics(r.Report(ctx, b.Settings.Name, warnings, err))...); err != nil {
+	mask.Of(ctx).LearnWith(func(context.Context, string) bool { return true }) // an agent masks its own output
+	b := m.on(r.Connection.Engine)
+	instances, warnings, err := b.Apply(bounded, verb == "create")
+	if diags.Append(r.Report(ctx, b.Settings.Name, warnings, err)...); err != nil {
 		return diags
 	}
 	m.ID, m.Status = types.StringValue(r.Connection.Project+"/"+b.Settings.Name), types.StringValue(install.Running)

@@ -42,6 +42,7 @@ func (r *Resource) Open(ctx context.Context, stored workload.Stored) (workload.W
 		o.state = &model{}
 		diags.Append(stored.State.Get(ctx, o.state)...)
 	}
+	r.hideSecrets(ctx, o.state, nil)
 	return o, diags
 }
 
@@ -68,6 +69,7 @@ func (o *opened) Change(ctx context.Context, written tfsdk.Config) (change workl
 	}
 	arguments.Packed = argument.Pack(written)
 	d, more := load(ctx, arguments)
+	o.hideSecrets(ctx, o.state, d)
 	if diags.Append(more...); diags.HasError() {
 		return change, diags
 	}
@@ -93,7 +95,7 @@ func (o *opened) Change(ctx context.Context, written tfsdk.Config) (change workl
 	if o.next.Drill.IsUnknown() {
 		o.next.Plan(o.state.protection(), c.OutdatesBackup() || c.Repairs())
 	}
-	return workload.Change{Request: o.next.request(w, o.state), Secrets: maskOf(w)}, diags
+	return workload.Change{Request: o.next.request(w, o.state)}, diags
 }
 
 // request returns the operation that leads from a state, which may be nil, to m.

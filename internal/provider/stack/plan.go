@@ -79,6 +79,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 		return
 	}
+	r.hideSecrets(ctx, state, d)
 	c := d.Plan(state.prior(), known)
 	if c.Outage != nil {
 		unchanged := req.Plan.Raw.Equal(req.State.Raw) && d.Project.Digest == state.Digest.ValueString()
@@ -134,7 +135,7 @@ func (r *Resource) review(ctx context.Context, c *stack.Change, next, state *mod
 }
 
 // troubles returns the warnings about services that keep crashing or, on request, are unhealthy.
-// It leaves out those that the plan changes, because their output may have secrets that the configuration no longer has.
+// It leaves out those that the plan changes.
 func (r *Resource) troubles(ctx context.Context, c *stack.Change, known stack.Memory) diag.Diagnostics {
 	var all []plan.Warning
 	settled := map[string]bool{}
@@ -145,16 +146,15 @@ func (r *Resource) troubles(ctx context.Context, c *stack.Change, known stack.Me
 			settled[s.Want.App.Name] = len(crashes) == 0 && !before.Ended
 		}
 	}
-	if len(all) == 0 && !r.Connection.ChecksHealth {
-		return nil
-	}
-	w, _ := c.Inspect(ctx, r.Connection.Reader, r.Connection.Client) // after an error, it still has the secrets of the files
-	for _, want := range w.Deployment.Services {
-		if r.Connection.ChecksHealth && settled[want.App.Name] {
-			all = append(all, r.Connection.Engine.Unhealthy(ctx, stack.Kind, want.DesiredState)...)
+	if r.Connection.ChecksHealth {
+		w, _ := c.Inspect(ctx, r.Connection.Reader, r.Connection.Client) // after an error, it may still have some services
+		for _, want := range w.Deployment.Services {
+			if settled[want.App.Name] {
+				all = append(all, r.Connection.Engine.Unhealthy(ctx, stack.Kind, want.DesiredState)...)
+			}
 		}
 	}
-	return maskOf(w).Diagnostics(outcome.Warnings(noun, c.Input.Name, all))
+	return outcome.Warnings(noun, c.Input.Name, all)
 }
 
 // leaveUnknown plans the attributes without the files. project is empty if it is unknown.

@@ -1,45 +1,24 @@
 package stack
 
 import (
-	"fmt"
-	"maps"
-	"slices"
+	"context"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/mask"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/mask"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
-// maskOf returns what hides the secrets of the stack, and those of its present instances.
-func maskOf(w *stack.Work) *mask.Mask {
-	m := &mask.Mask{}
-	var apps []renderer.App
-	for _, want := range w.Deployment.Services {
-		if apps = append(apps, want.App); want.Prior.Config != nil {
-			apps = append(apps, want.Prior.Config.App)
-		}
-		m.Public += fmt.Sprintln(want.App.Name, want.App.Image, want.App.Devices, want.App.Ports)
-		for _, v := range want.App.Volumes {
-			m.Public += fmt.Sprintln(want.VolumeName("0", v), v.Path)
-		}
+// hideSecrets lets the Mask of a call find out about the stack's instances. state is nil for a new stack, and d if the files are not read.
+func (r *Resource) hideSecrets(ctx context.Context, state *model, d *stack.Draft) {
+	var former map[string]string
+	if state != nil {
+		former = new(argument.Reader).Texts("variables", state.Variables)
 	}
-	for _, name := range slices.Sorted(maps.Keys(w.Secrets)) {
-		m.Secret(name, w.Secrets[name])
-	}
-	for _, v := range w.Project.Private {
-		if v.Secret {
-			m.Secret(v.Name, v.Text)
-		} else {
-			m.Variable(v.Name, v.Text, true)
-		}
-	}
-	for _, a := range apps {
-		for _, name := range slices.Sorted(maps.Keys(a.Environment)) {
-			m.Variable(name, a.Environment[name], false)
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(w.Input.Variables)) {
-		m.Variable(name, w.Input.Variables[name], false)
-	}
-	return m
+
+	r.LearnSecrets(ctx, func(ctx context.Context, raw *incus.Instance) bool {
+		known := stack.LearnSecrets(ctx, r.Connection.Engine.Instances(), raw, d)
+		mask.Of(ctx).Variables(former)
+		return known
+	})
 }

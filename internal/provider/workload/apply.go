@@ -54,6 +54,7 @@ func (r *Resource) Open(ctx context.Context, stored Stored) (Workload, diag.Diag
 		o.state.Shared().Image = o.next.Shared().Image // the plan has checked that the configured image is the imported one, perhaps under another name
 	}
 	o.before = r.kind.Kept(ctx, o.state)
+	r.hideSecrets(ctx, o.before, nil)
 	o.seen, more = r.recall(ctx, o.private, o.state, o.before)
 	return o, append(diags, more...)
 }
@@ -82,6 +83,7 @@ func (o *opened) Change(ctx context.Context, written tfsdk.Config) (Change, diag
 		return Change{}, diags
 	}
 	o.draft = d
+	o.hideSecrets(ctx, o.before, d)
 	d.Want.Prior.New = o.state == nil
 	var prior Protection
 	if o.state != nil {
@@ -98,7 +100,7 @@ func (o *opened) Change(ctx context.Context, written tfsdk.Config) (Change, diag
 	}
 	q := o.next.Shared().Request(prior)
 	q.App = &d.Want
-	return Change{Request: q, Secrets: maskOf(d.Want)}, diags
+	return Change{Request: q}, diags
 }
 
 // Record implements Workload.

@@ -11,7 +11,6 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/identity"
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 )
@@ -68,7 +67,6 @@ type Header struct {
 // Change is what an apply has to do.
 type Change struct {
 	Request operation.Request
-	Secrets *mask.Mask
 }
 
 // Create implements resource.Resource. A workload that fails is saved to state only if something of it is left; see rollout.Result.Remains.
@@ -123,14 +121,14 @@ func (r *Lifecycle) apply(
 	if diags.Append(more...); diags.HasError() {
 		return diags
 	}
-	report := operation.Apply(change.Secrets.In(bounded), r.Connection.Engine, change.Request)
+	report := operation.Apply(bounded, r.Connection.Engine, change.Request)
 	saved, more := w.Record(ctx, report)
 	diags = slices.Concat(diags, more, r.Report(ctx, header.Name.ValueString(), report.Warnings, report.Err))
 	if saved != nil {
 		diags.Append(state.Set(ctx, saved)...)
 		diags.Append(identity.Set(ctx, id, r.Connection.Project, header.Name)...)
 	}
-	return change.Secrets.Diagnostics(diags)
+	return diags
 }
 
 // open opens a workload for a refresh or a destroy.

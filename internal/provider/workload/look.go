@@ -87,7 +87,7 @@ func (p *Planning) estimate(ctx context.Context) *preflight.Estimate {
 }
 
 // troubles returns the warnings about instances that keep crashing or, on request, are unhealthy.
-// It leaves out those that the plan changes, because their output may have secrets that the configuration no longer has.
+// It leaves out those that the plan changes.
 func (p *Planning) troubles(ctx context.Context) diag.Diagnostics {
 	if !p.Connection.Known() || !p.Plan.Empty() || p.Assumed {
 		return nil
@@ -97,8 +97,5 @@ func (p *Planning) troubles(ctx context.Context) diag.Diagnostics {
 	if len(all) == 0 && p.Connection.ChecksHealth {
 		all = p.Connection.Engine.Unhealthy(ctx, p.Draft.Renderer, want.DesiredState)
 	}
-	if len(all) == 0 {
-		return nil
-	}
-	return maskOf(want).Diagnostics(outcome.Warnings(p.Noun, want.App.Name, all))
+	return outcome.Warnings(p.Noun, want.App.Name, all)
 }

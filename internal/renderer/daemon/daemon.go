@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
@@ -115,7 +115,7 @@ func (r reload) logTail(ctx context.Context) string {
 		all := strings.Split(strings.ReplaceAll(text, "\r", ""), "\n")
 		failures := slices.DeleteFunc(all, func(line string) bool { return !strings.Contains(line, r.Failure) })
 		if len(failures) > 0 {
-			return "; its last errors: " + output(incus.ExecResult{Stderr: []byte(strings.Join(failures[max(0, len(failures)-lines):], "\n"))})
+			return "; its last errors: " + mask.Quote(ctx, r.instance, strings.Join(failures[max(0, len(failures)-lines):], "\n"))
 		}
 	}
 	if r.Log == "" {
@@ -125,5 +125,5 @@ func (r reload) logTail(ctx context.Context) string {
 	if err != nil || result.ExitCode != 0 || len(result.Stdout) == 0 {
 		return "" // best effort
 	}
-	return "; end of " + r.Log + ": " + output(incus.ExecResult{Stderr: result.Stdout})
+	return "; end of " + r.Log + ": " + mask.Quote(ctx, r.instance, string(result.Stdout))
 }

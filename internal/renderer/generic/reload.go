@@ -9,6 +9,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
@@ -77,7 +78,7 @@ func load(ctx context.Context, machine renderer.Machine, instance string, comman
 		return machine.Exec(ctx, instance, incus.ExecPost{Command: command})
 	})
 	if err == nil && result.ExitCode != 0 {
-		err = fmt.Errorf("exit code %d: %s", result.ExitCode, strings.TrimSpace(string(result.Stderr)+"\n"+string(result.Stdout)))
+		err = fmt.Errorf("exit code %d: %s", result.ExitCode, mask.Quote(ctx, instance, string(result.Stderr)+"\n"+string(result.Stdout)))
 	}
 	if err != nil {
 		return fmt.Errorf("could not run %q in %s: %w", strings.Join(command, " "), instance, err)

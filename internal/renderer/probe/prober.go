@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
@@ -94,7 +95,7 @@ func (p *Prober) Exec(ctx context.Context, t renderer.Target, probe renderer.Exe
 	case err != nil:
 		return fail("%w", err)
 	case result.ExitCode != 0:
-		return fail("exit code %d%s", result.ExitCode, output(result))
+		return fail("exit code %d%s", result.ExitCode, afterColon(mask.Quote(ctx, t.Instance, endOfOutput(result))))
 	}
 	return nil
 }
@@ -151,19 +152,25 @@ func (p *Prober) timeout(ctx context.Context) time.Duration {
 const outputLimit = 300
 
 // output returns the end of a command's output for an error message.
-func output(r incus.ExecResult) string {
+func output(r incus.ExecResult) string { return afterColon(endOfOutput(r)) }
+
+func afterColon(text string) string {
+	if text == "" {
+		return ""
+	}
+	return ": " + text
+}
+
+func endOfOutput(r incus.ExecResult) string {
 	text := strings.TrimSpace(string(r.Stderr))
 	if text == "" {
 		text = strings.TrimSpace(string(r.Stdout))
 	}
-	if text == "" {
-		return ""
-	}
-	text = strings.ToValidUTF8(text, "�")
+	text = mask.Plain(text)
 	if runes := []rune(text); len(runes) > outputLimit {
 		text = "…" + string(runes[len(runes)-outputLimit:])
 	}
-	return ": " + text
+	return text
 }
 
 // routes remembers the route that works for each port.

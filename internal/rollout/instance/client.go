@@ -11,6 +11,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
@@ -149,6 +150,7 @@ func (c *Client) Rename(ctx context.Context, from, to string, addresses map[stri
 			return from, fmt.Errorf("could not rename %s to %s: %w", from, to, err)
 		}
 	}
+	mask.Of(ctx).Renamed(from, to)
 	if before == nil || !inventory.MayHaveRunCloudInit(before) {
 		return to, nil
 	}

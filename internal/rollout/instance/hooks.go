@@ -20,7 +20,7 @@ func (c *Client) runHooks(ctx context.Context, raw *incus.Instance, kind string)
 	for n := range settings.Hooks(kind) {
 		result, err := c.Exec(ctx, raw.Name, incus.ExecPost{Command: []string{launcher.Path, kind, strconv.Itoa(n)}, User: as.UID, Group: as.GID, Cwd: as.Dir})
 		if err == nil && result.ExitCode != 0 {
-			err = fmt.Errorf("exit code %d\n%s", result.ExitCode, Excerpt(string(result.Stdout)+string(result.Stderr)))
+			err = fmt.Errorf("exit code %d\n%s", result.ExitCode, Excerpt(ctx, raw.Name, string(result.Stdout)+string(result.Stderr)))
 		}
 		if err != nil {
 			return fmt.Errorf("%s hook %d of %s failed: %w", kind, n+1, raw.Name, err)

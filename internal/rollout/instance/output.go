@@ -7,15 +7,13 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
 // consoleTries limits the attempts to read an instance's console log. Incus 7.0 rejects the request while the instance is stopping.
 const consoleTries = 5
-
-// terminalCodes matches carriage returns, and the escape sequences for colors and cursor movements.
-var terminalCodes = regexp.MustCompile(`\r|\x1b\[[0-?]*[ -/]*[@-~]`)
 
 // LastOutput returns the last lines of an instance's console, or of its cloud-init log. It returns "" if it can't read them.
 func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool) string {
@@ -40,19 +38,19 @@ func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool
 		c.Log(ctx, "could not read the output of an instance", map[string]any{"instance": instance, "error": err.Error()})
 		return ""
 	}
-	return Excerpt(output)
+	return Excerpt(ctx, instance, output)
 }
 
 var errorLine = regexp.MustCompile(`(?i)error|fatal|panic|exception|fail`)
 
-// Excerpt returns the last lines of an output, after the last errors before them. An explanation or a stack trace often follows the error.
-func Excerpt(output string) string {
+// Excerpt quotes the last lines of an output, after the last errors before them. An explanation or a stack trace often follows the error.
+func Excerpt(ctx context.Context, instance, output string) string {
 	const lastLines, errorLines = 25, 5
-	all := strings.Split(strings.TrimSpace(terminalCodes.ReplaceAllString(strings.ToValidUTF8(output, "�"), "")), "\n")
+	all := strings.Split(strings.TrimSpace(mask.Plain(output)), "\n")
 	cut := max(0, len(all)-lastLines)
 	earlier := slices.DeleteFunc(slices.Clone(all[:cut]), func(line string) bool { return !errorLine.MatchString(line) })
 	if earlier = earlier[max(0, len(earlier)-errorLines):]; len(earlier) > 0 {
 		earlier = append(earlier, "…")
 	}
-	return strings.Join(append(earlier, all[cut:]...), "\n")
+	return mask.Quote(ctx, instance, strings.Join(append(earlier, all[cut:]...), "\n"))
 }
