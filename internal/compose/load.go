@@ -68,7 +68,7 @@ func (r *reader) load(ctx context.Context) (*Project, error) {
 	if err := r.parse(ctx); err != nil {
 		return nil, err
 	}
-	services, err = r.services()
+	services, err := r.services()
 	if err != nil {
 		return nil, err
 	}

@@ -104,6 +104,7 @@ func (r *testResource) checkImport(t *testing.T) {
 	t.Helper()
 	r.expect("id", "default/web")
 	r.expect("type", "generic-stateless")
+	r.mustNot("refresh", r.refresh())
 	r.expect("version", "1.0.0")
 	r.expect("instances.1.instance", "web-1-g0")
 	r.expect("endpoints", "[tcp://10.99.1.1:80]")

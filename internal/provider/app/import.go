@@ -34,7 +34,7 @@ func (r *Resource) ImportState(ctx context.Context, req resource.ImportStateRequ
 		return
 	}
 	if !argument.Restore(ctx, &resp.State, observed.Arguments()) { // no stored arguments: use the tags
-		for name, value := range map[string]string{"type": first.Tags.Type, "version": first.Tags.Version, "image_fingerprint": first.Tags.Image} {
+		for name, value := range map[string]string{"type": first.Tags.Type, "image_fingerprint": first.Tags.Image} {
 			resp.Diagnostics.Append(resp.State.SetAttribute(ctx, path.Root(name), outcome.Text(value))...)
 		}
 	}

@@ -68,7 +68,8 @@ func (r *Resource) Look(ctx context.Context, p *workload.Planning) diag.Diagnost
 // Found implements workload.Kind.
 func (r *Resource) Found(ctx context.Context, state workload.Model, d *workload.Draft, before, now inventory.App) {
 	m := state.(*model)
-	if !r.optedOut(ctx, m, before, now) {
+	justImported := m.Instances.IsNull() && m.DeploymentMode.IsNull() // `-generate-config-out` would make the mode an argument
+	if !justImported && !r.optedOut(ctx, m, before, now) {
 		m.DeploymentMode = types.StringValue(string(modeOf(now)))
 	}
 	m.Endpoints = outcome.Texts(observedEndpoints(d, now))

@@ -146,8 +146,8 @@ func (d *Draft) Class() (app.Class, bool) {
 // follow records in d what Terraform's state says. before is the previous configuration, and seen is the workload at the last refresh.
 func (d *Draft) follow(state Model, before *Draft, seen inventory.App) {
 	d.Want.Prior = plan.Prior{
-		App: seen, Generations: replica.Generations(state.Replicas()), Version: state.Shared().Version.ValueString(), Node: before.Want.Node,
-		RestorePoint: before.Want.RestorePoint,
+		App: seen, Generations: replica.Generations(state.Replicas()), Version: versionOf(state.Shared(), before, seen).ValueString(),
+		Node: before.Want.Node, RestorePoint: before.Want.RestorePoint,
 	}
 	if state.Shared().RolloutPlan.IsNull() { // imported, and never applied since: a forgotten line must not rewind the data
 		d.Want.Prior.RestorePoint = d.Want.RestorePoint

@@ -104,6 +104,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		next.Shared().Image = state.Shared().Image
 	}
 	resp.Diagnostics.Append(resp.Plan.Set(ctx, next)...)
+	keepImported(req, resp)
 	if renamed && !resp.Plan.Raw.Equal(req.State.Raw) {
 		// The resource is being updated anyway, so record the image's new name too.
 		config.Shared().Image, next.Shared().Image = written, written
@@ -135,6 +136,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 func (p *Planning) review(ctx context.Context, looks bool) (diags diag.Diagnostics) {
 	if p.Plan != nil && !p.New() {
 		diags.Append(p.heldBack()...)
+		p.warnOfStaleVersion()
 		diags.Append(p.troubles(ctx)...)
 		p.Warnings = append(p.Warnings, outcome.Downtime(p.Noun, *p.Plan, p.estimate(ctx))...)
 		diags.Append(outcome.Caution(p.Noun, *p.Plan)...)

@@ -46,8 +46,8 @@ func (o *opened) Refresh(ctx context.Context) (saved any, diags diag.Diagnostics
 	if i := now.First(); i != nil && c.ImageFingerprint.IsNull() {
 		c.ImageFingerprint = outcome.Text(i.Tags.Image)
 	}
-	if imported := state.Replicas() == nil; imported && c.Version.IsNull() {
-		c.Version = outcome.Text(d.Want.App.Version)
+	if justImported := state.Replicas() == nil; !justImported { // see keepImported
+		c.Version = versionOf(c, d, now)
 	}
 	if class, ok := d.Class(); ok {
 		c.Class = types.StringValue(class.String())
