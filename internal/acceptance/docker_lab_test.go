@@ -59,15 +59,22 @@ func compareWithDocker(t *testing.T, topic string) {
 			got, said := s.asStack(&stage{Lab: l, t: t, project: l.Project(t)})
 			t.Logf("the stack sees:\n%s", got)
 			at := slices.IndexFunc(compose.Differences, func(d compose.Difference) bool { return d.Name == s.Differs })
+			named := at >= 0 && words(compose.Differences[at].Text).MatchString(said)
+			common := at >= 0 && compose.Differences[at].Common() // TestEachHonouredKeyAndEachDifferenceHasAScenario finds it in the manual
 			switch diff := cmp.Diff(strings.Split(want, "\n"), strings.Split(got, "\n")); {
 			case want == "" || strings.Contains(want, "never: "):
 				t.Errorf("the scenario doesn't work in Docker:\n%s", want)
 			case at < 0 && diff != "":
 				t.Errorf("-Docker +stack:\n%s", diff)
-			case !words(s.Says).MatchString(said), at >= 0 && !words(compose.Differences[at].Text).MatchString(said):
+			case !words(s.Says).MatchString(said), at >= 0 && !common && !named:
 				t.Errorf("a message is missing in:\n%s", said)
+			case common && named:
+				t.Errorf("the plan repeats what is true of each stack:\n%s", said)
 			case at >= 0 && diff == "":
 				t.Errorf("the difference %q is gone", s.Differs)
+			case common:
+				verdict = "documented"
+				t.Logf("-Docker +stack:\n%s", diff)
 			case at >= 0:
 				verdict = "warned"
 				t.Logf("-Docker +stack:\n%s", diff)
@@ -78,7 +85,8 @@ func compareWithDocker(t *testing.T, topic string) {
 			}
 		})
 	}
-	t.Logf("totals: same=%d warned=%d silent=%d unjudged=%d", totals["same"], totals["warned"], totals["silent"], totals["unjudged"])
+	t.Logf("totals: same=%d warned=%d documented=%d silent=%d unjudged=%d",
+		totals["same"], totals["warned"], totals["documented"], totals["silent"], totals["unjudged"])
 }
 
 // holdImage pulls an image, and keeps it with an alias until the test ends. Otherwise each destroy would delete it.

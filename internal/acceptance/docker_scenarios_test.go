@@ -81,12 +81,15 @@ func TestEachHonouredKeyAndEachDifferenceHasAScenario(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	_, differences, _ := strings.Cut(strings.ReplaceAll(string(reference), "`", ""), "### In each stack\n")
+	common, named, _ := strings.Cut(differences, "### Named by the plan\n")
+	table := map[bool]string{true: common, false: named}
 	for _, d := range compose.Differences {
 		if !slices.ContainsFunc(all, func(s scenario) bool { return s.Differs == d.Name }) {
 			t.Errorf("no scenario shows the difference %q", d.Name)
 		}
-		if row := "| " + d.Text + " | "; !strings.Contains(strings.ReplaceAll(string(reference), "`", ""), row) {
-			t.Errorf("the reference of Compose keys lacks %q", row)
+		if row := "| " + d.Text + " | "; !strings.Contains(table[d.Common()], row) {
+			t.Errorf("the reference of Compose keys lacks %q, or has it in the other table", row)
 		}
 	}
 }

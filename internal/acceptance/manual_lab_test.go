@@ -21,7 +21,7 @@ const (
 // TestOfficialReadme follows README.md, and the tutorial that continues it. It needs Incus 7, see tools/incus7.
 func TestOfficialReadme(t *testing.T) {
 	r := newLearner(t, "tutorial")
-	r.types(0, tfApply)
+	warns(t, r.types(0, tfApply))
 	r.cli.settled()
 	answers(t, nil, "http://localhost:8080/release", "2.7.4")
 	r.types(0, "incus list --columns ns4")

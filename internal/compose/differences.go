@@ -13,10 +13,13 @@ import (
 // Difference is a way in which a service doesn't see what it would see in Docker, although its keys are honoured.
 type Difference struct {
 	Name string
-	Text string // for the plan and the reference
+	Text string // for the reference, and for the plan unless it is Common
 
-	affects func(Service, types.ServiceConfig) bool // nil if it affects all services
+	affects func(Service, types.ServiceConfig) bool // nil if it is Common
 }
+
+// Common reports whether a difference is true of nearly each stack. Only the manual has it, because no file can avoid it.
+func (d Difference) Common() bool { return d.affects == nil }
 
 // Differences has all that `make test-docker` finds. The reference of Compose keys shows them, with their reasons.
 var Differences = []Difference{
@@ -26,6 +29,12 @@ var Differences = []Difference{
 	{"run", "If /run is empty in the image, each start empties it.", nil},
 	{"update", "An update that can touch data restarts all services.", nil},
 	{"file capabilities", "Programs lose the capabilities that the image has given them with setcap.", nil},
+	{
+		"owner", "A relative folder, and a new volume at a path that the image lacks, belong to the service's user. " +
+			"If they start empty, they may be writable for all.",
+		nil,
+	},
+	{"ipv6", "ports are published only on IPv4.", nil},
 	{
 		"host", "It has its own address on the home network, not the server's. Its localhost reaches only the ports that its stack publishes.",
 		func(_ Service, c types.ServiceConfig) bool { return c.NetworkMode == "host" },
@@ -37,11 +46,6 @@ var Differences = []Difference{
 	{
 		"setuid", "With cap_drop and a user other than root, a setuid program can still get SETUID, SETGID and SETPCAP, unless you set no-new-privileges.",
 		func(s Service, _ types.ServiceConfig) bool { return s.App.Container.Options.Dropped != 0 },
-	},
-	{
-		"owner", "A relative folder, and a new volume at a path that the image lacks, belong to the service's user. " +
-			"If they start empty, they may be writable for all.",
-		func(s Service, _ types.ServiceConfig) bool { return len(s.App.Volumes) > 0 },
 	},
 	{
 		"unmapped", "In the server's /, /dev, /proc and /sys, files may belong to user 65534, and mounts below them are missing.",
@@ -83,12 +87,6 @@ var Differences = []Difference{
 		},
 	},
 	{
-		"ipv6", "ports are published only on IPv4.",
-		func(s Service, _ types.ServiceConfig) bool {
-			return slices.ContainsFunc(s.App.Ports, func(p app.Published) bool { return !p.Address.IsValid() })
-		},
-	},
-	{
 		"replica ports", "Each node that runs replicas publishes their ports, for only one of them. To use all replicas, put a proxy in front.",
 		func(s Service, _ types.ServiceConfig) bool { return s.App.Replicas > 1 && len(s.App.Ports) > 0 },
 	},
@@ -111,22 +109,11 @@ func hasSystemPath(s Service, _ types.ServiceConfig) bool {
 	return false
 }
 
-// Everywhere returns the note about the Differences that affect all services.
-func Everywhere() Note {
-	n := Note{Title: Differs, Text: "all services:"}
-	for _, d := range Differences {
-		if d.affects == nil {
-			n.Text += " " + d.Text
-		}
-	}
-	return n
-}
-
 func (r *reader) differenceNotes(services []Service) (all []Note) {
 	for _, d := range Differences {
 		var names []string
 		for _, s := range services {
-			if d.affects != nil && d.affects(s, r.project.Services[s.Name]) {
+			if !d.Common() && d.affects(s, r.project.Services[s.Name]) {
 				names = append(names, s.Name)
 			}
 		}

@@ -87,6 +87,11 @@ func (s Service) WithImage(image Image) (a renderer.App, gate string) {
 	return a, gate
 }
 
+// LacksCheck reports whether the result of WithImage is healthy if it only keeps running, and the user hasn't chosen that.
+func (s Service) LacksCheck(a renderer.App) bool {
+	return a.IgnoresImageCheck && !s.unchecked && s.Ends != app.MustEnd
+}
+
 var (
 	changesPort   = regexp.MustCompile(`(?i)port| -p\b|skip.networking|listen_addresses|\.co?nf\b`)
 	databasePorts = []int{3306, 5432, 6379, 27017}

@@ -79,7 +79,7 @@ func (r *reader) load(ctx context.Context) (*Project, error) {
 	notes := slices.Concat(r.ignoredNotes(), r.differenceNotes(services), r.notes)
 	return &Project{
 		Services: services, Digest: digestOf(services), Notes: notes, Folders: r.relative, Env: r.env, Recent: r.recent, Absent: r.absent,
-		Overlays: r.overlays(),
+		Overlays: r.overlays(), Inactive: r.inactiveProfiles(),
 	}, nil
 }
 
@@ -185,7 +185,7 @@ func (r *reader) configure(o *loader.Options) {
 	o.ResolvePaths = false
 	o.SkipResolveEnvironment = true
 	o.SkipResolveLabels = true
-	o.Profiles = strings.FieldsFunc(r.profiles(), func(c rune) bool { return c == ',' || c == ' ' })
+	o.Profiles = r.activeProfiles()
 	size := 0
 	o.Interpolate.Substitute = func(written string, lookUp template.Mapping) (string, error) {
 		private := false
@@ -255,7 +255,9 @@ func (r *reader) explain(err error) error {
 	if where == "" {
 		where = r.shown(under(r.root, r.Files[0]))
 	}
-	switch {
+	switch inactive := r.explainInactive(text); {
+	case inactive != "":
+		text = inactive
 	case renderer.HasPlaceholder(text):
 		text = renderer.NamePlaceholders(text) + ". " + secretAdvice
 	case strings.HasSuffix(text, " false schema"):

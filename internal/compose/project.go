@@ -61,6 +61,7 @@ type Project struct {
 	Folders  map[string]string // the relative path for which a volume stands, by its key
 	Env      Env
 	Overlays []string // the networks with that driver
+	Inactive []string // the profiles of the services that don't run
 	Guesses  Guesses
 	// Recent has the settings that earlier releases have ignored, such as "mac_address of web".
 	Recent []string

@@ -47,14 +47,14 @@ func (u Update) Objection() string {
 		return "" // the plan fails, as for any other change that the user has made
 	case !step.Allowed:
 		return step.Refusal()
+	case u.Data && p.Versions == nil && converts != "": // `version` alone would not do. An App type with a policy knows better
+		return converts
 	case u.To == "" && p.Class.Peers() && !u.Tagged:
 		return "the new image doesn't say which version it contains. Use a tag with a version"
 	case u.To != "" && u.Data && !accepted && from == "":
 		return "the running version is unknown, so this may be a major update. " + accept
 	case u.Data && !accepted && !version.SameMajor(p.Versions, from, u.To):
 		return fmt.Sprintf("this is another major version than %s, and may convert the data. %s", from, accept)
-	case u.Data && p.Versions == nil && converts != "": // an App type with a policy knows better
-		return converts
 	case step.Upgrade && !upgrades:
 		return fmt.Sprintf("this requires a major upgrade. First set `version` to the running version %q and apply. Then set it to %q", from, u.To)
 	case p.Strategy == plan.Refused:

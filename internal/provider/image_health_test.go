@@ -120,21 +120,21 @@ func TestUpstreamHasTheHealthCheckOfItsImage(t *testing.T) {
 	w.has("web")
 }
 
-func TestPlanSaysHowNewInstancesAreChecked(t *testing.T) {
+func TestPlanWarnsOnlyOfNewInstancesWithoutACheck(t *testing.T) {
 	t.Parallel()
 	w := newCheckedImages(t)
 	w.incus.AddContainerImage(workRegistry, "ports:1", app.ImageConfig{TCPPorts: []int{80, 443}})
 	for image, want := range map[string][]string{
-		"work:checked:1": {"Health check from the image", "HEALTHCHECK", "check-1"},
-		"work:ports:1":   {"Health check from the image", "port 80"},
-		"work:web:1":     {"No health check", "exposes no TCP port", "keeps running"},
-		"web/1.0.0":      {"No health check", "keeps running"},
+		"work:web:1": {"No health check", "exposes no TCP port", "keeps running"},
+		"web/1.0.0":  {"No health check", "keeps running"},
 	} {
 		warns(t, w.app().plan(checkedApp("1", values{"image": image})).diagnostics, want...)
 	}
 	r, running := w.app(), checkedApp("1", values{"image": "web/1.0.0"})
 	r.mustApply(running)
 	for name, c := range map[string]change{
+		"the image's check":  w.app().plan(checkedApp("1", values{"name": "other", "image": "work:checked:1"})),
+		"the image's port":   w.app().plan(checkedApp("1", values{"name": "other", "image": "work:ports:1"})),
 		"no new instance":    r.plan(with(running, "description", "in place")),
 		"the user's check":   r.plan(checkedApp("1", probed)),
 		"the type's check":   w.app().plan(checkedApp("1", values{"name": "other", "type": "nginx"})),

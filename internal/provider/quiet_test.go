@@ -61,7 +61,7 @@ func TestANoteIsShownWhenItBeginsToApplyToAService(t *testing.T) {
 	const first, second = "    entrypoint: /cron.sh\n", "    depends_on: [db]\n"
 	const key = "    oom_kill_disable: true\n"
 	s.write("compose.yaml", strings.Replace(shopFile, first, first+key, 1))
-	mentions(t, s.plan(s.config).diagnostics, "oom_kill_disable", "cron is healthy if")
+	mentions(t, s.plan(s.config).diagnostics, "oom_kill_disable", "No health check")
 	s.mustApply(s.config)
 	hasTitles(t, s.plan(s.config).diagnostics)
 	hasTitles(t, s.plan(s.tag("1.1.0")).diagnostics, "will be down for")
@@ -75,7 +75,7 @@ func TestANoteIsShownWhenItBeginsToApplyToAService(t *testing.T) {
 
 	t.Setenv("HOMELABOPS_REPEAT_NOTES", "true")
 	s.configure(values{})
-	mentions(t, s.plan(s.tag("1.1.0")).diagnostics, "oom_kill_disable", "Differences from Docker")
+	mentions(t, s.plan(s.tag("1.1.0")).diagnostics, "oom_kill_disable")
 }
 
 // crashes lets an instance look as if it had printed a text and exited three times, just now.

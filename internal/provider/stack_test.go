@@ -131,7 +131,7 @@ func mentions(t *testing.T, diagnostics []*tfprotov6.Diagnostic, parts ...string
 func TestStackIsCreatedUpdatedRolledBackAndDestroyed(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
-	mentions(t, s.plan(s.config).diagnostics, "cron is healthy if it keeps running")
+	mentions(t, s.plan(s.config).diagnostics, "No health check", "cron: ")
 	s.mustApply(s.config)
 	s.has("shop-cron", "shop-db", "shop-web")
 	s.mustBeSettled(s.config)

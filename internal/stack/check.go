@@ -19,9 +19,6 @@ import (
 func (w *Work) Check(ctx context.Context) ([]rollout.Planned, []inventory.Problem, error) {
 	w.warnOfConflicts(ctx)
 	w.Warnings = append(w.Warnings, w.placementNotice()...)
-	for _, gate := range w.gates {
-		w.Warnings = append(w.Warnings, plan.Warning{Title: "Health checks", Text: gate, Kind: inventory.Once})
-	}
 	w.Warnings = append(w.Warnings, w.uncheckedNotice()...)
 	w.warnOfPermissions()
 	if err := w.checkBridges(ctx); err != nil {
@@ -98,24 +95,4 @@ func (w *Work) warnOfDowntime(ctx context.Context, services []rollout.Planned) e
 	title := subject + " will be down for " + estimate.About()
 	w.Warnings = append(w.Warnings, plan.Warning{Title: title, Text: text + "\n\n" + estimate.String(), Kind: inventory.Downtime})
 	return nil
-}
-
-// uncheckedNotice names the services whose update only has to keep running.
-func (w *Work) uncheckedNotice() []plan.Warning {
-	var names []string
-	for _, s := range w.Services {
-		if s.Removed() || !s.Plan.Has(plan.Replace) || s.facts.Digest == "" || s.service.Ends == app.MustEnd {
-			continue
-		}
-		if want, _ := w.desired(*s.service, *s.facts); want.App.Health == nil && want.App.IgnoresImageCheck {
-			names = append(names, s.Name)
-		}
-	}
-	if len(names) == 0 {
-		return nil
-	}
-
-	text := fmt.Sprintf("a new instance of %s only has to keep running. A version that runs but doesn't work is not rolled back. "+
-		"Add a healthcheck, or set health in overrides.", strings.Join(names, ", "))
-	return []plan.Warning{{Title: "No health check", Text: text, Kind: inventory.Routine}}
 }

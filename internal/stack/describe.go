@@ -8,9 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
@@ -92,15 +90,7 @@ func (s *ServiceChange) describe() string {
 
 // Notices returns the warnings about a plan with changes.
 func (c *Change) Notices() []plan.Warning {
-	all := append(c.modeNotices(), c.copyNotices()...)
-	for _, note := range append(slices.Clone(c.Project.Notes), compose.Everywhere()) {
-		w := plan.Warning{Title: note.Title, Text: note.Text}
-		limited := func(s *ServiceChange) bool { return s.Name == note.Limits && s.Plan.Has(plan.Replace) }
-		if !note.Mistake && !slices.ContainsFunc(c.Services, limited) {
-			w.Kind = inventory.Once
-		}
-		all = append(all, w)
-	}
+	all := slices.Concat(c.modeNotices(), c.copyNotices(), c.warningsOf(c.Project.Notes), c.profileNotices())
 	if !c.applied() && c.RestorePoint != "" && (c.prior == nil || c.RestorePoint != c.prior.RestorePoint) {
 		all = append(all, plan.Warning{Title: "Argument has no effect", Text: "restore_point is only recorded, because the stack is new or imported. " +
 			"To return to it, remove it and apply. Then set it again."})

@@ -89,7 +89,7 @@ func (w *Work) add(ctx context.Context, order int, s *ServiceChange) error {
 	var gate string
 	want.DesiredState, gate = w.desired(*s.service, facts)
 	if s.Plan.Has(plan.Create, plan.Replace) && facts.Digest != "" {
-		w.gates = append(w.gates, fmt.Sprintf("%s is healthy if %s.", s.Name, gate))
+		w.noteGate(ctx, s, want.App, gate)
 	}
 	if err := w.checkVersion(s, want.App, facts); err != nil {
 		return fmt.Errorf("%w: %w", inventory.ErrRefused, err)

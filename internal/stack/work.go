@@ -34,7 +34,8 @@ type Work struct {
 	past    rollout.Past
 	kept    map[string]string // the digest that an image keeps, by its name
 	returns map[string]string // see readTarget
-	gates   []string          // the health check of each service that gets a new instance
+
+	unchecked []string // the services that get a new instance without a health check
 }
 
 // Inspect returns the work for a change. files reads files of instances and volumes. The error is inventory.ErrRefused or inventory.ErrExists if

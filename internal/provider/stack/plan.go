@@ -107,6 +107,8 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		resp.Diagnostics.Append(r.review(ctx, c, &next, state)...)
 	} else if r.Connection.RepeatsNotes {
 		resp.Diagnostics.Append(workload.Postpone(r.review(ctx, c, &next, state))...)
+	} else {
+		c.Warnings = append(c.Warnings, c.NoticesWithoutChange()...)
 	}
 	warnings, diags := r.Notes(req, resp).Filter(ctx, c.Warnings)
 	resp.Diagnostics.Append(slices.Concat(diags, outcome.Warnings(noun, d.Input.Name, warnings), r.troubles(ctx, c, known))...)

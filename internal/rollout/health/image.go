@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -109,31 +108,26 @@ func Probe(ctx context.Context, look renderer.Look, kind renderer.Renderer, a re
 	return nil
 }
 
-// ImageNotices says how new instances are checked, if that depends on their image. image is nil if its configuration is unknown.
+// ImageNotices warns if new instances depend on their image for a check, and it has none. image is nil if its configuration is unknown.
 func ImageNotices(kind renderer.Renderer, a renderer.App, image *app.ImageConfig, replaces bool) []inventory.Problem {
 	if !usesImage(kind, a) {
 		return nil
 	}
-	title, shown := "Health check from the image", inventory.Once
-	var text string
-	switch c := checkOfImage(image); {
-	case len(c.Command) > 0:
-		text = fmt.Sprintf("an instance is healthy if the image's HEALTHCHECK passes: %q. To use another check, set health", strings.Join(c.Command, " "))
-	case len(c.Ports) > 0:
-		text = fmt.Sprintf("the image has no HEALTHCHECK, so an instance is healthy if it accepts connections on port %d, the image's first TCP port. "+
-			"For a stricter check, set health", c.Ports[0])
-	default:
-		why := "the image has no HEALTHCHECK and exposes no TCP port"
-		if image == nil {
-			why = "the provider knows no health check of this image"
-		}
-		title, text = "No health check", why+", so an instance counts as healthy if it keeps running. "+
-			"A version that runs but doesn't work is not rolled back. Set health with http, tcp or exec"
-		if replaces {
-			shown = inventory.Routine
-		}
+	if c := checkOfImage(image); len(c.Command) > 0 || len(c.Ports) > 0 {
+		return nil
 	}
-	return []inventory.Problem{{Notice: title, Kind: shown, OfImage: true, Err: errors.New(text)}}
+
+	why := "the image has no HEALTHCHECK and exposes no TCP port"
+	if image == nil {
+		why = "the provider knows no health check of this image"
+	}
+	text := why + ", so an instance counts as healthy if it keeps running. " +
+		"A version that runs but doesn't work is not rolled back. Set health with http, tcp or exec"
+	shown := inventory.Once
+	if replaces {
+		shown = inventory.Routine
+	}
+	return []inventory.Problem{{Notice: "No health check", Kind: shown, OfImage: true, Err: errors.New(text)}}
 }
 
 // UnreadCheck returns an error if a new instance would lose the check that its predecessor has from its image, only because the

@@ -1,0 +1,76 @@
+package stack
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+)
+
+// This file has the warnings about the Compose files.
+
+func (c *Change) warningsOf(notes []compose.Note) (all []plan.Warning) {
+	for _, note := range notes {
+		w := plan.Warning{Title: note.Title, Text: note.Text}
+		if !note.Mistake && !c.replaces(note.Limits) {
+			w.Kind = inventory.Once
+		}
+		all = append(all, w)
+	}
+	return all
+}
+
+// NoticesWithoutChange returns the notes that explain why an edit of the files plans no change.
+func (c *Change) NoticesWithoutChange() []plan.Warning {
+	if !c.applied() { // an import doesn't know which notes the user has seen
+		return nil
+	}
+
+	return c.warningsOf(slices.DeleteFunc(slices.Clone(c.Project.Notes), func(n compose.Note) bool {
+		return n.Title != compose.Ignored && n.Title != compose.NotRead
+	}))
+}
+
+// profileNotices warns of a profile of the Compose files in the argument profiles.
+func (c *Change) profileNotices() []plan.Warning {
+	meant := slices.DeleteFunc(slices.Clone(c.Project.Inactive), func(name string) bool { return name == "default" || !slices.Contains(c.Profiles, name) })
+	if len(meant) == 0 {
+		return nil
+	}
+
+	names := strings.Join(meant, ",")
+	return []plan.Warning{{Title: "Compose profile is not active", Text: fmt.Sprintf("the argument profiles names profiles of Incus, so the services "+
+		"of %s don't run. To run them, set variables = { COMPOSE_PROFILES = %[1]q } instead.", names)}}
+}
+
+// noteGate logs the health check of a service that gets a new instance.
+func (w *Work) noteGate(ctx context.Context, s *ServiceChange, a renderer.App, gate string) {
+	w.engine.Instances().Log(ctx, fmt.Sprintf("%s is healthy if %s", a.Name, gate), nil)
+	if s.service.LacksCheck(a) {
+		w.unchecked = append(w.unchecked, s.Name)
+	}
+}
+
+func (w *Work) uncheckedNotice() []plan.Warning {
+	if len(w.unchecked) == 0 {
+		return nil
+	}
+
+	text := strings.Join(w.unchecked, ", ") + ": a service without a check counts as healthy if it keeps running. " +
+		"A version that runs but doesn't work is not rolled back. Give it a healthcheck."
+	shown := inventory.Once
+	if slices.ContainsFunc(w.unchecked, w.replaces) {
+		shown = inventory.Routine
+	}
+	return []plan.Warning{{Title: "No health check", Text: text, Kind: shown}}
+}
+
+// replaces reports whether a service gets a new instance in place of one that it has.
+func (c *Change) replaces(service string) bool {
+	return slices.ContainsFunc(c.Services, func(s *ServiceChange) bool { return s.Name == service && s.Plan.Has(plan.Replace) })
+}
