@@ -167,6 +167,9 @@ func TestLabConfigurationOfAnImportIsGenerated(t *testing.T) {
 	if !strings.Contains(out.Text, "1 to import, 0 to add, 0 to change, 0 to destroy") {
 		t.Errorf("the plan is:\n%s", out.Text)
 	}
+	if generated, err := os.ReadFile(filepath.Join(w.Dir, "nas.tf")); err != nil || strings.Contains(string(generated), `= "1.0.0"`) {
+		t.Errorf("the generated configuration pins the version: %v\n%s", err, generated)
+	}
 	if out, err := w.Apply(t.Context()); err != nil || out.Code != 0 {
 		t.Fatalf("apply: %v\n%s", err, out.Text)
 	}

@@ -87,6 +87,10 @@ func TestOfficialLogsLastAndAStackRests(t *testing.T) {
 	if outputHas(t, warned, "panic 3:"); strings.Contains(warned, "canary") {
 		t.Error("the warning has the secret")
 	}
+	run.write(strings.Replace(s.talkative(1), "canary-password", "edited-password", 1))
+	if edited := run.planned(); strings.Contains(edited, "canary") {
+		t.Errorf("the plan after an edit of the secret has the former one:\n%s", edited)
+	}
 	s.incus("console", "--show-log", "shop-web") // it empties LXC's buffer
 
 	run.apply(s.talkative(2)) // whether it still warns of the crashes depends on the time

@@ -77,7 +77,7 @@ func TestAnImportTurnsNoComputedValueIntoAnArgument(t *testing.T) {
 	for name, c := range map[string]struct {
 		resource func() *testResource
 		config   values
-	}{"web": {w.app, keeper(values{"image": "web/1.1.0"})}, "nas": {w.machine, nas(values{"image": "web/1.1.0"})}} {
+	}{"web": {w.app, keeper(allowed, values{"image": "web/1.1.0"})}, "nas": {w.machine, nas(allowed, values{"image": "web/1.1.0"})}} {
 		c.resource().mustApply(c.config)
 		r := c.resource()
 		w.mustNot("import", r.importBy(name, nil))
