@@ -296,9 +296,9 @@ func TestFollowedTagWaitsForAMajorVersionOnlyWithData(t *testing.T) {
 
 func TestFollowedPostgresStaysAtItsMajorVersion(t *testing.T) {
 	t.Parallel()
-	for _, kind := range []values{
-		{"type": "generic-stateful"},
-		{"type": "postgres", "health": nil, "secrets_wo": values{"superuser": "x"}, "secrets_wo_version": 1},
+	for advice, kind := range map[string]values{
+		"the data is from 17. Dump":       {"type": "generic-stateful"},
+		"another major version than 17.6": {"type": "postgres", "health": nil, "secrets_wo": values{"superuser": "x"}, "secrets_wo_version": 1},
 	} {
 		w := newWorld(t, incustest.WithExtensions("instance_oci"))
 		push := func(version string) string {
@@ -314,7 +314,7 @@ func TestFollowedPostgresStaysAtItsMajorVersion(t *testing.T) {
 		f.update()
 		f.expect("image_version", "17.6")
 		push("18.0")
-		warns(t, f.stays(), "Update held back", "18.0", "another major version than 17.6")
+		warns(t, f.stays(), "Update held back", "18.0", advice)
 		f.runs(minor)
 	}
 }
