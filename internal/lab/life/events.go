@@ -186,6 +186,8 @@ func (l *life) accident() {
 		l.t.Fatalf("wiki can't return to its backup:\n%s", run)
 	}
 	l.mustBeLive(nightly)
+	l.server.Wait(time.Minute)
+	l.backUp() // as long as the newest backup is that of the accident, a recovery asks for an ID
 }
 
 // loseServer recovers the home on an empty server, with one apply.
