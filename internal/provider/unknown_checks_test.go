@@ -32,7 +32,7 @@ func TestAnUnknownVariableLeavesTheRestOfAStacksPlan(t *testing.T) {
 	c := s.foresees(unknown, first)
 	c.expect(t, "id", "default/shop")
 	c.expect(t, "services.web.id", "default/shop-web")
-	mentions(t, c.diagnostics, "cron is healthy if")
+	mentions(t, c.diagnostics, "No health check", "cron")
 	omits(t, c.diagnostics, incomplete)
 	s.mustApply(first)
 
