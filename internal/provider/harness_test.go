@@ -98,7 +98,11 @@ func newWorldOf(t *testing.T, types *renderer.Registry, options ...incustest.Opt
 		}
 		return incus.ExecResult{}, nil
 	}
-	t.Cleanup(w.incus.Close)
+	t.Cleanup(func() {
+		w.incus.Discard()
+		w.server = nil
+		w.schema = nil
+	})
 	w.serve(provider.Options{Version: "test", Transport: w.incus.Transport(), Registries: w.incus.Registry(), Clock: w.clock, Types: types})
 	return w
 }

@@ -68,6 +68,18 @@ func (s *Server) Close() {
 	})
 }
 
+// Discard is Close, and frees the files and the requests. Go's testing package keeps the cleanups of all parallel tests until the last one ends.
+func (s *Server) Discard() {
+	s.Close()
+	s.ResetRequests()
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	clear(s.instances)
+	clear(s.operations)
+	s.volumes = nil
+}
+
 // spawn starts a goroutine that Close waits for. A request that is still under way at Close must not add to the group that Close is waiting for.
 func (s *Server) spawn(do func()) {
 	s.spawning.Lock()
