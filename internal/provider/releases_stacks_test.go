@@ -4,8 +4,11 @@ import (
 	"context"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/hashicorp/terraform-plugin-go/tftypes"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -21,10 +24,19 @@ func (r *testResource) mustStayAsItIs(name string) {
 	config, before := r.arguments(), r.state
 	r.mustPlanNothing(name+" without a refresh", config)
 	r.mustNot("refresh "+name, r.refresh())
-	if differences, _ := before.Diff(r.state); len(differences) > 0 {
+	differences, _ := before.Diff(r.state)
+	if differences = slices.DeleteFunc(differences, fillsNewAttribute(before)); len(differences) > 0 {
 		r.t.Errorf("the refresh has changed %s: %v", name, differences)
 	}
 	r.mustPlanNothing(name, config)
+}
+
+// fillsNewAttribute matches the first value of the computed attribute that no release has stored.
+func fillsNewAttribute(before tftypes.Value) func(tftypes.ValueDiff) bool {
+	const name = "restore_point_details"
+	return func(d tftypes.ValueDiff) bool {
+		return tftypes.AttributeName(name).Equal(d.Path.NextStep()) && fields(before)[name].IsNull()
+	}
 }
 
 func TestEarlierStacksPortsAndFollowedTagsPlanNoChange(t *testing.T) {
