@@ -28,7 +28,9 @@ func (s *shop) vars(variables values) values { return with(s.config, "variables"
 func TestAnUnknownVariableLeavesTheRestOfAStacksPlan(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
-	unknown, first, second := s.vars(values{"PASSWORD": later{}}), s.vars(values{"PASSWORD": "a"}), s.vars(values{"PASSWORD": "b"})
+	unknown := s.vars(values{"PASSWORD": later{}})
+	first := s.vars(values{"PASSWORD": "a"})
+	second := s.vars(values{"PASSWORD": "b"})
 	c := s.foresees(unknown, first)
 	c.expect(t, "id", "default/shop")
 	c.expect(t, "services.web.id", "default/shop-web")
@@ -74,7 +76,9 @@ func TestWhatAStackKnowsHoldsForEachValueOfAVariable(t *testing.T) {
 			s := newShop(t)
 			s.write("compose.yaml", withKeys(shopFile, "db", one.keys))
 			s.write(".env", one.env)
-			unknown, first, second := s.vars(values{"X": later{}}), s.vars(values{"X": one.first}), s.vars(values{"X": one.second})
+			unknown := s.vars(values{"X": later{}})
+			first := s.vars(values{"X": one.first})
+			second := s.vars(values{"X": one.second})
 			s.foresees(unknown, first, second)
 			s.mustApply(first)
 

@@ -56,7 +56,7 @@ func (j *Job) checkScope(ctx context.Context) error {
 	return err
 }
 
-// checkRepositories refuses a new folder that has nothing but a repository. One that also has other files is backed up without it.
+// checkRepositories refuses a new folder that has nothing but a repository. A folder that also has other files is backed up without it.
 func (p Policy) checkRepositories(project inventory.Project, before app.Scope) error {
 	for _, name := range p.Destinations() {
 		agents, err := backup.AgentsIn(project, nil, name)

@@ -35,7 +35,7 @@ func officialService() Recipe {
 	}
 }
 
-// officialElsewhere is officialService with a /var/run that doesn't lead to /run.
+// officialElsewhere is officialService with a /var/run that is no link to /run.
 func officialElsewhere() Recipe {
 	recipe := officialService()
 	recipe.Name = "official-elsewhere"

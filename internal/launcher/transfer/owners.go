@@ -13,34 +13,34 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A container has a range of user and group IDs. It can't give a file any other ID, and sees each of them as nobody.
+// A container has a range of user and group IDs. It can't give a file any other ID, and sees each of them as overflowID.
 
-const nobody = 65534
+const overflowID = 65534
 
 // beyondRange stands for an ID that the container can't see.
 const beyondRange = -1
 
-// ownerOf returns the user and the group of a file of the source. Linux shows nobody for an ID beyond the range, but also denies root all
+// ownerOf returns the user and the group of a file of the source. Linux shows overflowID for an ID beyond the range, but also denies root all
 // rights to that file. So asking for the right to write tells the two apart, which a read-only mount refuses only afterwards.
 func ownerOf(at string, stat *syscall.Stat_t) (user, group int) {
 	user, group = int(stat.Uid), int(stat.Gid)
-	if user != nobody && group != nobody {
+	if user != overflowID && group != overflowID {
 		return user, group
 	}
 	if err := unix.Faccessat2(unix.AT_FDCWD, at, unix.W_OK, unix.AT_SYMLINK_NOFOLLOW); !errors.Is(err, unix.EACCES) {
 		return user, group
 	}
 
-	if user == nobody {
+	if user == overflowID {
 		user = beyondRange
 	}
-	if group == nobody {
+	if group == overflowID {
 		group = beyondRange
 	}
 	return user, group
 }
 
-// setOwner returns the mode for the file. Nobody takes the place of an ID beyond the range, and no program is made to run as nobody.
+// setOwner returns the mode for the file. An ID beyond the range becomes overflowID, and no program is made to run with that ID.
 func (w *writer) setOwner(at string, h *tar.Header) (mode uint32, err error) {
 	mode = uint32(h.Mode & 0o7777)
 	for _, one := range []struct {
@@ -58,7 +58,7 @@ func (w *writer) setOwner(at string, h *tar.Header) (mode uint32, err error) {
 		if isBeyondRange(err) {
 			w.noteRange(h.Name)
 			mode &^= one.bit
-			err = one.chown(nobody)
+			err = one.chown(overflowID)
 		}
 		if err != nil {
 			return 0, fmt.Errorf("could not set the owner %d:%d: %w", h.Uid, h.Gid, err)
