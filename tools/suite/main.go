@@ -76,7 +76,7 @@ func run(name string, jobs []*job) bool {
 		fmt.Printf("%d more jobs wait for their turn. `make %s TURNS=all` runs them.\n", len(waiting), name)
 	}
 	if count(jobs, (*job).flaky) > 0 {
-		fmt.Println("A flaky job has both passed and failed on the same code. Its log has the failure: fix the cause. If that was this machine, run `make clean`.")
+		fmt.Println("A flaky job has both passed and failed on the same code. Fix the cause in its log. If that was this machine, run `make clean`.")
 	}
 	passed := count(jobs, (*job).passed)
 	fmt.Printf("%d passed, %d failed\n", passed, count(jobs, (*job).failed))
