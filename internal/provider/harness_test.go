@@ -98,8 +98,8 @@ func newWorldOf(t *testing.T, types *renderer.Registry, options ...incustest.Opt
 		}
 		return incus.ExecResult{}, nil
 	}
+	t.Cleanup(w.incus.Discard)
 	t.Cleanup(func() {
-		w.incus.Discard()
 		w.server = nil
 		w.schema = nil
 	})
