@@ -23,6 +23,8 @@ type situation struct {
 	fresh   []volume.Stored // of upstreams that Terraform has created before it
 	begun   []volume.Stored // from a restore that no successful apply has followed
 	missing []wanted
+
+	configured []wanted
 }
 
 func (s situation) lacksData() bool { return len(s.missing)+len(s.fresh) > 0 }
@@ -101,7 +103,7 @@ func (s situation) accepts(f *found) (bool, error) {
 
 // needs reports whether a volume of a backup has data that the server lacks.
 func (s situation) needs(v backup.Volume) bool {
-	return slices.ContainsFunc(s.missing, func(w wanted) bool { return w.is(v.Identity) }) || counterpart(s.fresh, v) != nil
+	return isWanted(s.missing, v) || counterpart(s.fresh, v) != nil
 }
 
 func counterpart(all []volume.Stored, v backup.Volume) *volume.Stored {

@@ -143,7 +143,8 @@ func (j *Job) fillSandbox(ctx context.Context, f *found, names map[string]string
 		return err
 	}
 	for _, v := range f.Volumes {
-		p, used := volumes[v.Folder]
+		p := volumes[v.Folder]
+		used := !v.Unused || isWanted(j.wanted(), v)
 		if !used || names[v.Holder()] == "" { // its service has been removed
 			delete(volumes, v.Folder)
 			continue

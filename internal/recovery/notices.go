@@ -11,15 +11,15 @@ import (
 
 // titles are those of the notices of a recovery. Terraform shows only the first warning of each title, and an apply also prints the warnings of its
 // plan. So each fact has a title of its own, and the apply has other titles than the plan.
-type titles struct{ restore, empty, upstream, newer, folder string }
+type titles struct{ restore, empty, unmounted, upstream, newer, folder string }
 
 var (
 	inPlan = titles{
-		restore: "Restore from a backup", empty: "Volume will start empty",
+		restore: "Restore from a backup", empty: "Volume will start empty", unmounted: "Volume will not be mounted",
 		upstream: "Upstream will not be restored", newer: "A newer backup exists", folder: "Folder will not be restored",
 	}
 	inApply = titles{
-		restore: "Restored from a backup", empty: "Volume was not restored",
+		restore: "Restored from a backup", empty: "Volume was not restored", unmounted: "Volume is not mounted",
 		upstream: "Upstream was not restored", newer: "An older backup was restored", folder: folderNotRestored,
 	}
 )
@@ -33,6 +33,13 @@ func (s situation) notices(f *found, t titles) []inventory.Problem {
 	for _, w := range s.missing {
 		if !slices.ContainsFunc(f.Volumes, func(v backup.Volume) bool { return w.is(v.Identity) }) {
 			others = append(others, inventory.Notice(t.empty, "backup %s lacks volume %s, which starts empty", f.snapshot.ID, w.name))
+		}
+	}
+	for _, v := range f.Volumes {
+		holder, _ := f.App(v.Holder())
+		if !v.Unused && holder.Upstream == "" && !isWanted(s.configured, v) {
+			others = append(others, inventory.Notice(t.unmounted, "volume %s was in use at the time of backup %s, but the configuration no longer "+
+				"has it. It comes back as a kept volume. Mount it, or delete it if you don't need its data", v.Name, f.snapshot.ID))
 		}
 	}
 	for _, have := range s.fresh {

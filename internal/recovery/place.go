@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
@@ -47,7 +48,11 @@ func (j *Job) wanted() (all []wanted) {
 	return all
 }
 
-// place returns a new volume for each folder of a backup that was or is in use. It is where the live one is, or else where the engine will look.
+func isWanted(all []wanted, v backup.Volume) bool {
+	return slices.ContainsFunc(all, func(w wanted) bool { return w.is(v.Identity) })
+}
+
+// place returns a new volume for each folder of a backup. It is where the live one is, or else where the engine will look.
 func (j *Job) place(ctx context.Context, f *found) (map[string]volume.Partial, error) {
 	like, err := j.Engine.PlaceLike(ctx, j.Wants)
 	if err != nil {
@@ -74,9 +79,7 @@ func (j *Job) place(ctx context.Context, f *found) (map[string]volume.Partial, e
 		if live := counterpart(j.live.Volumes, v); live != nil {
 			p.Pool = live.Pool
 		}
-		if at >= 0 || !v.Unused {
-			all[v.Folder] = p
-		}
+		all[v.Folder] = p
 	}
 	return all, nil
 }

@@ -14,7 +14,7 @@ import (
 )
 
 func (j *Job) situation() situation {
-	s := situation{Policy: j.Policy, owner: j.owner(), origin: j.origin(), serves: j.serves()}
+	s := situation{Policy: j.Policy, owner: j.owner(), origin: j.origin(), serves: j.serves(), configured: j.wanted()}
 	for _, v := range j.live.Volumes {
 		switch own := j.owns(v.Identity()); {
 		case own && j.Excludes(v.Config[app.KeyVolume]) && v.Config[app.KeyRestoring] == "": // it needs no moment
