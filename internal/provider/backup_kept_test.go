@@ -1,10 +1,13 @@
 package provider_test
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup/backuptest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 )
 
 func TestRecoveryGivesBackTheVolumesThatNothingMounts(t *testing.T) {
@@ -32,5 +35,37 @@ func TestRecoveryGivesBackTheVolumesThatNothingMounts(t *testing.T) {
 		next.mustApply(config)
 		next.sees("shop-web", "/early/rows", "early")
 		next.sees("shop-web", "/late/rows", "late")
+	})
+}
+
+func TestKilledRecoveryContinuesWithTheVolumesOfARemovedService(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const service = "  %s: {image: 'registry.example.net/keeper:1', restart: always, deploy: {replicas: 2}}\n"
+		s := newKeeping(t)
+		o := s.runningOffsite(backuptest.NewRepository())
+		s.write("compose.yaml", fmt.Sprintf("services:\n"+service+service, "gone", "web"))
+		s.mustApply(backedUp(s.config))
+		s.appends("shop-gone-0", "/data/rows", "row")
+		s.must(o.night())
+
+		next := newKeeping(t)
+		next.runningOffsite(o.repository)
+		next.configure(values{"lock_timeout": "2m"})
+		next.keeps(twoReplicas)
+		config := backedUp(next.config, "restore", "latest")
+		names := func(r incustest.Request) bool { return strings.Contains(string(r.Body), `"name":"shop-gone-0-gone-data"`) }
+		next.incus.Kill(1, names, true)
+		next.apply(config)
+		if !next.incus.Killed() {
+			t.Fatal("the apply has ended by itself")
+		}
+
+		next.incus.Revive()
+		next.testResource = next.stack()
+		next.mustApply(config)
+		if got := next.incus.VolumeFiles(incustest.DefaultPool, "shop-gone-0-gone-data")["/rows"]; got != "row" {
+			t.Errorf("the volume of the removed service has %q", got)
+		}
 	})
 }

@@ -160,6 +160,14 @@ func TestNoEditGivesAPathOfAnAppAnEmptyVolume(t *testing.T) {
 	}
 }
 
+func TestRemovedVolumeOfAnAppIsNamed(t *testing.T) {
+	t.Parallel()
+	r := newWorld(t).app()
+	data := values{"path": "/data"}
+	r.mustApply(keeper(allowed, values{"volumes": values{"data": data, "old": values{"path": "/old"}}}))
+	warns(t, r.plan(keeper(allowed, values{"volumes": values{"data": data}})).diagnostics, "Volumes kept", "volume web-0-old is no longer mounted")
+}
+
 func TestRenamedAppIsToldThatItStartsWithoutData(t *testing.T) {
 	t.Parallel()
 	r := newWorld(t).app()

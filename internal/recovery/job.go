@@ -78,6 +78,11 @@ func (j *Job) owns(v volume.Identity) bool {
 	return j.Wants[0].App.Owner != "" || v.Holder() == j.owner()
 }
 
+// hasHolder reports false for the volume of a replica whose service the configuration no longer has. Job.live lacks such volumes.
+func (j *Job) hasHolder(v volume.Identity) bool {
+	return v.Holder() == j.owner() || slices.ContainsFunc(j.Wants, func(want plan.Request) bool { return want.App.Name == v.Holder() })
+}
+
 func (j *Job) read(ctx context.Context) (err error) {
 	j.agents, err = backup.FindAgents(ctx, j.Engine.Points(), j.To)
 	if err == nil {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -90,13 +89,17 @@ func (j *Job) restoreVolumes(ctx context.Context, s situation, f *found) error {
 	if err != nil {
 		return err
 	}
-	for _, v := range f.Volumes {
-		if !j.owns(v.Identity) || counterpart(j.live.Volumes, v) != nil {
-			delete(volumes, v.Folder)
-		}
+	ofRemoved, err := j.Engine.Volumes(nil).Where(ctx, nil, func(v volume.Stored) bool { return !j.hasHolder(v.Identity()) })
+	if err != nil {
+		return err
 	}
-	for v := range maps.Values(volumes) {
-		v.Config[app.KeyRestoring] = f.snapshot.ID
+	for _, v := range f.Volumes {
+		switch {
+		case !j.owns(v.Identity), counterpart(j.live.Volumes, v) != nil, counterpart(ofRemoved, v) != nil:
+			delete(volumes, v.Folder)
+		case j.hasHolder(v.Identity): // nothing would remove the tag from any other
+			volumes[v.Folder].Config[app.KeyRestoring] = f.snapshot.ID
+		}
 	}
 	if err := j.fill(ctx, f, volumes); err != nil {
 		return err

@@ -27,6 +27,37 @@ func (c Change) movedNotices(old *inventory.Instance, v renderer.Volume) (all []
 	return all
 }
 
+// unmountedNotices names the volumes that the configuration no longer has. A stack names them itself.
+func (c Change) unmountedNotices() (all []inventory.Problem) {
+	if c.Want.App.IsService() {
+		return nil
+	}
+	var names []string
+	for _, t := range c.Plan.Tasks {
+		if t.Current == nil {
+			continue
+		}
+		for device, mounted := range t.Current.Mounts {
+			stays := slices.ContainsFunc(c.Want.App.Volumes, func(v renderer.Volume) bool { return v.Name == device })
+			if !stays && c.Want.App.Devices[device] == nil && c.hadVolume(t, device) {
+				names = append(names, mounted.Volume)
+			}
+		}
+	}
+
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		all = append(all, inventory.Notice(volume.Kept, "volume %s is no longer mounted. It is kept with its data", name))
+	}
+	return all
+}
+
+// hadVolume reports whether the previous configuration had a key in volumes. Other disks are from `devices`, or from a manual change.
+func (c Change) hadVolume(t plan.Task, key string) bool {
+	before := c.Want.Prior.Config
+	return before == nil || slices.ContainsFunc(before.AppOf(t.Replica.Key).Volumes, func(v renderer.Volume) bool { return v.Name == key })
+}
+
 // OverwriteNotices names the files in volumes that the software has changed, and that a new instance gets again from `files`.
 func OverwriteNotices(ctx context.Context, c Change) (all []inventory.Problem) {
 	for _, planned := range c.Plan.Tasks {
