@@ -15,13 +15,13 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/life"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
@@ -34,6 +34,8 @@ func TestTortureOfficialLifeOfAHomeServer(t *testing.T) {
 	h.run = h.cli()
 	t.Logf("SEED=%d repeats this life", sample.Seed())
 	settings := life.Settings{Folder: h.run.w.Dir, ServerFolder: h.folder, Registry: h.registry.address, Repository: repository, Deadline: "3m"}
+	settings.Events = 24
+	settings.Workloads = 5
 	life.Live(t, h, settings, rand.New(rand.NewPCG(uint64(sample.Seed()), 0)))
 	t.Log("torture: runs=1")
 }
@@ -45,6 +47,7 @@ mkdir -p /www/cgi-bin
 cat >/www/cgi-bin/write <<'END'
 #!/bin/sh
 file=${QUERY_STRING%%\?*} text=${QUERY_STRING#*\?}
+grep -q -e " ${file%/*} " -e " $file " /proc/mounts || exit
 if [ -z "$text" ]; then : >"$file"; else printf '<%s>' "$text" >>"$file"; fi || exit
 case $FLAW,$text in late,*,port,*) touch /dev/shm/unhealthy ;; esac
 printf 'Content-Type: text/plain\r\n\r\nacknowledged'
@@ -55,10 +58,11 @@ printf 'Content-Type: text/plain\r\n\r\n'
 timeout 2 wget -q -O - "http://${QUERY_STRING%%\?*}:8080/cgi-bin/write?${QUERY_STRING#*\?}"
 END
 chmod +x /www/cgi-bin/*
-[ ! -d /library ] || echo "${VERSION%%.*}" >>/library/` + life.FormatFile + `
+[ ! -d ` + life.Library + ` ] || echo "$0" >>` + life.Library + "/" + life.StartsFile + `
 case $FLAW,$HOMELABOPS_APP in live-only,sandbox-*) ;; broken,* | live-only,*) touch /dev/shm/unhealthy; fails=1 ;; esac
 httpd -p 8080 -h /www
-echo '[ ! -e /dev/shm/unhealthy ]' >` + life.HealthCheck + `
+echo 'echo "login $LOGIN $(printf "user:%s" "$LOGIN" | base64)"; [ ! -e /dev/shm/unhealthy ]' >` + life.HealthCheck + `
+sh ` + life.HealthCheck + `
 if [ -n "$fails" ]; then sleep 4 & wait; exit 1; fi
 while :; do sleep 3600 & wait; done
 `
@@ -88,25 +92,34 @@ func (h *realHome) must(err error) {
 }
 
 func (h *realHome) Release(b life.Build) {
+	volumes := map[string]any{}
+	if b.Volume != "" {
+		volumes[b.Volume] = map[string]any{}
+	}
 	h.registry.pushLike("example/service:1", b.Repository, []string{b.Tag, b.Version}, map[string]any{
-		"Entrypoint": []string{"sh", "-c", lifeSoftware},
-		"Env":        []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "VERSION=" + b.Version, "FLAW=" + string(b.Flaw)},
+		"Entrypoint": []string{"sh", "-c", lifeSoftware, b.Mark()},
+		"Cmd":        nil,
+		"Env":        []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "FLAW=" + string(b.Flaw)},
 		"Labels":     map[string]string{"org.opencontainers.image.version": b.Version},
-		"Volumes":    nil,
+		"Volumes":    volumes,
 	})
 }
 
 func (h *realHome) Serve(round func()) { h.round = round }
 
-func (h *realHome) Apply(resources []life.Resource, target string, killAt int) (run life.Run) {
-	address := h.configure(resources, target)
+func (h *realHome) Apply(c life.Command) (run life.Run) {
+	addresses := h.configure(c)
 	arguments := []string{"plan", "-json", "-input=false", "-lock=false", "-out=plan"}
-	if address != "" {
-		arguments = append(arguments, "-target="+address)
+	if c.Target != "" {
+		arguments = append(arguments, "-target="+addresses[c.Target])
+	}
+	if c.Replace != "" {
+		arguments = append(arguments, "-replace="+addresses[c.Replace])
 	}
 	planned, err := h.run.w.Run(h.t.Context(), arguments...)
 	h.must(err)
 	run.Planned = messagesIn(planned.Text)
+	run.Log = planned.Text
 	if planned.Code != 0 {
 		return run
 	}
@@ -118,18 +131,22 @@ func (h *realHome) Apply(resources []life.Resource, target string, killAt int) (
 			time.Sleep(300 * time.Millisecond)
 		}
 	})
-	run.Applied, run.Killed = h.applyPlan(ctx, killAt)
+	h.applyPlan(ctx, c.KillAt, &run)
 	stop()
 	clients.Wait()
 	h.findAddresses()
 	return run
 }
 
-// configure writes the configuration, and returns the address of the target.
-func (h *realHome) configure(resources []life.Resource, target string) string {
+// configure writes the configuration, and returns the address of each resource.
+func (h *realHome) configure(c life.Command) map[string]string {
 	addresses, blocks := map[string]string{}, map[string]map[string]any{}
-	for _, r := range resources {
+	imports := []any{}
+	for _, r := range c.Resources {
 		addresses[r.Name] = r.Type + "." + r.Name
+		if slices.Contains(c.Imports, r.Name) {
+			imports = append(imports, map[string]any{"to": addresses[r.Name], "id": r.Arguments["name"]})
+		}
 		after := []string{}
 		for _, name := range r.After {
 			after = append(after, addresses[name])
@@ -140,18 +157,18 @@ func (h *realHome) configure(resources []life.Resource, target string) string {
 		}
 		blocks[r.Type][r.Name] = r.Arguments
 	}
-	text, err := json.Marshal(map[string]any{"resource": blocks})
+	text, err := json.Marshal(map[string]any{"resource": blocks, "import": imports})
 	h.must(err)
 	h.run.write(h.provider())
 	h.run.file("home.tf.json", string(text))
-	return addresses[target]
+	return addresses
 }
 
 var stepInLog = regexp.MustCompile(`provider\.terraform-provider-homelabops: [^:]+: `)
 
 // applyPlan applies the saved plan. It kills the CLI and the provider at a line of the provider's log, unless killAt is 0.
-func (h *realHome) applyPlan(ctx context.Context, killAt int) (messages []life.Message, killed bool) {
-	var output bytes.Buffer
+func (h *realHome) applyPlan(ctx context.Context, killAt int, run *life.Run) {
+	var output, logged bytes.Buffer
 	cmd := h.run.w.Command(ctx, "apply", "-json", "-input=false", "-lock=false", "plan")
 	cmd.Env = append(cmd.Env, "TF_LOG_PROVIDER=INFO")
 	cmd.Stdout = &output
@@ -160,22 +177,23 @@ func (h *realHome) applyPlan(ctx context.Context, killAt int) (messages []life.M
 	h.must(err)
 	h.must(cmd.Start())
 	steps := 0
-	for lines := bufio.NewScanner(log); !killed && lines.Scan(); {
+	for lines := bufio.NewScanner(io.TeeReader(log, &logged)); !run.Killed && lines.Scan(); {
 		if stepInLog.MatchString(lines.Text()) {
 			steps++
-			killed = steps == killAt
+			run.Killed = steps == killAt
 		}
 	}
-	if killed {
+	if run.Killed {
 		h.must(syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL))
 	}
-	_, _ = io.Copy(io.Discard, log)
+	_, _ = io.Copy(&logged, log)
 	_ = cmd.Wait() // the messages have the outcome
-	if killed {
+	if run.Killed {
 		time.Sleep(3 * time.Second) // Incus finishes what it was asked to do
 		h.expireLocks()
 	}
-	return messagesIn(output.String()), killed
+	run.Applied = messagesIn(output.String())
+	run.Log += output.String() + logged.String()
 }
 
 // messagesIn reads the diagnostics of the provider from the output of a command with -json.
@@ -186,13 +204,14 @@ func messagesIn(output string) (all []life.Message) {
 		}
 		_ = json.Unmarshal([]byte(line), &event) // other lines have no diagnostic
 		if d := event.Diagnostic; d.Severity == "error" || d.Address != "" {
-			all = append(all, life.Message{Title: d.Summary, Text: d.Detail, Error: d.Severity == "error"})
+			_, resource, _ := strings.Cut(d.Address, ".")
+			all = append(all, life.Message{Resource: resource, Title: d.Summary, Text: d.Detail, Error: d.Severity == "error"})
 		}
 	}
 	return all
 }
 
-func (h *realHome) instances() (all []incus.Instance) {
+func (h *realHome) Instances() (all []incus.Instance) {
 	h.must(json.Unmarshal([]byte(h.incus("list", "--format", "json")), &all))
 	return all
 }
@@ -216,12 +235,13 @@ func (h *realHome) Send(w life.Write) bool {
 	url := map[life.Way]string{
 		life.ByPort:      fmt.Sprintf("http://127.0.0.1:%d/cgi-bin/write?%s", life.ShopPort, query),
 		life.ByProxy:     fmt.Sprintf("http://127.0.0.1:%d/cgi-bin/via?%s?%s", life.ProxyPort, w.Instance, query),
-		life.ByDependent: fmt.Sprintf("http://%s:%d/cgi-bin/via?%s?%s", h.address(life.Dependent), life.SoftwarePort, h.address(w.Instance), query),
+		life.ByDependent: fmt.Sprintf("http://%s:%d/cgi-bin/via?%s?%s", h.address(w.Via), life.SoftwarePort, h.address(w.Instance), query),
 		life.ByAddress:   fmt.Sprintf("http://%s:%d/cgi-bin/write?%s", h.address(w.Instance), life.SoftwarePort, query),
 	}[w.Way]
 	client := http.Client{Timeout: 3 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
 	response, err := client.Get(url)
 	if err != nil {
+		time.Sleep(100 * time.Millisecond)
 		return false
 	}
 	defer response.Body.Close()
@@ -229,27 +249,22 @@ func (h *realHome) Send(w life.Write) bool {
 	return err == nil && string(answer) == "acknowledged"
 }
 
-func (h *realHome) Version(instance string) string {
-	for _, i := range h.instances() {
-		if i.Name == instance {
-			return i.Config[app.KeyVersion]
-		}
-	}
-	return ""
+func (h *realHome) poolFolder() string {
+	return filepath.Join(h.Server().Dir, "storage-pools", h.Pool())
 }
 
 // Copies reads the files where Incus keeps them in a Btrfs pool.
 func (h *realHome) Copies() (all []life.Copy) {
 	var volumes []incus.StorageVolume
 	h.must(json.Unmarshal([]byte(h.onServer("query", "/1.0/storage-pools/"+h.Pool()+"/volumes/custom?recursion=1&project="+h.project)), &volumes))
-	pool := filepath.Join(h.Server().Dir, "storage-pools", h.Pool())
+	pool := h.poolFolder()
 	for _, v := range volumes {
 		folder := h.project + "_" + v.Name
-		all = append(all, life.Copy{Volume: v.Name, Config: v.Config, Content: h.contentOf(filepath.Join(pool, "custom", folder))})
+		all = append(all, life.Copy{Volume: v, Content: h.contentOf(filepath.Join(pool, "custom", folder))})
 		snapshots, err := filepath.Glob(filepath.Join(pool, "custom-snapshots", folder, "*"))
 		h.must(err)
 		for _, one := range snapshots {
-			all = append(all, life.Copy{Volume: v.Name, Snapshot: filepath.Base(one), Config: v.Config, Content: h.contentOf(one)})
+			all = append(all, life.Copy{Volume: v, Snapshot: filepath.Base(one), Content: h.contentOf(one)})
 		}
 	}
 	return all
@@ -275,24 +290,55 @@ func (h *realHome) Folder(file string) string {
 
 func (h *realHome) Wait(time.Duration) time.Time { return time.Now() }
 
-func (h *realHome) BackUp(agent string) error { return h.exec(h.t.Context(), agent, "backup now") }
+func (h *realHome) BackUp(to life.Destination, night bool) error {
+	err := h.exec(h.t.Context(), to.Agent, "backup now")
+	if night {
+		h.must(h.exec(h.t.Context(), to.Agent, "backup check"))
+	}
+	return err
+}
 
-func (h *realHome) Backups() (all []life.Backup) {
+func (h *realHome) Backups(in life.Destination) (all []life.Backup) {
 	var listed []struct {
 		ID       string `json:"short_id"`
 		Hostname string
 		Time     time.Time
 	}
-	h.must(json.Unmarshal([]byte(h.shows(theAgent, "backup restic snapshots --json")), &listed))
+	h.must(json.Unmarshal([]byte(h.shows(in.Agent, "backup restic snapshots --json")), &listed))
 	for _, one := range listed { // oldest first
 		all = append([]life.Backup{{ID: one.ID, Owner: one.Hostname, Time: one.Time}}, all...)
 	}
 	return all
 }
 
-func (h *realHome) Saved(id string) string {
-	return h.shows(theAgent, "backup restic dump --no-lock "+id+" / | tr -d '\\0'")
+func (h *realHome) Saved(in life.Destination, id string) string {
+	return h.shows(in.Agent, "backup restic dump --no-lock "+id+" / | tr -d '\\0'")
 }
+
+func (h *realHome) Reboot() {
+	h.must(h.Lab.Reboot(h.t.Context()))
+	time.Sleep(30 * time.Second) // Incus starts the instances after its API, with the delays of their upstreams
+	h.findAddresses()
+}
+
+// FillPool reserves the space, which writes nothing to the pool's sparse file.
+func (h *realHome) FillPool() (free func()) {
+	filler := filepath.Join(h.poolFolder(), "filler")
+	file, err := os.Create(filler)
+	h.must(err)
+	defer file.Close()
+	var size int64
+	for step := int64(1 << 30); step >= 4096; {
+		if err := syscall.Fallocate(int(file.Fd()), 0, size, step); err == nil {
+			size += step
+		} else {
+			step /= 2
+		}
+	}
+	return func() { mustShell(h.t, "rm "+filler+" && btrfs filesystem sync "+h.poolFolder()) }
+}
+
+func (h *realHome) LoseState() { mustShell(h.t, "rm -f "+h.run.w.Dir+"/terraform.tfstate*") }
 
 func (h *realHome) Lose() {
 	h.Delete(h.t)

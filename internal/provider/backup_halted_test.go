@@ -3,6 +3,8 @@ package provider_test
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup/backuptest"
 )
@@ -66,6 +68,32 @@ func TestChangeOfBackupNeedsNoRunningInstance(t *testing.T) {
 		h.mustBeSettled(toUSB)
 		if !usbSaves() {
 			t.Error("it has no backup after its start")
+		}
+	})
+}
+
+func TestStopAfterAnInterruptedUpdateSaysThatBackupsFail(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		o := s.runningOffsite(backuptest.NewRepository())
+		s.configure(values{"lock_timeout": "2m"})
+		config := backedUp(s.config)
+		s.mustApply(config)
+		s.killedAtFirst("/snapshots", backedUp(s.tag("1.1.0")))
+
+		time.Sleep(2 * time.Minute) // its locks expire
+		s.pass(2 * time.Minute)
+		s.mustNot("refresh", s.refresh())
+		warns(t, s.apply(halted(config)), "No backup until the next start")
+		if err := o.night(); err == nil || !strings.Contains(err.Error(), "without running = false") {
+			t.Errorf("the backup says: %v", err)
+		}
+
+		s.mustApply(config)
+		hasTitles(t, s.apply(halted(config)))
+		if !o.saves() {
+			t.Error("the advice has not helped")
 		}
 	})
 }

@@ -1,22 +1,27 @@
 package provider_test
 
 import (
+	"archive/tar"
+	"bytes"
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"math/rand/v2"
+	"net/http"
 	"net/netip"
+	"os"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
-	"github.com/hashicorp/terraform-plugin-go/tftypes"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup/backuptest"
@@ -24,34 +29,43 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/life"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider"
 )
 
-// TestNothingIsLostInTheLifeOfAHomeServer runs the stories of package life in memory.
+// TestNothingIsLostInTheLifeOfAHomeServer runs the stories of package life in memory. LIVES=n runs n of them.
 func TestNothingIsLostInTheLifeOfAHomeServer(t *testing.T) {
 	t.Parallel()
-	lives := sample.Each(t, mostLives, func(n int) bool {
-		if n >= mostLives {
-			return false
-		}
-		t.Run(fmt.Sprint("life ", n), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				settings := life.Settings{
-					Folder: t.TempDir(), ServerFolder: libraryFolder, Registry: strings.TrimPrefix(followedServer, "https://"),
-					Repository: lifeRepository, Deadline: "14s", Clustered: n%3 == 2,
-				}
-				t.Logf("SEED=%d repeats this life", sample.Seed())
-				home := newMemoryHome(t, []string{"btrfs", "zfs"}[n%2], settings.Clustered)
-				life.Live(t, home, settings, rand.New(rand.NewPCG(uint64(sample.Seed()), uint64(n))))
-			})
+	lives := 3
+	if sample.Torture() {
+		lives = 60
+	}
+	if asked, err := strconv.Atoi(os.Getenv("LIVES")); err == nil {
+		lives = asked
+	}
+
+	for n := range lives {
+		seed := sample.Seed() + n
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) { liveInMemory(t, seed) })
 		})
-		return true
-	})
+	}
 	t.Logf("torture: runs=%d", lives)
 }
 
+func liveInMemory(t *testing.T, seed int) {
+	t.Helper()
+	t.Logf("SEED=%d LIVES=1 repeats this life", seed)
+	dice := rand.New(rand.NewPCG(uint64(seed), 0))
+	settings := life.Settings{
+		Folder: t.TempDir(), ServerFolder: libraryFolder, Registry: strings.TrimPrefix(followedServer, "https://"), Repository: lifeRepository,
+		Deadline: "14s", Clustered: seed%5 == 0, Events: 4 + dice.IntN(9), Workloads: 1 + dice.IntN(5)/2,
+	}
+	life.Live(t, newMemoryHome(t, []string{"btrfs", "zfs"}[seed%2], settings.Clustered), settings, dice)
+}
+
 const (
-	mostLives      = 12 // in make torture; make test runs one of them
 	libraryFolder  = "/srv/library"
 	lifeRepository = "s3:https://s3.example.net/homelab/"
 )
@@ -59,12 +73,13 @@ const (
 // memoryHome is a life.Server in memory. Clients write at each health check, and just before each stop.
 type memoryHome struct {
 	*world
-	options    []incustest.Option
-	members    []string // one without a name on a single server
-	repository *backuptest.Repository
-	offsite    *offsite
-	resources  map[string]*testResource
-	round      func()
+	options      []incustest.Option
+	members      []string                          // one without a name on a single server
+	repositories map[string]*backuptest.Repository // by their addresses
+	agents       *backuptest.Agents
+	managed      []*managed
+	round        func()
+	full         atomic.Bool
 
 	mu     sync.Mutex
 	builds []life.Build
@@ -72,7 +87,10 @@ type memoryHome struct {
 }
 
 func newMemoryHome(t *testing.T, driver string, clustered bool) *memoryHome {
-	h := &memoryHome{world: newWorld(t), members: []string{""}, repository: backuptest.NewRepository(), resources: map[string]*testResource{}}
+	h := &memoryHome{world: newWorld(t), members: []string{""}, repositories: map[string]*backuptest.Repository{}}
+	for _, name := range []string{"offsite/", "second/"} {
+		h.repositories[lifeRepository+name] = backuptest.NewRepository()
+	}
 	h.options = []incustest.Option{stackIncus, incustest.WithPool(incustest.DefaultPool, driver)}
 	if clustered {
 		h.members = life.Nodes
@@ -84,16 +102,37 @@ func newMemoryHome(t *testing.T, driver string, clustered bool) *memoryHome {
 
 func (h *memoryHome) Lose() {
 	h.incus = incustest.New(h.options...)
-	h.t.Cleanup(h.incus.Close)
+	h.t.Cleanup(h.incus.Discard)
 	h.served = map[string]bool{}
-	h.incus.OnStart, h.incus.OnExec = h.start, h.check
-	h.incus.OnStop = func(incus.Instance, incus.InstanceStatePut) error { h.round(); return nil }
-	h.offsite = h.newOffsite(h.repository)
-	h.offsite.agents.Add(lifeRepository+life.SecondRepository, backuptest.NewRepository())
+
+	h.agents = backuptest.NewRepository().Attach(h.incus, h.clock)
+	for address, repository := range h.repositories {
+		h.agents.Add(address, repository)
+	}
+	h.incus.OnStart = h.start
+	h.incus.OnExec = h.agents.Chain(h.exec)
+	h.incus.OnStop = func(incus.Instance, incus.InstanceStatePut) error {
+		h.round()
+		return nil
+	}
+
 	for _, b := range h.builds {
 		h.push(b)
 	}
 	h.serve(provider.Options{Version: "test", Transport: h.incus.Transport(), Registries: h.incus.Registry(), Clock: h.clock})
+}
+
+func (h *memoryHome) Reboot() { h.must(h.incus.Reboot()) }
+
+func (h *memoryHome) FillPool() (free func()) {
+	h.full.Store(true)
+	return func() { h.full.Store(false) }
+}
+
+// needsSpace reports whether a request creates something in the pool.
+func needsSpace(r incustest.Request) bool {
+	creates := r.Path == "/1.0/instances" || r.Path == "/1.0/images" || strings.HasSuffix(r.Path, "/volumes/custom") || strings.HasSuffix(r.Path, "/snapshots")
+	return r.Method == http.MethodPost && creates
 }
 
 func (h *memoryHome) Release(b life.Build) {
@@ -102,19 +141,9 @@ func (h *memoryHome) Release(b life.Build) {
 }
 
 func (h *memoryHome) push(b life.Build) {
-	labels := map[string]string{"org.opencontainers.image.version": b.Version}
-	h.incus.AddContainerImage(followedServer, b.Repository+":"+b.Tag, app.ImageConfig{Command: []string{"serve", string(b.Flaw)}, Labels: labels})
-}
-
-// flawOf finds the flaw in the command of an instance.
-func flawOf(i incus.Instance) life.Flaw {
-	config := strings.Join(slices.Collect(maps.Values(i.Config)), " ")
-	for _, flaw := range []life.Flaw{life.Broken, life.LiveOnly, life.Late} {
-		if strings.Contains(config, `"serve","`+string(flaw)+`"`) {
-			return flaw
-		}
-	}
-	return life.Sound
+	h.incus.AddContainerImage(followedServer, b.Repository+":"+b.Tag, app.ImageConfig{
+		Command: []string{"serve", b.Mark()}, Volumes: strings.Fields(b.Volume), Labels: map[string]string{"org.opencontainers.image.version": b.Version},
+	})
 }
 
 func (h *memoryHome) start(i incus.Instance) error {
@@ -122,54 +151,91 @@ func (h *memoryHome) start(i incus.Instance) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.served[i.Name] = false
-	if libraryPath(i) != "" {
-		major, _, _ := strings.Cut(i.Config[app.KeyVersion], ".")
-		h.offsite.agents.Append(path.Join(libraryFolder, life.FormatFile), major+"\n")
+	if mountAt(i, life.Library)["source"] == libraryFolder {
+		h.agents.Append(path.Join(libraryFolder, life.StartsFile), life.BuildOf(i).Mark()+"\n")
 	}
 	return nil
 }
 
-// libraryPath returns where an instance can write to libraryFolder; empty if it can't.
-func libraryPath(i incus.Instance) string {
+// mountAt returns a writable disk; nil if the instance has none at the path.
+func mountAt(i incus.Instance, at string) map[string]string {
 	for _, device := range i.Devices {
-		if device["source"] == libraryFolder && device["readonly"] != "true" && i.Config[app.KeyService] != "" {
-			return device["path"]
+		if device["path"] == at && at != "/" && device["readonly"] != "true" {
+			return device
 		}
 	}
-	return ""
+	return nil
 }
 
-func (h *memoryHome) check(_ context.Context, c incustest.Command) (incus.ExecResult, error) {
-	if !slices.Contains(c.Command, life.HealthCheck) {
-		return incus.ExecResult{}, nil
+func (h *memoryHome) exec(_ context.Context, c incustest.Command) (incus.ExecResult, error) {
+	switch {
+	case c.Command[0] == launcher.Toolbox:
+		return h.useTool(c)
+	case slices.Contains(c.Command, life.HealthCheck):
+		return h.check(c.Instance), nil
 	}
+	return incus.ExecResult{}, nil
+}
+
+func (h *memoryHome) check(instance string) (result incus.ExecResult) {
 	h.round()
-	i, _ := h.incus.Instance(c.Instance)
+	i, _ := h.incus.Instance(instance)
+	login := i.Config["environment.LOGIN"]
+	result.Stdout = []byte("login " + login + " " + base64.StdEncoding.EncodeToString([]byte("user:"+login)))
+
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	fails := map[life.Flaw]bool{life.Broken: true, life.LiveOnly: !strings.HasPrefix(i.Name, "sandbox-"), life.Late: h.served[i.Name]}
-	if fails[flawOf(i)] {
-		return incus.ExecResult{ExitCode: 1}, nil
+	if fails[life.BuildOf(i).Flaw] {
+		result.ExitCode = 1
 	}
-	return incus.ExecResult{}, nil
+	return result
+}
+
+// useTool looks into the folder of the server, and unpacks a tar file with one entry.
+func (h *memoryHome) useTool(c incustest.Command) (result incus.ExecResult, err error) {
+	tools, _ := h.incus.Instance(c.Instance)
+	at := c.Command[2]
+	switch c.Command[1] {
+	case launcher.Empty:
+		if source := tools.Devices[path.Base(at)]["source"]; len(h.agents.Folder(source)) == 0 {
+			result.Stdout = []byte(launcher.Empty)
+		}
+	case launcher.Unpack:
+		archive := tar.NewReader(bytes.NewReader(c.Stdin))
+		entry, err := archive.Next()
+		if err != nil {
+			return result, err
+		}
+		content, err := io.ReadAll(archive)
+		if err != nil {
+			return result, err
+		}
+		h.incus.Append(c.Instance, path.Join(at, entry.Name), string(content))
+		result.Stdout = []byte(`{"entries":1}` + "\n")
+	}
+	return result, nil
 }
 
 func (h *memoryHome) Serve(round func()) { h.round = round }
 
 func (h *memoryHome) Send(w life.Write) bool {
 	i, _ := h.incus.Instance(w.Instance)
-	if !i.Running() || !h.leadsTo(w) {
+	folder := path.Dir(w.File)
+	mounted := mountAt(i, folder) != nil || mountAt(i, w.File) != nil
+	if !i.Running() || !mounted || h.full.Load() || !h.leadsTo(w) {
 		return false
 	}
+
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.served[i.Name] = h.served[i.Name] || w.Way == life.ByPort
 	switch {
-	case path.Dir(w.File) == libraryPath(i):
-		h.offsite.agents.Append(path.Join(libraryFolder, path.Base(w.File)), w.Text)
+	case folder == life.Library:
+		h.agents.Append(path.Join(libraryFolder, path.Base(w.File)), w.Text)
 		return true
 	case w.Text == "":
-		return h.incus.WriteMounted(w.Instance, path.Dir(w.File), incustest.VolumeData{})
+		return h.incus.WriteMounted(w.Instance, folder, incustest.VolumeData{})
 	}
 	_, acknowledged := h.incus.Append(w.Instance, w.File, w.Text)
 	return acknowledged
@@ -184,9 +250,9 @@ func (h *memoryHome) leadsTo(w life.Write) bool {
 	case life.ByPort:
 		return onAnyNode(life.ShopPort, func(instance string) bool { return instance == w.Instance })
 	case life.ByProxy:
-		return onAnyNode(life.ProxyPort, func(proxy string) bool { return strings.HasPrefix(proxy, life.Proxy) && h.admits(proxy, w.Instance) })
+		return onAnyNode(life.ProxyPort, func(proxy string) bool { return proxy != "" && h.admits(proxy, w.Instance) })
 	case life.ByDependent:
-		return h.admits(life.Dependent, w.Instance)
+		return h.admits(w.Via, w.Instance)
 	}
 	return true
 }
@@ -202,89 +268,7 @@ func (h *memoryHome) admits(from, to string) bool {
 	})
 }
 
-// Apply does what the CLI does: it refreshes and plans all resources, and then plans each again and applies it.
-func (h *memoryHome) Apply(resources []life.Resource, target string, killAt int) (run life.Run) {
-	resources = targeted(resources, target)
-	h.configure(values{"lock_timeout": "2m"})
-	var planned []*tfprotov6.Diagnostic
-	var changed []life.Resource
-	for _, one := range resources {
-		r := h.resource(one)
-		if !r.state.IsNull() {
-			planned = append(planned, r.refresh()...)
-		}
-		c := r.planOnce(one.Arguments)
-		planned = append(planned, c.diagnostics...)
-		if !hasError(c.diagnostics) && !c.empty(r) {
-			changed = append(changed, one)
-		}
-	}
-	run.Planned = messagesOf(planned)
-	if hasError(planned) {
-		return run
-	}
-	if killAt > 0 {
-		h.incus.Kill(killAt, changesObjects, true)
-	}
-	defer h.incus.Revive()
-	failed := map[string]bool{}
-	for _, one := range changed {
-		if run.Killed || slices.ContainsFunc(one.After, func(name string) bool { return failed[name] }) {
-			continue
-		}
-		applied := h.applyOne(one)
-		run.Killed = h.incus.Killed()
-		failed[one.Name] = hasError(applied)
-		run.Applied = append(run.Applied, messagesOf(applied)...)
-	}
-	return run
-}
-
-func (h *memoryHome) applyOne(one life.Resource) []*tfprotov6.Diagnostic {
-	r := h.resource(one)
-	before := *r
-	c := r.planOnce(one.Arguments)
-	if hasError(c.diagnostics) {
-		return c.diagnostics
-	}
-	applied := r.carryOut(c)
-	if h.incus.Killed() {
-		*r = before
-		return nil
-	}
-	return slices.Concat(c.diagnostics, applied)
-}
-
-// targeted returns a resource with those that it depends on, or all for the empty name.
-func targeted(all []life.Resource, name string) []life.Resource {
-	needed := []string{name}
-	for _, r := range slices.Backward(all) {
-		if name == "" || slices.Contains(needed, r.Name) {
-			needed = append(append(needed, r.Name), r.After...)
-		}
-	}
-	return slices.DeleteFunc(all, func(r life.Resource) bool { return !slices.Contains(needed, r.Name) })
-}
-
-func (h *memoryHome) resource(of life.Resource) *testResource {
-	if h.resources[of.Name] == nil {
-		none := tftypes.NewValue(h.schema.ResourceSchemas[of.Type].ValueType(), nil)
-		h.resources[of.Name] = &testResource{world: h.world, kind: of.Type, state: none}
-	}
-	return h.resources[of.Name]
-}
-
-func messagesOf(diagnostics []*tfprotov6.Diagnostic) (all []life.Message) {
-	for _, d := range diagnostics {
-		all = append(all, life.Message{Title: d.Summary, Text: d.Detail, Error: d.Severity == tfprotov6.DiagnosticSeverityError})
-	}
-	return all
-}
-
-func (h *memoryHome) Version(instance string) string {
-	i, _ := h.incus.Instance(instance)
-	return i.Config[app.KeyVersion]
-}
+func (h *memoryHome) Instances() []incus.Instance { return h.incus.Instances() }
 
 func contentOf(files map[string]string) string {
 	return strings.Join(slices.Collect(maps.Values(files)), "")
@@ -292,20 +276,17 @@ func contentOf(files map[string]string) string {
 
 func (h *memoryHome) Copies() (all []life.Copy) {
 	for _, v := range h.incus.Volumes() {
-		client := h.incus.Client(h.t).UseTarget(v.Location)
-		all = append(all, life.Copy{Volume: v.Name, Config: v.Config, Content: contentOf(h.incus.VolumeFilesOn(v.Location, incustest.DefaultPool, v.Name))})
-		snapshots, err := client.GetStoragePoolVolumeSnapshots(h.t.Context(), incustest.DefaultPool, v.Name)
-		h.must(err)
-		for _, one := range snapshots {
-			files := h.incus.VolumeFilesOn(v.Location, incustest.DefaultPool, v.Name+"/"+one.Name)
-			all = append(all, life.Copy{Volume: v.Name, Snapshot: one.Name, Config: v.Config, Content: contentOf(files)})
+		all = append(all, life.Copy{Volume: v, Content: contentOf(h.incus.VolumeFilesOn(v.Location, incustest.DefaultPool, v.Name))})
+		for _, name := range h.incus.SnapshotsOn(v.Location, incustest.DefaultPool, v.Name) {
+			files := h.incus.VolumeFilesOn(v.Location, incustest.DefaultPool, v.Name+"/"+name)
+			all = append(all, life.Copy{Volume: v, Snapshot: name, Content: contentOf(files)})
 		}
 	}
 	return all
 }
 
 func (h *memoryHome) Folder(file string) string {
-	return h.offsite.agents.Append(path.Join(libraryFolder, file), "")
+	return h.agents.Append(path.Join(libraryFolder, file), "")
 }
 
 func (h *memoryHome) Wait(d time.Duration) time.Time {
@@ -314,27 +295,27 @@ func (h *memoryHome) Wait(d time.Duration) time.Time {
 	return h.clock.Now()
 }
 
-func (h *memoryHome) BackUp(agent string) (err error) {
+func (h *memoryHome) BackUp(to life.Destination, night bool) (err error) {
 	for _, name := range h.incus.Names() {
-		if strings.HasPrefix(name, agent) { // on a cluster, each node has one
-			err = errors.Join(err, h.offsite.agents.RunNow(h.t.Context(), name))
+		switch {
+		case name != to.Agent && !strings.HasPrefix(name, to.Agent+"-"): // on a cluster, each node has one
+		case night:
+			err = errors.Join(err, h.agents.RunScheduled(h.t.Context(), name))
+		default:
+			err = errors.Join(err, h.agents.RunNow(h.t.Context(), name))
 		}
 	}
 	return err
 }
 
-func (h *memoryHome) Backups() (all []life.Backup) {
-	for _, s := range h.repository.Snapshots() {
+func (h *memoryHome) Backups(in life.Destination) (all []life.Backup) {
+	for _, s := range h.repositories[in.Repository].Snapshots() {
 		all = append(all, life.Backup{ID: s.ID, Owner: s.Owner, Time: s.Time})
 	}
 	return all
 }
 
-func (h *memoryHome) Saved(id string) string {
-	all := h.repository.Snapshots()
-	at := slices.IndexFunc(all, func(s backuptest.Snapshot) bool { return s.ID == id })
-	if at < 0 {
-		h.t.Fatalf("backup %s is gone", id)
-	}
-	return contentOf(all[at].Files())
+func (h *memoryHome) Saved(in life.Destination, id string) string {
+	all := h.repositories[in.Repository].Snapshots()
+	return contentOf(all[slices.IndexFunc(all, func(s backuptest.Snapshot) bool { return s.ID == id })].Files())
 }

@@ -96,7 +96,7 @@ func (s situation) accepts(f *found) (bool, error) {
 		return false, refuse("it would start without its data, but the repository has %s. Set backup.restore = %q to restore that, or %q to start empty",
 			f, Latest, None)
 	case at < 0:
-		return false, refuse("%s has none of its volumes. Use the configuration of that time", f)
+		return false, refuse("%s has none of its volumes. Use the configuration of that time. Or set backup.restore = %q to start empty", f, None)
 	}
 	return true, nil
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
@@ -70,6 +72,19 @@ func (h Halted) Apply(ctx context.Context, e *rollout.Engine) error {
 		}
 	}
 	return err
+}
+
+// Warnings tells the user if no agent will back up the stopped workload.
+func (h Halted) Warnings(ctx context.Context, e *rollout.Engine) ([]plan.Warning, error) {
+	if h.To == "" {
+		return nil, nil
+	}
+	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
+	if err != nil || !(restore.Live{Instances: project.Where(h.owns)}).Unsettled() {
+		return nil, err
+	}
+	return []plan.Warning{{Title: "No backup until the next start", Text: "an earlier apply was interrupted, so the data may be between two " +
+		"versions, and each backup fails. Apply once without running = false, and then stop it again."}}, nil
 }
 
 // EndHalted follows a rollout that has succeeded, and so has given app.KeyBackup to the instances.

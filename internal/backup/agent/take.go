@@ -112,7 +112,7 @@ func (t *taking) clone(ctx context.Context, s subject) error {
 	t.manifest = backup.Describe(s.owner, l, t.Clock.Now())
 	switch {
 	case l.Unsettled():
-		return errors.New("an apply was interrupted, so the data may be between two versions. Run `terraform apply`")
+		return errors.New("an apply was interrupted, so the data may be between two versions. Run `terraform apply`, without running = false")
 	case len(t.manifest.Apps) < max(len(s.apps), 1):
 		return errors.New("one of its Apps has no instance, or its node is offline")
 	case slices.ContainsFunc(l.Volumes, elsewhere):

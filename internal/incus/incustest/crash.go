@@ -2,6 +2,7 @@ package incustest
 
 import (
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -42,4 +43,31 @@ func (s *Server) Crash(name string) {
 		defer s.mu.Unlock()
 		i.restarting = false
 	})
+}
+
+// Reboot stops all instances, and starts those that Incus starts when it boots: with boot.autostart, or without that key if they have run.
+func (s *Server) Reboot() error {
+	var starting []incus.Instance
+	for _, i := range s.Instances() {
+		autostart := i.ExpandedConfig["boot.autostart"]
+		if autostart == "true" || (autostart == "" && i.Running()) {
+			starting = append(starting, i)
+		}
+		if i.Status == incus.StatusStopped {
+			continue
+		}
+		if err := s.stopInstance(i.Project, i.Name, incus.InstanceStatePut{}); err != nil {
+			return err
+		}
+	}
+
+	priority := func(i incus.Instance) int {
+		number, _ := strconv.Atoi(i.ExpandedConfig["boot.autostart.priority"]) // 0 without the key
+		return number
+	}
+	slices.SortStableFunc(starting, func(a, b incus.Instance) int { return priority(b) - priority(a) })
+	for _, i := range starting {
+		_ = s.startInstance(i.Project, i.Name) // as in Incus, the instance stays stopped if the start fails
+	}
+	return nil
 }

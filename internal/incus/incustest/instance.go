@@ -72,20 +72,12 @@ func (s *Server) show(i *instance, withState bool) incus.Instance {
 
 // expand merges the profiles into an instance's configuration. The caller holds the lock.
 func (s *Server) expand(i *instance) (map[string]string, map[string]map[string]string) {
-	config, devices := map[string]string{}, map[string]map[string]string{}
-	home, err := s.holder(i.Project, "features.profiles")
-	if err != nil {
-		home = "default"
-	}
-	for _, name := range i.Profiles {
-		if profile, ok := s.profiles[key{home, name}]; ok {
-			maps.Copy(config, profile.Config)
-			maps.Copy(devices, cloneDevices(profile.Devices))
-		}
+	config := make(map[string]string, len(i.Config))
+	for _, profile := range s.profilesOf(i) {
+		maps.Copy(config, profile.Config)
 	}
 	maps.Copy(config, i.Config)
-	maps.Copy(devices, cloneDevices(i.Devices))
-	return config, devices
+	return config, cloneDevices(s.devicesOf(i))
 }
 
 func cloneDevices(devices map[string]map[string]string) map[string]map[string]string {
@@ -397,4 +389,27 @@ func (s *Server) checkNIC(device map[string]string) *failure {
 		}
 	}
 	return nil
+}
+
+// devicesOf returns the devices of expand, without the cost of a copy. The caller holds the lock, and changes none.
+func (s *Server) devicesOf(i *instance) map[string]map[string]string {
+	devices := map[string]map[string]string{}
+	for _, profile := range s.profilesOf(i) {
+		maps.Copy(devices, profile.Devices)
+	}
+	maps.Copy(devices, i.Devices)
+	return devices
+}
+
+func (s *Server) profilesOf(i *instance) (all []*incus.Profile) {
+	home, err := s.holder(i.Project, "features.profiles")
+	if err != nil {
+		home = "default"
+	}
+	for _, name := range i.Profiles {
+		if profile, ok := s.profiles[key{home, name}]; ok {
+			all = append(all, profile)
+		}
+	}
+	return all
 }

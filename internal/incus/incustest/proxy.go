@@ -31,7 +31,7 @@ func (s *Server) PortLeadsTo(member, protocol, address string, port int) string 
 	to := app.Published{Address: netip.MustParseAddr(address), Protocol: protocol, Listen: port, Count: 1}
 	winner, latest := "", -1
 	for _, i := range s.sorted() {
-		_, devices := s.expand(i)
+		devices := s.devicesOf(i)
 		for name, device := range devices {
 			reaches := slices.ContainsFunc(app.Listeners(device), to.Overlaps) && (device["nat"] != "true" || !to.Address.IsLoopback())
 			if reaches && i.Running() && i.Location == orDefault(member, "none") && i.proxies[name] > latest {

@@ -38,7 +38,7 @@ func (s *Server) stateOf(i *instance) *incus.InstanceState {
 		Addresses: []incus.InstanceStateAddress{{Family: "inet", Address: "127.0.0.1", Netmask: "8", Scope: "local"}},
 		State:     "up", Type: "loopback",
 	}}
-	_, devices := s.expand(i)
+	devices := s.devicesOf(i)
 	for name, device := range devices {
 		if device["type"] != "nic" {
 			continue

@@ -136,7 +136,7 @@ func (s *Server) usersOf(v *volume) []*instance {
 		if home, err := s.holder(i.Project, "features.storage.volumes"); err != nil || home != v.Project || (v.Location != "" && v.Location != i.Location) {
 			continue
 		}
-		_, devices := s.expand(i)
+		devices := s.devicesOf(i)
 		if namesVolume(devices, v) {
 			users = append(users, i)
 		}

@@ -216,3 +216,15 @@ func (s *Server) Append(instance, name, text string) (content string, ok bool) {
 	files[inside].content = append(files[inside].content, text...)
 	return string(files[inside].content), true
 }
+
+// SnapshotsOn returns the names of the snapshots of a volume on a member.
+func (s *Server) SnapshotsOn(member, pool, name string) (names []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, v := range s.volumesAt(volumePlace{pool: incus.StoragePool{Name: pool}, project: "default", target: member}, name) {
+		for _, one := range v.snapshots {
+			names = append(names, one.Name)
+		}
+	}
+	return names
+}

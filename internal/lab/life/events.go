@@ -1,206 +1,238 @@
 package life
 
 import (
-	"fmt"
-	"os"
-	"path/filepath"
+	"maps"
+	"path"
 	"slices"
+	"strings"
 	"time"
 )
 
-// deck has the events of a life.
-var deck = []func(*life){
-	update("shop"), update("shop"), update("shop"), update("db"), update("notes"), update("nas"),
-	badUpdate("shop", Late), badUpdate("shop", Late), (*life).killedUpdate, badUpdate("db", Broken),
-	badUpdate("notes", Broken), badUpdate("nas", Broken),
-	(*life).changeVariable, (*life).editFile, (*life).editFile, (*life).changeClone,
-	(*life).returnToPoint, (*life).returnToPoint,
-	night("wiki", Sound), night("wiki", Broken), night("wiki", LiveOnly), night("media", Broken), (*life).majorRelease,
-	(*life).accident, (*life).loseServer, (*life).winter,
-	(*life).rollProxy, (*life).moveShop,
-}
+// An event reports false, and does nothing, if it doesn't fit the home.
+type event func(*life) bool
 
-// resourceOf returns the resource that has one of the tags in config.
-func resourceOf(name string) string {
-	if name == "db" {
-		return "shop"
+// events has some several times, because they are more common.
+var events = slices.Concat(
+	slices.Repeat([]event{(*life).editWorkload}, 12),
+	slices.Repeat([]event{(*life).night}, 4),
+	slices.Repeat([]event{(*life).replace, (*life).loseServer}, 2),
+	[]event{(*life).addWorkload, (*life).renameWorkload, (*life).removeWorkload, (*life).changeDestinations},
+	[]event{(*life).accident, (*life).loseState, (*life).reboot, (*life).fillPool},
+)
+
+// editWorkload applies up to three edits at once.
+func (l *life) editWorkload() bool {
+	before := l.home.clone()
+	w := pick(l, l.home.workloads...)
+	for range pick(l, 1, 1, 2, 3) {
+		l.drawEdit(w, edits)
 	}
-	return name
+	l.try(before, Command{Target: w.key()})
+	return true
 }
 
-// update changes a tag to the other sound version.
-func update(name string) func(*life) {
-	return func(l *life) {
-		next := map[string]string{"1.0.0": "1.1.0", "1.1.0": "1.0.0"}[l.config.Tags[name]]
-		l.t.Logf("%s gets version %s", name, next)
-		l.config = l.config.withTag(name, next)
-		l.apply(l.config, resourceOf(name))
+// replace runs `apply -replace`, in half of the cases after an edit.
+func (l *life) replace() bool {
+	before := l.home.clone()
+	w := pick(l, l.home.workloads...)
+	if l.oneIn(2) {
+		l.drawEdit(w, edits)
 	}
+	l.t.Logf("%s is replaced", w.name)
+	l.try(before, Command{Target: w.key(), Replace: w.key()})
+	return true
 }
 
-// badUpdate tries a version that fails. The user then undoes the change, without an apply.
-func badUpdate(name string, flaw Flaw) func(*life) {
-	return func(l *life) {
-		for tag := range tags {
-			if tags[tag] == flaw {
-				l.t.Logf("%s tries version %s (%s)", name, tag, flaw)
-				l.apply(l.config.withTag(name, tag), resourceOf(name))
-			}
+func (l *life) addWorkload() bool {
+	w := pick(l, catalog...)
+	if l.home.find(w.key()) != nil || l.interrupted[w.key()] {
+		return false
+	}
+	l.t.Logf("%s is added", w.name)
+	before := l.home.clone()
+	l.home.put(&w)
+	l.try(before, Command{Target: w.key()})
+	return true
+}
+
+// drawDispensable returns a workload that no other one needs, and that the state knows; nil if the dice find none.
+func (l *life) drawDispensable() *workload {
+	w := pick(l, l.home.workloads...)
+	needed := slices.ContainsFunc(l.home.workloads, func(other *workload) bool { return l.home.upstreamOf(other) == w })
+	if needed || l.interrupted[w.key()] {
+		return nil
+	}
+	return w
+}
+
+func (l *life) renameWorkload() bool {
+	w := l.drawDispensable()
+	if w == nil {
+		return false
+	}
+	l.t.Logf("%s is renamed", w.name)
+	before := l.home.clone()
+	w.name = renamed(w.name)
+	l.try(before, Command{Target: w.key()})
+	return true
+}
+
+func (l *life) removeWorkload() bool {
+	w := l.drawDispensable()
+	if w == nil || len(l.home.workloads) == 1 {
+		return false
+	}
+	l.t.Logf("%s is removed", w.name)
+	before := l.home.clone()
+	l.home.remove(w.key())
+	l.try(before, Command{})
+	return true
+}
+
+// changeDestinations adds, renames or removes a homelabops_backup.
+func (l *life) changeDestinations() bool {
+	key := pick(l, "offsite", "second")
+	if l.interrupted[key] {
+		return false
+	}
+	before := l.home.clone()
+	names := slices.Clone(l.home.destinations)
+	switch at := slices.IndexFunc(names, func(name string) bool { return keyOf(name) == key }); {
+	case at < 0:
+		names = append(names, key)
+	case len(names) > 1 && l.oneIn(2):
+		names = slices.Delete(names, at, at+1)
+	default:
+		names[at] = renamed(names[at])
+	}
+	l.t.Logf("the backups are %q", names)
+	l.home.setDestinations(names)
+	l.try(before, Command{})
+	return true
+}
+
+// night may move the followed tags, and runs the nightly backup and the nightly apply.
+func (l *life) night() bool {
+	l.t.Log("a night")
+	for _, w := range l.home.workloads {
+		if w.follows && l.oneIn(2) {
+			l.t.Logf("%s: %s", w.name, moveTag(l, w))
 		}
 	}
+	l.server.Wait(pick[time.Duration](l, 1, 1, 3, 90) * 24 * time.Hour)
+	l.backUp(true)
+	l.try(l.home.clone(), Command{})
+	return true
 }
 
-// killedUpdate makes sure that each life has a kill. An update of shop has more than 15 steps.
-func (l *life) killedUpdate() {
-	l.t.Log("an update of shop is killed")
-	if run := l.applyUntil(l.config.withTag("shop", "1.3.0"), "shop", 5+l.dice.IntN(11)); !run.Killed {
-		l.t.Fatalf("the apply has ended by itself:\n%s", run)
+// accident erases a file in the morning. The user first runs `backup now`, and then returns to the backup of the night.
+func (l *life) accident() bool {
+	w := pick(l, l.home.workloads...)
+	isFile := func(r route) bool {
+		return r.owner == w.name && path.Base(r.File) == rowsFile && path.Dir(r.File) != Library
 	}
-}
-
-func (l *life) changeVariable() {
-	l.t.Logf("a variable of shop changes")
-	l.config.Mode = fmt.Sprint(l.dice.Int())
-	l.apply(l.config, "shop")
-}
-
-func (l *life) rollProxy() {
-	l.t.Logf("the replicas of the proxy are replaced")
-	l.config.Round++
-	l.apply(l.config, "door")
-}
-
-// moveShop tries a move together with a version that fails, and then moves without it.
-func (l *life) moveShop() {
-	l.config.Node = Nodes[2]
-	l.t.Logf("the data of shop moves to %s", l.config.Node)
-	l.apply(l.config.withTag("shop", l.pick("1.2.0", "1.3.0")), "shop")
-	l.server.Wait(2 * time.Minute)
-	l.apply(l.config, "shop")
-}
-
-// editFile edits a file that the software changes too.
-func (l *life) editFile() {
-	file := l.pick("shop/config/settings.yaml", "shop/config/app.db", "shop/accounts.db")
-	l.t.Logf("%s is edited", file)
-	l.writeFile(file, fmt.Sprint("edit ", l.dice.Int()))
-	l.apply(l.config, "shop")
-}
-
-// changeClone applies from a clone that lacks a file, and then from one that has it.
-func (l *life) changeClone() {
-	const file = "shop/config/app.db"
-	l.t.Logf("%s is missing", file)
-	l.must(os.Remove(filepath.Join(l.Folder, file)))
-	l.apply(l.config, "shop")
-	l.t.Logf("%s is back", file)
-	l.server.Wait(2 * time.Minute)
-	l.writeFile(file, "")
-	l.apply(l.config, "shop")
-}
-
-// returnToPoint tries a restore point of shop. The plan refuses it unless the images fit.
-func (l *life) returnToPoint() {
-	seen := l.look()
-	point := l.pick(append(seen.pointsOf("shop"), "none")...)
-	l.t.Logf("shop returns to %s", point)
-	l.apply(l.config.returningTo("shop", point), "shop")
-}
-
-// release is a version of a followed tag.
-type release struct{ major, minor int }
-
-func (r release) String() string { return fmt.Sprintf("%d.%d.0", r.major, r.minor) }
-
-func (r release) nextMinor() release { return release{r.major, r.minor + 1} }
-
-func (l *life) push(stack string, r release, flaw Flaw) {
-	l.latest[stack] = r
-	l.server.Release(Build{"life/" + stack, "latest", r.String(), flaw})
-}
-
-// night moves a followed tag, and runs the nightly backup and the nightly apply.
-func night(stack string, flaw Flaw) func(*life) {
-	return func(l *life) {
-		l.push(stack, l.latest[stack].nextMinor(), flaw)
-		l.config.Rehearses = l.dice.IntN(3) > 0
-		l.t.Logf("a night: %s is at %s (%s); wiki rehearses: %t", stack, l.latest[stack], flaw, l.config.Rehearses)
-		l.server.Wait(time.Duration(1+l.dice.IntN(3)) * 24 * time.Hour)
-		l.backUp()
-		l.apply(l.config, "")
+	if len(w.backupTo) == 0 || w.stopped || !slices.ContainsFunc(l.clients.ways(), isFile) {
+		return false
 	}
-}
-
-// majorRelease moves the tag of media to a version that converts its folder. The user accepts that only after a nightly apply.
-func (l *life) majorRelease() {
-	l.push("media", release{major: l.latest["media"].major + 1}, Sound)
-	l.t.Logf("media is at %s", l.latest["media"])
-	l.applyUntil(l.config, "", 0)
-	l.t.Logf("the user accepts it")
-	l.config.Accepted = l.latest["media"].String()
-	l.accepted = l.latest["media"].major
-	l.applyUntil(l.config, "media", 0)
-	l.backUp() // the configuration no longer fits the earlier ones
-}
-
-// winter stops a resource, changes it, and backs it up. The start is an update, which may fail.
-func (l *life) winter() {
-	name := l.pick("shop", "notes", "nas")
-	l.t.Logf("%s is stopped for the winter", name)
-	l.applyUntil(l.config, name, 0) // it ends an interrupted apply, during which there is no backup
-	stopped := l.config
-	stopped.Stopped = name
-	spring := stopped.withTag(name, l.pick("1.0.0", "1.1.0", "1.3.0"))
-	for _, c := range []config{stopped, spring} {
-		if run := l.applyUntil(c, name, 0); run.failed() {
-			l.t.Fatalf("%s can't be stopped:\n%s", name, run)
-		}
+	l.t.Logf("an accident in %s", w.name)
+	l.settle(Command{})
+	w = l.home.find(w.key())
+	at := slices.IndexFunc(l.clients.ways(), isFile)
+	if at < 0 || len(w.backupTo) == 0 { // the user has given up a change
+		return true
 	}
-	if own := routes[slices.IndexFunc(routes, func(r route) bool { return r.owner == name })]; l.server.Send(own.Write) {
-		l.t.Fatalf("%s answers with running = false", name)
-	}
-	l.server.Wait(90 * 24 * time.Hour)
-	l.backUp()
-	spring.Stopped = ""
-	if run := l.applyUntil(spring, name, 0); !run.failed() {
-		l.config = spring
-	}
-}
 
-// accident erases a file of wiki in the morning. The user first runs `backup now`, and then returns to the backup of the night.
-func (l *life) accident() {
-	l.t.Logf("an accident in wiki")
-	l.applyUntil(l.config, "wiki", 0) // it ends an interrupted apply, during which there is no backup
 	l.server.Wait(24 * time.Hour)
-	l.clients.round()
-	l.backUp()
-	nightly := l.newestBackup("wiki")
-	pages := routes[slices.IndexFunc(routes, func(r route) bool { return r.owner == "wiki" })]
-	if !l.server.Send(pages.Write) {
-		l.t.Fatal("wiki doesn't answer")
-	}
-	l.clients.forgive(func(_ string, r route) bool { return r == pages })
+	l.backUp(true)
+	nightly := l.newestBackup(w)
+	l.erase(l.clients.ways()[at])
 	l.server.Wait(time.Minute)
-	l.backUp()
-	if run := l.applyUntil(l.config.returningTo("wiki", backupPoint+nightly.ID), "wiki", 0); run.failed() {
-		l.t.Fatalf("wiki can't return to its backup:\n%s", run)
-	}
-	l.mustBeLive(nightly)
-	l.server.Wait(time.Minute)
-	l.backUp() // as long as the newest backup is that of the accident, a recovery asks for an ID
+	l.backUp(false)
+	l.returnTo(w, nightly)
+	return true
 }
 
-// loseServer recovers the home on an empty server, with one apply.
-func (l *life) loseServer() {
-	l.t.Logf("the server is lost")
-	l.server.Lose()
-	l.clients.forgive(func(string, route) bool { return true })
-	clear(l.interrupted)
-	clear(l.leftAfter)
-	recovery := l.config
-	recovery.Recovers = true
-	l.mustApply(recovery)
-	for _, name := range backedUp {
-		l.mustBeLive(l.newestBackup(name))
+func (l *life) returnTo(w *workload, b *saved) {
+	c := Command{Target: w.key()}
+	w.restorePoint = backupPoint + b.ID
+	run := l.applyOnce(c)
+	if strings.Contains(run.String(), "To return to it, remove it and apply. Then set it again") { // after an import
+		l.applyOnce(c)
+		w.restorePoint = backupPoint + b.ID
+		run = l.applyOnce(c)
 	}
+	if run.failed() {
+		l.t.Fatalf("%s can't return to its backup:\n%s", w.name, run)
+	}
+	l.mustBeLive(b)
+}
+
+func (l *life) erase(r route) {
+	before := l.look()
+	if !l.server.Send(r.Write) {
+		l.t.Fatalf("%s doesn't answer", r.Instance)
+	}
+	after := l.look()
+	l.clients.forgive(func(text string) bool { return before.live[text] && !after.live[text] })
+}
+
+// loseServer recovers the home on an empty server.
+func (l *life) loseServer() bool {
+	l.t.Log("the server is lost")
+	l.server.Lose()
+	l.clients.forgive(func(string) bool { return true })
+	away := l.away
+	l.memory = newMemory()
+	l.away = away
+	for _, w := range l.home.workloads {
+		if b := l.newestBackup(w); b != nil {
+			w.restore = "latest"
+			l.recovering[w.key()] = b
+			l.fallback[w.key()] = b.of
+		}
+	}
+	if l.oneIn(3) {
+		l.applyOnce(Command{KillAt: 1 + l.dice.IntN(150)})
+	}
+	l.settle(Command{})
+	return true
+}
+
+func (l *life) loseState() bool {
+	if l.isInterrupted() { // otherwise the user wouldn't know what the server has
+		l.settle(Command{})
+	}
+	l.t.Log("the state is lost")
+	l.server.LoseState()
+	var imports []string
+	for _, w := range l.home.workloads {
+		if l.applied[w.key()] != nil && l.oneIn(2) { // for the others, the user waits for the error
+			imports = append(imports, w.key())
+		}
+	}
+	l.settle(Command{Imports: imports})
+	return true
+}
+
+func (l *life) isInterrupted() bool {
+	return slices.Contains(slices.Collect(maps.Values(l.interrupted)), true)
+}
+
+func (l *life) reboot() bool {
+	l.t.Log("the server reboots")
+	before := l.look()
+	l.server.Reboot()
+	l.runsAsBefore(before, l.look())
+	return true
+}
+
+// fillPool edits a workload while the pool is full.
+func (l *life) fillPool() bool {
+	l.t.Log("the pool is full")
+	free := l.server.FillPool()
+	l.poolIsFull = true
+	l.editWorkload()
+	l.poolIsFull = false
+	free()
+	return true
 }

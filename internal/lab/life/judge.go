@@ -1,128 +1,245 @@
 package life
 
 import (
+	"encoding/base64"
 	"maps"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// backupPoint begins the name of a backup in restore_point, and of the temporary snapshots of its download.
-const backupPoint = "backup."
-
-// keptVolume begins the name of a volume with what a service has written during a move that failed.
-const keptVolume = "old-"
-
-// sight is the data on the server at one moment.
-type sight struct {
-	owed    map[string]route  // the clients' record, from just before
-	live    writes            // in the volumes of the workloads, and in the folder of the server
-	points  map[string]writes // in the snapshots and the kept volumes, by their names
-	version string            // of shop-web
-}
-
-func (l *life) look() sight {
-	s := sight{owed: l.clients.record(), points: map[string]writes{}, version: l.server.Version("shop-web")}
-	s.live = writesIn(l.server.Folder("rows"))
-	for _, c := range l.server.Copies() {
-		switch {
-		case c.Snapshot != "":
-			if s.points[c.Snapshot] == nil {
-				s.points[c.Snapshot] = writes{}
-			}
-			s.points[c.Snapshot].addFrom(c.Content)
-		case strings.HasPrefix(c.Volume, keptVolume):
-			s.points[c.Volume] = writesIn(c.Content)
-		case c.isLive():
-			s.live.addFrom(c.Content)
-		}
-	}
-	return s
-}
-
-// isLive reports whether a volume is in use, and is no spare, no clone and no part of a sandbox.
-func (c Copy) isLive() bool {
-	owner, _, _ := strings.Cut(c.Volume, "-")
-	return withVolumes[owner] != "" && (c.Config["user.homelab-ops.stack"] == owner || c.Config["user.homelab-ops.app"] == owner)
-}
-
-func (s sight) pointsOf(owner string) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.points)), func(name string) bool { return !strings.HasPrefix(name, owner+"-") })
-}
-
-// has reports whether a write is in the live data or in a restore point.
-func (s sight) has(text string) bool {
-	return s.live[text] || slices.ContainsFunc(slices.Collect(maps.Values(s.points)), func(w writes) bool { return w[text] })
-}
-
 // judge checks the rules that hold for each apply.
-func (l *life) judge(c config, run Run, before, after sight) {
-	named := namedForDeletion(run, before)
-	l.clients.forgive(func(text string, _ route) bool {
-		return !after.has(text) && slices.ContainsFunc(named, func(point string) bool { return before.points[point][text] })
-	})
-	l.noWriteIsLost(c, run, before, after)
-	l.folderIsNotConverted()
-	l.noWarningIsFolded(run)
-	if run.Killed || l.interrupted["shop"] {
-		clear(l.leftAfter)
+func (l *life) judge(c Command, run Run, before sight) {
+	succeeded := c.succeeded(run)
+	for _, m := range run.messages() {
+		l.heard[m.Resource] = append(l.heard[m.Resource], m)
 	}
-	for name := range withVolumes {
-		if !run.Killed && !l.interrupted[name] {
-			l.onlyNamedPointsAreDeleted(name, named, before, after)
+	for _, key := range succeeded {
+		l.claimWhatArrives(key)
+	}
+	after := l.look()
+
+	l.noSecretIsShown(run)
+	l.noWarningIsFolded(run.Planned)
+	l.noWarningIsFolded(run.Applied)
+	l.failsOnlyForAReason(run)
+	l.noVersionIsForced(after)
+	l.judgePoints(run, before, after)
+	l.noWriteIsLost(after)
+	if !run.Killed && !run.refused() {
+		l.noWriteLeavesWithoutAWord(c, run, after)
+	}
+
+	l.remember(c, run, after)
+	l.clients.use(l.routes(after))
+	for _, key := range succeeded {
+		if w := l.home.find(key); w != nil {
+			l.runsAsWritten(w, after)
 		}
-		l.noteNewPoints(name, run, before, after)
 	}
 	if l.t.Failed() {
 		l.t.Fatalf("the messages were:\n%s", run)
 	}
 }
 
-// namedForDeletion returns the restore points of which the plan has said that the apply deletes them.
-func namedForDeletion(run Run, before sight) (named []string) {
-	for _, m := range run.Planned {
-		for point := range before.points {
-			if _, text, _ := strings.Cut(m.Title+m.Text, "Restore points will be deleted"); strings.Contains(text, " "+point+" (") {
-				named = append(named, point)
-			}
+// claimWhatArrives adds the writes of an import and of a recovery to the clients' record.
+func (l *life) claimWhatArrives(key string) {
+	w := l.home.find(key)
+	if w == nil {
+		return
+	}
+	if b := l.recovering[key]; b != nil {
+		for text := range b.writes {
+			l.clients.claim(text, w.name)
+			l.away[text] = l.away[text] || !b.live[text]
 		}
 	}
-	return named
+	for _, m := range w.mounts() {
+		if m.imported != "" && !l.imported[m.imported] && !w.stopped {
+			l.imported[m.imported] = true
+			l.clients.claim(m.imported, w.name)
+		}
+	}
 }
 
-// noWriteIsLost: each acknowledged write is in the live data or in a restore point. It leaves the live data only if the user returns to a
-// restore point, or if it was written to a version that is rolled back.
-func (l *life) noWriteIsLost(c config, run Run, before, after sight) {
+// some returns the first of many writes.
+func some(texts []string) []string {
+	slices.Sort(texts)
+	return texts[:min(len(texts), 8)]
+}
+
+// noWriteIsLost: each acknowledged write is in a volume or in a restore point.
+func (l *life) noWriteIsLost(now sight) {
 	owed := l.clients.record()
-	var lost, left []string
-	for _, text := range slices.Sorted(maps.Keys(after.owed)) {
-		r, isOwed := owed[text]
-		mayGoBack := run.Killed || l.interrupted[r.owner] || c.Returns[r.owner] != ""
-		switch {
-		case !isOwed:
-		case !after.has(text):
+	var lost []string
+	for text := range now.owed {
+		if owed[text] != "" && !now.has(text) {
 			lost = append(lost, text)
-		case before.live[text] && !after.live[text] && !mayGoBack:
-			left = append(left, text)
 		}
 	}
-	const shown = 20
 	if len(lost) > 0 {
-		l.t.Errorf("%d acknowledged writes are lost, such as %s. Before this apply, the clients had %d, and now they have %d.",
-			len(lost), lost[:min(len(lost), shown)], len(before.owed), len(after.owed))
-	}
-	if len(left) > 0 {
-		l.t.Errorf("%d writes have left the live data, such as %s", len(left), left[:min(len(left), shown)])
+		l.t.Errorf("%d acknowledged writes are lost, such as %s", len(lost), some(lost))
 	}
 }
 
-// folderIsNotConverted: nothing can restore the folder of the server, so only the user installs a major version on it.
-func (l *life) folderIsNotConverted() {
-	for line := range strings.FieldsSeq(l.server.Folder(FormatFile)) {
-		if major, _ := strconv.Atoi(line); major > l.accepted {
-			l.t.Errorf("version %d has converted the folder of the server, but the user has accepted only version %d", major, l.accepted)
+// noWriteLeavesWithoutAWord: if data has left the running application, a plan or an error has said so.
+func (l *life) noWriteLeavesWithoutAWord(c Command, run Run, now sight) {
+	succeeded := c.succeeded(run)
+	var silent []string
+	for text, owner := range now.owed {
+		key := keyOf(owner)
+		w := l.home.find(key)
+		unfinished := (l.interrupted[key] || l.poolIsFull) && !slices.Contains(succeeded, key)
+		switch {
+		case now.live[text]:
+			delete(l.away, text)
+		case l.away[text], !now.has(text):
+		case w == nil: // the plan shows a destroy
+			l.away[text] = true
+		case unfinished, len(now.instancesOf(w.name)) == 0 && w.name == owner:
+		case l.wasTold(key, now.holders(text)):
+			l.away[text] = true
+		default:
+			silent = append(silent, text)
+		}
+	}
+	if len(silent) > 0 {
+		l.t.Errorf("%d writes have left their application without a word, such as %s, which is in %s",
+			len(silent), some(silent), now.holders(some(silent)[0]))
+	}
+}
+
+// announcements are the titles that tell of a change of all data.
+var announcements = regexp.MustCompile(`^(Data will be restored|The renamed \w+ starts without data|Interrupted update)`)
+
+// wasTold reports whether a message of a resource was an announcement, or has named one of the places of a write.
+func (l *life) wasTold(key string, places []string) bool {
+	for _, m := range l.heard[key] {
+		words := strings.FieldsFunc(m.Text, func(r rune) bool { return strings.ContainsRune(" \n\"`,:;()/", r) })
+		names := func(word string) bool { return slices.Contains(places, strings.TrimSuffix(word, ".")) }
+		if announcements.MatchString(m.Title) || slices.ContainsFunc(words, names) {
+			return true
+		}
+	}
+	return false
+}
+
+// runsAsWritten: after a successful apply, all that should run serves, and nothing else runs.
+func (l *life) runsAsWritten(w *workload, now sight) {
+	want, running := map[string]int{}, map[string]int{}
+	for _, s := range w.services {
+		if !w.stopped {
+			want[s.name] = s.replicas
+		}
+	}
+	for _, i := range now.instancesOf(w.name) {
+		if i.Running() {
+			running[i.Config[app.KeyService]]++
+		}
+	}
+	if !maps.Equal(running, want) {
+		l.t.Errorf("%s runs the services %v, want %v", w.name, running, want)
+	}
+	if !w.stopped {
+		l.answers(w.name)
+	}
+}
+
+// answers checks each route of a workload.
+func (l *life) answers(owner string) {
+	const tries = 20 // a name may take a moment, and a program after a boot
+	for _, r := range l.clients.ways() {
+		answered := r.owner != owner || l.poolIsFull
+		for n := 0; n < tries && !answered; n++ {
+			answered = l.clients.send(r)
+		}
+		if !answered {
+			l.t.Errorf("%s doesn't answer by %s for %s", r.Instance, r.Way, r.File)
+		}
+	}
+}
+
+// runsAsBefore: a reboot starts what has run, and nothing else.
+func (l *life) runsAsBefore(before, after sight) {
+	l.clients.use(l.routes(after))
+	for key, w := range l.applied {
+		if l.interrupted[key] {
+			continue
+		}
+		was, is := runningOf(before.instancesOf(w.name)), runningOf(after.instancesOf(w.name))
+		if !slices.Equal(was, is) {
+			l.t.Errorf("%s runs %q, but has run %q", w.name, is, was)
+		}
+		if len(is) > 0 {
+			l.answers(w.name)
+		}
+	}
+	l.noWriteIsLost(after)
+	if l.t.Failed() {
+		l.t.FailNow()
+	}
+}
+
+func runningOf(instances []incus.Instance) (names []string) {
+	for _, i := range instances {
+		if i.Running() {
+			names = append(names, i.Name)
+		}
+	}
+	return names
+}
+
+// noSecretIsShown looks for secretWord, also within the Base64 that HealthCheck prints.
+func (l *life) noSecretIsShown(run Run) {
+	encoded := base64.StdEncoding.EncodeToString([]byte("user:" + secretWord))[8:]
+	for line := range strings.Lines(run.String() + "\n" + run.Log) {
+		if strings.Contains(line, secretWord) || strings.Contains(line, encoded) {
+			l.t.Errorf("the output has a secret: %s", line)
+		}
+	}
+}
+
+// failsOnlyForAReason: what the plan has passed, the apply does, unless the life is in its way or the user has a choice to make.
+func (l *life) failsOnlyForAReason(run Run) {
+	if run.Killed || l.poolIsFull {
+		return
+	}
+	for _, m := range run.Applied {
+		w := l.home.find(m.Resource)
+		if m.Error && !hasAdvice(m) && (w == nil || !l.hasTrouble(w)) {
+			l.t.Errorf("%s has failed without a reason: %s", m.Resource, m.Title)
+		}
+	}
+}
+
+func (l *life) hasTrouble(w *workload) bool {
+	flawed := slices.ContainsFunc(w.services, func(s service) bool {
+		if s.tag == "latest" {
+			return l.latest[s.repository].flaw != Sound
+		}
+		return tags[s.tag] != Sound
+	})
+	upstream := l.home.upstreamOf(w)
+	lacksUpstream := upstream != nil && (upstream.stopped || l.interrupted[upstream.key()])
+	unseen := l.recovering[w.key()] != nil // the plan has no agent yet, so only the apply can compare the backup with the configuration
+	return flawed || lacksUpstream || unseen || l.interrupted[w.key()]
+}
+
+// noVersionIsForced: a major version converts the data, so only the user starts it.
+func (l *life) noVersionIsForced(now sight) {
+	started := buildsIn(l.server.Folder(StartsFile))
+	for _, i := range now.instances {
+		started = append(started, BuildOf(i))
+	}
+	for _, b := range started {
+		number, _, _ := strings.Cut(b.Version, ".")
+		accepted := max(l.accepted[b.Repository], 1)
+		if major, _ := strconv.Atoi(number); major > accepted {
+			l.t.Errorf("%s %s has started on the data, but the user has accepted only version %d", b.Repository, b.Version, accepted)
 			return
 		}
 	}
@@ -131,96 +248,13 @@ func (l *life) folderIsNotConverted() {
 var anyDuration = regexp.MustCompile(`[0-9.]+ ?m?s\b`)
 
 // noWarningIsFolded: the CLI shows only the first warning of each title.
-func (l *life) noWarningIsFolded(run Run) {
+func (l *life) noWarningIsFolded(messages []Message) {
 	shown := map[string]string{}
-	for _, m := range run.messages() {
+	for _, m := range messages {
 		text := anyDuration.ReplaceAllString(m.Text, "")
 		if first, has := shown[m.Title]; has && first != text && !m.Error {
 			l.t.Errorf("two warnings have the title %q", m.Title)
 		}
 		shown[m.Title] = text
-	}
-}
-
-// onlyNamedPointsAreDeleted also checks that the data of a version stays for as long as that version runs again.
-func (l *life) onlyNamedPointsAreDeleted(owner string, named []string, before, after sight) {
-	for _, point := range before.pointsOf(owner) {
-		switch {
-		case after.points[point] != nil:
-		case l.undone[point]:
-			delete(l.undone, point)
-		case !slices.Contains(named, point):
-			l.t.Errorf("%s is deleted, but the plan has not named it", point)
-		case point == l.leftAfter[after.version]:
-			l.t.Errorf("%s is deleted, but it is the last copy from before shop left version %s, which runs again", point, after.version)
-		}
-	}
-}
-
-// noteNewPoints records what the restore points of an apply are for.
-func (l *life) noteNewPoints(owner string, run Run, before, after sight) {
-	failed := slices.ContainsFunc(run.Applied, func(m Message) bool { return m.Error && strings.Contains(m.Text, strconv.Quote(owner)) })
-	for _, point := range after.pointsOf(owner) {
-		switch ofUpdate := strings.HasPrefix(point, owner+"-g"); {
-		case before.points[point] != nil || !ofUpdate:
-		case failed || run.Killed:
-			l.undone[point] = true
-		case owner == "shop" && after.version != before.version && !l.interrupted[owner]:
-			l.leftAfter[before.version] = point
-		}
-	}
-}
-
-// backUp runs a backup, and checks the rules for backups: a new one has all live data, and none of the last two days is forgotten.
-func (l *life) backUp() {
-	before := l.look()
-	if err := l.server.BackUp("backup-second"); err != nil && !l.interrupted["wiki"] {
-		l.t.Fatalf("wiki has no backup at its second destination: %v", err)
-	}
-	err := l.server.BackUp("backup-offsite")
-	l.t.Logf("  backup: %v", err)
-	all := l.server.Backups()
-	for _, name := range backedUp {
-		at := slices.IndexFunc(all, func(b Backup) bool { return b.Owner == name && !b.isIn(l.backups) })
-		if at < 0 && !l.interrupted[name] {
-			l.t.Fatalf("%s has no new backup: %v", name, err)
-		}
-		if at >= 0 {
-			l.backupIsWhole(all[at], before)
-			l.backups = slices.Insert(l.backups, 0, all[at])
-		}
-	}
-	now := l.server.Wait(0)
-	for _, b := range l.backups {
-		if age := now.Sub(b.Time); age < 48*time.Hour && !b.isIn(all) {
-			l.t.Fatalf("backup %s of %s is forgotten after %s", b.ID, b.Owner, age.Round(time.Second))
-		}
-	}
-}
-
-func (b Backup) isIn(all []Backup) bool {
-	return slices.ContainsFunc(all, func(other Backup) bool { return other.ID == b.ID })
-}
-
-func (l *life) backupIsWhole(b Backup, before sight) {
-	saved := writesIn(l.server.Saved(b.ID))
-	for text, r := range before.owed {
-		if r.owner == b.Owner && before.live[text] && !saved[text] {
-			l.t.Fatalf("backup %s of %s lacks %s", b.ID, b.Owner, text)
-		}
-	}
-}
-
-func (l *life) newestBackup(owner string) Backup {
-	return l.backups[slices.IndexFunc(l.backups, func(b Backup) bool { return b.Owner == owner })]
-}
-
-// mustBeLive checks that all writes of a backup are back.
-func (l *life) mustBeLive(b Backup) {
-	live := l.look().live
-	for text := range writesIn(l.server.Saved(b.ID)) {
-		if !live[text] {
-			l.t.Fatalf("%s is in backup %s, but has not come back", text, b.ID)
-		}
 	}
 }

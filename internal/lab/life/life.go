@@ -1,10 +1,10 @@
 package life
 
 import (
+	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 )
@@ -12,138 +12,113 @@ import (
 // life is the story of one home server.
 type life struct {
 	Settings
+	memory
 	t       *testing.T
 	server  Server
 	clients *clients
 	dice    *rand.Rand
 
-	config   config
-	latest   map[string]release // what the followed tags refer to, by stack
-	accepted int                // the highest major version of media that the user has asked for
-
-	interrupted map[string]bool   // the resources whose next apply may roll back
-	leftAfter   map[string]string // the restore point from before shop-web last left a version, by that version
-	undone      map[string]bool   // the restore points of updates that were rolled back. ZFS leaves them on a spare volume for a while.
-	backups     []Backup          // all that the user has seen succeed, newest first
+	home       *home
+	names      int                // how many were made up
+	latest     map[string]release // what the followed tags refer to, by repository
+	accepted   map[string]int     // the highest major version that the user has asked for, by repository
+	imported   writes             // those of the tar files that an apply has imported
+	backups    []*saved           // all that the user has seen succeed, newest first
+	poolIsFull bool
 }
 
-// Live plays each event once, in an order that follows from the dice, and fails the test if the server breaks a rule of judge.go.
+// memory is what the user knows about the present server. Its keys are the names of the resources.
+type memory struct {
+	applied     map[string]*workload // as of the last apply that has succeeded
+	fallback    map[string]*workload // what the user returns to if a change is refused for good
+	interrupted map[string]bool      // the next apply may roll back
+	excused     map[string]bool      // the user knows that its backups fail
+	heard       map[string][]Message // since the last apply that has succeeded
+	recovering  map[string]*saved
+
+	away      writes            // those that have left their application, with a word
+	leftAfter map[string]string // the restore point from before shop-web last left a version, by that version
+	undone    map[string]bool   // the restore points of updates that were rolled back. ZFS leaves them on a spare volume for a while.
+}
+
+func newMemory() memory {
+	return memory{
+		applied: map[string]*workload{}, fallback: map[string]*workload{}, interrupted: map[string]bool{}, heard: map[string][]Message{},
+		excused: map[string]bool{}, recovering: map[string]*saved{}, away: writes{}, leftAfter: map[string]string{}, undone: map[string]bool{},
+	}
+}
+
+// Live draws a home and its events, and fails the test if the server breaks a rule of judge.go or backups.go.
 func Live(t *testing.T, server Server, settings Settings, dice *rand.Rand) {
 	t.Helper()
 	l := &life{
-		Settings: settings, t: t, server: server, clients: newClients(server), dice: dice, config: firstConfig(),
-		latest: map[string]release{}, accepted: 1, interrupted: map[string]bool{}, leftAfter: map[string]string{},
-		undone: map[string]bool{},
+		Settings: settings, memory: newMemory(), t: t, server: server, clients: newClients(server), dice: dice,
+		latest: map[string]release{}, accepted: map[string]int{}, imported: writes{},
 	}
 	l.begin()
-	for _, n := range dice.Perm(len(deck)) {
-		server.Wait(2 * time.Minute) // the locks of a killed apply expire
-		l.clients.round()
-		deck[n](l)
+	for played := 0; played < l.Events; {
+		if pick(l, events...)(l) {
+			played++
+			l.clients.round()
+		}
 	}
 	l.end()
 }
 
 func (l *life) begin() {
-	l.writeFiles()
-	l.server.Release(Build{"life/door", "1.0.0", "1.0.0", Sound})
 	for _, tag := range slices.Sorted(maps.Keys(tags)) {
-		l.server.Release(Build{"life/shop", tag, tag, tags[tag]})
+		l.server.Release(Build{Repository: "life/plain", Tag: tag, Version: tag, Flaw: tags[tag]})
+		l.server.Release(Build{Repository: "life/keeper", Tag: tag, Version: tag, Flaw: tags[tag], Volume: keeperPath})
 	}
-	l.push("wiki", release{major: 1}, Sound)
-	l.push("media", release{major: 1}, Sound)
+	for _, repository := range followed {
+		l.push(repository, release{major: 1, flaw: Sound})
+	}
+
+	l.home = &home{destinations: []string{"offsite", "second"}[:pick(l, 1, 1, 2)]}
+	for _, n := range l.dice.Perm(len(catalog))[:min(l.Workloads, len(catalog))] {
+		l.home.put(&catalog[n])
+	}
+	for _, w := range l.home.workloads {
+		l.t.Logf("the home has %s", w.name)
+		l.fallback[w.key()] = w.clone()
+		l.drawEdit(w, structure)
+	}
+
 	l.server.Serve(l.clients.round)
-	l.t.Logf("the first apply")
-	l.mustApply(l.config)
+	l.settle(Command{})
 	l.clients.round()
-	l.backUp()
+	l.backUp(false)
 }
 
-// end checks that one apply brings the whole home back into service, whatever has happened.
+// end checks that the whole home comes back into service and into its backups, whatever has happened.
 func (l *life) end() {
-	l.t.Logf("the last apply")
-	l.server.Wait(2 * time.Minute)
-	l.push("wiki", l.latest["wiki"].nextMinor(), Sound)
-	l.push("media", l.latest["media"].nextMinor(), Sound)
-	l.config.Mode = "last"
-	l.mustApply(l.config)
-	l.clients.mu.Lock()
-	before := maps.Clone(l.clients.answered)
-	l.clients.mu.Unlock()
-	for range 3 { // a name may take a moment
-		l.clients.round()
+	l.backUp(false)
+	l.t.Log("the last apply")
+	for _, w := range l.home.workloads {
+		w.stopped = false
 	}
-	l.clients.mu.Lock()
-	defer l.clients.mu.Unlock()
-	for _, r := range routes {
-		if l.clients.answered[r] == before[r] {
-			l.t.Errorf("in the end, %s doesn't answer by %s", r.Instance, r.Way)
-		}
-	}
-	l.t.Logf("%d events; the clients have sent %d writes, and still have a claim to %d", len(deck), l.clients.sent, len(l.clients.owed))
+	l.settle(Command{})
+	l.backUp(false)
+	l.t.Logf("%d events; the clients have sent %d writes, and still have a claim to %d", l.Events, l.clients.sent, len(l.clients.record()))
 }
 
-// apply applies a configuration to one resource, or to all, and judges the outcome. One apply in five is killed.
-func (l *life) apply(c config, target string) Run {
-	killAt := 0
-	if l.dice.IntN(5) == 0 {
-		killAt = 1 + l.dice.IntN(45)
-	}
-	return l.applyUntil(c, target, killAt)
+// release is a version of a followed tag.
+type release struct {
+	major, minor int
+	flaw         Flaw
 }
 
-func (l *life) mustApply(c config) {
-	if run := l.applyUntil(c, "", 0); run.failed() {
-		l.t.Fatalf("the apply has failed:\n%s", run)
-	}
+func (r release) String() string { return fmt.Sprintf("%d.%d.0", r.major, r.minor) }
+
+func (r release) nextMinor() release { return release{r.major, r.minor + 1, Sound} }
+
+func (l *life) push(repository string, r release) {
+	l.latest[repository] = r
+	l.server.Release(Build{Repository: repository, Tag: "latest", Version: r.String(), Flaw: r.flaw})
 }
 
-func (l *life) applyUntil(c config, target string, killAt int) Run {
-	before := l.look()
-	run := l.server.Apply(c.resources(l.Settings), target, killAt)
-	l.t.Logf("  apply %q: %s", target, run.outcome())
-	if run.Killed {
-		l.t.Logf("  at step %d", killAt)
-	}
-	l.judge(c, run, before, l.look())
-	for _, name := range backedUp {
-		applied := target == "" || target == name
-		asUpstream := target == Dependent && name == "shop"
-		if run.Killed && (applied || asUpstream) {
-			l.interrupted[name] = true
-		} else if applied && !run.failed() {
-			l.interrupted[name] = false
-		}
-	}
-	return run
-}
-
-func (r Run) messages() []Message { return slices.Concat(r.Planned, r.Applied) }
-
-func (r Run) failed() bool {
-	return r.Killed || slices.ContainsFunc(r.messages(), func(m Message) bool { return m.Error })
-}
-
-func (r Run) outcome() string {
-	if r.Killed {
-		return "killed"
-	}
-	for _, m := range r.messages() {
-		if m.Error {
-			return m.Title
-		}
-	}
-	return "complete"
-}
-
-// String returns all messages.
-func (r Run) String() string {
-	var all []string
-	for _, m := range r.messages() {
-		all = append(all, m.Title+": "+m.Text)
-	}
-	return strings.Join(all, "\n")
-}
+// lockTime is how long the locks of a killed apply last.
+const lockTime = 2 * time.Minute
 
 func (l *life) must(err error) {
 	if err != nil {
@@ -151,4 +126,6 @@ func (l *life) must(err error) {
 	}
 }
 
-func (l *life) pick(all ...string) string { return all[l.dice.IntN(len(all))] }
+func (l *life) oneIn(n int) bool { return l.dice.IntN(n) == 0 }
+
+func pick[T any](l *life, all ...T) T { return all[l.dice.IntN(len(all))] }

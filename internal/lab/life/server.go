@@ -1,37 +1,50 @@
-// Package life is the property test of a home server: a random story of releases, edits, kills, backups and disasters, during which clients
+// Package life is the property test of a home server: a random story of edits, releases, kills, backups and disasters, during which clients
 // write. The clients' own record is the judge. The same story runs in memory and on a real Incus, which both implement Server.
 //
-// A new feature joins it with an argument in home.go, a card in events.go, and if needed a rule in judge.go.
+// A new feature joins it with an argument in home.go and configuration.go, an edit in edits.go or an event in events.go, and if needed a rule
+// in judge.go.
 package life
 
-import "time"
+import (
+	"regexp"
+	"time"
 
-// Server is a home server, with its registry, its repository of backups and the Terraform CLI.
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+)
+
+// Server is a home server, with its registry, its repositories of backups and the Terraform CLI.
 type Server interface {
 	// Release pushes an image.
 	Release(Build)
-	// Apply refreshes, plans and applies one of the resources, or all if target is empty. Unless killAt is 0, it kills the provider at that
-	// step of the apply, counted from 1.
-	Apply(resources []Resource, target string, killAt int) Run
+	// Apply refreshes, plans and applies. It destroys the resources that only the state has.
+	Apply(Command) Run
 	// Serve makes the server call round often during each apply.
 	Serve(round func())
 	// Send reports whether the software has acknowledged a write.
 	Send(Write) bool
-	// Version returns the version that an instance has; empty if there is no such instance.
-	Version(instance string) string
+	// Instances returns all instances.
+	Instances() []incus.Instance
 	// Copies returns all volumes and all their snapshots.
 	Copies() []Copy
 	// Folder returns the content of a file in Settings.ServerFolder.
 	Folder(file string) string
 	// Wait lets time pass, as far as the server can do that quickly. It returns the time.
 	Wait(time.Duration) time.Time
-	// BackUp runs `backup now` in an agent.
-	BackUp(agent string) error
-	// Backups returns what the repository has, newest first.
-	Backups() []Backup
+
+	// BackUp runs `backup now`. For a night, it does what the schedule does, which includes the check of the repository.
+	BackUp(to Destination, night bool) error
+	// Backups returns what a repository has, newest first.
+	Backups(Destination) []Backup
 	// Saved returns the content of all files in a backup.
-	Saved(id string) string
-	// Lose replaces the server with an empty one. The registry, the repository and Terraform's state stay.
+	Saved(in Destination, id string) string
+
+	// Reboot shuts the server down, and starts it.
+	Reboot()
+	// FillPool takes all free space of the pool, until the function is called.
+	FillPool() (free func())
+	// LoseState deletes Terraform's state.
+	LoseState()
+	// Lose replaces the server with an empty one. The registry, the repositories and Terraform's state stay.
 	Lose()
 }
 
@@ -40,9 +53,11 @@ type Settings struct {
 	Folder       string // of the Terraform configuration
 	ServerFolder string
 	Registry     string // its host
-	Repository   string // of restic
+	Repository   string // of restic. The name of a destination follows it.
 	Deadline     string // rollout.healthy_deadline
 	Clustered    bool   // the server has the Nodes
+	Events       int
+	Workloads    int // how many the home begins with
 }
 
 // The ports that the stacks publish. The software listens on SoftwarePort.
@@ -55,25 +70,42 @@ const (
 // Nodes are the names of the members of a cluster.
 var Nodes = []string{"m1", "m2", "m3"}
 
-// The Apps that pass writes on.
-const (
-	Proxy     = "door-proxy"
-	Dependent = "notes"
-)
-
-// SecondRepository follows Settings.Repository in the address of the second destination.
-const SecondRepository = "second/"
-
-// HealthCheck is the script that the health checks run.
+// HealthCheck is the script that the health checks run. It prints the variable LOGIN, also as Base64 of "user:" and its value.
 const HealthCheck = "/healthy"
 
-// FormatFile is where each start of the software in the folder of the server appends its major version, as a line.
-const FormatFile = "format"
+// Library is where a service mounts the folder of the server.
+const Library = "/library"
 
-// Build is an image of the software, which appends what clients send to files. All builds do that from their start.
+// StartsFile is the file in Library to which each start of the software appends its Build.Mark, as a line.
+const StartsFile = "starts"
+
+// Build is an image of the software, which appends what clients send to files in its mounts. All builds do that from their start.
 type Build struct {
 	Repository, Tag, Version string
 	Flaw                     Flaw
+	Volume                   string // the path of its VOLUME, if it has one
+}
+
+// Mark is the last word of the build's command.
+func (b Build) Mark() string { return "build:" + b.Repository + ":" + b.Version + ":" + string(b.Flaw) }
+
+var anyMark = regexp.MustCompile(`build:(life/\w+):([0-9.]+):([a-z-]+)`)
+
+// BuildOf returns the build that an instance runs, without its tag. It is empty for other software.
+func BuildOf(i incus.Instance) Build {
+	for _, value := range i.Config {
+		if found := buildsIn(value); len(found) > 0 {
+			return found[0]
+		}
+	}
+	return Build{}
+}
+
+func buildsIn(text string) (all []Build) {
+	for _, mark := range anyMark.FindAllStringSubmatch(text, -1) {
+		all = append(all, Build{Repository: mark[1], Version: mark[2], Flaw: Flaw(mark[3])})
+	}
+	return all
 }
 
 // Flaw says when a build fails its health checks.
@@ -94,14 +126,23 @@ type Way string
 const (
 	ByPort      Way = "port"      // ShopPort
 	ByProxy     Way = "proxy"     // ProxyPort, and then the shared network
-	ByDependent Way = "dependent" // the address of Dependent, whose upstream the instance is
+	ByDependent Way = "dependent" // the address of Write.Via, whose upstream the instance is
 	ByAddress   Way = "address"   // the instance's own
 )
 
-// Write asks the software to append a text to a file. An empty text erases the file.
+// Write asks the software to append a text to a file. An empty text erases the file. The software refuses a file that is in no mount.
 type Write struct {
-	Way                  Way
-	Instance, File, Text string
+	Way                       Way
+	Via, Instance, File, Text string
+}
+
+// Command is a run of the Terraform CLI. It refers to resources by their Resource.Name.
+type Command struct {
+	Resources []Resource // each after those that it depends on
+	Target    string     // empty for all
+	Replace   string
+	Imports   []string
+	KillAt    int // the step of the apply at which the provider is killed, from 1; 0 for none
 }
 
 // Resource is a resource of the configuration.
@@ -115,22 +156,26 @@ type Resource struct {
 type Run struct {
 	Planned, Applied []Message
 	Killed           bool
+	Log              string // all else that the user can read
 }
 
 // Message is an error or a warning.
 type Message struct {
-	Title, Text string
-	Error       bool
+	Resource, Title, Text string
+	Error                 bool
 }
 
 // Copy is a volume, or a snapshot of it.
 type Copy struct {
-	Volume, Snapshot string
-	Config           map[string]string // of the volume
-	Content          string            // of all files
+	Volume   incus.StorageVolume
+	Snapshot string
+	Content  string // of all files
 }
 
-// Backup is a backup in the repository.
+// Destination is a homelabops_backup.
+type Destination struct{ Agent, Repository string }
+
+// Backup is a backup in a repository.
 type Backup struct {
 	ID, Owner string
 	Time      time.Time

@@ -126,6 +126,7 @@ func (p Point) asTaken() Point {
 
 // readFor returns the restore points of the changes' owner, and the volumes that its Apps use after the changes.
 func (s *Store) readFor(ctx context.Context, changes []Change) (all []Point, present []Volume, err error) {
+	former := changes[0].ownersVolumes() // the new restore point has these too, and so leads to their earlier ones
 	for _, c := range changes {
 		volumes, _, err := s.volumesAfter(ctx, c)
 		if err != nil {
@@ -133,7 +134,7 @@ func (s *Store) readFor(ctx context.Context, changes []Change) (all []Point, pre
 		}
 		present = append(present, volumes...)
 	}
-	all, err = s.read(ctx, changes[0].Owner(), present)
+	all, err = s.read(ctx, changes[0].Owner(), withVolumes(slices.Clone(present), former))
 	return all, present, err
 }
 
