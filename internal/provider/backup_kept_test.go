@@ -69,3 +69,21 @@ func TestKilledRecoveryContinuesWithTheVolumesOfARemovedService(t *testing.T) {
 		}
 	})
 }
+
+func TestRecoveryOfAFolderAllowsAVolumeThatIsNewerThanTheBackup(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newKeeping(t)
+		o := s.runningOffsite(backuptest.NewRepository())
+		s.keeps("web 2-dropped volumes: ['" + photoFolder + ":/photos']")
+		s.mustApply(backedUp(s.config, "folders", []any{photoFolder}))
+		o.agents.Append(photoFolder+"/a", "1")
+		s.must(o.night())
+
+		next := newKeeping(t)
+		recovered := next.runningOffsite(o.repository)
+		next.keeps("web 2-dropped volumes: ['" + photoFolder + ":/photos', 'named:/data']")
+		next.mustApply(backedUp(next.config, "folders", []any{photoFolder}, "restore", "latest"))
+		recovered.hasInFolder(map[string]string{"/a": "1"})
+	})
+}

@@ -77,18 +77,18 @@ func TestRestorePointStaysWhileItsVersionRunsAgain(t *testing.T) {
 	n.hasPoints()
 }
 
-func TestDroppedVolumeLosesNoRestorePointThatThePlanHasNotNamed(t *testing.T) {
+func TestPlanNamesTheRestorePointOfAVolumeThatItDrops(t *testing.T) {
 	t.Parallel()
 	s := newKeeping(t)
 	for _, keys := range []string{"volumes: ['other:/b']", "volumes: ['named:/a']", "volumes: ['named:/a'], environment: {MODE: b}"} {
 		s.keeps("web 2-dropped " + keys)
 		s.mustApply(s.config)
 	}
-	s.hasSnapshots("shop-named", "shop-g1")
+	s.hasSnapshots("shop-named", "shop-g0")
 
 	s.keeps("web 2-dropped volumes: ['other:/b']")
-	s.appliesWithout(s.config, "shop-g1 (")
-	s.hasSnapshots("shop-named", "shop-g1", "shop-g2")
+	s.appliesWith(s.config, willPrune, "deletes shop-g0 (")
+	s.hasSnapshots("shop-named", "shop-g1")
 }
 
 func TestAppKeepsTheSameRestorePointsAsAStack(t *testing.T) {

@@ -187,7 +187,8 @@ func (l *life) remember(c Command, run Run, now sight) {
 			l.interrupted[r.Name] = false
 			l.excused[r.Name] = false
 		case slices.Contains(succeeded, r.Name) && l.applied[r.Name] != nil && !l.applied[r.Name].stopped:
-			l.excused[r.Name] = run.warns(r.Name, "No backup until the next start") || len(w.backupTo) == 0 && l.interrupted[r.Name]
+			hadNoBackup := len(w.backupTo) == 0 && l.interrupted[r.Name] // so there was nothing to warn of
+			l.excused[r.Name] = hadNoBackup || run.warns(r.Name, "No backup until the next start")
 		}
 	}
 

@@ -41,13 +41,14 @@ func Deploy(t testing.TB, r renderer.Renderer, a renderer.App, image string) *Co
 	t.Cleanup(client.Close)
 	c := &Container{Client: client, Prober: &probe.Prober{Server: client}, Target: renderer.Target{Instance: app.InstanceName(a.Name, true, "0", 0)}}
 	spec := Desired(t, r, a)
+	alias := l.Image(t, image) // its build doesn't count for the timeout
 	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
 	name := c.Target.Instance
 	issued := c.identify(ctx, t, r, a, spec)
 	c.wait(ctx, t, "create")(client.CreateInstance(ctx, incus.InstancesPost{
 		Name:        name,
-		Source:      incus.InstanceSource{Type: "image", Alias: l.Image(t, image)},
+		Source:      incus.InstanceSource{Type: "image", Alias: alias},
 		InstancePut: incus.InstancePut{Config: spec.Config, Devices: spec.Devices, Profiles: spec.Profiles},
 	}))
 	for _, files := range [][]renderer.File{spec.Files, spec.InPlace.Files, issued} {
