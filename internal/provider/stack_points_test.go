@@ -77,18 +77,21 @@ func TestRestorePointStaysWhileItsVersionRunsAgain(t *testing.T) {
 	n.hasPoints()
 }
 
-func TestPlanNamesTheRestorePointOfAVolumeThatItDrops(t *testing.T) {
+func TestDroppedVolumeLosesNoRestorePointThatThePlanHasNotNamed(t *testing.T) {
 	t.Parallel()
 	s := newKeeping(t)
-	for _, keys := range []string{"volumes: ['other:/b']", "volumes: ['named:/a']", "volumes: ['named:/a'], environment: {MODE: b}"} {
+	s.keeps("web 2-dropped volumes: ['other:/b']")
+	s.mustApply(s.config)
+	s.mustNot("destroy", s.destroy())
+	for _, keys := range []string{"volumes: ['named:/a']", "volumes: ['named:/a'], environment: {MODE: b}"} {
 		s.keeps("web 2-dropped " + keys)
 		s.mustApply(s.config)
 	}
 	s.hasSnapshots("shop-named", "shop-g0")
 
 	s.keeps("web 2-dropped volumes: ['other:/b']")
-	s.appliesWith(s.config, willPrune, "deletes shop-g0 (")
-	s.hasSnapshots("shop-named", "shop-g1")
+	s.appliesWithout(s.config, willPrune)
+	s.hasSnapshots("shop-named", "shop-g0", "shop-g1")
 }
 
 func TestAppKeepsTheSameRestorePointsAsAStack(t *testing.T) {
