@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -109,6 +110,26 @@ func TestAdviceKeepsTheDataWhenTheReplicasChange(t *testing.T) {
 		s.sees(s.incus.Names()[len(s.incus.Names())-strings.Count(one[2], "replicas")-1], "/data/rows", "row")
 		s.mustBeSettled(s.config)
 	}
+}
+
+func TestInterruptedUpdateKeepsTheVolumeOfAnAddedReplica(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newKeeping(t)
+		s.configure(values{"lock_timeout": "2m"})
+		s.keeps(twoReplicas)
+		s.mustApply(s.config)
+		s.keeps("web 1 deploy: {replicas: 3}")
+		s.killedAtFirst("/shop-web-2/exec", with(s.config, "overrides", values{"web": values{"health": values{"exec": values{"command": []any{"healthy"}}}}}))
+		s.appends("shop-web-2", "/data/rows", "row")
+
+		s.keeps(twoReplicas)
+		s.mustNot("refresh", s.refresh())
+		s.mustApply(s.config)
+		if got := s.incus.VolumeFiles(incustest.DefaultPool, "shop-web-2-web-data")["/rows"]; got != "row" {
+			t.Errorf("the volume of the replica has %q", got)
+		}
+	})
 }
 
 func TestEditsThatKeepTheDataOrNameIt(t *testing.T) {

@@ -291,7 +291,7 @@ func (h *memoryHome) Folder(file string) string {
 
 func (h *memoryHome) Wait(d time.Duration) time.Time {
 	h.pass(d)
-	time.Sleep(d)
+	time.Sleep(time.Until(h.clock.Now())) // the server has the time of the bubble
 	return h.clock.Now()
 }
 

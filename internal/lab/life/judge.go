@@ -19,7 +19,7 @@ func (l *life) judge(c Command, run Run, before sight) {
 		l.heard[m.Resource] = append(l.heard[m.Resource], m)
 	}
 	for _, key := range succeeded {
-		l.claimWhatArrives(key)
+		l.claimWhatArrives(key, run)
 	}
 	after := l.look()
 
@@ -47,12 +47,12 @@ func (l *life) judge(c Command, run Run, before sight) {
 }
 
 // claimWhatArrives adds the writes of an import and of a recovery to the clients' record.
-func (l *life) claimWhatArrives(key string) {
+func (l *life) claimWhatArrives(key string, run Run) {
 	w := l.home.find(key)
 	if w == nil {
 		return
 	}
-	if b := l.recovering[key]; b != nil {
+	if b := l.recovering[key]; b != nil && !run.warns(key, "Nothing is restored") {
 		for text := range b.writes {
 			l.clients.claim(text, w.name)
 			l.away[text] = l.away[text] || !b.live[text]
@@ -210,7 +210,8 @@ func (l *life) failsOnlyForAReason(run Run) {
 	}
 	for _, m := range run.Applied {
 		w := l.home.find(m.Resource)
-		if m.Error && !hasAdvice(m) && (w == nil || !l.hasTrouble(w)) {
+		foretold := run.warns(m.Resource, "Update will fail")
+		if m.Error && !hasAdvice(m) && !foretold && (w == nil || !l.hasTrouble(w)) {
 			l.t.Errorf("%s has failed without a reason: %s", m.Resource, m.Title)
 		}
 	}

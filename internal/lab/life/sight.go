@@ -92,6 +92,8 @@ func (s sight) instancesOf(owner string) []incus.Instance {
 	return slices.DeleteFunc(slices.Clone(s.instances), func(i incus.Instance) bool { return ownerOf(i.Config) != owner })
 }
 
+func isActive(i incus.Instance) bool { return i.Config[app.KeyPhase] == string(app.Active) }
+
 func namesOf(places map[string]writes, owner string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(places)), func(name string) bool { return !strings.HasPrefix(name, owner+"-") })
 }
@@ -121,6 +123,9 @@ func (l *life) routes(now sight) (all []route) {
 			continue
 		}
 		for _, i := range now.instancesOf(w.name) {
+			if w.kind != stackType && !isActive(i) { // an App announces only what it has promoted
+				continue
+			}
 			way := l.wayTo(w, i, now)
 			for _, file := range filesOf(i) {
 				way.File = file

@@ -127,6 +127,8 @@ func (l *life) follow(m Message, w *workload, c *Command) bool {
 		w.restore = l.chooseBackup(m, w)
 	case adviceToRestore.MatchString(m.Text):
 		w.restore = adviceToRestore.FindStringSubmatch(m.Text)[1]
+	case strings.Contains(m.Text, "has none of its volumes") && l.recovering[w.key()] == nil: // the earlier error has offered this too
+		w.restore = "none"
 	case upstream != nil && upstream.stopped && strings.Contains(m.Text, upstream.name+"-db"):
 		upstream.stopped = false
 	default:
@@ -162,11 +164,12 @@ func (l *life) applyOnce(c Command) Run {
 	return run
 }
 
-// acceptNewInstallations: whoever installs a tag without a volume or a backup asks for its present version.
+// acceptNewInstallations: whoever installs a tag without a volume or a backup asks for its present version. A folder has no
+// record of its build.
 func (l *life) acceptNewInstallations(c Command, now sight) {
 	for _, r := range c.Covered() {
 		w := l.home.find(r.Name)
-		if w == nil || !w.follows || len(now.instancesOf(w.name)) > 0 || now.hasVolumeOf(w.name) || l.recovering[r.Name] != nil {
+		if w == nil || !w.follows || slices.ContainsFunc(now.instancesOf(w.name), isActive) || now.hasVolumeOf(w.name) || l.recovering[r.Name] != nil {
 			continue
 		}
 		repository := w.services[0].repository
