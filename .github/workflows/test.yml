@@ -43,11 +43,13 @@ jobs:
           fetch-depth: 0 # tests build earlier releases
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: make setup
-      - uses: hashicorp/setup-terraform@v3
-        with:
-          terraform_wrapper: false
       - if: github.event_name != 'schedule' && github.ref_type != 'tag'
         run: .ci/run demo test
+      - if: github.event_name == 'schedule' || github.ref_type == 'tag'
+        run: make setup
+      - if: github.event_name == 'schedule' || github.ref_type == 'tag'
+        uses: hashicorp/setup-terraform@v3
+        with:
+          terraform_wrapper: false
       - if: github.event_name == 'schedule' || github.ref_type == 'tag'
         run: make test-all release-check

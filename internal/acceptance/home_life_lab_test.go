@@ -157,7 +157,7 @@ func (h *realHome) configure(c life.Command) map[string]string {
 		}
 		blocks[r.Type][r.Name] = r.Arguments
 	}
-	text, err := json.Marshal(map[string]any{"resource": blocks, "import": imports})
+	text, err := json.MarshalIndent(map[string]any{"resource": blocks, "import": imports}, "", " ") // the CLI quotes a line of it
 	h.must(err)
 	h.run.write(h.provider())
 	h.run.file("home.tf.json", string(text))

@@ -1,7 +1,6 @@
 package operation
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -37,9 +36,8 @@ func Halt(ctx context.Context, e *rollout.Engine, q Removal, policy recovery.Pol
 		}
 	}
 
-	unsaved, err := backup.Warnings(ctx, e)
-	warnings = append(warnings, unsaved...)
-	if err := cmp.Or(err, backup.Apply(ctx, e)); err != nil {
+	warnings = append(warnings, backup.Warnings(ctx, e)...)
+	if err := backup.Apply(ctx, e); err != nil {
 		return warnings, &rollout.Failure{
 			Kind: err, App: q.Owner, Doing: "change its backup", Cause: err, Now: []string{"It is stopped."}, Advice: "Fix the cause and apply again.",
 		}

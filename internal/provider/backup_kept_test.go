@@ -35,6 +35,14 @@ func TestRecoveryGivesBackTheVolumesThatNothingMounts(t *testing.T) {
 		next.mustApply(config)
 		next.sees("shop-web", "/early/rows", "early")
 		next.sees("shop-web", "/late/rows", "late")
+
+		small := newKeeping(t)
+		small.runningOffsite(o.repository)
+		small.keeps("web 2-dropped volumes: ['named:/data']")
+		small.mustApply(backedUp(small.config, "restore", "latest", "exclude", []any{"other"}))
+		if _, restored := small.incus.VolumeContent(incustest.DefaultPool, "shop-other"); restored {
+			t.Error("an excluded volume is restored")
+		}
 	})
 }
 

@@ -125,7 +125,7 @@ func TestInterruptedUpdateKeepsTheVolumeOfAnAddedReplica(t *testing.T) {
 
 		s.keeps(twoReplicas)
 		s.mustNot("refresh", s.refresh())
-		s.mustApply(s.config)
+		s.appliesWith(s.config, "Volumes kept", "shop-web-2-web-data")
 		if got := s.incus.VolumeFiles(incustest.DefaultPool, "shop-web-2-web-data")["/rows"]; got != "row" {
 			t.Errorf("the volume of the replica has %q", got)
 		}

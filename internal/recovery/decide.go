@@ -95,7 +95,7 @@ func (s situation) accepts(f *found) (bool, error) {
 	case !s.Restores():
 		return false, refuse("it would start without its data, but the repository has %s. Set backup.restore = %q to restore that, or %q to start empty",
 			f, Latest, None)
-	case len(f.Volumes) == 0: // it has only folders, so all volumes are newer than it
+	case len(f.Volumes) == 0 && len(f.Folders) > 0: // all volumes are newer than it
 		return false, nil
 	case at < 0:
 		return false, refuse("%s has none of its volumes. Use the configuration of that time", f)

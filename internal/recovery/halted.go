@@ -74,17 +74,17 @@ func (h Halted) Apply(ctx context.Context, e *rollout.Engine) error {
 	return err
 }
 
-// Warnings tells the user if no agent will back up the stopped workload.
-func (h Halted) Warnings(ctx context.Context, e *rollout.Engine) ([]plan.Warning, error) {
+// Warnings tells the user if no agent will back up the stopped workload. If it can't tell, the first failed backup does.
+func (h Halted) Warnings(ctx context.Context, e *rollout.Engine) []plan.Warning {
 	if h.To == "" {
-		return nil, nil
+		return nil
 	}
 	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
 	if err != nil || !(restore.Live{Instances: project.Where(h.owns)}).Unsettled() {
-		return nil, err
+		return nil
 	}
 	return []plan.Warning{{Title: "No backup until the next start", Text: "an earlier apply was interrupted, so the data may be between two " +
-		"versions, and each backup fails. Apply once without running = false, and then stop it again."}}, nil
+		"versions, and each backup fails. Apply once without running = false, and then stop it again."}}
 }
 
 // EndHalted follows a rollout that has succeeded, and so has given app.KeyBackup to the instances.

@@ -37,7 +37,8 @@ func (s situation) notices(f *found, t titles) []inventory.Problem {
 	}
 	for _, v := range f.Volumes {
 		holder, _ := f.App(v.Holder())
-		if !v.Unused && holder.Upstream == "" && !isWanted(s.configured, v) {
+		comesBack := holder.Upstream == "" && !s.Excludes(v.Config[app.KeyVolume])
+		if comesBack && !v.Unused && !isWanted(s.configured, v) {
 			others = append(others, inventory.Notice(t.unmounted, "volume %s was in use at the time of backup %s, but the configuration no longer "+
 				"has it. It comes back as a kept volume. Mount it, or delete it if you don't need its data", v.Name, f.snapshot.ID))
 		}

@@ -97,6 +97,8 @@ func (j *Job) restoreVolumes(ctx context.Context, s situation, f *found) error {
 		switch {
 		case !j.owns(v.Identity), counterpart(j.live.Volumes, v) != nil, counterpart(ofRemoved, v) != nil:
 			delete(volumes, v.Folder)
+		case j.Excludes(v.Config[app.KeyVolume]) && !isWanted(s.configured, v):
+			delete(volumes, v.Folder)
 		case j.hasHolder(v.Identity): // nothing would remove the tag from any other
 			volumes[v.Folder].Config[app.KeyRestoring] = f.snapshot.ID
 		}

@@ -26,6 +26,9 @@ func (l *life) backUp(night bool) {
 		to := l.destination(name)
 		err := l.server.BackUp(to, night)
 		l.t.Logf("  backup to %s: %v", name, err)
+		if err != nil && !l.isInterrupted() {
+			l.t.Fatal("the backup or the check of its repository has failed without a reason")
+		}
 		all := l.server.Backups(to)
 
 		made := l.recordBackups(to, all, before)

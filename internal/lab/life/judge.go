@@ -19,7 +19,7 @@ func (l *life) judge(c Command, run Run, before sight) {
 		l.heard[m.Resource] = append(l.heard[m.Resource], m)
 	}
 	for _, key := range succeeded {
-		l.claimWhatArrives(key, run)
+		l.claimWhatArrives(key)
 	}
 	after := l.look()
 
@@ -47,12 +47,12 @@ func (l *life) judge(c Command, run Run, before sight) {
 }
 
 // claimWhatArrives adds the writes of an import and of a recovery to the clients' record.
-func (l *life) claimWhatArrives(key string, run Run) {
+func (l *life) claimWhatArrives(key string) {
 	w := l.home.find(key)
 	if w == nil {
 		return
 	}
-	if b := l.recovering[key]; b != nil && !run.warns(key, "Nothing is restored") {
+	if b := l.recovering[key]; b != nil && slices.ContainsFunc(w.services, keepsData) {
 		for text := range b.writes {
 			l.clients.claim(text, w.name)
 			l.away[text] = l.away[text] || !b.live[text]
@@ -101,7 +101,7 @@ func (l *life) noWriteLeavesWithoutAWord(c Command, run Run, now sight) {
 		case w == nil: // the plan shows a destroy
 			l.away[text] = true
 		case unfinished, len(now.instancesOf(w.name)) == 0 && w.name == owner:
-		case l.wasTold(key, now.holders(text)):
+		case l.wasTold(key, text, now):
 			l.away[text] = true
 		default:
 			silent = append(silent, text)
@@ -114,11 +114,17 @@ func (l *life) noWriteLeavesWithoutAWord(c Command, run Run, now sight) {
 }
 
 // announcements are the titles that tell of a change of all data.
-var announcements = regexp.MustCompile(`^(Data will be restored|The renamed \w+ starts without data|Interrupted update)`)
+var announcements = regexp.MustCompile(`^(Data will be restored|The renamed \w+ starts without data)`)
 
 // wasTold reports whether a message of a resource was an announcement, or has named one of the places of a write.
-func (l *life) wasTold(key string, places []string) bool {
+// The plan after an interrupted apply announces a restore point whose name it doesn't know.
+func (l *life) wasTold(key, text string, now sight) bool {
+	places := now.holders(text)
+	inPoint := slices.ContainsFunc(places, func(name string) bool { return now.points[name] != nil })
 	for _, m := range l.heard[key] {
+		if inPoint && strings.Contains(m.Text, "What was written since then is kept as a restore point") {
+			return true
+		}
 		words := strings.FieldsFunc(m.Text, func(r rune) bool { return strings.ContainsRune(" \n\"`,:;()/", r) })
 		names := func(word string) bool { return slices.Contains(places, strings.TrimSuffix(word, ".")) }
 		if announcements.MatchString(m.Title) || slices.ContainsFunc(words, names) {
@@ -139,13 +145,31 @@ func (l *life) runsAsWritten(w *workload, now sight) {
 	for _, i := range now.instancesOf(w.name) {
 		if i.Running() {
 			running[i.Config[app.KeyService]]++
+			l.hasItsMounts(w, i)
 		}
+	}
+	if former := now.instancesOf(renamed(w.name)); len(former) > 0 {
+		l.t.Errorf("%s is left of the former name of %s", former[0].Name, w.name)
 	}
 	if !maps.Equal(running, want) {
 		l.t.Errorf("%s runs the services %v, want %v", w.name, running, want)
 	}
 	if !w.stopped {
 		l.answers(w.name)
+	}
+}
+
+func (l *life) hasItsMounts(w *workload, i incus.Instance) {
+	var paths []string
+	for _, device := range i.Devices {
+		paths = append(paths, device["path"])
+	}
+	for _, s := range w.services {
+		for _, m := range s.mounts {
+			if s.name == i.Config[app.KeyService] && !slices.Contains(paths, strings.TrimSuffix(m.path, ":ro")) {
+				l.t.Errorf("%s has no mount at %s", i.Name, m.path)
+			}
+		}
 	}
 }
 
