@@ -126,7 +126,7 @@ func (p Point) asTaken() Point {
 
 // readFor returns the restore points of the changes' owner, and the volumes that its Apps use after the changes.
 func (s *Store) readFor(ctx context.Context, changes []Change) (all []Point, present []Volume, err error) {
-	former := changes[0].ownersVolumes() // the new restore point has these too, and so leads to their earlier ones
+	former := changes[0].ownersVolumes() // after the apply, the new restore point names these too
 	for _, c := range changes {
 		volumes, _, err := s.volumesAfter(ctx, c)
 		if err != nil {
