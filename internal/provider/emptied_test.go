@@ -132,6 +132,23 @@ func TestInterruptedUpdateKeepsTheVolumeOfAnAddedReplica(t *testing.T) {
 	})
 }
 
+func TestServiceOfAnInterruptedCreationCanBeRemoved(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newKeeping(t)
+		s.configure(values{"lock_timeout": "2m"})
+		s.keeps("gone 1 deploy: {replicas: 2}, healthcheck: {test: [CMD, healthy]}")
+		s.killedAtFirst("/shop-gone-0/exec", s.config)
+
+		s.keeps("web 2-dropped")
+		s.mustApply(s.config)
+		if names := strings.Join(s.incus.Names(), " "); strings.Contains(names, "shop-gone") {
+			t.Errorf("the server has %s", names)
+		}
+		s.mustBeSettled(s.config)
+	})
+}
+
 func TestEditsThatKeepTheDataOrNameIt(t *testing.T) {
 	t.Parallel()
 	for _, one := range []struct{ before, writer, after, reader, file, warning string }{

@@ -56,7 +56,8 @@ func getImages(first *run, ctx context.Context) error {
 
 // needsImage is also true if no instance needs the image, but its fingerprint is unknown. Otherwise the state would keep a stale one.
 func (r *run) needsImage() bool {
-	return r.want.App.Image != plan.NoImage && (r.plan.Has(plan.Create, plan.Replace) || r.want.Expected.Fingerprint == "")
+	unknown := r.want.Expected.Fingerprint == "" && r.want.App.Image != "" // a service that is removed has no image
+	return r.want.App.Image != plan.NoImage && (r.plan.Has(plan.Create, plan.Replace) || unknown)
 }
 
 // useImage ends the preparation of an App.

@@ -185,7 +185,7 @@ func (l *life) loseServer() bool {
 	l.memory = newMemory()
 	l.away = away
 	for _, w := range l.home.workloads {
-		if b := l.newestBackup(w); b != nil {
+		if b := l.newestBackup(w); b != nil && slices.ContainsFunc(w.services, keepsData) {
 			w.restore = "latest"
 			l.recovering[w.key()] = b
 			l.fallback[w.key()] = b.of

@@ -52,7 +52,7 @@ func (l *life) claimWhatArrives(key string) {
 	if w == nil {
 		return
 	}
-	if b := l.recovering[key]; b != nil && slices.ContainsFunc(w.services, keepsData) {
+	if b := l.recovering[key]; b != nil {
 		for text := range b.writes {
 			l.clients.claim(text, w.name)
 			l.away[text] = l.away[text] || !b.live[text]
