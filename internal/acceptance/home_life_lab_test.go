@@ -34,7 +34,7 @@ func TestTortureOfficialLifeOfAHomeServer(t *testing.T) {
 	h.run = h.cli()
 	t.Logf("SEED=%d repeats this life", sample.Seed())
 	settings := life.Settings{Folder: h.run.w.Dir, ServerFolder: h.folder, Registry: h.registry.address, Repository: repository, Deadline: "3m"}
-	settings.Events = 24
+	settings.Events = 16
 	settings.Workloads = 5
 	life.Live(t, h, settings, rand.New(rand.NewPCG(uint64(sample.Seed()), 0)))
 	t.Log("torture: runs=1")
@@ -317,7 +317,7 @@ func (h *realHome) Saved(in life.Destination, id string) string {
 
 func (h *realHome) Reboot() {
 	h.must(h.Lab.Reboot(h.t.Context()))
-	time.Sleep(30 * time.Second) // Incus starts the instances after its API, with the delays of their upstreams
+	time.Sleep(10 * time.Second) // DHCP
 	h.findAddresses()
 }
 

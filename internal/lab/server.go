@@ -22,8 +22,8 @@ type Server struct {
 	Prefix []string // command that runs the daemon, for example to enter namespaces
 }
 
-// readyTimeout is the time within which a started daemon must become ready.
-const readyTimeout = 40 * time.Second
+// readyTimeout is the time within which a started daemon must become ready. That includes the boot of its instances, with their delays.
+const readyTimeout = 2 * time.Minute
 
 // maxSocketPath is the maximum length of a Unix socket path, from unix(7), without the terminating null byte.
 const maxSocketPath = 107
