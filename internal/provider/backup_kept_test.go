@@ -62,7 +62,9 @@ func TestKilledRecoveryContinuesWithTheVolumesOfARemovedService(t *testing.T) {
 		next.configure(values{"lock_timeout": "2m"})
 		next.keeps(twoReplicas)
 		config := backedUp(next.config, "restore", "latest")
-		names := func(r incustest.Request) bool { return strings.Contains(string(r.Body), `"name":"shop-gone-0-gone-data"`) }
+		names := func(r incustest.Request) bool {
+			return strings.Contains(string(r.Body), `"name":"shop-gone-0-gone-data"`)
+		}
 		next.incus.Kill(1, names, true)
 		next.apply(config)
 		if !next.incus.Killed() {

@@ -57,7 +57,8 @@ func (l *life) settle(c Command) {
 		if !run.refused() {
 			c.Imports = nil
 		}
-		if !l.followAdvice(run, &c) && !l.giveUp(run) && !(interrupted && asksToApplyAgain(run)) {
+		repeats := interrupted && asksToApplyAgain(run)
+		if !l.followAdvice(run, &c) && !l.giveUp(run) && !repeats {
 			break
 		}
 	}
