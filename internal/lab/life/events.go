@@ -156,7 +156,7 @@ func (l *life) returnTo(w *workload, b *saved) {
 	c := Command{Target: w.key()}
 	w.restorePoint = backupPoint + b.ID
 	run := l.applyOnce(c)
-	if strings.Contains(run.String(), "To return to it, remove it and apply. Then set it again") { // after an import
+	if strings.Contains(run.String(), "restore_point is only recorded") { // after an import
 		l.applyOnce(c)
 		w.restorePoint = backupPoint + b.ID
 		run = l.applyOnce(c)
