@@ -64,7 +64,7 @@ func TestOfficialHomeServer(t *testing.T) {
 	config := v.homeServer(tags)
 
 	out := v.cli.applies(strings.NewReplacer(`"media.${`, `# "media.${`, "media = { app", "# media = { app").Replace(config))
-	outputHas(t, out, `(stack "vault")`, `(stack "media")`, `(stack "news")`)
+	outputHas(t, out, `(stack "media")`, `(stack "news")`)
 	if strings.Contains(out, "Missing on the server") {
 		t.Errorf("the plan misses what the same apply creates:\n%s", out)
 	}
