@@ -90,6 +90,7 @@ var mayImport = map[string][]string{
 	},
 	"provider/function": {"version", "renderer", "traefik"},
 	"lab":               {"lab", "lab/"},
+	"lab/life":          {"app", "incus"}, // its judge reads the tags of instances and volumes
 }
 
 // shared lists the packages below renderer that App types may import.

@@ -42,6 +42,7 @@ func onServer(words string, p Policy) situation {
 // opened returns a backup with the volumes db and media of shop, and the volume rows of its upstream.
 func opened(c catalog, s backup.Snapshot) *found {
 	f := &found{snapshot: s, newest: c.of(s.Owner)[0], Manifest: backup.Manifest{Time: s.Time}}
+	f.Apps = []backup.App{{Name: "shop"}, {Name: "pg", Upstream: "db"}}
 	for _, v := range []volume.Stored{stored("shop", "db"), stored("shop", "media"), stored("pg", "rows")} {
 		f.Volumes = append(f.Volumes, backup.Volume{Identity: v.Identity()})
 	}
@@ -129,9 +130,10 @@ func TestChangedRestoreWithoutEffectSaysSo(t *testing.T) {
 func TestEachNoticeOfARecoveryHasItsOwnTitle(t *testing.T) {
 	t.Parallel()
 	c, s := history(t, "shop", "a1 a2"), onServer("missing:db missing:logs fresh:rows fresh:wal", Policy{Restore: "a1"})
+	s.configured = s.missing
 	want := []string{
 		"backup a1 of shop (2026-01-01 03:30:00 UTC, 2.0 KiB). That replaces volume pg-0-rows", "lacks volume shop-0-logs, which starts empty",
-		"lacks volume pg-0-wal of its upstream", "the newest is a2",
+		"volume shop-0-media was in use", "lacks volume pg-0-wal of its upstream", "the newest is a2",
 	}
 	all, seen := slices.Concat(s.notices(opened(c, c[1]), inPlan), s.notices(opened(c, c[1]), inApply)), map[string]bool{}
 	for n, notice := range all {
