@@ -65,6 +65,9 @@ func TestOfficialHomeServer(t *testing.T) {
 
 	out := v.cli.applies(strings.NewReplacer(`"media.${`, `# "media.${`, "media = { app", "# media = { app").Replace(config))
 	outputHas(t, out, `(stack "media")`, `(stack "news")`)
+	if strings.Contains(out, `(stack "vault")`) {
+		t.Errorf("the vault gives no reason for a warning:\n%s", out)
+	}
 	if strings.Contains(out, "Missing on the server") {
 		t.Errorf("the plan misses what the same apply creates:\n%s", out)
 	}

@@ -202,8 +202,12 @@ func TestRemovedVolumeOfAnAppIsNamed(t *testing.T) {
 	t.Parallel()
 	r := newWorld(t).app()
 	data := values{"path": "/data"}
-	r.mustApply(keeper(allowed, values{"volumes": values{"data": data, "old": values{"path": "/old"}}}))
-	warns(t, r.plan(keeper(allowed, values{"volumes": values{"data": data}})).diagnostics, "Volumes kept", "volume web-0-old is no longer mounted")
+	volumes := values{"data": data, "old": values{"path": "/old"}, "tmp": values{"path": "/scratch", "retain": false}}
+	r.mustApply(keeper(allowed, values{"volumes": volumes}))
+
+	planned := r.plan(keeper(allowed, values{"volumes": values{"data": data}})).diagnostics
+	warns(t, planned, "Volumes kept", "volume web-0-old is no longer mounted. It is kept with its data")
+	warns(t, planned, "Volumes kept", "volume web-0-tmp is no longer mounted. It had retain = false")
 }
 
 func TestRenamedAppIsToldThatItStartsWithoutData(t *testing.T) {

@@ -189,7 +189,7 @@ func (u *undo) deleteNew(ctx context.Context) error {
 	if err := u.discard(ctx); err != nil {
 		return err
 	}
-	// A service needs no promotion to get clients, so its volumes stay.
+	// Clients reach an App's replica only after its promotion. They can write to a service's replica before, so its volumes stay.
 	if u.leftover && u.old == nil && u.new != nil && u.new.Config[app.KeyStack] == "" {
 		if err := u.volumes.DeleteCreatedFor(ctx, u.new); err != nil {
 			return err

@@ -32,30 +32,42 @@ func (c Change) unmountedNotices() (all []inventory.Problem) {
 	if c.Want.App.IsService() {
 		return nil
 	}
-	var names []string
+	unmounted := map[string]renderer.Volume{}
 	for _, t := range c.Plan.Tasks {
 		if t.Current == nil {
 			continue
 		}
 		for device, mounted := range t.Current.Mounts {
 			stays := slices.ContainsFunc(c.Want.App.Volumes, func(v renderer.Volume) bool { return v.Name == device })
-			if !stays && c.Want.App.Devices[device] == nil && c.hadVolume(t, device) {
-				names = append(names, mounted.Volume)
+			former, existed := c.formerVolume(t, device)
+			if existed && !stays && c.Want.App.Devices[device] == nil {
+				unmounted[mounted.Volume] = former
 			}
 		}
 	}
 
-	slices.Sort(names)
-	for _, name := range slices.Compact(names) {
-		all = append(all, inventory.Notice(volume.Kept, "volume %s is no longer mounted. It is kept with its data", name))
+	for _, name := range slices.Sorted(maps.Keys(unmounted)) {
+		fate := "It is kept with its data"
+		if unmounted[name].Discard {
+			fate = "It had retain = false, so it is kept only until this resource is destroyed"
+		}
+		all = append(all, inventory.Notice(volume.Kept, "volume %s is no longer mounted. %s", name, fate))
 	}
 	return all
 }
 
-// hadVolume reports whether the previous configuration had a key in volumes. Other disks are from `devices`, or from a manual change.
-func (c Change) hadVolume(t plan.Task, key string) bool {
+// formerVolume returns what the previous configuration had under a key of volumes. Other disks are from `devices`, or from a manual change.
+func (c Change) formerVolume(t plan.Task, key string) (former renderer.Volume, existed bool) {
 	before := c.Want.Prior.Config
-	return before == nil || slices.ContainsFunc(before.AppOf(t.Replica.Key).Volumes, func(v renderer.Volume) bool { return v.Name == key })
+	if before == nil {
+		return renderer.Volume{}, true
+	}
+	for _, v := range before.AppOf(t.Replica.Key).Volumes {
+		if v.Name == key {
+			return v, true
+		}
+	}
+	return renderer.Volume{}, false
 }
 
 // OverwriteNotices names the files in volumes that the software has changed, and that a new instance gets again from `files`.
