@@ -39,6 +39,7 @@ func TestWhichFolderGetsItsMissingFiles(t *testing.T) {
 		{"-replace without restore", "data:db", "", used, own, leaveFolder},
 		{"restore is forgotten", "", "", vacant, former, refuseFolder},
 		{"restore is forgotten, and another stack has written a file", "", "", marked, former, refuseFolder},
+		{"a copy from another server", "missing:db", "a1", used, backup.Snapshot{Owner: "blog", Origin: "a"}, fillFolder},
 		{"a copy beside its original", "missing:db", "n1", used, blog, mentionFolder},
 	} {
 		s := onServer(c.server, Policy{Restore: c.restore})

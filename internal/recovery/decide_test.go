@@ -17,13 +17,15 @@ func stored(holder, name string) volume.Stored {
 	return volume.Stored{StorageVolume: incus.StorageVolume{Name: holder + "-0-" + name, Config: config}}
 }
 
-// onServer returns the situation of the App shop on the server "n". Each word is "serves", or a state and a volume.
+// onServer returns the situation of the App shop on the server "n". Each word is "serves", "folder", or a state and a volume.
 func onServer(words string, p Policy) situation {
 	s := situation{Policy: p, owner: "shop", origin: "n"}
 	for word := range strings.FieldsSeq(words) {
 		switch state, name, _ := strings.Cut(word, ":"); state {
 		case "serves":
 			s.serves = true
+		case "folder":
+			s.Folders = []string{"/srv/photos"}
 		case "data":
 			s.data = append(s.data, stored("shop", name))
 		case "fresh":
@@ -89,9 +91,12 @@ func TestWhatIsRestored(t *testing.T) {
 		{"one volume is lost", "data:db missing:media", Latest, "", two, "Data from two moments"},
 		{"one volume is lost, and this server has a backup", "data:db missing:media", Latest, "", "n1 b2", "which is in backup n1"},
 		{"other volumes", "missing:logs", Latest, "", one, "has none of its volumes"},
+		{"other volumes of its upstream", "fresh:wal", Latest, "", one, "has none of its volumes"},
+		{"a new volume, and an empty repository", "data:db missing:logs", Latest, "", "", `no complete backup of "shop"`},
 		{"only its upstream has data", "fresh:rows", Latest, "", one, "a2"},
 		{"an interrupted restore", "begun:db missing:media", Latest, "", two, "a1"},
 		{"an interrupted restore, without restore", "begun:db missing:media", "", "", two, "a1"},
+		{"an interrupted restore, by its ID", "begun:db missing:media", "a1", "", two, "a1"},
 		{"an interrupted restore of another backup", "begun:db missing:media", "a2", "", two, "an earlier apply has restored backup a1"},
 		{"an interrupted restore, and none", "begun:db missing:media", None, "", one, "only a part of its data"},
 		{"a copy", empty, Latest, "blog", "", "c5"},
@@ -102,6 +107,33 @@ func TestWhatIsRestored(t *testing.T) {
 		all := slices.Concat(history(t, "wiki", "c6 d7"), history(t, "blog", "c4 c5"), history(t, "shop", c.backups))
 		got, err := decision(onServer(c.server, Policy{Restore: c.restore, From: c.from}), all)
 		expect(t, c.name, got, err, c.want)
+	}
+}
+
+func TestWhenTheRepositoryIsAsked(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		server, restore string
+		asked           bool
+	}{{"missing:db", "", true}, {"data:db", Latest, false}, {"begun:db", Latest, true}, {"begun:db", None, false}} {
+		if got, err := onServer(c.server, Policy{Restore: c.restore}).asksRepository(); got != c.asked || err != nil {
+			t.Errorf("%+v: got %t, %v", c, got, err)
+		}
+	}
+}
+
+func TestOnlyABackupOfFoldersAloneMayLackAllVolumes(t *testing.T) {
+	t.Parallel()
+	c := history(t, "shop", "a1")
+	for _, one := range []struct{ volumes, folders int }{{0, 1}, {1, 1}, {0, 0}} {
+		f := opened(c, c[0])
+		f.Volumes = f.Volumes[:one.volumes]
+		f.Folders = make([]backup.Folder, one.folders)
+
+		accepted, err := onServer("missing:logs", Policy{Restore: Latest}).accepts(f)
+		if mayLack := one.volumes == 0 && one.folders > 0; accepted || (err == nil) != mayLack {
+			t.Errorf("%+v: got %t, %v", one, accepted, err)
+		}
 	}
 }
 
@@ -116,6 +148,7 @@ func TestChangedRestoreWithoutEffectSaysSo(t *testing.T) {
 		{"serves data:db", Latest, Latest, ""},
 		{"serves data:db", Latest, "", ""},
 		{"missing:db", "", Latest, ""},
+		{"folder data:db", "", Latest, ""},
 		{"begun:db", "", Latest, ""},
 		{"fresh:rows", "", Latest, ""},
 	} {

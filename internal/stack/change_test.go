@@ -22,16 +22,23 @@ const shop = `services:
 volumes: {db: }
 `
 
-func draftOf(t *testing.T, text string) *Draft {
+func draftOf(t *testing.T, text string, changes ...func(*Arguments)) *Draft {
 	t.Helper()
 	root := t.TempDir()
 	if err := os.WriteFile(filepath.Join(root, "compose.yaml"), []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	d, err := Load(t.Context(), Arguments{
+	a := Arguments{
 		Input:   compose.Input{Name: "shop", Root: root, Files: []string{filepath.Join(root, "compose.yaml")}},
 		Network: network.Network{Project: "default", Owner: "shop"}, Profiles: []string{"default"}, Policy: plan.Policy{AllowDowntime: true},
-	})
+	}
+	for _, change := range changes {
+		if change != nil {
+			change(&a)
+		}
+	}
+
+	d, err := Load(t.Context(), a)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,18 +50,20 @@ func applied(d *Draft) Memory {
 	known := Memory{Services: Services{}}
 	c := d.Plan(nil, Memory{})
 	for order, s := range c.Services {
-		a, rendered := s.Want.App, s.Plan.Rendered["0"]
-		tags := app.Tags{App: a.Name, Type: a.Type, Replica: "0", Version: a.Version, Spec: rendered.Cold, InPlace: rendered.InPlace, Phase: app.Active}
-		i := &inventory.Instance{Name: a.Name, Running: true, Tags: tags}
-		known.Services[a.Name] = &Service{
-			summary: newRecord(c.Draft, *s.service, order, compose.Image{}, s.Want.DesiredState).Summary,
-			Seen:    inventory.App{Name: a.Name, Type: a.Type, Replicas: map[string]*inventory.Replica{"0": {Active: i}}},
+		a := s.Want.App
+		seen := inventory.App{Name: a.Name, Type: a.Type, Replicas: map[string]*inventory.Replica{}}
+		for _, task := range s.Plan.Tasks {
+			key := task.Replica.Key
+			rendered := s.Plan.Rendered[key]
+			tags := app.Tags{App: a.Name, Type: a.Type, Replica: key, Version: a.Version, Spec: rendered.Cold, InPlace: rendered.InPlace, Phase: app.Active}
+			seen.Replicas[key] = &inventory.Replica{Active: &inventory.Instance{Name: task.Instance, Running: true, Tags: tags}}
 		}
+		known.Services[a.Name] = &Service{summary: newRecord(c.Draft, *s.service, order, compose.Image{}, s.Want.DesiredState).Summary, Seen: seen}
 	}
 	return known
 }
 
-func TestWhatAnEditStops(t *testing.T) {
+func TestHowThePlanDescribesAnEdit(t *testing.T) {
 	for _, c := range []struct {
 		what, from, to string
 		strategy       string

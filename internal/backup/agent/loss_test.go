@@ -56,11 +56,20 @@ func TestLossShowsUntilItIsRepairedOrAccepted(t *testing.T) {
 	}
 }
 
-func TestKeepSparesTheLastBackupBeforeALoss(t *testing.T) {
-	r := retention{keep: map[string]int{"daily": 1}, owner: "shop", origin: "first"}
-	for nights, want := range map[string]string{"90 100 1 1": "[3 1]", "90 100 1 1a": "[3 2 1]"} {
-		if got := fmt.Sprint(r.surplus(nightsWith(nights), time.Date(2026, 2, 1, 0, 0, 0, 0, time.UTC))); got != want {
-			t.Errorf("%s: %s are deleted, want %s", nights, got, want)
+func TestWhichBackupTheNextOneIsComparedWith(t *testing.T) {
+	const want = "03-01T03:30"
+	now := time.Date(2027, 3, 10, 12, 0, 0, 0, time.UTC)
+	for _, other := range []string{"03-05T03:30 wiki", "03-05T03:30 incomplete", "12-24T03:30", "03-05T03:30 elsewhere"} {
+		all, _ := history(t, []string{other, want})
+		if got := baseline(all, "shop", "here", now); got != secondOf(all[1]) {
+			t.Errorf("%s is the baseline", other)
+		}
+
+		all[0].Size = 100
+		all[1].Size = 100
+		small := backup.Snapshot{Owner: "shop", Time: now, Size: 1}
+		if got := fullerThan(small, "", all); got != want && all[0].Origin == "here" {
+			t.Errorf("without a tag, %s is the fuller one", got)
 		}
 	}
 }

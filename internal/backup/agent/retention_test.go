@@ -25,6 +25,7 @@ func history(t *testing.T, texts []string) (all []backup.Snapshot, failed []stri
 			t.Fatal(err)
 		}
 		s := backup.Snapshot{ID: text, Owner: "shop", Origin: "here", Time: at, Manual: is("manual"), Unverified: is("unverified")}
+		s.Failed = is("marked")
 		s.Complete = !is("incomplete") && !s.Unverified
 		switch {
 		case is("elsewhere"):
@@ -74,6 +75,8 @@ func TestWhichBackupsAreForgotten(t *testing.T) {
 		"what the agent has seen fail": {
 			keep{"last": 9}, "03-10T03:30, 03-09T03:30 incomplete failed, 03-01T03:30", "03-05T03:30 incomplete failed, 03-04T03:30 failed",
 		},
+		"what the repository says has failed":                           {keep{"last": 9}, "03-05T03:30", "03-04T03:30 marked"},
+		"the only one, although it has failed":                          {keep{"last": 1}, "03-05T03:30 failed", ""},
 		"a failed one takes no place, and stays while it is the newest": {keep{"last": 1}, "03-05T03:30 failed, 03-04T03:30", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -85,6 +88,15 @@ func TestWhichBackupsAreForgotten(t *testing.T) {
 				t.Errorf("forgets %q, want %q", got, want)
 			}
 		})
+	}
+}
+
+func TestKeepSparesTheLastBackupBeforeALoss(t *testing.T) {
+	r := retention{keep: map[string]int{"daily": 1}, owner: "shop", origin: "first"}
+	for nights, want := range map[string]string{"90 100 1 1": "[3 1]", "90 100 1 1a": "[3 2 1]"} {
+		if got := fmt.Sprint(r.surplus(nightsWith(nights), time.Date(2026, 2, 1, 0, 0, 0, 0, time.UTC))); got != want {
+			t.Errorf("%s: %s are deleted, want %s", nights, got, want)
+		}
 	}
 }
 

@@ -5,8 +5,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net/url"
-	"path"
 	"slices"
 	"strings"
 
@@ -123,22 +121,6 @@ func (c Change) dataOf(upstream inventory.App) []renderer.Volume {
 	return all
 }
 
-// outsiders returns the instances that use a volume, apart from those of the given Apps.
-func outsiders(v *volume.Stored, apps []inventory.App) []string {
-	var names []string
-	for _, user := range v.UsedBy {
-		u, err := url.Parse(user)
-		if err != nil || !strings.Contains(u.Path, "/instances/") {
-			continue
-		}
-		name := path.Base(u.Path)
-		if !slices.ContainsFunc(apps, func(a inventory.App) bool { return slices.Contains(a.Names(), name) }) {
-			names = append(names, name)
-		}
-	}
-	return names
-}
-
 // Rollout is what a joint rollout does with the data.
 type Rollout struct {
 	Point     Point           // the restore point to take; see Point.Leaves
@@ -191,7 +173,7 @@ func (s *Store) Prepare(ctx context.Context, changes []Change) (Rollout, error) 
 		}
 		switch {
 		case have == nil:
-		case v.external, v.Shared && len(outsiders(have, slices.Concat(apps, r.Upstreams))) > 0:
+		case v.isOutside(have, slices.Concat(apps, r.Upstreams)):
 			r.Outside = append(r.Outside, v.Name)
 		default:
 			v.Node = have.Node
@@ -219,14 +201,6 @@ func (s *Store) Prepare(ctx context.Context, changes []Change) (Rollout, error) 
 		return r, fmt.Errorf("%w: restore point %s lacks volume %s", inventory.ErrRefused, target, inventory.Joined(missing))
 	}
 	return r, nil
-}
-
-// spares reports whether a return to the restore point leaves a volume as it is: an update of single replicas takes no snapshot of a shared
-// volume, and no update takes one of a volume that other instances use. Earlier releases had no volumes for single files.
-func (p Point) spares(v Volume) bool {
-	then, had := p.App(v.App)
-	excluded := p.Reason == Backup && (v.App == p.Owner || (had && !then.Upstream)) // package recovery refuses a backup that lacks any other
-	return v.external || ((excluded || v.file || (v.Shared && (v.Existing || !p.Joint))) && !slices.ContainsFunc(p.Volumes, v.is))
 }
 
 // named returns the restore point with a name, even an incomplete one; nil for none.

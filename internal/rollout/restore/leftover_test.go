@@ -45,6 +45,8 @@ func TestWhichRestorePointsAreLeftovers(t *testing.T) {
 		{"it goes if its update was rolled back", both, instances{web, db}, true},
 		{"it stays if one App was replaced", both, instances{next, db}, false},
 		{"it stays while the old instance is still active too", both, instances{next, web, db}, false},
+		{"also if the old one is listed first", both, instances{web, next, db}, false},
+		{"it goes if the first update was rolled back", of("shop-g0", App{Name: "web"}), instances{instance("web", 0, app.Active)}, true},
 		{"a candidate has replaced nothing", both, instances{web, db, instance("web", 2, app.Candidate)}, true},
 		{"an instance before its commit has replaced nothing", both, instances{web, db, pending}, true},
 		{"it stays after a destroy", both, nil, false},

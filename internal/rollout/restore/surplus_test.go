@@ -73,6 +73,7 @@ func TestWhichSnapshotsArePruned(t *testing.T) {
 		{"the data from before a return stays with keep 0", 0, points{g(1, Return)}, ""},
 		{"the data from before a return counts after an update", 1, points{g(2, Update), g(1, Return)}, "a/shop-g1"},
 		{"each volume has its own count", 1, points{g(2, Update), ofTwo}, "a/shop-g1"},
+		{"a joint one stays while it has a place", 2, points{joint(g(2, Update)), joint(ofTwo)}, ""},
 		{"a joint one goes as a whole", 1, points{g(2, Update), joint(ofTwo)}, "a/shop-g1 b/shop-g1"},
 		{"the one whose version runs again stays in addition", 1, returned, "a/shop-g0"},
 		{"the one whose version runs again goes with keep 0", 0, returned, "a/shop-g2 a/shop-g1 a/shop-g0"},
@@ -89,7 +90,7 @@ func TestWhichSnapshotsArePruned(t *testing.T) {
 
 func TestWhichRestorePointHasTheVersionThatRunsAgain(t *testing.T) {
 	type points = []Point // newest first
-	one := App{Version: "1"}
+	one, old := App{Version: "1"}, App{Fingerprint: "old"}
 	left := before(0, Update, versions("1", "2"))
 	renamed := left
 	renamed.Name = "precious"
@@ -109,6 +110,11 @@ func TestWhichRestorePointHasTheVersionThatRunsAgain(t *testing.T) {
 		{"a build is known by its digest", points{tag}, App{Digest: "sha256:old"}, []int{0}},
 		{"a tag that has only moved doesn't run again", points{tag}, App{Image: "web:latest", Fingerprint: "new"}, nil},
 		{"an image is known by its name", points{before(0, Update, App{Image: "web:1", Next: &Next{Image: "web:2"}})}, App{Image: "web:1"}, []int{0}},
+		{"a later one without the App tells nothing", points{point("shop-g1", Update, "a"), before(0, Update, one)}, one, nil},
+		{"a record counts more than the next one", points{before(1, Update, App{Version: "2"}), before(0, Update, versions("1", "1"))}, one, nil},
+		{"the next one tells nothing of a kept image", points{before(1, Update, App{Version: "2"}), before(0, SameImage, one)}, one, nil},
+		{"the next one has the same build", points{before(1, Update, App{}), before(0, Update, App{Digest: "d"})}, App{Digest: "d"}, nil},
+		{"the next one has another build", points{before(1, Update, App{Fingerprint: "new"}), before(0, Update, old)}, old, []int{1}},
 		{"unknown versions are not equal", points{before(0, Update, versions("", "2"))}, App{}, nil},
 		{"the next restore point tells what an earlier release left out", points{before(1, Update, App{Version: "2"}), before(0, Update, one)}, one, []int{1}},
 	} {

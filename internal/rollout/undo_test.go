@@ -1,0 +1,68 @@
+package rollout
+
+import (
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
+)
+
+func TestWhenARollbackKeepsTheDataThatItDiscards(t *testing.T) {
+	mounts := func(local bool) map[string]inventory.Mount { return map[string]inventory.Mount{"data": {Local: local}} }
+	var (
+		waiting   = &inventory.Instance{Node: "m1", Suspended: true, Mounts: mounts(true)}
+		stopping  = &inventory.Instance{Node: "m1", Mounts: mounts(true)}
+		shared    = &inventory.Instance{Node: "m1", Suspended: true, Mounts: mounts(false)}
+		candidate = &inventory.Instance{Node: "m1", Config: map[string]string{app.KeyStack: "shop"}}
+		moved     = &inventory.Instance{Node: "m2", Config: candidate.Config}
+		found     = restore.Point{Name: "web-found-1"}
+		discards  = &run{}
+	)
+	discards.want.Rollout.DiscardsFailedData = true
+	for _, c := range []struct {
+		what string
+		undo undo
+		kept bool
+	}{
+		{"clients may have written", undo{run: &run{}, old: waiting, new: candidate, written: true}, true},
+		{"while the old instance is still stopping", undo{old: stopping, new: candidate, written: true, requested: requests{stop: true}}, true},
+		{"an interrupted apply has left the instance", undo{old: waiting, new: candidate, leftover: true}, true},
+		{"a first instance has found data", undo{new: candidate, found: found, leftover: true}, true},
+		{"an App has moved", undo{old: waiting, new: &inventory.Instance{Node: "m2"}, written: true}, true},
+		{"a service has moved, on a shared pool", undo{old: shared, new: moved, written: true}, true},
+
+		{"no client can have written", undo{old: waiting, new: candidate}, false},
+		{"the user wants it discarded", undo{run: discards, old: waiting, new: candidate, written: true}, false},
+		{"there is no new instance", undo{old: waiting, leftover: true}, false},
+		{"the old instance has never stopped", undo{old: stopping, new: candidate, found: found, leftover: true}, false},
+		{"there are no volumes", undo{old: &inventory.Instance{Suspended: true}, new: candidate, written: true}, false},
+		{"a first instance has found nothing", undo{new: candidate, leftover: true}, false},
+		{"a service has moved, whose stack keeps the copies", undo{old: waiting, new: moved, written: true}, false},
+	} {
+		if got := c.undo.keepsData(); got != c.kept {
+			t.Errorf("%s: the data is kept: %t", c.what, got)
+		}
+	}
+}
+
+func TestWhichStagesARolloutTakes(t *testing.T) {
+	for _, c := range []struct {
+		what        string
+		plan        plan.Plan
+		withoutData bool
+		want        strategy
+	}{
+		{"an App on its own", plan.Plan{}, false, byReplica},
+		{"a stack", plan.Plan{Joint: true}, false, recreate},
+		{"services without data", plan.Plan{Joint: true}, true, withoutData},
+		{"a major upgrade", plan.Plan{Strategy: plan.MajorUpgrade, Joint: true}, false, majorUpgrade},
+	} {
+		g := &group{}
+		g.add(&run{plan: c.plan, want: plan.Request{WithoutData: c.withoutData}})
+		if got := strategyOf(g); &got.Start[0] != &c.want.Start[0] {
+			t.Errorf("%s has other stages", c.what)
+		}
+	}
+}

@@ -1,0 +1,62 @@
+package stack
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/placement"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+)
+
+func TestWhichCopyOnAnotherNodeIsGivenUp(t *testing.T) {
+	for _, c := range []struct {
+		what, m2, placedOn string
+		recorded, isNew    bool
+		want               string
+	}{
+		{what: "nothing is to run on its offline node", m2: "offline", placedOn: "m1", want: "abandoned"},
+		{what: "a service is to run there", m2: "offline", placedOn: "m2", want: "outage"},
+		{what: "a new stack knows nothing of it", m2: "offline", placedOn: "m1", isNew: true, want: "outage"},
+		{what: "it was given up, and its node is still away", m2: "offline", placedOn: "m1", recorded: true, want: "reserved"},
+		{what: "it was given up, and its node is back", m2: "online", placedOn: "m1", recorded: true, want: "retired"},
+		{what: "its node is no longer a member", m2: "no member", placedOn: "m1", want: "abandoned"},
+	} {
+		found := Copy{Abandoned: inventory.Abandoned{Node: "m2", Instances: []string{"shop-db"}}, Recorded: c.recorded}
+		change := &Change{Draft: &Draft{}}
+		change.cluster = &Cluster{Nodes: []placement.Node{{Name: "m2", Status: c.m2}}, Copies: []Copy{found}}
+		change.placed.Replicas = map[string]map[string]string{"db": {"0": c.placedOn}}
+		if !c.isNew {
+			change.prior = &Prior{}
+		}
+
+		change.sortCopies()
+
+		got := fmt.Sprint(len(change.abandons), len(change.reserved), len(change.retires), change.Outage != nil && change.Outage.Offline)
+		want := map[string]string{"abandoned": "1 1 0 false", "reserved": "0 1 0 false", "retired": "0 0 1 false", "outage": "0 0 0 true"}[c.want]
+		if got != want {
+			t.Errorf("%s: abandoned, reserved, retired and outage are %s, want %s", c.what, got, want)
+		}
+	}
+}
+
+func TestWhenTheDataOfAStackMoves(t *testing.T) {
+	lost := func(node string) []Copy { return []Copy{{Abandoned: inventory.Abandoned{Node: node}}} }
+	for _, c := range []struct {
+		what     string
+		cluster  *Cluster
+		abandons []Copy
+		moves    bool
+	}{
+		{"on a single server", nil, nil, false},
+		{"without local volumes", &Cluster{}, nil, false},
+		{"on their node", &Cluster{Data: "m1"}, nil, false},
+		{"on another node", &Cluster{Data: "m2"}, nil, true},
+		{"on a node that is given up", &Cluster{Data: "m2"}, lost("m2"), false},
+		{"while a third node is given up", &Cluster{Data: "m2"}, lost("m3"), true},
+	} {
+		change := &Change{Draft: &Draft{cluster: c.cluster, placed: placement.Placement{Data: "m1"}}, abandons: c.abandons}
+		if got := change.movesData(); got != c.moves {
+			t.Errorf("%s: the data moves: %t", c.what, got)
+		}
+	}
+}

@@ -1,0 +1,212 @@
+package stack
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/follow"
+	"github.com/homelabops/terraform-provider-homelabops/internal/placement"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+)
+
+// anUpdate is an apply of shop, in which clock has further keys.
+type anUpdate struct {
+	what     string
+	file     string // without one, shop
+	clock    string // the further keys
+	from, to string // the edit of the file; without one, ZONE of clock changes
+	both     func(*Arguments)
+	after    func(*Arguments)
+	known    func(*Memory) // what else the refresh has found
+	draft    func(*Draft)
+	prior    *Prior // without one, that of an ordinary apply
+	want     string // the strategy, and the services that stop
+	warns    string // why it doesn't roll
+}
+
+const (
+	stopsAll   = "recreate: clock db web"
+	stopsClock = "replace: clock"
+	onlyClock  = "services:\n  clock: {image: example/clock, environment: {ZONE: a}}"
+	startFirst = "deploy: {update_config: {order: start-first}}"
+)
+
+func (u anUpdate) check(t *testing.T) {
+	t.Helper()
+	before := strings.Replace(cmp.Or(u.file, shop), "{ZONE: a}", strings.TrimSuffix("{ZONE: a}, "+u.clock, ", "), 1)
+	after := strings.Replace(before, cmp.Or(u.from, "ZONE: a"), cmp.Or(u.to, "ZONE: b"), 1)
+	known := applied(draftOf(t, before, u.both))
+	if u.known != nil {
+		u.known(&known)
+	}
+
+	draft := draftOf(t, after, u.both, u.after)
+	if u.draft != nil {
+		u.draft(draft)
+	}
+
+	change := draft.Plan(cmp.Or(u.prior, &Prior{Applied: true}), known)
+
+	var stopped []string
+	for _, s := range change.Services {
+		if change.StopsService(s) {
+			stopped = append(stopped, s.Name)
+		}
+	}
+	slices.Sort(stopped)
+	if got := strings.TrimSuffix(change.Strategy()+": "+strings.Join(stopped, " "), ": "); got != u.want {
+		t.Errorf("%s: got %q, want %q", u.what, got, u.want)
+	}
+	warnings := fmt.Sprint(change.Warnings)
+	if !strings.Contains(warnings, u.warns) || strings.Contains(warnings, "doesn't roll") != (u.warns != "") {
+		t.Errorf("%s: it warns %s, want %q", u.what, warnings, u.warns)
+	}
+}
+
+func returns(a *Arguments) { a.RestorePoint = "shop-g0" }
+
+func shareSafe(a *Arguments) {
+	a.Input.Overrides = map[string]compose.Override{"clock": {ShareSafe: "it locks"}}
+}
+
+func overrides(o Override) func(*Arguments) {
+	return func(a *Arguments) { a.Overrides = map[string]Override{"clock": o} }
+}
+
+func ownIDs(a *Arguments) {
+	overrides(Override{Config: map[string]string{"security.idmap.isolated": "true"}})(a)
+}
+
+func instanceOf(service string, change func(*inventory.Instance)) func(*Memory) {
+	return func(m *Memory) { change(m.Services["shop-"+service].Seen.First()) }
+}
+
+func withoutInstances(service string) func(*Memory) {
+	return func(m *Memory) { m.Services["shop-"+service].Seen.Replicas = nil }
+}
+
+func halted(i *inventory.Instance) {
+	i.Halted = true
+	i.Running = false
+}
+
+// onCluster puts all instances on m1, and the local volumes on a node.
+func onCluster(data string) func(*Memory) {
+	return func(m *Memory) {
+		m.Cluster = &Cluster{Data: data, Nodes: []placement.Node{{Name: "m1", Status: "online"}, {Name: "m2", Status: "online"}}}
+		for _, s := range m.Services {
+			s.Seen.First().Node = "m1"
+		}
+	}
+}
+
+func onM1(a *Arguments) { a.Node = "m1" }
+
+func TestWhichServicesStopWithoutARestorePoint(t *testing.T) {
+	const reads = "volumes: [\"db:/data:ro\"]"
+	movedTag := func(m *Memory) {
+		clock := m.Services["shop-clock"]
+		clock.Seen.First().Tags.Digest = "sha256:a"
+		m.Tags = map[string]*follow.Record{clock.Image: {Present: follow.Build{Digest: "sha256:a"}, Latest: follow.Build{Digest: "sha256:b"}}}
+	}
+	for _, u := range []anUpdate{
+		{what: "no edit", to: "ZONE: a", want: "in-place"},
+		{what: "a service without data", want: stopsClock},
+		{what: "one that only reads a volume", clock: reads, want: stopsClock},
+		{what: "one that reaches another without data, which reaches it", from: "depends_on: [db], environment: {MODE: a}",
+			to: "environment: {MODE: clock}", clock: "command: [web]", want: "replace: web"},
+		{what: "one with any other override", both: overrides(Override{Config: map[string]string{"limits.cpu": "1"}}), want: stopsClock},
+		{what: "one with its own IDs, but without volumes", both: ownIDs, want: stopsClock},
+		{what: "one that gets its first tmpfs", from: "{ZONE: a}", to: "{ZONE: a}, volumes: [{type: tmpfs, target: /a}]", want: stopsClock},
+		{what: "a restore_point after an import", after: returns, prior: &Prior{}, want: stopsClock},
+		{what: "a restore_point that has acted", both: returns, prior: &Prior{Applied: true, RestorePoint: "shop-g0"}, want: stopsClock},
+		{what: "a restore_point that is removed", prior: &Prior{Applied: true, RestorePoint: "shop-g0"}, want: stopsClock},
+
+		{what: "one that writes to a volume", clock: "volumes: [db:/data]", want: stopsAll},
+		{what: "one that writes to a folder of the server", clock: "volumes: [/srv/clock:/data]", want: stopsAll},
+		{what: "one that reaches data", from: "MODE: a", to: "MODE: b", want: stopsAll},
+		{what: "one that reaches data through another", clock: "depends_on: [web]", want: stopsAll},
+		{what: "one whose override may name any service", both: overrides(Override{Config: map[string]string{"environment.A": "a"}}), want: stopsAll},
+		{what: "another image", from: "clock:1", to: "clock:2", want: stopsAll},
+		{what: "a moved tag", to: "ZONE: a", both: func(a *Arguments) { a.FollowTags = true }, known: movedTag, want: stopsAll},
+		{what: "another mount", clock: reads, from: "/data:ro", to: "/other:ro", want: stopsAll},
+		{what: "a volume for other IDs", clock: reads, both: ownIDs, want: stopsAll},
+		{what: "a volume, and a profile that may have other IDs", clock: reads, both: func(a *Arguments) { a.Profiles = []string{"mine"} }, want: stopsAll},
+		{what: "a stopped stack", known: instanceOf("db", halted), want: stopsAll},
+		{what: "a return to a restore point", file: onlyClock, after: returns, want: "recreate: clock"},
+		{what: "a value that the plan lacks", file: onlyClock, draft: func(d *Draft) { d.Project.Services[0].Undecided = true }, want: "recreate: clock"},
+		{what: "a move of the data", both: onM1, known: onCluster("m2"), want: stopsAll},
+		{what: "a new service", from: "  clock:", to: "  new: {image: example/new}\n  clock:", want: "recreate: clock db new web"},
+		{what: "a removal beside it", from: "  web: {image: \"example/web:1\", depends_on: [db], environment: {MODE: a}}\n  clock: {",
+			to: "  clock: {user: nobody, ", want: stopsAll},
+		{what: "the removal of a service without instances", from: "  web: {image: \"example/web:1\", depends_on: [db], environment: {MODE: a}}\n  clock: {",
+			to: "  clock: {user: nobody, ", known: withoutInstances("web"), want: stopsAll},
+	} {
+		u.check(t)
+	}
+}
+
+func TestServiceThatOthersWaitForStopsAll(t *testing.T) {
+	for _, condition := range []string{"{condition: service_started, restart: true}", "{condition: service_completed_successfully}"} {
+		waits := "}\n  job: {image: example/job, depends_on: {clock: " + condition + "}"
+		anUpdate{what: condition, clock: "tty: false" + waits, want: "recreate: clock db job web"}.check(t)
+		anUpdate{what: condition, clock: startFirst + waits, want: "recreate: clock db job web", warns: "must start again after it"}.check(t)
+	}
+}
+
+func TestWhichUpdateRolls(t *testing.T) {
+	const writes, reads = startFirst + ", volumes: [db:/data]", startFirst + ", volumes: [\"db:/data:ro\"]"
+	volumeOfImage := func(m *Memory) { m.Services["shop-clock"].Facts.Volumes = []string{"/cache"} }
+	suspended := func(i *inventory.Instance) { i.Suspended = true }
+	for _, u := range []anUpdate{
+		{what: "a service that starts first", clock: startFirst, want: "rolling"},
+		{what: "with another image", clock: startFirst, from: "clock:1", to: "clock:2", want: "rolling"},
+		{what: "one that only reads a volume", clock: reads, want: "rolling"},
+		{what: "one that may share its volume", clock: writes, both: shareSafe, want: "rolling"},
+		{what: "one that may share its folder", clock: startFirst + ", volumes: [/srv/clock:/data]", both: shareSafe, want: "rolling"},
+		{what: "one that may share the volume of its image", clock: startFirst, both: shareSafe, known: volumeOfImage, want: "rolling"},
+		{what: "more replicas, which replace none", clock: "deploy: {replicas: 2, update_config: {order: start-first}}, volumes: [\"db:/data:ro\"]",
+			both: ownIDs, from: "replicas: 2", to: "replicas: 3", want: "rolling"},
+		{what: "no edit", clock: startFirst, to: "ZONE: a", want: "in-place"},
+		{what: "its removal", clock: startFirst, from: "  clock:", to: "  #", want: "in-place"},
+
+		{what: "two writers of a volume", clock: writes, want: stopsAll, warns: "would write to the same volume"},
+		{what: "two writers of a folder", clock: startFirst + ", volumes: [/srv/clock:/data]", want: stopsAll, warns: "would write to the same volume"},
+		{what: "two writers of the image's volume", clock: startFirst, known: volumeOfImage, want: stopsAll, warns: "would write to the same volume"},
+		{what: "a device", clock: startFirst + ", devices: [/dev/ttyUSB0]", want: stopsClock, warns: "only one instance can have"},
+		{what: "another mount", clock: reads, from: "/data:ro", to: "/other:ro", want: stopsAll, warns: "changes its volumes"},
+		{what: "a volume for other IDs", clock: reads, both: ownIDs, want: stopsAll, warns: "changes its volumes"},
+		{what: "the network of another service", clock: startFirst + ", network_mode: \"service:web\"", want: stopsAll, warns: "share its network"},
+		{what: "the edit that adds start-first", from: "{ZONE: a}", to: "{ZONE: b}, " + startFirst, want: stopsClock, warns: "first gives it the names"},
+		{what: "a new service", from: "  clock:", to: "  new: {image: example/new, " + startFirst + "}\n  clock:",
+			want: "recreate: clock db new web", warns: "no instance yet"},
+		{what: "a deleted instance", clock: startFirst, known: withoutInstances("clock"),
+			want: stopsAll, warns: "no instance yet"},
+		{what: "another service changes too", clock: startFirst, from: "a}}\n  clock: {", to: "b}}\n  clock: {user: nobody, ",
+			want: stopsAll, warns: "web changes too"},
+		{what: "another bridge", clock: startFirst, file: onlyClock,
+			after: func(a *Arguments) { a.Input.Subnet = netip.MustParsePrefix("172.30.5.0/24") }, want: stopsClock, warns: "its networks change"},
+		{what: "a return to a restore point", file: onlyClock, clock: startFirst, after: returns, want: "recreate: clock", warns: "is restored or moves"},
+		{what: "a move of the data", file: onlyClock, clock: startFirst, both: onM1, known: onCluster("m2"),
+			want: "recreate: clock", warns: "is restored or moves"},
+		{what: "a global service asks for it only to scale", clock: "deploy: {mode: global}", want: stopsClock},
+		{what: "a global service without instances", clock: "deploy: {mode: global}", known: withoutInstances("clock"),
+			want: stopsAll, warns: "no instance yet"},
+		{what: "a stopped stack", clock: startFirst, known: instanceOf("db", halted), want: stopsAll, warns: "it is stopped"},
+		{what: "an interrupted update", clock: startFirst, known: instanceOf("db", suspended), want: stopsClock, warns: "it is stopped"},
+	} {
+		u.check(t)
+	}
+}
+
+func TestNewStackStopsNothing(t *testing.T) {
+	change := draftOf(t, strings.Replace(shop, "{ZONE: a}", "{ZONE: a}, "+startFirst, 1)).Plan(nil, Memory{})
+	if change.Stops() || len(change.Warnings) > 0 {
+		t.Errorf("it stops services: %t; it warns %v", change.Stops(), change.Warnings)
+	}
+}
