@@ -53,6 +53,10 @@ test-fresh: packages ## run install, demo, test and lint-new in a minimal Debian
 test-docker: setup ## run the same Compose files in a real Docker and as stacks, and compare what the services see
 	@$(suite) $@
 
+.PHONY: mutants
+mutants: launcher ## take out each guard of the rules about data and isolation, and fail unless its table notices (RUN=pattern of the tables)
+	@GOGC=400 go run ./tools/mutants '$(RUN)'
+
 .PHONY: test-status
 test-status: launcher ## tell which suites haven't passed on the present code
 	@$(suite) status
