@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -111,7 +112,11 @@ func TestOfficialHiddenMounts(t *testing.T) {
     time   = { type = "disk", source = "/etc/passwd", path = "`+path+`", readonly = "true" }
   }`)
 	}
+	const setAside = "mkdir -p /data/old; cp -a /data/db /data/old; find /data/db /data/configdb -mindepth 1 -delete"
+	outputHas(t, run.fails(localtime("/etc/localtime")), "/data/db would get the new, empty volume", "first move it out of the way")
+	s.inside("it", setAside)
 	outputHas(t, run.fails(localtime("/etc/localtime")), "Rolled back", "LXC reports", `Set its path to "/usr/share/zoneinfo/Etc/UTC"`)
+	s.inside("it", setAside) // the old version has started again
 	run.apply(localtime("/usr/share/zoneinfo/Etc/UTC"))
 	s.incus("exec", "it", "--", "sh", "-ec", "grep root /etc/localtime; grep mine /var/run/app.conf")
 	run.destroy()
@@ -214,6 +219,14 @@ func TestOfficialImportOfAContainer(t *testing.T) {
 	run := s.cli()
 	outputHas(t, run.fails(s.importBusybox("", "")), `command (instance: ["sh" "-c" "exec sleep 1d"], configuration: not set), user (instance: "1000"`)
 	run.apply(s.importBusybox("", busyboxProcess))
+
+	// An import leaves version null for -generate-config-out.
+	out, err := run.w.Apply(t.Context(), "-refresh-only")
+	changed := regexp.MustCompile(`(?m)^ +[-+~] \w+ += .*`).FindAllString(run.expect(0, out, err), -1)
+	if len(changed) != 1 || !strings.Contains(changed[0], "+ version") {
+		t.Errorf("the first refresh changes %q", changed)
+	}
+
 	run.settled()
 	run.destroy()
 }

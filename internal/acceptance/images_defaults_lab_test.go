@@ -63,7 +63,7 @@ func TestOfficialImageHealthVolumeFilesAndStableName(t *testing.T) {
 	}
 	h.cli.write(h.vaultAndCache("1.37.5", "\x00\xff first", ""))
 	out, err := h.cli.w.Apply(t.Context())
-	outputHas(t, h.cli.expect(0, out, err), `HEALTHCHECK passes: "/healthcheck.sh"`, "Warning: No health check")
+	warns(t, h.cli.expect(0, out, err), `No health check (App "cache")`)
 	holds("\x00\xff first")
 	address := cache("1.37.5")
 

@@ -53,7 +53,8 @@ services:
     volumes: [media:/cache, "${FOLDER}:/shared"]
 `
 
-// upstreamResolver becomes the server's name server, and returns the questions that it has got. It refuses them all.
+// upstreamResolver becomes the server's name server, and returns the questions that it has got. It knows no name.
+// It must not refuse them: dnsmasq would then not answer at all, also in the tests that run beside this one.
 func upstreamResolver(t *testing.T) func() string {
 	socket, err := new(net.ListenConfig).ListenPacket(t.Context(), "udp", "127.0.0.56:53")
 	if err != nil {
@@ -67,7 +68,8 @@ func upstreamResolver(t *testing.T) func() string {
 		packet := make([]byte, 1500)
 		for n, from, err := socket.ReadFrom(packet); err == nil; n, from, err = socket.ReadFrom(packet) {
 			asked.Store(new(*asked.Load() + string(packet[:n])))
-			packet[2], packet[3] = packet[2]|0x80, 5
+			packet[2] |= 0x80 // a response
+			packet[3] = 0x83  // recursion is available, and the name does not exist
 			_, _ = socket.WriteTo(packet[:n], from)
 		}
 	}()

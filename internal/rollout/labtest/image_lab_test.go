@@ -10,6 +10,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
@@ -48,5 +49,9 @@ func TestOfficialDeletedImageIsDownloadedAgain(t *testing.T) {
 		t.Errorf("the App has %s, and the image was deleted for %v", state(result.App), deleter.deletedFor)
 	}
 	_, err = b.Destroy(t.Context(), "web", result.App)
+	must(t, err)
+
+	// The destroy keeps the image while an instance of another test has the same one.
+	_, err = retry.Gone(b.client.DeleteImage(t.Context(), all[0].Tags.Image))
 	must(t, err)
 }
