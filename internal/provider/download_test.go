@@ -30,8 +30,10 @@ func TestWrittenTimeoutIncludesDownloads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t)
 		s.incus.Slow(pullsAnImage, 30*time.Minute)
-		if !hasError(s.apply(with(s.config, "timeouts", values{"create": "10m"}))) {
-			t.Error("the apply has succeeded")
+		began := time.Now()
+		says(t, s.apply(with(s.config, "timeouts", values{"create": "10m"})), "Image not available", "The run timed out")
+		if took := time.Since(began); took < 10*time.Minute || took >= 30*time.Minute {
+			t.Errorf("the apply has ended after %s", took)
 		}
 	})
 }

@@ -48,9 +48,18 @@ func TestDatabaseStopsAsSoonAsItsClientHasEnded(t *testing.T) {
 func TestUpdateSurvivesARestartThatEndsAfterTheStop(t *testing.T) {
 	t.Parallel()
 	s := runningShop(t)
+	var restarted atomic.Bool
 	s.incus.Meanwhile(1, incustest.To(http.MethodPost, "/1.0/instances/shop-web"), func(context.Context) bool {
-		return s.incus.Edit("shop-web", func(i *incus.Instance) { i.Status = incus.StatusRunning }) == nil
+		return s.incus.Edit("shop-web", func(i *incus.Instance) {
+			restarted.Store(!i.Running())
+			i.Status = incus.StatusRunning
+		}) == nil
 	})
+
 	s.mustApply(s.tag("1.1.0"))
+
 	s.holds("1.0.0 1.1.0")
+	if !restarted.Load() {
+		t.Error("the old instance has not started again after its stop")
+	}
 }

@@ -16,6 +16,13 @@ func TestReadOnlyRootIsNoDriftInEitherForm(t *testing.T) {
 		if got := WithConfiguredLXC(value, configured); got != value {
 			t.Errorf("%q becomes %q", value, got)
 		}
+		if drifted := strings.Replace(value, "= web", "= other", 1); WithConfiguredLXC(drifted, configured) != value {
+			t.Errorf("%q is not repaired", drifted)
+		}
+	}
+
+	if writable := strings.Replace(created, readOnlyHook, "", 1); WithConfiguredLXC(writable, configured) != created {
+		t.Errorf("%q stays writable", writable)
 	}
 }
 
