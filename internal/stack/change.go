@@ -27,8 +27,7 @@ type Change struct {
 	prior             *Prior   // nil for a new stack
 	known             Memory   // without what the change abandons
 	formerServices    Services // with it
-	withoutData       bool     // see plan.Request.WithoutData
-	rolling           bool
+	strategy          Strategy
 	abandons, retires []Copy
 }
 
@@ -84,6 +83,14 @@ func (d *Draft) Plan(prior *Prior, known Memory) *Change {
 }
 
 func planServices(d *Draft, prior *Prior, known Memory) *Change {
+	c := planEachService(d, prior, known)
+	c.strategy = c.chooseStrategy()
+	c.planRolling()
+	return c
+}
+
+// planEachService returns a change without a strategy.
+func planEachService(d *Draft, prior *Prior, known Memory) *Change {
 	c := &Change{Draft: d, prior: prior, known: known, formerServices: known.Services}
 	formerFacts := func(s compose.Service) compose.Image { // if the image changes, so does the hash, whatever the new one says
 		return cmp.Or(known.Services[s.App.Name], &Service{}).Facts
@@ -120,8 +127,6 @@ func planServices(d *Draft, prior *Prior, known Memory) *Change {
 		c.decide(s)
 	}
 	c.followTags()
-	c.planRolling()
-	c.withoutData = !c.rolling && c.touchesNoData()
 	return c
 }
 

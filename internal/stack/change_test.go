@@ -66,7 +66,7 @@ func applied(d *Draft) Memory {
 func TestHowThePlanDescribesAnEdit(t *testing.T) {
 	for _, c := range []struct {
 		what, from, to string
-		strategy       string
+		strategy       Strategy
 		services       map[string]string
 	}{
 		{"no edit changes nothing", "", "", "in-place", map[string]string{}},

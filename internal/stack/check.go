@@ -66,10 +66,10 @@ func (w *Work) planAgain(ctx context.Context) (services []rollout.Planned, err e
 }
 
 func (w *Work) warnOfDowntime(ctx context.Context, services []rollout.Planned) error {
-	if w.rolling {
+	if w.strategy == Rolling {
 		w.Warnings = append(w.Warnings, w.rollingNotice())
 	}
-	if !w.Stops() || w.rolling || w.LostData {
+	if !w.Stops() || w.strategy == Rolling || w.LostData {
 		return nil
 	}
 	estimate, err := w.engine.EstimateDowntime(ctx, services...)
@@ -86,7 +86,7 @@ func (w *Work) warnOfDowntime(ctx context.Context, services []rollout.Planned) e
 	subject := fmt.Sprintf("Stack %q", w.Input.Name)
 	text := fmt.Sprintf("the update stops all services (%s), takes a restore point, and starts them again. "+
 		"If a service fails its health check, all versions and the volumes of the stack are restored.", names)
-	if w.withoutData {
+	if w.strategy == Replace {
 		subject = fmt.Sprintf("A part of stack %q", w.Input.Name)
 		text = fmt.Sprintf("the update stops only %s, which can't touch data. The other services keep running, and no restore point is taken. "+
 			"After a failure, the old instances start again.", names)

@@ -15,21 +15,6 @@ import (
 
 // This file has what a plan shows of a change.
 
-// Strategy returns the word for how the change is made.
-func (c *Change) Strategy() string {
-	switch {
-	case c.prior == nil:
-		return "create"
-	case c.rolling:
-		return "rolling"
-	case c.withoutData:
-		return "replace"
-	case c.Stops():
-		return string(plan.Recreate)
-	}
-	return string(plan.InPlace)
-}
-
 // Descriptions says what happens to each service. It leaves out those to which nothing happens.
 func (c *Change) Descriptions() map[string]string {
 	all := map[string]string{}

@@ -22,7 +22,7 @@ func (c *Change) NewPoints() (count int, known bool) {
 	switch {
 	case c.restores(), c.movesData(), len(c.abandons)+len(c.retires) > 0, !c.keepsVolumes():
 		return 0, false
-	case !c.Stops(), c.rolling, c.withoutData:
+	case c.strategy != Recreate:
 		return 0, room.Without
 	case slices.ContainsFunc(c.Services, getsImage):
 		return 1, room.Update

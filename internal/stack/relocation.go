@@ -38,7 +38,7 @@ func (w *Work) planRelocation(ctx context.Context) error {
 	if !w.Stops() && w.prior != nil {
 		return nil
 	}
-	if err := w.warnOfClients(ctx); err != nil || w.rolling || w.withoutData {
+	if err := w.warnOfClients(ctx); err != nil || w.strategy == Rolling || w.strategy == Replace {
 		return err
 	}
 	return w.planMove(ctx)

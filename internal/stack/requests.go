@@ -94,7 +94,7 @@ func (w *Work) add(ctx context.Context, order int, s *ServiceChange) error {
 	if err := w.checkVersion(s, want.App, facts); err != nil {
 		return fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 	}
-	want.WithoutData = w.withoutData
+	want.WithoutData = w.strategy == Replace
 	s.roll(&want)
 	want.Start = plan.Startup{
 		Listens: s.service.Listens(facts), Loose: s.service.Loose, Retry: s.service.Retry, Tries: want.Start.Tries, Patience: w.patience(s, now, want.App),

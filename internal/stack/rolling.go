@@ -38,7 +38,7 @@ func (s *ServiceChange) obstacle() string {
 		return "only one instance can have " + scarce[0].String()
 	case s.copiesFiles() || s.changesIDs():
 		return "the update changes its volumes"
-	case s.service.Followed || s.service.Ends == app.MustEnd || s.Want.App.Container.Options.Network.Special():
+	case s.isAwaited() || s.Want.App.Container.Options.Network.Special():
 		return "other services must start again after it, or share its network"
 	}
 	return ""
@@ -66,17 +66,21 @@ func (c *Change) whyNotRolling() string {
 	return ""
 }
 
-// planRolling plans the services again if the change can be a rolling update.
+// wantsRolling reports whether a service that changes asks for a rolling update.
+func (c *Change) wantsRolling() bool {
+	return slices.ContainsFunc(c.Services, func(s *ServiceChange) bool { return s.changesReplicas() && s.asksToRoll() })
+}
+
+// planRolling plans the services of a rolling update again, or says why the change is none.
 func (c *Change) planRolling() {
-	asks := func(s *ServiceChange) bool { return s.changesReplicas() && s.asksToRoll() }
-	if c.prior == nil || !slices.ContainsFunc(c.Services, asks) {
+	if c.strategy == Create || !c.wantsRolling() {
 		return
 	}
-	if why := c.whyNotRolling(); why != "" {
-		c.Warn("Update doesn't roll", "the replicas are not replaced one by one, because %s.", why)
+	if c.strategy != Rolling {
+		c.Warn("Update doesn't roll", "the replicas are not replaced one by one, because %s.", c.whyNotRolling())
 		return
 	}
-	c.rolling = true
+
 	for _, s := range c.Services {
 		s.Want.Rolls = s.changesReplicas()
 		c.decide(s)

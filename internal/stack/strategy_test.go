@@ -59,7 +59,7 @@ func (u anUpdate) check(t *testing.T) {
 		}
 	}
 	slices.Sort(stopped)
-	if got := strings.TrimSuffix(change.Strategy()+": "+strings.Join(stopped, " "), ": "); got != u.want {
+	if got := strings.TrimSuffix(string(change.Strategy())+": "+strings.Join(stopped, " "), ": "); got != u.want {
 		t.Errorf("%s: got %q, want %q", u.what, got, u.want)
 	}
 	warnings := fmt.Sprint(change.Warnings)
@@ -206,7 +206,7 @@ func TestWhichUpdateRolls(t *testing.T) {
 
 func TestNewStackStopsNothing(t *testing.T) {
 	change := draftOf(t, strings.Replace(shop, "{ZONE: a}", "{ZONE: a}, "+startFirst, 1)).Plan(nil, Memory{})
-	if change.Stops() || len(change.Warnings) > 0 {
-		t.Errorf("it stops services: %t; it warns %v", change.Stops(), change.Warnings)
+	if change.Strategy() != Create || change.Stops() || len(change.Warnings) > 0 {
+		t.Errorf("its strategy is %s; it stops services: %t; it warns %v", change.Strategy(), change.Stops(), change.Warnings)
 	}
 }

@@ -6,11 +6,14 @@ const withinSandbox = "it decides what runs within the sandbox, and not what get
 var tables = []table{
 	// What an update stops.
 	{
-		path:  "internal/stack/strategy_test.go",
-		rules: []string{"rolling.go changesReplicas asksToRoll obstacle whyNotRolling planRolling", "without_data.go", "change.go restores applied Stops"},
+		path: "internal/stack/strategy_test.go",
+		rules: []string{
+			"strategy.go", "service_data.go", "rolling.go changesReplicas asksToRoll obstacle whyNotRolling wantsRolling planRolling",
+			"change.go restores applied Stops",
+		},
 		excuses: map[string]string{
 			`obstacle: s.before == nil is false`:  "a new service has no instance either",
-			`keepsImage: s.before != nil is true`: "touchesNoData has already returned for a new service",
+			`keepsImage: s.before != nil is true`: "needsRestorePoint has already returned for a new service",
 			`leadsToData: s.Removed() is false`:   "no service reaches one that the file no longer has",
 		},
 	},

@@ -167,6 +167,7 @@ func planValue(c *stack.Change, state *model) types.Object {
 	}
 	services, _ := types.MapValueFrom(context.Background(), types.StringType, c.Descriptions()) // can't fail for strings
 	return types.ObjectValueMust(planType, map[string]attr.Value{
-		"strategy": types.StringValue(c.Strategy()), "services": services, "summary": types.StringValue(fmt.Sprintf("#%d: %s", number+1, c.Summary())),
+		"strategy": types.StringValue(string(c.Strategy())), "services": services,
+		"summary": types.StringValue(fmt.Sprintf("#%d: %s", number+1, c.Summary())),
 	})
 }

@@ -6,28 +6,13 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
-// StopsService reports whether the change stops a service.
-func (c *Change) StopsService(s *ServiceChange) bool {
-	return c.Stops() && !c.rolling && (!c.withoutData || s.Plan.Has(plan.Replace))
-}
+// This file has the facts about one service from which strategy.go and rolling.go decide.
 
-// touchesNoData reports whether the change replaces only services that can't touch data.
-func (c *Change) touchesNoData() bool {
-	return c.Stops() && !c.restores() && !c.movesData() && !slices.ContainsFunc(c.Services, func(s *ServiceChange) bool {
-		switch {
-		case s.Plan.Has(plan.Create, plan.Remove) || s.Removed() || s.seen().Halted():
-			return true
-		case !s.Plan.Has(plan.Replace):
-			return false
-		}
-		return !s.keepsImage() || s.service.Undecided || s.copiesFiles() || s.changesIDs() ||
-			s.service.Followed || s.service.Ends == app.MustEnd || c.leadsToData(s, map[string]bool{})
-	})
-}
+// isAwaited reports whether other services must start again after this one.
+func (s *ServiceChange) isAwaited() bool { return s.service.Followed || s.service.Ends == app.MustEnd }
 
 func (s *ServiceChange) keepsImage() bool {
 	return s.before != nil && s.before.Image == s.Want.App.Image && s.moved == nil
