@@ -45,9 +45,15 @@ func (c *Client) ReadFile(ctx context.Context, instance, file string) (string, [
 // PushFile writes a file into a running or stopped instance. It also creates missing parent folders, with mode 0755 and owner root, because
 // Incus doesn't.
 func (c *Client) PushFile(ctx context.Context, instance string, file renderer.File) error {
+	return c.withFileServer(ctx, func() error { return c.pushWithFolders(ctx, instance, file) })
+}
+
+// withFileServer repeats do while the file server of an instance is exiting. In Incus 7.0, each request in that time can start another one
+// whose socket its predecessor deletes, so only a long pause helps.
+func (c *Client) withFileServer(ctx context.Context, do func() error) error {
 	pause := retry.BusyPause
 	for try := 1; ; try++ {
-		err := c.pushWithFolders(ctx, instance, file)
+		err := do()
 		if !errors.Is(err, incus.ErrBusy) || try == pushTries || c.Clock.Sleep(ctx, pause) != nil {
 			return err
 		}

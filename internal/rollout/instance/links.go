@@ -21,7 +21,11 @@ func (c *Client) FollowLinks(ctx context.Context, name string, disks map[string]
 	if len(disks) == 0 {
 		return nil
 	}
-	files, err := c.Incus.OpenInstanceFiles(ctx, name)
+	var files *incus.InstanceFiles
+	err := c.withFileServer(ctx, func() (err error) {
+		files, err = c.Incus.OpenInstanceFiles(ctx, name)
+		return err
+	})
 	if err != nil {
 		return err
 	}
