@@ -112,7 +112,7 @@ func TestOfficialHiddenMounts(t *testing.T) {
     time   = { type = "disk", source = "/etc/passwd", path = "`+path+`", readonly = "true" }
   }`)
 	}
-	const setAside = "mkdir -p /data/old; cp -a /data/db /data/old; find /data/db /data/configdb -mindepth 1 -delete"
+	const setAside = "mkdir -p /data/old; cp -a /data/db /data/old; rm -rf /data/db/* /data/configdb/*"
 	outputHas(t, run.fails(localtime("/etc/localtime")), "/data/db would get the new, empty volume", "first move it out of the way")
 	s.inside("it", setAside)
 	outputHas(t, run.fails(localtime("/etc/localtime")), "Rolled back", "LXC reports", `Set its path to "/usr/share/zoneinfo/Etc/UTC"`)
