@@ -34,7 +34,7 @@ func TestBuildThatStartsOnKeptData(t *testing.T) {
 		"a followed build of the written version": {
 			heir: Heir{SameName: true, Follows: true, Written: "5.1.0", Next: Build{Digest: "sha256:new", Version: "5.1.0"}}, stays: true, held: "Apply again",
 		},
-		"a type that can't go back": {
+		"a type without a downgrade": {
 			heir: Heir{Before: build("18.0"), Written: "17.5", Plan: plan.Plan{Versions: version.PostgreSQL}}, refusal: "can't be used by version 17.5",
 		},
 		"a type that knows its versions better than its image": {

@@ -19,7 +19,7 @@ func TestWhichVolumeARestorePointLeavesOut(t *testing.T) {
 		outside     bool
 	}{
 		{"a volume of a stack", "shop", renderer.Volume{}, []string{web}, false},
-		{"one that an agent or another instance has mounted too", "shop", renderer.Volume{}, []string{web, other}, false},
+		{"a volume that an agent or another instance has mounted too", "shop", renderer.Volume{}, []string{web, other}, false},
 		{"an external volume of a stack", "shop", renderer.Volume{Existing: "media"}, []string{web}, true},
 		{"an existing volume of an App", "", renderer.Volume{Existing: "media"}, []string{web}, false},
 		{"a volume that the replicas share", "", renderer.Volume{Shared: true}, []string{web}, false},
@@ -51,8 +51,8 @@ func TestWhichVolumeAReturnSpares(t *testing.T) {
 		spared bool
 	}{
 		{"a volume that it has", ofAll, Volume{App: "web"}, had, false},
-		{"one that it lacks", ofAll, Volume{App: "web"}, lacked, false},
-		{"one that a single replica's lacks", ofOne, Volume{App: "web"}, lacked, false},
+		{"a volume that it lacks", ofAll, Volume{App: "web"}, lacked, false},
+		{"a volume that a single replica's lacks", ofOne, Volume{App: "web"}, lacked, false},
 		{"an external one, even if it has that", ofAll, Volume{App: "web", external: true}, had, true},
 		{"a single file that it has", ofAll, Volume{App: "web", file: true}, had, false},
 		{"a single file from after it", ofAll, Volume{App: "web", file: true}, lacked, true},
@@ -62,11 +62,11 @@ func TestWhichVolumeAReturnSpares(t *testing.T) {
 		{"a shared one that that of all replicas lacks", ofAll, Volume{App: "web", Shared: true}, lacked, false},
 		{"a shared, existing one that it lacks", ofAll, Volume{App: "web", Shared: true, Existing: true}, lacked, true},
 
-		{"one that a backup has", ofBackup, Volume{App: "web"}, had, false},
-		{"one that a backup has excluded", ofBackup, Volume{App: "web"}, lacked, true},
-		{"one of the owner that a backup has excluded", ofBackup, Volume{App: "shop"}, lacked, true},
-		{"one of an upstream that a backup lacks", ofBackup, Volume{App: "db"}, lacked, false},
-		{"one of an App that a backup lacks", ofBackup, Volume{App: "new"}, lacked, false},
+		{"a volume that a backup has", ofBackup, Volume{App: "web"}, had, false},
+		{"a volume that a backup has excluded", ofBackup, Volume{App: "web"}, lacked, true},
+		{"a volume of the owner that a backup has excluded", ofBackup, Volume{App: "shop"}, lacked, true},
+		{"a volume of an upstream that a backup lacks", ofBackup, Volume{App: "db"}, lacked, false},
+		{"a volume of an App that a backup lacks", ofBackup, Volume{App: "new"}, lacked, false},
 	} {
 		c.volume.Name = "data"
 		if c.had {

@@ -37,7 +37,7 @@ func TestWhichCopyOfAVolumeHasTheData(t *testing.T) {
 		want                Fate
 	}{
 		{"the only one", "db node=m1", "media node=m1", Stays},
-		{"one that was given up", "db node=lost move=done", "db node=m2", Abandoned},
+		{"a volume that was given up", "db node=lost move=done", "db node=m2", Abandoned},
 		{"another volume on that node", "media node=lost", "db node=m2", Stays},
 		{"the first copy of a move", "db node=m2 move=ahead", "db node=m1", Incomplete},
 		{"the source of that copy", "db node=m1", "db node=m2 move=ahead", Stays},
@@ -109,8 +109,8 @@ func TestWhichVolumeOfAnAppIsALeftover(t *testing.T) {
 func TestWhichGenerationHasTheNewerData(t *testing.T) {
 	for _, c := range []struct{ what, newer, older string }{
 		{"the higher generation", "db-0-data-g2", "db-0-data-g1"},
-		{"one that was promoted", "db-0-data-g1 phase=active", "db-0-data-g2 phase=candidate"},
-		{"one that no major upgrade has replaced", "db-0-data-g1", "db-0-data-g2 replaced-at=yesterday"},
+		{"a volume that was promoted", "db-0-data-g1 phase=active", "db-0-data-g2 phase=candidate"},
+		{"a volume that no major upgrade has replaced", "db-0-data-g1", "db-0-data-g2 replaced-at=yesterday"},
 	} {
 		if newer, older := stored(c.newer), stored(c.older); !newer.newerThan(older) || older.newerThan(newer) {
 			t.Errorf("%s is not the newer one", c.what)
