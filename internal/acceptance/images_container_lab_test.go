@@ -103,21 +103,16 @@ func TestOfficialHiddenMounts(t *testing.T) {
 	run.apply(mongo("docker:mongo:8.0.14", one))
 	outputHas(t, run.fails(mongo("old-mongo/8.0.14", one)), "Rolled back", `a tmpfs covers /data/db in volume "data"`, "covers /data/configdb")
 
-	localtime := func(path string) string {
-		return mongo("old-mongo/8.0.14", `
+	nested := mongo("old-mongo/8.0.14", `
   volumes = { data = { path = "/data" }, db = { path = "/data/db" } }
   files   = { "/var/run/app.conf" = { content = "mine" } }
   devices = {
     config = { type = "disk", source = "tmpfs:", path = "/data/configdb" }
-    time   = { type = "disk", source = "/etc/passwd", path = "`+path+`", readonly = "true" }
+    time   = { type = "disk", source = "/etc/passwd", path = "/etc/localtime", readonly = "true" }
   }`)
-	}
-	const setAside = "mkdir -p /data/old; cp -a /data/db /data/old; rm -rf /data/db/* /data/configdb/*"
-	outputHas(t, run.fails(localtime("/etc/localtime")), "/data/db would get the new, empty volume", "first move it out of the way")
-	s.inside("it", setAside)
-	outputHas(t, run.fails(localtime("/etc/localtime")), "Rolled back", "LXC reports", `Set its path to "/usr/share/zoneinfo/Etc/UTC"`)
-	s.inside("it", setAside) // the old version has started again
-	run.apply(localtime("/usr/share/zoneinfo/Etc/UTC"))
+	outputHas(t, run.fails(nested), "/data/db would get the new, empty volume", "first move it out of the way")
+	s.inside("it", "mkdir /data/old; mv /data/db/* /data/old")
+	run.apply(nested) // /etc/localtime is a link in the image
 	s.incus("exec", "it", "--", "sh", "-ec", "grep root /etc/localtime; grep mine /var/run/app.conf")
 	run.destroy()
 }

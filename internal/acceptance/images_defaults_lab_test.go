@@ -80,7 +80,7 @@ func TestOfficialImageHealthVolumeFilesAndStableName(t *testing.T) {
 	h.cli.destroy()
 }
 
-// TestOfficialVolumeFileIsNotLostAfterARestore writes while the file server from before the restore still runs.
+// TestOfficialVolumeFileIsNotLostAfterARestore writes and reads while the file server from before the restore still runs.
 func TestOfficialVolumeFileIsNotLostAfterARestore(t *testing.T) {
 	s := newStage(t)
 	client, err := incus.New(incus.Config{Address: "unix://" + s.Socket(), Project: s.project})
@@ -110,4 +110,10 @@ func TestOfficialVolumeFileIsNotLostAfterARestore(t *testing.T) {
 		t.Errorf("the volume has %q, want %q", got, want)
 	}
 	t.Logf("the volume has the %s file", want)
+
+	// A plan right after a rollback must not take the volume for empty.
+	found, err := client.FindAnyFile(t.Context(), incus.FileTree{Pool: s.Pool(), Volume: "data"}, "/conf", func(string) bool { return true })
+	if found != "/conf/file" || err != nil {
+		t.Errorf("a search in the restored volume finds %q, %v", found, err)
+	}
 }

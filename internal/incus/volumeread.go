@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"time"
 
 	"github.com/pkg/sftp"
 )
@@ -57,7 +58,7 @@ func (c *Client) inTree(ctx context.Context, t FileTree, use func(*sftp.Client) 
 	if t.Instance != "" {
 		client, done, err = c.connectFiles(ctx, call{path: apiPath("instances", t.Instance, "sftp")})
 	} else if err = c.require(ctx, "custom_volume_sftp", "access to the files of a volume"); err == nil {
-		client, done, err = c.UseTarget(t.Member).connectVolume(ctx, t.Pool, t.Volume)
+		client, done, err = c.UseTarget(t.Member).connectPresentVolume(ctx, t.Pool, t.Volume)
 	}
 	if err != nil {
 		return err
@@ -67,6 +68,37 @@ func (c *Client) inTree(ctx context.Context, t FileTree, use func(*sftp.Client) 
 		return errors.Join(context.Cause(ctx), err)
 	}
 	return nil
+}
+
+// fileServerExit is longer than the 15 s without requests after which a file server exits.
+const fileServerExit = 20 * time.Second
+
+// connectPresentVolume is connectVolume for a reader. A file server that has outlived the restore of a btrfs snapshot still has the deleted
+// subvolume, in which no path exists (Incus 7.0.2). It waits for the next one.
+func (c *Client) connectPresentVolume(ctx context.Context, pool, volume string) (*sftp.Client, func(), error) {
+	for try := 1; ; try++ {
+		client, done, err := c.connectVolume(ctx, pool, volume)
+		if err != nil || !hasDeletedRoot(ctx, client) {
+			return client, done, err
+		}
+		done()
+		if try == 3 {
+			return nil, nil, fmt.Errorf("%w: the file server of volume %s still has the data from before its restore", ErrBusy, volume)
+		}
+
+		select {
+		case <-time.After(fileServerExit):
+		case <-ctx.Done():
+			return nil, nil, context.Cause(ctx)
+		}
+	}
+}
+
+func hasDeletedRoot(ctx context.Context, client *sftp.Client) bool {
+	ctx, stop := context.WithTimeout(ctx, 2*time.Second) // a large folder takes longer, and so it exists
+	defer stop()
+	_, err := client.ReadDirContext(ctx, "/")
+	return errors.Is(err, fs.ErrNotExist)
 }
 
 // FindFiles returns what the paths have. It leaves out those that don't exist.

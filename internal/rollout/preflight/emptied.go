@@ -146,6 +146,9 @@ func (c Change) empties(ctx context.Context, t takeover) (bool, error) {
 	}
 
 	found, err := server.FindAnyFile(ctx, t.from.tree, t.from.inside(t.at), func(string) bool { return true })
+	if errors.Is(err, incus.ErrBusy) {
+		return false, err
+	}
 	sameMount := t.from.path == t.to.path
 	return found != "" || (err != nil && sameMount), nil // Incus 6.0 can't tell
 }
