@@ -40,6 +40,16 @@ func DataDisks(devices map[string]map[string]string) (all []string) {
 // HasDataDisk reports whether there are DataDisks.
 func HasDataDisk(devices map[string]map[string]string) bool { return len(DataDisks(devices)) > 0 }
 
+// HoldsData is HasDataDisk, but also counts a writable block device.
+func HoldsData(devices map[string]map[string]string) bool {
+	for _, device := range devices {
+		if device["type"] == "unix-block" && device["mode"] != "0444" {
+			return true
+		}
+	}
+	return HasDataDisk(devices)
+}
+
 // OfItsHost reports whether a device mounts a host path. Such a path can have different content on each node.
 func OfItsHost(device map[string]string) bool {
 	return device["type"] == "disk" && device["pool"] == "" && strings.HasPrefix(device["source"], "/")

@@ -8,22 +8,13 @@ import (
 
 // HasData reports whether an App, or a service of a stack, can write to anything that outlives its instances.
 func (r *Record) HasData(a renderer.App) bool {
-	return len(a.Volumes) > 0 || holdsData(a.Devices) || r.DataDevice
+	return len(a.Volumes) > 0 || app.HoldsData(a.Devices) || r.DataDevice
 }
 
 // NoteDevices sets DataDevice. Only the server knows the devices of profiles, and a plan can't ask it.
 func (r *Record) NoteDevices(seen inventory.App) {
 	r.DataDevice = false
 	for _, i := range seen.Instances() {
-		r.DataDevice = r.DataDevice || holdsData(i.Devices)
+		r.DataDevice = r.DataDevice || app.HoldsData(i.Devices)
 	}
-}
-
-func holdsData(devices map[string]map[string]string) bool {
-	for _, device := range devices {
-		if device["type"] == "unix-block" && device["mode"] != "0444" {
-			return true
-		}
-	}
-	return app.HasDataDisk(devices)
 }

@@ -22,7 +22,11 @@ func Inherit(ctx context.Context, e *rollout.Engine, want *plan.Request) ([]plan
 	if err != nil {
 		return nil, err
 	}
-	want.LastRan, err = lastRan(ctx, e, *want)
+	past, err := readPast(ctx, e, want.App)
+	if err != nil {
+		return nil, err
+	}
+	want.LastRan, err = lastRan(ctx, e, *want, past)
 	if err != nil || !want.Prior.New {
 		return nil, err // the other replicas decide on the build
 	}
@@ -41,7 +45,7 @@ func Inherit(ctx context.Context, e *rollout.Engine, want *plan.Request) ([]plan
 
 	choice := h.Choose()
 	if choice.Refusal != "" {
-		return nil, fmt.Errorf("%w: %s. To start without that data, rename or delete its volumes", inventory.ErrRefused, choice.Refusal)
+		return nil, fmt.Errorf("%w: %s. %s", inventory.ErrRefused, choice.Refusal, howToStartAnew(past))
 	}
 	want.Expected.Digest = choice.Digest
 	if choice.Held == "" {
@@ -57,22 +61,30 @@ func addsReplicas(want plan.Request) bool {
 	})
 }
 
-// lastRan returns the build that has last run on the data of each replica.
-func lastRan(ctx context.Context, e *rollout.Engine, want plan.Request) (map[string]plan.Build, error) {
-	a := want.App
+func howToStartAnew(past rollout.Past) string {
+	if len(past.Volumes) > 0 {
+		return "To start without that data, rename or delete its volumes"
+	}
+	return fmt.Sprintf("If it no longer uses that data, run `incus profile delete --project %s %s`", past.Outside.Project, past.Outside.Profile)
+}
+
+// readPast lists no volumes for an App that has none.
+func readPast(ctx context.Context, e *rollout.Engine, a renderer.App) (rollout.Past, error) {
 	w := rollout.Workload{Name: a.Name, Apps: []inventory.App{{Name: a.Name}}, Pools: []string{a.StoragePool}}
+	if len(a.Volumes) == 0 {
+		outside, err := e.ReadOutside(ctx, w)
+		return rollout.Past{Outside: outside}, err
+	}
+
 	for _, v := range a.Volumes {
 		w.Pools = append(w.Pools, v.Pool)
 	}
-	past := rollout.Past{Outside: e.Destroyed.Of(w)}
-	if len(a.Volumes) > 0 {
-		var err error
-		past, err = e.ReadPast(ctx, w)
-		if err != nil {
-			return nil, err
-		}
-	}
+	return e.ReadPast(ctx, w)
+}
 
+// lastRan returns the build that has last run on the data of each replica.
+func lastRan(ctx context.Context, e *rollout.Engine, want plan.Request, past rollout.Past) (map[string]plan.Build, error) {
+	a := want.App
 	all := map[string]plan.Build{}
 	for _, r := range want.ReplicaList() {
 		if last, known := past.Outside.Of(""); known && (last.DataInProfile || WritesOutside(a) || len(a.Upstreams) > 0) {
@@ -101,5 +113,5 @@ func lastRan(ctx context.Context, e *rollout.Engine, want plan.Request) (map[str
 
 // WritesOutside reports whether an App can write to a disk other than its managed volumes.
 func WritesOutside(a renderer.App) bool {
-	return holdsData(a.Devices) || slices.ContainsFunc(a.Volumes, func(v renderer.Volume) bool { return v.Existing != "" })
+	return app.HoldsData(a.Devices) || slices.ContainsFunc(a.Volumes, func(v renderer.Volume) bool { return v.Existing != "" })
 }

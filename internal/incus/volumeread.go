@@ -70,8 +70,8 @@ func (c *Client) inTree(ctx context.Context, t FileTree, use func(*sftp.Client) 
 	return nil
 }
 
-// fileServerExit is longer than the 15 s without requests after which a file server exits.
-const fileServerExit = 20 * time.Second
+// FileServerExit is longer than the 15 s without requests after which a file server exits.
+const FileServerExit = 20 * time.Second
 
 // connectPresentVolume is connectVolume for a reader. A file server that has outlived the restore of a btrfs snapshot still has the deleted
 // subvolume, in which no path exists (Incus 7.0.2). It waits for the next one.
@@ -87,7 +87,7 @@ func (c *Client) connectPresentVolume(ctx context.Context, pool, volume string) 
 		}
 
 		select {
-		case <-time.After(fileServerExit):
+		case <-time.After(FileServerExit):
 		case <-ctx.Done():
 			return nil, nil, context.Cause(ctx)
 		}

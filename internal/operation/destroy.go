@@ -20,8 +20,9 @@ type Removal struct {
 	Network *network.Network  // of a stack; nil for an App
 	// HasTemporaries is set if an apply of an App may have made anything temporary. One of a stack always may.
 	HasTemporaries bool
-	// ImageOf is as in rollout.Workload.
-	ImageOf func(*inventory.Instance) string
+	// These are as in rollout.Workload.
+	SharesNetwork bool
+	ImageOf       func(*inventory.Instance) string
 }
 
 // Destroy deletes the Apps in reverse order, then all that is temporary, and then the network of a stack. It keeps the volumes with data. If it

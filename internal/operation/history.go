@@ -51,6 +51,7 @@ func noteBuilds(ctx context.Context, o *operation) error {
 
 	images := map[string]string{}
 	w := rollout.Workload{Name: o.owner(), IsStack: o.Stack != nil, ImageOf: func(i *inventory.Instance) string { return images[i.Tags.App] }}
+	w.SharesNetwork = w.IsStack && o.Stack.Deployment.Layout.IsShared(w.Name)
 	for n, result := range o.Results {
 		w.Apps = append(w.Apps, result.App)
 		if o.Committed {
@@ -65,9 +66,9 @@ func noteBuilds(ctx context.Context, o *operation) error {
 	return nil
 }
 
-// noteDestroy also gives a history to the volumes of an earlier release, and of an apply that was killed.
+// noteDestroy also gives a history to the data of an earlier release, and of an apply that was killed.
 func noteDestroy(ctx context.Context, e *rollout.Engine, q Removal) []plan.Warning {
-	w := rollout.Workload{Name: q.Owner, IsStack: q.Network != nil, ImageOf: q.ImageOf}
+	w := rollout.Workload{Name: q.Owner, IsStack: q.Network != nil, SharesNetwork: q.SharesNetwork, ImageOf: q.ImageOf}
 	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
 	if err != nil {
 		return nil // the destroy fails for the same reason
@@ -78,13 +79,13 @@ func noteDestroy(ctx context.Context, e *rollout.Engine, q Removal) []plan.Warni
 		}
 	}
 
-	if err := retry.WhileTemporary(ctx, e.Clock, func() error { return e.NoteDestroy(ctx, w) }); err != nil {
+	if err := retry.WhileTemporary(ctx, e.Clock, func() error { return e.NoteBuilds(ctx, w, false) }); err != nil {
 		return []plan.Warning{notNoted(err)}
 	}
 	return nil
 }
 
 func notNoted(err error) plan.Warning {
-	return plan.Warning{Title: "Cleanup incomplete", Text: fmt.Sprintf("could not record on its volumes which version has run on them: %s. "+
+	return plan.Warning{Title: "Cleanup incomplete", Text: fmt.Sprintf("could not record which version has run on its data: %s. "+
 		"Check the version of the image before you create it again.", err)}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
 )
 
 // heirs runs a test for a stack, an App and an instance that run the build 1.0.0 of a tag on a volume.
@@ -32,6 +33,16 @@ func (f *tracker) startOver() {
 	f.t.Helper()
 	f.mustNot("destroy", f.destroy())
 	f.private, f.identity = nil, nil
+	f.configure(values{})
+}
+
+// loseAllButData deletes the instances by hand, and forgets the state.
+func (f *tracker) loseAllButData() {
+	f.t.Helper()
+	for _, name := range f.incus.Names() {
+		f.incus.Remove(name)
+	}
+	f.testResource = map[string]*testResource{stackType: f.stack(), appType: f.app(), machineType: f.machine()}[f.kind]
 	f.configure(values{})
 }
 
@@ -138,12 +149,8 @@ func TestVolumesKnowTheirBuildAfterStateAndInstancesAreLost(t *testing.T) {
 	heirs(t, true, func(_ *testing.T, f *tracker) {
 		f.push("1.1.0")
 		f.update()
-		for _, name := range f.incus.Names() {
-			f.incus.Remove(name)
-		}
-		f.testResource = map[string]*testResource{stackType: f.stack(), appType: f.app(), machineType: f.machine()}[f.kind]
 		f.push("2.0.0")
-		f.configure(values{})
+		f.loseAllButData()
 		f.mustApply(f.config)
 		f.runsVersion("1.1.0")
 	})
@@ -168,18 +175,48 @@ func TestDestroyGivesTheVolumesOfAnEarlierReleaseTheirHistory(t *testing.T) {
 	})
 }
 
-func TestReplaceKeepsTheBuildOfAFolderButNotOfAServiceWithoutData(t *testing.T) {
+func TestDataOutsideTheVolumesOfAStackKeepsItsBuild(t *testing.T) {
 	t.Parallel()
 	for keys, want := range map[string]string{`volumes: ["/srv/appdata:/config"]`: "1.0.0", "": "2.0.0"} {
 		f := followingStack(t, keys, "")
 		f.push("1.0.0")
 		f.mustApply(f.config)
 		f.push("2.0.0")
-		f.configure(values{})
-		f.mustNot("destroy", f.destroy())
-		f.testResource = f.stack()
+		f.startOver()
 		f.mustApply(f.config)
 		f.runsVersion(want)
+
+		f.push("3.0.0")
+		f.loseAllButData()
+		f.mustApply(f.config)
+		if keys != "" {
+			f.runsVersion("1.0.0")
+			continue
+		}
+		f.runsVersion("3.0.0")
+		if left := strings.Join(f.incus.Profiles(lease.DefaultProject), " "); strings.Contains(left, "history") {
+			t.Errorf("a stack without data has a history: %s", left)
+		}
+	}
+}
+
+func TestFolderOfAnAppKeepsItsBuild(t *testing.T) {
+	t.Parallel()
+	folder := values{
+		"devices": values{"data": values{"type": "disk", "source": "/srv/appdata", "path": "/data"}}, "rollout": values{"allow_downtime": true},
+	}
+	for _, kind := range []string{appType, machineType} {
+		f := newTracker(t, kind, folder)
+		f.push("1.1.0")
+		f.update()
+		f.push("2.0.0")
+		f.loseAllButData()
+		f.appliesWith(f.config, "Update held back", "starts as 1.1.0")
+
+		f.startOver()
+		f.accept("2")
+		f.appliesWithout(f.config, "held back")
+		f.runsVersion("2")
 	}
 }
 

@@ -37,8 +37,6 @@ type Engine struct {
 	Names traffic.Names
 	// WithoutLogs is set in a sandbox, whose instances get no log volumes.
 	WithoutLogs bool
-	// Destroyed is optional.
-	Destroyed *Destroyed
 	// RunID returns a unique ID for a run. The default is a random ID.
 	RunID func() string
 	Log   func(ctx context.Context, message string, fields map[string]any)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
@@ -20,13 +19,10 @@ type Workload struct {
 	IsStack bool
 	Apps    []inventory.App // of a stack, also the services without instances
 	Pools   []string        // to search if the client can't list all pools
+	// SharesNetwork is set if a service is on a network of other stacks, which may have its database.
+	SharesNetwork bool
 	// ImageOf returns the name of an instance's image; empty if that is unknown.
 	ImageOf func(*inventory.Instance) string
-}
-
-type workloadKey struct {
-	name    string
-	isStack bool
 }
 
 // serving returns the active instance of each replica that can be read, by App and then by replica.
@@ -49,56 +45,25 @@ func (w Workload) after(h plan.History) plan.History {
 	return h
 }
 
-// Destroyed has the histories of what this process has destroyed. Folders of the server and other Apps have no tags of ours, and -replace
-// destroys and creates in one process.
-type Destroyed struct {
-	mu  sync.Mutex
-	all map[workloadKey]plan.History
-}
-
-// Of returns the history of a workload. d may be nil.
-func (d *Destroyed) Of(w Workload) plan.History {
-	if d == nil {
-		return plan.History{}
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.all[workloadKey{w.Name, w.IsStack}]
-}
-
-func (d *Destroyed) add(w Workload) {
-	if d == nil {
-		return
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-
-	if d.all == nil {
-		d.all = map[workloadKey]plan.History{}
-	}
-	d.all[workloadKey{w.Name, w.IsStack}] = w.after(plan.History{})
-}
-
-// NoteDestroy records the builds of a workload whose instances are about to be deleted.
-func (e *Engine) NoteDestroy(ctx context.Context, w Workload) error {
-	e.Destroyed.add(w)
-	return e.NoteBuilds(ctx, w, false)
-}
-
 // Past is what has run on the data of a workload.
 type Past struct {
 	Volumes []volume.Stored // the managed ones with its present data
 	// History is that of the volumes, and of the present instances.
 	History plan.History
-	// Outside is the history of data outside these volumes, as far as that is known.
-	Outside plan.History
+	// Outside is the same for the data outside these volumes.
+	Outside OutsideHistory
 }
 
-// ReadPast reads the volumes of a workload.
+// ReadPast reads the volumes of a workload, and the record of its other data.
 func (e *Engine) ReadPast(ctx context.Context, w Workload) (past Past, err error) {
 	past.Volumes, err = e.dataOf(ctx, w)
+	if err != nil {
+		return past, err
+	}
 	past.History = w.after(volume.NewestHistory(past.Volumes))
-	past.Outside = e.Destroyed.Of(w)
+
+	past.Outside, err = e.ReadOutside(ctx, w)
+	past.Outside.History = w.after(past.Outside.History)
 	return past, err
 }
 
@@ -117,32 +82,43 @@ func (e *Engine) dataOf(ctx context.Context, w Workload) ([]volume.Stored, error
 	return e.Volumes(nil).WithData(ctx, pools, stack, names)
 }
 
-// NoteBuilds records on the mounted volumes of a workload what runs on them. complete says that it has no other services than those that run.
-func (e *Engine) NoteBuilds(ctx context.Context, w Workload, complete bool) error {
-	serving := w.serving()
-	if !slices.ContainsFunc(serving, func(i *inventory.Instance) bool { return len(i.Mounts) > 0 }) {
-		return nil
-	}
-	volumes, err := e.dataOf(ctx, w)
-	if err != nil {
-		return err
+// NoteBuilds records what runs on the data of a workload. complete says that it has no other services than those that run.
+func (e *Engine) NoteBuilds(ctx context.Context, w Workload, complete bool) (err error) {
+	var volumes []volume.Stored
+	if slices.ContainsFunc(w.serving(), func(i *inventory.Instance) bool { return len(i.Mounts) > 0 }) {
+		volumes, err = e.dataOf(ctx, w)
+		if err != nil {
+			return err
+		}
 	}
 
-	before := volume.NewestHistory(volumes)
+	return errors.Join(e.noteOnVolumes(ctx, w, volumes, complete), e.noteOutside(ctx, w, volumes, complete))
+}
+
+// next returns the history that follows on another one. See NoteBuilds for complete.
+func (w Workload) next(before plan.History, complete bool) plan.History {
 	now := before
 	if complete {
 		now = now.AllRemoved()
 	}
 	now = w.after(now)
+
 	if now.String() != before.String() {
 		now.Serial++
 	}
+	return now
+}
+
+func (e *Engine) noteOnVolumes(ctx context.Context, w Workload, volumes []volume.Stored, complete bool) (err error) {
+	serving := w.serving()
+	now := w.next(volume.NewestHistory(volumes), complete)
 
 	for _, v := range volumes {
 		at := slices.IndexFunc(serving, func(i *inventory.Instance) bool { return mounts(i, v) })
 		if at < 0 {
 			continue
 		}
+
 		h := now
 		if !w.IsStack { // the replicas of an App may run different builds
 			h = plan.ParseHistory(v.Config).With(plan.BuildOf(serving[at], w.ImageOf(serving[at])))

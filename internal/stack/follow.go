@@ -11,6 +11,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
@@ -66,15 +67,7 @@ func (c *Change) updateOf(s *ServiceChange, record *follow.Record) follow.Update
 
 // joinsOtherStacks reports whether a service is on a shared network. Its database may then be in another stack.
 func (c *Change) joinsOtherStacks(s *ServiceChange) bool {
-	if s.Removed() {
-		return false
-	}
-	for name := range s.service.Segment.Networks {
-		if !strings.HasPrefix(name, c.Input.Name+"_") {
-			return true
-		}
-	}
-	return false
+	return !s.Removed() && network.AnyIsShared(c.Input.Name, s.service.Segment.Networks)
 }
 
 // NoteRollback records that the builds of a failed update are not tried again.

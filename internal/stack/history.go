@@ -19,7 +19,7 @@ import (
 
 // Workload returns the services as package rollout records them.
 func (all Services) Workload(stack string) rollout.Workload {
-	w := rollout.Workload{Name: stack, IsStack: true}
+	w := rollout.Workload{Name: stack, IsStack: true, SharesNetwork: all.Layout().IsShared(stack)}
 	w.ImageOf = func(i *inventory.Instance) string { return cmp.Or(all[i.Tags.App], &Service{}).Image }
 	for _, s := range all.Sorted() {
 		w.Apps = append(w.Apps, s.Seen)
@@ -43,8 +43,8 @@ func (w *Work) readPast(ctx context.Context, pools []string) error {
 	}
 
 	w.past, err = w.engine.ReadPast(ctx, workload)
-	if len(w.past.History.Builds) == 0 && w.hasDataOutside() {
-		w.past.History = w.past.Outside
+	if len(volume.NewestHistory(w.past.Volumes).Builds) == 0 && w.hasDataOutside() {
+		w.past.History = w.past.Outside.History
 	}
 	return err
 }

@@ -22,6 +22,8 @@ type volume struct {
 	files     tree   // see VolumeFiles
 	snapshots []volumeSnapshot
 	foreign   bool // it has a snapshot that Incus doesn't know, see TakeForeignSnapshot
+
+	staleUntil time.Time // see KeepStaleFileServer
 }
 
 type volumeSnapshot struct {

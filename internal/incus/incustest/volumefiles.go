@@ -149,7 +149,20 @@ func (u volumeFiles) Filecmd(request *sftp.Request) error {
 func (u volumeFiles) Filelist(request *sftp.Request) (sftp.ListerAt, error) {
 	u.s.mu.Lock()
 	defer u.s.mu.Unlock()
+	if time.Now().Before(u.v.staleUntil) {
+		return nil, fs.ErrNotExist
+	}
 	return u.v.files.list(request)
+}
+
+// KeepStaleFileServer makes all paths of a volume missing for a while. So they are after the restore of a btrfs snapshot, until the file server
+// from before has exited (Incus 7.0.2).
+func (s *Server) KeepStaleFileServer(pool, name string, d time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, v := range s.volumesAt(volumePlace{pool: incus.StoragePool{Name: pool}, project: "default"}, name) {
+		v.staleUntil = time.Now().Add(d)
+	}
 }
 
 // VolumeFiles returns the contents of the regular files of a volume in the default project, by their paths. The name may be "VOLUME/SNAPSHOT".

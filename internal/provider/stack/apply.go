@@ -163,7 +163,9 @@ func (o *opened) Removal(ctx context.Context) (operation.Removal, diag.Diagnosti
 		return q, diag.Diagnostics{o.Connection.Diagnose(ctx, fmt.Sprintf("read stack %q", q.Owner), err)}
 	}
 	w := all.Workload(q.Owner)
-	q.Apps, q.ImageOf = w.Apps, w.ImageOf
+	q.Apps = w.Apps
+	q.ImageOf = w.ImageOf
+	q.SharesNetwork = w.SharesNetwork
 	q.Images = map[string]string{}
 	for _, s := range all.Sorted() {
 		q.Images[s.Seen.Name] = s.Image

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/netip"
 	"slices"
+	"strings"
 )
 
 // Bridge identifies one of a stack's bridges. The zero value is an overlay, or the only bridge of a stack that 4a513180 has created.
@@ -118,4 +119,19 @@ func Assign(groups []Group, former map[string]Bridge) map[string]Bridge {
 		}
 	}
 	return all
+}
+
+// IsShared reports whether a member is on a network that other stacks may join.
+func (l Layout) IsShared(stack string) bool {
+	return slices.ContainsFunc(l, func(m Member) bool { return AnyIsShared(stack, m.Networks) })
+}
+
+// AnyIsShared reports whether any of some networks lacks the name that Docker gives to those of a stack.
+func AnyIsShared(stack string, networks map[string][]string) bool {
+	for name := range networks {
+		if !strings.HasPrefix(name, stack+"_") {
+			return true
+		}
+	}
+	return false
 }

@@ -22,8 +22,8 @@ type Build struct {
 	Mounts map[string]string `json:"mounts,omitempty"`
 	// Removed is set once an apply has left the stack without the service.
 	Removed bool `json:"removed,omitempty"`
-
-	DataInProfile bool `json:"-"` // a profile has given the instance a disk with data
+	// DataInProfile is set if a profile has given the instance a disk with data.
+	DataInProfile bool `json:"data_in_profile,omitempty"`
 }
 
 // BuildOf returns the build of an instance. image is the name of its image.

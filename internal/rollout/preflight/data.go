@@ -28,46 +28,46 @@ func (c Change) movedNotices(old *inventory.Instance, v renderer.Volume) (all []
 }
 
 // unmountedNotices names the volumes that the configuration no longer has. A stack names them itself.
-func (c Change) unmountedNotices() (all []inventory.Problem) {
-	if c.Want.App.IsService() {
-		return nil
+func (c Change) unmountedNotices(ctx context.Context) (all []inventory.Problem, err error) {
+	unmounted := c.unmounted()
+	if c.Want.App.IsService() || len(unmounted) == 0 {
+		return nil, nil
 	}
-	unmounted := map[string]renderer.Volume{}
+
+	stored, err := c.Volumes.List(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, name := range unmounted {
+		fate := "It is kept with its data"
+		if slices.ContainsFunc(stored, func(v volume.Stored) bool { return v.Name == name && v.Config[app.KeyRetain] == "false" }) {
+			fate = "It had retain = false, so it is kept only until this resource is destroyed"
+		}
+		all = append(all, inventory.Notice(volume.Kept, "volume %s is no longer mounted. %s", name, fate))
+	}
+	return all, nil
+}
+
+func (c Change) unmounted() (names []string) {
 	for _, t := range c.Plan.Tasks {
 		if t.Current == nil {
 			continue
 		}
 		for device, mounted := range t.Current.Mounts {
 			stays := slices.ContainsFunc(c.Want.App.Volumes, func(v renderer.Volume) bool { return v.Name == device })
-			former, existed := c.formerVolume(t, device)
-			if existed && !stays && c.Want.App.Devices[device] == nil {
-				unmounted[mounted.Volume] = former
+			if c.wasVolume(t, device) && !stays && c.Want.App.Devices[device] == nil {
+				names = append(names, mounted.Volume)
 			}
 		}
 	}
-
-	for _, name := range slices.Sorted(maps.Keys(unmounted)) {
-		fate := "It is kept with its data"
-		if unmounted[name].Discard {
-			fate = "It had retain = false, so it is kept only until this resource is destroyed"
-		}
-		all = append(all, inventory.Notice(volume.Kept, "volume %s is no longer mounted. %s", name, fate))
-	}
-	return all
+	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
-// formerVolume returns what the previous configuration had under a key of volumes. Other disks are from `devices`, or from a manual change.
-func (c Change) formerVolume(t plan.Task, key string) (former renderer.Volume, existed bool) {
+// wasVolume reports whether the previous configuration may have had a key in volumes. Other disks are from `devices`, or from a manual change.
+func (c Change) wasVolume(t plan.Task, key string) bool {
 	before := c.Want.Prior.Config
-	if before == nil {
-		return renderer.Volume{}, true
-	}
-	for _, v := range before.AppOf(t.Replica.Key).Volumes {
-		if v.Name == key {
-			return v, true
-		}
-	}
-	return renderer.Volume{}, false
+	return before == nil || slices.ContainsFunc(before.AppOf(t.Replica.Key).Volumes, func(v renderer.Volume) bool { return v.Name == key })
 }
 
 // OverwriteNotices names the files in volumes that the software has changed, and that a new instance gets again from `files`.

@@ -146,11 +146,10 @@ func (c Change) empties(ctx context.Context, t takeover) (bool, error) {
 	}
 
 	found, err := server.FindAnyFile(ctx, t.from.tree, t.from.inside(t.at), func(string) bool { return true })
-	if errors.Is(err, incus.ErrBusy) {
-		return false, err
+	if errors.Is(err, incus.ErrUnsupported) { // Incus 6.0 can't tell, so only a whole mount counts
+		return t.from.path == t.to.path, nil
 	}
-	sameMount := t.from.path == t.to.path
-	return found != "" || (err != nil && sameMount), nil // Incus 6.0 can't tell
+	return found != "", err
 }
 
 func (m mounted) inside(at string) string { return path.Join("/", strings.TrimPrefix(at, m.path)) }

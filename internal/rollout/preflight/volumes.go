@@ -60,7 +60,9 @@ func (c Change) volumeProblems(ctx context.Context) ([]inventory.Problem, error)
 		}
 		all = append(all, found...)
 	}
-	return slices.Concat(all, notices, c.removalNotices(), c.unmountedNotices(), c.slowPoolNotices()), nil
+
+	unmounted, err := c.unmountedNotices(ctx)
+	return slices.Concat(all, notices, c.removalNotices(), unmounted, c.slowPoolNotices()), err
 }
 
 // fitProblems returns problems with the names and sizes of a replica's volumes, and with the space for their copies.

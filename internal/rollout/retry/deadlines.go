@@ -1,6 +1,10 @@
 package retry
 
-import "time"
+import (
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+)
 
 // This file has the fixed limits and pauses of a rollout. Package lease has its own.
 
@@ -81,7 +85,7 @@ const (
 	BusyPause = 500 * time.Millisecond
 	// FileServerPause is the pause before another attempt to write a file to an instance. Incus 6.0.4 runs a file server for each instance
 	// and stops it after 15 s without requests. While it shuts down, all requests fail.
-	FileServerPause = 20 * time.Second
+	FileServerPause = incus.FileServerExit
 	// PollPause is the pause between checks of background work on the server.
 	PollPause = time.Second
 	// ExitPause is the pause between a request to stop and the first look for the end of the last process.

@@ -1,0 +1,85 @@
+package rollout
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+// A folder of the server, a volume of the user and the database of another App can have no tag of ours. So a note has their history.
+
+// OutsideHistory is what has run on the data of a workload outside its managed volumes.
+type OutsideHistory struct {
+	plan.History
+	Project, Profile string // where it is stored; Project is empty if it isn't
+}
+
+// ReadOutside returns the stored history of a workload's data outside its volumes.
+func (e *Engine) ReadOutside(ctx context.Context, w Workload) (OutsideHistory, error) {
+	if e.Leases == nil {
+		return OutsideHistory{}, nil
+	}
+
+	project := e.reader().Project()
+	name := lease.NameOf("history", project, w.noun(), w.Name)
+	text, home, err := e.Leases.ReadNote(ctx, project, name)
+	return OutsideHistory{History: plan.ParseHistory(map[string]string{app.KeyHistory: text}), Project: home, Profile: name}, err
+}
+
+// noun is part of app.Format.
+func (w Workload) noun() string {
+	if w.IsStack {
+		return "stack"
+	}
+	return "App"
+}
+
+// writesOutside reports whether the instances can write to other data than their managed volumes.
+func (w Workload) writesOutside(managed []volume.Stored) bool {
+	if w.SharesNetwork {
+		return true
+	}
+
+	return slices.ContainsFunc(w.serving(), func(i *inventory.Instance) bool {
+		if !w.IsStack && len(app.Uses(i.Config)) > 0 {
+			return true
+		}
+
+		others := maps.Clone(i.Devices)
+		delete(others, app.LogDevice)
+		for device, mounted := range i.Mounts {
+			if slices.ContainsFunc(managed, func(v volume.Stored) bool { return v.Name == mounted.Volume }) {
+				delete(others, device)
+			}
+		}
+		return app.HoldsData(others)
+	})
+}
+
+func (e *Engine) noteOutside(ctx context.Context, w Workload, managed []volume.Stored, complete bool) error {
+	if e.Leases == nil || !w.writesOutside(managed) {
+		return nil
+	}
+
+	before, err := e.ReadOutside(ctx, w)
+	if err != nil {
+		return err
+	}
+	now := w.next(before.History, complete)
+	if now.Serial == before.Serial {
+		return nil
+	}
+
+	project := e.reader().Project()
+	return e.Leases.WriteNote(ctx, project, before.Project, lease.Note{
+		Name: before.Profile, Text: now.String(),
+		Description: fmt.Sprintf("homelabops: the builds that have last run on the data of %s %s in project %s", w.noun(), w.Name, project),
+	})
+}

@@ -1,0 +1,60 @@
+package lease
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+)
+
+// Note is a text that outlives an App. It is stored beside the locks, because that project stays when the App's is emptied or deleted.
+type Note struct {
+	Name        string // see NameOf
+	Description string
+	Text        string
+}
+
+// homesOf returns the projects that may have the notes of a project's Apps. A restricted client has only the second one, as in open.
+func (l *Leases) homesOf(project string) []string {
+	if l.Project != "" {
+		return []string{l.Project}
+	}
+	return []string{DefaultProject, project}
+}
+
+func isOutOfReach(err error) bool {
+	return errors.Is(err, incus.ErrNotFound) || errors.Is(err, incus.ErrForbidden)
+}
+
+// ReadNote returns the text of a note, and the project that has it. Both are empty if there is none.
+func (l *Leases) ReadNote(ctx context.Context, project, name string) (text, home string, err error) {
+	for _, home := range l.homesOf(project) {
+		profile, _, err := l.Profiles(home).GetProfile(ctx, name)
+		if isOutOfReach(err) {
+			continue
+		}
+		if err != nil {
+			return "", "", fmt.Errorf("could not read profile %s of project %q: %w", name, home, err)
+		}
+		return profile.Config[app.KeyHistory], home, nil
+	}
+	return "", "", nil
+}
+
+// WriteNote stores a note. home is the one that ReadNote has returned.
+func (l *Leases) WriteNote(ctx context.Context, project, home string, n Note) (err error) {
+	profile := incus.Profile{Name: n.Name, Description: n.Description, Config: map[string]string{app.KeyHistory: n.Text}}
+	if home != "" {
+		return l.Profiles(home).UpdateProfile(ctx, n.Name, profile, "")
+	}
+
+	for _, home := range l.homesOf(project) {
+		err = l.Profiles(home).CreateProfile(ctx, profile)
+		if !isOutOfReach(err) {
+			break
+		}
+	}
+	return err
+}
