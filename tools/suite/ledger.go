@@ -35,7 +35,7 @@ type job struct {
 // result is the last run of a job.
 type result struct {
 	Code   string
-	Files  []string // what the job has read in the repository
+	Files  []string // what the job has read in the repository, and server.descriptions
 	Inputs string   // hash of Files
 	Passed bool
 	Flaky  bool // it has also failed on this code
@@ -101,7 +101,7 @@ func (j *job) record(r result) {
 	r.Code, r.Flaky = j.code, j.flaky() || (j.seen() && j.last.Seed == r.Seed && j.last.Whole == r.Whole && j.last.Passed != r.Passed)
 	log, _ := os.ReadFile(j.file(".log")) // it is missing only if the job could not start
 	r.Sample = tellsSeed.Match(log)
-	r.Files = j.filesRead()
+	r.Files = append(j.filesRead(), j.server.descriptions()...)
 	r.Inputs = hashFiles(r.Files)
 	j.last = r
 	check(os.WriteFile(j.file(".json"), must(json.Marshal(r)), 0o644))

@@ -50,7 +50,7 @@ func readSource() *source {
 		files := map[string]bool{"go.mod": true, "go.sum": true}
 		for _, path := range slices.Concat([]string{p.ImportPath}, p.TestImports, p.XTestImports) {
 			for _, used := range withImports(byPath, path) {
-				for _, name := range slices.Concat(used.GoFiles, used.EmbedFiles) {
+				for _, name := range slices.Concat(used.GoFiles, slices.DeleteFunc(slices.Clone(used.EmbedFiles), isForOtherMachines)) {
 					files[filepath.Join(used.Dir, name)] = true
 				}
 			}
@@ -70,6 +70,11 @@ func readSource() *source {
 	code.lab = hash(string(versions),
 		tracked("examples", "tools/with-*", "tools/incus7", "tools/host", "tools/get", "tools/cli", "tools/tofu", "internal/lab/cmd/lab"))
 	return code
+}
+
+// isForOtherMachines reports whether an embedded file is a build that no test runs. `make build` and `make release-check` leave these.
+func isForOtherMachines(name string) bool {
+	return strings.HasPrefix(name, "built/") && !strings.Contains(name, "-"+runtime.GOARCH)
 }
 
 // withImports returns a package of the module with all that it imports of the module; nothing for other packages.
@@ -135,32 +140,45 @@ func (s *source) check(target string) *job {
 	return &job{server: memory, name: target, code: s.everything}
 }
 
-// inMemory returns one job for each package. With patterns, it returns the tests that match, for the race detector.
-func (s *source) inMemory(patterns map[string]string) (jobs []*job) {
+// inMemory returns the jobs of each package. Its tables are one of their own, so that another seed runs only them again.
+func (s *source) inMemory() (jobs []*job) {
 	for _, p := range s.packages {
-		j := p.job(memory, "", p.tests...)
-		if pattern := regexp.MustCompile(patterns[p.Dir]); patterns != nil {
-			skipped := func(test string) bool { return patterns[p.Dir] == "" || !pattern.MatchString(test) || p.hasTable(test) }
-			j = p.job(memory, "", slices.DeleteFunc(slices.Clone(p.tests), skipped)...)
-			j.variant = "race"
-		}
+		rest := p.job(memory, "", slices.DeleteFunc(slices.Clone(p.tests), p.hasTable)...)
 		if p.Dir == "tools/suite" { // it checks the tests of all packages
-			j.code = s.everything
+			rest.code = s.everything
 		}
-		if len(j.tests) > 0 {
-			jobs = append(jobs, j)
-		}
+		tables := p.job(memory, "tables", p.testsWithTables()...)
+		jobs = append(jobs, rest, tables)
 	}
-	return jobs
+	return only(jobs, (*job).hasTests)
+}
+
+// withRaceDetector returns a job for each package that has a pattern, with the tests that match.
+func (s *source) withRaceDetector(patterns map[string]string) (jobs []*job) {
+	for _, p := range s.packages {
+		if patterns[p.Dir] == "" {
+			continue
+		}
+
+		pattern := regexp.MustCompile(patterns[p.Dir])
+		j := p.job(memory, "", slices.DeleteFunc(slices.Clone(p.tests), func(test string) bool { return !pattern.MatchString(test) || p.hasTable(test) })...)
+		j.variant = "race"
+		jobs = append(jobs, j)
+	}
+	return only(jobs, (*job).hasTests)
+}
+
+func (j *job) hasTests() bool { return len(j.tests) > 0 }
+
+func (p *goPackage) testsWithTables() []string {
+	return slices.DeleteFunc(slices.Clone(p.tests), func(test string) bool { return !p.hasTable(test) })
 }
 
 // tables returns one job for each test in memory that otherwise runs a sample.
 func (s *source) tables() (jobs []*job) {
 	for _, p := range s.packages {
-		for _, test := range p.tests {
-			if p.hasTable(test) {
-				jobs = append(jobs, p.job(memory, test, test))
-			}
+		for _, test := range p.testsWithTables() {
+			jobs = append(jobs, p.job(memory, test, test))
 		}
 	}
 	return jobs

@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -80,4 +81,28 @@ func TestSuiteContinuesAndFailsWithAFlakyJob(t *testing.T) {
 	expect("status", "", true, "1 have passed with a sample")
 	expect("test", "", true, "1 of 4 jobs are due", "s  memory a")
 	expect("test", "", true, "0 of 4 jobs are due")
+}
+
+func TestResultsOutlastAReleaseCheckButNotAnotherIncus7(t *testing.T) {
+	for name, want := range map[string]bool{"built/link-" + runtime.GOARCH + ".gz": false, "built/link-s390x.gz": true, "schema.json": false} {
+		if isForOtherMachines(name) != want {
+			t.Errorf("%s is left out: %t", name, !want)
+		}
+	}
+
+	t.Chdir(t.TempDir())
+	t.Setenv("HOMELABOPS_IMAGE_CACHE", ".")
+	check(os.MkdirAll(ledger, 0o755))
+	check(os.Mkdir("incus-trixie", 0o755))
+	check(os.WriteFile("incus-trixie/image.json", []byte("7.0.2"), 0o600))
+	j := &job{server: incus7, name: "TestOfficialStack"}
+	j.record(result{Passed: true})
+	if !j.passed() {
+		t.Fatal("the job has not passed")
+	}
+
+	check(os.WriteFile("incus-trixie/image.json", []byte("7.0.3"), 0o600))
+	if j.passed() {
+		t.Error("its result counts for another version of Incus")
+	}
 }

@@ -1,6 +1,9 @@
 package main
 
 import (
+	"cmp"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 )
@@ -21,6 +24,15 @@ var (
 	cluster     = server{"incus6", append(slices.Clone(incus6.setup), "--cluster")}
 	host        = server{"host", []string{"tools/with-host"}}
 )
+
+// descriptions returns the files that tell the version of the server. They exist only once it has been set up.
+func (s server) descriptions() []string {
+	if s.name != incus7.name {
+		return nil
+	}
+	cache := cmp.Or(os.Getenv("HOMELABOPS_IMAGE_CACHE"), "/var/cache/homelabops-lab")
+	return must(filepath.Glob(filepath.Join(cache, "incus-*", "image.json")))
+}
 
 const (
 	quickOn7 = `^Test(LabRealServerContract|Official(Readme|Stack|StackIsRepairedImportedAndReturns|PortsOpenOnlyAfterTheGate))$`
@@ -48,7 +60,7 @@ var (
 func suites(code *source) map[string][]*job {
 	quick := slices.Concat(
 		[]*job{code.check("vet"), code.check("docs-check")},
-		code.inMemory(nil), code.inMemory(concurrent),
+		code.inMemory(), code.withRaceDetector(concurrent),
 	)
 	torture := slices.Concat(
 		code.tables(),
@@ -60,7 +72,7 @@ func suites(code *source) map[string][]*job {
 	}
 	return map[string][]*job{
 		"test": slices.Concat(quick, code.onServer(incus6, `^TestSmoke`), code.onServer(quickIncus7, quickOn7)),
-		"test-all": inTurns(slices.Concat(quick, code.inMemory(concurrentProvider), withTofu(code),
+		"test-all": inTurns(slices.Concat(quick, code.withRaceDetector(concurrentProvider), withTofu(code),
 			code.onServer(cluster, `^Test(Smoke|Lab)`), code.onServer(incus7, `^Test(Official|LabRealServerContract)`))),
 		"test-docker": code.onServer(withDocker, `^TestOfficialDocker`),
 		"test-tofu":   withTofu(code),
