@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
@@ -41,7 +42,7 @@ type Fleet struct {
 // Node is a cluster member, or a standalone server.
 type Node struct {
 	Name         string
-	Status       string // "online", "offline", "evacuated", "blocked"
+	Status       app.NodeStatus
 	Message      string // the server's explanation of the status
 	Address      string // URL of its API; empty for a standalone server
 	Description  string
@@ -51,11 +52,8 @@ type Node struct {
 	Config       map[string]string
 }
 
-// StatusOnline is the status of a node that can run instances.
-const StatusOnline = "online"
-
 // Online reports whether the node can run instances.
-func (n Node) Online() bool { return n.Status == StatusOnline }
+func (n Node) Online() bool { return n.Status == app.NodeOnline }
 
 // Read reads the server's nodes and mode.
 func Read(ctx context.Context, server Incus) (Fleet, error) {
@@ -65,7 +63,7 @@ func Read(ctx context.Context, server Incus) (Fleet, error) {
 	}
 	env := info.Environment
 	if ModeOf(info) == Standalone {
-		node := Node{Name: env.ServerName, Status: StatusOnline}
+		node := Node{Name: env.ServerName, Status: app.NodeOnline}
 		if len(env.Architectures) > 0 {
 			node.Architecture = env.Architectures[0] // the server's own architecture comes first
 		}
@@ -78,7 +76,7 @@ func Read(ctx context.Context, server Incus) (Fleet, error) {
 	f := Fleet{Mode: Cluster}
 	for _, m := range members {
 		f.Nodes = append(f.Nodes, Node{
-			Name: m.ServerName, Status: strings.ToLower(m.Status), Message: m.Message, Address: m.URL, Description: m.Description,
+			Name: m.ServerName, Status: app.NodeStatus(strings.ToLower(m.Status)), Message: m.Message, Address: m.URL, Description: m.Description,
 			Architecture: m.Architecture, Groups: m.Groups, Roles: m.Roles, Config: m.Config,
 		})
 	}
@@ -119,7 +117,7 @@ func (f Fleet) All() []string {
 // Offline returns the names of the nodes that don't answer. While there is one, Incus changes no network and no ACL that is in use.
 func (f Fleet) Offline() (names []string) {
 	for _, n := range f.Nodes {
-		if n.Status == "offline" {
+		if n.Status == app.NodeOffline {
 			names = append(names, n.Name)
 		}
 	}

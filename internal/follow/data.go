@@ -1,8 +1,15 @@
 package follow
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
@@ -17,4 +24,25 @@ func (r *Record) NoteDevices(seen inventory.App) {
 	for _, i := range seen.Instances() {
 		r.DataDevice = r.DataDevice || app.HoldsData(i.Devices)
 	}
+}
+
+// WritesOutside reports whether an App can write to a disk other than its managed volumes, also to one from a profile.
+func WritesOutside(ctx context.Context, e *rollout.Engine, a renderer.App) (bool, error) {
+	if app.HoldsData(a.Devices) || slices.ContainsFunc(a.Volumes, func(v renderer.Volume) bool { return v.Existing != "" }) {
+		return true, nil
+	}
+
+	for _, name := range a.Profiles {
+		profile, _, err := e.Incus.GetProfile(ctx, name)
+		if errors.Is(err, incus.ErrNotFound) { // the same apply may create it
+			continue
+		}
+		if err != nil {
+			return false, fmt.Errorf("could not read profile %s: %w", name, err)
+		}
+		if app.HoldsData(profile.Devices) {
+			return true, nil
+		}
+	}
+	return false, nil
 }

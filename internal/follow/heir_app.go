@@ -10,6 +10,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
 // Inherit completes the request of an App or an instance whose new replicas start on existing data. It changes nothing on the server.
@@ -22,11 +23,11 @@ func Inherit(ctx context.Context, e *rollout.Engine, want *plan.Request) ([]plan
 	if err != nil {
 		return nil, err
 	}
-	past, err := readPast(ctx, e, want.App)
+	before, err := readPast(ctx, e, want.App)
 	if err != nil {
 		return nil, err
 	}
-	want.LastRan, err = lastRan(ctx, e, *want, past)
+	want.LastRan, err = lastRan(ctx, e, *want, before)
 	if err != nil || !want.Prior.New {
 		return nil, err // the other replicas decide on the build
 	}
@@ -45,7 +46,7 @@ func Inherit(ctx context.Context, e *rollout.Engine, want *plan.Request) ([]plan
 
 	choice := h.Choose()
 	if choice.Refusal != "" {
-		return nil, fmt.Errorf("%w: %s. %s", inventory.ErrRefused, choice.Refusal, howToStartAnew(past))
+		return nil, fmt.Errorf("%w: %s. %s", inventory.ErrRefused, choice.Refusal, before.howToStartAnew())
 	}
 	want.Expected.Digest = choice.Digest
 	if choice.Held == "" {
@@ -61,36 +62,50 @@ func addsReplicas(want plan.Request) bool {
 	})
 }
 
-func howToStartAnew(past rollout.Past) string {
-	if len(past.Volumes) > 0 {
+func (p past) howToStartAnew() string {
+	if len(p.volumes) > 0 {
 		return "To start without that data, rename or delete its volumes"
 	}
-	return fmt.Sprintf("If it no longer uses that data, run `incus profile delete --project %s %s`", past.Outside.Project, past.Outside.Profile)
+	return fmt.Sprintf("If it no longer uses that data, run `incus profile delete --project %s %s`", p.outside.Project, p.outside.Profile)
 }
 
-// readPast lists no volumes for an App that has none.
-func readPast(ctx context.Context, e *rollout.Engine, a renderer.App) (rollout.Past, error) {
-	w := rollout.Workload{Name: a.Name, Apps: []inventory.App{{Name: a.Name}}, Pools: []string{a.StoragePool}}
-	if len(a.Volumes) == 0 {
-		outside, err := e.ReadOutside(ctx, w)
-		return rollout.Past{Outside: outside}, err
-	}
+// past is what has run on the data that an App gets.
+type past struct {
+	volumes []volume.Stored
+	outside rollout.OutsideHistory
+}
 
+func readPast(ctx context.Context, e *rollout.Engine, a renderer.App) (p past, err error) {
+	w := rollout.Workload{Name: a.Name, Apps: []inventory.App{{Name: a.Name}}, Pools: []string{a.StoragePool}}
 	for _, v := range a.Volumes {
 		w.Pools = append(w.Pools, v.Pool)
 	}
-	return e.ReadPast(ctx, w)
+
+	if len(a.Volumes) > 0 {
+		found, err := e.ReadPast(ctx, w)
+		if err != nil {
+			return p, err
+		}
+		p.volumes = found.Volumes
+	}
+
+	writes, err := WritesOutside(ctx, e, a)
+	if err != nil || (!writes && len(a.Upstreams) == 0) {
+		return p, err
+	}
+	p.outside, err = e.ReadOutside(ctx, w)
+	return p, err
 }
 
 // lastRan returns the build that has last run on the data of each replica.
-func lastRan(ctx context.Context, e *rollout.Engine, want plan.Request, past rollout.Past) (map[string]plan.Build, error) {
+func lastRan(ctx context.Context, e *rollout.Engine, want plan.Request, p past) (map[string]plan.Build, error) {
 	a := want.App
 	all := map[string]plan.Build{}
 	for _, r := range want.ReplicaList() {
-		if last, known := past.Outside.Of(""); known && (last.DataInProfile || WritesOutside(a) || len(a.Upstreams) > 0) {
+		if last, known := p.outside.Of(""); known {
 			all[r.Key] = last
 		}
-		for _, have := range past.Volumes {
+		for _, have := range p.volumes {
 			mounted := slices.ContainsFunc(a.Volumes, func(v renderer.Volume) bool { return have.Identity().Is(a.Name, r.Key, v) })
 			if last, known := plan.ParseHistory(have.Config).Of(""); known && mounted {
 				all[r.Key] = last
@@ -104,14 +119,9 @@ func lastRan(ctx context.Context, e *rollout.Engine, want plan.Request, past rol
 	// An apply that was killed has not told the volumes.
 	seen, err := e.Observe(ctx, a.Name, inventory.App{})
 	for key, last := range all {
-		if r := seen.Replicas[key]; r != nil && r.Active != nil && !r.Active.Unreachable {
+		if r := seen.Replicas[key]; r != nil && r.Active != nil && !r.Active.Unreachable() {
 			all[key], _ = plan.History{Builds: []plan.Build{last}}.With(plan.BuildOf(r.Active, "")).Of("")
 		}
 	}
 	return all, err
-}
-
-// WritesOutside reports whether an App can write to a disk other than its managed volumes.
-func WritesOutside(a renderer.App) bool {
-	return app.HoldsData(a.Devices) || slices.ContainsFunc(a.Volumes, func(v renderer.Volume) bool { return v.Existing != "" })
 }

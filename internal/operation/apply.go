@@ -3,54 +3,69 @@
 package operation
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/deploy"
 	"github.com/homelabops/terraform-provider-homelabops/internal/recovery"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/sandbox"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/move"
 )
 
 // applyPhases are the phases of an apply. Each one does nothing if the request doesn't need it.
 var applyPhases = []phase{
 	// The application runs.
-	{run: leaveNodes},     // abandons the copy of a stack on an offline node, and deletes one whose node is back
-	{run: sweep},          // ends what a killed apply has left temporary
-	{run: giveUpMove},     // if the old node is lost
-	{run: restoreBackup},  // into new volumes, or as a restore point
-	{run: inheritData},    // chooses the build that starts on existing data
-	{run: connectNetwork}, // of a stack
-	{run: importData},     // into new volumes of a stack
-	{run: prepareRollout}, // repairs an interrupted update, plans, and gets the images
-	{run: settleVolumes},  // ends an interrupted move to another node
-	{run: rehearse},       // starts the new version on a copy of the data
-	{run: beginMove},      // copies the volumes of a stack to its new node
+	{run: retireCopies, of: clusterStacks},  // deletes an abandoned copy whose node is back
+	{run: abandonCopies, of: clusterStacks}, // on offline nodes
+	{run: sweep},                            // ends what a killed apply has left temporary
+	{run: giveUpMove, of: clusterStacks},    // if the old node is lost
+	{run: restoreBackup},                    // into new volumes, or as a restore point
+	{run: inheritData},                      // chooses the build that starts on existing data
+	{run: connectNetwork, of: stacks},
+	{run: importData, of: stacks}, // into new volumes
 
-	// It may be down. Each of these rolls back if it fails.
-	{run: stopInstances},
-	{run: importWhileStopped},
-	{run: takeRestorePoint},
-	{run: completeMove},
-	{run: startInstances},
+	{run: rollOut}, // with the three lists below
 
 	// It runs again, in the new version or the old one.
-	{run: endRollout, afterFailure: true},
-	{run: tidyStack, afterFailure: true},
+	{run: endMove, of: clusterStacks, afterFailure: true},
+	{run: finishStack, of: stacks, afterFailure: true},
 	{run: noteBuilds, afterFailure: true},
-	{run: reclaimNodes, afterFailure: true},
+	{run: reclaimCopies, of: clusterStacks, afterFailure: true},
 	{run: endHaltedBackup},
 	{run: finishRestore},
 	{run: drill}, // last, so that trouble with backups keeps nothing down
 }
 
+// The phases within the rollout; see rollout.Interludes. A failure of those in the downtime rolls it back.
+var (
+	// The rollout has repaired an interrupted update, has planned, and has the images. The application still runs.
+	whenPrepared = []phase{
+		{run: endEarlierMove, of: clusterStacks},
+		{run: rehearse},                     // starts the new version on a copy of the data
+		{run: beginMove, of: clusterStacks}, // copies the volumes to the new node
+	}
+	whenStopped = []phase{{run: importWhileStopped, of: stacks}}
+	// The rollout has taken the restore point.
+	whenSaved = []phase{{run: completeMove, of: clusterStacks}}
+)
+
 type phase struct {
 	run          func(context.Context, *operation) error
+	of           workloads
 	afterFailure bool // it also runs if an earlier phase has failed
 }
+
+// workloads says who has a phase. Each value is a part of the one before.
+type workloads int
+
+const (
+	allWorkloads workloads = iota
+	stacks
+	clusterStacks
+)
 
 // Request is what an apply has to do.
 type Request struct {
@@ -72,9 +87,24 @@ func (q Request) apps() []plan.Request {
 
 func (q Request) owner() string { return rollout.OwnerOf(q.apps()) }
 
+func (q Request) kind() workloads {
+	switch {
+	case q.Stack == nil:
+		return allWorkloads
+	case q.Stack.Move == nil:
+		return stacks
+	}
+	return clusterStacks
+}
+
 // hasTemporaries reports whether this apply, or an earlier one, may make anything temporary.
 func (q Request) hasTemporaries() bool {
-	return q.Stack != nil || q.SandboxLeft || q.Backup.To != "" || q.Backup.Before.To != "" || q.App.Rollout.Rehearse
+	if q.Stack != nil || q.SandboxLeft {
+		return true
+	}
+
+	hasBackup := q.Backup.To != "" || q.Backup.Before.To != ""
+	return hasBackup || q.App.Rollout.Rehearse
 }
 
 // sandbox returns the sandbox for some requests of the group.
@@ -92,6 +122,7 @@ func (q Request) backupJob(e *rollout.Engine) *recovery.Job {
 
 // Report is the outcome of an apply.
 type Report struct {
+	Work      *stack.Work      // of a stack: that of the request, or the one for its restored data
 	Results   []rollout.Result // one for each App; none if the rollout has not begun
 	Warnings  []plan.Warning
 	Committed bool  // the Apps are as requested, even if a later phase has failed
@@ -107,32 +138,52 @@ func (r Report) Remains() bool {
 type operation struct {
 	Request
 	Report
-	engine    *rollout.Engine // it has the locks
-	backup    *recovery.Job
-	rollout   *rollout.Rollout // nil before prepareRollout
-	connected bool             // connectNetwork has begun
-	links     *deploy.Links    // of a stack
-	move      *deploy.Move     // nil unless beginMove has copied volumes
+	engine *rollout.Engine // it has the locks
+	backup *recovery.Job
+
+	// Of a stack.
+	deployment deploy.Stack  // that of the work, with its addresses
+	links      *deploy.Links // nil before connectNetwork
+	copies     *move.Copies  // nil unless beginMove has copied volumes
+
+	// From the rollout.
+	rehearsal []plan.Request
+	rolloutID string
 }
 
 // Apply changes a stack, an App or an instance.
 func Apply(ctx context.Context, e *rollout.Engine, q Request) Report {
 	e, ctx, release, err := lock(ctx, e, q.owner(), q.hasTemporaries(), q.apps())
 	if err != nil {
-		return Report{Err: err}
+		return Report{Work: q.Stack, Err: err}
 	}
 	defer release()
-	if q.Stack != nil && q.Stack.Deployment.OnCluster {
-		e = q.Stack.Deployment.WithDoor(e)
+
+	if q.kind() == clusterStacks {
+		e = move.WithDoor(e, q.apps())
 	}
 	o := &operation{Request: q, engine: e, backup: q.backupJob(e)}
-	for _, p := range applyPhases {
-		if o.Err == nil || p.afterFailure {
-			err := p.run(ctx, o)
-			o.Err = cmp.Or(o.Err, err)
+	o.Err = o.take(ctx, applyPhases)
+
+	o.Work = o.Stack
+	return o.Report
+}
+
+// take runs phases, and returns the failure of the apply. A phase that runs after a failure has none of its own.
+func (o *operation) take(ctx context.Context, phases []phase) error {
+	for _, p := range phases {
+		if p.of > o.kind() {
+			continue
+		}
+		if o.Err != nil && !p.afterFailure {
+			continue
+		}
+
+		if err := p.run(ctx, o); err != nil {
+			o.Err = err
 		}
 	}
-	return o.Report
+	return o.Err
 }
 
 // lock takes the locks of the Apps, and that of their owner if it has more than Apps. A stack and an App may have the same name, and an App
@@ -141,6 +192,7 @@ func lock(ctx context.Context, e *rollout.Engine, owner string, withOwner bool, 
 	if !withOwner {
 		return e.LockGroup(ctx, apps)
 	}
+
 	e, ctx, releaseOwner, err := e.LockOwner(ctx, owner)
 	if err != nil {
 		return nil, ctx, nil, err

@@ -52,7 +52,7 @@ func Check(ctx context.Context, e *rollout.Engine, q Request, apps []rollout.Pla
 func unprotected(apps []rollout.Planned) []inventory.Problem {
 	exists := func(a rollout.Planned) bool { return !a.Want.Prior.New }
 	updates := func(a rollout.Planned) bool {
-		return !a.Want.WithoutData && (a.Plan.Has(plan.Replace) || a.Plan.Joint)
+		return !a.Want.LeavesData() && (a.Plan.Has(plan.Replace) || a.Plan.Joint)
 	}
 	if !slices.ContainsFunc(apps, exists) || !slices.ContainsFunc(apps, updates) {
 		return nil

@@ -4,12 +4,13 @@ import (
 	"context"
 	"slices"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/deploy"
 	"github.com/homelabops/terraform-provider-homelabops/internal/recovery"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/move"
 )
 
 // Removal is what a destroy has to do.
@@ -32,25 +33,29 @@ func Destroy(ctx context.Context, e *rollout.Engine, q Removal) (warnings []plan
 	if !isStack && !q.HasTemporaries {
 		return destroyApps(ctx, e, q)
 	}
+
 	e, ctx, release, err := e.LockOwner(ctx, q.Owner)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
+
 	if isStack {
 		if err := deploy.FinishImports(ctx, e, q.Owner, q.Apps); err != nil {
 			return nil, unchanged(q.Owner, "delete it", err)
 		}
-		warnings, err = deploy.SettleForDestroy(ctx, e, q.Owner, q.Apps)
+		warnings, err = move.EndForDestroy(ctx, e, q.Owner, q.Apps)
 		if err != nil {
 			return warnings, unchanged(q.Owner, "delete it", err)
 		}
 	}
+
 	more, err := destroyApps(ctx, e, q)
 	warnings = append(warnings, more...)
 	if err != nil {
 		return warnings, err
 	}
+
 	kept, err := destroyRest(ctx, e, q)
 	if err != nil {
 		return warnings, &rollout.Failure{
@@ -85,7 +90,8 @@ func destroyRest(ctx context.Context, e *rollout.Engine, q Removal) ([]plan.Warn
 	if err := recovery.DeleteDownloads(ctx, e, q.Owner); err != nil || q.Network == nil {
 		return nil, err
 	}
-	aside, err := deploy.SettleForDestroy(ctx, e, q.Owner, q.Apps) // the copies that an interrupted move had in use
+
+	aside, err := move.EndForDestroy(ctx, e, q.Owner, q.Apps) // the copies that an interrupted move had in use
 	if err != nil {
 		return aside, err
 	}

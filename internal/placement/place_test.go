@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/placement"
 )
@@ -46,7 +47,8 @@ func anyStack(t *testing.T, dice *rand.Rand) placement.Stack {
 	var s placement.Stack
 	for n := range 1 + dice.IntN(4) {
 		s.Nodes = append(s.Nodes, placement.Node{
-			Name: fmt.Sprint("m", n), Manager: n == 0, Status: pick("online", "online", "offline"), Labels: map[string]string{"disk": pick("ssd", "hdd")},
+			Name: fmt.Sprint("m", n), Manager: n == 0, Status: app.NodeStatus(pick("online", "online", "offline")),
+			Labels: map[string]string{"disk": pick("ssd", "hdd")},
 		})
 	}
 	for n := range 1 + dice.IntN(4) {
@@ -114,7 +116,7 @@ func TestPlacementKeepsAllRulesAndStaysWhenNodesGoOffOrComeBack(t *testing.T) {
 			s.Services[n].Present = first.Replicas[service.Name]
 		}
 		for n := range s.Nodes {
-			s.Nodes[n].Status = []string{"online", "offline"}[dice.IntN(2)]
+			s.Nodes[n].Status = []app.NodeStatus{app.NodeOnline, app.NodeOffline}[dice.IntN(2)]
 		}
 		second, err := s.Place()
 		for _, service := range s.Services {

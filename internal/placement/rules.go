@@ -7,19 +7,21 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
 // Node is a member of a cluster. Private state has it, so its JSON names never change.
 type Node struct {
 	Name         string            `json:"name"`
-	Status       string            `json:"status"`
+	Status       app.NodeStatus    `json:"status"`
 	Architecture string            `json:"architecture"`
 	Manager      bool              `json:"manager,omitempty"`
 	Labels       map[string]string `json:"labels,omitempty"` // its user.* keys, without that prefix
 }
 
 // Online reports whether a node can get new instances.
-func (n Node) Online() bool { return n.Status == "online" }
+func (n Node) Online() bool { return n.Status == app.NodeOnline }
 
 // Rules are what a Compose file says about the nodes of a service.
 type Rules struct {

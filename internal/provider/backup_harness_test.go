@@ -44,6 +44,7 @@ type offsite struct {
 func (w *world) newOffsite(repository *backuptest.Repository) *offsite {
 	agents := repository.Attach(w.incus, w.clock)
 	w.incus.OnExec = agents.Chain(w.incus.OnExec)
+	w.agents = agents
 	return &offsite{testResource: w.backup(), repository: repository, agents: agents, config: values{
 		"name": "offsite", "repository": "s3:https://s3.example.net/homelab", "schedule": "30 3 * * *",
 		"keep":       values{"daily": 7, "weekly": 4, "monthly": 12},

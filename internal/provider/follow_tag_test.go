@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
 
@@ -391,30 +390,27 @@ func TestFollowTagRequiresATagInARegistry(t *testing.T) {
 	c.expect(t, "image_digest", "?")
 }
 
-// The killed apply may leave a candidate or an active instance of a build that is outdated by the next apply.
 func TestFollowedTagConvergesAfterAKilledUpdate(t *testing.T) {
 	t.Parallel()
 	for _, changes := range []values{{}, withData} {
-		for step, over := 1, false; !over; step += 3 {
-			over = true // ends the loop if the step fails
-			synctest.Test(t, func(t *testing.T) {
-				f := newTracker(t, appType, changes)
-				f.push("1.1.0")
-				c, saved := f.nightly(), *f.testResource
-				f.incus.Kill(step, incustest.Mutating, true)
-				if !hasError(f.carryOut(c)) {
-					return
-				}
-				*f.testResource = saved
-				f.incus.Revive()
-				newer := f.push("1.2.0")
-				c = f.nightly()
-				f.configure(values{"lock_timeout": "2m"}) // the lock of the killed process has to expire
-				f.mustNot("the next apply", f.carryOut(c))
-				f.runs(newer)
-				f.stays()
-				over = t.Failed()
-			})
-		}
+		following := func(t *testing.T) *tracker { return newTracker(t, appType, changes) }
+		afterEachWrite(t, 7, following, func(f *tracker, write int) (over bool) {
+			f.push("1.1.0")
+			c, saved := f.nightly(), *f.testResource
+			f.incus.Kill(write, incustest.Mutating, true)
+			if !hasError(f.carryOut(c)) {
+				return true
+			}
+
+			*f.testResource = saved
+			f.incus.Revive()
+			newer := f.push("1.2.0")
+			c = f.nightly()
+			f.configure(values{"lock_timeout": "2m"}) // the lock of the killed process has to expire
+			f.mustNot("the next apply", f.carryOut(c))
+			f.runs(newer)
+			f.stays()
+			return false
+		})
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
 	"github.com/hashicorp/terraform-plugin-go/tftypes"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/backup/backuptest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider"
@@ -30,7 +31,8 @@ type world struct {
 	oneCommand bool
 	server     tfprotov6.ProviderServer
 	schema     *tfprotov6.GetProviderSchemaResponse
-	replayed   *offsite // has the agents and the repository of a recording
+	agents     *backuptest.Agents // see newOffsite
+	replayed   *offsite           // has the agents and the repository of a recording
 }
 
 // changesObjects reports whether a request changes anything except locks.
@@ -114,11 +116,23 @@ func (w *world) serve(options provider.Options) {
 		w.t.Fatal(err)
 	}
 	w.server = server
-	if w.schema, err = server.GetProviderSchema(w.t.Context(), &tfprotov6.GetProviderSchemaRequest{}); err != nil {
-		w.t.Fatal(err)
+	if options.Types == nil {
+		w.schema, err = usualSchema()
+	} else {
+		w.schema, err = server.GetProviderSchema(w.t.Context(), &tfprotov6.GetProviderSchemaRequest{})
 	}
+	w.must(err)
 	w.mustNot("get the schema", w.schema.Diagnostics)
 }
+
+// usualSchema is read once. The CLI also keeps it for further processes of a provider.
+var usualSchema = sync.OnceValues(func() (*tfprotov6.GetProviderSchemaResponse, error) {
+	server, err := provider.NewServer(provider.Options{Version: "test"})
+	if err != nil {
+		return nil, err
+	}
+	return server.GetProviderSchema(context.Background(), &tfprotov6.GetProviderSchemaRequest{})
+})
 
 // served creates the App web in a new world. It returns the world and the resource of the App.
 func served(t *testing.T) (*world, *testResource) {
@@ -229,11 +243,15 @@ func (r *testResource) validate(config values) []*tfprotov6.Diagnostic {
 	return resp.Diagnostics
 }
 
-// plan plans twice, like the Terraform CLI, and fails if the results differ.
+// plan plans a change twice, like the Terraform CLI, and fails if the results differ.
 func (r *testResource) plan(config values) change {
 	r.t.Helper()
 	first := r.planOnce(config)
-	if second := r.planOnce(config); !hasError(first.diagnostics) && !r.incus.Killed() && !second.planned.Equal(first.planned) {
+	if hasError(first.diagnostics) || first.empty(r) { // no apply follows
+		return first
+	}
+
+	if second := r.planValid(config); !r.incus.Killed() && !second.planned.Equal(first.planned) {
 		r.t.Fatalf("two plans of one configuration differ:\n%s\n%s", first.planned, second.planned)
 	}
 	return first
@@ -241,12 +259,17 @@ func (r *testResource) plan(config values) change {
 
 func (r *testResource) planOnce(config values) change {
 	r.t.Helper()
+	if diagnostics := r.validate(config); hasError(diagnostics) {
+		return change{diagnostics: diagnostics}
+	}
+	return r.planValid(config)
+}
+
+func (r *testResource) planValid(config values) change {
+	r.t.Helper()
 	r.nextCommand()
 	ty := r.ty()
 	c := change{config: r.encode(ty, config)}
-	if c.diagnostics = r.validate(config); hasError(c.diagnostics) {
-		return c
-	}
 	resp, err := r.server.PlanResourceChange(r.t.Context(), &tfprotov6.PlanResourceChangeRequest{
 		TypeName: r.kind, PriorState: r.dynamic(ty, r.state), Config: r.dynamic(ty, c.config),
 		ProposedNewState: r.dynamic(ty, r.proposed(c.config)), PriorPrivate: r.private, PriorIdentity: r.identity,

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
 )
@@ -198,6 +199,20 @@ func TestDataOutsideTheVolumesOfAStackKeepsItsBuild(t *testing.T) {
 			t.Errorf("a stack without data has a history: %s", left)
 		}
 	}
+}
+
+func TestFolderFromAProfileKeepsTheBuildOfAStack(t *testing.T) {
+	t.Parallel()
+	f := followingStack(t, "", "")
+	folder := map[string]string{"type": "disk", "source": "/srv/appdata", "path": "/data"}
+	f.must(f.incus.Client(t).CreateProfile(t.Context(), incus.Profile{Name: "data", Devices: map[string]map[string]string{"data": folder}}))
+	f.config["profiles"] = []any{"default", "data"}
+	f.push("1.0.0")
+	f.mustApply(f.config)
+
+	f.push("2.0.0")
+	f.startOver()
+	f.appliesWith(f.config, "Update held back", "starts as 1.0.0")
 }
 
 func TestFolderOfAnAppKeepsItsBuild(t *testing.T) {

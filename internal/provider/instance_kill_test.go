@@ -7,10 +7,9 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 )
 
-// TestInstanceConvergesAfterAKilledUpdate kills the provider during an update of an instance that keeps its name. Each subtest kills it after
+// TestInstanceConvergesAfterAKilledUpdate kills the provider during an update of an instance that keeps its name. Each case kills it after
 // a different number of writes. The next apply uses the new or the old image. The result must be one instance with the configured name.
 func TestInstanceConvergesAfterAKilledUpdate(t *testing.T) {
 	t.Parallel()
@@ -21,19 +20,8 @@ func TestInstanceConvergesAfterAKilledUpdate(t *testing.T) {
 		})},
 		"App with a volume": {(*world).app, "web", keeper(allowed)},
 	} {
-		t.Run(name, func(t *testing.T) { afterEachWrite(t, 13, one.converges) })
+		t.Run(name, func(t *testing.T) { afterEachWrite(t, 13, one.running, one.converges) })
 	}
-}
-
-// afterEachWrite runs a story for one in `usual` writes of an apply. The story returns true if the apply needs fewer writes.
-func afterEachWrite(t *testing.T, usual int, story func(t *testing.T, write int) (over bool)) {
-	kills := sample.Each(t, usual, func(n int) (killed bool) {
-		t.Run(fmt.Sprint("write ", n+1), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { killed = !story(t, n+1) })
-		})
-		return killed
-	})
-	t.Logf("torture: kills=%d", kills)
 }
 
 // killed describes a resource whose update is interrupted by killing the provider.
@@ -43,12 +31,15 @@ type killed struct {
 	config   values
 }
 
-// converges kills the provider after the given number of writes. It returns true if the update needs fewer writes.
-func (k killed) converges(t *testing.T, step int) (over bool) {
-	w := newWorld(t)
-	w.configure(values{"lock_timeout": "2m"}) // the lock of the killed process has to expire
-	r := k.hold(w)
+func (k killed) running(t *testing.T) *testResource {
+	r := k.hold(newWorld(t))
 	r.mustApply(k.config)
+	return r
+}
+
+// converges kills the provider after the given number of writes. It returns true if the update needs fewer writes.
+func (k killed) converges(r *testResource, step int) (over bool) {
+	t, w := r.t, r.world
 	to := with(k.config, "image", "web/1.1.0")
 	before, private := r.state, r.private
 	w.incus.Kill(step, incustest.Mutating, true)

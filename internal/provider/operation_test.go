@@ -17,19 +17,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/temporary"
 )
 
-// killedAt applies, and kills the provider after a write. It reports whether the apply had that many. The state stays as it was.
-func (r *testResource) killedAt(write int, config values) bool {
-	state, private := r.state, r.private
-	r.incus.Kill(write, changesObjects, true)
-	r.apply(config)
-	killed := r.incus.Killed()
-	r.incus.Revive()
-	if killed {
-		r.state, r.private = state, private
-	}
-	return killed
-}
-
 // killedAtFirst applies, and kills the provider after its first write to a path. The state stays as it was.
 func (r *testResource) killedAtFirst(path string, config values) {
 	state, private := r.state, r.private
@@ -61,14 +48,16 @@ func TestRehearsalKilledAtEachWriteLeavesTheStackServing(t *testing.T) {
 	t.Parallel()
 	for name, hasAgent := range map[string]bool{"with an agent": true, "without": false} {
 		t.Run(name, func(t *testing.T) {
-			afterEachWrite(t, 13, func(t *testing.T, write int) (over bool) {
+			var o *offsite
+			running := func(t *testing.T) *shop {
 				s := rehearsingShop(t, "btrfs")
-				s.configure(values{"lock_timeout": "2m"})
-				var o *offsite
 				if hasAgent {
 					o = s.runningOffsite(backuptest.NewRepository())
 				}
 				s.mustApply(s.config)
+				return s
+			}
+			afterEachWrite(t, 13, running, func(s *shop, write int) (over bool) {
 				killed := s.killedAt(write, s.tag("2.0.0-bad"))
 				s.serves(o, "shop-db", "shop-web")
 				s.mustNot("refresh", s.refresh())
@@ -146,8 +135,7 @@ func dueShop(t *testing.T) (*shop, *offsite) {
 
 func TestDrillKilledAtEachWriteLeavesTheStackServing(t *testing.T) {
 	t.Parallel()
-	afterEachWrite(t, 17, func(t *testing.T, write int) (over bool) {
-		s, _ := dueShop(t)
+	afterEachWrite(t, 17, onlyShop(dueShop), func(s *shop, write int) (over bool) {
 		killed := s.killedAt(write, s.config)
 		s.serves(nil, "shop-db", "shop-web")
 		s.mustNot("refresh", s.refresh())
@@ -200,10 +188,7 @@ func TestTroubleWithBackupsKeepsNothingDown(t *testing.T) {
 
 func TestCompleteImportOutlivesAKillAndItsSource(t *testing.T) {
 	t.Parallel()
-	afterEachWrite(t, 7, func(t *testing.T, write int) (over bool) {
-		d := runningDiary(t, "/srv/y:/other")
-		d.configure(values{"lock_timeout": "2m"})
-		d.mount("data:/data")
+	afterEachWrite(t, 7, importingDiary("/srv/y:/other"), func(d *diary, write int) (over bool) {
 		config := importing(d.config)
 		if !d.killedAt(write, config) {
 			return true
@@ -216,7 +201,7 @@ func TestCompleteImportOutlivesAKillAndItsSource(t *testing.T) {
 		d.mustNot("refresh", d.refresh())
 		d.mustApply(config)
 		if got, _ := d.incus.VolumeContent("default", "shop-data"); got != "row" {
-			t.Errorf("the volume has %q", got)
+			d.t.Errorf("the volume has %q", got)
 		}
 		d.mustBeSettled(config)
 		return false

@@ -81,8 +81,7 @@ func (r *testResource) blamesNobody(write int, before, after values) (over bool)
 
 func TestAPlanAfterAKilledMoveBlamesNoManualChange(t *testing.T) {
 	t.Parallel()
-	afterEachWrite(t, longStory, func(t *testing.T, write int) bool {
-		s := writtenShop(t)
+	afterEachWrite(t, longStory, writtenShop, func(s *shop, write int) bool {
 		return s.blamesNobody(write, s.config, s.on("m3"))
 	})
 }
@@ -90,16 +89,17 @@ func TestAPlanAfterAKilledMoveBlamesNoManualChange(t *testing.T) {
 func TestAPlanAfterAKilledUpdateBlamesNoManualChange(t *testing.T) {
 	t.Parallel()
 	t.Run("stack", func(t *testing.T) {
-		afterEachWrite(t, 19, func(t *testing.T, write int) bool {
-			s := runningShop(t)
-			return s.blamesNobody(write, s.config, s.tag("1.1.0"))
-		})
+		afterEachWrite(t, 19, runningShop, func(s *shop, write int) bool { return s.blamesNobody(write, s.config, s.tag("1.1.0")) })
 	})
+
 	t.Run("App", func(t *testing.T) {
-		afterEachWrite(t, 7, func(t *testing.T, write int) bool {
+		config := keeper(values{"rollout": values{"allow_downtime": true}, "ports": []any{"8000:80"}})
+		running := func(t *testing.T) *testResource {
 			r := newWorld(t, incustest.WithDynamicNAT()).app()
-			config := keeper(values{"rollout": values{"allow_downtime": true}, "ports": []any{"8000:80"}})
 			r.mustApply(config)
+			return r
+		}
+		afterEachWrite(t, 7, running, func(r *testResource, write int) bool {
 			return r.blamesNobody(write, config, with(config, "image", "web/1.1.0"))
 		})
 	})

@@ -29,24 +29,14 @@ func withDoor(t *testing.T, keys string) (s *shop, version func(string) values) 
 	return s, func(v string) values { return with(s.config, "variables", values{"V": v}) }
 }
 
-func TestOnlyAServiceThatCannotTouchDataIsReplacedAlone(t *testing.T) {
+// The rules are in the table of package stack.
+func TestPlanSaysWhetherAServiceIsReplacedAlone(t *testing.T) {
 	t.Parallel()
-	const alone, all = "the update stops only door", "the update stops all services"
-	for keys, want := range map[string]string{
-		"volumes: [./site:/site:ro, media:/media:ro]": alone,
-		"volumes: [/cache]":                           all,
-		"depends_on: [web]":                           all,
-		"command: [client, -hshop-cron-1]":            all,
-		`environment: {URL: "${PASSWORD}"}`:           all,
-	} {
-		s, version := withDoor(t, keys)
-		if mentions(t, s.plan(version("2")).diagnostics, want); want == alone {
-			mentions(t, s.plan(with(s.config, "variables", values{"DOOR": "1.1.0"})).diagnostics, all)
-			mentions(t, s.plan(with(s.config, "variables", values{"V": "2", "TAG": "1.1.0"})).diagnostics, all)
-			s.write("site/index.html", "2")
-			mentions(t, s.plan(s.config).diagnostics, all)
-		}
-	}
+	s, version := withDoor(t, "volumes: [./site:/site:ro, media:/media:ro]")
+	mentions(t, s.plan(version("2")).diagnostics, "the update stops only door")
+
+	s.write("site/index.html", "2")
+	mentions(t, s.plan(s.config).diagnostics, "the update stops all services")
 }
 
 // leavesOthersAlone fails the test if the provider stops another service than door, or closes its port.

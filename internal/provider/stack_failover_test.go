@@ -120,8 +120,7 @@ func TestStackWithoutAnyBackupIsNotStartedEmpty(t *testing.T) {
 
 func TestStartFromABackupConvergesAfterAKill(t *testing.T) {
 	t.Parallel()
-	afterEachWrite(t, longStory, func(t *testing.T, write int) bool {
-		s, _ := lostShop(t)
+	afterEachWrite(t, longStory, onlyShop(lostShop), func(s *shop, write int) bool {
 		config := s.recoversOn("m3")
 		if !s.killedAt(write, config) {
 			return true
@@ -158,8 +157,7 @@ func TestStackOfAnEarlierReleaseCanLeaveItsNodeAfterItsNextUpdate(t *testing.T) 
 
 func TestStackStartsFromItsBackupIfItsOldNodeDiesDuringAMove(t *testing.T) {
 	t.Parallel()
-	afterEachWrite(t, longStory, func(t *testing.T, write int) bool {
-		s, _ := shopWithBackup(t)
+	afterEachWrite(t, longStory, onlyShop(shopWithBackup), func(s *shop, write int) bool {
 		if !s.killedAt(write, s.on("m3")) || s.incus.PortLeadsTo("m3", "tcp", incustest.HostAddress, 8000) != "" {
 			return true
 		}
@@ -169,7 +167,7 @@ func TestStackStartsFromItsBackupIfItsOldNodeDiesDuringAMove(t *testing.T) {
 		said := s.apply(s.config)
 		s.mustNot("apply", said)
 		if data, _ := s.incus.Append(s.instanceOf("db"), rows, ""); data != "ab" && data != "abc" {
-			t.Errorf("the database has %q", data)
+			s.t.Errorf("the database has %q", data)
 		}
 		if slices.ContainsFunc(s.incus.Volumes(), func(v incus.StorageVolume) bool { return strings.HasPrefix(v.Name, "old-") }) {
 			mentions(t, said, "Newer data than the backup")
@@ -196,8 +194,7 @@ func TestStackReturnsToItsFirstNodeWithItsLatestBackup(t *testing.T) {
 
 func TestAdviceLeadsBackToTheOldNodeAfterAKilledStartElsewhere(t *testing.T) {
 	t.Parallel()
-	afterEachWrite(t, longStory, func(t *testing.T, write int) bool {
-		s, _ := lostShop(t)
+	afterEachWrite(t, longStory, onlyShop(lostShop), func(s *shop, write int) bool {
 		if !s.killedAt(write, s.recoversOn("m3")) {
 			return true
 		}
@@ -214,7 +211,7 @@ func TestAdviceLeadsBackToTheOldNodeAfterAKilledStartElsewhere(t *testing.T) {
 		}
 		if strings.Contains(advice, "incus profile set") {
 			open := inventory.OpenFence("default", "shop", "m2")
-			s.must(s.incus.Client(t).UpdateProfile(t.Context(), open.Name, open, ""))
+			s.must(s.incus.Client(s.t).UpdateProfile(s.t.Context(), open.Name, open, ""))
 		}
 		s.mustNot("refresh", s.refresh())
 		s.mustApply(s.config)
@@ -227,14 +224,16 @@ func TestAdviceLeadsBackToTheOldNodeAfterAKilledStartElsewhere(t *testing.T) {
 
 func TestServiceNeverStartsOnTheEmptyFolderOfAnotherNode(t *testing.T) {
 	t.Parallel()
-	afterEachWrite(t, 3, func(t *testing.T, write int) bool {
+	lostFolder := func(t *testing.T) *shop {
 		s := newShop(t, incustest.WithMembers("m1", "m2", "m3"))
-		s.configure(values{"lock_timeout": "2m"})
 		s.compose("services:\n  db: {SERVICE, restart: always, volumes: [/srv/pg:/data]}\n")
 		s.mustApply(s.on("m2"))
 		s.hasEmptyFoldersOn("m3")
 		s.incus.OfflineMember("m2")
 		s.mustNot("refresh", s.refresh())
+		return s
+	}
+	afterEachWrite(t, 3, lostFolder, func(s *shop, write int) bool {
 		killed := s.killedAt(write, s.on("m3"))
 		s.mustNot("refresh", s.refresh())
 		says(t, s.apply(s.on("m3")), "Change refused", "uses /srv/pg of node m2, but on node m3 that is missing or empty")

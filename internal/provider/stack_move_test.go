@@ -15,7 +15,7 @@ import (
 
 const rows = "/data/rows"
 
-// longStory samples the tables on a cluster, whose cases take seconds: about one case in make test, and each fourth in make torture.
+// longStory samples the tables on a cluster, whose cases take seconds: about one case in make test.
 const longStory = 131
 
 // writtenShop is shopOnM2 with a restore point, and a row after it.
@@ -108,8 +108,7 @@ func TestMoveConvergesAfterAKill(t *testing.T) {
 	t.Parallel()
 	for _, then := range []string{"m1", "m2", "m3"} {
 		t.Run("then to "+then, func(t *testing.T) {
-			afterEachWrite(t, longStory, func(t *testing.T, write int) bool {
-				s := writtenShop(t)
+			afterEachWrite(t, longStory, writtenShop, func(s *shop, write int) bool {
 				if !s.killedAt(write, s.on("m3")) {
 					return true
 				}
@@ -143,8 +142,7 @@ func (w *world) hasOnly(name, node string) {
 
 func TestDestroyAfterAKilledMoveKeepsOneCopy(t *testing.T) {
 	t.Parallel()
-	afterEachWrite(t, longStory, func(t *testing.T, write int) bool {
-		s := writtenShop(t)
+	afterEachWrite(t, longStory, writtenShop, func(s *shop, write int) bool {
 		if !s.killedAt(write, s.on("m3")) {
 			return true
 		}
@@ -163,8 +161,7 @@ func TestDestroyAfterAKilledMoveKeepsOneCopy(t *testing.T) {
 
 func TestStackServesAgainIfTheNewNodeDiesDuringAMove(t *testing.T) {
 	t.Parallel()
-	afterEachWrite(t, longStory, func(t *testing.T, write int) bool {
-		s := writtenShop(t)
+	afterEachWrite(t, longStory, writtenShop, func(s *shop, write int) bool {
 		died, serves := false, false
 		s.incus.Meanwhile(write, changesObjects, func(context.Context) bool {
 			died, serves = true, s.incus.PortLeadsTo("m3", "tcp", incustest.HostAddress, 8000) != ""
@@ -183,7 +180,7 @@ func TestStackServesAgainIfTheNewNodeDiesDuringAMove(t *testing.T) {
 		s.mustApply(s.config)
 		db := s.incus.Resolve(s.instanceOf("web"), "db")
 		if len(db) != 1 || len(s.incus.Names()) != 3 {
-			t.Fatalf("web finds %v, and the instances are %v", db, s.incus.Names())
+			s.t.Fatalf("web finds %v, and the instances are %v", db, s.incus.Names())
 		}
 		s.sees(db[0], rows, "ab")
 		s.hasOnly("shop-db", "m2")

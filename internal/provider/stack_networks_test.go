@@ -9,7 +9,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
@@ -191,32 +190,35 @@ func TestPlanRefusesABridgeInAProjectWithItsOwnNetworks(t *testing.T) {
 
 func TestMoveToNewBridgesSurvivesAKillAtEachChangeOfANetwork(t *testing.T) {
 	t.Parallel()
-	for n, killed := 1, true; killed && !t.Failed(); n++ {
-		synctest.Test(t, func(t *testing.T) {
-			s := newShop(t)
-			s.configure(values{"lock_timeout": "2m"})
-			door := s.beside("door", doorFile)
-			door.mustApply(door.config)
-			s.compose("services: {web: {SERVICE}, db: {SERVICE}}")
-			s.mustApply(s.config)
-			s.compose(behindDoor)
-			state, private := s.state, s.private
-			s.incus.Kill(n, func(r incustest.Request) bool {
-				return r.Method != http.MethodGet && strings.HasPrefix(r.Path, "/1.0/network")
-			}, true)
-			s.apply(s.config)
-			if killed = s.incus.Killed(); !killed {
-				return
-			}
-			s.incus.Revive()
-			s.state, s.private = state, private
-			s.mustNot("refresh", s.refresh())
-			s.mustApply(s.config)
-			s.mustBeSettled(s.config)
-			s.reaches("door-proxy", "shop-web", "web", true)
-			s.mustNot("destroy", s.destroy())
-			door.mustBeSettled(door.config)
-			s.hasBridges(1)
-		})
+	var door *shop
+	beforeTheMove := func(t *testing.T) *shop {
+		s := newShop(t)
+		door = s.beside("door", doorFile)
+		door.mustApply(door.config)
+		s.compose("services: {web: {SERVICE}, db: {SERVICE}}")
+		s.mustApply(s.config)
+		s.compose(behindDoor)
+		return s
 	}
+	changesNetwork := func(r incustest.Request) bool { return r.Mutating() && strings.HasPrefix(r.Path, "/1.0/network") }
+
+	afterEachWrite(t, 1, beforeTheMove, func(s *shop, write int) (over bool) {
+		state, private := s.state, s.private
+		s.incus.Kill(write, changesNetwork, true)
+		s.apply(s.config)
+		if !s.incus.Killed() {
+			return true
+		}
+		s.incus.Revive()
+		s.state, s.private = state, private
+
+		s.mustNot("refresh", s.refresh())
+		s.mustApply(s.config)
+		s.mustBeSettled(s.config)
+		s.reaches("door-proxy", "shop-web", "web", true)
+		s.mustNot("destroy", s.destroy())
+		door.mustBeSettled(door.config)
+		s.hasBridges(1)
+		return false
+	})
 }

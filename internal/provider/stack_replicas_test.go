@@ -161,13 +161,12 @@ func TestRollingUpdateConvergesAfterAKill(t *testing.T) {
 	onServerAndCluster(t, func(t *testing.T, running func(*testing.T) *shop) {
 		for _, then := range []string{"1.0.0", "1.1.0"} {
 			t.Run("then to "+then, func(t *testing.T) {
-				afterEachWrite(t, longStory, func(t *testing.T, write int) bool {
-					s := running(t)
+				afterEachWrite(t, longStory, running, func(s *shop, write int) bool {
 					if !s.killedAt(write, s.tag("1.1.0")) {
 						return true
 					}
 					if len(s.incus.Resolve("shop-proxy", "web")) < 3 {
-						t.Errorf("after the kill, the proxy finds %v", s.incus.Resolve("shop-proxy", "web"))
+						s.t.Errorf("after the kill, the proxy finds %v", s.incus.Resolve("shop-proxy", "web"))
 					}
 					s.mustNot("refresh", s.refresh())
 					s.mustApply(s.tag(then))

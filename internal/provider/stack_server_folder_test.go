@@ -216,22 +216,31 @@ func TestFolderOfAnAppGivesWayToNoEmptyVolume(t *testing.T) {
 	r.appliesWith(keeper(allowed, folder, beside), "Data is not copied to the folder", "volume web-0-data")
 }
 
+// importingDiary returns the set-up of a diary whose file has a volume in place of a mount.
+func importingDiary(mount string) func(*testing.T) *diary {
+	return func(t *testing.T) *diary {
+		d := runningDiary(t, mount)
+		d.mount("data:/data")
+		return d
+	}
+}
+
+func (d *diary) checkpoint() (rewind func()) {
+	stack := d.shop.checkpoint()
+	folder := d.folder
+	return func() {
+		stack()
+		d.folder = folder
+	}
+}
+
 func TestImportOfAFolderConvergesAfterAKilledApply(t *testing.T) {
 	t.Parallel()
-	afterEachWrite(t, 11, func(t *testing.T, write int) (over bool) {
-		d := runningDiary(t, "/srv/x:/data")
-		d.configure(values{"lock_timeout": "2m"}) // the locks of the killed process have to expire
-		d.mount("data:/data")
+	afterEachWrite(t, 11, importingDiary("/srv/x:/data"), func(d *diary, write int) (over bool) {
 		config := importing(d.config)
-		before := d.state
-		private := d.private
-		d.incus.Kill(write, changesObjects, true)
-		d.apply(config)
-		if !d.incus.Killed() {
+		if !d.killedAt(write, config) {
 			return true
 		}
-		d.state, d.private = before, private
-		d.incus.Revive()
 		d.mustNot("refresh", d.refresh())
 		if web, _ := d.incus.Instance("shop-web"); mounts(web, "/srv/x") { // it may have run since, as after a reboot
 			d.folder += " row stop"

@@ -490,18 +490,18 @@ func TestStackConvergesAfterAKilledApply(t *testing.T) {
 	t.Parallel()
 	for _, to := range []string{"1.0.0", "1.1.0", "2.0.0-bad"} {
 		t.Run("to "+to, func(t *testing.T) {
-			afterEachWrite(t, 17, func(t *testing.T, write int) bool { return stackConverges(t, to, write) })
+			setUp := runningShop
+			if to == "1.0.0" {
+				setUp = func(t *testing.T) *shop { return newShop(t) }
+			}
+			afterEachWrite(t, 17, setUp, func(s *shop, write int) bool { return stackConverges(s, to, write) })
 		})
 	}
 }
 
 // stackConverges returns true if the apply needs fewer writes than step.
-func stackConverges(t *testing.T, to string, step int) (over bool) {
-	s := newShop(t)
-	s.configure(values{"lock_timeout": "2m"}) // the locks of the killed process have to expire
-	if to != "1.0.0" {
-		s.mustApply(s.config)
-	}
+func stackConverges(s *shop, to string, step int) (over bool) {
+	t := s.t
 	before, private := s.state, s.private
 	s.incus.ResetRequests()
 	writes := func(r incustest.Request) bool { return changesObjects(r) && !strings.HasSuffix(r.Path, "/exec") }

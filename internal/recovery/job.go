@@ -75,7 +75,7 @@ func (j *Job) owner() string { return rollout.OwnerOf(j.Wants) }
 
 // owns reports whether a volume is not that of an upstream. A stack has no upstreams, but the replicas of a service have volumes of their own.
 func (j *Job) owns(v volume.Identity) bool {
-	return j.Wants[0].App.Owner != "" || v.Holder() == j.owner()
+	return j.Wants[0].App.IsService() || v.Holder() == j.owner()
 }
 
 // hasHolder reports false for the volume of a replica whose service the configuration no longer has. Job.live lacks such volumes.
@@ -149,11 +149,12 @@ func (j *Job) admit(ctx context.Context) error {
 // Restored reports whether RestoreData has given the group its volumes.
 func (j *Job) Restored() bool { return j.restored != nil }
 
-// Pin makes an App start the build that has written the restored data, if it has the same image. Its tag may have moved since.
-func (j *Job) Pin(want *plan.Request) {
+// WithBuild returns a request with the build that has written the restored data, if it has the same image. Its tag may have moved since.
+func (j *Job) WithBuild(want plan.Request) plan.Request {
 	if j.restored != nil {
-		j.restored.pin(want)
+		j.restored.pin(&want)
 	}
+	return want
 }
 
 // Finish follows an apply that has succeeded.

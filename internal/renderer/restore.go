@@ -11,4 +11,4 @@ func (a App) Owned() []string {
 }
 
 // SharesRestorePoints reports whether the App's restore points also have the data of other Apps. All of them must stop to take one.
-func (a App) SharesRestorePoints() bool { return a.Owner != "" || len(a.Owned()) > 0 }
+func (a App) SharesRestorePoints() bool { return a.IsService() || len(a.Owned()) > 0 }

@@ -16,136 +16,178 @@ func (e *Engine) Apply(ctx context.Context, want plan.Request) (Result, error) {
 	return results[0], err
 }
 
-// ApplyGroup locks Apps, and takes a Rollout from its start to its end. It returns one Result for each App. Errors contain a *Failure.
+// ApplyGroup is Roll for a caller that has no locks and no Interludes.
 func (e *Engine) ApplyGroup(ctx context.Context, wants []plan.Request) ([]Result, error) {
 	locked, ctx, release, err := e.LockGroup(ctx, wants)
 	if err != nil {
 		return make([]Result, len(wants)), err
 	}
 	defer release()
-	r := locked.NewRollout(wants)
-	err = r.Prepare(ctx)
-	if err == nil {
-		err = r.Stop(ctx)
-	}
-	if err == nil {
-		err = r.Save(ctx)
-	}
-	if err == nil {
-		err = r.Start(ctx)
-	}
-	return r.End(ctx, err)
+
+	return locked.Roll(ctx, wants, Interludes{})
 }
 
-// Rollout changes Apps that have their restore points together, all or nothing. Call Prepare, Stop, Save and Start until one fails, and then End.
-// After an interrupted apply, each does only what is still missing.
-type Rollout struct {
+// Interludes is what a caller does in the course of a rollout. Each may be nil.
+type Interludes struct {
+	// Prepared is called while the Apps still run. rehearsal has the requests to rehearse, if any. Its error must be a *Failure.
+	Prepared func(ctx context.Context, rehearsal []plan.Request) error
+
+	// The other two are called in the downtime, if there is one. Their errors are from FailedTo, and cause a rollback.
+	Stopped func(ctx context.Context) error
+	// Saved follows the restore point. id is what the new instances have in app.KeyCommitted once the rollout is committed.
+	Saved func(ctx context.Context, id string) error
+}
+
+// Roll changes Apps that have their restore points together, all or nothing. An App must follow its upstreams, and the engine must have the
+// locks; see LockGroup. After an interrupted apply, it does only what is still missing. It returns one Result for each App. Errors contain a *Failure.
+func (e *Engine) Roll(ctx context.Context, wants []plan.Request, between Interludes) ([]Result, error) {
+	d := &driver{engine: e, wants: wants, between: between, results: make([]Result, len(wants)), began: e.Clock.Now()}
+
+	err := d.observe(ctx)
+	if err == nil {
+		err = d.group.beforeExpiry(ctx, d.goThrough)
+	}
+
+	return d.end(ctx, err)
+}
+
+// driver is a rollout under way.
+type driver struct {
 	engine  *Engine
 	wants   []plan.Request
+	between Interludes
 	results []Result
 	began   time.Time
 
-	// Set by Prepare.
 	group    *group
-	strategy strategy
 	restored []string // the Apps whose interrupted update it has rolled back
-	waiting  bool     // it has succeeded, and Stop has not been called
+	strategy strategy
 }
 
-// NewRollout returns the rollout of a group. An App must follow its upstreams. The engine must have the locks; see LockGroup.
-func (e *Engine) NewRollout(wants []plan.Request) *Rollout {
-	return &Rollout{engine: e, wants: wants, results: make([]Result, len(wants)), began: e.Clock.Now(), group: &group{}}
+// goThrough is the order of each rollout.
+func (d *driver) goThrough(ctx context.Context) error {
+	parts := []func(context.Context) error{
+		d.prepare, d.afterPrepare, // the Apps run
+		d.stop, d.afterStop,
+		d.save, d.afterSave,
+		d.start, d.commit,
+		d.followNewPlan,
+	}
+	return inOrder(ctx, parts...)
 }
 
-// Prepare repairs what an interrupted apply has left, plans, checks, and gets the images. The Apps keep running.
-func (r *Rollout) Prepare(ctx context.Context) (err error) {
-	r.group, r.restored, err = r.engine.observeResolved(ctx, r.wants, r.results)
+func inOrder(ctx context.Context, parts ...func(context.Context) error) error {
+	for _, part := range parts {
+		if err := part(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// observe repairs what an interrupted apply has left, and plans.
+func (d *driver) observe(ctx context.Context) (err error) {
+	d.group, d.restored, err = d.engine.observeResolved(ctx, d.wants, d.results)
 	if err != nil {
 		return err
 	}
-	g := r.group
-	if err := g.checkExpiry(); err != nil {
+	return d.group.checkExpiry()
+}
+
+// prepare checks, and gets the images.
+func (d *driver) prepare(ctx context.Context) error {
+	if _, err := take(ctx, d.group.runs, preparation...); err != nil {
 		return err
 	}
-	err = g.beforeExpiry(ctx, func(ctx context.Context) error {
-		if _, err := take(ctx, g.runs, preparation...); err != nil {
-			return err
-		}
-		r.strategy = strategyOf(g)
-		_, err := take(ctx, g.runs, r.strategy.Prepare...)
-		return err
-	})
-	r.waiting = err == nil
+	return d.chooseStrategy(ctx)
+}
+
+func (d *driver) chooseStrategy(ctx context.Context) error {
+	d.strategy = strategyOf(d.group)
+	_, err := take(ctx, d.group.runs, d.strategy.Prepare...)
 	return err
 }
 
-// Stop creates the new instances and stops the old ones, if the strategy has a moment in which nothing runs. It rolls back after a failure.
-func (r *Rollout) Stop(ctx context.Context) error {
-	r.waiting = false
-	return r.group.beforeExpiry(ctx, func(ctx context.Context) error { return r.goForward(ctx, r.strategy.Stop) })
-}
-
-// Save takes the restore point of the stopped instances, and returns to another one if the request says so. It rolls back after a failure.
-func (r *Rollout) Save(ctx context.Context) error {
-	return r.group.beforeExpiry(ctx, func(ctx context.Context) error { return r.goForward(ctx, r.strategy.Save) })
-}
-
-// ID returns what the new instances have in app.KeyCommitted once the rollout is committed. It is set by Stop.
-func (r *Rollout) ID() string { return r.group.pending }
-
-// Abort takes the place of Start if the caller has failed at something. It rolls back.
-func (r *Rollout) Abort(ctx context.Context, doing string, cause error) error {
-	return r.group.back(ctx, r.strategy.Back, r.group.runs[0], failedTo(doing, cause))
-}
-
-// Start brings the new instances into service and commits, or it rolls back.
-func (r *Rollout) Start(ctx context.Context) error {
-	return r.group.beforeExpiry(ctx, func(ctx context.Context) error {
-		if err := r.startAndCommit(ctx); err != nil || !r.strategy.PlansAgain {
-			return err
-		}
-		r.strategy = strategyOf(r.group)
-		if _, err := take(ctx, r.group.runs, r.strategy.Prepare...); err != nil {
-			return err
-		}
-		if err := r.goForward(ctx, slices.Concat(r.strategy.Stop, r.strategy.Save)); err != nil {
-			return err
-		}
-		return r.startAndCommit(ctx)
-	})
-}
-
-func (r *Rollout) startAndCommit(ctx context.Context) error {
-	if err := r.goForward(ctx, r.strategy.Start); err != nil {
-		return err
+func (d *driver) afterPrepare(ctx context.Context) error {
+	if d.between.Prepared == nil {
+		return nil
 	}
-	// The point of no return. A replica that must finish before the next one stops has passed it on its own.
-	_, err := take(ctx, r.group.runs, r.strategy.Commit...)
+
+	err := d.between.Prepared(ctx, d.group.rehearsal())
+	if err != nil {
+		for _, one := range d.group.runs {
+			one.begun = false
+		}
+	}
 	return err
+}
+
+// stop creates the new instances and stops the old ones, if the strategy has a moment in which nothing runs.
+func (d *driver) stop(ctx context.Context) error { return d.goForward(ctx, d.strategy.Stop) }
+
+func (d *driver) afterStop(ctx context.Context) error {
+	if d.between.Stopped == nil {
+		return nil
+	}
+	return d.abortIf(ctx, d.between.Stopped(ctx))
+}
+
+// save takes the restore point of the stopped instances, and returns to another one if the request says so.
+func (d *driver) save(ctx context.Context) error { return d.goForward(ctx, d.strategy.Save) }
+
+func (d *driver) afterSave(ctx context.Context) error {
+	if d.between.Saved == nil {
+		return nil
+	}
+	return d.abortIf(ctx, d.between.Saved(ctx, d.group.pending))
+}
+
+// start brings the new instances into service.
+func (d *driver) start(ctx context.Context) error { return d.goForward(ctx, d.strategy.Start) }
+
+// commit is the point of no return. A replica that must finish before the next one stops has passed it on its own.
+func (d *driver) commit(ctx context.Context) error {
+	_, err := take(ctx, d.group.runs, d.strategy.Commit...)
+	return err
+}
+
+// followNewPlan carries out the plan that the commit of a strategy has left.
+func (d *driver) followNewPlan(ctx context.Context) error {
+	if !d.strategy.PlansAgain {
+		return nil
+	}
+	return inOrder(ctx, d.chooseStrategy, d.stop, d.save, d.start, d.commit)
 }
 
 // goForward takes stages that can be undone, and undoes them all after a failure.
-func (r *Rollout) goForward(ctx context.Context, stages []stage[*run]) error {
-	failed, err := take(ctx, r.group.runs, stages...)
-	if err == nil || r.group.skipsSettling(ctx, failed, err) {
+func (d *driver) goForward(ctx context.Context, stages []stage[*run]) error {
+	failed, err := take(ctx, d.group.runs, stages...)
+	if err == nil || d.group.skipsSettling(ctx, failed, err) {
 		return nil
 	}
-	return r.group.back(ctx, r.strategy.Back, failed, err)
+	return d.group.back(ctx, d.strategy.Back, failed, err)
 }
 
-// End reads the Apps as they are now. outcome is the first error of the rollout, or of what its caller has done in between.
-func (r *Rollout) End(ctx context.Context, outcome error) ([]Result, error) {
-	for _, one := range r.group.runs {
-		one.begun = one.begun && !r.waiting
+// abortIf rolls back if an interlude has failed.
+func (d *driver) abortIf(ctx context.Context, err error) error {
+	if err == nil {
+		return nil
 	}
-	r.engine.revive(ctx, r.group, r.wants, r.restored, outcome)
+	return d.group.back(ctx, d.strategy.Back, d.group.runs[0], err)
+}
+
+// end reads the Apps as they are now.
+func (d *driver) end(ctx context.Context, outcome error) ([]Result, error) {
+	d.engine.revive(ctx, d.group, d.wants, d.restored, outcome)
+
 	var reads sync.WaitGroup // at the same time, they share their lists
-	for n, one := range r.group.runs {
-		reads.Go(func() { one.finish(one.prefix(ctx), &r.results[n], outcome) })
+	for n, one := range d.group.runs {
+		reads.Go(func() { one.finish(one.prefix(ctx), &d.results[n], outcome) })
 	}
 	reads.Wait()
-	r.engine.logEnd(ctx, "apply", r.began, outcome)
-	return r.results, adviseRetry(ctx, outcome)
+
+	d.engine.logEnd(ctx, "apply", d.began, outcome)
+	return d.results, adviseRetry(ctx, outcome)
 }
 
 // skipsSettling reports whether an error is a cancellation after the last promotion. That only ends the settle time.

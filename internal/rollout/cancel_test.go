@@ -297,7 +297,7 @@ func (s *sim) checkError(where string, e ending, err error) {
 func (s *sim) seen(o inventory.App) string {
 	var all []string
 	for _, i := range o.Instances() {
-		all = append(all, fmt.Sprintf("%s %s %s %t", i.Name, i.Tags.Phase, i.Tags.Version, i.Running))
+		all = append(all, fmt.Sprintf("%s %s %s %t", i.Name, i.Tags.Phase, i.Tags.Version, i.Running()))
 	}
 	slices.Sort(all)
 	return strings.Join(all, "; ")

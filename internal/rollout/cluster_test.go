@@ -115,7 +115,7 @@ func TestReplicaOnOfflineNodeIsKept(t *testing.T) {
 		during, err := s.Observe(t.Context(), "web", created)
 		must(t, err)
 		lost := during.Replicas["m3"]
-		if lost == nil || lost.Active == nil || lost.Active.Name != "web-m3-g0" || !lost.Active.Unreachable || lost.Offline == "" {
+		if lost == nil || lost.Active == nil || lost.Active.Name != "web-m3-g0" || !lost.Active.Unreachable() || lost.Offline == "" {
 			t.Fatalf("the replica on the offline node is observed as %+v", lost)
 		}
 

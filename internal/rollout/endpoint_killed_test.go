@@ -27,7 +27,7 @@ func TestEndpointPointsToRunningInstanceAfterKill(t *testing.T) {
 					if killed, _ := try(change, 0); !killed {
 						break
 					}
-					sample.Each(t, 7, func(n int) bool { _, arrived := try(change, n+1); return arrived })
+					sample.Kills(t, 7, func(n int) bool { _, arrived := try(change, n+1); return arrived })
 				}
 			})
 		}

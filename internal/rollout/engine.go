@@ -33,7 +33,7 @@ type Engine struct {
 	Registry *registry.Client
 	// TokenExpiry is the time at which the server stops accepting the client's token; zero for never.
 	TokenExpiry time.Time
-	// Names has the names of the replicas during a rolling update; see plan.Request.Rolls.
+	// Names has the names of the replicas during a rolling update; see plan.Request.StartsFirst.
 	Names traffic.Names
 	// WithoutLogs is set in a sandbox, whose instances get no log volumes.
 	WithoutLogs bool

@@ -155,3 +155,6 @@ func failedTo(doing string, err error) error {
 	}
 	return &stepError{doing: doing, err: err}
 }
+
+// FailedTo returns the error of an interlude in the downtime; nil if err is nil. doing is what has failed, such as "move its data".
+func FailedTo(doing string, err error) error { return failedTo(doing, err) }

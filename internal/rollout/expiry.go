@@ -69,11 +69,6 @@ func (g *group) beforeExpiry(ctx context.Context, part func(context.Context) err
 	return err
 }
 
-// BeforeExpiry limits what the caller does between the calls of a Rollout in the same way as these calls.
-func (r *Rollout) BeforeExpiry(ctx context.Context, part func(context.Context) error) error {
-	return r.group.beforeExpiry(ctx, part)
-}
-
 // shortestRollout returns the time that a plan spends on watching instances that are healthy at once.
 func shortestRollout(want plan.DesiredState, p plan.Plan) time.Duration {
 	replaced := len(slices.DeleteFunc(slices.Clone(p.Tasks), func(t plan.Task) bool { return t.Action != plan.Replace }))

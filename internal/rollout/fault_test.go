@@ -149,31 +149,47 @@ func everyCall(t *testing.T, scenarios []scenario, options ...incustest.Option) 
 func (table faultTable) run(t *testing.T, scenarios []scenario, options ...incustest.Option) {
 	t.Helper()
 	t.Parallel()
-	faults := table.faults
 	for _, sc := range scenarios {
 		t.Run(sc.name, func(t *testing.T) {
 			t.Parallel()
-			failed := 0
-			tried := sample.Each(t, table.usualStride, func(n int) (reached bool) { // n counts all combinations of a call and a fault
-				synctest.Test(t, func(t *testing.T) {
-					reached = runWithFault(t, sc, table.calls, faults[n%len(faults)], 1+n/len(faults), &failed, options...)
-				})
-				return reached
-			})
-			t.Logf("torture: faults=%d failed_applies=%d", tried, failed)
+			synctest.Test(t, func(t *testing.T) { table.runOn(sc.prepared(t, options...), sc) })
 		})
 	}
 }
 
-// runWithFault runs a scenario with a fault at API call n, and then the next apply. It returns false if the run makes fewer than
-// n calls.
-func runWithFault(t *testing.T, sc scenario, calls incustest.Match, f fault, n int, failed *int, options ...incustest.Option) (reached bool) {
+func (table faultTable) runOn(s *sim, sc scenario) {
+	rewind := s.Checkpoint()
+	faults := table.faults
+	failed := 0
+	tried := sample.Each(s.T, table.usualStride, func(n int) bool { // n counts all combinations of a call and a fault
+		rewind()
+		return s.runWithFault(sc, table.calls, faults[n%len(faults)], 1+n/len(faults), &failed)
+	})
+	s.T.Logf("torture: faults=%d failed_applies=%d", tried, failed)
+
+	// Any other kill leaves what one of these does.
+	isSample := table.usualStride > 1 && slices.ContainsFunc(faults, func(f fault) bool { return f.killed })
+	if isSample && sample.Torture() && !s.T.Failed() {
+		rewind()
+		s.afterEachWrite(1, func(write int) bool { return s.runWithFault(sc, incustest.Mutating, killedAfter, write, new(int)) })
+	}
+}
+
+// prepared returns a simulator in which the run of the scenario is next.
+func (sc scenario) prepared(t *testing.T, options ...incustest.Option) *sim {
 	s := newSim(t, 2, options...)
 	policy := &s.Desired.Rollout
 	gate, settle := policy.MinHealthyTime, policy.SettleTime
-	policy.MinHealthyTime, policy.SettleTime = 0, 0 // each case repeats the preparation, and health checks are most of its requests
+	policy.MinHealthyTime, policy.SettleTime = 0, 0 // health checks would be most of its requests
 	sc.prepare(s)
 	policy.MinHealthyTime, policy.SettleTime = cmp.Or(policy.MinHealthyTime, gate), cmp.Or(policy.SettleTime, settle)
+	return s
+}
+
+// runWithFault runs a scenario with a fault at API call n, and then the next apply. It returns false if the run makes fewer than
+// n calls.
+func (s *sim) runWithFault(sc scenario, calls incustest.Match, f fault, n int, failed *int) (reached bool) {
+	t := s.T
 	before := s.Server.Count(calls)
 	prior := s.Names() // the instances in state
 	f.arm(s.Server, n, calls)

@@ -25,7 +25,7 @@ func (r *run) getHealthy(ctx context.Context, rep *replica) error {
 		return retry.ExplainCancel(err)
 	}
 	s, policy := &rep.next, r.want.Rollout
-	s.NeedsAgent = rep.Current != nil && (rep.Current.Agent || !rep.Current.Running) // unless the old instance shows that it has none
+	s.NeedsAgent = rep.Current != nil && (rep.Current.Agent || !rep.Current.Running()) // unless the old instance shows that it has none
 	s.Patience = r.want.Start.Patience
 	if r.guessFor > 0 {
 		s.GuessUntil = r.Clock.Now().Add(r.guessFor)
@@ -54,7 +54,7 @@ func (r *run) getHealthy(ctx context.Context, rep *replica) error {
 
 // servesEarly reports whether min_healthy_time passes after the ports have opened. Clients can then write nothing that a rollback discards.
 func (r *run) servesEarly() bool {
-	return r.want.WithoutData && (len(r.want.App.Ports) > 0 || r.want.Endpoint != nil)
+	return r.want.LeavesData() && (len(r.want.App.Ports) > 0 || r.want.Endpoint != nil)
 }
 
 // retries returns how often a new instance is started again. On existing data it gets one try, unless its predecessor has needed more: a
@@ -77,7 +77,7 @@ func (r *run) checkMounts(ctx context.Context, rep *replica, gate error) error {
 	if (gate != nil && (!errors.As(gate, new(health.GateError)) || rep.next.Seen == nil)) || (gate == nil && rep.next.App.Config[app.KeyEnds] != "") {
 		return gate
 	}
-	if gate != nil && !rep.next.Seen.Running {
+	if gate != nil && !rep.next.Seen.Running() {
 		return r.instances.ExplainExit(ctx, rep.next.Name, gate)
 	}
 	hidden, err := mount.FindWithRetries(ctx, r.Incus, r.Clock, rep.next.Seen, rep.want.Spec.NeededFiles())

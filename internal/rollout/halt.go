@@ -40,7 +40,7 @@ func (e *Engine) Halt(ctx context.Context, name string, prior inventory.App) ([]
 }
 
 func (s *scope) halt(ctx context.Context, i *inventory.Instance) error {
-	hasEnded := !i.Running && i.Config[app.KeyEnds] != "" && !app.IsTrue(i.Config[inventory.BootKey])
+	hasEnded := !i.Running() && i.Config[app.KeyEnds] != "" && !app.IsTrue(i.Config[inventory.BootKey])
 	if hasEnded || i.Suspended { // nothing starts these
 		return nil
 	}

@@ -29,7 +29,7 @@ type Workload struct {
 func (w Workload) serving() (all []*inventory.Instance) {
 	for _, a := range w.Apps {
 		for _, key := range a.Keys() {
-			if i := a.Replicas[key].Active; i != nil && !i.Unreachable {
+			if i := a.Replicas[key].Active; i != nil && !i.Unreachable() {
 				all = append(all, i)
 			}
 		}
@@ -50,20 +50,12 @@ type Past struct {
 	Volumes []volume.Stored // the managed ones with its present data
 	// History is that of the volumes, and of the present instances.
 	History plan.History
-	// Outside is the same for the data outside these volumes.
-	Outside OutsideHistory
 }
 
-// ReadPast reads the volumes of a workload, and the record of its other data.
+// ReadPast reads the volumes of a workload.
 func (e *Engine) ReadPast(ctx context.Context, w Workload) (past Past, err error) {
 	past.Volumes, err = e.dataOf(ctx, w)
-	if err != nil {
-		return past, err
-	}
 	past.History = w.after(volume.NewestHistory(past.Volumes))
-
-	past.Outside, err = e.ReadOutside(ctx, w)
-	past.Outside.History = w.after(past.Outside.History)
 	return past, err
 }
 

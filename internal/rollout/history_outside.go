@@ -21,8 +21,14 @@ type OutsideHistory struct {
 	Project, Profile string // where it is stored; Project is empty if it isn't
 }
 
-// ReadOutside returns the stored history of a workload's data outside its volumes.
+// ReadOutside returns the history of a workload's data outside its volumes, with the builds of its present instances.
 func (e *Engine) ReadOutside(ctx context.Context, w Workload) (OutsideHistory, error) {
+	outside, err := e.storedOutside(ctx, w)
+	outside.History = w.after(outside.History)
+	return outside, err
+}
+
+func (e *Engine) storedOutside(ctx context.Context, w Workload) (OutsideHistory, error) {
 	if e.Leases == nil {
 		return OutsideHistory{}, nil
 	}
@@ -68,7 +74,7 @@ func (e *Engine) noteOutside(ctx context.Context, w Workload, managed []volume.S
 		return nil
 	}
 
-	before, err := e.ReadOutside(ctx, w)
+	before, err := e.storedOutside(ctx, w)
 	if err != nil {
 		return err
 	}

@@ -87,7 +87,7 @@ func TestImageThatAnotherAppHasDeletedIsDownloadedAgain(t *testing.T) {
 				want.App.Image = "r:web"
 				result, err := s.Apply(s.Context(), rollouttest.ToUpdate(want))
 				all := result.App.Instances()
-				if len(all) != 1 || !all[0].Running || (all[0].Tags.Image == fingerprint) != (one.refusal == "") {
+				if len(all) != 1 || !all[0].Running() || (all[0].Tags.Image == fingerprint) != (one.refusal == "") {
 					t.Errorf("after the update (%v), the App has %+v", err, all)
 				}
 				if (err == nil) != (one.refusal == "") || (err != nil && !strings.Contains(err.Error(), one.refusal)) {

@@ -27,7 +27,8 @@ func (r *run) restoreStableName(ctx context.Context, rep *replica) error {
 	}
 	var err error
 	rep.Current, err = r.withStableName(ctx, rep, rep.Current)
-	rep.Current.Running, rep.next.Name = false, rep.Current.Name
+	rep.Current.State = inventory.Stopped
+	rep.next.Name = rep.Current.Name
 	return err
 }
 
@@ -42,7 +43,7 @@ func (rep *replica) hasUpstreams(want plan.Rendered) bool {
 }
 
 func (r *run) reloadFiles(ctx context.Context, rep *replica) error {
-	if !rep.Current.Running || !rep.reloads() {
+	if !rep.Current.Running() || !rep.reloads() {
 		return nil
 	}
 	rep.requested.reload = true
@@ -87,16 +88,16 @@ func (r *run) configure(ctx context.Context, rep *replica, want plan.Rendered) e
 
 // startInPlace starts a stopped or frozen instance with its new files. It restarts one without an address.
 func (r *run) startInPlace(ctx context.Context, rep *replica) error {
-	if rep.Current.Running && rep.Current.Unaddressed {
+	if rep.Current.Running() && rep.Current.Unaddressed {
 		if err := r.instances.Stop(ctx, rep.Current.Name, rep.Current.VM); err != nil {
 			return err
 		}
-		rep.Current.Running = false
+		rep.Current.State = inventory.Stopped
 	}
-	if rep.Current.Running || (r.want.Ended && rep.Action != plan.Start) {
+	if rep.Current.Running() || (r.want.Ended && rep.Action != plan.Start) {
 		return nil
 	}
-	afterwards := rep.hasUpstreams(rep.want) && rep.Current.Frozen // a frozen instance can't reload files
+	afterwards := rep.hasUpstreams(rep.want) && rep.Current.Frozen() // a frozen instance can't reload files
 	if rep.reloads() && !afterwards {
 		if err := r.pushInPlace(ctx, rep); err != nil {
 			return err

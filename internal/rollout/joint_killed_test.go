@@ -40,8 +40,11 @@ func TestJointUpdateKilledAtEachWrite(t *testing.T) {
 			for _, next := range []string{"wiki", "db first", "destroy"} {
 				t.Run(c.name+"/"+pool+"/"+next, func(t *testing.T) {
 					t.Parallel()
-					kills := sample.Each(t, 23, func(n int) bool { return c.killAt(t, n+1, pool, next) })
-					t.Logf("torture: kills=%d", kills)
+					withWiki(t, pool, func(_ *testing.T, w *wiki) {
+						w.Must(w.to("1.1.0", ""))
+						w.write("b")
+						w.afterEachWrite(23, func(write int) bool { return c.killAt(w, write, next) })
+					})
 				})
 			}
 		}
@@ -49,52 +52,48 @@ func TestJointUpdateKilledAtEachWrite(t *testing.T) {
 }
 
 // killAt reports whether the apply had that many writes.
-func (c jointCase) killAt(t *testing.T, write int, pool, next string) (killed bool) {
-	withWiki(t, pool, func(t *testing.T, w *wiki) {
-		w.Must(w.to("1.1.0", ""))
-		w.write("b")
-		healthy := w.Health
-		c.fault(w)
-		w.Server.Kill(write, incustest.Mutating, true)
-		_, err := w.Apply(t.Context(), w.request(c.version, c.point))
-		killed = w.Server.Killed()
-		w.Server.Revive()
-		w.Health, w.broken = healthy, ""
-		defer func() {
-			if t.Failed() || len(w.Violations) > 0 {
-				t.Errorf("killed after write %d: %v", write, err)
-			}
-		}()
-		version := "1.1.0"
-		point := ""
-		want := dataBefore
-		if w.active() == c.version {
-			w.write("c") // clients can write from the commit on
-			version = c.version
-			point = c.point
-			want = c.after + " c"
+func (c jointCase) killAt(w *wiki, write int, next string) (killed bool) {
+	ctx := w.T.Context()
+	healthy := w.Health
+	c.fault(w)
+	w.Server.Kill(write, incustest.Mutating, true)
+	_, _ = w.Apply(ctx, w.request(c.version, c.point))
+	killed = w.Server.Killed()
+	w.Server.Revive()
+	w.Health, w.broken = healthy, ""
+
+	version := "1.1.0"
+	point := ""
+	want := dataBefore
+	if w.active() == c.version {
+		w.write("c") // clients can write from the commit on
+		version = c.version
+		point = c.point
+		want = c.after + " c"
+	}
+
+	switch next {
+	case "destroy":
+		w.Must(w.Destroy(ctx, "wiki", inventory.App{}))
+		w.Must(w.Apply(ctx, w.db("1.0.0")))
+		if w.data("wiki") != want || w.data("db") != want {
+			w.T.Errorf("wiki has the data %q and db has %q, want %q", w.data("wiki"), w.data("db"), want)
 		}
-		switch next {
-		case "destroy":
-			w.Must(w.Destroy(t.Context(), "wiki", inventory.App{}))
-			if w.Must(w.Apply(t.Context(), w.db("1.0.0"))); w.data("wiki") != want || w.data("db") != want {
-				t.Errorf("wiki has the data %q and db has %q, want %q", w.data("wiki"), w.data("db"), want)
-			}
-			return
-		case "db first":
-			w.Must(w.Apply(t.Context(), w.db("1.1.0")))
-		}
-		w.Must(w.to(version, point))
-		w.expect(version, want)
-		if version == "1.1.0" && c.after != "" {
-			w.Must(w.to(c.version, c.point))
-			w.expect(c.version, c.after)
-		}
-		if c.point != "" && c.after != "" { // it can be undone
-			w.Must(w.to("1.1.0", "wiki-g1-1.1.0"))
-			w.expect("1.1.0", dataBefore)
-		}
-	})
+		return killed
+	case "db first":
+		w.Must(w.Apply(ctx, w.db("1.1.0")))
+	}
+
+	w.Must(w.to(version, point))
+	w.expect(version, want)
+	if version == "1.1.0" && c.after != "" {
+		w.Must(w.to(c.version, c.point))
+		w.expect(c.version, c.after)
+	}
+	if c.point != "" && c.after != "" { // it can be undone
+		w.Must(w.to("1.1.0", "wiki-g1-1.1.0"))
+		w.expect("1.1.0", dataBefore)
+	}
 	return killed
 }
 

@@ -9,7 +9,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -73,36 +72,36 @@ func TestStackKilledAtEachWrite(t *testing.T) {
 			if c.point != "" {
 				c.point = "docs-g0"
 			}
-			kills := sample.Each(t, 17, func(n int) (killed bool) {
-				withWiki(t, incustest.DefaultPool, func(t *testing.T, w *wiki) {
-					w.Must(w.applyStack(w.asStack("1.1.0", "")))
-					w.write("b")
-					healthy := w.Health
-					c.fault(w)
-					w.Server.Kill(n+1, incustest.Mutating, true)
-					_, err := w.ApplyGroup(t.Context(), w.asStack(c.version, c.point))
-					killed = w.Server.Killed()
-					w.Health = healthy
-					w.broken = ""
-					w.Server.Revive()
-					version := "1.1.0"
-					point := ""
-					want := dataBefore
-					if w.active() == c.version {
-						version = c.version
-						point = c.point
-						want = c.after
-					}
-					w.Must(w.applyStack(w.asStack(version, point)))
-					if w.expect(version, want); t.Failed() || len(w.Violations) > 0 {
-						t.Errorf("killed after write %d: %v", n+1, err)
-					}
-				})
-				return killed
+			withWiki(t, incustest.DefaultPool, func(_ *testing.T, w *wiki) {
+				w.Must(w.applyStack(w.asStack("1.1.0", "")))
+				w.write("b")
+				w.afterEachWrite(17, func(write int) bool { return c.killStackAt(w, write) })
 			})
-			t.Logf("torture: kills=%d", kills)
 		})
 	}
+}
+
+func (c jointCase) killStackAt(w *wiki, write int) (killed bool) {
+	healthy := w.Health
+	c.fault(w)
+	w.Server.Kill(write, incustest.Mutating, true)
+	_, _ = w.ApplyGroup(w.T.Context(), w.asStack(c.version, c.point))
+	killed = w.Server.Killed()
+	w.Server.Revive()
+	w.Health = healthy
+	w.broken = ""
+
+	version := "1.1.0"
+	point := ""
+	want := dataBefore
+	if w.active() == c.version {
+		version = c.version
+		point = c.point
+		want = c.after
+	}
+	w.Must(w.applyStack(w.asStack(version, point)))
+	w.expect(version, want)
+	return killed
 }
 
 func TestKilledStackConvergesIfOnlyOneServiceKeepsItsNewVersion(t *testing.T) {
@@ -159,29 +158,30 @@ func TestStackWaitsOnceAndWatchesEachNewInstanceThatLong(t *testing.T) {
 
 func TestAppThatIsReplacedAloneKilledAtEachWrite(t *testing.T) {
 	for _, c := range [][2]string{{"1.1.0", "1.1.0"}, {"1.1.0", "1.0.0"}, {"2.0.0", "1.0.0"}} {
-		kills := sample.Each(t, 17, func(n int) (killed bool) {
-			withWiki(t, incustest.DefaultPool, func(t *testing.T, w *wiki) {
-				alone := func(version string) []plan.Request {
-					wants := w.asStack(version, "")
-					wants[0].WithoutData, wants[1].WithoutData = true, true
-					return wants
-				}
-				before, _ := w.Server.Instance("db")
-				w.Server.OnStart = func(incus.Instance) error { return nil } // it migrates nothing
-				w.Server.Kill(n+1, incustest.Mutating, true)
-				_, err := w.ApplyGroup(t.Context(), alone(c[0]))
+		withWiki(t, incustest.DefaultPool, func(t *testing.T, w *wiki) {
+			alone := func(version string) []plan.Request {
+				wants := w.asStack(version, "")
+				wants[0].Stack, wants[1].Stack = plan.StackReplace, plan.StackReplace
+				return wants
+			}
+			before, _ := w.Server.Instance("db")
+			w.Server.OnStart = func(incus.Instance) error { return nil } // it migrates nothing
+
+			w.afterEachWrite(17, func(write int) (killed bool) {
+				w.Server.Kill(write, incustest.Mutating, true)
+				_, _ = w.ApplyGroup(t.Context(), alone(c[0]))
 				killed = w.Server.Killed()
 				w.Server.Revive()
+
 				w.write("b")
 				w.Must(w.applyStack(alone(c[1])))
 				w.expect(c[1], "1.0.0 a b")
-				if db, _ := w.Server.Instance("db"); t.Failed() || !db.LastUsedAt.Equal(before.LastUsedAt) || len(w.allSnapshots()) > 0 {
-					t.Errorf("%s, killed after write %d (%v): db has started at %s, and the snapshots are %q", c, n+1, err, db.LastUsedAt, w.allSnapshots())
+				if db, _ := w.Server.Instance("db"); !db.LastUsedAt.Equal(before.LastUsedAt) || len(w.allSnapshots()) > 0 {
+					t.Errorf("%s: db has started at %s, and the snapshots are %q", c, db.LastUsedAt, w.allSnapshots())
 				}
+				return killed
 			})
-			return killed
 		})
-		t.Logf("torture: kills=%d", kills)
 	}
 }
 

@@ -36,6 +36,7 @@ func withWiki(t *testing.T, pool string, test func(t *testing.T, w *wiki)) {
 	t.Helper()
 	bubble(t, 1, func(t *testing.T, s *sim) {
 		w := &wiki{sim: s, pool: pool}
+		s.AlsoKept = []any{&w.state}
 		onStart := s.Server.OnStart
 		s.Server.OnStart = func(i incus.Instance) error { return errors.Join(onStart(i), w.started(i)) }
 		s.Health = func(instance, version string, _ time.Duration) error {

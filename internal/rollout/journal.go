@@ -108,7 +108,7 @@ func (e *Engine) startAsBefore(ctx context.Context, wants []plan.Request) error 
 		g.add(r)
 	}
 	serve := func(r *run, ctx context.Context) error {
-		if err := r.resumeStopped(ctx, func(rep *replica) bool { return rep.Action == plan.Start && !rep.Current.Running }); err != nil {
+		if err := r.resumeStopped(ctx, func(rep *replica) bool { return rep.Action == plan.Start && !rep.Current.Running() }); err != nil {
 			return err
 		}
 		r.router.Announce(ctx)

@@ -74,6 +74,7 @@ func (s *sim) workers(replicas int) *apiServer {
 	types, err := renderer.NewRegistry(k8s.Worker{}, k8s.ControlPlane{})
 	must(s.T, err)
 	s.Types, s.Look = types, k
+	s.AlsoKept = []any{&k.nodes, &k.testPods}
 	tags := app.Tags{App: "cp", Type: "k8s-control-plane", Replica: "0", Phase: app.Active}
 	op, err := s.Incus.CreateInstance(s.T.Context(), incus.InstancesPost{
 		Name: "cp-g0", Start: true, Source: incus.InstanceSource{Type: "image", Alias: "web/1.1.0"},

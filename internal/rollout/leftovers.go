@@ -22,7 +22,7 @@ func undoLeftovers(r *run, ctx context.Context) error {
 	}
 	resume := func(r *run, ctx context.Context) error {
 		err := r.resumeStopped(ctx, func(rep *replica) bool {
-			return needed[r] && len(r.leftovers) == 0 && !rep.Current.Running && (rep.Action == plan.Start || rep.Action == plan.Replace)
+			return needed[r] && len(r.leftovers) == 0 && !rep.Current.Running() && (rep.Action == plan.Start || rep.Action == plan.Replace)
 		})
 		if err != nil {
 			return r.stopped("undo what an earlier apply left behind", "", err)
@@ -89,11 +89,11 @@ func (r *run) fateOfOld(rep *replica, candidate *inventory.Instance) plan.Fate {
 	switch old := rep.Current; {
 	case rep.Action == plan.Remove:
 		return plan.Removed
-	case old == nil || old.Running:
+	case old == nil || old.Running():
 		return plan.Serves
 	case old.Suspended && !rep.Steps.Has(plan.SuspendOld): // a recreate update would only stop it again
 		return plan.Serves
-	case candidate != nil && candidate.Running && candidate.HasServed() && !r.plan.StableNames: // the candidate has the traffic
+	case candidate != nil && candidate.Running() && candidate.HasServed() && !r.plan.StableNames: // the candidate has the traffic
 		return plan.Serves
 	}
 	return plan.Waits

@@ -6,6 +6,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
@@ -29,4 +30,27 @@ func newSim(t *testing.T, replicas int, options ...incustest.Option) *sim {
 func bubble(t *testing.T, replicas int, test func(t *testing.T, s *sim), options ...incustest.Option) {
 	t.Helper()
 	rollouttest.Bubble(t, replicas, func(t *testing.T, s *rollouttest.Sim) { test(t, &sim{s}) }, options...)
+}
+
+// afterEachWrite runs a story for one in `usual` writes of a run, each time from the present state. The story reports
+// whether its run had that many writes.
+func (s *sim) afterEachWrite(usual int, story func(write int) (killed bool)) {
+	s.T.Helper()
+	rewind := s.Checkpoint()
+	write := 0
+	defer func() {
+		if s.T.Failed() {
+			s.T.Logf("killed after write %d", write)
+		}
+	}()
+
+	sample.Kills(s.T, usual, func(n int) bool {
+		rewind()
+		write = n + 1
+		killed := story(write)
+		if len(s.Violations) > 0 {
+			s.T.Fail() // the bubble reports them
+		}
+		return killed
+	})
 }

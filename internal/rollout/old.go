@@ -40,7 +40,7 @@ func (r *run) another(rep *replica) *inventory.Instance {
 		if other.stage >= promoted || other.Action == plan.Start {
 			i = other.next.Seen
 		}
-		if other != rep && other.Action != plan.Skip && other.Action != plan.Create && i != nil && i.Running {
+		if other != rep && other.Action != plan.Skip && other.Action != plan.Create && i != nil && i.Running() {
 			return i
 		}
 	}
@@ -88,7 +88,7 @@ func (r *run) snapshotOld(ctx context.Context, rep *replica) error {
 
 // copyAhead makes a first copy of the data that moves. That is of no use if the replica is already down.
 func copyAhead(_ *run, ctx context.Context, rep *replica) error {
-	if !rep.Current.Running {
+	if !rep.Current.Running() {
 		return nil
 	}
 	return rep.volumes.CopyAhead(ctx)
@@ -185,7 +185,9 @@ func (r *run) withStableName(ctx context.Context, rep *replica, old *inventory.I
 
 func (r *run) deleteOld(ctx context.Context, rep *replica) error {
 	old := *rep.Current
-	old.Running = old.Running && !rep.requested.stop
+	if old.Running() && rep.requested.stop {
+		old.State = inventory.Stopped
+	}
 	if err := r.deleteWithSources(ctx, rep.volumes, &old); err != nil {
 		return err
 	}

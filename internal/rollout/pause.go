@@ -31,7 +31,7 @@ func (e *Engine) readThawed(ctx context.Context, reader inventory.Reader, name s
 		a, err := reader.Read(ctx, name, prior)
 		agents := a.Project.Where(func(raw incus.Instance) bool { return raw.Config[app.KeyAgent] != "" && raw.Running() })
 		paused := slices.ContainsFunc(a.Instances(), func(i *inventory.Instance) bool {
-			frozen := i.Frozen || i.Status == incus.StatusFreezing
+			frozen := i.Frozen() || i.Status == incus.StatusFreezing
 			return frozen && slices.ContainsFunc(agents, func(agent incus.Instance) bool {
 				return first || willEnd(agent, i.Name) // the tags of a list are older than its states
 			})

@@ -24,7 +24,7 @@ func OwnerOf(wants []plan.Request) string { return restore.Change{Want: wants[0]
 // ReadLive reads the instances and the volumes of a group, with those of the upstreams that it owns.
 func (e *Engine) ReadLive(ctx context.Context, wants []plan.Request) (restore.Live, error) {
 	a := wants[0].App
-	if a.Owner != "" {
+	if a.IsService() {
 		return e.Points().ReadStack(ctx, a.Owner, newGroup(wants).names)
 	}
 	return e.Points().ReadLive(ctx, a.Name, append([]string{a.Name}, a.Owned()...)...)

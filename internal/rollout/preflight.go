@@ -105,7 +105,7 @@ func (r *run) preflight(ctx context.Context) error {
 		return r.unchanged(nil, "check the server", err)
 	}
 	var all []error
-	if len(r.group.names) > 1 && r.plan.Has(plan.Create, plan.Replace) && !r.plan.Joint && !r.want.Rolls {
+	if len(r.group.names) > 1 && r.plan.Has(plan.Create, plan.Replace) && !r.plan.Joint && !r.want.StartsFirst() {
 		all = append(all, errors.New("its new instances can't be rolled back together with other Apps. Apply this change separately"))
 	}
 	kind := inventory.ErrRefused

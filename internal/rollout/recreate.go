@@ -52,8 +52,7 @@ func stopAll(r *run, ctx context.Context) error {
 		}
 		r.log(r.withReplica(ctx, rep), "stop "+rep.Current.Name, nil)
 		stopped := *rep.Current
-		stopped.Running = false
-		stopped.Frozen = false
+		stopped.State = inventory.Stopped
 		rep.paused = true
 		err := r.router.Withdraw(ctx, rep.Current)
 		rep.Current = &stopped

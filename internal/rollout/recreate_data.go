@@ -22,7 +22,7 @@ func readPoint(lead *run, ctx context.Context) (err error) {
 	if !g.isJoint() {
 		return nil
 	}
-	if lead.want.WithoutData { // no data can change
+	if lead.want.LeavesData() { // no data can change
 		g.Rollout = restore.Without(restoreChange(lead).Owner())
 		return nil
 	}

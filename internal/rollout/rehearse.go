@@ -14,18 +14,18 @@ func Rehearses(apps ...Planned) bool {
 	getsInstance := func(a Planned) bool { return a.Plan.Has(plan.Replace) || (a.Plan.Joint && a.Plan.Has(plan.Create)) }
 	hasNoUse := func(a Planned) bool {
 		isDown := slices.ContainsFunc(a.Plan.Tasks, func(t plan.Task) bool { return t.Current != nil && t.Current.Suspended })
-		return a.Want.WithoutData || a.Plan.RestorePoint != "" || a.Plan.Strategy == plan.MajorUpgrade || isDown
+		return a.Want.LeavesData() || a.Plan.RestorePoint != "" || a.Plan.Strategy == plan.MajorUpgrade || isDown
 	}
 	return apps[0].Want.Rollout.Rehearse && slices.ContainsFunc(apps, exists) && slices.ContainsFunc(apps, getsInstance) && !slices.ContainsFunc(apps, hasNoUse)
 }
 
-// Rehearsal returns the requests with the images that Prepare has found; nil if the rollout is not to be rehearsed.
-func (r *Rollout) Rehearsal() []plan.Request {
+// rehearsal returns the requests with the images that the preparation has found; nil if the rollout is not to be rehearsed.
+func (g *group) rehearsal() []plan.Request {
 	var (
 		apps  []Planned
 		wants []plan.Request
 	)
-	for _, one := range r.group.runs {
+	for _, one := range g.runs {
 		want := one.want
 		want.Start.Listens = one.guessFor == 0
 		if one.image.Fingerprint != "" {

@@ -122,7 +122,7 @@ func (rep *replica) serving() *inventory.Instance {
 // noteHandover measures the time since the downtime began, once, if this apply has stopped the replica as a later update would.
 func (r *run) noteHandover(rep *replica, began time.Time) {
 	usual := r.plan.Strategy != plan.MajorUpgrade && r.plan.RestorePoint == "" && !rep.volumes.Moves()
-	if usual && rep.handover == 0 && !rep.stopped.IsZero() && rep.planned.Current != nil && rep.planned.Current.Running {
+	if usual && rep.handover == 0 && !rep.stopped.IsZero() && rep.planned.Current != nil && rep.planned.Current.Running() {
 		rep.handover = r.Clock.Now().Sub(began)
 	}
 }

@@ -184,9 +184,9 @@ func (b *rollback) restored() outcome {
 	for _, u := range slices.Backward(b.undos) {
 		switch {
 		case u.old == nil, b.want.Ended:
-		case !u.old.Running && u.task.Current.Running && !u.wasDown:
+		case !u.old.Running() && u.task.Current.Running() && !u.wasDown:
 			died = append(died, u.old.Name)
-		case !u.old.Running || (u.wasDown && !u.resumed):
+		case !u.old.Running() || (u.wasDown && !u.resumed):
 			stopped = append(stopped, u.old.Name)
 		}
 		if u.deleted && (u.old == nil || u.old.Name != u.new.Name) {

@@ -69,7 +69,7 @@ func (r *run) startAgain(ctx context.Context, s *health.Subject, i *inventory.In
 ) (*inventory.Instance, time.Time, error) {
 	r.log(ctx, "start "+i.Name+" again", nil)
 	r.router.Hide(i) // until the instance is healthy
-	if i.Frozen {
+	if i.Frozen() {
 		if err := r.instances.Unfreeze(ctx, i.Name); err != nil {
 			return nil, time.Time{}, fmt.Errorf("could not unfreeze %s: %w", i.Name, err)
 		}

@@ -117,7 +117,7 @@ func removeNew(b *rollback, ctx context.Context) error {
 // resumeOld starts the instances that the rollout has only stopped, and then those that it wanted to replace.
 func resumeOld(b *rollback, ctx context.Context) error {
 	err := b.resumeStopped(ctx, func(rep *replica) bool {
-		wasDown := (rep.Action == plan.Start || rep.Action == plan.Remove) && !rep.planned.Current.Running && rep.next.Seen == nil
+		wasDown := (rep.Action == plan.Start || rep.Action == plan.Remove) && !rep.planned.Current.Running() && rep.next.Seen == nil
 		return rep.paused && (!wasDown || rep.planned.Current.Halted)
 	})
 	if err != nil {

@@ -68,7 +68,7 @@ func (e *Engine) newRun(ctx context.Context, want plan.Request, kind renderer.Re
 		Before: seen, App: want.App, Type: kind, Endpoint: want.Endpoint, Network: at.Network, DrainTimeout: want.Rollout.DrainTimeout, Outdated: p.Outdated,
 		Attached: at.Attached, Ports: r.newPublisher(seen, want.App.Ports, p.Instances()),
 	}
-	if want.Rolls {
+	if want.StartsFirst() {
 		route.Names = e.Names
 	}
 	if want.Prior.Config != nil {

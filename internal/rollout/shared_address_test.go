@@ -320,12 +320,11 @@ func TestKilledApplyNeverDisturbsTheOtherAppsOfItsAddress(t *testing.T) {
 // atEachWrite repeats a story until it ends without a kill. The story's next run is killed at its first write, then at the second, and so
 // on, both before and after the server has executed it.
 func atEachWrite(t *testing.T, usual int, story func(kill func(*sim)) (killed bool)) {
-	kills := sample.Each(t, usual, func(n int) bool {
+	sample.Kills(t, usual, func(n int) bool {
 		killed := story(func(s *sim) { s.Server.Kill(n/2+1, incustest.Mutating, n%2 == 1) })
 		if t.Failed() {
 			t.Fatalf("killed at write %d, executed: %t", n/2+1, n%2 == 1)
 		}
 		return killed
 	})
-	t.Logf("torture: kills=%d", kills)
 }

@@ -77,7 +77,7 @@ func strategyOf(g *group) strategy {
 		return majorUpgrade
 	case !g.isJoint():
 		return byReplica
-	case first.want.WithoutData:
+	case first.want.LeavesData():
 		return withoutData
 	}
 	return recreate

@@ -10,7 +10,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -77,34 +76,33 @@ func TestServerRestartNeverStartsTwoWriters(t *testing.T) {
 			}} {
 				t.Run(name+", to "+version+machine, func(t *testing.T) {
 					t.Parallel()
-					sample.Each(t, 31, func(n int) (killed bool) {
-						n++
-						synctest.Test(t, func(t *testing.T) {
-							s := newSim(t, 1, incustest.WithExtensions(extensions[version]...))
-							prepare(s)
-							set(s)
-							s.MustCreate()
-							s.Server.Kill(n, incustest.Mutating, n%2 == 0)
-							_, _ = s.Upgrade(version)
-							killed = s.Server.Killed()
-							s.Server.Revive()
-							if boots := s.startsAtBoot(); len(boots) > 1 {
-								t.Errorf("killed at change %d, with %s: a restarted server would start %v", n, s.Has(), boots)
-							}
-							if _, err := s.Upgrade("1.2.0"); err != nil {
-								t.Errorf("killed at change %d: the next update failed: %s", n, err)
-							}
-							s.expectAutostart("after the next update")
-							if result, err := s.Upgrade("1.2.0"); err != nil || !result.Plan.Empty() {
-								t.Errorf("killed at change %d: after the next update, the plan is %v (%v), want none", n, result.Plan.Steps(), err)
-							}
-						})
-						return killed
-					})
+					bubble(t, 1, func(_ *testing.T, s *sim) {
+						prepare(s)
+						set(s)
+						s.MustCreate()
+						s.afterEachWrite(31, func(write int) bool { return s.bootsOneWriter(write, version) })
+					}, incustest.WithExtensions(extensions[version]...))
 				})
 			}
 		}
 	}
+}
+
+func (s *sim) bootsOneWriter(write int, version string) (killed bool) {
+	s.Server.Kill(write, incustest.Mutating, true)
+	_, _ = s.Upgrade(version)
+	killed = s.Server.Killed()
+	s.Server.Revive()
+	if boots := s.startsAtBoot(); len(boots) > 1 {
+		s.T.Errorf("with %s, a restarted server would start %v", s.Has(), boots)
+	}
+
+	s.Must(s.Upgrade("1.2.0"))
+	s.expectAutostart("after the next update")
+	if result := s.Must(s.Upgrade("1.2.0")); !result.Plan.Empty() {
+		s.T.Errorf("after the next update, the plan is %v, want none", result.Plan.Steps())
+	}
+	return killed
 }
 
 // TestSuspendedInstanceGetsItsSettingsBack suspends the old instance during a recreate update. Then a rollback, the next apply or

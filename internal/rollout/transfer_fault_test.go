@@ -100,7 +100,7 @@ func TestRepeatedRollbackOfAMoveLeavesNoCopyWithoutAWord(t *testing.T) {
 	} {
 		for _, f := range []fault{failsWithError, losesResponse} {
 			synctest.Test(t, func(t *testing.T) {
-				if !runWithFault(t, sc, calls, f, 1, new(int), incustest.WithPool("fast", "btrfs")) {
+				if !sc.prepared(t, incustest.WithPool("fast", "btrfs")).runWithFault(sc, calls, f, 1, new(int)) {
 					t.Errorf("the rollback has not requested %s", what)
 				}
 			})

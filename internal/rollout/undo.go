@@ -65,12 +65,12 @@ var backActions = map[plan.Step]struct {
 			return u.new != nil && u.old != nil && (u.new.Promoted() || (u.fate == plan.Serves && u.set.Moves()))
 		}, (*undo).demote,
 	},
-	plan.StartOld:       {func(u *undo) bool { return u.requested.stop || (u.served() && !u.old.Running) }, (*undo).startOld},
+	plan.StartOld:       {func(u *undo) bool { return u.requested.stop || (u.served() && !u.old.Running()) }, (*undo).startOld},
 	plan.AnnounceOld:    {func(u *undo) bool { return u.mayLead() && u.oldServes() }, (*undo).announceOld},
 	plan.HandBack:       {(*undo).mayLead, (*undo).handBack},
 	plan.RouteBack:      {(*undo).mayBeRouted, (*undo).routeBack},
 	plan.WithdrawNew:    {(*undo).mayBeRouted, (*undo).withdrawNew},
-	plan.DrainNew:       {func(u *undo) bool { return u.rerouted && u.new != nil && u.new.Running }, (*undo).drainNew},
+	plan.DrainNew:       {func(u *undo) bool { return u.rerouted && u.new != nil && u.new.Running() }, (*undo).drainNew},
 	plan.RemoveMember:   {(*undo).hasNew, (*undo).removeMember},
 	plan.HaltNew:        {(*undo).hasNew, (*undo).haltNew},
 	plan.KeepData:       {(*undo).keepsData, (*undo).keepData},
@@ -102,7 +102,7 @@ func (u *undo) mayLead() bool {
 	return u.new != nil && ((u.requested.promotion && u.old != nil) || (u.leftover && u.run.members.MayLead(u.new)))
 }
 
-func (u *undo) oldServes() bool { return u.old != nil && u.old.Running && !u.requested.stop }
+func (u *undo) oldServes() bool { return u.old != nil && u.old.Running() && !u.requested.stop }
 
 // oldWaits reports whether the old instance was stopped to make way for the new one.
 func (u *undo) oldWaits() bool { return u.old != nil && (u.old.Suspended || u.requested.stop) }
@@ -172,7 +172,7 @@ func (u *undo) see(seen inventory.App) error {
 	}
 	if rep.Current != nil {
 		gone := *rep.Current
-		gone.Running = false
+		gone.State = inventory.Stopped
 		u.old = &gone
 	}
 	u.taken = seen.Taken[rep.next.Name]

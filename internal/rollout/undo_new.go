@@ -97,7 +97,7 @@ func (u *undo) survivor(ctx context.Context) (*inventory.Instance, error) {
 			return rep.Replica.Key == key && (rep == u.rep || (rep.Current == nil && rep.needsRollback()))
 		})
 		active := now.Replicas[key].Active
-		if !deleted && active != nil && active.Running && (r.want.Endpoint == nil || active.AddressFor(r.want.Endpoint.ListenAddress) != "") {
+		if !deleted && active != nil && active.Running() && (r.want.Endpoint == nil || active.AddressFor(r.want.Endpoint.ListenAddress) != "") {
 			return active, nil
 		}
 	}
@@ -113,7 +113,7 @@ func (u *undo) removeMember(ctx context.Context) error {
 
 // haltNew stops the new instance: cleanly if its work stays or is kept, and otherwise at once.
 func (u *undo) haltNew(ctx context.Context) error {
-	if u.new.Running && (u.written || (u.served() && !u.oldWaits() && (u.run == nil || !u.run.createsApp()))) {
+	if u.new.Running() && (u.written || (u.served() && !u.oldWaits() && (u.run == nil || !u.run.createsApp()))) {
 		return u.instances.Stop(ctx, u.new.Name, u.new.VM)
 	}
 	return retry.WhileBusy(ctx, u.Clock, u.Clock.Now().Add(retry.DeleteLimit), func() error { return u.instances.Kill(ctx, u.new.Name) })

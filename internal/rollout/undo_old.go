@@ -63,14 +63,16 @@ func (u *undo) resumeOld(ctx context.Context) error {
 		return fmt.Errorf("could not restore its devices: %w", err)
 	}
 	if u.run.want.Ended {
-		u.old.Running, u.resumed = false, true
+		u.old.State = inventory.Stopped
+		u.resumed = true
 		return nil
 	}
 	if u.wasDown {
 		if err := u.points().Start(ctx, []*inventory.Instance{u.old}); err != nil {
 			u.log(ctx, "could not start "+u.old.Name, map[string]any{"error": err.Error()})
 		}
-		u.old.Running, u.resumed = false, true
+		u.old.State = inventory.Stopped
+		u.resumed = true
 		return nil
 	}
 	since, err := u.restart(ctx)
@@ -83,7 +85,7 @@ func (u *undo) resumeOld(ctx context.Context) error {
 // routeToOld switches the endpoint to the restarted old instance, whose address may have changed.
 func (u *undo) routeToOld(ctx context.Context) error {
 	u.router.Reset(u.old.Name, u.rep.Instance)
-	if !u.old.Running {
+	if !u.old.Running() {
 		return nil
 	}
 	return u.router.Point(ctx, u.old)

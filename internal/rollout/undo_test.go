@@ -49,18 +49,18 @@ func TestWhenARollbackKeepsTheDataThatItDiscards(t *testing.T) {
 
 func TestWhichStagesARolloutTakes(t *testing.T) {
 	for _, c := range []struct {
-		what        string
-		plan        plan.Plan
-		withoutData bool
-		want        strategy
+		what  string
+		plan  plan.Plan
+		stack plan.StackStrategy
+		want  strategy
 	}{
-		{"an App on its own", plan.Plan{}, false, byReplica},
-		{"a stack", plan.Plan{Joint: true}, false, recreate},
-		{"services without data", plan.Plan{Joint: true}, true, withoutData},
-		{"a major upgrade", plan.Plan{Strategy: plan.MajorUpgrade, Joint: true}, false, majorUpgrade},
+		{"an App on its own", plan.Plan{}, "", byReplica},
+		{"a stack", plan.Plan{Joint: true}, plan.StackRecreate, recreate},
+		{"services without data", plan.Plan{Joint: true}, plan.StackReplace, withoutData},
+		{"a major upgrade", plan.Plan{Strategy: plan.MajorUpgrade, Joint: true}, "", majorUpgrade},
 	} {
 		g := &group{}
-		g.add(&run{plan: c.plan, want: plan.Request{WithoutData: c.withoutData}})
+		g.add(&run{plan: c.plan, want: plan.Request{Stack: c.stack}})
 		if got := strategyOf(g); &got.Start[0] != &c.want.Start[0] {
 			t.Errorf("%s has other stages", c.what)
 		}

@@ -49,7 +49,7 @@ func (t *trial) problems(ctx context.Context) (all []inventory.Problem) {
 			}
 		}
 	}
-	if at := slices.IndexFunc(want.App.Volumes, func(v renderer.Volume) bool { return v.Existing != "" && !v.Shared }); at >= 0 && want.App.Owner == "" {
+	if at := slices.IndexFunc(want.App.Volumes, func(v renderer.Volume) bool { return v.Existing != "" && !v.Shared }); at >= 0 && !want.App.IsService() {
 		refuse("the provider doesn't copy the existing volume %s", want.App.Volumes[at].Existing)
 	}
 	if len(t.lacks) > 0 {

@@ -63,7 +63,7 @@ func (s Sandbox) read(ctx context.Context) (t *trial, err error) {
 	for _, want := range s.Wants {
 		t.names[want.App.Name] = t.name + strings.TrimPrefix(want.App.Name, owner)
 	}
-	if s.Wants[0].App.Owner != "" { // a service that the update removes is not in the sandbox
+	if s.Wants[0].App.IsService() { // a service that the update removes is not in the sandbox
 		t.live.Volumes = slices.DeleteFunc(t.live.Volumes, func(v volume.Stored) bool { return t.names[v.Identity().Holder()] == "" })
 	}
 	t.chooseUpstreams()
@@ -127,7 +127,7 @@ func (t *trial) request(want plan.Request, at toolbox.Place) plan.Request {
 	a.Config = map[string]string{}
 	maps.Copy(a.Config, live.Config)
 	maps.Copy(a.Config, t.config)
-	if a.Owner != "" {
+	if a.IsService() {
 		a.Config[app.KeyStack] = a.Owner
 	}
 	if want.Replicas.Single() && !a.VM {

@@ -24,7 +24,7 @@ import (
 func (t *trial) chooseUpstreams() {
 	a := t.Wants[0].App
 	for n, name := range a.Named() {
-		if a.Owner != "" || t.names[name] != "" {
+		if a.IsService() || t.names[name] != "" {
 			continue
 		}
 		serving := slices.DeleteFunc(t.project.OfApp(name), func(raw incus.Instance) bool {

@@ -41,15 +41,15 @@ func (s *Service) Addresses() Addresses {
 }
 
 // Labels returns those of the service; see compose.Service.
-func (s *ServiceChange) Labels() map[string]*string { return s.service.Labels }
+func (s ServiceChange) Labels() map[string]*string { return s.service.Labels }
 
-// LowestPort returns the lowest port that the service exposes; 0 for none. With a new image, it is known only after Change.Inspect.
-func (s *ServiceChange) LowestPort() (port int, known bool) {
-	switch {
-	case s.facts != nil:
-		return s.service.LowestPort(*s.facts), true
-	case s.keepsImage() && s.before.Facts.Digest != "":
-		return s.service.LowestPort(s.before.Facts), true
+// LowestPort returns the lowest port that the service exposes; 0 for none. With a new image, only Work.LowestPort knows it.
+func (s ServiceChange) LowestPort() (port int, known bool) {
+	if !s.keepsImage() || s.before.Facts.Digest == "" {
+		return 0, false
 	}
-	return 0, false
+	return s.service.LowestPort(s.before.Facts), true
 }
+
+// LowestPort returns the lowest port that a service exposes; 0 for none.
+func (w *Work) LowestPort(s ServiceChange) int { return s.service.LowestPort(w.facts[s.Name]) }

@@ -2,7 +2,7 @@
 // Terraform, and changes nothing on the server.
 //
 // Load reads the files. Draft.Plan returns a Change, without I/O. Change.Inspect asks the server and the registries, and returns the Work, which
-// package operation carries out.
+// package operation carries out with stack/deploy and stack/move. None of these steps changes the result of the one before.
 package stack
 
 import (

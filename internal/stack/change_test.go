@@ -24,6 +24,12 @@ volumes: {db: }
 
 func draftOf(t *testing.T, text string, changes ...func(*Arguments)) *Draft {
 	t.Helper()
+	return draftAfter(t, Memory{}, text, changes...)
+}
+
+// draftAfter is draftOf for a stack that an earlier release may have created.
+func draftAfter(t *testing.T, known Memory, text string, changes ...func(*Arguments)) *Draft {
+	t.Helper()
 	root := t.TempDir()
 	if err := os.WriteFile(filepath.Join(root, "compose.yaml"), []byte(text), 0o600); err != nil {
 		t.Fatal(err)
@@ -38,7 +44,7 @@ func draftOf(t *testing.T, text string, changes ...func(*Arguments)) *Draft {
 		}
 	}
 
-	d, err := Load(t.Context(), a)
+	d, err := Load(t.Context(), a, known.Services)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,9 +52,10 @@ func draftOf(t *testing.T, text string, changes ...func(*Arguments)) *Draft {
 }
 
 // applied returns what a refresh would find after the creation of a stack.
-func applied(d *Draft) Memory {
+func applied(d *Draft) Memory { return foundAfter(d.Plan(nil, Memory{})) }
+
+func foundAfter(c Change) Memory {
 	known := Memory{Services: Services{}}
-	c := d.Plan(nil, Memory{})
 	for order, s := range c.Services {
 		a := s.Want.App
 		seen := inventory.App{Name: a.Name, Type: a.Type, Replicas: map[string]*inventory.Replica{}}
@@ -56,9 +63,9 @@ func applied(d *Draft) Memory {
 			key := task.Replica.Key
 			rendered := s.Plan.Rendered[key]
 			tags := app.Tags{App: a.Name, Type: a.Type, Replica: key, Version: a.Version, Spec: rendered.Cold, InPlace: rendered.InPlace, Phase: app.Active}
-			seen.Replicas[key] = &inventory.Replica{Active: &inventory.Instance{Name: task.Instance, Running: true, Tags: tags}}
+			seen.Replicas[key] = &inventory.Replica{Active: &inventory.Instance{Name: task.Instance, State: inventory.Running, Tags: tags}}
 		}
-		known.Services[a.Name] = &Service{summary: newRecord(c.Draft, *s.service, order, compose.Image{}, s.Want.DesiredState).Summary, Seen: seen}
+		known.Services[a.Name] = &Service{summary: c.newRecord(*s.service, order, compose.Image{}, s.Want.DesiredState).Summary, Seen: seen}
 	}
 	return known
 }
@@ -66,7 +73,7 @@ func applied(d *Draft) Memory {
 func TestHowThePlanDescribesAnEdit(t *testing.T) {
 	for _, c := range []struct {
 		what, from, to string
-		strategy       Strategy
+		strategy       plan.StackStrategy
 		services       map[string]string
 	}{
 		{"no edit changes nothing", "", "", "in-place", map[string]string{}},
@@ -78,23 +85,22 @@ func TestHowThePlanDescribesAnEdit(t *testing.T) {
 		{"a removal stops no other", "  clock:", "  #", "in-place", map[string]string{"clock": "remove"}},
 	} {
 		change := draftOf(t, strings.Replace(shop, c.from, c.to, 1)).Plan(&Prior{Applied: true}, applied(draftOf(t, shop)))
-		if change.Strategy() != c.strategy || !maps.Equal(change.Descriptions(), c.services) {
-			t.Errorf("%s: got %s with %q", c.what, change.Strategy(), change.Descriptions())
+		if change.Strategy.Kind != c.strategy || !maps.Equal(change.Descriptions(), c.services) {
+			t.Errorf("%s: got %s with %q", c.what, change.Strategy.Kind, change.Descriptions())
 		}
 	}
 }
 
 func TestSettingsThatAnEarlierReleaseIgnoredWaitForAReplacement(t *testing.T) {
 	file := strings.Replace(shop, "{MODE: a}", `{MODE: a}, mac_address: "02:00:00:00:00:01", tmpfs: ["/a:ro"], labels: [a=b]`, 1)
-	earlier := draftOf(t, file)
-	earlier.Project = earlier.former(false)
-	earlier.lenient = true
+	earlier := draftOf(t, file, func(a *Arguments) { a.Input.Lenient = true })
+	known := foundAfter(earlier.planProject(earlier.Project, withoutRecent, nil, Memory{}))
 	prior := &Prior{Applied: true, Digest: earlier.Project.Digest}
-	same := draftOf(t, file).Plan(prior, applied(earlier))
+	same := draftAfter(t, known, file).Plan(prior, known)
 	if len(same.Descriptions()) > 0 || same.Project.Digest != prior.Digest || !strings.Contains(fmt.Sprint(same.Warnings), "mac_address of web") {
 		t.Errorf("the upgrade plans %q, and warns %q", same.Descriptions(), same.Warnings)
 	}
-	next := draftOf(t, strings.Replace(file, "ZONE: a", "ZONE: b", 1)).Plan(prior, applied(earlier))
+	next := draftAfter(t, known, strings.Replace(file, "ZONE: a", "ZONE: b", 1)).Plan(prior, known)
 	if got := next.Descriptions()["web"]; got != "replace: mac_address" {
 		t.Errorf("the next update plans %q", got)
 	}

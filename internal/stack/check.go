@@ -17,9 +17,10 @@ import (
 // Check runs the engine's checks, and adds the warnings that only a plan has. It also returns the plans of the services as they are now.
 func (w *Work) Check(ctx context.Context) ([]rollout.Planned, []inventory.Problem, error) {
 	w.warnOfConflicts(ctx)
-	w.Warnings = append(w.Warnings, w.placementNotice()...)
-	w.Warnings = append(w.Warnings, w.uncheckedNotice()...)
+	w.Warnings.Add(w.placementNotice()...)
+	w.Warnings.Add(w.uncheckedNotice()...)
 	w.warnOfPermissions()
+
 	if err := w.checkBridges(ctx); err != nil {
 		return nil, nil, err
 	}
@@ -30,6 +31,7 @@ func (w *Work) Check(ctx context.Context) ([]rollout.Planned, []inventory.Proble
 	if err := w.warnOfDowntime(ctx, services); err != nil {
 		return nil, nil, err
 	}
+
 	for n := range services {
 		services[n].Want.App.Upstreams = nil // they are all in the stack
 	}
@@ -66,32 +68,37 @@ func (w *Work) planAgain(ctx context.Context) (services []rollout.Planned, err e
 }
 
 func (w *Work) warnOfDowntime(ctx context.Context, services []rollout.Planned) error {
-	if w.strategy == Rolling {
-		w.Warnings = append(w.Warnings, w.rollingNotice())
-	}
-	if !w.Stops() || w.strategy == Rolling || w.LostData {
+	kind := w.Strategy().Kind
+	if kind == plan.StackRolling {
+		w.Warnings.Add(w.change.rollingNotice())
 		return nil
 	}
-	estimate, err := w.engine.EstimateDowntime(ctx, services...)
-	var stopped []string
-	for _, s := range w.Services {
-		if w.StopsService(s) && s.before != nil {
-			stopped = append(stopped, s.Name)
-		}
+	if !w.change.Stops() || w.LostData {
+		return nil
 	}
+
+	estimate, err := w.engine.EstimateDowntime(ctx, services...)
 	if err != nil {
 		return err
 	}
+	var stopped []string
+	for _, s := range w.change.Services {
+		if w.change.StopsService(s) && s.before != nil {
+			stopped = append(stopped, s.Name)
+		}
+	}
+
 	names := strings.Join(stopped, ", ")
 	subject := fmt.Sprintf("Stack %q", w.Input.Name)
 	text := fmt.Sprintf("the update stops all services (%s), takes a restore point, and starts them again. "+
 		"If a service fails its health check, all versions and the volumes of the stack are restored.", names)
-	if w.strategy == Replace {
+	if kind == plan.StackReplace {
 		subject = fmt.Sprintf("A part of stack %q", w.Input.Name)
 		text = fmt.Sprintf("the update stops only %s, which can't touch data. The other services keep running, and no restore point is taken. "+
 			"After a failure, the old instances start again.", names)
 	}
+
 	title := subject + " will be down for " + estimate.About()
-	w.Warnings = append(w.Warnings, plan.Warning{Title: title, Text: text + "\n\n" + estimate.String(), Kind: inventory.Downtime})
+	w.Warnings.Add(plan.Warning{Title: title, Text: text + "\n\n" + estimate.String(), Kind: inventory.Downtime})
 	return nil
 }

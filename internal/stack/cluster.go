@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/placement"
@@ -47,13 +48,13 @@ type Copy struct {
 func (c *Cluster) node(name string) placement.Node {
 	at := slices.IndexFunc(c.Nodes, func(n placement.Node) bool { return n.Name == name })
 	if at < 0 {
-		return placement.Node{Name: name, Status: "no member"}
+		return placement.Node{Name: name, Status: app.NodeRemoved}
 	}
 	return c.Nodes[at]
 }
 
 // IsOffline reports whether a node doesn't answer.
-func (c *Cluster) IsOffline(name string) bool { return c.node(name).Status == "offline" }
+func (c *Cluster) IsOffline(name string) bool { return c.node(name).Status == app.NodeOffline }
 
 // Offline returns the nodes that don't answer; none for a nil Cluster.
 func (c *Cluster) Offline() (names []string) {
@@ -103,7 +104,7 @@ func ReadCluster(ctx context.Context, e *rollout.Engine, at Site, services Servi
 		return nil, err
 	}
 	c.Data = dataNode(volumes)
-	c.Unsettled = volume.Unsettled(slices.DeleteFunc(slices.Clone(volumes), func(v volume.Judged) bool { return c.IsOffline(v.Node) }))
+	c.Unsettled = volume.MoveIsOpen(slices.DeleteFunc(slices.Clone(volumes), func(v volume.Judged) bool { return c.IsOffline(v.Node) }))
 	return c, c.readCopies(ctx, e, at.Stack, services, volumes, profiles)
 }
 

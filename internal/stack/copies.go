@@ -47,9 +47,9 @@ func (c *Cluster) readCopies(
 		}
 		matters := len(found.Instances) > 0 || c.Data == node
 		for _, v := range volumes {
-			if v.Node == node && v.Fate != volume.Abandoned {
+			if v.Node == node && v.State != volume.Abandoned {
 				found.Volumes = append(found.Volumes, v.Name)
-				matters = matters || v.Fate == volume.Superseded // only the instances tell that it is outdated
+				matters = matters || v.State == volume.Superseded // only the instances tell that it is outdated
 			}
 		}
 		if matters && !slices.ContainsFunc(c.Copies, func(other Copy) bool { return other.Node == node }) {
@@ -101,18 +101,18 @@ func (all Services) without(copies []Copy) Services {
 }
 
 // sortCopies decides what the change does with each Copy. A node that is offline is given up only if the configuration has nothing run there.
-func (c *Change) sortCopies() {
-	for _, found := range c.cluster.Copies {
-		switch needed := c.placed.ServicesOn(found.Node); {
-		case found.Recorded && !c.cluster.IsOffline(found.Node):
-			c.retires = append(c.retires, found)
+func (p *planner) sortCopies() {
+	for _, found := range p.cluster.Copies {
+		switch needed := p.placed.ServicesOn(found.Node); {
+		case found.Recorded && !p.cluster.IsOffline(found.Node):
+			p.retires = append(p.retires, found)
 		case found.Recorded:
-			c.reserved = append(c.reserved, found.Instances...)
-		case len(needed) > 0 || c.prior == nil:
-			c.Outage = &Outage{Node: found.Node, Offline: true, Services: needed, Pinned: c.Node != ""}
+			p.reserved = append(p.reserved, found.Instances...)
+		case len(needed) > 0 || p.prior == nil:
+			p.Outage = &Outage{Node: found.Node, Offline: true, Services: needed, Pinned: p.Node != ""}
 		default:
-			c.abandons = append(c.abandons, found)
-			c.reserved = append(c.reserved, found.Instances...)
+			p.abandons = append(p.abandons, found)
+			p.reserved = append(p.reserved, found.Instances...)
 		}
 	}
 }
@@ -122,7 +122,7 @@ func recordsOf(copies []Copy) []inventory.Abandoned {
 }
 
 // tidies says what the change cleans up after earlier applies; empty for nothing.
-func (c *Change) tidies() string {
+func (c Change) tidies() string {
 	switch {
 	case len(c.retires) > 0:
 		return "tidy: the abandoned copy on " + c.retires[0].Node
@@ -132,7 +132,7 @@ func (c *Change) tidies() string {
 	return ""
 }
 
-func (c *Change) copyNotices() (all []plan.Warning) {
+func (c Change) copyNotices() (all []plan.Warning) {
 	for _, found := range c.abandons {
 		all = append(all, plan.Warning{Title: "Node is given up", Text: fmt.Sprintf("node %s is offline, and this apply goes on without what it has: %s. "+
 			"Make sure that the node is really off, or its services keep running beside the new ones. When it boots again, they stay stopped. "+

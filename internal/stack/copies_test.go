@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/placement"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
@@ -22,8 +23,8 @@ func TestWhichCopyOnAnotherNodeIsGivenUp(t *testing.T) {
 		{what: "its node is no longer a member", m2: "no member", placedOn: "m1", want: "abandoned"},
 	} {
 		found := Copy{Abandoned: inventory.Abandoned{Node: "m2", Instances: []string{"shop-db"}}, Recorded: c.recorded}
-		change := &Change{Draft: &Draft{}}
-		change.cluster = &Cluster{Nodes: []placement.Node{{Name: "m2", Status: c.m2}}, Copies: []Copy{found}}
+		change := &planner{}
+		change.cluster = &Cluster{Nodes: []placement.Node{{Name: "m2", Status: app.NodeStatus(c.m2)}}, Copies: []Copy{found}}
 		change.placed.Replicas = map[string]map[string]string{"db": {"0": c.placedOn}}
 		if !c.isNew {
 			change.prior = &Prior{}
@@ -54,7 +55,7 @@ func TestWhenTheDataOfAStackMoves(t *testing.T) {
 		{"on a node that is given up", &Cluster{Data: "m2"}, lost("m2"), false},
 		{"while a third node is given up", &Cluster{Data: "m2"}, lost("m3"), true},
 	} {
-		change := &Change{Draft: &Draft{cluster: c.cluster, placed: placement.Placement{Data: "m1"}}, abandons: c.abandons}
+		change := Change{blueprint: blueprint{cluster: c.cluster, placed: placement.Placement{Data: "m1"}}, abandons: c.abandons}
 		if got := change.movesData(); got != c.moves {
 			t.Errorf("%s: the data moves: %t", c.what, got)
 		}

@@ -21,54 +21,102 @@ import (
 // 4a513180 copied a writable file into each instance that mounts it. Such a stack stays as it is until it next stops. Each file then moves to
 // its volume.
 
-// asBefore returns the change of a stack that keeps running as an earlier release has read its files; nil if there is no such change. Those
-// releases also ignored the keys that need the launcher, or those in compose.Project.Recent.
-func (d *Draft) asBefore(prior *Prior, known Memory) *Change {
-	former := *d
-	var waiting, recent []string
-	if prior != nil && len(d.Project.Recent) > 0 && !slices.ContainsFunc(known.Services.Sorted(), func(s *Service) bool { return s.Strict }) {
-		former.Project = cmp.Or(d.former(false), d.Project)
-		former.lenient = true
-		recent = d.Project.Recent
+// reading says which keys of the files count.
+type reading int
+
+const (
+	asWritten      reading = iota
+	withoutRecent          // as the releases that have ignored compose.Project.Recent
+	withoutOptions         // as 4a513180, which has also ignored the keys that need the launcher
+)
+
+// earlierReadings has the files as earlier releases have read them. Each is nil unless the stack may still run that way.
+type earlierReadings struct {
+	withoutRecent    *compose.Project
+	filesInInstances *compose.Project
+}
+
+func (d *Draft) ignoresRecent(known Services) bool {
+	return len(d.Project.Recent) > 0 && !known.any(func(s *Service) bool { return s.Strict })
+}
+
+func ignoresOptions(known Services) bool {
+	return !known.any(func(s *Service) bool { return s.Options })
+}
+
+// readAsBefore leaves out a reading that fails. The present one then takes its place.
+func (d *Draft) readAsBefore(ctx context.Context, known Services) (earlier earlierReadings) {
+	if len(known) == 0 {
+		return earlier
 	}
-	if !slices.ContainsFunc(known.Services.Sorted(), func(s *Service) bool { return s.Options }) {
-		if prior != nil && d.keepsFilesInInstances(known) {
-			former.Project = cmp.Or(d.former(true), former.Project)
-		}
-		former.Project, waiting = former.Project.WithoutOptions()
-		former.withoutOptions = true
+
+	input := d.Input
+	input.Lenient = true
+	if d.ignoresRecent(known) {
+		earlier.withoutRecent, _ = compose.Load(ctx, input)
 	}
-	if prior == nil || former.Project == d.Project || (former.withoutOptions && d.Input.Subnet.IsValid()) {
-		return nil
+	if ignoresOptions(known) && d.keepsFilesInInstances(known) {
+		input.AsBefore = true
+		earlier.filesInInstances, _ = compose.Load(ctx, input)
 	}
-	c := planServices(&former, prior, known)
+	return earlier
+}
+
+// planAsBefore returns the change of a stack that keeps running as an earlier release has read its files. It reports false if there is none.
+func (d *Draft) planAsBefore(prior *Prior, known Memory) (Change, bool) {
+	if prior == nil {
+		return Change{}, false
+	}
+
+	project := cmp.Or(d.earlier.filesInInstances, d.earlier.withoutRecent, d.Project)
+	read := withoutRecent
+	var waiting []string
+	if ignoresOptions(known.Services) {
+		project, waiting = project.WithoutOptions()
+		read = withoutOptions
+	}
+	if project == d.Project || (read == withoutOptions && d.Input.Subnet.IsValid()) {
+		return Change{}, false
+	}
+
+	c := d.planProject(project, read, prior, known)
 	if c.Stops() {
-		return nil
+		return Change{}, false
 	}
-	waiting = append(waiting, recent...)
-	if len(waiting) > 0 {
-		c.Warn("Compose keys not yet in effect", "an earlier provider has created the instances, and has ignored %s. "+
-			"These keys take effect with the next update that replaces a service. To start one, add any variable to a service.", strings.Join(waiting, ", "))
+
+	if d.ignoresRecent(known.Services) {
+		waiting = append(waiting, d.Project.Recent...)
 	}
-	moves := func(s compose.Service) bool { return s.Segment.Index > 0 || s.Segment.Gateway.IsValid() }
-	if former.withoutOptions && slices.ContainsFunc(d.Project.Services, moves) {
-		c.Warn("Compose keys not yet in effect", "that update moves the services to new bridges. If the server has a firewall, allow the bridges %s* now. "+
+	c.Warnings.Add(d.waitingNotices(waiting, read)...)
+	return c, true
+}
+
+func (d *Draft) waitingNotices(keys []string, read reading) (all Warnings) {
+	const title = "Compose keys not yet in effect"
+	if len(keys) > 0 {
+		all.Addf(title, "an earlier provider has created the instances, and has ignored %s. "+
+			"These keys take effect with the next update that replaces a service. To start one, add any variable to a service.", strings.Join(keys, ", "))
+	}
+
+	changesBridge := func(s compose.Service) bool { return s.Segment.Index > 0 || s.Segment.Gateway.IsValid() }
+	if read == withoutOptions && slices.ContainsFunc(d.Project.Services, changesBridge) {
+		all.Addf(title, "that update moves the services to new bridges. If the server has a firewall, allow the bridges %s* now. "+
 			"A subnet with fixed addresses must be free by then.", network.Prefix)
 	}
-	return c
+	return all
 }
 
 // keepsFilesInInstances reports whether the stack may run without the volumes of its writable files.
-func (d *Draft) keepsFilesInInstances(known Memory) bool {
-	return len(known.Services) > 0 && !slices.ContainsFunc(known.Services.Sorted(), func(s *Service) bool {
+func (d *Draft) keepsFilesInInstances(known Services) bool {
+	return !known.any(func(s *Service) bool {
 		return slices.ContainsFunc(d.Project.FileVolumes(), func(name string) bool { return slices.Contains(s.Volumes, name) })
 	})
 }
 
 // modeNotices names the files that lose their readers when a stack of 4a513180 is first replaced.
-func (c *Change) modeNotices() (all []plan.Warning) {
+func (c Change) modeNotices() (all []plan.Warning) {
 	for _, s := range c.Services {
-		if s.before == nil || s.before.Options || c.withoutOptions {
+		if s.before == nil || s.before.Options || c.reading == withoutOptions {
 			continue
 		}
 		var paths []string
@@ -107,10 +155,10 @@ type movedFile struct {
 	copied  map[string]string // see renderer.CommonVolume.Copied
 }
 
-// findMovedFiles sets w.moved, and warns of the writable files whose changes end with their instances.
+// findMovedFiles sets w.movedFiles, and warns of the writable files whose changes end with their instances.
 func (w *Work) findMovedFiles(ctx context.Context) {
-	w.moved = map[string]*movedFile{}
-	for _, s := range w.Services {
+	w.movedFiles = map[string]*movedFile{}
+	for _, s := range w.change.Services {
 		now := w.now[s.Want.App.Name]
 		if now == nil || now.record == nil || now.Seen.First() == nil || (!s.Removed() && !s.Plan.Has(plan.Replace)) {
 			continue
@@ -126,25 +174,25 @@ func (w *Work) findMovedFiles(ctx context.Context) {
 			at := slices.IndexFunc(s.Want.App.Volumes, func(v renderer.Volume) bool { return v.IsFile() && v.Path == f.Path })
 			switch {
 			case at >= 0:
-				w.move(s, s.Want.App.Volumes[at], found[f.Path], pushed[f.Path])
+				w.addCopy(s, s.Want.App.Volumes[at], found[f.Path], pushed[f.Path])
 			case found[f.Path] == nil || !volume.Untouched(*found[f.Path], pushed[f.Path]):
-				w.Warn("Changes to a file are lost", "service %s has its own copy of %s, which this apply deletes. "+
+				w.Warnings.Addf("Changes to a file are lost", "service %s has its own copy of %s, which this apply deletes. "+
 					"To keep it, first run `incus file pull %s%[2]s .`", s.Name, f.Path, now.Seen.First().Name)
 			}
 		}
 	}
 }
 
-// move adds the copy of a service. The first one that its service has changed becomes the file of all services.
-func (w *Work) move(s *ServiceChange, v renderer.Volume, found *incus.FoundFile, pushed string) {
+// addCopy adds the copy of a service. The first one that its service has changed becomes the file of all services.
+func (w *Work) addCopy(s ServiceChange, v renderer.Volume, found *incus.FoundFile, pushed string) {
 	name, self := v.Common.Name(), s.Want.App.Name
-	m := cmp.Or(w.moved[name], &movedFile{targets: map[string]string{}})
-	w.moved[name] = m
+	m := cmp.Or(w.movedFiles[name], &movedFile{targets: map[string]string{}})
+	w.movedFiles[name] = m
 	changed := func(f *incus.FoundFile, digest string) bool { return f == nil || !volume.Untouched(*f, digest) }
 	if len(m.targets) > 0 && (!changed(found, pushed) || changed(m.found, m.copied[renderer.OnlyFile])) {
 		m.targets[self] = renderer.OnlyFile + "." + self
 		if changed(found, pushed) && (found == nil || m.found == nil || *found != *m.found) {
-			w.Warn(volume.FileReplaced, "from now on, the services share %s. The version of service %s becomes the file %s of volume %s.",
+			w.Warnings.Addf(volume.FileReplaced, "from now on, the services share %s. The version of service %s becomes the file %s of volume %s.",
 				v.Path, s.Name, m.targets[self], name)
 		}
 		return
@@ -177,7 +225,7 @@ const maxDoubts = 8
 
 // pushedDigests returns the digest of each file as a service has got it, by its path; nil if that is unknown. The record has only a digest of them
 // all. Unless both sides have changed a file, it was either what the instance has now, or what the local file has.
-func pushedDigests(s *ServiceChange, now *Service, before renderer.App, found map[string]*incus.FoundFile) map[string]string {
+func pushedDigests(s ServiceChange, now *Service, before renderer.App, found map[string]*incus.FoundFile) map[string]string {
 	local, digests := compose.ContentOf(s.Want.App), map[string]string{}
 	for _, v := range before.Volumes {
 		if v.Common != nil {

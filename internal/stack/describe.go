@@ -16,7 +16,7 @@ import (
 // This file has what a plan shows of a change.
 
 // Descriptions says what happens to each service. It leaves out those to which nothing happens.
-func (c *Change) Descriptions() map[string]string {
+func (c Change) Descriptions() map[string]string {
 	all := map[string]string{}
 	for _, s := range c.Services {
 		if text := s.describe(); text != "" {
@@ -31,11 +31,11 @@ func (c *Change) Descriptions() map[string]string {
 }
 
 // describe says what happens to a service; empty for nothing.
-func (s *ServiceChange) describe() string {
+func (s ServiceChange) describe() string {
 	switch {
 	case s.Removed():
 		return "remove"
-	case s.Want.Rolls && !s.Plan.Has(plan.Replace):
+	case s.Want.StartsFirst() && !s.Plan.Has(plan.Replace):
 		return fmt.Sprintf("scale to %d", len(s.Want.ReplicaList()))
 	case s.Plan.Has(plan.Create) && !s.Plan.Has(plan.Replace):
 		return "create"
@@ -53,9 +53,9 @@ func (s *ServiceChange) describe() string {
 		keys = append(keys, "secrets_wo_version")
 	}
 	from, to := s.before.Version, s.Want.App.Version
-	if s.moved != nil {
-		from = s.moved.Present.String()
-		to = s.moved.Latest.String()
+	if s.movedTag != nil {
+		from = s.movedTag.Present.String()
+		to = s.movedTag.Latest.String()
 		keys = append(keys, "the tag has moved")
 	}
 	text := "update in place"
@@ -74,7 +74,7 @@ func (s *ServiceChange) describe() string {
 }
 
 // Notices returns the warnings about a plan with changes.
-func (c *Change) Notices() []plan.Warning {
+func (c Change) Notices() []plan.Warning {
 	all := slices.Concat(c.modeNotices(), c.copyNotices(), c.warningsOf(c.Project.Notes), c.profileNotices())
 	if !c.applied() && c.RestorePoint != "" && (c.prior == nil || c.RestorePoint != c.prior.RestorePoint) {
 		all = append(all, plan.Warning{Title: "Argument has no effect", Text: "restore_point is only recorded, because the stack is new or imported. " +
@@ -105,7 +105,7 @@ func (c *Change) Notices() []plan.Warning {
 }
 
 // NameService adds the name of the service to the failure of an App.
-func (c *Change) NameService(err error) {
+func (c Change) NameService(err error) {
 	var f *rollout.Failure
 	for _, s := range c.Services {
 		if errors.As(err, &f) && f.App == s.Want.App.Name {
@@ -115,7 +115,7 @@ func (c *Change) NameService(err error) {
 }
 
 // Summary says in one line what happens to the services, such as "replace cron, web; restart db".
-func (c *Change) Summary() string {
+func (c Change) Summary() string {
 	services := map[string][]string{}
 	descriptions := c.Descriptions()
 	for _, name := range slices.Sorted(maps.Keys(descriptions)) {

@@ -15,20 +15,20 @@ import (
 
 // This file finds out what each service has mounted before a change. Its instances tell, or else the history of the volumes.
 
-// findMoves returns the moves that could leave data behind.
-func (w *Work) findMoves() (all []move) {
-	if w.restores() || len(w.Unread) > 0 {
+// findRemounts returns the remounts that could leave data behind.
+func (w *Work) findRemounts() (all []remount) {
+	if w.change.restores() || len(w.Unread) > 0 {
 		return nil
 	}
-	for _, s := range w.Services {
+	for _, s := range w.change.Services {
 		at := slices.IndexFunc(w.Deployment.Services, func(want plan.Request) bool { return want.App.Name == s.Want.App.Name })
 		if s.Removed() || at < 0 {
 			continue
 		}
 		for _, e := range w.editsOf(s, w.Deployment.Services[at]) {
-			all = append(all, e.moves()...)
+			all = append(all, e.remounts()...)
 			for _, top := range e.shifted() {
-				w.Warn("Data changes its path", "service %s no longer finds the files of %s at %s. They are kept, but it may start without them. "+
+				w.Warnings.Addf("Data changes its path", "service %s no longer finds the files of %s at %s. They are kept, but it may start without them. "+
 					"Configure it for the new path.", s.Name, top, top.volume.Path)
 			}
 		}
@@ -37,7 +37,7 @@ func (w *Work) findMoves() (all []move) {
 }
 
 // editsOf returns an edit for each replica whose data a service takes over.
-func (w *Work) editsOf(s *ServiceChange, want plan.Request) (all []edit) {
+func (w *Work) editsOf(s ServiceChange, want plan.Request) (all []edit) {
 	var keys []string
 	for _, r := range want.ReplicaList() {
 		keys = append(keys, r.Key)
@@ -46,7 +46,7 @@ func (w *Work) editsOf(s *ServiceChange, want plan.Request) (all []edit) {
 		return nil
 	}
 	e := edit{
-		service: s.Name, replica: keys[0], now: withVolumesOf(want.App, keys[0]), declaredNow: s.facts.Volumes,
+		service: s.Name, replica: keys[0], now: withVolumesOf(want.App, keys[0]), declaredNow: w.facts[s.Name].Volumes,
 		startEmpty: w.Overrides[s.Name].StartEmpty, newMajor: w.majors[s.Name],
 	}
 
@@ -56,7 +56,7 @@ func (w *Work) editsOf(s *ServiceChange, want plan.Request) (all []edit) {
 			e.before = w.mountedBy(last, s.Name)
 			e.replica = keyIn(last, want.App, keys)
 			e.now = withVolumesOf(want.App, e.replica)
-			e.newMajor = w.majors[s.Name] || (last.Service == s.Name && w.leavesMajor(e.before, *s.facts))
+			e.newMajor = w.majors[s.Name] || (last.Service == s.Name && w.leavesMajor(e.before, w.facts[s.Name]))
 			all = append(all, e)
 		}
 		return all
@@ -115,12 +115,12 @@ func keyIn(last plan.Build, a renderer.App, keys []string) string {
 }
 
 // predecessors returns what has run in place of a service without instances: the service itself, or those that it may be the new name of.
-func (w *Work) predecessors(s *ServiceChange) (all []plan.Build) {
+func (w *Work) predecessors(s ServiceChange) (all []plan.Build) {
 	if own, known := w.past.History.Of(s.Name); known {
 		return []plan.Build{own}
 	}
 	for _, last := range w.past.History.Builds {
-		stays := slices.ContainsFunc(w.Services, func(other *ServiceChange) bool { return !other.Removed() && other.Name == last.Service })
+		stays := slices.ContainsFunc(w.change.Services, func(other ServiceChange) bool { return !other.Removed() && other.Name == last.Service })
 		if !stays && !last.Removed && repositoryOf(last.Image) == repositoryOf(s.Want.App.Image) {
 			all = append(all, last)
 		}
@@ -174,7 +174,7 @@ func (w *Work) stored(name string) (volume.Stored, bool) {
 
 // warnOfLeftReplicas names the own volumes of the replicas that are removed. Change.Notices has the common volumes.
 func (w *Work) warnOfLeftReplicas() {
-	for _, s := range w.Services {
+	for _, s := range w.change.Services {
 		now := w.now[s.Want.App.Name]
 		if now == nil {
 			continue
@@ -189,7 +189,7 @@ func (w *Work) warnOfLeftReplicas() {
 			}
 		}
 		if len(names) > 0 {
-			w.Warn(volume.Kept, "service %s loses the replicas with the volumes %s. These are kept with their data, which no other replica gets.",
+			w.Warnings.Addf(volume.Kept, "service %s loses the replicas with the volumes %s. These are kept with their data, which no other replica gets.",
 				s.Name, inventory.Joined(names))
 		}
 	}

@@ -32,7 +32,7 @@ func (w *Work) copiedTo(ctx context.Context, name string) (copied map[string]str
 			copied = other.record.Copied[name] // the tag is written later, and is not rolled back
 		}
 	}
-	if !w.restores() || copied == nil {
+	if !w.change.restores() || copied == nil {
 		return copied, nil
 	}
 	snapshots, err := w.engine.Incus.UseTarget(have.Node).GetStoragePoolVolumeSnapshots(ctx, have.Pool, name)
@@ -56,7 +56,7 @@ func (w *Work) placeVolumes(ctx context.Context, a *renderer.App, next *record) 
 		if err != nil {
 			return err
 		}
-		moved, moves := w.moved[name]
+		moved, moves := w.movedFiles[name]
 		if moves {
 			copied, own.Adopts = moved.copied, moved.targets[a.Name]
 		}
@@ -65,7 +65,7 @@ func (w *Work) placeVolumes(ctx context.Context, a *renderer.App, next *record) 
 		own.Copied = map[string]string{}
 		if w.volumes[name].Config[app.KeyImported] != "" && copied == nil && len(own.Files) > 0 {
 			copied, own.Modes = next.Copied[name], nil // they may be the outdated source of the import
-			w.Warn(volume.FileKept, "volume %s was imported, so it gets a file of its folder only when you next edit that file.", name)
+			w.Warnings.Addf(volume.FileKept, "volume %s was imported, so it gets a file of its folder only when you next edit that file.", name)
 		}
 		for path, digest := range copied {
 			own.Copied[path] = strings.TrimPrefix(digest, gonePrefix)
@@ -102,7 +102,7 @@ func (w *Work) changedModes(v renderer.CommonVolume) (paths []string) {
 // isWritten reports whether a service may write to a volume.
 func (w *Work) isWritten(name string) bool {
 	writes := func(v renderer.Volume) bool { return v.Common != nil && v.Common.Name() == name && !v.ReadOnly }
-	return slices.ContainsFunc(w.Services, func(s *ServiceChange) bool { return slices.ContainsFunc(s.Want.App.Volumes, writes) })
+	return slices.ContainsFunc(w.change.Services, func(s ServiceChange) bool { return slices.ContainsFunc(s.Want.App.Volumes, writes) })
 }
 
 // noteCopied records in next what a volume will have got. It returns the copies to delete because their folder no longer has them. They stay if
@@ -120,7 +120,7 @@ func (w *Work) noteCopied(name string, copied map[string]string, next *record) (
 	case !w.isWritten(name):
 		removed = gone
 	default:
-		w.Warn("Deleted files are kept", "volume %s keeps %s, because a service can write to it. "+
+		w.Warnings.Addf("Deleted files are kept", "volume %s keeps %s, because a service can write to it. "+
 			"Delete them in the instance, or mount the folder with :ro.", name, inventory.Joined(gone))
 	}
 	for path, digest := range copied {
@@ -141,7 +141,7 @@ func (w *Work) warnOfConflicts(ctx context.Context) {
 	seen := map[string]bool{}
 	for _, want := range w.Deployment.Services {
 		for _, v := range want.App.Volumes {
-			if v.Common == nil || seen[v.Common.Name()] || len(v.Common.Files)+len(v.Common.Removed) == 0 || w.restores() {
+			if v.Common == nil || seen[v.Common.Name()] || len(v.Common.Files)+len(v.Common.Removed) == 0 || w.change.restores() {
 				continue
 			}
 			name, paths := v.Common.Name(), slices.Clone(v.Common.Removed)
@@ -151,7 +151,7 @@ func (w *Work) warnOfConflicts(ctx context.Context) {
 			}
 			found, err := w.findFiles(ctx, name, paths)
 			if err != nil {
-				w.Warn("Files not compared", "could not look whether a service has changed the files that volume %s gets: %s "+
+				w.Warnings.Addf("Files not compared", "could not look whether a service has changed the files that volume %s gets: %s "+
 					"The apply keeps a copy of each such file.", name, err.Error()+".")
 			}
 			w.warnOfChanged(v, found)
@@ -160,7 +160,7 @@ func (w *Work) warnOfConflicts(ctx context.Context) {
 }
 
 func (w *Work) findFiles(ctx context.Context, name string, paths []string) (map[string]*incus.FoundFile, error) {
-	if moved, moves := w.moved[name]; moves {
+	if moved, moves := w.movedFiles[name]; moves {
 		return map[string]*incus.FoundFile{renderer.OnlyFile: moved.found}, nil
 	}
 	have, exists := w.volumes[name]
@@ -176,12 +176,12 @@ func (w *Work) warnOfChanged(v renderer.Volume, found map[string]*incus.FoundFil
 			continue
 		}
 		if warning, conflict := volume.Conflict(v, *found[f.Path], f); conflict {
-			w.Warn(warning.Title, "%s", warning.Text)
+			w.Warnings.Addf(warning.Title, "%s", warning.Text)
 		}
 	}
 	for _, path := range v.Common.Removed {
 		if found[path] != nil && !volume.Untouched(*found[path], v.Common.Copied[path]) {
-			w.Warn("Deleted files are kept", "volume %s keeps %s, because a service has changed it.", v.Common.Name(), path)
+			w.Warnings.Addf("Deleted files are kept", "volume %s keeps %s, because a service has changed it.", v.Common.Name(), path)
 		}
 	}
 }

@@ -10,12 +10,12 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/deploy"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
 
-// This file has the moves from and to folders of the server.
+// This file has the remounts from and to folders of the server.
 
 // writtenFolders returns the folders of the server to which the present services can write.
 func (w *Work) writtenFolders() (all []string) {
@@ -34,11 +34,11 @@ func (w *Work) writtenFolders() (all []string) {
 
 // writesTo reports whether the present services may write to the source of an import. A link may give their folder another name.
 func (w *Work) writesTo(source, volume string) bool {
-	if deploy.IsArchive(source) || !w.Stops() {
+	if deploy.IsArchive(source) || !w.change.Stops() {
 		return false
 	}
 	return slices.ContainsFunc(w.writtenFolders(), func(folder string) bool { return overlap(folder, path.Clean(source)) }) ||
-		slices.ContainsFunc(w.moves, func(m move) bool { return m.from.onServer() && m.to.holder() == volume })
+		slices.ContainsFunc(w.remounts, func(m remount) bool { return m.from.onServer() && m.to.holder() == volume })
 }
 
 // isMounted reports whether a present service mounts a volume.
@@ -61,16 +61,16 @@ func (w *Work) importStopped(i deploy.Import, written string) {
 	if w.Policy.Rehearse {
 		text += " This update is not rehearsed, because the volume has no data before the stop."
 	}
-	w.Warn("Folder is copied into a volume", "%s", text)
+	w.Warnings.Addf("Folder is copied into a volume", "%s", text)
 	for n := range w.Deployment.Services {
 		w.Deployment.Services[n].Rollout.Rehearse = false
 	}
 }
 
 // findOutside is findData for a place that only the old instance shows. If that can't tell, it returns the path itself.
-func (w *Work) findOutside(ctx context.Context, m move) string {
+func (w *Work) findOutside(ctx context.Context, m remount) string {
 	old := m.old.First()
-	if old == nil || !old.Running || old.Frozen {
+	if old == nil || !old.Running() || old.Frozen() {
 		return m.at
 	}
 	found, err := w.files.FindAnyFile(ctx, incus.FileTree{Instance: old.Name}, m.at, func(name string) bool {
@@ -84,7 +84,7 @@ func (w *Work) findOutside(ctx context.Context, m move) string {
 }
 
 // checkFromOutside returns an error if a volume of the stack takes the place of a folder or an external volume, and doesn't get its data.
-func (w *Work) checkFromOutside(ctx context.Context, m move) error {
+func (w *Work) checkFromOutside(ctx context.Context, m remount) error {
 	name, source := m.to.holder(), w.storageOf(m.to.volume).From
 	if w.isImported(m.to.volume) {
 		misplaced := m.from.onServer() && overlap(path.Clean(source), m.from.folder) && path.Join(source, m.to.folder) != m.from.folder
@@ -111,9 +111,9 @@ func (w *Work) checkFromOutside(ctx context.Context, m move) error {
 	return m.refusal("would be empty, but has the data of "+m.from.String()+" now", w.importSteps(m))
 }
 
-// importSteps says how a volume gets the data of a move.
-func (w *Work) importSteps(m move) string {
-	key := w.keys.written[m.to.holder()]
+// importSteps says how a volume gets the data of a remount.
+func (w *Work) importSteps(m remount) string {
+	key := w.written[m.to.holder()]
 	source, fits := strings.CutSuffix(m.from.folder, strings.TrimSuffix(m.to.folder, "/"))
 	_, exists := w.volumes[m.to.holder()]
 	switch {
@@ -129,7 +129,7 @@ func (w *Work) importSteps(m move) string {
 }
 
 // checkToFolder makes the apply check that a folder which takes the place of data has files. A plan can't look at the server's folders.
-func (w *Work) checkToFolder(ctx context.Context, m move) error {
+func (w *Work) checkToFolder(ctx context.Context, m remount) error {
 	if m.from.inStack() {
 		if data, err := w.findData(ctx, m.from); err != nil || data == "" {
 			return err
@@ -137,7 +137,7 @@ func (w *Work) checkToFolder(ctx context.Context, m move) error {
 	} else if w.findOutside(ctx, m) == "" {
 		return nil
 	}
-	w.Warn("Data is not copied to the folder", "in service %s, %s becomes %s, and has the data of %s now. Copy that data there before the apply, "+
+	w.Warnings.Addf("Data is not copied to the folder", "in service %s, %s becomes %s, and has the data of %s now. Copy that data there before the apply, "+
 		"while the service is stopped. The apply refuses an empty folder.", m.service, m.at, m.to, m.from)
 	refusal := m.refusal(fmt.Sprintf("has the data of %s now, but %s has no files", m.from, m.to), "stop the service, copy the data there, and apply again")
 	w.Deployment.Folders = append(w.Deployment.Folders, deploy.Folder{Path: m.to.folder, Refusal: fmt.Errorf("service %q: %w", m.service, refusal)})
@@ -154,7 +154,7 @@ func (w *Work) warnOfLeftFolders() {
 	for _, i := range w.Deployment.Imports {
 		used = append(used, path.Clean(i.From))
 	}
-	for _, s := range w.Services {
+	for _, s := range w.change.Services {
 		for _, top := range mountsOf(s.Want.App) {
 			if top.onServer() {
 				used = append(used, top.folder)
@@ -163,7 +163,8 @@ func (w *Work) warnOfLeftFolders() {
 	}
 	for _, folder := range slices.Sorted(maps.Keys(left)) {
 		if !slices.ContainsFunc(used, func(other string) bool { return within(folder, other) }) {
-			w.Warn("Folder is no longer mounted", "no service mounts %s any more. Its files stay on the server, and the stack doesn't get them.", folder)
+			w.Warnings.Addf("Folder is no longer mounted",
+				"no service mounts %s any more. Its files stay on the server, and the stack doesn't get them.", folder)
 		}
 	}
 }
@@ -176,7 +177,7 @@ func (p place) String() string {
 	return "volume " + p.holder()
 }
 
-func (m move) refusal(problem, steps string) error {
+func (m remount) refusal(problem, steps string) error {
 	return fmt.Errorf("%w: %s %s. To keep using the data, %s. To start without it, set overrides = { %q = { start_empty = [%[2]q] } }; the data is kept",
 		inventory.ErrRefused, m.at, problem, steps, m.service)
 }

@@ -1,7 +1,6 @@
 package stack
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,41 +15,57 @@ import (
 )
 
 // followTags plans the updates that moved tags call for. The services of one image move together, or not at all.
-func (c *Change) followTags() {
-	if !c.FollowTags || c.restores() {
+func (p *planner) followTags() {
+	if !p.followsTags() {
 		return
 	}
-	stopsAnyway := c.Stops()
-	for _, name := range slices.Sorted(maps.Keys(c.known.Tags)) {
-		record := c.known.Tags[name]
-		record.Retry(c.FollowRetry)
-		users := slices.DeleteFunc(slices.Clone(c.Services), func(s *ServiceChange) bool { return s.Removed() || s.Want.App.Image != name })
-		if len(users) == 0 || !record.Moved(record.Present) {
+
+	stopsAnyway := p.Stops()
+	for _, name := range slices.Sorted(maps.Keys(p.known.Tags)) {
+		record := *p.known.Tags[name]
+		record.Retry(p.FollowRetry)
+		hasImage := func(s ServiceChange) bool { return !s.Removed() && s.Want.App.Image == name }
+		if !slices.ContainsFunc(p.Services, hasImage) || !record.Moved(record.Present) {
 			continue
 		}
-		held := ""
-		if record.RolledBack() {
-			held = "this build was rolled back. To try it again, set follow_tags_retry to a new value, such as today's date"
+
+		if why := p.whyHeld(&record, hasImage); why != "" {
+			p.Warnings.Addf("Update held back", "%q is not updated to %s: %s", name, record.Latest, strings.TrimSuffix(why, ".")+".")
+			continue
 		}
-		for _, s := range users {
-			if why := c.updateOf(s, record).Objection(); why != "" {
-				held = cmp.Or(held, fmt.Sprintf("%s. In a stack, `version` is in overrides[%q]", why, s.Name))
+
+		p.Unattended = !stopsAnyway
+		for n, s := range p.Services {
+			if hasImage(s) {
+				s.movedTag = &record
+				s.Want.Expected = plan.Expected{Digest: record.Latest.Digest}
+				p.Services[n] = p.decide(s)
 			}
-		}
-		if held != "" {
-			c.Warn("Update held back", "%q is not updated to %s: %s", name, record.Latest, strings.TrimSuffix(held, ".")+".")
-			continue
-		}
-		c.Unattended = !stopsAnyway
-		for _, s := range users {
-			s.moved, s.Want.Expected = record, plan.Expected{Digest: record.Latest.Digest}
-			c.decide(s)
 		}
 	}
 }
 
+func (c Change) followsTags() bool { return c.FollowTags && !c.restores() }
+
+// whyHeld says why the services of an image don't get the latest build of its tag; empty if they do.
+func (c Change) whyHeld(record *follow.Record, hasImage func(ServiceChange) bool) string {
+	if record.RolledBack() {
+		return "this build was rolled back. To try it again, set follow_tags_retry to a new value, such as today's date"
+	}
+
+	for _, s := range c.Services {
+		if !hasImage(s) {
+			continue
+		}
+		if why := c.updateOf(s, record).Objection(); why != "" {
+			return fmt.Sprintf("%s. In a stack, `version` is in overrides[%q]", why, s.Name)
+		}
+	}
+	return ""
+}
+
 // updateOf returns the update of a service to the latest build of its tag. A new version can convert the data of any service.
-func (c *Change) updateOf(s *ServiceChange, record *follow.Record) follow.Update {
+func (c Change) updateOf(s ServiceChange, record *follow.Record) follow.Update {
 	u := follow.Update{
 		From: record.Present.Version, To: record.Latest.Version, Plan: s.Plan, Without: s.Plan,
 		Database: record.Present.Contains(), NextDatabase: record.Latest.Contains(), Written: c.Overrides[s.Name].Version,
@@ -59,36 +74,70 @@ func (c *Change) updateOf(s *ServiceChange, record *follow.Record) follow.Update
 	if s.before != nil {
 		u.Database = s.before.Facts.Database // the registry may have deleted that build
 	}
-	u.Data = u.Database.Software != "" || slices.ContainsFunc(c.Services, func(other *ServiceChange) bool {
+	u.Data = u.Database.Software != "" || slices.ContainsFunc(c.Services, func(other ServiceChange) bool {
 		return record.HasData(other.Want.App) || c.joinsOtherStacks(other)
 	})
 	return u
 }
 
 // joinsOtherStacks reports whether a service is on a shared network. Its database may then be in another stack.
-func (c *Change) joinsOtherStacks(s *ServiceChange) bool {
+func (c Change) joinsOtherStacks(s ServiceChange) bool {
 	return !s.Removed() && network.AnyIsShared(c.Input.Name, s.service.Segment.Networks)
 }
 
-// NoteRollback records that the builds of a failed update are not tried again.
-func (c *Change) NoteRollback(ctx context.Context, err error) {
+// NoteApply records which builds the apply of a change has given up. It may add to the text of err, which is the outcome of that apply.
+func (m *Memory) NoteApply(ctx context.Context, c Change, committed bool, err error) {
+	m.Tags = maps.Clone(m.Tags)
+	for image, record := range m.Tags {
+		m.Tags[image] = new(*record) // the change has the old one
+		if c.followsTags() {
+			m.Tags[image].Retry(c.FollowRetry)
+		}
+	}
+
+	m.noteRollback(ctx, c, err)
+	if !committed {
+		return
+	}
+
+	m.noteReturn(c)
+	m.Services = nil // without the removed ones
+	if !c.FollowTags {
+		m.Tags = nil
+	}
+}
+
+// noteRollback records that the builds of a failed update are not tried again.
+func (m *Memory) noteRollback(ctx context.Context, c Change, err error) {
 	failure := follow.Blames(ctx, err)
+	if failure == nil {
+		return
+	}
+
 	for _, s := range c.Services {
-		if failure != nil && s.moved != nil && !s.moved.Rejects(s.Want.Expected.Digest) {
-			s.moved.Reject(s.Want.Expected.Digest, c.FollowRetry)
-			failure.Now = append(failure.Now, fmt.Sprintf("The build %s of %s is not tried again until its tag moves, or follow_tags_retry changes.",
-				s.moved.Latest, s.Want.App.Image))
-			if !errors.Is(err, rollout.ErrRollbackFailed) {
-				failure.Advice = "Wait for a fixed build, or fix the cause and set follow_tags_retry to a new value, such as today's date."
-			}
+		record := m.Tags[s.Want.App.Image]
+		if s.movedTag == nil || record.Rejects(s.Want.Expected.Digest) {
+			continue
+		}
+
+		record.Reject(s.Want.Expected.Digest, c.FollowRetry)
+		failure.Now = append(failure.Now, fmt.Sprintf("The build %s of %s is not tried again until its tag moves, or follow_tags_retry changes.",
+			record.Latest, s.Want.App.Image))
+		if !errors.Is(err, rollout.ErrRollbackFailed) {
+			failure.Advice = "Wait for a fixed build, or fix the cause and set follow_tags_retry to a new value, such as today's date."
 		}
 	}
 }
 
-// NoteReturn records that the builds which a return to a restore point has left are not installed again.
-func (c *Change) NoteReturn() {
+// noteReturn records that the builds which a return to a restore point has left are not installed again.
+func (m *Memory) noteReturn(c Change) {
+	if !c.restores() {
+		return
+	}
+
 	for _, s := range c.known.Services {
-		if record, i := c.known.Tags[s.Image], s.Seen.First(); c.restores() && record != nil && i != nil && i.Tags.Digest != "" {
+		record, i := m.Tags[s.Image], s.Seen.First()
+		if record != nil && i != nil && i.Tags.Digest != "" {
 			record.Reject(i.Tags.Digest, c.FollowRetry)
 		}
 	}

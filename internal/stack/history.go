@@ -35,7 +35,7 @@ func (w *Work) readPast(ctx context.Context, pools []string) error {
 	if err != nil {
 		return err
 	}
-	for _, s := range w.Services {
+	for _, s := range w.change.Services {
 		names = append(names, s.Want.App.Name)
 	}
 	for _, name := range names {
@@ -43,9 +43,16 @@ func (w *Work) readPast(ctx context.Context, pools []string) error {
 	}
 
 	w.past, err = w.engine.ReadPast(ctx, workload)
-	if len(volume.NewestHistory(w.past.Volumes).Builds) == 0 && w.hasDataOutside() {
-		w.past.History = w.past.Outside.History
+	if err != nil || len(volume.NewestHistory(w.past.Volumes).Builds) > 0 {
+		return err
 	}
+
+	w.dataOutside, err = w.hasDataOutside(ctx)
+	if err != nil || !w.dataOutside {
+		return err
+	}
+	outside, err := w.engine.ReadOutside(ctx, workload)
+	w.past.History = outside.History
 	return err
 }
 
@@ -66,26 +73,30 @@ func (w *Work) formerApps(ctx context.Context, pools []string) (names []string, 
 }
 
 // hasDataOutside reports whether a service can write to anything but the volumes of the stack, which have their own history.
-func (w *Work) hasDataOutside() bool {
-	inProfile := slices.ContainsFunc(w.past.Outside.Builds, func(b plan.Build) bool { return b.DataInProfile })
-	return inProfile || slices.ContainsFunc(w.Services, func(s *ServiceChange) bool {
-		return follow.WritesOutside(s.Want.App) || w.joinsOtherStacks(s)
-	})
+func (w *Work) hasDataOutside(ctx context.Context) (bool, error) {
+	for _, s := range w.change.Services {
+		if w.change.joinsOtherStacks(s) {
+			return true, nil
+		}
+		if writes, err := follow.WritesOutside(ctx, w.engine, s.Want.App); writes || err != nil {
+			return writes, err
+		}
+	}
+	return false, nil
 }
 
 // inherit sets w.kept and w.Held. The services of one image get the same build.
 func (w *Work) inherit(ctx context.Context) error {
 	w.kept = map[string]string{}
-	w.Held = nil
-	if len(w.past.Volumes) == 0 && !w.hasDataOutside() {
+	if len(w.past.Volumes) == 0 && !w.dataOutside {
 		return nil
 	}
 
-	for _, s := range w.Services {
+	for _, s := range w.change.Services {
 		name := s.Want.App.Image
 		last, known := w.past.History.For(s.Name, name)
 		pinned := s.before != nil || s.Want.Expected.Digest != "" || s.Want.Expected.Fingerprint != ""
-		if !known || last.Image != name || pinned || w.restores() || w.kept[name] != "" {
+		if !known || last.Image != name || pinned || w.change.restores() || w.kept[name] != "" {
 			continue // checkVersion has the rules for an image that the user has changed
 		}
 
@@ -104,19 +115,19 @@ func (w *Work) inherit(ctx context.Context) error {
 		if choice.Held != "" {
 			held := h.Warning(name, choice.Held+where)
 			w.Held = append(w.Held, held)
-			w.Warn(held.Title, "%s", held.Text)
+			w.Warnings.Add(held)
 		}
 	}
 	return nil
 }
 
 // digestOf returns the build that a service gets; empty for the one to which its tag refers.
-func (w *Work) digestOf(s *ServiceChange) string {
+func (w *Work) digestOf(s ServiceChange) string {
 	return cmp.Or(s.Want.Expected.Digest, w.kept[s.Want.App.Image])
 }
 
 // lastRan returns plan.Request.LastRan.
-func (w *Work) lastRan(s *ServiceChange, want plan.Request) map[string]plan.Build {
+func (w *Work) lastRan(s ServiceChange, want plan.Request) map[string]plan.Build {
 	last, known := w.past.History.For(s.Name, want.App.Image)
 	if !known {
 		return nil
@@ -131,7 +142,7 @@ func (w *Work) lastRan(s *ServiceChange, want plan.Request) map[string]plan.Buil
 // readTarget sets w.returns: the build of each App in the restore point that the stack returns to.
 func (w *Work) readTarget(ctx context.Context) error {
 	w.returns = map[string]string{}
-	if !w.restores() || len(w.now) == 0 {
+	if !w.change.restores() || len(w.now) == 0 {
 		return nil
 	}
 
@@ -141,7 +152,7 @@ func (w *Work) readTarget(ctx context.Context) error {
 	}
 	points, err := w.engine.RestorePoints(ctx, w.Input.Name, apps...)
 	for _, p := range points {
-		for _, s := range w.Services {
+		for _, s := range w.change.Services {
 			if then, _ := p.App(s.Want.App.Name); p.Name == w.RestorePoint && then.Image == s.Want.App.Image {
 				w.returns[then.Name] = then.Digest
 			}

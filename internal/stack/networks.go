@@ -10,11 +10,11 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
-	"github.com/homelabops/terraform-provider-homelabops/internal/deploy"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
 
 // bridges has the bridge of each service, by the name of its App.
@@ -32,7 +32,7 @@ func (all bridges) main(n network.Network) string {
 func (all Services) MainNetwork(n network.Network) string { return all.bridges().main(n) }
 
 // MainNetwork returns the name of the main bridge after the change, or of the overlay.
-func (c *Change) MainNetwork() string { return c.bridges.main(c.Network) }
+func (c Change) MainNetwork() string { return c.bridges.main(c.Network) }
 
 func (all Services) bridges() bridges {
 	found := bridges{}
@@ -44,32 +44,35 @@ func (all Services) bridges() bridges {
 	return found
 }
 
-// assignBridges sets c.bridges.
-func (c *Change) assignBridges() {
-	if c.Input.Overlay {
+// assignBridges sets p.bridges.
+func (p *planner) assignBridges() {
+	if p.Input.Overlay {
 		return
 	}
 	var groups []network.Group
-	for _, s := range c.Project.Services {
+	for _, s := range p.Project.Services {
 		for len(groups) <= s.Segment.Index {
 			groups = append(groups, network.Group{})
 		}
 		g := &groups[s.Segment.Index]
-		g.Apps, g.Gateway = append(g.Apps, s.App.Name), s.Segment.Gateway
+		g.Apps = append(g.Apps, s.App.Name)
+		g.Gateway = s.Segment.Gateway
 	}
-	former := c.known.Services.bridges()
-	c.bridges = network.Assign(groups, former)
-	for name, b := range c.bridges {
+
+	former := p.known.Services.bridges()
+	p.bridges = network.Assign(groups, former)
+
+	for name, b := range p.bridges {
 		if old, exists := former[name]; exists && old != b {
-			c.Warn("Services move to new bridges", "all services get new instances and addresses, because the networks or subnets of some change. "+
+			p.Warnings.Addf("Services move to new bridges", "all services get new instances and addresses, because the networks or subnets of some change. "+
 				"Services that share no network don't reach each other. A firewall on the server must allow the bridges %s*.", network.Prefix)
 		}
 	}
 }
 
 // attach puts the App of a service on its bridge.
-func (d *Draft) attach(s compose.Service, a *renderer.App) {
-	a.Network = d.Network.On(d.bridges[a.Name]).Name()
+func (b blueprint) attach(s compose.Service, a *renderer.App) {
+	a.Network = b.Network.On(b.bridges[a.Name]).Name()
 	own := maps.Clone(s.NIC)
 	if s.Segment.Address.IsValid() {
 		own["ipv4.address"] = s.Segment.Address.String()
@@ -80,12 +83,12 @@ func (d *Draft) attach(s compose.Service, a *renderer.App) {
 	}
 }
 
-func (d *Draft) access(s compose.Service) network.Access {
+func (b blueprint) access(s compose.Service) network.Access {
 	at := s.Segment
-	exact := at.Address.IsValid() || (at.Index == 0 && d.Input.Subnet.IsValid())
+	exact := at.Address.IsValid() || (at.Index == 0 && b.Input.Subnet.IsValid())
 	return network.Access{
 		Networks: at.Networks, Internal: at.Internal, Address: at.Address, Exact: exact,
-		Addressed: d.addressed, Pooled: s.Deploy.Pooled, Spare: s.Deploy.StartsFirst, Spans: d.spans, Plain: d.spans && at.Plain,
+		Addressed: b.addressed, Pooled: s.Deploy.Pooled, Spare: s.Deploy.StartsFirst, Spans: b.spans, Plain: b.spans && at.Plain,
 	}
 }
 
@@ -132,7 +135,7 @@ func (r *record) host() string {
 func (s *Service) Host() string { return s.record.host() }
 
 // HostOf returns what Service.Host will be for a service that gets new instances.
-func (c *Change) HostOf(s *ServiceChange) string {
+func (c Change) HostOf(s ServiceChange) string {
 	if !c.addressed {
 		return ""
 	}
@@ -181,7 +184,7 @@ func (w *Work) lacksBridge(a renderer.App) bool {
 func (w *Work) checkBridges(ctx context.Context) error {
 	conflicts, err := w.Network.Check(ctx, w.engine.Incus, w.Deployment.Layout)
 	for _, text := range conflicts {
-		w.Warn("Subnet is in use", "%s", text)
+		w.Warnings.Addf("Subnet is in use", "%s", text)
 	}
 	return err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/move"
 )
 
 // This file has the checks of a stack whose nodes are offline.
@@ -29,7 +30,7 @@ func (all Services) evacuation() *Outage {
 	for _, s := range all.Sorted() {
 		for _, r := range s.Seen.Replicas {
 			if i := cmp.Or(r.Active, r.Candidate); r.Offline != "" && i != nil {
-				return &Outage{Node: i.Node, Offline: i.Unreachable, Pinned: true}
+				return &Outage{Node: i.Node, Offline: i.Unreachable(), Pinned: true}
 			}
 		}
 	}
@@ -42,18 +43,13 @@ func (o Outage) String() string {
 	case !o.Offline:
 		return fmt.Sprintf("its node %s is evacuated, so its services there are stopped. To start them, run `incus cluster restore %[1]s`", o.Node)
 	case len(o.Services) == 0:
-		return fmt.Sprintf("it has instances or volumes on node %s, which is offline. %s", o.Node, removalAdvice(o.Node))
+		return fmt.Sprintf("it has instances or volumes on node %s, which is offline. %s", o.Node, move.RemovalAdvice(o.Node))
 	case o.Pinned:
 		return fmt.Sprintf("its node %s is offline. Bring it back. If it stays down, set another node and backup.restore = \"latest\", "+
 			"to start the stack from its backup", o.Node)
 	}
 	return fmt.Sprintf("node %s, which runs %s, is offline. Bring it back. To go on without it, give these services the constraint "+
 		"node.hostname != %[1]s, or set node. If it has the volumes, also set backup.restore = \"latest\"", o.Node, inventory.Joined(o.Services))
-}
-
-func removalAdvice(node string) string {
-	return fmt.Sprintf("Bring it back. If it is lost for good, run `incus cluster remove --force %s`, which gives up its volumes. "+
-		"Then apply with another node, and with backup.restore = \"latest\"", node)
 }
 
 func refuse(format string, args ...any) error {
@@ -81,24 +77,31 @@ func (w *Work) checkNodes(now fleet.Fleet) error {
 
 // checkAbandons returns an error unless the stack can run beside the copies that it leaves.
 func (w *Work) checkAbandons() error {
-	for _, found := range w.abandons {
-		why := ""
-		for _, s := range w.formerServices.Sorted() {
-			why = cmp.Or(why, s.whyNotElsewhere(found.Node))
-		}
-		switch {
-		case w.Network.Uplink != "":
-			why = "OVN gives no address to a second instance"
-		case !found.Fenced:
-			why = "an earlier provider has created its instances, so nothing would keep them from starting when that node returns"
-		case slices.ContainsFunc(w.Project.Services, func(s compose.Service) bool { return s.App.Container.Options.Network.Joins != "" }):
-			why = "its services share a network by the name of an instance, which that node still has"
-		}
-		if why != "" {
-			return refuse("it can't start elsewhere while node %s is offline: %s. %s", found.Node, why, removalAdvice(found.Node))
+	for _, found := range w.change.abandons {
+		if why := w.whyNotBeside(found); why != "" {
+			return refuse("it can't start elsewhere while node %s is offline: %s. %s", found.Node, why, move.RemovalAdvice(found.Node))
 		}
 	}
 	return nil
+}
+
+func (b blueprint) whyNotBeside(found Copy) string {
+	joinsNetwork := func(s compose.Service) bool { return s.App.Container.Options.Network.Joins != "" }
+	switch {
+	case b.Network.Uplink != "":
+		return "OVN gives no address to a second instance"
+	case !found.Fenced:
+		return "an earlier provider has created its instances, so nothing would keep them from starting when that node returns"
+	case slices.ContainsFunc(b.Project.Services, joinsNetwork):
+		return "its services share a network by the name of an instance, which that node still has"
+	}
+
+	for _, s := range b.formerServices.Sorted() {
+		if why := s.whyNotElsewhere(found.Node); why != "" {
+			return why
+		}
+	}
+	return ""
 }
 
 func (s *Service) whyNotElsewhere(node string) string {
@@ -129,12 +132,13 @@ func (w *Work) lostVolumes() (names []string) {
 // checkLostData sets w.LostData, and refuses to start the services of a lost node on empty volumes without a word of the user.
 func (w *Work) checkLostData() error {
 	lost := w.lostVolumes()
-	gaveUp := len(w.abandons)+len(w.reserved) > 0
-	for _, found := range w.retires {
+	gaveUp := w.givesUpNode()
+	for _, found := range w.change.retires {
 		if len(lost) > 0 && !gaveUp && found.Node == w.placed.Data {
 			return w.refuseReturn(found)
 		}
 	}
+
 	w.LostData = len(lost) > 0 && (gaveUp || w.spans)
 	switch {
 	case !w.LostData || w.RestoresBackup || w.StartsEmpty:
@@ -183,7 +187,7 @@ func (w *Work) changesFirewall(want plan.Request) bool {
 	var present []string
 	if now := w.now[want.App.Name]; now != nil && now.Seen.First() != nil {
 		present = openPorts(app.PortsOf(now.Seen.First().Config))
-	} else if before := w.known.Services[want.App.Name]; before != nil {
+	} else if before := w.change.known.Services[want.App.Name]; before != nil {
 		present = before.Open
 	}
 	return !slices.Equal(present, openPorts(want.App.Ports))

@@ -14,7 +14,7 @@ import (
 
 // This file has the warnings about the Compose files.
 
-func (c *Change) warningsOf(notes []compose.Note) (all []plan.Warning) {
+func (c Change) warningsOf(notes []compose.Note) (all []plan.Warning) {
 	for _, note := range notes {
 		w := plan.Warning{Title: note.Title, Text: note.Text}
 		if !note.Mistake && !c.replaces(note.Limits) {
@@ -26,7 +26,7 @@ func (c *Change) warningsOf(notes []compose.Note) (all []plan.Warning) {
 }
 
 // NoticesWithoutChange returns the notes that explain why an edit of the files plans no change.
-func (c *Change) NoticesWithoutChange() []plan.Warning {
+func (c Change) NoticesWithoutChange() []plan.Warning {
 	if !c.applied() { // an import doesn't know which notes the user has seen
 		return nil
 	}
@@ -37,7 +37,7 @@ func (c *Change) NoticesWithoutChange() []plan.Warning {
 }
 
 // profileNotices warns of a profile of the Compose files in the argument profiles.
-func (c *Change) profileNotices() []plan.Warning {
+func (c Change) profileNotices() []plan.Warning {
 	meant := slices.DeleteFunc(slices.Clone(c.Project.Inactive), func(name string) bool { return name == "default" || !slices.Contains(c.Profiles, name) })
 	if len(meant) == 0 {
 		return nil
@@ -48,8 +48,21 @@ func (c *Change) profileNotices() []plan.Warning {
 		"of %s don't run. To run them, set variables = { COMPOSE_PROFILES = %[1]q } instead.", names)}}
 }
 
-// noteGate logs the health check of a service that gets a new instance.
-func (w *Work) noteGate(ctx context.Context, s *ServiceChange, a renderer.App, gate string) {
+// noteChecks logs the health check of a service that gets a new instance, and warns of one that is missing.
+func (w *Work) noteChecks(ctx context.Context, s ServiceChange, a renderer.App, gate string) {
+	facts := w.facts[s.Name]
+	if facts.Digest == "" {
+		return
+	}
+
+	if w.overridden(*s.service).Unguarded(facts) {
+		w.Warnings.Addf("VPN without a health check", "the services on the network of %s may start before its tunnel is up, and then connect directly. "+
+			"Give it a health check with a command that passes only when the tunnel works.", s.Name)
+	}
+	if !s.Plan.Has(plan.Create, plan.Replace) {
+		return
+	}
+
 	w.engine.Instances().Log(ctx, fmt.Sprintf("%s is healthy if %s", a.Name, gate), nil)
 	if s.service.LacksCheck(a) {
 		w.unchecked = append(w.unchecked, s.Name)
@@ -64,13 +77,13 @@ func (w *Work) uncheckedNotice() []plan.Warning {
 	text := strings.Join(w.unchecked, ", ") + ": a service without a check counts as healthy if it keeps running. " +
 		"A version that runs but doesn't work is not rolled back. Give it a healthcheck."
 	shown := inventory.Once
-	if slices.ContainsFunc(w.unchecked, w.replaces) {
+	if slices.ContainsFunc(w.unchecked, w.change.replaces) {
 		shown = inventory.Routine
 	}
 	return []plan.Warning{{Title: "No health check", Text: text, Kind: shown}}
 }
 
 // replaces reports whether a service gets a new instance in place of one that it has.
-func (c *Change) replaces(service string) bool {
-	return slices.ContainsFunc(c.Services, func(s *ServiceChange) bool { return s.Name == service && s.Plan.Has(plan.Replace) })
+func (c Change) replaces(service string) bool {
+	return slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return s.Name == service && s.Plan.Has(plan.Replace) })
 }

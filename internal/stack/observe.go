@@ -44,6 +44,8 @@ func (all Services) Sorted() []*Service {
 	return slices.SortedFunc(maps.Values(all), func(a, b *Service) int { return cmp.Or(cmp.Compare(a.Order, b.Order), cmp.Compare(a.Name, b.Name)) })
 }
 
+func (all Services) any(has func(*Service) bool) bool { return slices.ContainsFunc(all.Sorted(), has) }
+
 // Stored returns what the instances say about the whole stack. It reports false if none has a record.
 func (all Services) Stored() (Stored, bool) {
 	for _, s := range all.Sorted() {
@@ -100,7 +102,7 @@ func Observe(ctx context.Context, e *rollout.Engine, stack string, prior Service
 	if err := reads.Wait(); err != nil {
 		return nil, err
 	}
-	mayBeOurs := func(i *inventory.Instance) bool { return i.Unreachable || i.Config[app.KeyStack] == stack }
+	mayBeOurs := func(i *inventory.Instance) bool { return i.Unreachable() || i.Config[app.KeyStack] == stack }
 	for name, s := range all {
 		if instances := s.Seen.Instances(); len(instances) > 0 && !slices.ContainsFunc(instances, mayBeOurs) {
 			delete(all, name) // another resource has taken the name since
@@ -142,7 +144,7 @@ func (s *Service) complete(ctx context.Context, e *rollout.Engine) (err error) {
 			plan.FindDrift(s.Seen, rendered)
 		}
 	}
-	stopped := slices.DeleteFunc(s.Seen.Instances(), func(i *inventory.Instance) bool { return i.Running })
+	stopped := slices.DeleteFunc(s.Seen.Instances(), func(i *inventory.Instance) bool { return i.Running() })
 	s.Ended = len(stopped) > 0
 	for _, i := range stopped {
 		failure, known := "", i.Config[app.KeyEnds] == app.MustEnd // it was promoted only after it had ended
@@ -151,7 +153,7 @@ func (s *Service) complete(ctx context.Context, e *rollout.Engine) (err error) {
 			failure, known, unread = e.Incus.GetInstanceExit(ctx, i.Name)
 			known = known && unread == nil // a reboot may delete the log. The service then runs again.
 		}
-		s.Ended = s.Ended && known && failure == "" && !i.Frozen && !i.Suspended && !i.Halted
+		s.Ended = s.Ended && known && failure == "" && !i.Frozen() && !i.Suspended && !i.Halted
 	}
 	return nil
 }

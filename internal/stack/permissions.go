@@ -11,13 +11,13 @@ import (
 // warnOfPermissions names the files whose permissions cause an update. Copying a configuration may change them unnoticed. If that happens to a
 // saved plan, Terraform blames the provider, which can't tell that plan from a new one.
 func (w *Work) warnOfPermissions() {
-	for _, s := range w.Services {
+	for _, s := range w.change.Services {
 		now := w.now[s.Want.App.Name]
 		if s.Removed() || now == nil || now.record == nil || s.Plan.Empty() {
 			continue
 		}
 		if paths := now.record.withOtherPermissions(s.Want.App); len(paths) > 0 {
-			w.Warn("Permissions have changed", "the local files for %s in service %s have other permissions than at the last apply. "+
+			w.Warnings.Addf("Permissions have changed", "the local files for %s in service %s have other permissions than at the last apply. "+
 				"If that is a mistake, undo it. A saved plan from before that change fails as an inconsistent final plan: plan again.",
 				inventory.Joined(paths), s.Name)
 		}

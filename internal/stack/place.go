@@ -17,37 +17,55 @@ import (
 
 // This file gives the replicas their nodes; see package placement.
 
-// place sets what a change knows about nodes and addresses. facts returns what the image of a service says.
-func (c *Change) place(facts func(compose.Service) compose.Image) error {
-	pooled := slices.ContainsFunc(c.Project.Services, func(s compose.Service) bool { return s.Deploy.Pooled })
-	before := c.formerServices.Sorted()
-	c.addressed = pooled
-	if c.cluster == nil {
-		return nil
+// place returns the blueprint with the nodes of the replicas. facts returns what the image of a service says.
+func (b blueprint) place(facts func(compose.Service) compose.Image) (blueprint, error) {
+	b.addressed = slices.ContainsFunc(b.Project.Services, func(s compose.Service) bool { return s.Deploy.Pooled })
+	if b.cluster == nil {
+		return b, nil
 	}
-	if c.Network.Uplink != "" && c.Node == "" {
-		return errors.New("with uplink, all services run on one node. Set node, or remove uplink to use all nodes")
+	if b.Network.Uplink != "" && b.Node == "" {
+		return b, errors.New("with uplink, all services run on one node. Set node, or remove uplink to use all nodes")
 	}
-	frozen := len(c.cluster.Offline()) > 0 // the network stays as it is
-	c.spans = c.Node == "" || (frozen && slices.ContainsFunc(before, func(s *Service) bool { return s.Spans }))
-	becomesAble := !frozen && !c.withoutOptions && c.Network.Uplink == ""
-	c.addressed = pooled || c.spans || becomesAble || slices.ContainsFunc(before, func(s *Service) bool { return s.Addressed })
-	whole := placement.Stack{Nodes: c.cluster.Nodes, Pinned: c.Node, Data: c.cluster.Data}
-	for _, s := range c.Project.Services {
-		if s.Unplaceable != nil && c.Node == "" {
-			return s.Unplaceable
+
+	b.spans = b.spansNodes()
+	b.addressed = b.addressed || b.spans || b.hasFixedAddresses()
+
+	whole := placement.Stack{Nodes: b.cluster.Nodes, Pinned: b.Node, Data: b.cluster.Data}
+	for _, s := range b.Project.Services {
+		if s.Unplaceable != nil && b.Node == "" {
+			return b, s.Unplaceable
 		}
-		whole.Services = append(whole.Services, c.placeable(s, facts(s)))
+		whole.Services = append(whole.Services, b.placeable(s, facts(s)))
 	}
+
 	var err error
-	c.placed, err = whole.Place()
-	return err
+	b.placed, err = whole.Place()
+	return b, err
 }
 
-func (c *Change) placeable(s compose.Service, facts compose.Image) placement.Service {
-	p := placement.Service{Rules: s.Deploy.Rules, Name: s.Name, Replicas: s.App.Replicas, Ties: c.tiesOf(s, facts), Present: map[string]string{}}
-	p.Global = p.Global && c.spans
-	before := c.formerServices[s.App.Name]
+// networkIsFixed reports whether Incus would refuse to change a bridge.
+func (b blueprint) networkIsFixed() bool { return len(b.cluster.Offline()) > 0 }
+
+// spansNodes reports whether all nodes of the cluster reach the stack.
+func (b blueprint) spansNodes() bool {
+	if b.Node == "" {
+		return true
+	}
+	return b.networkIsFixed() && b.formerServices.any(func(s *Service) bool { return s.Spans })
+}
+
+// hasFixedAddresses reports whether a stack on one node has them. It needs them to start elsewhere, so it gets them as soon as it can.
+func (b blueprint) hasFixedAddresses() bool {
+	if b.formerServices.any(func(s *Service) bool { return s.Addressed }) {
+		return true
+	}
+	return !b.networkIsFixed() && b.reading != withoutOptions && b.Network.Uplink == ""
+}
+
+func (b blueprint) placeable(s compose.Service, facts compose.Image) placement.Service {
+	p := placement.Service{Rules: s.Deploy.Rules, Name: s.Name, Replicas: s.App.Replicas, Ties: b.tiesOf(s, facts), Present: map[string]string{}}
+	p.Global = p.Global && b.spans
+	before := b.formerServices[s.App.Name]
 	if before == nil {
 		return p
 	}
@@ -61,17 +79,17 @@ func (c *Change) placeable(s compose.Service, facts compose.Image) placement.Ser
 }
 
 // tiesOf returns what keeps a service on the node of others.
-func (c *Change) tiesOf(s compose.Service, facts compose.Image) (ties []string) {
+func (b blueprint) tiesOf(s compose.Service, facts compose.Image) (ties []string) {
 	a, _ := s.WithImage(facts)
 	for _, v := range a.Volumes {
-		pool, name := c.cluster.DefaultPool, cmp.Or(v.Existing, a.Name+"-"+v.Name)
+		pool, name := b.cluster.DefaultPool, cmp.Or(v.Existing, a.Name+"-"+v.Name)
 		if v.Common != nil {
-			pool, name = cmp.Or(c.Storage[v.Common.Key].Pool, pool), v.Common.Name()
+			pool, name = cmp.Or(b.Storage[v.Common.Key].Pool, pool), v.Common.Name()
 		}
-		if before := c.formerServices[a.Name]; before != nil && before.Seen.First() != nil {
+		if before := b.formerServices[a.Name]; before != nil && before.Seen.First() != nil {
 			pool = cmp.Or(before.Seen.First().Mounts[v.Name].Pool, pool)
 		}
-		switch c.cluster.Pools[pool] {
+		switch b.cluster.Pools[pool] {
 		case allAtOnce:
 		case oneAtATime:
 			ties = append(ties, "volume "+name)
@@ -80,11 +98,11 @@ func (c *Change) tiesOf(s compose.Service, facts compose.Image) (ties []string) 
 		}
 	}
 	// Any other node would have an empty folder or another device, unless the user says which node has them, or that all do.
-	chosen := len(s.Deploy.Constraints) > 0 || s.Deploy.Global || c.Input.Overrides[s.Name].ShareSafe != ""
-	if len(ofServer(a.Devices))+len(ofServer(c.Overrides[s.Name].Devices)) > 0 && !chosen {
+	chosen := len(s.Deploy.Constraints) > 0 || s.Deploy.Global || b.Input.Overrides[s.Name].ShareSafe != ""
+	if len(ofServer(a.Devices))+len(ofServer(b.Overrides[s.Name].Devices)) > 0 && !chosen {
 		ties = append(ties, placement.Local)
 	}
-	if c.backsUpFolderOf(a.Devices) || c.backsUpFolderOf(c.Overrides[s.Name].Devices) { // one agent makes the whole backup
+	if b.backsUpFolderOf(a.Devices) || b.backsUpFolderOf(b.Overrides[s.Name].Devices) { // one agent makes the whole backup
 		ties = append(ties, placement.Local)
 	}
 	if network := a.Container.Options.Network; network.Joins != "" || network.Lends != "" {
@@ -93,12 +111,12 @@ func (c *Change) tiesOf(s compose.Service, facts compose.Image) (ties []string) 
 	return ties
 }
 
-func (c *Change) backsUpFolderOf(devices map[string]map[string]string) bool {
+func (b blueprint) backsUpFolderOf(devices map[string]map[string]string) bool {
 	for _, device := range devices {
 		overlaps := func(folder string) bool {
 			return app.Within(device["source"], folder) || app.Within(folder, device["source"])
 		}
-		if app.OfItsHost(device) && slices.ContainsFunc(c.Backup.Folders, overlaps) {
+		if app.OfItsHost(device) && slices.ContainsFunc(b.Backup.Folders, overlaps) {
 			return true
 		}
 	}
@@ -123,67 +141,71 @@ func ofServer(devices map[string]map[string]string) (all []string) {
 }
 
 // replicate gives a service its replicas, and each of them its Spot.
-func (d *Draft) replicate(s compose.Service, want *plan.DesiredState) {
+func (b blueprint) replicate(s compose.Service, want *plan.DesiredState) {
 	want.SharesSafely = s.Deploy.SharesSafely
-	if s.Deploy.Global && d.spans {
-		want.Replicas, want.Nodes = app.Replicas{PerNode: true}, d.placed.NodesOf(s.Name)
+	if s.Deploy.Global && b.spans {
+		want.Replicas, want.Nodes = app.Replicas{PerNode: true}, b.placed.NodesOf(s.Name)
 	}
-	want.Node = cmp.Or(d.placed.Data, d.Node)
+	want.Node = cmp.Or(b.placed.Data, b.Node)
 	want.Spots = map[string]plan.Spot{}
 	for _, replica := range want.ReplicaList() {
-		spot := plan.Spot{Node: d.placed.Replicas[s.Name][replica.Key]}
-		spot.StandIn = slices.ContainsFunc(d.reserved, func(name string) bool { return mayBelongTo(s.App.Name, name) })
-		if d.addressed && spot.Node != "" {
-			spot.Fence = app.FenceName(d.Network.Project, d.Input.Name, spot.Node)
+		spot := plan.Spot{Node: b.placed.Replicas[s.Name][replica.Key]}
+		spot.StandIn = slices.ContainsFunc(b.reserved, func(name string) bool { return mayBelongTo(s.App.Name, name) })
+		if b.addressed && spot.Node != "" {
+			spot.Fence = app.FenceName(b.Network.Project, b.Input.Name, spot.Node)
 		}
 		want.Spots[replica.Key] = spot
 	}
 }
 
 // leavesNode reports whether an instance of the service is replaced by one on another node.
-func (s *ServiceChange) leavesNode() bool {
+func (s ServiceChange) leavesNode() bool {
 	return slices.ContainsFunc(s.Plan.Tasks, func(t plan.Task) bool {
 		return t.Action == plan.Replace && s.Want.Spots[t.Replica.Key].Node != "" && t.Current.Node != t.Replica.Node
 	})
 }
 
 // OnCluster reports whether the server is a cluster.
-func (c *Change) OnCluster() bool { return c.cluster != nil }
+func (b blueprint) OnCluster() bool { return b.cluster != nil }
 
 // movesData reports whether the local volumes go to another node.
-func (c *Change) movesData() bool {
-	gone := func(found Copy) bool { return found.Node == c.cluster.Data }
-	return c.cluster != nil && c.cluster.Data != "" && c.cluster.Data != c.placed.Data && !slices.ContainsFunc(c.abandons, gone)
+func (c Change) movesData() bool {
+	if c.cluster == nil || c.cluster.Data == "" {
+		return false
+	}
+
+	isGivenUp := slices.ContainsFunc(c.abandons, func(found Copy) bool { return found.Node == c.cluster.Data })
+	return c.cluster.Data != c.placed.Data && !isGivenUp
 }
 
 // placementNotice says where the services run.
-func (c *Change) placementNotice() []plan.Warning {
+func (w *Work) placementNotice() []plan.Warning {
 	const title = "Placement"
-	if !c.spans {
+	if !w.spans {
 		var ruled []string
-		for _, s := range c.Project.Services {
+		for _, s := range w.Project.Services {
 			if s.Deploy.Global || len(s.Deploy.Constraints) > 0 || s.Deploy.MaxPerNode > 0 {
 				ruled = append(ruled, "the placement of "+s.Name)
 			}
 		}
-		ruled = append(ruled, each(c.Project.Overlays, func(key string) string { return "the overlay network " + key })...)
+		ruled = append(ruled, each(w.Project.Overlays, func(key string) string { return "the overlay network " + key })...)
 		if len(ruled) == 0 {
 			return nil
 		}
 		text := fmt.Sprintf("all replicas run on one server. So these have no effect: %s.", strings.Join(ruled, ", "))
-		if c.cluster != nil {
+		if w.cluster != nil {
 			text += " To use all nodes, remove node."
 		}
 		return []plan.Warning{{Title: title, Text: text, Kind: inventory.Once}}
 	}
 	var lines []string
-	for _, s := range c.Project.Services {
-		lines = append(lines, s.Name+" on "+strings.Join(c.placed.NodesOf(s.Name), ", "))
+	for _, s := range w.Project.Services {
+		lines = append(lines, s.Name+" on "+strings.Join(w.placed.NodesOf(s.Name), ", "))
 	}
-	changes := func(s *ServiceChange) bool { return s.leavesNode() || s.Plan.Has(plan.Create, plan.Remove) }
-	if !slices.ContainsFunc(c.Services, changes) {
+	changes := func(s ServiceChange) bool { return s.leavesNode() || s.Plan.Has(plan.Create, plan.Remove) }
+	if !slices.ContainsFunc(w.change.Services, changes) {
 		return nil
 	}
 	return []plan.Warning{{Title: title, Text: fmt.Sprintf("%s. Local volumes are on %s. A port is published only on the nodes of its service.",
-		strings.Join(lines, "; "), c.placed.Data)}}
+		strings.Join(lines, "; "), w.placed.Data)}}
 }

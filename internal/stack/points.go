@@ -16,13 +16,13 @@ func (m *Memory) NoteRoom(points []restore.Point, keep int) {
 }
 
 // NewPoints returns how many restore points the change adds to the present ones. It reports false if it may delete one, or can't tell.
-func (c *Change) NewPoints() (count int, known bool) {
+func (c Change) NewPoints() (count int, known bool) {
 	room := c.known.Room
-	getsImage := func(s *ServiceChange) bool { return s.Plan.Has(plan.Replace) && !s.keepsImage() }
+	getsImage := func(s ServiceChange) bool { return s.Plan.Has(plan.Replace) && !s.keepsImage() }
 	switch {
 	case c.restores(), c.movesData(), len(c.abandons)+len(c.retires) > 0, !c.keepsVolumes():
 		return 0, false
-	case c.strategy != Recreate:
+	case c.Strategy.Kind != plan.StackRecreate:
 		return 0, room.Without
 	case slices.ContainsFunc(c.Services, getsImage):
 		return 1, room.Update
@@ -31,7 +31,7 @@ func (c *Change) NewPoints() (count int, known bool) {
 }
 
 // keepsVolumes reports whether each service mounts the volumes that it has now. Restore points are found only through these.
-func (c *Change) keepsVolumes() bool {
+func (c Change) keepsVolumes() bool {
 	for _, s := range c.Services {
 		var names []string
 		for _, v := range s.Want.App.Volumes {

@@ -73,23 +73,30 @@ func shortDigests(keys map[string]string) map[string]string {
 	return all
 }
 
-func newRecord(d *Draft, s compose.Service, order int, facts compose.Image, want plan.DesiredState) *record {
+func (b blueprint) newRecord(s compose.Service, order int, facts compose.Image, want plan.DesiredState) *record {
 	r := &record{
-		Format: app.Format, Digest: d.Project.Digest, Copied: map[string]map[string]string{}, Config: storeConfig(want),
+		Format: app.Format, Digest: b.Project.Digest, Copied: map[string]map[string]string{}, Config: storeConfig(want),
 		Aliases: slices.Concat(s.Aliases, s.Containers),
 		Summary: summary{Name: s.Name, Order: order, Image: want.App.Image, Version: want.App.Version, Facts: facts, Keys: shortDigests(s.Keys)},
 	}
 	r.Summary.Secrets = want.App.SecretsVersion
 	r.Summary.Named = map[string]string{}
-	r.Summary.Options = !d.withoutOptions
-	r.Summary.Strict = !d.withoutOptions && !d.lenient
-	r.Env, r.Private = d.Project.Env.Sets, map[string][]string{}
-	r.Summary.Bridge, r.Access = d.bridges[want.App.Name], d.access(s)
-	r.Summary.Addressed, r.Summary.Open = r.Access.Addressed, openPorts(want.App.Ports)
-	r.Summary.Pooled, r.Summary.Spans = r.Access.Pooled, r.Access.Spans
-	for _, other := range d.Project.Services {
+	r.Summary.Options = b.reading != withoutOptions
+	r.Summary.Strict = b.reading == asWritten
+	r.Env = b.Project.Env.Sets
+	r.Private = map[string][]string{}
+
+	r.Access = b.access(s)
+	r.Summary.Bridge = b.bridges[want.App.Name]
+	r.Summary.Addressed = r.Access.Addressed
+	r.Summary.Pooled = r.Access.Pooled
+	r.Summary.Spans = r.Access.Spans
+	r.Summary.Open = openPorts(want.App.Ports)
+
+	for _, other := range b.Project.Services {
 		r.Services = append(r.Services, other.Name)
 	}
+
 	for _, v := range want.App.Volumes {
 		if v.Common == nil {
 			continue

@@ -12,40 +12,59 @@ import (
 
 // In a rolling update, the new instances of some services start beside the old ones. Nothing stops, so there is no restore point.
 
-func (s *ServiceChange) changesReplicas() bool {
+func (s ServiceChange) changesReplicas() bool {
 	return s.Plan.Has(plan.Create, plan.Replace, plan.Remove)
 }
 
 // asksToRoll reports whether the file allows a rolling update. A global service also gains and loses nodes that way.
-func (s *ServiceChange) asksToRoll() bool {
+func (s ServiceChange) asksToRoll() bool {
 	return !s.Removed() && (s.service.Deploy.StartsFirst || (s.service.Deploy.Global && !s.Plan.Has(plan.Replace)))
 }
 
 // obstacle says why a service that asks for it can't roll; empty if it can.
-func (s *ServiceChange) obstacle() string {
-	scarce := slices.DeleteFunc(app.ScarceIn(s.Want.App.Devices), func(one app.Scarce) bool { return s.Want.App.Devices[one.Device]["type"] == "disk" })
-	imageVolumes := len(s.Want.App.Volumes) > len(s.service.App.Volumes) // of the image
+func (s ServiceChange) obstacle() string {
 	switch {
-	case s.before == nil || s.seen().First() == nil:
+	case s.seen().First() == nil:
 		return "it has no instance yet"
 	case !s.before.Pooled:
 		return "this update first gives it the names for that"
 	case !s.Plan.Has(plan.Replace):
 		return ""
-	case !s.service.Deploy.SharesSafely || (imageVolumes && s.shareSafe == ""):
+	case s.hasUnsharedData():
 		return "the old and the new instance would write to the same volume or folder. If the software allows that, say why in share_safe of its overrides"
-	case len(scarce) > 0:
-		return "only one instance can have " + scarce[0].String()
-	case s.copiesFiles() || s.changesIDs():
+	case s.scarceDevice() != "":
+		return "only one instance can have " + s.scarceDevice()
+	case s.copiesFiles(), s.changesIDs():
 		return "the update changes its volumes"
-	case s.isAwaited() || s.Want.App.Container.Options.Network.Special():
+	case s.isAwaited(), s.Want.App.Container.Options.Network.Special():
 		return "other services must start again after it, or share its network"
 	}
 	return ""
 }
 
+// hasUnsharedData reports whether a service writes to data that the user has not declared safe for two writers.
+func (s ServiceChange) hasUnsharedData() bool {
+	if !s.service.Deploy.SharesSafely {
+		return true
+	}
+
+	hasVolumeOfImage := len(s.Want.App.Volumes) > len(s.service.App.Volumes)
+	return hasVolumeOfImage && s.shareSafe == ""
+}
+
+// scarceDevice describes a device, other than a disk, that two instances can't have; empty for none.
+func (s ServiceChange) scarceDevice() string {
+	devices := s.Want.App.Devices
+	for _, one := range app.ScarceIn(devices) {
+		if devices[one.Device]["type"] != "disk" {
+			return one.String()
+		}
+	}
+	return ""
+}
+
 // whyNotRolling says why the change can't be a rolling update; empty if it can.
-func (c *Change) whyNotRolling() string {
+func (c Change) whyNotRolling() string {
 	for _, s := range c.Services {
 		suspended := slices.ContainsFunc(s.seen().Instances(), func(i *inventory.Instance) bool { return i.Suspended || i.Halted })
 		switch {
@@ -67,38 +86,22 @@ func (c *Change) whyNotRolling() string {
 }
 
 // wantsRolling reports whether a service that changes asks for a rolling update.
-func (c *Change) wantsRolling() bool {
-	return slices.ContainsFunc(c.Services, func(s *ServiceChange) bool { return s.changesReplicas() && s.asksToRoll() })
-}
-
-// planRolling plans the services of a rolling update again, or says why the change is none.
-func (c *Change) planRolling() {
-	if c.strategy == Create || !c.wantsRolling() {
-		return
-	}
-	if c.strategy != Rolling {
-		c.Warn("Update doesn't roll", "the replicas are not replaced one by one, because %s.", c.whyNotRolling())
-		return
-	}
-
-	for _, s := range c.Services {
-		s.Want.Rolls = s.changesReplicas()
-		c.decide(s)
-	}
+func (c Change) wantsRolling() bool {
+	return slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return s.changesReplicas() && s.asksToRoll() })
 }
 
 // roll applies update_config to a request that rolls.
-func (s *ServiceChange) roll(want *plan.Request) {
-	if update := s.service.Deploy; want.Rolls {
+func (s ServiceChange) roll(want *plan.Request) {
+	if update := s.service.Deploy; want.StartsFirst() {
 		want.Rollout.MaxParallel = update.Parallelism
 		want.Rollout.SettleTime = max(want.Rollout.SettleTime, update.Pause)
 	}
 }
 
-func (c *Change) rollingNotice() plan.Warning {
+func (c Change) rollingNotice() plan.Warning {
 	var names []string
 	for _, s := range c.Services {
-		if s.Want.Rolls {
+		if s.Want.StartsFirst() {
 			names = append(names, s.Name)
 		}
 	}

@@ -2,6 +2,7 @@ package stack
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -115,4 +116,30 @@ func hasFiles(ctx context.Context, instances *instance.Client, name string, a re
 		}
 	}
 	return true
+}
+
+// withFormerSecrets gives the secrets to the App of an instance that exists. Its check can't run if it needs a secret that has changed since.
+func (w *Work) withFormerSecrets(a renderer.App) renderer.App {
+	a.Variables = w.Secrets
+	if a.Health == nil || a.Health.Exec == nil {
+		return a
+	}
+
+	probe := a.Health.Exec
+	command := strings.Join(probe.Command, " ")
+	if !renderer.HasPlaceholder(command) {
+		return a
+	}
+	rotated := a.SecretsVersion != "" && a.SecretsVersion != fmt.Sprint(w.SecretsVersion)
+	if !rotated && !renderer.HasPlaceholder(a.Reveal(command)[0]) {
+		return a
+	}
+
+	if probe.Listens != 0 {
+		a.Health = &renderer.Health{TCP: &renderer.TCPProbe{Port: probe.Listens}}
+		return a
+	}
+	a.Health = nil
+	a.IgnoresImageCheck = true
+	return a
 }

@@ -12,26 +12,26 @@ import (
 // This file has the facts about one service from which strategy.go and rolling.go decide.
 
 // isAwaited reports whether other services must start again after this one.
-func (s *ServiceChange) isAwaited() bool { return s.service.Followed || s.service.Ends == app.MustEnd }
+func (s ServiceChange) isAwaited() bool { return s.service.Followed || s.service.Ends == app.MustEnd }
 
-func (s *ServiceChange) keepsImage() bool {
-	return s.before != nil && s.before.Image == s.Want.App.Image && s.moved == nil
+func (s ServiceChange) keepsImage() bool {
+	return s.before != nil && s.before.Image == s.Want.App.Image && s.movedTag == nil
 }
 
 // copiesFiles reports whether the provider may change a volume of the service. Only a restore point can undo that.
-func (s *ServiceChange) copiesFiles() bool {
+func (s ServiceChange) copiesFiles() bool {
 	now := shortDigests(s.service.Keys)
 	return len(s.Want.App.Volumes) > 0 &&
 		slices.ContainsFunc([]string{"files", "volumes", "modes"}, func(key string) bool { return now[key] != s.before.Keys[key] })
 }
 
 // changesIDs reports whether the volumes of the service may need other settings, which Incus changes only while nothing uses them.
-func (s *ServiceChange) changesIDs() bool {
+func (s ServiceChange) changesIDs() bool {
 	return len(s.Want.App.Volumes) > 0 && (volume.HasOwnIDs(s.Want.App.Config) || !slices.Equal(s.Want.App.Profiles, []string{"default"}))
 }
 
 // leadsToData reports whether a service can write to a volume or a folder, itself or through the services that it reaches.
-func (c *Change) leadsToData(s *ServiceChange, seen map[string]bool) bool {
+func (c Change) leadsToData(s ServiceChange, seen map[string]bool) bool {
 	if seen[s.Name] || s.Removed() {
 		return false
 	}
@@ -42,7 +42,7 @@ func (c *Change) leadsToData(s *ServiceChange, seen map[string]bool) bool {
 		}
 	}
 	return app.HasDataDisk(s.Want.App.Devices) || slices.ContainsFunc(s.Want.App.Volumes, func(v renderer.Volume) bool { return !v.ReadOnly }) ||
-		slices.ContainsFunc(c.Services, func(other *ServiceChange) bool {
+		slices.ContainsFunc(c.Services, func(other ServiceChange) bool {
 			return slices.Contains(s.service.Reaches, other.Name) && c.leadsToData(other, seen)
 		})
 }

@@ -9,31 +9,49 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/deploy"
+	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
 
 // This file applies the argument volumes.
 
 // store applies the argument to the volumes of an App, and gives them the keys under which they exist.
-func (d *Draft) store(a *renderer.App) {
+func (b blueprint) store(a *renderer.App) {
 	for n, v := range a.Volumes {
-		if v.Common == nil {
-			continue
+		if v.Common != nil {
+			a.Volumes[n] = b.withStorage(v)
 		}
-		own, settings := *v.Common, d.Storage[v.Common.Key]
-		own.Key, own.Pool = d.keys.keyOf(own, d.Project), settings.Pool
-		a.Volumes[n].Common, a.Volumes[n].Size = &own, settings.Size
-		d.keys.written[own.Name()] = v.Common.Key
+	}
+}
+
+func (b blueprint) withStorage(v renderer.Volume) renderer.Volume {
+	settings := b.Storage[v.Common.Key]
+	common := *v.Common
+	common.Key = b.keys.keyOf(common, b.Project)
+	common.Pool = settings.Pool
+
+	v.Common = &common
+	v.Size = settings.Size
+	return v
+}
+
+// noteKeys adds the volumes of a service to w.written.
+func (w *Work) noteKeys(s compose.Service, image compose.Image) {
+	a, _ := w.overridden(s).WithImage(image)
+	for _, v := range a.Volumes {
+		if v.Common != nil {
+			w.written[w.withStorage(v).Common.Name()] = v.Common.Key
+		}
 	}
 }
 
 // dropCovered leaves out the volumes of the image at which the files have a mount through /var/run. written is the number of volumes in the files.
 // Earlier releases have missed that, so a volume that the service already has stays.
-func (d *Draft) dropCovered(a *renderer.App, written int) {
+func (b blueprint) dropCovered(a *renderer.App, written int) {
 	ofImage := slices.DeleteFunc(slices.Clone(a.Volumes[written:]), func(v renderer.Volume) bool {
-		if v.Common == nil || (d.keys.exists[v.Common.Name()] && !d.keys.kept[v.Common.Name()]) {
+		if v.Common == nil || (b.keys.exists[v.Common.Name()] && !b.keys.kept[v.Common.Name()]) {
 			return false
 		}
 		return slices.Contains(slices.Collect(maps.Values(a.WrittenPaths)), v.Path)
@@ -42,8 +60,8 @@ func (d *Draft) dropCovered(a *renderer.App, written int) {
 }
 
 // storageOf returns the settings of a volume that has been through store.
-func (d *Draft) storageOf(v renderer.Volume) Storage {
-	return d.Storage[d.keys.written[v.Common.Name()]]
+func (w *Work) storageOf(v renderer.Volume) Storage {
+	return w.Storage[w.written[v.Common.Name()]]
 }
 
 // planStorage sets the imports, and tells the user what each new volume starts with.
@@ -52,7 +70,7 @@ func (w *Work) planStorage() error {
 	for _, want := range w.Deployment.Services {
 		for _, v := range want.App.Volumes {
 			if v.Common != nil && len(want.ReplicaList()) > 0 && (!v.ReadOnly || !w.isWritten(v.Common.Name())) {
-				mounted[w.keys.written[v.Common.Name()]] = v
+				mounted[w.written[v.Common.Name()]] = v
 			}
 		}
 	}
@@ -88,25 +106,26 @@ func (w *Work) planVolume(v renderer.Volume, folder string) error {
 	case s.From != "" && w.isUnfinished(name), s.From != "" && !exists && w.writesTo(s.From, name):
 		w.importStopped(deploy.Import{Volume: v, From: s.From, Exists: exists}, s.Written)
 	case w.isUnfinished(name):
-		w.Warn("Import is unfinished", "volume %s has what the import of a failed update has copied, which may be outdated or incomplete. "+
+		w.Warnings.Addf("Import is unfinished", "volume %s has what the import of a failed update has copied, which may be outdated or incomplete. "+
 			"To copy again, set import_from. To start empty, give the volume another name.", name)
 	case exists && s.From != "" && (w.keys.kept[name] || !strings.HasPrefix(have.Config[app.KeyImported], "from "+s.From+" at ")):
-		w.Warn("Nothing is imported", "volume %s exists, so %s is not read. Its last import: %s. To import, destroy the stack, and rename the volume "+
+		w.Warnings.Addf("Nothing is imported", "volume %s exists, so %s is not read. Its last import: %s. To import, destroy the stack, and rename the volume "+
 			"with `incus storage volume rename %s %[1]s old-%[1]s`.", name, s.From, cmp.Or(have.Config[app.KeyImported], "none"), have.Pool)
 	case exists && folder != "" && w.keys.kept[name]:
-		w.Warn(whereData, "%s is the existing volume %s, not a folder of the server.", folder, name)
+		w.Warnings.Addf(whereData, "%s is the existing volume %s, not a folder of the server.", folder, name)
 	case exists, w.RestoresBackup && (w.now.Empty() || w.LostData) && len(w.volumes) == 0:
 	case s.From != "":
 		if info, err := os.Stat(s.From); deploy.IsArchive(s.From) && (err != nil || !info.Mode().IsRegular()) {
 			return fmt.Errorf("import_from of %q is %s, but the machine that runs Terraform has no such file", s.Written, s.From)
 		}
 		w.Deployment.Imports = append(w.Deployment.Imports, deploy.Import{Volume: v, From: s.From})
-		w.Warn(whereData, "%s is the new volume %s, and gets only a copy of %s. Stop all that uses the source before the apply.", s.Written, name, s.From)
+		w.Warnings.Addf(whereData, "%s is the new volume %s, and gets only a copy of %s. Stop all that uses the source before the apply.",
+			s.Written, name, s.From)
 	case folder != "" && len(v.Common.Files) == 0:
-		w.Warn(whereData, "%s is the new volume %s, and starts empty. To use a folder of the server, write its absolute path. "+
+		w.Warnings.Addf(whereData, "%s is the new volume %s, and starts empty. To use a folder of the server, write its absolute path. "+
 			"To bring data in, set import_from in `volumes`.", folder, name)
 	case folder != "":
-		w.Warn(whereData, "%s is the new volume %s, and gets a copy of its files (%d). Nothing is copied back.", folder, name, len(v.Common.Files))
+		w.Warnings.Addf(whereData, "%s is the new volume %s, and gets a copy of its files (%d). Nothing is copied back.", folder, name, len(v.Common.Files))
 	}
 	return nil
 }

@@ -1,72 +1,65 @@
 package stack
 
-import (
-	"slices"
-
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
-)
+import "github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 
 // This file decides, without I/O, how much of a stack a change has to stop.
 
-// Strategy is how a change is made. Its values are those of the attribute rollout_plan.strategy.
-type Strategy string
+// Strategy is how a change is made, and why.
+type Strategy struct {
+	Kind   plan.StackStrategy
+	Reason string
+}
 
-// The strategies.
-const (
-	Create   Strategy = "create"   // the stack is new
-	InPlace  Strategy = "in-place" // no service gets a new instance
-	Rolling  Strategy = "rolling"  // new instances start beside the old ones, without a restore point
-	Replace  Strategy = "replace"  // only the replaced services stop, without a restore point
-	Recreate Strategy = "recreate" // all services stop for one restore point
-)
-
-func (c *Change) chooseStrategy() Strategy {
+func (c Change) chooseStrategy() Strategy {
 	if c.prior == nil {
-		return Create
+		return Strategy{plan.StackCreate, "the stack is new"}
 	}
 	if c.wantsRolling() && c.whyNotRolling() == "" {
-		return Rolling
+		return Strategy{plan.StackRolling, "each service that changes can start first"}
 	}
 	if !c.Stops() {
-		return InPlace
+		return Strategy{plan.StackInPlace, "no service gets a new instance"}
 	}
 
 	// Only a restore point can undo what happens to data, and it needs all services stopped.
 	if c.restores() || c.movesData() {
-		return Recreate
+		return Strategy{plan.StackRecreate, "its data is restored or moves"}
 	}
-	if slices.ContainsFunc(c.Services, c.needsRestorePoint) {
-		return Recreate
+	for _, s := range c.Services {
+		if why := c.whyRestorePoint(s); why != "" {
+			return Strategy{plan.StackRecreate, "service " + s.Name + " " + why}
+		}
 	}
-	return Replace
+	return Strategy{plan.StackReplace, "no new instance can touch data"}
 }
 
-// needsRestorePoint reports whether the change of a service may touch data, or concerns the other services.
-func (c *Change) needsRestorePoint(s *ServiceChange) bool {
-	if s.Removed() || s.Plan.Has(plan.Create, plan.Remove) || s.seen().Halted() {
-		return true
+// whyRestorePoint says how the change of a service may touch data, or concerns the other services; empty if it does neither.
+func (c Change) whyRestorePoint(s ServiceChange) string {
+	switch {
+	case s.Removed(), s.Plan.Has(plan.Create, plan.Remove):
+		return "gains or loses a replica"
+	case s.seen().Halted():
+		return "is stopped"
+	case !s.Plan.Has(plan.Replace):
+		return ""
+	case !s.keepsImage():
+		return "gets another image, which may do anything"
+	case s.service.Undecided:
+		return "has a value that the plan lacks"
+	case s.copiesFiles(), s.changesIDs():
+		return "needs a change of its volumes"
+	case s.isAwaited():
+		return "makes other services start again"
+	case c.leadsToData(s, map[string]bool{}):
+		return "can write to data, or reaches a service that can"
 	}
-	if !s.Plan.Has(plan.Replace) {
-		return false
-	}
-
-	// Nothing tells what another image will do, or a value that the plan lacks.
-	if !s.keepsImage() || s.service.Undecided {
-		return true
-	}
-
-	// The provider itself changes its volumes.
-	if s.copiesFiles() || s.changesIDs() {
-		return true
-	}
-
-	return s.isAwaited() || c.leadsToData(s, map[string]bool{})
+	return ""
 }
-
-// Strategy returns how the change is made.
-func (c *Change) Strategy() Strategy { return c.strategy }
 
 // StopsService reports whether the change stops a service.
-func (c *Change) StopsService(s *ServiceChange) bool {
-	return c.strategy == Recreate || (c.strategy == Replace && s.Plan.Has(plan.Replace))
+func (c Change) StopsService(s ServiceChange) bool {
+	if c.Strategy.Kind == plan.StackReplace {
+		return s.Plan.Has(plan.Replace)
+	}
+	return c.Strategy.Kind == plan.StackRecreate
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/placement"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
 // anUpdate is an apply of shop, in which clock has further keys.
@@ -27,6 +28,7 @@ type anUpdate struct {
 	prior    *Prior // without one, that of an ordinary apply
 	want     string // the strategy, and the services that stop
 	warns    string // why it doesn't roll
+	because  string // a part of the strategy's reason
 }
 
 const (
@@ -59,9 +61,22 @@ func (u anUpdate) check(t *testing.T) {
 		}
 	}
 	slices.Sort(stopped)
-	if got := strings.TrimSuffix(string(change.Strategy())+": "+strings.Join(stopped, " "), ": "); got != u.want {
+	if got := strings.TrimSuffix(string(change.Strategy.Kind)+": "+strings.Join(stopped, " "), ": "); got != u.want {
 		t.Errorf("%s: got %q, want %q", u.what, got, u.want)
 	}
+	if !strings.Contains(change.Strategy.Reason, u.because) {
+		t.Errorf("%s: its reason is %q, want %q", u.what, change.Strategy.Reason, u.because)
+	}
+	for _, s := range change.Services {
+		want := change.Strategy.Kind
+		if want == plan.StackRolling && s.Name != "clock" {
+			want = plan.StackInPlace
+		}
+		if s.Want.Stack != want || (s.Plan.Strategy == plan.BlueGreen) != (want == plan.StackRolling) {
+			t.Errorf("%s: %s has the strategies %s and %s", u.what, s.Name, s.Want.Stack, s.Plan.Strategy)
+		}
+	}
+
 	warnings := fmt.Sprint(change.Warnings)
 	if !strings.Contains(warnings, u.warns) || strings.Contains(warnings, "doesn't roll") != (u.warns != "") {
 		t.Errorf("%s: it warns %s, want %q", u.what, warnings, u.warns)
@@ -92,7 +107,7 @@ func withoutInstances(service string) func(*Memory) {
 
 func halted(i *inventory.Instance) {
 	i.Halted = true
-	i.Running = false
+	i.State = inventory.Stopped
 }
 
 // onCluster puts all instances on m1, and the local volumes on a node.
@@ -127,12 +142,16 @@ func TestWhichServicesStopWithoutARestorePoint(t *testing.T) {
 		{what: "a restore_point that has acted", both: returns, prior: &Prior{Applied: true, RestorePoint: "shop-g0"}, want: stopsClock},
 		{what: "a restore_point that is removed", prior: &Prior{Applied: true, RestorePoint: "shop-g0"}, want: stopsClock},
 
-		{what: "a service that writes to a volume", clock: "volumes: [db:/data]", want: stopsAll},
+		{what: "a service that writes to a volume", clock: "volumes: [db:/data]", want: stopsAll, because: "service clock can write to data"},
 		{what: "a service that writes to a folder of the server", clock: "volumes: [/srv/clock:/data]", want: stopsAll},
 		{what: "a service that reaches data", from: "MODE: a", to: "MODE: b", want: stopsAll},
 		{what: "a service that reaches data through another", clock: "depends_on: [web]", want: stopsAll},
+		{what: "a service with an anonymous volume", clock: "volumes: [/cache]", want: stopsAll},
+		{what: "a service whose command names one with data", clock: "command: [client, -hshop-db-1]", want: stopsAll},
+		{what: "a service whose secret may name any service", clock: "command: [\"${URL}\"]",
+			both: func(a *Arguments) { a.Input.Secrets = []string{"URL"} }, want: stopsAll},
 		{what: "a service whose override may name any service", both: overrides(Override{Config: map[string]string{"environment.A": "a"}}), want: stopsAll},
-		{what: "another image", from: "clock:1", to: "clock:2", want: stopsAll},
+		{what: "another image", from: "clock:1", to: "clock:2", want: stopsAll, because: "service clock gets another image"},
 		{what: "a moved tag", to: "ZONE: a", both: func(a *Arguments) { a.FollowTags = true }, known: movedTag, want: stopsAll},
 		{what: "another mount", clock: reads, from: "/data:ro", to: "/other:ro", want: stopsAll},
 		{what: "a volume for other IDs", clock: reads, both: ownIDs, want: stopsAll},
@@ -206,7 +225,7 @@ func TestWhichUpdateRolls(t *testing.T) {
 
 func TestNewStackStopsNothing(t *testing.T) {
 	change := draftOf(t, strings.Replace(shop, "{ZONE: a}", "{ZONE: a}, "+startFirst, 1)).Plan(nil, Memory{})
-	if change.Strategy() != Create || change.Stops() || len(change.Warnings) > 0 {
-		t.Errorf("its strategy is %s; it stops services: %t; it warns %v", change.Strategy(), change.Stops(), change.Warnings)
+	if change.Strategy.Kind != plan.StackCreate || change.Stops() || len(change.Warnings) > 0 {
+		t.Errorf("its strategy is %s; it stops services: %t; it warns %v", change.Strategy.Kind, change.Stops(), change.Warnings)
 	}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // checkVersion returns an error if a database gets data of another major version. A volume that is new to the service tells its own.
-func (w *Work) checkVersion(s *ServiceChange, a renderer.App, facts compose.Image) error {
+func (w *Work) checkVersion(s ServiceChange, a renderer.App, facts compose.Image) error {
 	var before []compose.Image
 	if s.before != nil {
 		before = append(before, s.before.Facts)
@@ -28,7 +28,7 @@ func (w *Work) checkVersion(s *ServiceChange, a renderer.App, facts compose.Imag
 	}
 	for _, data := range before {
 		w.majors[s.Name] = w.majors[s.Name] || data.CheckStep(s.Name, facts, "") != nil
-		if err := data.CheckStep(s.Name, facts, w.Overrides[s.Name].Version); err != nil && !w.restores() {
+		if err := data.CheckStep(s.Name, facts, w.Overrides[s.Name].Version); err != nil && !w.change.restores() {
 			return err
 		}
 	}

@@ -11,11 +11,11 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
-	"github.com/homelabops/terraform-provider-homelabops/internal/deploy"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
 
 // volumeKeys tells which Incus volume a named volume of the Compose file is. As in Docker, its name decides, and its key may change.
@@ -24,12 +24,10 @@ type volumeKeys struct {
 	exists map[string]bool   // by the name in Incus
 	kept   map[string]bool   // no service mounts it now
 	named  map[string]string // the name in Incus, by the name in Docker
-	// written has the key that follows from the files, by the name in Incus. Draft.store adds to it.
-	written map[string]string
 }
 
 func knownVolumes(stack string, all Services) volumeKeys {
-	k := volumeKeys{stack, map[string]bool{}, map[string]bool{}, map[string]string{}, map[string]string{}}
+	k := volumeKeys{stack: stack, exists: map[string]bool{}, named: map[string]string{}}
 	for _, s := range all {
 		maps.Copy(k.named, s.Named)
 		for _, name := range s.Volumes {
@@ -39,29 +37,49 @@ func knownVolumes(stack string, all Services) volumeKeys {
 	return k
 }
 
-// addKept adds the volumes that no service mounts. A service that mounts one gets a new instance anyway, so its plan stays the same.
-func (k volumeKeys) addKept(all map[string]volume.Stored) {
+// withKept returns the keys with the volumes that no service mounts. A service that mounts one gets a new instance anyway, so its plan stays the same.
+func (k volumeKeys) withKept(all map[string]volume.Stored) volumeKeys {
+	with := volumeKeys{stack: k.stack, exists: maps.Clone(k.exists), kept: map[string]bool{}, named: maps.Clone(k.named)}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		if named := all[name].Config[app.KeyNamed]; !k.exists[name] && named != "" && k.named[named] == "" {
-			k.named[named] = name
+		if k.exists[name] {
+			continue
 		}
-		k.kept[name], k.exists[name] = !k.exists[name], true
+
+		with.exists[name] = true
+		with.kept[name] = true
+		if named := all[name].Config[app.KeyNamed]; named != "" && with.named[named] == "" {
+			with.named[named] = name
+		}
 	}
+	return with
 }
 
 // keyOf returns the key in the name of the Incus volume.
 func (k volumeKeys) keyOf(v renderer.CommonVolume, project *compose.Project) string {
+	if v.Named == "" {
+		return v.Key
+	}
+
 	name := k.named[v.Named]
 	if key, usual := strings.CutPrefix(v.Named, k.stack+"_"); name == "" && usual { // Docker's name for a volume with that key
 		name = k.stack + "-" + compose.VolumeKey(key)
 	}
-	// 4a513180 has ignored names. A volume of that time gives way neither to one that stays mounted, nor to one that the stack has left.
-	unnamed := k.exists[v.Name()] && !slices.Contains(slices.Collect(maps.Values(k.named)), v.Name())
-	apart := unnamed && (project.Mounts(name) || (k.kept[name] && !k.kept[v.Name()]))
-	if v.Named == "" || !k.exists[name] || apart {
+	if !k.exists[name] || k.keepsFormerVolume(v.Name(), name, project) {
 		return v.Key
 	}
 	return strings.TrimPrefix(name, k.stack+"-")
+}
+
+// keepsFormerVolume reports whether a key stays with the volume own, although its `name` is that of the volume other. 4a513180 has ignored
+// `name`, so each key of that time has its own data.
+func (k volumeKeys) keepsFormerVolume(own, other string, project *compose.Project) bool {
+	fromThatTime := k.exists[own] && !slices.Contains(slices.Collect(maps.Values(k.named)), own)
+	if !fromThatTime {
+		return false
+	}
+
+	// Two keys would share one volume, or a volume in use would give way to one that the stack has left.
+	return project.Mounts(other) || (k.kept[other] && !k.kept[own])
 }
 
 // checkVolumes returns an error if two volumes of the files would become one, or if a service would find no files where it has data now.
@@ -83,8 +101,8 @@ func (w *Work) checkVolumes(ctx context.Context) error {
 			}
 		}
 	}
-	for _, m := range w.moves {
-		if err := w.checkMove(ctx, m); err != nil && !errors.Is(err, incus.ErrUnsupported) {
+	for _, m := range w.remounts {
+		if err := w.checkRemount(ctx, m); err != nil && !errors.Is(err, incus.ErrUnsupported) {
 			return fmt.Errorf("service %q: %w", m.service, err)
 		}
 	}
@@ -93,7 +111,7 @@ func (w *Work) checkVolumes(ctx context.Context) error {
 	return nil
 }
 
-func (w *Work) checkMove(ctx context.Context, m move) error {
+func (w *Work) checkRemount(ctx context.Context, m remount) error {
 	if m.to.inStack() && !w.isImported(m.to.volume) {
 		if err := w.checkHome(m.service, m.before, m.to.volume); err != nil {
 			return err
@@ -102,7 +120,7 @@ func (w *Work) checkMove(ctx context.Context, m move) error {
 	switch {
 	case m.from.volume.ReadOnly:
 		if m.from.onServer() && m.to.inStack() && !w.isImported(m.to.volume) {
-			w.Warn("Folder is no longer mounted", "in service %s, %s becomes %s, which doesn't get the files of %s.", m.service, m.at, m.to, m.from)
+			w.Warnings.Addf("Folder is no longer mounted", "in service %s, %s becomes %s, which doesn't get the files of %s.", m.service, m.at, m.to, m.from)
 		}
 		return nil
 	case m.dropped:
@@ -122,7 +140,7 @@ func (w *Work) checkMove(ctx context.Context, m move) error {
 	}
 	found, err := w.findData(ctx, m.to)
 	if have, _ := w.stored(m.to.holder()); found != "" && len(have.UsedBy) == 0 {
-		w.Warn("Data is not copied to the volume", "in service %s, %s gets the files that %s has now, and no longer those of %s. "+
+		w.Warnings.Addf("Data is not copied to the volume", "in service %s, %s gets the files that %s has now, and no longer those of %s. "+
 			"If it is not a current copy, copy the data first.", m.service, m.at, m.to, m.from)
 	}
 	if err != nil || found != "" || w.brings(ctx, w.treeOf(m.from), m.from.folder, m.to, data) {
@@ -132,7 +150,7 @@ func (w *Work) checkMove(ctx context.Context, m move) error {
 }
 
 // checkDropped returns an error if a VOLUME with data would become a folder of the root disk.
-func (w *Work) checkDropped(ctx context.Context, m move) error {
+func (w *Work) checkDropped(ctx context.Context, m remount) error {
 	data, err := w.findData(ctx, m.from)
 	if err != nil || data == "" {
 		return err
@@ -188,7 +206,7 @@ func (w *Work) findData(ctx context.Context, at place) (string, error) {
 	return "", err
 }
 
-func emptiedError(m move, data, steps string) error {
+func emptiedError(m remount, data, steps string) error {
 	return fmt.Errorf("%w: %s would be empty, but has data now, such as %s in %s. To keep using the data, %s. "+
 		"To start without it, set overrides = { %q = { start_empty = [%[2]q] } }; the old volume is kept",
 		inventory.ErrRefused, m.at, data, m.from, steps, m.service)
@@ -197,8 +215,8 @@ func emptiedError(m move, data, steps string) error {
 // isOfReplica reports whether a place is in the own volume of a replica; see withVolumesOf.
 func (w *Work) isOfReplica(p place) bool { return p.volume.Common.Owner != w.Input.Name }
 
-// stepsToKeep says how the new place of a move gets the data.
-func (w *Work) stepsToKeep(m move) string {
+// stepsToKeep says how the new place of a remount gets the data.
+func (w *Work) stepsToKeep(m remount) string {
 	whole := m.from.folder == "/" && m.to.folder == "/"
 	switch {
 	case m.from.volume.IsFile(), m.to.volume.IsFile():
@@ -213,13 +231,13 @@ func (w *Work) stepsToKeep(m move) string {
 	return "undo this change, move the files inside the running service to where the new mount expects them, and apply again"
 }
 
-func nameSteps(m move) string {
+func nameSteps(m remount) string {
 	old := m.from.volume.Common
 	return fmt.Sprintf("mount a named volume at %s, and give it `name: %s_%s` in the Compose file", m.at, old.Owner, old.Key)
 }
 
 // copySteps has the commands that copy a volume of a replica to one of the stack, or the other way round.
-func (w *Work) copySteps(m move) string {
+func (w *Work) copySteps(m remount) string {
 	from, _ := w.stored(m.from.holder())
 	to := m.to.volume.Common
 	tags := map[string]string{app.KeyStack: to.Owner, app.KeyVolume: to.Key, app.KeyApp: "", app.KeyReplica: ""}

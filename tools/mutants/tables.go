@@ -2,19 +2,19 @@ package main
 
 const withinSandbox = "it decides what runs within the sandbox, and not what gets out"
 
-// tables lists the decisions that delete, overwrite or restore data, or let a packet pass.
+// tables lists the tables of decisions that delete, overwrite or restore data, or let a packet pass.
 var tables = []table{
 	// What an update stops.
 	{
 		path: "internal/stack/strategy_test.go",
 		rules: []string{
-			"strategy.go", "service_data.go", "rolling.go changesReplicas asksToRoll obstacle whyNotRolling wantsRolling planRolling",
-			"change.go restores applied Stops",
+			"strategy.go", "service_data.go", "change.go restores applied Stops", "planner.go passOnStrategy",
+			"rolling.go changesReplicas asksToRoll obstacle hasUnsharedData scarceDevice whyNotRolling wantsRolling",
 		},
 		excuses: map[string]string{
-			`obstacle: s.before == nil is false`:  "a new service has no instance either",
-			`keepsImage: s.before != nil is true`: "needsRestorePoint has already returned for a new service",
-			`leadsToData: s.Removed() is false`:   "no service reaches one that the file no longer has",
+			`passOnStrategy: s.Want.StartsFirst() is true`: "any other service gets the same plan again",
+			`keepsImage: s.before != nil is true`:          "whyRestorePoint has already returned for a new service",
+			`leadsToData: s.Removed() is false`:            "no service reaches one that the file no longer has",
 		},
 	},
 	{
@@ -42,6 +42,7 @@ var tables = []table{
 
 	// Restore points.
 	{path: "internal/rollout/restore/outside_test.go", rules: []string{"outside.go", "change.go configured", "point.go is"}},
+	{path: "internal/rollout/restore/prune_test.go", rules: []string{"prune.go mayDelete returns", "interrupted.go discards"}},
 	{path: "internal/rollout/restore/surplus_test.go", rules: []string{"surplus.go"}},
 	{
 		path:  "internal/rollout/restore/leftover_test.go",
@@ -53,25 +54,47 @@ var tables = []table{
 
 	// Volumes and their copies.
 	{
-		path:  "internal/rollout/volume/shadow_test.go",
-		rules: []string{"shadow.go fateOf HasData", "settle.go Unsettled", "list.go split", "generation.go newerThan"},
+		path:  "internal/rollout/volume/move_states_test.go",
+		rules: []string{"move_states.go", "list.go split", "generation.go newerThan"},
 	},
 	{
 		path: "internal/rollout/volume/deletion_test.go",
 		rules: []string{
-			"list.go DeleteAll", "set.go Undo", "common.go DeleteUnused", "failed.go", "store.go owns", "settle.go Settle Retire",
+			"list.go DeleteAll", "set.go Undo", "common.go DeleteUnused", "failed.go", "store.go owns", "move_end.go EndMove Retire",
 			"generation.go perGeneration deleteLeftover DeleteGeneration DeleteCreatedFor DeleteUnusedGenerations",
 		},
 		excuses: map[string]string{
-			`Settle: !Unsettled(all) is false`:                      "it only saves requests",
+			`EndMove: !MoveIsOpen(all) is false`:                    "it only saves requests",
 			`DeleteUnusedGenerations: len(s.Volumes) == 0 is false`: "it only saves requests",
 			`DeleteUnusedGenerations: len(v.UsedBy) > 0 is false`:   "Incus refuses to delete a volume that is in use",
 		},
 	},
 	{path: "internal/rollout/temporary/names_test.go", rules: []string{"names.go"}},
-	{path: "internal/stack/copies_test.go", rules: []string{"copies.go sortCopies", "place.go movesData"}},
-	{path: "internal/deploy/move_test.go", rules: []string{"move.go Leaving"}},
+	{path: "internal/rollout/volume/folder_test.go", rules: []string{"folder.go Untouched FateOf"}},
+	{path: "internal/stack/files_test.go", rules: []string{"files.go isWritten noteCopied"}},
+	{
+		path:  "internal/backup/program/folders_test.go",
+		rules: []string{"folders.go Merge"},
+		excuses: map[string]string{
+			`Merge: missing == nil is true`: "a service would have to delete the file between two calls",
+		},
+	},
+	{path: "internal/rollout/history_outside_test.go", rules: []string{"history_outside.go writesOutside"}},
 	{path: "internal/follow/heir_test.go", rules: []string{"heir.go Choose refusal"}},
+
+	// Other nodes.
+	{path: "internal/stack/copies_test.go", rules: []string{"copies.go sortCopies", "place.go movesData"}},
+	{path: "internal/stack/node_test.go", rules: []string{"node.go checkAbandons whyNotBeside whyNotElsewhere lostVolumes checkLostData"}},
+	{
+		path:  "internal/stack/move/move_test.go",
+		rules: []string{"move.go mountsShadow mustWait leavingFor", "check.go obstacle mayLoseVolumes", "fence.go behindFence isUnusedFence"},
+	},
+
+	// The phases of an apply.
+	{
+		path:  "internal/operation/apply_test.go",
+		rules: []string{"apply.go kind take", "move.go needsOldCopies", "phases.go mayTidy", "check.go unprotected"},
+	},
 
 	// Backups.
 	{path: "internal/recovery/decide_test.go", rules: []string{"decide.go"}},
@@ -86,6 +109,8 @@ var tables = []table{
 	{path: "internal/backup/agent/loss_test.go", rules: []string{"loss.go"}},
 
 	// Who may reach whom.
+	{path: "internal/rollout/network/surplus_test.go", rules: []string{"surplus.go"}},
+	{path: "internal/stack/deploy/stack_test.go", rules: []string{"stack.go layoutAfter"}},
 	{
 		path: "internal/rollout/network/firewall_test.go",
 		rules: []string{
@@ -105,7 +130,7 @@ var tables = []table{
 			`request: live.IsService() && want.Replicas.PerNode is false`: withinSandbox,
 			`request: live.IsService() is true`:                           withinSandbox,
 			`request: want.Replicas.PerNode is true`:                      withinSandbox,
-			`request: a.Owner != "" is true`:                              withinSandbox,
+			`request: a.IsService() is true`:                              withinSandbox,
 			`request: want.Replicas.Single() && !a.VM is false`:           withinSandbox,
 			`request: want.Replicas.Single() is true`:                     withinSandbox,
 			`request: !a.VM is true`:                                      withinSandbox,

@@ -184,3 +184,8 @@ func (m monitor) RoundTrip(r *http.Request) (*http.Response, error) {
 	m.pings = append(m.pings, r.Method+" "+r.URL.String())
 	return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil
 }
+
+// Checkpoint is incustest.Server.Checkpoint for the agents, their repository and the folders of the server.
+func (a *Agents) Checkpoint() (rewind func()) {
+	return incustest.Keep(&a.disks, &a.pings, &a.files, a.repository)
+}

@@ -67,6 +67,15 @@ func Each(t testing.TB, usual int, try func(n int) (exists bool)) (cases int) {
 	return cases
 }
 
+// Kills is Each for a table that kills an apply after each of its writes, in memory. Torture tries all of them.
+func Kills(t testing.TB, usual int, try func(n int) (exists bool)) {
+	t.Helper()
+	if Torture() {
+		usual = 1
+	}
+	t.Logf("torture: kills=%d", Each(t, usual, try))
+}
+
 // Of returns count cases that are spread over a table, in their order. For All, it returns the whole table.
 func Of[Case any](t testing.TB, count int, table []Case) []Case {
 	t.Helper()

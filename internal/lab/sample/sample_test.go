@@ -44,3 +44,15 @@ func TestSeedsTogetherCoverEveryCase(t *testing.T) {
 		t.Errorf("TORTURE=all chooses %v and %v", each(3), Of(t, 3, table))
 	}
 }
+
+func TestTortureLeavesOutNoKill(t *testing.T) {
+	t.Setenv("TORTURE", "1")
+	var tried []int
+	Kills(t, 131, func(n int) bool {
+		tried = append(tried, n)
+		return n < 3
+	})
+	if !slices.Equal(tried, []int{0, 1, 2, 3}) {
+		t.Errorf("it tries %v", tried)
+	}
+}

@@ -75,7 +75,7 @@ func list(ctx context.Context, c *connection.Connection) ([]node, error) {
 	all := make([]node, 0, len(f.Nodes))
 	for _, n := range f.Nodes {
 		all = append(all, node{
-			Name: n.Name, Status: n.Status, Message: textOrNil(n.Message), Address: textOrNil(n.Address),
+			Name: n.Name, Status: string(n.Status), Message: textOrNil(n.Message), Address: textOrNil(n.Address),
 			Architecture: n.Architecture, Description: textOrNil(n.Description), Groups: sorted(n.Groups), Roles: sorted(n.Roles),
 			standalone: f.Mode == fleet.Standalone,
 		})

@@ -7,15 +7,15 @@ import (
 
 // observation is an inventory.App as private state stores it. Its JSON names are part of app.Format.
 type observation struct {
-	Format   int                      `json:"format"`
-	App      string                   `json:"app"`
-	Type     string                   `json:"type,omitempty"`
-	Replicas map[string]storedReplica `json:"replicas"`
-	Nodes    map[string]string        `json:"nodes,omitempty"`
-	Groups   map[string][]string      `json:"groups,omitempty"`
-	Forwards []storedForward          `json:"forwards,omitempty"`
-	Pools    []string                 `json:"pools,omitempty"`
-	Hidden   []string                 `json:"hidden,omitempty"`
+	Format   int                       `json:"format"`
+	App      string                    `json:"app"`
+	Type     string                    `json:"type,omitempty"`
+	Replicas map[string]storedReplica  `json:"replicas"`
+	Nodes    map[string]app.NodeStatus `json:"nodes,omitempty"`
+	Groups   map[string][]string       `json:"groups,omitempty"`
+	Forwards []storedForward           `json:"forwards,omitempty"`
+	Pools    []string                  `json:"pools,omitempty"`
+	Hidden   []string                  `json:"hidden,omitempty"`
 }
 
 type storedReplica struct {
@@ -113,7 +113,8 @@ func store(i *inventory.Instance) *storedInstance {
 		return nil
 	}
 	return &storedInstance{
-		Name: i.Name, Node: i.Node, Tags: storedTags(i.Tags), Running: i.Running, Frozen: i.Frozen, Unreachable: i.Unreachable, IPv4: i.IPv4, IPv6: i.IPv6,
+		Name: i.Name, Node: i.Node, Tags: storedTags(i.Tags), IPv4: i.IPv4, IPv6: i.IPv6,
+		Running: i.Running(), Frozen: i.Frozen(), Unreachable: i.Unreachable(),
 		Suspended: i.Suspended, Devices: i.Devices, Defaults: i.Defaults, Drift: i.Drift, Added: i.Added, Stale: i.Stale, Unaddressed: i.Unaddressed,
 		Mounts: convertMap(i.Mounts, func(m inventory.Mount) storedMount { return storedMount(m) }), Restarted: restartsIfCrashing(i), Halted: i.Halted,
 		Interrupted: i.Interrupted,
@@ -133,11 +134,23 @@ func load(i *storedInstance) *inventory.Instance {
 		return nil
 	}
 	return &inventory.Instance{
-		Name: i.Name, Node: i.Node, Tags: app.Tags(i.Tags), Running: i.Running, Frozen: i.Frozen, Unreachable: i.Unreachable, IPv4: i.IPv4, IPv6: i.IPv6,
+		Name: i.Name, Node: i.Node, Tags: app.Tags(i.Tags), State: i.state(), IPv4: i.IPv4, IPv6: i.IPv6,
 		Suspended: i.Suspended, Devices: i.Devices, Defaults: i.Defaults, Drift: i.Drift, Added: i.Added, Stale: i.Stale, Unaddressed: i.Unaddressed,
 		Mounts: convertMap(i.Mounts, func(m storedMount) inventory.Mount { return inventory.Mount(m) }), Halted: i.Halted,
 		Restarted: i.Restarted, Crashing: i.Restarted != nil, Interrupted: i.Interrupted,
 	}
+}
+
+func (i *storedInstance) state() inventory.State {
+	switch {
+	case i.Unreachable:
+		return inventory.Unreachable
+	case i.Running:
+		return inventory.Running
+	case i.Frozen:
+		return inventory.Frozen
+	}
+	return inventory.Stopped
 }
 
 func convertList[A, B any](list []A, convert func(A) B) []B {

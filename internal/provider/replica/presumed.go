@@ -14,11 +14,15 @@ func Presumed(replicas map[string]Model, tags app.Tags, rendered map[string]plan
 		if one.Status.ValueString() == Missing {
 			continue
 		}
+		state := inventory.Running
+		if one.Status.ValueString() == Stopped {
+			state = inventory.Stopped
+		}
 		own := tags
 		own.Replica, own.Generation, own.Version = key, int(one.Generation.ValueInt64()), one.Version.ValueString()
 		own.Spec, own.InPlace, own.Phase = rendered[key].Cold, rendered[key].InPlace, app.Active
 		o.Replicas[key] = &inventory.Replica{Active: &inventory.Instance{
-			Name: one.Instance.ValueString(), Node: one.Node.ValueString(), Running: one.Status.ValueString() != Stopped,
+			Name: one.Instance.ValueString(), Node: one.Node.ValueString(), State: state,
 			IPv4: one.IPv4.ValueString(), IPv6: one.IPv6.ValueString(), Tags: own,
 		}}
 	}

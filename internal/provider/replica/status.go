@@ -1,7 +1,7 @@
 package replica
 
 import (
-	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
@@ -20,16 +20,16 @@ const (
 )
 
 // statusOf returns a replica's status. If its node is not online, it returns the node's status instead.
-func statusOf(m *inventory.Replica, nodes map[string]string, want plan.Rendered, known bool) string {
+func statusOf(m *inventory.Replica, nodes map[string]app.NodeStatus, want plan.Rendered, known bool) string {
 	if m.Active == nil {
 		return Candidate
 	}
 	switch node := nodes[m.Active.Node]; {
-	case m.Active.Unreachable:
+	case m.Active.Unreachable():
 		return Unreachable
-	case node != "" && node != fleet.StatusOnline:
-		return node
-	case !m.Active.Running:
+	case node != "" && node != app.NodeOnline:
+		return string(node)
+	case !m.Active.Running():
 		return Stopped
 	case m.Active.Unaddressed:
 		return NoAddress

@@ -26,7 +26,7 @@ type opened struct {
 	next, state *model // either may be nil; see workload.Stored
 	private     workload.Private
 	known       stack.Memory
-	work        *stack.Work // set by Change
+	change      stack.Change // set by Change
 }
 
 // Open implements workload.Opener.
@@ -67,8 +67,9 @@ func (o *opened) Change(ctx context.Context, written tfsdk.Config) (change workl
 	if diags.Append(more...); diags.HasError() {
 		return change, diags
 	}
+
 	arguments.Packed = argument.Pack(written)
-	d, more := load(ctx, arguments)
+	d, more := load(ctx, arguments, o.known)
 	o.hideSecrets(ctx, o.state, d)
 	if diags.Append(more...); diags.HasError() {
 		return change, diags
@@ -77,12 +78,15 @@ func (o *opened) Change(ctx context.Context, written tfsdk.Config) (change workl
 	if diags.Append(more...); diags.HasError() {
 		return change, diags
 	}
-	name, c := d.Input.Name, d.Plan(o.state.prior(), o.known)
+
+	name := d.Input.Name
+	c := d.Plan(o.state.prior(), o.known)
 	if !o.next.Digest.IsUnknown() && o.next.Digest.ValueString() != c.Project.Digest {
 		diags.AddError("Plan is stale", fmt.Sprintf("Stack %q: its files have changed since the plan was created. Nothing was changed. "+
 			"Run `terraform plan` again.", name))
 		return change, diags
 	}
+
 	w, err := c.Inspect(ctx, o.Connection.Engine, o.Connection.Client)
 	if err != nil {
 		return change, append(diags, o.refusal(ctx, name, err))
@@ -91,7 +95,8 @@ func (o *opened) Change(ctx context.Context, written tfsdk.Config) (change workl
 		diags.AddError("Image not available",
 			fmt.Sprintf("Stack %q: %s\n\nNothing was changed.\n\n%s", name, outcome.Cause(errors.Join(w.Unread...)), unreadAdvice(w.Unread...)))
 	}
-	o.work = w
+
+	o.change = c
 	if o.next.Drill.IsUnknown() {
 		o.next.Plan(o.state.protection(), c.OutdatesBackup() || c.Repairs())
 	}
@@ -108,40 +113,34 @@ func (m *model) request(w *stack.Work, state *model) operation.Request {
 
 // Record implements workload.Workload.
 func (o *opened) Record(ctx context.Context, report operation.Report) (saved any, diags diag.Diagnostics) {
-	c, failed := o.work.Change, !report.Committed
-	c.NoteRollback(ctx, report.Err)
-	c.NameService(report.Err)
+	o.known.NoteApply(ctx, o.change, report.Committed, report.Err)
+	o.change.NameService(report.Err)
 	if o.state == nil {
 		adviseOnCheck(report.Err)
 	}
-	if !failed {
-		c.NoteReturn()
-		o.known.Services = nil // without the removed ones
-		if !c.FollowTags {
-			o.known.Tags = nil
-		}
-	}
+
 	ctx, stop := retry.Detached(ctx, retry.ReadBackLimit)
 	defer stop()
 	now := *o.next
-	if failed && o.state != nil {
+	if !report.Committed && o.state != nil {
 		now = *o.state
 	}
 	for _, unread := range o.observe(ctx, o.Connection.Engine, &now) {
 		diags.AddWarning("State may be out of date", unread.Detail())
 	}
+
 	switch {
-	case !failed:
-		o.next.settle(c, o.state, now)
+	case report.Committed:
+		o.next.complete(o.change, report.Work, o.state, now)
 		o.next.NoteDrill(report)
 	case o.state != nil:
 		o.next = &now
 	case !report.Remains() || o.known.Services.Empty():
 		return nil, diags
-	default:
-		o.next.settle(c, nil, now)
-		o.next.Services, o.next.Digest = now.Services, types.StringNull()
-		o.next.settle(c, nil, *o.next)
+	default: // a failed creation that has left instances
+		o.next.Services = now.Services // instead of those that were promised
+		o.next.Digest = types.StringNull()
+		o.next.complete(o.change, report.Work, nil, now)
 	}
 	return o.next, append(diags, remember(ctx, o.private, o.known)...)
 }

@@ -162,8 +162,8 @@ func (m *model) known(ctx context.Context) bool {
 const invalidProject = "Invalid Compose project"
 
 // load reads the files.
-func load(ctx context.Context, a stack.Arguments) (*stack.Draft, diag.Diagnostics) {
-	d, err := stack.Load(ctx, a)
+func load(ctx context.Context, a stack.Arguments, known stack.Memory) (*stack.Draft, diag.Diagnostics) {
+	d, err := stack.Load(ctx, a, known.Services)
 	if err != nil {
 		return d, loadFailure(a.Input.Name, err)
 	}

@@ -108,7 +108,7 @@ func nodesValue(nodes []string) types.List {
 func withUnreachable(services types.Map, all stack.Services) (types.Map, bool) {
 	entries, found := entriesOf(services), false
 	for _, s := range all {
-		if !slices.ContainsFunc(s.Seen.Instances(), func(i *inventory.Instance) bool { return i.Unreachable }) {
+		if !slices.ContainsFunc(s.Seen.Instances(), func(i *inventory.Instance) bool { return i.Unreachable() }) {
 			continue
 		}
 		found = true
@@ -159,7 +159,7 @@ func sortedTexts(texts []string) types.List {
 }
 
 // planValue returns the attribute rollout_plan. state may be nil. Terraform hides what is the same as in the last change, so the summary has a number.
-func planValue(c *stack.Change, state *model) types.Object {
+func planValue(c stack.Change, state *model) types.Object {
 	number := 0
 	if state != nil {
 		summary, _ := state.RolloutPlan.Attributes()["summary"].(types.String)
@@ -167,7 +167,7 @@ func planValue(c *stack.Change, state *model) types.Object {
 	}
 	services, _ := types.MapValueFrom(context.Background(), types.StringType, c.Descriptions()) // can't fail for strings
 	return types.ObjectValueMust(planType, map[string]attr.Value{
-		"strategy": types.StringValue(string(c.Strategy())), "services": services,
+		"strategy": types.StringValue(string(c.Strategy.Kind)), "services": services,
 		"summary": types.StringValue(fmt.Sprintf("#%d: %s", number+1, c.Summary())),
 	})
 }

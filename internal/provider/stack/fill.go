@@ -24,7 +24,7 @@ func (m *model) protection() workload.Protection {
 }
 
 // fill plans the computed attributes, except rollout_plan.
-func (m *model) fill(c *stack.Change, state *model) {
+func (m *model) fill(c stack.Change, state *model) {
 	var (
 		prior     map[string]entry
 		endpoints []string
@@ -50,7 +50,7 @@ func (m *model) fill(c *stack.Change, state *model) {
 	m.Endpoints = sortedTexts(endpoints)
 }
 
-func plannedEntry(c *stack.Change, s *stack.ServiceChange, prior entry) entry {
+func plannedEntry(c stack.Change, s stack.ServiceChange, prior entry) entry {
 	a, unknown := s.Want.App, types.StringUnknown()
 	e := entry{"digest": unknown, "version": unknown, "address": unknown, "home_address": unknown, "status": unknown, "host": outcome.Text(c.HostOf(s))}
 	if prior != nil && !s.Plan.Has(plan.Create, plan.Replace) {
@@ -91,19 +91,23 @@ func plannedEntry(c *stack.Change, s *stack.ServiceChange, prior entry) entry {
 	return e
 }
 
-func plannedPort(s *stack.ServiceChange) types.Int64 {
-	switch port, known := s.LowestPort(); {
-	case !known:
+func plannedPort(s stack.ServiceChange) types.Int64 {
+	port, known := s.LowestPort()
+	if !known {
 		return types.Int64Unknown()
-	case port == 0:
-		return types.Int64Null()
-	default:
-		return types.Int64Value(int64(port))
 	}
+	return portValue(port)
 }
 
-// settle sets the attributes that were unknown in the plan. now is the stack after the apply.
-func (m *model) settle(c *stack.Change, state *model, now model) {
+func portValue(port int) types.Int64 {
+	if port == 0 {
+		return types.Int64Null()
+	}
+	return types.Int64Value(int64(port))
+}
+
+// complete sets the attributes that were unknown in the plan. now is the stack after the apply.
+func (m *model) complete(c stack.Change, w *stack.Work, state *model, now model) {
 	planned := *m
 	planned.fill(c, state)
 	for to, value := range map[*types.String]types.String{
@@ -114,19 +118,27 @@ func (m *model) settle(c *stack.Change, state *model, now model) {
 		}
 	}
 	if m.Services.IsUnknown() {
-		m.Services, m.Endpoints = planned.Services, planned.Endpoints
+		m.Services = planned.Services
+	}
+	if m.Endpoints.IsUnknown() {
+		m.Endpoints = planned.Endpoints
+	}
+	if m.RolloutPlan.IsUnknown() {
 		m.RolloutPlan = planValue(c, state)
 	}
-	m.RestorePoints = settledPoints(m.RestorePoints, now.RestorePoints)
+
+	m.RestorePoints = completedPoints(m.RestorePoints, now.RestorePoints)
 	if m.PointDetails.IsUnknown() {
 		m.PointDetails = types.MapValueMust(types.StringType, now.PointDetails.Elements())
 	}
+
 	entries, seen := entriesOf(m.Services), entriesOf(now.Services)
 	for _, s := range c.Services {
 		if one := entries[s.Name]; !s.Removed() && one != nil && one["port"].IsUnknown() {
-			one["port"] = plannedPort(s)
+			one["port"] = portValue(w.LowestPort(s))
 		}
 	}
+
 	for name, one := range entries {
 		for key, value := range one {
 			if value.IsUnknown() && key == "nodes" {

@@ -60,7 +60,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	}
 	var d *stack.Draft
 	if config.known(ctx) && !replaced {
-		d, diags = load(ctx, arguments)
+		d, diags = load(ctx, arguments, known)
 		if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 			return
 		}
@@ -90,6 +90,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		resp.Diagnostics.Append(r.refusal(ctx, d.Input.Name, c.Refusal))
 		return
 	}
+
 	r.claim(c, known)
 	next.fill(c, state)
 	services := next.Services
@@ -98,27 +99,33 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		next.RolloutPlan = state.RolloutPlan
 	}
 	resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)
-	if len(c.Descriptions()) > 0 || !resp.Plan.Raw.Equal(req.State.Raw) {
+
+	var warnings stack.Warnings
+	switch {
+	case len(c.Descriptions()) > 0 || !resp.Plan.Raw.Equal(req.State.Raw):
 		next.Services = services
 		next.RolloutPlan = planValue(c, state)
 		next.RestorePoints = next.plannedPoints(ctx, c, state)
 		next.PointDetails = next.plannedDetails(state)
 		resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)
-		resp.Diagnostics.Append(r.review(ctx, c, &next, state)...)
-	} else if r.Connection.RepeatsNotes {
-		resp.Diagnostics.Append(workload.Postpone(r.review(ctx, c, &next, state))...)
-	} else {
-		c.Warnings = append(c.Warnings, c.NoticesWithoutChange()...)
+		warnings, diags = r.review(ctx, c, &next, state)
+	case r.Connection.RepeatsNotes:
+		warnings, diags = r.review(ctx, c, &next, state)
+		diags = workload.Postpone(diags)
+	default:
+		warnings = slices.Concat(c.Warnings, c.NoticesWithoutChange())
 	}
-	warnings, diags := r.Notes(req, resp).Filter(ctx, c.Warnings)
-	resp.Diagnostics.Append(slices.Concat(diags, outcome.Warnings(noun, d.Input.Name, warnings), r.troubles(ctx, c, known))...)
+	resp.Diagnostics.Append(diags...)
+
+	shown, diags := r.Notes(req, resp).Filter(ctx, warnings)
+	resp.Diagnostics.Append(slices.Concat(diags, outcome.Warnings(noun, d.Input.Name, shown), r.troubles(ctx, c, known))...)
 }
 
 // differs reports whether an argument is known to change.
 func differs(next, prior types.String) bool { return !next.IsUnknown() && !next.Equal(prior) }
 
 // claim keeps Apps that use a new service from reporting it as missing.
-func (r *Resource) claim(c *stack.Change, known stack.Memory) {
+func (r *Resource) claim(c stack.Change, known stack.Memory) {
 	for _, s := range c.Services {
 		if !s.Removed() && known.Services[s.Want.App.Name] == nil {
 			r.Connection.Claims.See(s.Want.App.Name)
@@ -126,32 +133,34 @@ func (r *Resource) claim(c *stack.Change, known stack.Memory) {
 	}
 }
 
-// review returns the errors of a change, and adds the warnings to it.
-func (r *Resource) review(ctx context.Context, c *stack.Change, next, state *model) diag.Diagnostics {
-	c.Warnings = append(c.Warnings, c.Notices()...)
-	diags := r.look(ctx, c, next, state)
+// review returns all warnings and errors of a change.
+func (r *Resource) review(ctx context.Context, c stack.Change, next, state *model) (stack.Warnings, diag.Diagnostics) {
+	warnings := slices.Concat(c.Warnings, c.Notices())
+	found, diags := r.look(ctx, c, next, state)
+	warnings.Add(found...)
+
 	if c.Unattended { // an error would also block other resources, and a destroy
-		return workload.Postpone(diags)
+		diags = workload.Postpone(diags)
 	}
-	return diags
+	return warnings, diags
 }
 
 // troubles returns the warnings about services that keep crashing or, on request, are unhealthy.
 // It leaves out those that the plan changes.
-func (r *Resource) troubles(ctx context.Context, c *stack.Change, known stack.Memory) diag.Diagnostics {
+func (r *Resource) troubles(ctx context.Context, c stack.Change, known stack.Memory) diag.Diagnostics {
 	var all []plan.Warning
-	settled := map[string]bool{}
+	serves := map[string]bool{}
 	for _, s := range c.Services {
 		if before := known.Services[s.Want.App.Name]; before != nil && s.Plan.Empty() {
 			crashes := r.Connection.Reader.Crashes(ctx, before.Seen)
 			all = append(all, crashes...)
-			settled[s.Want.App.Name] = len(crashes) == 0 && !before.Ended
+			serves[s.Want.App.Name] = len(crashes) == 0 && !before.Ended
 		}
 	}
 	if r.Connection.ChecksHealth {
 		w, _ := c.Inspect(ctx, r.Connection.Reader, r.Connection.Client) // after an error, it may still have some services
 		for _, want := range w.Deployment.Services {
-			if settled[want.App.Name] {
+			if serves[want.App.Name] {
 				all = append(all, r.Connection.Engine.Unhealthy(ctx, stack.Kind, want.DesiredState)...)
 			}
 		}
@@ -199,38 +208,37 @@ func unreadAdvice(errs ...error) string {
 	return "A stack needs it to find the image's volumes and health check. Check the name, and `image_remotes` of the provider."
 }
 
-// look queries the server for problems that would fail the apply. It adds the warnings to those of the change.
-func (r *Resource) look(ctx context.Context, c *stack.Change, next, state *model) diag.Diagnostics {
+// look queries the server for problems that would fail the apply.
+func (r *Resource) look(ctx context.Context, c stack.Change, next, state *model) (stack.Warnings, diag.Diagnostics) {
 	name := c.Input.Name
 	w, err := c.Inspect(ctx, r.Connection.Reader, r.Connection.Client)
 	if state == nil && errors.Is(err, inventory.ErrExists) { // the same apply may destroy it first
-		c.Warn("Name in use", "%s", outcome.Cause(err))
-		return nil
+		w.Warnings.Addf("Name in use", "%s", outcome.Cause(err))
+		return w.Warnings, nil
 	}
 	if err != nil {
-		return diag.Diagnostics{r.refusal(ctx, name, err)}
+		return w.Warnings, diag.Diagnostics{r.refusal(ctx, name, err)}
 	}
+
 	for _, err := range w.Unread {
-		c.Warn("Update will fail", "%s %s", outcome.Cause(err), unreadAdvice(err))
+		w.Warnings.Addf("Update will fail", "%s %s", outcome.Cause(err), unreadAdvice(err))
 	}
 	var deadline time.Duration
 	for _, want := range w.Deployment.Services {
 		deadline = max(deadline, want.Rollout.HealthyDeadline)
 	}
-	c.Warnings = append(c.Warnings, next.limits().Warnings(state == nil, deadline)...)
+	w.Warnings.Add(next.limits().Warnings(state == nil, deadline)...)
+
 	services, problems, err := w.Check(ctx)
 	if err != nil {
-		return diag.Diagnostics{r.refusal(ctx, name, err)}
+		return w.Warnings, diag.Diagnostics{r.refusal(ctx, name, err)}
 	}
 	more, err := operation.Check(ctx, w.Reader(), next.request(w, state), services)
 	if err != nil {
-		return diag.Diagnostics{r.refusal(ctx, name, err)}
+		return w.Warnings, diag.Diagnostics{r.refusal(ctx, name, err)}
 	}
+
 	warnings, diags := r.Judge(name, append(problems, more...))
-	for _, warning := range warnings {
-		if !slices.Contains(c.Warnings, warning) {
-			c.Warnings = append(c.Warnings, warning)
-		}
-	}
-	return diags
+	w.Warnings.Add(warnings...)
+	return w.Warnings, diags
 }

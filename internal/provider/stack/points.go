@@ -39,7 +39,7 @@ func (m *model) policy(ctx context.Context) plan.Policy {
 }
 
 // plannedPoints is unknown only if the apply may delete a restore point, because Terraform shows each element of such a list as removed.
-func (m *model) plannedPoints(ctx context.Context, c *stack.Change, state *model) types.List {
+func (m *model) plannedPoints(ctx context.Context, c stack.Change, state *model) types.List {
 	count, known := c.NewPoints()
 	if !known || state == nil || m.policy(ctx).KeepSnapshots < state.policy(ctx).KeepSnapshots {
 		return types.ListUnknown(types.StringType)
@@ -57,8 +57,8 @@ func (m *model) plannedDetails(state *model) types.Map {
 	return state.PointDetails
 }
 
-// settledPoints completes the planned list from the observed one. Terraform allows no other difference, so the next refresh has to record that.
-func settledPoints(planned, observed types.List) types.List {
+// completedPoints completes the planned list from the observed one. Terraform allows no other difference, so the next refresh has to record that.
+func completedPoints(planned, observed types.List) types.List {
 	names := append([]attr.Value{}, observed.Elements()...)
 	if planned.IsUnknown() {
 		return types.ListValueMust(types.StringType, names)

@@ -57,23 +57,23 @@ func (r *Resource) planPartly(ctx context.Context, req resource.ModifyPlanReques
 	p.keep(next, changed, same)
 
 	checked := changed.change != nil && !changed.change.Project.Guesses.Invented
+	var warnings []plan.Warning
 	if checked {
-		changed.diags = append(changed.diags, r.review(ctx, changed.change, &changed.planned, state)...)
+		warnings, changed.diags = r.review(ctx, *changed.change, &changed.planned, state)
+	} else if changed.change != nil {
+		warnings = changed.change.Warnings
 	}
+
 	sure := p.onlyTexts() && !changed.unsure
 	if sure && changed.diags.HasError() {
 		if same.change != nil {
-			same.diags = r.review(ctx, same.change, &same.planned, state)
+			_, same.diags = r.review(ctx, *same.change, &same.planned, state)
 		}
 		if same.diags.HasError() {
 			return nil, same.diags
 		}
 	}
 
-	var warnings []plan.Warning
-	if changed.change != nil {
-		warnings = changed.change.Warnings
-	}
 	if complete := state == nil && checked && sure; !complete {
 		restores := state != nil && !next.RestorePoint.IsNull() && !next.RestorePoint.Equal(state.RestorePoint)
 		gap := outcome.Gap{Values: p.unknown.Names(), Checked: checked, Exists: state != nil, Restores: restores}
@@ -114,7 +114,7 @@ func (p *partial) try(ctx context.Context, changes bool) trial {
 		arguments.SecretsVersion++
 	}
 
-	d, err := stack.Load(ctx, arguments)
+	d, err := stack.Load(ctx, arguments, p.known.Services)
 	if err != nil {
 		t.diags, t.unsure = loadFailure(arguments.Input.Name, err), errors.As(err, new(compose.UnsureError))
 		return t
@@ -135,7 +135,7 @@ func (p *partial) try(ctx context.Context, changes bool) trial {
 	case c.Refusal != nil:
 		t.diags = diag.Diagnostics{p.refusal(ctx, d.Input.Name, c.Refusal)}
 	default:
-		t.change = c
+		t.change = &c
 		t.planned.fill(c, p.state)
 		p.claim(c, known)
 	}

@@ -69,7 +69,7 @@ func (g Gate) Pass(ctx context.Context, s *health.Subject, l Limits) (p Passage,
 
 // NotePass tells the Apps that wait for an instance if its check proves only that it runs.
 func (g Gate) NotePass(s *health.Subject) {
-	if !g.Checker.Checked(s) && s.Seen.Running {
+	if !g.Checker.Checked(s) && s.Seen.Running() {
 		g.Turn.NoteUnchecked(s.Name)
 	}
 }
@@ -85,7 +85,7 @@ func (g Gate) TimeForGuess(ctx context.Context, want plan.Request, seen inventor
 		case i == nil:
 		case i.Config[app.KeyUnanswered] == "":
 			limit = 0
-		case !i.Running:
+		case !i.Running():
 		case g.Checker.AnswersNow(ctx, i):
 			limit = 0
 			_ = g.Instances.Tag(ctx, i.Name, i.Description, map[string]string{app.KeyUnanswered: ""}) // the next apply tries again

@@ -124,10 +124,10 @@ func (c *Checker) See(ctx context.Context, s *Subject) error {
 	}
 	s.Seen = i
 	now := c.Reader.Clock.Now()
-	if i.Running && s.process.firstSeen.IsZero() {
+	if i.Running() && s.process.firstSeen.IsZero() {
 		s.process.firstSeen = now
 	}
-	if i.Running || !s.Started {
+	if i.Running() || !s.Started {
 		s.stoppedSince = time.Time{}
 		return nil
 	}

@@ -25,10 +25,10 @@ func (c *Checker) ending(ctx context.Context, s *Subject) (decided bool, unhealt
 		return true, fmt.Errorf("could not read instance %s: %w", s.Name, err)
 	case i == nil || i.Config[app.KeyEnds] == "" || (s.Run != "" && i.Config[app.KeyRun] != s.Run):
 		return false, nil
-	case i.Running && i.Config[app.KeyEnds] == app.MustEnd:
+	case i.Running() && i.Config[app.KeyEnds] == app.MustEnd:
 		s.Seen = i
 		return true, errors.New("it has not ended yet")
-	case i.Running:
+	case i.Running():
 		return false, nil
 	}
 	s.Seen, s.stoppedSince = i, time.Time{}

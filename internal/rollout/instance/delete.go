@@ -30,7 +30,7 @@ func (c *Client) Delete(ctx context.Context, i *inventory.Instance) error {
 	whileBusy := func(do func() error) error {
 		return retry.WhileBusy(ctx, c.Clock, c.Clock.Now().Add(retry.DeleteLimit), do)
 	}
-	for stops, runs := 0, i.Running || i.Frozen; ; runs = true {
+	for stops, runs := 0, i.Running() || i.Frozen(); ; runs = true {
 		if runs {
 			if err := whileBusy(func() error { return c.Stop(ctx, i.Name, i.VM) }); err != nil {
 				return fmt.Errorf("could not stop %s: %w", i.Name, err)

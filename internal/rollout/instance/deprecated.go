@@ -14,7 +14,7 @@ import (
 func (c *Client) Migrate(ctx context.Context, seen inventory.App) error {
 	for _, i := range seen.Instances() {
 		respelled := i.Config[app.KeySpec] != i.Tags.Spec // see plan.Recognize
-		if (!i.Format0 && !respelled) || i.Unreachable {
+		if (!i.Format0 && !respelled) || i.Unreachable() {
 			continue
 		}
 		c.Log(ctx, "convert the tags of "+i.Name+" to format "+app.FormatTag, nil)

@@ -133,7 +133,7 @@ func (c *Client) warnOfKill(raw *incus.Instance, limit time.Duration) {
 // ExpectExit prepares an instance whose software is about to exit for good. If Incus 7.0 restarts an instance while it deletes it, a folder
 // remains, and no instance of that name can be created any more.
 func (c *Client) ExpectExit(ctx context.Context, i *inventory.Instance) error {
-	if i.Unreachable {
+	if i.Unreachable() {
 		return nil
 	}
 	_, err := c.endRestarts(ctx, i.Name)

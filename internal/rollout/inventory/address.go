@@ -13,7 +13,7 @@ import (
 // SilentBridge returns the bridge whose DHCP server has given no address to a running container image. It is empty if the instance has an
 // address, or may have none: then the bridge has no DHCP, or the client may not read it. A system image has a DHCP client of its own.
 func (r Reader) SilentBridge(ctx context.Context, i *Instance) string {
-	if !i.Running || i.IPv4 != "" || len(i.NICs) == 0 || !i.IsContainerImage() {
+	if !i.Running() || i.IPv4 != "" || len(i.NICs) == 0 || !i.IsContainerImage() {
 		return ""
 	}
 	for _, name := range sortedKeys(i.Devices) {

@@ -17,7 +17,7 @@ type App struct {
 	Type     string
 	Replicas map[string]*Replica
 	// Nodes maps each cluster node to its status. It is empty on a standalone server.
-	Nodes map[string]string
+	Nodes map[string]app.NodeStatus
 	// Groups are the cluster groups of each node; nil if unknown.
 	Groups map[string][]string
 	// Forwards are the App's endpoints.
@@ -89,7 +89,7 @@ func (a App) Names() []string {
 func (a App) Unreachable() []string {
 	all := slices.Clone(a.Hidden)
 	for _, i := range a.Instances() {
-		if i.Unreachable {
+		if i.Unreachable() {
 			all = append(all, i.Name)
 		}
 	}
@@ -111,7 +111,7 @@ func (a App) Find(name string) (string, *Instance) {
 // first returns the first reachable active instance, or nil.
 func (a App) first() *Instance {
 	for _, key := range a.Keys() {
-		if i := a.Replicas[key].Active; i != nil && !i.Unreachable {
+		if i := a.Replicas[key].Active; i != nil && !i.Unreachable() {
 			return i
 		}
 	}
@@ -136,7 +136,7 @@ func (a App) Upstreams() map[string]string {
 
 // Halted reports whether `running = false` has stopped the App.
 func (a App) Halted() bool {
-	return slices.ContainsFunc(a.Instances(), func(i *Instance) bool { return i.Halted && !i.Running })
+	return slices.ContainsFunc(a.Instances(), func(i *Instance) bool { return i.Halted && !i.Running() })
 }
 
 // Unfinished reports whether the App's creation is incomplete. That is the case if any of these is true:
@@ -197,7 +197,8 @@ func (a *App) recall(prior App, nodes fleet.Fleet) {
 			continue
 		}
 		i := *known
-		i.Unreachable, i.Running, i.Drift = true, false, nil
+		i.State = Unreachable
+		i.Drift = nil
 		r := a.Replicas[key]
 		if r == nil {
 			r = &Replica{}
@@ -211,7 +212,7 @@ func (a *App) recall(prior App, nodes fleet.Fleet) {
 // hasRenamed reports whether an instance is still there under another name. Its former name then belongs to its successor.
 func (a *App) hasRenamed(key string, i *Instance) bool {
 	same := func(other *Instance) bool {
-		return other.Tags.Generation == i.Tags.Generation && other.Node == i.Node && !other.Unreachable
+		return other.Tags.Generation == i.Tags.Generation && other.Node == i.Node && !other.Unreachable()
 	}
 	return a.Replicas[key] != nil && slices.ContainsFunc(a.Replicas[key].Instances(), same)
 }
@@ -221,16 +222,16 @@ func (a *App) locate(f fleet.Fleet) {
 	if f.Mode != fleet.Cluster {
 		return
 	}
-	a.Nodes, a.Groups = map[string]string{}, map[string][]string{}
+	a.Nodes, a.Groups = map[string]app.NodeStatus{}, map[string][]string{}
 	for _, n := range f.Nodes {
 		a.Nodes[n.Name], a.Groups[n.Name] = n.Status, n.Groups
 	}
 	for _, r := range a.Replicas {
 		for _, i := range r.Instances() {
 			switch status := a.Nodes[i.Node]; {
-			case i.Unreachable:
+			case i.Unreachable():
 				r.Offline = fmt.Sprintf("node %s can't be reached (%s)", i.Node, cmp.Or(status, "not in the cluster"))
-			case status != "" && status != fleet.StatusOnline && (r.Active == nil || i == r.Active):
+			case status != "" && status != app.NodeOnline && (r.Active == nil || i == r.Active):
 				r.Offline = fmt.Sprintf("node %s is %s", i.Node, status)
 			}
 		}

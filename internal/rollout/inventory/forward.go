@@ -31,7 +31,7 @@ func (f Forward) Listener() ListenerID { return ListenerID{f.Network, f.ListenAd
 func (f Forward) Serves(a App) bool {
 	reached, missed := false, false
 	for _, r := range a.Replicas {
-		if r.Active == nil || !r.Active.Running {
+		if r.Active == nil || !r.Active.Running() {
 			continue
 		}
 		if f.Target != "" && slices.Contains(r.Active.Addresses(), f.Target) {
@@ -56,7 +56,7 @@ func (r Reader) Forwards(ctx context.Context, network, name string) ([]Forward, 
 func (a App) mayUseOVN() bool {
 	running := false
 	for _, i := range a.Instances() {
-		running = running || i.Running
+		running = running || i.Running()
 		for key := range i.Config {
 			if strings.HasSuffix(key, ".last_state.ip_addresses") {
 				return true

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
@@ -66,7 +65,7 @@ func (a *App) demoteUndecided() {
 
 // WithoutCommit returns a replica as it is once the offline node that may have the commit of its rollout is abandoned.
 func (a App) WithoutCommit(r *Replica) *Replica {
-	away := func(i *Instance) bool { return a.Nodes[i.Node] != fleet.StatusOnline }
+	away := func(i *Instance) bool { return a.Nodes[i.Node] != app.NodeOnline }
 	switch {
 	case r.Offline == "" || slices.ContainsFunc(r.Instances(), away):
 		return r

@@ -16,14 +16,12 @@ import (
 
 // Instance is one instance of an App. Package outcome keeps a part of it in Terraform's private state.
 type Instance struct {
-	Name        string
-	Node        string
-	Tags        app.Tags
-	Running     bool
-	Frozen      bool
-	Unreachable bool
-	IPv4        string
-	IPv6        string
+	Name  string
+	Node  string
+	Tags  app.Tags
+	State State
+	IPv4  string
+	IPv6  string
 	// Unaddressed reports whether DHCP has failed; see Reader.SilentBridge. Incus asks again only at the next start.
 	Unaddressed bool
 	// Suspended reports whether the instance was stopped by a recreate update and hasn't run since; see Suspension.
@@ -82,7 +80,7 @@ type Restarts struct {
 // newInstance converts an Incus instance to an Instance. On a standalone server, Node is the server's name.
 func newInstance(raw *incus.Instance, tags app.Tags, server *incus.Server) *Instance {
 	i := &Instance{
-		Name: raw.Name, Node: raw.Location, Tags: tags, Running: raw.Running(), Frozen: raw.Status == incus.StatusFrozen,
+		Name: raw.Name, Node: raw.Location, Tags: tags, State: stateOf(raw),
 		Suspended: IsSuspended(raw), Mounts: MountsOf(withDetachedVolumes(raw, raw.Devices)), Devices: raw.ExpandedDevices,
 		Config: Given(raw), Description: raw.Description, OwnDevices: ownDevices(raw), Status: raw.Status,
 		Profiles: slices.DeleteFunc(slices.Clone(raw.Profiles), app.IsFence),

@@ -32,7 +32,7 @@ func (i *Instance) RelayTarget() string { return cmp.Or(i.IPv4, i.IPv6, "127.0.0
 func (a App) WithWrongPorts() []*Instance {
 	nodes := map[string][]*Instance{}
 	for _, key := range a.Keys() {
-		if i := a.Replicas[key].Active; i != nil && !i.Unreachable {
+		if i := a.Replicas[key].Active; i != nil && !i.Unreachable() {
 			nodes[i.Node] = append(nodes[i.Node], i)
 		}
 	}

@@ -157,7 +157,7 @@ func (r Reader) readPools(ctx context.Context, a *App, nodes fleet.Fleet) error 
 	}
 	var pools []fleet.Pool
 	for _, i := range a.Instances() {
-		if len(i.Mounts) == 0 || i.Unreachable {
+		if len(i.Mounts) == 0 || i.Unreachable() {
 			continue // Mount.Local was restored from the prior state
 		}
 		if pools == nil {

@@ -87,7 +87,7 @@ func state(o inventory.App) string {
 	var all []string
 	for _, i := range o.Instances() {
 		running := "stopped"
-		if i.Running {
+		if i.Running() {
 			running = "running"
 		}
 		all = append(all, fmt.Sprintf("%s %s %s %s", i.Name, i.Tags.Phase, i.Tags.Version, running))
@@ -157,7 +157,7 @@ func TestLabNextApplyContinuesAfterServerIsKilled(t *testing.T) {
 	}()
 	waitFor(t, "the first candidate", func() bool {
 		o, err := b.Observe(t.Context(), "web", inventory.App{})
-		return err == nil && o.Replicas["0"] != nil && o.Replicas["0"].Candidate != nil && o.Replicas["0"].Candidate.Running
+		return err == nil && o.Replicas["0"] != nil && o.Replicas["0"].Candidate != nil && o.Replicas["0"].Candidate.Running()
 	})
 	if err := l.Restart(t.Context()); err != nil {
 		t.Fatal(err)
@@ -180,7 +180,7 @@ func TestLabCancelledUpgradeRollsBackOrCompletes(t *testing.T) {
 	}{
 		"during the first health gate": {
 			func(o inventory.App) bool {
-				return o.Replicas["0"].Candidate != nil && o.Replicas["0"].Candidate.Running
+				return o.Replicas["0"].Candidate != nil && o.Replicas["0"].Candidate.Running()
 			}, onOld, rollout.ErrRolledBack,
 		},
 		"after the promotion of the first replica": {

@@ -45,7 +45,7 @@ func TestOfficialDeletedImageIsDownloadedAgain(t *testing.T) {
 	result, err := b.Apply(t.Context(), rollouttest.ToCreate(b.desired))
 	must(t, err)
 	all := result.App.Instances()
-	if len(all) != 1 || !all[0].Running || !all[0].Promoted() || !deleter.deletedFor[all[0].Name] {
+	if len(all) != 1 || !all[0].Running() || !all[0].Promoted() || !deleter.deletedFor[all[0].Name] {
 		t.Errorf("the App has %s, and the image was deleted for %v", state(result.App), deleter.deletedFor)
 	}
 	_, err = b.Destroy(t.Context(), "web", result.App)

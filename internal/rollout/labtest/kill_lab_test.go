@@ -215,7 +215,7 @@ func (p *testApp) unconverged(t *testing.T, result rollout.Result, err error, do
 	instances := result.App.Instances()
 	right := len(instances) == want
 	for _, i := range instances {
-		right = right && i.Running && i.Tags.Phase == app.Active && i.Tags.Version == done.Desired.App.Version
+		right = right && i.Running() && i.Tags.Phase == app.Active && i.Tags.Version == done.Desired.App.Version
 	}
 	if !right {
 		faults = append(faults, fmt.Sprintf("want %d instances of version %s, got %s", want, done.Desired.App.Version, state(result.App)))

@@ -74,7 +74,7 @@ func (p *testApp) running(t *testing.T) []*inventory.Instance {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return slices.DeleteFunc(o.Instances(), func(i *inventory.Instance) bool { return !i.Running })
+	return slices.DeleteFunc(o.Instances(), func(i *inventory.Instance) bool { return !i.Running() })
 }
 
 // logs prints the logs in all instances if the test has failed.

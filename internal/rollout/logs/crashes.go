@@ -27,7 +27,7 @@ type Crashes struct {
 // FindCrashes returns nil unless an instance keeps crashing. It sends requests only if the instance was restarted lately.
 func FindCrashes(ctx context.Context, server Incus, i *inventory.Instance, now time.Time) (*Crashes, error) {
 	v := In(i.Devices)
-	if v == (Volume{}) || i.Restarted == nil || (i.Running && now.Sub(i.Restarted.Last) > 2*window) {
+	if v == (Volume{}) || i.Restarted == nil || (i.Running() && now.Sub(i.Restarted.Last) > 2*window) {
 		return nil, nil
 	}
 	tree := incus.FileTree{Pool: v.Pool, Volume: v.Name}
@@ -41,7 +41,7 @@ func FindCrashes(ctx context.Context, server Incus, i *inventory.Instance, now t
 			runs = append(runs, run)
 		}
 	}
-	if !keepsCrashing(runs, i.Running, now) {
+	if !keepsCrashing(runs, i.Running(), now) {
 		return nil, nil
 	}
 	c := &Crashes{Restarts: len(runs), First: runs[0].Start, Last: runs[len(runs)-1].Start}

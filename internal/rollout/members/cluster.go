@@ -83,7 +83,7 @@ func (m *Cluster) of(a inventory.App, key, name string) renderer.Cluster {
 }
 
 func peer(key string, i *inventory.Instance) renderer.Peer {
-	return renderer.Peer{Target: health.TargetOf(i), Replica: key, Generation: i.Tags.Generation, Running: i.Running, Node: i.Node}
+	return renderer.Peer{Target: health.TargetOf(i), Replica: key, Generation: i.Tags.Generation, Running: i.Running(), Node: i.Node}
 }
 
 // Tolerates returns an error if it is unsafe to change the instance now, for example because the cluster would lose its quorum.
@@ -144,7 +144,7 @@ func (m *Cluster) Leave(ctx context.Context, key string, i *inventory.Instance) 
 // MayLead reports whether an instance that is not the active one of its replica may have a role that HandOver must take away. In a cluster
 // of voters, Leave does that.
 func (m *Cluster) MayLead(i *inventory.Instance) bool {
-	return i.Running && m.Plan.Class != app.QuorumMember
+	return i.Running() && m.Plan.Class != app.QuorumMember
 }
 
 // HandOver makes the App type transfer any role, such as database leader, away from an instance. The successor is a promoted, running

@@ -25,7 +25,7 @@ func (m *Cluster) down() (all []string) {
 		switch _, known := m.Want.Prior.Generations[t.Replica.Key]; {
 		case t.Action == plan.Create && known:
 			all = append(all, fmt.Sprintf("the instance of replica %q was deleted", t.Replica.Key))
-		case t.Action != plan.Skip && t.Current != nil && !t.Current.Running:
+		case t.Action != plan.Skip && t.Current != nil && !t.Current.Running():
 			all = append(all, t.Current.Name+" is stopped")
 		}
 	}
@@ -60,7 +60,7 @@ func (m *Cluster) Recover(ctx context.Context) {
 	m.recovering = len(m.down()) > 0
 	for _, t := range m.Plan.Tasks {
 		for _, i := range append([]*inventory.Instance{t.Current}, t.Discard...) {
-			if i == nil || i.Running || i.Frozen || t.Action == plan.Skip {
+			if i == nil || i.Running() || i.Frozen() || t.Action == plan.Skip {
 				continue
 			}
 			if err := m.start(ctx, t, i); err != nil && i == t.Current { // no warning for a leftover candidate, which may be only partly created
@@ -88,8 +88,10 @@ func (m *Cluster) start(ctx context.Context, t plan.Task, i *inventory.Instance)
 	if err := m.Instances.Start(ctx, i.Name); err != nil {
 		return err
 	}
-	// Leave Running false if a later step will start the instance, so that the step still waits for it to become healthy.
-	i.Running = i != t.Current || (t.Action != plan.Start && !t.WasStopped())
+	// It counts as stopped if a later step will start the instance, so that the step still waits for it to become healthy.
+	if i != t.Current || (t.Action != plan.Start && !t.WasStopped()) {
+		i.State = inventory.Running
+	}
 	return m.Checker.AwaitAddress(ctx, &health.Subject{Name: i.Name, Started: true}, m.Clock.Now().Add(m.Want.Rollout.HealthyDeadline))
 }
 

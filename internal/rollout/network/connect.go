@@ -57,7 +57,7 @@ func (n Network) read(ctx context.Context, server Incus, l Layout, final bool) (
 			if err := app.CheckFormatTag("network "+have.Name, have.Config); err != nil {
 				return v, err
 			}
-			users := v.list.Where(s.attached)
+			surplus := n.surplusOf(v.list.Where(s.attached), l, final)
 			switch at := slices.IndexFunc(v.missing, func(b Bridge) bool { return n.On(b).Name() == have.Name }); {
 			case at >= 0 && have.Config["network"] != n.Uplink:
 				return v, fmt.Errorf("%w: network %s has the uplink %q. To change uplink, destroy the stack first",
@@ -71,8 +71,8 @@ func (n Network) read(ctx context.Context, server Incus, l Layout, final bool) (
 					return v, err
 				}
 				v.own, v.missing = append(v.own, s), slices.Delete(v.missing, at, at+1)
-			case !final || slices.ContainsFunc(users, func(raw incus.Instance) bool { return raw.Running() && app.OwnerOf(raw.Config) == n.Owner }):
-			case len(users) == 0 || len(l) == 0:
+			case surplus == keepAsItIs:
+			case surplus == deleteBridge:
 				s.members, v.unused = members{}, append(v.unused, s.Name)
 			default:
 				s.members = members{}
@@ -215,7 +215,7 @@ func (v view) deleteUnused(ctx context.Context) error {
 		return fmt.Errorf("could not list the ACLs: %w", err)
 	}
 	for _, acl := range acls {
-		if v.owns(acl.Config) && (slices.Contains(v.unused, acl.Name) || !slices.ContainsFunc(v.all, func(s segment) bool { return s.Name == acl.Name })) {
+		if v.guardsNothing(acl) {
 			err := v.deleteIncomplete(ctx, v.server, acl.Name)
 			if err == nil || errors.Is(err, inventory.ErrExists) {
 				err = v.server.DeleteNetworkACL(ctx, acl.Name)

@@ -42,8 +42,8 @@ func TestWhenRestorePointActs(t *testing.T) {
 }
 
 func TestServiceStopsWithItsStackUnlessItRolls(t *testing.T) {
-	for _, rolls := range []bool{false, true} {
-		r := Request{Rolls: rolls}
+	for strategy, rolls := range map[StackStrategy]bool{StackRecreate: false, StackReplace: false, StackRolling: true} {
+		r := Request{Stack: strategy}
 		r.App.Owner = "shop"
 		if r.isJoint(inventory.App{}) == rolls {
 			t.Errorf("it rolls: %t, and it stops with its stack: %[1]t", rolls)
@@ -93,7 +93,7 @@ func TestWhichVolumeOfAReplicaMoves(t *testing.T) {
 		task := Task{Current: &inventory.Instance{Node: "m1", Mounts: map[string]inventory.Mount{"data": mount}}}
 		task.Replica.Key = "0"
 		task.Replica.Node = c.node
-		seen := inventory.App{Nodes: map[string]string{"m1": "online"}, Groups: map[string][]string{"m1": {"old"}}}
+		seen := inventory.App{Nodes: map[string]app.NodeStatus{"m1": "online"}, Groups: map[string][]string{"m1": {"old"}}}
 
 		got := ""
 		for _, move := range DataMoves(seen, want, task) {

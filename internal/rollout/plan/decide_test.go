@@ -28,14 +28,14 @@ func desiredWeb(replicas int, image, memory string) (Request, map[string]Rendere
 }
 
 func webInstance(name, key string, generation int, phase app.Phase, image, memory string) *inventory.Instance {
-	return &inventory.Instance{Name: name, Running: true, Tags: app.Tags{
+	return &inventory.Instance{Name: name, State: inventory.Running, Tags: app.Tags{
 		App: "web", Type: "nginx", Replica: key, Generation: generation, Phase: phase,
 		Spec: "cold " + image, InPlace: "hot " + memory, Version: strings.TrimPrefix(image, "web/"),
 	}}
 }
 
 func TestPlanOfOneApp(t *testing.T) {
-	stopped := func(i *inventory.Instance) *inventory.Instance { i.Running = false; return i }
+	stopped := func(i *inventory.Instance) *inventory.Instance { i.State = inventory.Stopped; return i }
 	drifted := func(i *inventory.Instance) *inventory.Instance { i.Drift = []string{"limits.memory"}; return i }
 	for name, tc := range map[string]struct {
 		instances []*inventory.Instance

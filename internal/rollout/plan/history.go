@@ -3,7 +3,6 @@ package plan
 import (
 	"cmp"
 	"encoding/json"
-	"maps"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -22,8 +21,6 @@ type Build struct {
 	Mounts map[string]string `json:"mounts,omitempty"`
 	// Removed is set once an apply has left the stack without the service.
 	Removed bool `json:"removed,omitempty"`
-	// DataInProfile is set if a profile has given the instance a disk with data.
-	DataInProfile bool `json:"data_in_profile,omitempty"`
 }
 
 // BuildOf returns the build of an instance. image is the name of its image.
@@ -37,10 +34,6 @@ func BuildOf(i *inventory.Instance, image string) Build {
 			b.Mounts[device["path"]] = device["source"]
 		}
 	}
-
-	ofProfiles := maps.Clone(i.Devices)
-	maps.DeleteFunc(ofProfiles, func(name string, _ map[string]string) bool { return i.OwnDevices[name] != nil })
-	b.DataInProfile = app.HasDataDisk(ofProfiles)
 	return b
 }
 

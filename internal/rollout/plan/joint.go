@@ -28,7 +28,7 @@ func (r Request) GoesBackTo(seen inventory.App) string {
 
 // isJoint reports whether the request replaces instances in a joint rollout.
 func (r Request) isJoint(seen inventory.App) bool {
-	return !r.Rolls && (r.App.SharesRestorePoints() || r.GoesBackTo(seen) != "")
+	return !r.StartsFirst() && (r.App.SharesRestorePoints() || r.GoesBackTo(seen) != "")
 }
 
 // joint returns the steps of a replica in a joint rollout, whose stages protect the data of all replicas at once.

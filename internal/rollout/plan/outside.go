@@ -18,7 +18,7 @@ func (s DesiredState) OutsideRestorePoints(joint bool) []string {
 	})
 	all := app.DataDisks(devices)
 
-	ofStack := s.App.Owner != ""
+	ofStack := s.App.IsService()
 	for _, v := range s.App.Volumes {
 		switch {
 		case v.ReadOnly:

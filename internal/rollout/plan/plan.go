@@ -57,7 +57,7 @@ func Of(kind renderer.Renderer, want Request, seen inventory.App) (Plan, error) 
 // where a refresh has recorded the changes by hand.
 func Decide(kind renderer.Renderer, want Request, seen inventory.App, rendered map[string]Rendered) Plan {
 	class, exclusive := classOfChange(kind, want.DesiredState, seen)
-	if want.Rolls {
+	if want.StartsFirst() {
 		class, exclusive = app.Stateless, nil
 	}
 	p := Plan{
@@ -92,7 +92,7 @@ func Decide(kind renderer.Renderer, want Request, seen inventory.App, rendered m
 	}
 	p.classify(want, exclusive)
 	p.checkUpgrade(seen, want.DesiredState)
-	p.Joint = p.Strategy == Recreate && want.isJoint(seen) && (p.Has(Replace) || (want.App.Owner != "" && p.Has(Create)))
+	p.Joint = p.Strategy == Recreate && want.isJoint(seen) && (p.Has(Replace) || (want.App.IsService() && p.Has(Create)))
 	for n := range p.Tasks {
 		t := &p.Tasks[n]
 		t.Steps = p.stepsOf(*t)

@@ -63,10 +63,11 @@ func planFrom(t *testing.T, s fakeType, previous *Request, now Request, made ...
 		if err != nil {
 			t.Fatal(err)
 		}
-		o.Replicas[m.Key] = &inventory.Replica{Active: &inventory.Instance{Name: app.InstanceName("db", false, m.Key, 0), Running: true, Tags: app.Tags{
-			App: "db", Type: s.name, Replica: m.Key, Phase: app.Active, Spec: was[m.Key].Cold, InPlace: was[m.Key].InPlace,
-			Version: made[n].App.Version, Image: "fingerprint of " + made[n].App.Image,
-		}}}
+		o.Replicas[m.Key] = &inventory.Replica{Active: &inventory.Instance{Name: app.InstanceName("db", false, m.Key, 0),
+			State: inventory.Running, Tags: app.Tags{
+				App: "db", Type: s.name, Replica: m.Key, Phase: app.Active, Spec: was[m.Key].Cold, InPlace: was[m.Key].InPlace,
+				Version: made[n].App.Version, Image: "fingerprint of " + made[n].App.Image,
+			}}}
 	}
 	if previous != nil {
 		now.Prior = Prior{Config: &previous.DesiredState, Version: previous.App.Version}

@@ -12,7 +12,6 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
@@ -128,7 +127,7 @@ func (d *fakeApp) edit(rt *rapid.T) {
 		case "delete":
 			delete(d.instances, name)
 		case "stop":
-			i.Running = false
+			i.State = inventory.Stopped
 		case "edit":
 			i.Drift = []string{"limits.memory"}
 		}
@@ -143,7 +142,7 @@ func (d *fakeApp) observed() inventory.App {
 		seen := *i
 		replicas[i.Tags.Replica] = append(replicas[i.Tags.Replica], &seen)
 		if d.offline != "" && i.Node == d.offline {
-			seen.Unreachable = true
+			seen.State = inventory.Unreachable
 			offline[i.Tags.Replica] = "node " + i.Node + " is offline"
 		}
 	}
@@ -154,9 +153,9 @@ func (d *fakeApp) observed() inventory.App {
 	}
 	for _, node := range d.nodes {
 		if o.Nodes == nil {
-			o.Nodes = map[string]string{}
+			o.Nodes = map[string]app.NodeStatus{}
 		}
-		o.Nodes[node] = fleet.StatusOnline
+		o.Nodes[node] = app.NodeOnline
 		if node == d.offline {
 			o.Nodes[node] = "offline"
 		}
@@ -257,7 +256,7 @@ func (d *fakeApp) planFaults(o inventory.App, w plan.Request, p plan.Plan) (faul
 				fault("the plan renames %s to %s, which already exists", m.Current.Name, m.Instance)
 			}
 		case plan.Leave:
-			if i := m.Current; i == nil || !i.Running || i.Tags.Version != w.App.Version || i.Tags.InPlace != "hot "+w.App.Description || len(i.Drift) > 0 {
+			if i := m.Current; i == nil || !i.Running() || i.Tags.Version != w.App.Version || i.Tags.InPlace != "hot "+w.App.Description || len(i.Drift) > 0 {
 				fault("replica %s doesn't match the desired state, but the plan doesn't change it", key)
 			}
 		}
@@ -355,21 +354,25 @@ func (d *fakeApp) executeTask(m plan.Task, w plan.Request, act func(func()) bool
 			blue.Tags.InPlace, blue.Tags.Version, blue.Drift = "hot "+w.App.Description, w.App.Version, nil
 		}), true
 	case plan.Start:
-		return act(d.rename(blue, m.Instance)) && act(func() { blue.Running, blue.Suspended = true, false }), true
+		return act(d.rename(blue, m.Instance)) && act(func() { blue.State, blue.Suspended = inventory.Running, false }), true
 	case plan.Remove:
 		if blue != nil {
-			return act(func() { blue.Running = false }) && act(func() { delete(d.instances, blue.Name) }), true
+			return act(func() { blue.State = inventory.Stopped }) && act(func() { delete(d.instances, blue.Name) }), true
 		}
 	case plan.Create, plan.Replace:
 		exclusive := d.stable() && blue != nil
-		if exclusive && !act(func() { blue.Running, blue.Suspended = false, true }) {
+		if exclusive && !act(func() { blue.State, blue.Suspended = inventory.Stopped, true }) {
 			return false, true
 		}
 		var green *inventory.Instance
 		if m.Candidate != nil {
 			green = d.instances[m.Candidate.Name]
 		} else {
-			green = &inventory.Instance{Name: d.firstName(m), Node: m.Replica.Node, Running: !exclusive, Tags: app.Tags{
+			state := inventory.Running
+			if exclusive {
+				state = inventory.Stopped
+			}
+			green = &inventory.Instance{Name: d.firstName(m), Node: m.Replica.Node, State: state, Tags: app.Tags{
 				App: "web", Type: d.kind.typeName, Replica: m.Replica.Key, Generation: m.Generation, Phase: app.Candidate,
 				Spec: "cold " + w.App.Image, InPlace: "hot " + w.App.Description, Version: w.App.Version,
 			}}
@@ -382,18 +385,19 @@ func (d *fakeApp) executeTask(m plan.Task, w plan.Request, act func(func()) bool
 		}
 		if exclusive {
 			aside := app.WithGeneration(m.Instance, blue.Tags.Generation)
-			if !act(d.rename(blue, aside)) || !act(d.rename(green, m.Instance)) || !act(func() { green.Running = true }) {
+			if !act(d.rename(blue, aside)) || !act(d.rename(green, m.Instance)) || !act(func() { green.State = inventory.Running }) {
 				return false, true
 			}
 		}
 		if *failing--; *failing == 0 {
-			return act(func() { delete(d.instances, m.Instance) }) && (!exclusive || act(d.rename(blue, m.Instance)) && act(func() { blue.Running, blue.Suspended = true, false })), false
+			return act(func() { delete(d.instances, m.Instance) }) &&
+				(!exclusive || (act(d.rename(blue, m.Instance)) && act(func() { blue.State, blue.Suspended = inventory.Running, false }))), false
 		}
-		if !act(func() { green.Tags.Phase, green.Running = app.Active, true }) {
+		if !act(func() { green.Tags.Phase, green.State = app.Active, inventory.Running }) {
 			return false, true
 		}
 		if blue != nil {
-			return act(func() { blue.Running = false }) && act(func() { delete(d.instances, blue.Name) }), true
+			return act(func() { blue.State = inventory.Stopped }) && act(func() { delete(d.instances, blue.Name) }), true
 		}
 	}
 	return true, true
@@ -403,7 +407,7 @@ func (d *fakeApp) executeTask(m plan.Task, w plan.Request, act func(func()) bool
 func (d *fakeApp) checkConverged(rt *rapid.T, w plan.Request) {
 	replicas := map[string]bool{}
 	for _, i := range d.instances {
-		if replicas[i.Tags.Replica] || !i.Running || i.Tags.Phase != app.Active || i.Tags.Version != w.App.Version {
+		if replicas[i.Tags.Replica] || !i.Running() || i.Tags.Phase != app.Active || i.Tags.Version != w.App.Version {
 			rt.Fatalf("an instance doesn't match the desired state: %s", d)
 		}
 		if d.stable() && strings.HasSuffix(i.Name, app.WithGeneration("", i.Tags.Generation)) {
@@ -426,7 +430,7 @@ func (d *fakeApp) String() string {
 	text := ""
 	for _, name := range slices.Sorted(maps.Keys(d.instances)) {
 		i := d.instances[name]
-		text += fmt.Sprintf("%s (%s %s, running: %t, on %q) ", name, i.Tags.Phase, i.Tags.Version, i.Running, i.Node)
+		text += fmt.Sprintf("%s (%s %s, running: %t, on %q) ", name, i.Tags.Phase, i.Tags.Version, i.Running(), i.Node)
 	}
 	return text
 }

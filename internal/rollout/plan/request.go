@@ -15,10 +15,8 @@ type Request struct {
 	Others   Others
 	// Ended is set if the main processes have ended as app.KeyEnds allows. The instances then stay stopped.
 	Ended bool
-	// WithoutData is set for all Apps of a group if those that get new instances can't touch data. Only they stop, and no restore point is taken.
-	WithoutData bool
-	// Rolls is set if the new instances of a service start beside the old ones, while the other Apps of its group keep running.
-	Rolls bool
+	// Stack is how the stack of a service is changed. It is empty for an App.
+	Stack StackStrategy
 	Start Startup
 	// LastRan has the build that has last run on the data of each replica. It counts for a replica without an instance.
 	LastRan map[string]Build

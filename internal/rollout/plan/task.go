@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
@@ -54,7 +53,7 @@ func (t Task) Restores() bool {
 // WasStopped reports whether the task replaces an instance that no update has stopped. It is false if the run reuses a candidate from an
 // earlier apply.
 func (t Task) WasStopped() bool {
-	return t.Action == Replace && t.Current != nil && !t.Current.Running && !t.Current.Suspended && t.Candidate == nil && t.Current.Tags.Upgrade == "" &&
+	return t.Action == Replace && t.Current != nil && !t.Current.Running() && !t.Current.Suspended && t.Candidate == nil && t.Current.Tags.Upgrade == "" &&
 		t.Current.Config[app.KeyEnds] == ""
 }
 
@@ -85,7 +84,7 @@ func offline(seen inventory.App, r *inventory.Replica, pinned string) string {
 
 // nodeOffline returns why a node can't run instances, such as "node n1 is offline"; empty if it can or its status is unknown.
 func nodeOffline(seen inventory.App, node string) string {
-	if status := seen.Nodes[node]; status != "" && status != fleet.StatusOnline {
+	if status := seen.Nodes[node]; status != "" && status != app.NodeOnline {
 		return fmt.Sprintf("node %s is %s", node, status)
 	}
 	return ""
@@ -176,7 +175,7 @@ func keep(s Request, want Rendered, class app.Class, r *inventory.Replica, t Tas
 		t.InPlace = true
 		because(Update, now.StaleText())
 	}
-	if now.Halted || (!now.Running && (!s.Ended || now.Suspended)) {
+	if now.Halted || (!now.Running() && (!s.Ended || now.Suspended)) {
 		t.InPlace = t.InPlace || len(now.Drift) > 0
 		because(Start, "not running")
 	}
@@ -186,7 +185,7 @@ func keep(s Request, want Rendered, class app.Class, r *inventory.Replica, t Tas
 	// Names had a generation in format 0. A running instance keeps such a name, unless the plan has promised another to a new App.
 	name := s.instanceName(class, t.Replica.Key, t.Generation, now)
 	promised := len(s.Prior.Generations) == 0 && s.Expected.Instances[t.Replica.Key] == name
-	if s.stableNames(class) && !s.hasLastingName(now, name) && (s.FixedName || !now.Running || promised) {
+	if s.stableNames(class) && !s.hasLastingName(now, name) && (s.FixedName || !now.Running() || promised) {
 		t.Instance = name
 		because(Start, "the instance is still named "+now.Name)
 	}
@@ -203,7 +202,9 @@ func (t *Task) resume(seen inventory.App, s Request, want Rendered, class app.Cl
 	}
 	// The candidate must match the configuration completely, because nothing updates it before its promotion. If it isn't running, its
 	// creation may be incomplete.
-	asWanted := c.Running && c.Tags.Spec == want.Cold && c.Tags.InPlace == want.InPlace && (s.App.Version == "" || c.Tags.Version == s.App.Version) && len(c.Drift) == 0
+	hasSettings := c.Tags.Spec == want.Cold && c.Tags.InPlace == want.InPlace && len(c.Drift) == 0
+	hasVersion := s.App.Version == "" || c.Tags.Version == s.App.Version
+	asWanted := c.Running() && hasSettings && hasVersion
 	// If a user has started the old instance since the interrupted update, the candidate's data is out of date.
 	hasData := class != app.ExclusiveHolder || t.Current == nil || t.Current.Suspended
 	// A candidate with a temporary name can't be reused if the old instance is gone, because the action Create has no rename step.

@@ -89,7 +89,7 @@ func (p Plan) upgradeRefusal(seen inventory.App, want DesiredState) string {
 		switch {
 		case t.Action != Replace:
 			return fmt.Sprintf("a major upgrade must replace all replicas, but the plan would %s replica %q", t.Action, t.Replica.Key) + first
-		case !t.Current.Running && t.Current.Tags.Upgrade == "":
+		case !t.Current.Running() && t.Current.Tags.Upgrade == "":
 			return fmt.Sprintf("a major upgrade needs running instances, but %s is not running", t.Current.Name) + first
 		case t.Candidate != nil || slices.ContainsFunc(t.Discard, func(i *inventory.Instance) bool { return i.Tags.Upgrade == "" }):
 			return fmt.Sprintf("an earlier update of replica %q is unfinished", t.Replica.Key) + first

@@ -14,7 +14,7 @@ func TestPlanOfAMajorUpgrade(t *testing.T) {
 		return func(a inventory.App) {
 			writer, standby, next := a.Replicas["0"].Active, a.Replicas["1"].Active, webInstance("web-0-g1", "0", 1, phase, "web/17.6", "no clients")
 			writer.Tags.Upgrade, standby.Tags.Upgrade, next.Tags.Upgrade = app.OldWriter, app.OldStandby, app.NewWriter
-			writer.Running, standby.Running = false, false
+			writer.State, standby.State = inventory.Stopped, inventory.Stopped
 			a.Replicas["0"] = inventory.Arrange([]*inventory.Instance{writer, next})
 		}
 	}
@@ -26,10 +26,12 @@ func TestPlanOfAMajorUpgrade(t *testing.T) {
 		strategy Strategy
 		says     string
 	}{
-		"healthy cluster":           {"17.6", 2, nil, MajorUpgrade, "stop the standbys of the old primary"},
-		"more replicas":             {"17.6", 3, nil, Refused, `would create replica "2"`},
-		"fewer replicas":            {"17.6", 1, nil, Refused, `would remove replica "1"`},
-		"stopped instance":          {"17.6", 2, func(a inventory.App) { a.Replicas["1"].Active.Running = false }, Refused, "web-1-g0 is not running"},
+		"healthy cluster": {"17.6", 2, nil, MajorUpgrade, "stop the standbys of the old primary"},
+		"more replicas":   {"17.6", 3, nil, Refused, `would create replica "2"`},
+		"fewer replicas":  {"17.6", 1, nil, Refused, `would remove replica "1"`},
+		"stopped instance": {
+			"17.6", 2, func(a inventory.App) { a.Replicas["1"].Active.State = inventory.Stopped }, Refused, "web-1-g0 is not running",
+		},
 		"interrupted":               {"17.6", 2, interrupt(app.Candidate), MajorUpgrade, "rehearse"},
 		"interrupted, old version":  {"15.18", 2, interrupt(app.Candidate), InPlace, "delete web-0-g1"},
 		"interrupted, node offline": {"15.18", 2, offline, Refused, "offline"},

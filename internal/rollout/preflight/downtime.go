@@ -65,7 +65,7 @@ func (e Estimate) String() string {
 func Downtime(ctx context.Context, changes []Change) Estimate {
 	var e Estimate
 	handover, measured := lastHandover(changes)
-	if changes[0].Want.WithoutData {
+	if changes[0].Want.LeavesData() {
 		changes = slices.DeleteFunc(slices.Clone(changes), func(c Change) bool { return !c.Plan.Has(plan.Replace) })
 		e.add(usualLaunch, "to stop")
 	} else if measured {
@@ -119,7 +119,7 @@ func (c Change) start() start {
 	if c.Want.Endpoint != nil || len(a.Ports) > 0 || c.Plan.Strategy == plan.MajorUpgrade || (a.IsService() && a.Config[app.KeyEnds] != app.MustEnd) {
 		s.gate = c.Want.Rollout.MinHealthyTime // other clients reach the instance as soon as it listens
 	}
-	if c.Want.WithoutData || (a.SharesRestorePoints() && !c.Plan.Has(plan.Create, plan.Replace)) || count == 0 {
+	if c.Want.LeavesData() || (a.SharesRestorePoints() && !c.Plan.Has(plan.Create, plan.Replace)) || count == 0 {
 		s.gate = 0
 	}
 	if parallel := max(c.Want.Rollout.Parallel(c.Want.Replicas, count), 1); c.Plan.Joint || a.SharesRestorePoints() {
@@ -148,7 +148,7 @@ func (c Change) addData(ctx context.Context, e *Estimate, measured bool) {
 	var most int64
 	upgrades := c.Plan.Strategy == plan.MajorUpgrade
 	for _, t := range c.Plan.Tasks {
-		if t = c.refreshed(t); t.Current == nil || c.Want.WithoutData {
+		if t = c.refreshed(t); t.Current == nil || c.Want.LeavesData() {
 			continue
 		}
 		var bytes int64

@@ -52,9 +52,9 @@ func takeovers(before, after []mounted) (all []takeover) {
 	return all
 }
 
-// emptiedProblems returns a problem for each path that has data in one volume, and would get an empty one. An App.Owner checks its own volumes.
+// emptiedProblems returns a problem for each path that has data in one volume, and would get an empty one. A stack checks its own volumes.
 func (c Change) emptiedProblems(ctx context.Context, t plan.Task) (all []inventory.Problem, err error) {
-	if !t.Creates() || c.Want.App.Owner != "" || c.Plan.Class.Rolls() {
+	if !t.Creates() || c.Want.App.IsService() || c.Plan.Class.Rolls() {
 		return nil, nil
 	}
 	before, err := c.mountedBefore(ctx, t)

@@ -43,7 +43,7 @@ func (c Change) hiddenFolders(ctx context.Context, old *inventory.Instance, v vo
 		if !within(at, v.Want.Path) || stays || v.Want.Existing != "" {
 			continue
 		}
-		if old.Running && !c.mayHaveFiles(ctx, incus.FileTree{Instance: old.Name}, at) { // a stopped instance doesn't show the folder
+		if old.Running() && !c.mayHaveFiles(ctx, incus.FileTree{Instance: old.Name}, at) { // a stopped instance doesn't show the folder
 			continue
 		}
 		_, _, err := c.Volumes.Incus.UseTarget(v.Node).GetStoragePoolVolume(ctx, v.Pool, v.Name)
@@ -73,7 +73,7 @@ func (c Change) mayHaveFiles(ctx context.Context, tree incus.FileTree, folder st
 func (c Change) folderNotices() (all []inventory.Problem) {
 	for _, planned := range c.Plan.Tasks {
 		t := c.refreshed(planned)
-		if t.Action != plan.Replace || t.Current == nil || c.Want.App.Owner != "" {
+		if t.Action != plan.Replace || t.Current == nil || c.Want.App.IsService() {
 			continue
 		}
 		for _, now := range writtenFolders(c.Want.App.Devices) {

@@ -91,7 +91,7 @@ func (c Change) dataInMemory(ctx context.Context) []inventory.Problem {
 	var all []inventory.Problem
 	for _, t := range c.Plan.Tasks {
 		replica := c.Seen.Replicas[t.Replica.Key]
-		if t.Action != plan.Replace || replica == nil || replica.Active == nil || !replica.Active.Running || !replica.Active.IsContainerImage() {
+		if t.Action != plan.Replace || replica == nil || replica.Active == nil || !replica.Active.Running() || !replica.Active.IsContainerImage() {
 			continue
 		}
 		old := replica.Active

@@ -34,7 +34,7 @@ func (c Change) checkUpstream(ctx context.Context, name string) error {
 	unhealthy := errors.New("none of its instances is running")
 	for _, key := range upstream.Keys() {
 		i := upstream.Replicas[key].Active
-		if i == nil || !i.Running {
+		if i == nil || !i.Running() {
 			continue
 		}
 		if err = c.checkUpstreamInstance(ctx, i); err == nil {

@@ -111,7 +111,7 @@ func (p *Publisher) eachNode(ctx context.Context, do func(node) error) error {
 
 // mayServe reports whether ports may route to an instance.
 func (p *Publisher) mayServe(i *inventory.Instance) bool {
-	return !p.closed.Load() && i.Running && i.Promoted() && !p.retracted[i.Tags]
+	return !p.closed.Load() && i.Running() && i.Promoted() && !p.retracted[i.Tags]
 }
 
 // choose returns the instance that the ports of a node should route to; nil for none. The ports stay with their replica if it can serve.
@@ -134,7 +134,7 @@ func (p *Publisher) Point(ctx context.Context, from, to *inventory.Instance) err
 	return p.eachNode(ctx, func(n node) error {
 		next := n.named(to.Name)
 		third := n.find(func(i *inventory.Instance) bool {
-			return i != next && i.Running && i.HasPorts() && (from == nil || i.Name != from.Name)
+			return i != next && i.Running() && i.HasPorts() && (from == nil || i.Name != from.Name)
 		})
 		if next == nil || !p.mayServe(next) || third != nil {
 			return nil

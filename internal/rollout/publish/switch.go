@@ -33,7 +33,7 @@ func (p *Publisher) lead(ctx context.Context, n node, next *inventory.Instance) 
 			stale = stale.without(want)
 		}
 		clock := p.env.Reader.Clock
-		if wait := p.opened[i.Node].Add(natDelay).Sub(clock.Now()); wait > 0 && i.Running && overlap(stale.only(isNAT).listeners(), want.listeners()) {
+		if wait := p.opened[i.Node].Add(natDelay).Sub(clock.Now()); wait > 0 && i.Running() && overlap(stale.only(isNAT).listeners(), want.listeners()) {
 			if err := clock.Sleep(ctx, wait); err != nil {
 				return err
 			}
@@ -83,7 +83,7 @@ func (p *Publisher) open(ctx context.Context, n node, next *inventory.Instance) 
 		// If ports replaces a proxy device of the user, the relay has to wait until the old instance has stopped.
 		theirs := devices(i.Devices).without(i.PortDevices()).only(isRelay).listeners()
 		relays = relays.only(func(_ string, device map[string]string) bool {
-			return !i.Running || !overlap(app.Listeners(device), theirs)
+			return !i.Running() || !overlap(app.Listeners(device), theirs)
 		})
 		inTheWay := devices(i.PortDevices()).only(func(name string, device map[string]string) bool {
 			return isRelay(name, device) && overlap(app.Listeners(device), relays.listeners())
@@ -127,7 +127,7 @@ func (p *Publisher) claim(ctx context.Context, n node, i *inventory.Instance, bi
 	}
 	var relays []app.Published
 	for _, other := range n {
-		if other.Running {
+		if other.Running() {
 			relays = append(relays, devices(other.Devices).only(isRelay).listeners()...)
 		}
 	}

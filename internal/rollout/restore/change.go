@@ -49,7 +49,7 @@ func newest(a inventory.App) *inventory.Instance {
 
 func configured(v Volume, a renderer.App, want renderer.Volume) Volume {
 	v.Existing, v.Shared = want.Existing != "", want.Shared
-	v.external, v.file = v.Existing && a.Owner != "", want.IsFile()
+	v.external, v.file = v.Existing && a.IsService(), want.IsFile()
 	return v
 }
 
@@ -157,7 +157,7 @@ func (s *Store) Prepare(ctx context.Context, changes []Change) (Rollout, error) 
 		if i := newest(c.Seen); i != nil {
 			r.Point.Apps = append(r.Point.Apps, c.appOf(i))
 		}
-		r.Point.Adds = r.Point.Adds || (c.Want.App.Owner != "" && c.Plan.Has(plan.Create))
+		r.Point.Adds = r.Point.Adds || (c.Want.App.IsService() && c.Plan.Has(plan.Create))
 	}
 	for _, a := range r.Upstreams {
 		if i := newest(a); i != nil {
@@ -213,7 +213,7 @@ func named(all []Point, name string) *Point {
 
 // nextName returns the name of a new restore point. That of an App has its generation and version, and those of a stack are numbered.
 func nextName(c Change, existing []Point) string {
-	if i := newest(c.Seen); c.Want.App.Owner == "" && i != nil {
+	if i := newest(c.Seen); !c.Want.App.IsService() && i != nil {
 		name := nameOf(i.Tags.App, i.Tags.Generation, i.Tags.Version)
 		for n := 2; named(existing, name) != nil; n++ { // a destroyed App of the same name has taken it
 			name = nameOf(i.Tags.App, i.Tags.Generation, strings.TrimSuffix(fmt.Sprintf("%d-%s", n, i.Tags.Version), "-"))

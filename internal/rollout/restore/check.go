@@ -59,7 +59,7 @@ func (c Change) strategyProblems() []inventory.Problem {
 		t := c.Plan.Tasks[offline]
 		return []inventory.Problem{inventory.Refusal("all replicas must stop for a restore point, but for replica %q, %s. Bring the node back",
 			t.Replica.Key, t.Reasons[0])}
-	case c.Plan.RestorePoint == "" || c.Plan.Joint || c.Want.App.Owner != "":
+	case c.Plan.RestorePoint == "" || c.Plan.Joint || c.Want.App.IsService():
 		return nil
 	case !c.Plan.Has(plan.Replace):
 		return []inventory.Problem{inventory.Refusal("restore_point needs an existing instance. Apply without restore_point, then set it")}

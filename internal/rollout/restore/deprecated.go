@@ -25,7 +25,7 @@ func (s *Store) Convert(ctx context.Context, a inventory.App) error {
 				old = i // its successor was promoted
 			}
 		}
-		if old == nil || !old.Format0 || old.Unreachable {
+		if old == nil || !old.Format0 || old.Unreachable() {
 			continue
 		}
 		p, _, err := s.locate(ctx, format0Prefix+"update", old, nil)

@@ -45,7 +45,7 @@ func (s *Store) StartApp(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	return s.Start(ctx, slices.DeleteFunc(serving(now), func(i *inventory.Instance) bool { return i.Running && !i.RestartsPaused }))
+	return s.Start(ctx, slices.DeleteFunc(serving(now), func(i *inventory.Instance) bool { return i.Running() && !i.RestartsPaused }))
 }
 
 // RestoreApps stops upstreams, returns their volumes to a restore point, and starts them.
@@ -79,7 +79,7 @@ func (s *Store) Stopped(ctx context.Context, names []string) ([]inventory.App, e
 		if err != nil {
 			return nil, err
 		}
-		down := func(i *inventory.Instance) bool { return !i.Running || i.RestartsPaused }
+		down := func(i *inventory.Instance) bool { return !i.Running() || i.RestartsPaused }
 		if !unfinished(a) && !a.Halted() && len(a.Unreachable()) == 0 && slices.ContainsFunc(serving(a), down) {
 			all = append(all, a)
 		}

@@ -100,24 +100,27 @@ func (s *Store) KeepAbandoned(ctx context.Context, candidate, old *inventory.Ins
 	if err != nil {
 		return err
 	}
+
 	// A retry finds the snapshots, unless the instance has run again.
 	p := Point{Name: InterruptedPrefix + raw.LastUsedAt.UTC().Format(timeInName), Owner: before.Owner, Reason: Interrupted, Apps: []App{appOf(candidate, "")}}
 	for _, device := range slices.Sorted(maps.Keys(owned)) {
 		v := ownedVolume(candidate, device, owned[device])
 		v.moved = old != nil && old.Mounts[device].Volume == v.Name && old.PlaceOf(device) != v.place()
-		if (v.moved || slices.ContainsFunc(before.Volumes, v.is)) && (!destroy || owned[device].Config[app.KeyRetain] != "false") {
+		if before.discards(v, destroy && owned[device].Config[app.KeyRetain] == "false") {
 			p.Volumes = append(p.Volumes, v)
 		}
 	}
 	if len(p.Volumes) == 0 {
 		return nil
 	}
+
 	switch err := s.Keep(ctx, p); {
 	case err != nil && destroy: // which has no configuration
 		return fmt.Errorf("%w. To destroy without that copy, delete instance %s", err, candidate.Name)
 	case err != nil:
 		return err
 	}
+
 	var places []string
 	for _, v := range p.Volumes {
 		places = append(places, fmt.Sprintf("volume %s in pool %s", v.Name, v.Pool))
@@ -126,4 +129,15 @@ func (s *Store) KeepAbandoned(ctx context.Context, candidate, old *inventory.Ins
 		"The rollback returns to the data from before that apply. The newer data is in snapshot %s of %s. "+
 		"Delete it when you no longer need it.", candidate.Name, p.Name, strings.Join(places, ", and of "))
 	return nil
+}
+
+// discards reports whether a return to the restore point loses what a volume has now, and the user may miss that. unwanted is set if the volume
+// is to be deleted anyway.
+func (p Point) discards(v Volume, unwanted bool) bool {
+	if unwanted {
+		return false
+	}
+
+	// A rollback deletes the copy of a volume, and restores any other volume that it has.
+	return v.moved || slices.ContainsFunc(p.Volumes, v.is)
 }

@@ -189,7 +189,7 @@ func (s *Store) stopAll(ctx context.Context, j Journal, apps []inventory.App, in
 		var err error
 		if j.created(i) {
 			err = s.Instances.SetBoot(ctx, i.Name, inventory.NoBoot) // it must never run on the restored data
-		} else if i.Running {
+		} else if i.Running() {
 			kept = slices.Insert(kept, 0, i)
 		}
 		if err == nil && !i.Suspended {

@@ -39,7 +39,7 @@ func mountsOf(a inventory.App) []Volume {
 	var all []Volume
 	for _, i := range a.Instances() {
 		for _, device := range slices.Sorted(maps.Keys(i.Mounts)) {
-			if !i.Unreachable {
+			if !i.Unreachable() {
 				all = append(all, mounted(i, device))
 			}
 		}

@@ -33,8 +33,10 @@ func (s *Store) PlanPruning(ctx context.Context, changes []Change) (Pruning, err
 		after[c.Want.App.Name] = c.expected()
 	}
 	gone := surplus(slices.Concat(expectedPoint(changes, present), owedPoint(changes, all), all), changes[0].Want.Rollout.KeepSnapshots, after)
+
 	for n, snapshots := range gone[len(gone)-len(all):] {
-		if (len(snapshots) > 0 && (!result.returns() || all[n].Reason == Failed)) || changes[0].reuses(all[n].Name) {
+		isSurplus := len(snapshots) > 0 && result.mayDelete(all[n], true)
+		if isSurplus || changes[0].reuses(all[n].Name) {
 			result.Named = append(result.Named, all[n])
 		} else {
 			result.kept = append(result.kept, all[n].Name)
@@ -46,6 +48,17 @@ func (s *Store) PlanPruning(ctx context.Context, changes []Change) (Pruning, err
 // returns reports whether the apply returns to a restore point. The user may want to try another one next.
 func (p Pruning) returns() bool {
 	return slices.ContainsFunc(p.changes, func(c Change) bool { return c.Plan.RestorePoint != "" })
+}
+
+// mayDelete reports whether an apply deletes a restore point that is surplus.
+func (p Pruning) mayDelete(one Point, succeeded bool) bool {
+	if slices.Contains(p.kept, one.Name) { // the plan has not named it
+		return false
+	}
+	if one.Reason == Failed { // otherwise failures would fill the pool
+		return true
+	}
+	return succeeded && !p.returns()
 }
 
 // Notices names the restore points for the plan.
@@ -88,12 +101,12 @@ func expectedPoint(changes []Change, volumes []Volume) []Point {
 	takes := false
 	for _, c := range changes {
 		i, then := newest(c.Seen), c.expected()
-		takes = takes || (c.Plan.Has(plan.Replace) && !c.Want.Rolls) || c.Plan.Joint
+		takes = takes || (c.Plan.Has(plan.Replace) && !c.Want.StartsFirst()) || c.Plan.Joint
 		if i != nil && c.Plan.Has(plan.Replace) && then.Fingerprint != i.Tags.Image && (then.Digest == "" || then.Digest != i.Tags.Digest) {
 			p.Reason = Update
 		}
 	}
-	if !takes || changes[0].Want.WithoutData {
+	if !takes || changes[0].Want.LeavesData() {
 		return nil
 	}
 	p.Volumes = withVolumes(nil, volumes)
@@ -145,6 +158,7 @@ func (s *Store) Prune(ctx context.Context, p Pruning, succeeded bool) (map[strin
 	if !deletesAll && !slices.ContainsFunc(p.Named, func(one Point) bool { return one.Reason == Failed }) {
 		return nil, nil
 	}
+
 	changes, running := slices.Clone(p.changes), map[string]App{}
 	for n, c := range changes {
 		seen, err := s.readApp(ctx, c.Want.App.Name) // volumes may have moved
@@ -160,9 +174,10 @@ func (s *Store) Prune(ctx context.Context, p Pruning, succeeded bool) (map[strin
 	if err != nil {
 		return nil, err
 	}
+
 	images := map[string]bool{}
 	for n, snapshots := range surplus(all, changes[0].Want.Rollout.KeepSnapshots, running) {
-		if len(snapshots) == 0 || slices.Contains(p.kept, all[n].Name) || (!deletesAll && all[n].Reason != Failed) {
+		if len(snapshots) == 0 || !p.mayDelete(all[n], succeeded) {
 			if err := s.removeExpiry(ctx, all[n]); err != nil {
 				return images, err
 			}

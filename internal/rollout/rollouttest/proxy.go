@@ -180,7 +180,7 @@ func (s *Sim) replicas(names ...string) []string {
 		o, err := s.Observe(s.T.Context(), name, inventory.App{})
 		must(s.T, err)
 		for _, key := range o.Keys() {
-			if i := o.Replicas[key].Active; i != nil && i.Running {
+			if i := o.Replicas[key].Active; i != nil && i.Running() {
 				all = append(all, i.Name)
 			}
 		}

@@ -47,6 +47,8 @@ type Sim struct {
 
 	Quorum   *Quorum
 	Database *Database
+
+	AlsoKept []any // pointers to further variables that Checkpoint copies
 }
 
 // Listen is the address of the endpoint.

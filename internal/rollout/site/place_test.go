@@ -13,9 +13,9 @@ import (
 
 func TestPlace(t *testing.T) {
 	at := Site{Fleet: fleet.Fleet{Mode: fleet.Cluster, Nodes: []fleet.Node{
-		{Name: "m1", Status: fleet.StatusOnline, Groups: []string{"web"}},
-		{Name: "m2", Status: fleet.StatusOnline, Groups: []string{"web"}},
-		{Name: "m3", Status: fleet.StatusOnline},
+		{Name: "m1", Status: app.NodeOnline, Groups: []string{"web"}},
+		{Name: "m2", Status: app.NodeOnline, Groups: []string{"web"}},
+		{Name: "m3", Status: app.NodeOnline},
 		{Name: "m4", Status: "offline", Groups: []string{"web", "down"}},
 	}}}
 	create := func(key, pinned string) plan.Task {

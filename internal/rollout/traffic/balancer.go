@@ -67,7 +67,7 @@ func (b balancer) running(ctx context.Context) (func(inventory.Target) bool, err
 	reader := b.Reader
 	reader.States = inventory.NoStates
 	a, err := reader.List(ctx, b.Before.Name)
-	all := slices.DeleteFunc(a.Instances(), func(i *inventory.Instance) bool { return !i.Running })
+	all := slices.DeleteFunc(a.Instances(), func(i *inventory.Instance) bool { return !i.Running() })
 	return backendOf(append(all, unreachable(a)...)...), err
 }
 
@@ -111,7 +111,7 @@ func (b balancer) fill(ctx context.Context, a inventory.App, also *inventory.Ins
 	overrides := b.listeners.Process.currentOverrides()
 	usable := func(i *inventory.Instance) bool {
 		member, known := overrides[i.Name]
-		return i.Running && (member || !known)
+		return i.Running() && (member || !known)
 	}
 	var serving, staying []*inventory.Instance
 	if also != nil {

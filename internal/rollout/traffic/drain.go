@@ -29,7 +29,7 @@ func (r *Router) Drain(ctx context.Context, i *inventory.Instance) error {
 // awaitIdle waits until an instance has no open connections, or until the drain timeout has passed.
 func (r *Router) awaitIdle(ctx context.Context, clock retry.Clock, i *inventory.Instance) error {
 	ports, timeout := slices.Concat(r.route.ports(), health.ImagePorts(r.route.Type, r.route.App, i)), r.route.DrainTimeout
-	if len(ports) == 0 || !i.Running || timeout <= 0 {
+	if len(ports) == 0 || !i.Running() || timeout <= 0 {
 		return nil
 	}
 	// Members of a cluster keep connections to themselves until they stop. For other software, such connections may belong to clients

@@ -22,7 +22,7 @@ func (floating) delete(context.Context) error { return nil }
 
 // release never fails: at worst, the instance gives up the address only when it stops, which interrupts traffic briefly.
 func (f floating) release(ctx context.Context, i *inventory.Instance) error {
-	if !i.Running {
+	if !i.Running() {
 		return nil
 	}
 	if err := f.yielder.Yield(ctx, f.upstreams.Machine, f.app, i.Name); err != nil {

@@ -52,7 +52,7 @@ func (e *forward) repair(ctx context.Context, a inventory.App) error {
 		return nil
 	}
 	for _, key := range a.Keys() {
-		if active := a.Replicas[key].Active; active != nil && active.Running && active.AddressFor(f.ListenAddress) != "" {
+		if active := a.Replicas[key].Active; active != nil && active.Running() && active.AddressFor(f.ListenAddress) != "" {
 			if err := e.switchTo(ctx, active); err != nil {
 				return err
 			}
@@ -130,7 +130,7 @@ func (e *forward) holder(target, listen string) string {
 		return name
 	}
 	for _, i := range e.Before.Instances() {
-		if i.Running && i.AddressFor(listen) == target {
+		if i.Running() && i.AddressFor(listen) == target {
 			return i.Name
 		}
 	}

@@ -37,7 +37,7 @@ func (n *named) point(ctx context.Context, from, to *inventory.Instance) error {
 }
 
 func (n *named) release(ctx context.Context, i *inventory.Instance) error {
-	if err := n.Switch(ctx, i, nil); err != nil || !i.Running {
+	if err := n.Switch(ctx, i, nil); err != nil || !i.Running() {
 		return err
 	}
 	left, _ := n.left.LoadOrStore(i.Name, n.clock.Now())

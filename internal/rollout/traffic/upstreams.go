@@ -107,7 +107,7 @@ func (s snapshot) upstream(name string, was renderer.Upstream) renderer.Upstream
 			if !known {
 				member = i == r.Active
 			}
-			if address := cmp.Or(i.IPv4, i.IPv6, before[i.Name]); member && i.Running && address != "" {
+			if address := cmp.Or(i.IPv4, i.IPv6, before[i.Name]); member && i.Running() && address != "" {
 				u.Type = i.Tags.Type
 				u.Replicas = append(u.Replicas, renderer.UpstreamReplica{Replica: key, Instance: i.Name, Address: address})
 			}

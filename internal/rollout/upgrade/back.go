@@ -26,7 +26,9 @@ func (u *Upgrade) Back(ctx context.Context) error {
 		return checkReachable(seen)
 	}
 	for _, i := range seen.WithRole(app.OldWriter) {
-		i.Running = i.Running && !u.stopping // after a failed stop, the instance runs but may not serve
+		if i.Running() && u.stopping { // after a failed stop, the instance runs but may not serve
+			i.State = inventory.Stopped
+		}
 	}
 	return a.back(ctx, seen)
 }
@@ -34,7 +36,7 @@ func (u *Upgrade) Back(ctx context.Context) error {
 // back takes the steps of plan.UpgradeBack for the instances that have a role.
 func (a *App) back(ctx context.Context, seen inventory.App) error {
 	// The writer comes first. Otherwise a standby with stale data could be promoted.
-	old := slices.DeleteFunc(seen.WithRole(app.OldWriter, app.OldStandby), func(i *inventory.Instance) bool { return i.Unreachable })
+	old := slices.DeleteFunc(seen.WithRole(app.OldWriter, app.OldStandby), func(i *inventory.Instance) bool { return i.Unreachable() })
 	b := &undo{App: a, seen: seen, old: old}
 	functions := map[plan.Step]func(context.Context) error{
 		plan.DeleteUpgraded:    b.deleteUpgraded,
@@ -93,7 +95,7 @@ func (b *undo) deleteClones(ctx context.Context) error {
 
 func (b *undo) restartOldVersion(ctx context.Context) error {
 	stopped := func(i *inventory.Instance) bool {
-		return !i.Running || i.WasSuspended() || i.Config[app.KeyStopping] != ""
+		return !i.Running() || i.WasSuspended() || i.Config[app.KeyStopping] != ""
 	}
 	if !slices.ContainsFunc(b.old, stopped) {
 		return nil

@@ -22,7 +22,7 @@ func (a *App) Resolve(ctx context.Context) error {
 	}
 	old := a.Seen.WithRole(app.OldStandby, app.OldWriter)
 	for _, i := range old {
-		if i.Running || i.WasSuspended() {
+		if i.Running() || i.WasSuspended() {
 			return fmt.Errorf("the old instance %s was started after its data was copied for the upgrade, so it may have changes that %s lacks. "+
 				"Save these changes, stop the instance, and run `incus config unset %s %s`", i.Name, upgraded.Name, i.Name, app.KeyHeld)
 		}
@@ -93,7 +93,7 @@ func Abandon(ctx context.Context, volumes *volume.Store, seen inventory.App) err
 			err = volumes.DiscardDuplicates(ctx, next[0], i)
 		case upgraded == nil && i.Tags.Upgrade == app.OldWriter:
 			err = volumes.DiscardClones(ctx, i)
-		case upgraded == nil, i.Running, i.WasSuspended(): // keep its volumes: they may have the latest data
+		case upgraded == nil, i.Running(), i.WasSuspended(): // keep its volumes: they may have the latest data
 		case i.Tags.Upgrade == app.OldStandby:
 			err = volumes.DiscardDuplicates(ctx, i, upgraded)
 		default:

@@ -12,7 +12,7 @@ import (
 )
 
 // Transfer takes the volumes of a stack to another node. Each copy has the name of its source, so that the new instances can be created before
-// the downtime. The sources stay as they are for a rollback. See shadow.go for which of the two counts.
+// the downtime. The sources stay as they are for a rollback. See move_states.go for which of the two counts.
 type Transfer struct{ set *Set }
 
 // TransferTo returns the Transfer of some volumes. It changes nothing.

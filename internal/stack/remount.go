@@ -70,8 +70,8 @@ func within(name, folder string) bool { return strings.HasPrefix(name+"/", folde
 // overlap reports whether two folders have files in common.
 func overlap(a, b string) bool { return within(a, b) || within(b, a) }
 
-// move is a path of a service that a change gives another place.
-type move struct {
+// remount is a path of a service that a change gives another place.
+type remount struct {
 	service  string
 	at       string
 	from, to place
@@ -93,9 +93,9 @@ type edit struct {
 	newMajor                    bool // of a database, which may need an empty place
 }
 
-// moves returns the moves that could leave data behind.
-func (e edit) moves() (all []move) {
-	var dropped []move // they come last, because a new mount below such a path is the more precise cause
+// remounts returns those that could leave data behind.
+func (e edit) remounts() (all []remount) {
+	var dropped []remount // they come last, because a new mount below such a path is the more precise cause
 	checked := slices.Clone(e.startEmpty)
 	for _, top := range slices.Concat(mountsOf(e.before), mountsOf(e.now)) {
 		at := top.volume.Path
@@ -104,10 +104,10 @@ func (e edit) moves() (all []move) {
 		}
 		checked = append(checked, at)
 
-		m, moves := e.moveAt(at)
+		m, changes := e.remountAt(at)
 		leavesFolder := m.from.onServer() && !m.to.onServer()
 		switch {
-		case !moves, e.newMajor && !leavesFolder:
+		case !changes, e.newMajor && !leavesFolder:
 		case m.dropped:
 			dropped = append(dropped, m)
 		default:
@@ -117,15 +117,15 @@ func (e edit) moves() (all []move) {
 	return append(all, dropped...)
 }
 
-// moveAt reports false if the software finds at a path what it has found there before.
-func (e edit) moveAt(at string) (move, bool) {
+// remountAt reports false if the software finds at a path what it has found there before.
+func (e edit) remountAt(at string) (remount, bool) {
 	from, had := placeOf(e.before, at)
 	to, has := placeOf(e.now, at)
 	if !had && has && slices.Contains(e.declaredNow, at) {
 		from, had = e.formerVolume(at)
 	}
 
-	m := move{service: e.service, at: at, from: from, to: to, before: e.before, old: e.old, replica: e.replica}
+	m := remount{service: e.service, at: at, from: from, to: to, before: e.before, old: e.old, replica: e.replica}
 	if had && !has {
 		m.dropped = e.isDropped(at) && from.isAnonymous() && !e.stillMounts(from)
 		return m, m.dropped

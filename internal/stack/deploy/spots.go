@@ -1,8 +1,10 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -11,46 +13,49 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
 // This file gives the replicas their fixed addresses and their fences.
 
-// takeSpots completes the Spots of the new instances, and gives the present ones what they lack. That restarts none.
-func (s Stack) takeSpots(ctx context.Context, e *rollout.Engine) error {
+// takeSpots returns the services with the addresses of their new instances, and gives the present ones what they lack. That restarts none.
+func (s Stack) takeSpots(ctx context.Context, e *rollout.Engine) (services []plan.Request, err error) {
 	bridges, err := s.Network.ReadAddressed(ctx, e.Incus)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
 	if err != nil {
-		return err
+		return nil, err
 	}
+
 	for _, want := range s.Services {
 		seen, err := e.ObserveIn(ctx, project, want.App.Name)
 		if err != nil {
-			return err
+			return nil, err
 		}
+
+		want.Spots = maps.Clone(want.Spots)
 		for key, spot := range want.Spots {
 			name := app.StableName(want.App.Name, want.Replicas.Single(), key)
-			var present *inventory.Instance
-			if replica := seen.Replicas[key]; replica != nil {
-				present = replica.Active
-			}
+			present := cmp.Or(seen.Replicas[key], &inventory.Replica{}).Active
 			if !inventory.FixedAddress(want.App.Devices).IsValid() {
-				spot.Address = chooseAddress(bridges[want.App.Network].Slots[name], present, want.Rolls)
+				spot.Address = chooseAddress(bridges[want.App.Network].Slots[name], present, want.StartsFirst())
 			}
 			want.Spots[key] = spot
+
 			if present == nil || present.Suspended {
 				continue
 			}
 			slot := bridges[present.Devices["eth0"]["network"]].Slots[name]
 			if err := s.pin(ctx, e, project, present, chooseAddress(slot, present, false)); err != nil {
-				return fmt.Errorf("could not give %s a fixed address: %w", present.Name, err)
+				return nil, fmt.Errorf("could not give %s a fixed address: %w", present.Name, err)
 			}
 		}
+		services = append(services, want)
 	}
-	return nil
+	return services, nil
 }
 
 // chooseAddress returns the address of a replica's instance, or the other one for an instance that starts beside it.

@@ -8,7 +8,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-func TestMovesOfAnEdit(t *testing.T) {
+func TestRemountsOfAnEdit(t *testing.T) {
 	mounts := func(volumes ...renderer.Volume) renderer.App {
 		return renderer.App{AppSpec: renderer.AppSpec{Name: "shop-web", Volumes: volumes}}
 	}
@@ -43,7 +43,7 @@ func TestMovesOfAnEdit(t *testing.T) {
 		},
 	} {
 		var got []string
-		for _, m := range c.edit.moves() {
+		for _, m := range c.edit.remounts() {
 			got = append(got, fmt.Sprintf("%s: %s to %s", m.at, m.from.holder(), m.to.holder()))
 		}
 		if strings.Join(got, "; ") != c.want {

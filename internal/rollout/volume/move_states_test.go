@@ -34,7 +34,7 @@ func TestWhichCopyOfAVolumeHasTheData(t *testing.T) {
 	committed := map[string]bool{"done": true}
 	for _, c := range []struct {
 		what, volume, other string
-		want                Fate
+		want                MoveState
 	}{
 		{"the only one", "db node=m1", "media node=m1", Stays},
 		{"a volume that was given up", "db node=lost move=done", "db node=m2", Abandoned},
@@ -56,20 +56,20 @@ func TestWhichCopyOfAVolumeHasTheData(t *testing.T) {
 		{"an unused namesake that is no restore", "db node=m2", "db node=m1 used", Stays},
 	} {
 		v := stored(c.volume)
-		if got := fateOf(v, []Stored{v, stored(c.other)}, abandoned, committed); got != c.want {
-			t.Errorf("%s: its fate is %d, want %d", c.what, got, c.want)
+		if got := stateOf(v, []Stored{v, stored(c.other)}, abandoned, committed); got != c.want {
+			t.Errorf("%s: its state is %d, want %d", c.what, got, c.want)
 		}
 	}
 }
 
-func TestWhatEachFateMeans(t *testing.T) {
-	for fate := Stays; fate <= Abandoned; fate++ {
-		v := Judged{Fate: fate}
-		if v.HasData() != slices.Contains([]Fate{Stays, Arrived}, fate) {
-			t.Errorf("fate %d has the data: %t", fate, v.HasData())
+func TestWhatEachStateMeans(t *testing.T) {
+	for state := Stays; state <= Abandoned; state++ {
+		v := Judged{State: state}
+		if v.HasData() != slices.Contains([]MoveState{Stays, Arrived}, state) {
+			t.Errorf("state %d has the data: %t", state, v.HasData())
 		}
-		if Unsettled([]Judged{v}) == slices.Contains([]Fate{Stays, Abandoned}, fate) {
-			t.Errorf("fate %d is unsettled: %t", fate, Unsettled([]Judged{v}))
+		if MoveIsOpen([]Judged{v}) == slices.Contains([]MoveState{Stays, Abandoned}, state) {
+			t.Errorf("state %d leaves its move open: %t", state, MoveIsOpen([]Judged{v}))
 		}
 	}
 }

@@ -24,12 +24,21 @@ func TestNetworkAfterAnApply(t *testing.T) {
 		{"a success leaves the new one", before, begun, nil, after},
 		{"a rollback leaves the former one", before, begun, rollout.ErrRolledBack, before},
 		{"so does a failure before the rollout", before, nil, rollout.ErrImage, before},
+		{"and one that the rollout refuses", before, []rollout.Result{{App: running}}, rollout.ErrImage, before},
 		{"a rollback that has failed leaves both", before, begun, rollout.ErrRollbackFailed, slices.Concat(after, before)},
 		{"a creation without instances deletes it", nil, []rollout.Result{{Begun: true}}, rollout.ErrGate, nil},
 		{"a creation whose instances are kept leaves it", nil, begun, rollout.ErrGate, after},
+		{"so does one that finds the instances of an interrupted one", nil, []rollout.Result{{App: running}}, rollout.ErrImage, after},
 	} {
 		if got := (Stack{Layout: after, Former: c.former}).layoutAfter(c.results, c.outcome); !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: got %v", c.what, got)
 		}
+	}
+}
+
+func TestNetworkStaysBesideAnAbandonedCopy(t *testing.T) {
+	s := Stack{Layout: network.Layout{{App: "after"}}, Partial: true}
+	if got := s.layoutAfter(nil, rollout.ErrImage); len(got) != 1 {
+		t.Errorf("got %v", got)
 	}
 }

@@ -10,32 +10,18 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
-// Settle ends a move, whether it was committed or rolled back. It leaves abandoned volumes alone. No instance may run on a shadow.
-func (s *Store) Settle(ctx context.Context, all []Judged) error {
-	if !Unsettled(all) {
+// EndMove ends a move, whether it was committed or rolled back. It leaves abandoned volumes alone. No instance may run on a shadow.
+func (s *Store) EndMove(ctx context.Context, all []Judged) error {
+	if !MoveIsOpen(all) {
 		return nil
 	}
-	steps := []struct {
-		fate Fate
-		do   func(context.Context, Stored) error
-	}{
-		// The tags come before any deletion. From then on, the tags of the volumes suffice, also without the instances.
-		{Superseded, func(ctx context.Context, v Stored) error { return s.tagMove(ctx, v, left) }},
-		{Arrived, s.deleteBase},
-		{Arrived, func(ctx context.Context, v Stored) error { return s.tagMove(ctx, v, "") }},
-		{Stays, s.deleteBase},
-		{Superseded, func(ctx context.Context, v Stored) error { return s.Discard(ctx, v.Place, v.Name) }},
-		{Incomplete, func(ctx context.Context, v Stored) error { return s.Discard(ctx, v.Place, v.Name) }},
-		{Diverged, func(ctx context.Context, v Stored) error {
-			return s.SetAside(ctx, v, "it is from a move or a start on that node that was not completed, and instances may have written to it")
-		}},
-	}
-	for _, step := range steps {
+
+	for _, step := range endings {
 		for _, v := range all {
-			if v.Fate != step.fate {
+			if v.State != step.state {
 				continue
 			}
-			if err := step.do(ctx, v.Stored); err != nil {
+			if err := step.do(s, ctx, v.Stored); err != nil {
 				return fmt.Errorf("volume %s in %s: %w", v.Name, v.Place, err)
 			}
 		}
@@ -43,9 +29,16 @@ func (s *Store) Settle(ctx context.Context, all []Judged) error {
 	return nil
 }
 
-// Unsettled reports whether Settle has anything to do.
-func Unsettled(all []Judged) bool {
-	return slices.ContainsFunc(all, func(v Judged) bool { return v.Fate != Stays && v.Fate != Abandoned })
+func (s *Store) tagAsLeft(ctx context.Context, v Stored) error { return s.tagMove(ctx, v, left) }
+
+func (s *Store) removeMoveTag(ctx context.Context, v Stored) error { return s.tagMove(ctx, v, "") }
+
+func (s *Store) deleteShadow(ctx context.Context, v Stored) error {
+	return s.Discard(ctx, v.Place, v.Name)
+}
+
+func (s *Store) setDivergedAside(ctx context.Context, v Stored) error {
+	return s.SetAside(ctx, v, "it is from a move or a start on that node that was not completed, and instances may have written to it")
 }
 
 func (s *Store) tagMove(ctx context.Context, v Stored, value string) error {

@@ -137,7 +137,7 @@ func (l *Links) Provide(ctx context.Context, services []plan.Request, planned bo
 	}
 	for _, want := range coming {
 		for _, spot := range want.Spots {
-			l.serving[spot.Address] = l.serving[spot.Address] || !want.Rolls
+			l.serving[spot.Address] = l.serving[spot.Address] || !want.StartsFirst()
 		}
 	}
 	if err := deleteLinks(ctx, l.Engine, l.surplus); err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/move"
 )
 
 // Stack is a group of Apps with networks and volumes of its own.
@@ -30,11 +31,8 @@ type Stack struct {
 	Pools    []string // to search if the client can't list all pools
 
 	OnCluster bool
-	Fenced    []string              // the nodes on which its instances have a fence
-	MovesTo   string                // the node that gets its volumes; empty if they stay
-	Abandons  []inventory.Abandoned // the copies that it leaves on offline nodes
-	Retires   []inventory.Abandoned // those that an earlier apply has left, and whose nodes are back or gone
-	Partial   bool                  // Former lacks the services of an abandoned copy
+	Fenced    []string // the nodes on which its instances have a fence
+	Partial   bool     // Former lacks the services of an abandoned copy
 }
 
 // Volumes returns the volumes of a stack by name. pools are searched if the client can't list all pools.
@@ -51,21 +49,26 @@ func (s Stack) hasAddresses() bool {
 	return slices.ContainsFunc(slices.Concat(s.Layout, s.Former), func(m network.Member) bool { return m.Addressed })
 }
 
-// Connect gives the network what the present and the new instances need. It completes the Spots of the services.
-func (s Stack) Connect(ctx context.Context, e *rollout.Engine, links *Links) error {
-	if err := connect(ctx, e, s.Network, slices.Concat(s.Layout, s.Former), false); err != nil || !s.hasAddresses() {
-		return err
+// Connect gives the network what the present and the new instances need. It returns the stack with the addresses of the new ones.
+func (s Stack) Connect(ctx context.Context, e *rollout.Engine, links *Links) (Stack, error) {
+	err := connect(ctx, e, s.Network, slices.Concat(s.Layout, s.Former), false)
+	if err != nil || !s.hasAddresses() {
+		return s, err
 	}
-	if err := s.provideFences(ctx, e); err != nil {
-		return err
+
+	if err := move.ProvideFences(ctx, e, s.Network, s.Fenced); err != nil {
+		return s, err
 	}
-	if err := s.takeSpots(ctx, e); err != nil {
-		return err
+	addressed, err := s.takeSpots(ctx, e)
+	if err != nil {
+		return s, err
 	}
+	s.Services = addressed
+
 	if err := links.Provide(ctx, s.Services, true); err != nil {
-		return err
+		return s, err
 	}
-	return links.Await(ctx)
+	return s, links.Await(ctx)
 }
 
 // leave gives the network its final layout. It begins with the links of the bridges that go, because Incus deletes no bridge that is in use.
@@ -90,7 +93,7 @@ func (s Stack) finishNetwork(ctx context.Context, e *rollout.Engine, l network.L
 	}
 	errs := []error{leave(ctx, e, s.Network, l), (&Links{Engine: e, Network: s.Network}).Provide(ctx, s.Services, false)}
 	if s.OnCluster {
-		errs = append(errs, deleteUnusedFences(ctx, e, s.Network))
+		errs = append(errs, move.DeleteUnusedFences(ctx, e, s.Network))
 	}
 	return errors.Join(errs...)
 }
@@ -125,12 +128,14 @@ func (s Stack) Finish(ctx context.Context, e *rollout.Engine, results []rollout.
 func (s Stack) layoutAfter(results []rollout.Result, outcome error) network.Layout {
 	hasInstances := slices.ContainsFunc(results, func(r rollout.Result) bool { return !r.App.Empty() })
 	begun := slices.ContainsFunc(results, func(r rollout.Result) bool { return r.Begun })
+	isNew := len(s.Former) == 0
+
 	switch {
 	case s.Partial:
 		return s.Layout
-	case len(s.Former) == 0 && !hasInstances:
+	case isNew && !hasInstances:
 		return nil
-	case len(s.Former) == 0, outcome == nil:
+	case isNew, outcome == nil:
 		return s.Layout
 	case !begun, errors.Is(outcome, rollout.ErrRolledBack):
 		return s.Former
@@ -151,5 +156,5 @@ func Disconnect(ctx context.Context, e *rollout.Engine, n network.Network, pools
 	if err := leave(ctx, e, n, nil); err != nil {
 		return warnings, err
 	}
-	return warnings, deleteUnusedFences(ctx, e, n)
+	return warnings, move.DeleteUnusedFences(ctx, e, n)
 }

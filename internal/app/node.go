@@ -1,0 +1,13 @@
+package app
+
+// NodeStatus is what Incus says about a member of a cluster, in lower case. Private state has it.
+type NodeStatus string
+
+// The statuses. A standalone server is online.
+const (
+	NodeOnline    NodeStatus = "online"
+	NodeOffline   NodeStatus = "offline"   // it doesn't answer
+	NodeEvacuated NodeStatus = "evacuated" // Incus 7.0.2 also says that if it doesn't answer
+	NodeBlocked   NodeStatus = "blocked"   // it waits for the upgrade of another member
+	NodeRemoved   NodeStatus = "no member" // Incus no longer lists it
+)

@@ -1,0 +1,110 @@
+package operation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+)
+
+// This file has the phases that call package move, in their order.
+
+func retireCopies(ctx context.Context, o *operation) error {
+	warnings, err := o.Stack.Move.Retire(ctx, o.engine)
+	o.warn(warnings...)
+	if err != nil {
+		return &rollout.Failure{Kind: err, App: o.owner(), Doing: "delete its abandoned instances", Cause: err, Now: []string{"The stack runs as before."}}
+	}
+	return nil
+}
+
+func abandonCopies(ctx context.Context, o *operation) error {
+	return unchanged(o.owner(), "leave its offline node", o.Stack.Move.Abandon(ctx, o.engine))
+}
+
+func giveUpMove(ctx context.Context, o *operation) error {
+	if !o.Backup.LostData {
+		return nil
+	}
+
+	warnings, err := o.Stack.Move.GiveUp(ctx, o.engine)
+	o.warn(warnings...)
+	if err != nil {
+		return &rollout.Failure{Kind: err, App: o.owner(), Doing: "end an earlier move", Cause: err, Now: []string{"Its data was not restored."}}
+	}
+	return nil
+}
+
+func endEarlierMove(ctx context.Context, o *operation) error {
+	warnings, err := o.Stack.Move.End(ctx, o.engine)
+	o.warn(warnings...)
+	return unchanged(o.owner(), "end an earlier move", err)
+}
+
+func beginMove(ctx context.Context, o *operation) (err error) {
+	o.copies, err = o.Stack.Move.Begin(ctx, o.engine)
+	if err == nil {
+		return nil
+	}
+	return &rollout.Failure{
+		Kind: err, App: o.owner(), Doing: "move its data", Cause: retry.ExplainCancel(err), Now: []string{"It was not stopped, and stays on its node."},
+		Advice: "Check that the new node is up, and that its pool has room. The next apply starts again.",
+	}
+}
+
+func completeMove(ctx context.Context, o *operation) error {
+	if o.copies == nil {
+		return nil
+	}
+
+	err := o.copies.Complete(ctx, o.rolloutID)
+	o.warn(o.copies.Warnings...)
+	return rollout.FailedTo("move its data", err)
+}
+
+func endMove(ctx context.Context, o *operation) error {
+	if !o.mayTidy() {
+		return nil
+	}
+	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	defer stop()
+
+	warnings, err := o.Stack.Move.End(ctx, o.engine)
+	o.warn(warnings...)
+	if err != nil {
+		o.warn(plan.Warning{Title: "Cleanup incomplete", Text: fmt.Sprintf("two nodes may have its volumes: %s. Apply again.", err)})
+	}
+	return nil
+}
+
+func reclaimCopies(ctx context.Context, o *operation) error {
+	if !o.needsOldCopies() {
+		return nil
+	}
+
+	if err := o.Stack.Move.Reclaim(ctx, o.engine); err != nil {
+		o.warn(plan.Warning{Title: "Cleanup incomplete", Text: fmt.Sprintf("its instances on the offline node stay abandoned: %s.", err)})
+	}
+	return nil
+}
+
+// needsOldCopies reports whether the stack could not start without what it has abandoned. That may then start again when its node returns.
+func (o *operation) needsOldCopies() bool {
+	if o.Err == nil || errors.Is(o.Err, lease.ErrLost) {
+		return false
+	}
+
+	// The instances on the other nodes go on without it.
+	if o.Results != nil && !o.Backup.LostData {
+		return false
+	}
+
+	// New instances may have written to the restored data.
+	remains := slices.ContainsFunc(o.Results, func(r rollout.Result) bool { return r.Begun && !r.App.Empty() })
+	return !remains || errors.Is(o.Err, rollout.ErrRolledBack)
+}

@@ -1,0 +1,42 @@
+package rollout
+
+import (
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+func TestWhoseHistoryIsKeptBesideTheLocks(t *testing.T) {
+	disk := func(source, pool string) map[string]string {
+		return map[string]string{"type": "disk", "path": "/data", "source": source, "pool": pool}
+	}
+	managed := []volume.Stored{{StorageVolume: incus.StorageVolume{Name: "web-data"}}}
+	for _, c := range []struct {
+		what     string
+		workload Workload
+		name     string
+		device   map[string]string
+		uses     string
+		want     bool
+	}{
+		{what: "an App without data"},
+		{what: "a managed volume", name: "data", device: disk("web-data", "default")},
+		{what: "a log", name: app.LogDevice, device: disk("web-log", "default")},
+		{what: "a service that uses another of its stack", workload: Workload{IsStack: true}, uses: "db=shop-db"},
+		{what: "a folder of the server", name: "data", device: disk("/srv/data", ""), want: true},
+		{what: "a volume of the user", name: "data", device: disk("photos", "default"), want: true},
+		{what: "an upstream", uses: "db=db", want: true},
+		{what: "a shared network", workload: Workload{IsStack: true, SharesNetwork: true}, want: true},
+	} {
+		i := &inventory.Instance{Config: map[string]string{app.KeyUses: c.uses}, Devices: map[string]map[string]string{c.name: c.device}}
+		i.Mounts = inventory.MountsOf(i.Devices)
+		c.workload.Apps = []inventory.App{{Replicas: map[string]*inventory.Replica{"0": {Active: i}}}}
+
+		if got := c.workload.writesOutside(managed); got != c.want {
+			t.Errorf("%s: it has a note: %t", c.what, got)
+		}
+	}
+}

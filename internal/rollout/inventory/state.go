@@ -1,0 +1,33 @@
+package inventory
+
+import "github.com/homelabops/terraform-provider-homelabops/internal/incus"
+
+// State is what an instance does now. Why it doesn't run is in Instance.Suspended and Instance.Halted, which outlast a start by hand.
+type State int
+
+// The states.
+const (
+	Stopped State = iota // also while Incus starts, stops or freezes it, and after an error
+	Running
+	Frozen
+	Unreachable // its node is offline, so all else is as it was last seen
+)
+
+func stateOf(raw *incus.Instance) State {
+	switch {
+	case raw.Running():
+		return Running
+	case raw.Status == incus.StatusFrozen:
+		return Frozen
+	}
+	return Stopped
+}
+
+// Running reports whether the state is Running.
+func (i *Instance) Running() bool { return i.State == Running }
+
+// Frozen reports whether the state is Frozen.
+func (i *Instance) Frozen() bool { return i.State == Frozen }
+
+// Unreachable reports whether the state is Unreachable.
+func (i *Instance) Unreachable() bool { return i.State == Unreachable }

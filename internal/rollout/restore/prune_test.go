@@ -1,0 +1,48 @@
+package restore
+
+import (
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+)
+
+func TestWhichSurplusRestorePointAnApplyDeletes(t *testing.T) {
+	update := Pruning{changes: []Change{{}}, kept: []string{"unnamed"}}
+	back := Pruning{changes: []Change{{Plan: plan.Plan{RestorePoint: "shop-g0"}}}}
+	for _, c := range []struct {
+		what      string
+		pruning   Pruning
+		point     Point
+		succeeded bool
+		deleted   bool
+	}{
+		{"after an update", update, point("shop-g1", Update), true, true},
+		{"after a failure", update, point("shop-g1", Update), false, false},
+		{"after a return", back, point("shop-g1", Update), true, false},
+		{"one that the plan has not named", update, point("unnamed", Failed), true, false},
+		{"that of a failure, after another one", update, point("shop-failed", Failed), false, true},
+		{"that of a failure, after a return", back, point("shop-failed", Failed), true, true},
+	} {
+		if got := c.pruning.mayDelete(c.point, c.succeeded); got != c.deleted {
+			t.Errorf("%s: it is deleted: %t", c.what, got)
+		}
+	}
+}
+
+func TestWhichDataOfAnInterruptedUpdateIsKept(t *testing.T) {
+	for _, c := range []struct {
+		what     string
+		volume   Volume
+		unwanted bool
+		kept     bool
+	}{
+		{"a volume that is restored", Volume{Name: "a"}, false, true},
+		{"a copy that is deleted", Volume{Name: "b", moved: true}, false, true},
+		{"a volume that stays as it is", Volume{Name: "b"}, false, false},
+		{"one that a destroy deletes", Volume{Name: "a"}, true, false},
+	} {
+		if got := point("shop-g0", Update, "a").discards(c.volume, c.unwanted); got != c.kept {
+			t.Errorf("%s: it is kept: %t", c.what, got)
+		}
+	}
+}

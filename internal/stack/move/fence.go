@@ -1,0 +1,141 @@
+package move
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+)
+
+// This file has the fences of a stack, and the copies that it abandons with them; see app.FenceName and inventory.Abandoned.
+
+// Retire deletes the instances of abandoned copies whose nodes are back or gone, and keeps their volumes under other names.
+func (m Move) Retire(ctx context.Context, e *rollout.Engine) (warnings []plan.Warning, err error) {
+	store := reporting(e, m.Pools, &warnings)
+	for _, a := range m.Retires {
+		if err := deleteAbandoned(ctx, e, a); err != nil {
+			return warnings, err
+		}
+		if err := store.Retire(ctx, a); err != nil {
+			return warnings, err
+		}
+		if _, err := retry.Gone(e.Incus.DeleteProfile(ctx, a.Fence().Name)); err != nil {
+			return warnings, fmt.Errorf("could not delete profile %s: %w", a.Fence().Name, err)
+		}
+	}
+	return warnings, nil
+}
+
+func deleteAbandoned(ctx context.Context, e *rollout.Engine, a inventory.Abandoned) error {
+	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
+	if err != nil {
+		return err
+	}
+
+	for _, raw := range behindFence(a, project.Abandoned) {
+		e.Instances().Log(ctx, "delete the abandoned instance "+raw.Name, nil)
+		if err := stopAndDelete(ctx, e, raw); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// behindFence returns the instances of one copy, among those of all copies.
+func behindFence(a inventory.Abandoned, abandoned []incus.Instance) (own []incus.Instance) {
+	for _, raw := range abandoned {
+		if slices.Contains(raw.Profiles, a.Fence().Name) {
+			own = append(own, raw)
+		}
+	}
+	return own
+}
+
+// stopAndDelete stops an instance cleanly, because its volumes are kept.
+func stopAndDelete(ctx context.Context, e *rollout.Engine, raw incus.Instance) error {
+	if err := e.Instances().Stop(ctx, raw.Name, false); err != nil {
+		return fmt.Errorf("could not stop %s on node %s: %w", raw.Name, raw.Location, err)
+	}
+	return e.Instances().Discard(ctx, raw.Name)
+}
+
+// Abandon keeps the instances on offline nodes from ever starting again.
+func (m Move) Abandon(ctx context.Context, e *rollout.Engine) error {
+	for _, a := range m.Abandons {
+		server, err := e.Incus.GetServer(ctx)
+		if err != nil {
+			return err
+		}
+		fence := a.Fence()
+		if !server.HasExtension("instance_protection_start") {
+			delete(fence.Config, inventory.NoStartKey)
+		}
+
+		e.Instances().Log(ctx, "abandon the instances on node "+a.Node, nil)
+		if err := putFence(ctx, e, fence); err != nil {
+			return fmt.Errorf("could not change profile %s: %w", fence.Name, err)
+		}
+	}
+	return nil
+}
+
+// Reclaim undoes Abandon. No instance may have taken the place of those.
+func (m Move) Reclaim(ctx context.Context, e *rollout.Engine) (err error) {
+	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	defer stop()
+
+	for _, a := range m.Abandons {
+		err = errors.Join(err, putFence(ctx, e, inventory.OpenFence(a.Project, a.Stack, a.Node)))
+	}
+	return err
+}
+
+// ProvideFences creates the fences that the instances of a stack get on some nodes.
+func ProvideFences(ctx context.Context, e *rollout.Engine, n network.Network, nodes []string) error {
+	for _, node := range nodes {
+		if err := putFence(ctx, e, inventory.OpenFence(n.Project, n.Owner, node)); err != nil {
+			return fmt.Errorf("could not create the profile for its instances on node %s: %w", node, err)
+		}
+	}
+	return nil
+}
+
+// DeleteUnusedFences deletes the fences of a stack that no instance has.
+func DeleteUnusedFences(ctx context.Context, e *rollout.Engine, n network.Network) error {
+	profiles, err := e.Incus.GetProfiles(ctx)
+	for _, p := range profiles {
+		if isUnusedFence(p, n) {
+			_, failed := retry.Gone(e.Incus.DeleteProfile(ctx, p.Name))
+			err = errors.Join(err, failed)
+		}
+	}
+	return err
+}
+
+// isUnusedFence is false for the record of an abandoned copy, which may have only volumes.
+func isUnusedFence(p incus.Profile, of network.Network) bool {
+	return p.Config[app.KeyFence] == of.Project+"/"+of.Owner && len(p.UsedBy) == 0 && p.Config[app.KeyAbandoned] == ""
+}
+
+// putFence creates a fence, or changes it.
+func putFence(ctx context.Context, e *rollout.Engine, fence incus.Profile) error {
+	return retry.WhileTemporary(ctx, e.Clock, func() error {
+		have, etag, err := e.Incus.GetProfile(ctx, fence.Name)
+		switch {
+		case errors.Is(err, incus.ErrNotFound):
+			return e.Incus.CreateProfile(ctx, fence)
+		case err != nil, maps.Equal(have.Config, fence.Config):
+			return err
+		}
+		return e.Incus.UpdateProfile(ctx, fence.Name, fence, etag)
+	})
+}

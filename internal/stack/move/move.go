@@ -1,0 +1,185 @@
+// Package move takes a stack to another node: with its volumes, or without them if their node is lost. Package operation calls it, with the locks.
+//
+// An apply takes these steps, which move.go and fence.go have in this order. Each does nothing if it isn't needed.
+//
+//	Retire    deletes the copies that an earlier apply has abandoned, once their nodes are back
+//	Abandon   gives up what the stack has on an offline node
+//	GiveUp    ends an interrupted move whose old node is lost
+//	End       ends any other interrupted move
+//	Begin     copies the volumes while the stack runs
+//	Complete  copies the rest while it is stopped. The commit of the rollout then makes the copies count.
+//	End       deletes the sources, or sets the copies aside after a rollback
+//	Reclaim   undoes Abandon if the stack could not start elsewhere
+//
+// rollout/volume/move_states.go has the states of the volumes, and what may be deleted in each. All that reads volumes needs them.
+package move
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/toolbox"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+// Move is what an apply of a stack on a cluster does about its nodes.
+type Move struct {
+	Stack string
+	Apps  []string // its services
+	Pools []string // to search if the client can't list all pools
+
+	To       string                // the node that gets its volumes; empty if they stay
+	Abandons []inventory.Abandoned // the copies that it leaves on offline nodes
+	Retires  []inventory.Abandoned // those that an earlier apply has left, and whose nodes are back or gone
+}
+
+// GiveUp ends an interrupted move whose old node is lost, so that a restore can have the names of the volumes.
+func (m Move) GiveUp(ctx context.Context, e *rollout.Engine) ([]plan.Warning, error) {
+	all, err := e.Volumes(m.Pools).OfStack(ctx, m.Stack, m.Apps)
+	if err != nil {
+		return nil, err
+	}
+	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, raw := range project.OfOwner(m.Stack) {
+		if !mountsShadow(raw, all) {
+			continue
+		}
+		if err := stopAndDelete(ctx, e, raw); err != nil {
+			return nil, err
+		}
+	}
+
+	warnings, err := m.End(ctx, e)
+	if len(warnings) > 0 {
+		warnings = append(warnings, plan.Warning{Title: "Newer data than the backup", Text: "an interrupted move has left volumes on another node, " +
+			"which may have data that the backup lacks. They are kept as old-NAME-TIME. Look at them before you delete them."})
+	}
+	return warnings, err
+}
+
+func mountsShadow(raw incus.Instance, all []volume.Judged) bool {
+	return slices.ContainsFunc(all, func(v volume.Judged) bool { return !v.HasData() && v.IsMountedBy(raw) })
+}
+
+// End deletes or sets aside what a move has left on the node that the stack doesn't use.
+func (m Move) End(ctx context.Context, e *rollout.Engine) (warnings []plan.Warning, err error) {
+	nodes, err := fleet.Read(ctx, e.Incus)
+	if err != nil {
+		return nil, err
+	}
+
+	store := reporting(e, m.Pools, &warnings)
+	err = retry.WhileTemporary(ctx, e.Clock, func() error {
+		all, err := store.OfStack(ctx, m.Stack, m.Apps)
+		if err != nil {
+			return err
+		}
+		return store.EndMove(ctx, slices.DeleteFunc(all, func(v volume.Judged) bool { return mustWait(v, nodes.Offline()) }))
+	})
+	return warnings, err
+}
+
+// mustWait reports whether the end of a move leaves a volume to a later apply.
+func mustWait(v volume.Judged, offline []string) bool {
+	if slices.Contains(offline, v.Node) {
+		return true
+	}
+
+	// Instances may run on it until a rollback has deleted them.
+	return v.State == volume.Diverged && len(v.UsedBy) > 0
+}
+
+// Copies is the volumes on their way.
+type Copies struct {
+	transfer *volume.Transfer
+	Warnings []plan.Warning
+}
+
+// Begin makes the first copies while the stack runs. Its result is nil if no volume moves.
+func (m Move) Begin(ctx context.Context, e *rollout.Engine) (*Copies, error) {
+	if m.To == "" {
+		return nil, nil
+	}
+
+	c := &Copies{}
+	store := reporting(e, m.Pools, &c.Warnings)
+	all, err := store.OfStack(ctx, m.Stack, m.Apps)
+	if err != nil {
+		return nil, err
+	}
+
+	c.transfer, err = store.TransferTo(ctx, m.To, leavingFor(m.To, all))
+	if err != nil {
+		return nil, err
+	}
+	return c, c.transfer.CopyAhead(ctx)
+}
+
+// leavingFor returns the volumes that a move to a node copies.
+func leavingFor(node string, all []volume.Judged) (leaving []volume.Stored) {
+	for _, v := range all {
+		if v.HasData() && !v.IsLog() && v.Node != node {
+			leaving = append(leaving, v.Stored)
+		}
+	}
+	return leaving
+}
+
+// Complete is volume.Transfer.Complete.
+func (c *Copies) Complete(ctx context.Context, rollout string) error {
+	return c.transfer.Complete(ctx, rollout)
+}
+
+// EndForDestroy ends moves and abandoned copies while the instances still tell which volumes have the data.
+func EndForDestroy(ctx context.Context, e *rollout.Engine, stack string, seen []inventory.App) ([]plan.Warning, error) {
+	onCluster := slices.ContainsFunc(seen, func(a inventory.App) bool { return len(a.Nodes) > 0 })
+	if !onCluster {
+		return nil, nil
+	}
+
+	copies, err := inventory.ReadAbandoned(ctx, e.Incus)
+	if err != nil {
+		return nil, err
+	}
+	m := Move{Stack: stack, Retires: slices.DeleteFunc(copies, func(a inventory.Abandoned) bool { return a.Stack != stack })}
+	for _, a := range seen {
+		m.Apps = append(m.Apps, a.Name)
+		m.Pools = append(m.Pools, a.MountedPools()...)
+	}
+
+	retired, err := m.Retire(ctx, e)
+	if err != nil {
+		return retired, err
+	}
+	ended, err := m.End(ctx, e)
+	return append(retired, ended...), err
+}
+
+// WithDoor returns an engine that writes to the volumes of a stack also while two nodes have them: during a move, and beside an abandoned copy.
+func WithDoor(e *rollout.Engine, services []plan.Request) *rollout.Engine {
+	like := func(ctx context.Context) (toolbox.Place, error) { return e.PlaceLike(ctx, services) }
+
+	with := *e
+	with.Incus = e.Incus.UseTarget("").WithVolumeDoor(toolbox.Door(e.Instances(), like))
+	return &with
+}
+
+// reporting returns the volumes of the project, whose warnings it adds to a list.
+func reporting(e *rollout.Engine, pools []string, warnings *[]plan.Warning) *volume.Store {
+	store := e.Volumes(pools)
+	store.Warn = func(title, format string, args ...any) {
+		*warnings = append(*warnings, plan.Warning{Title: title, Text: fmt.Sprintf(format, args...)})
+	}
+	return store
+}

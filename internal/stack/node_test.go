@@ -1,0 +1,99 @@
+package stack
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+)
+
+func says(err error, want string) bool {
+	return (err == nil) == (want == "") && strings.Contains(fmt.Sprint(err), want)
+}
+
+// withData returns the service db, whose instance on m2 has the volume shop-db.
+func withData(local bool) Services {
+	i := &inventory.Instance{Name: "shop-db", Node: "m2", Mounts: map[string]inventory.Mount{"db": {Volume: "shop-db", Local: local}}}
+	seen := inventory.App{Replicas: map[string]*inventory.Replica{"0": {Active: i}}}
+	return Services{"shop-db": {summary: summary{Volumes: []string{"shop-db"}}, Seen: seen}, "shop-clock": {summary: summary{Order: -1}}}
+}
+
+func copyOn(node string) []Copy {
+	return []Copy{{Abandoned: inventory.Abandoned{Node: node}, Fenced: true}}
+}
+
+func TestWhenAStackMayRunBesideItsCopyOnAnOfflineNode(t *testing.T) {
+	joins := compose.Service{}
+	joins.App.Container.Options.Network.Joins = "shop-vpn"
+	for _, c := range []struct {
+		what string
+		edit func(*Work)
+		want string
+	}{
+		{"with local volumes", func(*Work) {}, ""},
+		{"on an overlay", func(w *Work) { w.Network.Uplink = "uplink" }, "OVN"},
+		{"without a fence", func(w *Work) { w.change.abandons[0].Fenced = false }, "nothing would keep them from starting"},
+		{"with the network of a service", func(w *Work) { w.Project.Services = []compose.Service{joins} }, "share a network"},
+		{"with a volume that the copy still reaches", func(w *Work) { w.formerServices = withData(false) }, "may still write to volume shop-db"},
+		{"with such a volume on a node that runs", func(w *Work) {
+			w.formerServices = withData(false)
+			w.change.abandons = copyOn("m3")
+		}, ""},
+	} {
+		w := &Work{change: Change{abandons: copyOn("m2")}}
+		w.Project = &compose.Project{Services: []compose.Service{{}}}
+		w.formerServices = withData(true)
+		c.edit(w)
+
+		if err := w.checkAbandons(); !says(err, c.want) {
+			t.Errorf("%s: got %v", c.what, err)
+		}
+	}
+}
+
+func TestWhenAStackStartsWithoutTheDataOfItsNode(t *testing.T) {
+	has := func(tags map[string]string) func(*Work) {
+		return func(w *Work) {
+			w.volumes = map[string]volume.Stored{"shop-db": {StorageVolume: incus.StorageVolume{Config: tags}}}
+		}
+	}
+	keepsNodes := func(w *Work) { w.change.abandons = nil }
+	returned := func(node string) func(*Work) { return func(w *Work) { w.change.retires = copyOn(node) } }
+	for _, c := range []struct {
+		what  string
+		edits []func(*Work)
+		lost  bool
+		want  string
+	}{
+		{"without a backup", nil, true, "it has no backup"},
+		{"with a backup", []func(*Work){func(w *Work) { w.Backup.To = "offsite" }}, true, "Set backup.restore"},
+		{"from its backup", []func(*Work){func(w *Work) { w.RestoresBackup = true }}, true, ""},
+		{"empty, as the user has said", []func(*Work){func(w *Work) { w.StartsEmpty = true }}, true, ""},
+		{"if a node that runs has the volume", []func(*Work){has(nil)}, false, ""},
+		{"if a restore has only begun", []func(*Work){has(map[string]string{app.KeyRestoring: "a1"})}, true, "it has no backup"},
+		{"if the service still has an instance", []func(*Work){func(w *Work) { w.now = withData(true) }}, false, ""},
+		{"if only its record is left", []func(*Work){func(w *Work) { w.now = Services{"shop-db": {}} }}, true, "it has no backup"},
+		{"if its volume was deleted by hand", []func(*Work){keepsNodes}, false, ""},
+		{"if its node was removed, and any other may do", []func(*Work){keepsNodes, func(w *Work) { w.spans = true }}, true, "it has no backup"},
+		{"if its node is back after an interrupted start", []func(*Work){keepsNodes, returned("m1")}, false, "To use them and their data again"},
+		{"if another node is back", []func(*Work){keepsNodes, returned("m3")}, false, ""},
+		{"if its node is back, and it has its data", []func(*Work){keepsNodes, returned("m1"), has(nil)}, false, ""},
+		{"if it gives up one node for another that is back", []func(*Work){returned("m1")}, true, "it has no backup"},
+	} {
+		w := &Work{change: Change{abandons: copyOn("m2")}}
+		w.formerServices = withData(true)
+		w.placed.Data = "m1"
+		for _, edit := range c.edits {
+			edit(w)
+		}
+
+		if err := w.checkLostData(); !says(err, c.want) || w.LostData != c.lost {
+			t.Errorf("%s: its data is lost: %t (%v)", c.what, w.LostData, err)
+		}
+	}
+}

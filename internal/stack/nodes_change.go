@@ -1,0 +1,154 @@
+package stack
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/move"
+)
+
+// This file has what a plan checks and says when services go to other nodes.
+
+// planNodes sets w.Move, and completes w.Deployment on a cluster.
+func (w *Work) planNodes(ctx context.Context) error {
+	d := &w.Deployment
+	d.OnCluster = true
+	d.Partial = w.givesUpNode()
+	d.Fenced = w.fencedNodes()
+	for _, want := range d.Services {
+		w.checkServerPaths(want)
+	}
+
+	w.Move = &move.Move{
+		Stack: w.Input.Name, Pools: d.Pools, Apps: each(d.Services, func(want plan.Request) string { return want.App.Name }),
+		Abandons: recordsOf(w.change.abandons), Retires: recordsOf(w.change.retires),
+	}
+
+	kind := w.Strategy().Kind
+	if w.change.prior != nil && !w.change.Stops() {
+		return nil
+	}
+	if err := w.warnOfClients(ctx); err != nil || kind == plan.StackRolling || kind == plan.StackReplace {
+		return err
+	}
+
+	warning, err := w.Move.Check(ctx, w.engine, w.placed.Data, w.cluster.Offline())
+	if warning != nil {
+		w.Move.To = w.placed.Data
+		w.Warnings.Add(*warning)
+	}
+	return err
+}
+
+// givesUpNode reports whether this change or an earlier one goes on without a node that is offline.
+func (w *Work) givesUpNode() bool { return len(w.change.abandons)+len(w.reserved) > 0 }
+
+// fencedNodes returns the nodes that have instances before or after the change, if those get a fence.
+func (w *Work) fencedNodes() (nodes []string) {
+	if !w.addressed {
+		return nil
+	}
+
+	for _, n := range w.cluster.Nodes {
+		hasInstances := w.now.any(func(s *Service) bool { return slices.Contains(s.Nodes(), n.Name) })
+		if hasInstances || len(w.placed.ServicesOn(n.Name)) > 0 {
+			nodes = append(nodes, n.Name)
+		}
+	}
+	return nodes
+}
+
+// Nodes returns the nodes of the active instances of a service; none on a standalone server.
+func (s *Service) Nodes() (nodes []string) {
+	for _, replica := range s.Seen.Replicas {
+		if replica.Active != nil && len(s.Seen.Nodes) > 0 {
+			nodes = append(nodes, replica.Active.Node)
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(nodes)))
+}
+
+// checkServerPaths keeps a service that changes its node from getting a new, empty folder there.
+func (w *Work) checkServerPaths(want plan.Request) {
+	former := w.formerNodes(want.App.Name)
+	if len(former) == 0 || want.Replicas.PerNode {
+		return
+	}
+	from, service := former[0], want.App.Config[app.KeyService]
+	for _, to := range w.placed.NodesOf(service) {
+		if slices.Contains(former, to) || len(ofServer(want.App.Devices)) == 0 {
+			continue
+		}
+		w.Warnings.Addf("Folders and devices don't move", "service %s gets what node %s has as %s. Put them there before the apply.",
+			service, to, strings.Join(ofServer(want.App.Devices), ", "))
+		for _, device := range want.App.Devices {
+			path, isData := app.ServerData(device)
+			if !isData || (w.LostData && w.RestoresBackup && w.Backup.FolderOf(path) != "") {
+				continue
+			}
+			folder := deploy.Folder{Path: path, Node: to, From: from, Refusal: refuse("service %s uses %s of node %s, but on node %s that is missing or "+
+				"empty. Copy or mount it there. To start without its files, put any file into it", service, path, from, to)}
+			if w.cluster.IsOffline(from) {
+				folder.From = ""
+			}
+			w.Deployment.Folders = append(w.Deployment.Folders, folder)
+		}
+	}
+}
+
+// formerNodes returns where the App of a service has run. An interrupted apply may have abandoned all its instances.
+func (w *Work) formerNodes(name string) []string {
+	nodes := cmp.Or(w.formerServices[name], &Service{}).Nodes()
+	for _, found := range w.cluster.Copies {
+		if len(nodes) == 0 && slices.ContainsFunc(found.Instances, func(instance string) bool { return mayBelongTo(name, instance) }) {
+			nodes = []string{found.Node}
+		}
+	}
+	return nodes
+}
+
+// mayBelongTo judges by the name of an instance, which is all that an offline node tells.
+func mayBelongTo(app, instance string) bool { return strings.HasPrefix(instance+"-", app+"-") }
+
+// warnOfClients names the Apps and stacks that use a service and would no longer reach it. Without the overlay, a bridge ends at its node.
+func (w *Work) warnOfClients(ctx context.Context) error {
+	if w.spans || w.Network.Uplink != "" {
+		return nil
+	}
+	project, err := inventory.ReadProject(ctx, w.engine.Incus, inventory.NoStates)
+	if err != nil {
+		return err
+	}
+	peers, err := w.Network.Peers(ctx, w.engine.Incus, w.Deployment.Layout)
+	if err != nil {
+		return err
+	}
+	var clients []string
+	for _, raw := range project.Instances {
+		uses := slices.ContainsFunc(w.change.Services, func(s ServiceChange) bool {
+			return slices.Contains(slices.Collect(maps.Values(app.Uses(raw.Config))), s.Want.App.Name)
+		})
+		switch owner := app.OwnerOf(raw.Config); {
+		case raw.Location == w.Node || owner == w.Input.Name:
+		case slices.Contains(peers, owner):
+			clients = append(clients, fmt.Sprintf("stack %s on %s", owner, raw.Location))
+		case uses:
+			clients = append(clients, fmt.Sprintf("App %s on %s", raw.Config[app.KeyApp], raw.Location))
+		}
+	}
+	if len(clients) > 0 {
+		w.Warnings.Addf("Clients can't follow", "a stack with the argument node is reached only from that node, here %s. "+
+			"That leaves out %s. Move them there too. Or choose the node with a constraint in the Compose file, and remove the argument: "+
+			"all nodes then reach the stack.",
+			w.Node, inventory.Joined(slices.Compact(slices.Sorted(slices.Values(clients)))))
+	}
+	return nil
+}

@@ -1,0 +1,143 @@
+package stack
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+)
+
+// Plan returns the change from what the last refresh has found. prior is nil for a new stack. It does no I/O, and changes none of its inputs.
+func (d *Draft) Plan(prior *Prior, known Memory) Change {
+	if c, staysAsBefore := d.planAsBefore(prior, known); staysAsBefore {
+		return c
+	}
+	return d.planProject(d.Project, asWritten, prior, known)
+}
+
+// planner makes a Change. Nothing else writes to one.
+type planner struct{ Change }
+
+// planProject plans one reading of the files.
+func (d *Draft) planProject(project *compose.Project, read reading, prior *Prior, known Memory) Change {
+	p := planner{Change{prior: prior, known: known}}
+	p.blueprint = blueprint{
+		Arguments: d.Arguments, Project: project, reading: read,
+		formerServices: known.Services, keys: knownVolumes(d.Input.Name, known.Services), cluster: known.Cluster,
+	}
+
+	p.chooseNodes()
+	if p.Refusal != nil || p.Outage != nil {
+		return p.Change
+	}
+
+	p.assignBridges()
+	p.planServices()
+	p.followTags()
+
+	p.Strategy = p.chooseStrategy()
+	p.passOnStrategy()
+	return p.Change
+}
+
+// formerFacts returns what the present image of a service says. If the image changes, so does the hash, whatever the new one says.
+func (p *planner) formerFacts(s compose.Service) compose.Image {
+	return cmp.Or(p.formerServices[s.App.Name], &Service{}).Facts
+}
+
+// chooseNodes places the replicas, and decides what becomes of the copies on offline nodes.
+func (p *planner) chooseNodes() {
+	var err error
+	p.blueprint, err = p.place(p.formerFacts)
+	if err != nil {
+		p.Refusal = fmt.Errorf("%w: %w", inventory.ErrRefused, err)
+		return
+	}
+
+	if p.cluster != nil {
+		p.sortCopies()
+		p.known.Services = p.known.Services.without(p.abandons)
+	}
+	p.Outage = cmp.Or(p.Outage, p.known.Services.evacuation())
+}
+
+// planServices plans each service on its own.
+func (p *planner) planServices() {
+	removed := maps.Clone(p.known.Services)
+	for _, one := range p.Project.Services {
+		s := ServiceChange{Name: one.Name, service: &one, before: removed[one.App.Name], shareSafe: p.Input.Overrides[one.Name].ShareSafe}
+		s.Want.DesiredState, _ = p.desired(one, p.formerFacts(one))
+		p.Services = append(p.Services, s)
+		delete(removed, one.App.Name)
+	}
+
+	for _, before := range removed.Sorted() {
+		s := ServiceChange{Name: before.Name, before: before}
+		s.Want.App.AppSpec = renderer.AppSpec{Name: before.Seen.Name, Type: compose.AppType, Owner: p.Input.Name}
+		s.Want.Rollout = p.Policy
+		p.Services = append(p.Services, s)
+	}
+
+	for n, s := range p.Services {
+		s.Want.Expected = p.runningBuild(s)
+		p.Services[n] = p.decide(s)
+	}
+}
+
+// runningBuild returns the build that the stack runs under the name of a service's image, also for another service.
+func (c Change) runningBuild(s ServiceChange) plan.Expected {
+	if c.restores() {
+		return plan.Expected{}
+	}
+
+	for _, other := range append([]*Service{s.before}, c.known.Services.Sorted()...) {
+		if other == nil || other.Image != s.Want.App.Image {
+			continue
+		}
+		if i := other.Seen.First(); i != nil {
+			return plan.Expected{Fingerprint: i.Tags.Image, Digest: i.Tags.Digest}
+		}
+		return plan.Expected{Digest: other.Facts.Digest}
+	}
+	return plan.Expected{}
+}
+
+// decide returns a service with the plan for what it wants.
+func (c Change) decide(s ServiceChange) ServiceChange {
+	s.Want.RestorePoint = c.RestorePoint
+	s.Want.Prior = plan.Prior{New: s.seen().First() == nil, App: s.seen(), RestorePoint: c.RestorePoint}
+	if c.applied() {
+		s.Want.Prior.RestorePoint = c.prior.RestorePoint
+	}
+	if s.before != nil {
+		s.Want.Ended = s.before.Ended
+		s.Want.Prior.Version = s.before.Version
+	}
+
+	rendered, _ := plan.RenderChange(Kind, s.Want) // the generic types can't fail
+	s.Plan = plan.Decide(Kind, s.Want, s.seen(), rendered)
+	return s
+}
+
+// passOnStrategy tells the engine the strategy. The services that roll then take other steps.
+func (p *planner) passOnStrategy() {
+	rolls := p.Strategy.Kind == plan.StackRolling
+	for n, s := range p.Services {
+		s.Want.Stack = p.Strategy.Kind
+		if rolls && !s.changesReplicas() {
+			s.Want.Stack = plan.StackInPlace
+		}
+		if s.Want.StartsFirst() {
+			s = p.decide(s)
+		}
+		p.Services[n] = s
+	}
+
+	if !rolls && p.prior != nil && p.wantsRolling() {
+		p.Warnings.Addf("Update doesn't roll", "the replicas are not replaced one by one, because %s.", p.whyNotRolling())
+	}
+}
