@@ -16,8 +16,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/load"
 )
 
-// ovnScene is a cluster with OVN. The App web has a replica on each node, and shares its address with a proxy. The stack shop is on m2,
-// the proxy on m1, and the routers are on m3, so all traffic crosses nodes.
+// ovnScene is a cluster with OVN. The App web has a replica on each node, and shares its address with a proxy and with wiki. The stack
+// shop is on m2, these two on m1, and the routers are on m3, so all traffic crosses nodes.
 type ovnScene struct {
 	*scene
 	ovn       *lab.OVN
@@ -27,7 +27,7 @@ type ovnScene struct {
 
 // TestOfficialOVNOnACluster runs Apps and a stack on OVN networks with a physical uplink, updates them, and then loses a node.
 func TestOfficialOVNOnACluster(t *testing.T) {
-	s := ovnScene{scene: newPrivateScene(t, "web/1.0.0", "web/1.1.0", "haproxy/trixie")}
+	s := ovnScene{scene: newPrivateScene(t, "web/1.0.0", "web/1.1.0", "web/2.0.0-bad", "haproxy/trixie")}
 	s.ShareRegistry(t)
 	s.ovn = s.StartOVN(t)
 	s.run = &cli{t: t, w: s.w}
@@ -38,6 +38,8 @@ func TestOfficialOVNOnACluster(t *testing.T) {
 
 	s.run.write(strings.ReplaceAll(s.config("1.0.0", 1), s.web, s.ovn.Gateway().String()))
 	s.refused("is the gateway of uplink")
+	s.run.write(strings.ReplaceAll(s.config("1.0.0", 1), s.web, "203.0.113.7"))
+	s.refused("is outside the routes of uplink")
 	s.run.apply(s.config("1.0.0", 1))
 	s.ovn.RouteThrough("m3")
 	s.inside("shop-web", "echo row >/db/rows")
@@ -45,11 +47,13 @@ func TestOfficialOVNOnACluster(t *testing.T) {
 	s.stackServes(1)
 
 	s.update()
-	says(t, s.run.fails(s.config("1.1.0", 3)), "Error: Rolled back")
+	says(t, s.run.fails(s.configWith("1.1.0", "2.0.0-bad", 3)), "Error: Rolled back", "wiki")
 	s.stackServes(2)
+	s.wikiServes("1.1.0")
 	s.run.write(s.config("1.1.0", 2))
 	s.run.settled()
 
+	s.loseReplica()
 	s.loseNode()
 	s.run.destroy()
 	left := s.incus("network", "list", "--format=csv") + s.incus("network", "load-balancer", "list", lab.HostOverlay)
@@ -59,12 +63,22 @@ func TestOfficialOVNOnACluster(t *testing.T) {
 }
 
 func (s ovnScene) config(version string, release int) string {
+	return s.configWith(version, version, release)
+}
+
+func (s ovnScene) configWith(version, ofWiki string, release int) string {
+	wiki := overlayApp("wiki", "generic-stateful", "web/"+ofWiki, 1, s.web, 82, 8080, `deployment_mode = "standalone"`,
+		`health = { http = { port = 8080 }, interval = "500ms" }`, `volumes = { data = { path = "/data", retain = false } }`)
+	if strings.HasSuffix(ofWiki, "bad") {
+		wiki = strings.Replace(wiki, `healthy_deadline = "5m"`, `healthy_deadline = "10s"`, 1)
+	}
+
 	web := overlayApp("web", "generic-stateless", "web/"+version, 3, s.web, 81, 8080, `health = { http = { port = 8080 }, interval = "500ms" }`)
 	proxy := overlayApp("proxy", "haproxy", "haproxy/trixie", 1, s.web, 80, 80, `deployment_mode = "standalone"`,
 		"upstreams = { web = { app = homelabops_app.web.id } }",
 		`params = { frontends = [{ name = "web", port = 80, upstream = "web", upstream_port = 8080 }] }`)
 	shop := stack("shop", `node = "m2"`, fmt.Sprintf("uplink = %q\nlisten_address = %q\nvariables = { TAG = %d }", lab.OVNUplink, s.shop, release))
-	return s.block() + strings.ReplaceAll(web+proxy, `drain_timeout = "20s"`, `drain_timeout = "2s"`) + shop
+	return s.block() + strings.ReplaceAll(web+wiki+proxy, `drain_timeout = "20s"`, `drain_timeout = "2s"`) + shop
 }
 
 func (s ovnScene) incus(arguments ...string) string {
@@ -89,6 +103,43 @@ func (s ovnScene) appsServe(version string) {
 	if slices.Sort(nodes); !slices.Equal(nodes, lab.FoundingMembers) {
 		s.t.Errorf("the replicas are on %q", nodes)
 	}
+	s.wikiServes(version)
+}
+
+// wikiServes checks that the App with data keeps its names, and reaches the endpoint that it shares.
+func (s ovnScene) wikiServes(version string) {
+	s.t.Helper()
+	url := "http://" + s.web + ":82/"
+	awaitAnswers(s.t, url, 1)
+	if got, err := answer(s.t.Context(), url, 20*time.Second); got != version {
+		s.t.Errorf("wiki answers %q (%v), want %s", got, err, version)
+	}
+
+	for _, at := range []string{"wiki:8080/", "wiki.incus:8080/", s.web + ":80/"} {
+		s.inside("wiki", fmt.Sprintf("set -x; test $(%s) = %s", fetch(at), version))
+	}
+}
+
+// loseReplica ends one replica of web, and then cuts it off. The load balancer must skip it without an apply.
+func (s ovnScene) loseReplica() {
+	direct := "http://" + s.web + ":81/identity"
+	apps, err := s.w.Instances(s.t.Context())
+	s.do(err)
+	name := apps["web"]["0"].Instance
+
+	s.incus("stop", "--force", name)
+	failed, _ := awaitAnswers(s.t, direct, 2)
+	s.t.Logf("one replica killed: %d requests failed", failed)
+	s.incus("start", name)
+	awaitAnswers(s.t, direct, 3)
+
+	s.inside(name, "ip link set eth0 down") // nothing answers, and OVN still has the port
+	cut := time.Now()
+	failed, last := awaitAnswers(s.t, direct, 2)
+	s.t.Logf("one replica cut off: %d requests failed, the last one %.1f s after the cut", failed, max(0, last.Sub(cut).Seconds()))
+	s.incus("restart", "--force", name)
+	awaitAnswers(s.t, direct, 3)
+	s.run.settled()
 }
 
 // stackServes checks the stack's data, names and port, and its ways to the home network and to the endpoint of an App.
