@@ -17,7 +17,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
-// AppType is the App type of all services. Its old and new instances never run at the same time, and keep their names.
+// AppType is the App type of all services. Unless they start first, its old and new instances never run at the same time, and keep their names.
 const AppType = "generic-stateful"
 
 // converter converts one service.

@@ -26,13 +26,14 @@ func (r *Record) NoteDevices(seen inventory.App) {
 	}
 }
 
-// WritesOutside reports whether an App can write to a disk other than its managed volumes, also to one from a profile.
-func WritesOutside(ctx context.Context, e *rollout.Engine, a renderer.App) (bool, error) {
-	if app.HoldsData(a.Devices) || slices.ContainsFunc(a.Volumes, func(v renderer.Volume) bool { return v.Existing != "" }) {
-		return true, nil
-	}
+// WritesOutside reports whether an App has a disk that it can write to, other than its managed volumes and those of profiles.
+func WritesOutside(a renderer.App) bool {
+	return app.HoldsData(a.Devices) || slices.ContainsFunc(a.Volumes, func(v renderer.Volume) bool { return v.Existing != "" })
+}
 
-	for _, name := range a.Profiles {
+// ProfilesHoldData reports whether any of some profiles has such a disk.
+func ProfilesHoldData(ctx context.Context, e *rollout.Engine, names []string) (bool, error) {
+	for _, name := range names {
 		profile, _, err := e.Incus.GetProfile(ctx, name)
 		if errors.Is(err, incus.ErrNotFound) { // the same apply may create it
 			continue

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
@@ -14,8 +15,8 @@ import (
 )
 
 // Inherit completes the request of an App or an instance whose new replicas start on existing data. It changes nothing on the server.
-// The error is inventory.ErrRefused if the image can't use that data.
-func Inherit(ctx context.Context, e *rollout.Engine, want *plan.Request) ([]plan.Warning, error) {
+// The error is inventory.ErrRefused if the image can't use that data. awaitsBackup is set if missing volumes are yet to be restored.
+func Inherit(ctx context.Context, e *rollout.Engine, want *plan.Request, awaitsBackup bool) ([]plan.Warning, error) {
 	if !want.Prior.New && (len(want.App.Volumes) == 0 || !addsReplicas(*want)) {
 		return nil, nil
 	}
@@ -26,6 +27,9 @@ func Inherit(ctx context.Context, e *rollout.Engine, want *plan.Request) ([]plan
 	before, err := readPast(ctx, e, want.App)
 	if err != nil {
 		return nil, err
+	}
+	if awaitsBackup && len(want.App.Volumes) > 0 && len(before.volumes) == 0 { // the backup decides on the build
+		return nil, nil
 	}
 	want.LastRan, err = lastRan(ctx, e, *want, before)
 	if err != nil || !want.Prior.New {
@@ -63,10 +67,14 @@ func addsReplicas(want plan.Request) bool {
 }
 
 func (p past) howToStartAnew() string {
+	var steps []string
 	if len(p.volumes) > 0 {
-		return "To start without that data, rename or delete its volumes"
+		steps = append(steps, "rename or delete its volumes")
 	}
-	return fmt.Sprintf("If it no longer uses that data, run `incus profile delete --project %s %s`", p.outside.Project, p.outside.Profile)
+	if p.outside.Project != "" {
+		steps = append(steps, "set its data outside volumes aside and run "+p.outside.HowToForget())
+	}
+	return "To start without that data, " + strings.Join(steps, ", and ")
 }
 
 // past is what has run on the data that an App gets.
@@ -89,8 +97,9 @@ func readPast(ctx context.Context, e *rollout.Engine, a renderer.App) (p past, e
 		p.volumes = found.Volumes
 	}
 
-	writes, err := WritesOutside(ctx, e, a)
-	if err != nil || (!writes && len(a.Upstreams) == 0) {
+	inProfile, err := ProfilesHoldData(ctx, e, a.Profiles)
+	hasDataOutside := inProfile || WritesOutside(a) || len(a.Upstreams) > 0
+	if err != nil || !hasDataOutside {
 		return p, err
 	}
 	p.outside, err = e.ReadOutside(ctx, w)

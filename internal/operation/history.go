@@ -22,7 +22,7 @@ func inheritData(ctx context.Context, o *operation) error {
 		o.warn(o.Stack.Held...)
 		return nil
 	}
-	warnings, err := follow.Inherit(ctx, o.engine, o.App)
+	warnings, err := follow.Inherit(ctx, o.engine, o.App, false)
 	o.warn(warnings...)
 	return unchanged(o.owner(), "start on its existing data", err)
 }
@@ -32,7 +32,7 @@ func checkInheritance(ctx context.Context, e *rollout.Engine, q Request) (all []
 	if q.Stack != nil {
 		return nil, nil
 	}
-	warnings, err := follow.Inherit(ctx, e, new(*q.App))
+	warnings, err := follow.Inherit(ctx, e, new(*q.App), q.Backup.Restores())
 	if errors.Is(err, inventory.ErrRefused) {
 		return []inventory.Problem{{Err: err}}, nil
 	}

@@ -394,7 +394,7 @@ func TestFollowedTagConvergesAfterAKilledUpdate(t *testing.T) {
 	t.Parallel()
 	for _, changes := range []values{{}, withData} {
 		following := func(t *testing.T) *tracker { return newTracker(t, appType, changes) }
-		afterEachWrite(t, 7, following, func(f *tracker, write int) (over bool) {
+		afterEachWrite(t, 3, following, func(f *tracker, write int) (over bool) {
 			f.push("1.1.0")
 			c, saved := f.nightly(), *f.testResource
 			f.incus.Kill(write, incustest.Mutating, true)

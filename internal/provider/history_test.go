@@ -1,6 +1,8 @@
 package provider_test
 
 import (
+	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -280,4 +282,74 @@ func TestDatabaseThatHasReturnedKnowsItsMajorVersion(t *testing.T) {
 	f.startOver()
 	f.appliesWith(f.config, "Update held back", "the data is from 11.4.5")
 	f.expect("services.web.digest", old)
+}
+
+func TestKeptVolumeDoesNotHideTheNewerBuildOfAFolder(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	f := &tracker{s.testResource, with(s.config, "follow_tags", true)}
+	const file = "services: {web: {image: \"registry.example.net/web:latest\", volumes: [%q]}}\nvolumes: {db: }"
+	s.write("compose.yaml", fmt.Sprintf(file, "db:/data"))
+	f.push("1.0.0")
+	f.mustApply(f.config)
+
+	s.write("compose.yaml", fmt.Sprintf(file, "/srv/db:/other"))
+	f.update()
+	f.push("1.1.0")
+	f.update()
+	f.push("2.0.0")
+	f.startOver()
+	f.appliesWith(f.config, "Update held back", "starts as 1.1.0")
+
+	s.write("compose.yaml", fmt.Sprintf(file, "db:/data"))
+	f.push("1.2.0")
+	f.update()
+	s.write("compose.yaml", fmt.Sprintf(file, "/srv/db:/other"))
+	f.push("2.0.0")
+	f.startOver()
+	f.appliesWith(f.config, "Update held back", "starts as 1.2.0")
+}
+
+func TestNewStackStartsNoOtherMajorVersionOnItsFolder(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	for _, major := range []string{"17", "18"} {
+		env := map[string]string{"PGDATA": "/data", "PG_MAJOR": major}
+		s.incus.AddContainerImage(followedServer, "db:"+major, app.ImageConfig{Command: []string{"postgres"}, Env: env})
+	}
+	const file = "services: {db: {image: \"registry.example.net/db:%s\", volumes: [\"/srv/pg:/data\"]}}"
+	s.write("compose.yaml", fmt.Sprintf(file, "17"))
+	s.mustApply(s.config)
+	s.mustNot("destroy", s.destroy())
+
+	s.write("compose.yaml", fmt.Sprintf(file, "18"))
+	refusal := s.stack().plan(s.config).diagnostics
+	says(t, refusal, "Change refused", "17", "incus profile delete")
+
+	command := regexp.MustCompile("--project (\\S+) (\\S+)`").FindStringSubmatch(texts(refusal))
+	if command == nil {
+		t.Fatal("it names no profile")
+	}
+	s.must(s.incus.Client(t).UseProject(command[1]).DeleteProfile(t.Context(), command[2]))
+	s.stack().mustApply(s.config)
+}
+
+func TestRecoveryIsNotHeldToTheBuildOfAFolder(t *testing.T) {
+	t.Parallel()
+	folder := values{"devices": values{"more": values{"type": "disk", "source": "/srv/appdata", "path": "/more"}}}
+	heirs := map[string]*tracker{appType: newTracker(t, appType, withData, folder), stackType: followingStack(t, "volumes: [/data, \"/srv/appdata:/more\"]", "")}
+	for kind, f := range heirs {
+		f.push("1.0.0")
+		f.mustApply(f.config)
+		f.startOver()
+		for _, v := range f.incus.Volumes() {
+			f.incus.RemoveVolume(incustest.DefaultPool, v.Name)
+		}
+		f.push("2.0.0")
+
+		mentions(t, f.plan(f.config).diagnostics, "Update held back")
+		if said := texts(f.plan(backedUp(f.config, "restore", "latest")).diagnostics); strings.Contains(said, "held back") {
+			t.Errorf("%s: the plan says %s", kind, said)
+		}
+	}
 }

@@ -99,10 +99,10 @@ func (d *driver) prepare(ctx context.Context) error {
 	if _, err := take(ctx, d.group.runs, preparation...); err != nil {
 		return err
 	}
-	return d.chooseStrategy(ctx)
+	return d.prepareStages(ctx)
 }
 
-func (d *driver) chooseStrategy(ctx context.Context) error {
+func (d *driver) prepareStages(ctx context.Context) error {
 	d.strategy = strategyOf(d.group)
 	_, err := take(ctx, d.group.runs, d.strategy.Prepare...)
 	return err
@@ -156,7 +156,7 @@ func (d *driver) followNewPlan(ctx context.Context) error {
 	if !d.strategy.PlansAgain {
 		return nil
 	}
-	return inOrder(ctx, d.chooseStrategy, d.stop, d.save, d.start, d.commit)
+	return inOrder(ctx, d.prepareStages, d.stop, d.save, d.start, d.commit)
 }
 
 // goForward takes stages that can be undone, and undoes them all after a failure.

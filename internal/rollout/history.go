@@ -37,8 +37,8 @@ func (w Workload) serving() (all []*inventory.Instance) {
 	return all
 }
 
-// after returns a history with the builds that run now. The first replica of each App counts.
-func (w Workload) after(h plan.History) plan.History {
+// After returns a history with the builds that run now. The first replica of each App counts.
+func (w Workload) After(h plan.History) plan.History {
 	for _, i := range slices.Backward(w.serving()) {
 		h = h.With(plan.BuildOf(i, w.ImageOf(i)))
 	}
@@ -55,7 +55,7 @@ type Past struct {
 // ReadPast reads the volumes of a workload.
 func (e *Engine) ReadPast(ctx context.Context, w Workload) (past Past, err error) {
 	past.Volumes, err = e.dataOf(ctx, w)
-	past.History = w.after(volume.NewestHistory(past.Volumes))
+	past.History = w.After(volume.NewestHistory(past.Volumes))
 	return past, err
 }
 
@@ -75,16 +75,27 @@ func (e *Engine) dataOf(ctx context.Context, w Workload) ([]volume.Stored, error
 }
 
 // NoteBuilds records what runs on the data of a workload. complete says that it has no other services than those that run.
-func (e *Engine) NoteBuilds(ctx context.Context, w Workload, complete bool) (err error) {
-	var volumes []volume.Stored
-	if slices.ContainsFunc(w.serving(), func(i *inventory.Instance) bool { return len(i.Mounts) > 0 }) {
-		volumes, err = e.dataOf(ctx, w)
-		if err != nil {
-			return err
-		}
+func (e *Engine) NoteBuilds(ctx context.Context, w Workload, complete bool) error {
+	hasMounts := slices.ContainsFunc(w.serving(), func(i *inventory.Instance) bool { return len(i.Mounts) > 0 })
+	if !hasMounts && !w.writesOutside(nil) {
+		return nil
 	}
 
-	return errors.Join(e.noteOnVolumes(ctx, w, volumes, complete), e.noteOutside(ctx, w, volumes, complete))
+	volumes, err := e.dataOf(ctx, w)
+	if err != nil {
+		return err
+	}
+	outside, err := e.ReadOutside(ctx, w)
+	if err != nil {
+		return err
+	}
+
+	now := w.next(volume.NewestHistory(volumes).OrNewer(outside.History), complete)
+	err = e.noteOnVolumes(ctx, w, volumes, now)
+	if w.writesOutside(volumes) {
+		err = errors.Join(err, e.noteOutside(ctx, w, outside, now))
+	}
+	return err
 }
 
 // next returns the history that follows on another one. See NoteBuilds for complete.
@@ -93,7 +104,7 @@ func (w Workload) next(before plan.History, complete bool) plan.History {
 	if complete {
 		now = now.AllRemoved()
 	}
-	now = w.after(now)
+	now = w.After(now)
 
 	if now.String() != before.String() {
 		now.Serial++
@@ -101,10 +112,8 @@ func (w Workload) next(before plan.History, complete bool) plan.History {
 	return now
 }
 
-func (e *Engine) noteOnVolumes(ctx context.Context, w Workload, volumes []volume.Stored, complete bool) (err error) {
+func (e *Engine) noteOnVolumes(ctx context.Context, w Workload, volumes []volume.Stored, now plan.History) (err error) {
 	serving := w.serving()
-	now := w.next(volume.NewestHistory(volumes), complete)
-
 	for _, v := range volumes {
 		at := slices.IndexFunc(serving, func(i *inventory.Instance) bool { return mounts(i, v) })
 		if at < 0 {

@@ -21,14 +21,13 @@ type OutsideHistory struct {
 	Project, Profile string // where it is stored; Project is empty if it isn't
 }
 
-// ReadOutside returns the history of a workload's data outside its volumes, with the builds of its present instances.
-func (e *Engine) ReadOutside(ctx context.Context, w Workload) (OutsideHistory, error) {
-	outside, err := e.storedOutside(ctx, w)
-	outside.History = w.after(outside.History)
-	return outside, err
+// HowToForget returns the command that deletes it.
+func (h OutsideHistory) HowToForget() string {
+	return fmt.Sprintf("`incus profile delete --project %s %s`", h.Project, h.Profile)
 }
 
-func (e *Engine) storedOutside(ctx context.Context, w Workload) (OutsideHistory, error) {
+// ReadOutside returns the stored history of a workload's data outside its volumes.
+func (e *Engine) ReadOutside(ctx context.Context, w Workload) (OutsideHistory, error) {
 	if e.Leases == nil {
 		return OutsideHistory{}, nil
 	}
@@ -69,17 +68,8 @@ func (w Workload) writesOutside(managed []volume.Stored) bool {
 	})
 }
 
-func (e *Engine) noteOutside(ctx context.Context, w Workload, managed []volume.Stored, complete bool) error {
-	if e.Leases == nil || !w.writesOutside(managed) {
-		return nil
-	}
-
-	before, err := e.storedOutside(ctx, w)
-	if err != nil {
-		return err
-	}
-	now := w.next(before.History, complete)
-	if now.Serial == before.Serial {
+func (e *Engine) noteOutside(ctx context.Context, w Workload, before OutsideHistory, now plan.History) error {
+	if e.Leases == nil || now.String() == before.String() {
 		return nil
 	}
 

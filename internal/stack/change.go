@@ -60,14 +60,14 @@ func (c Change) restores() bool {
 // applied is false for a new stack, and for one that was just imported. A forgotten restore_point must not rewind their data.
 func (c Change) applied() bool { return c.prior != nil && c.prior.Applied }
 
-// Stops reports whether the change gives an existing stack new instances. See StopsService for which services are down meanwhile.
-func (c Change) Stops() bool {
+// GetsInstances reports whether the change gives an existing stack new instances. See StopsService for which services are down meanwhile.
+func (c Change) GetsInstances() bool {
 	return c.prior != nil && slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return s.Plan.Has(plan.Create, plan.Replace) })
 }
 
 // OutdatesBackup reports whether the latest backup may not fit the stack after the change.
 func (c Change) OutdatesBackup() bool {
-	return c.restores() || (c.Stops() && c.Project.Digest != c.prior.Digest)
+	return c.restores() || (c.GetsInstances() && c.Project.Digest != c.prior.Digest)
 }
 
 // Repairs reports whether the change starts a service that should be running.

@@ -73,7 +73,7 @@ func (w *Work) warnOfDowntime(ctx context.Context, services []rollout.Planned) e
 		w.Warnings.Add(w.change.rollingNotice())
 		return nil
 	}
-	if !w.change.Stops() || w.LostData {
+	if !w.change.GetsInstances() || w.LostData {
 		return nil
 	}
 

@@ -80,7 +80,7 @@ func (d *Draft) planAsBefore(prior *Prior, known Memory) (Change, bool) {
 	}
 
 	c := d.planProject(project, read, prior, known)
-	if c.Stops() {
+	if c.GetsInstances() {
 		return Change{}, false
 	}
 

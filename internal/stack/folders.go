@@ -34,7 +34,7 @@ func (w *Work) writtenFolders() (all []string) {
 
 // writesTo reports whether the present services may write to the source of an import. A link may give their folder another name.
 func (w *Work) writesTo(source, volume string) bool {
-	if deploy.IsArchive(source) || !w.change.Stops() {
+	if deploy.IsArchive(source) || !w.change.GetsInstances() {
 		return false
 	}
 	return slices.ContainsFunc(w.writtenFolders(), func(folder string) bool { return overlap(folder, path.Clean(source)) }) ||

@@ -20,7 +20,7 @@ func (p *planner) followTags() {
 		return
 	}
 
-	stopsAnyway := p.Stops()
+	changesAnyway := p.GetsInstances()
 	for _, name := range slices.Sorted(maps.Keys(p.known.Tags)) {
 		record := *p.known.Tags[name]
 		record.Retry(p.FollowRetry)
@@ -34,7 +34,7 @@ func (p *planner) followTags() {
 			continue
 		}
 
-		p.Unattended = !stopsAnyway
+		p.Unattended = !changesAnyway
 		for n, s := range p.Services {
 			if hasImage(s) {
 				s.movedTag = &record

@@ -43,16 +43,26 @@ func (w *Work) readPast(ctx context.Context, pools []string) error {
 	}
 
 	w.past, err = w.engine.ReadPast(ctx, workload)
-	if err != nil || len(volume.NewestHistory(w.past.Volumes).Builds) > 0 {
+	if err != nil {
+		return err
+	}
+	return w.readOutside(ctx, workload)
+}
+
+// readOutside sets w.outside, and gives w.past the later one of the two histories.
+func (w *Work) readOutside(ctx context.Context, workload rollout.Workload) error {
+	hasVolumes := slices.ContainsFunc(w.change.Services, func(s ServiceChange) bool { return len(s.Want.App.Volumes) > 0 })
+	if w.RestoresBackup && hasVolumes && len(w.past.Volumes) == 0 { // the backup decides on the builds
+		return nil
+	}
+	hasData, err := w.hasDataOutside(ctx)
+	if err != nil || !hasData {
 		return err
 	}
 
-	w.dataOutside, err = w.hasDataOutside(ctx)
-	if err != nil || !w.dataOutside {
-		return err
-	}
 	outside, err := w.engine.ReadOutside(ctx, workload)
-	w.past.History = outside.History
+	w.outside = &outside
+	w.past.History = workload.After(volume.NewestHistory(w.past.Volumes).OrNewer(outside.History))
 	return err
 }
 
@@ -72,23 +82,19 @@ func (w *Work) formerApps(ctx context.Context, pools []string) (names []string, 
 	return names, err
 }
 
-// hasDataOutside reports whether a service can write to anything but the volumes of the stack, which have their own history.
+// hasDataOutside reports whether a service can write to anything but the volumes of the stack.
 func (w *Work) hasDataOutside(ctx context.Context) (bool, error) {
-	for _, s := range w.change.Services {
-		if w.change.joinsOtherStacks(s) {
-			return true, nil
-		}
-		if writes, err := follow.WritesOutside(ctx, w.engine, s.Want.App); writes || err != nil {
-			return writes, err
-		}
+	writes := func(s ServiceChange) bool { return follow.WritesOutside(s.Want.App) || w.change.joinsOtherStacks(s) }
+	if slices.ContainsFunc(w.change.Services, writes) {
+		return true, nil
 	}
-	return false, nil
+	return follow.ProfilesHoldData(ctx, w.engine, w.Profiles)
 }
 
 // inherit sets w.kept and w.Held. The services of one image get the same build.
 func (w *Work) inherit(ctx context.Context) error {
 	w.kept = map[string]string{}
-	if len(w.past.Volumes) == 0 && !w.dataOutside {
+	if len(w.past.Volumes) == 0 && w.outside == nil {
 		return nil
 	}
 
@@ -96,16 +102,19 @@ func (w *Work) inherit(ctx context.Context) error {
 		name := s.Want.App.Image
 		last, known := w.past.History.For(s.Name, name)
 		pinned := s.before != nil || s.Want.Expected.Digest != "" || s.Want.Expected.Fingerprint != ""
-		if !known || last.Image != name || pinned || w.change.restores() || w.kept[name] != "" {
-			continue // checkVersion has the rules for an image that the user has changed
+		if !known || pinned || w.change.restores() || w.kept[name] != "" {
+			continue
+		}
+		if last.Image != name && !follow.WritesOutside(s.Want.App) { // checkVersion has the rules for the data in volumes
+			continue
 		}
 
-		h := follow.Heir{Last: last, SameName: true, Follows: w.FollowTags, Written: w.Overrides[s.Name].Version}
+		h := follow.Heir{Last: last, SameName: last.Image == name, Follows: w.FollowTags, Written: w.Overrides[s.Name].Version}
 		h.Read(ctx, w.engine, Kind, name)
 		choice := h.Choose()
 		where := fmt.Sprintf(". In a stack, `version` is in overrides[%q]", s.Name)
 		if choice.Refusal != "" {
-			return fmt.Errorf("service %q: %w: %s%s", s.Name, inventory.ErrRefused, choice.Refusal, where)
+			return fmt.Errorf("service %q: %w: %s%s", s.Name, inventory.ErrRefused, choice.Refusal, where+w.howToForget())
 		}
 
 		w.kept[name] = choice.Digest
@@ -119,6 +128,13 @@ func (w *Work) inherit(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func (w *Work) howToForget() string {
+	if w.outside == nil || w.outside.Project == "" {
+		return ""
+	}
+	return ". If its data outside volumes is gone, run " + w.outside.HowToForget()
 }
 
 // digestOf returns the build that a service gets; empty for the one to which its tag refers.

@@ -33,7 +33,7 @@ func (w *Work) planNodes(ctx context.Context) error {
 	}
 
 	kind := w.Strategy().Kind
-	if w.change.prior != nil && !w.change.Stops() {
+	if w.change.prior != nil && !w.change.GetsInstances() {
 		return nil
 	}
 	if err := w.warnOfClients(ctx); err != nil || kind == plan.StackRolling || kind == plan.StackReplace {

@@ -34,7 +34,7 @@ func (s ServiceChange) obstacle() string {
 		return "the old and the new instance would write to the same volume or folder. If the software allows that, say why in share_safe of its overrides"
 	case s.scarceDevice() != "":
 		return "only one instance can have " + s.scarceDevice()
-	case s.copiesFiles(), s.changesIDs():
+	case s.changesMounts(), s.changesIDs():
 		return "the update changes its volumes"
 	case s.isAwaited(), s.Want.App.Container.Options.Network.Special():
 		return "other services must start again after it, or share its network"

@@ -18,8 +18,8 @@ func (s ServiceChange) keepsImage() bool {
 	return s.before != nil && s.before.Image == s.Want.App.Image && s.movedTag == nil
 }
 
-// copiesFiles reports whether the provider may change a volume of the service. Only a restore point can undo that.
-func (s ServiceChange) copiesFiles() bool {
+// changesMounts reports whether the mounts of a service or their local files change. The provider may then write to its volumes.
+func (s ServiceChange) changesMounts() bool {
 	now := shortDigests(s.service.Keys)
 	return len(s.Want.App.Volumes) > 0 &&
 		slices.ContainsFunc([]string{"files", "volumes", "modes"}, func(key string) bool { return now[key] != s.before.Keys[key] })

@@ -14,10 +14,14 @@ func (c Change) chooseStrategy() Strategy {
 	if c.prior == nil {
 		return Strategy{plan.StackCreate, "the stack is new"}
 	}
+
+	// With start-first, the user has chosen to go without a restore point.
 	if c.wantsRolling() && c.whyNotRolling() == "" {
 		return Strategy{plan.StackRolling, "each service that changes can start first"}
 	}
-	if !c.Stops() {
+
+	// That includes the removal of a service.
+	if !c.GetsInstances() {
 		return Strategy{plan.StackInPlace, "no service gets a new instance"}
 	}
 
@@ -46,7 +50,7 @@ func (c Change) whyRestorePoint(s ServiceChange) string {
 		return "gets another image, which may do anything"
 	case s.service.Undecided:
 		return "has a value that the plan lacks"
-	case s.copiesFiles(), s.changesIDs():
+	case s.changesMounts(), s.changesIDs():
 		return "needs a change of its volumes"
 	case s.isAwaited():
 		return "makes other services start again"

@@ -225,7 +225,7 @@ func TestWhichUpdateRolls(t *testing.T) {
 
 func TestNewStackStopsNothing(t *testing.T) {
 	change := draftOf(t, strings.Replace(shop, "{ZONE: a}", "{ZONE: a}, "+startFirst, 1)).Plan(nil, Memory{})
-	if change.Strategy.Kind != plan.StackCreate || change.Stops() || len(change.Warnings) > 0 {
-		t.Errorf("its strategy is %s; it stops services: %t; it warns %v", change.Strategy.Kind, change.Stops(), change.Warnings)
+	if change.Strategy.Kind != plan.StackCreate || change.GetsInstances() || len(change.Warnings) > 0 {
+		t.Errorf("its strategy is %s; it replaces instances: %t; it warns %v", change.Strategy.Kind, change.GetsInstances(), change.Warnings)
 	}
 }

@@ -37,17 +37,17 @@ type Work struct {
 	now     Services
 	volumes map[string]volume.Stored
 	past    rollout.Past
+	outside *rollout.OutsideHistory  // nil unless it has data outside its volumes
 	facts   map[string]compose.Image // by service
 	returns map[string]string        // see readTarget
 
 	// What it has found.
-	kept        map[string]string     // the digest that an image keeps, by its name
-	written     map[string]string     // the key that a volume has in the files, by its name
-	movedFiles  map[string]*movedFile // by the name of the volume
-	majors      map[string]bool       // the services whose database gets another major version
-	dataOutside bool                  // past is the history of data outside its volumes
-	remounts    []remount
-	unchecked   []string // the services that get a new instance without a health check
+	kept       map[string]string     // the digest that an image keeps, by its name
+	written    map[string]string     // the key that a volume has in the files, by its name
+	movedFiles map[string]*movedFile // by the name of the volume
+	majors     map[string]bool       // the services whose database gets another major version
+	remounts   []remount
+	unchecked  []string // the services that get a new instance without a health check
 }
 
 // Inspect returns the work for a change. files reads files of instances and volumes. The error is inventory.ErrRefused or inventory.ErrExists if
@@ -194,7 +194,7 @@ func (w *Work) checkRequests(ctx context.Context, nodes fleet.Fleet) error {
 // checkEnv refuses to go on without the variables of .env. Git often ignores that file, so another clone lacks it.
 func (w *Work) checkEnv() error {
 	env := w.Project.Env
-	if !env.Missing || !w.change.Stops() {
+	if !env.Missing || !w.change.GetsInstances() {
 		return nil
 	}
 

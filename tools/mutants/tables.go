@@ -8,7 +8,7 @@ var tables = []table{
 	{
 		path: "internal/stack/strategy_test.go",
 		rules: []string{
-			"strategy.go", "service_data.go", "change.go restores applied Stops", "planner.go passOnStrategy",
+			"strategy.go", "service_data.go", "change.go restores applied GetsInstances", "planner.go passOnStrategy",
 			"rolling.go changesReplicas asksToRoll obstacle hasUnsharedData scarceDevice whyNotRolling wantsRolling",
 		},
 		excuses: map[string]string{

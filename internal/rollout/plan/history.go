@@ -113,3 +113,11 @@ func (h History) AllRemoved() History {
 	}
 	return h
 }
+
+// OrNewer returns the later one of two histories of a workload. Its volumes and its other data count together.
+func (h History) OrNewer(other History) History {
+	if other.Serial > h.Serial {
+		return other
+	}
+	return h
+}

@@ -30,7 +30,8 @@ type Plan struct {
 	Forming bool
 	// StableNames reports whether instances keep their names through updates.
 	StableNames bool
-	// Joint reports whether all instances stop for one restore point, together with those of the upstream Apps in Owned.
+	// Joint reports whether the new instances of the group start together. Unless Request.LeavesData, all stop first for one restore point, also
+	// those of the upstream Apps in Owned.
 	Joint bool
 	Owned []string
 	// RestorePoint is the restore point that the data returns to; empty for none.
