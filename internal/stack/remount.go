@@ -117,16 +117,16 @@ func (e edit) remounts() (all []remount) {
 	return append(all, dropped...)
 }
 
-// remountAt reports false if the software finds at a path what it has found there before.
+// remountAt reports false if the software finds at a path what it has found there before. The path is that of an old or a new mount.
 func (e edit) remountAt(at string) (remount, bool) {
 	from, had := placeOf(e.before, at)
 	to, has := placeOf(e.now, at)
-	if !had && has && slices.Contains(e.declaredNow, at) {
+	if !had && slices.Contains(e.declaredNow, at) {
 		from, had = e.formerVolume(at)
 	}
 
 	m := remount{service: e.service, at: at, from: from, to: to, before: e.before, old: e.old, replica: e.replica}
-	if had && !has {
+	if !has {
 		m.dropped = e.isDropped(at) && from.isAnonymous() && !e.stillMounts(from)
 		return m, m.dropped
 	}
@@ -139,13 +139,20 @@ func (e edit) formerVolume(at string) (place, bool) {
 	if slices.Contains(e.declaredBefore, at) {
 		return place{}, false
 	}
+
 	for _, former := range e.declaredBefore {
-		from, had := placeOf(e.before, former)
-		if had && from.inStack() && e.isDropped(former) && !overlap(former, at) && !slices.Contains(e.startEmpty, former) {
-			_, staysThere := placeOf(e.now, former)
-			to, _ := placeOf(e.now, at)
-			return from, to.isAnonymous() && (staysThere || !e.stillMounts(from))
+		from, _ := placeOf(e.before, former)
+		if !from.inStack() || !e.isDropped(former) {
+			continue
 		}
+		if overlap(former, at) || slices.Contains(e.startEmpty, former) {
+			continue
+		}
+
+		// A user who names the new volume, or mounts the old one elsewhere, knows of the change.
+		to, _ := placeOf(e.now, at)
+		_, staysThere := placeOf(e.now, former)
+		return from, to.isAnonymous() && (staysThere || !e.stillMounts(from))
 	}
 	return place{}, false
 }

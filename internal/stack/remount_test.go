@@ -17,7 +17,14 @@ func TestRemountsOfAnEdit(t *testing.T) {
 	}
 	one, named := mounts(common("web-data", "", "/data")), mounts(common("db", "shop_db", "/data"))
 	several := mounts(renderer.Volume{Name: "web-data", Path: "/data"})
-	data := []string{"/data"}
+	data, srv := []string{"/data"}, []string{"/srv"}
+	atSrv := common("web-srv", "", "/srv")
+	part := common("db", "shop_db", "/data")
+	part.Subpath = "/a"
+	folder := func(source string) (a renderer.App) {
+		a.Devices = map[string]map[string]string{"data": {"type": "disk", "source": source, "path": "/data"}}
+		return a
+	}
 	for name, c := range map[string]struct {
 		edit edit
 		want string
@@ -37,6 +44,31 @@ func TestRemountsOfAnEdit(t *testing.T) {
 		"a moved VOLUME": {
 			edit{before: named, now: mounts(named.Volumes[0], common("web-srv", "", "/srv")), declaredBefore: data, declaredNow: []string{"/srv"}},
 			"/srv: shop-db to shop-web-srv",
+		},
+		"a name for a VOLUME":                    {edit{before: one, now: named, declaredBefore: data, declaredNow: data}, "/data: shop-web-data to shop-db"},
+		"a part of the volume":                   {edit{before: named, now: mounts(part)}, "/data: shop-db to shop-db"},
+		"a major version that leaves its folder": {edit{before: folder("/srv/a"), now: named, newMajor: true}, "/data:  to shop-db"},
+		"a major version in another folder":      {edit{before: folder("/srv/a"), now: folder("/srv/b"), newMajor: true}, ""},
+		"a removed anonymous volume":             {edit{before: one, now: mounts()}, ""},
+		"a dropped VOLUME, mounted elsewhere":    {edit{before: one, now: mounts(common("web-data", "", "/old")), declaredBefore: data}, ""},
+		"a dropped VOLUME beside a new mount":    {edit{before: one, now: mounts(atSrv), declaredBefore: data}, "/data: shop-web-data to "},
+		"a dropped VOLUME above a new mount": {
+			edit{before: one, now: mounts(common("db", "shop_db", "/data/db")), declaredBefore: data},
+			"/data/db: shop-web-data to shop-db; /data: shop-web-data to ",
+		},
+		"a dropped VOLUME beside an old one": {
+			edit{before: one, now: mounts(atSrv), declaredBefore: []string{"/data", "/srv"}, declaredNow: srv}, "/data: shop-web-data to ",
+		},
+		"a moved VOLUME without its old mount": {edit{before: named, now: mounts(atSrv), declaredBefore: data, declaredNow: srv}, "/srv: shop-db to shop-web-srv"},
+		"a moved VOLUME with start_empty":      {edit{before: named, now: mounts(atSrv), declaredBefore: data, declaredNow: srv, startEmpty: data}, ""},
+		"a moved VOLUME that was a folder":     {edit{before: folder("/srv/a"), now: mounts(atSrv), declaredBefore: data, declaredNow: srv}, ""},
+		"a moved VOLUME with a name":           {edit{before: named, now: mounts(common("new", "shop_new", "/srv")), declaredBefore: data, declaredNow: srv}, ""},
+		"a moved VOLUME whose data is set aside": {
+			edit{before: named, now: mounts(common("db", "shop_db", "/old"), atSrv), declaredBefore: data, declaredNow: srv}, "",
+		},
+		"a VOLUME that becomes its parent": {
+			edit{before: mounts(common("db", "shop_db", "/data/db")), now: one, declaredBefore: []string{"/data/db"}, declaredNow: data},
+			"/data/db: shop-db to shop-web-data",
 		},
 		"a further VOLUME": {
 			edit{before: named, now: mounts(named.Volumes[0], common("web-srv", "", "/srv")), declaredBefore: data, declaredNow: []string{"/data", "/srv"}}, "",

@@ -16,16 +16,19 @@ func (w *Work) checkVersion(s ServiceChange, a renderer.App, facts compose.Image
 	if s.before != nil {
 		before = append(before, s.before.Facts)
 	}
+
 	for _, v := range a.Volumes {
 		if v.Common == nil || v.ReadOnly || facts.Software == "" {
 			continue
 		}
 		isNew := s.before == nil || !slices.Contains(s.before.Volumes, v.Common.Name())
-		if software, release, tagged := strings.Cut(w.volumes[v.Common.Name()].Config[app.KeyData], " "); tagged && isNew {
+		if isNew {
+			software, release, _ := strings.Cut(w.volumes[v.Common.Name()].Config[app.KeyData], " ")
 			before = append(before, compose.Image{Database: version.Database{Software: software, Version: release}})
 		}
 		w.tagVolume(v.Common.Name(), app.KeyData, facts.Software+" "+facts.Version)
 	}
+
 	for _, data := range before {
 		w.majors[s.Name] = w.majors[s.Name] || data.CheckStep(s.Name, facts, "") != nil
 		if err := data.CheckStep(s.Name, facts, w.Overrides[s.Name].Version); err != nil && !w.change.restores() {

@@ -1,6 +1,9 @@
 package main
 
-const withinSandbox = "it decides what runs within the sandbox, and not what gets out"
+const (
+	withinSandbox    = "it decides what runs within the sandbox, and not what gets out"
+	deletedMeanwhile = "a service would have to delete the file between two calls"
+)
 
 // tables lists the tables of decisions that delete, overwrite or restore data, or let a packet pass.
 var tables = []table{
@@ -76,11 +79,27 @@ var tables = []table{
 		path:  "internal/backup/program/folders_test.go",
 		rules: []string{"folders.go Merge"},
 		excuses: map[string]string{
-			`Merge: missing == nil is true`: "a service would have to delete the file between two calls",
+			`Merge: missing == nil is true`: deletedMeanwhile,
 		},
 	},
 	{path: "internal/rollout/history_outside_test.go", rules: []string{"history_outside.go writesOutside"}},
 	{path: "internal/follow/heir_test.go", rules: []string{"heir.go Choose refusal"}},
+
+	// Edits of a stack that could leave its data behind, or start a wrong version on it.
+	{path: "internal/stack/remount_test.go", rules: []string{"remount.go remounts remountAt formerVolume isDropped stillMounts"}},
+	{
+		path:  "internal/stack/volumes_test.go",
+		rules: []string{"volumes.go checkRemount checkDropped isImported brings findData", "folders.go checkFromOutside checkToFolder isUnfinished"},
+		excuses: map[string]string{
+			`brings: found[data] != nil is true`:    deletedMeanwhile,
+			`findData: found[path] != nil is true`:  deletedMeanwhile,
+			`findData: copied[path] == "" is false`: "it only saves requests",
+			`findData: data != "" is false`:         "it only saves requests",
+			`findData: len(ours) == 0 is false`:     "it only saves requests",
+		},
+	},
+	{path: "internal/stack/version_test.go", rules: []string{"version.go checkVersion"}},
+	{path: "internal/stack/follow_test.go", rules: []string{"follow.go followTags followsTags whyHeld updateOf joinsOtherStacks"}},
 
 	// Other nodes.
 	{path: "internal/stack/copies_test.go", rules: []string{"copies.go sortCopies", "place.go movesData"}},
