@@ -119,7 +119,10 @@ func TestLabUnmanagedInstanceIsImported(t *testing.T) {
 			Check:            same,
 		},
 		resource.TestStep{Config: s.nas("web/1.0.0", more...), ConfigPlanChecks: emptyPlan()},
-		resource.TestStep{Config: s.nas("web/1.0.0", more...), ResourceName: theMachine, ImportState: true, ImportStateId: "nas", ImportStateVerify: true, ImportStateVerifyIgnore: []string{"rollout_plan"}},
+		resource.TestStep{
+			Config: s.nas("web/1.0.0", more...), ResourceName: theMachine, ImportState: true, ImportStateId: "nas", ImportStateVerify: true,
+			ImportStateVerifyIgnore: []string{"rollout_plan", "version"}, // a generated configuration would pin the version
+		},
 		resource.TestStep{Config: s.nas("web/1.1.0", append(more, withDowntime)...), Check: noted},
 	)
 	if err := s.has(); err != nil {
@@ -247,4 +250,21 @@ func TestLabInstanceIsMovedFromAnIncusInstance(t *testing.T) {
 	if err := s.has(); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestLabVolumeAtALinkOfASystemImageIsExplained(t *testing.T) {
+	s := newStage(t, "nginx/trixie")
+	run := s.cli()
+	config := func(path string) string {
+		return s.provider() + fmt.Sprintf(`resource "homelabops_instance" "nas" {
+  name    = "nas"
+  image   = "nginx/trixie"
+  volumes = { data = { path = %q, retain = false } }
+  rollout = { min_healthy_time = "0s" }
+}`, path)
+	}
+
+	says(t, run.fails(config("/bin/app")), "LXC reports", `Set its path to "/usr/bin/app"`)
+	run.apply(config("/usr/bin/app"))
+	run.destroy()
 }

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
 func TestOfficialDataOutlivesItsInstances(t *testing.T) {
@@ -37,5 +39,25 @@ volumes: {state: }
 	says(t, run.applies(config), "before an update: odd 1, web 1 (then 2)")
 	s.prints("shop-web", "cat /cache/rows", "row")
 	s.prints("shop-odd", "cat /var/run/app/rows", "row")
+	run.settled()
+}
+
+// TestOfficialFolderOutlivesItsStack destroys a stack whose only data is in a folder, and moves its tag to another major version.
+func TestOfficialFolderOutlivesItsStack(t *testing.T) {
+	s, tag, folder := newStage(t), newMovingTag(t), serverFolder(t)
+	run := s.cli()
+	run.file("shop/compose.yaml", fmt.Sprintf(`services: {web: {image: "%s/vaultwarden/server:latest", volumes: ["%s:/data"]}}`, tag.address, folder))
+	config := s.provider() + stack("shop")
+	first := tag.push("1.34.3")
+	run.apply(config)
+
+	run.destroy()
+	labels := map[string]string{"org.opencontainers.image.version": "2.0.0"}
+	tag.pushLike("vaultwarden/server:1.35.0", "vaultwarden/server", []string{"latest"}, map[string]any{"Labels": labels})
+
+	says(t, run.applies(config), "Update held back", "starts as 1.34.3")
+	if got := s.instance("shop-web").Config[app.KeyDigest]; got != first {
+		t.Errorf("it runs %s, want %s", got, first)
+	}
 	run.settled()
 }
