@@ -6,7 +6,9 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/version"
@@ -53,4 +55,36 @@ func TestRefusedUpgradeSaysThatAnInterruptedOneWasRolledBack(t *testing.T) {
 			t.Errorf("afterwards the App has %s, want the old version running", got)
 		}
 	})
+}
+
+// The name of a database's volume has the generation that wrote it, which the new instance doesn't have.
+func TestPlanFindsTheVolumeThatIsLeftOfAMajorUpgrade(t *testing.T) {
+	for _, c := range []struct{ name, left, deleted, version string }{
+		{"the old data", "web-0-data-g0", "web-0-data-g1", rollouttest.OldMajor},
+		{"the new data", "web-0-data-g1", "web-0-data-g0", rollouttest.NewMajor},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			bubble(t, 1, func(t *testing.T, s *sim) {
+				s.AsDatabase(1)
+				s.noteBuilds(s.Must(s.Create()).App)
+				s.noteBuilds(s.Must(s.Upgrade(rollouttest.NewMajor)).App)
+				s.Server.Remove("web")
+				s.Server.RemoveVolume(incustest.DefaultPool, c.deleted)
+
+				want := rollouttest.ToUpdateFrom(rollouttest.NewMajor, s.To(c.version))
+				want.Prior.Generations = map[string]int{"0": 1}
+				problems, err := s.Problems(want, inventory.App{Name: "web"})
+				if err != nil || len(problems) > 0 {
+					t.Errorf("the plan has the problems %v (%v), want none", problems, err)
+				}
+			})
+		})
+	}
+}
+
+// noteBuilds records the builds of an App on its volumes, as the resources do after an apply.
+func (s *sim) noteBuilds(a inventory.App) {
+	s.T.Helper()
+	w := rollout.Workload{Name: a.Name, Apps: []inventory.App{a}, ImageOf: func(*inventory.Instance) string { return s.Desired.App.Image }}
+	must(s.T, s.NoteBuilds(s.Context(), w, true))
 }

@@ -61,6 +61,11 @@ func (c Change) emptiedProblems(ctx context.Context, t plan.Task) (all []invento
 	if err != nil {
 		return nil, err
 	}
+	if t.Current == nil && c.Plan.Forming { // the new instance gets a kept volume, whose name has an earlier generation
+		if err := c.Volumes.Adopt(ctx); err != nil {
+			return nil, err
+		}
+	}
 
 	node := t.Replica.Node
 	if t.Current != nil {
