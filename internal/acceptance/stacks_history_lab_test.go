@@ -44,7 +44,9 @@ volumes: {state: }
 
 // TestOfficialFolderOutlivesItsStack destroys a stack whose only data is in a folder, and moves its tag to another major version.
 func TestOfficialFolderOutlivesItsStack(t *testing.T) {
-	s, tag, folder := newStage(t), newMovingTag(t), serverFolder(t)
+	s := newStage(t)
+	tag := newMovingTag(t)
+	folder := serverFolder(t)
 	run := s.cli()
 	run.file("shop/compose.yaml", fmt.Sprintf(`services: {web: {image: "%s/vaultwarden/server:latest", volumes: ["%s:/data"]}}`, tag.address, folder))
 	config := s.provider() + stack("shop")
