@@ -337,7 +337,10 @@ func TestNewStackStartsNoOtherMajorVersionOnItsFolder(t *testing.T) {
 func TestRecoveryIsNotHeldToTheBuildOfAFolder(t *testing.T) {
 	t.Parallel()
 	folder := values{"devices": values{"more": values{"type": "disk", "source": "/srv/appdata", "path": "/more"}}}
-	heirs := map[string]*tracker{appType: newTracker(t, appType, withData, folder), stackType: followingStack(t, "volumes: [/data, \"/srv/appdata:/more\"]", "")}
+	heirs := map[string]*tracker{
+		appType:   newTracker(t, appType, withData, folder),
+		stackType: followingStack(t, `volumes: [/data, "/srv/appdata:/more"]`, ""),
+	}
 	for kind, f := range heirs {
 		f.push("1.0.0")
 		f.mustApply(f.config)

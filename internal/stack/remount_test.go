@@ -59,10 +59,10 @@ func TestRemountsOfAnEdit(t *testing.T) {
 		"a dropped VOLUME beside an old one": {
 			edit{before: one, now: mounts(atSrv), declaredBefore: []string{"/data", "/srv"}, declaredNow: srv}, "/data: shop-web-data to ",
 		},
-		"a moved VOLUME without its old mount": {edit{before: named, now: mounts(atSrv), declaredBefore: data, declaredNow: srv}, "/srv: shop-db to shop-web-srv"},
-		"a moved VOLUME with start_empty":      {edit{before: named, now: mounts(atSrv), declaredBefore: data, declaredNow: srv, startEmpty: data}, ""},
-		"a moved VOLUME that was a folder":     {edit{before: folder("/srv/a"), now: mounts(atSrv), declaredBefore: data, declaredNow: srv}, ""},
-		"a moved VOLUME with a name":           {edit{before: named, now: mounts(common("new", "shop_new", "/srv")), declaredBefore: data, declaredNow: srv}, ""},
+		"a moved VOLUME, old mount gone":   {edit{before: named, now: mounts(atSrv), declaredBefore: data, declaredNow: srv}, "/srv: shop-db to shop-web-srv"},
+		"a moved VOLUME with start_empty":  {edit{before: named, now: mounts(atSrv), declaredBefore: data, declaredNow: srv, startEmpty: data}, ""},
+		"a moved VOLUME that was a folder": {edit{before: folder("/srv/a"), now: mounts(atSrv), declaredBefore: data, declaredNow: srv}, ""},
+		"a moved VOLUME with a name":       {edit{before: named, now: mounts(common("new", "shop_new", "/srv")), declaredBefore: data, declaredNow: srv}, ""},
 		"a moved VOLUME whose data is set aside": {
 			edit{before: named, now: mounts(common("db", "shop_db", "/old"), atSrv), declaredBefore: data, declaredNow: srv}, "",
 		},
