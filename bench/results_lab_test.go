@@ -29,6 +29,7 @@ type row struct {
 const (
 	besideDocker = "Beside Docker"
 	links        = "Between nodes"
+	wholeHome    = "A whole home"
 )
 
 var rows []*row
@@ -122,6 +123,7 @@ func TestMain(m *testing.M) {
 	publish(besideDocker, besideDocker, "| measured | this provider | Docker | ratio | spread | goal |")
 	publish("", target, withFloor)
 	publish(links, links, withFloor)
+	publish(wholeHome, wholeHome, "| measured | this home | beside | result | spread | goal |")
 }
 
 func replaceSection(file, title, text string) error {

@@ -4,6 +4,7 @@ package acceptance_test
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -62,8 +63,22 @@ networks: {edge: {external: true, name: door_default}, back: {internal: true}, f
 		t.Error("the tables are wrong")
 	}
 	// musl fails a lookup if its question for an IPv6 address gets an error.
-	s.prints("shop-web", "for n in db. db.incus. proxy.; do nslookup -type=aaaa $n; done | grep -E 'NXDOMAIN|REFUSED|SERVFAIL'; echo asked", "asked")
+	s.prints("shop-web", "for n in db. db.incus. proxy. proxy.incus. web.; do nslookup -type=aaaa $n; done | grep -E 'NXDOMAIN|REFUSED|SERVFAIL'; echo asked", "asked")
 	run.destroy()
+}
+
+// nameServersOf returns the processes of dnsmasq on the bridges of some instances.
+func (s *stage) nameServersOf(instances ...string) (processes string) {
+	for _, name := range instances {
+		bridge := strings.TrimSpace(s.incus("config", "device", "get", name, "eth0", "network"))
+		file, err := os.ReadFile(filepath.Join(s.Server().Dir, "networks", bridge, "dnsmasq.pid"))
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		_, pid, _ := strings.Cut(string(file), "\npid: ")
+		processes += bridge + " " + strings.Fields(pid)[0] + "\n"
+	}
+	return processes
 }
 
 // TestOfficialStacksBehindAProxyStack has the proxy in a state of its own. It looks up the name for each request.
@@ -91,8 +106,17 @@ volumes: {data: }`+edge, tag, name))
 	apps.apply(config(1, 1))
 	door.apply(s.provider() + stack("door"))
 	requests := load.StartFrom(t.Context(), other.Dial, url+"one", 2)
+	nameServers := s.nameServersOf("door-proxy", "one-web", "two-web")
 	apps.apply(config(1, 1, 1))
-	t.Logf("while a stack joins: %s", requests.Stop())
+	apps.apply(config(1, 1))
+	apps.apply(config(1, 1, 1))
+	result := requests.Stop()
+	if t.Logf("while a stack joins, leaves and joins: %s", result); result.Failed > 0 || result.Sent == 0 {
+		t.Error("the first stack has noticed the third")
+	}
+	if now := s.nameServersOf("door-proxy", "one-web", "two-web"); now != nameServers {
+		t.Errorf("the name servers were:\n%s\nand are:\n%s", nameServers, now)
+	}
 	answers(t, other.Dial, url+"three", "1")
 
 	s.inside("one-web", "echo one >/data/rows")
@@ -101,7 +125,7 @@ volumes: {data: }`+edge, tag, name))
 	if out := apps.fails(config(2, 3, 1)); !words("Error: Rolled back").MatchString(out) {
 		t.Errorf("want a rollback:\n%s", out)
 	}
-	result := requests.Stop()
+	result = requests.Stop()
 	if t.Logf("while the others are updated: %s", result); result.Failed > 0 || result.Sent == 0 {
 		t.Error("the third stack has noticed the updates")
 	}

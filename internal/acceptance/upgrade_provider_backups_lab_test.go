@@ -50,6 +50,7 @@ func (u *upgrade) returnToEarlierBackup() {
 
 	u.checkOnlyAgentsAndLinksAreReplaced("homelabops_backup.offsite")
 	u.prints("door-proxy", fetch("photos:8080/name"), "photos-web")
+	u.joinEarlierStacks()
 	u.now.file("terraform.tfvars", variables+fmt.Sprintf("restore_point = %q\n", app.BackupPoint(written)))
 	says(t, u.now.applies(config), "has the data of backup "+written)
 	u.prints("photos-db", "cat /data/origin /data/rows", "imported\nfirst")
@@ -57,6 +58,22 @@ func (u *upgrade) returnToEarlierBackup() {
 	t.Log("returned to backup " + written)
 	u.now.destroy()
 	u.deleteVolumes()
+}
+
+// joinEarlierStacks adds a stack to the shared network of those that the earlier provider has made, and removes it again.
+func (u *upgrade) joinEarlierStacks() {
+	before, blog := u.processes(), u.cli()
+	blog.file("blog/compose.yaml", "services: {web: {image: 'example/service:1', networks: [edge]}}\nnetworks: {edge: {external: true}}")
+	blog.apply(u.provider() + stack("blog"))
+	u.prints("door-proxy", fetch("blog-web:8080/name")+";"+fetch("photos:8080/name"), "blog-web\nphotos-web")
+	u.prints("blog-web", fetch("photos:8080/name")+";"+fetch("proxy:8080/name"), "photos-web\ndoor-proxy")
+	u.prints("photos-web", fetch("db:8080/name"), "photos-db")
+
+	blog.destroy()
+	u.now.settled()
+	if !maps.Equal(before, u.processes()) {
+		u.t.Error("an application was restarted or replaced")
+	}
 }
 
 // recoverFromRecording fills an empty server from the repository in the folder of the release, in the apply that creates the agent.

@@ -6,8 +6,7 @@ import (
 	"errors"
 	"net/netip"
 	"net/url"
-	"path"
-	"slices"
+	"strings"
 )
 
 // HostAddress is a global address of a server.
@@ -19,26 +18,26 @@ type HostAddress struct {
 
 // GetHostAddresses returns the global addresses of the server, or of the cluster member selected with UseTarget. It lacks those of the
 // interfaces that Incus doesn't show: all whose names begin with "veth", and most others if the client is restricted.
-func (c *Client) GetHostAddresses(ctx context.Context) ([]HostAddress, error) {
-	networks, err := c.GetNetworks(ctx)
+// To save a slow request for each, it takes the interfaces whose names begin with bridgePrefix for managed bridges.
+func (c *Client) GetHostAddresses(ctx context.Context, bridgePrefix string) ([]HostAddress, error) {
+	names, err := c.names(ctx, call{path: apiPath("networks"), target: true})
 	if err != nil {
 		return nil, err
 	}
-	var links []string // unlike the recursive list, they include veth interfaces, such as those of a server that runs in a container
-	if _, err := c.get(ctx, call{path: apiPath("networks"), target: true}, &links); err != nil {
-		return nil, err
-	}
 	var all []HostAddress
-	for _, link := range links {
-		parsed, err := url.Parse(link)
-		if err != nil {
-			return nil, err
+	for _, name := range names {
+		managed := strings.HasPrefix(name, bridgePrefix)
+		if !managed {
+			network, err := c.GetNetwork(ctx, name) // it doesn't find a veth interface, such as that of a server that runs in a container
+			if err != nil && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrForbidden) {
+				return nil, err
+			}
+			managed = err == nil && network.Managed
+			if managed && network.Type != "bridge" {
+				continue // it is no interface, or its parent is listed too
+			}
 		}
-		name := path.Base(parsed.Path)
-		at := slices.IndexFunc(networks, func(n Network) bool { return n.Name == name && n.Managed })
-		if at >= 0 && networks[at].Type != "bridge" {
-			continue // it is no interface, or its parent is listed too
-		}
+
 		var state InstanceStateNetwork
 		_, err = c.get(ctx, call{path: apiPath("networks", name, "state"), target: true}, &state)
 		if err != nil && !errors.Is(err, ErrNotFound) {
@@ -47,7 +46,7 @@ func (c *Client) GetHostAddresses(ctx context.Context) ([]HostAddress, error) {
 		for _, a := range state.Addresses {
 			if ip, err := netip.ParseAddr(a.Address); err == nil && a.Scope == "global" {
 				subnet, _ := netip.ParsePrefix(a.Address + "/" + a.Netmask)
-				all = append(all, HostAddress{ip, at >= 0, cmp.Or(subnet, netip.PrefixFrom(ip, ip.BitLen()))})
+				all = append(all, HostAddress{ip, managed, cmp.Or(subnet, netip.PrefixFrom(ip, ip.BitLen()))})
 			}
 		}
 	}

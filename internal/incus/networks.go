@@ -2,13 +2,16 @@ package incus
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"net/url"
+	"path"
 	"strings"
 	"time"
 )
 
-// GetNetworks lists the networks of the server, including unmanaged ones.
+// GetNetworks lists the networks of the server, including unmanaged ones. Incus 7.0 reads all networks and instances again for each network,
+// so this takes seconds on a server with many bridges. Prefer GetNetworkNames.
 func (c *Client) GetNetworks(ctx context.Context) ([]Network, error) {
 	var networks []Network
 	err := listed(func() error {
@@ -18,12 +21,36 @@ func (c *Client) GetNetworks(ctx context.Context) ([]Network, error) {
 	return networks, err
 }
 
-// GetNetwork reads a network.
+// GetNetworkNames lists the names of the networks and interfaces of the server. Concurrent callers share the result, see sharedList.
+func (c *Client) GetNetworkNames(ctx context.Context) ([]string, error) {
+	return c.names(ctx, call{path: apiPath("networks")})
+}
+
+// names returns the names in a list of URLs.
+func (c *Client) names(ctx context.Context, k call) ([]string, error) {
+	all, err := sharedList[string](ctx, c, k)
+	for n, link := range all {
+		parsed, err := url.Parse(link)
+		if err != nil {
+			return nil, err
+		}
+		all[n] = path.Base(parsed.Path)
+	}
+	return all, err
+}
+
+// GetNetwork reads a network. Concurrent callers share the request, see sharedRead.
 func (c *Client) GetNetwork(ctx context.Context, name string) (*Network, error) {
-	var network Network
-	if _, err := c.get(ctx, call{path: apiPath("networks", name)}, &network); err != nil {
+	k := call{path: apiPath("networks", name)}
+	network, err := sharedRead(ctx, c, k, func(ctx context.Context) (network Network, err error) {
+		_, err = c.get(ctx, k, &network)
+		return network, err
+	})
+	if err != nil {
 		return nil, err
 	}
+
+	network.Config = maps.Clone(network.Config)
 	return &network, nil
 }
 

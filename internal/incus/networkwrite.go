@@ -3,8 +3,9 @@ package incus
 import (
 	"context"
 	"errors"
+	"maps"
 	"net/http"
-	"net/url"
+	"slices"
 )
 
 // CreateNetwork creates a managed network. In a cluster, it first defines a bridge on each member. If that is interrupted, a network with the
@@ -56,23 +57,28 @@ type NetworkACLRule struct {
 	DestinationPort string `json:"destination_port,omitempty"`
 }
 
-// GetNetworkACLs lists the ACLs.
-func (c *Client) GetNetworkACLs(ctx context.Context) (all []NetworkACL, err error) {
-	err = listed(func() error {
-		_, err := c.get(ctx, call{path: apiPath("network-acls"), query: url.Values{"recursion": {"1"}}}, &all)
-		return err
-	})
-	return all, err
+// GetNetworkACLNames lists the names of the ACLs. A list with their rules would be as slow as GetNetworks.
+func (c *Client) GetNetworkACLNames(ctx context.Context) ([]string, error) {
+	return c.names(ctx, call{path: apiPath("network-acls")})
 }
 
-// GetNetworkACL reads an ACL and its ETag.
+// GetNetworkACL reads an ACL and its ETag. Concurrent callers share the request, see sharedRead.
 func (c *Client) GetNetworkACL(ctx context.Context, name string) (*NetworkACL, string, error) {
-	var acl NetworkACL
-	etag, err := c.get(ctx, call{path: apiPath("network-acls", name)}, &acl)
+	type answer struct {
+		acl  NetworkACL
+		etag string
+	}
+	k := call{path: apiPath("network-acls", name)}
+	got, err := sharedRead(ctx, c, k, func(ctx context.Context) (got answer, err error) {
+		got.etag, err = c.get(ctx, k, &got.acl)
+		return got, err
+	})
 	if err != nil {
 		return nil, "", err
 	}
-	return &acl, etag, nil
+
+	acl := NetworkACL{Name: got.acl.Name, Config: maps.Clone(got.acl.Config), Ingress: slices.Clone(got.acl.Ingress), Egress: slices.Clone(got.acl.Egress)}
+	return &acl, got.etag, nil
 }
 
 // CreateNetworkACL creates an ACL.
@@ -85,7 +91,7 @@ func (c *Client) UpdateNetworkACL(ctx context.Context, acl NetworkACL, etag stri
 	return c.write(ctx, call{method: http.MethodPut, path: apiPath("network-acls", acl.Name), body: acl, etag: etag})
 }
 
-// DeleteNetworkACL deletes an ACL that no network uses.
+// DeleteNetworkACL deletes an ACL, or returns ErrInUse if a network has it.
 func (c *Client) DeleteNetworkACL(ctx context.Context, name string) error {
 	return c.write(ctx, call{method: http.MethodDelete, path: apiPath("network-acls", name)})
 }

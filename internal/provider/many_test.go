@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"path"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -47,4 +49,69 @@ func TestPlanOfManyAppsNeedsFewRequests(t *testing.T) {
 			t.Errorf("the plan of %d Apps sent %d requests, want one list of instances and one of forwards", len(apps), requests)
 		}
 	})
+}
+
+// cost is what a command has asked of the server.
+type cost struct{ requests, listed, networkWrites int }
+
+// costsInAHome returns the costs of some commands on a server with a proxy and some stacks behind it.
+func costsInAHome(t *testing.T, size int) map[string]cost {
+	door := newShop(t)
+	door.compose(doorFile)
+	door.mustApply(door.config)
+	stacks := make([]*shop, size+1)
+	for n := range stacks {
+		stacks[n] = door.beside(fmt.Sprint("stack", n), behindDoor) // their bridges differ only in the hash
+	}
+	for _, s := range stacks[:size] {
+		s.mustApply(s.config)
+	}
+
+	costs := map[string]cost{}
+	measure := func(command string, do func()) {
+		door.nextCommand()
+		door.incus.ResetRequests()
+		do()
+		costs[command] = cost{len(door.incus.Requests()), door.incus.Listed(), door.incus.Count(changesNetwork)}
+		if door.incus.Count(func(r incustest.Request) bool { return path.Dir(r.Path) == "/1.0" && isSlowList(r) }) > 0 {
+			t.Errorf("%s has listed all networks or ACLs with their users", command)
+		}
+	}
+	last := stacks[size]
+	measure("add one", func() { last.mustApply(last.config) })
+	measure("update one", func() { last.mustApply(last.tag("1.1.0")) })
+	measure("destroy one", func() { last.mustNot("destroy", last.destroy()) })
+	measure("plan all", func() {
+		door.oneCommand = true
+		for _, s := range stacks[:size] {
+			s.mustBeSettled(s.config)
+		}
+	})
+	return costs
+}
+
+func isSlowList(r incustest.Request) bool {
+	return strings.HasPrefix(path.Base(r.Path), "network") && r.Query.Has("recursion")
+}
+
+func TestCommandsGrowNoFasterThanTheHome(t *testing.T) {
+	t.Parallel()
+	const small, large = 3, 12
+	costs := map[int]map[string]cost{}
+	for _, size := range []int{small, large} {
+		synctest.Test(t, func(t *testing.T) { costs[size] = costsInAHome(t, size) })
+	}
+
+	for command, few := range costs[small] {
+		many := costs[large][command]
+		t.Logf("%s: %+v with %d stacks, and %+v with %d", command, few, small, many, large)
+
+		mostRequests := few.requests + few.requests/10 // reads at the same time may or may not share a request
+		if command == "plan all" {
+			mostRequests = few.requests * large / small
+		}
+		if many.requests > mostRequests || many.listed > few.listed*large/small || many.networkWrites != few.networkWrites {
+			t.Errorf("%s grows too fast", command)
+		}
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 )
@@ -33,23 +34,37 @@ func (w *world) bridgeOf(instance string) incus.Network {
 	return n
 }
 
-// reaches checks that the name server of one instance asks that of another for a name, and that the other's firewall admits it; or neither.
+// reaches checks that a name leads from the name server of one instance to that of another, and that the other's firewall admits it; or neither.
 func (w *world) reaches(from, to, name string, want bool) {
 	w.t.Helper()
 	a, b := w.bridgeOf(from), w.bridgeOf(to)
-	acl, _ := w.incus.ACL(b.Name)
 	_, subnet, _ := net.ParseCIDR(a.Config["ipv4.address"])
-	admitted := slices.ContainsFunc(acl.Ingress, func(rule incus.NetworkACLRule) bool { return rule.Source == subnet.String() })
-	named := strings.Contains(a.Config["raw.dnsmasq"], "/"+name+".incus/"+strings.Split(b.Config["ipv4.address"], "/")[0])
+	admitted := false
+	for one := range strings.SplitSeq(b.Config["security.acls"], ",") {
+		acl, _ := w.incus.ACL(one)
+		for _, rule := range acl.Ingress {
+			admitted = admitted || slices.Contains(strings.Split(rule.Source, ","), subnet.String())
+		}
+	}
+
+	named := w.incus.AnswersFor(a.Name, name) == b.Name
 	if admitted != want || named != want {
 		w.t.Errorf("%s to %s: admitted is %t, and named is %t, want %t", from, to, admitted, named, want)
 	}
 }
 
+// hasBridges counts the bridges of stacks and the hubs, and their ACLs.
 func (w *world) hasBridges(want int) {
 	w.t.Helper()
-	if acls, err := w.incus.Client(w.t).GetNetworkACLs(w.t.Context()); err != nil || len(acls) != want {
-		w.t.Errorf("want %d bridges, but the ACLs are %v: %v", want, acls, err)
+	client := w.incus.Client(w.t)
+	acls, err := client.GetNetworkACLNames(w.t.Context())
+	w.must(err)
+	networks, err := client.GetNetworkNames(w.t.Context())
+	w.must(err)
+
+	bridges := slices.DeleteFunc(networks, func(name string) bool { return !strings.HasPrefix(name, app.BridgePrefix) })
+	if len(acls) != want || len(bridges) != want {
+		w.t.Errorf("want %d bridges, but there are %v, with the ACLs %v", want, bridges, acls)
 	}
 }
 
@@ -90,10 +105,10 @@ func TestStackJoinsANetworkAllOrNothing(t *testing.T) {
 	mentions(t, s.plan(s.config).diagnostics, "Services move to new bridges")
 	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back")
 	s.reaches("door-proxy", "shop-web", "web", false)
-	s.hasBridges(2)
+	s.hasBridges(3) // the proxy keeps its hub
 	s.mustApply(s.config)
 	s.reaches("door-proxy", "shop-web", "web", true)
-	s.hasBridges(3)
+	s.hasBridges(4)
 
 	before := len(s.incus.Requests())
 	s.mustApply(s.tag("1.1.0"))
@@ -188,6 +203,11 @@ func TestPlanRefusesABridgeInAProjectWithItsOwnNetworks(t *testing.T) {
 	says(t, s.plan(s.config).diagnostics, "Change refused", "features.networks", "uplink")
 }
 
+// changesNetwork matches the writes to bridges, to ACLs and to the roster.
+func changesNetwork(r incustest.Request) bool {
+	return r.Mutating() && (strings.HasPrefix(r.Path, "/1.0/network") || strings.Contains(r.Path+string(r.Body), "homelabops-bridges-"))
+}
+
 func TestMoveToNewBridgesSurvivesAKillAtEachChangeOfANetwork(t *testing.T) {
 	t.Parallel()
 	var door *shop
@@ -200,7 +220,6 @@ func TestMoveToNewBridgesSurvivesAKillAtEachChangeOfANetwork(t *testing.T) {
 		s.compose(behindDoor)
 		return s
 	}
-	changesNetwork := func(r incustest.Request) bool { return r.Mutating() && strings.HasPrefix(r.Path, "/1.0/network") }
 
 	afterEachWrite(t, 1, beforeTheMove, func(s *shop, write int) (over bool) {
 		state, private := s.state, s.private
@@ -218,7 +237,7 @@ func TestMoveToNewBridgesSurvivesAKillAtEachChangeOfANetwork(t *testing.T) {
 		s.reaches("door-proxy", "shop-web", "web", true)
 		s.mustNot("destroy", s.destroy())
 		door.mustBeSettled(door.config)
-		s.hasBridges(1)
+		s.hasBridges(2)
 		return false
 	})
 }

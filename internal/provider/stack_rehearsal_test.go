@@ -39,9 +39,10 @@ func (s *shop) hasNoSandbox() {
 	for _, v := range s.incus.Volumes() {
 		names = append(names, v.Name)
 	}
-	acls, err := client.GetNetworkACLs(s.t.Context())
+	acls, err := client.GetNetworkACLNames(s.t.Context())
 	s.must(err)
-	for _, acl := range acls {
+	for _, name := range acls {
+		acl, _ := s.incus.ACL(name)
 		names = append(names, acl.Config[app.KeyStack])
 	}
 	snapshots, err := client.GetAllStoragePoolVolumeSnapshots(s.t.Context(), incustest.DefaultPool)

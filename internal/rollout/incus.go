@@ -36,9 +36,5 @@ type Incus interface {
 	CheckNetworkInterface(ctx context.Context, name string) error
 	GetProject(ctx context.Context, name string) (*incus.Project, error)
 	GetProjectState(ctx context.Context, name string) (*incus.ProjectState, error)
-	GetProfile(ctx context.Context, name string) (*incus.Profile, string, error)
-	CreateProfile(ctx context.Context, profile incus.Profile) error
-	UpdateProfile(ctx context.Context, name string, profile incus.Profile, etag string) error
-	DeleteProfile(ctx context.Context, name string) error
 	GetImageContainerConfig(ctx context.Context, fingerprint string) (map[string]string, error)
 }

@@ -134,6 +134,7 @@ var tables = []table{
 		path: "internal/rollout/network/firewall_test.go",
 		rules: []string{
 			"firewall.go isOfMembers openTo openTunnel attached addressesOf hasHidden guards has admit rules destinationOf", "segment.go namesFor config",
+			"hub.go acl", "roster.go entryOf assignHubs sharedNetworks", "connect.go neighboursOf",
 		},
 		excuses: map[string]string{
 			`admit: !f.has(other) is false`:       "rules asks the same",

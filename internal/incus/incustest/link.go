@@ -86,26 +86,41 @@ func (s *Server) Resolve(from, name string) (found []string) {
 
 // lookUp follows the lines of raw.dnsmasq, and returns the bridge that has the answer. The caller holds the lock.
 func (s *Server) lookUp(bridge, member, name string) (string, []netip.Addr) {
+	var server netip.Addr
 	for line := range strings.SplitSeq(s.network(bridge).Config["raw.dnsmasq"], "\n") {
 		fields := strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune("=,/", r) })
-		if len(fields) != 4 || fields[1] != name {
+		if len(fields) == 2 && fields[0] == "server" { // the provider writes it before the lines for single names
+			server, _ = netip.ParseAddr(fields[1])
+		}
+		if len(fields) < 3 || fields[1] != name {
 			continue
 		}
-		address, _ := netip.ParseAddr(fields[3])
+
+		server, _ = netip.ParseAddr(fields[len(fields)-1])
 		switch fields[0] {
 		case "cname":
 			return s.lookUp(bridge, member, strings.TrimSuffix(fields[3], ".incus"))
 		case "host-record":
-			return bridge, []netip.Addr{address}
+			return bridge, []netip.Addr{server}
 		}
-		if own := s.linkOn(bridge, member); own != nil && own.addresses["eth0"] == address {
-			return bridge, own.link.Names[name]
-		}
-		for _, peer := range s.networks {
-			if peer.subnet.Addr() == address {
-				return s.lookUp(peer.Name, member, name)
-			}
+		break
+	}
+
+	if own := s.linkOn(bridge, member); own != nil && server.IsValid() && own.addresses["eth0"] == server {
+		return bridge, own.link.Names[name]
+	}
+	for _, peer := range s.networks {
+		if server.IsValid() && peer.subnet.Addr() == server {
+			return s.lookUp(peer.Name, member, name)
 		}
 	}
 	return bridge, nil
+}
+
+// AnswersFor returns the bridge whose name server has the last word on a name that an instance on a bridge looks up.
+func (s *Server) AnswersFor(bridge, name string) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	bridge, _ = s.lookUp(bridge, "", name)
+	return bridge
 }

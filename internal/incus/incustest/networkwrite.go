@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
@@ -34,7 +35,6 @@ func (s *Server) postNetwork(r *http.Request) (reply, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_, hasACL := s.acls[post.Config["security.acls"]]
 	if target := r.URL.Query().Get("target"); target != "" {
 		return s.defineNetwork(post, target)
 	}
@@ -46,8 +46,8 @@ func (s *Server) postNetwork(r *http.Request) (reply, error) {
 		return nil, refuse("Network not pending on all members (use --target <node> first)")
 	case post.Type == "bridge" && len(post.Name) > 15:
 		return nil, fail(http.StatusBadRequest, "Network interface is too long (maximum 15 characters)")
-	case post.Config["security.acls"] != "" && !hasACL:
-		return nil, fail(http.StatusBadRequest, fmt.Sprintf("Network ACL %q does not exist", post.Config["security.acls"]))
+	case s.checkACLs(post.Config) != nil:
+		return nil, s.checkACLs(post.Config)
 	case post.Config["ipv4.address"] == "auto":
 		taken := func(n *network) bool { return n.Config["ipv4.address"] == post.Config["ipv4.address"] }
 		for n := len(s.networks); n == len(s.networks) || slices.ContainsFunc(s.networks, taken); n++ {
@@ -58,6 +58,20 @@ func (s *Server) postNetwork(r *http.Request) (reply, error) {
 	maps.Copy(n.Config, post.Config)
 	s.networks = append(slices.DeleteFunc(s.networks, func(other *network) bool { return other == have }), n)
 	return created("/1.0/networks/" + n.Name), nil
+}
+
+func aclsOf(config map[string]string) []string {
+	return strings.FieldsFunc(config["security.acls"], func(r rune) bool { return r == ',' })
+}
+
+// checkACLs returns an error unless the ACLs of a network exist. The caller holds the lock.
+func (s *Server) checkACLs(config map[string]string) error {
+	for _, name := range aclsOf(config) {
+		if _, exists := s.acls[name]; !exists {
+			return fail(http.StatusBadRequest, fmt.Sprintf("Network ACL %q does not exist", name))
+		}
+	}
+	return nil
 }
 
 // defineNetwork adds a cluster member to a pending network. The caller holds the lock.
@@ -85,6 +99,9 @@ func (s *Server) patchNetwork(r *http.Request) (reply, error) {
 	if n == nil {
 		return nil, fail(http.StatusNotFound, "Network not found")
 	}
+	if err := s.checkACLs(patch.Config); err != nil {
+		return nil, err
+	}
 	n.Config = maps.Clone(n.Config)
 	maps.Copy(n.Config, patch.Config)
 	return object(struct{}{}), nil
@@ -97,12 +114,15 @@ func (s *Server) deleteNetwork(r *http.Request) (reply, error) {
 	if n == nil {
 		return nil, fail(http.StatusNotFound, "Network not found")
 	}
+	var devices []map[string]string
 	for _, i := range s.instances {
-		for _, device := range i.Devices {
-			if device["network"] == n.Name {
-				return nil, fail(http.StatusBadRequest, "The network is currently in use")
-			}
-		}
+		devices = slices.AppendSeq(devices, maps.Values(i.Devices))
+	}
+	for _, profile := range s.profiles {
+		devices = slices.AppendSeq(devices, maps.Values(profile.Devices))
+	}
+	if slices.ContainsFunc(devices, func(device map[string]string) bool { return device["network"] == n.Name }) {
+		return nil, fail(http.StatusBadRequest, "The network is currently in use")
 	}
 	s.networks = slices.DeleteFunc(s.networks, func(other *network) bool { return other == n })
 	return object(struct{}{}), nil
@@ -121,7 +141,8 @@ func (s *Server) serveACL(r *http.Request) (reply, error) {
 	have, there := s.acls[sent.Name]
 	switch {
 	case sent.Name == "" && r.Method == http.MethodGet:
-		return object(slices.AppendSeq([]incus.NetworkACL{}, maps.Values(s.acls))), nil
+		all := slices.AppendSeq([]incus.NetworkACL{}, maps.Values(s.acls))
+		return list(r, all, func(acl incus.NetworkACL) string { return "/1.0/network-acls/" + acl.Name }), nil
 	case there && r.Method == http.MethodPost:
 		return nil, fail(http.StatusBadRequest, "The network ACL already exists")
 	case !there && r.Method != http.MethodPost:
@@ -130,7 +151,7 @@ func (s *Server) serveACL(r *http.Request) (reply, error) {
 		return objectWithETag(have, etagOf(have)), nil
 	case r.Method != http.MethodDelete:
 		s.acls[sent.Name] = sent
-	case slices.ContainsFunc(s.networks, func(n *network) bool { return n.Config["security.acls"] == sent.Name }):
+	case slices.ContainsFunc(s.networks, func(n *network) bool { return slices.Contains(aclsOf(n.Config), sent.Name) }):
 		return nil, fail(http.StatusInternalServerError, "Cannot delete an ACL that is in use")
 	default:
 		delete(s.acls, sent.Name)

@@ -22,6 +22,9 @@ func (s *Server) answering(handle handler) http.Handler {
 		if err != nil {
 			out = asFailure(err)
 		}
+		if all, isList := out.(listing); isList {
+			s.listed.Add(int64(all.objects))
+		}
 		out.write(w)
 	})
 }
@@ -112,14 +115,23 @@ func created(location string) reply { return synced{code: http.StatusCreated, lo
 // list returns the objects of a collection, or only their URLs if the request doesn't set the parameter recursion.
 func list[T any](r *http.Request, objects []T, url func(T) string) reply {
 	if depth := r.URL.Query().Get("recursion"); depth != "" && depth != "0" {
-		return object(append([]T{}, objects...))
+		return listing{object(append([]T{}, objects...)), len(objects)}
 	}
 	urls := []string{}
 	for _, one := range objects {
 		urls = append(urls, url(one))
 	}
-	return object(urls)
+	return listing{object(urls), len(urls)}
 }
+
+// listing is the reply of list.
+type listing struct {
+	reply
+	objects int
+}
+
+// Listed returns how many objects or names all lists have had since ResetRequests.
+func (s *Server) Listed() int { return int(s.listed.Load()) }
 
 // etagOf returns an ETag: a hash of the given fields.
 func etagOf(parts ...any) string {

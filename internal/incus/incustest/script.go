@@ -224,6 +224,7 @@ func (s *Server) ResetRequests() {
 	s.script.mu.Lock()
 	defer s.script.mu.Unlock()
 	s.script.requests, s.script.mostAt = nil, 0
+	s.listed.Store(0)
 }
 
 // maxRecorded limits the recorded size of a request's body.

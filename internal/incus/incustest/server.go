@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -100,6 +101,8 @@ type Server struct {
 	spawning sync.Mutex // see spawn
 	stopped  chan struct{}
 	mux      *http.ServeMux
+
+	listed atomic.Int64
 }
 
 // key identifies an object in a project.

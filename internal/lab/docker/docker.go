@@ -38,6 +38,12 @@ type Docker struct {
 // Start starts an engine with the lab's images of some repositories, such as "library/probe", or of one tag. It ends with the test.
 func Start(t testing.TB, repositories ...string) *Docker {
 	t.Helper()
+	return StartWith(t, nil, repositories...)
+}
+
+// StartWith is Start with further options of dockerd.
+func StartWith(t testing.TB, options []string, repositories ...string) *Docker {
+	t.Helper()
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -54,7 +60,7 @@ func Start(t testing.TB, repositories ...string) *Docker {
 	log, err := os.Create(filepath.Join(work, "log"))
 	must(err)
 	defer log.Close()
-	cmd := exec.Command("bash", "-c", dockerd, "dockerd", work, system.Rootfs)
+	cmd := exec.Command("bash", append([]string{"-c", dockerd, "dockerd", work, system.Rootfs}, options...)...)
 	cmd.Env = environment
 	cmd.Stdout = log
 	cmd.Stderr = log

@@ -18,4 +18,4 @@ cd "$root"
 pivot_root . mnt
 umount -l /mnt
 echo nameserver 127.0.0.9 >/etc/resolv.conf # where nothing answers
-exec tini-static -- dockerd --data-root "$work/data" --group root --cgroup-parent "/${work##*/}"
+exec tini-static -- dockerd --data-root "$work/data" --group root --cgroup-parent "/${work##*/}" "${@:3}"

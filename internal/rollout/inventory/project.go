@@ -30,6 +30,28 @@ func ReadProject(ctx context.Context, server Lister, states States) (Project, er
 	return withoutAbandoned(ctx, server, instances)
 }
 
+// StateReader reads the states of instances.
+type StateReader interface {
+	Lister
+	GetInstanceFull(ctx context.Context, name string) (*incus.Instance, error)
+}
+
+// WithStates returns the project with the states of the instances that match, unless they are stopped.
+func (p Project) WithStates(ctx context.Context, server StateReader, matches func(incus.Instance) bool) (Project, error) {
+	p.Instances = slices.Clone(p.Instances)
+	for n, raw := range p.Instances {
+		if raw.State != nil || raw.Status == incus.StatusStopped || !matches(raw) {
+			continue
+		}
+		full, err := server.GetInstanceFull(ctx, raw.Name)
+		if err != nil {
+			return ReadProject(ctx, server, AllStates) // the instance may be gone, or its node offline
+		}
+		p.Instances[n] = *full
+	}
+	return p, nil
+}
+
 // Where returns the instances that match.
 func (p Project) Where(matches func(incus.Instance) bool) []incus.Instance {
 	return slices.DeleteFunc(slices.Clone(p.Instances), func(raw incus.Instance) bool { return !matches(raw) })

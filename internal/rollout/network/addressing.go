@@ -2,7 +2,6 @@ package network
 
 import (
 	"context"
-	"fmt"
 	"net/netip"
 	"slices"
 
@@ -97,14 +96,14 @@ type Addressed struct {
 
 // ReadAddressed returns those bridges of the stack that have fixed addresses, by name.
 func (n Network) ReadAddressed(ctx context.Context, server Incus) (map[string]Addressed, error) {
-	networks, err := server.GetNetworks(ctx)
+	found, err := n.survey(ctx, server)
 	if err != nil {
-		return nil, fmt.Errorf("could not list the networks: %w", err)
+		return nil, err
 	}
 	all := map[string]Addressed{}
-	for _, have := range networks {
-		if s := segmentOf(have); n.owns(have.Config) && len(s.Slots) > 0 {
-			all[have.Name] = Addressed{have.Name, gatewayOf(have), s.Addressing}
+	for _, s := range found.present {
+		if len(s.Slots) > 0 {
+			all[s.Name] = Addressed{s.Name, gatewayOf(s.Network), s.Addressing}
 		}
 	}
 	return all, nil

@@ -2,6 +2,7 @@ package network
 
 import (
 	"cmp"
+	"context"
 	"crypto/sha256"
 	"fmt"
 	"maps"
@@ -24,30 +25,44 @@ type allocator struct {
 }
 
 // allocate returns the Addressing for the members of a bridge.
-func (v view) allocate(bridge incus.Network, networks []incus.Network, on Layout) (Addressing, error) {
+func (v view) allocate(ctx context.Context, have segment, on Layout) (Addressing, error) {
 	if !slices.ContainsFunc(on, func(m Member) bool { return m.Addressed }) {
 		return Addressing{}, nil
 	}
-	s := segmentOf(bridge)
-	a := &allocator{bridge: bridge, before: s.Addressing, nodes: v.nodes, used: s.taken()}
-	for _, raw := range v.list.Where(s.attached) {
+	a := &allocator{bridge: have.Network, before: have.Addressing, nodes: v.nodes, used: have.taken()}
+	for _, raw := range v.list.Where(have.attached) {
 		a.used = append(a.used, inventory.FixedAddress(raw.ExpandedDevices))
 		a.used = append(a.used, runningAddresses(raw)...)
 	}
 	for _, m := range on {
 		a.used = append(a.used, m.Address)
 	}
+
+	hasPort := have.Link != nil && have.Link.Port != 0
+	if !hasPort && slices.ContainsFunc(on, func(m Member) bool { return m.Spans }) {
+		a.ports, a.err = v.readPorts(ctx)
+	}
+	next := Addressing{Slots: a.slots(on), Pools: poolsOf(on), Link: a.link(on)}
+	return next, a.err
+}
+
+// readPorts returns the ports of the links of all projects.
+func (v view) readPorts(ctx context.Context) (ports []uint16, err error) {
+	networks, err := v.server.GetNetworks(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("could not list the networks: %w", err)
+	}
+
 	others := slices.Clone(v.own) // they may just have got their ports
 	for _, other := range networks {
 		others = append(others, segmentOf(other))
 	}
 	for _, other := range others {
 		if other.Link != nil {
-			a.ports = append(a.ports, other.Link.Port)
+			ports = append(ports, other.Link.Port)
 		}
 	}
-	next := Addressing{Slots: a.slots(on), Pools: poolsOf(on), Link: a.link(on)}
-	return next, a.err
+	return ports, nil
 }
 
 // poolsOf lets the new member of an update win over the former one.

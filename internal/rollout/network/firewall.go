@@ -112,7 +112,7 @@ func (s segment) attached(raw incus.Instance) bool {
 type firewall struct {
 	segment
 	server Incus
-	list   inventory.Project // with the states
+	list   inventory.Project // with the states of the instances on the bridge
 }
 
 // addressesOf returns the fixed addresses of an App, or else those of its running instances, separated by commas. An App that is about to move
@@ -266,7 +266,11 @@ func Admit(ctx context.Context, server Incus, seen inventory.Project, project, n
 	if delete(owners, ""); len(owners) == 0 {
 		return nil
 	}
-	list, err := inventory.ReadProject(ctx, server, inventory.AllStates)
+	list, err := inventory.ReadProject(ctx, server, inventory.NoStates)
+	if err != nil {
+		return err
+	}
+	list, err = list.WithStates(ctx, server, func(raw incus.Instance) bool { return owners[raw.ExpandedDevices["eth0"]["network"]] != "" })
 	if err != nil {
 		return err
 	}

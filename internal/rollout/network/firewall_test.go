@@ -64,22 +64,58 @@ func (otherNetworks) GetNetwork(_ context.Context, name string) (*incus.Network,
 	return &have, nil
 }
 
-// aclOf returns the ACL of a bridge after an apply.
+// viewOf returns the view of a server with some bridges.
+func viewOf(all ...segment) view {
+	v := view{next: roster{}}
+	for _, s := range all {
+		v.next[s.Name] = entryOf("", s)
+	}
+	v.next.assignHubs(nil)
+	return v
+}
+
+// hubsOf gives each hub a bridge with the address 10.9.9.1.
+func hubsOf(v view) hubBridges {
+	all := hubBridges{}
+	for name := range v.next.hubs("") {
+		all[name] = incus.Network{Name: name, Config: map[string]string{"ipv4.address": "10.9.9.1/24"}}
+	}
+	return all
+}
+
+// aclOf returns the rules of all ACLs that a bridge has after an apply.
 func aclOf(t *testing.T, s segment, others []segment, instances []incus.Instance, present []incus.NetworkACLRule) incus.NetworkACL {
 	t.Helper()
+	v := viewOf(append(others, s)...)
+	known := v.neighboursOf(s, hubsOf(v))
 	acl := incus.NetworkACL{Ingress: slices.Clone(present)}
-	s.openTo(s.peers(append(others, s)))(&acl)
+	s.openTo(known.peers)(&acl)
 
 	var err error
 	acl.Ingress, err = firewall{s, otherNetworks{}, inventory.Project{Instances: instances}}.rules(t.Context(), acl.Ingress)
 	if err != nil {
 		t.Fatal(err)
 	}
+
+	for _, name := range strings.Split(s.config(known)["security.acls"], ",")[1:] {
+		h, exists := v.next.hubs("")[name]
+		if !exists {
+			t.Fatalf("the bridge has the ACL %q", name)
+		}
+		acl.Ingress = append(acl.Ingress, h.acl(v.next.segments()).Ingress...)
+		acl.Egress = append(acl.Egress, h.acl(v.next.segments()).Egress...)
+	}
 	return acl
 }
 
+// ofEarlierRelease returns a bridge as 22a7f2de has written it.
+func ofEarlierRelease(s segment) segment {
+	s.UsesHubs = false
+	return s
+}
+
 func leaves(s segment, acl incus.NetworkACL, packet string) bool {
-	return s.config(nil)["security.acls.default.egress.action"] == "allow" || admits(acl.Egress, packet)
+	return s.config(neighbours{})["security.acls.default.egress.action"] == "allow" || admits(acl.Egress, packet)
 }
 
 func TestWhichBridgesReachEachOther(t *testing.T) {
@@ -88,6 +124,11 @@ func TestWhichBridgesReachEachOther(t *testing.T) {
 	former.Generation = 1
 	older := bridge(2, "proxy", "caddy", open, "proxy")
 	older.Generation = 1
+	elsewhere := bridge(2, "proxy", "caddy", open, "proxy")
+	elsewhere.Config[app.KeyProject] = "other"
+	overlay := bridge(2, "proxy", "caddy", open, "proxy")
+	overlay.Type = "ovn"
+	wiki := bridge(3, "wiki", "web", open, "proxy", "mail")
 	unaddressed := bridge(2, "proxy", "caddy", open, "proxy")
 	unaddressed.Config["ipv4.address"] = "none"
 
@@ -105,18 +146,27 @@ func TestWhichBridgesReachEachOther(t *testing.T) {
 		{"the former generation of its own stack", bridge(1, "shop", "db", open, "shop_default"), former, false, true},
 		{"a peer of an internal bridge", bridge(1, "shop", "db", internal, "shop_back"), bridge(2, "shop", "web", open, "shop_back"), true, true},
 		{"a stranger to an internal bridge", bridge(1, "shop", "db", internal, "shop_back"), bridge(2, "blog", "web", open, "blog_default"), false, false},
+		{"another stack that joins its own network", bridge(1, "shop", "db", open, "shop_default"), bridge(2, "blog", "web", open, "shop_default"), true, true},
+		{"another project on a network of that name", bridge(1, "shop", "db", open, "proxy"), elsewhere, false, true},
+		{"an overlay on a network of that name", bridge(1, "shop", "db", open, "proxy"), overlay, false, true},
+		{"a peer of its peer", bridge(1, "shop", "db", open, "proxy"), bridge(2, "blog", "web", open, "mail"), false, true},
+		{"a peer on its second shared network", bridge(1, "shop", "db", open, "proxy", "mail"), bridge(2, "blog", "web", open, "mail"), true, true},
+		{"another stack beside an internal bridge", bridge(1, "shop", "db", internal, "proxy"), bridge(2, "blog", "web", open, "proxy"), true, true},
+		{"a peer of an internal bridge's peer", bridge(1, "shop", "db", internal, "proxy"), bridge(2, "blog", "web", open, "mail"), false, false},
 	} {
-		acl := aclOf(t, c.own, []segment{c.other}, nil, nil)
-		enters, exits := admits(acl.Ingress, "10.0.2.9 10.0.1.9 tcp 80"), leaves(c.own, acl, "10.0.1.9 10.0.2.9 tcp 80")
-		if enters != c.enters || exits != c.exits {
-			t.Errorf("%s: its packets enter: %t; packets to it leave: %t", c.what, enters, exits)
-		}
+		for form, own := range map[string]segment{"now": c.own, "in an earlier release": ofEarlierRelease(c.own)} {
+			acl := aclOf(t, own, []segment{c.other, wiki}, nil, nil)
+			enters, exits := admits(acl.Ingress, "10.0.2.9 10.0.1.9 tcp 80"), leaves(own, acl, "10.0.1.9 10.0.2.9 tcp 80")
+			if enters != c.enters || exits != c.exits {
+				t.Errorf("%s, %s: its packets enter: %t; packets to it leave: %t", c.what, form, enters, exits)
+			}
 
-		if admits(acl.Ingress, "192.0.2.9 10.0.1.9 tcp 80") || c.own.config(nil)["security.acls.default.ingress.action"] != "reject" {
-			t.Errorf("%s: a packet from outside enters", c.what)
-		}
-		if c.own.Internal && (leaves(c.own, acl, "10.0.1.9 192.0.2.9 tcp 80") || leaves(c.own, acl, "10.0.1.9 10.0.2.1 tcp 22")) {
-			t.Errorf("%s: a packet leaves for the internet or the server", c.what)
+			if admits(acl.Ingress, "192.0.2.9 10.0.1.9 tcp 80") || own.config(neighbours{})["security.acls.default.ingress.action"] != "reject" {
+				t.Errorf("%s, %s: a packet from outside enters", c.what, form)
+			}
+			if own.Internal && (leaves(own, acl, "10.0.1.9 192.0.2.9 tcp 80") || leaves(own, acl, "10.0.1.9 10.0.2.1 tcp 22")) {
+				t.Errorf("%s, %s: a packet leaves for the internet or the server", c.what, form)
+			}
 		}
 		if peers := c.own.peers([]segment{c.own}); len(peers) > 0 {
 			t.Errorf("%s: the bridge is its own peer", c.what)
@@ -137,7 +187,7 @@ func TestTagsOfABridgeSayWhoItsPeersAre(t *testing.T) {
 	proxy := bridge(2, "proxy", "caddy", Access{}, "proxy")
 	for _, networks := range [][]string{{"proxy"}, nil} {
 		s := bridge(1, "shop", "db", Access{}, networks...)
-		maps.Copy(s.Config, s.config(nil))
+		maps.Copy(s.Config, s.config(neighbours{}))
 		if peers := proxy.peers([]segment{segmentOf(s.Network)}); len(peers) != len(networks) || (s.Config[keyMembers] == "") != (networks == nil) {
 			t.Errorf("on the networks %q, it has %d peers and the tag %s", networks, len(peers), s.Config[keyMembers])
 		}
@@ -161,7 +211,7 @@ func TestWhatLeavesASandbox(t *testing.T) {
 		{Access{Internal: true}, `router "", NAT "", leases "", names "no-resolv"`},
 		{Access{}, `router "", NAT "", leases "", names ""`},
 	} {
-		config := bridge(1, "sandbox", "db", c.access).config(nil)
+		config := bridge(1, "sandbox", "db", c.access).config(neighbours{})
 		got := fmt.Sprintf("router %q, NAT %q, leases %q, names %q",
 			config["ipv4.dhcp.gateway"], config["ipv4.nat"], config["ipv4.dhcp.ranges"], config["raw.dnsmasq"])
 		if got != c.want {
@@ -285,5 +335,57 @@ func TestWhoReachesAService(t *testing.T) {
 	fixed.Slots = map[string]Slot{"shop-db": {App: "shop-db", Addresses: []netip.Addr{netip.MustParseAddr("10.0.1.9")}}}
 	if acl := aclOf(t, fixed, nil, instances{stopped}, nil); !admits(acl.Ingress, toPort) || admits(acl.Ingress, toOther) {
 		t.Errorf("a stopped service with a fixed address has %+v", acl.Ingress)
+	}
+}
+
+func TestHubWithoutBridgesAdmitsNobody(t *testing.T) {
+	if acl := (hub{networks: []string{"proxy"}, internal: true}).acl(nil); len(acl.Ingress)+len(acl.Egress) > 0 {
+		t.Errorf("got %+v", acl)
+	}
+}
+
+func TestWhichNetworksGetAHub(t *testing.T) {
+	on := func(n int, stack string, networks ...string) segment {
+		return bridge(n, stack, "web", Access{}, networks...)
+	}
+	old := func(n int, stack string, networks ...string) segment {
+		return ofEarlierRelease(on(n, stack, networks...))
+	}
+	for _, c := range []struct {
+		what    string
+		bridges []segment
+		before  []string // shared
+		want    string   // for each bridge
+	}{
+		{"one stack", []segment{on(1, "shop", "edge"), on(2, "shop", "edge", "back")}, nil, "[] []"},
+		{"two stacks", []segment{on(1, "shop", "edge", "back"), on(2, "shop", "back"), on(3, "door", "edge")}, nil, "[edge] [] [edge]"},
+		{"the last stack", []segment{on(1, "door", "edge", "back")}, []string{"edge"}, "[edge]"},
+		{"a stranger to earlier stacks", []segment{old(1, "shop", "edge"), old(2, "door", "edge"), on(3, "blog", "back")}, nil, "[] [] []"},
+		{
+			"a peer of earlier stacks, and their peers",
+			[]segment{old(1, "a", "x"), old(2, "b", "x", "y"), old(3, "c", "y", "z"), old(4, "d", "z", "edge"), on(5, "blog", "edge")}, nil,
+			"[x] [x y] [y z] [edge z] [edge]",
+		},
+	} {
+		r := viewOf(c.bridges...).next
+		r.assignHubs(roster{"hl-1": {Shared: c.before}})
+		var got []string
+		for _, s := range c.bridges {
+			got = append(got, fmt.Sprint(r[s.Name].Shared))
+		}
+		if strings.Join(got, " ") != c.want {
+			t.Errorf("%s: got %s", c.what, got)
+		}
+	}
+}
+
+func TestBridgeOnAHubDoesNotListOtherStacks(t *testing.T) {
+	own := bridge(1, "shop", "web", Access{}, "proxy")
+	v := viewOf(own, bridge(2, "door", "caddy", Access{}, "proxy"))
+	if known := v.neighboursOf(own, hubsOf(v)); len(known.peers) > 0 || known.hub.Name == "" {
+		t.Errorf("got %+v", known)
+	}
+	if known := v.neighboursOf(ofEarlierRelease(own), hubsOf(v)); len(known.peers) != 1 || known.hub.Name != "" {
+		t.Errorf("in an earlier release, got %+v", known)
 	}
 }

@@ -1,8 +1,11 @@
 // Package network manages the networks of stacks: bridges with their own names and firewalls, or an OVN overlay.
 //
 // An instance has one network device, because Incus would choose any of several for NAT, and a resolver can't combine name servers. So the
-// services that have the same Compose networks share a bridge. Two bridges with a network in common are peers, in one stack or in two: their
-// firewalls admit each other, and their name servers ask each other. A shared network is only a name, which no apply creates or deletes.
+// services that have the same Compose networks share a bridge. Two bridges with a network in common are peers: their firewalls admit each
+// other, and their name servers know each other's names.
+//
+// A bridge lists its peers in its own stack. Those in other stacks it leaves to a hub (hub.go), so that it doesn't change when they come
+// and go. An apply learns of other stacks from the roster (roster.go), because Incus is slow to read many bridges.
 package network
 
 import (
@@ -12,6 +15,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -23,11 +27,12 @@ import (
 
 // Incus is the part of Incus's API that the package uses.
 type Incus interface {
-	inventory.Lister
+	inventory.StateReader
 	fleet.Incus
 	GetProject(ctx context.Context, name string) (*incus.Project, error)
-	GetHostAddresses(ctx context.Context) ([]incus.HostAddress, error)
-	GetNetworkACLs(ctx context.Context) ([]incus.NetworkACL, error)
+	GetHostAddresses(ctx context.Context, bridgePrefix string) ([]incus.HostAddress, error)
+	GetNetworkACLNames(ctx context.Context) ([]string, error)
+	GetNetworkNames(ctx context.Context) ([]string, error)
 	GetNetwork(ctx context.Context, name string) (*incus.Network, error)
 	GetNetworks(ctx context.Context) ([]incus.Network, error)
 	CreateNetwork(ctx context.Context, name, kind string, config map[string]string) error
@@ -37,6 +42,10 @@ type Incus interface {
 	CreateNetworkACL(ctx context.Context, acl incus.NetworkACL) error
 	UpdateNetworkACL(ctx context.Context, acl incus.NetworkACL, etag string) error
 	DeleteNetworkACL(ctx context.Context, name string) error
+	GetProfile(ctx context.Context, name string) (*incus.Profile, string, error)
+	CreateProfile(ctx context.Context, profile incus.Profile) error
+	UpdateProfile(ctx context.Context, name string, profile incus.Profile, etag string) error
+	DeleteProfile(ctx context.Context, name string) error
 }
 
 // Network is a network of the group of Apps that owns it; see app.OwnerOf.
@@ -70,6 +79,15 @@ func (n Network) Name() string {
 		name = Prefix + name
 	}
 	return fmt.Sprintf("%s-%.3x", strings.TrimRight(name[:min(len(name), 8)], "-"), n.hash())
+}
+
+// nameEnd matches the hash at the end of a Name.
+var nameEnd = regexp.MustCompile(`-[0-9a-f]{6}$`)
+
+// mayOwn judges a network or an ACL by its name, which has only the beginning of its stack's.
+func (n Network) mayOwn(name string) bool {
+	stem := func(name string) string { return nameEnd.ReplaceAllString(name, "") }
+	return name == n.On(Bridge{}).Name() || stem(name) == stem(n.On(Bridge{Generation: 1}).Name())
 }
 
 // Subnet returns the subnet of an overlay. Its router hides it, so it only has to differ from what the services connect to.
@@ -142,7 +160,7 @@ func (n Network) create(ctx context.Context, server Incus, l Layout) error {
 		if err := n.provideACL(ctx, server, n.Name()); err != nil {
 			return err
 		}
-		maps.Copy(config, segment{incus.Network{Name: n.Name(), Config: config}, l.on(n.Bridge)}.config(nil))
+		maps.Copy(config, segment{incus.Network{Name: n.Name(), Config: config}, l.on(n.Bridge)}.config(neighbours{}))
 		return server.CreateNetwork(ctx, n.Name(), "bridge", config)
 	})
 }

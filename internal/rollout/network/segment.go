@@ -3,11 +3,9 @@ package network
 import (
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -25,6 +23,8 @@ type members struct {
 	Fixed      []netip.Addr        `json:"fixed,omitempty"`
 	Internal   bool                `json:"internal,omitempty"`
 	Sealed     bool                `json:"-"`
+	// UsesHubs is false for a bridge that also lists its peers in other stacks, as releases up to 22a7f2de do. They drop this field.
+	UsesHubs bool `json:"hubs,omitempty"`
 	Addressing
 }
 
@@ -33,7 +33,7 @@ func set(texts ...[]string) []string {
 }
 
 func (l Layout) on(b Bridge) members {
-	all := members{Generation: b.Generation, Names: map[string]string{}, Networks: map[string][]string{}}
+	all := members{Generation: b.Generation, Names: map[string]string{}, Networks: map[string][]string{}, UsesHubs: true}
 	for _, m := range slices.Backward(l.only(b)) {
 		all.Apps = set(all.Apps, []string{m.App})
 		all.Internal = m.Internal
@@ -66,6 +66,9 @@ func segmentOf(have incus.Network) segment {
 
 func (s segment) owner() string { return app.OwnerOf(s.Config) }
 
+// listsOtherStacks reports whether an earlier release has written the bridge last.
+func (s segment) listsOtherStacks() bool { return len(s.Networks) > 0 && !s.UsesHubs }
+
 func gatewayOf(network incus.Network) netip.Prefix {
 	prefix, _ := netip.ParsePrefix(network.Config["ipv4.address"])
 	return prefix
@@ -97,15 +100,24 @@ func (s segment) peers(all []segment) []segment {
 	return peers
 }
 
+// neighbours are what a bridge knows of others.
+type neighbours struct {
+	peers []segment
+	hub   incus.Network // without a name if it has none
+}
+
 // config returns the keys that the provider keeps up to date. Each change makes Incus set the bridge up again, so none depends on instances.
-func (s segment) config(peers []segment) map[string]string {
+func (s segment) config(known neighbours) map[string]string {
 	config := map[string]string{
-		"raw.dnsmasq": s.dnsmasq(peers), "ipv4.dhcp.expiry": "8760h", // the firewall has the addresses, so they must outlast a long shutdown
+		"raw.dnsmasq": s.dnsmasq(known), "ipv4.dhcp.expiry": "8760h", // the firewall has the addresses, so they must outlast a long shutdown
 		"security.acls": s.Name, "security.acls.default.ingress.action": "reject", "security.acls.default.egress.action": "allow", keyMembers: "",
 	}
 	if len(s.Networks)+len(s.Slots) > 0 {
 		text, _ := json.Marshal(s.members) // can't fail for strings and addresses
 		config[keyMembers] = string(text)
+	}
+	if known.hub.Name != "" {
+		config["security.acls"] += "," + known.hub.Name
 	}
 	if s.Internal {
 		config["security.acls.default.egress.action"] = "reject"
@@ -118,40 +130,4 @@ func (s segment) config(peers []segment) map[string]string {
 		config["ipv4.dhcp.ranges"] = rangesWithout(gatewayOf(s.Network), fixed)
 	}
 	return config
-}
-
-// dnsmasq returns the aliases of the members, and passes the names of each peer on to its name server.
-func (s segment) dnsmasq(peers []segment) string {
-	var lines []string
-	known, outside := map[string]bool{}, "#"
-	if s.Internal {
-		lines, outside = []string{"no-resolv"}, ""
-	}
-	for _, name := range slices.Sorted(maps.Keys(s.Names)) {
-		known[name] = true
-		if name != s.Names[name] {
-			lines = append(lines, fmt.Sprintf("cname=%[1]s,%[1]s.incus,%[2]s.incus", name, s.Names[name]))
-		}
-	}
-	passOn := func(name string, server netip.Addr) { // without the second line, a service "app" would get the questions for all of the domain .app
-		lines = append(lines, fmt.Sprintf("server=/%[1]s/%[1]s.incus/%[2]s\nserver=/*.%[1]s/%[3]s", name, server, outside))
-	}
-	linked := s.LinkedNames()
-	for _, name := range slices.Sorted(maps.Keys(linked)) {
-		passOn(name, s.Link.Address)
-	}
-	for _, name := range slices.Sorted(maps.Keys(s.Slots)) {
-		if isAlias := cmp.Or(s.Names[name], name) != name; linked[name] == nil && !isAlias {
-			lines = append(lines, fmt.Sprintf("host-record=%[1]s,%[1]s.incus,%[2]s", name, s.Slots[name].Addresses[0]))
-		}
-	}
-	for _, peer := range peers {
-		for _, name := range peer.namesFor(s) {
-			if !known[name] {
-				passOn(name, gatewayOf(peer.Network).Addr())
-			}
-			known[name] = true
-		}
-	}
-	return strings.Join(lines, "\n")
 }

@@ -35,7 +35,7 @@ func (n Network) readUses(ctx context.Context, server Incus) (all uses, err erro
 			all = append(all, use{gatewayOf(other), by})
 		}
 	}
-	addresses, _ := server.GetHostAddresses(ctx) // a client may not be allowed to see them, and an interface may just have gone
+	addresses, _ := server.GetHostAddresses(ctx, Prefix) // a client may not be allowed to see them, and an interface may just have gone
 	for _, a := range addresses {
 		if !a.Managed && n.Uplink == "" {
 			all = append(all, use{a.Subnet, "the server's address " + a.Subnet.String()})

@@ -42,6 +42,6 @@ func (v view) guardsNothing(acl incus.NetworkACL) bool {
 		return false
 	}
 
-	hadBridge := slices.ContainsFunc(v.all, func(s segment) bool { return s.Name == acl.Name })
+	hadBridge := slices.ContainsFunc(v.present, func(s segment) bool { return s.Name == acl.Name })
 	return !hadBridge || slices.Contains(v.unused, acl.Name)
 }

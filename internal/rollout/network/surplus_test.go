@@ -33,8 +33,8 @@ func TestWhichBridgeIsDeleted(t *testing.T) {
 }
 
 func TestWhichACLIsDeleted(t *testing.T) {
-	v := view{Network: Network{Project: "default", Owner: "shop"}, unused: []string{"hl-2"}}
-	v.all = []segment{bridge(1, "shop", "web", Access{}), bridge(2, "shop", "db", Access{})}
+	v := view{survey: survey{Network: Network{Project: "default", Owner: "shop"}}, unused: []string{"hl-2"}}
+	v.present = []segment{bridge(1, "shop", "web", Access{}), bridge(2, "shop", "db", Access{})}
 	for _, c := range []struct {
 		what, name, stack string
 		deleted           bool

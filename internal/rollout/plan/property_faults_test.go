@@ -29,7 +29,7 @@ func TestTorturePlannerFaultsAreFound(t *testing.T) {
 		{"an instance on an offline node is changed", `return r.Offline`, `return ""`},
 		{"a removed replica keeps its instance", `Action: Remove, Current: r.Active`, `Action: Leave, Current: r.Active`},
 		{"a new instance is planned on an offline node", `return nodeOffline(seen, pinned)`, `return ""`},
-		{"a candidate with another image is used", `c.Tags.Spec == want.Cold && c.Tags.InPlace == want.InPlace && (s.App.Version == "" || c.Tags.Version == s.App.Version) && `, ``},
+		{"a candidate with another image is used", `c.Running() && hasSettings && hasVersion`, `c.Running() && (hasSettings || hasVersion || true)`},
 	}
 	found := 0
 	for _, f := range faults {

@@ -195,17 +195,14 @@ func (s *server) checkInstances(ctx context.Context, to Subject, bindings []app.
 
 // checkForwards returns a refusal if a network forward is in the way.
 func (s *server) checkForwards(ctx context.Context, info *incus.Server, node string, bindings []app.Published, former []inventory.Forward) error {
-	networks, err := s.GetNetworks(ctx)
+	networks, err := s.GetNetworkNames(ctx)
 	if err != nil {
 		return fmt.Errorf("could not list the networks: %w", err)
 	}
 	for _, network := range networks {
-		if !network.Managed || network.Type != "bridge" || len(network.Config) == 0 {
-			continue
-		}
-		forwards, err := s.GetNetworkForwards(ctx, network.Name)
-		if err != nil && !errors.Is(err, incus.ErrNotFound) {
-			return fmt.Errorf("could not list the forwards of network %s: %w", network.Name, err)
+		forwards, err := s.forwardsOfBridge(ctx, network)
+		if err != nil && !errors.Is(err, incus.ErrNotFound) && !errors.Is(err, incus.ErrForbidden) {
+			return fmt.Errorf("could not list the forwards of network %s: %w", network, err)
 		}
 		for _, f := range forwards {
 			if info.Environment.ServerClustered && f.Location != node {
@@ -214,17 +211,28 @@ func (s *server) checkForwards(ctx context.Context, info *incus.Server, node str
 			address, _ := netip.ParseAddr(f.ListenAddress)
 			if slices.ContainsFunc(bindings, func(b app.Published) bool { return b.Address == address }) {
 				return refuse("network %s has a forward on %s, and Incus allows no other ports on such an address. Use the argument endpoint",
-					network.Name, address)
+					network, address)
 			}
 			if !overlap(forwarded(f, former), bindings) {
 				continue
 			}
 			if local, _, err := s.has(ctx, node, address); err != nil || local {
-				return cmp.Or(err, refuse("the forward of network %s on %s has it. Choose another port, or free this one first", network.Name, address))
+				return cmp.Or(err, refuse("the forward of network %s on %s has it. Choose another port, or free this one first", network, address))
 			}
 		}
 	}
 	return nil
+}
+
+// forwardsOfBridge returns nothing for another kind of network, and for one that is hidden from a restricted client.
+func (s *server) forwardsOfBridge(ctx context.Context, name string) ([]incus.NetworkForward, error) {
+	if !strings.HasPrefix(name, app.BridgePrefix) { // Incus reads a network far more slowly than its forwards
+		network, err := s.GetNetwork(ctx, name)
+		if err != nil || !network.Managed || network.Type != "bridge" || len(network.Config) == 0 {
+			return nil, err
+		}
+	}
+	return s.GetNetworkForwards(ctx, name)
 }
 
 // forwarded returns the ports that a network forward takes, except those of former endpoints.

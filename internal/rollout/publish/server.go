@@ -21,7 +21,7 @@ type Incus interface {
 	ExecInstance(ctx context.Context, name string, post incus.ExecPost) (incus.ExecResult, error)
 	GetServer(ctx context.Context) (*incus.Server, error)
 	GetNetwork(ctx context.Context, name string) (*incus.Network, error)
-	GetNetworks(ctx context.Context) ([]incus.Network, error)
+	GetNetworkNames(ctx context.Context) ([]string, error)
 	GetNetworkForwards(ctx context.Context, network string) ([]incus.NetworkForward, error)
 	GetInstancesOfAllProjects(ctx context.Context) ([]incus.Instance, error)
 }
@@ -207,7 +207,7 @@ func (s *server) addressesOf(ctx context.Context, node string) ([]incus.HostAddr
 	if info.Environment.ServerClustered {
 		target = node
 	}
-	addresses, err := s.UseTarget(target).GetHostAddresses(ctx)
+	addresses, err := s.UseTarget(target).GetHostAddresses(ctx, app.BridgePrefix)
 	if err != nil && !errors.Is(err, incus.ErrForbidden) {
 		return nil, fmt.Errorf("could not read the addresses of the server: %w", err)
 	}

@@ -1,0 +1,282 @@
+//go:build lab
+
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/docker"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/load"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/terraform"
+)
+
+const (
+	smallHome, largeHome = 4, 40
+	proxyPort            = "29100"
+	edge                 = "networks: {edge: {external: true}}\n"
+)
+
+const doorFile = `services:
+  proxy: {image: "nginx:1.28.0", restart: always, ports: ["` + proxyPort + `:80"], networks: [edge], volumes: ["./site:/etc/nginx/conf.d/default.conf:ro"]}
+` + edge
+
+// doorSite looks up the name for each request.
+const doorSite = `server { access_log off; resolver 127.0.0.11 ipv6=off; location ~ ^/(\w+) { proxy_pass http://$1:8080/release; } }`
+
+// stackFile returns the nth project behind the proxy: a web service on the shared network, a database, and in every second one a cache.
+func stackFile(n, release int) string {
+	const usual = `restart: always, healthcheck: {test: pidof httpd, interval: 30s, start_period: 60s, start_interval: 1s}`
+	text := fmt.Sprintf(`services:
+  web: {image: "example/service:%d", container_name: app%d, networks: [default, edge], depends_on: {db: {condition: service_healthy}}, %[3]s}
+  db: {image: "example/service:1", volumes: [db:/cache], %[3]s}
+`, release, n, usual)
+	if n%2 == 0 {
+		text += `  cache: {image: "example/service:1", ` + usual + "}\n"
+	}
+	return text + "volumes: {db: }\n" + edge
+}
+
+// homeConfig needs the number of stacks behind the proxy, the number of agents, the folder of the backups, and the argument backup.restore.
+const homeConfig = `locals { rollout = { min_healthy_time = "0s", settle_time = "0s" } }
+resource "homelabops_stack" "door" {
+  name    = "door"
+  files   = ["door/compose.yaml"]
+  rollout = local.rollout
+}
+resource "homelabops_stack" "app" {
+  count   = %d
+  name    = "app${count.index}"
+  files   = ["app${count.index}/compose.yaml"]
+  rollout = local.rollout
+  backup  = one([for agent in homelabops_backup.offsite : { to = agent.id, restore = %[4]s }])
+}
+resource "homelabops_backup" "offsite" {
+  count      = %[2]d
+  name       = "offsite"
+  repository = %[3]q
+  schedule   = "@every 9000h"
+  secrets_wo = { RESTIC_PASSWORD = "secret" }
+  secrets_wo_version = 1
+}
+`
+
+// home is a proxy and the stacks behind it, in one state.
+type home struct {
+	*rig
+	size    int // with the proxy
+	backups string
+	took    map[string]time.Duration
+}
+
+func (h *home) write(name, text string) {
+	h.must(os.MkdirAll(filepath.Dir(filepath.Join(h.Dir, name)), 0o755))
+	h.must(h.Write(name, text))
+}
+
+func (h *home) release(n, release int) {
+	h.write(fmt.Sprint("app", n, "/compose.yaml"), stackFile(n, release))
+}
+
+func (h *home) has(apps, agents int, restore string) {
+	h.write("main.tf", fmt.Sprintf(homeConfig, apps, agents, h.backups, restore))
+}
+
+func (h *home) url(n int) string {
+	return fmt.Sprint("http://", h.lab.Record().Subnet.Gateway(), ":", proxyPort, "/app", n)
+}
+
+// awaitAll returns when each stack answers through the proxy.
+func (h *home) awaitAll() {
+	end := time.Now().Add(10 * time.Minute)
+	for n := range h.size - 1 {
+		for answers := false; !answers; time.Sleep(20 * time.Millisecond) {
+			response, err := (&http.Client{Timeout: 5 * time.Second}).Get(h.url(n)) //nolint:noctx // it has a timeout
+			if answers = err == nil && response.StatusCode == http.StatusOK; err == nil {
+				_ = response.Body.Close()
+			}
+			if time.Now().After(end) {
+				h.b.Fatalf("app%d doesn't answer: %v", n, err)
+			}
+		}
+	}
+}
+
+// note adds a row, with the ratio to the small home if both are measured.
+func (h *home) note(what string, goal float64, took time.Duration, small *home) {
+	h.took[what] = took
+	name := fmt.Sprintf("%d stacks: %s", h.size, what)
+	if small == nil || small == h {
+		record(name, " s", 0, took.Seconds()).section = wholeHome
+		fmt.Printf("%s: %.2f s\n", name, took.Seconds())
+		return
+	}
+	if h.size != largeHome {
+		goal = 0
+	}
+	compare(fmt.Sprintf("%s, beside %d stacks", name, smallHome), goal, took, small.took[what]).section = wholeHome
+}
+
+// inDocker returns how long Compose takes to create all projects, ten at a time as Terraform does, and to find one unchanged.
+func (h *home) inDocker() (create, unchanged time.Duration) {
+	h.b.Run("Docker", func(b *testing.B) { // the engine ends with it
+		engine := docker.StartWith(b, []string{"--default-address-pool", "base=172.20.0.0/16,size=24"}, "example/service", "library/nginx:1.28.0")
+		up := func(project string) error {
+			_, err := engine.Compose(b.Context(), filepath.Join(h.Dir, project), "up", "--wait", "--pull", "never")
+			return err
+		}
+
+		began := time.Now()
+		_, err := engine.Run(b.Context(), "docker", "network", "create", "edge")
+		var all errgroup.Group
+		all.SetLimit(10)
+		all.Go(func() error { return up("door") })
+		for n := range h.size - 1 {
+			all.Go(func() error { return up(fmt.Sprint("app", n)) })
+		}
+		err = errors.Join(err, all.Wait())
+		create = time.Since(began)
+
+		began = time.Now()
+		err = errors.Join(err, up("app0"), up("app1"))
+		if unchanged = time.Since(began) / 2; err != nil {
+			b.Fatal(err)
+		}
+	})
+	return create, unchanged
+}
+
+func (h *home) measureCreateAndPlan(small *home) {
+	createInDocker, unchangedInDocker := h.inDocker()
+	besideDocker := func(what string, goal float64, here, there time.Duration) {
+		if h.size != largeHome {
+			goal = 0
+		}
+		compare(fmt.Sprintf("%d stacks: %s, beside Docker", h.size, what), goal, here, there).section = wholeHome
+	}
+
+	var created terraform.Output
+	h.has(h.size-1, 0, "null")
+	provider, _ := h.usage(func() { created = h.run(h.Apply) })
+	h.awaitAll()
+	besideDocker("create all", 1.5, created.Took, createInDocker)
+	record(fmt.Sprint(h.size, " stacks: memory of the provider"), " MB", 0, provider).section = wholeHome
+
+	for range 3 {
+		each := h.run(h.Plan).Took / time.Duration(h.size)
+		h.note("plan for each stack", 1.5, each, small)
+		besideDocker("plan for each stack", 0.33, each, unchangedInDocker)
+	}
+	server := float64(field(fmt.Sprint("/proc/", h.lab.Server().Pid(), "/status"), "VmRSS:", 0)) * 1024 / 1e6
+	record(fmt.Sprint(h.size, " stacks: memory of Incus"), " MB", 0, server).section = wholeHome
+}
+
+// measureOneStack adds, updates and removes a stack while another serves.
+func (h *home) measureOneStack(small *home) {
+	one := fmt.Sprintf("-target=homelabops_stack.app[%d]", h.size-1)
+	alone := func(ctx context.Context, _ ...string) (terraform.Output, error) { return h.Apply(ctx, one) }
+	requests := load.Start(h.b.Context(), h.url(0), 1)
+
+	h.release(h.size-1, 1)
+	h.has(h.size, 0, "null")
+	h.note("add one", 1.5, h.run(alone).Took, small)
+	h.release(h.size-1, 2)
+	h.note("update one", 1.5, h.run(alone).Took, small)
+	h.has(h.size-1, 0, "null")
+	h.note("remove one", 0, h.run(alone).Took, small)
+
+	result := requests.Stop()
+	fmt.Println(result)
+	record(fmt.Sprint(h.size, " stacks: failed requests to another stack meanwhile"), "", 0, float64(result.Failed)).section = wholeHome
+	record(fmt.Sprint(h.size, " stacks: slowest of them"), " s", 0, result.Slowest.Seconds()).section = wholeHome
+}
+
+// measureAllStacks gives each figure for one stack, so that it would be the same for all sizes if nothing grew.
+func (h *home) measureAllStacks(small *home) {
+	apps := h.size - 1
+	each := func(what string, count int, took time.Duration) {
+		fmt.Printf("%s of %d: %s\n", what, count, took)
+		h.note(what+", for each stack", 0, took/time.Duration(count), small)
+	}
+
+	moved := min(10, apps)
+	for n := range moved {
+		h.release(n, 2)
+	}
+	each("update ten or all", moved, h.run(h.Apply).Took)
+
+	began := time.Now()
+	h.must(h.lab.Reboot(h.b.Context()))
+	h.awaitAll()
+	each("shut down and boot", h.size, time.Since(began))
+
+	h.has(apps, 1, "null")
+	h.run(h.Apply)
+	h.fillVolumes()
+	each("back up all", apps, h.inAgent("backup now"))
+	each("destroy all", h.size, h.run(h.Destroy).Took)
+
+	h.deleteVolumes()
+	h.has(apps, 1, `"latest"`)
+	each("recover all from backups", h.size, h.run(h.Apply).Took)
+	h.awaitAll()
+	h.checkVolumes()
+}
+
+func (h *home) inDatabases(script string) {
+	for n := range h.size - 1 {
+		command := []string{"sh", "-ec", strings.ReplaceAll(script, "NAME", fmt.Sprint("app", n))}
+		result, err := h.client.ExecInstance(h.b.Context(), fmt.Sprint("app", n, "-db"), incus.ExecPost{Command: command})
+		if h.must(err); result.ExitCode != 0 {
+			h.b.Fatalf("%q has failed: %s", command, result.Stderr)
+		}
+	}
+}
+
+func (h *home) fillVolumes()  { h.inDatabases("echo NAME >/cache/rows") }
+func (h *home) checkVolumes() { h.inDatabases("grep -x NAME /cache/rows") }
+
+func (h *home) deleteVolumes() {
+	volumes, err := h.client.GetStoragePoolVolumes(h.b.Context(), h.lab.Pool(), incus.StorageVolumesFilter{})
+	h.must(err)
+	for _, v := range volumes {
+		h.must(h.client.DeleteStoragePoolVolume(h.b.Context(), h.lab.Pool(), v.Name))
+	}
+}
+
+// BenchmarkHome measures homes of three sizes, here and in a real Docker.
+func BenchmarkHome(b *testing.B) {
+	var small *home
+	for _, size := range []int{smallHome, 10, largeHome} {
+		b.Run(fmt.Sprint(size), func(b *testing.B) {
+			h := &home{rig: newRigIn(b, lab.AttachAlone(b)), size: size, took: map[string]time.Duration{}}
+			h.backups = h.sourceFolder(0)
+			h.write("door/compose.yaml", doorFile)
+			h.write("door/site", doorSite)
+			for n := range size - 1 {
+				h.release(n, 1)
+			}
+			if size == smallHome {
+				small = h
+			}
+
+			h.measureCreateAndPlan(small)
+			h.measureOneStack(small)
+			h.measureAllStacks(small)
+			if size != largeHome { // the lab ends after it
+				h.run(h.Destroy)
+			}
+		})
+	}
+}
