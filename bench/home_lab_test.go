@@ -248,7 +248,7 @@ func (h *home) fillVolumes()  { h.inDatabases("echo NAME >/cache/rows") }
 func (h *home) checkVolumes() { h.inDatabases("grep -x NAME /cache/rows") }
 
 func (h *home) deleteVolumes() {
-	volumes, err := h.client.GetStoragePoolVolumes(h.b.Context(), h.lab.Pool(), incus.StorageVolumesFilter{})
+	volumes, err := h.client.GetStoragePoolVolumes(h.b.Context(), h.lab.Pool(), incus.AllNames)
 	h.must(err)
 	for _, v := range volumes {
 		h.must(h.client.DeleteStoragePoolVolume(h.b.Context(), h.lab.Pool(), v.Name))

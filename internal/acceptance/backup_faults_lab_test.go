@@ -323,7 +323,7 @@ func TestOfficialBackupIsInterrupted(t *testing.T) {
 			return len(found) > 0
 		}, all},
 		{func() bool {
-			found, _ := client.GetStoragePoolVolumes(t.Context(), s.Pool(), incus.StorageVolumesFilter{})
+			found, _ := client.GetStoragePoolVolumes(t.Context(), s.Pool(), incus.AllNames)
 			return slices.ContainsFunc(found, func(v incus.StorageVolume) bool { return strings.HasSuffix(v.Description, " during a backup") })
 		}, all},
 	} {

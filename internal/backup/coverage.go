@@ -41,7 +41,7 @@ func Coverage(ctx context.Context, points *restore.Store, name string) ([]Item, 
 		return nil, err
 	}
 	c := coverage{name: name, project: project, statuses: agents.Statuses()}
-	c.volumes, err = points.Volumes.Where(ctx, project.Pools(), func(v volume.Stored) bool { return v.Identity().Holder() != "" })
+	c.volumes, err = points.Volumes.Where(ctx, project.Pools(), incus.AllNames, func(v volume.Stored) bool { return v.Identity().Holder() != "" })
 	if err != nil {
 		return nil, err
 	}

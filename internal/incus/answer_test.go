@@ -114,7 +114,7 @@ func reads(c *incus.Client) map[string]func(ctx context.Context) error {
 		"pools":     func(ctx context.Context) error { _, err := c.GetStoragePools(ctx); return err },
 		"pool":      func(ctx context.Context) error { _, err := c.GetStoragePool(ctx, "a"); return err },
 		"volumes": func(ctx context.Context) error {
-			_, err := c.GetStoragePoolVolumes(ctx, "a", incus.StorageVolumesFilter{})
+			_, err := c.GetStoragePoolVolumes(ctx, "a", incus.AllNames)
 			return err
 		},
 		"volume":           func(ctx context.Context) error { _, _, err := c.GetStoragePoolVolume(ctx, "a", "b"); return err },

@@ -83,21 +83,17 @@ func (c *Client) RestoreStoragePoolVolumeSnapshot(ctx context.Context, pool, vol
 
 // GetAllStoragePoolVolumeSnapshots lists the snapshots of all custom volumes of a pool, in all projects that the client can access.
 func (c *Client) GetAllStoragePoolVolumeSnapshots(ctx context.Context, pool string) ([]StorageVolumeSnapshot, error) {
-	var volumes []StorageVolume
-	k := call{path: volumesPath(pool), query: url.Values{"recursion": {"1"}, "all-projects": {"true"}}, global: true}
-	if _, err := c.get(ctx, k, &volumes); err != nil {
+	links, err := c.getVolumeLinks(ctx, call{path: volumesPath(pool), query: url.Values{"all-projects": {"true"}}, global: true})
+	if err != nil {
 		return nil, err
 	}
 	var all []StorageVolumeSnapshot
-	for _, v := range volumes {
-		if strings.Contains(v.Name, "/") { // Incus 6.0 also lists the snapshots
-			continue
+	for _, link := range links {
+		at := c.UseProject(link.project)
+		if link.member != "" && link.member != "none" {
+			at = at.UseTarget(link.member)
 		}
-		at := c.UseProject(v.Project)
-		if v.Location != "none" {
-			at = at.UseTarget(v.Location)
-		}
-		snapshots, err := at.GetStoragePoolVolumeSnapshots(ctx, pool, v.Name)
+		snapshots, err := at.GetStoragePoolVolumeSnapshots(ctx, pool, link.name)
 		if err != nil && !errors.Is(err, ErrNotFound) {
 			return nil, err
 		}

@@ -1,6 +1,7 @@
 package incus
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -44,32 +45,86 @@ func (v *StorageVolume) Put() StorageVolumePut {
 	return StorageVolumePut{Description: v.Description, Config: v.Config}
 }
 
-// StorageVolumesFilter selects the volumes that GetStoragePoolVolumes returns.
-type StorageVolumesFilter struct {
-	// Filter is an expression in the API's filter language, such as `config.user.homelab-ops.app eq web`; empty for all
-	// volumes.
-	Filter string
-}
+// Names selects volumes by their names.
+type Names func(name string) bool
+
+// AllNames selects all volumes. That is slow on a server with many.
+var AllNames Names
+
+// Named selects the volumes with one name.
+func Named(name string) Names { return func(other string) bool { return other == name } }
 
 // volumesPath returns the API path of a pool's custom volumes, with names appended as further segments.
 func volumesPath(pool string, names ...string) string {
 	return apiPath(append([]string{"storage-pools", pool, "volumes", customVolume}, names...)...)
 }
 
-// GetStoragePoolVolumes lists the custom volumes of the client's project in a pool. If the client has a target, it
-// lists only the volumes on that cluster member.
-func (c *Client) GetStoragePoolVolumes(ctx context.Context, pool string, filter StorageVolumesFilter) ([]StorageVolume, error) {
-	query := url.Values{"recursion": {"1"}}
-	if filter.Filter != "" {
-		query.Set("filter", filter.Filter)
-	}
-	var volumes []StorageVolume
-	// Incus 7.0 reads all instances again for each volume that it returns, so concurrent callers share an unfiltered list.
-	if _, err := c.get(ctx, call{path: volumesPath(pool), query: query, target: true, shared: filter.Filter == ""}, &volumes); err != nil {
+// GetStoragePoolVolumes lists some custom volumes of the client's project in a pool. If the client has a target, it
+// lists only the volumes on that cluster member. Concurrent callers share the requests, see sharedRead.
+//
+// Incus 7.0 reads all instances again for each volume of the pool, also with a filter: 160 volumes and 100 instances take it 4 s. So this
+// lists only the names, and reads the volumes that match. In a cluster it can't, because only the list shows those on an offline member.
+func (c *Client) GetStoragePoolVolumes(ctx context.Context, pool string, names Names) (volumes []StorageVolume, err error) {
+	server, err := c.GetServer(ctx)
+	if err != nil {
 		return nil, err
 	}
-	// The list also contains snapshots, as <volume>/<snapshot>.
-	return slices.DeleteFunc(volumes, func(v StorageVolume) bool { return strings.Contains(v.Name, "/") }), nil
+
+	if names != nil && !server.Environment.ServerClustered {
+		err = listed(func() error { // a volume may get another name meanwhile
+			volumes, err = c.readVolumes(ctx, pool, names)
+			return err
+		})
+		return volumes, err
+	}
+
+	if _, err := c.get(ctx, call{path: volumesPath(pool), query: url.Values{"recursion": {"1"}}, target: true, shared: true}, &volumes); err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(volumes, func(v StorageVolume) bool {
+		isSnapshot := strings.Contains(v.Name, "/")
+		return isSnapshot || (names != nil && !names(v.Name))
+	}), nil
+}
+
+func (c *Client) readVolumes(ctx context.Context, pool string, names Names) (all []StorageVolume, err error) {
+	links, err := c.getVolumeLinks(ctx, call{path: volumesPath(pool)})
+	if err != nil {
+		return nil, err
+	}
+	for _, link := range links {
+		if !names(link.name) {
+			continue
+		}
+		var volume StorageVolume
+		if _, err := c.get(ctx, call{path: volumesPath(pool, link.name), shared: true}, &volume); err != nil {
+			return nil, err
+		}
+		all = append(all, volume)
+	}
+	return all, nil
+}
+
+// volumeLink is what the URL of a volume says.
+type volumeLink struct{ name, project, member string }
+
+// getVolumeLinks reads a list of volumes without recursion. It leaves out the snapshots, which Incus 6.0 also lists.
+func (c *Client) getVolumeLinks(ctx context.Context, k call) (all []volumeLink, err error) {
+	links, err := sharedList[string](ctx, c, k)
+	if err != nil {
+		return nil, err
+	}
+	for _, link := range links {
+		parsed, err := url.Parse(link)
+		if err != nil {
+			return nil, err
+		}
+		_, name, isCustom := strings.Cut(parsed.Path, "/volumes/"+customVolume+"/")
+		if query := parsed.Query(); isCustom && !strings.Contains(name, "/") {
+			all = append(all, volumeLink{name, cmp.Or(query.Get("project"), "default"), query.Get("target")})
+		}
+	}
+	return all, nil
 }
 
 // GetStoragePoolVolume reads a custom volume and its ETag. In a cluster, the client should have a target, since several

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"path"
-	"strings"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -73,8 +73,8 @@ func costsInAHome(t *testing.T, size int) map[string]cost {
 		door.incus.ResetRequests()
 		do()
 		costs[command] = cost{len(door.incus.Requests()), door.incus.Listed(), door.incus.Count(changesNetwork)}
-		if door.incus.Count(func(r incustest.Request) bool { return path.Dir(r.Path) == "/1.0" && isSlowList(r) }) > 0 {
-			t.Errorf("%s has listed all networks or ACLs with their users", command)
+		if door.incus.Count(isSlowList) > 0 {
+			t.Errorf("%s has listed all networks, ACLs or volumes with their users", command)
 		}
 	}
 	last := stacks[size]
@@ -90,13 +90,14 @@ func costsInAHome(t *testing.T, size int) map[string]cost {
 	return costs
 }
 
+// isSlowList matches the lists for which Incus reads all instances once for each object.
 func isSlowList(r incustest.Request) bool {
-	return strings.HasPrefix(path.Base(r.Path), "network") && r.Query.Has("recursion")
+	return slices.Contains([]string{"networks", "network-acls", "custom"}, path.Base(r.Path)) && r.Query.Has("recursion")
 }
 
 func TestCommandsGrowNoFasterThanTheHome(t *testing.T) {
 	t.Parallel()
-	const small, large = 3, 12
+	const small, large = 2, 8
 	costs := map[int]map[string]cost{}
 	for _, size := range []int{small, large} {
 		synctest.Test(t, func(t *testing.T) { costs[size] = costsInAHome(t, size) })
@@ -106,8 +107,8 @@ func TestCommandsGrowNoFasterThanTheHome(t *testing.T) {
 		many := costs[large][command]
 		t.Logf("%s: %+v with %d stacks, and %+v with %d", command, few, small, many, large)
 
-		mostRequests := few.requests + few.requests/10 // reads at the same time may or may not share a request
-		if command == "plan all" {
+		mostRequests := few.requests + few.requests/10         // reads at the same time may or may not share a request
+		if command == "plan all" || command == "destroy one" { // before it deletes an image, it reads the snapshots of all volumes
 			mostRequests = few.requests * large / small
 		}
 		if many.requests > mostRequests || many.listed > few.listed*large/small || many.networkWrites != few.networkWrites {

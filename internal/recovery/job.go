@@ -186,10 +186,15 @@ func (j *Job) tagVolumes(ctx context.Context, restoring string) error {
 	return err
 }
 
+// mayBeDownload judges a volume by its name. A download is named after the volume that it is for, which may be that of an upstream.
+func mayBeDownload(name string) bool {
+	return volume.IsPartial(name) || strings.Contains(name, "-"+app.BackupPoint(""))
+}
+
 // DeleteDownloads deletes an owner's downloads, also the unfinished ones, and the snapshots that a return has copied from them.
 func DeleteDownloads(ctx context.Context, e *rollout.Engine, owner string) error {
 	volumes := e.Volumes(nil)
-	all, err := volumes.Where(ctx, nil, func(v volume.Stored) bool {
+	all, err := volumes.Where(ctx, nil, mayBeDownload, func(v volume.Stored) bool {
 		return v.Config[app.KeyDownload] == owner || volume.IsPartialOf(unfinished(owner), v.Name)
 	})
 	for _, v := range all {

@@ -68,7 +68,7 @@ func (j *Job) asPoint(ctx context.Context, f *found, of []volume.Stored) (restor
 	for _, a := range f.Apps {
 		p.Apps = append(p.Apps, restore.App{Name: a.Name, Version: a.Version, Image: a.Image, Digest: a.Digest, Upstream: a.Upstream != ""})
 	}
-	complete, err := j.Engine.Volumes(nil).Where(ctx, nil, func(v volume.Stored) bool { return v.Config[app.KeyDownload] == j.owner() })
+	complete, err := j.Engine.Volumes(nil).Where(ctx, nil, mayBeDownload, func(v volume.Stored) bool { return v.Config[app.KeyDownload] == j.owner() })
 	spares, missing := map[string]string{}, map[string]volume.Partial{}
 	for _, v := range f.Volumes {
 		live := counterpart(of, v)

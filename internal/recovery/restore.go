@@ -89,7 +89,7 @@ func (j *Job) restoreVolumes(ctx context.Context, s situation, f *found) error {
 	if err != nil {
 		return err
 	}
-	ofRemoved, err := j.Engine.Volumes(nil).Where(ctx, nil, func(v volume.Stored) bool { return !j.hasHolder(v.Identity()) })
+	ofRemoved, err := j.Engine.Volumes(nil).Where(ctx, nil, volume.NamesOf(j.owner()), func(v volume.Stored) bool { return !j.hasHolder(v.Identity()) })
 	if err != nil {
 		return err
 	}

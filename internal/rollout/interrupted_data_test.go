@@ -29,7 +29,7 @@ func (s *sim) expectKeptData(result rollout.Result) {
 	_, err := s.DestroyApp()
 	must(s.T, err)
 	for _, pool := range []string{"default", "tank"} {
-		volumes, err := s.Incus.GetStoragePoolVolumes(s.T.Context(), pool, incus.StorageVolumesFilter{})
+		volumes, err := s.Incus.GetStoragePoolVolumes(s.T.Context(), pool, incus.AllNames)
 		must(s.T, err)
 		for _, v := range volumes {
 			all, err := s.Incus.GetStoragePoolVolumeSnapshots(s.T.Context(), pool, v.Name)

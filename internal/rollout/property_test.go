@@ -293,7 +293,7 @@ func (w *world) checkServer() {
 // deleted cluster members, because their data may be newer than the surviving members' data.
 func (w *world) checkUnusedVolumes(desired plan.Request, mounted map[string]bool) {
 	for _, pool := range []string{incustest.DefaultPool, "fast"} {
-		all, err := w.Incus.GetStoragePoolVolumes(w.T.Context(), pool, incus.StorageVolumesFilter{})
+		all, err := w.Incus.GetStoragePoolVolumes(w.T.Context(), pool, incus.AllNames)
 		if err != nil {
 			w.Violated("%v", err)
 		}

@@ -17,7 +17,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
 // Sandbox is the sandbox of a group.
@@ -89,7 +88,7 @@ func (t *trial) start(ctx context.Context, fill Fill) ([]rollout.Result, error) 
 	if err != nil {
 		return nil, err
 	}
-	volumes, err := e.Volumes(nil).Where(ctx, t.project.Pools(), func(v volume.Stored) bool { return strings.HasPrefix(v.Name, t.name) })
+	volumes, err := e.Volumes(nil).Named(ctx, t.project.Pools(), func(name string) bool { return strings.HasPrefix(name, t.name) })
 	if err == nil {
 		err = t.copyUpstreams(ctx, volumes)
 	}

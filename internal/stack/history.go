@@ -71,7 +71,7 @@ func (w *Work) formerApps(ctx context.Context, pools []string) (names []string, 
 	if !w.now.Empty() {
 		return nil, nil
 	}
-	left, err := w.engine.Volumes(pools).Where(ctx, nil, func(v volume.Stored) bool {
+	left, err := w.engine.Volumes(pools).Where(ctx, nil, volume.NamesOf(w.Input.Name), func(v volume.Stored) bool {
 		return slices.ContainsFunc(plan.ParseHistory(v.Config).Builds, func(b plan.Build) bool {
 			return b.Service != "" && v.Config[app.KeyApp] == w.Input.Name+"-"+compose.VolumeKey(b.Service)
 		})

@@ -169,7 +169,7 @@ func (all Services) Layout() (l network.Layout) {
 // NetworkMatches reports whether the bridges and their links suit the present instances. While a node is offline, the links go on with what they know.
 func (all Services) NetworkMatches(ctx context.Context, e *rollout.Engine, n network.Network, on *Cluster) (bool, error) {
 	layout := all.Layout()
-	matches, err := n.Matches(ctx, e.Incus, layout)
+	matches, err := n.Matches(ctx, e.Incus, layout, e.States)
 	if !matches || len(on.Offline()) > 0 || !slices.ContainsFunc(layout, func(m network.Member) bool { return m.Addressed }) {
 		return matches, err
 	}

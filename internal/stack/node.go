@@ -175,7 +175,7 @@ func (w *Work) checkOfflineNodes(ctx context.Context, nodes fleet.Fleet) error {
 	if len(nodes.Offline()) == 0 {
 		return nil
 	}
-	same, err := w.Network.Matches(ctx, w.engine.Incus, w.Deployment.Layout)
+	same, err := w.Network.Matches(ctx, w.engine.Incus, w.Deployment.Layout, w.engine.States)
 	if err != nil || (same && !slices.ContainsFunc(w.Deployment.Services, w.changesFirewall)) {
 		return err
 	}

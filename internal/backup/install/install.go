@@ -218,8 +218,8 @@ func (b Backup) retire(ctx context.Context, a backup.Agent) error {
 	if err != nil {
 		return err
 	}
-	attached := func(v volume.Stored) bool { return volume.IsPartial(v.Name) && a.Devices[v.Name] != nil }
-	return errors.Join(a.Tidy(ctx), a.Points.Volumes.DiscardWhere(ctx, attached))
+	attached := func(name string) bool { return volume.IsPartial(name) && a.Devices[name] != nil }
+	return errors.Join(a.Tidy(ctx), a.Points.Volumes.DiscardNamed(ctx, attached))
 }
 
 func (b Backup) failure(doing string, cause error) error {

@@ -66,7 +66,7 @@ func (c *contract) volumesOfMembers(members []string) {
 	c.wants(err, incus.ErrInvalid)
 	c.wantsNot(err, incus.ErrNotFound)
 	locations := func(client *incus.Client) []string {
-		list, err := client.GetStoragePoolVolumes(c.ctx, c.Pool, incus.StorageVolumesFilter{Filter: "name eq " + name})
+		list, err := client.GetStoragePoolVolumes(c.ctx, c.Pool, incus.Named(name))
 		c.must(err)
 		out := []string{}
 		for _, v := range list {

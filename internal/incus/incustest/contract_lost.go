@@ -9,15 +9,15 @@ import (
 )
 
 // CheckLostVolume checks how a cluster handles a volume on an offline member. The volume must have the configuration key
-// user.tag=1. Lists must still contain the volume with its configuration, and filters by that key must find it. Requests that need the
+// user.tag=1. Lists must still contain the volume with its configuration, also one of that name alone. Requests that need the
 // member must fail, but not with ErrNotFound.
 func CheckLostVolume(t *testing.T, client *incus.Client, pool, name, member string) {
 	t.Helper()
-	for _, filter := range []string{"", "config.user.tag eq 1"} {
-		list, err := client.GetStoragePoolVolumes(t.Context(), pool, incus.StorageVolumesFilter{Filter: filter})
+	for which, names := range map[string]incus.Names{"all": incus.AllNames, "one": incus.Named(name)} {
+		list, err := client.GetStoragePoolVolumes(t.Context(), pool, names)
 		at := slices.IndexFunc(list, func(v incus.StorageVolume) bool { return v.Name == name })
 		if err != nil || at < 0 || list[at].Location != member || list[at].Config["user.tag"] != "1" {
-			t.Errorf("list with the filter %q: got %+v, %v", filter, list, err)
+			t.Errorf("list of %s: got %+v, %v", which, list, err)
 		}
 	}
 	there := client.UseTarget(member)

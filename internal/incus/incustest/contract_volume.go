@@ -102,25 +102,19 @@ func (c *contract) volumes() {
 	same(c, "volume by its location", c.locatedVolume(got).Name, name)
 
 	c.must(c.done(c.Client.CreateStoragePoolVolumeSnapshot(c.ctx, c.Pool, name, "listed")))
-	for filter, want := range map[string][]string{
-		"":                          slices.Sorted(slices.Values([]string{name, other})),
-		"config.user.tag eq " + tag: {name},
-		"name eq " + other:          {other},
-		"config.user.tag eq no":     {},
-	} {
-		list, err := c.Client.GetStoragePoolVolumes(c.ctx, c.Pool, incus.StorageVolumesFilter{Filter: filter})
+	whole, err := c.Client.GetStoragePoolVolumes(c.ctx, c.Pool, incus.AllNames)
+	c.must(err)
+	var found []string
+	for _, one := range []string{name, other, "nosuch"} {
+		list, err := c.Client.GetStoragePoolVolumes(c.ctx, c.Pool, incus.Named(one))
 		c.must(err)
-		names := []string{}
+		want := slices.DeleteFunc(slices.Clone(whole), func(v incus.StorageVolume) bool { return v.Name != one })
+		equal(c, "the volumes named "+one, []string{fmt.Sprint(list)}, []string{fmt.Sprint(want)})
 		for _, v := range list {
-			if v.Name == name || v.Name == other || strings.HasPrefix(v.Name, name) {
-				names = append(names, v.Name)
-			}
+			found = append(found, v.Name)
 		}
-		slices.Sort(names)
-		equal(c, "volumes with the filter "+filter, names, want)
 	}
-	_, err = c.Client.GetStoragePoolVolumes(c.ctx, c.Pool, incus.StorageVolumesFilter{Filter: "bogus"})
-	c.wants(err, incus.ErrInvalid)
+	equal(c, "listed volumes", found, []string{name, other})
 
 	put := got.Put()
 	put.Config = map[string]string{"user.tag": tag, "user.b": "2"}
@@ -147,7 +141,7 @@ func (c *contract) volumes() {
 	c.wants(c.Client.UpdateStoragePoolVolume(c.ctx, c.Pool, name, put, ""), incus.ErrNotFound)
 	c.wants(c.Client.RenameStoragePoolVolume(c.ctx, c.Pool, name, unique("vol")), incus.ErrNotFound)
 	c.wants(c.Client.DeleteStoragePoolVolume(c.ctx, c.Pool, name), incus.ErrNotFound)
-	_, err = c.Client.GetStoragePoolVolumes(c.ctx, "nosuch", incus.StorageVolumesFilter{})
+	_, err = c.Client.GetStoragePoolVolumes(c.ctx, "nosuch", incus.AllNames)
 	c.wants(err, incus.ErrNotFound)
 	c.wants(c.Client.CreateStoragePoolVolume(c.ctx, "nosuch", incus.StorageVolume{Name: unique("vol")}), incus.ErrNotFound)
 

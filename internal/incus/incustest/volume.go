@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"net/url"
 	"regexp"
 	"slices"
 	"strconv"
@@ -189,10 +190,6 @@ func (s *Server) showVolume(v *volume) incus.StorageVolume {
 
 // listVolumes lists volumes and, like Incus, their snapshots.
 func (s *Server) listVolumes(r *http.Request) (reply, error) {
-	wanted, err := parseFilter(r.URL.Query().Get("filter"))
-	if err != nil {
-		return nil, fail(http.StatusInternalServerError, err.Error()) // Incus returns 400 for an invalid filter only when listing instances
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	at, err := s.placeOf(r)
@@ -211,17 +208,13 @@ func (s *Server) listVolumes(r *http.Request) (reply, error) {
 			all = append(all, one)
 		}
 	}
-	shown := []incus.StorageVolume{}
-	for _, one := range all {
-		ok, err := wanted.holds(func(field string) (string, error) { return fieldOfVolume(one, field) })
-		if err != nil {
-			return nil, err
+	return list(r, all, func(v incus.StorageVolume) string {
+		query := url.Values{"project": {v.Project}}
+		if v.Location != "none" && v.Location != "" {
+			query.Set("target", v.Location)
 		}
-		if ok {
-			shown = append(shown, one)
-		}
-	}
-	return list(r, shown, func(v incus.StorageVolume) string { return volumeURL(at.pool.Name, v.Name) }), nil
+		return volumeURL(at.pool.Name, strings.Replace(v.Name, "/", "/snapshots/", 1)) + "?" + query.Encode()
+	}), nil
 }
 
 func volumeURL(pool, name string) string {

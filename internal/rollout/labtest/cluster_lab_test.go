@@ -84,7 +84,7 @@ func TestLabClusterVolumeStaysOnItsNode(t *testing.T) {
 	if _, err := b.Destroy(t.Context(), "web", inventory.App{}); err != nil {
 		t.Fatal(err)
 	}
-	if volumes, err := client.GetStoragePoolVolumes(t.Context(), c.Pool(), incus.StorageVolumesFilter{}); err != nil || len(volumes) > 0 {
+	if volumes, err := client.GetStoragePoolVolumes(t.Context(), c.Pool(), incus.AllNames); err != nil || len(volumes) > 0 {
 		t.Errorf("volumes after the destroy: %v (%v), want none", volumes, err)
 	}
 }

@@ -171,7 +171,7 @@ func TestLabClusterVolumeMovesWithItsApp(t *testing.T) {
 	if i.Node == "m3" || b.rows(t, i.Name) != want {
 		t.Errorf("%s on %s has %q, want %q", i.Name, i.Node, b.rows(t, i.Name), want)
 	}
-	volumes, err := b.client.GetStoragePoolVolumes(t.Context(), c.Pool(), incus.StorageVolumesFilter{})
+	volumes, err := b.client.GetStoragePoolVolumes(t.Context(), c.Pool(), incus.AllNames)
 	if err != nil || len(volumes) != 1 || volumes[0].Location != i.Node {
 		t.Errorf("unexpected volumes: %+v (%v)", volumes, err)
 	}
@@ -185,7 +185,7 @@ func TestLabClusterVolumeMovesWithItsApp(t *testing.T) {
 	if got := result.App.Replicas["0"].Active; !errors.Is(err, rollout.ErrRolledBack) || got.Name != i.Name || got.Node != i.Node || b.rows(t, i.Name) != want {
 		t.Errorf("after the failed move: %s on %s: %v", got.Name, got.Node, err)
 	}
-	volumes, err = b.client.GetStoragePoolVolumes(t.Context(), c.Pool(), incus.StorageVolumesFilter{})
+	volumes, err = b.client.GetStoragePoolVolumes(t.Context(), c.Pool(), incus.AllNames)
 	nodes := map[bool]string{} // a spare volume has what the failed version has written
 	for _, v := range volumes {
 		nodes[rollouttest.IsSpare(v)] += v.Location
@@ -212,7 +212,7 @@ func TestLabClusterInstanceMovesToAnotherNode(t *testing.T) {
 	if i := result.App.Replicas["0"].Active; i.Name != "nas" || i.Node != "m2" || b.rows(t, "nas") != want {
 		t.Errorf("%s on %s has %q, want %q", i.Name, i.Node, b.rows(t, i.Name), want)
 	}
-	volumes, err := b.client.GetStoragePoolVolumes(t.Context(), c.Pool(), incus.StorageVolumesFilter{})
+	volumes, err := b.client.GetStoragePoolVolumes(t.Context(), c.Pool(), incus.AllNames)
 	if err != nil || len(volumes) != 1 || volumes[0].Location != "m2" || volumes[0].Name != "nas-data" {
 		t.Errorf("unexpected volumes: %+v (%v)", volumes, err)
 	}

@@ -62,9 +62,10 @@ func (v view) isConnected(ctx context.Context) (bool, error) {
 	return !slices.ContainsFunc(v.own, func(s segment) bool { return len(v.changes(s, hubs)) > 0 }), nil
 }
 
-// Matches reports whether the bridges of a layout exist, with their names and firewalls.
-func (n Network) Matches(ctx context.Context, server Incus, l Layout) (bool, error) {
-	v, err := n.read(ctx, server, l, false, toCompare)
+// Matches reports whether the bridges of a layout exist, with their names and firewalls. With inventory.AllStates, it uses the list that a
+// refresh has read already.
+func (n Network) Matches(ctx context.Context, server Incus, l Layout, states inventory.States) (bool, error) {
+	v, err := n.read(ctx, server, l, reading{purpose: toCompare, states: states})
 	if err != nil || len(l) == 0 {
 		return false, err
 	}
@@ -83,7 +84,7 @@ func (n Network) Matches(ctx context.Context, server Incus, l Layout) (bool, err
 
 // Peers returns the other stacks that share a network with a layout, or with the present bridges.
 func (n Network) Peers(ctx context.Context, server Incus, l Layout) (stacks []string, err error) {
-	v, err := n.read(ctx, server, l, false, toChangeAll)
+	v, err := n.read(ctx, server, l, reading{purpose: toChangeAll})
 	others := v.next.where(func(e entry) bool { return e.Stack != n.Owner }).segments()
 	for _, s := range slices.Concat(v.present, v.own) {
 		for _, peer := range s.peers(others) {
@@ -103,7 +104,7 @@ func (n Network) Exists(ctx context.Context, server Incus) (bool, error) {
 // Connect creates the missing bridges of a layout, and updates their names, their firewalls and their hubs. If the layout is final, it deletes
 // the stack's other bridges.
 func (n Network) Connect(ctx context.Context, server Incus, lock Lock, l Layout, final bool) error {
-	v, err := n.read(ctx, server, l, final, toChangeOwn)
+	v, err := n.read(ctx, server, l, reading{purpose: toChangeOwn, final: final})
 	if err != nil {
 		return err
 	}
@@ -123,7 +124,7 @@ func (n Network) Connect(ctx context.Context, server Incus, lock Lock, l Layout,
 	}
 
 	return lock(ctx, func(ctx context.Context) error {
-		v, err := n.read(ctx, server, l, final, toChangeAll)
+		v, err := n.read(ctx, server, l, reading{purpose: toChangeAll, final: final})
 		if err != nil {
 			return err
 		}

@@ -80,6 +80,13 @@ const (
 	toChangeAll                // with the Lock
 )
 
+// reading is how a view is read.
+type reading struct {
+	purpose purpose
+	final   bool // otherwise the bridges that the layout lacks stay as they are
+	states  inventory.States
+}
+
 // view is the bridges of a stack with the members that a layout gives them.
 type view struct {
 	survey
@@ -93,14 +100,13 @@ type view struct {
 	next    roster
 }
 
-// read leaves the bridges that the layout lacks as they are, unless it is final.
-func (n Network) read(ctx context.Context, server Incus, l Layout, final bool, why purpose) (v view, err error) {
+func (n Network) read(ctx context.Context, server Incus, l Layout, how reading) (v view, err error) {
 	v = view{layout: l, missing: l.Bridges()}
 	v.survey, err = n.survey(ctx, server)
 	if err != nil {
 		return v, err
 	}
-	if err := v.readInstances(ctx, why); err != nil {
+	if err := v.readInstances(ctx, how.states); err != nil {
 		return v, err
 	}
 
@@ -112,20 +118,16 @@ func (n Network) read(ctx context.Context, server Incus, l Layout, final bool, w
 		}
 	}
 
-	changesOver := why != toCompare && len(v.nodes.Offline()) == 0 // Incus changes no bridge while a node is offline
+	changesOver := how.purpose != toCompare && len(v.nodes.Offline()) == 0 // Incus changes no bridge while a node is offline
 	for _, have := range v.present {
-		if err := v.add(ctx, have, final, changesOver); err != nil {
+		if err := v.add(ctx, have, how.final, changesOver); err != nil {
 			return v, err
 		}
 	}
-	return v, v.readOthers(ctx, why == toChangeAll || slices.ContainsFunc(v.own, segment.listsOtherStacks))
+	return v, v.readOthers(ctx, how.purpose == toChangeAll || slices.ContainsFunc(v.own, segment.listsOtherStacks))
 }
 
-func (v *view) readInstances(ctx context.Context, why purpose) (err error) {
-	states := inventory.NoStates
-	if why == toCompare { // a refresh has this list already
-		states = inventory.AllStates
-	}
+func (v *view) readInstances(ctx context.Context, states inventory.States) (err error) {
 	v.list, err = inventory.ReadProject(ctx, v.server, states)
 	if err != nil {
 		return err

@@ -33,23 +33,35 @@ type Store struct {
 	Volumes   *volume.Store // of any App; it also has the clock, the log and the warnings
 }
 
-// listing reads the volumes of each pool once.
+// listing reads the volumes of each App once.
 type listing struct {
 	volumes *volume.Store
-	pools   map[string][]volume.Stored
+	read    map[family][]volume.Stored
 }
 
-func (s *Store) newListing() *listing { return &listing{s.Volumes, map[string][]volume.Stored{}} }
+// family is the volumes of a pool that volume.NamesOf selects for a holder.
+type family struct{ pool, holder string }
+
+// familyOf returns the family that has a volume and its spares.
+func familyOf(v Volume) family {
+	if volume.NamesOf(v.App)(v.Name) {
+		return family{v.Pool, v.App}
+	}
+	return family{v.Pool, v.Name}
+}
+
+func (s *Store) newListing() *listing { return &listing{s.Volumes, map[family][]volume.Stored{}} }
 
 // holders returns a volume and its spares, as far as they exist. A volume without a node may be on any node.
 func (l *listing) holders(ctx context.Context, v Volume) ([]volume.Stored, error) {
-	all, listed := l.pools[v.Pool]
+	of := familyOf(v)
+	all, listed := l.read[of]
 	if !listed {
 		var err error
-		if all, err = l.volumes.InPool(ctx, v.Pool); err != nil {
+		if all, err = l.volumes.InPool(ctx, of.pool, volume.NamesOf(of.holder)); err != nil {
 			return nil, err
 		}
-		l.pools[v.Pool] = all
+		l.read[of] = all
 	}
 	return slices.DeleteFunc(slices.Clone(all), func(have volume.Stored) bool {
 		return (have.Name != v.Name && !have.SpareOf(v.Name)) || (v.Node != "" && have.Node != v.Node)
@@ -59,7 +71,7 @@ func (l *listing) holders(ctx context.Context, v Volume) ([]volume.Stored, error
 // replaced returns the volumes that a major upgrade has left of a volume's App. It needs an earlier call of holders.
 func (l *listing) replaced(v Volume) []Volume {
 	var all []Volume
-	for _, have := range l.pools[v.Pool] {
+	for _, have := range l.read[familyOf(v)] {
 		if have.Config[app.KeyApp] == v.App && have.Config[app.KeyReplacedAt] != "" && have.Node == v.Node {
 			all = append(all, Volume{App: v.App, Name: have.Name, Pool: have.Pool, Node: have.Node})
 		}

@@ -40,7 +40,7 @@ func (s *Sim) Volumes() []incus.StorageVolume {
 
 // VolumesIn returns the custom volumes of a pool, except the spares that keep such data. Each restore point excuses one spare of a volume.
 func VolumesIn(ctx context.Context, client *incus.Client, pool string) ([]incus.StorageVolume, error) {
-	all, err := client.GetStoragePoolVolumes(ctx, pool, incus.StorageVolumesFilter{})
+	all, err := client.GetStoragePoolVolumes(ctx, pool, incus.AllNames)
 	if err != nil {
 		return nil, err
 	}

@@ -33,7 +33,7 @@ func (s Sweeper) Sweep(ctx context.Context, owner string) error {
 			return err
 		}
 		s.Points.Volumes.KnownPools = append(project.Pools(), s.Points.Volumes.KnownPools...)
-		if err := s.Points.Volumes.DiscardWhere(ctx, func(v volume.Stored) bool { return IsVolumeOf(owner, v.Name) }); err != nil {
+		if err := s.Points.Volumes.DiscardNamed(ctx, func(name string) bool { return IsVolumeOf(owner, name) }); err != nil {
 			return err
 		}
 		if !s.HasSandbox(ctx, owner) {
@@ -56,7 +56,7 @@ func (s Sweeper) sweepInstances(ctx context.Context, project inventory.Project, 
 
 // deleteMoment deletes the snapshots from which a rehearsal clones. If that fails, as on an offline node, the next pruning deletes them.
 func (s Sweeper) deleteMoment(ctx context.Context, owner string) {
-	managed, err := s.Points.Volumes.Where(ctx, nil, func(v volume.Stored) bool { return v.Identity().Holder() != "" })
+	managed, err := s.Points.Volumes.Where(ctx, nil, incus.AllNames, func(v volume.Stored) bool { return v.Identity().Holder() != "" })
 	if err == nil {
 		_ = s.Points.DeleteMoment(ctx, restore.Moment{Live: restore.Live{Volumes: managed}, Purpose: SandboxName(owner)})
 	}

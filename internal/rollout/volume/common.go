@@ -8,13 +8,14 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
 // OfOwner returns the common volumes of a group of Apps, by name.
 func (s *Store) OfOwner(ctx context.Context, owner string) (map[string]Stored, error) {
-	volumes, err := s.Where(ctx, nil, func(v Stored) bool { return v.Config[app.KeyStack] == owner })
+	volumes, err := s.Where(ctx, nil, NamesOf(owner), func(v Stored) bool { return v.Config[app.KeyStack] == owner })
 	all := map[string]Stored{}
 	for _, v := range volumes {
 		switch other, twice := all[v.Name]; {
@@ -28,17 +29,23 @@ func (s *Store) OfOwner(ctx context.Context, owner string) (map[string]Stored, e
 	return all, err
 }
 
-// Where returns the volumes of all pools that match. If the client can't list the pools, it searches the known ones and those in more.
-func (s *Store) Where(ctx context.Context, more []string, matches func(Stored) bool) (all []Stored, err error) {
+// Named returns the volumes of all pools that have some names. If the client can't list the pools, it searches the known ones and those in more.
+func (s *Store) Named(ctx context.Context, more []string, names incus.Names) (all []Stored, err error) {
 	pools, err := fleet.Pools(ctx, s.Incus, slices.Concat(s.KnownPools, more)...)
 	for _, pool := range pools {
-		volumes, err := s.InPool(ctx, pool.Name)
+		volumes, err := s.InPool(ctx, pool.Name, names)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, slices.DeleteFunc(volumes, func(v Stored) bool { return !matches(v) })...)
+		all = append(all, volumes...)
 	}
 	return all, err
+}
+
+// Where returns those volumes of Named that match.
+func (s *Store) Where(ctx context.Context, more []string, names incus.Names, matches func(Stored) bool) ([]Stored, error) {
+	all, err := s.Named(ctx, more, names)
+	return slices.DeleteFunc(all, func(v Stored) bool { return !matches(v) }), err
 }
 
 // commonTags returns the configuration of a common volume.

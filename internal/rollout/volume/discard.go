@@ -10,9 +10,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
-// DiscardWhere calls Discard for the volumes that match.
-func (s *Store) DiscardWhere(ctx context.Context, matches func(Stored) bool) error {
-	all, err := s.Where(ctx, nil, matches)
+// DiscardNamed calls Discard for the volumes that have some names.
+func (s *Store) DiscardNamed(ctx context.Context, names incus.Names) error {
+	all, err := s.Named(ctx, nil, names)
 	for _, v := range all {
 		err = errors.Join(err, s.Discard(ctx, v.Place, v.Name))
 	}

@@ -54,12 +54,12 @@ func (s *Set) checkKeptAnywhere(ctx context.Context, t plan.Task, v Volume) ([]i
 	if !s.needsEmpty(t, v) {
 		return nil, nil
 	}
-	all, err := s.store.Incus.GetStoragePoolVolumes(ctx, v.Pool, incus.StorageVolumesFilter{Filter: "name eq " + v.Name})
+	all, err := s.store.Incus.GetStoragePoolVolumes(ctx, v.Pool, incus.Named(v.Name))
 	if err != nil && !errors.Is(err, incus.ErrNotFound) {
 		return nil, fmt.Errorf("could not find volume %s in pool %q: %w", v.Name, v.Pool, err)
 	}
 	for _, have := range all {
-		if have.Name == v.Name && s.store.owns(&have, v) && kept(&have) {
+		if s.store.owns(&have, v) && kept(&have) {
 			return []inventory.Problem{{Err: fmt.Errorf("volume %s in %s: %w", v.Name, placeOf(v.Pool, have.Location), s.store.ofEarlierCluster())}}, nil
 		}
 	}

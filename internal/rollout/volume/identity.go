@@ -93,9 +93,9 @@ func SpareFor(v Stored, owner, suffix string) Partial {
 	return Partial{Place: v.Place, Owner: owner, Final: withSuffix(v.Name, suffix), Config: config}
 }
 
-// WithData returns the volumes that have the present data of an owner, and of some Apps. See Where for pools.
+// WithData returns the volumes that have the present data of an owner, and of some Apps. See Named for pools.
 func (s *Store) WithData(ctx context.Context, pools []string, owner string, apps []string) (data []Stored, err error) {
-	all, err := s.Where(ctx, pools, func(v Stored) bool {
+	all, err := s.Where(ctx, pools, NamesOf(append([]string{owner}, apps...)...), func(v Stored) bool {
 		ours := (owner != "" && v.Config[app.KeyStack] == owner && v.Name == owner+"-"+v.Config[app.KeyVolume]) ||
 			(slices.Contains(apps, v.Config[app.KeyApp]) && strings.HasPrefix(v.Name, v.Config[app.KeyApp]+"-"))
 		return ours && (len(v.UsedBy) > 0 || v.Config[app.KeyPhase] != string(app.Copying))

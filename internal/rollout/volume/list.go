@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
@@ -43,9 +44,11 @@ func (s *Store) listWithLogs(ctx context.Context) ([]Stored, error) {
 	if err != nil {
 		return nil, err
 	}
+	mayBeOurs := func(name string) bool { return NamesOf(s.App)(name) || strings.HasPrefix(name, s.App+".") }
+
 	var all []Stored
 	for _, pool := range pools {
-		volumes, err := s.Incus.GetStoragePoolVolumes(ctx, pool.Name, incus.StorageVolumesFilter{Filter: fmt.Sprintf("config.%s eq %s", app.KeyApp, s.App)})
+		volumes, err := s.Incus.GetStoragePoolVolumes(ctx, pool.Name, mayBeOurs)
 		if errors.Is(err, incus.ErrNotFound) {
 			continue // the pool was deleted after it was listed
 		}
@@ -126,15 +129,13 @@ func (s *Set) Data(ctx context.Context) (map[string][]inventory.Place, error) {
 
 // findExisting returns the locations of a volume configured with `existing`. In a local pool, several nodes can have a volume of that name.
 func (s *Store) findExisting(ctx context.Context, v Volume) ([]inventory.Place, error) {
-	all, err := s.Incus.GetStoragePoolVolumes(ctx, v.Pool, incus.StorageVolumesFilter{Filter: "name eq " + v.Name})
+	all, err := s.Incus.GetStoragePoolVolumes(ctx, v.Pool, incus.Named(v.Name))
 	if err != nil && !errors.Is(err, incus.ErrNotFound) {
 		return nil, fmt.Errorf("could not find volume %s in pool %q: %w", v.Name, v.Pool, err)
 	}
 	var places []inventory.Place
 	for _, one := range all {
-		if one.Name == v.Name {
-			places = append(places, placeOf(v.Pool, one.Location))
-		}
+		places = append(places, placeOf(v.Pool, one.Location))
 	}
 	return places, nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
@@ -72,7 +73,7 @@ func (s *Store) Retire(ctx context.Context, a inventory.Abandoned) error {
 		return err
 	}
 	for _, pool := range pools {
-		all, err := s.allInPool(ctx, pool.Name)
+		all, err := s.allInPool(ctx, pool.Name, incus.AllNames)
 		if err != nil {
 			return err
 		}

@@ -3,7 +3,10 @@ package volume
 import (
 	"crypto/sha256"
 	"fmt"
+	"slices"
 	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
 // MaxName is the maximum length of the name of a volume or a snapshot, since Incus 6.16.
@@ -16,6 +19,23 @@ func withSuffix(volume, suffix string) string {
 	}
 	suffix = fmt.Sprintf("-%.3x%s", sha256.Sum256([]byte(volume)), suffix)
 	return volume[:MaxName-len(suffix)] + suffix
+}
+
+// keptOfName is how much of a name withSuffix leaves at least.
+const keptOfName = 16
+
+// NamesOf selects the names that the volumes of some Apps or stacks can have, and their copies, but not their logs. A volume also selects
+// itself and its copies. The tags decide whose a volume is: this only saves reading the others.
+func NamesOf(holders ...string) incus.Names {
+	return func(name string) bool {
+		return slices.ContainsFunc(holders, func(holder string) bool {
+			start := holder + "-"
+			if len(name) == MaxName {
+				start = start[:min(len(start), keptOfName)]
+			}
+			return name == holder || (strings.HasPrefix(name, start) && !strings.HasSuffix(name, ".log"))
+		})
+	}
 }
 
 // copyName returns the name that a copy of a volume has until it is complete.

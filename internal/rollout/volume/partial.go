@@ -134,7 +134,7 @@ func (s *Store) complete(ctx context.Context, p Partial) error {
 
 // DeletePartials deletes the volumes that FillAll has not completed for an owner.
 func (s *Store) DeletePartials(ctx context.Context, owner string) error {
-	return s.DiscardWhere(ctx, func(v Stored) bool { return IsPartialOf(owner, v.Name) })
+	return s.DiscardNamed(ctx, func(name string) bool { return IsPartialOf(owner, name) })
 }
 
 // IsPartialOf reports whether a volume is that of a Partial of an owner.

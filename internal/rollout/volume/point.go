@@ -21,17 +21,17 @@ import (
 // spareKey is the key of a spare volume that names the volume whose snapshots it keeps.
 const spareKey = "user.copy-of"
 
-// InPool returns all custom volumes of a pool, without logs.
-func (s *Store) InPool(ctx context.Context, pool string) ([]Stored, error) {
-	all, err := s.allInPool(ctx, pool)
+// InPool returns some custom volumes of a pool, without logs.
+func (s *Store) InPool(ctx context.Context, pool string, names incus.Names) ([]Stored, error) {
+	all, err := s.allInPool(ctx, pool, names)
 	if err != nil {
 		return nil, err
 	}
 	return s.withoutShadows(ctx, slices.DeleteFunc(all, Stored.isLog))
 }
 
-func (s *Store) allInPool(ctx context.Context, pool string) (all []Stored, err error) {
-	volumes, err := s.Incus.GetStoragePoolVolumes(ctx, pool, incus.StorageVolumesFilter{})
+func (s *Store) allInPool(ctx context.Context, pool string, names incus.Names) (all []Stored, err error) {
+	volumes, err := s.Incus.GetStoragePoolVolumes(ctx, pool, names)
 	if err != nil && !errors.Is(err, incus.ErrNotFound) {
 		return nil, fmt.Errorf("could not list the volumes of pool %q: %w", pool, err)
 	}

@@ -61,7 +61,7 @@ func (s *Store) OfStack(ctx context.Context, stack string, apps []string) ([]Jud
 	}
 	var found []Stored
 	for _, pool := range pools {
-		all, err := s.allInPool(ctx, pool.Name)
+		all, err := s.allInPool(ctx, pool.Name, incus.AllNames)
 		if err != nil {
 			return nil, err
 		}

@@ -26,7 +26,7 @@ type Incus interface {
 	UpdateInstance(ctx context.Context, name string, put incus.InstancePut, etag string) (incus.Operation, error)
 	GetOperations(ctx context.Context) ([]incus.OperationInfo, error)
 	GetStoragePoolFreeSpace(ctx context.Context, name string) (uint64, error)
-	GetStoragePoolVolumes(ctx context.Context, pool string, filter incus.StorageVolumesFilter) ([]incus.StorageVolume, error)
+	GetStoragePoolVolumes(ctx context.Context, pool string, names incus.Names) ([]incus.StorageVolume, error)
 	GetStoragePoolVolume(ctx context.Context, pool, name string) (*incus.StorageVolume, string, error)
 	GetStoragePoolVolumeState(ctx context.Context, pool, name string) (*incus.StorageVolumeState, error)
 	CreateStoragePoolVolume(ctx context.Context, pool string, volume incus.StorageVolume) error

@@ -33,7 +33,7 @@ func (s Stack) ImportStopped(ctx context.Context, e *rollout.Engine) (warnings [
 			continue
 		}
 		name := i.Volume.Common.Name()
-		found, err := store.Where(ctx, nil, func(v volume.Stored) bool { return v.Name == name && v.Config[app.KeyImporting] != "" })
+		found, err := store.Where(ctx, nil, incus.Named(name), func(v volume.Stored) bool { return v.Config[app.KeyImporting] != "" })
 		if err != nil {
 			return warnings, err
 		}
