@@ -116,3 +116,35 @@ func TestCommandsGrowNoFasterThanTheHome(t *testing.T) {
 		}
 	}
 }
+
+func TestBootWaitsNoLongerWithMoreStacks(t *testing.T) {
+	t.Parallel()
+	first := newShop(t)
+	var stacks []*shop
+	for n := range 4 {
+		s := first.beside(fmt.Sprint("stack", n), "services: {web: {SERVICE, depends_on: [db]}, db: {SERVICE}}")
+		s.mustApply(s.config)
+		stacks = append(stacks, s)
+	}
+	waitsAfter := func(want ...string) {
+		t.Helper()
+		var got []string
+		for _, i := range first.incus.Instances() {
+			if i.Running() && i.Config["boot.autostart.delay"] != "" {
+				got = append(got, i.Name)
+			}
+		}
+		if slices.Sort(got); !slices.Equal(got, want) {
+			t.Errorf("a boot waits after %q, want %q", got, want)
+		}
+	}
+
+	waitsAfter("stack2-db", "stack3-db")
+	first.mustNot("destroy", stacks[3].destroy())
+	waitsAfter("stack1-db", "stack2-db")
+	stacks[2].mustApply(with(stacks[2].config, "running", false))
+	waitsAfter("stack0-db", "stack1-db")
+	stacks[2].mustApply(stacks[2].config)
+	waitsAfter("stack1-db", "stack2-db")
+	stacks[0].mustBeSettled(stacks[0].config)
+}

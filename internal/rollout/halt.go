@@ -36,6 +36,7 @@ func (e *Engine) Halt(ctx context.Context, name string, prior inventory.App) ([]
 			return s.warnings, adviseRetry(ctx, s.stopped("stop "+i.Name, i.Name, err))
 		}
 	}
+	locked.arrangeBoot(ctx, inventory.App{Name: name}, s.warn) // other upstreams may have relied on its delay
 	return s.warnings, nil
 }
 

@@ -128,6 +128,7 @@ var tables = []table{
 	{path: "internal/backup/agent/loss_test.go", rules: []string{"loss.go"}},
 
 	// Who may reach whom.
+	{path: "internal/rollout/volume/name_test.go", rules: []string{"name.go NamesOf"}},
 	{path: "internal/rollout/network/surplus_test.go", rules: []string{"surplus.go"}},
 	{path: "internal/stack/deploy/stack_test.go", rules: []string{"stack.go layoutAfter"}},
 	{

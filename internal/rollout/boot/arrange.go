@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -18,7 +19,8 @@ type Incus interface {
 	PatchInstance(ctx context.Context, name string, patch incus.InstancePatch, etag string) error
 }
 
-// Arrange writes the order of an App, and of the Apps that upstreams connect it with. former names the upstreams that it had before.
+// Arrange writes the order of an App, and of the Apps that upstreams connect it with. former names the upstreams that it had before. It also
+// writes the delays of all upstreams, which depend on each other.
 //
 // Arrange doesn't hold the locks of the other Apps. It skips those that are being changed or stopped, whose own apply ends with Arrange. It returns
 // the project as it has read it, unless it has changed an instance.
@@ -29,7 +31,7 @@ func Arrange(ctx context.Context, server Incus, name string, former []string) (i
 	}
 	g := newGraph(project.Instances)
 	var errs []error
-	for _, other := range g.related(append([]string{name}, former...)) {
+	for _, other := range g.related(slices.Concat([]string{name}, former, g.awaited())) {
 		a, foreign := g[other], other != name
 		for _, raw := range a.instances {
 			if (foreign && a.changing) || maps.Equal(g.keys(a, raw), inventory.OrderOf(raw.Config)) {

@@ -11,15 +11,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
-// Incus doesn't wait until an instance is ready, and restarts a failing instance only ten times, without a pause. So an upstream gets a
-// delay, which Incus waits out before it starts the next instance. All values are seconds.
-const (
-	shortestDelay = 10
-	longestDelay  = 120
-	// delayBudget is shared by the upstreams of a project. Incus isn't ready until the last delay has passed, and its systemd unit allows 600 s.
-	delayBudget = 240
-)
-
 // graph holds the Apps of a project.
 type graph map[string]*node
 
@@ -32,7 +23,8 @@ type node struct {
 	changing   bool // a rollout is in progress or was interrupted
 
 	ranked      bool
-	start, stop int // the priorities that follow from its upstreams; 0 if it has none
+	start, stop int            // the priorities that follow from its upstreams; 0 if it has none
+	delays      map[string]int // by instance
 }
 
 func byName(a, b *incus.Instance) int { return cmp.Compare(a.Name, b.Name) }
@@ -71,6 +63,7 @@ func newGraph(list []incus.Instance) graph {
 	for _, name := range slices.Sorted(maps.Keys(g)) {
 		g.rank(g[name])
 	}
+	g.assignDelays()
 	return g
 }
 
@@ -119,29 +112,10 @@ func (g graph) related(names []string) []string {
 // keys returns the order of an App's instance as Incus keys, without those that the user has set.
 func (g graph) keys(a *node, raw *incus.Instance) map[string]string {
 	keys := map[string]string{}
-	for key, value := range map[string]int{inventory.StartPriorityKey: a.start, inventory.StopPriorityKey: a.stop, inventory.StartDelayKey: g.delay(a, raw)} {
+	for key, value := range map[string]int{inventory.StartPriorityKey: a.start, inventory.StopPriorityKey: a.stop, inventory.StartDelayKey: a.delays[raw.Name]} {
 		if value != 0 && !setByUser(raw, key) {
 			keys[key] = strconv.Itoa(value)
 		}
 	}
 	return keys
-}
-
-// delay returns the pause after the start of an instance: twice the time that the App needed to become healthy, because a boot is slower.
-// Only the App's last instance on each node has a pause. Incus starts instances of the same priority by name.
-func (g graph) delay(a *node, raw *incus.Instance) int {
-	if !a.awaited || slices.ContainsFunc(a.instances, func(other *incus.Instance) bool { return other.Location == raw.Location && other.Name > raw.Name }) {
-		return 0
-	}
-	delay, awaited := shortestDelay, 0
-	for _, one := range a.instances {
-		startup, _ := strconv.Atoi(one.Config[app.KeyStartup])
-		delay = max(delay, 2*min(startup, longestDelay/2))
-	}
-	for _, other := range g {
-		if other.awaited {
-			awaited++
-		}
-	}
-	return min(delay, max(delayBudget/awaited, 1))
 }

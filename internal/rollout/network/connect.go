@@ -108,10 +108,8 @@ func (n Network) Connect(ctx context.Context, server Incus, lock Lock, l Layout,
 	if err != nil {
 		return err
 	}
-	for _, b := range v.missing {
-		if err := n.On(b).create(ctx, server, l); err != nil {
-			return fmt.Errorf("could not set up network %s: %w", n.On(b).Name(), err)
-		}
+	if err := v.createMissing(ctx); err != nil {
+		return err
 	}
 
 	connected, err := v.isConnected(ctx)
@@ -130,6 +128,27 @@ func (n Network) Connect(ctx context.Context, server Incus, lock Lock, l Layout,
 		}
 		return v.writeAll(ctx)
 	})
+}
+
+// createMissing begins with the bridges that may get a hub. Those change once more anyway, and the others are then right from the start.
+func (v view) createMissing(ctx context.Context) error {
+	isShared := func(b Bridge) bool { return v.layout.only(b).IsShared(v.Owner) }
+	shared := slices.DeleteFunc(slices.Clone(v.missing), func(b Bridge) bool { return !isShared(b) })
+	private := slices.DeleteFunc(slices.Clone(v.missing), isShared)
+
+	known := slices.Clone(v.own)
+	for _, b := range slices.Concat(shared, private) {
+		n := v.On(b)
+		if err := n.create(ctx, v.server, v.layout, known); err != nil {
+			return fmt.Errorf("could not set up network %s: %w", n.Name(), err)
+		}
+		created, err := v.server.GetNetwork(ctx, n.Name())
+		if err != nil {
+			return fmt.Errorf("could not read network %s: %w", n.Name(), err)
+		}
+		known = append(known, segmentOf(*created))
+	}
+	return nil
 }
 
 func (v view) writeOwnRules(ctx context.Context) error {

@@ -143,8 +143,8 @@ func (n Network) deleteIncomplete(ctx context.Context, server Incus, name string
 	return server.DeleteNetwork(ctx, name)
 }
 
-// create creates a network without its peers.
-func (n Network) create(ctx context.Context, server Incus, l Layout) error {
+// create creates a network that knows its peers among some bridges.
+func (n Network) create(ctx context.Context, server Incus, l Layout, beside []segment) error {
 	if err := n.deleteIncomplete(ctx, server, n.Name()); err != nil {
 		return err
 	}
@@ -160,7 +160,8 @@ func (n Network) create(ctx context.Context, server Incus, l Layout) error {
 		if err := n.provideACL(ctx, server, n.Name()); err != nil {
 			return err
 		}
-		maps.Copy(config, segment{incus.Network{Name: n.Name(), Config: config}, l.on(n.Bridge)}.config(neighbours{}))
+		s := segment{incus.Network{Name: n.Name(), Config: config}, l.on(n.Bridge)}
+		maps.Copy(config, s.config(neighbours{peers: s.peers(beside)}))
 		return server.CreateNetwork(ctx, n.Name(), "bridge", config)
 	})
 }
