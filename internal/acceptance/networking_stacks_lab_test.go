@@ -63,7 +63,8 @@ networks: {edge: {external: true, name: door_default}, back: {internal: true}, f
 		t.Error("the tables are wrong")
 	}
 	// musl fails a lookup if its question for an IPv6 address gets an error.
-	s.prints("shop-web", "for n in db. db.incus. proxy. proxy.incus. web.; do nslookup -type=aaaa $n; done | grep -E 'NXDOMAIN|REFUSED|SERVFAIL'; echo asked", "asked")
+	const names = "db. db.incus. proxy. proxy.incus. web."
+	s.prints("shop-web", "for n in "+names+"; do nslookup -type=aaaa $n; done | grep -E 'NXDOMAIN|REFUSED|SERVFAIL'; echo asked", "asked")
 	run.destroy()
 }
 

@@ -47,7 +47,7 @@ func TestStackJoinsAndLeavesWithoutChangingItsPeers(t *testing.T) {
 	s.reaches("blog-web", "shop-web", "shop-web", true)
 	s.reaches("blog-web", "shop-db", "shop-db", false)
 	if own := s.bridgeOf("shop-web").Name; s.incus.AnswersFor(own, "web") != own {
-		t.Error("a name of the own stack leads to another")
+		t.Error("another stack answers for a name of the own one")
 	}
 
 	s.mustNot("destroy", blog.destroy())
@@ -115,8 +115,8 @@ func TestAnyStackRepairsItsHub(t *testing.T) {
 	}
 }
 
-// revert does to the bridge of an instance what an earlier release does when it rewrites the peers of a stack.
-func (w *world) revert(instance string) {
+// rewriteAsEarlierRelease does to the bridge of an instance what such a release does to the peers of a stack.
+func (w *world) rewriteAsEarlierRelease(instance string) {
 	bridge := w.bridgeOf(instance)
 	tag := strings.Replace(bridge.Config[app.TagPrefix+"members"], `,"hubs":true`, "", 1)
 	config := map[string]string{app.TagPrefix + "members": tag, "security.acls": bridge.Name, "raw.dnsmasq": ""}
@@ -126,8 +126,8 @@ func (w *world) revert(instance string) {
 func TestStackJoinsAfterAnEarlierReleaseHasRewrittenItsPeers(t *testing.T) {
 	t.Parallel()
 	_, s := home(t)
-	s.revert("door-proxy")
-	s.revert("shop-web")
+	s.rewriteAsEarlierRelease("door-proxy")
+	s.rewriteAsEarlierRelease("shop-web")
 
 	blog := s.beside("blog", behindDoor)
 	blog.mustApply(blog.config)

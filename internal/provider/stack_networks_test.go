@@ -34,7 +34,7 @@ func (w *world) bridgeOf(instance string) incus.Network {
 	return n
 }
 
-// reaches checks that a name leads from the name server of one instance to that of another, and that the other's firewall admits it; or neither.
+// reaches checks that the name server of one instance passes a name on to that of another, whose firewall admits it; or neither.
 func (w *world) reaches(from, to, name string, want bool) {
 	w.t.Helper()
 	a, b := w.bridgeOf(from), w.bridgeOf(to)

@@ -112,7 +112,8 @@ func (g graph) related(names []string) []string {
 // keys returns the order of an App's instance as Incus keys, without those that the user has set.
 func (g graph) keys(a *node, raw *incus.Instance) map[string]string {
 	keys := map[string]string{}
-	for key, value := range map[string]int{inventory.StartPriorityKey: a.start, inventory.StopPriorityKey: a.stop, inventory.StartDelayKey: a.delays[raw.Name]} {
+	derived := map[string]int{inventory.StartPriorityKey: a.start, inventory.StopPriorityKey: a.stop, inventory.StartDelayKey: a.delays[raw.Name]}
+	for key, value := range derived {
 		if value != 0 && !setByUser(raw, key) {
 			keys[key] = strconv.Itoa(value)
 		}

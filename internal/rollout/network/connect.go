@@ -242,7 +242,7 @@ func (v view) writeHubs(ctx context.Context, others []segment) (hubBridges, erro
 	return written, nil
 }
 
-// writeBridge changes the bridge before its rules: one that changes over to a hub then admits its peers all the time.
+// writeBridge changes the bridge before its rules, so that it admits its peers all the time while it changes over to a hub.
 func (v view) writeBridge(ctx context.Context, s segment, hubs hubBridges) error {
 	if err := app.CheckFormatTag("network "+s.Name, s.Config); err != nil {
 		return err

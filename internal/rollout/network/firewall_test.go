@@ -177,7 +177,8 @@ func TestWhichBridgesReachEachOther(t *testing.T) {
 func TestOpenBridgeHasNoRulesForWhatLeaves(t *testing.T) {
 	s := bridge(1, "shop", "db", Access{}, "proxy")
 	s.Link = &Link{Nodes: map[string]LinkNode{"m2": {Endpoint: netip.MustParseAddr("192.0.2.2")}}}
-	if acl := aclOf(t, s, []segment{bridge(2, "proxy", "caddy", Access{}, "proxy")}, nil, nil); len(acl.Egress) > 0 {
+	peers := []segment{bridge(2, "proxy", "caddy", Access{}, "proxy"), bridge(3, "shop", "web", Access{}, "proxy")}
+	if acl := aclOf(t, s, peers, nil, nil); len(acl.Egress) > 0 {
 		t.Errorf("got %+v", acl.Egress)
 	}
 }
@@ -335,6 +336,12 @@ func TestWhoReachesAService(t *testing.T) {
 	fixed.Slots = map[string]Slot{"shop-db": {App: "shop-db", Addresses: []netip.Addr{netip.MustParseAddr("10.0.1.9")}}}
 	if acl := aclOf(t, fixed, nil, instances{stopped}, nil); !admits(acl.Ingress, toPort) || admits(acl.Ingress, toOther) {
 		t.Errorf("a stopped service with a fixed address has %+v", acl.Ingress)
+	}
+}
+
+func TestSandboxKeepsNoRosterAlive(t *testing.T) {
+	if text := viewOf(bridge(1, "sandbox", "db", Access{Internal: true, Sealed: true})).next.text(); text != "" {
+		t.Errorf("the roster is %s", text)
 	}
 }
 

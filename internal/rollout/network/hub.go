@@ -131,7 +131,7 @@ func (h hubState) hasRules(all []segment) bool {
 	return h.rules != nil && slices.Equal(h.rules.Ingress, want.Ingress) && slices.Equal(h.rules.Egress, want.Egress)
 }
 
-// writeHub brings a hub up to date, and returns its bridge. The bridge is made first and deleted last, so that its name leads to the ACL.
+// writeHub brings a hub up to date, and returns its bridge. The bridge is made first and deleted last, so that no ACL is left without it.
 func (v view) writeHub(ctx context.Context, h hubState) (incus.Network, error) {
 	var err error
 	switch all := v.next.segments(); {

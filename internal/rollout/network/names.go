@@ -10,7 +10,7 @@ import (
 
 // The targets of a line "server=" of dnsmasq, besides an address.
 const (
-	nobody      = ""
+	noServer    = ""
 	usualServer = "#"
 )
 
@@ -23,7 +23,7 @@ func (s segment) dnsmasq(known neighbours) string {
 		lines = []string{"no-resolv", "fast-dns-retry", fmt.Sprint("server=", hub), fmt.Sprint("server=/incus/", hub)}
 	case s.Internal:
 		lines = []string{"no-resolv"}
-		outside = nobody
+		outside = noServer
 	}
 
 	isTaken := map[string]bool{}
@@ -59,7 +59,7 @@ func (s segment) dnsmasq(known neighbours) string {
 	if known.hub.Name != "" { // the hub would send the name of a stopped service back
 		for _, name := range slices.Sorted(maps.Keys(s.Names)) {
 			if linked[name] == nil {
-				passOn(name, nobody)
+				passOn(name, noServer)
 			}
 		}
 	}

@@ -158,7 +158,8 @@ func (v *view) add(ctx context.Context, have segment, final, changesOver bool) (
 	}
 
 	if have.Config["network"] != v.Uplink {
-		return fmt.Errorf("%w: network %s has the uplink %q. To change uplink, destroy the stack first", inventory.ErrRefused, have.Name, have.Config["network"])
+		return fmt.Errorf("%w: network %s has the uplink %q. To change uplink, destroy the stack first",
+			inventory.ErrRefused, have.Name, have.Config["network"])
 	}
 	if incomplete(have.Network) {
 		return nil
