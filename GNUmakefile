@@ -85,7 +85,7 @@ torture: micromamba setup ## run the long fault tests: kills, server errors, sig
 
 # Benchmarks run on Incus 7.0, which has no network to build a missing image.
 run_bench = go run ./internal/lab/cmd/lab image official >/dev/null && COMMIT="$$(git rev-parse --short HEAD)" \
-	HOMELABOPS_IMAGES='^(docker|web|postgres|etcd)/' tools/incus7 tools/with-lab go test -vet=off -tags lab -v -run '^$$' -benchtime 1x -timeout 60m ./bench
+	HOMELABOPS_IMAGES='^(docker|web|postgres|etcd)/' tools/incus7 tools/with-lab go test -vet=off -tags lab -v -run '^$$' -benchtime 1x -timeout 3h ./bench
 
 .PHONY: bench
 bench: setup ## compare the provider with the bare Incus API, and write bench/RESULTS.md (BENCH=pattern)
