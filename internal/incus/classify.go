@@ -20,7 +20,7 @@ var textKinds = []struct {
 	{"already exists", ErrAlreadyExists},
 	{"does not exist on pool", ErrNotFound}, // in a cluster, the deletion of a missing snapshot has status 400
 	{"still in use", ErrInUse},
-	{"an ACL that is in use", ErrInUse},
+	{"an acl that is in use", ErrInUse},
 	{"used by running instances", ErrInUse},
 	{"instance is busy", ErrBusy},
 	{"forkfile.sock: connect", ErrBusy},                // the server's helper for file access was exiting: nothing was written

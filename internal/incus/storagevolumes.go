@@ -71,11 +71,10 @@ func (c *Client) GetStoragePoolVolumes(ctx context.Context, pool string, names N
 	}
 
 	if names != nil && !server.Environment.ServerClustered {
-		err = listed(func() error { // a volume may get another name meanwhile
-			volumes, err = c.readVolumes(ctx, pool, names)
-			return err
-		})
-		return volumes, err
+		found, err := c.readVolumes(ctx, pool, names)
+		if !errors.Is(err, ErrNotFound) { // only the whole list tells a deleted pool from a volume that has just gone
+			return found, err
+		}
 	}
 
 	if _, err := c.get(ctx, call{path: volumesPath(pool), query: url.Values{"recursion": {"1"}}, target: true, shared: true}, &volumes); err != nil {

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
@@ -108,5 +109,22 @@ func TestMissingDeviceIsNotMissingInstance(t *testing.T) {
 	err := client.PatchInstance(t.Context(), "a", incus.InstancePatch{Description: &empty}, "")
 	if !errors.Is(err, incus.ErrInvalid) || errors.Is(err, incus.ErrNotFound) {
 		t.Errorf("got %v", err)
+	}
+}
+
+// Callers take ErrNotFound for a deleted pool, which has no volumes.
+func TestVolumeThatGoesDuringAListHidesNoOther(t *testing.T) {
+	t.Parallel()
+	server := incustest.New()
+	client := server.Client(t).Cached(time.Now)
+	volume(t, client, "shop-copy", nil)
+	volume(t, client, "shop-db", nil)
+	_, err := client.GetStoragePoolVolumes(t.Context(), incustest.DefaultPool, incus.Named("none")) // it keeps the names
+	must(t, err)
+
+	server.RemoveVolume(incustest.DefaultPool, "shop-copy")
+	all, err := client.GetStoragePoolVolumes(t.Context(), incustest.DefaultPool, func(string) bool { return true })
+	if err != nil || len(all) != 1 || all[0].Name != "shop-db" {
+		t.Errorf("got %+v, %v", all, err)
 	}
 }

@@ -197,3 +197,25 @@ func TestLastStackLeavesNoHubAfterAKill(t *testing.T) {
 		return false
 	})
 }
+
+func TestHubStaysWhileTheBridgeOfAKilledApplyUsesIt(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	door := s.beside("door", doorFile)
+	door.mustApply(door.config)
+	s.compose(behindDoor)
+	s.mustApply(s.config)
+	hub := s.hubOf("door-proxy")
+	s.mustNot("destroy", s.destroy())
+	s.must(s.incus.Client(t).DeleteProfile(t.Context(), s.roster())) // as if the apply that made the hub had not written it
+
+	stranger := s.beside("blog", "services: {web: {SERVICE}}")
+	stranger.mustApply(stranger.config)
+	if _, exists := s.incus.Network(hub); !exists {
+		t.Error("the proxy has lost the name server to which it passes all names")
+	}
+
+	s.mustNot("refresh", door.refresh())
+	door.mustApply(door.config)
+	s.hasBridges(2)
+}
