@@ -11,7 +11,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net/http"
-	"net/netip"
 	"os"
 	"path"
 	"slices"
@@ -260,12 +259,7 @@ func (h *memoryHome) leadsTo(w life.Write) bool {
 // admits reports whether one instance runs, and the firewall of another one lets it in.
 func (h *memoryHome) admits(from, to string) bool {
 	client, _ := h.incus.Instance(from)
-	address, err := netip.ParseAddr(h.incus.Address(from))
-	acl, _ := h.incus.ACL(h.bridgeOf(to).Name)
-	return client.Running() && err == nil && slices.ContainsFunc(acl.Ingress, func(rule incus.NetworkACLRule) bool {
-		sources, err := netip.ParsePrefix(rule.Source)
-		return err == nil && rule.Action == "allow" && sources.Contains(address)
-	})
+	return client.Running() && h.firewallAdmits(from, to)
 }
 
 func (h *memoryHome) Instances() []incus.Instance { return h.incus.Instances() }

@@ -34,19 +34,26 @@ func (w *world) bridgeOf(instance string) incus.Network {
 	return n
 }
 
+// firewallAdmits reports whether any ACL of one instance's bridge lets the bridge of another one in.
+func (w *world) firewallAdmits(from, to string) bool {
+	_, subnet, _ := net.ParseCIDR(w.bridgeOf(from).Config["ipv4.address"])
+	allows := func(rule incus.NetworkACLRule) bool {
+		return rule.Action == "allow" && slices.Contains(strings.Split(rule.Source, ","), subnet.String())
+	}
+
+	for name := range strings.SplitSeq(w.bridgeOf(to).Config["security.acls"], ",") {
+		if acl, _ := w.incus.ACL(name); slices.ContainsFunc(acl.Ingress, allows) {
+			return true
+		}
+	}
+	return false
+}
+
 // reaches checks that the name server of one instance passes a name on to that of another, whose firewall admits it; or neither.
 func (w *world) reaches(from, to, name string, want bool) {
 	w.t.Helper()
 	a, b := w.bridgeOf(from), w.bridgeOf(to)
-	_, subnet, _ := net.ParseCIDR(a.Config["ipv4.address"])
-	admitted := false
-	for one := range strings.SplitSeq(b.Config["security.acls"], ",") {
-		acl, _ := w.incus.ACL(one)
-		for _, rule := range acl.Ingress {
-			admitted = admitted || slices.Contains(strings.Split(rule.Source, ","), subnet.String())
-		}
-	}
-
+	admitted := w.firewallAdmits(from, to)
 	named := w.incus.AnswersFor(a.Name, name) == b.Name
 	if admitted != want || named != want {
 		w.t.Errorf("%s to %s: admitted is %t, and named is %t, want %t", from, to, admitted, named, want)
