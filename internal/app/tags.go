@@ -54,6 +54,9 @@ const (
 // KeyHalted is on an instance that `running = false` has stopped: its previous boot.autostart, or "unset".
 const KeyHalted = TagPrefix + "halted"
 
+// KeyFirstImage is on the first instance of a service's replica: the name of the image from which it was created, as the user wrote it.
+const KeyFirstImage = TagPrefix + "first-image"
+
 // KeyHandover is how long the update that created an instance took from the stop of the old one to the start of the new one, such as "1.2s".
 const KeyHandover = TagPrefix + "handover"
 

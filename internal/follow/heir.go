@@ -18,6 +18,7 @@ import (
 // Heir is a workload without instances that starts on the data of earlier ones.
 type Heir struct {
 	Last     plan.Build // what has last run on the data
+	Tried    bool       // Last was never promoted, so it is no build to roll back to
 	SameName bool       // its image has the name that Last had
 	Follows  bool       // it follows its tag
 	Written  string     // the argument "version"
@@ -88,7 +89,8 @@ func (h Heir) Choose() Choice {
 	}
 
 	asked := h.Written != "" && h.Written != h.Last.Version
-	if h.Follows && !h.Gone && !asked {
+	canRollBack := !h.Gone && !h.Tried
+	if h.Follows && canRollBack && !asked {
 		return Choice{Digest: h.Last.Digest, Held: AwaitsRunningBuild}
 	}
 	return Choice{}

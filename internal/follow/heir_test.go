@@ -31,6 +31,10 @@ func TestBuildThatStartsOnKeptData(t *testing.T) {
 		"another name":                      {heir: Heir{Written: "6.0.0", Next: build("6.0.0")}},
 		"another name of a database":        {heir: Heir{Before: postgres("17"), Next: postgres("18")}, refusal: "the data is from 17"},
 		"gone, and a registry that is down": {heir: Heir{SameName: true, Gone: true}},
+		"a followed minor version of a build that was only tried": {heir: Heir{SameName: true, Follows: true, Tried: true, Next: build("5.2.0")}},
+		"a major version of a build that was only tried": {
+			heir: Heir{SameName: true, Tried: true, Next: build("6.0.0")}, stays: true, held: "another major version than 5.1.0",
+		},
 		"a followed build of the written version": {
 			heir: Heir{SameName: true, Follows: true, Written: "5.1.0", Next: Build{Digest: "sha256:new", Version: "5.1.0"}}, stays: true, held: "Apply again",
 		},

@@ -23,6 +23,7 @@ var applyPhases = []phase{
 	{run: sweep},                            // ends what a killed apply has left temporary
 	{run: giveUpMove, of: clusterStacks},    // if the old node is lost
 	{run: restoreBackup},                    // into new volumes, or as a restore point
+	{run: noteTried, of: stacks},            // by an interrupted creation
 	{run: inheritData},                      // chooses the build that starts on existing data
 	{run: connectNetwork, of: stacks},
 	{run: importData, of: stacks}, // into new volumes

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/follow"
@@ -15,6 +16,48 @@ import (
 )
 
 // This file has the phases that read and write what has run on the data.
+
+// noteTried records the builds that an interrupted creation has left on the data. The rollout may delete their candidates, and then fail.
+func noteTried(ctx context.Context, o *operation) error {
+	var names []string
+	for _, want := range o.apps() {
+		if want.Prior.New {
+			names = append(names, want.App.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+
+	w := o.workload(nil)
+	apps, err := observeAll(ctx, o.engine, names)
+	w.Apps = slices.DeleteFunc(apps, func(a inventory.App) bool { return a.First() != nil })
+	if err == nil {
+		err = o.engine.NoteBuilds(ctx, w, false)
+	}
+	return unchanged(o.owner(), "record which version has run on its data", err)
+}
+
+// workload returns the workload of the request without its Apps. images has the name of the image of each App, if that is known.
+func (o *operation) workload(images map[string]string) rollout.Workload {
+	w := rollout.Workload{Name: o.owner(), IsStack: o.Stack != nil, ImageOf: func(i *inventory.Instance) string { return images[i.Tags.App] }}
+	w.SharesNetwork = w.IsStack && o.Stack.Deployment.Layout.IsShared(w.Name)
+	return w
+}
+
+// observeAll reads the Apps that can be read.
+func observeAll(ctx context.Context, e *rollout.Engine, names []string) (all []inventory.App, err error) {
+	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		if now, err := e.ObserveIn(ctx, project, name); err == nil {
+			all = append(all, now)
+		}
+	}
+	return all, nil
+}
 
 // inheritData follows a restore, whose volumes bring their history. A stack has chosen its builds already, because they decide on its volumes.
 func inheritData(ctx context.Context, o *operation) error {
@@ -50,8 +93,7 @@ func noteBuilds(ctx context.Context, o *operation) error {
 	defer stop()
 
 	images := map[string]string{}
-	w := rollout.Workload{Name: o.owner(), IsStack: o.Stack != nil, ImageOf: func(i *inventory.Instance) string { return images[i.Tags.App] }}
-	w.SharesNetwork = w.IsStack && o.Stack.Deployment.Layout.IsShared(w.Name)
+	w := o.workload(images)
 	for n, result := range o.Results {
 		w.Apps = append(w.Apps, result.App)
 		if o.Committed {
@@ -68,17 +110,16 @@ func noteBuilds(ctx context.Context, o *operation) error {
 
 // noteDestroy also gives a history to the data of an earlier release, and of an apply that was killed.
 func noteDestroy(ctx context.Context, e *rollout.Engine, q Removal) []plan.Warning {
-	w := rollout.Workload{Name: q.Owner, IsStack: q.Network != nil, SharesNetwork: q.SharesNetwork, ImageOf: q.ImageOf}
-	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
+	var names []string
+	for _, a := range q.Apps {
+		names = append(names, a.Name)
+	}
+	apps, err := observeAll(ctx, e, names)
 	if err != nil {
 		return nil // the destroy fails for the same reason
 	}
-	for _, a := range q.Apps {
-		if now, err := e.ObserveIn(ctx, project, a.Name); err == nil {
-			w.Apps = append(w.Apps, now)
-		}
-	}
 
+	w := rollout.Workload{Name: q.Owner, IsStack: q.Network != nil, Apps: apps, SharesNetwork: q.SharesNetwork, ImageOf: q.ImageOf}
 	if err := retry.WhileTemporary(ctx, e.Clock, func() error { return e.NoteBuilds(ctx, w, false) }); err != nil {
 		return []plan.Warning{notNoted(err)}
 	}

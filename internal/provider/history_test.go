@@ -1,10 +1,12 @@
 package provider_test
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -104,6 +106,88 @@ func TestNewWorkloadStartsNoHeldMajorVersionOnKeptData(t *testing.T) {
 			}
 		})
 	}
+}
+
+// killedCreations runs a test for each kind of service whose creation was killed after the build 1.0.0 had started on its data.
+func killedCreations(t *testing.T, test func(*testing.T, *tracker)) {
+	t.Helper()
+	stackWith := func(volume string) func(*testing.T) *tracker {
+		return func(t *testing.T) *tracker {
+			return followingStack(t, "healthcheck: {test: [CMD, healthy]}, volumes: ["+volume+"]", "")
+		}
+	}
+	for name, setUp := range map[string]func(*testing.T) *tracker{
+		"a stack with a volume": stackWith("/data"),
+		"a stack with a folder": stackWith(`"/srv/web:/data"`),
+		"a new service": func(t *testing.T) *tracker {
+			s := newShop(t)
+			s.write("compose.yaml", `services: {other: {image: "registry.example.net/web:1.0.0", restart: always}}`)
+			f := &tracker{s.testResource, with(s.config, "follow_tags", true)}
+			f.mustApply(f.config)
+			s.must(s.incus.Client(t).CreateStoragePoolVolume(t.Context(), "default", incus.StorageVolume{Name: "outside"}))
+			s.write("compose.yaml", fmt.Sprintf(followingFile, "healthcheck: {test: [CMD, healthy]}, volumes: [/data]", ""))
+			return f
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				f := setUp(t)
+				f.push("1.0.0")
+				started := false
+				f.incus.OnStart = func(i incus.Instance) error {
+					started = started || i.Config[app.KeyFirstImage] == "registry.example.net/web:latest"
+					return nil
+				}
+
+				state, private := f.state, f.private
+				f.incus.Kill(1, func(incustest.Request) bool { return started }, true)
+				f.apply(f.config)
+				f.incus.Revive()
+				f.state, f.private = state, private
+				f.configure(values{"lock_timeout": "2m"})
+				if !state.IsNull() {
+					f.mustNot("refresh", f.refresh())
+				}
+				test(t, f)
+			})
+		})
+	}
+}
+
+func TestKilledCreationHoldsBackAMajorVersion(t *testing.T) {
+	t.Parallel()
+	killedCreations(t, func(_ *testing.T, f *tracker) {
+		f.push("2.0.0")
+		f.appliesWith(f.config, "Update held back", "starts as 1.0.0")
+		f.runsVersion("1.0.0")
+	})
+}
+
+func TestKilledCreationTakesAMinorVersion(t *testing.T) {
+	t.Parallel()
+	killedCreations(t, func(_ *testing.T, f *tracker) {
+		f.push("1.1.0")
+		f.appliesWithout(f.config, "held back")
+		f.runsVersion("1.1.0")
+	})
+}
+
+func TestDataKnowsTheBuildOfAKilledCreationAfterItsCandidateIsGone(t *testing.T) {
+	t.Parallel()
+	killedCreations(t, func(t *testing.T, f *tracker) {
+		f.push("1.1.0")
+		f.incus.OnStart = func(incus.Instance) error { return errors.New("broken") }
+		if !hasError(f.apply(f.config)) {
+			t.Fatal("the broken build has started")
+		}
+		f.incus.OnStart = nil
+		f.loseAllButData()
+
+		f.push("2.0.0")
+		f.appliesWith(f.config, "Update held back", "starts as 1.0.0")
+		f.runsVersion("1.0.0")
+	})
 }
 
 func TestAnotherBuildOnKeptDataHasARestorePointToReturnTo(t *testing.T) {

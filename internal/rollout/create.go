@@ -187,6 +187,9 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 		Tags: map[string]string{app.KeyRun: r.id, app.KeyPending: r.group.pending, app.KeyFound: rep.found.Name, app.KeyArguments: r.want.Arguments},
 	}
 	c.Tags[app.KeyRestored] = r.plan.RestorePoint
+	if rep.Current == nil && r.want.App.IsService() {
+		c.Tags[app.KeyFirstImage] = r.want.App.Image
+	}
 	c.Spot = rep.spot
 	if rep.inheritsAddress() {
 		c.Spot.Address = netip.Addr{}

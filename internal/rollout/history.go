@@ -37,10 +37,29 @@ func (w Workload) serving() (all []*inventory.Instance) {
 	return all
 }
 
+// tried returns the candidates of the services that have no active instance. Clients can write to those. The candidate of an App gets no
+// clients, and its new volumes are deleted with it.
+func (w Workload) tried() (all []*inventory.Instance) {
+	for _, a := range w.Apps {
+		for _, key := range a.Keys() {
+			if i := a.Replicas[key].Candidate; w.IsStack && a.First() == nil && i != nil && !i.Unreachable() {
+				all = append(all, i)
+			}
+		}
+	}
+	return all
+}
+
+// onData returns the instances whose builds count.
+func (w Workload) onData() []*inventory.Instance { return append(w.serving(), w.tried()...) }
+
 // After returns a history with the builds that run now. The first replica of each App counts.
 func (w Workload) After(h plan.History) plan.History {
 	for _, i := range slices.Backward(w.serving()) {
 		h = h.With(plan.BuildOf(i, w.ImageOf(i)))
+	}
+	for _, i := range slices.Backward(w.tried()) {
+		h = h.WithTried(i)
 	}
 	return h
 }
@@ -76,7 +95,7 @@ func (e *Engine) dataOf(ctx context.Context, w Workload) ([]volume.Stored, error
 
 // NoteBuilds records what runs on the data of a workload. complete says that it has no other services than those that run.
 func (e *Engine) NoteBuilds(ctx context.Context, w Workload, complete bool) error {
-	hasMounts := slices.ContainsFunc(w.serving(), func(i *inventory.Instance) bool { return len(i.Mounts) > 0 })
+	hasMounts := slices.ContainsFunc(w.onData(), func(i *inventory.Instance) bool { return len(i.Mounts) > 0 })
 	if !hasMounts && !w.writesOutside(nil) {
 		return nil
 	}
@@ -113,16 +132,16 @@ func (w Workload) next(before plan.History, complete bool) plan.History {
 }
 
 func (e *Engine) noteOnVolumes(ctx context.Context, w Workload, volumes []volume.Stored, now plan.History) (err error) {
-	serving := w.serving()
+	instances := w.onData()
 	for _, v := range volumes {
-		at := slices.IndexFunc(serving, func(i *inventory.Instance) bool { return mounts(i, v) })
+		at := slices.IndexFunc(instances, func(i *inventory.Instance) bool { return mounts(i, v) })
 		if at < 0 {
 			continue
 		}
 
 		h := now
 		if !w.IsStack { // the replicas of an App may run different builds
-			h = plan.ParseHistory(v.Config).With(plan.BuildOf(serving[at], w.ImageOf(serving[at])))
+			h = plan.ParseHistory(v.Config).With(plan.BuildOf(instances[at], w.ImageOf(instances[at])))
 			h.Serial = now.Serial
 		}
 		err = errors.Join(err, e.Volumes(nil).Tag(ctx, v, map[string]string{app.KeyHistory: h.String()}))

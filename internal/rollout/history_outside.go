@@ -52,7 +52,7 @@ func (w Workload) writesOutside(managed []volume.Stored) bool {
 		return true
 	}
 
-	return slices.ContainsFunc(w.serving(), func(i *inventory.Instance) bool {
+	return slices.ContainsFunc(w.onData(), func(i *inventory.Instance) bool {
 		if !w.IsStack && len(app.Uses(i.Config)) > 0 {
 			return true
 		}

@@ -100,8 +100,14 @@ func (w *Work) inherit(ctx context.Context) error {
 
 	for _, s := range w.change.Services {
 		name := s.Want.App.Image
-		last, known := w.past.History.For(s.Name, name)
-		pinned := s.before != nil || s.Want.Expected.Digest != "" || s.Want.Expected.Fingerprint != ""
+		last, promoted := w.past.History.For(s.Name, name)
+		known := promoted
+		if !promoted {
+			last, known = w.past.History.TriedAs(name)
+		}
+
+		exists := s.before != nil && promoted
+		pinned := exists || s.Want.Expected.Digest != "" || s.Want.Expected.Fingerprint != ""
 		if !known || pinned || w.change.restores() || w.kept[name] != "" {
 			continue
 		}
@@ -109,7 +115,7 @@ func (w *Work) inherit(ctx context.Context) error {
 			continue
 		}
 
-		h := follow.Heir{Last: last, SameName: last.Image == name, Follows: w.FollowTags, Written: w.Overrides[s.Name].Version}
+		h := follow.Heir{Last: last, Tried: !promoted, SameName: last.Image == name, Follows: w.FollowTags, Written: w.Overrides[s.Name].Version}
 		h.Read(ctx, w.engine, Kind, name)
 		choice := h.Choose()
 		where := fmt.Sprintf(". In a stack, `version` is in overrides[%q]", s.Name)

@@ -32,6 +32,7 @@ type memory struct {
 	applied     map[string]*workload // as of the last apply that has succeeded
 	fallback    map[string]*workload // what the user returns to if a change is refused for good
 	interrupted map[string]bool      // the next apply may roll back
+	unused      map[string]bool      // no client has reached its volumes
 	excused     map[string]bool      // the user knows that its backups fail
 	heard       map[string][]Message // since the last apply that has succeeded
 	recovering  map[string]*saved
@@ -45,6 +46,7 @@ func newMemory() memory {
 	return memory{
 		applied: map[string]*workload{}, fallback: map[string]*workload{}, interrupted: map[string]bool{}, heard: map[string][]Message{},
 		excused: map[string]bool{}, recovering: map[string]*saved{}, away: writes{}, leftAfter: map[string]string{}, undone: map[string]bool{},
+		unused: map[string]bool{},
 	}
 }
 

@@ -4,6 +4,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
 // This file is the user, who applies, and does what the errors say.
@@ -165,12 +168,18 @@ func (l *life) applyOnce(c Command) Run {
 	return run
 }
 
-// acceptNewInstallations: whoever installs a tag without a volume or a backup asks for its present version. A folder has no
-// record of its build.
+// acceptNewInstallations: whoever installs a tag without data or a backup asks for its present version. A killed installation can leave
+// volumes that no client has reached.
 func (l *life) acceptNewInstallations(c Command, now sight) {
 	for _, r := range c.Covered() {
 		w := l.home.find(r.Name)
-		if w == nil || !w.follows || slices.ContainsFunc(now.instancesOf(w.name), isActive) || now.hasVolumeOf(w.name) || l.recovering[r.Name] != nil {
+		if w == nil || slices.ContainsFunc(now.instancesOf(w.name), isActive) || l.recovering[r.Name] != nil {
+			continue
+		}
+		if !now.hasVolumeOf(w.name) {
+			l.unused[r.Name] = true
+		}
+		if !w.follows || !l.unused[r.Name] {
 			continue
 		}
 		repository := w.services[0].repository
@@ -178,11 +187,18 @@ func (l *life) acceptNewInstallations(c Command, now sight) {
 	}
 }
 
+// mayHaveClients: the volumes of an App's first candidate are deleted with it.
+func mayHaveClients(i incus.Instance) bool { return isActive(i) || i.Config[app.KeyStack] != "" }
+
 // remember records the outcome of a run.
 func (l *life) remember(c Command, run Run, now sight) {
 	succeeded := c.succeeded(run)
 	for _, r := range c.Covered() {
 		w := l.home.find(r.Name)
+		if w == nil || slices.ContainsFunc(now.instancesOf(w.name), mayHaveClients) {
+			delete(l.unused, r.Name)
+		}
+
 		switch {
 		case run.Killed, l.poolIsFull && len(run.Applied) > 0 && !slices.Contains(succeeded, r.Name):
 			l.interrupted[r.Name] = true

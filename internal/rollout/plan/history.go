@@ -50,6 +50,9 @@ func (b Build) Is(fingerprint, digest string) bool {
 type History struct {
 	Serial int     `json:"serial"` // a volume that is no longer mounted falls behind
 	Builds []Build `json:"builds"` // sorted by service
+	// Tried has the builds that the creation of a service has left on the data without promoting them, because it was killed or kept its failed instances.
+	// They may have served for days, or may be broken.
+	Tried []Build `json:"tried,omitempty"`
 }
 
 // ParseHistory reads the tags of a volume. A volume without a valid history has an empty one.
@@ -100,9 +103,31 @@ func (h History) With(b Build) History {
 		b.Image = cmp.Or(b.Image, before.Image)
 	}
 
-	others := slices.DeleteFunc(slices.Clone(h.Builds), func(other Build) bool { return other.Service == b.Service })
-	h.Builds = slices.SortedFunc(slices.Values(append(others, b)), func(x, y Build) int { return cmp.Compare(x.Service, y.Service) })
+	h.Builds = replacing(h.Builds, b)
+	h.Tried = without(h.Tried, b.Service)
 	return h
+}
+
+// WithTried returns the history after a creation has left a candidate on the data.
+func (h History) WithTried(candidate *inventory.Instance) History {
+	h.Tried = replacing(h.Tried, BuildOf(candidate, candidate.Config[app.KeyFirstImage]))
+	return h
+}
+
+// TriedAs returns the build that a creation has tried under the name of an image. It doesn't count for another name: with that, the user
+// corrects the creation.
+func (h History) TriedAs(image string) (Build, bool) {
+	return History{Builds: h.Tried}.first(func(b Build) bool { return b.Image == image })
+}
+
+func without(all []Build, service string) []Build {
+	return slices.DeleteFunc(slices.Clone(all), func(b Build) bool { return b.Service == service })
+}
+
+func replacing(all []Build, b Build) []Build {
+	all = append(without(all, b.Service), b)
+	slices.SortFunc(all, func(x, y Build) int { return cmp.Compare(x.Service, y.Service) })
+	return all
 }
 
 // AllRemoved returns the history with Removed set for each service.
