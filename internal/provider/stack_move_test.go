@@ -104,29 +104,41 @@ func TestMoveGoesOnIfItsFirstCopyFails(t *testing.T) {
 	s.sees("shop-db", rows, "ab")
 }
 
-func TestMoveConvergesAfterAKill(t *testing.T) {
+func TestKilledMoveIsUndone(t *testing.T) {
 	t.Parallel()
-	for _, then := range []string{"m1", "m2", "m3"} {
-		t.Run("then to "+then, func(t *testing.T) {
-			afterEachWrite(t, longStory, writtenShop, func(s *shop, write int) bool {
-				if !s.killedAt(write, s.on("m3")) {
-					return true
-				}
-				want := "ab"
-				if s.incus.PortLeadsTo("m3", "tcp", incustest.HostAddress, 8000) != "" { // clients write there
-					s.appends("shop-db", rows, "c")
-					want += "c"
-				}
-				s.mustNot("refresh", s.refresh())
-				s.mustApply(s.on(then))
-				s.runs(shopOn(then))
-				s.sees("shop-db", rows, want)
-				s.resolves("shop-web", "db", "shop-db")
-				s.mustBeSettled(s.on(then))
-				s.hasOnly("shop-db", then)
-				return false
-			})
-		})
+	afterEachWrite(t, longStory, writtenShop, killedMoveThenTo("m2"))
+}
+
+func TestKilledMoveIsCompleted(t *testing.T) {
+	t.Parallel()
+	afterEachWrite(t, longStory, writtenShop, killedMoveThenTo("m3"))
+}
+
+func TestKilledMoveGoesOnToAThirdNode(t *testing.T) {
+	t.Parallel()
+	afterEachWrite(t, longStory, writtenShop, killedMoveThenTo("m1"))
+}
+
+// killedMoveThenTo returns the story of a move from m2 to m3 that is killed, and of the next apply.
+func killedMoveThenTo(node string) func(*shop, int) bool {
+	return func(s *shop, write int) bool {
+		if !s.killedAt(write, s.on("m3")) {
+			return true
+		}
+		want := "ab"
+		if s.incus.PortLeadsTo("m3", "tcp", incustest.HostAddress, 8000) != "" { // clients write there
+			s.appends("shop-db", rows, "c")
+			want += "c"
+		}
+
+		s.mustNot("refresh", s.refresh())
+		s.mustApply(s.on(node))
+		s.runs(shopOn(node))
+		s.sees("shop-db", rows, want)
+		s.resolves("shop-web", "db", "shop-db")
+		s.mustBeSettled(s.on(node))
+		s.hasOnly("shop-db", node)
+		return false
 	}
 }
 

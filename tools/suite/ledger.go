@@ -26,7 +26,7 @@ type job struct {
 	code     string // hash of its source code
 	alone    bool   // it needs its server for itself
 	subtests bool
-	subject  string // the file and the name of a real test
+	subject  string // the file and the name of a real test, or the name of a whole table
 	turn     int    // from 1, see turns; 0 for the core
 
 	last result

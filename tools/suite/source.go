@@ -178,7 +178,9 @@ func (p *goPackage) testsWithTables() []string {
 func (s *source) tables() (jobs []*job) {
 	for _, p := range s.packages {
 		for _, test := range p.testsWithTables() {
-			jobs = append(jobs, p.job(memory, test, test))
+			j := p.job(memory, test, test)
+			j.subject = test
+			jobs = append(jobs, j)
 		}
 	}
 	return jobs

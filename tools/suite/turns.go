@@ -10,9 +10,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 )
 
-// turns has the real tests that concern one App type or one feature. The seed chooses one turn for a run of test-all or torture. All other
-// tests are the core, which always runs: the engine, the data of stacks, and earlier releases. A pattern matches a job's subject.
-// The turns should take about the same time.
+// turns has the real tests and the whole kill tables that concern one App type or one feature. The seed chooses one turn for a run of test-all or
+// torture. All other tests are the core, which always runs: the engine, the data of stacks, and earlier releases.
+// A pattern matches a job's subject. The turns should take about the same time.
 var turns = [][]string{
 	{
 		`/renderer/postgres/`, `/postgres_\w+_test`, `/kill_upgrade_`, `PatroniExample`, `KilledSwitchover`,
@@ -20,6 +20,7 @@ var turns = [][]string{
 		`/acceptance/instance_`,
 		`^internal/lab/`,
 		`/acceptance/docker_`, `/acceptance/networking_(dhcp|ports|server|stacks)_`, `/acceptance/stacks_(running|shares)_`,
+		`TestKilledMoveIsUndone`, `TestDestroyAfterAKilledMove`, `(Rehearsal|Drill)KilledAtEachWrite`,
 	},
 	{
 		`/(kill_)?k8s_`,
@@ -30,6 +31,7 @@ var turns = [][]string{
 		`^internal/incus/\w+\.go`,
 		`/acceptance/(manual|getting_started|home_server|logs|selfhosted|stacks_folder|traefik)_`,
 		`/acceptance/(cloudinit|limits|secrets)_`, `/acceptance/updates_\w+_test.go TestLab`, `/acceptance/networking_(dns|shared|home|tunnel)_`,
+		`TestKilledMoveIsCompleted`, `DiesDuringAMove`,
 	},
 	{
 		`/renderer/etcd/`, `/acceptance/etcd_`, `RolloutOfAQuorum`,
@@ -39,6 +41,7 @@ var turns = [][]string{
 		`/renderer/probe/`,
 		`/acceptance/backup_(faults|folders|metadata|repositories|restricted)_`, `BackupReturns`, `BackupsAreOfOneMoment`, `BackupOfAClusterToS3`,
 		`DrillFinds`, `/acceptance/(mediawiki|stacks_applications|stacks_cluster|stacks_swarm|stacks_import|ovn_cluster)_`,
+		`TestKilledMoveGoesOn`, `TestAPlanAfterAKilledMove`, `TestStartFromABackupConverges`, `AfterAKilledStartElsewhere`,
 	},
 }
 

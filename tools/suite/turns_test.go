@@ -26,7 +26,7 @@ func TestEachJobHasOneTurnAndTheCoreAlwaysRuns(t *testing.T) {
 			}
 		}
 		for _, name := range []string{"test-all", "torture"} {
-			onServers := only(all[name], func(j *job) bool { return j.subject != "" })
+			onServers := only(all[name], func(j *job) bool { return j.server.name != memory.name })
 			t.Logf("%s runs %d of %d real tests in turn %d", name, len(onServers)-count(onServers, (*job).waits), len(onServers), seed+1)
 		}
 	}
