@@ -23,7 +23,7 @@ type Server struct {
 }
 
 // readyTimeout is the time within which a started daemon must become ready. That includes the boot of its instances, with their delays.
-const readyTimeout = 2 * time.Minute
+const readyTimeout = 10 * time.Minute // as in the systemd unit of Incus. A server with 80 bridges needs more than two.
 
 // maxSocketPath is the maximum length of a Unix socket path, from unix(7), without the terminating null byte.
 const maxSocketPath = 107
