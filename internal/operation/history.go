@@ -29,12 +29,15 @@ func noteTried(ctx context.Context, o *operation) error {
 		return nil
 	}
 
-	w := o.workload(nil)
-	apps, err := observeAll(ctx, o.engine, names)
-	w.Apps = slices.DeleteFunc(apps, func(a inventory.App) bool { return a.First() != nil })
-	if err == nil {
-		err = o.engine.NoteBuilds(ctx, w, false)
-	}
+	err := retry.WhileTemporary(ctx, o.engine.Clock, func() error {
+		apps, err := observeAll(ctx, o.engine, names)
+		w := o.workload(nil)
+		w.Apps = slices.DeleteFunc(apps, func(a inventory.App) bool { return a.Empty() || a.First() != nil })
+		if len(w.Apps) == 0 {
+			return err
+		}
+		return o.engine.NoteBuilds(ctx, w, false)
+	})
 	return unchanged(o.owner(), "record which version has run on its data", err)
 }
 
