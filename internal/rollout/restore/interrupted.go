@@ -64,6 +64,11 @@ func (s *Store) keepInterrupted(ctx context.Context, j Journal, apps []inventory
 	}
 	s.Volumes.Warn(KeptTitle, "an earlier apply was interrupted, and instances have run since. The data of %s returns to %s. "+
 		"What was written since then is in restore point %s. Delete its snapshots if you don't need it.", inventory.Joined(j.Apps), j.Point.When(), p.Name)
+
+	if added := j.addedVolumes(apps, started); len(added) > 0 {
+		s.Volumes.Warn(DataKeptTitle, "the interrupted apply has added volumes, and its services have run with them: %s. "+
+			"These are in no restore point, and keep what was written to them. Delete those that you no longer need.", inventory.Joined(added))
+	}
 	return nil
 }
 
