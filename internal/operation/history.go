@@ -31,10 +31,14 @@ func noteTried(ctx context.Context, o *operation) error {
 
 	err := retry.WhileTemporary(ctx, o.engine.Clock, func() error {
 		apps, err := observeAll(ctx, o.engine, names)
+		if err != nil {
+			return err
+		}
+
 		w := o.workload(nil)
 		w.Apps = slices.DeleteFunc(apps, func(a inventory.App) bool { return a.Empty() || a.First() != nil })
 		if len(w.Apps) == 0 {
-			return err
+			return nil
 		}
 		return o.engine.NoteBuilds(ctx, w, false)
 	})
@@ -48,18 +52,21 @@ func (o *operation) workload(images map[string]string) rollout.Workload {
 	return w
 }
 
-// observeAll reads the Apps that can be read.
-func observeAll(ctx context.Context, e *rollout.Engine, names []string) (all []inventory.App, err error) {
+// observeAll returns the Apps that can be read, and the errors of the others.
+func observeAll(ctx context.Context, e *rollout.Engine, names []string) (all []inventory.App, failed error) {
 	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, name := range names {
-		if now, err := e.ObserveIn(ctx, project, name); err == nil {
+		now, err := e.ObserveIn(ctx, project, name)
+		if err == nil {
 			all = append(all, now)
 		}
+		failed = errors.Join(failed, err)
 	}
-	return all, nil
+	return all, failed
 }
 
 // inheritData follows a restore, whose volumes bring their history. A stack has chosen its builds already, because they decide on its volumes.
@@ -117,10 +124,7 @@ func noteDestroy(ctx context.Context, e *rollout.Engine, q Removal) []plan.Warni
 	for _, a := range q.Apps {
 		names = append(names, a.Name)
 	}
-	apps, err := observeAll(ctx, e, names)
-	if err != nil {
-		return nil // the destroy fails for the same reason
-	}
+	apps, _ := observeAll(ctx, e, names) // the destroy of the others fails for the same reason
 
 	w := rollout.Workload{Name: q.Owner, IsStack: q.Network != nil, Apps: apps, SharesNetwork: q.SharesNetwork, ImageOf: q.ImageOf}
 	if err := retry.WhileTemporary(ctx, e.Clock, func() error { return e.NoteBuilds(ctx, w, false) }); err != nil {

@@ -100,11 +100,8 @@ func (w *Work) inherit(ctx context.Context) error {
 
 	for _, s := range w.change.Services {
 		name := s.Want.App.Image
-		last, promoted := w.past.History.For(s.Name, name)
-		known := promoted
-		if !promoted {
-			last, known = w.past.History.TriedAs(name)
-		}
+		last, tried, known := w.past.History.Before(s.Name, name)
+		_, promoted := w.past.History.For(s.Name, name)
 
 		exists := s.before != nil && promoted
 		pinned := exists || s.Want.Expected.Digest != "" || s.Want.Expected.Fingerprint != ""
@@ -115,7 +112,7 @@ func (w *Work) inherit(ctx context.Context) error {
 			continue
 		}
 
-		h := follow.Heir{Last: last, Tried: !promoted, SameName: last.Image == name, Follows: w.FollowTags, Written: w.Overrides[s.Name].Version}
+		h := follow.Heir{Last: last, Tried: tried, SameName: last.Image == name, Follows: w.FollowTags, Written: w.Overrides[s.Name].Version}
 		h.Read(ctx, w.engine, Kind, name)
 		choice := h.Choose()
 		where := fmt.Sprintf(". In a stack, `version` is in overrides[%q]", s.Name)

@@ -42,6 +42,7 @@ var tables = []table{
 		},
 	},
 	{path: "internal/rollout/restore/ending_test.go", rules: []string{"ending.go"}},
+	{path: "internal/rollout/restore/added_test.go", rules: []string{"added.go"}},
 
 	// Restore points.
 	{path: "internal/rollout/restore/outside_test.go", rules: []string{"outside.go", "change.go configured", "point.go is"}},
@@ -83,6 +84,8 @@ var tables = []table{
 		},
 	},
 	{path: "internal/rollout/history_outside_test.go", rules: []string{"history_outside.go writesOutside"}},
+	{path: "internal/rollout/history_test.go", rules: []string{"history.go tried"}},
+	{path: "internal/rollout/plan/history_test.go", rules: []string{"history.go Before"}},
 	{path: "internal/follow/heir_test.go", rules: []string{"heir.go Choose refusal"}},
 
 	// Edits of a stack that could leave its data behind, or start a wrong version on it.

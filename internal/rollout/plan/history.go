@@ -114,10 +114,18 @@ func (h History) WithTried(candidate *inventory.Instance) History {
 	return h
 }
 
-// TriedAs returns the build that a creation has tried under the name of an image. It doesn't count for another name: with that, the user
-// corrects the creation.
-func (h History) TriedAs(image string) (Build, bool) {
-	return History{Builds: h.Tried}.first(func(b Build) bool { return b.Image == image })
+// Before returns the build that has last run on the data of a service that starts with an image. A tried build counts only under the same
+// name of the image: with another name, the user corrects the creation.
+func (h History) Before(service, image string) (last Build, tried, known bool) {
+	last, known = h.For(service, image)
+	if last.Image == image {
+		return last, false, known
+	}
+
+	if at := slices.IndexFunc(h.Tried, func(b Build) bool { return b.Image == image }); at >= 0 {
+		return h.Tried[at], true, true
+	}
+	return last, false, known
 }
 
 func without(all []Build, service string) []Build {
