@@ -13,17 +13,17 @@ func (l *Lab) Reboot(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
+	stopping, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
-	command := exec.CommandContext(ctx, binary, "shutdown")
+	command := exec.CommandContext(stopping, binary, "shutdown")
 	command.Env = l.server.environment()
 	if output, err := command.CombinedOutput(); err != nil {
 		return fmt.Errorf("shut down incusd: %w: %s", err, output)
 	}
 	for l.server.Pid() != 0 {
 		select {
-		case <-ctx.Done():
-			return fmt.Errorf("wait until incusd has exited: %w", ctx.Err())
+		case <-stopping.Done():
+			return fmt.Errorf("wait until incusd has exited: %w", stopping.Err())
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
