@@ -12,6 +12,8 @@ const (
 	Logs = "logs"
 	// LogFolder is where an instance sees the log of its replica. It has one file for each Run.
 	LogFolder = "/.launcher-logs"
+	// LogKept is how many bytes a run that goes on keeps at least. What comes before them becomes a hole in its file.
+	LogKept = 4 << 20
 )
 
 // Run is the time from one start of an instance to its end. The name of its file is "SECONDS_gGENERATION_VERSION.log", and never changes.

@@ -48,6 +48,12 @@ type Settings struct {
 	Bridge string `json:"bridge,omitempty"`
 	// Check is the command of the health check. It is set with LendsWhenHealthy.
 	Check []string `json:"check,omitempty"`
+	// Watched gives the instance a second process, which follows its Watch and keeps its log short. The next two are for that.
+	Watched bool `json:"watched,omitempty"`
+	// Healthcheck is the command in a service's file. It may have a secret, so it is in no tag.
+	Healthcheck []string `json:"healthcheck,omitempty"`
+	// HaltSignal is the signal with which Incus stops the program.
+	HaltSignal string `json:"halt_signal,omitempty"`
 	Options
 }
 
@@ -88,6 +94,9 @@ const (
 	PostStart = "post_start"
 	PreStop   = "pre_stop"
 	Connect   = "connect" // tries a TCP connection to ADDRESS:PORT
+	// Drain waits up to some seconds for the open requests of a Watched instance, and prints how many are left. Meanwhile, it makes clients give up
+	// the connections that they keep alive.
+	Drain = "drain"
 )
 
 // NoAnswer is the exit status of Connect if the connection fails.

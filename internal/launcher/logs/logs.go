@@ -86,7 +86,7 @@ func (p *printer) list() ([]run, error) {
 	return all, err
 }
 
-// content returns a file from an offset on. It is empty if a later start has deleted the file.
+// content returns a file from an offset on, without what was rotated out. It is empty if a later start has deleted the file.
 func (p *printer) content(r run, offset int64) ([]byte, error) {
 	file, err := os.Open(filepath.Join(p.folder, r.File))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -96,7 +96,10 @@ func (p *printer) content(r run, offset int64) ([]byte, error) {
 		return nil, err
 	}
 	defer func() { _ = file.Close() }()
-	return io.ReadAll(io.NewSectionReader(file, offset, r.file.Size()-offset))
+
+	offset = max(offset, r.file.Size()-2*launcher.LogKept)
+	text, err := io.ReadAll(io.NewSectionReader(file, offset, r.file.Size()-offset))
+	return bytes.TrimLeft(text, "\x00"), err
 }
 
 // skipAllBut counts all but the last lines as read.
@@ -111,11 +114,12 @@ func (p *printer) skipAllBut(lines int) error {
 		if err != nil {
 			return err
 		}
+		rotated := r.file.Size() - int64(len(text))
 		for ; lines > 0 && len(text) > 0; lines-- {
 			text = text[:bytes.LastIndexByte(text[:len(text)-1], '\n')+1]
 		}
 		if len(text) > 0 {
-			p.read[r.File] = position{r.file, int64(len(text))}
+			p.read[r.File] = position{r.file, rotated + int64(len(text))}
 		}
 	}
 	return err
@@ -128,14 +132,14 @@ func (p *printer) printNew() error {
 		switch {
 		case seen && !os.SameFile(at.file, r.file): // the run has ended, and its file was shortened
 			at.offset = min(at.offset, r.file.Size())
-		case at.offset > r.file.Size(): // LXC has emptied the full file
+		case at.offset > r.file.Size(): // the file was emptied
 			at.offset = 0
 		}
 		text, err := p.content(r, at.offset)
 		if err != nil {
 			return err
 		}
-		p.read[r.File] = position{r.file, at.offset + int64(len(text))}
+		p.read[r.File] = position{r.file, r.file.Size()}
 		if seen && len(text) == 0 {
 			continue
 		}

@@ -48,7 +48,7 @@ func main() {
 	os.Exit(126)
 }
 
-// run returns only if the program could not be started, or has printed the log.
+// run returns only if the program could not be started, or a command has printed its result.
 func run(arguments []string) error {
 	s, known := launcher.Parse(os.Getenv(launcher.Variable))
 	switch {
@@ -64,6 +64,10 @@ func run(arguments []string) error {
 		return become(s, arguments[1:])
 	case len(arguments) == 1 && arguments[0] == asCompanion:
 		return accompany(s)
+	case len(arguments) == 1 && arguments[0] == asWatcher:
+		runWatcher(s)
+	case len(arguments) == 2 && arguments[0] == launcher.Drain:
+		return drain(arguments[1])
 	case len(arguments) == 2 && arguments[0] == launcher.Connect:
 		return connect(arguments[1])
 	case len(arguments) == 2 && (arguments[0] == launcher.PostStart || arguments[0] == launcher.PreStop):
@@ -82,6 +86,9 @@ func pauseForOutput() bool {
 // start prepares the container, and starts its main process.
 func start(s launcher.Settings) error {
 	_ = os.Mkdir(launcher.Folder, 0o755) // only root can
+	if s.Watched {
+		note("start the health checks", startWatcher())
+	}
 	pace()
 	if os.Getuid() == 0 { // a restricted project starts the launcher as the user
 		if err := errors.Join(prepareNetwork(s), prepareFiles(s)); err != nil {

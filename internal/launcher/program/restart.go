@@ -4,10 +4,8 @@ package main
 
 import (
 	"fmt"
-	"io"
 	"os"
 	"os/signal"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -45,18 +43,10 @@ func pace() {
 	}
 }
 
-// isCandidate asks Incus whether the instance is still behind its health gate. The provider then decides about restarts, and must see each exit.
-func isCandidate() bool {
-	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
-	if err != nil {
-		return false
+// stopAndReboot gives process 1 the time to end, after which Incus restarts the container. Without a signal, it reboots at once.
+func stopAndReboot(stopSignal string, limit time.Duration) error {
+	if number := unix.SignalNum(stopSignal); number != 0 && unix.Kill(1, number) == nil {
+		time.Sleep(limit)
 	}
-	conn := os.NewFile(uintptr(fd), "incus")
-	defer conn.Close()
-	if conn.SetDeadline(time.Now().Add(2*time.Second)) != nil || unix.Connect(fd, &unix.SockaddrUnix{Name: "/dev/incus/sock"}) != nil {
-		return false
-	}
-	fmt.Fprint(conn, "GET /1.0/config/user.homelab-ops.phase HTTP/1.0\r\n\r\n")
-	answer, _ := io.ReadAll(conn)
-	return strings.HasSuffix(strings.TrimSpace(string(answer)), "\r\n\r\ncandidate")
+	return unix.Reboot(unix.LINUX_REBOOT_CMD_RESTART)
 }

@@ -124,8 +124,8 @@ func follow(s launcher.Settings, ready func()) error {
 	for ask(back) == nil {
 		time.Sleep(time.Second)
 	}
-	if signal := unix.SignalNum(s.StopSignal); signal != 0 && !s.OnFailure && unix.Kill(1, signal) == nil {
-		time.Sleep(time.Duration(s.StopSeconds) * time.Second) // if the program ends, Incus restarts the container
+	if s.OnFailure { // its process 1 would end for good
+		s.StopSignal = ""
 	}
-	return unix.Reboot(unix.LINUX_REBOOT_CMD_RESTART)
+	return stopAndReboot(s.StopSignal, time.Duration(s.StopSeconds)*time.Second)
 }

@@ -3,12 +3,18 @@
 package main
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"os/signal"
+	"path"
+	"path/filepath"
+	"slices"
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 )
 
 // all stands for all other processes of the container, in kill and wait.
@@ -49,7 +55,7 @@ func (s *supervisor) reap(awaited int) bool {
 		var result unix.WaitStatus
 		pid, err := unix.Wait4(all, &result, unix.WNOHANG, nil)
 		if pid <= 0 {
-			return errors.Is(err, unix.ECHILD)
+			return errors.Is(err, unix.ECHILD) || (awaited == all && !hasOtherChildren())
 		}
 		s.status = result.ExitStatus()
 		if result.Signaled() {
@@ -59,6 +65,16 @@ func (s *supervisor) reap(awaited int) bool {
 			return true
 		}
 	}
+}
+
+// hasOtherChildren reports whether process 1 has a child that is no part of the launcher.
+func hasOtherChildren() bool {
+	files, _ := filepath.Glob("/proc/[0-9]*/status")
+	return slices.ContainsFunc(files, func(file string) bool {
+		status, _ := os.ReadFile(file) // the process may have ended
+		isOurs := bytes.HasPrefix(status, []byte("Name:\t"+path.Base(launcher.Path)+"\n"))
+		return bytes.Contains(status, []byte("\nPPid:\t1\n")) && !isOurs
+	})
 }
 
 func runAsInit(command []string, daemon bool) error {

@@ -23,7 +23,8 @@ func (n *node) ServeDNS(w dns.ResponseWriter, request *dns.Msg) {
 	name := strings.TrimSuffix(strings.TrimSuffix(strings.ToLower(question.Name), "."), ".incus")
 	n.mu.Lock()
 	all, known := n.config.Names[name]
-	addresses := n.seen.Answer(all, time.Now())
+	now := time.Now()
+	addresses := n.ready.Prefer(n.seen.Answer(all, now), now)
 	n.mu.Unlock()
 
 	reply := new(dns.Msg).SetReply(request)

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/link"
 )
 
@@ -23,15 +24,16 @@ type node struct {
 	mu     sync.Mutex
 	config link.Config
 	seen   link.Sightings
+	ready  link.Readiness
 }
 
 // newNode sets the network up, and starts all parts of the link.
 func newNode(settings link.Settings) (n *node, err error) {
-	n = &node{Settings: settings, failed: make(chan error), news: make(chan struct{}, 1), seen: link.Sightings{}}
+	n = &node{Settings: settings, failed: make(chan error), news: make(chan struct{}, 1), seen: link.Sightings{}, ready: link.Readiness{}}
 	if err := joinBridge(settings); err != nil {
 		return nil, fmt.Errorf("could not join the bridge: %w", err)
 	}
-	parts := []func() error{n.watchBridge, n.answerNames("udp"), n.answerNames("tcp"), n.answerCommands}
+	parts := []func() error{n.watchBridge, n.hearBeacons, n.answerNames("udp"), n.answerNames("tcp"), n.answerCommands}
 	if settings.Tunnel != nil {
 		n.tunnel, err = openTunnel(*settings.Tunnel)
 		if err != nil {
@@ -104,6 +106,7 @@ func (n *node) noteLocal(address netip.Addr) error {
 	}
 	now := time.Now()
 	if !n.seen.Present(address, now) {
+		n.ready.NoteArrival(address, now)
 		n.tellPeers()
 	}
 	if !n.seen.Note(address, link.Here, now) || n.tunnel == nil {
@@ -113,8 +116,27 @@ func (n *node) noteLocal(address netip.Addr) error {
 	return n.tunnel.unroute(address)
 }
 
-// noteReport records the addresses that the link at from has reported.
-func (n *node) noteReport(from netip.Addr, addresses []netip.Addr) error {
+// noteBeacon records what a replica on this node has said.
+func (n *node) noteBeacon(b launcher.Beacon) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if slices.Contains(n.config.Addresses, b.Address) && n.ready.Note(b.Address, b.Ready, time.Now()) {
+		n.tellPeers()
+	}
+}
+
+// report returns what the link knows about its own node.
+func (n *node) report() link.Report {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	now := time.Now()
+	present := n.seen.Local(now)
+	unready := slices.DeleteFunc(slices.Clone(present), func(address netip.Addr) bool { return n.ready.Ready(address, now) })
+	return link.Report{Present: present, Unready: unready}
+}
+
+// noteReport records what the link at from has reported.
+func (n *node) noteReport(from netip.Addr, report link.Report) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	at := slices.IndexFunc(n.config.Peers, func(p link.Peer) bool { return p.Own == from })
@@ -125,8 +147,12 @@ func (n *node) noteReport(from netip.Addr, addresses []netip.Addr) error {
 	now := time.Now()
 	n.seen.Note(from, peer.Node, now)
 	var errs []error
-	for _, address := range addresses {
-		if slices.Contains(n.config.Addresses, address) && n.seen.Note(address, peer.Node, now) {
+	for _, address := range report.Present {
+		if !slices.Contains(n.config.Addresses, address) {
+			continue
+		}
+		n.ready.Note(address, !slices.Contains(report.Unready, address), now)
+		if n.seen.Note(address, peer.Node, now) {
 			errs = append(errs, n.tunnel.route(address, peer))
 		}
 	}

@@ -9,16 +9,17 @@ import (
 	"log"
 	"net"
 	"net/netip"
-	"slices"
 	"syscall"
 	"time"
 
 	"github.com/mdlayher/arp"
+	"github.com/mdlayher/packet"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/link"
 )
 
-// This file finds out where each address is.
+// This file finds out where each address is, and whether it is ready.
 
 // watchBridge asks for all addresses of the services. It also takes the questions of a new instance as its answer.
 func (n *node) watchBridge() error {
@@ -38,17 +39,39 @@ func (n *node) watchBridge() error {
 		}
 	}()
 	for {
-		packet, _, err := client.Read()
+		asked, _, err := client.Read()
 		if errors.As(err, new(*net.OpError)) { // any other error is about one packet
 			return err
 		}
-		if err == nil && !bytes.Equal(packet.SenderHardwareAddr, device.HardwareAddr) {
-			logFailure(n.noteLocal(packet.SenderIP))
+		if err == nil && !bytes.Equal(asked.SenderHardwareAddr, device.HardwareAddr) {
+			logFailure(n.noteLocal(asked.SenderIP))
 		}
 	}
 }
 
-// reportPort is the port from and to which the links send their reports: four bytes for each address of the node.
+func (n *node) hearBeacons() error {
+	device, err := net.InterfaceByName(bridgeDevice)
+	if err != nil {
+		return err
+	}
+	beacons, err := packet.Listen(device, packet.Datagram, launcher.BeaconType, nil)
+	if err != nil {
+		return err
+	}
+
+	frame := make([]byte, device.MTU)
+	for {
+		size, _, err := beacons.ReadFrom(frame)
+		if err != nil {
+			return err
+		}
+		if b, isBeacon := launcher.ParseBeacon(frame[:size]); isBeacon {
+			n.noteBeacon(b)
+		}
+	}
+}
+
+// reportPort is the port from and to which the links send their reports.
 const reportPort = 7
 
 // exchangeReports takes reports only from the tunnel, so that no service can send one.
@@ -70,14 +93,9 @@ func (n *node) exchangeReports() error {
 		if err != nil {
 			return err
 		}
-		if from.Port() != reportPort || size%net.IPv4len != 0 {
-			continue
+		if report, ok := link.ParseReport(buffer[:size]); ok && from.Port() == reportPort {
+			logFailure(n.noteReport(from.Addr().Unmap(), report))
 		}
-		var addresses []netip.Addr
-		for four := range slices.Chunk(buffer[:size], net.IPv4len) {
-			addresses = append(addresses, netip.AddrFrom4([4]byte(four)))
-		}
-		logFailure(n.noteReport(from.Addr().Unmap(), addresses))
 	}
 }
 
@@ -88,12 +106,7 @@ func (n *node) sendReports(socket *net.UDPConn) {
 		case <-pulse:
 		case <-n.news:
 		}
-		var report []byte
-		n.mu.Lock()
-		for _, address := range n.seen.Local(time.Now()) {
-			report = append(report, address.AsSlice()...)
-		}
-		n.mu.Unlock()
+		report := n.report().Bytes()
 		for _, peer := range n.current().Peers {
 			_, _ = socket.WriteToUDPAddrPort(report, netip.AddrPortFrom(peer.Own, reportPort)) // that peer then finds this one silent
 		}
