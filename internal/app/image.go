@@ -1,6 +1,9 @@
 package app
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // ImageConfig is what a container image says about how its software runs.
 type ImageConfig struct {
@@ -22,4 +25,18 @@ type ImageConfig struct {
 type ImageHealth struct {
 	Command []string      // a check in shell form begins with the image's shell
 	Timeout time.Duration // 0 if the image has none
+	Timing
+}
+
+// Timing says how often an instance checks itself between two applies, and when it is unhealthy. Each field is 0 for the default.
+// Its JSON names are part of Format.
+type Timing struct {
+	Interval    time.Duration `json:"interval,omitempty"`
+	Retries     int           `json:"retries,omitempty"`
+	StartPeriod time.Duration `json:"start_period,omitempty"`
+}
+
+// Or fills the empty fields of t from another Timing.
+func (t Timing) Or(other Timing) Timing {
+	return Timing{cmp.Or(t.Interval, other.Interval), cmp.Or(t.Retries, other.Retries), cmp.Or(t.StartPeriod, other.StartPeriod)}
 }

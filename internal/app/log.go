@@ -1,5 +1,7 @@
 package app
 
+import "strings"
+
 // Keys of the tags about logs.
 const (
 	KeyLog = TagPrefix + "log" // for custom volumes: "true" if it has the log of a replica. Such a volume is no data.
@@ -16,4 +18,9 @@ func LogVolume(app, key string) string {
 		return app + ".log"
 	}
 	return app + "." + hostLabel(key) + ".log"
+}
+
+// LogVolumeOn is LogVolume for a node of a cluster. Incus finds a volume without its node if no other node has that name.
+func LogVolumeOn(node, app, key string) string {
+	return strings.TrimSuffix(LogVolume(app, key), "log") + "on." + hostLabel(node) + ".log"
 }

@@ -52,6 +52,7 @@ type Secrets struct {
 	Variables   map[string]string `json:"variables"`
 	Files       map[string]string `json:"files"` // digests of the secret files as they were written; nil for an agent of b3915cf7
 	PingURL     string            `json:"ping_url,omitempty"`
+	NotifyURL   string            `json:"notify_url,omitempty"` // only for a monitor
 	Certificate string            `json:"certificate"`
 	Key         string            `json:"key"`
 	MustExist   bool              `json:"must_exist,omitempty"` // an earlier agent has had this repository

@@ -34,6 +34,7 @@ type reader struct {
 	relative map[string]string // see Project.Folders
 	env      Env
 	recent   []string
+	restarts []string
 	absent   map[string]error
 	withheld map[string][]string // the results of each text that has a private variable
 	guesses  guesser
@@ -79,7 +80,7 @@ func (r *reader) load(ctx context.Context) (*Project, error) {
 	notes := slices.Concat(r.ignoredNotes(), r.differenceNotes(services), r.notes)
 	return &Project{
 		Services: services, Digest: digestOf(services), Notes: notes, Folders: r.relative, Env: r.env, Recent: r.recent, Absent: r.absent,
-		Overlays: r.overlays(), Inactive: r.inactiveProfiles(),
+		Overlays: r.overlays(), Inactive: r.inactiveProfiles(), Restarts: r.restarts,
 	}, nil
 }
 
@@ -89,6 +90,14 @@ func (r *reader) honoursRecent(service, setting string) bool {
 		r.recent = append(r.recent, text)
 	}
 	return !r.Lenient && !r.AsBefore
+}
+
+// honoursRestart is honoursRecent for Project.Restarts.
+func (r *reader) honoursRestart(service, setting string) bool {
+	if text := setting + " of " + service; !slices.Contains(r.restarts, text) {
+		r.restarts = append(r.restarts, text)
+	}
+	return !r.WithoutRestarts && !r.Lenient && !r.AsBefore
 }
 
 func digestOf(services []Service) string {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
@@ -44,14 +45,23 @@ type Input struct {
 	Project  string // of Incus
 	// Lenient leaves out the settings in Project.Recent, as b3915cf7 did. AsBefore implies it.
 	Lenient bool
+	// WithoutRestarts leaves out the settings in Project.Restarts, as 22a7f2de did. Lenient implies it.
+	WithoutRestarts bool
 }
 
 // Override leaves out a service, or parts of it.
 type Override struct {
-	Skip      bool
-	Ignore    []string // keys of the service, or the paths of mounts in the container
-	ShareSafe string   // why several instances may write to its volumes and folders
+	Skip        bool
+	Ignore      []string // keys of the service, or the paths of mounts in the container
+	ShareSafe   string   // why several instances may write to its volumes and folders
+	OnUnhealthy string   // RestartUnhealthy or KeepUnhealthy; empty if the label autoheal decides
 }
+
+// The values of the argument on_unhealthy.
+const (
+	RestartUnhealthy = "restart"
+	KeepUnhealthy    = "ignore"
+)
 
 // Project is what a stack runs.
 type Project struct {
@@ -65,6 +75,8 @@ type Project struct {
 	Guesses  Guesses
 	// Recent has the settings that earlier releases have ignored, such as "mac_address of web".
 	Recent []string
+	// Restarts is like Recent, for the settings that restart a service without the key restart.
+	Restarts []string
 	// Absent has an error for each missing folder that must not be created, by the key of its volume. It counts if that is missing too.
 	Absent map[string]error
 }
@@ -96,6 +108,10 @@ type Service struct {
 	CheckTimeout time.Duration
 	// GivesUp is when the retries of its healthcheck are used up; 0 if the file sets none.
 	GivesUp time.Duration
+	// Timing is what its healthcheck sets.
+	Timing app.Timing
+	// Heals is set if it is restarted when it falls sick.
+	Heals bool
 	// Containers are the further names of its container in Docker, such as shop-web-1 and web.shop_default. They are in no hash.
 	Containers []string
 	Loose      []string // the Apps among its upstreams that may be healthy only when it runs

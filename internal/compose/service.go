@@ -184,41 +184,19 @@ func (c *converter) readHealth() {
 		c.GivesUp = duration(h.StartPeriod, 0) + time.Duration(retries)*duration(h.Interval, checkInterval)
 	}
 	c.CheckTimeout = duration(h.Timeout, checkInterval)
+	c.Timing = app.Timing{Interval: duration(h.Interval, 0)}
+	if h.StartPeriod != nil { // a migration may take longer than a gate waits
+		c.Timing.StartPeriod = max(time.Duration(*h.StartPeriod), 0)
+	}
+	if h.Retries != nil {
+		c.Timing.Retries = int(retries)
+	}
 	switch {
 	case len(h.Test) == 0: // only the timing of the image's check
 	case h.Test[0] == "CMD-SHELL":
 		c.App.Health = &renderer.Health{Exec: &renderer.ExecProbe{Command: []string{"/bin/sh", "-c", strings.Join(h.Test[1:], " ")}}}
 	default:
 		c.App.Health = &renderer.Health{Exec: &renderer.ExecProbe{Command: h.Test[1:]}}
-	}
-}
-
-// readRestart decides whether the service may end. Incus restarts a container whatever its exit status is, so the launcher restarts such a service.
-func (c *converter) readRestart() {
-	policy, _, _ := strings.Cut(cmp.Or(c.config.Restart, "no"), ":")
-	if d := c.config.Deploy; d != nil && d.RestartPolicy != nil {
-		policy = cmp.Or(d.RestartPolicy.Condition, "any")
-	}
-	for _, other := range c.project.Services {
-		if other.DependsOn[c.config.Name].Condition == types.ServiceConditionCompletedSuccessfully {
-			c.Ends = app.MustEnd
-		}
-	}
-	never := slices.Contains([]string{"no", "none", "false"}, policy)
-	serves := c.App.Health != nil || len(c.config.Ports) > 0 || c.database || c.App.Container.Options.Network.Lends != ""
-	switch {
-	case !never && !slices.Contains([]string{"always", "unless-stopped", "any", "on-failure"}, policy):
-		c.reject("restart", "restart is %q. Write no, always, on-failure or unless-stopped", policy)
-	case c.Ends == "" && (never || policy == "on-failure") && !serves:
-		c.Ends = app.MayEnd
-	}
-	if c.Ends != "" {
-		c.App.Config[app.KeyEnds], c.lxc = c.Ends, append(c.lxc, renderer.LogExitStatus)
-		c.Keys["restart"] = digest(policy, c.Ends)
-		c.Retry, c.App.Container.Options.OnFailure = !never, !never && c.Ends == app.MayEnd
-	}
-	if never || c.Ends != "" {
-		c.App.Lifecycle.Restart = new(false)
 	}
 }
 

@@ -25,6 +25,7 @@ var applyPhases = []phase{
 	{run: restoreBackup},                    // into new volumes, or as a restore point
 	{run: noteTried, of: stacks},            // by an interrupted creation
 	{run: inheritData},                      // chooses the build that starts on existing data
+	{run: haltServices, of: stacks},         // those with running = false
 	{run: connectNetwork, of: stacks},
 	{run: importData, of: stacks}, // into new volumes
 
@@ -34,6 +35,7 @@ var applyPhases = []phase{
 	{run: endMove, of: clusterStacks, afterFailure: true},
 	{run: finishStack, of: stacks, afterFailure: true},
 	{run: noteBuilds, afterFailure: true},
+	{run: haltAgain, of: stacks, afterFailure: true},
 	{run: reclaimCopies, of: clusterStacks, afterFailure: true},
 	{run: endHaltedBackup},
 	{run: finishRestore},

@@ -2,11 +2,14 @@ package operation
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/recovery"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
 // Halt stops the Apps that a destroy would delete, in the same order, and gives them a backup. If it fails, it can be called again. Errors
@@ -43,4 +46,41 @@ func Halt(ctx context.Context, e *rollout.Engine, q Removal, policy recovery.Pol
 		}
 	}
 	return warnings, nil
+}
+
+// haltServices stops the services that stay stopped, so that no rollout has to.
+func haltServices(ctx context.Context, o *operation) error {
+	for _, want := range slices.Backward(o.apps()) {
+		if !want.Stopped {
+			continue
+		}
+		warnings, err := o.engine.Halt(ctx, want.App.Name, want.Prior.App)
+		o.warn(warnings...)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// haltAgain stops the services with running = false whose instances the rollout has started or changed.
+func haltAgain(ctx context.Context, o *operation) error {
+	if !o.mayTidy() {
+		return nil
+	}
+	ctx, stop := retry.Detached(ctx, retry.CleanupLimit)
+	defer stop()
+
+	for _, result := range slices.Backward(o.Results) {
+		mayRun := slices.ContainsFunc(result.App.Instances(), func(i *inventory.Instance) bool { return i.Running() || !i.Halted })
+		if !mayRun || !slices.Contains(o.Stack.Deployment.Stopped, result.App.Name) {
+			continue
+		}
+		warnings, err := o.engine.Halt(ctx, result.App.Name, result.App)
+		o.warn(warnings...)
+		if err != nil { // an error would taint a new stack
+			o.warn(plan.Warning{Title: "Cleanup incomplete", Text: fmt.Sprintf("could not stop %s: %s. Apply again.", result.App.Name, err)})
+		}
+	}
+	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/backup"
 	functions "github.com/homelabops/terraform-provider-homelabops/internal/provider/function"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/instance"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/monitor"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/nodes"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/said"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/server"
@@ -111,6 +112,7 @@ func (p *Provider) Resources(context.Context) []func() resource.Resource {
 		instance.NewResource,
 		stack.NewResource,
 		backup.NewResource,
+		monitor.NewResource,
 	}
 }
 

@@ -21,7 +21,9 @@ type unfoldedWarnings struct {
 }
 
 // nouns has the word for each resource in a title.
-var nouns = map[string]string{"homelabops_app": "App", "homelabops_instance": "instance", "homelabops_stack": "stack", "homelabops_backup": "backup"}
+var nouns = map[string]string{
+	"homelabops_app": "App", "homelabops_instance": "instance", "homelabops_stack": "stack", "homelabops_backup": "backup", "homelabops_monitor": "monitor",
+}
 
 // ValidateResourceConfig implements tfprotov6.ProviderServer.
 func (s unfoldedWarnings) ValidateResourceConfig(

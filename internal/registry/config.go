@@ -96,6 +96,9 @@ func healthOf(c v1.Config) *app.ImageHealth {
 		return nil
 	}
 	health := &app.ImageHealth{Command: c.Healthcheck.Test[1:], Timeout: max(c.Healthcheck.Timeout, 0)}
+	health.Timing = app.Timing{
+		Interval: max(c.Healthcheck.Interval, 0), Retries: min(max(c.Healthcheck.Retries, 0), 1000), StartPeriod: max(c.Healthcheck.StartPeriod, 0),
+	}
 	switch c.Healthcheck.Test[0] {
 	case "CMD":
 	case "CMD-SHELL":

@@ -12,6 +12,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
@@ -97,6 +98,9 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 	files := slices.Concat(rep.want.Spec.Files, inPlace, r.containers.Files(rep.want.Spec))
 	issuer, issues := r.kind.(renderer.Issuer)
 	post := r.post(rep)
+	if watch := r.watchOf(ctx, rep, post.Config).Text(); watch != "" {
+		post.Config[launcher.WatchKey] = watch
+	}
 	rep.log = logs.In(post.Devices)
 	fills := r.image.Container && rep.volumes.Unused()
 	// Create and start the instance in one request if nothing has to be done in between.

@@ -65,11 +65,18 @@ func (e *Engine) Crashes(ctx context.Context, seen inventory.App) (all []plan.Wa
 		if output := instance.Excerpt(ctx, i.Name, c.Output); output != "" {
 			text += " Its last output:\n" + output
 		}
-		text += fmt.Sprintf("\n\nFor more, run `incus exec --project %s %s -- %s %s`.", e.reader().Project(), i.Name, launcher.Path, launcher.Logs)
+		text += "\n\n" + e.logAdvice(i.Name)
 		all = append(all, plan.Warning{Title: "Keeps crashing", Text: text})
 	}
 	return all
 }
+
+func (e *Engine) logAdvice(instance string) string {
+	return fmt.Sprintf("For more, run `incus exec --project %s %s -- %s %s`.", e.reader().Project(), instance, launcher.Path, launcher.Logs)
+}
+
+// notHealthy is the title of a warning.
+const notHealthy = "Not healthy"
 
 // Unhealthy returns a warning if the health check of an App fails three times in a row. The members of a cluster are
 // not checked, because their checks need a rollout's view of the cluster.
@@ -87,7 +94,7 @@ func (e *Engine) Unhealthy(ctx context.Context, kind renderer.Renderer, want pla
 			return nil
 		}
 		if try == tries || e.Clock.Sleep(ctx, want.Health.Interval) != nil {
-			return []plan.Warning{{Title: "Not healthy", Text: fmt.Sprintf("the health check of %s fails: %s", want.App.Name, err)}}
+			return []plan.Warning{{Title: notHealthy, Text: fmt.Sprintf("the health check of %s fails: %s", want.App.Name, err)}}
 		}
 	}
 }

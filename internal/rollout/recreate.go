@@ -44,7 +44,7 @@ func stopAll(r *run, ctx context.Context) error {
 		r.replicas[0].onExit = r.turn.NoteReady
 	}
 	for _, rep := range r.replicas {
-		if rep.Creates() || rep.Current == nil {
+		if rep.Creates() || rep.Current == nil || r.want.Stopped {
 			continue
 		}
 		if err := retry.ExplainCancel(context.Cause(ctx)); err != nil {

@@ -103,6 +103,7 @@ func (r *run) retire(ctx context.Context) error {
 		do    func(context.Context) error
 	}{
 		{"switch the endpoint to an instance", r.switchToFirst},
+		{"tell the instances how to check themselves", r.commitWatches},
 		{"mark the creation of the App as complete", func(ctx context.Context) error {
 			return retry.WhileTemporary(ctx, r.Clock, func() error { return r.noteComplete(ctx) })
 		}},

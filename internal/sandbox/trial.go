@@ -43,7 +43,7 @@ type trial struct {
 // read changes nothing.
 func (s Sandbox) read(ctx context.Context) (t *trial, err error) {
 	e, owner := s.Engine, rollout.OwnerOf(s.Wants)
-	s.Wants = slices.DeleteFunc(slices.Clone(s.Wants), func(want plan.Request) bool { return len(want.ReplicaList()) == 0 })
+	s.Wants = slices.DeleteFunc(slices.Clone(s.Wants), func(want plan.Request) bool { return len(want.ReplicaList()) == 0 || want.Stopped })
 	if len(s.Wants) == 0 {
 		return nil, inventory.Refusal("a sandbox would have nothing to start. Remove rehearse and drill_every").Err
 	}

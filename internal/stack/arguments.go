@@ -6,6 +6,8 @@
 package stack
 
 import (
+	"time"
+
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
@@ -48,7 +50,9 @@ type Override struct {
 	StartEmpty []string
 	Health     *renderer.Health
 	Checks     plan.HealthChecks
-	HasTimeout bool // the user has set Checks.Timeout
+	HasTimeout bool          // the user has set Checks.Timeout
+	Interval   time.Duration // Checks.Interval if the user has set it; otherwise 0
+	Stopped    bool          // running = false
 	Config     map[string]string
 	Devices    map[string]map[string]string
 }

@@ -95,6 +95,8 @@ func (b blueprint) timeChecks(s compose.Service, want *plan.DesiredState) {
 	o := b.Overrides[s.Name]
 	want.Health = cmp.Or(o.Checks, b.DefaultChecks)
 
+	want.Watch = plan.Watch{Timing: app.Timing{Interval: o.Interval}.Or(s.Timing), Restarts: s.Heals}
+
 	want.App.HealthTimeoutSet = o.HasTimeout || s.CheckTimeout > 0
 	if !o.HasTimeout {
 		want.Health.Timeout = cmp.Or(s.CheckTimeout, want.Health.Timeout)

@@ -37,6 +37,7 @@ type ServiceChange struct {
 	before    *Service         // nil if it is new
 	movedTag  *follow.Record   // nil unless it gets the latest build of its tag
 	shareSafe string           // see compose.Override
+	stop      stop
 }
 
 // Removed reports whether the files no longer have the service.

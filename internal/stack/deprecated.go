@@ -25,19 +25,25 @@ import (
 type reading int
 
 const (
-	asWritten      reading = iota
-	withoutRecent          // as the releases that have ignored compose.Project.Recent
-	withoutOptions         // as 4a513180, which has also ignored the keys that need the launcher
+	asWritten       reading = iota
+	withoutRestarts         // as 22a7f2de, which has ignored compose.Project.Restarts
+	withoutRecent           // as the releases that have ignored compose.Project.Recent
+	withoutOptions          // as 4a513180, which has also ignored the keys that need the launcher
 )
 
 // earlierReadings has the files as earlier releases have read them. Each is nil unless the stack may still run that way.
 type earlierReadings struct {
+	withoutRestarts  *compose.Project
 	withoutRecent    *compose.Project
 	filesInInstances *compose.Project
 }
 
 func (d *Draft) ignoresRecent(known Services) bool {
 	return len(d.Project.Recent) > 0 && !known.any(func(s *Service) bool { return s.Strict })
+}
+
+func (d *Draft) ignoresRestarts(known Services) bool {
+	return len(d.Project.Restarts) > 0 && !known.any(func(s *Service) bool { return s.Restarts })
 }
 
 func ignoresOptions(known Services) bool {
@@ -51,6 +57,10 @@ func (d *Draft) readAsBefore(ctx context.Context, known Services) (earlier earli
 	}
 
 	input := d.Input
+	input.WithoutRestarts = true
+	if d.ignoresRestarts(known) {
+		earlier.withoutRestarts, _ = compose.Load(ctx, input)
+	}
 	input.Lenient = true
 	if d.ignoresRecent(known) {
 		earlier.withoutRecent, _ = compose.Load(ctx, input)
@@ -68,8 +78,11 @@ func (d *Draft) planAsBefore(prior *Prior, known Memory) (Change, bool) {
 		return Change{}, false
 	}
 
-	project := cmp.Or(d.earlier.filesInInstances, d.earlier.withoutRecent, d.Project)
+	project := cmp.Or(d.earlier.filesInInstances, d.earlier.withoutRecent, d.earlier.withoutRestarts, d.Project)
 	read := withoutRecent
+	if project == d.earlier.withoutRestarts {
+		read = withoutRestarts
+	}
 	var waiting []string
 	if ignoresOptions(known.Services) {
 		project, waiting = project.WithoutOptions()
@@ -86,6 +99,9 @@ func (d *Draft) planAsBefore(prior *Prior, known Memory) (Change, bool) {
 
 	if d.ignoresRecent(known.Services) {
 		waiting = append(waiting, d.Project.Recent...)
+	}
+	if d.ignoresRestarts(known.Services) {
+		waiting = append(waiting, d.Project.Restarts...)
 	}
 	c.Warnings.Add(d.waitingNotices(waiting, read)...)
 	return c, true

@@ -35,6 +35,8 @@ func (s ServiceChange) describe() string {
 	switch {
 	case s.Removed():
 		return "remove"
+	case s.StaysStopped() && s.NeedsStop():
+		return "stop"
 	case s.Want.StartsFirst() && !s.Plan.Has(plan.Replace):
 		return fmt.Sprintf("scale to %d", len(s.Want.ReplicaList()))
 	case s.Plan.Has(plan.Create) && !s.Plan.Has(plan.Replace):

@@ -24,7 +24,7 @@ func (p *planner) followTags() {
 	for _, name := range slices.Sorted(maps.Keys(p.known.Tags)) {
 		record := *p.known.Tags[name]
 		record.Retry(p.FollowRetry)
-		hasImage := func(s ServiceChange) bool { return s.Want.App.Image == name }
+		hasImage := func(s ServiceChange) bool { return s.Want.App.Image == name && !s.StaysStopped() }
 		if !slices.ContainsFunc(p.Services, hasImage) || !record.Moved(record.Present) {
 			continue
 		}

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strconv"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
@@ -105,6 +106,9 @@ func (r *record) member(first string, seen inventory.App) network.Member {
 	if lender == "" {
 		m.Replicas = r.addresses(seen)
 	}
+	if m.Spare && !r.Config.Replicas.PerNode {
+		m.Reserved = r.possibleNames()
+	}
 	for n := 1; n < r.Config.Replicas.Count; n++ {
 		name := fmt.Sprint(m.App, "-", n)
 		m.Names[name] = name
@@ -122,6 +126,19 @@ func (r *record) member(first string, seen inventory.App) network.Member {
 		}
 	}
 	return m
+}
+
+// possibleNames returns the names of the replicas of a service for any number of them, without those that another service has.
+func (r *record) possibleNames() []string {
+	a := r.Config.App
+	names := []string{a.Name}
+	for n := range compose.MaxReplicas {
+		names = append(names, app.StableName(a.Name, false, strconv.Itoa(n)))
+	}
+
+	return slices.DeleteFunc(names, func(name string) bool {
+		return name != a.Name && slices.ContainsFunc(r.Services, func(other string) bool { return compose.AppName(a.Stack, other) == name })
+	})
 }
 
 func (r *record) host() string {

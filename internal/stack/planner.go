@@ -38,6 +38,7 @@ func (d *Draft) planProject(project *compose.Project, read reading, prior *Prior
 	p.assignBridges()
 	p.planServices()
 	p.followTags()
+	p.warnOfStopped()
 
 	p.Strategy = p.chooseStrategy()
 	p.passOnStrategy()
@@ -120,7 +121,7 @@ func (c Change) decide(s ServiceChange) ServiceChange {
 
 	rendered, _ := plan.RenderChange(Kind, s.Want) // the generic types can't fail
 	s.Plan = plan.Decide(Kind, s.Want, s.seen(), rendered)
-	return s
+	return c.keptStopped(s)
 }
 
 // passOnStrategy tells the engine the strategy. The services that roll then take other steps.

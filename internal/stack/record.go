@@ -32,6 +32,8 @@ type summary struct {
 	Options bool `json:"options,omitempty"`
 	// Strict is set once the stack honours compose.Project.Recent.
 	Strict bool `json:"strict,omitempty"`
+	// Restarts is set once the stack honours compose.Project.Restarts.
+	Restarts bool `json:"restarts,omitempty"`
 	// Bridge is the network of its instances.
 	Bridge network.Bridge `json:"bridge,omitzero"`
 	// These repeat what the record has, because no apply can read that while its node is offline. See network.Access and openPorts.
@@ -82,7 +84,8 @@ func (b blueprint) newRecord(s compose.Service, order int, facts compose.Image, 
 	r.Summary.Secrets = want.App.SecretsVersion
 	r.Summary.Named = map[string]string{}
 	r.Summary.Options = b.reading != withoutOptions
-	r.Summary.Strict = b.reading == asWritten
+	r.Summary.Strict = b.reading < withoutRecent
+	r.Summary.Restarts = b.reading == asWritten
 	r.Env = b.Project.Env.Sets
 	r.Private = map[string][]string{}
 

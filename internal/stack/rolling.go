@@ -68,7 +68,7 @@ func (c Change) whyNotRolling() string {
 	for _, s := range c.Services {
 		suspended := slices.ContainsFunc(s.seen().Instances(), func(i *inventory.Instance) bool { return i.Suspended || i.Halted })
 		switch {
-		case suspended:
+		case suspended && !s.StaysStopped():
 			return "it is stopped"
 		case !s.changesReplicas():
 		case !s.asksToRoll():

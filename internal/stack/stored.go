@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 )
 
@@ -15,6 +16,7 @@ type storedConfig struct {
 	Endpoint     *storedEndpoint `json:"Endpoint,omitzero"`
 	Rollout      storedPolicy    `json:"Rollout"`
 	Health       storedChecks    `json:"Health"`
+	Watch        storedWatch     `json:"Watch,omitzero"`
 	OnFailure    string          `json:"OnFailure"`
 	Node         string          `json:"Node,omitzero"`
 	Nodes        []string        `json:"Nodes,omitzero"`
@@ -98,6 +100,11 @@ type storedPolicy struct {
 type storedChecks struct {
 	Interval time.Duration `json:"Interval"`
 	Timeout  time.Duration `json:"Timeout"`
+}
+
+type storedWatch struct {
+	app.Timing
+	Restarts bool `json:"Restarts,omitzero"`
 }
 
 type storedFile struct {

@@ -9,7 +9,7 @@ import (
 func storeConfig(s plan.DesiredState) storedConfig {
 	c := storedConfig{
 		App: storeApp(s.App), Replicas: storedReplicas{s.Replicas.Count, s.Replicas.PerNode}, Nodes: s.Nodes, SharesSafely: s.SharesSafely,
-		Rollout: storedPolicy(s.Rollout), Health: storedChecks(s.Health),
+		Rollout: storedPolicy(s.Rollout), Health: storedChecks(s.Health), Watch: storedWatch(s.Watch),
 		OnFailure: string(s.OnFailure), Node: s.Node, OfflineNodes: string(s.OfflineNodes), FollowTag: s.FollowTag,
 	}
 	if e := s.Endpoint; e != nil {
@@ -21,7 +21,7 @@ func storeConfig(s plan.DesiredState) storedConfig {
 func (c storedConfig) load() plan.DesiredState {
 	s := plan.DesiredState{
 		App: c.App.load(), Replicas: app.Replicas{Count: c.Replicas.Count, PerNode: c.Replicas.PerNode}, Nodes: c.Nodes, SharesSafely: c.SharesSafely,
-		Rollout: plan.Policy(c.Rollout), Health: plan.HealthChecks(c.Health),
+		Rollout: plan.Policy(c.Rollout), Health: plan.HealthChecks(c.Health), Watch: plan.Watch(c.Watch),
 		OnFailure: plan.OnFailure(c.OnFailure), Node: c.Node, OfflineNodes: plan.OfflineNodes(c.OfflineNodes), FollowTag: c.FollowTag,
 	}
 	if e := c.Endpoint; e != nil {

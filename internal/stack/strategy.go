@@ -42,7 +42,7 @@ func (c Change) whyRestorePoint(s ServiceChange) string {
 	switch {
 	case s.Removed(), s.Plan.Has(plan.Create, plan.Remove):
 		return "gains or loses a replica"
-	case s.seen().Halted():
+	case s.seen().Halted() && !s.StaysStopped():
 		return "is stopped"
 	case !s.Plan.Has(plan.Replace):
 		return ""
@@ -62,6 +62,9 @@ func (c Change) whyRestorePoint(s ServiceChange) string {
 
 // StopsService reports whether the change stops a service.
 func (c Change) StopsService(s ServiceChange) bool {
+	if s.StaysStopped() {
+		return false
+	}
 	if c.Strategy.Kind == plan.StackReplace {
 		return s.Plan.Has(plan.Replace)
 	}

@@ -169,7 +169,15 @@ func (w *Work) addRequests(ctx context.Context) error {
 		if s.Removed() {
 			continue
 		}
-		if err := w.add(ctx, n, s); err != nil {
+		if s.IsStopped() {
+			w.Deployment.Stopped = append(w.Deployment.Stopped, s.Want.App.Name)
+		}
+
+		add := w.add
+		if s.StaysStopped() {
+			add = w.addStopped
+		}
+		if err := add(ctx, n, s); err != nil {
 			return fmt.Errorf("service %q: %w", s.Name, err)
 		}
 	}

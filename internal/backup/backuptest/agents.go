@@ -20,6 +20,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup/agent"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/monitor"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
@@ -62,6 +63,8 @@ func (a *Agents) Chain(next Exec) Exec {
 		switch {
 		case c.Command[0] == backup.Program:
 			return a.exec(ctx, c), nil
+		case c.Command[0] == monitor.Program:
+			return a.execMonitor(ctx, c), nil
 		case next != nil:
 			return next(ctx, c)
 		}
@@ -154,7 +157,7 @@ func (a *Agents) process(ctx context.Context, instance string) (*agent.Process, 
 	if err != nil {
 		return nil, err
 	}
-	p := agent.New(m.secrets, agent.Env{Machine: m, Incus: client, Clock: a.clock, Pings: monitor{a}, Log: log.New(io.Discard, "", 0)})
+	p := agent.New(m.secrets, agent.Env{Machine: m, Incus: client, Clock: a.clock, Pings: pings{a}, Log: log.New(io.Discard, "", 0)})
 	return p, m.startOnce(ctx, raw.LastUsedAt, p.Start)
 }
 
@@ -174,11 +177,11 @@ func (a *Agents) Pings() []string {
 	return slices.Clone(a.pings)
 }
 
-// monitor answers at each ping_url.
-type monitor struct{ *Agents }
+// pings answers at each ping_url.
+type pings struct{ *Agents }
 
 // RoundTrip implements http.RoundTripper.
-func (m monitor) RoundTrip(r *http.Request) (*http.Response, error) {
+func (m pings) RoundTrip(r *http.Request) (*http.Response, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.pings = append(m.pings, r.Method+" "+r.URL.String())

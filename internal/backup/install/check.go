@@ -9,6 +9,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
 
@@ -44,24 +45,33 @@ func (b Backup) checkedSites(ctx context.Context, isNew bool) ([]site, error) {
 		return nil, refuse("each node of a cluster would have its own folder %s. Use a repository on the network", b.Settings.Folder())
 	}
 	for _, s := range sites {
-		switch host, _, _ := net.SplitHostPort(s.settings.Address); {
-		case s.settings.Address == "":
-			return nil, refuse("the agent needs the server's HTTPS API. Run `incus config set core.https_address=127.0.0.1:8443` on the server. " +
-				"If that key is set, this client is restricted: only an administrator can add the agent's certificate")
-		case net.ParseIP(host) == nil:
-			return nil, refuse("core.https_address has the name %q, but the agent needs an IP address. Run `incus config set core.https_address=:8443`", host)
-		case isNew && len(s.agents) > 0 && s.agents[0].Settings.Repository != b.Settings.Repository && s.agents[0].Config[app.KeyPhase] == string(app.Active):
+		if err := s.checkAddress(); err != nil {
+			return nil, err
+		}
+		if isNew && len(s.agents) > 0 && s.agents[0].Settings.Repository != b.Settings.Repository && s.agents[0].Config[app.KeyPhase] == string(app.Active) {
 			return nil, fmt.Errorf("%w: a backup of this name has the repository %s. Choose another name", inventory.ErrExists, s.agents[0].Settings.Repository)
 		}
 	}
-	return sites, b.checkLockProject(ctx, sites[0].settings.Project, sites[0].settings.LockProject)
+	return sites, sites[0].checkLockProject(ctx, b.Engine)
+}
+
+func (s site) checkAddress() error {
+	switch host, _, _ := net.SplitHostPort(s.settings.Address); {
+	case s.settings.Address == "":
+		return refuse("the agent needs the server's HTTPS API. Run `incus config set core.https_address=127.0.0.1:8443` on the server. " +
+			"If that key is set, this client is restricted: only an administrator can add the agent's certificate")
+	case net.ParseIP(host) == nil:
+		return refuse("core.https_address has the name %q, but the agent needs an IP address. Run `incus config set core.https_address=:8443`", host)
+	}
+	return nil
 }
 
 // checkLockProject keeps the access to the locks from being a way out of a restricted project.
-func (b Backup) checkLockProject(ctx context.Context, own, locks string) error {
+func (s site) checkLockProject(ctx context.Context, e *rollout.Engine) error {
+	own, locks := s.settings.Project, s.settings.LockProject
 	restricted := map[string]bool{}
 	for _, name := range []string{own, locks} {
-		project, err := b.Engine.Incus.GetProject(ctx, name)
+		project, err := e.Incus.GetProject(ctx, name)
 		if err != nil && !errors.Is(err, incus.ErrNotFound) {
 			return err
 		}

@@ -1,4 +1,4 @@
-// Package install has the engine run the agents of a homelabops_backup: one App for each node.
+// Package install has the engine run the agents of a homelabops_backup, which are one App for each node, and the App of a homelabops_monitor.
 package install
 
 import (
@@ -51,10 +51,6 @@ type site struct {
 // sites reads the nodes that are online.
 func (b Backup) sites(ctx context.Context) (all []site, err error) {
 	client := b.Engine.Incus.UseTarget("")
-	server, err := client.GetServer(ctx)
-	if err != nil {
-		return nil, err
-	}
 	nodes, err := fleet.Read(ctx, client)
 	if err != nil {
 		return nil, err
@@ -73,17 +69,32 @@ func (b Backup) sites(ctx context.Context) (all []site, err error) {
 		if len(s.agents) > 0 {
 			s.settings.Instance = s.agents[0].Settings.Instance // the server may have become a cluster since
 		}
-		listens, err := client.UseTarget(s.node).GetHTTPSAddress(ctx)
-		if err != nil {
+		if err := s.locate(ctx, b.Engine); err != nil {
 			return nil, err
 		}
-		s.settings.Format = app.Format
-		s.settings.Address = reachable(listens)
-		s.settings.Server = server.Environment.CertificateFingerprint
-		s.settings.Project, s.settings.LockProject = client.Project(), cmp.Or(b.Engine.Leases.Project, lease.DefaultProject)
 		all = append(all, s)
 	}
 	return all, nil
+}
+
+// locate completes the settings with the way to the server.
+func (s *site) locate(ctx context.Context, e *rollout.Engine) error {
+	client := e.Incus.UseTarget("")
+	server, err := client.GetServer(ctx)
+	if err != nil {
+		return err
+	}
+	listens, err := client.UseTarget(s.node).GetHTTPSAddress(ctx)
+	if err != nil {
+		return err
+	}
+
+	s.settings.Format = app.Format
+	s.settings.Address = reachable(listens)
+	s.settings.Server = server.Environment.CertificateFingerprint
+	s.settings.Project = client.Project()
+	s.settings.LockProject = cmp.Or(e.Leases.Project, lease.DefaultProject)
+	return nil
 }
 
 // Read returns the state of each agent by its instance, and the failures of their last runs that concern no single owner.
@@ -92,7 +103,7 @@ func (b Backup) Read(ctx context.Context) (states map[string]string, warnings []
 	if err != nil {
 		return nil, nil, err
 	}
-	trusted, err := b.trusted(ctx)
+	trusted, err := trustedBy(ctx, b.Engine)
 	states = map[string]string{}
 	for _, s := range sites {
 		states[s.settings.Instance] = s.state(trusted)
@@ -141,9 +152,7 @@ func (b Backup) Apply(ctx context.Context, isNew bool) (instances []string, warn
 		return nil, nil, b.failure("start its agent", err)
 	}
 	defer func() {
-		if left := b.distrustUnused(ctx, sites); left != nil {
-			warnings = append(warnings, plan.Warning{Title: "Cleanup incomplete", Text: fmt.Sprintf("could not remove an unused certificate: %s.", left)})
-		}
+		warnings = append(warnings, notDistrusted(distrustUnused(ctx, b.Engine, app.KeyAgent, sites...))...)
 	}()
 	for _, s := range sites {
 		instances = append(instances, s.settings.Instance)
@@ -175,7 +184,7 @@ func (b Backup) prepare(ctx context.Context, s site) (want plan.Request, err err
 			return want, err
 		}
 	}
-	secrets, err := b.trust(ctx, s.settings)
+	secrets, err := trust(ctx, b.Engine, s.settings)
 	if err != nil {
 		return want, err
 	}
@@ -204,7 +213,7 @@ func (b Backup) Destroy(ctx context.Context) error {
 			}
 		}
 	}
-	if err = cmp.Or(err, b.distrustUnused(ctx, sites)); err != nil {
+	if err = cmp.Or(err, distrustUnused(ctx, b.Engine, app.KeyAgent, sites...)); err != nil {
 		return b.failure("delete its agent", err)
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/base64"
+	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -16,18 +17,21 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
 func certificateName(s backup.Settings) string { return "homelab-ops." + s.Project + "." + s.Instance }
 
 // trust makes the server trust a new certificate for the agent's project and for the locks. Only the agent gets its key.
-func (b Backup) trust(ctx context.Context, s backup.Settings) (backup.Secrets, error) {
+func trust(ctx context.Context, e *rollout.Engine, s backup.Settings) (backup.Secrets, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P384(), rand.Reader)
 	if err != nil {
 		return backup.Secrets{}, err
 	}
-	now := b.Engine.Clock.Now()
+	now := e.Clock.Now()
 	template := &x509.Certificate{
 		Subject: pkix.Name{CommonName: s.Instance}, NotBefore: now.AddDate(0, 0, -1), NotAfter: now.AddDate(100, 0, 0),
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
@@ -35,7 +39,7 @@ func (b Backup) trust(ctx context.Context, s backup.Settings) (backup.Secrets, e
 	certificate, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	private, unencoded := x509.MarshalPKCS8PrivateKey(key)
 	if err = errors.Join(err, unencoded); err == nil {
-		err = b.Engine.Incus.UseTarget("").CreateCertificate(ctx, incus.Certificate{
+		err = e.Incus.UseTarget("").CreateCertificate(ctx, incus.Certificate{
 			Name: certificateName(s), Type: "client", Certificate: base64.StdEncoding.EncodeToString(certificate),
 			Restricted: true, Projects: slices.Compact([]string{s.Project, s.LockProject}),
 		})
@@ -51,29 +55,44 @@ func (b Backup) trust(ctx context.Context, s backup.Settings) (backup.Secrets, e
 }
 
 // trusted returns the fingerprints of all clients.
-func (b Backup) trusted(ctx context.Context) (fingerprints []string, err error) {
-	all, err := b.Engine.Incus.UseTarget("").GetCertificates(ctx)
+func trustedBy(ctx context.Context, e *rollout.Engine) (fingerprints []string, err error) {
+	all, err := e.Incus.UseTarget("").GetCertificates(ctx)
 	for _, c := range all {
 		fingerprints = append(fingerprints, c.Fingerprint)
 	}
 	return fingerprints, err
 }
 
-// distrustUnused removes the certificates of the sites that no instance has.
-func (b Backup) distrustUnused(ctx context.Context, sites []site) error {
+// distrustUnused removes the certificates of the sites that no instance has. key is the tag with the settings of such an instance.
+func distrustUnused(ctx context.Context, e *rollout.Engine, key string, sites ...site) error {
 	ctx, stop := retry.Detached(ctx, retry.ReadBackLimit)
 	defer stop()
-	agents, err := backup.FindAgents(ctx, b.Engine.Points(), b.Settings.Name)
+	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
 	if err != nil {
 		return err
 	}
-	client := b.Engine.Incus.UseTarget("")
+
+	client := e.Incus.UseTarget("")
 	all, err := client.GetCertificates(ctx)
 	for _, c := range all {
-		if slices.ContainsFunc(sites, func(s site) bool { return c.Name == certificateName(s.settings) }) &&
-			!slices.ContainsFunc(agents, func(a backup.Agent) bool { return a.Settings.Certificate == c.Fingerprint }) {
+		isOfSite := slices.ContainsFunc(sites, func(s site) bool { return c.Name == certificateName(s.settings) })
+		isUsed := slices.ContainsFunc(project.Instances, func(raw incus.Instance) bool { return settingsOf(raw, key).Certificate == c.Fingerprint })
+		if isOfSite && !isUsed {
 			err = errors.Join(err, client.DeleteCertificate(ctx, c.Fingerprint))
 		}
 	}
 	return err
+}
+
+// settingsOf returns the zero value if an instance lacks the tag.
+func settingsOf(raw incus.Instance, key string) (s backup.Settings) {
+	_ = json.Unmarshal([]byte(raw.Config[key]), &s)
+	return s
+}
+
+func notDistrusted(err error) []plan.Warning {
+	if err == nil {
+		return nil
+	}
+	return []plan.Warning{{Title: "Cleanup incomplete", Text: fmt.Sprintf("could not remove an unused certificate: %s.", err)}}
 }

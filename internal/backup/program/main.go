@@ -1,6 +1,6 @@
 //go:build linux
 
-// The agent of a homelabops_backup. Package agent has its logic.
+// The agent of a homelabops_backup, and under another name a homelabops_monitor. The packages agent and monitor have their logic.
 package main
 
 import (
@@ -12,12 +12,14 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"path"
 	"syscall"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup/agent"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/monitor"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
@@ -26,11 +28,20 @@ const stopLimit = 8 * time.Second
 
 func main() {
 	signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE) // restic sends SIGHUP to the process number in a stale lock, and a terminal may go away
-	p, err := load()
+	s, client, err := load()
+	isMonitor := path.Base(os.Args[0]) == path.Base(monitor.Program)
+	if err == nil && isMonitor {
+		err = runMonitor(s, client)
+	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
+	if isMonitor {
+		return
+	}
+
+	p := agent.New(s, agent.Env{Machine: container{s}, Incus: client, Clock: retry.SystemClock{}, Pings: http.DefaultTransport, Log: log.Default()})
 	err = run(p, os.Args[1:])
 	if status, is := err.(*exec.ExitError); is { //nolint:errorlint // only that of `backup restic`, which has said all
 		os.Exit(max(status.ExitCode(), 1))
@@ -41,23 +52,27 @@ func main() {
 	}
 }
 
-func load() (*agent.Process, error) {
+func load() (s backup.Secrets, client *incus.Client, err error) {
 	text, err := os.ReadFile(backup.SecretsFile)
 	if err != nil {
-		return nil, err
+		return s, nil, err
 	}
-	var s backup.Secrets
 	if err := json.Unmarshal(text, &s); err != nil {
-		return nil, err
+		return s, nil, err
 	}
-	client, err := incus.New(incus.Config{
+
+	client, err = incus.New(incus.Config{
 		Address: "https://" + backup.API, ClientCertificate: s.Certificate, ClientKey: s.Key, ServerCertificate: s.Settings.Server,
 		Project: s.Settings.Project, UserAgent: "homelabops-backup", Retry: incus.RetryPolicy{FirstContact: 30 * time.Second},
 	})
-	if err != nil {
-		return nil, err
-	}
-	return agent.New(s, agent.Env{Machine: container{s}, Incus: client, Clock: retry.SystemClock{}, Pings: http.DefaultTransport, Log: log.Default()}), nil
+	return s, client, err
+}
+
+func runMonitor(s backup.Secrets, client *incus.Client) error {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	env := monitor.Env{Incus: client, Clock: retry.SystemClock{}, Web: http.DefaultTransport, Log: log.Default()}
+	return monitor.New(s, env).Command(ctx, os.Args[1:], os.Stdout)
 }
 
 func run(p *agent.Process, words []string) error {

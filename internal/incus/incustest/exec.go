@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -233,6 +234,10 @@ func (s *Server) command(ctx context.Context, command Command, streams Streams) 
 			_ = conn.Close()
 		}
 		return 0, nil
+	}
+	if c := command.Command; len(c) == 3 && c[0] == launcher.Path && c[1] == launcher.Drain {
+		_, err := fmt.Fprintln(streams.Stdout, s.OpenRequests)
+		return 0, err
 	}
 	if c := command.Command; len(c) == 2 && c[0] == link.Program {
 		return 0, s.runLink(command.Instance, c[1], streams)

@@ -87,6 +87,9 @@ func (s *Server) getFile(r *http.Request) (reply, error) {
 		return nil, err
 	}
 	found := i.files[at]
+	if at == launcher.HealthFile {
+		found = i.healthFile()
+	}
 	if at == "/" {
 		found = &file{kind: "directory", mode: 0o755}
 	}

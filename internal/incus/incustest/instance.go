@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/link"
 )
 
@@ -29,8 +30,9 @@ type instance struct {
 	restarts   []time.Time // recent automatic restarts
 	restarting bool
 
-	link    link.Config // what it was told, if it is a link
-	entered bool        // it is a toolbox whose root is a volume
+	link    link.Config     // what it was told, if it is a link
+	entered bool            // it is a toolbox whose root is a volume
+	health  launcher.Health // see SetHealth
 }
 
 var nameRule = regexp.MustCompile(`^[A-Za-z]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?$`)
@@ -64,6 +66,9 @@ func (s *Server) show(i *instance, withState bool) incus.Instance {
 	out := i.Instance
 	out.Config, out.Devices, out.Profiles = maps.Clone(i.Config), cloneDevices(i.Devices), slices.Clone(i.Profiles)
 	out.ExpandedConfig, out.ExpandedDevices = s.expand(i)
+	if i.healthOf().Status == launcher.Healthy {
+		out.Status, out.StatusCode = incus.StatusReady, 113
+	}
 	if withState {
 		out.State = s.stateOf(i)
 	}

@@ -34,6 +34,8 @@ type Server struct {
 	UsedSpace uint64
 	// CutOff is a member whose links hear no others.
 	CutOff string
+	// OpenRequests is what the launcher of each instance reports at the end of a drain.
+	OpenRequests int
 
 	// OnStart is called when an instance starts. An error makes the start fail.
 	OnStart func(instance incus.Instance) error

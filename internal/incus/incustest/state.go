@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 )
 
 func (s *Server) getState(r *http.Request) (reply, error) {
@@ -129,6 +130,7 @@ func (s *Server) startInstance(project, name string) error {
 	}
 	i.Status, i.StatusCode = incus.StatusRunning, 103
 	i.pid++
+	i.health = launcher.Health{}
 	i.died = make(chan struct{})
 	i.startedAt = time.Now().Format(time.RFC3339Nano)
 	i.LastUsedAt = time.Now()

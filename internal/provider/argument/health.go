@@ -72,7 +72,10 @@ func HealthAttribute(defaultCheck string) schema.Attribute {
 					"command": schema.ListAttribute{Required: true, ElementType: types.StringType, MarkdownDescription: "Program and arguments, run without a shell."},
 				},
 			},
-			"interval": schema.StringAttribute{Optional: true, MarkdownDescription: "Interval between checks. Defaults to `2s`.", Validators: []validator.String{durationText{above: true}}},
+			"interval": schema.StringAttribute{
+				Optional: true, Validators: []validator.String{durationText{above: true}},
+				MarkdownDescription: "Interval between checks. Defaults to `2s` in an apply, and to [a longer one](../guides/health.md#each-service-checks-itself) afterwards.",
+			},
 			"timeout": schema.StringAttribute{
 				Optional: true, Validators: []validator.String{durationText{above: true}},
 				MarkdownDescription: "Timeout of each check. Defaults to `5s`, or to the timeout of the image's `HEALTHCHECK` if that check is used.",
@@ -85,6 +88,14 @@ func HealthAttribute(defaultCheck string) schema.Attribute {
 func HasTimeout(health types.Object) bool {
 	timeout, there := health.Attributes()["timeout"]
 	return there && !timeout.IsNull()
+}
+
+// WrittenInterval returns the interval of the checks that were read from a "health" argument; 0 if that sets none.
+func WrittenInterval(health types.Object, checks plan.HealthChecks) time.Duration {
+	if interval, there := health.Attributes()["interval"]; there && !interval.IsNull() {
+		return checks.Interval
+	}
+	return 0
 }
 
 // Health reads the "health" argument. If it defines no check, the first result is nil and the App type's default applies.

@@ -3,12 +3,16 @@ package argument
 import (
 	"time"
 
+	"github.com/hashicorp/terraform-plugin-framework-validators/stringvalidator"
 	"github.com/hashicorp/terraform-plugin-framework/path"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
 	"github.com/hashicorp/terraform-plugin-framework/schema/validator"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
 const longestStopTimeout = time.Hour
@@ -19,6 +23,24 @@ func RestartAttribute() schema.Attribute {
 		Optional:            true,
 		MarkdownDescription: "Whether Incus [restarts an instance after a crash](../guides/restarts.md#after-a-crash). Defaults to `true`. Updated in place.",
 	}
+}
+
+// OnUnhealthyAttribute returns the schema of the argument "on_unhealthy". Its description ends with "Defaults to <standard>."
+func OnUnhealthyAttribute(standard string) schema.Attribute {
+	return schema.StringAttribute{
+		Optional: true, Validators: []validator.String{stringvalidator.OneOf(compose.RestartUnhealthy, compose.KeepUnhealthy)},
+		MarkdownDescription: "`restart` to [restart an instance that falls sick](../guides/health.md#restart-a-sick-service), or `ignore`. " +
+			"Defaults to " + standard + ".",
+	}
+}
+
+// Watch reads what an App or an instance says about its checks between two applies. The other arguments are as they were read.
+func (r *Reader) Watch(onUnhealthy types.String, health types.Object, checks plan.HealthChecks, l renderer.Lifecycle) plan.Watch {
+	w := plan.Watch{Timing: app.Timing{Interval: WrittenInterval(health, checks)}, Restarts: onUnhealthy.ValueString() == compose.RestartUnhealthy}
+	if w.Restarts && l.Restart != nil && !*l.Restart {
+		r.Refuse(path.Root("on_unhealthy"), "Conflicting arguments", `on_unhealthy = "restart" needs restarts, which restart = false forbids. Remove one of the two.`)
+	}
+	return w
 }
 
 // RunningAttribute returns the schema of the argument "running".

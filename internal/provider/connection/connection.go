@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 
@@ -28,6 +29,8 @@ type Connection struct {
 	Claims *Claims
 	// ChecksHealth makes each plan run the health checks, and RepeatsNotes makes it repeat what it says once.
 	ChecksHealth, RepeatsNotes bool
+
+	gauged sync.Map // the pools that FullPools has read
 }
 
 // ProjectOr returns the provider's project. If the provider's configuration is unknown, it returns the project in id

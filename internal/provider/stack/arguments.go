@@ -130,13 +130,17 @@ func (d *reader) readOverride(ctx context.Context, name string, m overrideModel)
 	o := stack.Override{Version: m.Version.ValueString(), Config: r.Texts("config", m.Config), HasTimeout: argument.HasTimeout(m.Health)}
 	o.StartEmpty = r.List("start_empty", m.StartEmpty)
 	o.Health, o.Checks = r.Health(ctx, m.Health)
+	o.Interval = argument.WrittenInterval(m.Health, o.Checks)
+	o.Stopped = m.Running.Equal(types.BoolValue(false))
 	o.Devices = r.Devices(m.Devices, nil, map[string]string{"root": "storage_pool"})
 	if o.Devices["eth0"] != nil {
 		r.Refuse(path.Root("devices"), "Duplicate device", "The device eth0 connects the service to its stack. For an address on your home network, "+
 			"use network_mode: host with host_network. For a MAC address, use mac_address. Give any other device another name.")
 	}
 	d.Overrides[name] = o
-	d.Input.Overrides[name] = compose.Override{Skip: m.Skip.ValueBool(), Ignore: r.List("ignore", m.Ignore), ShareSafe: m.ShareSafe.ValueString()}
+	d.Input.Overrides[name] = compose.Override{
+		Skip: m.Skip.ValueBool(), Ignore: r.List("ignore", m.Ignore), ShareSafe: m.ShareSafe.ValueString(), OnUnhealthy: m.OnUnhealthy.ValueString(),
+	}
 	if r.Known("health", "config") {
 		for _, p := range renderer.CheckApp(renderer.App{AppSpec: renderer.AppSpec{Health: o.Health, Config: o.Config}}) {
 			r.AddProblem(p)

@@ -48,9 +48,33 @@ func (m *model) fill(c stack.Change, state *model) {
 	m.NetworkStatus = types.StringValue(ready)
 	m.Services = servicesValue(all)
 	m.Endpoints = sortedTexts(endpoints)
+	if c.HasWaiting() && state != nil { // only the server knows the ports that a stopped service still has
+		m.Endpoints = state.Endpoints
+		if len(c.Descriptions()) > 0 {
+			m.Endpoints = types.ListUnknown(types.StringType)
+		}
+	}
 }
 
+// stoppedEntry is plannedEntry for a service that keeps its stopped instances.
+func stoppedEntry(s stack.ServiceChange, prior entry) entry {
+	e := maps.Clone(prior)
+	if s.NeedsStop() {
+		for _, key := range ofRunning {
+			e[key] = types.StringUnknown()
+		}
+	}
+	return e
+}
+
+// ofRunning are the attributes that change when a service starts or stops.
+var ofRunning = []string{"address", "home_address", "status"}
+
 func plannedEntry(c stack.Change, s stack.ServiceChange, prior entry) entry {
+	if s.StaysStopped() && prior != nil {
+		return stoppedEntry(s, prior)
+	}
+
 	a, unknown := s.Want.App, types.StringUnknown()
 	e := entry{"digest": unknown, "version": unknown, "address": unknown, "home_address": unknown, "status": unknown, "host": outcome.Text(c.HostOf(s))}
 	if prior != nil && !s.Plan.Has(plan.Create, plan.Replace) {
@@ -88,6 +112,11 @@ func plannedEntry(c stack.Change, s stack.ServiceChange, prior entry) entry {
 	if !s.MayEnd() || (!starts && !s.Want.Ended) {
 		e["status"] = types.StringValue(replica.Running)
 	}
+	if s.IsStopped() {
+		for _, key := range ofRunning {
+			e[key] = unknown
+		}
+	}
 	return e
 }
 
@@ -122,6 +151,9 @@ func (m *model) complete(c stack.Change, w *stack.Work, state *model, now model)
 	}
 	if m.Endpoints.IsUnknown() {
 		m.Endpoints = planned.Endpoints
+	}
+	if m.Endpoints.IsUnknown() {
+		m.Endpoints = now.Endpoints
 	}
 	if m.RolloutPlan.IsUnknown() {
 		m.RolloutPlan = planValue(c, state)

@@ -145,16 +145,23 @@ func (r *Resource) review(ctx context.Context, c stack.Change, next, state *mode
 	return warnings, diags
 }
 
-// troubles returns the warnings about services that keep crashing or, on request, are unhealthy.
+// troubles returns the warnings about services that keep crashing or are unhealthy, and about their pools.
 // It leaves out those that the plan changes.
 func (r *Resource) troubles(ctx context.Context, c stack.Change, known stack.Memory) diag.Diagnostics {
 	var all []plan.Warning
+	var pools diag.Diagnostics
 	serves := map[string]bool{}
 	for _, s := range c.Services {
-		if before := known.Services[s.Want.App.Name]; before != nil && s.Plan.Empty() {
-			crashes := r.Connection.Reader.Crashes(ctx, before.Seen)
-			all = append(all, crashes...)
-			serves[s.Want.App.Name] = len(crashes) == 0 && !before.Ended
+		before := known.Services[s.Want.App.Name]
+		if before == nil {
+			continue
+		}
+
+		pools.Append(r.Connection.FullPools(ctx, before.Seen)...)
+		if s.Plan.Empty() && !s.IsStopped() {
+			found := r.Connection.Reader.Troubles(ctx, before.Seen)
+			all = append(all, found...)
+			serves[s.Want.App.Name] = len(found) == 0 && !before.Ended
 		}
 	}
 	if r.Connection.ChecksHealth {
@@ -165,7 +172,7 @@ func (r *Resource) troubles(ctx context.Context, c stack.Change, known stack.Mem
 			}
 		}
 	}
-	return outcome.Warnings(noun, c.Input.Name, all)
+	return append(outcome.Warnings(noun, c.Input.Name, all), pools...)
 }
 
 // leaveUnknown plans the attributes without the files. project is empty if it is unknown.

@@ -63,14 +63,16 @@ func (m *model) limits() workload.TimeLimits {
 }
 
 type overrideModel struct {
-	Skip       types.Bool   `tfsdk:"skip"`
-	Ignore     types.List   `tfsdk:"ignore"`
-	Version    types.String `tfsdk:"version"`
-	ShareSafe  types.String `tfsdk:"share_safe"`
-	StartEmpty types.List   `tfsdk:"start_empty"`
-	Health     types.Object `tfsdk:"health"`
-	Config     types.Map    `tfsdk:"config"`
-	Devices    types.Map    `tfsdk:"devices"`
+	Skip        types.Bool   `tfsdk:"skip"`
+	Running     types.Bool   `tfsdk:"running"`
+	OnUnhealthy types.String `tfsdk:"on_unhealthy"`
+	Ignore      types.List   `tfsdk:"ignore"`
+	Version     types.String `tfsdk:"version"`
+	ShareSafe   types.String `tfsdk:"share_safe"`
+	StartEmpty  types.List   `tfsdk:"start_empty"`
+	Health      types.Object `tfsdk:"health"`
+	Config      types.Map    `tfsdk:"config"`
+	Devices     types.Map    `tfsdk:"devices"`
 }
 
 func text(description string) schema.StringAttribute {
@@ -178,6 +180,10 @@ func overridesAttribute() schema.Attribute {
 		Optional: true, MarkdownDescription: "What Compose can't say, by service.",
 		NestedObject: schema.NestedAttributeObject{Attributes: map[string]schema.Attribute{
 			"skip": schema.BoolAttribute{Optional: true, MarkdownDescription: "Run the stack without this service. Defaults to `false`."},
+			"running": schema.BoolAttribute{
+				Optional: true, MarkdownDescription: "If `false`, this service [stays stopped](../guides/stack-commands.md#stop-one-service). Defaults to `true`.",
+			},
+			"on_unhealthy": argument.OnUnhealthyAttribute("`restart` if the service has the label `autoheal=true`"),
 			"ignore": schema.ListAttribute{
 				Optional: true, ElementType: types.StringType,
 				MarkdownDescription: "Keys to leave out, such as `network_mode`, or paths of mounts in the container, such as `/var/run/docker.sock`.",

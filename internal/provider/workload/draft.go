@@ -85,6 +85,7 @@ func (d *Draft) Read(ctx context.Context, c *Common, taken map[string]string) {
 	a.Tmpfs = d.Tmpfs(c.Tmpfs, c.ShmSize, *a)
 	a.Health, w.Health = d.Health(ctx, c.Health)
 	a.HealthTimeoutSet = argument.HasTimeout(c.Health)
+	w.Watch = d.Watch(c.OnUnhealthy, c.Health, w.Health, a.Lifecycle)
 	w.Rollout, a.Backup = d.Rollout(ctx, c.Rollout), d.Backup(ctx, c.Backup).Backup
 }
 

@@ -86,16 +86,16 @@ func (p *Planning) estimate(ctx context.Context) *preflight.Estimate {
 	return &estimate
 }
 
-// troubles returns the warnings about instances that keep crashing or, on request, are unhealthy.
+// troubles returns the warnings about instances that keep crashing or are unhealthy, and about their pools.
 // It leaves out those that the plan changes.
 func (p *Planning) troubles(ctx context.Context) diag.Diagnostics {
 	if !p.Connection.Known() || !p.Plan.Empty() || p.Assumed {
 		return nil
 	}
 	want := p.Draft.Want
-	all := p.Connection.Reader.Crashes(ctx, p.seen)
+	all := p.Connection.Reader.Troubles(ctx, p.seen)
 	if len(all) == 0 && p.Connection.ChecksHealth {
 		all = p.Connection.Engine.Unhealthy(ctx, p.Draft.Renderer, want.DesiredState)
 	}
-	return outcome.Warnings(p.Noun, want.App.Name, all)
+	return append(outcome.Warnings(p.Noun, want.App.Name, all), p.Connection.FullPools(ctx, p.seen)...)
 }

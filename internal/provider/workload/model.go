@@ -47,6 +47,7 @@ type Common struct {
 	StopSignal   types.String   `tfsdk:"stop_signal"`
 	Running      types.Bool     `tfsdk:"running"`
 	Restart      types.Bool     `tfsdk:"restart"`
+	OnUnhealthy  types.String   `tfsdk:"on_unhealthy"`
 	StopTimeout  types.String   `tfsdk:"stop_timeout"`
 	Volumes      types.Map      `tfsdk:"volumes"`
 	Devices      types.Map      `tfsdk:"devices"`

@@ -108,6 +108,7 @@ func (r *Resource) Attributes(ctx context.Context, own map[string]schema.Attribu
 		"restore_point":     restorePointAttribute(),
 		"running":           argument.RunningAttribute(),
 		"restart":           argument.RestartAttribute(),
+		"on_unhealthy":      argument.OnUnhealthyAttribute("`ignore`"),
 		"stop_timeout":      argument.StopTimeoutAttribute(),
 		"timeouts":          TimeoutsAttribute(ctx),
 		"id":                schema.StringAttribute{Computed: true, MarkdownDescription: "`<project>/<name>`."},

@@ -18,7 +18,7 @@ var generalTypes = []string{"generic-stateful", "generic-stateless", "web-app", 
 // addsDockerEnv reports whether the provider gives DockerEnv to the new containers of an App.
 func addsDockerEnv(a renderer.App) bool {
 	written := slices.ContainsFunc(a.Files, func(f renderer.File) bool { return f.Path == DockerEnv })
-	return slices.Contains(generalTypes, a.Type) && a.Config[app.KeyAgent] == "" && !written
+	return slices.Contains(generalTypes, a.Type) && !app.IsAgent(a.Config) && !written
 }
 
 // LackingDockerEnv returns the instances without DockerEnv that a plan replaces with instances that have it.

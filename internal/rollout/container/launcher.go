@@ -11,6 +11,7 @@ import (
 
 	"github.com/kballard/go-shellquote"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lxc"
@@ -84,6 +85,7 @@ func (s *Setup) settings(spec renderer.Spec) launcher.Settings {
 		l.Variables["PATH"] = own
 	}
 	s.completeMode(spec, &l)
+	s.addWatcher(spec, &l)
 	l.Daemon = l.Init && c.Init && !s.App.IsService()
 	if c.User == "" { // otherwise the launcher looks them up
 		l.Groups = slices.Concat(l.Groups, s.groups(spec))
@@ -97,6 +99,19 @@ func (s *Setup) settings(spec renderer.Spec) launcher.Settings {
 		}
 	}
 	return l
+}
+
+// addWatcher needs the program as process 1, because LXC's init would wait for the watcher. The provider's own agents need none.
+func (s *Setup) addWatcher(spec renderer.Spec, l *launcher.Settings) {
+	if app.IsAgent(s.App.Config) {
+		return
+	}
+
+	l.Watched = true
+	l.HaltSignal = s.signal(spec)
+	if own := s.App.Health; s.App.IsService() && own != nil && own.Exec != nil {
+		l.Healthcheck = s.App.Reveal(own.Exec.Command...)
+	}
 }
 
 // derive completes the variables that the user hasn't set. Incus sets TERM, and takes HOME from the image's user even if the image has a value.

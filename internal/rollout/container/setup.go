@@ -113,7 +113,7 @@ func (s *Setup) Configure(spec renderer.Spec, config map[string]string, devices 
 		config[renderer.SignalKey] = renderer.RawLXC(s.signal(spec), s.App.Container.StopSignal != "", lines,
 			fromProfiles(s.Site, renderer.SignalKey), spec.Config[renderer.SignalKey])
 	}
-	if keepsLog := AllowsLowLevel(s.Site) && len(lines) > 0 && !s.WithoutLog && config[app.KeyAgent] == ""; keepsLog {
+	if keepsLog := AllowsLowLevel(s.Site) && len(lines) > 0 && !s.WithoutLog && !app.IsAgent(config); keepsLog {
 		logs.Attach(s.Site, config, devices, s.build())
 	}
 	s.networks.turnOffIPv6(config, devices)

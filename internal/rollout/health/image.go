@@ -26,6 +26,7 @@ type imageCheck struct {
 	Command []string      `json:"command,omitempty"`
 	Timeout time.Duration `json:"timeout,omitempty"` // of the command, in nanoseconds
 	Ports   []int         `json:"ports,omitempty"`   // without a command, the first is checked
+	app.Timing
 }
 
 func checkOfImage(image *app.ImageConfig) imageCheck {
@@ -35,6 +36,7 @@ func checkOfImage(image *app.ImageConfig) imageCheck {
 	c := imageCheck{Ports: image.TCPPorts[:min(len(image.TCPPorts), maxImagePorts)]}
 	if h := image.Health; h != nil && len(h.Command) > 0 {
 		c.Command, c.Timeout = h.Command, cmp.Or(max(h.Timeout, 0), imageTimeout)
+		c.Timing = h.Timing
 	}
 	return c
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 )
 
 // IsPortDevice reports whether the provider has added a device to publish ports.
@@ -24,11 +25,27 @@ func (i *Instance) PortDevices() map[string]map[string]string {
 // HasPorts reports whether ports of its node route to an instance while it runs.
 func (i *Instance) HasPorts() bool { return len(i.PortDevices()) > 0 }
 
+// SharesPorts reports whether the launcher of an instance hands connections over while it is not ready. It may then have NAT beside other replicas.
+func (i *Instance) SharesPorts() bool {
+	return len(launcher.ParseWatch(i.Config[launcher.WatchKey]).Ports) > 0
+}
+
+// onlyShares reports whether an instance has no other devices than a replica that shares its ports.
+func (i *Instance) onlyShares() bool {
+	for _, device := range i.PortDevices() {
+		if !app.IsTrue(device["nat"]) {
+			return false
+		}
+	}
+	return i.SharesPorts()
+}
+
 // RelayTarget returns the address to which Incus connects for the clients of a loopback port. It is the instance's own address, because
 // much software asks for no password if the client is 127.0.0.1.
 func (i *Instance) RelayTarget() string { return cmp.Or(i.IPv4, i.IPv6, "127.0.0.1") }
 
-// WithWrongPorts returns an active instance of each node whose ports don't route to exactly one replica, as that replica's tags say.
+// WithWrongPorts returns an active instance of each node whose ports don't route to one replica as its tags say, or also route to one that
+// doesn't share them.
 func (a App) WithWrongPorts() []*Instance {
 	nodes := map[string][]*Instance{}
 	for _, key := range a.Keys() {
@@ -38,10 +55,14 @@ func (a App) WithWrongPorts() []*Instance {
 	}
 	var wrong []*Instance
 	for _, all := range nodes {
-		switch holders := slices.DeleteFunc(slices.Clone(all), func(i *Instance) bool { return !i.HasPorts() }); {
+		holders := slices.DeleteFunc(slices.Clone(all), func(i *Instance) bool { return !i.HasPorts() })
+		sole := slices.DeleteFunc(slices.Clone(holders), (*Instance).onlyShares)
+		switch {
 		case len(holders) == 0 && all[0].Config[app.KeyPorts] != "":
 			wrong = append(wrong, all[0])
-		case len(holders) > 1, len(holders) == 1 && !holders[0].publishesItsPorts():
+		case len(sole) > 1, len(sole) == 1 && !sole[0].publishesItsPorts():
+			wrong = append(wrong, sole[0])
+		case len(holders) > 0 && !slices.ContainsFunc(holders, (*Instance).publishesItsPorts):
 			wrong = append(wrong, holders[0])
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
@@ -30,34 +29,53 @@ func FindCrashes(ctx context.Context, server Incus, i *inventory.Instance, now t
 	if v == (Volume{}) || i.Restarted == nil || (i.Running() && now.Sub(i.Restarted.Last) > 2*window) {
 		return nil, nil
 	}
-	tree := incus.FileTree{Pool: v.Pool, Volume: v.Name}
-	files, err := server.ListFiles(ctx, tree, "/")
+	runs, err := Restarts(ctx, server, i)
 	if err != nil {
 		return nil, err
 	}
-	var runs []launcher.Run
-	for _, file := range slices.Sorted(slices.Values(files)) {
-		if run, ok := launcher.ParseRun(file); ok && run.Generation == i.Tags.Generation && run.Start.After(i.Restarted.Since) {
-			runs = append(runs, run)
-		}
+	var starts []time.Time
+	for _, run := range runs {
+		starts = append(starts, run.Start)
 	}
-	if !keepsCrashing(runs, i.Running(), now) {
+	if !keepsCrashing(starts, i.Running(), now) {
 		return nil, nil
 	}
 	c := &Crashes{Restarts: len(runs), First: runs[0].Start, Last: runs[len(runs)-1].Start}
 	ended := "/" + runs[len(runs)-2].File // the last run may have begun since the refresh
-	found, err := server.FindFiles(ctx, tree, []string{ended})
+	found, err := server.FindFiles(ctx, v.tree(), []string{ended})
 	if found[ended] != nil {
 		c.Output = found[ended].Content
 	}
 	return c, err
 }
 
-func keepsCrashing(runs []launcher.Run, running bool, now time.Time) bool {
-	if len(runs) < restarts {
-		return false
+// Restarts returns the runs of an instance since an apply has last started it, as far as its log still has them.
+func Restarts(ctx context.Context, server Incus, i *inventory.Instance) (runs []launcher.Run, err error) {
+	v := In(i.Devices)
+	if v == (Volume{}) || i.Restarted == nil {
+		return nil, nil
 	}
-	last := runs[len(runs)-1].Start
-	span := last.Sub(runs[len(runs)-restarts].Start)
-	return span <= window && (!running || now.Sub(last) <= span+grace)
+
+	files, err := server.ListFiles(ctx, v.tree(), "/")
+	for _, file := range slices.Sorted(slices.Values(files)) {
+		if run, ok := launcher.ParseRun(file); ok && run.Generation == i.Tags.Generation && run.Start.After(i.Restarted.Since) {
+			runs = append(runs, run)
+		}
+	}
+	return runs, err
+}
+
+func keepsCrashing(starts []time.Time, running bool, now time.Time) bool {
+	calm, crashes := CalmAt(starts)
+	return crashes && (!running || !now.After(calm))
+}
+
+// CalmAt reports whether an instance with some restarts keeps crashing, and returns until when it has to run for that to be over.
+func CalmAt(starts []time.Time) (calm time.Time, crashes bool) {
+	if len(starts) < restarts {
+		return time.Time{}, false
+	}
+	last := starts[len(starts)-1]
+	span := last.Sub(starts[len(starts)-restarts])
+	return last.Add(span + grace), span <= window
 }

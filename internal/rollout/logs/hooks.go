@@ -11,10 +11,11 @@ import (
 // LXC writes the console of a container to Incus's console.log. Two hooks, which run on the server, make that a link into the log volume for
 // the time of one run. No process in the container is involved, so the last lines of a crash arrive.
 //
-// LXC empties a full file. Its rotation is of no use: it makes files that a container can't read, and ends the log if LXC is built with Landlock.
+// LXC would empty a full file. Its rotation is of no use: it makes files that a container can't read, and ends the log if LXC is built with
+// Landlock. So the file has no limit, and belongs to the container's root while the run lasts. The launcher keeps it short.
 
-// marker is the first of the lines.
-const marker = "lxc.console.size = 4MB"
+// marker begins the first of the lines. Earlier releases have a size there.
+const marker = "lxc.console.size ="
 
 // prelude replaces the container's PATH, which hooks get. The last folder is that of NixOS.
 const prelude = "PATH=/usr/sbin:/usr/bin:/sbin:/bin:/run/current-system/sw/bin; umask 022; "
@@ -34,6 +35,8 @@ const beforeStart = `rm -f "$LXC_CONSOLE_LOGPATH";` + enter + `
 	next=$(date +%s);
 	[ "$next" -gt "${last:=1000000000}" ] || next=$((last + 1));
 	touch "${next}SUFFIX" && ln -s "$PWD/${next}SUFFIX" "$LXC_CONSOLE_LOGPATH";
+	owner=$(grep -m 1 "^lxc.idmap = u 0 " "$LXC_CONFIG_FILE" | cut -d " " -f 5);
+	[ -z "$owner" ] || chown "$owner" "${next}SUFFIX";
 	for run in $runs; do
 		length=$((next - ${run%%_*}));
 		next=${run%%_*};
@@ -62,7 +65,8 @@ func lines(folder string, generation int, version string) string {
 // Without returns a value of raw.lxc without the lines for the log.
 func Without(raw string) string {
 	all := strings.Split(raw, "\n")
-	if at := slices.Index(all, marker); at >= 0 && at+3 <= len(all) && strings.Contains(all[at+1], "LXC_CONSOLE_LOGPATH") {
+	at := slices.IndexFunc(all, func(line string) bool { return strings.HasPrefix(line, marker) })
+	if at >= 0 && at+3 <= len(all) && strings.Contains(all[at+1], "LXC_CONSOLE_LOGPATH") {
 		all = slices.Delete(all, at, at+3)
 	}
 	return strings.Join(all, "\n")

@@ -126,11 +126,11 @@ func TestOnlyRestartsInARowCountAsCrashes(t *testing.T) {
 		{[]float64{3000, 1500, 1}, true, false}, // reboots
 	} {
 		now := time.Now()
-		var runs []launcher.Run
+		var starts []time.Time
 		for _, ago := range c.minutesAgo {
-			runs = append(runs, launcher.Run{Start: now.Add(-time.Duration(ago * float64(time.Minute)))})
+			starts = append(starts, now.Add(-time.Duration(ago*float64(time.Minute))))
 		}
-		if keepsCrashing(runs, c.running, now) != c.want {
+		if keepsCrashing(starts, c.running, now) != c.want {
 			t.Errorf("%+v", c)
 		}
 	}

@@ -37,15 +37,25 @@ func In(devices map[string]map[string]string) Volume {
 	return Volume{device["pool"], device["source"]}
 }
 
+func (v Volume) tree() incus.FileTree { return incus.FileTree{Pool: v.Pool, Volume: v.Name} }
+
 var plainName = regexp.MustCompile(`^[\w.-]+$`)
 
-// Attach makes a new container write to the log of its replica, if it can have one. In a cluster, a volume would tie it to its node. config has
-// the tags and raw.lxc. version is for the mark of each start.
+// Attach makes a new container write to the log of its replica, if it can have one. config has the tags and raw.lxc. version is for
+// the mark of each start.
+//
+// In a cluster, each node has its own log. Such a volume would make an evacuation fail, unless that only stops the instance.
 func Attach(at site.Site, config map[string]string, devices map[string]map[string]string, version string) {
 	tags, _, _ := app.ParseTags(config)
 	v := Volume{rootPool(at, devices), app.LogVolume(tags.App, tags.Replica)}
 	takesHooks := !strings.Contains(config[renderer.SignalKey], "lxc.console.") && plainName.MatchString(at.Project)
-	takesVolume := at.Mode == fleet.Standalone && at.Server.HasExtension("custom_volume_sftp") && at.Rules.AllowsAnyVolume() && v.Pool != ""
+	staysOnNode := true
+	if at.Mode == fleet.Cluster {
+		node := config["environment.HOMELABOPS_NODE"]
+		v.Name = app.LogVolumeOn(node, tags.App, tags.Replica)
+		staysOnNode = node != "" && config["cluster.evacuate"] == "stop"
+	}
+	takesVolume := staysOnNode && at.Server.HasExtension("custom_volume_sftp") && at.Rules.AllowsAnyVolume() && v.Pool != ""
 	if !takesHooks || !takesVolume {
 		return
 	}
@@ -55,7 +65,7 @@ func Attach(at site.Site, config map[string]string, devices map[string]map[strin
 	}
 	first, rest, _ := strings.Cut(config[renderer.SignalKey], "\n") // package renderer knows the value by its first line
 	config[renderer.SignalKey] = first + "\n" + lines(project+"_"+v.Name, tags.Generation, version) + "\n" + rest
-	devices[app.LogDevice] = map[string]string{"type": "disk", "pool": v.Pool, "source": v.Name, "path": launcher.LogFolder, "readonly": "true"}
+	devices[app.LogDevice] = map[string]string{"type": "disk", "pool": v.Pool, "source": v.Name, "path": launcher.LogFolder}
 }
 
 func rootPool(at site.Site, own map[string]map[string]string) string {
@@ -68,8 +78,8 @@ func rootPool(at site.Site, own map[string]map[string]string) string {
 	return ""
 }
 
-// Provide creates the volume that a new instance needs, unless an earlier instance has left it. Its files belong to the server's root, so no
-// container can write to them.
+// Provide creates the volume that a new instance needs, unless an earlier instance has left it. It belongs to the server's root, so no
+// container can add, replace or remove a file that the hooks use.
 func Provide(ctx context.Context, server Incus, post incus.InstancesPost) error {
 	v, owner := In(post.Devices), post.Config[app.KeyApp]
 	if v == (Volume{}) {

@@ -13,6 +13,8 @@ type Addressing struct {
 	Slots map[string]Slot   `json:"slots,omitempty"` // by the name of the replica
 	Pools map[string]string `json:"pools,omitempty"` // the App for each name that all its replicas have
 	Link  *Link             `json:"link,omitempty"`  // nil unless the bridge has pools or spans the nodes; see package link
+	// Reserved are the names that replicas may get later. They already lead to the link, so a change of the replicas doesn't restart dnsmasq.
+	Reserved []string `json:"reserved,omitempty"`
 }
 
 // Slot is the addresses of a replica: one, or two with Access.Spare.
@@ -83,6 +85,20 @@ func (a Addressing) taken() []netip.Addr {
 		for _, node := range a.Link.Nodes {
 			all = append(all, node.Own)
 		}
+	}
+	return all
+}
+
+// reservedAddresses returns those that later replicas get. Unless DHCP leaves them out from the start, each new one restarts dnsmasq.
+func (a Addressing) reservedAddresses(gateway netip.Prefix) (all []netip.Addr) {
+	if len(a.Reserved) == 0 || !gateway.Addr().Is4() {
+		return nil
+	}
+
+	const mostBits = 9
+	count := 1 << min(max(31-gateway.Bits(), 0), mostBits) // the lower half of the subnet
+	for address := gateway.Masked().Addr(); len(all) < count; address = address.Next() {
+		all = append(all, address)
 	}
 	return all
 }

@@ -43,6 +43,9 @@ func (v view) allocate(ctx context.Context, have segment, on Layout) (Addressing
 		a.ports, a.err = v.readPorts(ctx)
 	}
 	next := Addressing{Slots: a.slots(on), Pools: poolsOf(on), Link: a.link(on)}
+	for _, m := range on {
+		next.Reserved = set(next.Reserved, m.Reserved)
+	}
 	return next, a.err
 }
 

@@ -44,6 +44,7 @@ type Member struct {
 	Names  map[string]string // the instance for each name; with Access.Pooled, the name itself
 	// Replicas has the name of each replica that needs an address, with the address that its instance has now, if any.
 	Replicas map[string]netip.Addr
+	Reserved []string // see Addressing.Reserved
 	Access
 }
 

@@ -37,12 +37,12 @@ func (s segment) dnsmasq(known neighbours) string {
 			lines = append(lines, fmt.Sprintf("cname=%[1]s,%[1]s.incus,%[2]s.incus", name, s.Names[name]))
 		}
 	}
-	linked := s.LinkedNames()
-	for _, name := range slices.Sorted(maps.Keys(linked)) {
+	linked := s.namesOfLink()
+	for _, name := range linked {
 		passOn(name, s.Link.Address.String())
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Slots)) {
-		if isAlias := cmp.Or(s.Names[name], name) != name; linked[name] == nil && !isAlias {
+		if isAlias := cmp.Or(s.Names[name], name) != name; !slices.Contains(linked, name) && !isAlias {
 			lines = append(lines, fmt.Sprintf("host-record=%[1]s,%[1]s.incus,%[2]s", name, s.Slots[name].Addresses[0]))
 		}
 	}
@@ -58,10 +58,19 @@ func (s segment) dnsmasq(known neighbours) string {
 
 	if known.hub.Name != "" { // the hub would send the name of a stopped service back
 		for _, name := range slices.Sorted(maps.Keys(s.Names)) {
-			if linked[name] == nil {
+			if !slices.Contains(linked, name) {
 				passOn(name, noServer)
 			}
 		}
 	}
 	return strings.Join(lines, "\n")
+}
+
+// namesOfLink returns the sorted names that dnsmasq passes on to the link. An alias of another service wins over a reserved name.
+func (s segment) namesOfLink() []string {
+	if s.Link == nil {
+		return nil
+	}
+	isAlias := func(name string) bool { return cmp.Or(s.Names[name], name) != name }
+	return set(slices.Collect(maps.Keys(s.LinkedNames())), slices.DeleteFunc(slices.Clone(s.Reserved), isAlias))
 }

@@ -40,7 +40,7 @@ func (l Layout) on(b Bridge) members {
 		all.Sealed = m.Sealed
 		maps.Copy(all.Names, m.Names)
 		for network, names := range m.Networks {
-			all.Networks[network] = set(all.Networks[network], names, slices.Collect(maps.Values(m.Names)))
+			all.Networks[network] = set(all.Networks[network], names, m.Reserved, slices.Collect(maps.Values(m.Names)))
 		}
 		if m.Address.IsValid() && !slices.Contains(all.Fixed, m.Address) {
 			all.Fixed = append(all.Fixed, m.Address)
@@ -126,7 +126,7 @@ func (s segment) config(known neighbours) map[string]string {
 		s.Fixed = []netip.Addr{gateway.Addr().Next()}
 		config["ipv4.dhcp.gateway"], config["ipv4.nat"] = s.Fixed[0].String(), "false"
 	}
-	if fixed := append(s.taken(), s.Fixed...); len(fixed) > 0 {
+	if fixed := slices.Concat(s.taken(), s.Fixed, s.reservedAddresses(gatewayOf(s.Network))); len(fixed) > 0 {
 		config["ipv4.dhcp.ranges"] = rangesWithout(gatewayOf(s.Network), fixed)
 	}
 	return config

@@ -42,6 +42,8 @@ type Plan struct {
 	policy  Policy
 	volumes bool // whether the App has volumes
 	udp     bool // whether the App's endpoint or ports forward UDP
+
+	startsFirst bool // see Request.StartsFirst
 }
 
 // Of returns the plan for an App that was just read from the server. It records in seen what was changed by hand.
@@ -70,8 +72,12 @@ func Decide(kind renderer.Renderer, want Request, seen inventory.App, rendered m
 	p.udp = want.Endpoint != nil && slices.ContainsFunc(want.Endpoint.Ports, func(port app.Port) bool { return port.Protocol == "udp" })
 	p.udp = p.udp || slices.ContainsFunc(want.App.Ports, func(port app.Published) bool { return port.Protocol == "udp" })
 	p.Owned, p.RestorePoint = want.App.Owned(), want.GoesBackTo(seen)
+	p.startsFirst = want.StartsFirst()
 	wanted := map[string]bool{}
 	for _, r := range want.ReplicaList() {
+		if now := seen.Replicas[r.Key]; want.Stopped && (now == nil || now.Active == nil) {
+			continue
+		}
 		wanted[r.Key] = true
 		p.Tasks = append(p.Tasks, taskOf(seen, want, rendered[r.Key], class))
 	}
@@ -103,6 +109,18 @@ func Decide(kind renderer.Renderer, want Request, seen inventory.App, rendered m
 	}
 	if p.StableNames && p.Strategy == BlueGreen && p.Has(Replace) {
 		p.Downtime = "a few seconds"
+	}
+	return p
+}
+
+// Unchanged returns the plan that leaves the active instances of an App as they are.
+func Unchanged(seen inventory.App) Plan {
+	p := Plan{App: seen.Name, Type: seen.Type, Strategy: None, Change: version.Same}
+	for _, key := range seen.Keys() {
+		if i := seen.Replicas[key].Active; i != nil {
+			replica := app.Replica{Key: key, Node: i.Node}
+			p.Tasks = append(p.Tasks, Task{Replica: replica, Action: Leave, Instance: i.Name, Generation: i.Tags.Generation, Current: i})
+		}
 	}
 	return p
 }

@@ -15,6 +15,8 @@ type Request struct {
 	Others   Others
 	// Ended is set if the main processes have ended as app.KeyEnds allows. The instances then stay stopped.
 	Ended bool
+	// Stopped is for a service with running = false. It needs Ended. No instance is created or started, also if the others of its group are.
+	Stopped bool
 	// Stack is how the stack of a service is changed. It is empty for an App.
 	Stack StackStrategy
 	Start Startup

@@ -20,6 +20,7 @@ type DesiredState struct {
 	Endpoint  *app.Endpoint
 	Rollout   Policy
 	Health    HealthChecks
+	Watch     Watch
 	OnFailure OnFailure
 
 	// FixedName is set for a homelabops_instance: its instance has the App's name, without a generation.
@@ -128,6 +129,12 @@ func (p Policy) RollbackLimit() time.Duration {
 type HealthChecks struct {
 	Interval time.Duration // time between two health checks
 	Timeout  time.Duration // timeout of one health check
+}
+
+// Watch is what the user says about the checks between two applies. It is in no hash.
+type Watch struct {
+	app.Timing
+	Restarts bool // an instance that has fallen sick
 }
 
 // OnFailure says what happens to the instances if the creation of an App fails.

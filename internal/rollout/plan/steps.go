@@ -84,6 +84,12 @@ var (
 		Back:    slices.Insert(slices.Clone(rolling.Back), slices.Index(rolling.Back, HandBack), AnnounceOld),
 	}
 	addition = Steps{Forward: rolling.Forward, Back: rolling.Back}
+	// startFirst is blueGreen for a service. A proxy keeps its connections to the old instance, so the new one has traffic only after the drain.
+	startFirst = Steps{
+		Forward: []Step{PrepareVolumes, CreateInstance, StartInstance, GetHealthy, Promote, SwitchTraffic, DrainOld, Settle, StopOld},
+		Commit:  blueGreen.Commit,
+		Back:    blueGreen.Back,
+	}
 )
 
 // Order says how the replicas of an App take their steps.
@@ -145,6 +151,8 @@ func (p Plan) replacementSteps() Steps {
 		return recreate
 	case p.StableNames:
 		return blueGreenRenamed
+	case p.startsFirst:
+		return startFirst
 	}
 	return blueGreen
 }

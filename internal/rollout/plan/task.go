@@ -111,6 +111,11 @@ func taskOf(seen inventory.App, s Request, want Rendered, class app.Class) Task 
 			t.Generation = known + 1
 			t.Reasons = append(t.Reasons, "its instance is gone")
 		}
+	case s.Stopped && !want.runs(r.Active): // its successor would have to start
+		t.Instance, t.Generation = r.Active.Name, r.Active.Tags.Generation
+		return t
+	case s.Stopped:
+		return keep(s, want, class, r, t)
 	case !want.runs(r.Active) || !s.Expected.hasImage(r.Active) || relocates || s.GoesBackTo(seen) != "":
 		if why := nodeOffline(seen, node); why != "" {
 			return skip(t, why)
@@ -175,11 +180,12 @@ func keep(s Request, want Rendered, class app.Class, r *inventory.Replica, t Tas
 		t.InPlace = true
 		because(Update, now.StaleText())
 	}
-	if now.Halted || (!now.Running() && (!s.Ended || now.Suspended)) {
+	isDown := now.Halted || (!now.Running() && (!s.Ended || now.Suspended))
+	if isDown && !s.Stopped {
 		t.InPlace = t.InPlace || len(now.Drift) > 0
 		because(Start, "not running")
 	}
-	if now.Unaddressed {
+	if now.Unaddressed && !s.Stopped {
 		because(Start, "it runs without an address, and is restarted")
 	}
 	// Names had a generation in format 0. A running instance keeps such a name, unless the plan has promised another to a new App.

@@ -72,6 +72,19 @@ func (n node) named(name string) *inventory.Instance {
 	return n.find(func(i *inventory.Instance) bool { return i.Name == name })
 }
 
+// holders returns the instances with ports. Those with a relay come first, because moving that interrupts its clients.
+func (n node) holders() node {
+	var relaying, others node
+	for _, i := range n {
+		if len(devices(i.PortDevices()).only(isRelay)) > 0 {
+			relaying = append(relaying, i)
+		} else if i.HasPorts() {
+			others = append(others, i)
+		}
+	}
+	return append(relaying, others...)
+}
+
 // eachNode calls do for each node on which the App has instances. Only one call runs at a time.
 func (p *Publisher) eachNode(ctx context.Context, do func(node) error) error {
 	if !p.used {
@@ -117,15 +130,18 @@ func (p *Publisher) mayServe(i *inventory.Instance) bool {
 // choose returns the instance that the ports of a node should route to; nil for none. The ports stay with their replica if it can serve.
 func (p *Publisher) choose(n node, leaving *inventory.Instance) *inventory.Instance {
 	fits := func(i *inventory.Instance) bool { return i != leaving && p.mayServe(i) && p.stays(i.Tags.Replica) }
-	for _, holder := range n {
-		if !holder.HasPorts() {
-			continue
-		}
+	for _, holder := range n.holders() {
 		if next := n.find(func(i *inventory.Instance) bool { return fits(i) && i.Tags.Replica == holder.Tags.Replica }); next != nil {
 			return next
 		}
 	}
 	return n.find(fits)
+}
+
+// shares reports whether an instance has NAT beside the chosen one. Only the newest instance of each other replica does.
+func (p *Publisher) shares(n node, i, leaving *inventory.Instance) bool {
+	newest := n.find(func(other *inventory.Instance) bool { return other.Tags.Replica == i.Tags.Replica && p.mayServe(other) })
+	return i == newest && i != leaving && p.stays(i.Tags.Replica) && i.SharesPorts()
 }
 
 // Point makes the ports of an instance's node route to it, unless they route to a running instance other than from. from keeps its NAT
@@ -172,7 +188,7 @@ func (p *Publisher) leave(ctx context.Context, n node, leaving *inventory.Instan
 		return nil
 	}
 	if next := p.choose(n, leaving); next != nil {
-		return p.lead(ctx, n, next)
+		return p.lead(ctx, n, next, leaving)
 	}
 	if !mayClose {
 		return nil
@@ -180,12 +196,12 @@ func (p *Publisher) leave(ctx context.Context, n node, leaving *inventory.Instan
 	return p.remove(ctx, leaving, leaving.PortDevices())
 }
 
-// Open makes the ports of each node route to exactly one running instance, and ends Close.
+// Open makes the ports of each node route to one running instance and the replicas that share them, and ends Close.
 func (p *Publisher) Open(ctx context.Context) error {
 	p.closed.Store(false)
 	return p.eachNode(ctx, func(n node) error {
 		if next := p.choose(n, nil); next != nil {
-			return p.lead(ctx, n, next)
+			return p.lead(ctx, n, next, nil)
 		}
 		return nil
 	})

@@ -21,8 +21,8 @@ import (
 // once and then every 5 seconds, and doesn't tell when it has found it.
 const natDelay = 6 * time.Second
 
-// lead makes the ports of a node route to one instance and no other.
-func (p *Publisher) lead(ctx context.Context, n node, next *inventory.Instance) error {
+// lead makes the ports of a node route to one instance, and to no others than the replicas that share them. leaving may be nil.
+func (p *Publisher) lead(ctx context.Context, n node, next, leaving *inventory.Instance) error {
 	want, err := p.open(ctx, n, next)
 	if err != nil {
 		return err
@@ -31,6 +31,12 @@ func (p *Publisher) lead(ctx context.Context, n node, next *inventory.Instance) 
 		stale := devices(i.PortDevices())
 		if i == next {
 			stale = stale.without(want)
+		} else if p.shares(n, i, leaving) {
+			shared, err := p.share(ctx, i)
+			if err != nil {
+				return err
+			}
+			stale = stale.without(shared)
 		}
 		clock := p.env.Reader.Clock
 		if wait := p.opened[i.Node].Add(natDelay).Sub(clock.Now()); wait > 0 && i.Running() && overlap(stale.only(isNAT).listeners(), want.listeners()) {
@@ -49,12 +55,9 @@ func (p *Publisher) lead(ctx context.Context, n node, next *inventory.Instance) 
 
 // open gives an instance the devices for its ports, and returns them. From other instances it takes only the relays that are in the way.
 func (p *Publisher) open(ctx context.Context, n node, next *inventory.Instance) (devices, error) {
-	full, err := p.env.Reader.Instance(ctx, p.name, next.Name)
-	if err == nil && full == nil {
-		err = incus.ErrNotFound
-	}
+	full, err := p.read(ctx, next)
 	if err != nil {
-		return nil, fmt.Errorf("could not read %s: %w", next.Name, err)
+		return nil, err
 	}
 	bindings, err := p.bindings(ctx, next, app.PortsOf(next.Config))
 	if err == nil {
@@ -65,15 +68,8 @@ func (p *Publisher) open(ctx context.Context, n node, next *inventory.Instance) 
 	}
 	want := devicesOf(bindings, full.RelayTarget())
 	missing := want.without(next.PortDevices())
-	if nat := missing.only(isNAT); len(nat) > 0 {
-		p.wake(ctx, next)
-		if err := p.add(ctx, next, nat); err != nil {
-			return nil, err
-		}
-		p.opened[next.Node] = p.env.Reader.Clock.Now()
-		for _, port := range nat.listeners() {
-			p.untried = append(p.untried, opening{full, port})
-		}
+	if err := p.addNAT(ctx, next, full, missing.only(isNAT)); err != nil {
+		return nil, err
 	}
 	relays := missing.only(isRelay)
 	for _, i := range n {
@@ -93,6 +89,56 @@ func (p *Publisher) open(ctx context.Context, n node, next *inventory.Instance) 
 		}
 	}
 	return want, p.add(ctx, next, relays)
+}
+
+// share gives an instance the NAT devices for IPv4, and returns them. Its launcher hands over no other connections.
+func (p *Publisher) share(ctx context.Context, i *inventory.Instance) (devices, error) {
+	bindings, err := p.bindings(ctx, i, app.PortsOf(i.Config))
+	if err != nil {
+		return nil, err
+	}
+	bindings = slices.DeleteFunc(bindings, func(b app.Published) bool { return b.Address.IsLoopback() || !b.Address.Is4() })
+	want := devicesOf(bindings, "")
+	missing := want.without(i.PortDevices())
+	if len(missing) == 0 {
+		return want, nil
+	}
+
+	full, err := p.read(ctx, i)
+	if err != nil {
+		return nil, err
+	}
+	return want, p.addNAT(ctx, i, full, missing)
+}
+
+// read returns an instance with its addresses.
+func (p *Publisher) read(ctx context.Context, i *inventory.Instance) (*inventory.Instance, error) {
+	full, err := p.env.Reader.Instance(ctx, p.name, i.Name)
+	if err == nil && full == nil {
+		err = incus.ErrNotFound
+	}
+	if err != nil {
+		return nil, fmt.Errorf("could not read %s: %w", i.Name, err)
+	}
+	return full, nil
+}
+
+// addNAT makes an instance the one that gets the new connections of some ports. full is the result of read.
+func (p *Publisher) addNAT(ctx context.Context, i, full *inventory.Instance, nat devices) error {
+	if len(nat) == 0 {
+		return nil
+	}
+	p.wake(ctx, i)
+	if err := p.add(ctx, i, nat); err != nil {
+		return err
+	}
+
+	p.opened[i.Node] = p.env.Reader.Clock.Now()
+	for _, port := range nat.listeners() {
+		p.untried = slices.DeleteFunc(p.untried, func(o opening) bool { return o.instance.Node == i.Node && o.port == port })
+		p.untried = append(p.untried, opening{full, port})
+	}
+	return nil
 }
 
 func (p *Publisher) subject(i *inventory.Instance) Subject {

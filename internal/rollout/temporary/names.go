@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
@@ -39,3 +40,8 @@ func IsVolumeOf(owner, name string) bool {
 	sandbox := SandboxName(owner)
 	return strings.HasPrefix(name, sandbox) || volume.IsPartialOf(owner, name) || volume.IsPartialOf(sandbox, name)
 }
+
+var anyInstance = regexp.MustCompile(`^(sandbox-[0-9a-f]{8}|` + ToolboxName("") + `)`)
+
+// IsInstance is IsInstanceOf for any owner.
+func IsInstance(name string) bool { return anyInstance.MatchString(name) }

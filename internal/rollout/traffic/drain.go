@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
@@ -28,8 +31,16 @@ func (r *Router) Drain(ctx context.Context, i *inventory.Instance) error {
 
 // awaitIdle waits until an instance has no open connections, or until the drain timeout has passed.
 func (r *Router) awaitIdle(ctx context.Context, clock retry.Clock, i *inventory.Instance) error {
-	ports, timeout := slices.Concat(r.route.ports(), health.ImagePorts(r.route.Type, r.route.App, i)), r.route.DrainTimeout
-	if len(ports) == 0 || !i.Running() || timeout <= 0 {
+	timeout := r.route.DrainTimeout
+	if !i.Running() || timeout <= 0 {
+		return nil
+	}
+	if r.awaitRequests(ctx, i) {
+		return nil
+	}
+
+	ports := r.portsOf(ctx, i)
+	if len(ports) == 0 {
 		return nil
 	}
 	// Members of a cluster keep connections to themselves until they stop. For other software, such connections may belong to clients
@@ -52,7 +63,7 @@ func (r *Router) awaitIdle(ctx context.Context, clock retry.Clock, i *inventory.
 			if err != nil {
 				still = fmt.Sprintf("its connections could not be counted (%s)", err)
 			}
-			r.warn("Connections cut off", "instance %s was stopped after its drain timeout of %s: %s.", i.Name, retry.Text(timeout), still)
+			r.warnOfCut(i, still)
 			return nil
 		}
 		// Checks become less frequent over time.
@@ -61,4 +72,44 @@ func (r *Router) awaitIdle(ctx context.Context, clock retry.Clock, i *inventory.
 			return err
 		}
 	}
+}
+
+// portsOf returns the ports on which clients may have connections. A service behind a proxy names none.
+func (r *Router) portsOf(ctx context.Context, i *inventory.Instance) []int {
+	ports := slices.Concat(r.route.ports(), health.ImagePorts(r.route.Type, r.route.App, i))
+	if r.route.Names == nil {
+		return ports
+	}
+
+	ctx, stop := context.WithTimeout(ctx, retry.ConnectionsLimit)
+	defer stop()
+	open, _ := ListeningPorts(ctx, r.incus, i.Name) // counting the connections fails for the same reason
+	return append(ports, open...)
+}
+
+// awaitRequests has the launcher drain a replica of a service. It can tell an open request from a connection that is only kept alive, and it
+// ends the latter. It reports false if the launcher can't do that, as one of an earlier release.
+func (r *Router) awaitRequests(ctx context.Context, i *inventory.Instance) bool {
+	if settings, _ := launcher.Parse(i.Config[launcher.Key]); r.route.Names == nil || !settings.Watched {
+		return false
+	}
+
+	timeout := r.route.DrainTimeout
+	ctx, stop := context.WithTimeout(ctx, timeout+retry.ConnectionsLimit)
+	defer stop()
+	command := []string{launcher.Path, launcher.Drain, strconv.Itoa(int(timeout.Seconds()))}
+	result, err := r.incus.ExecInstance(ctx, i.Name, incus.ExecPost{Command: command, Cwd: "/"})
+	open, unreadable := strconv.Atoi(strings.TrimSpace(string(result.Stdout)))
+	if err != nil || unreadable != nil {
+		return false
+	}
+
+	if open > 0 {
+		r.warnOfCut(i, fmt.Sprintf("it still had open connections (%d)", open))
+	}
+	return true
+}
+
+func (r *Router) warnOfCut(i *inventory.Instance, still string) {
+	r.warn("Connections cut off", "instance %s was stopped after its drain timeout of %s: %s.", i.Name, retry.Text(r.route.DrainTimeout), still)
 }

@@ -16,6 +16,7 @@ import (
 type Incus interface {
 	Forwards
 	Files
+	ExecInstance(ctx context.Context, name string, post incus.ExecPost) (incus.ExecResult, error)
 }
 
 // Route says how clients reach an App. For an App that is being destroyed, only Before and Ports are set.

@@ -29,6 +29,7 @@ type Stack struct {
 	Imports  []Import
 	Folders  []Folder
 	Pools    []string // to search if the client can't list all pools
+	Stopped  []string // the Apps of the services with running = false
 
 	OnCluster bool
 	Fenced    []string // the nodes on which its instances have a fence

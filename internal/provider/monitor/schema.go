@@ -1,0 +1,109 @@
+package monitor
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"strings"
+
+	"github.com/hashicorp/terraform-plugin-framework-timeouts/resource/timeouts"
+	"github.com/hashicorp/terraform-plugin-framework/diag"
+	"github.com/hashicorp/terraform-plugin-framework/path"
+	"github.com/hashicorp/terraform-plugin-framework/resource"
+	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
+	"github.com/hashicorp/terraform-plugin-framework/resource/schema/planmodifier"
+	"github.com/hashicorp/terraform-plugin-framework/types"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/backup/install"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
+)
+
+type model struct {
+	Name      types.String   `tfsdk:"name"`
+	PingURL   types.String   `tfsdk:"ping_url"`
+	NotifyURL types.String   `tfsdk:"notify_url"`
+	Image     types.String   `tfsdk:"image"`
+	Network   types.String   `tfsdk:"network"`
+	Profiles  types.List     `tfsdk:"profiles"`
+	Timeouts  timeouts.Value `tfsdk:"timeouts"`
+
+	ID       types.String `tfsdk:"id"`
+	Status   types.String `tfsdk:"status"`
+	Instance types.String `tfsdk:"instance"`
+}
+
+func (m *model) limits() workload.TimeLimits { return workload.TimeLimits{Timeouts: m.Timeouts} }
+
+// Schema implements resource.Resource.
+func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *resource.SchemaResponse) {
+	text := func(description string) schema.Attribute {
+		return schema.StringAttribute{Optional: true, MarkdownDescription: description, Validators: workload.NotEmpty}
+	}
+	resp.Schema = schema.Schema{
+		Version:             app.Format,
+		MarkdownDescription: "Watches the stacks, Apps and instances of the project between two applies, and reports each problem and its end.",
+		Attributes: map[string]schema.Attribute{
+			"name": schema.StringAttribute{
+				Required: true, PlanModifiers: []planmodifier.String{argument.ReplaceIfKnown("")},
+				MarkdownDescription: fmt.Sprintf("Name, at most %d characters. Changing this forces a new resource.", maxName),
+			},
+			"ping_url": schema.StringAttribute{
+				Optional: true, Sensitive: true,
+				MarkdownDescription: "Ping URL of Healthchecks, or push URL of Uptime Kuma. It gets [the reports and a heartbeat](../guides/health.md#receivers).",
+			},
+			"notify_url": schema.StringAttribute{
+				Optional: true, Sensitive: true, MarkdownDescription: "URL of a topic of ntfy. It gets each report as the text of a POST request.",
+			},
+			"image":   text("Container image with the certificates of authorities, which HTTPS needs. Defaults to `" + install.DefaultImage + "`."),
+			"network": text("Incus network of the monitor. Defaults to the network in `profiles`."),
+			"profiles": schema.ListAttribute{
+				Optional: true, ElementType: types.StringType, MarkdownDescription: "Incus profiles of the monitor. Defaults to `[\"default\"]`.",
+			},
+			"timeouts": workload.TimeoutsAttribute(ctx),
+
+			"id": schema.StringAttribute{Computed: true, MarkdownDescription: "`<project>/<name>`."},
+			"status": schema.StringAttribute{
+				Computed:            true,
+				MarkdownDescription: "`running`, or `stopped`, `missing` or `outdated` until the next apply. It is `unreachable` while its node is not online.",
+			},
+			"instance": schema.StringAttribute{Computed: true, MarkdownDescription: "Name of the instance, for `incus exec <instance> -- status`."},
+		},
+	}
+}
+
+const maxName = 24
+
+// readArguments leaves out unknown values.
+func readArguments(m *model) (install.Monitor, diag.Diagnostics) {
+	var r argument.Reader
+	read := install.Monitor{Name: r.Name(m.Name), PingURL: readURL(&r, "ping_url", m.PingURL), NotifyURL: readURL(&r, "notify_url", m.NotifyURL)}
+	if len(read.Name) > maxName {
+		r.Refuse(path.Root("name"), "Invalid name", "Name %q has %d characters. Use at most %d.", read.Name, len(read.Name), maxName)
+	}
+	if ping, err := url.Parse(read.PingURL); err == nil && strings.HasPrefix(ping.Host, "ntfy.") {
+		r.Refuse(path.Root("ping_url"), invalid, "ping_url is a topic of ntfy, which can't take a heartbeat. Put it into notify_url.")
+	}
+
+	read.App.Network = m.Network.ValueString()
+	read.App.Profiles = r.List("profiles", m.Profiles)
+	if m.Profiles.IsNull() {
+		read.App.Profiles = []string{"default"}
+	}
+	if !m.Image.IsNull() {
+		read.App.Image, _ = r.Image(m.Image, types.StringNull())
+	}
+	return read, r.Diagnostics()
+}
+
+const invalid = "Invalid monitor"
+
+func readURL(r *argument.Reader, name string, value types.String) string {
+	address, err := url.Parse(value.ValueString())
+	isWeb := err == nil && address.Host != "" && (address.Scheme == "http" || address.Scheme == "https")
+	if argument.Written(value) && !isWeb {
+		r.Refuse(path.Root(name), invalid, "%s must be a URL that begins with http:// or https://.", name)
+	}
+	return value.ValueString()
+}

@@ -1,0 +1,129 @@
+package rollout
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"strconv"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+)
+
+// This file tells the instances how to check themselves between two applies, and asks for the results.
+
+// watchOf returns the Watch of a replica's instance while its rollout may still fail. config is that of the instance.
+func (r *run) watchOf(ctx context.Context, rep *replica, config map[string]string) launcher.Watch {
+	if !instance.IsWatched(config) {
+		return launcher.Watch{}
+	}
+
+	w := health.WatchOf(ctx, r.kind, rep.next.App, config, r.want.Watch.Timing, r.want.Health.Timeout)
+	hasReplicas := len(r.want.ReplicaList()) > 1 && r.members == nil
+	if hasReplicas && (r.want.App.IsService() || len(r.want.App.Ports) > 0) {
+		w.Group = r.site.Project + "/" + r.name
+	}
+	return w
+}
+
+// committedWatchOf is watchOf with all that a health gate would mind.
+func (r *run) committedWatchOf(ctx context.Context, rep *replica, config map[string]string) launcher.Watch {
+	w := r.watchOf(ctx, rep, config)
+	if r.want.Watch.Restarts && r.whyNoRestart(rep, w) == "" {
+		w.Restart = cmp.Or(r.want.App.Lifecycle.StopTimeout, retry.StopLimit)
+	}
+
+	for _, p := range r.want.App.Ports {
+		if w.Group != "" && !p.Address.IsLoopback() {
+			w.Ports = append(w.Ports, launcher.Ports{Protocol: p.Protocol, First: p.Target, Count: p.Count})
+		}
+	}
+	return w
+}
+
+// whyNoRestart says why an unhealthy instance can't be restarted; empty if it can.
+func (r *run) whyNoRestart(rep *replica, w launcher.Watch) string {
+	switch {
+	case len(w.Probes) == 0:
+		return "it runs no health check by itself. That takes a container image, a check with http, tcp or a command, and a project that allows " +
+			"low-level settings"
+	case r.site.Boot.Restart(rep.want.Spec) == "false":
+		return "Incus doesn't restart it. Remove " + renderer.RestartKey + " from its config"
+	}
+	return ""
+}
+
+// commitWatches gives each instance that serves its Watch. That is in no hash, so a change of the timing restarts nothing.
+func (r *run) commitWatches(ctx context.Context) error {
+	for _, rep := range r.replicas {
+		i := rep.serving()
+		if i == nil {
+			continue
+		}
+
+		config := maps.Clone(i.Config)
+		if port := rep.next.Unanswered; port != 0 { // i may be from before its promotion
+			config[app.KeyUnanswered] = strconv.Itoa(port)
+		}
+		w := r.committedWatchOf(ctx, rep, config)
+		if r.want.Watch.Restarts && w.Restart == 0 {
+			r.warn("Not restarted if unhealthy", "%s.", r.explainNoRestart(rep, i, w))
+		}
+
+		if w.Text() == config[launcher.WatchKey] {
+			continue
+		}
+		err := retry.WhileTemporary(ctx, r.Clock, func() error {
+			return r.instances.Tag(ctx, i.Name, rep.want.Spec.InPlace.Description, map[string]string{launcher.WatchKey: w.Text()})
+		})
+		if err != nil {
+			return fmt.Errorf("%s: %w", i.Name, err)
+		}
+	}
+	return nil
+}
+
+func (r *run) explainNoRestart(rep *replica, i *inventory.Instance, w launcher.Watch) string {
+	isEarlier := i.Config[launcher.Key] != "" && !instance.IsWatched(i.Config) && container.AllowsLowLevel(r.site)
+	if isEarlier {
+		return fmt.Sprintf("an earlier provider has created %s, so it checks itself only after its next replacement. For that, add any variable", i.Name)
+	}
+	return fmt.Sprintf("%s is not restarted, because %s", i.Name, r.whyNoRestart(rep, w))
+}
+
+// Troubles returns the warnings about the instances of an App that keep crashing, or else about those that are unhealthy. It runs no check.
+func (e *Engine) Troubles(ctx context.Context, seen inventory.App) []plan.Warning {
+	if crashes := e.Crashes(ctx, seen); len(crashes) > 0 {
+		return crashes
+	}
+	return e.sickness(ctx, seen)
+}
+
+func (e *Engine) sickness(ctx context.Context, seen inventory.App) (all []plan.Warning) {
+	project, err := inventory.ReadProject(ctx, e.Incus, e.States)
+	if err != nil { // the refresh has reported that
+		return nil
+	}
+
+	for _, raw := range project.OfApp(seen.Name) {
+		if !raw.Running() || raw.Config[app.KeyPhase] != string(app.Active) {
+			continue
+		}
+		found := e.Instances().Health(ctx, raw)
+		if found.Status != launcher.Unhealthy {
+			continue
+		}
+
+		text := fmt.Sprintf("the health check of %s fails: %s\n\n%s", raw.Name, instance.Excerpt(ctx, raw.Name, found.Output), e.logAdvice(raw.Name))
+		all = append(all, plan.Warning{Title: notHealthy, Text: text})
+	}
+	return all
+}
