@@ -100,7 +100,7 @@ func (s *stage) replicaAddresses(instance string) []string {
 func (v *vrrpStage) holders() []string {
 	v.t.Helper()
 	var all []string
-	for _, name := range strings.Fields(v.incus("list", "--format", "csv", "--columns", "n", "status=running")) {
+	for _, name := range strings.Fields(v.incus("list", "--format", "csv", "--columns", "n", "status=running,ready")) {
 		if slices.Contains(v.replicaAddresses(name), v.address) {
 			all = append(all, name)
 		}

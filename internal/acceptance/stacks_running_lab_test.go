@@ -44,7 +44,8 @@ func TestOfficialCommandsOfTheStackGuide(t *testing.T) {
   bare: {image: "traefik/whoami:v1.10.3", healthcheck: {disable: true}}
 `)
 	run.apply(s.provider() + stack("shop"))
-	wants := []string{"shop-web RUNNING", "hello", "uid=1000(app) gid=1000(app) groups=1000(app),2000(media)", "uid=0", "DRY=1", "", "", ""}
+	s.awaitReady("shop-web")
+	wants := []string{"shop-web READY", "hello", "uid=1000(app) gid=1000(app) groups=1000(app),2000(media)", "uid=0", "DRY=1", "", "", ""}
 	commands := regexp.MustCompile("\\| `incus (.*)` \\|").FindAllStringSubmatch(guide, -1)
 	if len(commands) != len(wants) {
 		t.Fatalf("the guide has the commands %q", commands)

@@ -93,6 +93,16 @@ func (s *swarm) rolls(writers ...string) {
 	}
 }
 
+// heals lets a replica fall sick, and then crash.
+func (s *swarm) heals(replica string) {
+	s.t.Helper()
+	s.run("exec", replica, "--", "rm", "/tmp/www/release")
+	await(s.t, "the name leaves the sick replica out", func() bool { return s.resolves("web") == 2 })
+	s.run("exec", replica, "--", "sh", "-c", "kill 1")
+	await(s.t, "the replica is back", func() bool { return s.resolves("web") == 3 })
+	says(s.t, s.run("exec", replica, "--", "/.launcher", "logs"), "launcher: unhealthy", "404")
+}
+
 func (s *swarm) destroyAll(project string) {
 	s.t.Helper()
 	s.destroy()
@@ -133,6 +143,7 @@ func TestOfficialSwarmFileOnThreeNodes(t *testing.T) {
 	}
 	says(t, s.create(), "db on m2", "web on m1, m2, m3", "proxy on m1")
 	s.rolls("m1", "m2", "m3")
+	s.heals(strings.Fields(s.run("list", "^shop-web", "location=m3", "--format", "csv", "--columns", "n"))[0])
 
 	t.Log("the networks keep apart across nodes")
 	db := strings.Fields(s.run("list", "^shop-db$", "--format", "csv", "--columns", "4"))[0]

@@ -26,7 +26,7 @@ func (c *Cluster) Move(ctx context.Context, project, instance, to string) error 
 	if err != nil {
 		return err
 	}
-	running := strings.TrimSpace(listing) == "RUNNING"
+	running := strings.TrimSpace(listing) != "STOPPED"
 	steps := [][]string{
 		{"stop", instance, "--force"},
 		{"move", instance, "--target", to, "--quiet"},

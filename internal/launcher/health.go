@@ -85,7 +85,7 @@ func (t *Tracker) Note(w Watch, passed bool, elapsed time.Duration) {
 	}
 }
 
-// NeedsRestart reports whether the instance has fallen sick. One that has never passed may still be migrating its data.
+// NeedsRestart reports whether the instance has fallen sick. An instance that has never passed may still be migrating its data.
 func (t *Tracker) NeedsRestart(w Watch) bool {
 	return w.Restart > 0 && t.hasPassed && t.unhealthy && t.lasted >= sickLimit
 }

@@ -97,7 +97,7 @@ func (m *Monitor) troubleOf(ctx context.Context, p project, subject string, i *i
 	}
 }
 
-// The statuses of an instance that doesn't run. One that runs has a launcher.Status.
+// The statuses of an instance that doesn't run. An instance that runs has a launcher.Status.
 const (
 	stopped   = "stopped"
 	frozen    = "frozen"
@@ -170,5 +170,5 @@ func (m *Monitor) keepsCrashing(subject string, i *inventory.Instance, last time
 	} else if open := m.ledger.Open[subject]; open.Kind == crashing && !byApply && (isSame || !isKnown) { // the monitor itself was restarted
 		calm = open.Calm
 	}
-	return calm, m.Clock.Now().Sub(last) < calm
+	return calm, calm > 0 && m.Clock.Now().Sub(last) < calm // the clock of its node may be ahead
 }

@@ -17,7 +17,7 @@ var turns = [][]string{
 	{
 		`/renderer/postgres/`, `/postgres_\w+_test`, `/kill_upgrade_`, `PatroniExample`, `KilledSwitchover`,
 		`/renderer/(nginx|caddy|staticsite)/`, `/connecting_apps_`,
-		`/acceptance/instance_`,
+		`/acceptance/instance_`, `/acceptance/health_lab_`,
 		`^internal/lab/`,
 		`/acceptance/docker_`, `/acceptance/networking_(dhcp|ports|server|stacks)_`, `/acceptance/stacks_(running|shares)_`,
 		`TestKilledMoveIsUndone`, `TestDestroyAfterAKilledMove`, `(Rehearsal|Drill)KilledAtEachWrite`,
@@ -30,7 +30,7 @@ var turns = [][]string{
 		`/acceptance/restricted_`,
 		`^internal/incus/\w+\.go`,
 		`/acceptance/(manual|getting_started|home_server|logs|selfhosted|stacks_folder|traefik)_`,
-		`/acceptance/(cloudinit|limits|secrets)_`, `/acceptance/updates_\w+_test.go TestLab`, `/acceptance/networking_(dns|shared|home|tunnel)_`,
+		`/acceptance/(cloudinit|limits|secrets|monitor)_`, `/acceptance/updates_\w+_test.go TestLab`, `/acceptance/networking_(dns|shared|home|tunnel)_`,
 		`TestKilledMoveIsCompleted`, `DiesDuringAMove`,
 	},
 	{
@@ -38,7 +38,7 @@ var turns = [][]string{
 		`Galera`,
 		`/renderer/haproxy/`, `/networking_vrrp_`,
 		`/acceptance/images_`, `/acceptance/move_ahead_`,
-		`/renderer/probe/`,
+		`/renderer/probe/`, `/acceptance/health_replicas_`,
 		`/acceptance/backup_(faults|folders|metadata|repositories|restricted)_`, `BackupReturns`, `BackupsAreOfOneMoment`, `BackupOfAClusterToS3`,
 		`DrillFinds`, `/acceptance/(mediawiki|stacks_applications|stacks_cluster|stacks_swarm|stacks_import|ovn_cluster)_`,
 		`TestKilledMoveGoesOn`, `TestAPlanAfterAKilledMove`, `TestStartFromABackupConverges`, `AfterAKilledStartElsewhere`,

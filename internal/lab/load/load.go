@@ -32,9 +32,11 @@ type Result struct {
 	Sent    int
 	Failed  int
 	Slowest time.Duration
-	Bodies  map[string]int       // number of successful responses by body
-	First   map[string]time.Time // time of the first successful response by body
-	Errors  map[string]int       // number of failures by error
+	// LastFailure is when the latest failed request has ended.
+	LastFailure time.Time
+	Bodies      map[string]int       // number of successful responses by body
+	First       map[string]time.Time // time of the first successful response by body
+	Errors      map[string]int       // number of failures by error
 }
 
 // pause is the time between two requests of a worker. It leaves enough CPU time for the system under test.
@@ -108,6 +110,7 @@ func (l *Load) count(body string, err error, took time.Duration) {
 	l.result.Slowest = max(l.result.Slowest, took)
 	if err != nil {
 		l.result.Failed++
+		l.result.LastFailure = time.Now()
 		l.result.Errors[err.Error()]++
 		return
 	}

@@ -13,7 +13,7 @@ type Addressing struct {
 	Slots map[string]Slot   `json:"slots,omitempty"` // by the name of the replica
 	Pools map[string]string `json:"pools,omitempty"` // the App for each name that all its replicas have
 	Link  *Link             `json:"link,omitempty"`  // nil unless the bridge has pools or spans the nodes; see package link
-	// Reserved are the names that replicas may get later. They already lead to the link, so a change of the replicas doesn't restart dnsmasq.
+	// Reserved are the names that replicas may get later. They already resolve to the link, so a change of the replicas doesn't restart dnsmasq.
 	Reserved []string `json:"reserved,omitempty"`
 }
 

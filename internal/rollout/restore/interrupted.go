@@ -67,7 +67,7 @@ func (s *Store) keepInterrupted(ctx context.Context, j Journal, apps []inventory
 
 	if added := j.addedVolumes(apps, started); len(added) > 0 {
 		s.Volumes.Warn(DataKeptTitle, "the interrupted apply has added volumes, and its services have run with them: %s. "+
-			"These are in no restore point, and keep what was written to them. Delete those that you no longer need.", inventory.Joined(added))
+			"These are in no restore point, and keep what was written to them.", inventory.Joined(added))
 	}
 	return nil
 }

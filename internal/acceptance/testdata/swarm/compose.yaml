@@ -10,10 +10,9 @@ services:
       placement: {constraints: [node.role == manager]}
   web:
     image: example/service:${TAG}
-    restart: always
     entrypoint: [sh, -c, '[ "$$RELEASE.$$SLOT" != 3.2 ] && exec service']
     environment: {SLOT: "{{.Task.Slot}}"}
-    healthcheck: {test: [CMD, wget, -q, -O, /dev/null, "http://127.0.0.1:8080/release"]}
+    healthcheck: {test: [CMD, wget, -q, -O, /dev/null, "http://127.0.0.1:8080/release"], interval: 2s, start_period: 1m}
     tmpfs: [/cache]
     networks: [front, back]
     deploy:

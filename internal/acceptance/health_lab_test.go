@@ -1,0 +1,150 @@
+//go:build lab
+
+package acceptance_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+)
+
+// selfChecking has a service for each kind of image, and for each kind of bad check. The file /data/sick or /config/sick makes a check bad.
+const selfChecking = `x-check: &check {interval: 1s, timeout: 2s, retries: 2}
+x-service: &service {image: "example/service:1", restart: always, tmpfs: [/data, /tmp, /cache]}
+services:
+  bare: {image: "traefik/whoami:v1.10.3", restart: always, ports: ["39831:8080"]}
+  s6:
+    image: linuxserver/heimdall:2.7.4
+    restart: always
+    volumes: [config:/config]
+    labels: {autoheal: "true"}
+    healthcheck: {<<: *check, test: "! rm /config/stuck 2>/dev/null || touch /run/stuck; test ! -e /run/stuck"}
+  hangs: {<<: *service, read_only: true, healthcheck: {<<: *check, test: "test ! -e /data/sick || sleep 1000"}}
+  forks: {<<: *service, healthcheck: {<<: *check, test: "sleep 1000 & sleep 1000 & true"}}
+  floods: {<<: *service, healthcheck: {<<: *check, test: "test ! -e /data/sick || yes"}}
+  migrates:
+    <<: *service
+    labels: {autoheal: "true"}
+    healthcheck: {<<: *check, test: "test ! -e /migrating"}
+  frozen: {<<: *service, labels: {autoheal: "true"}, healthcheck: {<<: *check, retries: 1, test: "sleep 1"}}
+volumes: {config: }
+`
+
+const selfCheckingApp = `
+resource "homelabops_app" "site" {
+  name         = "site"
+  type         = "nginx"
+  image        = "nginx:1.28.0"
+  replicas     = 1
+  on_unhealthy = "restart"
+  health       = { exec = { command = ["test", "!", "-e", "/dev/shm/sick"] }, interval = "1s" }
+}
+`
+
+// stateOf returns the state of an instance, as Incus lists it.
+func (s *stage) stateOf(instance string) string {
+	s.t.Helper()
+	return strings.TrimSpace(s.incus("list", "^"+instance+"$", "--format", "csv", "--columns", "s"))
+}
+
+// startOf returns the latest start of an instance. It leaves out the state, which Incus can't read during a restart.
+func (s *stage) startOf(instance string) time.Time {
+	s.t.Helper()
+	var raw incus.Instance
+	if err := json.Unmarshal([]byte(s.onServer("query", "/1.0/instances/"+instance+"?project="+s.project)), &raw); err != nil {
+		s.t.Fatal(err)
+	}
+	return raw.LastUsedAt
+}
+
+// await fails unless something becomes true within two minutes.
+func await(t *testing.T, what string, isTrue func() bool) {
+	t.Helper()
+	for began := time.Now(); !isTrue(); time.Sleep(500 * time.Millisecond) {
+		if time.Since(began) > 2*time.Minute {
+			t.Fatalf("not true after two minutes: %s", what)
+		}
+	}
+}
+
+func (s *stage) awaitReady(instances ...string) {
+	s.t.Helper()
+	for _, name := range instances {
+		await(s.t, name+" is ready", func() bool { return s.stateOf(name) == "READY" })
+	}
+}
+
+func (s *stage) logOf(instance string) string {
+	s.t.Helper()
+	return s.incus("exec", instance, "--", "/.launcher", "logs")
+}
+
+func TestOfficialServicesCheckThemselves(t *testing.T) {
+	s := newStage(t)
+	run := s.cli()
+	run.file("home/compose.yaml", selfChecking)
+	run.apply(s.provider() + stack("home") + selfCheckingApp)
+	defer run.destroy()
+	site := strings.TrimSpace(s.incus("list", "^site", "--format", "csv", "--columns", "n"))
+	s.awaitReady("home-bare", "home-s6", "home-hangs", "home-forks", "home-floods", "home-migrates", "home-frozen", site)
+	warns(t, run.planned())
+
+	s.inside("home-migrates", "touch /migrating")
+	s.incus("restart", "home-migrates")
+	kept, sick := map[string]time.Time{}, map[string]time.Time{"home-s6": s.startOf("home-s6"), site: s.startOf(site)}
+	for _, name := range []string{"home-bare", "home-hangs", "home-forks", "home-floods", "home-migrates", "home-frozen"} {
+		kept[name] = s.startOf(name)
+	}
+	began := time.Now()
+	s.incus("pause", "home-frozen")
+	s.inside("home-hangs", "touch /data/sick")
+	s.inside("home-floods", "touch /data/sick")
+	s.inside("home-s6", "touch /config/stuck")
+	s.inside(site, "touch /dev/shm/sick")
+
+	for name, before := range sick {
+		await(t, name+" is restarted", func() bool { return s.startOf(name).After(before) })
+		t.Logf("%s was restarted after %.0f s", name, s.startOf(name).Sub(began).Seconds())
+		s.awaitReady(name)
+		says(t, s.logOf(name), "launcher: unhealthy", "is unhealthy, and is restarted")
+	}
+	if ends := s.shows("home-s6", "cat /config/shutdowns"); strings.Count(strings.TrimSpace(ends), "\n") != 0 {
+		t.Errorf("s6 has not shut down once: %q", ends)
+	}
+	s.incus("start", "home-frozen")
+
+	says(t, run.planned(), "Not healthy", "home-hangs", "did not finish within 2s", "home-floods", "home-migrates")
+	for name, before := range kept {
+		if !s.startOf(name).Equal(before) {
+			t.Errorf("%s was restarted:\n%s", name, s.logOf(name))
+		}
+	}
+	if log := s.logOf("home-frozen") + s.logOf("home-forks"); strings.Contains(log, "unhealthy") {
+		t.Errorf("a freeze or a fork counts as a failure:\n%s", log)
+	}
+	for _, name := range []string{"home-hangs", "home-forks", "home-floods"} {
+		s.prints(name, "[ $(ls -d /proc/[0-9]* | wc -l) -lt 16 ] && [ $(cat /.launcher-logs/* | wc -c) -lt 9000 ] && echo tidy", "tidy")
+	}
+
+	s.inside("home-hangs", "rm /data/sick")
+	s.inside("home-floods", "rm /data/sick")
+	s.inside("home-migrates", "rm /migrating")
+	s.awaitReady("home-hangs", "home-floods", "home-migrates", "home-frozen")
+	warns(t, run.planned())
+
+	t.Log("one service stays stopped, also through an update, and starts again")
+	home := func(more string) string {
+		return s.provider() + selfCheckingApp + stack("home", fmt.Sprintf("overrides = { s6 = { %s } }", more))
+	}
+	run.apply(home("running = false"))
+	run.settled()
+	if state := s.stateOf("home-s6"); state != "STOPPED" || !s.startOf("home-bare").Equal(kept["home-bare"]) {
+		t.Errorf("the service is %s, or another one was restarted", state)
+	}
+	run.apply(home(""))
+	s.awaitReady("home-s6")
+}

@@ -1,0 +1,28 @@
+//go:build linux
+
+package main
+
+import (
+	"testing"
+	"time"
+)
+
+func TestADrainWaitsOnlyForClientsThatExpectSomething(t *testing.T) {
+	const long = time.Hour
+	for name, c := range map[string]struct {
+		socket
+		want int
+	}{
+		"a request without an answer":     {socket{port: 80, sinceSent: 2 * long, sinceHeard: long}, 1},
+		"an answer that may go on":        {socket{port: 80, sinceSent: time.Second, sinceHeard: long}, 1},
+		"an answer to a slow client":      {socket{port: 80, sinceSent: long, sinceHeard: long, hasUnsent: true}, 1},
+		"a connection that is kept alive": {socket{port: 80, sinceSent: long, sinceHeard: long}, 0},
+		"the connection to its database":  {socket{port: 40000, sinceSent: long}, 0},
+		"its own health check":            {socket{port: 80, sinceSent: long, isLoopback: true}, 0},
+	} {
+		c.state = established
+		if got := openRequests([]socket{c.socket, {state: listening, port: 80}}); got != c.want {
+			t.Errorf("%s counts as %d", name, got)
+		}
+	}
+}
