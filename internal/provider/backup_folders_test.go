@@ -263,3 +263,20 @@ func TestRecoveryRefusesAFolderWhosePathHasChanged(t *testing.T) {
 		mentions(t, h.apply(backedUp(h.config, "folders", []any{"/srv/films"}, "restore", "latest")), "but has the files of /srv/photos")
 	})
 }
+
+func TestRecoveryOfOnlyAFolderStillImportsIntoANewVolume(t *testing.T) {
+	t.Parallel()
+	const file = "services: {db: {image: registry.example.net/web:1.0.0, restart: always, volumes: [/srv/photos:/photos"
+	lost := newShop(t)
+	lost.write("compose.yaml", file+"]}}")
+	first := lost.runningOffsite(backuptest.NewRepository())
+	lost.mustApply(backedUp(lost.config, photoScope()...))
+	first.agents.Append(photoFolder+"/a", "1")
+	lost.must(first.night())
+
+	s := newShop(t)
+	s.write("compose.yaml", file+", db:/data]}}\nvolumes: {db: }")
+	s.runningOffsite(first.repository)
+	config := with(backedUp(s.config, photoScope("restore", "latest")...), "volumes", values{"db": values{"import_from": "missing.tar"}})
+	mentions(t, s.apply(config), "has no such file")
+}

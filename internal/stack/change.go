@@ -23,6 +23,7 @@ type Change struct {
 	Refusal error
 
 	prior             *Prior // nil for a new stack
+	isRestored        bool   // the backup has given the stack all the volumes that it has
 	known             Memory // without what the change abandons
 	abandons, retires []Copy
 }

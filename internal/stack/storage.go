@@ -93,6 +93,11 @@ func (w *Work) planStorage() error {
 	return nil
 }
 
+// awaitsBackup reports whether a backup is about to give the stack its volumes.
+func (w *Work) awaitsBackup() bool {
+	return w.RestoresBackup && !w.change.isRestored && (w.now.Empty() || w.LostData) && len(w.volumes) == 0
+}
+
 const whereData = "Folders and volumes"
 
 // planVolume is planStorage for one volume. folder is the relative path for which it stands, if any.
@@ -113,7 +118,7 @@ func (w *Work) planVolume(v renderer.Volume, folder string) error {
 			"with `incus storage volume rename %s %[1]s old-%[1]s`.", name, s.From, cmp.Or(have.Config[app.KeyImported], "none"), have.Pool)
 	case exists && folder != "" && w.keys.kept[name]:
 		w.Warnings.Addf(whereData, "%s is the existing volume %s, not a folder of the server.", folder, name)
-	case exists, w.RestoresBackup && (w.now.Empty() || w.LostData) && len(w.volumes) == 0:
+	case exists, w.awaitsBackup():
 	case s.From != "":
 		if info, err := os.Stat(s.From); deploy.IsArchive(s.From) && (err != nil || !info.Mode().IsRegular()) {
 			return fmt.Errorf("import_from of %q is %s, but the machine that runs Terraform has no such file", s.Written, s.From)

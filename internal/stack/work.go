@@ -84,6 +84,7 @@ func (w *Work) Strategy() Strategy { return w.change.Strategy }
 // backup, which withBuild gives to a request.
 func (w *Work) OnRestoredData(ctx context.Context, e *rollout.Engine, withBuild func(plan.Request) plan.Request) (*Work, error) {
 	restored := w.change
+	restored.isRestored = true
 	restored.Services = each(restored.Services, func(s ServiceChange) ServiceChange {
 		s.Want = withBuild(s.Want)
 		return s
