@@ -29,6 +29,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/life"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/monitor"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider"
 )
 
@@ -75,10 +76,11 @@ type memoryHome struct {
 	options      []incustest.Option
 	members      []string                          // one without a name on a single server
 	repositories map[string]*backuptest.Repository // by their addresses
-	agents       *backuptest.Agents
 	managed      []*managed
 	round        func()
 	full         atomic.Bool
+	ear          *listener
+	crashing     string // an instance
 
 	mu     sync.Mutex
 	builds []life.Build
@@ -108,6 +110,7 @@ func (h *memoryHome) Lose() {
 	for address, repository := range h.repositories {
 		h.agents.Add(address, repository)
 	}
+	h.ear = &listener{world: h.world}
 	h.incus.OnStart = h.start
 	h.incus.OnExec = h.agents.Chain(h.exec)
 	h.incus.OnStop = func(incus.Instance, incus.InstanceStatePut) error {
@@ -122,6 +125,29 @@ func (h *memoryHome) Lose() {
 }
 
 func (h *memoryHome) Reboot() { h.must(h.incus.Reboot()) }
+
+func (h *memoryHome) Listen(d time.Duration) (reports []string) {
+	for range d / monitor.Pause {
+		h.incus.Crash(h.crashing)
+		reports = append(reports, h.ear.listen(monitor.Pause)...)
+	}
+	return reports
+}
+
+func (h *memoryHome) Afflict(instance string, with life.Trouble) (cure func()) {
+	switch with {
+	case life.Dead:
+		h.setStatus(instance, incus.StatusStopped)
+	case life.Sick:
+		h.incus.SetHealth(instance, launcher.Health{Status: launcher.Unhealthy})
+	case life.Crashing:
+		h.crashing = instance
+	}
+	return func() {
+		h.crashing = ""
+		h.incus.SetHealth(instance, launcher.Health{})
+	}
+}
 
 func (h *memoryHome) FillPool() (free func()) {
 	h.full.Store(true)

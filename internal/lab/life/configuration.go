@@ -29,7 +29,7 @@ func (l *life) resources() (all []Resource) {
 	for _, w := range l.home.workloads {
 		all = append(all, l.resource(w))
 	}
-	return all
+	return append(all, l.monitorResource()...)
 }
 
 func (l *life) destination(name string) Destination {
@@ -93,6 +93,9 @@ func (l *life) stackArguments(w *workload) arguments {
 	}
 	if w.accepted > 0 {
 		overrides["web"]["version"] = fmt.Sprint(w.accepted)
+	}
+	if of := overrides[w.resting]; of != nil {
+		of["running"] = false
 	}
 	for _, one := range w.startEmpty {
 		if of := overrides[one[0]]; of != nil {

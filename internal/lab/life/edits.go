@@ -15,7 +15,7 @@ var structure = []edit{addService, renameService, removeService, changeReplicas,
 // edits has some twice, because they are more common.
 var edits = append([]edit{
 	changeTag, changeTag, changeTag, changeVariable, changeSecret, editFile, changeClone, moveData,
-	moveTag, moveTag, acceptMajor, returnToPoint, stopOrStart, stopOrStart, changeReplicas, changeBackup,
+	moveTag, moveTag, acceptMajor, returnToPoint, stopOrStart, stopOrStart, restOrStart, changeReplicas, changeBackup,
 }, structure...)
 
 // drawEdit makes one edit of a list.
@@ -145,6 +145,19 @@ func returnToPoint(l *life, w *workload) string {
 func stopOrStart(_ *life, w *workload) string {
 	w.stopped = !w.stopped
 	return fmt.Sprint("running = ", !w.stopped)
+}
+
+func restOrStart(l *life, w *workload) string {
+	s := l.drawService(w, isPlain)
+	if s == nil || w.kind != stackType {
+		return ""
+	}
+	if w.resting == s.name {
+		w.resting = ""
+		return "service " + s.name + " runs again"
+	}
+	w.resting = s.name
+	return "only service " + s.name + " has running = false"
 }
 
 func rehearse(_ *life, w *workload) string {

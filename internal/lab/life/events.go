@@ -15,7 +15,7 @@ type event func(*life) bool
 var events = slices.Concat(
 	slices.Repeat([]event{(*life).editWorkload}, 12),
 	slices.Repeat([]event{(*life).night}, 4),
-	slices.Repeat([]event{(*life).replace, (*life).loseServer}, 2),
+	slices.Repeat([]event{(*life).replace, (*life).loseServer, (*life).trouble}, 2),
 	[]event{(*life).addWorkload, (*life).renameWorkload, (*life).removeWorkload, (*life).changeDestinations},
 	[]event{(*life).accident, (*life).loseState, (*life).reboot, (*life).fillPool},
 )
@@ -131,7 +131,7 @@ func (l *life) accident() bool {
 	isFile := func(r route) bool {
 		return r.owner == w.name && path.Base(r.File) == rowsFile && path.Dir(r.File) != Library
 	}
-	if len(w.backupTo) == 0 || w.stopped || !slices.ContainsFunc(l.clients.ways(), isFile) {
+	if len(w.backupTo) == 0 || w.stopped || w.resting != "" || !slices.ContainsFunc(l.clients.ways(), isFile) {
 		return false
 	}
 	l.t.Logf("an accident in %s", w.name)

@@ -36,6 +36,7 @@ type workload struct {
 	accepted      int // the major version that the user has written; 0 for none
 	rehearses     bool
 	stopped       bool
+	resting       string   // the service with running = false
 	backupTo      []string // names of destinations
 	drills        bool
 

@@ -138,7 +138,7 @@ func (l *life) wasTold(key, text string, now sight) bool {
 func (l *life) runsAsWritten(w *workload, now sight) {
 	want, running := map[string]int{}, map[string]int{}
 	for _, s := range w.services {
-		if !w.stopped {
+		if !w.stopped && (w.resting == "" || s.name != w.resting) {
 			want[s.name] = s.replicas
 		}
 	}

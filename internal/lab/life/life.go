@@ -36,6 +36,7 @@ type memory struct {
 	excused     map[string]bool      // the user knows that its backups fail
 	heard       map[string][]Message // since the last apply that has succeeded
 	recovering  map[string]*saved
+	reported    map[string]bool // the headlines of the monitor that have not ended
 
 	away      writes            // those that have left their application, with a word
 	leftAfter map[string]string // the restore point from before shop-web last left a version, by that version
@@ -46,11 +47,11 @@ func newMemory() memory {
 	return memory{
 		applied: map[string]*workload{}, fallback: map[string]*workload{}, interrupted: map[string]bool{}, heard: map[string][]Message{},
 		excused: map[string]bool{}, recovering: map[string]*saved{}, away: writes{}, leftAfter: map[string]string{}, undone: map[string]bool{},
-		unused: map[string]bool{},
+		unused: map[string]bool{}, reported: map[string]bool{},
 	}
 }
 
-// Live draws a home and its events, and fails the test if the server breaks a rule of judge.go or backups.go.
+// Live draws a home and its events, and fails the test if the server breaks a rule of judge.go, backups.go or troubles.go.
 func Live(t *testing.T, server Server, settings Settings, dice *rand.Rand) {
 	t.Helper()
 	l := &life{
@@ -62,6 +63,7 @@ func Live(t *testing.T, server Server, settings Settings, dice *rand.Rand) {
 		if pick(l, events...)(l) {
 			played++
 			l.clients.round()
+			l.listen("")
 		}
 	}
 	l.end()
@@ -98,9 +100,11 @@ func (l *life) end() {
 	l.t.Log("the last apply")
 	for _, w := range l.home.workloads {
 		w.stopped = false
+		w.resting = ""
 	}
 	l.settle(Command{})
 	l.backUp(false)
+	l.nothingIsOpen()
 	l.t.Logf("%d events; the clients have sent %d writes, and still have a claim to %d", l.Events, l.clients.sent, len(l.clients.record()))
 }
 

@@ -126,6 +126,9 @@ func (l *life) routes(now sight) (all []route) {
 			if w.kind != stackType && !isActive(i) { // an App announces only what it has promoted
 				continue
 			}
+			if i.Config[app.KeyHalted] != "" && !w.stopped {
+				continue
+			}
 			way := l.wayTo(w, i, now)
 			for _, file := range filesOf(i) {
 				way.File = file

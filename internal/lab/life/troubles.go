@@ -1,0 +1,121 @@
+package life
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+)
+
+// This file has what goes wrong between two applies, and the rules for the monitor.
+
+// Monitored is a Server whose home has a homelabops_monitor.
+type Monitored interface {
+	// Listen lets the monitor work for a time. It returns the reports that have arrived since the last call.
+	Listen(time.Duration) []string
+	// Afflict gives an instance a trouble, until the function is called. An apply repairs one that is Dead.
+	Afflict(instance string, with Trouble) (cure func())
+}
+
+// Trouble is how the monitor ends its report about an instance.
+type Trouble string
+
+// The troubles.
+const (
+	Dead     Trouble = "is stopped"
+	Sick     Trouble = "is unhealthy"
+	Crashing Trouble = "keeps crashing"
+)
+
+const (
+	monitorType = "homelabops_monitor"
+	// reportLimit is how long a report may take.
+	reportLimit = 2 * time.Minute
+)
+
+func (l *life) monitorResource() []Resource {
+	if _, is := l.server.(Monitored); !is {
+		return nil
+	}
+	return []Resource{{Type: monitorType, Name: "monitor", Arguments: arguments{"name": "home", "ping_url": "https://ping.example.net/" + secretWord}}}
+}
+
+// trouble lets an instance die, fall sick or keep crashing. The monitor must report that once, and then its end.
+func (l *life) trouble() bool {
+	server, is := l.server.(Monitored)
+	if !is {
+		return false
+	}
+	l.settle(Command{})
+	l.listen("")
+
+	serving := slices.DeleteFunc(l.look().instances, func(i incus.Instance) bool { return !i.Running() || i.Config[app.KeyService] == "side" })
+	if len(serving) == 0 {
+		return true
+	}
+	victim, kind := pick(l, serving...).Name, pick(l, Dead, Sick, Crashing)
+	headline := victim + " " + string(kind)
+	l.t.Log(headline)
+
+	cure := server.Afflict(victim, kind)
+	l.listen(headline)
+	if !l.reported[headline] {
+		l.t.Fatalf("the monitor has not reported that %s", headline)
+	}
+	l.listen(headline)
+
+	cure()
+	l.settle(Command{})
+	l.listen("")
+	l.listen("") // crashes are over when an instance has run for longer than they have taken
+	if l.reported[headline] {
+		l.t.Fatalf("the monitor has not reported the end of %q", headline)
+	}
+	return true
+}
+
+// listen judges the reports of the next minutes: each has a cause, and none repeats what the user knows. present is the trouble of the event.
+func (l *life) listen(present string) {
+	server, is := l.server.(Monitored)
+	if !is {
+		return
+	}
+
+	for _, report := range server.Listen(reportLimit) {
+		l.t.Log("  ", report)
+		_, text, _ := strings.Cut(report, "UTC: ")
+		headline, _, _ := strings.Cut(strings.TrimSuffix(text, "."), ". ")
+		begins := strings.HasPrefix(report, "PROBLEM")
+
+		switch {
+		case strings.Contains(report, secretWord):
+			l.t.Fatal("the report has a secret")
+		case begins == l.reported[headline]:
+			l.t.Fatal("the report is no news")
+		case begins && headline != present && !l.explains(headline):
+			l.t.Fatal("the report has no cause")
+		}
+		l.reported[headline] = begins
+	}
+}
+
+// explains reports whether a headline is about a resource whose apply was interrupted, or whose backups the user expects to fail.
+func (l *life) explains(headline string) bool {
+	words := strings.FieldsFunc(headline, func(r rune) bool { return strings.ContainsRune(" -.", r) })
+	return slices.ContainsFunc(words, func(name string) bool {
+		return l.interrupted[keyOf(name)] || (l.excused[keyOf(name)] && words[0] == "backup")
+	})
+}
+
+// nothingIsOpen: when the whole home serves and is backed up, the monitor has reported the end of each trouble.
+func (l *life) nothingIsOpen() {
+	l.listen("")
+	for _, headline := range slices.Sorted(maps.Keys(l.reported)) {
+		if l.reported[headline] {
+			l.t.Errorf("the monitor has not reported the end of %q", headline)
+		}
+	}
+}
