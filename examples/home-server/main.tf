@@ -32,6 +32,18 @@ variable "backup_password" {
   ephemeral   = true
 }
 
+variable "monitor_url" {
+  description = "Ping URL of Healthchecks, or push URL of Uptime Kuma. Use another check than for the nightly job."
+  type        = string
+  sensitive   = true
+  default     = null
+}
+
+resource "homelabops_monitor" "home" {
+  name     = "home"
+  ping_url = var.monitor_url
+}
+
 resource "homelabops_backup" "offsite" {
   name       = "offsite"
   repository = local.repository

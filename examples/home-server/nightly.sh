@@ -1,5 +1,5 @@
 #!/bin/bash
-# Applies the configuration in this folder, and reports what needs your attention. It needs jq and curl.
+# Applies the configuration in this folder, and reports what has needed or needs your attention. It needs jq and curl.
 #
 # A good night calls the URL in the file ping_url. Any other night posts its problems to that URL with /fail, and prints them.
 # The folder logs has the output of the last 30 days.
@@ -14,7 +14,7 @@ log=logs/$(date +%F).log problems=$work/problems
 # events applies a filter of jq to the output of the last run.
 events() { jq -R -r "fromjson? | $1" "$work/events"; }
 
-# run runs Terraform, and keeps its output. Each error is a problem.
+# run runs Terraform, and keeps its output. Each error is a problem, and so is each resource that it destroys.
 run() {
 	echo "--- $(date '+%F %T'): terraform $*" >>"$log"
 	"${TERRAFORM:-terraform}" "$@" -json -input=false -lock-timeout=10m >"$work/events" 2>"$work/stderr"
@@ -24,6 +24,7 @@ run() {
 	if [ $status != 0 ] && [ -z "$(events '.diagnostic | select(.severity == "error") | .summary')" ]; then
 		{ echo "terraform $1 ended with status $status."; tail -n 20 "$work/stderr"; } | jq -R -s . >>"$problems"
 	fi
+	events 'select(.type == "apply_complete" and .hook.action == "delete") | .hook.resource.addr + ": Destroyed\nThis night has destroyed it." | tojson' >>"$problems"
 	return $status
 }
 
@@ -33,6 +34,17 @@ note() { events ".diagnostic | select($1)"' | [.address // empty, .summary + "\n
 failed() { events '.diagnostic | select(.severity == "error") | .address // empty'; }
 pending() { events 'select(.type == "planned_change").change | select(.action != "read" and .action != "noop").resource.addr'; }
 began() { [ -n "$(events 'select(.type == "apply_start" and .hook.action != "read") | .type')" ]; }
+
+# The apply repairs what is down, so look first. What you have stopped with running = false is no problem.
+survey() {
+	run plan -refresh-only -out="$work/found" || return
+	"${TERRAFORM:-terraform}" show -json "$work/found" | jq '
+		.prior_state | .. | objects | select(.mode? == "managed" and (.type | startswith("homelabops_")) and .values.running != false)
+		| .address as $address | .values as $all | {($all.name): $all} + $all.instances + $all.services | to_entries[]
+		| select($all.overrides[.key].running != false and (.value.status? | IN(null, "running", "completed", "drifted", "outdated") | not))
+		| "\($address): Found before the apply\n\(.key) had the status \(.value.status)."' >>"$problems" ||
+		echo '"The state before the apply could not be read."' >>"$problems"
+}
 
 update() {
 	run apply -auto-approve && return
@@ -48,7 +60,7 @@ update() {
 	fi
 }
 
-# After an update, a plan warns only of what is still wrong: a held update, a crashing or unhealthy service, a failed or overdue backup.
+# After an update, a plan warns only of what is still wrong: a held update, a crashing or unhealthy service, a full pool, a failed backup.
 review() {
 	HOMELABOPS_CHECK_HEALTH=true run plan
 	note '.severity == "warning" and .range' # those without a place in the configuration are about Terraform itself
@@ -67,6 +79,7 @@ ping() {
 }
 
 if type jq >/dev/null; then
+	survey
 	update
 	review
 	jq -r -s 'reduce .[] as $p ([]; if index([$p]) then . else . + [$p] end) | .[] | . + "\n"' "$problems" >"$work/report" ||

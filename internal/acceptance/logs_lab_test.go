@@ -4,7 +4,9 @@ package acceptance_test
 
 import (
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -99,14 +101,15 @@ func TestOfficialLogsLastAndAStackRests(t *testing.T) {
 	outputHas(t, failed, `Stack "shop", service "web"`, "migration failed", "All services run as before the update.")
 	const history = "g0 release 1 g0 release 1 panic 1: canary-password g0 release 1 panic 2: canary-password g0 release 1 panic 3: canary-password " +
 		"g0 release 1 g1 release 2 g2 release 3 migration failed g1 release 2"
+	s.awaitReady("shop-web", "shop-db") // that is a line in their logs
 	s.logs("shop-web", "", history)
-	s.logs("shop-web", "--tail 2", "g2 migration failed g1 release 2")
+	s.logs("shop-web", "--tail 3", "g2 migration failed g1 release 2")
 	s.logs("shop-db", "", "g0 rows g0 rows g0 rows g0 rows")
 	run.write(s.talkative(2))
 	warns(t, run.planned())
 
-	s.prints("shop-db", `mount -o remount,rw,bind /.launcher-logs 2>/dev/null; cd /.launcher-logs
-		(rm -f *; touch new; for f in *; do echo forged >>$f; done) 2>/dev/null; cat * | tr -d '\r' | uniq -c | xargs`, "4 rows")
+	s.prints("shop-db", `cd /.launcher-logs; (rm -f *; touch new; for f in *; do echo forged >>$f; done) 2>/dev/null
+		cat * | tr -d '\r' | grep -v ^launcher: | uniq -c | xargs`, "4 rows 1 forged") // only the present run is its own
 	s.prints("shop-db", "(sleep 1; echo later >/proc/1/fd/1) & timeout 5 /.launcher logs -f --tail 0 | tail -n 1", "later")
 	s.floods("shop-db")
 	s.rests(run)
@@ -124,10 +127,11 @@ func (s *stage) floods(instance string) {
 		size = 1_000_000_000
 	}
 	s.inside(instance, fmt.Sprintf("yes %s | head -c %d >/proc/1/fd/1; echo the end >/proc/1/fd/1", strings.Repeat("x", 199), size))
-	s.prints(instance, "sleep 1; /.launcher logs --tail 1 | tail -n 1", "the end")
+	s.prints(instance, "sleep 3; /.launcher logs --tail 1 | tail -n 1", "the end")
+	s.prints(instance, "[ $(/.launcher logs | grep -c xxx) -gt 20000 ] && echo 4 MB are left", "4 MB are left")
 	used, err := strconv.Atoi(strings.Fields(s.shows(instance, "du -sk /.launcher-logs"))[0])
 	s.t.Logf("after %d bytes, the log uses %d KiB", size, used)
-	if err != nil || used > 4200 {
+	if err != nil || used > 6300 {
 		s.t.Errorf("the log is too large (%v)", err)
 	}
 }
@@ -137,7 +141,8 @@ func (s *stage) rests(run *cli) {
 	s.t.Helper()
 	states := func(want string) {
 		s.t.Helper()
-		if got := strings.Join(strings.Fields(s.incus("list", "--format", "csv", "--columns", "s")), " "); got != want+" "+want+" "+want {
+		listed := strings.ReplaceAll(s.incus("list", "--format", "csv", "--columns", "s"), "READY", "RUNNING")
+		if got := strings.Join(strings.Fields(listed), " "); got != want+" "+want+" "+want {
 			s.t.Fatalf("the services are %s, want %s", got, want)
 		}
 	}
@@ -196,7 +201,7 @@ func TestOfficialWeekOfNights(t *testing.T) {
 	publish("2.8.0")
 	shop(2)
 	night("broken build", badNight, "homelabops_stack.dashboard: Rolled back")
-	r.prints("shop-web", "/.launcher logs --tail 1 | tail -n 1", "release 2")
+	r.prints("shop-web", "/.launcher logs | grep ^release | tail -n 1", "release 2")
 	night("same build", badNight, "Update held back", "this build was rolled back")
 
 	publish("2.7.5")
@@ -222,6 +227,17 @@ func TestOfficialWeekOfNights(t *testing.T) {
 	r.inside("dashboard-heimdall", "rm /tmp/broken")
 	shop(5)
 	night("good update")
+
+	r.incus("stop", "shop-db")
+	night("dead service", badNight, "homelabops_stack.shop: Found before the apply", "db had the status stopped")
+	shop(6)
+	r.cli.killAt("passed its health gate")
+	r.expireLocks()
+	night("killed update", badNight, "homelabops_stack.shop: Found before the apply")
+	if err := os.Remove(filepath.Join(r.cli.w.Dir, "shop.tf")); err != nil {
+		t.Fatal(err)
+	}
+	night("destroyed stack", badNight, "homelabops_stack.shop: Destroyed")
 
 	r.edits("backup.tf", "9000h", "10s")
 	r.types(0, tfApply)

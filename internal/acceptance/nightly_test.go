@@ -66,8 +66,9 @@ func (r *receiver) only(t *testing.T) string {
 	return ping
 }
 
-// scriptedCLI answers its nth call with the file n, and fails if that has an error.
+// scriptedCLI answers its nth call with the file n, and fails if that has an error. Its refresh finds what the file "found" has.
 const scriptedCLI = `#!/bin/sh
+case $* in *-refresh-only*) exit ;; show*) exec cat found ;; esac
 echo "$*" | sed 's/ -json.*//; s/ -auto-approve//' >>calls
 answer=$(wc -l <calls | tr -d ' ')
 cat "$answer" && ! grep -q '"error"' "$answer"
@@ -104,12 +105,17 @@ func TestTheNightlyJobReportsByStructureAndGoesOnAfterAFailure(t *testing.T) {
 			[]string{failure, "data.homelabops_server.s\n" + a + "\n" + b + "\n", begin, failure},
 			"apply, state list, apply -target=" + b + ", plan", badNight + a + ": Failure\nWhy.",
 		},
+		"destroy": {
+			[]string{`{"type":"apply_complete","hook":{"action":"delete","resource":{"addr":"` + a + `"}}}`, ""},
+			"apply, plan", badNight + a + ": Destroyed\nThis night has destroyed it.",
+		},
 		"crash of the CLI": {nil, "apply, plan", badNight + "terraform apply ended with status 1."},
 	} {
 		t.Run(name, func(t *testing.T) {
 			folder := t.TempDir()
 			monitor := installNightly(t, folder)
 			writeProgram(t, folder, "cli", scriptedCLI)
+			writeProgram(t, folder, "found", "{}")
 			for n, answer := range c.answers {
 				writeProgram(t, folder, fmt.Sprint(n+1), answer)
 			}
@@ -131,5 +137,36 @@ func TestTheNightlyJobReportsByStructureAndGoesOnAfterAFailure(t *testing.T) {
 				t.Errorf("the logs are %q", logs)
 			}
 		})
+	}
+}
+
+func TestTheNightlyJobReportsWhatItHasRepaired(t *testing.T) {
+	const stopped = `{"status":"stopped"}`
+	for _, c := range []struct{ values, want string }{
+		{`"services":{"db":{"status":"running"},"web":` + stopped + `}`, "web had the status stopped."},
+		{`"instances":{"0":{"status":"candidate"}}`, "0 had the status candidate."},
+		{`"status":"stopped","instances":{"m1":"backup-nas"}`, "nas had the status stopped."},
+		{`"services":{"job":{"status":"completed"}}`, ""},
+		{`"running":false,"services":{"web":` + stopped + `}`, ""},
+		{`"overrides":{"web":{"running":false}},"services":{"web":` + stopped + `}`, ""},
+	} {
+		folder := t.TempDir()
+		monitor := installNightly(t, folder)
+		resource := `{"address":"a","mode":"managed","type":"homelabops_stack","values":{"name":"nas",` + c.values + `}}`
+		found := `{"prior_state":{"values":{"root_module":{"child_modules":[{"resources":[` + resource + `]}]}}}}`
+		for name, text := range map[string]string{"cli": scriptedCLI, "1": "", "2": "", "found": found} {
+			writeProgram(t, folder, name, text)
+		}
+
+		job := exec.CommandContext(t.Context(), filepath.Join(folder, "nightly.sh"))
+		job.Env = []string{"PATH=" + os.Getenv("PATH"), "TERRAFORM=./cli"}
+		out, _ := job.CombinedOutput() // the ping tells more than its status
+		want := badNight + "a: Found before the apply\n" + c.want
+		if c.want == "" {
+			want = goodNight
+		}
+		if ping := monitor.only(t); ping != want {
+			t.Errorf("for %s, the monitor has got:\n%s\nThe job prints:\n%s", c.values, ping, out)
+		}
 	}
 }
