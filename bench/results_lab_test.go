@@ -30,6 +30,7 @@ const (
 	besideDocker = "Beside Docker"
 	links        = "Between nodes"
 	wholeHome    = "A whole home"
+	atRest       = "At rest"
 )
 
 var rows []*row
@@ -75,6 +76,9 @@ func (r *row) String() string {
 	format := "%.0f"
 	if r.unit == "×" || r.unit == " s" {
 		format = "%.2f"
+	}
+	if r.section == atRest && r.unit == " MB" {
+		format = "%.1f"
 	}
 	var provider, floor, spread, goal string
 	if len(r.floor) > 0 {
@@ -123,6 +127,7 @@ func TestMain(m *testing.M) {
 	publish(besideDocker, besideDocker, "| measured | this provider | Docker | ratio | spread | goal |")
 	publish("", target, withFloor)
 	publish(links, links, withFloor)
+	publish(atRest, atRest, "| measured | this provider | Docker | result | spread | goal |")
 	publish(wholeHome, wholeHome, "| measured | this home | beside | result | spread | goal |")
 }
 

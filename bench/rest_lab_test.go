@@ -1,0 +1,78 @@
+//go:build lab
+
+package bench
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/docker"
+)
+
+const (
+	restingServices = 60
+	restingTime     = time.Minute
+)
+
+// busyTime returns the CPU time that the whole machine uses in restingTime.
+func busyTime() time.Duration {
+	const tick = 10 * time.Millisecond
+	read := func() (ticks int) {
+		for _, column := range []int{0, 1, 2, 5, 6} { // user, nice, system, irq and softirq
+			ticks += field("/proc/stat", "cpu ", column)
+		}
+		return ticks
+	}
+
+	time.Sleep(restingTime / 4) // the starts are over
+	before := read()
+	time.Sleep(restingTime)
+	return time.Duration(read()-before) * tick
+}
+
+// watcherMemory returns the sum of some lines of smaps_rollup, in MB, for each watcher on this machine.
+func watcherMemory(lines ...string) (all []float64) {
+	processes, _ := filepath.Glob("/proc/[0-9]*")
+	for _, process := range processes {
+		if command, _ := os.ReadFile(process + "/cmdline"); string(command) != "/.launcher\x00watch\x00" {
+			continue
+		}
+		kilobytes := 0
+		for _, line := range lines {
+			kilobytes += field(process+"/smaps_rollup", line+":", 0)
+		}
+		all = append(all, float64(kilobytes)*1024/1e6)
+	}
+	return all
+}
+
+// BenchmarkAtRest measures what the health checks of a home cost between two applies.
+func BenchmarkAtRest(b *testing.B) {
+	w := twins{rig: newRig(b), docker: docker.Start(b, "library/probe")}
+	file := "services:\n"
+	for n := range restingServices {
+		file += fmt.Sprintf("  s%d: {image: probe, restart: always, healthcheck: {test: pidof httpd, interval: 10s}}\n", n)
+	}
+	w.must(os.Mkdir(filepath.Join(w.Dir, "shop"), 0o755))
+	w.must(w.Write("shop/compose.yaml", file))
+	w.must(w.Write("main.tf", "resource \"homelabops_stack\" \"rest\" {\n  name = \"rest\"\n  files = [\"shop/compose.yaml\"]\n  rollout = "+rollout()+"\n}\n"))
+
+	w.up()
+	there := busyTime()
+	w.compose("down", "--timeout", "0")
+
+	w.apply()
+	here := busyTime()
+	own, anonymous := watcherMemory("Private_Clean", "Private_Dirty"), watcherMemory("Anonymous")
+	if len(own) != restingServices {
+		b.Fatalf("%d watchers run", len(own))
+	}
+	w.run(w.Destroy)
+
+	compare("60 services: CPU time in a minute", 1, here, there).section = atRest
+	record("memory of a launcher that it doesn't share", " MB", 4, median(own)).section = atRest
+	record("of that, what the kernel can't drop", " MB", 0, median(anonymous)).section = atRest
+}
