@@ -117,7 +117,8 @@ func TestOfficialRequestsGoOnlyToReadyReplicas(t *testing.T) {
 		pair := []string{replicas[n], replicas[n+2]}
 		during("a replica restarts slowly", 9*time.Second, func() {
 			for _, name := range pair {
-				s.inside(name, "touch /slow; kill 1")
+				s.inside(name, "touch /slow")
+				_ = s.exec(t.Context(), name, "kill 1") // the command may die with the container
 			}
 			time.Sleep(10 * time.Second)
 			s.awaitReady(pair...)

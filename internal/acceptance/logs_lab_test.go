@@ -180,7 +180,7 @@ func TestOfficialWeekOfNights(t *testing.T) {
 	publish, monitor := r.mirrorsDockerHub(), installNightly(t, r.cli.w.Dir)
 	night := func(event string, problems ...string) {
 		t.Helper()
-		r.types(min(len(problems), 1), "TERRAFORM=$CLI ./nightly.sh >/dev/null")
+		r.types(min(len(problems), 1), "TERRAFORM=$CLI ./nightly.sh")
 		ping := monitor.only(t)
 		t.Logf("%s: the monitor has got:\n%s", event, ping)
 		if (ping == goodNight) != (problems == nil) || strings.Contains(ping, "canary") {
@@ -225,6 +225,7 @@ func TestOfficialWeekOfNights(t *testing.T) {
 	unwrap()
 	r.backUp()
 	r.inside("dashboard-heimdall", "rm /tmp/broken")
+	r.awaitReady("dashboard-heimdall")
 	shop(5)
 	night("good update")
 

@@ -103,7 +103,8 @@ func TestOfficialMonitorReportsADayOfTroubles(t *testing.T) {
 	began := time.Now()
 	s.incus("stop", "home-dead")
 	s.inside("home-sick", "touch /sick")
-	s.inside("home-crashing", "touch /crash; kill 1")
+	s.inside("home-crashing", "touch /crash")
+	_ = s.exec(t.Context(), "home-crashing", "kill 1") // the command may die with the container
 	for _, text := range []string{"home-dead is stopped", "home-sick is unhealthy", "home-crashing keeps crashing", "blog was interrupted"} {
 		box.gets(t, began, "PROBLEM", text)
 	}

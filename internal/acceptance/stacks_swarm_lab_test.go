@@ -98,7 +98,7 @@ func (s *swarm) heals(replica string) {
 	s.t.Helper()
 	s.run("exec", replica, "--", "rm", "/tmp/www/release")
 	await(s.t, "the name leaves the sick replica out", func() bool { return s.resolves("web") == 2 })
-	s.run("exec", replica, "--", "sh", "-c", "kill 1")
+	_, _ = s.incus("exec", replica, "--", "sh", "-c", "kill 1") // the command may die with the container
 	await(s.t, "the replica is back", func() bool { return s.resolves("web") == 3 })
 	says(s.t, s.run("exec", replica, "--", "/.launcher", "logs"), "launcher: unhealthy", "404")
 }
