@@ -142,7 +142,13 @@ func TestOfficialRequestsGoOnlyToReadyReplicas(t *testing.T) {
 	for _, name := range replicas {
 		s.inside(name, "mv /usr/bin/curl /")
 	}
-	during("a broken check", 0, func() { time.Sleep(12 * time.Second) })
+	during("a broken check, and then only one replica that passes", 0, func() {
+		time.Sleep(12 * time.Second)
+		s.inside(replicas[2], "mv /curl /usr/bin/")
+		time.Sleep(12 * time.Second)
+		s.inside(replicas[3], "touch /sick") // by now, the proxies have left it
+		time.Sleep(2 * time.Second)
+	})
 }
 
 // seesClient fails unless the replica on the published port sees the address of its client.

@@ -80,6 +80,9 @@ func (m *Monitor) Round(ctx context.Context) {
 	looking, stop := context.WithTimeout(ctx, lookLimit)
 	defer stop()
 	seen := m.look(looking)
+	if looking.Err() != nil {
+		seen.unclear[everything] = true
+	}
 	if ctx.Err() != nil || m.ledger == nil { // without its note, it would repeat reports
 		return
 	}
@@ -109,6 +112,15 @@ func (m *Monitor) load(self incus.Instance) {
 	maps.DeleteFunc(m.ledger.Outboxes, func(argument string, _ *Outbox) bool {
 		return !slices.ContainsFunc(m.receivers, func(to receiver) bool { return to.argument() == argument })
 	})
+
+	for _, to := range m.receivers {
+		if m.ledger.Outboxes[to.argument()] != nil {
+			continue
+		}
+		for _, text := range m.ledger.Problems() { // a new receiver would get only their ends
+			m.ledger.queue(to.argument(), Report{Text: text, Left: len(m.ledger.Open)})
+		}
+	}
 }
 
 // save writes the ledger if it has changed. The database of Incus takes it even if the pool is full. After an error, the next call tries again.

@@ -68,19 +68,16 @@ func newRequest(address *url.URL, text string) *http.Request {
 	return r
 }
 
-// healthchecks is up after a request to its URL, and down after one to /fail. /log changes neither.
+// healthchecks is up after a request to its URL, and down after one to /fail.
 type healthchecks struct{ address *url.URL }
 
 func (healthchecks) argument() string { return "ping_url" }
 
 func (h healthchecks) request(m message) *http.Request {
-	switch {
-	case m.alarm:
-		return newRequest(h.address.JoinPath("fail"), m.text)
-	case m.allWell:
+	if m.allWell {
 		return newRequest(h.address, m.text)
 	}
-	return newRequest(h.address.JoinPath("log"), m.text)
+	return newRequest(h.address.JoinPath("fail"), m.text)
 }
 
 // uptimeKuma is a monitor of the type Push. Release 1 takes only GET.
@@ -175,7 +172,10 @@ func (m *Monitor) call(ctx context.Context, request *http.Request) error {
 	}
 	defer response.Body.Close()
 
+	answer, _ := io.ReadAll(io.LimitReader(response.Body, 64)) // a status without an answer is a confirmation too
 	switch {
+	case strings.HasPrefix(string(answer), "OK ("): // as in "OK (not found)" and "OK (rate limited)" of Healthchecks
+		return fmt.Errorf("it has answered %q", answer)
 	case response.StatusCode >= http.StatusMultipleChoices:
 		return fmt.Errorf("it has answered with the status %d", response.StatusCode)
 	case response.Request != nil && response.Request.Method != request.Method: // the redirect has dropped the text

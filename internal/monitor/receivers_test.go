@@ -22,8 +22,8 @@ func TestEachReceiverGetsTheRequestsOfItsAPI(t *testing.T) {
 	}{
 		{healthchecks, heartbeat, "GET /key/slug?create=1"},
 		{healthchecks, problem, "POST /key/slug/fail?create=1 a & b"},
-		{healthchecks, uneasy, "GET /key/slug/log?create=1"},
-		{healthchecks, oneEnd, "POST /key/slug/log?create=1 a"},
+		{healthchecks, uneasy, "GET /key/slug/fail?create=1"},
+		{healthchecks, oneEnd, "POST /key/slug/fail?create=1 a"},
 		{healthchecks, lastEnd, "POST /key/slug?create=1 b"},
 		{kuma, heartbeat, "GET /api/push/key?msg=OK&ping=&status=up"},
 		{kuma, problem, "GET /api/push/key?msg=a+%26+b&ping=&status=down"},

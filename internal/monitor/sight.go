@@ -216,7 +216,7 @@ func (m *Monitor) lookAtBackups(p project, s sight) {
 			}
 
 			warnings := agents.Warnings(owner, m.Clock.Now())
-			if len(warnings) == 0 || s.unclear[allNodes] {
+			if len(warnings) == 0 || p.isPartlyAway(owner) {
 				continue
 			}
 			text := fmt.Sprintf("backup %s of %s %s. Last good backup: %s. `terraform plan` tells more",
@@ -224,6 +224,11 @@ func (m *Monitor) lookAtBackups(p project, s sight) {
 			s.troubles[fmt.Sprintf("backup %s of %s", name, owner)] = Trouble{Kind: unsaved, Text: text, Scopes: scopes, grace: backupGrace}
 		}
 	}
+}
+
+// isPartlyAway reports whether an owner may have data on a node that doesn't answer. Incus tells only the names of its instances.
+func (p project) isPartlyAway(owner string) bool {
+	return slices.ContainsFunc(p.Instances, func(raw incus.Instance) bool { return raw.Unreachable() && strings.HasPrefix(raw.Name+"-", owner+"-") })
 }
 
 // backups returns the names of the homelabops_backup of each owner.

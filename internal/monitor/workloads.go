@@ -10,6 +10,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/logs"
 )
@@ -75,7 +76,7 @@ func interruptedText(owner string, apps []inventory.App) string {
 // troubleOf returns the zero Trouble for an instance that is well. isClear is false if it is neither, as while it starts.
 func (m *Monitor) troubleOf(ctx context.Context, p project, subject string, i *inventory.Instance) (t Trouble, isClear bool) {
 	raw := p.raw(i.Name)
-	calm, crashes := m.keepsCrashing(subject, i, raw.LastUsedAt)
+	calm, crashes := m.keepsCrashing(ctx, subject, i, raw.LastUsedAt)
 
 	switch status := m.statusOf(ctx, p, i); {
 	case status == halted, status == completed:
@@ -92,6 +93,8 @@ func (m *Monitor) troubleOf(ctx context.Context, p project, subject string, i *i
 		return t, true
 	case status == string(launcher.Unhealthy):
 		return Trouble{Kind: sick, Text: i.Name + " is unhealthy"}, true
+	case status == string(launcher.Unknown): // its status could not be read, unless it has none
+		return t, !instance.IsWatched(raw.Config)
 	default:
 		return t, status != string(launcher.Starting)
 	}
@@ -152,10 +155,13 @@ type starts struct {
 }
 
 // keepsCrashing notes the latest start of an instance. If that keeps crashing, it returns how long it must run for that to be over.
-func (m *Monitor) keepsCrashing(subject string, i *inventory.Instance, last time.Time) (calm time.Duration, crashes bool) {
+func (m *Monitor) keepsCrashing(ctx context.Context, subject string, i *inventory.Instance, last time.Time) (calm time.Duration, crashes bool) {
 	known, isKnown := m.starts[subject]
 	isSame := known.created.Equal(i.Created)
 	byApply := i.Config[app.KeyStarted] != "" && i.Restarted == nil
+	if i.Config[app.KeyStarted] == "" && isSame && !last.Equal(known.last) { // only an instance with a log has that tag
+		byApply = m.isLocked(ctx, ownerOf(i.Config))
+	}
 	switch {
 	case !isSame, byApply:
 		known.restarts = nil

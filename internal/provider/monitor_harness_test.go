@@ -21,6 +21,7 @@ const (
 type listener struct {
 	*world
 	isDown     bool
+	refusal    string // its answer with the status 200
 	heartbeats int
 	reports    []string
 
@@ -36,6 +37,10 @@ func (w *world) monitor() *testResource {
 func (l *listener) RoundTrip(r *http.Request) (*http.Response, error) {
 	if l.isDown {
 		return nil, errors.New("connection refused")
+	}
+
+	if l.refusal != "" {
+		return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(l.refusal))}, nil
 	}
 
 	if r.Body == nil {

@@ -2,6 +2,7 @@ package provider_test
 
 import (
 	"context"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -141,7 +142,24 @@ func TestAReceiverThatWasDownForADayGetsEachReportOnce(t *testing.T) {
 		w.watcher.mustApply(with(homeMonitor, "ping_url", "https://ping.example.net/another"))
 
 		w.ear.isDown = false
+		w.ear.refusal = "OK (rate limited)"
+		w.hears()
+		w.ear.refusal = ""
 		w.hears("shop-web is stopped", "RESOLVED", "shop-cron is stopped")
+		w.hears()
+
+		w.watcher.mustApply(with(homeMonitor, "notify_url", "https://ntfy.example.net/home"))
+		w.hears("shop-cron is stopped") // only the new receiver
+	})
+}
+
+func TestAStatusThatCantBeReadEndsNoTrouble(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWatchedShop(t)
+		w.incus.SetHealth("shop-db", launcher.Health{Status: launcher.Unhealthy})
+		w.hears("shop-db is unhealthy")
+		w.incus.FailNth(0, func(r incustest.Request) bool { return strings.HasSuffix(r.Path, "/files") }, http.StatusInternalServerError, "busy")
 		w.hears()
 	})
 }

@@ -140,3 +140,14 @@ func TestAChangeOfReplicasRestartsNoNameServer(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAnUnprivilegedServiceMayWriteToItsLog(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.mustApply(overriding(s.config, "cron", values{"config": values{"security.privileged": "true"}}))
+	for name, want := range map[string]string{"shop-cron": "true", "shop-web": ""} {
+		if i, _ := s.incus.Instance(name); i.Devices[app.LogDevice] == nil || i.Devices[app.LogDevice]["readonly"] != want {
+			t.Errorf("the log of %s is %v", name, i.Devices[app.LogDevice])
+		}
+	}
+}

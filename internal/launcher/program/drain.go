@@ -4,6 +4,7 @@ package main
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strconv"
 	"time"
@@ -22,8 +23,8 @@ func drain(seconds string) error {
 	if err != nil {
 		return fmt.Errorf("%q is not a number of seconds", seconds)
 	}
-	note("end the connections that are kept alive", turnAway("drain"))
-	defer stopTurningAway("drain")
+	note("end the connections that are kept alive", draining.turn(os.Getpid())) // an earlier drain was another process
+	defer draining.open()
 
 	for end := time.Now().Add(time.Duration(limit) * time.Second); ; time.Sleep(pause) {
 		sockets, err := readSockets(established | listening)
@@ -56,21 +57,36 @@ func openRequests(sockets []socket) (open int) {
 	return open
 }
 
-// freshMark is the bit in the mark of a connection that began after turnAway.
-const freshMark = 1 << 16
-
-// turnAway makes clients give up the connections that they have now. A proxy would use them for ever, and never look the name up again.
+// A turnstile makes clients give up the connections that they have now. A proxy would use them for ever, and never look the name up again.
 //
 // It resets each connection at its next GET. The last answer is complete then, and the program never sees the request. HTTP lets a client
 // repeat a GET on a new connection, and proxies and browsers do. Other methods pass, and so does all on a new connection.
-func turnAway(name string) error {
-	const stateNew = 1 << 3
-	return chain{name, "filter", unix.NF_INET_LOCAL_IN}.set(
-		slices.Concat(connectionState, equals(native(stateNew)), connectionMark, bits(^freshMark, freshMark), markConnection),
-		slices.Concat(protocol, equals([]byte{unix.IPPROTO_TCP}), inputDevice, differs(native(loopback)),
-			connectionMark, bits(freshMark, 0), equals(native(0)), firstBytes, equals([]byte("GET ")), reset))
+type turnstile struct {
+	name  string
+	shift int // of the four bits in the mark of a connection, which have the round in which that began
 }
 
-func stopTurningAway(name string) {
-	_ = chain{name, "filter", unix.NF_INET_LOCAL_IN}.set() // if turnAway has worked, so does this
+var (
+	draining = turnstile{"drain", 16}
+	unready  = turnstile{"unready", 20}
+)
+
+// roundBits are those of all turnstiles.
+const roundBits = 0xff << 16
+
+// turn begins a round. It spares the connections of the round before, whose first request may be on its way.
+func (t turnstile) turn(round int) error {
+	const stateNew = 1 << 3
+	field := 0xf << t.shift
+	markOf := func(round int) int { return (1 + round%15) << t.shift }
+
+	return chain{t.name, "filter", unix.NF_INET_LOCAL_IN}.set(
+		slices.Concat(connectionState, equals(native(stateNew)), connectionMark, bits(^field, markOf(round+1)), markConnection),
+		slices.Concat(protocol, equals([]byte{unix.IPPROTO_TCP}), inputDevice, differs(native(loopback)),
+			connectionMark, bits(field, 0), differs(native(markOf(round+1))), differs(native(markOf(round))),
+			firstBytes, equals([]byte("GET ")), reset))
+}
+
+func (t turnstile) open() {
+	_ = chain{t.name, "filter", unix.NF_INET_LOCAL_IN}.set() // if turn has worked, so does this
 }

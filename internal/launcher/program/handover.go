@@ -108,8 +108,8 @@ func (h *handover) answerThrough(l link, siblings []sibling) error {
 	var marking, routing [][]byte
 	for _, s := range siblings {
 		mark := markOf(s)
-		marking = append(marking, slices.Concat(sourceMAC, equals(s.mac[:]), connectionMark, bits(freshMark, mark), markConnection))
-		routing = append(routing, slices.Concat(connectionMark, bits(^freshMark, 0), equals(native(mark)), markPacket))
+		marking = append(marking, slices.Concat(sourceMAC, equals(s.mac[:]), connectionMark, bits(roundBits, mark), markConnection))
+		routing = append(routing, slices.Concat(connectionMark, bits(^roundBits, 0), equals(native(mark)), markPacket))
 
 		if h.routed[s.Address] {
 			continue

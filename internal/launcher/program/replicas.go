@@ -17,7 +17,8 @@ import (
 
 // This file sends and hears the beacons of a replica, and acts on them.
 
-// turnAfter is how long a replica must be unready before it turns its clients away. By then, its name no longer leads them back to it.
+// turnAfter is how long a replica must be unready before it turns its clients away. By then, it has left its name.
+// It does so again and again, because clients return to it while no replica is ready.
 const turnAfter = 3 * time.Second
 
 // sibling is another replica of the App on this node.
@@ -34,7 +35,8 @@ type replica struct {
 	siblings map[netip.Addr]sibling
 	handover handover
 
-	lastReady time.Time
+	lastTurn  time.Time // or when it was last ready
+	round     int
 	turnsAway bool
 }
 
@@ -47,7 +49,7 @@ func (w *watcher) joinReplicas() {
 		time.Sleep(launcher.BeaconPause)
 	}
 
-	r := &replica{link: linkOf("eth0", routerOf("eth0")), siblings: map[netip.Addr]sibling{}, lastReady: time.Now()}
+	r := &replica{link: linkOf("eth0", routerOf("eth0")), siblings: map[netip.Addr]sibling{}, lastTurn: time.Now()}
 	if err := r.open(); err != nil {
 		note("tell the other replicas whether this one is ready", err)
 		return
@@ -122,15 +124,20 @@ func (r *replica) act(w launcher.Watch, ready bool) {
 	maps.DeleteFunc(r.siblings, func(_ netip.Addr, s sibling) bool { return time.Since(s.heard) > siblingMemory })
 	r.handover.update(r.link, w.Ports, ready, slices.SortedFunc(maps.Values(r.siblings), func(a, b sibling) int { return a.Address.Compare(b.Address) }))
 
-	if ready {
-		r.lastReady = time.Now()
-	}
-	turnsAway := w.Group != "" && time.Since(r.lastReady) > turnAfter
 	switch {
-	case turnsAway && !r.turnsAway:
-		note("end the connections that are kept alive", turnAway("unready"))
-	case !turnsAway && r.turnsAway:
-		stopTurningAway("unready")
+	case ready || w.Group == "":
+		r.lastTurn = time.Now()
+		if r.turnsAway {
+			unready.open()
+			r.round++ // the next round spares nothing
+		}
+		r.turnsAway = false
+	case time.Since(r.lastTurn) > turnAfter:
+		r.lastTurn = time.Now()
+		r.round++
+		if err := unready.turn(r.round); !r.turnsAway {
+			note("end the connections that are kept alive", err)
+		}
+		r.turnsAway = true
 	}
-	r.turnsAway = turnsAway
 }

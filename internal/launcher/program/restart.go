@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"strconv"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -45,8 +47,19 @@ func pace() {
 
 // stopAndReboot gives process 1 the time to end, after which Incus restarts the container. Without a signal, it reboots at once.
 func stopAndReboot(stopSignal string, limit time.Duration) error {
-	if number := unix.SignalNum(stopSignal); number != 0 && unix.Kill(1, number) == nil {
+	if number := signalNumber(stopSignal); number != 0 && unix.Kill(1, number) == nil {
 		time.Sleep(limit)
 	}
 	return unix.Reboot(unix.LINUX_REBOOT_CMD_RESTART)
+}
+
+// signalNumber reads a signal as LXC does. It returns 0 for an unknown one.
+func signalNumber(name string) unix.Signal {
+	for prefix, base := range map[string]int{"": 0, "SIGRTMIN": 34, "SIGRTMAX": 64} {
+		rest, has := strings.CutPrefix(name, prefix)
+		if offset, err := strconv.Atoi(rest); has && err == nil {
+			return unix.Signal(base + offset)
+		}
+	}
+	return unix.SignalNum(name)
 }

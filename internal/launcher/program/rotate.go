@@ -31,6 +31,9 @@ func keepShort(file *os.File) {
 		if unix.Fstat(int(file.Fd()), &info) != nil || info.Nlink == 0 {
 			return
 		}
+		if info.Size < cut { // LXC has emptied it
+			cut = 0
+		}
 		if info.Size-cut < launcher.LogKept*3/2 {
 			continue
 		}

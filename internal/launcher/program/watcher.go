@@ -64,6 +64,7 @@ func runWatcher(s launcher.Settings) {
 
 	w := &watcher{Settings: s, news: make(signalling, 1), changed: make(signalling, 1), turned: make(signalling, 1), status: launcher.Starting}
 	go rotateLog()
+	go resign()
 	go followTags(w.news.wake)
 	go w.keepInStep()
 
@@ -73,6 +74,17 @@ func runWatcher(s launcher.Settings) {
 		time.Sleep(pause)
 	}
 	w.checkForever()
+}
+
+// resign ends the watcher at SIGTERM, which an init may send to all processes. Its last status would otherwise stay for good.
+func resign() {
+	asked := make(chan os.Signal, 1)
+	signal.Notify(asked, unix.SIGTERM)
+	<-asked
+
+	_ = os.Remove(launcher.HealthFile) // it may have written none
+	_ = showReady(false)               // Incus may be stopping the container
+	os.Exit(0)
 }
 
 func exists(file string) bool {

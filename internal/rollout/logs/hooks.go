@@ -12,10 +12,16 @@ import (
 // the time of one run. No process in the container is involved, so the last lines of a crash arrive.
 //
 // LXC would empty a full file. Its rotation is of no use: it makes files that a container can't read, and ends the log if LXC is built with
-// Landlock. So the file has no limit, and belongs to the container's root while the run lasts. The launcher keeps it short.
+// Landlock. So the file belongs to the container's root while the run lasts, and the launcher's watcher keeps it short.
 
-// marker begins the first of the lines. Earlier releases have a size there.
-const marker = "lxc.console.size ="
+// marker begins the first of the lines.
+const marker = "lxc.console.size = "
+
+// The sizes at which LXC empties a log.
+const (
+	unwatchedSize = "4MB"
+	watchedSize   = "256MB" // if its watcher has died. The holes count too.
+)
 
 // prelude replaces the container's PATH, which hooks get. The last folder is that of NixOS.
 const prelude = "PATH=/usr/sbin:/usr/bin:/sbin:/bin:/run/current-system/sw/bin; umask 022; "
@@ -31,6 +37,7 @@ const beforeStart = `rm -f "$LXC_CONSOLE_LOGPATH";` + enter + `
 	chmod 755 .;
 	runs= other= short=0 long=0;
 	for run in [1-9]*.log; do [ -f "$run" ] && runs="$run $runs"; done;
+	[ -z "$runs" ] || chown -h 0 $runs;
 	last=${runs%%_*};
 	next=$(date +%s);
 	[ "$next" -gt "${last:=1000000000}" ] || next=$((last + 1));
@@ -54,12 +61,12 @@ const afterStop = `[ -h "$LXC_CONSOLE_LOGPATH" ] || [ ! -e "$LXC_CONSOLE_LOGPATH
 	tail -c 131072 "$run" >"$LXC_CONSOLE_LOGPATH"`
 
 // lines returns the lines of raw.lxc for an instance. folder is the name of the volume on the server. A failed hook never stops a start.
-func lines(folder string, generation int, version string) string {
+func lines(size, folder string, generation int, version string) string {
 	values := strings.NewReplacer("VOLUME", folder, "SUFFIX", launcher.RunSuffix(generation, version))
 	hook := func(name, script string) string {
 		return fmt.Sprintf("lxc.hook.%s = /bin/sh -c '(%s) || true'", name, values.Replace(strings.Join(strings.Fields(prelude+script), " ")))
 	}
-	return strings.Join([]string{marker, hook("pre-start", beforeStart), hook("stop", afterStop)}, "\n")
+	return strings.Join([]string{marker + size, hook("pre-start", beforeStart), hook("stop", afterStop)}, "\n")
 }
 
 // Without returns a value of raw.lxc without the lines for the log.

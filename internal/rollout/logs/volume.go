@@ -63,9 +63,23 @@ func Attach(at site.Site, config map[string]string, devices map[string]map[strin
 	if app.IsTrue(at.Rules.Config["features.storage.volumes"]) {
 		project = at.Project
 	}
-	first, rest, _ := strings.Cut(config[renderer.SignalKey], "\n") // package renderer knows the value by its first line
-	config[renderer.SignalKey] = first + "\n" + lines(project+"_"+v.Name, tags.Generation, version) + "\n" + rest
+
+	size := watchedSize
 	devices[app.LogDevice] = map[string]string{"type": "disk", "pool": v.Pool, "source": v.Name, "path": launcher.LogFolder}
+	if !mayRotate(at, config) {
+		size = unwatchedSize
+		devices[app.LogDevice]["readonly"] = "true"
+	}
+
+	first, rest, _ := strings.Cut(config[renderer.SignalKey], "\n") // package renderer knows the value by its first line
+	config[renderer.SignalKey] = first + "\n" + lines(size, project+"_"+v.Name, tags.Generation, version) + "\n" + rest
+}
+
+// mayRotate reports whether an instance may write to its log. The root of a privileged one would own the folder in which the hooks work.
+func mayRotate(at site.Site, config map[string]string) bool {
+	expanded, _ := at.Expand(renderer.Spec{Config: config})
+	settings, _ := launcher.Parse(config[launcher.Key])
+	return settings.Watched && !app.IsTrue(expanded["security.privileged"])
 }
 
 func rootPool(at site.Site, own map[string]map[string]string) string {
