@@ -40,8 +40,8 @@ survey() {
 	run plan -refresh-only -out="$work/found" || return
 	"${TERRAFORM:-terraform}" show -json "$work/found" | jq '
 		.prior_state | .. | objects | select(.mode? == "managed" and (.type | startswith("homelabops_")) and .values.running != false)
-		| .address as $address | .values as $all | {($all.name): $all} + $all.instances + $all.services | to_entries[]
-		| select($all.overrides[.key].running != false and (.value.status? | IN(null, "running", "completed", "drifted", "outdated") | not))
+		| .address as $address | .values as $all | {($all.name): $all} + (($all.instances | objects) // {}) + $all.services | to_entries[]
+		| select($all.overrides[.key].running != false and (.value.status | IN(null, "running", "completed", "drifted", "outdated") | not))
 		| "\($address): Found before the apply\n\(.key) had the status \(.value.status)."' >>"$problems" ||
 		echo '"The state before the apply could not be read."' >>"$problems"
 }

@@ -145,7 +145,7 @@ func TestTheNightlyJobReportsWhatItHasRepaired(t *testing.T) {
 	for _, c := range []struct{ values, want string }{
 		{`"services":{"db":{"status":"running"},"web":` + stopped + `}`, "web had the status stopped."},
 		{`"instances":{"0":{"status":"candidate"}}`, "0 had the status candidate."},
-		{`"status":"stopped","instances":{"m1":"backup-nas"}`, "nas had the status stopped."},
+		{`"status":"stopped","instances":["backup-nas"]`, "nas had the status stopped."},
 		{`"services":{"job":{"status":"completed"}}`, ""},
 		{`"running":false,"services":{"web":` + stopped + `}`, ""},
 		{`"overrides":{"web":{"running":false}},"services":{"web":` + stopped + `}`, ""},

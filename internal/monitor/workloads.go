@@ -52,7 +52,8 @@ func (m *Monitor) lookAtOwner(ctx context.Context, p project, owner string, s si
 				s.unclear[name] = true
 			}
 		}
-		s.troubles["update of "+owner] = Trouble{Kind: interrupted, Text: interruptedText(owner, p.apps[owner]), Scopes: []string{scope, allNodes}, grace: lockGrace}
+		text := interruptedText(owner, p.apps[owner])
+		s.troubles["update of "+owner] = Trouble{Kind: interrupted, Text: text, Scopes: []string{scope, allNodes}, grace: lockGrace}
 	default:
 		maps.Copy(s.troubles, troubles)
 	}

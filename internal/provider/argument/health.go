@@ -74,7 +74,8 @@ func HealthAttribute(defaultCheck string) schema.Attribute {
 			},
 			"interval": schema.StringAttribute{
 				Optional: true, Validators: []validator.String{durationText{above: true}},
-				MarkdownDescription: "Interval between checks. Defaults to `2s` in an apply, and to [a longer one](../guides/health.md#each-service-checks-itself) afterwards.",
+				MarkdownDescription: "Interval between checks. Defaults to `2s` in an apply, " +
+					"and to [a longer one](../guides/health.md#each-service-checks-itself) afterwards.",
 			},
 			"timeout": schema.StringAttribute{
 				Optional: true, Validators: []validator.String{durationText{above: true}},

@@ -38,7 +38,8 @@ func OnUnhealthyAttribute(standard string) schema.Attribute {
 func (r *Reader) Watch(onUnhealthy types.String, health types.Object, checks plan.HealthChecks, l renderer.Lifecycle) plan.Watch {
 	w := plan.Watch{Timing: app.Timing{Interval: WrittenInterval(health, checks)}, Restarts: onUnhealthy.ValueString() == compose.RestartUnhealthy}
 	if w.Restarts && l.Restart != nil && !*l.Restart {
-		r.Refuse(path.Root("on_unhealthy"), "Conflicting arguments", `on_unhealthy = "restart" needs restarts, which restart = false forbids. Remove one of the two.`)
+		r.Refuse(path.Root("on_unhealthy"), "Conflicting arguments",
+			`on_unhealthy = "restart" needs restarts, which restart = false forbids. Remove one of the two.`)
 	}
 	return w
 }

@@ -51,7 +51,8 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			},
 			"ping_url": schema.StringAttribute{
 				Optional: true, Sensitive: true,
-				MarkdownDescription: "Ping URL of Healthchecks, or push URL of Uptime Kuma. It gets [the reports and a heartbeat](../guides/health.md#receivers).",
+				MarkdownDescription: "Ping URL of Healthchecks, or push URL of Uptime Kuma. " +
+					"It gets [the reports and a heartbeat](../guides/health.md#receivers).",
 			},
 			"notify_url": schema.StringAttribute{
 				Optional: true, Sensitive: true, MarkdownDescription: "URL of a topic of ntfy. It gets each report as the text of a POST request.",

@@ -181,7 +181,8 @@ func overridesAttribute() schema.Attribute {
 		NestedObject: schema.NestedAttributeObject{Attributes: map[string]schema.Attribute{
 			"skip": schema.BoolAttribute{Optional: true, MarkdownDescription: "Run the stack without this service. Defaults to `false`."},
 			"running": schema.BoolAttribute{
-				Optional: true, MarkdownDescription: "If `false`, this service [stays stopped](../guides/stack-commands.md#stop-one-service). Defaults to `true`.",
+				Optional:            true,
+				MarkdownDescription: "If `false`, this service [stays stopped](../guides/stack-commands.md#stop-one-service). Defaults to `true`.",
 			},
 			"on_unhealthy": argument.OnUnhealthyAttribute("`restart` if the service has the label `autoheal=true`"),
 			"ignore": schema.ListAttribute{
