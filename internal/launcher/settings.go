@@ -54,6 +54,9 @@ type Settings struct {
 	Healthcheck []string `json:"healthcheck,omitempty"`
 	// HaltSignal is the signal with which Incus stops the program.
 	HaltSignal string `json:"halt_signal,omitempty"`
+	// HidesReady keeps the watcher from telling Incus that the instance is ready. `incus cluster restore` would take it for stopped, and fail
+	// to move it back.
+	HidesReady bool `json:"hides_ready,omitempty"`
 	Options
 }
 

@@ -151,3 +151,17 @@ func TestOnlyAnUnprivilegedServiceMayWriteToItsLog(t *testing.T) {
 		}
 	}
 }
+
+func TestAnInstanceThatAnEvacuationMovesIsNeverShownAsReady(t *testing.T) {
+	t.Parallel()
+	s := newShop(t, homeCluster...)
+	s.mustApply(s.config)
+	s.app().mustApply(counted(1, values{"image": "registry.example.net/web:1.0.0"}))
+
+	for _, i := range s.incus.Instances() {
+		settings, _ := launcher.Parse(i.Config[launcher.Key])
+		if isApp := i.Config[app.KeyApp] == "web"; settings.HidesReady != isApp {
+			t.Errorf("%s hides that it is ready: %t", i.Name, settings.HidesReady)
+		}
+	}
+}

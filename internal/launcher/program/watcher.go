@@ -113,7 +113,7 @@ func (w *watcher) keepInStep() {
 		}
 
 		_, status := w.current()
-		if errors.Join(err, showReady(status == launcher.Healthy)) != nil {
+		if errors.Join(err, showReady(status == launcher.Healthy && !w.HidesReady)) != nil {
 			time.AfterFunc(5*time.Second, w.news.wake)
 		}
 		time.Sleep(pause) // an apply writes several tags in a row

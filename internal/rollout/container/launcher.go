@@ -12,6 +12,7 @@ import (
 	"github.com/kballard/go-shellquote"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lxc"
@@ -109,6 +110,7 @@ func (s *Setup) addWatcher(spec renderer.Spec, l *launcher.Settings) {
 
 	l.Watched = true
 	l.HaltSignal = s.signal(spec)
+	l.HidesReady = s.Site.Mode == fleet.Cluster && configured(s.Site, spec, "cluster.evacuate") != "stop"
 	if own := s.App.Health; s.App.IsService() && own != nil && own.Exec != nil {
 		l.Healthcheck = s.App.Reveal(own.Exec.Command...)
 	}
