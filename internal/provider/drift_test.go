@@ -260,7 +260,7 @@ func readErrorKeepsState(t *testing.T) {
 	}
 }
 
-func TestRefreshOfFiftyReplicasTakesThreeRequests(t *testing.T) {
+func TestRefreshOfFiftyReplicasTakesFourRequests(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	r := w.app()
@@ -269,11 +269,11 @@ func TestRefreshOfFiftyReplicasTakesThreeRequests(t *testing.T) {
 	w.configure(values{}) // each CLI command starts a new process
 	w.incus.ResetRequests()
 	r.mustBeSettled(config)
-	if n := w.incus.Count(incustest.Any); n > 3 {
+	if n := w.incus.Count(incustest.Any); n > 4 {
 		for _, request := range w.incus.Requests() {
 			t.Log(request.Method, request.Path, request.Query)
 		}
-		t.Errorf("refresh and an empty plan took %d requests, want at most 3", n)
+		t.Errorf("refresh and an empty plan took %d requests, want at most 4", n)
 	}
 }
 

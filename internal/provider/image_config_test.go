@@ -203,6 +203,9 @@ func TestRegistryIsReadOnlyForNewContainers(t *testing.T) {
 	for n, r := range all {
 		w.mustNot("refresh", r.refresh())
 		refreshed := len(w.incus.Requests())
+		if n == 0 { // the first plan reads the usage of the pool
+			refreshed++
+		}
 		if !r.plan(config(n)).empty(r) || len(w.incus.Requests()) > refreshed {
 			t.Errorf("the plan of App %d has changes, or sent %v", n, w.incus.Requests()[refreshed:])
 		}
@@ -212,7 +215,7 @@ func TestRegistryIsReadOnlyForNewContainers(t *testing.T) {
 			t.Errorf("a refresh sent %v", request)
 		}
 	}
-	if got := len(w.incus.Requests()); got > 2*len(all)+1 {
+	if got := len(w.incus.Requests()); got > 2*len(all)+2 {
 		t.Errorf("a plan of 30 Apps sent %d requests to Incus", got)
 	}
 	all[0].mustApply(with(config(0), "description", "updated in place"))

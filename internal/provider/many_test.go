@@ -45,8 +45,8 @@ func TestPlanOfManyAppsNeedsFewRequests(t *testing.T) {
 		w.oneCommand = true
 		w.incus.ResetRequests()
 		each((*testResource).mustBeSettled)
-		if requests := len(w.incus.Requests()); requests > 2 {
-			t.Errorf("the plan of %d Apps sent %d requests, want one list of instances and one of forwards", len(apps), requests)
+		if requests := len(w.incus.Requests()); requests > 3 {
+			t.Errorf("the plan of %d Apps sent %d requests, want one list of instances, one of forwards, and the usage of the pool", len(apps), requests)
 		}
 	})
 }

@@ -29,7 +29,7 @@ func TestAMisspeltKeyIsAWarning(t *testing.T) {
 	}{
 		{s.testResource, s.config, "rollout = { rehearsal = true }", `rollout has no key "rehearsal"`},
 		{s.testResource, with(s.config, "backup", values{"to": "default/b"}), `backup = { to = "default/b", drill = "30d" }`, "drill_every"},
-		{s.testResource, with(s.config, "overrides", values{"web": values{}}), "overrides = { web = { running = false } }", `overrides["web"] has no key`},
+		{s.testResource, with(s.config, "overrides", values{"web": values{}}), "overrides = { web = { stopped = true } }", `overrides["web"] has no key`},
 		{s.testResource, with(s.config, "volumes", values{"db": values{}}), `volumes = { db = { import = "/a" } }`, "import_from"},
 		{s.app(), web(), `endpoint = { ports = [{ listen = 80, targte = 8080 }] }`, `Did you mean "target"?`},
 		{s.machine(), nas(probed), `health = { exec = { command = ["healthy"], usr = "a" } }`, `health.exec has no key "usr"`},

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
@@ -31,12 +32,15 @@ func (r *run) deleteUnusedLogs(ctx context.Context, after inventory.App) {
 	}
 }
 
-// NoteCrashes marks each active instance that keeps crashing, so that a refresh passes its restarts on to the plan.
-func (e *Engine) NoteCrashes(ctx context.Context, seen inventory.App) {
+// NoteTroubles marks each active instance that keeps crashing or is unhealthy, so that a refresh passes that on to the plan.
+func (e *Engine) NoteTroubles(ctx context.Context, seen inventory.App) {
 	for _, r := range seen.Replicas {
-		if e.crashesOf(ctx, r.Active) != nil {
-			r.Active.Crashing = true
+		i := r.Active
+		if i == nil {
+			continue
 		}
+		i.Crashing = e.crashesOf(ctx, i) != nil
+		i.Sick = i.Running() && e.Instances().Health(ctx, incus.Instance{Name: i.Name, Status: i.Status, Config: i.Config}).Status == launcher.Unhealthy
 	}
 }
 

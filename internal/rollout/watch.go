@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -108,6 +109,10 @@ func (e *Engine) Troubles(ctx context.Context, seen inventory.App) []plan.Warnin
 }
 
 func (e *Engine) sickness(ctx context.Context, seen inventory.App) (all []plan.Warning) {
+	if !slices.ContainsFunc(seen.Instances(), func(i *inventory.Instance) bool { return i.Sick }) {
+		return nil
+	}
+
 	project, err := inventory.ReadProject(ctx, e.Incus, e.States)
 	if err != nil { // the refresh has reported that
 		return nil

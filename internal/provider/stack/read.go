@@ -36,7 +36,7 @@ func (o *opened) Refresh(ctx context.Context) (saved any, diags diag.Diagnostics
 		diags.Append(o.RefreshProtection(ctx, m.Name.ValueString(), &m.Protection, m.Rollout, all[0].Seen.Project)...)
 	}
 	for _, s := range o.known.Services {
-		o.Connection.Reader.NoteCrashes(ctx, s.Seen)
+		o.Connection.Reader.NoteTroubles(ctx, s.Seen)
 	}
 	diags.Append(o.refreshTags(ctx)...)
 	return m, append(diags, remember(ctx, o.private, o.known)...)

@@ -56,7 +56,7 @@ func (o *opened) Refresh(ctx context.Context) (saved any, diags diag.Diagnostics
 	o.observed(ctx, state, d, o.seen, now)
 	diags.Append(o.refreshTag(ctx, o.private, o.private, c, d, now)...)
 	diags.Append(o.RefreshProtection(ctx, name, &c.Protection, c.Rollout, now.Project)...)
-	o.Connection.Reader.NoteCrashes(ctx, now)
+	o.Connection.Reader.NoteTroubles(ctx, now)
 	diags.Append(outcome.Remember(ctx, o.private, now)...)
 	if o.takeover.Moved {
 		o.takeover.Moved = false

@@ -67,8 +67,10 @@ type Instance struct {
 	Undecided bool
 	// Restarted is nil unless the instance has started since an apply has last started it; see app.KeyStarted.
 	Restarted *Restarts
-	// Crashing reports whether a refresh has found that the instance keeps crashing; see rollout.Engine.NoteCrashes.
+	// Crashing reports whether a refresh has found that the instance keeps crashing; see rollout.Engine.NoteTroubles.
 	Crashing bool
+	// Sick reports whether a refresh has found that it is unhealthy.
+	Sick bool
 }
 
 // Restarts says when an instance has started without an apply. Private state has it, so its JSON names never change.
