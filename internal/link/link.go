@@ -5,7 +5,10 @@
 // links. So a rollback or a move needs no new routes from the provider.
 package link
 
-import "net/netip"
+import (
+	"net/netip"
+	"slices"
+)
 
 // Program is the path of a link's only file.
 const Program = "/sbin/init"
@@ -47,10 +50,29 @@ type Peer struct {
 	Endpoint netip.Addr // of the node
 	Own      netip.Addr // see Tunnel
 	Key      string     // public, in hexadecimal
+	// Away is set if its node is offline or evacuated. Its Key may then be unknown.
+	Away bool
+}
+
+// After returns the configuration with the keys that only a former one has. So the link of a node that returns needs no apply.
+func (c Config) After(former Config) Config {
+	var peers []Peer
+	for _, peer := range c.Peers {
+		if peer.Away && peer.Key == "" {
+			at := slices.IndexFunc(former.Peers, func(p Peer) bool { return p.Node == peer.Node })
+			if at < 0 {
+				continue
+			}
+			peer.Key = former.Peers[at].Key
+		}
+		peers = append(peers, peer)
+	}
+	c.Peers = peers
+	return c
 }
 
 // Status is what a link says about itself.
 type Status struct {
 	Key    string   // public. The private key never leaves the link.
-	Silent []string // the nodes of the peers that it doesn't hear
+	Silent []string // the nodes of the peers that it doesn't hear, unless these are away
 }

@@ -32,12 +32,13 @@ func (s *Server) runLink(name, command string, streams Streams) error {
 	i := s.named(name)
 	var err error
 	if command == link.Configure {
-		i.link = link.Config{}
-		err = json.Unmarshal(input, &i.link)
+		var next link.Config
+		err = json.Unmarshal(input, &next)
+		i.link = next.After(i.link)
 	}
 	status := link.Status{Key: keyOf(i)}
 	for _, peer := range i.link.Peers {
-		if !s.hears(i, peer.Node) {
+		if !peer.Away && !s.hears(i, peer.Node) {
 			status.Silent = append(status.Silent, peer.Node)
 		}
 	}

@@ -84,7 +84,8 @@ func (n *node) answerCommands() error {
 		var a answer
 		err = errors.Join(connection.SetDeadline(time.Now().Add(awaitLimit)), json.NewDecoder(connection).Decode(&q))
 		if err == nil && q.Config != nil {
-			err = errors.Join(n.configure(*q.Config), save(configFile, q.Config))
+			next := q.Config.After(n.current())
+			err = errors.Join(n.configure(next), save(configFile, next))
 		}
 		if err != nil {
 			a.Error = err.Error()

@@ -39,7 +39,7 @@ func newNode(settings link.Settings) (n *node, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("could not open the tunnel: %w", err)
 		}
-		parts = append(parts, n.exchangeReports)
+		parts = append(parts, n.exchangeReports, n.fitWire)
 	}
 	var stored link.Config
 	if err := load(configFile, &stored); err != nil {
@@ -90,7 +90,7 @@ func (n *node) status() (s link.Status) {
 		s.Key = n.tunnel.publicKey()
 	}
 	for _, peer := range n.config.Peers {
-		if !n.seen.Present(peer.Own, time.Now()) {
+		if !peer.Away && !n.seen.Present(peer.Own, time.Now()) {
 			s.Silent = append(s.Silent, peer.Node)
 		}
 	}

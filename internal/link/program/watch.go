@@ -74,18 +74,25 @@ func (n *node) hearBeacons() error {
 // reportPort is the port from and to which the links send their reports.
 const reportPort = 7
 
-// exchangeReports takes reports only from the tunnel, so that no service can send one.
-func (n *node) exchangeReports() error {
+// listenInTunnel takes datagrams only from the tunnel, so that no service can send one.
+func (n *node) listenInTunnel(port uint16) (*net.UDPConn, error) {
 	listener := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
 		var refused error
 		err := raw.Control(func(fd uintptr) { refused = syscall.BindToDevice(int(fd), tunnelDevice) })
 		return errors.Join(err, refused)
 	}}
-	opened, err := listener.ListenPacket(context.Background(), "udp4", netip.AddrPortFrom(n.Tunnel.Own, reportPort).String())
+	opened, err := listener.ListenPacket(context.Background(), "udp4", netip.AddrPortFrom(n.Tunnel.Own, port).String())
+	if err != nil {
+		return nil, err
+	}
+	return opened.(*net.UDPConn), nil
+}
+
+func (n *node) exchangeReports() error {
+	socket, err := n.listenInTunnel(reportPort)
 	if err != nil {
 		return err
 	}
-	socket := opened.(*net.UDPConn)
 	go n.sendReports(socket)
 	buffer := make([]byte, 1<<16)
 	for {

@@ -65,7 +65,7 @@ func (w *wireGuard) setPeers(former, peers []link.Peer) error {
 		}
 	}
 	for _, peer := range peers {
-		if !slices.Contains(former, peer) {
+		if !slices.ContainsFunc(former, func(p link.Peer) bool { return p.Key == peer.Key && p.Endpoint == peer.Endpoint }) {
 			fmt.Fprintf(&text, "public_key=%s\nendpoint=%s\n", peer.Key, netip.AddrPortFrom(peer.Endpoint, w.port))
 		}
 	}

@@ -20,17 +20,18 @@ import (
 
 // This file has what an apply tells the links.
 
-// configOf leaves out the links of nodes that are not online. So an abandoned copy that was only cut off doesn't join again.
 func (l *Links) configOf(s *linkSite) link.Config {
 	c := link.Config{Addresses: s.bridge.AddressesOf(""), Names: map[string][]netip.Addr{}}
 	for name, all := range s.bridge.LinkedNames() {
 		c.Names[strings.ToLower(name)] = slices.DeleteFunc(slices.Clone(all), func(address netip.Addr) bool { return !l.serving[address] })
 	}
-	for _, other := range l.sites {
+
+	for _, other := range slices.Concat(l.sites, l.away) {
 		if end, has := s.bridge.Link.Nodes[other.node.Name]; has && other != s && other.bridge.Name == s.bridge.Name {
-			c.Peers = append(c.Peers, link.Peer{Node: other.node.Name, Endpoint: end.Endpoint, Own: end.Own, Key: other.key})
+			c.Peers = append(c.Peers, link.Peer{Node: other.node.Name, Endpoint: end.Endpoint, Own: end.Own, Key: other.key, Away: !other.node.Online()})
 		}
 	}
+	slices.SortFunc(c.Peers, func(a, b link.Peer) int { return strings.Compare(a.Node, b.Node) })
 	return c
 }
 
@@ -39,7 +40,14 @@ func textOf(c link.Config) []byte {
 	return text
 }
 
-func digestOf(c link.Config) string { return fmt.Sprintf("%.8x", sha256.Sum256(textOf(c))) }
+// digestOf ignores which nodes are away, so that an evacuation is no drift.
+func digestOf(c link.Config) string {
+	c.Peers = slices.Clone(c.Peers)
+	for n := range c.Peers {
+		c.Peers[n].Away = false
+	}
+	return fmt.Sprintf("%.8x", sha256.Sum256(textOf(c)))
+}
 
 // configure writes the tags last, so that a refresh after a kill finds them outdated.
 func (l *Links) configure(ctx context.Context, s *linkSite) error {

@@ -25,6 +25,7 @@ type Links struct {
 	Network network.Network
 
 	sites   []*linkSite
+	away    []*linkSite      // on the nodes that are offline or evacuated, and that the stack has not given up
 	surplus []incus.Instance // on no bridge or node that needs one
 
 	mu      sync.Mutex
@@ -48,6 +49,7 @@ func (s *linkSite) name() string {
 // read finds the links that the stack needs. A bridge without a tunnel has them where its services are, or will be with planned.
 func (l *Links) read(ctx context.Context, planned []plan.Request) error {
 	l.sites, l.surplus = nil, nil
+	l.away = nil
 	bridges, err := l.Network.ReadAddressed(ctx, l.Engine.Incus)
 	if err != nil {
 		return err
@@ -73,7 +75,30 @@ func (l *Links) read(ctx context.Context, planned []plan.Request) error {
 			l.surplus = slices.DeleteFunc(l.surplus, func(raw incus.Instance) bool { return raw.Config[app.KeyApp] == s.name() })
 			if node.Online() {
 				l.sites = append(l.sites, s)
+			} else {
+				l.away = append(l.away, s)
 			}
+		}
+	}
+	return l.readAway(ctx)
+}
+
+// readAway leaves out the nodes that the stack has given up. So an abandoned copy that was only cut off doesn't join again.
+func (l *Links) readAway(ctx context.Context) error {
+	if len(l.away) == 0 {
+		return nil
+	}
+	abandoned, err := inventory.ReadAbandoned(ctx, l.Engine.Incus)
+	if err != nil {
+		return err
+	}
+
+	l.away = slices.DeleteFunc(l.away, func(s *linkSite) bool {
+		return slices.ContainsFunc(abandoned, func(a inventory.Abandoned) bool { return a.Stack == l.Network.Owner && a.Node == s.node.Name })
+	})
+	for _, s := range l.away {
+		if len(s.instances) == 1 { // an offline node doesn't tell
+			s.key = s.instances[0].Config[app.KeyLinkKey]
 		}
 	}
 	return nil

@@ -1,0 +1,42 @@
+package link
+
+import "slices"
+
+const (
+	// Overhead is what WireGuard adds to a packet, with IPv4 and UDP.
+	Overhead = 60
+	// lostProbes is how many probes in a row show that the wire drops them. A peer that has died is silent before that.
+	lostProbes = 8
+)
+
+// mtus are those that a link tries. They fit Ethernet, VXLAN, another WireGuard, mobile networks and Tailscale.
+var mtus = []int{1420, 1380, 1340, 1220, 1000}
+
+// Fit finds the MTU of a tunnel. It only ever lowers that, because each try of a larger one would stall the traffic.
+type Fit struct {
+	MTU  int
+	lost map[string]int // by node
+}
+
+// NewFit begins with the MTU for Ethernet.
+func NewFit() *Fit { return &Fit{MTU: mtus[0], lost: map[string]int{}} }
+
+// NoteWire records the MTU that the kernel has found on the way to a peer.
+func (f *Fit) NoteWire(mtu int) {
+	f.MTU = min(f.MTU, max(mtu-Overhead, slices.Min(mtus)))
+}
+
+// NoteProbe records whether a packet of the full size has passed. Some wires drop it without a word. isHeard is set if small packets pass.
+func (f *Fit) NoteProbe(node string, isHeard, passed bool) {
+	if passed || !isHeard {
+		f.lost[node] = 0
+		return
+	}
+
+	f.lost[node]++
+	next := slices.IndexFunc(mtus, func(mtu int) bool { return mtu < f.MTU })
+	if f.lost[node] >= lostProbes && next >= 0 {
+		f.MTU = mtus[next]
+		clear(f.lost)
+	}
+}
