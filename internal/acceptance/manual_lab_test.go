@@ -24,7 +24,7 @@ func TestOfficialReadme(t *testing.T) {
 	warns(t, r.types(0, tfApply))
 	r.cli.settled()
 	answers(t, nil, "http://localhost:8080/release", "2.7.4")
-	r.types(0, "incus list --columns ns4")
+	r.types(0, "incus list --columns n4")
 	r.writes("first")
 
 	r.edits("compose.yaml", "2.7.4", "2.7.5")

@@ -24,6 +24,7 @@ func TestOfficialLinksOutlastAnAbsenceAndFitTheWire(t *testing.T) {
 	config := func(n int) string { return c.block() + stack("shop", fmt.Sprintf("variables = { N = %d }", n)) }
 	s.file("shop/compose.yaml", farApart)
 	s.apply(config(1))
+	s.settled()
 	linkOn := func(node string) string { return s.run("list", "link-"+node+"$", "--format", "csv", "--columns", "n") }
 	rejoins := func() {
 		t.Helper()

@@ -182,6 +182,7 @@ func TestWhichUpdateRolls(t *testing.T) {
 	const writes, reads = startFirst + ", volumes: [db:/data]", startFirst + ", volumes: [\"db:/data:ro\"]"
 	volumeOfImage := func(m *Memory) { m.Services["shop-clock"].Facts.Volumes = []string{"/cache"} }
 	suspended := func(i *inventory.Instance) { i.Suspended = true }
+	withPolicies := strings.ReplaceAll(shop, `:1", `, `:1", restart: "no", `)
 	for _, u := range []anUpdate{
 		{what: "a service that starts first", clock: startFirst, want: "rolling"},
 		{what: "with another image", clock: startFirst, from: "clock:1", to: "clock:2", want: "rolling"},
@@ -192,7 +193,7 @@ func TestWhichUpdateRolls(t *testing.T) {
 		{what: "more replicas, which replace none", clock: "deploy: {replicas: 2, update_config: {order: start-first}}, volumes: [\"db:/data:ro\"]",
 			both: ownIDs, from: "replicas: 2", to: "replicas: 3", want: "rolling"},
 		{what: "no edit", clock: startFirst, to: "ZONE: a", want: "in-place"},
-		{what: "its removal", clock: startFirst, from: "  clock:", to: "  #", want: "in-place"},
+		{what: "its removal", file: withPolicies, clock: startFirst, from: "  clock:", to: "  #", want: "in-place"},
 
 		{what: "two writers of a volume", clock: writes, want: stopsAll, warns: "would write to the same volume"},
 		{what: "two writers of a folder", clock: startFirst + ", volumes: [/srv/clock:/data]", want: stopsAll, warns: "would write to the same volume"},
@@ -201,8 +202,11 @@ func TestWhichUpdateRolls(t *testing.T) {
 		{what: "another mount", clock: reads, from: "/data:ro", to: "/other:ro", want: stopsAll, warns: "changes its volumes"},
 		{what: "a volume for other IDs", clock: reads, both: ownIDs, want: stopsAll, warns: "changes its volumes"},
 		{what: "the network of another service", clock: startFirst + ", network_mode: \"service:web\"", want: stopsAll, warns: "share its network"},
-		{what: "the edit that adds start-first", from: "{ZONE: a}", to: "{ZONE: b}, " + startFirst, want: stopsClock, warns: "first gives it the names"},
-		{what: "a new service", from: "  clock:", to: "  new: {image: example/new, " + startFirst + "}\n  clock:",
+		{what: "the edit that adds start-first", file: withPolicies, from: "{ZONE: a}", to: "{ZONE: b}, " + startFirst,
+			want: stopsClock, warns: "first gives it the names"},
+		{what: "the same, which gives the others Swarm's restart", from: "{ZONE: a}", to: "{ZONE: b}, " + startFirst,
+			want: stopsAll, warns: "first gives it the names"},
+		{what: "a new service", file: withPolicies, from: "  clock:", to: "  new: {image: example/new, " + startFirst + "}\n  clock:",
 			want: "recreate: clock db new web", warns: "no instance yet"},
 		{what: "a deleted instance", clock: startFirst, known: withoutInstances("clock"),
 			want: stopsAll, warns: "no instance yet"},
