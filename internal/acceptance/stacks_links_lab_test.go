@@ -67,9 +67,10 @@ func TestOfficialLinksOutlastAnAbsenceAndFitTheWire(t *testing.T) {
 	}
 	download("an MTU of 1500")
 
-	onBoth("nft", "table ip test { chain drops { type filter hook prerouting priority -300; udp dport 51821-51999 ip length > 1400 drop; }; }")
-	download("a wire that begins to drop more than 1400 bytes")
-	download("the same again")
+	// A virtual wire passes a batch of packets as one, so this rule catches only the single ones.
+	onBoth("nft", "table ip test { chain drops { type filter hook prerouting priority -300; udp dport 51821-51999 ip length 1401-1500 drop; }; }")
+	await(t, "the link has noticed", func() bool { return strings.Contains(s.run("console", "--show-log", linkOn("m1")), "gets the MTU 1340") })
+	download("a wire that drops more than 1400 bytes")
 	onBoth("nft", "delete table ip test")
 
 	onBoth("ip", "link", "set", "eth0", "mtu", "1280")
