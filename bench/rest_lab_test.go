@@ -53,16 +53,25 @@ func watcherMemory(lines ...string) (all []float64) {
 func BenchmarkAtRest(b *testing.B) {
 	w := twins{rig: newRig(b), docker: docker.Start(b, "library/probe")}
 	file := "services:\n"
-	for n := range restingServices {
+	for n := range restingServices / 2 { // a stack has at most 50
 		file += fmt.Sprintf("  s%d: {image: probe, restart: always, healthcheck: {test: pidof httpd, interval: 10s}}\n", n)
 	}
 	w.must(os.Mkdir(filepath.Join(w.Dir, "shop"), 0o755))
 	w.must(w.Write("shop/compose.yaml", file))
-	w.must(w.Write("main.tf", "resource \"homelabops_stack\" \"rest\" {\n  name = \"rest\"\n  files = [\"shop/compose.yaml\"]\n  rollout = "+rollout()+"\n}\n"))
+	w.must(w.Write("main.tf", `resource "homelabops_stack" "rest" {
+  count   = 2
+  name    = "rest${count.index}"
+  files   = ["shop/compose.yaml"]
+  rollout = `+rollout()+"\n}\n"))
 
-	w.up()
+	inBoth := func(arguments ...string) {
+		for _, name := range []string{"rest0", "rest1"} {
+			w.compose(append([]string{"--project-name", name}, arguments...)...)
+		}
+	}
+	inBoth("up", "--wait", "--pull", "never")
 	there := busyTime()
-	w.compose("down", "--timeout", "0")
+	inBoth("down", "--timeout", "0")
 
 	w.apply()
 	here := busyTime()
