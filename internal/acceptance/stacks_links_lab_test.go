@@ -69,7 +69,9 @@ func TestOfficialLinksOutlastAnAbsenceAndFitTheWire(t *testing.T) {
 
 	// A virtual wire passes a batch of packets as one, so this rule catches only the single ones.
 	onBoth("nft", "table ip test { chain drops { type filter hook prerouting priority -300; udp dport 51821-51999 ip length 1401-1500 drop; }; }")
-	await(t, "the link has noticed", func() bool { return strings.Contains(s.run("console", "--show-log", linkOn("m1")), "gets the MTU 1340") })
+	await(t, "the link has noticed", func() bool {
+		return strings.Contains(s.run("console", "--show-log", linkOn("m1")), "gets the MTU 1340")
+	})
 	download("a wire that drops more than 1400 bytes")
 	onBoth("nft", "delete table ip test")
 

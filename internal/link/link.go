@@ -74,5 +74,5 @@ func (c Config) After(former Config) Config {
 // Status is what a link says about itself.
 type Status struct {
 	Key    string   // public. The private key never leaves the link.
-	Silent []string // the nodes of the peers that it doesn't hear, unless these are away
+	Silent []string // the nodes of the peers that it doesn't hear, unless they have Away
 }

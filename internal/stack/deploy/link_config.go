@@ -40,7 +40,7 @@ func textOf(c link.Config) []byte {
 	return text
 }
 
-// digestOf ignores which nodes are away, so that an evacuation is no drift.
+// digestOf ignores Peer.Away, so that an evacuation is no drift.
 func digestOf(c link.Config) string {
 	c.Peers = slices.Clone(c.Peers)
 	for n := range c.Peers {
