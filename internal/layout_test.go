@@ -46,7 +46,7 @@ var mayImport = map[string][]string{
 	"rollout/plan":          {"app", "launcher", "version", "renderer", "fleet", "rollout/inventory", "rollout/retry"},
 	"rollout/logs":          {"app", "launcher", "fleet", "incus", "renderer", "rollout/inventory", "rollout/site"},
 	"rollout/lxc":           {},
-	"rollout/container":     {"app", "launcher", "launcher/binary", "incus", "renderer", "rollout/"},
+	"rollout/container":     {"app", "launcher", "launcher/binary", "fleet", "incus", "renderer", "rollout/"},
 	"rollout/instance":      {"app", "launcher", "incus", "renderer", "rollout/inventory", "rollout/lxc", "rollout/retry"},
 	"rollout/mount":         {"app", "incus", "renderer", "rollout/inventory", "rollout/retry"},
 	"rollout/volume":        {"app", "incus", "renderer", "fleet", "rollout/inventory", "rollout/retry", "rollout/plan", "rollout/site"},
