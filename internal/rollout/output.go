@@ -40,7 +40,10 @@ func (e *Engine) NoteTroubles(ctx context.Context, seen inventory.App) {
 			continue
 		}
 		i.Crashing = e.crashesOf(ctx, i) != nil
-		i.Sick = i.Running() && e.Instances().Health(ctx, incus.Instance{Name: i.Name, Status: i.Status, Config: i.Config}).Status == launcher.Unhealthy
+		if i.Crashing || !i.Running() { // a plan tells only of the crashes
+			continue
+		}
+		i.Sick = e.Instances().Health(ctx, incus.Instance{Name: i.Name, Status: i.Status, Config: i.Config}).Status == launcher.Unhealthy
 	}
 }
 
