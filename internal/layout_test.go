@@ -25,7 +25,7 @@ var mayImport = map[string][]string{
 	"placement":             {"app"},
 	"link":                  {"link", "launcher", "launcher/binary"},
 	"launcher":              {"launcher", "launcher/logs", "launcher/transfer"},
-	"rollout/toolbox":       {"launcher", "launcher/binary", "incus", "renderer", "rollout/"},
+	"rollout/toolbox":       {"launcher", "launcher/binary", "fleet", "incus", "renderer", "rollout/"},
 	"rollout/hostpath":      {"app", "launcher", "incus", "renderer", "rollout/inventory", "rollout/toolbox"},
 	"incus":                 {},
 	"incus/incustest":       {"app", "incus", "launcher", "link", "registry/registrytest"},

@@ -78,6 +78,10 @@ func interruptedText(owner string, apps []inventory.App) string {
 func (m *Monitor) troubleOf(ctx context.Context, p project, subject string, i *inventory.Instance) (t Trouble, isClear bool) {
 	raw := p.raw(i.Name)
 	calm, crashes := m.keepsCrashing(ctx, subject, i, raw.LastUsedAt)
+	loop := Trouble{Kind: crashing, Text: i.Name + " keeps crashing", Calm: calm}
+	if crashes && i.Running() { // its health doesn't matter, so no file is opened in it
+		return loop, true
+	}
 
 	switch status := m.statusOf(ctx, p, i); {
 	case status == halted, status == completed:
@@ -85,7 +89,7 @@ func (m *Monitor) troubleOf(ctx context.Context, p project, subject string, i *i
 	case status == evacuated:
 		return t, false
 	case crashes:
-		return Trouble{Kind: crashing, Text: i.Name + " keeps crashing", Calm: calm}, true
+		return loop, true
 	case status == stopped, status == frozen:
 		t = Trouble{Kind: dead, Text: fmt.Sprintf("%s is %s", i.Name, status), grace: deadGrace}
 		if raw.Config["volatile.last_state.power"] == "RUNNING" && raw.Location != p.self.Location { // on its own node, the monitor starts last

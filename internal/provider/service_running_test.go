@@ -165,3 +165,19 @@ func TestAnInstanceThatAnEvacuationMovesIsNeverShownAsReady(t *testing.T) {
 		}
 	}
 }
+
+func TestARollingUpdateSaysThatItHasCutRequestsOff(t *testing.T) {
+	t.Parallel()
+	s := newSwarm(t)
+	s.mustApply(s.config)
+	s.incus.OpenRequests = 2
+	warns(t, s.apply(s.tag("1.1.0")), "Connections cut off", "open connections (2)")
+}
+
+func TestAServiceIsUpdatedWhileItsDependencyStaysStopped(t *testing.T) {
+	t.Parallel()
+	s := runningShop(t)
+	s.mustApply(overriding(s.tag("1.1.0"), "db", values{"running": false}))
+	s.rests("shop-db")
+	s.boots("shop-web")
+}
