@@ -2,7 +2,7 @@
 version: 2
 project_name: terraform-provider-homelabops
 before:
-  hooks: [tools/launcher --all]
+  hooks: [tools/launcher --all, "tools/release/assets {{ .Version }}"]
 builds:
   - env: [CGO_ENABLED=0]
     mod_timestamp: "{{ .CommitTimestamp }}"
@@ -36,5 +36,6 @@ release:
   extra_files:
     - glob: terraform-registry-manifest.json
       name_template: "{{ .ProjectName }}_{{ .Version }}_manifest.json"
+    - glob: bin/release/*
 changelog:
   disable: true # CHANGELOG.md is written by hand
