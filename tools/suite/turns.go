@@ -29,7 +29,7 @@ var turns = [][]string{
 		`TestLabWebApp`, `/acceptance/stateless_`, `/acceptance/examples_lab_`,
 		`/acceptance/restricted_`,
 		`^internal/incus/\w+\.go`,
-		`/acceptance/(manual|getting_started|home_server|logs|selfhosted|stacks_folder|traefik)_`,
+		`/acceptance/(manual|getting_started|home_server|logs|modules|selfhosted|stacks_folder|traefik)_`,
 		`/acceptance/(cloudinit|limits|secrets|monitor)_`, `/acceptance/updates_\w+_test.go TestLab`, `/acceptance/networking_(dns|shared|home|tunnel)_`,
 		`TestKilledMoveIsCompleted`, `DiesDuringAMove`,
 	},

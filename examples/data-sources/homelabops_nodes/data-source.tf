@@ -1,7 +1,5 @@
-data "homelabops_nodes" "online" {
-  status = "online"
-}
+data "homelabops_nodes" "all" {}
 
 output "nodes" {
-  value = data.homelabops_nodes.online.names
+  value = data.homelabops_nodes.all.names
 }

@@ -1,0 +1,6 @@
+services:
+  web:
+    image: nginx:1.28.0
+    restart: always
+    environment:
+      TZ: ${TZ}
