@@ -14,6 +14,7 @@ BENCH ?= .
 # INCUS=7 runs demo and test-lab on Incus 7.0, even if this machine has another release.
 INCUS ?=
 DEBIAN ?= 13
+IMAGES ?= public
 # The provider and the engine keep their tests on a real Incus in other packages.
 lab_packages := $(PKG) $(if $(filter ./internal/provider ./internal/provider/ ./internal/provider/...,$(PKG)),./internal/acceptance)
 lab_packages += $(if $(filter ./internal/rollout ./internal/rollout/,$(PKG)),./internal/rollout/labtest)
@@ -52,6 +53,16 @@ test-fresh: packages ## run install, demo, test and lint-new in a minimal Debian
 .PHONY: test-docker
 test-docker: setup ## run the same Compose files in a real Docker and as stacks, and compare what the services see
 	@$(suite) $@
+
+# The stand-ins for the images of test-public.
+public_images := ^(application-(heimdall|server|jellyfin|immich-.*|nextcloud)|official-(caddy|postgres|miniflux|grafana|prometheus|valkey|restic)|immich-postgres)/
+public_server := $(if $(filter lab,$(IMAGES)),HOMELABOPS_IMAGES='$(public_images)' tools/incus7,HOMELABOPS_IMAGES='^$$' tools/incus7 --online)
+
+.PHONY: test-public
+test-public: setup ## run the README's stack, the home server and the examples of stacks with their public images (IMAGES=lab takes stand-ins, offline)
+	$(if $(filter-out public lab,$(IMAGES)),$(error IMAGES must be public or lab))
+	@tools/setup --online
+	$(public_server) tools/with-lab go test -tags lab -count=1 -timeout 150m -v -run '$(or $(RUN),^TestPublic)' ./internal/acceptance
 
 .PHONY: mutants
 mutants: launcher ## take out each guard of the rules about data and isolation, and fail unless its table notices (RUN=pattern of the tables)

@@ -29,13 +29,10 @@ func (m *movingTag) publishHomeServer(vaultwarden, jellyfin string) {
 // homeServer points the example to the test's registry and certificate authority, and returns its main.tf.
 func (v *browser) homeServer(tags *movingTag) string {
 	v.writeOutside()
-	edit := strings.NewReplacer("image: ", "image: "+tags.address+"/",
-		// What the official image of PostgreSQL sets, and the lab's doesn't:
-		"\n\n  db:\n", "\n  db:\n    command: [postgres, -c, 'listen_addresses=*', -c, hba_file=/hba]\n    configs: [hba]\n")
 	for _, name := range []string{"vault.yaml", "media.yaml", "news.yaml"} {
 		text, err := os.ReadFile(filepath.Join(v.cli.w.Dir, name))
 		v.must(err)
-		v.cli.file(name, edit.Replace(string(text))+`configs: {hba: {content: "local all all trust\nhost all all all scram-sha-256\n"}}`)
+		v.cli.file(name, strings.ReplaceAll(string(text), "image: ", "image: "+tags.address+"/"))
 	}
 	return stack("outside") + strings.NewReplacer(
 		`"localhost"`, `"home.test"`, `"caddy:2"`, `"`+tags.address+`/caddy:2"`,

@@ -272,6 +272,8 @@ if [ ! -s "$PGDATA/PG_VERSION" ]; then
 	fi
 	: "${POSTGRES_USER:=postgres}" "${POSTGRES_DB:=$POSTGRES_USER}"
 	initdb --username="$POSTGRES_USER" --pwfile=<(printf '%s\n' "$POSTGRES_PASSWORD")
+	echo "listen_addresses = '*'" >>"$PGDATA/postgresql.conf"
+	echo "host all all all $(postgres -C password_encryption "${@:2}")" >>"$PGDATA/pg_hba.conf"
 	pg_ctl -w -o "${*:2} -c listen_addresses= -p 5432" start
 	psql -v ON_ERROR_STOP=1 --no-password -U "$POSTGRES_USER" -d postgres -c 'select version()'
 	[ "$POSTGRES_DB" = postgres ] || createdb --no-password -U "$POSTGRES_USER" "$POSTGRES_DB"

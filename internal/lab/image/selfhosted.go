@@ -58,7 +58,8 @@ exec application -port 8096 -data /config -health /health -healthy Healthy -unhe
 		volumes: []string{"/data"},
 		scripts: map[string]string{"/usr/local/bin/start.sh": `
 volume /data
-database "${DB_HOSTNAME:-database}" "${DB_DATABASE_NAME:-immich}" "${DB_USERNAME:-postgres}" "$DB_PASSWORD_FILE"
+echo "${DB_PASSWORD:-}" >/tmp/password
+database "${DB_HOSTNAME:-database}" "${DB_DATABASE_NAME:-immich}" "${DB_USERNAME:-postgres}" "${DB_PASSWORD_FILE:-/tmp/password}"
 reach "${REDIS_HOSTNAME:-redis}" 6379
 exec application -port 2283 -data /data -health /api/server/ping`},
 	},
@@ -90,8 +91,9 @@ exec application -port 3000 -data /var/lib/grafana -health /api/health`},
 echo "Apache opens its log by this path" >/dev/stderr
 volume /var/www/html
 su -s /bin/sh www-data -c "touch /var/www/html/version.php"
-secret "$NEXTCLOUD_ADMIN_PASSWORD_FILE"
-database "$POSTGRES_HOST" "$POSTGRES_DB" "$POSTGRES_USER" "$POSTGRES_PASSWORD_FILE"
+[ -n "${NEXTCLOUD_ADMIN_PASSWORD:-}" ] || secret "$NEXTCLOUD_ADMIN_PASSWORD_FILE"
+echo "${POSTGRES_PASSWORD:-}" >/tmp/password
+database "$POSTGRES_HOST" "$POSTGRES_DB" "$POSTGRES_USER" "${POSTGRES_PASSWORD_FILE:-/tmp/password}"
 exec application -port 80 -data /var/www/html -health /status.php \
 	-healthy '{"installed":true,"maintenance":false,"needsDbUpgrade":false}' \
 	-unhealthy '{"installed":true,"maintenance":true,"needsDbUpgrade":true}'`},

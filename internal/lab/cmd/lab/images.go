@@ -72,6 +72,15 @@ func serveRegistry(address, login string) error {
 	return http.ListenAndServe(address, offered)
 }
 
+// movingTags are those of examples/home-server, with the releases that they stand for.
+var movingTags = map[string]string{
+	"vaultwarden/server:latest":  "vaultwarden/server:1.37.5",
+	"jellyfin/jellyfin:latest":   "jellyfin/jellyfin:10.11.11",
+	"miniflux/miniflux:latest":   "miniflux/miniflux:2.3.6",
+	"library/postgres:17-trixie": "library/postgres:17.6",
+	"library/caddy:2":            "library/caddy:2.11.2",
+}
+
 func officialImages() registry.Registry {
 	offered := registry.Registry{Images: map[string]string{}}
 	for _, recipe := range image.Officials() {
@@ -80,6 +89,9 @@ func officialImages() registry.Registry {
 		for tag := range official.Releases {
 			offered.Images[official.Repository+":"+tag] = filepath.Join(directory, tag)
 		}
+	}
+	for moving, release := range movingTags {
+		offered.Images[moving] = offered.Images[release]
 	}
 	return offered
 }
