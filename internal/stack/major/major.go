@@ -54,15 +54,18 @@ func (u Upgrade) Run(ctx context.Context, e *rollout.Engine, wants []plan.Reques
 
 	c.instances.Log(ctx, u.String(), nil)
 	var notes string
-	var dumping errgroup.Group // meanwhile, the second instance starts
+	var dumping errgroup.Group // the second instance starts during the dump, and the first is deleted during the load
+	dumped := make(chan bool, 1)
 	dumping.Go(func() error {
+		defer close(dumped)
 		return c.in(ctx, c.oldPost(), func(name string) (err error) {
 			notes, err = c.run(ctx, name, Dump, dump)
+			dumped <- err == nil
 			return err
 		})
 	})
 	err = c.in(ctx, c.newPost(), func(name string) error {
-		if dumping.Wait() != nil {
+		if !<-dumped {
 			return nil
 		}
 		_, err := c.run(ctx, name, Load, load)
