@@ -3,6 +3,7 @@ package provider_test
 import (
 	"bytes"
 	"fmt"
+	"net/http"
 	"strconv"
 	"strings"
 	"testing"
@@ -92,6 +93,26 @@ func (w *world) crashes(name, text string) {
 	}
 	if !w.incus.WriteMounted(name, "/.launcher-logs", data) {
 		w.t.Fatalf("%s has no log", name)
+	}
+}
+
+// A write to a container whose program exits blocks Incus, and many bad releases exit at once.
+func TestTheStartOfANewInstanceIsRecordedWithItsPromotion(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.mustApply(s.config)
+	s.mustApply(s.tag("1.1.0"))
+
+	web, _ := s.incus.Instance("shop-web")
+	if got, want := web.Config[app.KeyStarted], fmt.Sprint(web.LastUsedAt.Unix()); got != want {
+		t.Errorf("the recorded start is %q, want %s", got, want)
+	}
+	for _, request := range s.incus.Requests() {
+		records := request.Method == http.MethodPatch && bytes.Contains(request.Body, []byte(`"`+app.KeyStarted+`"`))
+		promotes := bytes.Contains(request.Body, []byte(app.KeyPhase))
+		if records && !promotes && strings.HasSuffix(request.Path, "/shop-web") {
+			t.Errorf("a write of its own records the start: %s", request.Body)
+		}
 	}
 }
 

@@ -50,6 +50,9 @@ func (r *run) promote(ctx context.Context, rep *replica) error {
 	if rep.want.Spec.Container.Options.OnFailure && r.checker.HasOwnInit(ctx, &rep.next) {
 		tags[app.KeyOwnInit], tags[renderer.RestartKey] = "true", "true"
 	}
+	if seen := rep.next.Seen; seen.Devices[app.LogDevice] != nil {
+		tags[app.KeyStarted] = strconv.FormatInt(seen.LastStart.Unix(), 10)
+	}
 	if rep.retried {
 		tags[app.KeyRetried] = "true"
 	}
@@ -64,11 +67,12 @@ func (r *run) promote(ctx context.Context, rep *replica) error {
 	return nil
 }
 
-// reread checks that the new instance still belongs to this run. It also refreshes the instance's addresses, but only if the App has an
+// reread checks that the new instance still belongs to this run, and when it has started. It refreshes its addresses only if the App has an
 // endpoint or forms a cluster: fetching them makes the request four times slower on Incus 6.0.4.
 func (r *run) reread(ctx context.Context, rep *replica) error {
 	if r.want.Endpoint == nil && r.members == nil {
 		if raw, _, err := r.Incus.GetInstance(ctx, rep.next.Name); err == nil && raw.Config[app.KeyRun] == r.id {
+			rep.next.Seen.LastStart = raw.LastUsedAt
 			return nil
 		}
 	}

@@ -47,7 +47,8 @@ func (c *Client) Start(ctx context.Context, name string) error {
 	if err != nil || raw.Running() {
 		return err
 	}
-	if raw.Devices[app.LogDevice] != nil {
+	// A candidate gets app.KeyStarted with its promotion. A write while its program exits would block Incus 7.0.2 for 10 seconds.
+	if raw.Devices[app.LogDevice] != nil && raw.Config[app.KeyPhase] != string(app.Candidate) {
 		c.noteStart(ctx, name)
 	}
 	err = c.runHooks(ctx, raw, launcher.PostStart)

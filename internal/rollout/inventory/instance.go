@@ -56,6 +56,7 @@ type Instance struct {
 	Status     string
 	VM         bool
 	Created    time.Time
+	LastStart  time.Time
 	// CloudInit reports whether the instance or its profiles have configuration for cloud-init.
 	CloudInit bool
 	// Agent reports whether the agent of a virtual machine responds. It is also true if security.agent.metrics keeps Incus from asking.
@@ -111,6 +112,7 @@ func newInstance(raw *incus.Instance, tags app.Tags, server *incus.Server) *Inst
 		settings, _ := launcher.Parse(raw.Config[launcher.Key])
 		i.HeedsFence = settings.HeedsFence
 	}
+	i.LastStart = raw.LastUsedAt
 	if started, err := strconv.ParseInt(raw.Config[app.KeyStarted], 10, 64); err == nil && raw.LastUsedAt.Unix() > started {
 		i.Restarted = &Restarts{Since: time.Unix(started, 0).UTC(), Last: raw.LastUsedAt}
 	}
