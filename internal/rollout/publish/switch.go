@@ -246,12 +246,13 @@ func (p *Publisher) write(ctx context.Context, i *inventory.Instance, add, remov
 
 func cannotListen(relay map[string]string) error {
 	protocol, address, ranges := app.ProxyAddress(relay["listen"])
-	ports, or := "port "+ranges[0], ""
+	protocol = strings.ToUpper(protocol)
+	ports, or := protocol+" port "+ranges[0], ""
 	if len(app.Listeners(relay)) > 1 || strings.Contains(ports, "-") {
-		ports = "one of the ports " + strings.Join(ranges, ", ")
+		ports = "one of the " + protocol + " ports " + strings.Join(ranges, ", ")
 	}
 	if !address.IsUnspecified() {
 		or = fmt.Sprintf(" of %s, or the server lacks that address", address)
 	}
-	return refuse("a process of the server already listens on %s %s%s. Change ports, or stop that process", strings.ToUpper(protocol), ports, or)
+	return refuse("a process of the server already listens on %s%s. Change ports, or stop that process", ports, or)
 }
