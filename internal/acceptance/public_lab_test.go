@@ -22,24 +22,19 @@ import (
 
 // publicExample says how to try an example. It must hold for the public images and for their stand-ins.
 type publicExample struct {
-	folder    string   // in examples; empty for the two files of the README
-	stack     string   // the one that is updated and backed up
-	service   string   // the one that is updated
-	data      string   // the path of its volume
-	later     string   // a later image for it; without one, the update only sets a variable
-	urls      []string // must answer without an error of the server
-	overrides string   // in place of the lines that a user changes; FOLDER is an empty folder of the server
+	folder  string   // in examples; empty for the two files of the README
+	stack   string   // the one that is updated and backed up
+	service string   // the one that is updated
+	data    string   // the path of its volume
+	later   string   // a later image for it; without one, the update only sets a variable
+	urls    []string // must answer without an error of the server
 }
 
 var publicExamples = []publicExample{
 	{stack: "dashboard", service: "heimdall", data: "/config", later: "linuxserver/heimdall:2.7.5", urls: []string{"http://localhost:8080/"}},
 	{
 		folder: "home-server", stack: "vault", service: "vaultwarden", data: "/data",
-		urls: []string{"https://vault.localhost/alive", "https://media.localhost/health", "https://news.localhost/healthcheck"},
-		overrides: `locals {
-  domain       = "localhost" # Caddy signs these certificates itself
-  media_folder = "FOLDER"
-}`,
+		urls: []string{"https://vault.localhost:8443/alive", "https://media.localhost:8443/health", "https://news.localhost:8443/healthcheck"},
 	},
 	{folder: "stacks/immich", stack: "immich", service: "server", data: "/data", urls: []string{"http://localhost:2283/api/server/ping"}},
 	{
@@ -48,8 +43,7 @@ var publicExamples = []publicExample{
 	},
 	{folder: "stacks/monitoring", stack: "monitoring", service: "grafana", data: "/var/lib/grafana", urls: []string{"http://localhost:3000/api/health"}},
 	{
-		folder: "stacks/nextcloud", stack: "nextcloud", service: "app", data: "/var/www/html", urls: []string{"https://cloud.localhost/status.php"},
-		overrides: `resource "homelabops_stack" "nextcloud" { variables = { DOMAIN = "cloud.localhost" } }`,
+		folder: "stacks/nextcloud", stack: "nextcloud", service: "app", data: "/var/www/html", urls: []string{"https://cloud.localhost:8443/status.php"},
 	},
 }
 
@@ -116,10 +110,7 @@ func (e publicExample) install(s *stage, run *cli) (config string) {
 		config = fromPage(s.t, "README.md", "", "terraform")
 		run.file("compose.yaml", fromPage(s.t, "README.md", "", "yaml"))
 	} else {
-		if err := os.CopyFS(run.w.Dir, os.DirFS("../../examples/"+e.folder)); err != nil {
-			s.t.Fatal(err)
-		}
-		config = mustShell(s.t, "cat ../../examples/"+e.folder+"/main.tf")
+		config = e.copyFiles(s.t, run)
 	}
 
 	backupFile := "backup.tf"
@@ -128,7 +119,29 @@ func (e publicExample) install(s *stage, run *cli) (config string) {
 	}
 	run.file(backupFile, offsite(serverFolder(s.t)))
 	run.file("stack_override.tf", fmt.Sprintf("resource \"homelabops_stack\" %q {\n%s\n}\n", e.stack, backedUp(`drill_every = "30d"`)))
-	run.file("user_override.tf", strings.ReplaceAll(e.overrides, "FOLDER", serverFolder(s.t)))
+	return config
+}
+
+// copyFiles changes what a user would change, and returns main.tf.
+func (e publicExample) copyFiles(t *testing.T, run *cli) (config string) {
+	t.Helper()
+	edit := strings.NewReplacer(
+		"example.net", "localhost", // Caddy signs these certificates itself
+		"/srv/media", serverFolder(t),
+		`"443:443"`, `"8443:443"`, // the lab's registry has that port
+	)
+
+	files, _ := filepath.Glob("../../examples/" + e.folder + "/*") // the pattern is valid
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		run.file(filepath.Base(file), edit.Replace(string(text)))
+		if filepath.Base(file) == "main.tf" {
+			config = edit.Replace(string(text))
+		}
+	}
 	return config
 }
 
