@@ -2,6 +2,7 @@ package stack
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -39,6 +40,29 @@ func TestWhichCopyOnAnotherNodeIsGivenUp(t *testing.T) {
 		}[c.want]
 		if got != want {
 			t.Errorf("%s: abandoned, reserved, retired and outage are %s, want %s", c.what, got, want)
+		}
+	}
+}
+
+func TestWhenAnOutageAdvisesARestore(t *testing.T) {
+	for _, c := range []struct {
+		what, volumesOn, dataPlacedOn string
+		advises                       bool
+	}{
+		{"the offline node has the volumes", "m2", "m2", true},
+		{"another node has them", "m1", "m1", false},
+		{"no service needs them any more", "m2", "m1", false},
+		{"a folder keeps the stack there, and it has no volume", "", "m2", false},
+	} {
+		change := &planner{}
+		change.prior = &Prior{}
+		change.cluster = &Cluster{Data: c.volumesOn, Nodes: []placement.Node{{Name: "m2", Status: app.NodeOffline}}, Copies: copyOn("m2")}
+		change.placed = placement.Placement{Data: c.dataPlacedOn, Replicas: map[string]map[string]string{"web": {"0": "m2"}}}
+
+		change.sortCopies()
+
+		if text := change.Outage.String(); strings.Contains(text, "backup.restore") != c.advises {
+			t.Errorf("%s: it says %q", c.what, text)
 		}
 	}
 }

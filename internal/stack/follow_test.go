@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/follow"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
@@ -20,6 +21,7 @@ func TestWhichMovedTagIsFollowed(t *testing.T) {
 	to := func(version string) func(*follow.Record) {
 		return func(r *follow.Record) { r.Latest.Version = version }
 	}
+	stopsWeb := func(a *Arguments) { a.Overrides = map[string]Override{"web": {Stopped: true}} }
 	rolledBack := func(r *follow.Record) { r.Reject(r.Latest.Digest, "") }
 	for _, c := range []struct {
 		what, file, edited string
@@ -47,6 +49,8 @@ func TestWhichMovedTagIsFollowed(t *testing.T) {
 		{what: "a build that was rolled back", file: hasData, tag: rolledBack, held: "was rolled back"},
 		{what: "that build on request", file: hasData, tag: rolledBack, argument: func(a *Arguments) { a.FollowRetry = "today" }, want: "web"},
 		{what: "without follow_tags", file: hasData, tag: to("1.1.0"), argument: func(a *Arguments) { a.FollowTags = false }},
+		{what: "for a stopped service", file: hasData, tag: to("1.1.0"), argument: stopsWeb},
+		{what: "for the twin of a stopped service", file: alone, tag: to("1.1.0"), argument: stopsWeb, want: "twin"},
 		{what: "in a return to a restore point", file: hasData, tag: to("1.1.0"), argument: returns},
 	} {
 		follows := func(a *Arguments) { a.FollowTags = true }
@@ -75,6 +79,39 @@ func TestWhichMovedTagIsFollowed(t *testing.T) {
 		byUser := strings.Contains(c.want, "new")
 		if change.Unattended != (c.want != "" && !byUser) {
 			t.Errorf("%s: it is unattended: %t", c.what, change.Unattended)
+		}
+	}
+}
+
+func TestWhenAMovedTagUpgradesPostgreSQL(t *testing.T) {
+	for _, c := range []struct {
+		what, data, upgradeTo string
+		from, to              string // the versions of the image, whose latest build has PostgreSQL 18
+		held                  string
+	}{
+		{what: "with upgrade_to", data: "17", upgradeTo: "18", from: "17.6", to: "18.1"},
+		{what: "without it", data: "17", from: "17.6", to: "18.1", held: `set overrides = { "db" = { upgrade_to = "18" } }`},
+		{what: "with that of an earlier upgrade", data: "17", upgradeTo: "17", from: "17.6", to: "18.1", held: `upgrade_to = "18"`},
+		{what: "a minor version after the upgrade", data: "18", upgradeTo: "18", from: "18.0", to: "18.1"},
+		{what: "a major version of the image after the upgrade", data: "18", upgradeTo: "18", from: "1.0.0", to: "2.0.0", held: "major version"},
+		{what: "data of a later version", data: "19", upgradeTo: "18", from: "1.0.0", to: "1.1.0", held: "the data is from 19"},
+	} {
+		draft := draftOf(t, "services: {db: {image: example/db, volumes: [/data]}}", func(a *Arguments) {
+			a.FollowTags = true
+			a.Overrides = map[string]Override{"db": {UpgradeTo: c.upgradeTo}}
+		})
+		known := applied(draft)
+		db := known.Services["shop-db"]
+		db.Facts = postgres(c.data)
+		latest := follow.Build{Digest: "sha256:b", Version: c.to, Database: new(postgres("18").Database)}
+		known.Tags = map[string]*follow.Record{db.Image: {Present: follow.Build{Digest: "sha256:a", Version: c.from}, Latest: latest}}
+
+		change := draft.Plan(&Prior{Applied: true}, known)
+
+		updated := change.Services[0].Want.Expected.Digest == latest.Digest
+		warnings := strings.Join(each(change.Warnings, func(one plan.Warning) string { return one.Text }), " ")
+		if updated != (c.held == "") || !strings.Contains(warnings, c.held) {
+			t.Errorf("%s: it is updated: %t, and warns %q", c.what, updated, warnings)
 		}
 	}
 }

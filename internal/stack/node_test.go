@@ -31,6 +31,7 @@ func copyOn(node string) []Copy {
 func TestWhenAStackMayRunBesideItsCopyOnAnOfflineNode(t *testing.T) {
 	joins := compose.Service{}
 	joins.App.Container.Options.Network.Joins = "shop-vpn"
+	ownsShare := func(w *Work) { w.formerServices["shop-db"].OwnsShare = true }
 	for _, c := range []struct {
 		what string
 		edit func(*Work)
@@ -43,6 +44,15 @@ func TestWhenAStackMayRunBesideItsCopyOnAnOfflineNode(t *testing.T) {
 		{"with a volume that the copy still reaches", func(w *Work) { w.formerServices = withData(false) }, "may still write to volume shop-db"},
 		{"with such a volume on a node that runs", func(w *Work) {
 			w.formerServices = withData(false)
+			w.change.abandons = copyOn("m3")
+		}, ""},
+		{"with such a volume, if the node is only evacuated", func(w *Work) {
+			w.formerServices = withData(false)
+			w.cluster.Nodes[0].Status = app.NodeEvacuated
+		}, ""},
+		{"with a share that only one instance may write to", ownsShare, "may still write to its share"},
+		{"with such a share on a node that runs", func(w *Work) {
+			ownsShare(w)
 			w.change.abandons = copyOn("m3")
 		}, ""},
 	} {

@@ -6,13 +6,62 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
 func postgres(major string) compose.Image {
 	return compose.Image{Database: version.Database{Software: "PostgreSQL", Version: major}}
+}
+
+// runningPostgres returns a service whose instance has its record, and its data in the volume shop-db.
+func runningPostgres(major string) *Service {
+	var want plan.DesiredState
+	want.App.Volumes = []renderer.Volume{inVolume("db").volume}
+	s := &Service{summary: summary{Facts: postgres(major)}, record: &record{Config: storeConfig(want)}}
+	s.Facts.Data = "/opt"
+	s.Seen.Replicas = map[string]*inventory.Replica{"0": {Active: &inventory.Instance{}}}
+	return s
+}
+
+func TestWhichDataAnUpgradeStartsFrom(t *testing.T) {
+	const advice, needsInstance = `upgrade_to = "18"`, "First apply with the old image"
+	files := incustest.New().Client(t)
+	for _, c := range []struct {
+		what      string
+		state     string // the major version that Terraform's state has
+		now       *Service
+		upgradeTo string
+		refuses   string
+		upgrades  bool
+	}{
+		{what: "the last major version", state: "17", now: runningPostgres("17"), upgradeTo: "18", upgrades: true},
+		{what: "that version, without the user's word", state: "17", now: runningPostgres("17"), refuses: advice},
+		{what: "that version, without its instance", state: "17", upgradeTo: "18", refuses: needsInstance},
+		{what: "that version, without its instance or the user's word", state: "17", now: &Service{}, refuses: advice},
+		{what: "a later version", state: "19", now: runningPostgres("19"), upgradeTo: "18", refuses: "Dump the database"},
+		{what: "data that a killed apply has upgraded", state: "17", now: runningPostgres("18"), upgradeTo: "18"},
+	} {
+		w := &Work{files: files, majors: map[string]bool{}, now: Services{"shop-db": c.now}}
+		w.Overrides = map[string]Override{"db": {UpgradeTo: c.upgradeTo}}
+		w.Deployment.Tags = map[string]map[string]string{}
+		before := &Service{summary: summary{Facts: postgres(c.state), Volumes: []string{"shop-db"}}}
+		var a renderer.App
+		a.Name = "shop-db"
+		a.Volumes = []renderer.Volume{inVolume("db").volume}
+		image := postgres("18")
+		image.Data = "/opt"
+
+		err := w.checkVersion(t.Context(), ServiceChange{Name: "db", before: before, service: &compose.Service{}}, a, image)
+
+		if !says(err, c.refuses) || w.upgradesService("db") != c.upgrades {
+			t.Errorf("%s: it is upgraded: %t (%v)", c.what, w.upgradesService("db"), err)
+		}
+	}
 }
 
 func TestWhichDataADatabaseMayStartOn(t *testing.T) {

@@ -25,6 +25,10 @@ func inFolder(folder string) place {
 	return place{volume: renderer.Volume{Path: "/opt"}, folder: folder}
 }
 
+func onNAS(share string) place {
+	return place{volume: renderer.Volume{Path: "/opt"}, folder: "/", share: share}
+}
+
 func readOnly(p place) place {
 	p.volume.ReadOnly = true
 	return p
@@ -127,6 +131,7 @@ func TestWhichRemountWouldLeaveDataBehind(t *testing.T) {
 		{"to an import", inVolume("full"), inVolume("imported"), "", ""},
 		{"to an external volume", inVolume("full"), external, "", ""},
 		{"to a folder", inVolume("full"), inFolder("/srv"), "", toFolder},
+		{"to a share", inVolume("full"), onNAS("nas:/data"), "", toFolder},
 		{"to the root disk", inVolume("full"), place{}, "mount a named volume", ""},
 		{"the data of a replica, to the root disk", ofReplica, place{}, "keep the previous image", ""},
 
@@ -147,12 +152,14 @@ func TestWhichRemountWouldLeaveDataBehind(t *testing.T) {
 		{"to the import of another folder", inFolder("/mnt"), inVolume("imported"), "", ""},
 		{"to the import of its parent", inFolder("/srv/db"), inVolume("imported"), "would get /srv, but has /srv/db", ""},
 		{"to another folder", inFolder("/srv"), inFolder("/mnt"), "", toFolder},
+		{"to a share", inFolder("/srv"), onNAS("nas:/data"), "", toFolder},
 		{"to a local copy of its file", inFolder("/srv"), inVolume("new", rowsFile("a")), "", ""},
 		{"to a volume for ~", inFolder("/srv"), inVolume("home"), "write its absolute path", ""},
 		{"an empty folder, to a new volume", inFolder("/empty"), inVolume("new"), "", ""},
 		{"an empty folder, to another", inFolder("/empty"), inFolder("/mnt"), "", ""},
 		{"a folder that no instance shows", inFolder("/destroyed"), inVolume("new"), emptied, ""},
 		{"an external volume, to an import", external, inVolume("imported"), "", ""},
+		{"a share whose NAS gets another name", onNAS("nas:/data"), onNAS("nas.home:/data"), "", ""},
 		{"a folder that it only reads", readOnly(inFolder("/srv")), inVolume("new"), "", "Folder is no longer mounted"},
 		{"that folder, to its import", readOnly(inFolder("/srv")), inVolume("imported"), "", ""},
 		{"that folder, to another", readOnly(inFolder("/srv")), inFolder("/mnt"), "", ""},
@@ -164,7 +171,7 @@ func TestWhichRemountWouldLeaveDataBehind(t *testing.T) {
 		if !says(err, c.refuses) || warns != c.warns {
 			t.Errorf("%s: it warns %q, and refuses with %v", c.what, warns, err)
 		}
-		if looks := len(w.Deployment.Folders) > 0; looks != (c.warns == toFolder) {
+		if looks := len(w.Deployment.Folders) > 0; looks != (c.warns == toFolder && c.to.onServer()) {
 			t.Errorf("%s: the apply looks into the folder: %t", c.what, looks)
 		}
 	}

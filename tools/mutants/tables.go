@@ -102,11 +102,23 @@ var tables = []table{
 		},
 	},
 	{path: "internal/stack/version_test.go", rules: []string{"version.go checkVersion"}},
-	{path: "internal/stack/follow_test.go", rules: []string{"follow.go followTags followsTags whyHeld updateOf joinsOtherStacks"}},
+	{
+		path:  "internal/stack/follow_test.go",
+		rules: []string{"follow.go followTags followsTags whyHeld updateOf joinsOtherStacks"},
+		excuses: map[string]string{
+			`whyHeld: why != "" is true`: "a service has no policy of versions, so Objection has each refusal of its database",
+		},
+	},
 
 	// Other nodes.
 	{path: "internal/stack/copies_test.go", rules: []string{"copies.go sortCopies", "place.go movesData"}},
-	{path: "internal/stack/node_test.go", rules: []string{"node.go checkAbandons whyNotBeside whyNotElsewhere lostVolumes checkLostData"}},
+	{
+		path:  "internal/stack/node_test.go",
+		rules: []string{"node.go checkAbandons whyNotBeside whyNotElsewhere lostVolumes checkLostData"},
+		excuses: map[string]string{
+			`checkLostData: found.Recorded is true`: "a change retires a copy without a record only if it also gives up that node",
+		},
+	},
 	{
 		path:  "internal/stack/move/move_test.go",
 		rules: []string{"move.go mountsShadow mustWait leavingFor", "check.go obstacle mayLoseVolumes", "fence.go behindFence isUnusedFence"},

@@ -69,6 +69,7 @@ func TestWhichVolumeOfAReplicaMoves(t *testing.T) {
 		mounted            string // without one, its own volume
 		node, group, stack string
 		remote             bool // all nodes share the pool
+		drained            bool // the replica has to leave m1
 		want               string
 	}{
 		{what: "no change"},
@@ -78,7 +79,10 @@ func TestWhichVolumeOfAReplicaMoves(t *testing.T) {
 		{what: "its own node", node: "m1"},
 		{what: "another group", group: "new", want: "pool slow on a node of cluster group new"},
 		{what: "its own group", group: "old"},
+		{what: "a drained node", drained: true, want: "pool slow on another node"},
+		{what: "a drained node of its group", group: "old", drained: true, want: "pool slow on a node of cluster group old"},
 		{what: "a pool that all nodes share", node: "m2", remote: true},
+		{what: "that pool on a drained node", drained: true, remote: true},
 
 		{what: "a shared volume", volume: renderer.Volume{Pool: "fast", Shared: true}, mounted: "web-data"},
 		{what: "an existing volume", volume: renderer.Volume{Pool: "fast", Existing: "web-0-data"}},
@@ -93,6 +97,7 @@ func TestWhichVolumeOfAReplicaMoves(t *testing.T) {
 		task := Task{Current: &inventory.Instance{Node: "m1", Mounts: map[string]inventory.Mount{"data": mount}}}
 		task.Replica.Key = "0"
 		task.Replica.Node = c.node
+		task.Leaves = c.drained
 		seen := inventory.App{Nodes: map[string]app.NodeStatus{"m1": "online"}, Groups: map[string][]string{"m1": {"old"}}}
 
 		got := ""

@@ -32,6 +32,24 @@ func TestWhatTheSweeperTakes(t *testing.T) {
 	}
 }
 
+func TestWhichInstanceIsTemporaryForAnyOwner(t *testing.T) {
+	for _, c := range []struct {
+		what, name string
+		want       bool
+	}{
+		{"a part of a sandbox", SandboxName("shop") + "-db", true},
+		{"a toolbox", ToolboxName("blog"), true},
+		{"the toolbox of a sandbox", ToolboxName(SandboxName("shop")), true},
+		{"a service", "shop-db", false},
+		{"a service of a stack that the user has named sandbox", "sandbox-database", false},
+		{"a name that only ends like a toolbox", "my-" + ToolboxName("shop"), false},
+	} {
+		if got := IsInstance(c.name); got != c.want {
+			t.Errorf("%s: it is temporary: %t", c.what, got)
+		}
+	}
+}
+
 func TestFreezeOfAnEarlierAgentIsRead(t *testing.T) {
 	var agent incus.Instance
 	agent.Config = map[string]string{"user.homelab-ops.freezes": "shop-db,shop-web"}
