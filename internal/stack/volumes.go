@@ -127,7 +127,7 @@ func (w *Work) checkRemount(ctx context.Context, m remount) error {
 		return w.checkDropped(ctx, m)
 	case m.to.onServer():
 		return w.checkToFolder(ctx, m)
-	case m.to.share != "" && m.from.share == "":
+	case m.to.share != "":
 		w.Warnings.Addf("Data is not copied to the folder", "in service %s, %s becomes %s, and has the data of %s now. "+
 			"Copy that data there before the apply, while the service is stopped.", m.service, m.at, m.to, m.from)
 		return nil

@@ -159,7 +159,7 @@ func TestWhichRemountWouldLeaveDataBehind(t *testing.T) {
 		{"an empty folder, to another", inFolder("/empty"), inFolder("/mnt"), "", ""},
 		{"a folder that no instance shows", inFolder("/destroyed"), inVolume("new"), emptied, ""},
 		{"an external volume, to an import", external, inVolume("imported"), "", ""},
-		{"a share whose NAS gets another name", onNAS("nas:/data"), onNAS("nas.home:/data"), "", ""},
+		{"a share, to another", onNAS("nas:/data"), onNAS("nas:/new"), "", toFolder},
 		{"a folder that it only reads", readOnly(inFolder("/srv")), inVolume("new"), "", "Folder is no longer mounted"},
 		{"that folder, to its import", readOnly(inFolder("/srv")), inVolume("imported"), "", ""},
 		{"that folder, to another", readOnly(inFolder("/srv")), inFolder("/mnt"), "", ""},
