@@ -19,6 +19,7 @@ import (
 // anUpdate is an apply of shop, in which clock has further keys.
 type anUpdate struct {
 	what     string
+	spans    bool   // the stack was created on the nodes m1 and m2, with its data on m1
 	file     string // without one, shop
 	clock    string // the further keys
 	from, to string // the edit of the file; without one, ZONE of clock changes
@@ -39,11 +40,15 @@ const (
 	startFirst = "deploy: {update_config: {order: start-first}}"
 )
 
-func (u anUpdate) check(t *testing.T) {
+func (u anUpdate) plan(t *testing.T) Change {
 	t.Helper()
 	before := strings.Replace(cmp.Or(u.file, shop), "{ZONE: a}", strings.TrimSuffix("{ZONE: a}, "+u.clock, ", "), 1)
 	after := strings.Replace(before, cmp.Or(u.from, "ZONE: a"), cmp.Or(u.to, "ZONE: b"), 1)
-	known := applied(draftOf(t, before, u.both))
+	create := applied
+	if u.spans {
+		create = appliedOnTwoNodes
+	}
+	known := create(draftOf(t, before, u.both))
 	if u.known != nil {
 		u.known(&known)
 	}
@@ -53,7 +58,25 @@ func (u anUpdate) check(t *testing.T) {
 		u.draft(draft)
 	}
 
-	change := draft.Plan(cmp.Or(u.prior, &Prior{Applied: true}), known)
+	return draft.Plan(cmp.Or(u.prior, &Prior{Applied: true}), known)
+}
+
+func appliedOnTwoNodes(d *Draft) Memory {
+	cluster := &Cluster{Data: "m1", Nodes: []placement.Node{{Name: "m1", Status: "online"}, {Name: "m2", Status: "online"}}}
+	creation := d.Plan(nil, Memory{Cluster: cluster})
+	known := foundAfter(creation)
+	known.Cluster = cluster
+	for _, s := range creation.Services {
+		for key, replica := range known.Services[s.Want.App.Name].Seen.Replicas {
+			replica.Active.Node = s.Want.Spots[key].Node
+		}
+	}
+	return known
+}
+
+func (u anUpdate) check(t *testing.T) {
+	t.Helper()
+	change := u.plan(t)
 
 	var stopped []string
 	for _, s := range change.Services {
@@ -111,6 +134,10 @@ func halted(i *inventory.Instance) {
 	i.State = inventory.Stopped
 }
 
+func suspended(i *inventory.Instance) { i.Suspended = true }
+
+func keepsDBStopped(a *Arguments) { a.Overrides = map[string]Override{"db": {Stopped: true}} }
+
 // onCluster puts all instances on m1, and the local volumes on a node.
 func onCluster(data string) func(*Memory) {
 	return func(m *Memory) {
@@ -142,6 +169,7 @@ func TestWhichServicesStopWithoutARestorePoint(t *testing.T) {
 		{what: "a restore_point after an import", after: returns, prior: &Prior{}, want: stopsClock},
 		{what: "a restore_point that has acted", both: returns, prior: &Prior{Applied: true, RestorePoint: "shop-g0"}, want: stopsClock},
 		{what: "a restore_point that is removed", prior: &Prior{Applied: true, RestorePoint: "shop-g0"}, want: stopsClock},
+		{what: "beside a service that stays stopped", both: keepsDBStopped, known: instanceOf("db", halted), want: stopsClock},
 
 		{what: "a service that writes to a volume", clock: "volumes: [db:/data]", want: stopsAll, because: "service clock can write to data"},
 		{what: "a service that writes to a folder of the server", clock: "volumes: [/srv/clock:/data]", want: stopsAll},
@@ -186,10 +214,17 @@ func isPostgreSQL(m *Memory) {
 func TestWhichServicesKeepRunningBesideARestorePoint(t *testing.T) {
 	with := func(from, to string) string { return strings.Replace(postgresShop, from, to, 1) }
 	also := func(more func(*Memory)) func(*Memory) { return func(m *Memory) { isPostgreSQL(m); more(m) } }
+	withShare := with("media: }", `media: , nas: {driver_opts: {type: nfs, device: ":/nas", o: addr=nas}}}`)
+	hasReturned := func(i *inventory.Instance) { i.Tags.Restored = "shop-g0" }
+	interruptedMove := func(m *Memory) {
+		onCluster("m2")(m)
+		instanceOf("web", suspended)(m)
+	}
 	const stopsWeb, stopsData = "recreate: web", "recreate: db web"
 	for _, u := range []anUpdate{
 		{what: "PostgreSQL and a service without data", want: stopsWeb},
 		{what: "a new service", from: "  clock:", to: "  new: {image: example/new}\n  clock:", want: "recreate: new web"},
+		{what: "a new service that never ends", from: "  clock:", to: "  new: {image: example/new, restart: always}\n  clock:", want: "recreate: new web"},
 		{what: "another database", known: func(*Memory) {}, want: stopsData},
 		{what: "a client in the image of PostgreSQL", file: with("ports:", "command: [dump-daily], ports:"), want: stopsData},
 		{what: "a PostgreSQL that changes", from: "ports:", to: "environment: {A: a}, ports:", want: stopsData},
@@ -198,12 +233,22 @@ func TestWhichServicesKeepRunningBesideARestorePoint(t *testing.T) {
 		{what: "a PostgreSQL whose volume another service loses", file: with("media:/media", "db:/media"),
 			from: "db:/media", to: "media:/media", want: stopsData},
 		{what: "a PostgreSQL in a folder of the server", file: with("db:/data", "/srv/db:/data"), want: stopsData},
+		{what: "a PostgreSQL with two replicas", file: with(`ports: ["5432:5432"]`, "deploy: {replicas: 2}"),
+			both: func(a *Arguments) { a.Input.Overrides = map[string]compose.Override{"db": {ShareSafe: "it locks"}} }, want: stopsData},
 		{what: "a PostgreSQL that doesn't run", known: also(instanceOf("db", func(i *inventory.Instance) { i.State = inventory.Stopped })), want: stopsData},
 		{what: "a PostgreSQL that moves", both: onM1, known: also(onCluster("m2")), want: stopsData},
 		{what: "a service with data", clock: "volumes: [/cache]", want: "recreate: clock web"},
 		{what: "a service that writes to a folder of the server", clock: "volumes: [/srv/clock:/data]", want: "recreate: clock web"},
+		{what: "a service that writes to a share", file: withShare, clock: "volumes: [nas:/data]", want: "recreate: clock web"},
+		{what: "a service that only reads a share", file: withShare, clock: "volumes: [\"nas:/data:ro\"]", want: stopsWeb},
+		{what: "a service whose limit changes", from: "media]}\n  clock: {", to: "media], user: daemon}\n  clock: {mem_limit: 64m, ",
+			want: "recreate: clock web"},
+		{what: "a service whose instance was deleted", known: also(withoutInstances("clock")), want: "recreate: clock web"},
 		{what: "a service that wants a restart", clock: "depends_on: {web: {condition: service_started, restart: true}}", want: "recreate: clock web"},
 		{what: "a return to a restore point", after: returns, want: stopsAll},
+		{what: "a return that one service has made before", after: returns, known: also(instanceOf("clock", hasReturned)), want: stopsAll},
+		{what: "the rollback of an interrupted update", known: also(instanceOf("web", suspended)), want: stopsAll},
+		{what: "an interrupted move", both: onM1, known: also(interruptedMove), want: stopsData},
 	} {
 		u.file = cmp.Or(u.file, postgresShop)
 		u.from = cmp.Or(u.from, "web:1")
@@ -228,6 +273,80 @@ func TestPortsThatLeadToDataCloseForARestorePoint(t *testing.T) {
 	}
 }
 
+// fates returns the strategy, and what the users of each service notice.
+func fates(c Change) string {
+	var all []string
+	for _, s := range c.Services {
+		var words []string
+		for word, applies := range map[string]bool{
+			"rolls":  s.Want.StartsFirst(),
+			"stops":  c.StopsService(s),
+			"off":    s.StaysStopped(),
+			"serves": s.Want.StaysOpen,
+			"closes": s.Want.KeepsRunning && !s.Want.StaysOpen,
+		} {
+			if applies {
+				words = append(words, word)
+			}
+		}
+		slices.Sort(words)
+		if len(words) > 0 {
+			all = append(all, s.Name+" "+strings.Join(words, " and "))
+		}
+	}
+	slices.Sort(all)
+	return string(c.Strategy.Kind) + ": " + strings.Join(all, ", ")
+}
+
+func (u anUpdate) checkFates(t *testing.T) {
+	t.Helper()
+	change := u.plan(t)
+	if got := fates(change); got != u.want {
+		t.Errorf("%s: got %q, want %q", u.what, got, u.want)
+	}
+	if warnings := fmt.Sprint(change.Warnings); strings.Contains(warnings, "doesn't roll") {
+		t.Errorf("%s: it warns %s", u.what, warnings)
+	}
+}
+
+func TestWhichServicesServeDuringAnUpdate(t *testing.T) {
+	for _, u := range []anUpdate{
+		{what: "without a restore point", want: "replace: clock stops, db serves, web serves"},
+		{what: "with a restore point", from: "clock:1", to: "clock:2", want: "recreate: clock stops, db closes, web stops"},
+		{what: "a PostgreSQL that is to stop isn't frozen", from: "web:1", to: "web:2", after: keepsDBStopped,
+			want: "recreate: clock serves, db off, web stops"},
+	} {
+		u.file = postgresShop
+		u.known = isPostgreSQL
+		u.checkFates(t)
+	}
+}
+
+func TestWhichServicesServeWhileReplicasChangeTheirNodes(t *testing.T) {
+	const twice, global = "deploy: {replicas: 2}", "deploy: {mode: global}"
+	drains := func(node string) func(*Arguments) { return func(a *Arguments) { a.Drained = []string{node} } }
+	onM2 := instanceOf("clock", func(i *inventory.Instance) { i.Node = "m2" })
+	withJob := strings.Replace(postgresShop, "  clock:", "  job: {image: example/job, restart: always, user: a}\n  clock:", 1)
+	for _, u := range []anUpdate{
+		{what: "one replica needs no restore point, although it reaches data", clock: "depends_on: [db]", known: onM2, after: drains("m2"),
+			want: "replace: clock stops, db serves, web serves"},
+		{what: "two replicas", clock: twice, after: drains("m2"), want: "rolling: clock rolls"},
+		{what: "two replicas, beside a service that is replaced alone", file: withJob, clock: twice, from: "user: a", to: "user: b", after: drains("m2"),
+			want: "replace: clock rolls and serves, db serves, job stops, web serves"},
+		{what: "two replicas, beside a restore point", clock: twice, from: "web:1", to: "web:2", after: drains("m2"),
+			want: "recreate: clock rolls and serves, db stops, web stops"},
+		{what: "a global service gains a node, beside a restore point", clock: global, from: "web:1", to: "web:2", both: drains("m2"),
+			after: func(a *Arguments) { a.Drained = nil }, want: "recreate: clock serves, db stops, web stops"},
+		{what: "the data moves, and a service reaches it", clock: twice + ", depends_on: [web]", after: drains("m1"),
+			want: "recreate: clock rolls and serves, db stops, web stops"},
+	} {
+		u.spans = true
+		u.file = cmp.Or(u.file, postgresShop)
+		u.to = cmp.Or(u.to, "ZONE: a")
+		u.checkFates(t)
+	}
+}
+
 func TestServiceThatOthersWaitForStopsAll(t *testing.T) {
 	for _, condition := range []string{"{condition: service_started, restart: true}", "{condition: service_completed_successfully}"} {
 		waits := "}\n  job: {image: example/job, depends_on: {clock: " + condition + "}"
@@ -239,7 +358,6 @@ func TestServiceThatOthersWaitForStopsAll(t *testing.T) {
 func TestWhichUpdateRolls(t *testing.T) {
 	const writes, reads = startFirst + ", volumes: [db:/data]", startFirst + ", volumes: [\"db:/data:ro\"]"
 	volumeOfImage := func(m *Memory) { m.Services["shop-clock"].Facts.Volumes = []string{"/cache"} }
-	suspended := func(i *inventory.Instance) { i.Suspended = true }
 	withPolicies := strings.ReplaceAll(shop, `:1", `, `:1", restart: "no", `)
 	for _, u := range []anUpdate{
 		{what: "a service that starts first", clock: startFirst, want: "rolling"},
@@ -250,6 +368,7 @@ func TestWhichUpdateRolls(t *testing.T) {
 		{what: "a service that may share the volume of its image", clock: startFirst, both: shareSafe, known: volumeOfImage, want: "rolling"},
 		{what: "more replicas, which replace none", clock: "deploy: {replicas: 2, update_config: {order: start-first}}, volumes: [\"db:/data:ro\"]",
 			both: ownIDs, from: "replicas: 2", to: "replicas: 3", want: "rolling"},
+		{what: "beside a service that stays stopped", clock: startFirst, both: keepsDBStopped, known: instanceOf("db", halted), want: "rolling"},
 		{what: "no edit", clock: startFirst, to: "ZONE: a", want: "in-place"},
 		{what: "its removal", file: withPolicies, clock: startFirst, from: "  clock:", to: "  #", want: "in-place"},
 

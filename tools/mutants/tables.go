@@ -18,6 +18,7 @@ var tables = []table{
 			`passOnStrategy: s.Want.StartsFirst() is true`: "any other service gets the same plan again",
 			`keepsImage: s.before != nil is true`:          "whyRestorePoint has already returned for a new service",
 			`leadsToData: s.Removed() is false`:            "no service reaches one that the file no longer has",
+			`wantsRolling: s.asksToRoll() is true`:         "whyNotRolling asks the same",
 		},
 	},
 	{
