@@ -45,7 +45,8 @@ func (r *reader) findAdopted() {
 		for _, m := range config.Volumes {
 			source := r.serverPath(m)
 			isNamed := slices.ContainsFunc(r.Adopted, func(folder string) bool { return app.Within(source, folder) })
-			if source != "" && isNamed && !m.ReadOnly && seemsFolder(source) {
+			isFolder := seemsFolder(source) || slices.Contains(r.Adopted, source)
+			if source != "" && isNamed && !m.ReadOnly && isFolder {
 				written = append(written, source)
 			}
 		}

@@ -91,6 +91,8 @@ func (s Stack) canLeave(g group, name string) bool {
 		return true
 	case node.Online():
 		return !slices.ContainsFunc(g.services, func(service Service) bool { return service.Bound })
+	case node.Evacuated: // it is only maintained, and has later data than any backup
+		return false
 	default:
 		return node.Status == app.NodeOffline && s.Restores
 	}

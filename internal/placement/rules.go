@@ -15,6 +15,7 @@ import (
 type Node struct {
 	Name         string            `json:"name"`
 	Status       app.NodeStatus    `json:"status"`
+	Evacuated    bool              `json:"evacuated,omitempty"` // also while it is offline
 	Architecture string            `json:"architecture"`
 	Manager      bool              `json:"manager,omitempty"`
 	Labels       map[string]string `json:"labels,omitempty"` // its user.* keys, without that prefix

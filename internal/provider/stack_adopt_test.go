@@ -115,6 +115,14 @@ func TestFolderThatTwoStacksMountStaysAFolder(t *testing.T) {
 			says(t, d.stack().plan(other(d, "/srv/x/sub:/a")).diagnostics, "Change refused", why)
 			warns(t, d.stack().plan(other(d, "/srv:/a:ro")).diagnostics, "Folder gets no new data", "other mounts /srv")
 		},
+		"the other one comes after a destroy": func(t *testing.T) {
+			d := adoptedDiary(t)
+			d.mustNot("destroy", d.destroy())
+			for _, config := range []values{other(d, "/srv/x/sub:/a"), adopting(other(d, "/srv/x:/a"), "/srv")} {
+				d.configure(values{})
+				says(t, d.stack().plan(config).diagnostics, "Change refused", "stale data in /srv/x", "volume shop-srv-x")
+			}
+		},
 		"both are in one plan": func(t *testing.T) {
 			d := runningDiary(t, "/srv/x:/data")
 			d.mustNot("plan", d.stack().plan(other(d, "/srv/x/sub:/a")).diagnostics)
@@ -150,4 +158,20 @@ func TestImportFromDockerFindsTheVolumeOfTheProject(t *testing.T) {
 		mentions(t, n.plan(with(n.config, "volumes", values{"data": fromDocker})).diagnostics, "/var/lib/docker/volumes/"+folder+"/_data")
 		says(t, n.plan(with(n.config, "volumes", values{"./config": fromDocker})).diagnostics, "Change refused", "only for a named volume")
 	}
+}
+
+func TestFolderWithTheNameOfAFileIsAdoptedIfItIsNamed(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.write("compose.yaml", strings.Replace(shopFile, "db:/data", "/srv/db:/data, /srv/seafile:/shared", 1))
+	warns(t, s.plan(adopting(s.config, "/srv", "/srv/seafile")).diagnostics, "Folders and volumes", "/srv/seafile is the new volume shop-srv-seafile")
+}
+
+func TestFolderIsNotCopiedOnAnotherNode(t *testing.T) {
+	t.Parallel()
+	s := newShop(t, homeCluster...)
+	s.write("compose.yaml", strings.Replace(shopFile, "db:/data", "/srv/db:/data", 1))
+	s.mustApply(s.on("m1"))
+	says(t, s.plan(adopting(s.on("m2"), "/srv")).diagnostics, "Change refused", "/srv/db of node m1", "copied on node m2")
+	s.mustNot("plan", s.plan(adopting(s.on("m1"), "/srv")).diagnostics)
 }

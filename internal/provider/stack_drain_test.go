@@ -250,6 +250,26 @@ func TestDrainOfADeadNodeLeavesItsDataUntilTheUserAsksForTheBackup(t *testing.T)
 	s.mustBeSettled(s.config)
 }
 
+func TestMaintenanceNeverStartsAStackFromItsBackup(t *testing.T) {
+	t.Parallel()
+	s := newSwarm(t, homeCluster...)
+	o := s.runningOffsite(backuptest.NewRepository())
+	s.write("compose.yaml", spreadFile)
+	s.config = backedUp(s.config)
+	s.drain("m1")
+	s.mustApply(s.config)
+	s.appends("shop-db", rows, "a")
+	s.must(o.agents.RunNow(t.Context(), theAgent+"-m2", "shop"))
+	s.config = backedUp(s.config, "restore", "latest")
+	s.mustApply(s.config)
+
+	s.incus.EvacuateMember("m2")
+	s.incus.OfflineMember("m2")
+	s.drain("m2")
+	s.mustBeSettled(s.config)
+	warns(t, s.plan(s.config).diagnostics, "Stack is without its node", "the data of an evacuated node is not given up", "incus cluster remove --force m2")
+}
+
 func TestDrainTakesReplicasOffAnEvacuatedNode(t *testing.T) {
 	t.Parallel()
 	s := spreadShop(t)

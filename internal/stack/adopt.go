@@ -5,8 +5,10 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -16,6 +18,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/temporary"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 )
 
 // This file keeps services from the stale data in a folder whose place a volume has taken.
@@ -79,7 +82,14 @@ func (w *Work) checkAdoptions(ctx context.Context) error {
 	if err := w.checkStale(uses); err != nil {
 		return err
 	}
+	if err := w.checkOtherOwners(ctx, uses); err != nil {
+		return err
+	}
+	return w.checkFormerOwners(ctx, uses)
+}
 
+// checkOtherOwners compares some uses with those of all other instances.
+func (w *Work) checkOtherOwners(ctx context.Context, uses []app.FolderUse) error {
 	project, err := inventory.ReadProject(ctx, w.engine.Incus, inventory.NoStates)
 	if err != nil {
 		return err
@@ -116,13 +126,48 @@ func (w *Work) checkStale(uses []app.FolderUse) error {
 		for _, use := range uses {
 			isCopied := use.Adopted && use.Path != folder && overlap(use.Path, folder)
 			if isCopied || (!use.Adopted && within(use.Path, folder)) {
-				return refuse("a service would get the stale data in %s, because volume %s has taken the place of %s. Undo the change of adopt_folders or "+
-					"of the mounts. Or write the volume back (%s), and run `incus storage volume unset %s %[2]s %[6]s`",
-					use.Path, name, folder, app.Manual+"guides/move-from-docker.md#the-way-back", have.Pool, app.KeyAdopted)
+				return refuseStale(use, have)
 			}
 		}
 	}
 	return nil
+}
+
+// checkFormerOwners refuses a folder whose later data is in a volume that another stack has kept. It finds such a volume by its name.
+func (w *Work) checkFormerOwners(ctx context.Context, uses []app.FolderUse) error {
+	var endings []string
+	for _, use := range uses {
+		for folder := use.Path; folder != "/"; folder = path.Dir(folder) {
+			endings = append(endings, "-"+compose.VolumeKey(folder))
+		}
+	}
+
+	volumes, err := w.engine.Volumes(w.Deployment.Pools).Named(ctx, nil, func(name string) bool {
+		return slices.ContainsFunc(endings, func(ending string) bool { return strings.HasSuffix(name, ending) })
+	})
+	if err != nil {
+		return err
+	}
+
+	for _, have := range volumes {
+		folder, owner := have.Config[app.KeyAdopted], have.Config[app.KeyStack]
+		isOfOtherStack := owner != w.Input.Name && have.Name == owner+"-"+compose.VolumeKey(folder)
+		if !isOfOtherStack || have.Config[app.KeyImporting] != "" {
+			continue
+		}
+		for _, use := range uses {
+			if within(use.Path, folder) {
+				return refuseStale(use, have)
+			}
+		}
+	}
+	return nil
+}
+
+func refuseStale(use app.FolderUse, have volume.Stored) error {
+	return refuse("a service would get the stale data in %s, because volume %s has taken the place of %s. Undo the change of adopt_folders or "+
+		"of the mounts. Or write the volume back (%s), and run `incus storage volume unset %s %[2]s %[6]s`",
+		use.Path, have.Name, have.Config[app.KeyAdopted], app.Manual+"guides/move-from-docker.md#the-way-back", have.Pool, app.KeyAdopted)
 }
 
 // WrittenFolders warns of the adopted folders that something has changed since their copy. It leaves out those that it can't read.

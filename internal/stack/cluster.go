@@ -111,7 +111,8 @@ func ReadCluster(ctx context.Context, e *rollout.Engine, at Site, services Servi
 func nodesOf(nodes fleet.Fleet, managerGroup string) (all []placement.Node) {
 	for _, n := range nodes.Nodes {
 		one := placement.Node{
-			Name: n.Name, Status: n.Status, Architecture: n.Architecture, Manager: slices.Contains(n.Groups, managerGroup), Labels: map[string]string{},
+			Name: n.Name, Status: n.Status, Evacuated: n.Evacuated,
+			Architecture: n.Architecture, Manager: slices.Contains(n.Groups, managerGroup), Labels: map[string]string{},
 		}
 		for key, value := range n.Config {
 			if label, is := strings.CutPrefix(key, "user."); is {

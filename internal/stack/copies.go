@@ -137,6 +137,9 @@ func (p *planner) sortCopies() {
 			p.Outage = &Outage{Node: found.Node, Offline: p.cluster.IsOffline(found.Node), Services: needed, Pinned: p.Node != ""}
 			p.Outage.Drained = slices.Contains(p.Drained, found.Node)
 			p.Outage.HasData = found.Node == p.placed.Data && p.cluster.Data == found.Node
+			if p.Outage.Drained {
+				p.Outage.Obstacle = p.whyNotDrained(found)
+			}
 		case p.cluster.node(found.Node).Status == app.NodeEvacuated: // that has stopped its instances, and they can be deleted at once
 			p.abandons = append(p.abandons, found)
 			p.retires = append(p.retires, found)

@@ -67,6 +67,22 @@ func TestWhenAnOutageAdvisesARestore(t *testing.T) {
 	}
 }
 
+func TestOutageSaysWhyADrainLeavesTheStackOnItsNode(t *testing.T) {
+	for drained, want := range map[string]string{"m1": `drain_nodes = ["m2"]`, "m2": "the data of an evacuated node is not given up"} {
+		change := &planner{}
+		change.prior = &Prior{}
+		change.Drained = []string{drained}
+		change.cluster = &Cluster{Data: "m2", Nodes: []placement.Node{{Name: "m2", Status: app.NodeOffline, Evacuated: true}}, Copies: copyOn("m2")}
+		change.placed = placement.Placement{Data: "m2", Replicas: map[string]map[string]string{"db": {"0": "m2"}}}
+
+		change.sortCopies()
+
+		if text := change.Outage.String(); !strings.Contains(text, want) {
+			t.Errorf("with %s drained, it says %q", drained, text)
+		}
+	}
+}
+
 func TestWhenTheDataOfAStackMoves(t *testing.T) {
 	lost := func(node string) []Copy { return []Copy{{Abandoned: inventory.Abandoned{Node: node}}} }
 	for _, c := range []struct {

@@ -24,7 +24,8 @@ type Outage struct {
 	Services []string
 	Pinned   bool // by the argument node
 	Drained  bool
-	HasData  bool // the node has the volumes of the stack
+	HasData  bool   // the node has the volumes of the stack
+	Obstacle string // why the stack can't leave the node, although that is drained
 }
 
 // evacuation returns nil unless a node of the services is evacuated.
@@ -52,6 +53,9 @@ func (o Outage) String() string {
 	case o.Pinned:
 		return fmt.Sprintf("its node %s is offline. Bring it back. If it stays down, set another node and backup.restore = \"latest\", "+
 			"to start the stack from its backup", o.Node)
+	case o.Obstacle != "":
+		return fmt.Sprintf("node %s, which runs %s, is offline, and the stack can't leave it: %s. %s",
+			o.Node, inventory.Joined(o.Services), o.Obstacle, move.RemovalAdvice(o.Node))
 	}
 
 	var lines []string
@@ -99,6 +103,14 @@ func (w *Work) checkAbandons() error {
 		}
 	}
 	return nil
+}
+
+// whyNotDrained says why drain_nodes doesn't take the stack off an offline node; empty if only a restore or another node is missing.
+func (b blueprint) whyNotDrained(found Copy) string {
+	if found.Node == b.placed.Data && b.cluster.node(found.Node).Evacuated {
+		return "the data of an evacuated node is not given up"
+	}
+	return b.whyNotBeside(found)
 }
 
 func (b blueprint) whyNotBeside(found Copy) string {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 
@@ -90,18 +91,38 @@ func (w *Work) checkServerPaths(want plan.Request) {
 		w.Warnings.Addf("Folders and devices don't move", "service %s gets what node %s has as %s. Put them there before the apply.",
 			service, to, strings.Join(ofServer(want.App.Devices), ", "))
 		for _, device := range want.App.Devices {
-			path, isData := app.ServerData(device)
-			if !isData || (w.LostData && w.RestoresBackup && w.Backup.FolderOf(path) != "") {
+			source, isData := app.ServerData(device)
+			if !isData || (w.LostData && w.RestoresBackup && w.Backup.FolderOf(source) != "") {
 				continue
 			}
-			folder := deploy.Folder{Path: path, Node: to, From: from, Refusal: refuse("service %s uses %s of node %s, but on node %s that is missing or "+
-				"empty. Copy or mount it there. To start without its files, put any file into it", service, path, from, to)}
+			folder := deploy.Folder{Path: source, Node: to, From: from, Refusal: refuse("service %s uses %s of node %s, but on node %s that is missing or "+
+				"empty. Copy or mount it there. To start without its files, put any file into it", service, source, from, to)}
 			if w.cluster.IsOffline(from) {
 				folder.From = ""
 			}
 			w.Deployment.Folders = append(w.Deployment.Folders, folder)
 		}
 	}
+}
+
+// checkImportNodes refuses to import a folder on another node than the one on which a service uses it.
+func (w *Work) checkImportNodes() error {
+	for _, one := range w.Deployment.Imports {
+		var nodes []string
+		for _, s := range w.now.Sorted() {
+			config, _ := s.Config()
+			usesIt := func(use app.FolderUse) bool { return !use.Adopted && within(use.Path, path.Clean(one.From)) }
+			if slices.ContainsFunc(app.FolderUses(w.Input.Name, config.App.Devices), usesIt) {
+				nodes = append(nodes, s.Nodes()...)
+			}
+		}
+
+		if len(nodes) > 0 && !slices.Contains(nodes, w.placed.Data) && !w.cluster.IsOffline(nodes[0]) {
+			return refuse("a service uses %s of node %s, but that folder would be copied on node %s. "+
+				"First apply the copy while node and drain_nodes leave the stack on %[2]s, and then move the stack", one.From, nodes[0], w.placed.Data)
+		}
+	}
+	return nil
 }
 
 // formerNodes returns where the App of a service has run. An interrupted apply may have abandoned all its instances.

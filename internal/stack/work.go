@@ -195,7 +195,7 @@ func (w *Work) checkRequests(ctx context.Context, nodes fleet.Fleet) error {
 	}
 
 	w.remounts = w.findRemounts()
-	if err := cmp.Or(w.checkEnv(), w.checkAdoptions(ctx), w.planStorage(), w.checkOfflineNodes(ctx, nodes)); err != nil {
+	if err := cmp.Or(w.checkEnv(), w.checkAdoptions(ctx), w.planStorage(), w.checkImportNodes(), w.checkOfflineNodes(ctx, nodes)); err != nil {
 		return err
 	}
 	return w.checkVolumes(ctx)
