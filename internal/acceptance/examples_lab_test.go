@@ -73,8 +73,10 @@ func runExamples(t *testing.T, chosen func(file string) bool) {
 		}
 		for _, example := range examples {
 			name := filepath.Base(filepath.Dir(example))
-			if !chosen(example) || strings.HasPrefix(name, "k8s-") || name == "homelabops_stack" || name == "homelabops_backup" {
-				continue // see TestLabKubernetesExamples; the others need Incus 7, see TestOfficialComposeFolder and TestOfficialBackupSurvivesTheServer
+			// See TestOfficialComposeFolder, TestOfficialBackupSurvivesTheServer and TestOfficialMonitorReportsADayOfTroubles.
+			needsIncus7 := slices.Contains([]string{"homelabops_stack", "homelabops_backup", "homelabops_monitor"}, name)
+			if !chosen(example) || needsIncus7 || strings.HasPrefix(name, "k8s-") { // see TestLabKubernetesExamples
+				continue
 			}
 			t.Run(name, func(t *testing.T) {
 				text, err := os.ReadFile(example)
