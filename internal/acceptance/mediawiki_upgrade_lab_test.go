@@ -104,12 +104,14 @@ func TestOfficialStackUpgradesPgvectorOrReturns(t *testing.T) {
 	run.apply(config("pgvector/pgvector:pg17"))
 	s.inside("search-db", `psql -U postgres -c "create extension vector; create table items as select n as id, array[n, n, n]::vector(3) as v `+
 		`from generate_series(1, 2000) n; create index on items using hnsw (v vector_l2_ops)"`)
+	s.inside("search-db", "echo mine | tee $PGDATA/backup_17.sql >$PGDATA/pg_hba.conf.bak")
 	want := s.shows("search-db", nearest)
 
 	says(t, run.fails(config("postgres:18.1", upgradeTo("18"))), "Error: Rolled back", `extension "vector" is not available`)
 	s.prints("search-db", "cat $PGDATA/PG_VERSION; "+nearest, "17\n"+want)
 	run.apply(config("pgvector/pgvector:pg18", upgradeTo("18")))
 	s.prints("search-db", "cat $PGDATA/PG_VERSION; "+nearest, "18\n"+want)
+	s.prints("search-db", "cat $PGDATA/backup_17.sql $PGDATA/pg_hba.conf.bak", "mine\nmine")
 	run.destroy()
 }
 

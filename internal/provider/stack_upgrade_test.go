@@ -170,6 +170,7 @@ func TestUpgradeWithoutAWayBackIsRefused(t *testing.T) {
 	t.Parallel()
 	for name, one := range map[string]struct{ before, after, why string }{
 		"a folder of the server": {"/srv/db:/data", "/srv/db:/data", `adopt_folders = ["/srv/db"]`},
+		"a mount in the data":    {"db:/data, /srv/wal:/data/pg_wal", "db:/data, /srv/wal:/data/pg_wal", "/data/pg_wal is a mount inside its data folder"},
 		"another volume":         {"db:/data", "media:/data", "mount that at /data"},
 	} {
 		t.Run(name, func(t *testing.T) {

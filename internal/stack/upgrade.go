@@ -68,9 +68,11 @@ func (w *Work) planUpgrade(ctx context.Context, s ServiceChange, a renderer.App,
 	}
 
 	old := now.Seen.First()
-	before, _ := placeOf(now.record.Config.load().App, cmp.Or(old.Config["environment.PGDATA"], now.Facts.Data))
+	oldApp := now.record.Config.load().App
+	oldFolder := cmp.Or(old.Config["environment.PGDATA"], now.Facts.Data)
+	before, _ := placeOf(oldApp, oldFolder)
 	after, _ := placeOf(a, dataFolder(a, facts))
-	if err := w.checkUpgrade(s, from, before, after, dataFolder(a, facts)); err != nil {
+	if err := cmp.Or(w.checkUpgrade(s, from, before, after, dataFolder(a, facts)), checkInnerMounts(oldApp, oldFolder)); err != nil {
 		return false, err
 	}
 
@@ -90,7 +92,8 @@ func dataFolder(a renderer.App, facts compose.Image) string {
 func (w *Work) checkUpgrade(s ServiceChange, from int, before, after place, folder string) error {
 	switch {
 	case from < oldestUpgraded:
-		return fmt.Errorf("upgrade_to needs data of PostgreSQL %d or later. Dump the database by hand, and give it a new volume", oldestUpgraded)
+		return fmt.Errorf("upgrade_to needs data of PostgreSQL %d or later. Dump the database by hand, and give it a new volume. "+
+			"Then set version in place of upgrade_to, apply, and load the dump", oldestUpgraded)
 	case s.service.App.Replicas > 1 || s.service.Deploy.Global || s.service.Deploy.StartsFirst:
 		return errors.New("upgrade_to needs a single instance that stops for its update. Remove its replicas and update_config")
 	case w.change.movesData() || w.LostData:
@@ -113,6 +116,17 @@ func (w *Work) checkUpgrade(s ServiceChange, from int, before, after place, fold
 	}
 	return fmt.Errorf("the new image keeps its data in %s, which is not in %s. To upgrade, mount that at %s in place of %s",
 		folder, before, top, before.volume.Path)
+}
+
+// checkInnerMounts returns an error if an App has a mount inside its data folder, which an upgrade can't empty.
+func checkInnerMounts(a renderer.App, folder string) error {
+	for _, top := range mountsOf(a) {
+		if at := top.volume.Path; at != path.Clean(folder) && within(at, path.Clean(folder)) {
+			return fmt.Errorf("%s is a mount inside its data folder. First apply the old image with those files in the data's own volume, "+
+				"or mounted outside %s", at, folder)
+		}
+	}
+	return nil
 }
 
 // warnOfUpgrades says what each upgrade does, and how much space it needs.

@@ -220,7 +220,7 @@ func overridesAttribute() schema.Attribute {
 					"although they have data.",
 			},
 			"share_safe": text("Why [several instances](../guides/replicas.md#replicas-that-share-data) may write to the volumes and folders of the service."),
-			"version":    text("Software version. Set it to accept a new major version."),
+			"version":    text("Software version. Set it to accept a new major version. To upgrade the data of PostgreSQL, set `upgrade_to` instead."),
 			"upgrade_to": schema.StringAttribute{
 				Optional: true, MarkdownDescription: "Major version of PostgreSQL, such as `18`. When the image has it, the apply " +
 					"[upgrades the data](../guides/upgrade-database.md).",

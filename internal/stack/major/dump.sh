@@ -56,8 +56,9 @@ shopt -s dotglob
 for entry in "$data"/*; do
 	case ${entry##*/} in
 	"${work##*/}" | lost+found) ;;
-	pg_*.conf) mv "$entry" "$work/kept" ;;
-	base | global | pg_* | PG_VERSION | postmaster.* | current_logfiles | backup_*) rm -rf "$entry" ;;
+	base | global | pg_commit_ts | pg_dynshmem | pg_logical | pg_multixact | pg_notify | pg_replslot | pg_serial | pg_snapshots | pg_stat | \
+		pg_stat_tmp | pg_subtrans | pg_tblspc | pg_twophase | pg_wal | pg_xact | PG_VERSION | postmaster.opts | postmaster.pid | \
+		current_logfiles | backup_label | backup_label.old | backup_manifest | tablespace_map | tablespace_map.old) rm -rf "$entry" ;;
 	*) mv "$entry" "$work/kept" ;;
 	esac
 done
