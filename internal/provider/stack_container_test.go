@@ -78,6 +78,22 @@ func workers(t *testing.T) *shop {
 	return s
 }
 
+func TestPlanNamesTheVolumesOfARemovedReplicaOnce(t *testing.T) {
+	t.Parallel()
+	for _, deleted := range []string{"", "shop-worker-1", "shop-worker-0 shop-worker-1"} {
+		s := workers(t)
+		s.mustApply(s.config)
+		for name := range strings.FieldsSeq(deleted) {
+			s.incus.Remove(name)
+		}
+		s.mustNot("refresh", s.refresh())
+
+		s.write("compose.yaml", `services: {worker: {image: "registry.example.net/worker:1", restart: always, scale: 1, environment: [TAG]}}`)
+		s.appliesWith(s.config, "Volumes kept", "shop-worker-1-")
+		s.appliesWithout(s.tag("1.1.0"), "Volumes kept")
+	}
+}
+
 func TestVolumesOfReplicasAreBackedUpAndRestored(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

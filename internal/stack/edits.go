@@ -178,16 +178,10 @@ func (w *Work) stored(name string) (volume.Stored, bool) {
 // warnOfLeftReplicas names the own volumes of the replicas that are removed. Change.Notices has the common volumes.
 func (w *Work) warnOfLeftReplicas() {
 	for _, s := range w.change.Services {
-		now := w.now[s.Want.App.Name]
-		if now == nil {
-			continue
-		}
-
 		var names []string
 		for _, have := range w.past.Volumes {
 			key := have.Config[app.KeyReplica]
-			removed := slices.ContainsFunc(s.Plan.Tasks, func(t plan.Task) bool { return t.Action == plan.Remove && t.Replica.Key == key })
-			if have.Config[app.KeyApp] == now.Seen.Name && removed {
+			if have.Config[app.KeyApp] == s.Want.App.Name && key != "" && w.losesReplica(s, key) {
 				names = append(names, have.Name)
 			}
 		}
@@ -196,4 +190,19 @@ func (w *Work) warnOfLeftReplicas() {
 				s.Name, inventory.Joined(names))
 		}
 	}
+}
+
+// losesReplica reports whether a change leaves out a replica that has volumes. Its instance may be gone already, as after an interrupted destroy.
+func (w *Work) losesReplica(s ServiceChange, key string) bool {
+	isIt := func(replica app.Replica) bool { return replica.Key == key }
+	if slices.ContainsFunc(s.Want.ReplicaList(), isIt) {
+		return false
+	}
+
+	now := w.now[s.Want.App.Name]
+	if now == nil || now.Seen.First() == nil {
+		return true
+	}
+	former, _ := now.Config()
+	return now.Seen.Replicas[key] != nil || slices.ContainsFunc(former.ReplicaList(), isIt)
 }

@@ -20,7 +20,8 @@ func TestEveryRealTestIsInASuite(t *testing.T) {
 	}
 	for _, p := range code.packages {
 		for _, test := range p.realTests {
-			if !slices.ContainsFunc(jobs, named("^"+test+"$")) {
+			isPublic := strings.HasPrefix(test, "TestPublic") // make test-public runs these without a queue
+			if !isPublic && !slices.ContainsFunc(jobs, named("^"+test+"$")) {
 				t.Errorf("no suite runs %s of %s: see the names in CONTRIBUTING.md", test, p.Dir)
 			}
 		}
