@@ -34,12 +34,15 @@ func sweep(ctx context.Context, o *operation) error {
 func restoreBackup(ctx context.Context, o *operation) error {
 	warnings, err := o.backup.RestoreData(ctx)
 	o.warn(warnings...)
-	if err != nil || !o.backup.Restored() {
+	if err != nil {
 		return err
 	}
 
 	if o.Stack == nil {
 		*o.App = o.backup.WithBuild(*o.App)
+		return nil
+	}
+	if !o.backup.Restored() && !o.Stack.AwaitsBackup() { // the volumes that no backup has given still need their imports
 		return nil
 	}
 

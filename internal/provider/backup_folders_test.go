@@ -279,4 +279,9 @@ func TestRecoveryOfOnlyAFolderStillImportsIntoANewVolume(t *testing.T) {
 	s.runningOffsite(first.repository)
 	config := with(backedUp(s.config, photoScope("restore", "latest")...), "volumes", values{"db": values{"import_from": "missing.tar"}})
 	mentions(t, s.apply(config), "has no such file")
+
+	// On its own server, the folder has survived, and nothing is restored.
+	lost.mustNot("destroy", lost.destroy())
+	lost.write("compose.yaml", file+", db:/data]}}\nvolumes: {db: }")
+	mentions(t, lost.apply(with(config, "files", lost.config["files"])), "has no such file")
 }

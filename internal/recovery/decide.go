@@ -95,12 +95,31 @@ func (s situation) accepts(f *found) (bool, error) {
 	case !s.Restores():
 		return false, refuse("it would start without its data, but the repository has %s. Set backup.restore = %q to restore that, or %q to start empty",
 			f, Latest, None)
+	case s.adoptedSince(f) != "":
+		return false, refuse("%s has %s as a folder, and no volume in its place. Restore it without adopt_folders, and with that path in "+
+			"backup.folders. Then adopt the folder again. If the folder still has its files, backup.restore = %q copies these", f, s.adoptedSince(f), None)
 	case len(f.Volumes) == 0 && len(f.Folders) > 0: // all volumes are newer than it
 		return false, nil
 	case at < 0:
 		return false, refuse("%s has none of its volumes. Use the configuration of that time", f)
 	}
 	return true, nil
+}
+
+// adoptedSince returns a folder of a backup that a missing volume has taken the place of, and which nothing would restore; empty for none.
+func (s situation) adoptedSince(f *found) string {
+	for _, w := range s.missing {
+		if w.Common == nil || slices.ContainsFunc(f.Volumes, func(v backup.Volume) bool { return w.is(v.Identity) }) {
+			continue
+		}
+		for _, folder := range f.Folders {
+			overlaps := app.Within(w.Common.Folder, folder.Path) || app.Within(folder.Path, w.Common.Folder)
+			if overlaps && !folder.Empty && !slices.Contains(s.Folders, folder.Path) {
+				return folder.Path
+			}
+		}
+	}
+	return ""
 }
 
 // needs reports whether a volume of a backup has data that the server lacks.

@@ -177,3 +177,39 @@ func TestEachNoticeOfARecoveryHasItsOwnTitle(t *testing.T) {
 		t.Errorf("the titles are %v", seen)
 	}
 }
+
+func TestBackupFromBeforeAnAdoptionNeedsItsFolder(t *testing.T) {
+	t.Parallel()
+	c := history(t, "shop", "a1")
+	for _, one := range []struct {
+		what, adopted       string
+		folder              backup.Folder
+		hasVolume, isListed bool
+		isRefused           bool
+	}{
+		{what: "a part of the folder is adopted", adopted: "/srv/photos/db", folder: backup.Folder{Path: "/srv/photos"}, isRefused: true},
+		{what: "its parent is adopted", adopted: "/srv", folder: backup.Folder{Path: "/srv/photos"}, isRefused: true},
+		{what: "another folder is adopted", adopted: "/srv/db", folder: backup.Folder{Path: "/srv/photos"}},
+		{what: "no folder is adopted", folder: backup.Folder{Path: "/srv/photos"}},
+		{what: "the folder was empty", adopted: "/srv/photos", folder: backup.Folder{Path: "/srv/photos", Empty: true}},
+		{what: "the folder is restored first", adopted: "/srv/photos", folder: backup.Folder{Path: "/srv/photos"}, isListed: true},
+		{what: "the backup has the volume", adopted: "/srv/photos", folder: backup.Folder{Path: "/srv/photos"}, hasVolume: true},
+	} {
+		f := opened(c, c[0])
+		f.Folders = []backup.Folder{one.folder}
+		if one.hasVolume {
+			tags := map[string]string{app.KeyStack: "shop", app.KeyVolume: "srv"}
+			f.Volumes = append(f.Volumes, backup.Volume{Identity: volume.Identity{Name: "shop-srv", Config: tags}})
+		}
+		s := onServer("missing:db", Policy{Restore: Latest})
+		common := &renderer.CommonVolume{Owner: "shop", Key: "srv", Folder: one.adopted}
+		s.missing = append(s.missing, wanted{Volume: renderer.Volume{Common: common}})
+		if one.isListed {
+			s.Folders = []string{one.folder.Path}
+		}
+
+		if accepted, err := s.accepts(f); accepted == one.isRefused || (err != nil) != one.isRefused {
+			t.Errorf("%s: got %t, %v", one.what, accepted, err)
+		}
+	}
+}

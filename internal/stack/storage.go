@@ -101,8 +101,8 @@ func (w *Work) planStorage() error {
 	return nil
 }
 
-// awaitsBackup reports whether a backup is about to give the stack its volumes.
-func (w *Work) awaitsBackup() bool {
+// AwaitsBackup reports whether a backup is about to give the stack its volumes.
+func (w *Work) AwaitsBackup() bool {
 	return w.RestoresBackup && !w.change.isRestored && (w.now.Empty() || w.LostData) && len(w.volumes) == 0
 }
 
@@ -131,7 +131,7 @@ func (w *Work) planVolume(v renderer.Volume, folder string) error {
 	case exists && w.keys.kept[name] && w.change.prior == nil && !w.change.isRestored:
 		w.Warnings.Addf("Existing data is used", "the new stack starts on volume %s, which an earlier stack of this name has left. "+
 			"To start empty, first run `incus storage volume delete %s %[1]s`.", name, have.Pool)
-	case exists, w.awaitsBackup():
+	case exists, w.AwaitsBackup():
 	case s.From != "":
 		if info, err := os.Stat(s.From); deploy.IsArchive(s.From) && (err != nil || !info.Mode().IsRegular()) {
 			return fmt.Errorf("import_from of %q is %s, but the machine that runs Terraform has no such file", s.Written, s.From)
