@@ -1,6 +1,7 @@
 package life
 
 import (
+	"maps"
 	"slices"
 	"time"
 )
@@ -19,6 +20,7 @@ type saved struct {
 func (l *life) backUp(night bool) {
 	l.server.Wait(lockTime)
 	before := l.look()
+	l.missed = maps.Clone(l.interrupted)
 	for _, name := range l.home.destinations {
 		if l.interrupted[keyOf(name)] {
 			continue

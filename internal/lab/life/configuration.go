@@ -74,7 +74,7 @@ func (l *life) backupArgument(w *workload) arguments {
 	if ownsLibrary(w.name) {
 		backup["folders"] = []any{l.ServerFolder}
 	}
-	if w.hasMountOf(albumFolder) && !w.adopts {
+	if w.hasMountOf(albumFolder) && !l.hasAdopted(w) {
 		backup["folders"] = []any{l.album()}
 	}
 	if w.hasMountOf("cache") && w.hasMountOf("pages") {

@@ -70,10 +70,11 @@ func changeMajor(l *life, w *workload) string {
 var adviceOnMajor = regexp.MustCompile(`the data is from (?:PostgreSQL )?(\d+)\b`)
 
 // databaseKeepsRunning: an update that leaves a database running by its plan, and succeeds, doesn't start it again.
-func (l *life) databaseKeepsRunning(run Run, before, after sight) {
+// A plan can't tell that -replace takes the place of its update.
+func (l *life) databaseKeepsRunning(c Command, run Run, before, after sight) {
 	promise := regexp.MustCompile(`It leaves [^.]*\b` + database + `\b[^.]* running`)
 	promised := slices.ContainsFunc(run.Planned, func(m Message) bool { return promise.MatchString(m.Text) })
-	if !promised || run.Killed || run.failed() || l.interrupted["books"] {
+	if !promised || c.Replace != "" || run.Killed || run.failed() || l.interrupted["books"] {
 		return
 	}
 

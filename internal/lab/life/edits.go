@@ -214,7 +214,13 @@ func removeService(l *life, w *workload) string {
 func changeReplicas(l *life, w *workload) string {
 	s := l.drawService(w, isPlain)
 	replicas := pick(l, 1, 2, 3)
-	if s == nil || s.replicas == replicas || w.kind == instanceType || (w.stopped && len(s.mounts) > 0) { // only its start would refuse that
+	if s == nil || s.replicas == replicas || w.kind == instanceType {
+		return ""
+	}
+
+	// Replicas that share data are refused, but while they are stopped only by their next start.
+	wouldShare := w.kind == stackType && slices.ContainsFunc(s.mounts, func(m mount) bool { return m.source != "" })
+	if wouldShare || (w.stopped && len(s.mounts) > 0) {
 		return ""
 	}
 	s.replicas = replicas

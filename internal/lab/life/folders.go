@@ -39,6 +39,14 @@ func adopt(_ *life, w *workload) string {
 	return "it no longer adopts its folder"
 }
 
+// hasAdopted reports whether a workload has the volume after its next apply. While it is stopped, the adoption waits.
+func (l *life) hasAdopted(w *workload) bool {
+	if started := l.fallback[w.key()]; w.stopped && started != nil && l.applied[w.key()] != nil {
+		return started.adopts
+	}
+	return w.adopts
+}
+
 func mountShare(l *life, w *workload) string {
 	s := l.drawPlace(w, sharePath)
 	if s == nil || w.kind != stackType || !l.HasNAS {

@@ -32,7 +32,7 @@ func (l *life) judge(c Command, run Run, before sight) {
 	l.judgePoints(run, before, after)
 	l.adoptedFolderStays(c, before, after)
 	l.sharesAreNamed(run)
-	l.databaseKeepsRunning(run, before, after)
+	l.databaseKeepsRunning(c, run, before, after)
 	l.noWriteIsLost(after)
 	if !run.Killed && !run.refused() {
 		l.noWriteLeavesWithoutAWord(c, run, after)
@@ -258,7 +258,8 @@ func (l *life) hasTrouble(w *workload) bool {
 	upstream := l.home.upstreamOf(w)
 	lacksUpstream := upstream != nil && (upstream.stopped || l.interrupted[upstream.key()])
 	unseen := l.recovering[w.key()] != nil // the plan has no agent yet, so only the apply can compare the backup with the configuration
-	return flawed || lacksUpstream || unseen || l.interrupted[w.key()]
+	mayGetFlawedBuild := w.follows && strings.Contains(w.restorePoint, "interrupted-") // the build that has written that data
+	return flawed || mayGetFlawedBuild || lacksUpstream || unseen || l.interrupted[w.key()]
 }
 
 // noVersionIsForced: a major version converts the data, so only the user starts it.

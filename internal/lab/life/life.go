@@ -39,6 +39,8 @@ type memory struct {
 	heard       map[string][]Message // since the last apply that has succeeded
 	recovering  map[string]*saved
 	reported    map[string]bool // the headlines of the monitor that have not ended
+	missed      map[string]bool // the resources that were interrupted at the last backup
+	shrunk      map[string]bool // those of them that only the user can end
 
 	away      writes            // those that have left their application, with a word
 	leftAfter map[string]string // the restore point from before shop-web last left a version, by that version
@@ -49,7 +51,7 @@ func newMemory() memory {
 	return memory{
 		applied: map[string]*workload{}, fallback: map[string]*workload{}, interrupted: map[string]bool{}, heard: map[string][]Message{},
 		excused: map[string]bool{}, recovering: map[string]*saved{}, away: writes{}, leftAfter: map[string]string{}, undone: map[string]bool{},
-		unused: map[string]bool{}, reported: map[string]bool{},
+		unused: map[string]bool{}, reported: map[string]bool{}, shrunk: map[string]bool{},
 	}
 }
 

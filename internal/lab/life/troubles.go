@@ -95,6 +95,8 @@ func (l *life) listen(present string) {
 			l.t.Fatal("the report has a secret")
 		case begins == l.reported[headline]:
 			l.t.Fatal("the report is no news")
+		case begins && l.isOfLeftData(headline):
+			l.shrunk[headline] = true
 		case begins && headline != present && !l.explains(headline):
 			l.t.Fatal("the report has no cause")
 		}
@@ -106,15 +108,30 @@ func (l *life) listen(present string) {
 func (l *life) explains(headline string) bool {
 	words := strings.FieldsFunc(headline, func(r rune) bool { return strings.ContainsRune(" -.", r) })
 	return slices.ContainsFunc(words, func(name string) bool {
-		return l.interrupted[keyOf(name)] || (l.excused[keyOf(name)] && words[0] == "backup")
+		key := keyOf(name)
+		wasRemoved := l.fallback[key] != nil && l.home.find(key) == nil
+		isBeingDestroyed := wasRemoved && strings.HasSuffix(headline, " was interrupted")
+		lacksBackup := l.excused[key] || l.missed[key]
+		return l.interrupted[key] || isBeingDestroyed || (lacksBackup && words[0] == "backup")
 	})
+}
+
+// isOfLeftData reports whether a headline is about a backup that has shrunk, because the user has taken data away from its application.
+// The report ends only if the user accepts that.
+func (l *life) isOfLeftData(headline string) bool {
+	for text, owner := range l.clients.record() {
+		if l.away[text] && strings.HasSuffix(headline, " of "+owner+" has lost most of its data") {
+			return true
+		}
+	}
+	return false
 }
 
 // nothingIsOpen: when the whole home serves and is backed up, the monitor has reported the end of each trouble.
 func (l *life) nothingIsOpen() {
 	l.listen("")
 	for _, headline := range slices.Sorted(maps.Keys(l.reported)) {
-		if l.reported[headline] {
+		if l.reported[headline] && !l.shrunk[headline] {
 			l.t.Errorf("the monitor has not reported the end of %q", headline)
 		}
 	}

@@ -97,8 +97,9 @@ func (l *life) giveUp(run Run) (done bool) {
 func isRefusal(m Message) bool { return strings.HasPrefix(m.Title, "Change refused") }
 
 var (
-	adviceToStartEmpty = regexp.MustCompile(`overrides = \{ "([^"]+)" = \{ start_empty = \["([^"]+)"\]`)
-	adviceToRestore    = regexp.MustCompile(`[Ss]et backup\.restore = "(\w+)"`)
+	adviceToStartEmpty  = regexp.MustCompile(`overrides = \{ "([^"]+)" = \{ start_empty = \["([^"]+)"\]`)
+	adviceWithoutBackup = regexp.MustCompile(`has none of its volumes|If the folder still has its files`)
+	adviceToRestore     = regexp.MustCompile(`[Ss]et backup\.restore = "(\w+)"`)
 )
 
 const (
@@ -136,7 +137,7 @@ func (l *life) follow(m Message, w *workload, c *Command) bool {
 		w.restore = l.chooseBackup(m, w)
 	case adviceToRestore.MatchString(m.Text):
 		w.restore = adviceToRestore.FindStringSubmatch(m.Text)[1]
-	case strings.Contains(m.Text, "has none of its volumes") && l.recovering[w.key()] == nil: // the earlier error has offered this too
+	case adviceWithoutBackup.MatchString(m.Text) && l.recovering[w.key()] == nil: // this error or an earlier one has offered that
 		w.restore = "none"
 	case upstream != nil && upstream.stopped && strings.Contains(m.Text, upstream.name+"-db"):
 		upstream.stopped = false
