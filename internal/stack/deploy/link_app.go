@@ -62,7 +62,8 @@ func (s *linkSite) isCurrent() bool {
 	program, err := binary.For(s.node.Architecture)
 	hasProgram := err != nil || raw.Config[app.KeyLinkBuild] == program.Digest // after an error, this provider has none to put in its place
 	hasSettings := raw.Config["environment."+link.Variable] == s.settings() && maps.Equal(raw.Devices["tunnel"], s.devices()["tunnel"])
-	return raw.Running() && raw.Name == s.name() && raw.Config[app.KeyPhase] == string(app.Active) && hasProgram && hasSettings
+	keepsRunning := raw.Running() && raw.Config[app.KeyPaused] == "" // an interrupted destroy may have turned its restarts off
+	return keepsRunning && raw.Name == s.name() && raw.Config[app.KeyPhase] == string(app.Active) && hasProgram && hasSettings
 }
 
 func descriptionOf(stack string) string { return "link of stack " + stack }
