@@ -61,7 +61,11 @@ func (s unfoldedWarnings) ApplyResourceChange(ctx context.Context, req *tfprotov
 	resp, err := s.ProviderServer.ApplyResourceChange(ctx, req)
 	if err == nil && len(resp.Diagnostics) > 0 {
 		subject := s.subject(ctx, req.TypeName, req.Config, req.PriorState)
-		resp.Diagnostics = unfold(s.once(resp.Diagnostics, subject), "apply of "+subject)
+		action := "apply of "
+		if destroys, _ := req.PlannedState.IsNull(); destroys { // a replacement has both, and each may give the same title
+			action = "destroy of "
+		}
+		resp.Diagnostics = unfold(s.once(resp.Diagnostics, subject), action+subject)
 	}
 	if err == nil {
 		resp.Private = withNotes(resp.Private, req.PlannedPrivate)

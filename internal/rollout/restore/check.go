@@ -21,7 +21,7 @@ func (s *Store) Check(ctx context.Context, c Change) ([]inventory.Problem, error
 			"all healthy yet, this apply first stops these Apps and restores their data. What was written since then is kept as a restore point",
 			inventory.Joined(inventory.JournalApps(on)))}, nil
 	}
-	all := c.sharingProblems()
+	all := slices.Concat(c.sharingProblems(), c.interruptedReplicas())
 	if !c.Want.App.SharesRestorePoints() && c.Plan.RestorePoint == "" {
 		return all, nil
 	}
@@ -218,4 +218,15 @@ func (s *Store) Notices(ctx context.Context, c Change) ([]inventory.Problem, err
 		}
 	}
 	return nil, err
+}
+
+// interruptedReplicas says that the data of a replica returns, if an apply has stopped its instance for a new one and has not ended.
+func (c Change) interruptedReplicas() []inventory.Problem {
+	for _, r := range c.Seen.Replicas {
+		if r.Active != nil && r.Active.Suspended && r.Candidate != nil && len(c.Want.App.Volumes) > 0 {
+			return []inventory.Problem{inventory.Notice("Interrupted update", "an apply was interrupted before its new instance was promoted. "+
+				"This apply first restores the data. What was written since then is kept as a restore point")}
+		}
+	}
+	return nil
 }
