@@ -70,9 +70,9 @@ func TestIncusRestartsAServiceThatHasItsOwnInit(t *testing.T) {
 }
 
 // workers returns a stack whose service has two replicas, and a VOLUME in its image.
-func workers(t *testing.T) *shop {
+func workers(t *testing.T, options ...incustest.Option) *shop {
 	t.Helper()
-	s := newShop(t, incustest.WithPool(incustest.DefaultPool, "btrfs"))
+	s := newShop(t, append(options, incustest.WithPool(incustest.DefaultPool, "btrfs"))...)
 	s.incus.AddContainerImage(followedServer, "worker:1", app.ImageConfig{Command: []string{"work"}, Volumes: []string{"/queue"}})
 	s.write("compose.yaml", `services: {worker: {image: "registry.example.net/worker:1", restart: always, scale: 2, environment: [TAG]}}`)
 	return s
@@ -92,6 +92,42 @@ func TestPlanNamesTheVolumesOfARemovedReplicaOnce(t *testing.T) {
 		s.appliesWith(s.config, "Volumes kept", "shop-worker-1-")
 		s.appliesWithout(s.tag("1.1.0"), "Volumes kept")
 	}
+}
+
+func TestNewStackFindsTheNodeWithTheVolumesOfItsReplicas(t *testing.T) {
+	t.Parallel()
+	s := workers(t, homeCluster...)
+	s.mustApply(s.on("m2"))
+	s.appends("shop-worker-1", "/queue/jobs", "a")
+	s.mustNot("destroy", s.destroy())
+
+	s.appliesWithout(s.config, "Data moves")
+	s.sees("shop-worker-1", "/queue/jobs", "a")
+}
+
+func TestNewStackNamesTheVolumesThatItLeavesUnused(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.mustApply(s.config)
+	s.mustNot("destroy", s.destroy())
+
+	s.write("compose.yaml", `services: {web: {image: "registry.example.net/web:1.0.0", restart: always}}`)
+	s.appliesWith(s.config, "Existing data is not used", "shop-db")
+}
+
+func TestStoppedStackStopsAReplicaThatStillRuns(t *testing.T) {
+	t.Parallel()
+	s := workers(t)
+	stopped := with(s.config, "running", false)
+	s.mustApply(stopped)
+	s.must(s.incus.Edit("shop-worker-0", func(i *incus.Instance) { i.Status = incus.StatusRunning }))
+
+	s.mustNot("refresh", s.refresh())
+	if s.plan(stopped).empty(s.testResource) {
+		t.Fatal("the plan is empty")
+	}
+	s.mustApply(stopped)
+	s.mustBeSettled(stopped)
 }
 
 func TestVolumesOfReplicasAreBackedUpAndRestored(t *testing.T) {

@@ -70,6 +70,7 @@ func (c *Cluster) Offline() (names []string) {
 type Site struct {
 	Stack, ManagerGroup, StoragePool string
 	Profiles                         []string
+	Apps                             []string // of the files. An earlier stack may have left the volumes of their replicas.
 }
 
 // ReadCluster returns nil for a standalone server. services are those that Observe has found.
@@ -99,7 +100,7 @@ func ReadCluster(ctx context.Context, e *rollout.Engine, at Site, services Servi
 			c.Pools[pool.Name] = allAtOnce
 		}
 	}
-	volumes, err := e.Volumes(known).OfStack(ctx, at.Stack, slices.Collect(maps.Keys(services)))
+	volumes, err := e.Volumes(known).OfStack(ctx, at.Stack, slices.AppendSeq(slices.Clone(at.Apps), maps.Keys(services)))
 	if err != nil {
 		return nil, err
 	}

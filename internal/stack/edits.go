@@ -206,3 +206,17 @@ func (w *Work) losesReplica(s ServiceChange, key string) bool {
 	former, _ := now.Config()
 	return now.Seen.Replicas[key] != nil || slices.ContainsFunc(former.ReplicaList(), isIt)
 }
+
+// warnOfLeftVolumes names the volumes of an earlier stack that a new one doesn't mount. A restore names its own.
+func (w *Work) warnOfLeftVolumes() {
+	if w.change.prior != nil || w.change.isRestored || len(w.Unread) > 0 {
+		return
+	}
+
+	left := maps.Clone(w.volumes)
+	maps.DeleteFunc(left, func(name string, _ volume.Stored) bool { return w.written[name] != "" })
+	if len(left) > 0 {
+		w.Warnings.Addf("Existing data is not used", "an earlier stack of this name has left the volumes %s, which no service mounts. "+
+			"Mount them, or delete them if you don't need their data.", inventory.Joined(slices.Sorted(maps.Keys(left))))
+	}
+}

@@ -108,6 +108,7 @@ func (w *Work) checkVolumes(ctx context.Context) error {
 	}
 	w.warnOfLeftFolders()
 	w.warnOfLeftReplicas()
+	w.warnOfLeftVolumes()
 	return nil
 }
 

@@ -74,7 +74,7 @@ func (o *opened) Change(ctx context.Context, written tfsdk.Config) (change workl
 	if diags.Append(more...); diags.HasError() {
 		return change, diags
 	}
-	o.known, more = o.withCluster(ctx, &config, o.known)
+	o.known, more = o.withCluster(ctx, &config, d, o.known)
 	if diags.Append(more...); diags.HasError() {
 		return change, diags
 	}

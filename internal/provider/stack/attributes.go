@@ -57,11 +57,15 @@ func statusOf(s *stack.Service) string {
 	if config, _ := s.Config(); len(replicas) < max(len(config.ReplicaList()), 1) {
 		return replica.Missing
 	}
+	isPartlyHalted := s.Seen.Halted() && slices.ContainsFunc(s.Seen.Instances(), (*inventory.Instance).Running)
+
 	status := replica.Running
 	for _, key := range slices.Sorted(maps.Keys(replicas)) {
 		switch one := replicas[key].Status.ValueString(); {
 		case one == replica.Stopped && s.Ended:
 			status = completed
+		case one == replica.Stopped && isPartlyHalted: // a plan with running = false has to see that something runs
+			return replica.Unfinished
 		case one != replica.Running:
 			return one
 		}

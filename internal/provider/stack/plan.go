@@ -74,7 +74,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)
 		return
 	}
-	known, diags = r.withCluster(ctx, &config, known)
+	known, diags = r.withCluster(ctx, &config, d, known)
 	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 		return
 	}

@@ -99,12 +99,18 @@ func (r *Resource) siteOf(m *model) stack.Site {
 }
 
 // withCluster completes a memory that no refresh has written: that of a new stack, or of an earlier release.
-func (r *Resource) withCluster(ctx context.Context, m *model, known stack.Memory) (stack.Memory, diag.Diagnostics) {
+func (r *Resource) withCluster(ctx context.Context, m *model, d *stack.Draft, known stack.Memory) (stack.Memory, diag.Diagnostics) {
 	if known.Cluster != nil {
 		return known, nil
 	}
+
+	at := r.siteOf(m)
+	for _, s := range d.Project.Services {
+		at.Apps = append(at.Apps, s.App.Name)
+	}
+
 	var err error
-	known.Cluster, err = stack.ReadCluster(ctx, r.Connection.Reader, r.siteOf(m), known.Services)
+	known.Cluster, err = stack.ReadCluster(ctx, r.Connection.Reader, at, known.Services)
 	if err != nil {
 		return known, diag.Diagnostics{r.refusal(ctx, m.Name.ValueString(), err)}
 	}

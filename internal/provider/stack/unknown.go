@@ -124,7 +124,7 @@ func (p *partial) try(ctx context.Context, changes bool) trial {
 		d.Project.AssumeChange()
 	}
 
-	known, diags := p.withCluster(ctx, &p.assumed, p.known)
+	known, diags := p.withCluster(ctx, &p.assumed, d, p.known)
 	if diags.HasError() {
 		t.diags = diags
 		return t
