@@ -125,7 +125,12 @@ func TestLabUpgradeFromEarlierReleases(t *testing.T) {
 			}
 			variables := fmt.Sprintf("listen = %q\nvrrp_network = %q\nvrrp_address = %q\n", u.listen, v.network, v.address)
 			u.must(u.now.w.Write("terraform.tfvars", variables))
-			u.earlier.apply(u.withProvider(u.Socket(), config))
+			u.earlier.write(u.withProvider(u.Socket(), config))
+			out, err := u.earlier.w.Apply(t.Context())
+			if strings.Contains(out.Text, "forkfile.sock") { // Incus 6.0.4 can lose its helper for files, and f085d6d then asks for another apply
+				out, err = u.earlier.w.Apply(t.Context())
+			}
+			u.earlier.expect(0, out, err)
 			before := u.identities()
 			withData := slices.DeleteFunc([]string{"notes", "nas", "journal", "db", "galera"}, func(name string) bool { return before[name] == nil })
 			for _, name := range withData {
@@ -133,7 +138,7 @@ func TestLabUpgradeFromEarlierReleases(t *testing.T) {
 			}
 			u.record("deployed")
 
-			out, err := u.now.w.Plan(t.Context(), "-refresh=false")
+			out, err = u.now.w.Plan(t.Context(), "-refresh=false")
 			u.now.expect(0, out, err)
 			out, err = u.now.w.Plan(t.Context())
 			if text := u.now.expect(0, out, err); strings.Contains(text, "eprecated") != (release == "f085d6d") {
