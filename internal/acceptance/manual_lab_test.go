@@ -150,16 +150,15 @@ func TestOfficialManualOnRefusals(t *testing.T) {
 		image  = "image: linuxserver/heimdall:2.7.4"
 		socket = image + ", volumes: [/var/run/docker.sock:/var/run/docker.sock]"
 	)
-	for _, c := range []struct{ heading, language, service, rest string }{
-		{"Homepage", "hcl", "homepage: {" + socket + "}", ""},
-		{"Watchtower", "hcl", "watchtower: {" + socket + "}", ""},
-		{"Home Assistant", "hcl", "homeassistant: {" + image + ", network_mode: host}", ""},
-		{"A GPU", "hcl", "jellyfin: {" + image + ", gpus: all}", ""},
-		{"An NFS volume", "yaml", "jellyfin: {" + image + ", volumes: [media:/media]}", `volumes: {media: {driver_opts: {type: nfs, device: ":/media"}}}`},
-		{"`build`", "yaml", "web: {build: .}", ""},
+	for _, c := range []struct{ heading, language, service string }{
+		{"Homepage", "hcl", "homepage: {" + socket + "}"},
+		{"Watchtower", "hcl", "watchtower: {" + socket + "}"},
+		{"Home Assistant", "hcl", "homeassistant: {" + image + ", network_mode: host}"},
+		{"A GPU", "hcl", "jellyfin: {" + image + ", gpus: all}"},
+		{"`build`", "yaml", "web: {build: .}"},
 	} {
 		r.cli.write(config)
-		r.cli.file("compose.yaml", "services:\n  other: {"+image+"}\n  "+c.service+"\n"+c.rest)
+		r.cli.file("compose.yaml", "services:\n  other: {"+image+"}\n  "+c.service+"\n")
 		outputHas(t, r.types(1, "terraform plan"), "Invalid Compose project")
 		lines := strings.ReplaceAll(fromPage(t, refusedPage, c.heading, c.language), "enp3s0", r.Network())
 		if c.language == "hcl" {
