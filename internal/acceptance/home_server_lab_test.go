@@ -61,9 +61,9 @@ func TestOfficialHomeServer(t *testing.T) {
 	config := v.homeServer(tags)
 
 	out := v.cli.applies(strings.NewReplacer(`"media.${`, `# "media.${`, "media = { app", "# media = { app").Replace(config))
-	outputHas(t, out, `(stack "media")`, `(stack "news")`)
-	if strings.Contains(out, `(stack "vault")`) {
-		t.Errorf("the vault gives no reason for a warning:\n%s", out)
+	outputHas(t, out, `(stack "media")`)
+	if strings.Contains(out, `(stack "vault")`) || strings.Contains(out, `(stack "news")`) {
+		t.Errorf("the vault and the news give no reason for a warning:\n%s", out)
 	}
 	if strings.Contains(out, "Missing on the server") {
 		t.Errorf("the plan misses what the same apply creates:\n%s", out)
