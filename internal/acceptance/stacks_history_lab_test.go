@@ -30,7 +30,7 @@ volumes: {state: }
 
 	run.destroy()
 	write("2", 1)
-	refusal := strings.Join(strings.Fields(run.fails(config)), " ")
+	_, refusal, _ := strings.Cut(strings.Join(strings.Fields(run.fails(config)), " "), "Error: ") // a warning says how to start empty
 	says(t, refusal, "/cache would be empty")
 	for _, command := range regexp.MustCompile("`incus ([^`]+)`").FindAllStringSubmatch(refusal, -1) {
 		s.incus(strings.Fields(command[1])...)
