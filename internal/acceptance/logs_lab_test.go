@@ -45,7 +45,7 @@ func (s *stage) talkative(release int, more ...string) string {
 	return s.provider() + stack("shop", more...)
 }
 
-var startMark = regexp.MustCompile(`(?m)^--- \d{4}-\d\d-\d\d \d\d:\d\d:\d\d UTC: start of latest@[0-9a-f]{12} \(generation (\d+)\)$|^launcher: .*\n`)
+var startMark = regexp.MustCompile(`(?m)^--- \d{4}-\d\d-\d\d \d\d:\d\d:\d\d UTC: start of latest@[0-9a-f]{12} \(generation (\d+)\)$|^launcher: .*$`)
 
 // logs fails unless the log of an instance is as given, with "gN" for each mark.
 func (s *stage) logs(instance, arguments, want string) {
