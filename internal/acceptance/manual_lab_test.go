@@ -150,23 +150,18 @@ func TestOfficialManualOnRefusals(t *testing.T) {
 		image  = "image: linuxserver/heimdall:2.7.4"
 		socket = image + ", volumes: [/var/run/docker.sock:/var/run/docker.sock]"
 	)
-	for _, c := range []struct{ heading, language, service string }{
-		{"Homepage", "hcl", "homepage: {" + socket + "}"},
-		{"Watchtower", "hcl", "watchtower: {" + socket + "}"},
-		{"Home Assistant", "hcl", "homeassistant: {" + image + ", network_mode: host}"},
-		{"A GPU", "hcl", "jellyfin: {" + image + ", gpus: all}"},
-		{"`build`", "yaml", "web: {build: .}"},
+	for _, c := range []struct{ heading, service string }{
+		{"Homepage", "homepage: {" + socket + "}"},
+		{"Watchtower", "watchtower: {" + socket + "}"},
+		{"Home Assistant", "homeassistant: {" + image + ", network_mode: host}"},
+		{"A GPU", "jellyfin: {" + image + ", gpus: all}"},
+		{"`build`", "web: {build: .}"},
 	} {
 		r.cli.write(config)
 		r.cli.file("compose.yaml", "services:\n  other: {"+image+"}\n  "+c.service+"\n")
 		outputHas(t, r.types(1, "terraform plan"), "Invalid Compose project")
-		lines := strings.ReplaceAll(fromPage(t, refusedPage, c.heading, c.language), "enp3s0", r.Network())
-		if c.language == "hcl" {
-			r.sets(lines)
-		} else {
-			r.cli.file("local.yaml", strings.ReplaceAll(lines, "ghcr.io/you/web:1.0", "linuxserver/heimdall:2.7.4"))
-			r.edits("main.tf", `compose.yaml"`, `compose.yaml", "local.yaml"`)
-		}
+		inLab := strings.NewReplacer("enp3s0", r.Network(), "ghcr.io/you/web:1.0", "linuxserver/heimdall:2.7.4")
+		r.sets(inLab.Replace(fromPage(t, refusedPage, c.heading, "hcl")))
 		out, err := r.cli.w.Run(t.Context(), "plan")
 		lacksGPU := c.heading == "A GPU" && words("has no hardware that matches").MatchString(out.Text)
 		if err != nil || (out.Code != 0 && !lacksGPU) {
