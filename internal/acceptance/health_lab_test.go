@@ -22,7 +22,7 @@ services:
     restart: always
     volumes: [config:/config]
     labels: {autoheal: "true"}
-    healthcheck: {<<: *check, test: "! rm /config/stuck 2>/dev/null || touch /run/stuck; test ! -e /run/stuck"}
+    healthcheck: {<<: *check, test: "! rm /config/stuck 2>/dev/null || touch /dev/shm/stuck; test ! -e /dev/shm/stuck"}
   hangs: {<<: *service, read_only: true, healthcheck: {<<: *check, test: "test ! -e /data/sick || sleep 1000"}}
   forks: {<<: *service, healthcheck: {<<: *check, test: "sleep 1000 & sleep 1000 & true"}}
   floods: {<<: *service, healthcheck: {<<: *check, test: "test ! -e /data/sick || yes"}}
