@@ -105,7 +105,7 @@ services:
 ---
 x-scenario: {name: on-failure after a later crash, then: restart}
 services:
-  a: {image: probe, restart: on-failure, environment: {FIRST: "[ $$(starts) != 2 ] || exit 1", SEE: wc -l /tmp/starts}}
+  a: {image: probe, restart: on-failure, environment: {FIRST: "[ $$(starts) != 2 ] || { sleep 10; exit 1; }", SEE: wc -l /tmp/starts}}
 ---
 x-scenario: {name: process 1 with on-failure, differs: on-failure}
 services:
