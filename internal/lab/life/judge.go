@@ -257,7 +257,8 @@ func (l *life) hasTrouble(w *workload) bool {
 	})
 	upstream := l.home.upstreamOf(w)
 	lacksUpstream := upstream != nil && (upstream.stopped || l.interrupted[upstream.key()])
-	unseen := l.recovering[w.key()] != nil                                             // the plan has no agent yet, so only the apply can compare the backup with the configuration
+	// The plan has no agent yet, so only the apply can compare the backup with the configuration.
+	unseen := l.recovering[w.key()] != nil
 	mayGetFlawedBuild := w.follows && strings.Contains(w.restorePoint, "interrupted-") // the build that has written that data
 	return flawed || mayGetFlawedBuild || lacksUpstream || unseen || l.interrupted[w.key()]
 }
