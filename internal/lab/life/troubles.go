@@ -95,7 +95,7 @@ func (l *life) listen(present string) {
 			l.t.Fatal("the report has a secret")
 		case begins == l.reported[headline]:
 			l.t.Fatal("the report is no news")
-		case begins && l.isOfLeftData(headline):
+		case begins && l.hasShrunk(headline):
 			l.shrunk[headline] = true
 		case begins && headline != present && !l.explains(headline):
 			l.t.Fatal("the report has no cause")
@@ -116,12 +116,22 @@ func (l *life) explains(headline string) bool {
 	})
 }
 
-// isOfLeftData reports whether a headline is about a backup that has shrunk, because the user has taken data away from its application.
-// The report ends only if the user accepts that.
-func (l *life) isOfLeftData(headline string) bool {
-	for text, owner := range l.clients.record() {
-		if l.away[text] && strings.HasSuffix(headline, " of "+owner+" has lost most of its data") {
-			return true
+// hasShrunk reports whether a headline says that a backup has lost data, and it indeed lacks a write of an earlier one.
+// Other rules judge why that write has left its application. The report ends only if the user accepts the loss.
+func (l *life) hasShrunk(headline string) bool {
+	newest := map[string]*saved{} // by repository
+	for _, b := range l.backups {
+		if !strings.HasSuffix(headline, " of "+b.Owner+" has lost most of its data") {
+			continue
+		}
+		if newest[b.repository] == nil {
+			newest[b.repository] = b
+		}
+
+		for text := range b.writes {
+			if !newest[b.repository].writes[text] {
+				return true
+			}
 		}
 	}
 	return false
