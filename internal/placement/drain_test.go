@@ -21,6 +21,8 @@ func TestWhereReplicasGoIfANodeIsDrained(t *testing.T) {
 		m3       app.NodeStatus
 		restores bool
 		lost     bool
+		isOff    bool // it was evacuated, and is offline
+		isKept   bool // drain_nodes doesn't have it
 		want     string
 	}{
 		{what: "replicas", present: spread, want: "m1 m2 m1"},
@@ -32,10 +34,19 @@ func TestWhereReplicasGoIfANodeIsDrained(t *testing.T) {
 		{what: "data on an evacuated node", service: placement.Service{Ties: local}, present: onM3, m3: app.NodeEvacuated, restores: true, want: onM3},
 		{what: "data on a dead node", service: placement.Service{Ties: local}, present: onM3, m3: app.NodeOffline, lost: true, want: onM3},
 		{what: "the same with a backup", service: placement.Service{Ties: local}, present: onM3, m3: app.NodeOffline, restores: true, want: "m1"},
+		{what: "the same after an evacuation", service: placement.Service{Ties: local}, present: onM3, m3: app.NodeOffline, isOff: true,
+			restores: true, want: onM3},
+		{what: "data on a node that isn't drained", service: placement.Service{Ties: local}, present: onM3, isKept: true, want: onM3},
+		{what: "data on a node that has left the cluster", service: placement.Service{Ties: local}, present: "m9", want: "m1"},
+		{what: "another tie on an evacuated node", service: placement.Service{Ties: []string{"a network"}}, present: onM3, m3: app.NodeEvacuated, want: "m1"},
 	} {
-		s := placement.Stack{Drained: []string{"m3"}, Restores: c.restores, Nodes: []placement.Node{
+		s := placement.Stack{Drained: []string{"m3", "m9"}, Restores: c.restores, Nodes: []placement.Node{
 			{Name: "m1", Status: app.NodeOnline}, {Name: "m2", Status: app.NodeOnline}, {Name: "m3", Status: cmp.Or(c.m3, app.NodeOnline)},
 		}}
+		s.Nodes[2].Evacuated = c.isOff
+		if c.isKept {
+			s.Drained = nil
+		}
 		if c.lost {
 			s.Lost = s.Drained
 		}

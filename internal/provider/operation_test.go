@@ -207,3 +207,19 @@ func TestCompleteImportOutlivesAKillAndItsSource(t *testing.T) {
 		return false
 	})
 }
+
+func TestPlanAfterAnInterruptedUpdateOfAnAppSaysThatItsDataReturns(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newWorld(t).app()
+		r.configure(values{"lock_timeout": "2m"})
+		r.mustApply(keeper(allowed))
+		update := keeper(allowed, values{"image": "web/1.1.0"})
+		r.killedAtFirst("/exec", update)
+
+		time.Sleep(2 * time.Minute) // the locks expire
+		r.mustNot("refresh", r.refresh())
+		r.appliesWith(update, "Interrupted update", "first restores the data", "kept as a restore point")
+		r.mustBeSettled(update)
+	})
+}

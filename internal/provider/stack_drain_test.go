@@ -349,3 +349,18 @@ func TestPlanSaysWhyReplicasShareANode(t *testing.T) {
 	s.write("compose.yaml", "services: {db: {image: registry.example.net/postgres:17, deploy: {replicas: 3}}}")
 	warns(t, s.plan(s.config).diagnostics, "Replicas share one node", "its image declares a volume at /data", "tmpfs")
 }
+
+func TestApplyAfterAKilledDestroyLetsItsLinksRestartAgain(t *testing.T) {
+	t.Parallel()
+	s := spreadShop(t)
+	isLink := func(i incus.Instance) bool { return i.Config[app.KeyLinkOf] != "" }
+	link := s.incus.Instances()[slices.IndexFunc(s.incus.Instances(), isLink)]
+	s.tagged(link.Name, map[string]string{"boot.autorestart": "false", app.KeyPaused: "true"})
+
+	s.mustNot("refresh", s.refresh())
+	s.mustApply(s.config)
+	if config := s.configOf(link.Name); config["boot.autorestart"] != "true" || config[app.KeyPaused] != "" {
+		t.Errorf("the link has %v", config)
+	}
+	s.mustBeSettled(s.config)
+}

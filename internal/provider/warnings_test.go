@@ -26,7 +26,9 @@ func TestTitlesOfWarningsNameTheirStackOnce(t *testing.T) {
 	s.mustApply(s.config)
 	named("plan with downtime", s.plan(s.tag("1.1.0")).diagnostics)
 	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back")
-	named("destroy", s.destroy())
+	destroyed := s.destroy()
+	named("destroy", destroyed)
+	warns(t, destroyed, `(destroy of stack "shop")`) // the creation that follows in a replacement may give the same title
 }
 
 // The CLI shows only the first warning of each title.

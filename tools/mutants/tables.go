@@ -112,6 +112,7 @@ var tables = []table{
 	},
 
 	// Other nodes.
+	{path: "internal/placement/drain_test.go", rules: []string{"group.go canLeave"}},
 	{path: "internal/stack/copies_test.go", rules: []string{"copies.go sortCopies", "place.go movesData"}},
 	{
 		path:  "internal/stack/node_test.go",
