@@ -213,12 +213,19 @@ func (h *memoryHome) push(b life.Build) {
 	})
 }
 
+// writesToAShare reads the lines from which the server's hook mounts the shares of an instance.
+func writesToAShare(i incus.Instance) bool {
+	return slices.ContainsFunc(strings.Split(i.Config["raw.lxc"], "\n"), func(line string) bool {
+		return strings.HasPrefix(line, "#share\t") && !strings.HasSuffix(line, ",ro")
+	})
+}
+
 func (h *memoryHome) start(i incus.Instance) error {
 	time.Sleep(time.Second)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.served[i.Name] = false
-	if settings, _ := launcher.Parse(i.Config[launcher.Key]); strings.HasPrefix(i.Name, "sandbox-") && len(settings.WrittenShares()) > 0 {
+	if strings.HasPrefix(i.Name, "sandbox-") && writesToAShare(i) {
 		h.t.Errorf("%s can write to a share", i.Name)
 	}
 	if mountAt(i, life.DatabasePath) != nil && i.Config[app.KeyService] != "" {
