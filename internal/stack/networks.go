@@ -116,6 +116,7 @@ func (r *record) member(first string, seen inventory.App) network.Member {
 	}
 	if lender == "" {
 		m.Replicas = r.addresses(seen)
+		m.PerNode = r.Config.Replicas.PerNode
 	}
 	if m.Spare && !r.Config.Replicas.PerNode {
 		m.Reserved = r.possibleNames()

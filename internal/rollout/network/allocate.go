@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
@@ -97,6 +98,16 @@ func (a *allocator) slots(on Layout) map[string]Slot {
 				addresses = append(addresses, a.spare(name, addresses[0]))
 			}
 			all[name] = Slot{m.App, addresses}
+		}
+	}
+
+	for _, m := range on {
+		for _, node := range a.nodes.Nodes {
+			name := app.StableName(m.App, false, node.Name)
+			_, isUsed := all[name]
+			if had := a.before.Slots[name]; m.PerNode && !isUsed && had.App == m.App { // otherwise a drain would restart dnsmasq on each node
+				all[name] = had
+			}
 		}
 	}
 	return all

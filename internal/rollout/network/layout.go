@@ -45,6 +45,7 @@ type Member struct {
 	// Replicas has the name of each replica that needs an address, with the address that its instance has now, if any.
 	Replicas map[string]netip.Addr
 	Reserved []string // see Addressing.Reserved
+	PerNode  bool     // its replicas have the names of their nodes
 	Access
 }
 
