@@ -198,5 +198,8 @@ func shortLabel(name string) string {
 	if len(text) <= 32 {
 		return text
 	}
-	return fmt.Sprintf("%s-%.6s", strings.TrimRight(text[:25], "-"), digest(text))
+	return fmt.Sprintf("%s-%.6s", labelPrefix(text), digest(text))
 }
+
+// labelPrefix returns the part of a label that shortLabel always keeps.
+func labelPrefix(text string) string { return strings.TrimRight(text[:min(len(text), 25)], "-") }

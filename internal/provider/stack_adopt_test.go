@@ -118,9 +118,9 @@ func TestFolderThatTwoStacksMountStaysAFolder(t *testing.T) {
 		"the other one comes after a destroy": func(t *testing.T) {
 			d := adoptedDiary(t)
 			d.mustNot("destroy", d.destroy())
-			for _, config := range []values{other(d, "/srv/x/sub:/a"), adopting(other(d, "/srv/x:/a"), "/srv")} {
+			for _, config := range []values{other(d, "/srv/x/sub:/a"), adopting(other(d, "/srv/x:/a"), "/srv"), adopting(other(d, "/srv:/a"), "/srv")} {
 				d.configure(values{})
-				says(t, d.stack().plan(config).diagnostics, "Change refused", "stale data in /srv/x", "volume shop-srv-x")
+				says(t, d.stack().plan(config).diagnostics, "Change refused", "stale data in /srv", "volume shop-srv-x has taken the place of /srv/x")
 			}
 		},
 		"both are in one plan": func(t *testing.T) {

@@ -79,13 +79,10 @@ func (w *Work) checkAdoptions(ctx context.Context) error {
 	if len(uses) == 0 {
 		return nil
 	}
-	if err := w.checkStale(uses); err != nil {
-		return err
-	}
 	if err := w.checkOtherOwners(ctx, uses); err != nil {
 		return err
 	}
-	return w.checkFormerOwners(ctx, uses)
+	return w.checkStale(ctx, uses)
 }
 
 // checkOtherOwners compares some uses with those of all other instances.
@@ -114,18 +111,18 @@ func (w *Work) usesAlready(use app.FolderUse) bool {
 	})
 }
 
-// checkStale refuses to mount or to copy a folder whose later data is in a volume of the stack.
-func (w *Work) checkStale(uses []app.FolderUse) error {
-	for _, name := range slices.Sorted(maps.Keys(w.volumes)) {
-		have := w.volumes[name]
-		folder := have.Config[app.KeyAdopted]
-		if folder == "" || w.isUnfinished(name) {
-			continue
-		}
+// checkStale refuses to mount or to copy a folder whose later data is in a volume, also if another stack has only kept that.
+func (w *Work) checkStale(ctx context.Context, uses []app.FolderUse) error {
+	volumes, err := w.engine.Volumes(w.Deployment.Pools).Named(ctx, nil, func(name string) bool {
+		return slices.ContainsFunc(uses, func(use app.FolderUse) bool { return mayHaveAdopted(name, use) })
+	})
+	if err != nil {
+		return err
+	}
 
+	for _, have := range volumes {
 		for _, use := range uses {
-			isCopied := use.Adopted && use.Path != folder && overlap(use.Path, folder)
-			if isCopied || (!use.Adopted && within(use.Path, folder)) {
+			if w.isStale(use, have) {
 				return refuseStale(use, have)
 			}
 		}
@@ -133,35 +130,30 @@ func (w *Work) checkStale(uses []app.FolderUse) error {
 	return nil
 }
 
-// checkFormerOwners refuses a folder whose later data is in a volume that another stack has kept. It finds such a volume by its name.
-func (w *Work) checkFormerOwners(ctx context.Context, uses []app.FolderUse) error {
-	var endings []string
-	for _, use := range uses {
-		for folder := use.Path; folder != "/"; folder = path.Dir(folder) {
-			endings = append(endings, "-"+compose.VolumeKey(folder))
+// mayHaveAdopted judges by the name of a volume, because reading all volumes is slow.
+func mayHaveAdopted(volume string, use app.FolderUse) bool {
+	for folder := use.Path; folder != "/"; folder = path.Dir(folder) {
+		if strings.HasSuffix(volume, "-"+compose.VolumeKey(folder)) {
+			return true
 		}
+	}
+	return use.Adopted && strings.Contains(volume, "-"+compose.KeyPrefix(use.Path))
+}
+
+// isStale reports whether a volume has later data than a use would get from its folder.
+func (w *Work) isStale(use app.FolderUse, have volume.Stored) bool {
+	folder, owner := have.Config[app.KeyAdopted], have.Config[app.KeyStack]
+	isOriginal := have.Name == owner+"-"+compose.VolumeKey(folder) // a copy has the same tags, and another volume has no folder
+	isUnfinished := have.Config[app.KeyImporting] != "" && !w.isMounted(have.Name)
+	if !isOriginal || isUnfinished {
+		return false
 	}
 
-	volumes, err := w.engine.Volumes(w.Deployment.Pools).Named(ctx, nil, func(name string) bool {
-		return slices.ContainsFunc(endings, func(ending string) bool { return strings.HasSuffix(name, ending) })
-	})
-	if err != nil {
-		return err
+	if !use.Adopted {
+		return within(use.Path, folder)
 	}
-
-	for _, have := range volumes {
-		folder, owner := have.Config[app.KeyAdopted], have.Config[app.KeyStack]
-		isOfOtherStack := owner != w.Input.Name && have.Name == owner+"-"+compose.VolumeKey(folder)
-		if !isOfOtherStack || have.Config[app.KeyImporting] != "" {
-			continue
-		}
-		for _, use := range uses {
-			if within(use.Path, folder) {
-				return refuseStale(use, have)
-			}
-		}
-	}
-	return nil
+	getsThatVolume := owner == use.Owner && use.Path == folder
+	return overlap(use.Path, folder) && !getsThatVolume
 }
 
 func refuseStale(use app.FolderUse, have volume.Stored) error {

@@ -102,6 +102,7 @@ var tables = []table{
 			`findData: len(ours) == 0 is false`:     "it only saves requests",
 		},
 	},
+	{path: "internal/stack/adopt_test.go", rules: []string{"adopt.go mayHaveAdopted isStale"}},
 	{path: "internal/stack/version_test.go", rules: []string{"version.go checkVersion"}},
 	{
 		path:  "internal/stack/follow_test.go",
