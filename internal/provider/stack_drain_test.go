@@ -80,7 +80,9 @@ func TestNodesAreDrainedRebootedAndRestoredInTurn(t *testing.T) {
 	s := spreadShop(t)
 	s.isSpread(spreadEvenly)
 	s.keepsServing("web", 3)
-	changesBridge := func(r incustest.Request) bool { return r.Method != http.MethodGet && strings.HasPrefix(r.Path, "/1.0/networks/") }
+	changesBridge := func(r incustest.Request) bool {
+		return r.Method != http.MethodGet && strings.HasPrefix(r.Path, "/1.0/networks/")
+	}
 	s.incus.Meanwhile(0, changesBridge, func(context.Context) bool {
 		t.Error("a bridge is changed, so Incus restarts its name server on each node")
 		return true
