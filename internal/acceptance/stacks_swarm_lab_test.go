@@ -160,7 +160,7 @@ func TestOfficialSwarmFileOnThreeNodes(t *testing.T) {
 		}
 	}
 	firewall("table ip test { chain drops { type filter hook prerouting priority -300; udp dport 51821-51999 drop; }; }")
-	s.file("blog/compose.yaml", "services: {web: {image: \"example/service:1\"}}")
+	s.file("blog/compose.yaml", `services: {web: {image: "example/service:1", tmpfs: [/cache], deploy: {replicas: 3}}}`) // on one node, it needs no tunnel
 	s.refuses(s.config(2)+stack("blog"), "allow the UDP ports 51821 to 51999")
 	firewall("delete table ip test")
 	s.write(s.config(2))
