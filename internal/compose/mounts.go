@@ -119,8 +119,8 @@ func (c *converter) readMounts() {
 // VolumeKey returns the end of the name in Incus for a key under `volumes`.
 func VolumeKey(key string) string { return shortLabel(key) }
 
-// KeyPrefix returns how the VolumeKey of a folder begins, and that of each folder in it.
-func KeyPrefix(folder string) string { return labelPrefix(label(folder)) }
+// KeyPrefix returns how the VolumeKey of a folder begins, and that of each folder in it. It is empty for a path without ASCII letters or digits.
+func KeyPrefix(folder string) string { return labelPrefix(asciiWords(folder)) }
 
 // anonymous returns the key of a volume without a name.
 func anonymous(service, target string) string { return shortLabel(service + "-" + target) }

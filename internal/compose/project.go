@@ -187,9 +187,12 @@ func (p *Project) Service(name string) (Service, bool) {
 func AppName(stack, service string) string { return stack + "-" + label(service) }
 
 // label converts a name to lower-case letters and digits, separated by dashes.
-func label(name string) string {
+func label(name string) string { return cmp.Or(asciiWords(name), digest(name)[:6]) }
+
+// asciiWords joins the runs of ASCII letters and digits in a name with hyphens.
+func asciiWords(name string) string {
 	words := strings.FieldsFunc(strings.ToLower(name), func(r rune) bool { return (r < 'a' || r > 'z') && (r < '0' || r > '9') })
-	return cmp.Or(strings.Join(words, "-"), digest(name)[:6])
+	return strings.Join(words, "-")
 }
 
 // shortLabel is label with at most 32 characters.

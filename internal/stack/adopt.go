@@ -144,8 +144,7 @@ func mayHaveAdopted(volume string, use app.FolderUse) bool {
 func (w *Work) isStale(use app.FolderUse, have volume.Stored) bool {
 	folder, owner := have.Config[app.KeyAdopted], have.Config[app.KeyStack]
 	isOriginal := have.Name == owner+"-"+compose.VolumeKey(folder) // a copy has the same tags, and another volume has no folder
-	isUnfinished := have.Config[app.KeyImporting] != "" && !w.isMounted(have.Name)
-	if !isOriginal || isUnfinished {
+	if !isOriginal || w.isUnfinished(have) {
 		return false
 	}
 

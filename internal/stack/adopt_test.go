@@ -41,6 +41,8 @@ func TestWhichUsesOfAnAdoptedFolderGetStaleData(t *testing.T) {
 		{what: "it copies the folder of another stack", have: adopted("other", "/srv/x"), path: "/srv/x", adopts: true, isRead: true, isStale: true},
 		{what: "it copies the parent", have: adopted("other", "/srv/x"), path: "/srv", adopts: true, isRead: true, isStale: true},
 		{what: "both keys are shortened", have: adopted("other", long), path: "/srv/application-data/photo-library", adopts: true, isRead: true, isStale: true},
+		{what: "the parent has no ASCII letters", have: adopted("shop", "/данные/db"), path: "/данные", adopts: true, isRead: true, isStale: true},
+		{what: "neither path has any", have: adopted("other", "/данные/фото"), path: "/данные", adopts: true, isRead: true, isStale: true},
 		{what: "it copies a folder with a like name", have: adopted("other", "/srv/x-ray"), path: "/srv/x", adopts: true, isRead: true},
 		{what: "it copies another folder", have: adopted("other", "/srv/x"), path: "/srv/y", adopts: true},
 		{what: "a copy of the volume", have: copied, path: "/srv/x", isRead: true},

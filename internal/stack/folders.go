@@ -12,6 +12,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
 
@@ -33,12 +34,12 @@ func (w *Work) writtenFolders() (all []string) {
 }
 
 // writesTo reports whether the present services may write to the source of an import. A link may give their folder another name.
-func (w *Work) writesTo(source, volume string) bool {
+func (w *Work) writesTo(source, holder string) bool {
 	if deploy.IsArchive(source) || !w.change.GetsInstances() {
 		return false
 	}
 	return slices.ContainsFunc(w.writtenFolders(), func(folder string) bool { return overlap(folder, path.Clean(source)) }) ||
-		slices.ContainsFunc(w.remounts, func(m remount) bool { return m.from.onServer() && m.to.holder() == volume })
+		slices.ContainsFunc(w.remounts, func(m remount) bool { return m.from.onServer() && m.to.holder() == holder })
 }
 
 // isMounted reports whether a present service mounts a volume.
@@ -47,8 +48,8 @@ func (w *Work) isMounted(name string) bool {
 }
 
 // isUnfinished reports whether a volume has only what the import of a failed update has left.
-func (w *Work) isUnfinished(name string) bool {
-	return w.volumes[name].Config[app.KeyImporting] != "" && !w.isMounted(name)
+func (w *Work) isUnfinished(have volume.Stored) bool {
+	return have.Config[app.KeyImporting] != "" && !w.isMounted(have.Name)
 }
 
 // importStopped plans an import for the downtime of the stack.
@@ -100,12 +101,13 @@ func (w *Work) checkFromOutside(ctx context.Context, m remount) error {
 	if data == "" {
 		return nil
 	}
-	if have, exists := w.volumes[name]; exists && !w.isMounted(name) && !w.isUnfinished(name) {
+	have, exists := w.volumes[name]
+	if exists && !w.isMounted(name) && !w.isUnfinished(have) {
 		return m.refusal(fmt.Sprintf("would get the earlier data of volume %s, but has the data of %s now", name, m.from),
 			fmt.Sprintf("run `incus storage volume rename %s %s old-%[2]s`, and fill the new volume with import_from", have.Pool, name))
 	}
 	found, err := w.findData(ctx, m.to)
-	if filled := found != "" && !w.isUnfinished(name); err != nil || filled {
+	if filled := found != "" && !w.isUnfinished(have); err != nil || filled {
 		return err
 	}
 	if old := m.old.First(); old != nil && w.brings(ctx, incus.FileTree{Instance: old.Name}, m.at, m.to, data) {
@@ -118,13 +120,13 @@ func (w *Work) checkFromOutside(ctx context.Context, m remount) error {
 func (w *Work) importSteps(m remount) string {
 	key := w.written[m.to.holder()]
 	source, fits := strings.CutSuffix(m.from.folder, strings.TrimSuffix(m.to.folder, "/"))
-	_, exists := w.volumes[m.to.holder()]
+	have, exists := w.volumes[m.to.holder()]
 	switch {
 	case m.to.volume.IsFile():
 		return "copy the file from the running service to its new place beside the Compose file, with `incus file pull`"
 	case !m.from.onServer():
 		return "stop the service, pack that data into a tar file, and set import_from in `volumes` to that file"
-	case !fits, source == "", exists && !w.isUnfinished(m.to.holder()):
+	case !fits, source == "", exists && !w.isUnfinished(have):
 		return fmt.Sprintf("mount a new volume at %s, and set its import_from in `volumes` to %q", m.at, m.from.folder)
 	}
 	return fmt.Sprintf("set volumes = { %q = { import_from = %q } }. The apply then stops the stack, and copies the folder",

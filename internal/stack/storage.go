@@ -118,9 +118,9 @@ func (w *Work) planVolume(v renderer.Volume, folder string) error {
 	case have.Config[app.KeyRestoring] != "":
 	case s.From == FromDocker:
 		return fmt.Errorf("import_from of %q is %q, but that is only for a named volume. Write the absolute path of its folder", s.Written, FromDocker)
-	case s.From != "" && w.isUnfinished(name), s.From != "" && !exists && w.writesTo(s.From, name):
+	case s.From != "" && w.isUnfinished(have), s.From != "" && !exists && w.writesTo(s.From, name):
 		w.importStopped(deploy.Import{Volume: v, From: s.From, Top: w.topOf(v), Exists: exists}, s.Written)
-	case w.isUnfinished(name):
+	case w.isUnfinished(have):
 		w.Warnings.Addf("Import is unfinished", "volume %s has what the import of a failed update has copied, which may be outdated or incomplete. "+
 			"To copy again, set import_from. To start empty, give the volume another name.", name)
 	case exists && s.From != "" && (w.keys.kept[name] || !strings.HasPrefix(have.Config[app.KeyImported], "from "+s.From+" at ")):
