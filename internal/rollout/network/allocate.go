@@ -84,6 +84,9 @@ func poolsOf(on Layout) map[string]string {
 }
 
 func (a *allocator) slots(on Layout) map[string]Slot {
+	a.before.Slots = maps.Clone(a.before.Slots)
+	maps.DeleteFunc(a.before.Slots, func(_ string, had Slot) bool { return on.claims(had) })
+
 	all := map[string]Slot{}
 	if len(a.nodes.Offline()) > 0 { // the bridge can't change, and a slot too many does no harm
 		maps.Copy(all, a.before.Slots)
@@ -101,16 +104,24 @@ func (a *allocator) slots(on Layout) map[string]Slot {
 		}
 	}
 
-	for _, m := range on {
-		for _, node := range a.nodes.Nodes {
-			name := app.StableName(m.App, false, node.Name)
-			_, isUsed := all[name]
-			if had := a.before.Slots[name]; m.PerNode && !isUsed && had.App == m.App { // otherwise a drain would restart dnsmasq on each node
-				all[name] = had
-			}
+	for name, had := range a.before.Slots {
+		if _, isUsed := all[name]; !isUsed && a.keepsVacant(on, name, had) {
+			all[name] = had
 		}
 	}
 	return all
+}
+
+// keepsVacant reports whether a slot stays without its replica. Those of a global service do, or a drain would restart dnsmasq on each node.
+func (a *allocator) keepsVacant(on Layout, name string, had Slot) bool {
+	isGlobal := slices.ContainsFunc(on, func(m Member) bool { return m.App == had.App && m.PerNode })
+	hasNode := slices.ContainsFunc(a.nodes.Nodes, func(n fleet.Node) bool { return name == app.StableName(had.App, false, n.Name) })
+	return isGlobal && hasNode
+}
+
+// claims reports whether the ipv4_address of another service is in a slot.
+func (l Layout) claims(had Slot) bool {
+	return slices.ContainsFunc(l, func(m Member) bool { return m.App != had.App && slices.Contains(had.Addresses, m.Address) })
 }
 
 // first returns the addresses that a replica has already, or else a new one.
