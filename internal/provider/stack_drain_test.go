@@ -234,8 +234,8 @@ func TestDeadReplicaWithoutDataBlocksNoChange(t *testing.T) {
 	s.mustBeSettled(s.config)
 }
 
-func TestDrainOfADeadNodeLeavesItsDataUntilTheUserAsksForTheBackup(t *testing.T) {
-	t.Parallel()
+func spreadShopBackedUpOnM2(t *testing.T) *shop {
+	t.Helper()
 	s := newSwarm(t, homeCluster...)
 	o := s.runningOffsite(backuptest.NewRepository())
 	s.write("compose.yaml", spreadFile)
@@ -244,6 +244,12 @@ func TestDrainOfADeadNodeLeavesItsDataUntilTheUserAsksForTheBackup(t *testing.T)
 	s.mustApply(s.config)
 	s.appends("shop-db", rows, "a")
 	s.must(o.agents.RunNow(t.Context(), theAgent+"-m2", "shop"))
+	return s
+}
+
+func TestDrainOfADeadNodeLeavesItsDataUntilTheUserAsksForTheBackup(t *testing.T) {
+	t.Parallel()
+	s := spreadShopBackedUpOnM2(t)
 
 	s.incus.OfflineMember("m2")
 	s.drain("m2")
@@ -259,14 +265,7 @@ func TestDrainOfADeadNodeLeavesItsDataUntilTheUserAsksForTheBackup(t *testing.T)
 
 func TestMaintenanceNeverStartsAStackFromItsBackup(t *testing.T) {
 	t.Parallel()
-	s := newSwarm(t, homeCluster...)
-	o := s.runningOffsite(backuptest.NewRepository())
-	s.write("compose.yaml", spreadFile)
-	s.config = backedUp(s.config)
-	s.drain("m1")
-	s.mustApply(s.config)
-	s.appends("shop-db", rows, "a")
-	s.must(o.agents.RunNow(t.Context(), theAgent+"-m2", "shop"))
+	s := spreadShopBackedUpOnM2(t)
 	s.config = backedUp(s.config, "restore", "latest")
 	s.mustApply(s.config)
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -145,6 +146,18 @@ func TestAppInASandboxHasNoLiveVolume(t *testing.T) {
 	}
 	if want := deviceOf("disk pool=default source=mine path=/mine readonly=true"); !maps.Equal(a.Devices["mine"], want) {
 		t.Errorf("the existing volume is %v", a.Devices["mine"])
+	}
+}
+
+func TestAppInASandboxWritesToNoShare(t *testing.T) {
+	live := []launcher.Share{{Kind: launcher.NFS, Path: "/media"}, {Kind: launcher.CIFS, Path: "/books", ReadOnly: true}}
+	shares := inSandbox(func(a *renderer.AppSpec) { a.Container.Options.Shares = live }).Container.Options.Shares
+
+	if len(shares) != 2 || !shares[0].ReadOnly || !shares[1].ReadOnly {
+		t.Errorf("the sandbox has %+v", shares)
+	}
+	if live[0].ReadOnly {
+		t.Error("the live service can no longer write")
 	}
 }
 

@@ -10,7 +10,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/placement"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
 
 func says(err error, want string) bool {
@@ -111,6 +113,39 @@ func TestWhenAStackStartsWithoutTheDataOfItsNode(t *testing.T) {
 
 		if err := w.checkLostData(); !says(err, c.want) || w.LostData != c.lost {
 			t.Errorf("%s: its data is lost: %t (%v)", c.what, w.LostData, err)
+		}
+	}
+}
+
+func TestOnWhichNodeAFolderIsCopied(t *testing.T) {
+	mounted := map[string]string{"type": "disk", "source": "/srv/db", "path": "/data"}
+	_, adopted := app.AdoptedDevice("/srv/db", "shop-db", "db")
+	for _, c := range []struct {
+		what, from string
+		device     map[string]string
+		to         string
+		status     app.NodeStatus
+		want       string
+	}{
+		{"on the node of its service", "/srv/db", mounted, "m2", app.NodeOnline, ""},
+		{"on another node", "/srv/db", mounted, "m1", app.NodeOnline, "would be copied on node m1"},
+		{"its parent on another node", "/srv/", mounted, "m1", app.NodeOnline, "would be copied on node m1"},
+		{"a folder that no service uses", "/srv/web", mounted, "m1", app.NodeOnline, ""},
+		{"one that is adopted already", "/srv/db", adopted, "m1", app.NodeOnline, ""},
+		{"while the node of its service is offline", "/srv/db", mounted, "m1", app.NodeOffline, ""},
+	} {
+		var want plan.DesiredState
+		want.App.Devices = map[string]map[string]string{"db": c.device}
+		w := &Work{}
+		w.now = withData(true)
+		w.now["shop-db"].Seen.Nodes = map[string]app.NodeStatus{"m2": c.status}
+		w.now["shop-db"].record = &record{Config: storeConfig(want)}
+		w.cluster = &Cluster{Nodes: []placement.Node{{Name: "m2", Status: c.status}}}
+		w.placed.Data = c.to
+		w.Deployment.Imports = []deploy.Import{{From: c.from}}
+
+		if err := w.checkImportNodes(); !says(err, c.want) {
+			t.Errorf("%s: got %v", c.what, err)
 		}
 	}
 }

@@ -103,6 +103,7 @@ var tables = []table{
 		},
 	},
 	{path: "internal/stack/adopt_test.go", rules: []string{"adopt.go mayHaveAdopted isStale"}},
+	{path: "internal/stack/upgrade_test.go", rules: []string{"upgrade.go checkInnerMounts"}},
 	{path: "internal/stack/version_test.go", rules: []string{"version.go checkVersion"}},
 	{
 		path:  "internal/stack/follow_test.go",
@@ -117,7 +118,7 @@ var tables = []table{
 	{path: "internal/stack/copies_test.go", rules: []string{"copies.go sortCopies", "place.go movesData"}},
 	{
 		path:  "internal/stack/node_test.go",
-		rules: []string{"node.go checkAbandons whyNotBeside whyNotElsewhere lostVolumes checkLostData"},
+		rules: []string{"node.go checkAbandons whyNotBeside whyNotElsewhere lostVolumes checkLostData", "nodes_change.go checkImportNodes"},
 		excuses: map[string]string{
 			`checkLostData: found.Recorded is true`: "a change retires a copy without a record only if it also gives up that node",
 		},
@@ -147,6 +148,7 @@ var tables = []table{
 
 	// Who may reach whom.
 	{path: "internal/rollout/volume/name_test.go", rules: []string{"name.go NamesOf"}},
+	{path: "internal/rollout/network/allocate_test.go", rules: []string{"allocate.go keepsVacant claims"}},
 	{path: "internal/rollout/network/surplus_test.go", rules: []string{"surplus.go"}},
 	{path: "internal/stack/deploy/stack_test.go", rules: []string{"stack.go layoutAfter"}},
 	{
