@@ -214,6 +214,11 @@ func TestOfficialWeekOfNights(t *testing.T) {
 	r.sees("2.7.5")
 
 	r.incus("storage", "volume", "file", "delete", r.Pool(), "shop-data/crashes")
+	r.awaitReady("shop-web")
+	r.incus("stop", "shop-web") // as between two runs
+	outputHas(t, r.cli.planned(), "Keeps crashing", "panic forever")
+	r.incus("start", "shop-web")
+
 	shop(4)
 	r.inside("dashboard-heimdall", "touch /tmp/broken")
 	unwrap := r.wrapRestic("backup", "echo no space left >&2; exit 1")

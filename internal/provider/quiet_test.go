@@ -144,6 +144,12 @@ func TestAPlanWarnsOfCrashesWithoutSecrets(t *testing.T) {
 		if strings.Contains(texts(said), "canary") {
 			t.Errorf("the warning has the secret:\n%s", texts(said))
 		}
+
+		s.edit(name, func(i *incus.Instance) { i.Status = incus.StatusStopped }) // as between two runs
+		c.mustNot("refresh", c.refresh())
+		warns(t, c.plan(c.config).diagnostics, "Keeps crashing", "panic: wrong password ${PASSWORD}")
+
+		s.edit(name, func(i *incus.Instance) { i.Status = incus.StatusRunning })
 		s.pass(10 * time.Minute)
 		c.mustNot("refresh", c.refresh())
 		hasTitles(t, c.plan(c.config).diagnostics)

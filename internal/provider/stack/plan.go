@@ -160,7 +160,7 @@ func (r *Resource) review(ctx context.Context, c stack.Change, next, state *mode
 }
 
 // troubles returns the warnings about services that keep crashing or are unhealthy, and about their pools and adopted folders.
-// It leaves out those that the plan changes.
+// It leaves out those that the plan changes. A start is no change: the refresh may have come between a crash and the next run.
 func (r *Resource) troubles(ctx context.Context, c stack.Change, known stack.Memory) diag.Diagnostics {
 	all := known.Services.WrittenFolders(ctx, r.Connection.Client)
 	var pools diag.Diagnostics
@@ -172,10 +172,10 @@ func (r *Resource) troubles(ctx context.Context, c stack.Change, known stack.Mem
 		}
 
 		pools.Append(r.Connection.FullPools(ctx, before.Seen)...)
-		if s.Plan.Empty() && !s.IsStopped() {
+		if !s.Plan.ChangesInstances() && !s.IsStopped() {
 			found := r.Connection.Reader.Troubles(ctx, before.Seen)
 			all = append(all, found...)
-			serves[s.Want.App.Name] = len(found) == 0 && !before.Ended
+			serves[s.Want.App.Name] = len(found) == 0 && s.Plan.Empty() && !before.Ended
 		}
 	}
 	if r.Connection.ChecksHealth {

@@ -87,14 +87,14 @@ func (p *Planning) estimate(ctx context.Context) *preflight.Estimate {
 }
 
 // troubles returns the warnings about instances that keep crashing or are unhealthy, and about their pools.
-// It leaves out those that the plan changes.
+// It leaves out those that the plan changes. A start is no change: the refresh may have come between a crash and the next run.
 func (p *Planning) troubles(ctx context.Context) diag.Diagnostics {
-	if !p.Connection.Known() || !p.Plan.Empty() || p.Assumed {
+	if !p.Connection.Known() || p.Plan.ChangesInstances() || p.Assumed {
 		return nil
 	}
 	want := p.Draft.Want
 	all := p.Connection.Reader.Troubles(ctx, p.seen)
-	if len(all) == 0 && p.Connection.ChecksHealth {
+	if len(all) == 0 && p.Plan.Empty() && p.Connection.ChecksHealth {
 		all = p.Connection.Engine.Unhealthy(ctx, p.Draft.Renderer, want.DesiredState)
 	}
 	return append(outcome.Warnings(p.Noun, want.App.Name, all), p.Connection.FullPools(ctx, p.seen)...)

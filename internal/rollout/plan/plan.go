@@ -225,6 +225,9 @@ func (p Plan) Empty() bool {
 	})
 }
 
+// ChangesInstances reports whether the plan does more to a replica than to start it, or to delete its leftovers.
+func (p Plan) ChangesInstances() bool { return p.Has(Create, Replace, Update, Remove) }
+
 // ReplacesActive reports whether the plan replaces or removes a promoted instance.
 func (p Plan) ReplacesActive() bool {
 	return slices.ContainsFunc(p.Tasks, func(t Task) bool { return t.Current != nil && (t.Action == Replace || t.Action == Remove) })
