@@ -134,7 +134,7 @@ func (r Result) String() string {
 	}
 	sort.Strings(errors)
 	if len(errors) > 0 {
-		text += " (" + strings.Join(errors, "; ") + ")"
+		text += " (" + strings.Join(errors, "; ") + "), the last at " + r.LastFailure.Format("15:04:05.000")
 	}
 	return text
 }
