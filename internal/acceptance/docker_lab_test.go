@@ -196,6 +196,7 @@ func (s scenario) play(t *testing.T, on side) string {
 		return seen
 	case "restart":
 		must(on.restart())
+		must(on.shell(script("touch /SERVER/restarted")))
 	default:
 		write(".env", s.Then)
 		must(on.up(server))

@@ -20,7 +20,7 @@ type scenario struct {
 	// Before and After are shell commands for the server, which run in the folder of the project. /SERVER stands for a folder of the server.
 	Before, After string
 	Stack         string   // further arguments of the stack
-	Then          string   // "restart" restarts service a. Anything else is the .env of an update.
+	Then          string   // "restart" restarts service a, and then creates /SERVER/restarted. Anything else is the .env of an update.
 	Connect       []string // addresses of the server, such as "tcp 127.0.0.1:80"
 	Rollout       string   // further arguments in the stack's rollout
 	Says          string   // what the plan or the apply must say

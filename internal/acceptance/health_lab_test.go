@@ -93,6 +93,10 @@ func TestOfficialServicesCheckThemselves(t *testing.T) {
 	s.awaitReady("home-bare", "home-s6", "home-hangs", "home-forks", "home-floods", "home-migrates", "home-frozen", site)
 	warns(t, run.planned())
 
+	// The gate's checks leave their forks, and there are more of them on a slow server. Only the service's own checks count below.
+	t.Logf("after the gate, home-forks has %s processes", s.shows("home-forks", "ls -d /proc/[0-9]* | wc -l"))
+	s.incus("restart", "home-forks")
+
 	s.inside("home-migrates", "touch /migrating")
 	s.incus("restart", "home-migrates")
 	kept, sick := map[string]time.Time{}, map[string]time.Time{"home-s6": s.startOf("home-s6"), site: s.startOf(site)}

@@ -92,19 +92,18 @@ func TestOfficialRequestsGoOnlyToReadyReplicas(t *testing.T) {
 	}
 	run.apply(shop(1, 2))
 	defer run.destroy()
-	during := func(event string, failsFor time.Duration, do func()) {
+	var noticed time.Time // requests may fail until then. It counts from the fault, which a busy Incus takes seconds to cause.
+	during := func(event string, do func()) {
 		t.Helper()
-		requests, noticed := s.startTraffic(), time.Time{}
+		noticed = time.Time{}
+		requests := s.startTraffic()
 		time.Sleep(time.Second)
-		if failsFor > 0 {
-			noticed = time.Now().Add(failsFor)
-		}
 		do()
 		requests.stop(t, event, noticed)
 	}
 
-	during("a rolling update", 0, func() { run.apply(shop(2, 2)) })
-	during("more replicas, and fewer", 0, func() {
+	during("a rolling update", func() { run.apply(shop(2, 2)) })
+	during("more replicas, and fewer", func() {
 		run.apply(shop(2, 3))
 		run.apply(shop(2, 2))
 	})
@@ -115,19 +114,21 @@ func TestOfficialRequestsGoOnlyToReadyReplicas(t *testing.T) {
 	}
 	for n := range 2 { // each replica has the published port and the connections of Caddy once
 		pair := []string{replicas[n], replicas[n+2]}
-		during("a replica restarts slowly", 9*time.Second, func() {
+		during("a replica restarts slowly", func() {
 			for _, name := range pair {
 				s.inside(name, "touch /slow")
 				_ = s.exec(t.Context(), name, "kill 1") // the command may die with the container
 			}
+			noticed = time.Now().Add(9 * time.Second)
 			time.Sleep(10 * time.Second)
 			s.awaitReady(pair...)
 		})
 
-		during("a replica falls sick", 12*time.Second, func() {
+		during("a replica falls sick", func() {
 			for _, name := range pair {
 				s.inside(name, "touch /sick")
 			}
+			noticed = time.Now().Add(12 * time.Second)
 			time.Sleep(17 * time.Second)
 			s.seesClient()
 			says(t, run.planned(), "Not healthy", pair[0], "500")
@@ -142,7 +143,7 @@ func TestOfficialRequestsGoOnlyToReadyReplicas(t *testing.T) {
 	for _, name := range replicas {
 		s.inside(name, "mv /usr/bin/curl /")
 	}
-	during("a broken check, and then only one replica that passes", 0, func() {
+	during("a broken check, and then only one replica that passes", func() {
 		time.Sleep(12 * time.Second)
 		s.inside(replicas[2], "mv /curl /usr/bin/")
 		time.Sleep(12 * time.Second)

@@ -97,6 +97,7 @@ func TestOfficialStackUpgradesPgvectorOrReturns(t *testing.T) {
 	run := s.cli()
 	config := func(image string, more ...string) string {
 		run.file("search/compose.yaml", `{volumes: {db: }, services: {db: {image: "`+image+`", restart: always, volumes: [db:/data],
+  healthcheck: {test: [CMD, pg_isready, -h, 127.0.0.1], interval: 1s, start_period: 3m},
   command: [postgres, -c, "listen_addresses=*"], environment: {POSTGRES_PASSWORD: secret, PGDATA: /data/pg}}}}`)
 		return s.provider() + stack("search", more...)
 	}
@@ -121,6 +122,7 @@ func TestOfficialUpgradeThatFillsThePoolReturns(t *testing.T) {
 	run := s.cli()
 	config := func(tag string) string {
 		run.file("full/compose.yaml", `{volumes: {db: }, services: {db: {image: "postgres:`+tag+`", restart: always, volumes: [db:/var/lib/postgresql/data],
+  healthcheck: {test: [CMD, pg_isready, -h, 127.0.0.1], interval: 1s, start_period: 3m},
   command: [postgres, -c, "listen_addresses=*"], environment: {POSTGRES_PASSWORD: secret}}}}`)
 		return s.provider() + stack("full", `storage_pool = "small"`, upgradeTo("17"))
 	}

@@ -105,7 +105,11 @@ services:
 ---
 x-scenario: {name: on-failure after a later crash, then: restart}
 services:
-  a: {image: probe, restart: on-failure, environment: {FIRST: "[ $$(starts) != 2 ] || { sleep 10; exit 1; }", SEE: wc -l /tmp/starts}}
+  a:
+    image: probe
+    restart: on-failure
+    volumes: ["/SERVER:/server:ro"]
+    environment: {FIRST: "[ $$(starts) != 2 ] || { until [ -e /server/restarted ]; do sleep 1; done; exit 1; }", SEE: wc -l /tmp/starts}
 ---
 x-scenario: {name: process 1 with on-failure, differs: on-failure}
 services:
@@ -119,8 +123,10 @@ x-scenario:
     entry.sh: "#!/bin/sh\nexec /init\n"
 x-a: &a # Incus doesn't restart a program that exits before `incus restart` has returned, which takes seconds on a busy server
   image: probe
-  volumes: ["./init:/init:ro", "./entry.sh:/entry.sh:ro"]
-  environment: {FIRST: "[ $$(starts) != 2 ] || { sleep 10; exit 1; }", SEE: "status PPid; wc -l /tmp/starts; ls /.dockerenv"}
+  volumes: ["./init:/init:ro", "./entry.sh:/entry.sh:ro", "/SERVER:/server:ro"]
+  environment:
+    FIRST: "[ $$(starts) != 2 ] || { until [ -e /server/restarted ]; do sleep 1; done; exit 1; }"
+    SEE: "status PPid; wc -l /tmp/starts; ls /.dockerenv"
 services:
   a: {<<: *a, restart: on-failure, entrypoint: /entry.sh}
   b: {<<: *a, restart: on-failure, entrypoint: /init}
