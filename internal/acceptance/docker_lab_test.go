@@ -148,6 +148,11 @@ func (s scenario) asStack(on *stage) (seen, said string) {
 		},
 		restart: func() error { _, err := command("restart", "shop-a", "--timeout", "30"); return err },
 		seen: func(service string) (string, error) {
+			if s.Then == "restart" { // downloads from a container that is ending keep Incus from starting it again
+				if _, err := command("exec", "shop-"+service, "--", "/bin/cat", "/dev/shm/seen"); err != nil {
+					return "", err
+				}
+			}
 			return command("file", "pull", "shop-"+service+"/dev/shm/seen", "-")
 		},
 	})
