@@ -152,3 +152,17 @@ func TestOfficialServicesCheckThemselves(t *testing.T) {
 	run.apply(home(""))
 	s.awaitReady("home-s6")
 }
+
+// Incus stores the configuration that a write has begun with. So a check that first passes while the ports open loses its result.
+func TestOfficialServiceIsReadyAfterAWriteOfDevices(t *testing.T) {
+	s := newStage(t)
+	run := s.cli()
+	run.file("shop/compose.yaml", "services: {web: {image: probe, restart: always, healthcheck: {test: pidof httpd}}}")
+	run.apply(s.provider() + stack("shop"))
+	defer run.destroy()
+	s.awaitReady("shop-web")
+
+	const write = `{"config": {"volatile.last_state.ready": "false"}, "devices": {"extra": {"type": "none"}}}`
+	s.onServer("query", "-X", "PATCH", "/1.0/instances/shop-web?project="+s.project, "-d", write)
+	s.awaitReady("shop-web")
+}

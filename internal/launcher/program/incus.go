@@ -85,10 +85,10 @@ func showReady(ready bool) error {
 	return err
 }
 
-// followTags calls changed when a tag may have changed, and after each restart of Incus. It never returns.
+// followTags calls changed when a tag or a device may have changed, and after each restart of Incus. It never returns.
 func followTags(changed func()) {
 	for ; ; time.Sleep(5 * time.Second) {
-		conn, err := beginRequest("GET", "/1.0/events?type=config", "")
+		conn, err := beginRequest("GET", "/1.0/events?type=config,device", "")
 		if err != nil {
 			continue
 		}

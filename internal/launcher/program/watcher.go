@@ -98,7 +98,7 @@ func (w *watcher) current() (launcher.Watch, launcher.Status) {
 	return w.watch, w.status
 }
 
-// keepInStep reads the Watch, and tells Incus the status. Incus forgets that when it restarts, and an apply's write of a tag may undo it.
+// keepInStep reads the Watch, and tells Incus the status. Incus forgets that when it restarts, and an apply's write may undo it.
 func (w *watcher) keepInStep() {
 	known := "no Watch has this text"
 	for range w.news {
