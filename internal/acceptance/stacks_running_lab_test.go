@@ -3,6 +3,7 @@
 package acceptance_test
 
 import (
+	"fmt"
 	"os"
 	"regexp"
 	"strings"
@@ -110,6 +111,35 @@ volumes: {share: }
 	answer()
 	outputHas(t, run.fails(s.provider()+stack("shop", `variables = { MORE = "echo broken; exit 1" }`)), "Error: Rolled back", "broken")
 	answer()
+	run.destroy()
+}
+
+// TestOfficialPortOfACrashingServiceIsFreed closes a port while Incus restarts its instance. A relay that remained would block the port.
+func TestOfficialPortOfACrashingServiceIsFreed(t *testing.T) {
+	s := newStage(t)
+	run := s.cli()
+	run.file("shop/compose.yaml", `services:
+  web:
+    image: probe
+    restart: always
+    ports: ["39714:8080"]
+    volumes: [/data]
+    healthcheck: {test: pidof httpd}
+    environment: {RELEASE: "${RELEASE}", FIRST: "[ ! -e /crashes ] || { sleep 2; exit 1; }"}
+`)
+	shop := func(release int) string {
+		return s.provider() + stack("shop", fmt.Sprintf("variables = { RELEASE = %d }", release))
+	}
+	run.apply(shop(0))
+
+	for release := 1; release <= 3; release++ {
+		s.inside("shop-web", "touch /crashes")
+		_ = s.exec(t.Context(), "shop-web", "kill 1") // the command may die with the container
+		run.apply(shop(release))
+		if err := knock("tcp 127.0.0.1:39714"); err != nil {
+			t.Fatalf("release %d: %v", release, err)
+		}
+	}
 	run.destroy()
 }
 

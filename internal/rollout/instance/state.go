@@ -72,17 +72,18 @@ func (c *Client) start(ctx context.Context, name string) error {
 	if err == nil || errors.Is(err, incus.ErrNotFound) || errors.Is(err, incus.ErrBusy) || ctx.Err() != nil {
 		return err
 	}
-	running := func() bool {
-		now, _, look := c.Incus.GetInstance(ctx, name)
-		return look == nil && now.Running()
-	}
-	if c.soon(ctx, running) {
+	if c.soon(ctx, func() bool { return c.isRunning(ctx, name) }) {
 		return nil
 	}
 	if ctx.Err() != nil {
 		return err
 	}
 	return c.explainStart(ctx, name, c.setState(ctx, name, "start", 0, false))
+}
+
+func (c *Client) isRunning(ctx context.Context, name string) bool {
+	now, _, err := c.Incus.GetInstance(ctx, name)
+	return err == nil && now.Running()
 }
 
 // soon reports whether a condition becomes true within retry.StateLimit.

@@ -41,8 +41,16 @@ func (i *Instance) onlyShares() bool {
 }
 
 // RelayTarget returns the address to which Incus connects for the clients of a loopback port. It is the instance's own address, because
-// much software asks for no password if the client is 127.0.0.1.
-func (i *Instance) RelayTarget() string { return cmp.Or(i.IPv4, i.IPv6, "127.0.0.1") }
+// much software asks for no password if the client is 127.0.0.1. An instance that has no address, as during a restart, keeps its target.
+func (i *Instance) RelayTarget() string {
+	present := ""
+	for _, device := range i.PortDevices() {
+		if _, target, _ := app.ProxyAddress(device["connect"]); !app.IsTrue(device["nat"]) && target.IsValid() && !target.IsLoopback() {
+			present = target.String()
+		}
+	}
+	return cmp.Or(i.IPv4, i.IPv6, present, "127.0.0.1")
+}
 
 // WithWrongPorts returns an active instance of each node whose ports don't route to one replica as its tags say, or also route to one that
 // doesn't share them.

@@ -15,6 +15,7 @@ import (
 // Instances changes the configuration of instances.
 type Instances interface {
 	Change(ctx context.Context, name string, change func(*incus.Instance) incus.InstancePut) error
+	WhileSteady(ctx context.Context, name string, write func() error) error
 }
 
 // Env has the clients of a Publisher.

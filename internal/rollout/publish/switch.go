@@ -212,7 +212,8 @@ func (p *Publisher) remove(ctx context.Context, i *inventory.Instance, remove de
 	}
 	p.untried = slices.DeleteFunc(p.untried, func(o opening) bool { return o.instance.Name == i.Name && slices.Contains(remove.listeners(), o.port) })
 	p.env.Log(ctx, "close ports of "+i.Name, map[string]any{"devices": slices.Sorted(maps.Keys(remove))})
-	if err := p.write(ctx, i, nil, remove); !errors.Is(err, incus.ErrNotFound) {
+	err := p.env.Instances.WhileSteady(ctx, i.Name, func() error { return p.write(ctx, i, nil, remove) })
+	if !errors.Is(err, incus.ErrNotFound) {
 		return err
 	}
 	return nil
