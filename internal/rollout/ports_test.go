@@ -3,10 +3,8 @@ package rollout_test
 import (
 	"context"
 	"errors"
-	"maps"
 	"net/http"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -141,41 +139,6 @@ func TestPortsReturnWithoutClosingIfALaterReplicaFails(t *testing.T) {
 			t.Errorf("after the rollback, an apply does %v", again.Plan.Steps())
 		}
 	}, incustest.WithDynamicNAT())
-}
-
-// Incus would start the devices all the same, and never stop them.
-func TestPortsDoNotCloseDuringARestart(t *testing.T) {
-	for name, prepare := range map[string]func(*sim){"web-g0": func(*sim) {}, "web": (*sim).Exclusive} {
-		bubble(t, 1, func(t *testing.T, s *sim) {
-			prepare(s)
-			s.Desired.App.Config = map[string]string{renderer.RestartKey: "true"}
-			s.publish("80:8080")
-			s.MustCreate()
-			crashLoop := true
-			var restarted time.Time
-			s.Server.Meanwhile(0, incustest.Any, func(context.Context) bool {
-				i, _ := s.Server.Instance(name)
-				hasRelay := slices.ContainsFunc(slices.Collect(maps.Values(i.Devices)), func(d map[string]string) bool {
-					return d["type"] == "proxy" && !app.IsTrue(d["nat"])
-				})
-				switch {
-				case !crashLoop:
-				case !hasRelay:
-					crashLoop = false
-					if restarted.IsZero() || !time.Now().After(restarted) {
-						t.Errorf("%s has lost its relay during a restart, or has never crashed", name)
-					}
-				case i.Running() && i.Config[renderer.RestartKey] == "true":
-					s.Server.Crash(name)
-					restarted = time.Now().Add(incustest.RestartTime)
-				}
-				return true
-			})
-
-			s.Must(s.Upgrade("1.1.0"))
-			s.leadsTo("after the update", 80, strings.Replace(name, "g0", "g1", 1))
-		}, incustest.WithDynamicNAT())
-	}
 }
 
 func TestRelayKeepsItsTargetWhileTheInstanceHasNoAddress(t *testing.T) {

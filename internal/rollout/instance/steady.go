@@ -3,12 +3,12 @@ package instance
 import (
 	"context"
 	"errors"
-	"strconv"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
@@ -49,9 +49,8 @@ func (c *Client) mayRestart(raw *incus.Instance) bool {
 		return true
 	}
 
-	started, err := strconv.ParseInt(raw.Config[app.KeyStarted], 10, 64)
-	wasRestarted := err == nil && raw.LastUsedAt.Unix() > started
-	return wasRestarted && c.Clock.Now().Sub(raw.LastUsedAt) < unsteadyFor
+	restarts := inventory.RestartsOf(raw)
+	return restarts != nil && c.Clock.Now().Sub(restarts.Last) < unsteadyFor
 }
 
 // letRun turns the restarts on again, and makes up for one that the instance has missed.
@@ -62,8 +61,13 @@ func (c *Client) letRun(ctx context.Context, name string, wasAlive bool) error {
 		return err
 	}
 
-	if wasAlive && c.isStopped(ctx, name) {
-		_ = c.setState(ctx, name, "start", 0, false) // it fails if the program exits at once, and the next plan then shows the instance as stopped
+	if !wasAlive || !c.isStopped(ctx, name) {
+		return nil
+	}
+
+	// The start fails if the program exits at once. The next plan then shows the instance as stopped.
+	if err := c.setState(ctx, name, "start", 0, false); err != nil {
+		c.Log(ctx, "could not start "+name+" after its crash", map[string]any{"error": err.Error()})
 	}
 	return nil
 }

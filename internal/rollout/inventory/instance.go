@@ -85,6 +85,15 @@ type Restarts struct {
 	Last  time.Time `json:"last"`
 }
 
+// RestartsOf returns nil if the last start of an instance was that of an apply.
+func RestartsOf(raw *incus.Instance) *Restarts {
+	started, err := strconv.ParseInt(raw.Config[app.KeyStarted], 10, 64)
+	if err != nil || raw.LastUsedAt.Unix() <= started {
+		return nil
+	}
+	return &Restarts{Since: time.Unix(started, 0).UTC(), Last: raw.LastUsedAt}
+}
+
 // newInstance converts an Incus instance to an Instance. On a standalone server, Node is the server's name.
 func newInstance(raw *incus.Instance, tags app.Tags, server *incus.Server) *Instance {
 	i := &Instance{
@@ -113,9 +122,7 @@ func newInstance(raw *incus.Instance, tags app.Tags, server *incus.Server) *Inst
 		i.HeedsFence = settings.HeedsFence
 	}
 	i.LastStart = raw.LastUsedAt
-	if started, err := strconv.ParseInt(raw.Config[app.KeyStarted], 10, 64); err == nil && raw.LastUsedAt.Unix() > started {
-		i.Restarted = &Restarts{Since: time.Unix(started, 0).UTC(), Last: raw.LastUsedAt}
-	}
+	i.Restarted = RestartsOf(raw)
 	i.readAddresses(raw.State)
 	return i
 }
