@@ -65,9 +65,10 @@ func (c *Client) letRun(ctx context.Context, name string, wasAlive bool) error {
 		return nil
 	}
 
-	// The start fails if the program exits at once. The next plan then shows the instance as stopped.
-	if err := c.setState(ctx, name, "start", 0, false); err != nil {
-		c.Log(ctx, "could not start "+name+" after its crash", map[string]any{"error": err.Error()})
+	// The start fails if the program exits at once. That must not fail the update or the rollback that replaces this program.
+	if err := c.setState(ctx, name, "start", 0, false); err != nil && c.Warn != nil {
+		c.Warn("Instance not started", "instance %s crashed while its ports were changed, and could not be started: %s\n"+
+			"Unless this apply has replaced it, it is stopped. Fix the cause, and apply again.", name, err)
 	}
 	return nil
 }

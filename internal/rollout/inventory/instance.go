@@ -85,7 +85,7 @@ type Restarts struct {
 	Last  time.Time `json:"last"`
 }
 
-// RestartsOf returns nil if the last start of an instance was that of an apply.
+// RestartsOf returns nil if the last start of an instance was that of an apply, or if that is unknown because it has no log.
 func RestartsOf(raw *incus.Instance) *Restarts {
 	started, err := strconv.ParseInt(raw.Config[app.KeyStarted], 10, 64)
 	if err != nil || raw.LastUsedAt.Unix() <= started {
