@@ -45,6 +45,13 @@ const pause = 5 * time.Millisecond
 // timeout is the time after which a request counts as failed.
 const timeout = 5 * time.Second
 
+// ownPorts dials for the workers that reuse connections. It keeps their source ports apart from those of the other workers, as if they were
+// on another machine: Linux prefers odd ports for a socket that binds first, and even ones otherwise.
+//
+// A program that stops may reset such a connection. For 10 seconds, NAT then leads a new connection from the same port to the old instance,
+// and Incus has no call to end that. The manual states this limit under "Steps of a blue-green rollout".
+var ownPorts = net.Dialer{LocalAddr: &net.TCPAddr{}}
+
 // Start sends requests from several workers until Stop is called. Half of the workers open a connection for each
 // request, as new users do. The others reuse connections, as proxies do.
 func Start(ctx context.Context, url string, workers int) *Load {
@@ -57,6 +64,10 @@ func StartFrom(ctx context.Context, dial func(ctx context.Context, network, addr
 	l := &Load{url: url, stop: stop, result: Result{Bodies: map[string]int{}, First: map[string]time.Time{}, Errors: map[string]int{}}}
 	for n := range workers {
 		transport := &http.Transport{DisableKeepAlives: n%2 == 0, DialContext: dial}
+		if dial == nil && !transport.DisableKeepAlives {
+			transport.DialContext = ownPorts.DialContext
+		}
+
 		l.done.Go(func() {
 			defer transport.CloseIdleConnections()
 			l.work(ctx, &http.Client{Transport: transport, Timeout: timeout})
