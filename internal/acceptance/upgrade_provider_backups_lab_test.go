@@ -104,7 +104,7 @@ func (u *upgrade) checkOnlyAgentsAndLinksAreReplaced(resources ...string) {
 	after := u.processes()
 	u.t.Logf("before the upgrade: %v\nafter it: %v", before, after)
 	for _, i := range u.instances() {
-		if i.Config[app.KeyAgent] == "" && i.Config[app.KeyLink] == "" {
+		if !app.IsAgent(i.Config) && i.Config[app.KeyLink] == "" {
 			continue
 		}
 		if before[i.Name].uuid == after[i.Name].uuid {
@@ -161,7 +161,7 @@ func (u *upgrade) processes() map[string]process {
 	u.query("/1.0/instances", &instances)
 	all := map[string]process{}
 	for _, i := range instances {
-		rests := i.Config[app.KeyHalted] != "" || i.Config[app.KeyAbandoned] != ""
+		rests := i.Config[app.KeyHalted] != "" || i.Config[app.KeyAbandoned] != "" || i.Config["environment.STANDIN_ENDS"] != ""
 		if i.State.PID <= 0 && !rests {
 			u.t.Errorf("%s doesn't run", i.Name)
 		}
@@ -170,20 +170,26 @@ func (u *upgrade) processes() map[string]process {
 	return all
 }
 
-// readAgents adds the certificates of the agents to a recording, and what their repository has.
-func (u *upgrade) readAgents(r *recording.Stored) {
+// readCertificates returns the certificates of the project's agents and monitors.
+func (u *upgrade) readCertificates() (all []incus.Certificate) {
+	u.t.Helper()
+	u.query("/1.0/certificates", &all)
+	return slices.DeleteFunc(all, func(c incus.Certificate) bool { return !slices.Contains(c.Projects, u.project) })
+}
+
+// readBackups returns what the repository of the agent has.
+func (u *upgrade) readBackups() (all []recording.Backup) {
 	u.t.Helper()
 	agent := u.agent()
-	u.query("/1.0/certificates", &r.Certificates)
-	r.Certificates = slices.DeleteFunc(r.Certificates, func(c incus.Certificate) bool { return !slices.Contains(c.Projects, u.project) })
 	var snapshots []json.RawMessage
 	u.must(json.Unmarshal([]byte(u.shows(agent, "backup restic snapshots --json")), &snapshots))
 	for _, snapshot := range snapshots {
 		var s struct{ ID, Hostname string }
 		u.must(json.Unmarshal(snapshot, &s))
 		manifest := u.shows(agent, "backup manifest "+s.ID+" "+s.Hostname)
-		r.Backups = append(r.Backups, recording.Backup{Snapshot: snapshot, Manifest: []byte(manifest)})
+		all = append(all, recording.Backup{Snapshot: snapshot, Manifest: []byte(manifest)})
 	}
+	return all
 }
 
 // recordRepository copies a repository into the folder of the release, if the test runs with -record. Like Git, it leaves out empty folders.

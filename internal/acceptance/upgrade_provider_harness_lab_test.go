@@ -20,6 +20,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/terraform"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/recording"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
 )
 
 const recordings = "../provider/testdata/releases"
@@ -183,19 +184,46 @@ func (u *upgrade) read() recording.Stored {
 	if len(r.Networks) > 0 {
 		r.Images = u.readImages()
 	}
+	r.Certificates = u.readCertificates()
 	if u.agent() != "" {
-		u.readAgents(&r)
+		r.Backups = u.readBackups()
 	}
+	r.Rosters = u.readProfiles(u.project, func(p incus.Profile) bool { return p.Config[app.TagPrefix+"bridges"] != "" })
+	r.Histories = u.readHistories()
 	if u.cluster != nil {
 		u.query("/1.0/cluster/members", &r.Members)
-		u.query("/1.0/profiles", &r.Fences)
-		r.Fences = slices.DeleteFunc(r.Fences, func(p incus.Profile) bool { return !app.IsFence(p.Name) })
+		r.Fences = u.readProfiles(u.project, func(p incus.Profile) bool { return app.IsFence(p.Name) })
 	}
 	forwards, err := u.Incus(context.Background(), "query", "/1.0/networks/"+u.Network()+"/forwards?recursion=1")
 	u.must(err)
 	u.must(json.Unmarshal([]byte(forwards), &r.Forwards))
 	r.Forwards = slices.DeleteFunc(r.Forwards, func(f incus.NetworkForward) bool { return f.Config["user.homelab-ops.project"] != u.project })
 	return r
+}
+
+func (u *upgrade) readProfiles(project string, matches func(incus.Profile) bool) (all []incus.Profile) {
+	u.t.Helper()
+	text, err := u.Incus(context.Background(), "query", "/1.0/profiles?recursion=1&project="+project)
+	u.must(err)
+	u.must(json.Unmarshal([]byte(text), &all))
+	return slices.DeleteFunc(all, func(p incus.Profile) bool { return !matches(p) })
+}
+
+// readHistories returns the histories of data outside the volumes. Their names depend on the project, so they get those of the default project.
+func (u *upgrade) readHistories() []incus.Profile {
+	u.t.Helper()
+	names := map[string]string{}
+	for _, i := range u.instances() {
+		for noun, key := range map[string]string{"App": app.KeyApp, "stack": app.KeyStack} {
+			names[lease.NameOf("history", u.project, noun, i.Config[key])] = lease.NameOf("history", "default", noun, i.Config[key])
+		}
+	}
+
+	all := u.readProfiles(lease.DefaultProject, func(p incus.Profile) bool { return names[p.Name] != "" })
+	for n := range all {
+		all[n].Name = names[all[n].Name]
+	}
+	return all
 }
 
 func (u *upgrade) readVolume(v incus.StorageVolume) recording.Volume {

@@ -27,7 +27,7 @@ func (u *upgrade) readImages() (all []recording.Image) {
 		}
 	}
 	add("docker.io", "https://index.docker.io", "example/service", "1", "2", "3") // tools/incus7 resolves that name to the lab's registry
-	if u.agent() != "" {
+	if len(u.readCertificates()) > 0 {
 		add("docker.io", "https://index.docker.io", "restic/restic", "0.18.1")
 	}
 	for _, tag := range u.registries {
@@ -38,14 +38,14 @@ func (u *upgrade) readImages() (all []recording.Image) {
 	return all
 }
 
-// readNetworks returns the networks of the project's stacks.
+// readNetworks returns the bridges and the hubs of the project's stacks.
 func (u *upgrade) readNetworks() (all []recording.Network) {
 	u.t.Helper()
 	var networks []incus.Network
 	u.query("/1.0/networks", &networks)
 	for _, n := range slices.DeleteFunc(networks, func(n incus.Network) bool { return n.Config[app.KeyProject] != u.project }) {
 		one := recording.Network{Name: n.Name, Config: withoutVolatile(n.Config)}
-		u.query("/1.0/network-acls/"+n.Config["security.acls"], &one.ACL)
+		u.query("/1.0/network-acls/"+n.Name, &one.ACL)
 		all = append(all, one)
 	}
 	return all

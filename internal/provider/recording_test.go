@@ -18,6 +18,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/recording"
 	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
 )
 
 // Contents of the volumes of a replayed recording.
@@ -47,11 +48,11 @@ func replay(t *testing.T, file string) (*world, map[string]*testResource) {
 	client := w.incus.Client(t)
 	for _, n := range r.Networks {
 		w.must(client.CreateNetworkACL(t.Context(), n.ACL))
+	}
+	for _, n := range r.Networks { // a bridge also has the ACL of its hub
 		w.must(client.CreateNetwork(t.Context(), n.Name, "bridge", n.Config))
 	}
-	for _, fence := range r.Fences {
-		w.must(client.CreateProfile(t.Context(), fence))
-	}
+	w.replayProfiles(client, r)
 	containers := w.replayImages(client, r.Images)
 	for _, v := range r.Volumes {
 		w.replayVolume(client.UseTarget(v.Node), v)
@@ -104,7 +105,7 @@ func replay(t *testing.T, file string) (*world, map[string]*testResource) {
 	for _, f := range r.Forwards {
 		w.must(client.CreateNetworkForward(t.Context(), incustest.DefaultNetwork, f))
 	}
-	if len(r.Backups) > 0 {
+	if len(r.Certificates) > 0 {
 		w.replayAgents(client, r)
 	}
 	resources := map[string]*testResource{}
@@ -150,6 +151,21 @@ func (w *world) await(op incus.Operation, err error) {
 	w.t.Helper()
 	w.must(err)
 	w.must(op.Wait(w.t.Context()))
+}
+
+func (w *world) replayProfiles(client *incus.Client, r recording.Stored) {
+	w.t.Helper()
+	for _, profile := range slices.Concat(r.Fences, r.Rosters) {
+		w.must(client.CreateProfile(w.t.Context(), profile))
+	}
+	if len(r.Histories) == 0 {
+		return
+	}
+
+	w.must(client.CreateProject(w.t.Context(), incus.Project{Name: lease.DefaultProject, Config: map[string]string{"features.profiles": "true"}}))
+	for _, history := range r.Histories {
+		w.must(client.UseProject(lease.DefaultProject).CreateProfile(w.t.Context(), history))
+	}
 }
 
 // replayVolume creates a volume. If it has a snapshot, only the snapshot has ownData.
@@ -218,7 +234,7 @@ func (r *testResource) arguments() values {
 	if r.kind == backupType {
 		return with(config, "secrets_wo", values{"RESTIC_PASSWORD": recordedPassword})
 	}
-	if r.kind == stackType {
+	if r.kind == stackType || r.kind == monitorType {
 		if config["secrets_wo_version"] != nil {
 			config["secrets_wo"] = values{"PASSWORD": "not-a-real-secret"}
 		}

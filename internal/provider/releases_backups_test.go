@@ -1,6 +1,7 @@
 package provider_test
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"encoding/pem"
@@ -26,12 +27,12 @@ const (
 // applications are the resources of backups.tf besides the backup, in the order of their creation.
 var applications = []string{"door", "photos", "store", "wiki", "nas"}
 
-// recordedAgent returns the settings of an agent in a recording; empty for none.
+// recordedAgent returns the settings of an agent or a monitor in a recording; empty for none.
 func (w *world) recordedAgent(r recording.Stored) (settings backup.Settings) {
 	w.t.Helper()
 	for _, i := range r.Instances {
-		if i.Config[app.KeyAgent] != "" {
-			w.must(json.Unmarshal([]byte(i.Config[app.KeyAgent]), &settings))
+		if text := cmp.Or(i.Config[app.KeyAgent], i.Config[app.KeyMonitor]); text != "" {
+			w.must(json.Unmarshal([]byte(text), &settings))
 		}
 	}
 	return settings
@@ -62,7 +63,7 @@ func (w *world) replayAgents(client *incus.Client, r recording.Stored) {
 	}
 }
 
-// upgradeAgent applies the unchanged configuration of the backup.
+// upgradeAgent applies the unchanged configuration of a backup or a monitor.
 func upgradeAgent(r *testResource) {
 	r.t.Helper()
 	r.mustNot("refresh", r.refresh())

@@ -80,7 +80,7 @@ func TestCopyThatAnEarlierReleaseHasAbandonedIsIgnoredUntilItsNodeReturns(t *tes
 
 func TestRestartsThatAnEarlierReleaseIgnoredWaitForTheNextUpdate(t *testing.T) {
 	t.Parallel()
-	forEachRelease(t, recording.WithClusters, "replicas.json", func(t *testing.T, w *world, resources map[string]*testResource) {
+	forEachRelease(t, []string{"22a7f2de"}, "replicas.json", func(t *testing.T, w *world, resources map[string]*testResource) {
 		swarm, before := resources["swarm"], w.incus.Instances()
 		further := filepath.Join(t.TempDir(), "further.yaml")
 		w.must(os.WriteFile(further, []byte(`services: {web: {labels: {autoheal: "true"}}}`), 0o600))

@@ -17,6 +17,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/launcher/logs"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/recording"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
 // upgradeLinks applies the unchanged configuration of a stack whose links are of an earlier build.
@@ -33,14 +35,14 @@ func upgradeLinks(r *testResource) {
 	r.mustBeSettled(r.arguments())
 }
 
-// hasReplacedOnlyAgentsAndLinks fails unless the agents and the links are new, and all other instances are as before.
+// hasReplacedOnlyAgentsAndLinks fails unless the agents, the monitors and the links are new, and all other instances are as before.
 func (w *world) hasReplacedOnlyAgentsAndLinks(before []incus.Instance) {
 	w.t.Helper()
 	for _, was := range before {
 		is, there := w.incus.Instance(was.Name)
 		replaced := is.Config["volatile.uuid"] != was.Config["volatile.uuid"]
 		restarted := !is.LastUsedAt.Equal(was.LastUsedAt)
-		isOurs := was.Config[app.KeyAgent] != "" || was.Config[app.KeyLink] != ""
+		isOurs := app.IsAgent(was.Config) || was.Config[app.KeyLink] != ""
 		asPromised := replaced == isOurs && restarted == isOurs
 		if !there || is.Status != was.Status || !asPromised {
 			w.t.Errorf("%s was %s, and is %q. Replaced: %t. Restarted: %t", was.Name, was.Status, is.Status, replaced, restarted)
@@ -168,4 +170,61 @@ func TestFolderInAnEarlierBackupIsRestored(t *testing.T) {
 			t.Errorf("the folder has %q", got)
 		}
 	})
+}
+
+func TestUpgradeOfAWatchedHomeReplacesOnlyTheMonitor(t *testing.T) {
+	t.Parallel()
+	forEachRelease(t, recording.WithMonitors, "watched.json", func(t *testing.T, w *world, resources map[string]*testResource) {
+		gate, films := resources["gate"], resources["films"]
+		w.endsAtOnce("gate-job")
+		gate.mustStayAsItIs("gate")
+		films.mustStayAsItIs("films")
+		if n := w.incus.Count(changesObjects); n > 0 {
+			t.Errorf("refresh and plan have sent %d writes", n)
+		}
+
+		before := w.incus.Instances()
+		upgradeAgent(resources["home"])
+		w.hasReplacedOnlyAgentsAndLinks(before)
+
+		t.Log("an update keeps the hub, the adopted data and the stopped service, and continues the histories")
+		w.remembers("films", "web", "2")
+		config := with(films.arguments(), "variables", values{"TAG": "3"})
+		films.mustApply(config)
+		films.mustBeSettled(config)
+		films.expect("services.web.version", "3")
+		w.remembers("films", "web", "3")
+		w.reaches("gate-proxy", "films-web", "films", true)
+		w.reaches("gate-proxy", "films-worker", "worker", false)
+		w.rests("films-worker")
+		if data, _ := w.incus.ReadMounted("films-web", "/config"); data.Content != ownData {
+			t.Errorf("the adopted folder has %q, want %q", data.Content, ownData)
+		}
+		films.mustApply(with(config, "overrides", nil))
+		w.boots("films-worker")
+
+		t.Log("a share gets a new password")
+		config = with(with(gate.arguments(), "secrets_wo", values{"PASSWORD": "another-secret"}), "secrets_wo_version", 2)
+		gate.mustApply(config)
+		gate.mustBeSettled(config)
+		if lxc := w.configOf("gate-files")["raw.lxc"]; strings.Count(lxc, "#share\t") != 2 || !strings.Contains(lxc, "password=another-secret") {
+			t.Errorf("raw.lxc is %q", lxc)
+		}
+	})
+}
+
+// remembers fails unless a service has this version in the history of its stack's volume db, and in that of the data outside the volumes.
+func (w *world) remembers(stack, service, version string) {
+	w.t.Helper()
+	client := w.incus.Client(w.t)
+	volume, _, err := client.GetStoragePoolVolume(w.t.Context(), incustest.DefaultPool, stack+"-db")
+	w.must(err)
+	note, _, err := client.UseProject(lease.DefaultProject).GetProfile(w.t.Context(), lease.NameOf("history", "default", "stack", stack))
+	w.must(err)
+
+	for _, tags := range []map[string]string{volume.Config, note.Config} {
+		if build, _ := plan.ParseHistory(tags).Of(service); build.Version != version {
+			w.t.Errorf("the history is %s, want version %s of %s", tags[app.KeyHistory], version, service)
+		}
+	}
 }

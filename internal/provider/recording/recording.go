@@ -9,7 +9,7 @@ import (
 )
 
 // Releases are the commits that users may have deployed with, oldest first. Each has a folder in provider/testdata/releases.
-var Releases = []string{"f085d6d", "abcba76", "4a513180", "b3915cf7", "22a7f2de"}
+var Releases = []string{"f085d6d", "abcba76", "4a513180", "b3915cf7", "22a7f2de", "27526c9d"}
 
 var (
 	// WithStacks are the releases with stacks, restore points, ports and followed tags.
@@ -20,6 +20,8 @@ var (
 	WithLogs = Releases[4:]
 	// WithClusters are those whose stacks also have links, and can leave a dead node.
 	WithClusters = Releases[4:]
+	// WithMonitors are those that also have monitors, hubs, adopted folders, histories, shares and stopped services.
+	WithMonitors = Releases[5:]
 )
 
 // Stored is what an earlier release has stored in Terraform's state and on a real Incus.
@@ -31,11 +33,14 @@ type Stored struct {
 	Networks  []Network `json:",omitempty"`
 	Images    []Image   `json:",omitempty"`
 
-	Certificates []incus.Certificate `json:",omitempty"` // of agents
+	Certificates []incus.Certificate `json:",omitempty"` // of agents and monitors
 	Backups      []Backup            `json:",omitempty"`
 
 	Members []incus.ClusterMember `json:",omitempty"`
 	Fences  []incus.Profile       `json:",omitempty"`
+
+	Rosters   []incus.Profile `json:",omitempty"`
+	Histories []incus.Profile `json:",omitempty"` // in the project of the locks
 }
 
 // Resource is a resource in Terraform's state.
@@ -69,7 +74,7 @@ type Volume struct {
 	Log map[string]string `json:",omitempty"`
 }
 
-// Network is the bridge of a stack.
+// Network is the bridge of a stack, or a hub.
 type Network struct {
 	Name   string
 	Config map[string]string
