@@ -31,6 +31,7 @@ const (
 	links        = "Between nodes"
 	wholeHome    = "A whole home"
 	atRest       = "At rest"
+	pageCheck    = "The page check"
 )
 
 var rows []*row
@@ -127,6 +128,7 @@ func TestMain(m *testing.M) {
 	publish(besideDocker, besideDocker, "| measured | this provider | Docker | ratio | spread | goal |")
 	publish("", target, withFloor)
 	publish(links, links, withFloor)
+	publish(pageCheck, pageCheck, withFloor)
 	publish(atRest, atRest, "| measured | this provider | Docker | result | spread | goal |")
 	publish(wholeHome, wholeHome, "| measured | this home | beside | result | spread | goal |")
 }

@@ -31,6 +31,13 @@ services:
     labels: {autoheal: "true"}
     healthcheck: {<<: *check, test: "test ! -e /migrating"}
   frozen: {<<: *service, labels: {autoheal: "true"}, healthcheck: {<<: *check, retries: 1, test: "sleep 1"}}
+  relapses: {<<: *service, labels: {autoheal: "true"}, healthcheck: {<<: *check, test: "test ! -e /outage"}}
+  slow: {<<: *service, healthcheck: {interval: 1s, test: "mkdir /data/runs || touch /data/twice; sleep 2; rmdir /data/runs"}}
+  rare: {<<: *service, healthcheck: {interval: 5m, start_period: 5m, start_interval: 20s, test: "date +%s >>/data/checks"}}
+  cookie:
+    <<: *service
+    entrypoint: [sh, -c, "sleep 7; mkdir /data/cookie && exec service"]
+    healthcheck: {interval: 30s, test: "mkdir -p /data/cookie; pidof httpd || touch /early"}
 volumes: {config: }
 `
 
@@ -42,6 +49,18 @@ resource "homelabops_app" "site" {
   replicas     = 1
   on_unhealthy = "restart"
   health       = { exec = { command = ["test", "!", "-e", "/dev/shm/sick"] }, interval = "1s" }
+}
+
+resource "homelabops_app" "db" {
+  name               = "db"
+  type               = "postgres"
+  image              = "postgres:17.6"
+  replicas           = 1
+  volumes            = { data = { path = "/var/lib/postgresql/data" } }
+  secrets_wo         = { superuser = "secret" }
+  secrets_wo_version = 1
+  on_unhealthy       = "restart"
+  health             = { interval = "1s" }
 }
 `
 
@@ -93,9 +112,10 @@ func TestOfficialServicesCheckThemselves(t *testing.T) {
 	s.awaitReady("home-bare", "home-s6", "home-hangs", "home-forks", "home-floods", "home-migrates", "home-frozen", site)
 	warns(t, run.planned())
 
-	// The gate's checks leave their forks, and there are more of them on a slow server. Only the service's own checks count below.
-	t.Logf("after the gate, home-forks has %s processes", s.shows("home-forks", "ls -d /proc/[0-9]* | wc -l"))
-	s.incus("restart", "home-forks")
+	s.awaitReady("home-relapses", "home-slow", "home-rare", "home-cookie", "db")
+	s.prints("home-cookie", "test -e /early || echo waited", "waited")
+	s.prints("home-slow", "test -e /data/twice || echo alone", "alone")
+	s.prints("home-rare", "awk '$1 - last < 20 { early++ } { last = $1 } END { print early + 0 }' /data/checks", "0")
 
 	s.inside("home-migrates", "touch /migrating")
 	s.incus("restart", "home-migrates")
@@ -109,6 +129,9 @@ func TestOfficialServicesCheckThemselves(t *testing.T) {
 	s.inside("home-floods", "touch /data/sick")
 	s.inside("home-s6", "touch /config/stuck")
 	s.inside(site, "touch /dev/shm/sick")
+	s.inside("home-relapses", "touch /outage")
+	sick["db"] = s.startOf("db")
+	s.inside("db", "kill -STOP $(head -n 1 /var/lib/postgresql/data/pgdata/postmaster.pid)")
 
 	for name, before := range sick {
 		await(t, name+" is restarted", func() bool { return s.startOf(name).After(before) })
@@ -120,6 +143,10 @@ func TestOfficialServicesCheckThemselves(t *testing.T) {
 		t.Errorf("s6 has not shut down once: %q", ends)
 	}
 	s.incus("start", "home-frozen")
+	await(t, "a restart that hasn't helped is repeated", func() bool {
+		return s.exec(t.Context(), "home-relapses", "[ $(/.launcher logs | grep -c 'and is restarted') -ge 2 ] && rm /outage") == nil
+	})
+	s.awaitReady("home-relapses")
 
 	says(t, run.planned(), "Not healthy", "home-hangs", "did not finish within 2s", "home-floods", "home-migrates")
 	for name, before := range kept {

@@ -31,12 +31,16 @@ type ImageHealth struct {
 // Timing says how often an instance checks itself between two applies, and when it is unhealthy. Each field is 0 for the default.
 // Its JSON names are part of Format.
 type Timing struct {
-	Interval    time.Duration `json:"interval,omitempty"`
-	Retries     int           `json:"retries,omitempty"`
-	StartPeriod time.Duration `json:"start_period,omitempty"`
+	Interval      time.Duration `json:"interval,omitempty"`
+	Retries       int           `json:"retries,omitempty"`
+	StartPeriod   time.Duration `json:"start_period,omitempty"`
+	StartInterval time.Duration `json:"start_interval,omitempty"`
 }
 
 // Or fills the empty fields of t from another Timing.
 func (t Timing) Or(other Timing) Timing {
-	return Timing{cmp.Or(t.Interval, other.Interval), cmp.Or(t.Retries, other.Retries), cmp.Or(t.StartPeriod, other.StartPeriod)}
+	return Timing{
+		Interval: cmp.Or(t.Interval, other.Interval), Retries: cmp.Or(t.Retries, other.Retries),
+		StartPeriod: cmp.Or(t.StartPeriod, other.StartPeriod), StartInterval: cmp.Or(t.StartInterval, other.StartInterval),
+	}
 }

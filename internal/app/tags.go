@@ -69,6 +69,9 @@ const (
 // KeyHealth has the health check and the ports of an instance's image, as JSON. Without it, the image has none or they are unknown.
 const KeyHealth = TagPrefix + "health"
 
+// KeyPages has what the ports of an instance have last answered to an apply; see page.Pages.
+const KeyPages = TagPrefix + "pages"
+
 // KeyStableName is "true" if the argument stable_name is the only reason why an App's instances keep their names.
 const KeyStableName = TagPrefix + "stable-name"
 

@@ -59,6 +59,7 @@ type App struct {
 	Version  string `json:"version,omitempty"`
 	Upstream string `json:"upstream,omitempty"` // its key in the owner's upstreams; empty for the owner and its services
 	Retried  bool   `json:"retried,omitempty"`  // see app.KeyRetried
+	Pages    string `json:"pages,omitempty"`    // see app.KeyPages
 }
 
 // Volume is a volume in a backup.
@@ -86,7 +87,7 @@ func Describe(owner string, l restore.Live, now time.Time) Manifest {
 		if _, listed := m.App(tags.App); !listed && tags.Phase == app.Active {
 			m.Apps = append(m.Apps, App{
 				Name: tags.App, Type: tags.Type, Image: app.BackupOf(raw.Config).Image, Digest: tags.Digest, Version: tags.Version,
-				Upstream: keys[tags.App], Retried: raw.Config[app.KeyRetried] != "",
+				Upstream: keys[tags.App], Retried: raw.Config[app.KeyRetried] != "", Pages: raw.Config[app.KeyPages],
 			})
 		}
 		vm = vm || raw.Type == "virtual-machine"

@@ -42,8 +42,24 @@ func (i Image) CheckStep(service string, next Image, accepted string) error {
 	return nil
 }
 
-// WithImage returns the service's App with what depends on its image: a volume for each VOLUME, and the health check. gate describes the latter.
-func (s Service) WithImage(image Image) (a renderer.App, gate string) {
+// Gate describes the health check of a service.
+type Gate struct {
+	Text  string // completes "it is healthy if"
+	Proof Proof
+}
+
+// Proof is how much a check shows.
+type Proof int
+
+// The values of Proof.
+const (
+	AsWritten Proof = iota // the user, the file or the image has chosen the check, or has turned it off
+	OnlyPort
+	OnlyRuns
+)
+
+// WithImage returns the service's App with what depends on its image: a volume for each VOLUME, and the health check.
+func (s Service) WithImage(image Image) (a renderer.App, gate Gate) {
 	a = s.App
 	a.Volumes, a.Config = slices.Clone(a.Volumes), maps.Clone(a.Config)
 	for _, folder := range image.Volumes {
@@ -63,35 +79,34 @@ func (s Service) WithImage(image Image) (a renderer.App, gate string) {
 	case s.Ends == app.MustEnd:
 		a.Health = nil
 		a.IgnoresImageCheck = true
-		gate = "it ends with status 0"
+		gate.Text = "it ends with status 0"
 	case a.Health != nil && a.Health.Exec != nil && s.hasUsualPort(image, initializeOnSocket...):
 		a.Health = &renderer.Health{Exec: &renderer.ExecProbe{Command: a.Health.Exec.Command, Listens: image.Port}}
-		gate = fmt.Sprintf("its health check passes, and it listens on port %d", image.Port)
+		gate.Text = fmt.Sprintf("its health check passes, and it listens on port %d", image.Port)
 	case a.Health != nil:
-		gate = "its health check passes"
+		gate.Text = "its health check passes"
 	case s.unchecked:
-		a.IgnoresImageCheck, gate = true, "it keeps running"
+		a.IgnoresImageCheck = true
+		gate.Text = "it keeps running"
 	case image.Checked:
-		gate = "the image's HEALTHCHECK passes"
+		gate.Text = "the image's HEALTHCHECK passes"
 	case s.port != 0:
-		a.Health, gate = &renderer.Health{TCP: &renderer.TCPProbe{Port: s.port}}, fmt.Sprintf("it listens on the published port %d", s.port)
+		a.Health = &renderer.Health{TCP: &renderer.TCPProbe{Port: s.port}}
 		a.HealthGuessed = !s.Listens(image)
+		gate = Gate{fmt.Sprintf("it listens on the published port %d", s.port), OnlyPort}
 	case image.Port != 0 && !a.Container.ChangesCommand():
-		gate = fmt.Sprintf("it listens on the image's port %d", image.Port)
+		gate = Gate{fmt.Sprintf("it listens on the image's port %d", image.Port), OnlyPort}
 	case s.hasUsualPort(image, databasePorts...):
-		a.Health, gate = &renderer.Health{TCP: &renderer.TCPProbe{Port: image.Port}}, fmt.Sprintf("it listens on the image's port %d", image.Port)
+		a.Health = &renderer.Health{TCP: &renderer.TCPProbe{Port: image.Port}}
+		gate = Gate{fmt.Sprintf("it listens on the image's port %d", image.Port), OnlyPort}
 	default:
-		a.IgnoresImageCheck, gate = true, "it keeps running"
+		a.IgnoresImageCheck = true
+		gate = Gate{"it keeps running", OnlyRuns}
 	}
 	if s.Ends == app.MayEnd {
-		gate += ", or ends with status 0"
+		gate.Text += ", or ends with status 0"
 	}
 	return a, gate
-}
-
-// LacksCheck reports whether the result of WithImage is healthy if it only keeps running, and the user hasn't chosen that.
-func (s Service) LacksCheck(a renderer.App) bool {
-	return a.IgnoresImageCheck && !s.unchecked && s.Ends != app.MustEnd
 }
 
 var (

@@ -49,16 +49,20 @@ func (r *reader) withheldLabels() map[string]string {
 // tellsReplicasApart matches the labels of Traefik that need a server for each replica.
 var tellsReplicasApart = regexp.MustCompile(`(?i)^traefik\..*\.loadbalancer\.(sticky|healthcheck|passivehealthcheck|strategy)\b`)
 
-// readLabels sets what a proxy needs to know about the service.
-func (c *converter) readLabels() {
-	c.Labels = map[string]*string{}
-	withheld := c.withheldLabels()
+func (c *converter) writtenLabels() map[string]string {
 	written := map[string]string{}
 	maps.Copy(written, c.config.Labels)
 	if c.config.Deploy != nil { // Swarm's files have their routes there
 		maps.Copy(written, c.config.Deploy.Labels)
 	}
-	for name, value := range written {
+	return written
+}
+
+// readLabels sets what a proxy needs to know about the service.
+func (c *converter) readLabels() {
+	c.Labels = map[string]*string{}
+	withheld := c.withheldLabels()
+	for name, value := range c.writtenLabels() {
 		if (c.App.Replicas > 1 || c.Deploy.Global) && tellsReplicasApart.MatchString(name) {
 			c.ignore("the label "+name, "Traefik gets one name for all replicas, which routes to those that are ready")
 		}

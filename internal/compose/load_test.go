@@ -311,7 +311,7 @@ func TestTheGateFollowsFileAndImage(t *testing.T) {
 		{"healthcheck: {disable: true}", Image{Checked: true}, "it keeps running"},
 	} {
 		_, gate := load(t, input(t, web("restart: always", c.line))).Services[0].WithImage(c.image)
-		equal(t, c.line, gate, c.want)
+		equal(t, c.line, gate.Text, c.want)
 	}
 }
 
@@ -330,7 +330,7 @@ func TestADatabaseWithACommandMustListenUnlessItIsAClient(t *testing.T) {
 	} {
 		p := load(t, input(t, files{"compose.yaml": "services: {db: {image: mariadb, command: " + command + "}}"}))
 		_, gate := p.Services[0].WithImage(Image{Port: 3306})
-		equal(t, command, gate, want)
+		equal(t, command, gate.Text, want)
 	}
 }
 

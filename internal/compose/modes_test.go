@@ -72,7 +72,7 @@ networks: {edge: {external: true}}`)
 	equal(t, "is never replaced alone", vpn.Followed, true)
 	equal(t, "unguarded", []bool{vpn.Unguarded(Image{}), vpn.Unguarded(Image{Checked: true})}, []bool{true, false})
 	_, gate := vpn.WithImage(Image{})
-	equal(t, "gate", gate, "it keeps running")
+	equal(t, "gate", gate.Text, "it keeps running")
 }
 
 func TestANetworkThatCannotWorkSaysWhatToDo(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
@@ -117,6 +118,8 @@ type Service struct {
 	GivesUp time.Duration
 	// Timing is what its healthcheck sets.
 	Timing app.Timing
+	// Page is what the files say about its pages.
+	Page page.Settings
 	// Heals is set if it is restarted when it falls sick.
 	Heals bool
 	// Containers are the further names of its container in Docker, such as shop-web-1 and web.shop_default. They are in no hash.

@@ -62,7 +62,7 @@ func (r *reader) convert(config types.ServiceConfig) (Service, []error) {
 	}
 	for _, read := range []func(){
 		c.checkKeys, c.readImage, c.readProcess, c.readEnvironment, c.readTemplates, c.readDeploy, c.readResources, c.readDevices, c.readNetwork,
-		c.readPorts, c.readHome, c.readMAC, c.readSharing, c.readMounts, c.readHealth, c.readLabels, c.readOptions, c.readRestart, c.check,
+		c.readPorts, c.readHome, c.readMAC, c.readSharing, c.readMounts, c.readHealth, c.readLabels, c.readOptions, c.readRestart, c.readPage, c.check,
 	} {
 		read()
 	}
@@ -184,7 +184,7 @@ func (c *converter) readHealth() {
 		c.GivesUp = duration(h.StartPeriod, 0) + time.Duration(retries)*duration(h.Interval, checkInterval)
 	}
 	c.CheckTimeout = duration(h.Timeout, checkInterval)
-	c.Timing = app.Timing{Interval: duration(h.Interval, 0)}
+	c.Timing = app.Timing{Interval: duration(h.Interval, 0), StartInterval: duration(h.StartInterval, 0)}
 	if h.StartPeriod != nil { // a migration may take longer than a gate waits
 		c.Timing.StartPeriod = max(time.Duration(*h.StartPeriod), 0)
 	}

@@ -74,6 +74,7 @@ func (s Settings) Open(config incus.Config, engine *rollout.Engine) (client *inc
 	}
 	engine.Incus = client
 	engine.Look = look
+	engine.PageDial = look.PageDial
 	engine.Locks = &rollout.Locks{}
 	engine.TokenExpiry = client.TokenExpiry()
 	engine.Leases = &lease.Leases{

@@ -37,6 +37,9 @@ const (
 
 // Tracker turns the results of the checks since one start into a Status. It reads no clock, so a freeze doesn't count.
 type Tracker struct {
+	// WasSick is set if the watcher has restarted the instance, and no check has passed since.
+	WasSick bool
+
 	hasPassed bool
 	failures  int // in a row
 	unhealthy bool
@@ -60,6 +63,8 @@ func (t *Tracker) Pause(w Watch) time.Duration {
 	switch status := t.Status(); {
 	case status == Healthy:
 		return w.Interval
+	case w.StartInterval > 0:
+		shortest = w.StartInterval
 	case status == Starting && w.Group != "":
 		shortest = replicaPause
 	}
@@ -87,7 +92,9 @@ func (t *Tracker) Note(w Watch, passed bool, elapsed time.Duration) {
 
 // NeedsRestart reports whether the instance has fallen sick. An instance that has never passed may still be migrating its data.
 func (t *Tracker) NeedsRestart(w Watch) bool {
-	return w.Restart > 0 && t.hasPassed && t.unhealthy && t.lasted >= sickLimit
+	hasBeenHealthy := t.hasPassed || t.WasSick
+	isSick := t.unhealthy && t.lasted >= sickLimit
+	return w.Restart > 0 && hasBeenHealthy && isSick
 }
 
 // The time between two restarts of an unhealthy instance doubles.
@@ -100,6 +107,8 @@ const (
 type Backoff struct {
 	Last time.Time     `json:"last"`
 	Wait time.Duration `json:"wait"`
+	// IsSick is set until a check passes again. The program may also exit meanwhile.
+	IsSick bool `json:"sick,omitempty"`
 }
 
 // Allows reports whether another restart may follow.
@@ -110,7 +119,7 @@ func (b Backoff) Allows(now time.Time) bool {
 // After returns the Backoff of a restart.
 func (b Backoff) After(now time.Time) Backoff {
 	if now.Sub(b.Last) > 2*longestBackoff {
-		return Backoff{now, firstBackoff}
+		return Backoff{Last: now, Wait: firstBackoff, IsSick: true}
 	}
-	return Backoff{now, min(2*b.Wait, longestBackoff)}
+	return Backoff{Last: now, Wait: min(2*b.Wait, longestBackoff), IsSick: true}
 }

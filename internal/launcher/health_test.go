@@ -1,6 +1,7 @@
 package launcher
 
 import (
+	"fmt"
 	"net/netip"
 	"strings"
 	"testing"
@@ -11,21 +12,27 @@ var everyTen = Watch{Interval: 10 * time.Second, Retries: 3, StartPeriod: time.M
 
 func TestOnlyAServiceThatHasFallenSickIsRestarted(t *testing.T) {
 	for name, c := range map[string]struct {
-		results  string // + passes, - fails
+		results  string // + passes, - fails, | is a restart by the watcher
 		want     Status
 		restarts bool
 	}{
-		"a start":                     {"", Starting, false},
-		"a slow start":                {strings.Repeat("-", 10), Starting, false},
-		"a migration of an hour":      {strings.Repeat("-", 400), Unhealthy, false},
-		"the end of that migration":   {strings.Repeat("-", 400) + "+", Healthy, false},
-		"fewer failures than allowed": {"+--+--", Healthy, false},
-		"a hiccup":                    {"+----", Unhealthy, false},
-		"a sickness":                  {"+------", Unhealthy, true},
-		"a recovery":                  {"+------+", Healthy, false},
+		"a start":                      {"", Starting, false},
+		"a slow start":                 {strings.Repeat("-", 10), Starting, false},
+		"a migration of an hour":       {strings.Repeat("-", 400), Unhealthy, false},
+		"the end of that migration":    {strings.Repeat("-", 400) + "+", Healthy, false},
+		"fewer failures than allowed":  {"+--+--", Healthy, false},
+		"a hiccup":                     {"+----", Unhealthy, false},
+		"a sickness":                   {"+------", Unhealthy, true},
+		"a recovery":                   {"+------+", Healthy, false},
+		"a slow start after a restart": {"+------|" + strings.Repeat("-", 10), Starting, false},
+		"a restart that didn't help":   {"+------|" + strings.Repeat("-", 30), Unhealthy, true},
 	} {
 		var tracker Tracker
 		for _, result := range c.results {
+			if result == '|' {
+				tracker = Tracker{WasSick: Backoff{}.After(time.Now()).IsSick}
+				continue
+			}
 			tracker.Note(everyTen, result == '+', tracker.Pause(everyTen))
 		}
 		if got, restarts := tracker.Status(), tracker.NeedsRestart(everyTen); got != c.want || restarts != c.restarts {
@@ -33,6 +40,34 @@ func TestOnlyAServiceThatHasFallenSickIsRestarted(t *testing.T) {
 		}
 		if tracker.NeedsRestart(Watch{}) {
 			t.Errorf("%s: it restarts without the user's consent", name)
+		}
+	}
+}
+
+func TestWhenTheCommandOfACheckMayRun(t *testing.T) {
+	const s = time.Second
+	for name, c := range map[string]struct {
+		watch Watch
+		want  string // the first check with and without a port, and the gap
+	}{
+		"Docker's defaults": {Watch{Interval: 30 * s}, "0s 30s 3s"},
+		"a short interval":  {Watch{Interval: s}, "0s 1s 100ms"},
+		"a long interval":   {Watch{Interval: 300 * s}, "0s 30s 5s"},
+		"start_period":      {Watch{Interval: 30 * s, StartPeriod: 60 * s}, "0s 5s 3s"},
+		"start_interval":    {Watch{Interval: 300 * s, StartInterval: 30 * s}, "30s 30s 30s"},
+	} {
+		turns := c.watch.Turns()
+		first := func(allows func(time.Duration) bool) (age time.Duration) {
+			for !allows(age) {
+				age += s / 10
+			}
+			return age
+		}
+
+		withPort := first(func(age time.Duration) bool { return turns.AllowFirst(age, true) })
+		withoutPort := first(func(age time.Duration) bool { return turns.AllowFirst(age, false) })
+		if got := fmt.Sprint(withPort, withoutPort, first(turns.AllowNext)); got != c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
 	}
 }

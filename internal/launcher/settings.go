@@ -63,6 +63,8 @@ type Settings struct {
 	// HidesReady keeps the watcher from telling Incus that the instance is ready. `incus cluster restore` would take it for stopped, and fail
 	// to move it back.
 	HidesReady bool `json:"hides_ready,omitempty"`
+	// TakesTurns tells that the launcher of the instance has the command Check.
+	TakesTurns bool `json:"takes_turns,omitempty"`
 	// HeedsFence tells that the launcher of the instance knows FenceVariable.
 	HeedsFence bool `json:"heeds_fence,omitempty"`
 	Options

@@ -11,11 +11,12 @@ const WatchKey = "user.homelab-ops.watch"
 
 // Watch says how an instance checks itself between two applies. The JSON names in this file are part of app.Format.
 type Watch struct {
-	Probes      []Probe       `json:"probes,omitempty"` // all must pass; empty for no check
-	Interval    time.Duration `json:"interval,omitempty"`
-	Timeout     time.Duration `json:"timeout,omitempty"`
-	Retries     int           `json:"retries,omitempty"`
-	StartPeriod time.Duration `json:"start_period,omitempty"`
+	Probes        []Probe       `json:"probes,omitempty"` // all must pass; empty for no check
+	Interval      time.Duration `json:"interval,omitempty"`
+	Timeout       time.Duration `json:"timeout,omitempty"`
+	Retries       int           `json:"retries,omitempty"`
+	StartPeriod   time.Duration `json:"start_period,omitempty"`
+	StartInterval time.Duration `json:"start_interval,omitempty"` // 0 unless the check has one
 	// Group is the same for all replicas of an App. It is empty if the App has only one.
 	Group string `json:"group,omitempty"`
 
@@ -42,7 +43,15 @@ type Request struct {
 	Target string `json:"target"`           // the path and the query, escaped
 	Host   string `json:"host,omitempty"`   // empty for the address of the instance
 	Status []int  `json:"status,omitempty"` // empty for 200 to 399
+	// Loopback sends it to 127.0.0.1, for software that listens only there.
+	Loopback bool `json:"loopback,omitempty"`
 }
+
+// An HTTP check fails if the body is cut off within these limits. Beyond them, it may be a stream.
+const (
+	MaxBody   = 64 << 10
+	BodyLimit = 500 * time.Millisecond
+)
 
 // Accepts reports whether a status passes.
 func (r Request) Accepts(status int) bool {

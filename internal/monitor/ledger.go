@@ -32,6 +32,8 @@ type Trouble struct {
 	Scopes []string `json:"scopes,omitempty"`
 	// Calm is how long an instance that keeps crashing has to run for that to be over.
 	Calm time.Duration `json:"calm,omitempty"`
+	// Port is that of a broken page.
+	Port int `json:"port,omitempty"`
 
 	grace time.Duration // how long it must last to be reported
 }
@@ -46,6 +48,7 @@ type kind string
 const (
 	dead        kind = "dead"
 	sick        kind = "unhealthy"
+	pageless    kind = "page"
 	crashing    kind = "crashing"
 	interrupted kind = "interrupted"
 	offline     kind = "offline"

@@ -49,6 +49,7 @@ type Monitor struct {
 	saved  string  // the note, as far as this process knows it
 	starts map[string]starts
 	exits  map[string]exit
+	visits map[string]*visits // by instance
 }
 
 // New returns a process of the monitor that has some secrets.

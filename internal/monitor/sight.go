@@ -126,6 +126,7 @@ func (m *Monitor) look(ctx context.Context) sight {
 	p.nodes = m.lookAtNodes(ctx, s)
 	m.lookAtPools(ctx, p, s)
 	m.lookAtBackups(p, s)
+	m.visitPages(ctx, p)
 	for owner := range p.apps {
 		m.lookAtOwner(ctx, p, owner, s)
 	}

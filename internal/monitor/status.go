@@ -28,6 +28,7 @@ func (m *Monitor) printStatus(ctx context.Context, output io.Writer) error {
 	m.load(p.self)
 	unused := sight{troubles: map[string]Trouble{}, unclear: map[string]bool{}}
 	p.nodes = m.lookAtNodes(ctx, unused)
+	m.visitPages(ctx, p)
 
 	table := tabwriter.NewWriter(output, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "INSTANCE\tVERSION\tHEALTH\tRESTARTS\tLAST BACKUP")

@@ -24,13 +24,13 @@ func (m *Monitor) lookAtOwner(ctx context.Context, p project, owner string, s si
 	wasInterrupted := false
 	for _, a := range p.apps[owner] {
 		wasInterrupted = wasInterrupted || (a.WasInterrupted() && !a.Halted())
-		for key, replica := range a.Replicas {
+		for _, replica := range a.Replicas {
 			i := replica.Active
 			if i == nil {
 				continue
 			}
 
-			subject := fmt.Sprintf("replica %s of %s", key, a.Name)
+			subject := subjectOf(i)
 			t, isClear := m.troubleOf(ctx, p, subject, i)
 			s.unclear[i.Name] = !isClear
 			if t.Kind != "" {
@@ -57,6 +57,10 @@ func (m *Monitor) lookAtOwner(ctx context.Context, p project, owner string, s si
 	default:
 		maps.Copy(s.troubles, troubles)
 	}
+}
+
+func subjectOf(i *inventory.Instance) string {
+	return fmt.Sprintf("replica %s of %s", i.Tags.Replica, i.Tags.App)
 }
 
 func interruptedText(owner string, apps []inventory.App) string {
@@ -98,6 +102,8 @@ func (m *Monitor) troubleOf(ctx context.Context, p project, subject string, i *i
 		return t, true
 	case status == string(launcher.Unhealthy):
 		return Trouble{Kind: sick, Text: i.Name + " is unhealthy"}, true
+	case status == pageBroken:
+		return m.pageTrouble(i), true
 	case status == string(launcher.Unknown): // its status could not be read, unless it has none
 		return t, !instance.IsWatched(raw.Config)
 	default:
@@ -114,11 +120,18 @@ const (
 	evacuated = "evacuated"
 )
 
+// pageBroken takes the place of the status of an instance that passes its own check.
+const pageBroken = "page broken"
+
 func (m *Monitor) statusOf(ctx context.Context, p project, i *inventory.Instance) string {
 	raw := p.raw(i.Name)
 	switch {
 	case i.Running():
-		return string(m.instances().Health(ctx, raw).Status)
+		status := m.instances().Health(ctx, raw).Status
+		if status.IsReady() && m.pageTrouble(i).Kind != "" {
+			return pageBroken
+		}
+		return string(status)
 	case i.Halted:
 		return halted
 	case i.Frozen():

@@ -2,6 +2,7 @@ package provider_test
 
 import (
 	"bytes"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -86,5 +87,6 @@ func onlyShop(setUp func(*testing.T) (*shop, *offsite)) func(*testing.T) *shop {
 
 // isWrite is changesObjects without the health checks. A kill after one of them leaves what a kill before it does.
 func isWrite(r incustest.Request) bool {
-	return changesObjects(r) && !bytes.Contains(r.Body, []byte(`"command":["healthy"`))
+	isCheck := bytes.Contains(r.Body, []byte(`"command":["healthy"`)) || strings.HasSuffix(r.Path, "/port-forward")
+	return changesObjects(r) && !isCheck
 }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,17 +24,21 @@ type watchedShop struct {
 	backup  *offsite
 	watcher *testResource
 	ear     *listener
+
+	pageIsBroken *atomic.Bool
 }
 
 func newWatchedShop(t *testing.T) *watchedShop {
 	t.Helper()
-	s := newShop(t)
+	s := newShop(t, withForward)
+	pageIsBroken := &atomic.Bool{}
+	s.servePages(when(500, func(visit) bool { return pageIsBroken.Load() }))
 	time.Sleep(time.Until(s.clock.Now())) // the server has the time of the bubble
 	o := s.runningOffsite(backuptest.NewRepository())
 	s.config = backedUp(s.config)
 	s.mustApply(s.config)
 
-	w := &watchedShop{shop: s, backup: o, watcher: s.monitor(), ear: &listener{world: s.world}}
+	w := &watchedShop{shop: s, backup: o, watcher: s.monitor(), ear: &listener{world: s.world}, pageIsBroken: pageIsBroken}
 	w.watcher.mustApply(homeMonitor)
 	w.hears()
 	return w
@@ -63,6 +68,9 @@ func TestTheMonitorReportsEachTroubleOnceAndItsEnd(t *testing.T) {
 		"shop-db is unhealthy": {
 			func(w *watchedShop) { w.incus.SetHealth("shop-db", launcher.Health{Status: launcher.Unhealthy}) },
 			func(w *watchedShop) { w.incus.SetHealth("shop-db", launcher.Health{Status: launcher.Healthy}) },
+		},
+		"the page of shop-web on port 80 answers 500": {
+			func(w *watchedShop) { w.pageIsBroken.Store(true) }, func(w *watchedShop) { w.pageIsBroken.Store(false) },
 		},
 		"an update of shop was interrupted": {
 			func(w *watchedShop) {

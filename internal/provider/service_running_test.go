@@ -105,7 +105,7 @@ func TestOnUnhealthyNeedsNoRestartAndSparesACandidate(t *testing.T) {
 			t.Error("the argument has restarted the service")
 		}
 	}
-	warns(t, s.apply(overriding(s.tag("1.1.0"), "cron", values{"on_unhealthy": "restart"})), "Not restarted if unhealthy", "shop-cron")
+	warns(t, s.plan(overriding(s.tag("1.1.0"), "cron", values{"on_unhealthy": "restart"})).diagnostics, "Not restarted if unhealthy", "shop-cron")
 }
 
 func TestTheTagOfACheckHasNoSecret(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -99,6 +100,8 @@ func (j *Job) drill(ctx context.Context) error {
 	for n := range box.Wants {
 		want := &box.Wants[n]
 		f.pin(want)
+		then, _ := f.App(want.App.Name)
+		want.Start.Pages = page.Parse(then.Pages)
 		for _, raw := range (inventory.Project{Instances: j.live.Instances}).OfApp(want.App.Name) {
 			want.Start.Listens = raw.Config[app.KeyUnanswered] == ""
 			if want.Expected.Digest != "" && raw.Config[app.KeyDigest] == want.Expected.Digest {

@@ -59,14 +59,14 @@ func TestConfigurationIsRead(t *testing.T) {
 		"User": "web:staff", "WorkingDir": "/srv", "StopSignal": "SIGQUIT", "Labels": object{"a": "b"},
 		"ExposedPorts": object{"443/tcp": object{}, "80": object{}, "80/TCP": object{}, "53/udp": object{}, "9000-9005/tcp": object{}, "x": object{}},
 		"Volumes":      object{"/data/": object{}, "cache": object{}, "/data": object{}},
-		"Healthcheck":  object{"Test": []string{"CMD-SHELL", "curl -f localhost"}, "Timeout": 3e9},
+		"Healthcheck":  object{"Test": []string{"CMD-SHELL", "curl -f localhost"}, "Timeout": 3e9, "StartInterval": 1e9},
 	}}, "sha256:aa")
 	got, err := c.Config(t.Context(), web(""), "x86_64")
 	want := &app.ImageConfig{
 		Digest: digest, Entrypoint: []string{"/entry"}, Command: []string{"web", ""}, Env: map[string]string{"A": "2", "B": "x=y", "EMPTY": ""},
 		User: "web:staff", WorkingDir: "/srv", StopSignal: "SIGQUIT", Labels: map[string]string{"a": "b"}, Layers: []string{"sha256:aa"},
 		TCPPorts: []int{80, 443, 9000}, Volumes: []string{"/cache", "/data"},
-		Health: &app.ImageHealth{Command: []string{"/bin/sh", "-c", "curl -f localhost"}, Timeout: 3 * time.Second},
+		Health: &app.ImageHealth{Command: []string{"/bin/sh", "-c", "curl -f localhost"}, Timeout: 3 * time.Second, Timing: app.Timing{StartInterval: time.Second}},
 	}
 	if diff := cmp.Diff(want, got); err != nil || diff != "" {
 		t.Error(err, diff)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 
@@ -28,7 +29,16 @@ type descriptor struct {
 // configFile has the fields of v1.ConfigFile that matter here. Some builders write dates that v1.ConfigFile can't parse.
 type configFile struct {
 	v1.Platform
-	Config v1.Config
+	Config containerConfig
+}
+
+// containerConfig adds a field of Docker 25 that v1.Config lacks.
+type containerConfig struct {
+	v1.Config
+	Healthcheck *struct {
+		v1.HealthConfig
+		StartInterval time.Duration
+	} `json:"Healthcheck"`
 }
 
 func (s *session) config(ctx context.Context, reference string, architectures []string) (*app.ImageConfig, error) {
@@ -65,7 +75,7 @@ func (s *session) config(ctx context.Context, reference string, architectures []
 	return config, nil
 }
 
-func convert(c v1.Config) *app.ImageConfig {
+func convert(c containerConfig) *app.ImageConfig {
 	config := &app.ImageConfig{
 		Entrypoint: c.Entrypoint, Command: c.Cmd, Env: map[string]string{}, User: c.User, WorkingDir: c.WorkingDir, StopSignal: c.StopSignal,
 		Health: healthOf(c), Labels: c.Labels,
@@ -91,13 +101,14 @@ func convert(c v1.Config) *app.ImageConfig {
 	return config
 }
 
-func healthOf(c v1.Config) *app.ImageHealth {
+func healthOf(c containerConfig) *app.ImageHealth {
 	if c.Healthcheck == nil || len(c.Healthcheck.Test) < 2 {
 		return nil
 	}
 	health := &app.ImageHealth{Command: c.Healthcheck.Test[1:], Timeout: max(c.Healthcheck.Timeout, 0)}
 	health.Timing = app.Timing{
 		Interval: max(c.Healthcheck.Interval, 0), Retries: min(max(c.Healthcheck.Retries, 0), 1000), StartPeriod: max(c.Healthcheck.StartPeriod, 0),
+		StartInterval: max(c.Healthcheck.StartInterval, 0),
 	}
 	switch c.Healthcheck.Test[0] {
 	case "CMD":

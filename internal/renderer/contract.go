@@ -57,6 +57,17 @@ type Ports interface {
 	Ports(a App) []int
 }
 
+// Proxy is a Renderer that serves its upstreams under domains. Sites returns those of one upstream App.
+type Proxy interface {
+	Sites(a App, upstreamApp string) []Site
+}
+
+// Site is a domain, and the port of the upstream that serves it.
+type Site struct {
+	Host string
+	Port int
+}
+
 // Yielder is a Renderer whose instances hold a VRRP address that can move to another instance without downtime.
 type Yielder interface {
 	// Yield moves the address away from the given instance before the engine drains it. If no other instance can take the
@@ -94,6 +105,7 @@ type Type struct {
 	Versions    *version.Policy // how the software numbers its releases, and which changes it supports; nil for semantic versioning
 
 	HealthFromImage bool     // without the argument health, the engine uses the check of the instance's image
+	AsksPages       bool     // without the argument health, a new instance must answer where the old one did
 	UnusedVolumes   []string // VOLUME folders of official images in which the type keeps no data
 }
 

@@ -191,6 +191,7 @@ func (r *run) post(rep *replica) incus.InstancesPost {
 		Image: r.image, Containers: r.containers, Boot: r.site.Boot, Volumes: rep.volumes.All(), Upstreams: rep.upstreams, Term: r.termOf(r.name),
 		Tags: map[string]string{app.KeyRun: r.id, app.KeyPending: r.group.pending, app.KeyFound: rep.found.Name, app.KeyArguments: r.want.Arguments},
 	}
+	c.Tags[app.KeyPages] = rep.next.Pages.Text()
 	c.Tags[app.KeyRestored] = r.plan.RestorePoint
 	if len(r.want.Drained) > 0 && r.site.Mode == fleet.Cluster {
 		c.Tags[app.KeyAvoids] = strings.Join(r.want.Drained, ",")

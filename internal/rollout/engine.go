@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
@@ -24,6 +25,8 @@ type Engine struct {
 	Look  renderer.Look
 	Clock retry.Clock
 	Locks *Locks
+	// PageDial returns the way to the pages of an instance. If it is nil, no page is asked.
+	PageDial func(renderer.Target) page.Dial
 	// Leases locks Apps against other processes during a run. If it is nil, only the in-process Locks apply.
 	Leases *lease.Leases
 	States inventory.States

@@ -8,12 +8,26 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/gate"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/mount"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
 func (r *run) gate() gate.Gate {
 	return gate.Gate{Checker: r.checker, Instances: r.instances, Turn: r.turn, Warn: r.warn}
+}
+
+// gateNotices says for a plan how the new instances of an App will be judged. A stack says that for all its services together.
+func (r *run) gateNotices(ctx context.Context, found image.Image) []inventory.Problem {
+	if r.want.App.IsService() || !r.plan.Has(plan.Create, plan.Replace) {
+		return nil
+	}
+	return health.Update{
+		Kind: r.kind, App: r.want.App, Image: found.Config, Pages: r.ForeseePages(ctx, r.planned())[r.name],
+		Replaces: r.plan.Has(plan.Replace), HasDowntime: r.plan.Downtime != "",
+	}.Notices()
 }
 
 // getHealthy waits until the new instance has passed its health gate.

@@ -49,6 +49,7 @@ func (r *run) foresee(ctx context.Context) ([]inventory.Problem, error) {
 	if err != nil {
 		return nil, err
 	}
+	ofChecks := append(r.gateNotices(ctx, found), r.restartNotices(ctx, found)...)
 	ofInstances := append(preflight.CheckInstances(ctx, changeOf(r), found), preflight.OverwriteNotices(ctx, changeOf(r))...)
 	notices, err := preflight.UpstreamNotices(ctx, changeOf(r))
 	if err != nil {
@@ -58,7 +59,7 @@ func (r *run) foresee(ctx context.Context) ([]inventory.Problem, error) {
 		notices = append(notices, r.members.RecoveryNotices(ctx)...)
 	}
 	ofPoints, err := r.points().Notices(ctx, restoreChange(r))
-	return slices.Concat(problems, ofImage, ofInstances, notices, ofPoints, upgrade.Check(ctx, r.plan, r.members)), err
+	return slices.Concat(problems, ofImage, ofChecks, ofInstances, notices, ofPoints, upgrade.Check(ctx, r.plan, r.members)), err
 }
 
 // Planned is the plan of an App, with the App as it was just read.

@@ -16,6 +16,9 @@ import (
 // promote makes the new instance the replica's active instance, after a final health check. A cancellation doesn't interrupt the promotion,
 // because that could leave two active instances.
 func (r *run) promote(ctx context.Context, rep *replica) error {
+	if err := r.checker.AwaitPages(ctx, &rep.next); err != nil {
+		return err
+	}
 	if err := r.checker.Confirm(ctx, &rep.next); err != nil {
 		if cause := context.Cause(ctx); cause != nil {
 			return cause

@@ -167,6 +167,9 @@ func promoteAll(r *run, ctx context.Context) error {
 			return &stepError{kind: ErrGate, instance: s.Name, doing: "bring " + s.Name + " back into service", err: err}
 		}
 	}
+	if err := awaitKeptPages(r, ctx); err != nil {
+		return err
+	}
 	if err := r.each(ctx, createParallel, plan.Replace, through(r, plan.Promote)); err != nil {
 		return err
 	}
@@ -182,7 +185,10 @@ func (r *run) checkKept(ctx context.Context, rep *replica) error {
 	if r.checker.Check(ctx, r.subject(rep.next.App, rep.Current)) == nil {
 		return nil
 	}
+	return r.restartKept(ctx, rep)
+}
 
+func (r *run) restartKept(ctx context.Context, rep *replica) error {
 	rep.paused = true
 	if err := uninterrupted(ctx, func(ctx context.Context) error { return r.instances.Stop(ctx, rep.Current.Name, rep.Current.VM) }); err != nil {
 		return err

@@ -28,6 +28,9 @@ func (g *group) rehearsal() []plan.Request {
 	for _, one := range g.runs {
 		want := one.want
 		want.Start.Listens = one.guessFor == 0
+		if len(one.replicas) > 0 {
+			want.Start.Pages = one.replicas[0].next.Pages
+		}
 		if one.image.Fingerprint != "" {
 			want.Expected.Fingerprint = one.image.Fingerprint
 		}

@@ -37,6 +37,7 @@ func (r *run) commit(ctx context.Context) error {
 	if err := r.finishUpgrade(ctx); err != nil {
 		return err
 	}
+	r.recordPages(ctx)
 	if len(r.replicas) > 0 {
 		r.router.WarnOfClosedTargets(ctx, r.replicas[0].next.Name)
 	}

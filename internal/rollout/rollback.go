@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
@@ -21,6 +22,9 @@ func (g *group) back(ctx context.Context, stages []stage[*rollback], failed *run
 	ctx, stop := retry.Detached(failed.prefix(ctx), retry.CleanupLimit)
 	defer stop()
 	failure := failed.explain(ctx, cause)
+	if errors.As(cause, new(health.PageError)) {
+		failed.explainPage(ctx, failure)
+	}
 	switch lost := errors.Join(failed.lostLock(ctx), cause); {
 	case errors.Is(lost, lease.ErrLost): // an error from the App type may not wrap it
 		return failed.lost(failure, lost)

@@ -10,15 +10,21 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
-// CheckNow runs the health check of an App once, on each active instance. checked is false if it only asks that the instance runs.
+// CheckNow runs the health check of an App once on each active instance, and asks its pages. checked is false if it only asks that the instance runs.
 func (e *Engine) CheckNow(ctx context.Context, kind renderer.Renderer, want plan.DesiredState, seen inventory.App) (checked bool, unhealthy error) {
 	c := &health.Checker{
 		Reader: e.reader(), App: seen.Name, Type: kind, Look: e.Look, Timeout: want.Health.Timeout, Instances: e.Incus, ReadFile: e.Instances().ReadFile,
+		Visitor: e.newVisitor(want),
 	}
 	for _, key := range seen.Keys() {
 		if i := seen.Replicas[key].Active; i != nil {
-			s := &health.Subject{Name: i.Name, App: want.AppOf(key), Started: true, Seen: i}
-			checked, unhealthy = c.Checked(s), errors.Join(unhealthy, c.Check(ctx, s))
+			s := &health.Subject{Name: i.Name, App: want.AppOf(key), Started: true, Seen: i, Pages: recordedPages(i)}
+			checked = c.Checked(s) || len(s.Pages.Working()) > 0
+			err := c.Check(ctx, s)
+			if err == nil {
+				err = c.AskPages(ctx, s)
+			}
+			unhealthy = errors.Join(unhealthy, err)
 		}
 	}
 	return checked, unhealthy

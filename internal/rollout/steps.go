@@ -126,10 +126,10 @@ func (rep *replica) failed(step plan.Step, err error) error {
 		failed.unhealthyReload = step == plan.VerifyReload
 	case errors.Is(err, health.ErrTaken):
 		failed.kind = lease.ErrHeld
-	case errors.As(err, new(health.GateError)):
-		failed.kind = ErrGate
 	case errors.As(err, new(settleError)):
 		failed.kind = ErrSettle
+	case errors.As(err, new(health.GateError)):
+		failed.kind = ErrGate
 	case errors.As(err, new(refusedError)):
 		failed.kind = inventory.ErrRefused
 	}

@@ -5,6 +5,7 @@ import "github.com/homelabops/terraform-provider-homelabops/internal/rollout/pla
 // preparation comes before each strategy. It leaves the Apps running.
 var preparation = []stage[*run]{
 	{readPoint, once}, {planPruning, once}, {unlessJoint(resumeUpstreams), inTurn}, {(*run).prepare, inTurn}, {getImages, once}, {resolveUpgrade, once},
+	{surveyPages, once},
 }
 
 // strategy is how a group of Apps gets from one state to the next. Its stages take the steps that plan/steps.go gives each replica.
@@ -22,7 +23,7 @@ type strategy struct {
 // byReplica is for changes in place, for a rolling update, and for an App whose replicas each protect their own data. They never stop all at once.
 var byReplica = strategy{
 	Prepare: []stage[*run]{{undoLeftovers, once}},
-	Start:   []stage[*run]{{resizeAll, inTurn}, {(*run).forward, alongUpstreams}},
+	Start:   []stage[*run]{{resizeAll, inTurn}, {(*run).forward, alongUpstreams}, {awaitRolledPages, together}},
 	Commit:  []stage[*run]{{(*run).checkUnsettled, inTurn}, {(*run).commit, regardless}, {prune, once}},
 	Back:    []stage[*rollback]{{removeNew, backward}, {resumeOld, inTurn}},
 }
@@ -39,7 +40,7 @@ var recreate = strategy{
 	Start: []stage[*run]{
 		{startOwned, once}, {copyFolders, inTurn}, {shareVolumes, inTurn},
 		{renameAll, together}, {noteHandover, inTurn}, {startAll, alongUpstreams}, {promoteAll, together},
-		{keepIfKilled, once}, {openPorts, together}, {settleAll, together},
+		{keepIfKilled, once}, {openPorts, together}, {settleAll, together}, {awaitKeptPages, together},
 	},
 	Commit: []stage[*run]{{recordCommit, once}, {closeJournal, once}, {(*run).commit, regardless}, {prune, once}},
 	Back: []stage[*rollback]{
@@ -55,7 +56,8 @@ var withoutData = strategy{
 		{createAll, inTurn}, {resizeAll, inTurn}, {closePorts, together}, {ifStopping(stopAll), againstUpstreams}, {suspendAll, together},
 	},
 	Start: []stage[*run]{
-		{renameAll, together}, {startAll, alongUpstreams}, {promoteAll, together}, {keepIfKilled, once}, {openPorts, together}, {settleAll, together},
+		{renameAll, together}, {startAll, alongUpstreams}, {promoteAll, together},
+		{keepIfKilled, once}, {openPorts, together}, {settleAll, together}, {awaitKeptPages, together},
 	},
 	Commit: []stage[*run]{{recordCommit, once}, {(*run).commit, regardless}, {prune, once}},
 	Back:   []stage[*rollback]{{revokeKeeping, once}, {ifStopping(closePortsAgain), inTurn}, {removeNew, backward}, {resumeOld, alongUpstreams}},

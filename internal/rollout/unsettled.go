@@ -26,6 +26,10 @@ func (r *run) checkUnsettled(ctx context.Context) error {
 		r.log(r.withReplica(ctx, rep), plan.Settle.Text(rep.planned), nil)
 		_, err := r.checker.Await(ctx, s, 0, limit, r.Clock.Now().Add(limit))
 		if err == nil {
+			s.Pages = r.pagesOf(r.planned(), rep.Current, recordedPages(rep.Current))
+			err = r.checker.AwaitPages(ctx, s)
+		}
+		if err == nil {
 			err = r.checker.Stays(ctx, s, r.want.Rollout.SettleTime, r.want.Health.Interval)
 		}
 		if err == nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -38,7 +39,7 @@ func (r *run) watchOf(ctx context.Context, rep *replica, config map[string]strin
 // committedWatchOf is watchOf with all that a health gate would mind.
 func (r *run) committedWatchOf(ctx context.Context, rep *replica, config map[string]string) launcher.Watch {
 	w := r.watchOf(ctx, rep, config)
-	if r.want.Watch.Restarts && r.whyNoRestart(rep, w) == "" {
+	if r.want.Watch.Restarts && r.whyNoRestart(rep.want.Spec, w) == "" {
 		w.Restart = cmp.Or(r.want.App.Lifecycle.StopTimeout, retry.StopLimit)
 	}
 
@@ -51,12 +52,14 @@ func (r *run) committedWatchOf(ctx context.Context, rep *replica, config map[str
 }
 
 // whyNoRestart says why an unhealthy instance can't be restarted; empty if it can.
-func (r *run) whyNoRestart(rep *replica, w launcher.Watch) string {
+func (r *run) whyNoRestart(spec renderer.Spec, w launcher.Watch) string {
 	switch {
+	case len(w.Probes) == 0 && r.plan.Class.Rolls():
+		return "the members of a cluster run no health check by themselves"
 	case len(w.Probes) == 0:
 		return "it runs no health check by itself. That takes a container image, a check with http, tcp or a command, and a project that allows " +
 			"low-level settings"
-	case r.site.Boot.Restart(rep.want.Spec) == "false":
+	case r.site.Boot.Restart(spec) == "false":
 		return "Incus doesn't restart it. Remove " + renderer.RestartKey + " from its config"
 	}
 	return ""
@@ -75,10 +78,6 @@ func (r *run) commitWatches(ctx context.Context) error {
 			config[app.KeyUnanswered] = strconv.Itoa(port)
 		}
 		w := r.committedWatchOf(ctx, rep, config)
-		if r.want.Watch.Restarts && w.Restart == 0 {
-			r.warn("Not restarted if unhealthy", "%s.", r.explainNoRestart(rep, i, w))
-		}
-
 		if w.Text() == config[launcher.WatchKey] {
 			continue
 		}
@@ -92,12 +91,36 @@ func (r *run) commitWatches(ctx context.Context) error {
 	return nil
 }
 
-func (r *run) explainNoRestart(rep *replica, i *inventory.Instance, w launcher.Watch) string {
-	isEarlier := i.Config[launcher.Key] != "" && !instance.IsWatched(i.Config) && container.AllowsLowLevel(r.site)
-	if isEarlier {
-		return fmt.Sprintf("an earlier provider has created %s, so it checks itself only after its next replacement. For that, add any variable", i.Name)
+// restartNotices warns if on_unhealthy will have no effect. found is the image of the new instances.
+func (r *run) restartNotices(ctx context.Context, found image.Image) []inventory.Problem {
+	for _, t := range r.plan.Tasks {
+		if !r.want.Watch.Restarts || t.Action == plan.Remove || t.Action == plan.Skip {
+			continue
+		}
+		if why := r.foreseeNoRestart(ctx, t, found); why != "" {
+			return []inventory.Problem{inventory.Notice("Not restarted if unhealthy", "%s is not restarted, because %s", r.name, why)}
+		}
 	}
-	return fmt.Sprintf("%s is not restarted, because %s", i.Name, r.whyNoRestart(rep, w))
+	return nil
+}
+
+func (r *run) foreseeNoRestart(ctx context.Context, t plan.Task, found image.Image) string {
+	old := cmp.Or(r.seen.Replicas[t.Replica.Key], &inventory.Replica{}).Active
+	config := health.ImageTags(r.kind, found.Config, found.Fingerprint, old)
+	isWatched := found.Container && container.AllowsLowLevel(r.site)
+	if !t.Creates() && old != nil {
+		config = old.Config
+		isWatched = instance.IsWatched(config)
+	}
+
+	var w launcher.Watch
+	switch {
+	case isWatched:
+		w = health.WatchOf(ctx, r.kind, r.want.AppOf(t.Replica.Key), config, r.want.Watch.Timing, r.want.Health.Timeout)
+	case config[launcher.Key] != "" && container.AllowsLowLevel(r.site):
+		return "an earlier provider has created its instance, which checks itself only after its next replacement. For that, add any variable"
+	}
+	return r.whyNoRestart(r.plan.Rendered[t.Replica.Key].Spec, w)
 }
 
 // Troubles returns the warnings about the instances of an App that keep crashing, or else about those that are unhealthy. It runs no check.

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
@@ -107,9 +108,17 @@ func (t *trial) start(ctx context.Context, fill Fill) ([]rollout.Result, error) 
 func (t *trial) startups(results []rollout.Result) string {
 	var all []string
 	for n, result := range results {
-		if instances := result.App.Instances(); len(instances) > 0 {
-			all = append(all, fmt.Sprintf("%s after %s s", t.Wants[n].App.Name, cmp.Or(instances[0].Config[app.KeyStartup], "0")))
+		instances := result.App.Instances()
+		if len(instances) == 0 {
+			continue
 		}
+
+		config := instances[0].Config
+		text := fmt.Sprintf("%s after %s s", t.Wants[n].App.Name, cmp.Or(config[app.KeyStartup], "0"))
+		for _, change := range page.Changes(t.Wants[n].Start.Pages, page.Parse(config[app.KeyPages])) {
+			text += " (" + change + ")"
+		}
+		all = append(all, text)
 	}
 	return strings.Join(all, ", ")
 }

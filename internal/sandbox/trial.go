@@ -113,7 +113,7 @@ func (t *trial) request(want plan.Request, at toolbox.Place) plan.Request {
 		DesiredState: plan.DesiredState{
 			App:      renderer.App{AppSpec: softwareOf(live.AppSpec), Secrets: live.Secrets, Variables: live.Variables, WrittenPaths: live.WrittenPaths},
 			Replicas: want.Replicas, Nodes: want.Nodes, Node: t.node, OfflineNodes: want.OfflineNodes, Overrides: want.Overrides,
-			Rollout: want.Rollout, Health: want.Health, OnFailure: plan.Keep,
+			Rollout: want.Rollout, Health: want.Health, Page: want.Page, OnFailure: plan.Keep,
 			FixedName: want.FixedName, VersionImplied: want.VersionImplied, FollowTag: want.FollowTag, Spellings: want.Spellings,
 		},
 		Prior: plan.Prior{New: true}, Start: want.Start,
@@ -121,6 +121,9 @@ func (t *trial) request(want plan.Request, at toolbox.Place) plan.Request {
 	}
 	if live.IsService() && want.Replicas.PerNode { // a sandbox is on one node
 		in.Replicas, in.Nodes = app.Replicas{Count: 1}, nil
+	}
+	for _, p := range want.Start.Pages { // no proxy has a site for the sandbox
+		in.Page.Host = cmp.Or(in.Page.Host, p.Host)
 	}
 	in.SharesSafely = want.SharesSafely
 	in.Rollout.Rehearse = false

@@ -10,6 +10,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/generic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/network"
@@ -51,6 +52,7 @@ type Override struct {
 	UpgradeTo  string // a major version of PostgreSQL
 	StartEmpty []string
 	Health     *renderer.Health
+	Page       *page.Settings // nil if the user has written none
 	Checks     plan.HealthChecks
 	HasTimeout bool          // the user has set Checks.Timeout
 	Interval   time.Duration // Checks.Interval if the user has set it; otherwise 0

@@ -9,6 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/placement"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -33,11 +34,11 @@ type blueprint struct {
 }
 
 // desired returns the configuration of a service with an image, and a description of its health check.
-func (b blueprint) desired(s compose.Service, image compose.Image) (plan.DesiredState, string) {
+func (b blueprint) desired(s compose.Service, image compose.Image) (plan.DesiredState, compose.Gate) {
 	a, gate := b.appOf(s, image)
 	want := plan.DesiredState{
 		App: a, Replicas: app.Replicas{Count: a.Replicas}, Rollout: b.Policy, OnFailure: cmp.Or(b.OnFailure, plan.Undo),
-		OfflineNodes: plan.FailOffline, FollowTag: b.FollowTags,
+		OfflineNodes: plan.FailOffline, FollowTag: b.FollowTags, Page: b.pageOf(s),
 	}
 	if len(b.placed.Waiting[s.Name]) > 0 {
 		want.OfflineNodes = plan.SkipOffline
@@ -68,7 +69,7 @@ func (b blueprint) overridden(s compose.Service) compose.Service {
 	return s
 }
 
-func (b blueprint) appOf(s compose.Service, image compose.Image) (a renderer.App, gate string) {
+func (b blueprint) appOf(s compose.Service, image compose.Image) (a renderer.App, gate compose.Gate) {
 	o := b.Overrides[s.Name]
 	a, gate = b.overridden(s).WithImage(image)
 	b.dropCovered(&a, len(s.App.Volumes))
@@ -94,6 +95,18 @@ func (b blueprint) appOf(s compose.Service, image compose.Image) (a renderer.App
 		a.SecretsVersion = fmt.Sprint(b.SecretsVersion)
 	}
 	return a, gate
+}
+
+// pageOf returns how the pages of a service are asked. The user's own check takes their place, unless the user has written both.
+func (b blueprint) pageOf(s compose.Service) page.Settings {
+	o := b.Overrides[s.Name]
+	switch {
+	case o.Page != nil:
+		return page.Settings{Mode: o.Page.Mode, Path: o.Page.Path, Host: cmp.Or(o.Page.Host, s.Page.Host), Ports: s.Page.Ports}
+	case o.Health != nil:
+		return page.Settings{Mode: page.Off}
+	}
+	return s.Page
 }
 
 // timeChecks sets how often and how long the health of a service is checked. The arguments win over the files.

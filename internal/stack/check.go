@@ -19,7 +19,6 @@ import (
 func (w *Work) Check(ctx context.Context) ([]rollout.Planned, []inventory.Problem, error) {
 	w.warnOfConflicts(ctx)
 	w.Warnings.Add(w.placementNotice()...)
-	w.Warnings.Add(w.uncheckedNotice()...)
 	w.warnOfPermissions()
 	w.warnOfUpgrades(ctx)
 
@@ -30,6 +29,7 @@ func (w *Work) Check(ctx context.Context) ([]rollout.Planned, []inventory.Proble
 	if err != nil {
 		return nil, nil, err
 	}
+	w.warnOfGates(ctx, services)
 	if err := w.warnOfDowntime(ctx, services); err != nil {
 		return nil, nil, err
 	}

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
@@ -48,8 +47,8 @@ func (c Change) profileNotices() []plan.Warning {
 		"of %s don't run. To run them, set variables = { COMPOSE_PROFILES = %[1]q } instead.", names)}}
 }
 
-// noteChecks logs the health check of a service that gets a new instance, and warns of one that is missing.
-func (w *Work) noteChecks(ctx context.Context, s ServiceChange, a renderer.App, gate string) {
+// noteChecks logs the health check of a service that gets a new instance, and warns if a VPN lacks one.
+func (w *Work) noteChecks(ctx context.Context, s ServiceChange, gate compose.Gate) {
 	facts := w.facts[s.Name]
 	if facts.Digest == "" {
 		return
@@ -63,24 +62,7 @@ func (w *Work) noteChecks(ctx context.Context, s ServiceChange, a renderer.App, 
 		return
 	}
 
-	w.engine.Instances().Log(ctx, fmt.Sprintf("%s is healthy if %s", a.Name, gate), nil)
-	if s.service.LacksCheck(a) {
-		w.unchecked = append(w.unchecked, s.Name)
-	}
-}
-
-func (w *Work) uncheckedNotice() []plan.Warning {
-	if len(w.unchecked) == 0 {
-		return nil
-	}
-
-	text := strings.Join(w.unchecked, ", ") + ": a service without a check counts as healthy if it keeps running. " +
-		"A version that runs but doesn't work is not rolled back. Give it a healthcheck."
-	shown := inventory.Once
-	if slices.ContainsFunc(w.unchecked, w.change.replaces) {
-		shown = inventory.Routine
-	}
-	return []plan.Warning{{Title: "No health check", Text: text, Kind: shown}}
+	w.engine.Instances().Log(ctx, fmt.Sprintf("%s is healthy if %s", s.Want.App.Name, gate.Text), nil)
 }
 
 // replaces reports whether a service gets a new instance in place of one that it has.

@@ -77,7 +77,7 @@ func (w *Work) add(ctx context.Context, order int, s ServiceChange) error {
 	facts := w.facts[s.Name]
 	desired, gate := w.desired(*s.service, facts)
 	w.noteKeys(*s.service, facts)
-	w.noteChecks(ctx, s, desired.App, gate)
+	w.noteChecks(ctx, s, gate)
 	if err := w.checkVersion(ctx, s, desired.App, facts); err != nil {
 		return fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 	}

@@ -108,7 +108,8 @@ func (c Change) rollingNotices() []plan.Warning {
 	if len(names) == 0 {
 		return nil
 	}
-	return []plan.Warning{{Title: "Rolling update", Text: fmt.Sprintf("the replicas of %s are replaced while the stack serves. If one fails, all return to "+
-		"the old version. The other services keep running, so no restore point is taken, and a rollback doesn't undo what the new version has written.",
-		strings.Join(names, ", "))}}
+	text := fmt.Sprintf("the replicas of %s are replaced while the stack serves. If one fails, all return to the old version. "+
+		"The other services keep running, so no restore point is taken, and a rollback doesn't undo what the new version has written.",
+		strings.Join(names, ", "))
+	return []plan.Warning{{Title: "Rolling update", Text: text, Kind: inventory.Downtime}}
 }

@@ -48,7 +48,6 @@ type Work struct {
 	majors     map[string]bool       // the services whose database gets another major version
 	upgrades   []upgrade
 	remounts   []remount
-	unchecked  []string // the services that get a new instance without a health check
 }
 
 // Inspect returns the work for a change. files reads files of instances and volumes. The error is inventory.ErrRefused or inventory.ErrExists if

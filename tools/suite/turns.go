@@ -38,7 +38,7 @@ var turns = [][]string{
 		`Galera`,
 		`/renderer/haproxy/`, `/networking_vrrp_`,
 		`/acceptance/images_`, `/acceptance/move_ahead_`,
-		`/renderer/probe/`, `/acceptance/health_replicas_`,
+		`/renderer/probe/`, `/acceptance/health_(pages|replicas)_`,
 		`/acceptance/backup_(faults|folders|metadata|repositories|restricted)_`, `BackupReturns`, `BackupsAreOfOneMoment`, `BackupOfAClusterToS3`,
 		`DrillFinds`, `/acceptance/stacks_(applications|cluster|swarm|links|drain|import)_`, `/acceptance/(mediawiki|home_cluster|ovn_cluster)_`,
 		`TestKilledMoveGoesOn`, `TestAPlanAfterAKilledMove`, `TestStartFromABackupConverges`, `AfterAKilledStartElsewhere`, `TestKilledDrain`,

@@ -83,6 +83,9 @@ func (s *Server) postExec(r *http.Request) (reply, error) {
 	if launched && len(post.Command) > 2 && post.Command[0] == launcher.Path && post.Command[1] == launcher.Exec {
 		post.Command, as = post.Command[2:], &settings
 	}
+	if settings.TakesTurns && len(post.Command) > 3 && post.Command[0] == launcher.Path && post.Command[1] == launcher.Check {
+		post.Command, as = post.Command[3:], &settings
+	}
 	op := s.newOperation("websocket", "Executing command", "/1.0/instances/"+name)
 	op.exec = &execution{
 		owner:   key{projectOf(r), name},

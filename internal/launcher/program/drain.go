@@ -46,7 +46,7 @@ func openRequests(sockets []socket) (open int) {
 	}
 
 	for _, s := range sockets {
-		if s.state != established || !serves[s.port] || s.isLoopback {
+		if s.state != established || !serves[s.port] || s.address.IsLoopback() {
 			continue
 		}
 		isAnswered := s.sinceSent <= s.sinceHeard && !s.hasUnsent

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"net/netip"
 	"testing"
 	"time"
 )
@@ -18,7 +19,7 @@ func TestADrainWaitsOnlyForClientsThatExpectSomething(t *testing.T) {
 		"an answer to a slow client":      {socket{port: 80, sinceSent: long, sinceHeard: long, hasUnsent: true}, 1},
 		"a connection that is kept alive": {socket{port: 80, sinceSent: long, sinceHeard: long}, 0},
 		"the connection to its database":  {socket{port: 40000, sinceSent: long}, 0},
-		"its own health check":            {socket{port: 80, sinceSent: long, isLoopback: true}, 0},
+		"its own health check":            {socket{port: 80, sinceSent: long, address: netip.IPv6Loopback()}, 0},
 	} {
 		c.state = established
 		if got := openRequests([]socket{c.socket, {state: listening, port: 80}}); got != c.want {

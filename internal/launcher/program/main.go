@@ -63,6 +63,8 @@ func run(arguments []string) error {
 		return start(s)
 	case len(arguments) > 1 && arguments[0] == launcher.Exec:
 		return become(s, arguments[1:])
+	case len(arguments) > 2 && arguments[0] == launcher.Check:
+		return checkForGate(arguments[1], arguments[2:])
 	case len(arguments) == 1 && arguments[0] == asCompanion:
 		return accompany(s)
 	case len(arguments) == 1 && arguments[0] == asWatcher:

@@ -23,7 +23,7 @@ const (
 type socket struct {
 	state      int
 	port       int
-	isLoopback bool
+	address    netip.Addr
 	hasUnsent  bool
 	sinceSent  time.Duration
 	sinceHeard time.Duration
@@ -73,7 +73,7 @@ func parseSocket(answer []byte) socket {
 	info.Last_data_recv = binary.NativeEndian.Uint32(padded[unsafe.Offsetof(info.Last_data_recv):])
 
 	return socket{
-		state: 1 << d.State, port: int(binary.BigEndian.Uint16(d.Port[:])), isLoopback: address.IsLoopback(), hasUnsent: d.Unsent > 0,
+		state: 1 << d.State, port: int(binary.BigEndian.Uint16(d.Port[:])), address: address, hasUnsent: d.Unsent > 0,
 		sinceSent: time.Duration(info.Last_data_sent) * time.Millisecond, sinceHeard: time.Duration(info.Last_data_recv) * time.Millisecond,
 	}
 }

@@ -121,7 +121,7 @@ func (w *watcher) keepInStep() {
 }
 
 func (w *watcher) checkForever() {
-	var tracker launcher.Tracker
+	tracker := launcher.Tracker{WasSick: readBackoff().IsSick}
 	output := ""
 	for {
 		watch, _ := w.current()
@@ -145,6 +145,9 @@ func (w *watcher) checkForever() {
 		}
 		result := check(w.Settings, watch)
 		output = result.output
+		if result.passed && tracker.WasSick {
+			noteRecovery()
+		}
 		tracker.Note(watch, result.passed, wait+result.took)
 	}
 }
@@ -189,11 +192,21 @@ func writeJSON(file string, value any) error {
 // backoffFile has a launcher.Backoff. It is on the root disk, so that it outlasts the restart.
 const backoffFile = "/.launcher-restarted"
 
-// restart restarts the container, unless that is too soon, or an apply is about to stop it.
-func (w *watcher) restart(stopLimit time.Duration) {
-	var last launcher.Backoff
+func readBackoff() (last launcher.Backoff) {
 	content, _ := os.ReadFile(backoffFile)
 	_ = json.Unmarshal(content, &last) // there may be none
+	return last
+}
+
+func noteRecovery() {
+	last := readBackoff()
+	last.IsSick = false
+	note("record the recovery", onWritableRoot(func() error { return writeJSON(backoffFile, last) }))
+}
+
+// restart restarts the container, unless that is too soon, or an apply is about to stop it.
+func (w *watcher) restart(stopLimit time.Duration) {
+	last := readBackoff()
 	if !last.Allows(time.Now()) {
 		return
 	}

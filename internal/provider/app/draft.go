@@ -7,9 +7,11 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/path"
 
 	domain "github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
 // draft is the desired state, as read from a configuration. Arguments with unknown values are left out.
@@ -51,7 +53,20 @@ func (r *Resource) newDraft(ctx context.Context, m *model) *draft {
 	d.readEndpoint(ctx, m)
 	d.readUpstreams(ctx, m)
 	r.readType(d, m)
+	d.choosePages()
 	return d
+}
+
+// choosePages turns the page check on, unless the App type or the user has a better one.
+func (d *draft) choosePages() {
+	if d.Renderer == nil || !d.Renderer.Type().AsksPages || d.Want.App.Health != nil {
+		return
+	}
+
+	d.Want.Page.Mode = page.Automatic
+	if kind, knowsPorts := d.Renderer.(renderer.Ports); knowsPorts {
+		d.Want.Page.Ports = kind.Ports(d.Want.App)
+	}
 }
 
 func (d *draft) readReplicas(m *model) {

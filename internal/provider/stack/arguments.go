@@ -135,6 +135,7 @@ func (d *reader) readOverride(ctx context.Context, name string, m overrideModel)
 	o.StartEmpty = r.List("start_empty", m.StartEmpty)
 	o.Health, o.Checks = r.Health(ctx, m.Health)
 	o.Interval = argument.WrittenInterval(m.Health, o.Checks)
+	o.Page = readPage(&r, m.Page)
 	o.Stopped = m.Running.Equal(types.BoolValue(false))
 	o.Devices = r.Devices(m.Devices, nil, map[string]string{"root": "storage_pool"})
 	if o.Devices["eth0"] != nil {

@@ -84,6 +84,7 @@ type overrideModel struct {
 	ShareSafe   types.String `tfsdk:"share_safe"`
 	StartEmpty  types.List   `tfsdk:"start_empty"`
 	Health      types.Object `tfsdk:"health"`
+	Page        types.Object `tfsdk:"page"`
 	Config      types.Map    `tfsdk:"config"`
 	Devices     types.Map    `tfsdk:"devices"`
 }
@@ -227,6 +228,7 @@ func overridesAttribute() schema.Attribute {
 				Validators: []validator.String{stringvalidator.RegexMatches(regexp.MustCompile(`^[1-9]\d$`), `must be a major version, such as "18"`)},
 			},
 			"health": argument.HealthAttribute("the service's [own check](../guides/rollout-rules.md#health-checks-of-a-stack)"),
+			"page":   pageAttribute(),
 			"config": schema.MapAttribute{Optional: true, ElementType: types.StringType, MarkdownDescription: "Additional Incus configuration."},
 			"devices": schema.MapAttribute{
 				Optional: true, ElementType: types.MapType{ElemType: types.StringType},

@@ -56,6 +56,9 @@ func section(t renderer.Type, reloads bool, example string) string {
 	if t.HealthFromImage {
 		b.WriteString("Without `health`, the provider uses the [check of the image](rollout-rules.md#health-checks).\n\n")
 	}
+	if t.AsksPages {
+		b.WriteString("Unless you set `health`, an update also has the [page check](rollout-rules.md#the-page-check).\n\n")
+	}
 	b.WriteString("### Parameters\n\n")
 	if len(t.Params) == 0 {
 		b.WriteString("None.\n")

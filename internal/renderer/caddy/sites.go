@@ -85,6 +85,18 @@ func siteBlock(a renderer.App, name string, site renderer.Params) string {
 	return block + "\treverse_proxy " + to + options + unavailable + "}\n"
 }
 
+// Sites implements renderer.Proxy.
+func (Renderer) Sites(a renderer.App, upstreamApp string) (all []renderer.Site) {
+	sites := a.Params.Object("sites")
+	for _, name := range slices.Sorted(maps.Keys(sites)) {
+		site := sites.Object(name)
+		if a.Upstreams[site.String("upstream")].App == upstreamApp {
+			all = append(all, renderer.Site{Host: strings.Replace(name, "*", "www", 1), Port: site.Int("port")})
+		}
+	}
+	return all
+}
+
 func placeholder(site renderer.Params) string {
 	return fmt.Sprintf("{upstreams.%s:%d}", site.String("upstream"), site.Int("port"))
 }

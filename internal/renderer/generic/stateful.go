@@ -22,6 +22,7 @@ func (Stateful) Type() renderer.Type {
 		Params: []renderer.Param{reloadParam},
 
 		HealthFromImage: true,
+		AsksPages:       true,
 	}
 }
 

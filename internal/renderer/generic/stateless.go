@@ -29,6 +29,7 @@ func (Stateless) Type() renderer.Type {
 		Params:      []renderer.Param{reloadParam},
 
 		HealthFromImage: true,
+		AsksPages:       true,
 	}
 }
 

@@ -32,6 +32,7 @@ func (WebApp) Type() renderer.Type {
 			{Name: "port", Kind: renderer.Port, Default: 8080, Description: "Port of the application."},
 			reloadParam,
 		},
+		AsksPages: true,
 	}
 }
 

@@ -10,12 +10,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
-
-// maxBody limits how much of a response is read.
-const maxBody = 64 << 10
 
 // request is one HTTP health check.
 type request struct {
@@ -57,7 +56,8 @@ func (q request) send(ctx context.Context, conn net.Conn) error {
 		return err
 	}
 	defer resp.Body.Close()
-	if _, err := io.CopyN(io.Discard, resp.Body, maxBody); errors.Is(err, io.ErrUnexpectedEOF) {
+	_ = conn.SetReadDeadline(time.Now().Add(launcher.BodyLimit))
+	if _, err := io.CopyN(io.Discard, resp.Body, launcher.MaxBody); errors.Is(err, io.ErrUnexpectedEOF) {
 		return fmt.Errorf("%s, but the connection broke before the end of the response", statusText(resp.StatusCode))
 	}
 	return q.checkStatus(resp.StatusCode)

@@ -56,7 +56,8 @@ func (q request) curl(ctx context.Context, server Server, instance string) (int,
 	if err != nil {
 		return 0, err
 	}
-	if status, err := strconv.Atoi(strings.TrimSpace(string(result.Stdout))); err == nil && status >= 100 {
+	const cutOff = 18 // CURLE_PARTIAL_FILE
+	if status, err := strconv.Atoi(strings.TrimSpace(string(result.Stdout))); err == nil && status >= 100 && result.ExitCode != cutOff {
 		return status, nil
 	}
 	return 0, fmt.Errorf("curl: exit code %d%s", result.ExitCode, output(result))

@@ -114,6 +114,7 @@ func (s *Setup) addWatcher(spec renderer.Spec, l *launcher.Settings) {
 	}
 
 	l.Watched = true
+	l.TakesTurns = true
 	l.HeedsFence = s.App.IsService()
 	l.HaltSignal = s.signal(spec)
 	l.HidesReady = s.Site.Mode == fleet.Cluster && configured(s.Site, spec, "cluster.evacuate") != "stop"

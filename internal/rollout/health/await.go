@@ -25,6 +25,7 @@ func (e GateError) Unwrap() error { return e.Err }
 func (c *Checker) Await(ctx context.Context, s *Subject, minHealthy, limit time.Duration, deadline time.Time) (time.Time, error) {
 	gate, began := Gate{MinHealthy: minHealthy, Deadline: deadline}, c.Reader.Clock.Now()
 	gate.OnWait = c.progress(ctx, s.Name, &gate)
+	s.longestWait = max(limit-minHealthy, 0) / 3 // that leaves time for a second check
 	err := Wait(ctx, c.Reader.Clock, &gate, func(waited time.Duration) time.Duration {
 		interval := c.Interval
 		switch {

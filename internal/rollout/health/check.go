@@ -10,6 +10,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
@@ -32,8 +33,10 @@ type Checker struct {
 	Type    renderer.Renderer
 	Look    renderer.Look
 	Timeout time.Duration // timeout of one health check
+	Timing  app.Timing    // as the user has written it
 	Listen  string        // listen address of the App's endpoint, if any; instances need an address in the same IP family
 	Traffic Traffic
+	Visitor Visitor
 
 	Interval time.Duration // time between two checks of a healthy instance
 	Log      func(ctx context.Context, message string, fields map[string]any)
@@ -67,6 +70,8 @@ type Subject struct {
 	Unanswered int
 	// Patience is how long Await lets the checks fail before the first one passes; 0 for until the deadline.
 	Patience time.Duration
+	// Pages has the answers of the old version.
+	Pages page.Pages
 	// OnPass is called by Await after each check that passes. It is optional.
 	OnPass func()
 
@@ -77,6 +82,7 @@ type Subject struct {
 	ended        bool   // the main process has ended as app.KeyEnds allows
 	setup        setup
 	misses       int
+	longestWait  time.Duration // for its turn with a command; 0 outside a gate
 }
 
 // Reset clears the observed state of an instance after it has been stopped.
@@ -155,6 +161,12 @@ func (s *Subject) restartGrace() time.Duration {
 
 // Check runs one health check. It returns an error if the instance is unhealthy.
 func (c *Checker) Check(ctx context.Context, s *Subject) error {
+	unhealthy := c.ownCheck(ctx, s)
+	s.History.Add(c.Reader.Clock.Now(), unhealthy)
+	return unhealthy
+}
+
+func (c *Checker) ownCheck(ctx context.Context, s *Subject) error {
 	decided, unhealthy := c.ending(ctx, s)
 	if !decided {
 		if unhealthy = c.running(ctx, s); unhealthy != nil {
@@ -163,7 +175,6 @@ func (c *Checker) Check(ctx context.Context, s *Subject) error {
 			}
 		}
 	}
-	s.History.Add(c.Reader.Clock.Now(), unhealthy)
 	return unhealthy
 }
 
@@ -196,7 +207,7 @@ func (c *Checker) check(ctx context.Context, s *Subject, a renderer.App) error {
 	}
 	unhealthy := errors.New("cloud-init is still running")
 	if onlyRuns || !c.settingUp(ctx, s) {
-		unhealthy = Probe(ctx, c.Look, c.Type, a, s.Seen, c.Timeout)
+		unhealthy = c.probe(ctx, s, a)
 		s.setup.done = s.setup.done || (unhealthy == nil && !unchecked(c.Type, a, s.Seen))
 	}
 	if unhealthy == nil && c.Listen != "" && s.Seen.AddressFor(c.Listen) == "" {
@@ -263,6 +274,9 @@ func (c *Checker) Stays(ctx context.Context, s *Subject, healthy, interval time.
 			if cause := context.Cause(ctx); cause != nil {
 				return cause
 			}
+			return err
+		}
+		if err := c.AwaitPages(ctx, s); err != nil {
 			return err
 		}
 	}

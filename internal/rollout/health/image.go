@@ -85,6 +85,13 @@ func ImagePorts(kind renderer.Renderer, a renderer.App, i *inventory.Instance) [
 	return checkOfInstance(kind, a, i).Ports
 }
 
+// ExposedPorts returns the TCP ports of an instance's image, whatever its check is.
+func ExposedPorts(i *inventory.Instance) []int {
+	var c imageCheck
+	_ = json.Unmarshal([]byte(i.Config[app.KeyHealth]), &c) // the image may have none
+	return c.Ports
+}
+
 // unchecked reports whether neither the App nor the instance's image has a health check.
 func unchecked(kind renderer.Renderer, a renderer.App, i *inventory.Instance) bool {
 	return excused(kind, a, i) || (usesImage(kind, a) && checkOfInstance(kind, a, i).health() == nil)
@@ -95,41 +102,28 @@ func Probe(ctx context.Context, look renderer.Look, kind renderer.Renderer, a re
 	if excused(kind, a, i) {
 		return nil
 	}
-	c := checkOfInstance(kind, a, i)
-	if c.Timeout > 0 && !a.HealthTimeoutSet {
-		timeout = c.Timeout
-	}
-	ctx, stop := renderer.WithCheckTimeout(ctx, timeout)
+	ctx, stop := renderer.WithCheckTimeout(ctx, timeoutOf(kind, a, i, timeout))
 	defer stop()
-	if c.health() == nil {
-		return kind.Healthy(ctx, look, a, TargetOf(i))
+	return probeTarget(ctx, look, kind, a, i, TargetOf(i))
+}
+
+// timeoutOf prefers the timeout of the image's check to the App's default.
+func timeoutOf(kind renderer.Renderer, a renderer.App, i *inventory.Instance, ofApp time.Duration) time.Duration {
+	if a.HealthTimeoutSet {
+		return ofApp
 	}
-	if err := c.health().Probe(ctx, look, TargetOf(i)); err != nil {
+	return cmp.Or(checkOfInstance(kind, a, i).Timeout, ofApp)
+}
+
+func probeTarget(ctx context.Context, look renderer.Look, kind renderer.Renderer, a renderer.App, i *inventory.Instance, t renderer.Target) error {
+	c := checkOfInstance(kind, a, i)
+	if c.health() == nil {
+		return kind.Healthy(ctx, look, a, t)
+	}
+	if err := c.health().Probe(ctx, look, t); err != nil {
 		return fmt.Errorf("%w. This check comes from the image; the argument health replaces it", err)
 	}
 	return nil
-}
-
-// ImageNotices warns if new instances depend on their image for a check, and it has none. image is nil if its configuration is unknown.
-func ImageNotices(kind renderer.Renderer, a renderer.App, image *app.ImageConfig, replaces bool) []inventory.Problem {
-	if !usesImage(kind, a) {
-		return nil
-	}
-	if c := checkOfImage(image); len(c.Command) > 0 || len(c.Ports) > 0 {
-		return nil
-	}
-
-	why := "the image has no HEALTHCHECK and exposes no TCP port"
-	if image == nil {
-		why = "the provider knows no health check of this image"
-	}
-	text := why + ", so an instance counts as healthy if it keeps running. " +
-		"A version that runs but doesn't work is not rolled back. Set health with http, tcp or exec"
-	shown := inventory.Once
-	if replaces {
-		shown = inventory.Routine
-	}
-	return []inventory.Problem{{Notice: "No health check", Kind: shown, OfImage: true, Err: errors.New(text)}}
 }
 
 // UnreadCheck returns an error if a new instance would lose the check that its predecessor has from its image, only because the
@@ -147,5 +141,5 @@ func RemovedCheck(kind renderer.Renderer, was, a renderer.App, i *inventory.Inst
 	if was.Health == nil || i == nil || !unchecked(kind, a, i) {
 		return nil
 	}
-	return ImageNotices(kind, a, nil, false)
+	return Update{Kind: kind, App: a}.Notices()
 }

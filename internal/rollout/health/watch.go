@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -25,7 +26,7 @@ var (
 
 // WatchOf returns the check of an instance with a configuration, and its timing. It has no probes if only the provider can run the check.
 func WatchOf(ctx context.Context, kind renderer.Renderer, a renderer.App, config map[string]string, timing app.Timing, timeout time.Duration) launcher.Watch {
-	if _, needsPeers := kind.(renderer.Clustered); needsPeers || config[app.KeyEnds] == app.MustEnd {
+	if needsPeers(kind, a) || config[app.KeyEnds] == app.MustEnd {
 		return launcher.Watch{}
 	}
 
@@ -41,7 +42,37 @@ func WatchOf(ctx context.Context, kind renderer.Renderer, a renderer.App, config
 		standard = dockerTiming
 	}
 	timing = timing.Or(ofImage.Timing).Or(standard)
-	return launcher.Watch{Probes: seen.probes, Timeout: seen.timeout, Interval: timing.Interval, Retries: timing.Retries, StartPeriod: timing.StartPeriod}
+	return launcher.Watch{
+		Probes: seen.probes, Timeout: seen.timeout,
+		Interval: timing.Interval, Retries: timing.Retries, StartPeriod: timing.StartPeriod, StartInterval: timing.StartInterval,
+	}
+}
+
+// needsPeers reports whether the instances of an App form a cluster. Those of some types do so only if there are several.
+func needsPeers(kind renderer.Renderer, a renderer.App) bool {
+	_, isClustered := kind.(renderer.Clustered)
+	if classer, varies := kind.(renderer.Classer); varies && isClustered {
+		return classer.Class(a).Rolls()
+	}
+	return isClustered
+}
+
+// probe is Probe for the gate. It takes turns with the instance's watcher, if the check is a command.
+func (c *Checker) probe(ctx context.Context, s *Subject, a renderer.App) error {
+	settings, _ := launcher.Parse(s.Seen.Config[launcher.Key])
+	own := cmp.Or(a.Health, checkOfInstance(c.Type, a, s.Seen).health())
+	if !settings.TakesTurns || own == nil || own.Exec == nil || needsPeers(c.Type, a) {
+		return Probe(ctx, c.Look, c.Type, a, s.Seen, c.Timeout)
+	}
+
+	turns := WatchOf(ctx, c.Type, a, s.Seen.Config, c.Timing, c.Timeout).Turns().Within(s.longestWait)
+	turns.Timeout = timeoutOf(c.Type, a, s.Seen, c.Timeout)
+	target := s.Target()
+	target.Process.Prefix = []string{launcher.Path, launcher.Check, turns.Text()}
+
+	ctx, stop := renderer.WithCheckTimeout(ctx, turns.Longest())
+	defer stop()
+	return probeTarget(ctx, c.Look, c.Type, a, s.Seen, target)
 }
 
 // recorder is a renderer.Look that lets each probe pass, and notes it.
@@ -64,7 +95,7 @@ func (r *recorder) HTTP(ctx context.Context, _ renderer.Target, p renderer.HTTPP
 	if err != nil {
 		return err
 	}
-	return r.add(ctx, launcher.Probe{Get: &launcher.Request{Port: p.Port, Target: address.RequestURI(), Host: p.Host, Status: p.Status}})
+	return r.add(ctx, launcher.Probe{Get: &launcher.Request{Port: p.Port, Target: address.RequestURI(), Host: p.Host, Status: p.Status, Loopback: p.Loopback}})
 }
 
 // TCP implements renderer.Look.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/mask"
+	"github.com/homelabops/terraform-provider-homelabops/internal/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
@@ -41,16 +42,44 @@ func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool
 	return Excerpt(ctx, instance, output)
 }
 
-var errorLine = regexp.MustCompile(`(?i)error|fatal|panic|exception|fail`)
+var (
+	errorLine = regexp.MustCompile(`(?i)error|fatal|panic|exception|fail`)
+	// varying matches what differs between the repeats of a line in a log, such as a time or the ID of a request.
+	varying = regexp.MustCompile(`[0-9a-f]*[0-9][0-9a-f]*`)
+)
 
-// Excerpt quotes the last lines of an output, after the last errors before them. An explanation or a stack trace often follows the error.
+// Excerpt quotes the last lines of an output, after the first and the last errors before them. The first error is often the cause, and an
+// explanation or a stack trace follows it.
 func Excerpt(ctx context.Context, instance, output string) string {
-	const lastLines, errorLines = 25, 5
+	const lastLines, errorLines = 25, 3
 	all := strings.Split(strings.TrimSpace(mask.Plain(output)), "\n")
+	all = withoutRepeatedErrors(slices.DeleteFunc(all, isOurRequest))
 	cut := max(0, len(all)-lastLines)
+
 	earlier := slices.DeleteFunc(slices.Clone(all[:cut]), func(line string) bool { return !errorLine.MatchString(line) })
-	if earlier = earlier[max(0, len(earlier)-errorLines):]; len(earlier) > 0 {
+	if len(earlier) > 2*errorLines {
+		earlier = slices.Replace(earlier, errorLines, len(earlier)-errorLines, "…")
+	}
+	if len(earlier) > 0 {
 		earlier = append(earlier, "…")
 	}
 	return mask.Quote(ctx, instance, strings.Join(append(earlier, all[cut:]...), "\n"))
+}
+
+// isOurRequest reports whether a line is only the page check in an access log.
+func isOurRequest(line string) bool {
+	return strings.Contains(line, page.Agent) && !errorLine.MatchString(line)
+}
+
+// withoutRepeatedErrors keeps the first of each error, and the last line. A broken page logs the same error for each request.
+func withoutRepeatedErrors(lines []string) (kept []string) {
+	isKept := map[string]bool{}
+	for n, line := range lines {
+		shape := varying.ReplaceAllString(line, "")
+		if !isKept[shape] || n == len(lines)-1 {
+			kept = append(kept, line)
+		}
+		isKept[shape] = errorLine.MatchString(line)
+	}
+	return kept
 }

@@ -75,7 +75,7 @@ type NoticeKind int
 // The kinds of warnings.
 const (
 	Once     NoticeKind = iota + 1 // it is about a configuration that may be right as it is, and later plans leave it out
-	Downtime                       // it says what will be down
+	Downtime                       // it says what will be down, or that nothing will
 	Routine                        // it describes an ordinary update, and is a paragraph of the warning about Downtime if there is one
 )
 

@@ -17,6 +17,7 @@ type Build struct {
 	Digest      string `json:"digest,omitempty"`
 	Version     string `json:"version,omitempty"`
 	Downloaded  bool   `json:"downloaded,omitempty"`
+	Pages       string `json:"pages,omitempty"` // see app.KeyPages
 	// Mounts has the source of each writable volume, such as "shop-db" or "shop-db/sub", by its path.
 	Mounts map[string]string `json:"mounts,omitempty"`
 	// Removed is set once an apply has left the stack without the service.
@@ -27,7 +28,7 @@ type Build struct {
 func BuildOf(i *inventory.Instance, image string) Build {
 	b := Build{
 		Service: i.Config[app.KeyService], Image: image, Fingerprint: i.Tags.Image, Digest: i.Tags.Digest, Version: i.Tags.Version,
-		Downloaded: i.Config[app.KeyDownloaded] != "", Mounts: map[string]string{},
+		Downloaded: i.Config[app.KeyDownloaded] != "", Pages: i.Config[app.KeyPages], Mounts: map[string]string{},
 	}
 	for name := range i.Mounts {
 		if device := app.AsWritten(i.OwnDevices[name]); device["path"] != "" && !app.IsTrue(device["readonly"]) {

@@ -3,6 +3,7 @@ package plan
 import (
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 )
@@ -41,6 +42,8 @@ type Startup struct {
 	Listens bool
 	// Patience is how long the checks of a new instance may fail before the first one passes; 0 for until the deadline.
 	Patience time.Duration
+	// Pages is the yardstick of the first replica in a sandbox: the answers of the instance from which its data comes.
+	Pages page.Pages
 }
 
 // TriesAfter returns how often a program may start on existing data. retried is app.KeyRetried of the instance that has had the data.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
@@ -21,6 +22,7 @@ type DesiredState struct {
 	Rollout   Policy
 	Health    HealthChecks
 	Watch     Watch
+	Page      page.Settings
 	OnFailure OnFailure
 
 	// FixedName is set for a homelabops_instance: its instance has the App's name, without a generation.

@@ -27,7 +27,7 @@ func CheckInstances(ctx context.Context, c Change, img image.Image) []inventory.
 	if img.Container && !c.Site.RunsContainerImages { // Check reports that
 		return nil
 	}
-	all := health.ImageNotices(c.Kind, c.Want.App, img.Config, c.Plan.Has(plan.Replace))
+	var all []inventory.Problem
 	for _, t := range c.Plan.Tasks {
 		if !t.Creates() {
 			continue

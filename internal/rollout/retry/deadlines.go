@@ -67,6 +67,11 @@ const (
 	SetupGrace = 30 * time.Second
 	// CheckLimit is the timeout for one health check after upstream addresses change, and for reading a failed instance's output.
 	CheckLimit = 5 * time.Second
+	// PagesLimit is how long a plan or a finished rollout waits for pages. A plan that has their recorded answers waits for KnownPagesLimit.
+	PagesLimit      = 3 * time.Second
+	KnownPagesLimit = time.Second
+	// ReconnectLimit is how long the page of a service that has kept running may be broken before that service is restarted.
+	ReconnectLimit = 10 * time.Second
 	// ConnectionsLimit is the timeout for counting an instance's connections, in case its node doesn't respond.
 	ConnectionsLimit = 10 * time.Second
 	// RecoveryLimit is how long a plan may spend inspecting the members of a cluster that is down.
@@ -97,6 +102,8 @@ const (
 	// DowntimeCheckPause replaces CheckPause while a replica is down, until DowntimeCheckFor has passed.
 	DowntimeCheckPause = 100 * time.Millisecond
 	DowntimeCheckFor   = 10 * time.Second
+	// LongPagePause is the longest pause between two requests for a page that has failed.
+	LongPagePause = 5 * time.Second
 	// DrainPause and LongDrainPause are the shortest and the longest pause between checks of open connections.
 	DrainPause     = 500 * time.Millisecond
 	LongDrainPause = 5 * time.Second

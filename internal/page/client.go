@@ -1,0 +1,114 @@
+package page
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"time"
+)
+
+// client sends requests to one port, whatever their addresses say. It keeps its connection if it can, because Incus starts a process for each.
+type client struct {
+	dial     Dial
+	port     int
+	protocol Protocol
+	conn     net.Conn // nil between two connections
+}
+
+// errNotHTTP takes the place of the errors of net/http, which quote what the service has sent.
+var errNotHTTP = errors.New("the port sent no HTTP response")
+
+// get returns the status of an answer, and where it redirects to; nil for nowhere.
+func (c *client) get(ctx context.Context, at *url.URL) (status int, next *url.URL, err error) {
+	wasOpen := c.conn != nil
+	response, err := c.exchange(ctx, at)
+	if errors.Is(err, errNotHTTP) && wasOpen { // a server may close a connection without notice
+		response, err = c.exchange(ctx, at)
+	}
+	if err != nil {
+		return 0, nil, err
+	}
+
+	next, err = response.Location()
+	isRedirect := response.StatusCode/100 == 3 && err == nil
+	if !isRedirect || (next.Scheme != string(HTTP) && next.Scheme != string(HTTPS)) {
+		next = nil
+	}
+	return response.StatusCode, next, nil
+}
+
+// exchange returns a response without its body.
+func (c *client) exchange(ctx context.Context, at *url.URL) (http.Response, error) {
+	if err := c.connect(ctx, at.Hostname()); err != nil {
+		return http.Response{}, err
+	}
+	conn := c.conn
+	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })()
+
+	if secured, is := conn.(*tls.Conn); is {
+		if err := secured.HandshakeContext(ctx); err != nil {
+			return http.Response{}, cmp.Or(ctx.Err(), err)
+		}
+	}
+
+	request := &http.Request{Method: http.MethodGet, URL: at, Header: http.Header{"User-Agent": {Agent}, "Accept": {"text/html,*/*"}}}
+	if at.Scheme == string(HTTPS) { // the application may expect a proxy in front of it
+		request.Header.Set("X-Forwarded-Proto", at.Scheme)
+	}
+	_ = request.Write(conn) // there is no response then
+
+	input := bufio.NewReader(io.LimitReader(conn, maxBytes))
+	for {
+		response, err := http.ReadResponse(input, request)
+		if err != nil {
+			c.close()
+			return http.Response{}, cmp.Or(ctx.Err(), errNotHTTP)
+		}
+		if response.StatusCode < http.StatusOK { // an interim response
+			continue
+		}
+
+		_ = conn.SetReadDeadline(time.Now().Add(bodyLimit))
+		_, err = io.Copy(io.Discard, response.Body)
+		if errors.Join(err, response.Body.Close()) != nil || response.Close {
+			c.close()
+		}
+		_ = conn.SetReadDeadline(time.Time{})
+		return *response, nil
+	}
+}
+
+func (c *client) connect(ctx context.Context, name string) error {
+	if c.conn != nil {
+		return nil
+	}
+
+	ctx, stop := context.WithTimeout(ctx, dialLimit)
+	defer stop()
+	conn, err := c.dial(ctx, c.port)
+	if err != nil {
+		return dialError{err}
+	}
+
+	c.conn = conn
+	if c.protocol == HTTPS { // most certificates in containers are self-signed. Dial has chosen the instance, and the request has no secret.
+		c.conn = tls.Client(conn, &tls.Config{ServerName: name, InsecureSkipVerify: true})
+	}
+	return nil
+}
+
+func (c *client) close() {
+	if secured, is := c.conn.(*tls.Conn); is { // its own Close would wait for a server that doesn't read
+		c.conn = secured.NetConn()
+	}
+	if c.conn != nil {
+		_ = c.conn.Close()
+	}
+	c.conn = nil
+}

@@ -1,0 +1,79 @@
+package page
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Mode says whether the pages of a workload are asked.
+type Mode int
+
+// The modes.
+const (
+	Off       Mode = iota
+	Automatic      // the user has said nothing
+	Requested      // the user has written the argument page, so no port is remembered as Other
+)
+
+// Settings are what the configuration says about the pages of a workload. They are in no hash.
+type Settings struct {
+	Mode  Mode
+	Path  string // empty for "/"
+	Host  string // empty if the configuration names none
+	Ports []int  // TCP ports on which it may serve, the most likely one first
+}
+
+// maxPorts keeps an image that exposes a range from being scanned.
+const maxPorts = 6
+
+// Pages returns what to ask, with the answers that are known already.
+func (s Settings) Pages(known Pages) (all Pages) {
+	if s.Mode == Off {
+		return nil
+	}
+
+	for _, port := range s.Ports {
+		isListed := all.On(port).Port != 0
+		if isListed || IsForOtherProtocol(port) || len(all) == maxPorts {
+			continue
+		}
+		all = append(all, s.pageOn(port, known.On(port)))
+	}
+	return all
+}
+
+func (s Settings) pageOn(port int, known Page) Page {
+	p := Page{Port: port, Path: cmp.Or(s.Path, "/"), Host: s.Host}
+	if known.Protocol == Other && s.Mode == Requested {
+		return p
+	}
+
+	p.Protocol = known.Protocol
+	if known.Path != p.Path {
+		return p
+	}
+
+	p.Status = known.Status
+	p.Target = known.Target
+	if known.Host == p.Host {
+		p.Alias = known.Alias
+	}
+	return p
+}
+
+// IsForOtherProtocol reports whether a port is known for something else than web pages. A request might be logged as an attack there, or printed.
+func IsForOtherProtocol(port int) bool { return slices.Contains(otherPorts, port) }
+
+var otherPorts = slices.Concat(
+	[]int{1433, 1521, 3050, 3306, 5432, 5433, 6379, 6380, 6432, 7687, 9042, 11211, 16379, 26257, 26379, 27017, 27018, 27019, 33060}, // databases
+
+	[]int{1883, 2181, 4222, 4369, 5671, 5672, 8883, 9092, 25672, 61613, 61616}, // queues
+	[]int{24, 25, 110, 143, 465, 587, 993, 995, 1025, 2525, 4190},              // mail
+	[]int{22, 23, 222, 2022, 2222, 3389, 4822, 5900, 5901},                     // shells and desktops
+	[]int{515, 631, 9100, 9101, 9102},                                          // printers
+	[]int{20, 21, 111, 139, 445, 548, 873, 990, 2049, 3260, 9418, 22000},       // files
+	[]int{53, 88, 389, 514, 601, 636, 853, 3890, 5335},                         // names and logs
+	[]int{1080, 1194, 3128, 6881, 8388, 9050, 51413},                           // proxies, tunnels and torrents
+	[]int{554, 1935, 3478, 5060, 5061, 5222, 5269, 6667, 6697, 8554, 64738},    // streams and chat
+	[]int{502, 3493, 6053, 6638, 25565, 25575},                                 // devices and games
+)

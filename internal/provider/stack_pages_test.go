@@ -1,0 +1,295 @@
+package provider_test
+
+import (
+	"bufio"
+	"cmp"
+	"fmt"
+	"net"
+	"net/http"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/backup/backuptest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+)
+
+var withForward = incustest.WithExtensions("instance_port_forward")
+
+// visit is a request for a page.
+type visit struct {
+	instance, service, version, host, path string
+	port                                   int
+	web                                    string // the version of the newest running instance of the service web
+}
+
+// servePages gives all instances pages. The status 0 closes the port.
+func (w *world) servePages(status func(visit) int) {
+	w.incus.OnConnect = func(instance, _ string, port int) (net.Conn, error) {
+		i, _ := w.incus.Instance(instance)
+		v := visit{instance: instance, service: i.Config[app.KeyService], version: i.Config[app.KeyVersion], port: port}
+		for _, other := range w.incus.Instances() {
+			if other.Running() && other.Config[app.KeyService] == "web" {
+				v.web = max(v.web, other.Config[app.KeyVersion])
+			}
+		}
+		if status(v) == 0 {
+			return nil, syscall.ECONNREFUSED
+		}
+
+		ours, theirs := net.Pipe()
+		go func() {
+			defer func() { _ = theirs.Close() }()
+			input := bufio.NewReader(theirs)
+			if first, err := input.Peek(1); err != nil || first[0] != 'G' {
+				return
+			}
+			if r, err := http.ReadRequest(input); err == nil {
+				v.host = r.Host
+				v.path = r.URL.Path
+				fmt.Fprintf(theirs, "HTTP/1.0 %d\r\nContent-Length: 0\r\n\r\n", status(v))
+			}
+		}()
+		return ours, nil
+	}
+}
+
+// when answers some requests with a status, and all others with 200.
+func when(status int, applies func(visit) bool) func(visit) int {
+	return func(v visit) int {
+		if applies(v) {
+			return status
+		}
+		return http.StatusOK
+	}
+}
+
+func isUpdated(v visit) bool { return v.version == "1.1.0" }
+
+// shopWithPages runs a file, or else shopFile.
+func shopWithPages(t *testing.T, file string, status func(visit) int) *shop {
+	t.Helper()
+	s := newShop(t, withForward)
+	s.write("compose.yaml", cmp.Or(file, shopFile))
+	s.servePages(status)
+	s.mustApply(s.config)
+	return s
+}
+
+// Variants of shopFile.
+var (
+	shopWith    = func(keys string) string { return strings.Replace(shopFile, `ports: ["8000:80"]`, keys, 1) }
+	frontOfShop = strings.Replace(shopWith(""), "  cron:", "  front: "+frontService+"\n  cron:", 1)
+)
+
+const frontService = `{image: "registry.example.net/web:1.0.0", restart: always, ports: ["8000:80"], depends_on: [web]}`
+
+func TestTheNewVersionMustAnswerWhereTheOldOneDid(t *testing.T) {
+	t.Parallel()
+	const brokenPage = "its page / on port 80 answers 500"
+	during := func(first, last int32) func(visit) bool {
+		var requests atomic.Int32
+		return func(v visit) bool {
+			if !isUpdated(v) || v.path == "" {
+				return false
+			}
+			n := requests.Add(1)
+			return n >= first && n <= last
+		}
+	}
+	asHost := func(v visit) bool { return isUpdated(v) && v.host == "shop.test" }
+
+	for name, c := range map[string]struct {
+		file, next string
+		override   values
+		status     func(visit) int
+		cause      string // of the rollback; empty for none
+		warning    string
+	}{
+		"an error":                    {status: when(500, isUpdated), cause: brokenPage},
+		"an error while it settles":   {status: when(500, during(2, 1000)), cause: "after it began to serve"},
+		"a closed port":               {status: when(0, isUpdated), cause: "the port is closed"},
+		"a migration":                 {status: when(503, during(1, 4))},
+		"a login":                     {status: when(401, isUpdated)},
+		"a missing page":              {status: when(404, isUpdated), warning: "Page has changed"},
+		"a page that was broken":      {status: func(visit) int { return 500 }},
+		"a port that it has given up": {file: shopWith("expose: [80]"), status: when(0, isUpdated), warning: "Page has changed"},
+		"the port of a database":      {file: shopWith(`ports: ["8000:5432"]`), status: when(500, isUpdated)},
+		"the user's check":            {override: values{"health": values{"tcp": values{"port": 80}}}, status: when(500, isUpdated)},
+		"no check":                    {override: values{"ignore": []any{"healthcheck"}}, status: when(500, isUpdated)},
+		"no page check":               {override: values{"page": values{"enabled": false}}, status: when(500, isUpdated)},
+		"the user's host":             {override: values{"page": values{"host": "shop.test"}}, status: when(500, asHost), cause: brokenPage},
+		"the user's path": {
+			override: values{"page": values{"path": "/cart"}}, cause: "page /cart on port 80",
+			status: when(500, func(v visit) bool { return isUpdated(v) && v.path == "/cart" }),
+		},
+		"the labels of Traefik": {
+			file:   shopWith("labels: ['traefik.http.routers.a.rule=Host(`shop.test`)', traefik.http.services.a.loadbalancer.server.port=80]"),
+			status: when(500, asHost), cause: brokenPage,
+		},
+		"the labels of Caddy": {
+			file: shopWith("labels: {caddy: shop.test, caddy.reverse_proxy: '{{upstreams 80}}'}"), status: when(500, asHost), cause: brokenPage,
+		},
+		"a page on another port": {
+			next: shopWith(`ports: ["8000:3000"]`), status: when(0, func(v visit) bool { return v.port == map[bool]int{true: 80, false: 3000}[isUpdated(v)] }),
+		},
+		"an error on another port": {
+			next: shopWith(`ports: ["8000:3000"]`), status: when(500, func(v visit) bool { return v.port == 3000 }), cause: "port 3000 answers 500",
+		},
+		"an error in front of it": {
+			file: frontOfShop, status: when(502, func(v visit) bool { return v.web == "1.1.0" }), cause: "could not get the page of shop-front",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				s := shopWithPages(t, c.file, c.status)
+				s.write("compose.yaml", cmp.Or(c.next, c.file, shopFile))
+				config := s.tag("1.1.0")
+				if c.override != nil {
+					config = overriding(s.tag("1.1.0"), "web", c.override)
+				}
+
+				said := s.apply(config)
+				if c.cause != "" {
+					says(t, said, "Rolled back", c.cause, "page = { enabled = false }")
+					s.holds("1.0.0")
+					return
+				}
+				s.mustNot("update", said)
+				s.holds("1.0.0 1.1.0")
+				s.mustBeSettled(config)
+				if got := regexp.MustCompile(`Page [a-z ]*[a-z]`).FindString(texts(said)); got != c.warning {
+					t.Errorf("want the warning %q:\n%s", c.warning, texts(said))
+				}
+			})
+		})
+	}
+}
+
+func TestTheYardstickOutlastsTheOldInstance(t *testing.T) {
+	t.Parallel()
+	for name, end := range map[string]func(*shop){
+		"stopped":   func(s *shop) { s.mustApply(with(s.config, "running", false)) },
+		"killed":    func(s *shop) { s.killedAtFirst("/snapshots", s.tag("1.1.0")) },
+		"destroyed": func(s *shop) { s.mustNot("destroy", s.destroy()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				s := shopWithPages(t, frontOfShop, when(502, func(v visit) bool { return v.web != "1.0.0" }))
+				s.configure(values{"lock_timeout": "2m"})
+				end(s)
+				if !s.state.IsNull() {
+					s.mustNot("refresh", s.refresh())
+				}
+
+				mentions(t, s.apply(s.tag("1.1.0")), "ERROR", "answers 502")
+				s.holds("1.0.0")
+			})
+		})
+	}
+}
+
+func TestAKilledUpdateWithABrokenPageNeverSucceeds(t *testing.T) {
+	t.Parallel()
+	setUp := func(t *testing.T) *shop { return shopWithPages(t, "", when(500, isUpdated)) }
+	afterEachWrite(t, 13, setUp, func(s *shop, write int) (over bool) {
+		killed := s.killedAt(write, s.tag("1.1.0"))
+		s.mustNot("refresh", s.refresh())
+		says(s.t, s.apply(s.tag("1.1.0")), "Rolled back", "answers 500")
+		s.holds("1.0.0")
+		return !killed
+	})
+}
+
+func TestPagesJudgeEachKindOfRollout(t *testing.T) {
+	t.Parallel()
+	for name, story := range map[string]func(*testing.T){
+		"a rehearsal": func(t *testing.T) {
+			s := shopWithPages(t, "", when(500, isUpdated))
+			config := with(s.tag("1.1.0"), "rollout", values{"rehearse": true, "healthy_deadline": "20s"})
+			says(t, s.apply(config), "Rehearsal failed", "answers 500", "never stopped")
+		},
+		"a drill": func(t *testing.T) {
+			s := shopWithPages(t, "", when(500, func(v visit) bool { return v.instance != "shop-web" }))
+			o := s.runningOffsite(backuptest.NewRepository())
+			config := backedUp(s.config, "drill_every", "30d")
+			s.mustApply(config)
+			s.must(o.night())
+			s.mustNot("refresh", s.refresh())
+			says(t, s.apply(config), "Drill failed", "answers 500")
+		},
+		"a rolling update": func(t *testing.T) {
+			const web = `{image: "registry.example.net/web:${TAG:-1.0.0}", restart: always, deploy: {replicas: 2, update_config: {order: start-first}}}`
+			s := shopWithPages(t, "services: {web: "+web+", front: "+frontService+"}", when(502, func(v visit) bool { return v.web == "1.1.0" }))
+			s.plan(s.tag("1.1.0")).expect(t, "rollout_plan.strategy", "rolling")
+			says(t, s.apply(s.tag("1.1.0")), "Rolled back", "shop-front", "answers 502")
+			s.mustBeSettled(s.config)
+		},
+		"a service that doesn't connect again": func(t *testing.T) {
+			s := shopWithPages(t, frontOfShop, func(visit) int { return 200 })
+			before, _ := s.incus.Instance("shop-front")
+			time.Sleep(time.Second)
+			s.servePages(when(502, func(v visit) bool {
+				now, _ := s.incus.Instance("shop-front")
+				return v.web == "1.1.0" && now.LastUsedAt.Equal(before.LastUsedAt)
+			}))
+			s.mustApply(s.tag("1.1.0"))
+			s.holds("1.0.0 1.1.0")
+		},
+		"an App behind a site": func(t *testing.T) {
+			w := newWorld(t, withForward)
+			w.servePages(when(500, func(v visit) bool { return isUpdated(v) && v.host == "web.test" }))
+			r := w.app()
+			config := values{"name": "web", "type": "generic-stateless", "image": "web/1.0.0", "replicas": "1", "rollout": values{"healthy_deadline": "20s"}}
+			r.mustApply(config)
+			w.app().mustApply(values{
+				"name": "door", "type": "caddy", "image": "web/1.0.0", "replicas": "1", "upstreams": values{"web": values{"app": "web"}},
+				"params": values{"sites": values{"web.test": values{"upstream": "web", "port": 3000}}},
+			})
+
+			config["image"] = "web/1.1.0"
+			says(t, r.apply(config), "Rolled back", "port 3000 answers 500", "set health")
+			r.mustApply(with(config, "health", values{"tcp": values{"port": 3000}}))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, story)
+		})
+	}
+}
+
+func TestThePlanSaysHowEachServiceIsJudged(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const image = `image: "registry.example.net/web:${TAG:-1.0.0}", restart: always`
+		s := shopWithPages(t, `services:
+  front: `+frontService+`
+  web: {`+image+`, volumes: [media:/media]}
+  wiki: {`+image+`, volumes: [db:/data], ports: ["8001:80"]}
+  broker: {`+image+`, volumes: [queue:/data], ports: ["1883:1883"]}
+volumes: {db: , media: , queue: }`, func(visit) int { return 200 })
+
+		said := s.plan(s.tag("1.1.0")).diagnostics
+		mentions(t, said, "- web: it keeps running", "- front: its page / on port 80 answers below 500 (now 200)",
+			"- wiki: it listens on the published port 80, and its page / on port 80 answers", "- broker: it listens on the published port 1883")
+		warns(t, said, "No health check", `"shop": broker: the update can change data`, `overrides = { "broker" = { health = { exec = { command = [`)
+
+		checked := overriding(s.tag("1.1.0"), "broker", values{"health": values{"exec": values{"command": []any{"healthy"}}}})
+		if said := texts(s.plan(checked).diagnostics); strings.Contains(said, "No health check") {
+			t.Errorf("the advice doesn't end the warning:\n%s", said)
+		}
+
+		warns(t, s.plan(overriding(s.config, "broker", values{"page": values{"path": "/"}})).diagnostics, "Page not checked", "broker")
+		for _, bad := range []values{{"path": "login"}, {"path": "/a\r\nb"}, {"path": "/%"}, {"host": "https://shop.test"}, {"host": "a b"}} {
+			says(t, s.plan(overriding(s.config, "wiki", values{"page": bad})).diagnostics, "Invalid health check", "page.")
+		}
+	})
+}

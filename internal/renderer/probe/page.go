@@ -1,0 +1,35 @@
+package probe
+
+import (
+	"context"
+	"errors"
+	"net"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/page"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+)
+
+// PageDial returns the way to the pages of an instance: through the server, or else directly. It runs no command, because the old and the new
+// image may have different tools.
+func (p *Prober) PageDial(t renderer.Target) page.Dial {
+	return func(ctx context.Context, port int) (net.Conn, error) {
+		if len(t.Addresses) == 0 {
+			return nil, page.ErrNoRoute
+		}
+
+		conn, err := p.connect(ctx, forward, t, port)
+		lacksForward := errors.Is(err, incus.ErrUnsupported) || errors.Is(err, incus.ErrForbidden)
+		if lacksForward {
+			conn, err = p.connect(ctx, direct, t, port)
+		}
+
+		switch {
+		case errors.Is(err, errRefused):
+			return nil, page.ErrClosed
+		case err != nil && lacksForward:
+			return nil, page.ErrNoRoute
+		}
+		return conn, err
+	}
+}

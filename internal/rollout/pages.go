@@ -1,0 +1,215 @@
+package rollout
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/page"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+)
+
+// This file finds the yardstick of the page check, and records the next one. pages_gate.go holds the new version against it.
+
+// pagesOf returns what to ask an instance of an App, with the answers in known. i is nil if there is no instance.
+func (e *Engine) pagesOf(a Planned, i *inventory.Instance, known page.Pages) page.Pages {
+	settings := a.Want.Page
+	if settings.Mode == page.Off || e.PageDial == nil {
+		return nil
+	}
+
+	settings.Ports = slices.Concat(a.Want.PagePorts(), settings.Ports)
+	for _, site := range e.sitesOf(a.Seen) {
+		settings.Host = cmp.Or(settings.Host, site.Host)
+		settings.Ports = append(settings.Ports, site.Port)
+	}
+	if i != nil {
+		settings.Ports = append(settings.Ports, health.ExposedPorts(i)...)
+	}
+	for _, p := range known.Working() {
+		settings.Ports = append(settings.Ports, p.Port)
+	}
+	return settings.Pages(known)
+}
+
+// sitesOf returns the sites under which proxies serve an App.
+func (e *Engine) sitesOf(a inventory.App) (all []renderer.Site) {
+	for _, raw := range a.Project.Instances {
+		kind, _ := e.Types.Get(raw.Config[app.KeyType]) // it may not be ours
+		proxy, isProxy := kind.(renderer.Proxy)
+		if !isProxy {
+			continue
+		}
+		if bound, err := renderer.ParseBinding(kind.Type(), raw.Config[app.KeyBinding]); err == nil {
+			all = append(all, proxy.Sites(bound, a.Name)...)
+		}
+	}
+	return all
+}
+
+func recordedPages(i *inventory.Instance) page.Pages { return page.Parse(i.Config[app.KeyPages]) }
+
+func (e *Engine) survey(ctx context.Context, i *inventory.Instance, pages page.Pages) page.Pages {
+	if len(pages) == 0 || !i.Running() {
+		return pages
+	}
+	return page.Survey(ctx, e.PageDial(health.TargetOf(i)), pages, page.SurveyLimit)
+}
+
+// ForeseePages returns the pages that each App has before an update, by its name.
+func (e *Engine) ForeseePages(ctx context.Context, apps ...Planned) map[string]page.Pages {
+	found := make([]page.Pages, len(apps))
+	var surveys sync.WaitGroup
+	for n, a := range apps {
+		if i := a.Seen.First(); i != nil && !a.Want.Stopped {
+			surveys.Go(func() { found[n] = e.foreseePagesOf(ctx, a, i, isPartlyDown(apps)) })
+		}
+	}
+	surveys.Wait()
+
+	all := map[string]page.Pages{}
+	for n, a := range apps {
+		all[a.Want.App.Name] = found[n]
+	}
+	return all
+}
+
+// foreseePagesOf doesn't wait for a slow page if an answer is recorded.
+func (e *Engine) foreseePagesOf(ctx context.Context, a Planned, i *inventory.Instance, partlyDown bool) page.Pages {
+	limit := retry.PagesLimit
+	if slices.ContainsFunc(recordedPages(i), func(p page.Page) bool { return p.Protocol != "" }) {
+		limit = retry.KnownPagesLimit
+	}
+
+	ctx, stop := context.WithTimeout(ctx, limit)
+	defer stop()
+	return a.Want.FollowPorts(e.oldPages(ctx, a, i, partlyDown), i)
+}
+
+// oldPages asks the instance of an old version. If a part of its group is down, as after an interrupted update, the recorded answers count.
+func (e *Engine) oldPages(ctx context.Context, a Planned, i *inventory.Instance, partlyDown bool) page.Pages {
+	recorded := e.pagesOf(a, i, recordedPages(i))
+	if partlyDown && len(recorded.Working()) > 0 {
+		return recorded
+	}
+	return e.survey(ctx, i, recorded)
+}
+
+// isPartlyDown reports whether an instance is down that will run after the update.
+func isPartlyDown(apps []Planned) bool {
+	isDown := func(t plan.Task) bool {
+		return t.Current != nil && !t.Current.Running() && (t.Action == plan.Start || t.Action == plan.Replace)
+	}
+	return slices.ContainsFunc(apps, func(a Planned) bool { return !a.Want.Ended && slices.ContainsFunc(a.Plan.Tasks, isDown) })
+}
+
+func (r *run) planned() Planned { return Planned{Want: r.want, Seen: r.seen, Plan: r.plan} }
+
+// surveyPages gives each replica of a group its yardstick, while the old version still runs.
+func surveyPages(lead *run, ctx context.Context) error {
+	g := lead.group
+	if len(g.newcomers()) == 0 {
+		return nil
+	}
+
+	var apps []Planned
+	var limit time.Duration // a page may wait for the migration of another service
+	for _, r := range g.runs {
+		apps = append(apps, r.planned())
+		limit = max(limit, r.want.Rollout.HealthyDeadline)
+	}
+
+	var surveys sync.WaitGroup
+	for _, r := range g.runs {
+		r.checker.Visitor.Limit = limit
+		for _, rep := range r.replicas {
+			surveys.Go(func() { rep.next.Pages = r.yardstickOf(ctx, rep, isPartlyDown(apps)) })
+		}
+	}
+	surveys.Wait()
+	return nil
+}
+
+func (r *run) yardstickOf(ctx context.Context, rep *replica, partlyDown bool) page.Pages {
+	old := rep.Current
+	switch {
+	case rep.Action == plan.Remove, rep.Action == plan.Skip, r.want.Stopped:
+		return nil
+	case old == nil:
+		return r.inheritedPages(rep)
+	}
+
+	found := r.oldPages(ctx, r.planned(), old, partlyDown)
+	for _, p := range found.Broken() {
+		if recordedPages(old).On(p.Port).Works() {
+			r.warn(health.NoPageTitle, "the %s of %s %s before the update, so it can't judge the new version. Look at it yourself.",
+				p, old.Name, p.Answer())
+		}
+	}
+
+	if found.Text() != old.Config[app.KeyPages] { // after a kill, the next apply finds the instance stopped
+		_ = r.instances.Tag(ctx, old.Name, old.Description, map[string]string{app.KeyPages: found.Text()}) // this apply doesn't need it
+	}
+	return r.want.FollowPorts(found, old)
+}
+
+// inheritedPages returns the yardstick of a replica without an instance. If the same builds start on their data again, there is none: a lost
+// server comes back one stack at a time, and a page may need another one.
+func (r *run) inheritedPages(rep *replica) page.Pages {
+	if given := r.want.Start.Pages; given != nil && rep == r.replicas[0] {
+		return r.pagesOf(r.planned(), nil, given)
+	}
+
+	if !slices.ContainsFunc(r.group.newcomers(), func(n newcomer) bool { return n.run.changesBuild(n.rep) }) {
+		return nil
+	}
+	return r.pagesOf(r.planned(), nil, page.Parse(r.want.LastRan[rep.Replica.Key].Pages))
+}
+
+// recordPages notes what the instances answer at the end of a rollout, for the monitor, for backups, and for an update that finds them stopped.
+func (r *run) recordPages(ctx context.Context) {
+	ctx, stop := retry.Detached(ctx, retry.ReadBackLimit)
+	defer stop()
+
+	var surveys sync.WaitGroup
+	for _, rep := range r.replicas {
+		if rep.serving() != nil {
+			surveys.Go(func() { r.recordPagesOf(ctx, rep) })
+		}
+	}
+	surveys.Wait()
+}
+
+func (r *run) recordPagesOf(ctx context.Context, rep *replica) {
+	i := rep.serving()
+	known := rep.next.Pages
+	if known == nil {
+		known = recordedPages(i)
+	}
+
+	asking, stop := context.WithTimeout(ctx, retry.PagesLimit)
+	defer stop()
+	now := r.survey(asking, i, r.pagesOf(r.planned(), i, known))
+	if changes := page.Changes(rep.next.Pages, now); len(changes) > 0 {
+		r.warn("Page has changed", "%s: %s. Check that the application works and has its data. If not, see %s",
+			rep.next.Name, strings.Join(changes, ", and "), app.Manual+"guides/failed-updates.md#the-update-passed-but-the-application-is-broken")
+	}
+
+	if now.Text() == known.Text() && now.Text() == i.Config[app.KeyPages] {
+		return
+	}
+	err := retry.WhileTemporary(ctx, r.Clock, func() error {
+		return r.instances.Tag(ctx, i.Name, rep.want.Spec.InPlace.Description, map[string]string{app.KeyPages: now.Text()})
+	})
+	if err != nil {
+		r.warn("Cleanup incomplete", "could not record the pages of %s for the monitor: %s. The next update does.", i.Name, err)
+	}
+}

@@ -1,0 +1,97 @@
+package rollout
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+)
+
+// A new instance is asked for its pages before its promotion, and while it settles. This file asks the other services of its stack, such as a web
+// server in front of it.
+
+func (e *Engine) newVisitor(want plan.DesiredState) health.Visitor {
+	return health.Visitor{
+		Dial: e.PageDial, Listens: e.listens, Published: want.PagePorts(), MinHealthy: want.Rollout.MinHealthyTime, Limit: want.Rollout.HealthyDeadline,
+	}
+}
+
+// awaitKeptPages waits for the pages of the instances that stay.
+func awaitKeptPages(r *run, ctx context.Context) error {
+	for _, rep := range r.replicas {
+		if rep.Creates() || len(rep.next.Pages.Working()) == 0 {
+			continue
+		}
+		if err := r.awaitPagesOfKept(ctx, rep); err != nil {
+			return &stepError{kind: ErrGate, instance: rep.next.Name, doing: "get the page of " + rep.next.Name + " with the new version", err: err}
+		}
+	}
+	return nil
+}
+
+// awaitPagesOfKept restarts an instance once if it has kept running and its page stays broken; see checkKept.
+func (r *run) awaitPagesOfKept(ctx context.Context, rep *replica) error {
+	subject := func() *health.Subject {
+		s := r.subject(rep.next.App, rep.serving())
+		s.Seen = rep.serving()
+		s.Pages = rep.next.Pages
+		return s
+	}
+
+	if rep.restarted == nil {
+		brief := *r.checker
+		brief.Visitor.MinHealthy = 0
+		brief.Visitor.Limit = retry.ReconnectLimit
+		if err := brief.AwaitPages(ctx, subject()); err == nil || ctx.Err() != nil {
+			return err
+		}
+		if err := r.restartKept(ctx, rep); err != nil {
+			return err
+		}
+	}
+	return r.checker.AwaitPages(ctx, subject())
+}
+
+// awaitRolledPages ends a rolling update. A service that has rolled early may be in front of one that has rolled later.
+func awaitRolledPages(r *run, ctx context.Context) error {
+	if len(r.group.runs) == 1 {
+		return nil
+	}
+
+	for _, rep := range r.replicas {
+		if !rep.Creates() {
+			continue
+		}
+		if err := r.checker.AwaitPages(ctx, &rep.next); err != nil {
+			return rep.failed(plan.Settle, err)
+		}
+	}
+	return awaitKeptPages(r, ctx)
+}
+
+// maxSuspects limits how many outputs of other services an error quotes.
+const maxSuspects = 2
+
+// explainPage completes the Failure of a page. The cause may be in the output of another service.
+func (r *run) explainPage(ctx context.Context, f *Failure) {
+	quoted := 0
+	for _, n := range r.group.newcomers() {
+		if n.run == r || n.rep != n.run.replicas[0] || quoted == maxSuspects {
+			continue
+		}
+		if output := r.instances.LastOutput(ctx, n.rep.next.Name, false); output != "" {
+			f.Now = append(f.Now, fmt.Sprintf("Last output of %s:\n%s\n", n.rep.next.Name, output))
+			quoted++
+		}
+	}
+
+	withoutPage := "set health, which takes the place of this check"
+	if r.want.App.IsService() {
+		withoutPage = fmt.Sprintf("set overrides = { %q = { page = { enabled = false } } }", r.want.App.Config[app.KeyService])
+	}
+	f.Advice = "Fix the cause and apply again, or undo your change. If a migration needs more time, raise rollout.healthy_deadline. " +
+		"If you migrate by hand after the update, or the new version has no such page, " + withoutPage + "."
+}
