@@ -93,7 +93,7 @@ func (s Service) WithImage(image Image) (a renderer.App, gate Gate) {
 	case s.port != 0:
 		a.Health = &renderer.Health{TCP: &renderer.TCPProbe{Port: s.port}}
 		a.HealthGuessed = !s.Listens(image)
-		gate = Gate{fmt.Sprintf("it listens on the published port %d", s.port), OnlyPort}
+		gate = Gate{fmt.Sprintf("it listens on port %d", s.port), OnlyPort}
 	case image.Port != 0 && !a.Container.ChangesCommand():
 		gate = Gate{fmt.Sprintf("it listens on the image's port %d", image.Port), OnlyPort}
 	case s.hasUsualPort(image, databasePorts...):

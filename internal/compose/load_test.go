@@ -305,7 +305,7 @@ func TestTheGateFollowsFileAndImage(t *testing.T) {
 	}{
 		{"healthcheck: {test: [CMD, ok]}", Image{Checked: true}, "its health check passes"},
 		{"ports: ['80:81']", Image{Checked: true}, "the image's HEALTHCHECK passes"},
-		{"ports: ['53:53/udp', '80:81']", Image{Port: 22}, "it listens on the published port 81"},
+		{"ports: ['53:53/udp', '80:81']", Image{Port: 22}, "it listens on port 81"},
 		{"user: a", Image{Port: 22}, "it listens on the image's port 22"},
 		{"entrypoint: /cron.sh", Image{Port: 80}, "it keeps running"},
 		{"healthcheck: {disable: true}", Image{Checked: true}, "it keeps running"},

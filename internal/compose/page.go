@@ -21,7 +21,8 @@ var (
 
 // readPage sets where the service may have a page, besides the ports that it publishes and those of its image.
 func (c *converter) readPage() {
-	if !c.unchecked && !c.Database && c.Ends != app.MustEnd {
+	hasNoPage := c.Database && !strings.Contains(c.App.Image, "/rabbitmq") // on whichever port it listens
+	if !c.unchecked && !hasNoPage && c.Ends != app.MustEnd {
 		c.Page.Mode = page.Automatic
 	}
 

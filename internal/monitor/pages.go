@@ -123,7 +123,7 @@ func (m *Monitor) visit(ctx context.Context, i *inventory.Instance, v *visits) {
 	}
 
 	_, isBroken := v.broken()
-	isNews := isBroken && m.ledger.Open[subjectOf(i)].Kind == ""
+	isNews := isBroken && m.ledger.Open[subjectOf(i)].Kind != pageless
 	if !isNews && ctx.Err() == nil {
 		v.due = now.Add(pagePause)
 	}

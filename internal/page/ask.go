@@ -119,6 +119,7 @@ func (e dialError) Unwrap() error { return e.error }
 func (p Page) visit(ctx context.Context, dial Dial, protocol Protocol, limit time.Duration) (Page, error) {
 	p.Status = 0
 	p.Target = ""
+	p.Complaint = ""
 	p.isLate = false
 	at, err := url.Parse(string(protocol) + "://" + cmp.Or(p.Alias, p.Host, p.localhost()) + p.Path)
 	if err != nil {
@@ -135,14 +136,14 @@ func (p Page) visit(ctx context.Context, dial Dial, protocol Protocol, limit tim
 
 	var visited []string
 	for {
-		status, next, err := c.get(ctx, at)
+		a, err := c.get(ctx, at)
 		if err != nil {
 			return p, err
 		}
 		p.Protocol = protocol
 		visited = append(visited, at.String())
 
-		switch {
+		switch next := a.next; {
 		case next == nil:
 			p.Target = targetOf("", at)
 		case len(visited) > maxRedirects, slices.Contains(visited, next.String()): // they lead nowhere, maybe for lack of cookies
@@ -152,7 +153,10 @@ func (p Page) visit(ctx context.Context, dial Dial, protocol Protocol, limit tim
 			at = next
 			continue
 		}
-		p.Status = status
+		p.Status = a.status
+		if !p.Works() {
+			p.Complaint = a.words()
+		}
 		return p, nil
 	}
 }

@@ -6,10 +6,13 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"html"
 	"io"
 	"net"
 	"net/http"
 	"net/url"
+	"regexp"
+	"strings"
 	"time"
 )
 
@@ -24,36 +27,47 @@ type client struct {
 // errNotHTTP takes the place of the errors of net/http, which quote what the service has sent.
 var errNotHTTP = errors.New("the port sent no HTTP response")
 
-// get returns the status of an answer, and where it redirects to; nil for nowhere.
-func (c *client) get(ctx context.Context, at *url.URL) (status int, next *url.URL, err error) {
-	wasOpen := c.conn != nil
-	response, err := c.exchange(ctx, at)
-	if errors.Is(err, errNotHTTP) && wasOpen { // a server may close a connection without notice
-		response, err = c.exchange(ctx, at)
-	}
-	if err != nil {
-		return 0, nil, err
-	}
-
-	next, err = response.Location()
-	isRedirect := response.StatusCode/100 == 3 && err == nil
-	if !isRedirect || (next.Scheme != string(HTTP) && next.Scheme != string(HTTPS)) {
-		next = nil
-	}
-	return response.StatusCode, next, nil
+// answer is the response to one request.
+type answer struct {
+	status int
+	next   *url.URL // where it redirects to; nil for nowhere
+	body   string
+	isHTML bool
 }
 
-// exchange returns a response without its body.
-func (c *client) exchange(ctx context.Context, at *url.URL) (http.Response, error) {
+var (
+	markup     = regexp.MustCompile(`(?is)<style\b.*?</style>|<script\b.*?</script>|<[^>]*>`)
+	lineBreaks = regexp.MustCompile(`\s*\n\s*`)
+)
+
+// words returns what a visitor would read.
+func (a answer) words() string {
+	if !a.isHTML {
+		return a.body
+	}
+	text := markup.ReplaceAllString(a.body, " ")
+	return html.UnescapeString(lineBreaks.ReplaceAllString(text, "\n"))
+}
+
+func (c *client) get(ctx context.Context, at *url.URL) (answer, error) {
+	wasOpen := c.conn != nil
+	a, err := c.exchange(ctx, at)
+	if errors.Is(err, errNotHTTP) && wasOpen { // a server may close a connection without notice
+		return c.exchange(ctx, at)
+	}
+	return a, err
+}
+
+func (c *client) exchange(ctx context.Context, at *url.URL) (answer, error) {
 	if err := c.connect(ctx, at.Hostname()); err != nil {
-		return http.Response{}, err
+		return answer{}, err
 	}
 	conn := c.conn
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })()
 
 	if secured, is := conn.(*tls.Conn); is {
 		if err := secured.HandshakeContext(ctx); err != nil {
-			return http.Response{}, cmp.Or(ctx.Err(), err)
+			return answer{}, cmp.Or(ctx.Err(), err)
 		}
 	}
 
@@ -68,20 +82,32 @@ func (c *client) exchange(ctx context.Context, at *url.URL) (http.Response, erro
 		response, err := http.ReadResponse(input, request)
 		if err != nil {
 			c.close()
-			return http.Response{}, cmp.Or(ctx.Err(), errNotHTTP)
+			return answer{}, cmp.Or(ctx.Err(), errNotHTTP)
 		}
 		if response.StatusCode < http.StatusOK { // an interim response
 			continue
 		}
 
 		_ = conn.SetReadDeadline(time.Now().Add(bodyLimit))
-		_, err = io.Copy(io.Discard, response.Body)
+		body, err := io.ReadAll(response.Body)
 		if errors.Join(err, response.Body.Close()) != nil || response.Close {
 			c.close()
 		}
 		_ = conn.SetReadDeadline(time.Time{})
-		return *response, nil
+		isHTML := strings.Contains(response.Header.Get("Content-Type"), "html")
+		return answer{response.StatusCode, redirectOf(response), string(body), isHTML}, nil
 	}
+}
+
+func redirectOf(response *http.Response) *url.URL {
+	next, err := response.Location()
+	if err != nil || response.StatusCode/100 != 3 {
+		return nil
+	}
+	if next.Scheme != string(HTTP) && next.Scheme != string(HTTPS) {
+		return nil
+	}
+	return next
 }
 
 func (c *client) connect(ctx context.Context, name string) error {

@@ -35,7 +35,9 @@ type Page struct {
 	Status   int      `json:"status,omitempty"` // after the redirects; 0 for no answer
 	Target   string   `json:"target,omitempty"` // the path to which the redirects lead, after the host if that is another one; empty for a loop
 
-	isLate bool // the survey has ended before the answer came
+	// Complaint is the text of a page that doesn't work. It may be the only place with the cause, and may have a secret.
+	Complaint string `json:"-"`
+	isLate    bool   // the survey has ended before the answer came
 }
 
 // Works reports whether the answer was no server error. That includes a refusal, such as a request to log in.

@@ -38,7 +38,9 @@ func hasTitles(t *testing.T, diagnostics []*tfprotov6.Diagnostic, parts ...strin
 
 func TestARoutineUpdateOfAStackHasOneWarning(t *testing.T) {
 	t.Parallel()
-	s := runningShop(t)
+	s := newShop(t)
+	s.write("compose.yaml", strings.Replace(shopFile, "/cron.sh\n", "/cron.sh\n    healthcheck: {test: [CMD, healthy]}\n", 1))
+	s.mustApply(s.config)
 	for _, tag := range []string{"1.1.0", "1.0.0", "1.1.0"} {
 		s.mustNot("refresh", s.refresh())
 		c := s.plan(s.tag(tag))
@@ -65,7 +67,7 @@ func TestANoteIsShownWhenItBeginsToApplyToAService(t *testing.T) {
 	mentions(t, s.plan(s.config).diagnostics, "oom_kill_disable", "No health check")
 	s.mustApply(s.config)
 	hasTitles(t, s.plan(s.config).diagnostics)
-	hasTitles(t, s.plan(s.tag("1.1.0")).diagnostics, "will be down for")
+	hasTitles(t, s.plan(s.tag("1.1.0")).diagnostics, "No health check", "will be down for") // cron can change data
 
 	s.write("compose.yaml", strings.NewReplacer(first, first+key, second, second+key).Replace(shopFile))
 	for range 2 { // a plan alone doesn't count as seen

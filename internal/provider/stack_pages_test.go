@@ -52,7 +52,7 @@ func (w *world) servePages(status func(visit) int) {
 			if r, err := http.ReadRequest(input); err == nil {
 				v.host = r.Host
 				v.path = r.URL.Path
-				fmt.Fprintf(theirs, "HTTP/1.0 %d\r\nContent-Length: 0\r\n\r\n", status(v))
+				fmt.Fprintf(theirs, "HTTP/1.0 %d\r\nContent-Type: text/html\r\n\r\n<style>p { color: red }</style><h1>Oops</h1>\n<p>no &lt;intl&gt;</p>", status(v))
 			}
 		}()
 		return ours, nil
@@ -111,7 +111,7 @@ func TestTheNewVersionMustAnswerWhereTheOldOneDid(t *testing.T) {
 		cause      string // of the rollback; empty for none
 		warning    string
 	}{
-		"an error":                    {status: when(500, isUpdated), cause: brokenPage},
+		"an error":                    {status: when(500, isUpdated), cause: brokenPage + " Internal Server Error.\nThe page says: Oops\nno <intl>"},
 		"an error while it settles":   {status: when(500, during(2, 1000)), cause: "after it began to serve"},
 		"a closed port":               {status: when(0, isUpdated), cause: "the port is closed"},
 		"a migration":                 {status: when(503, during(1, 4))},
@@ -199,7 +199,7 @@ func TestTheYardstickOutlastsTheOldInstance(t *testing.T) {
 func TestAKilledUpdateWithABrokenPageNeverSucceeds(t *testing.T) {
 	t.Parallel()
 	setUp := func(t *testing.T) *shop { return shopWithPages(t, "", when(500, isUpdated)) }
-	afterEachWrite(t, 13, setUp, func(s *shop, write int) (over bool) {
+	afterEachWrite(t, 29, setUp, func(s *shop, write int) (over bool) {
 		killed := s.killedAt(write, s.tag("1.1.0"))
 		s.mustNot("refresh", s.refresh())
 		says(s.t, s.apply(s.tag("1.1.0")), "Rolled back", "answers 500")
@@ -279,7 +279,7 @@ volumes: {db: , media: , queue: }`, func(visit) int { return 200 })
 
 		said := s.plan(s.tag("1.1.0")).diagnostics
 		mentions(t, said, "- web: it keeps running", "- front: its page / on port 80 answers below 500 (now 200)",
-			"- wiki: it listens on the published port 80, and its page / on port 80 answers", "- broker: it listens on the published port 1883")
+			"- wiki: it listens on port 80, and its page / on port 80 answers", "- broker: it listens on port 1883")
 		warns(t, said, "No health check", `"shop": broker: the update can change data`, `overrides = { "broker" = { health = { exec = { command = [`)
 
 		checked := overriding(s.tag("1.1.0"), "broker", values{"health": values{"exec": values{"command": []any{"healthy"}}}})

@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -83,7 +84,7 @@ func (r *run) explainPage(ctx context.Context, f *Failure) {
 			continue
 		}
 		if output := r.instances.LastOutput(ctx, n.rep.next.Name, false); output != "" {
-			f.Now = append(f.Now, fmt.Sprintf("Last output of %s:\n%s\n", n.rep.next.Name, output))
+			f.Output = fmt.Sprintf("%s\n\nLast output of %s:\n%s", cmp.Or(f.Output, "(none)"), n.rep.next.Name, output)
 			quoted++
 		}
 	}

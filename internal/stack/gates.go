@@ -25,8 +25,8 @@ type judged struct {
 
 // warnOfGates asks the pages, if the plan needs them.
 func (w *Work) warnOfGates(ctx context.Context, services []rollout.Planned) {
-	asksForPage := func(s ServiceChange) bool { return s.Want.Page.Mode == page.Requested }
-	if !w.change.GetsInstances() && !slices.ContainsFunc(w.change.Services, asksForPage) {
+	isJudged := func(s ServiceChange) bool { return s.Plan.Has(plan.Create, plan.Replace) || s.Want.Page.Mode == page.Requested }
+	if !slices.ContainsFunc(w.change.Services, isJudged) {
 		return
 	}
 

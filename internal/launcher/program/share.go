@@ -3,7 +3,6 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -44,10 +43,10 @@ func lend(check []string) error {
 	}
 }
 
+// passes takes the next turn with a check, without a wait: other services wait for this one.
 func passes(check []string) bool {
-	ctx, stop := context.WithTimeout(context.Background(), time.Minute)
-	defer stop()
-	return exec.CommandContext(ctx, launcher.Path, append([]string{launcher.Exec}, check...)...).Run() == nil
+	turns := launcher.Turns{Timeout: time.Minute}
+	return exec.Command(launcher.Path, append([]string{launcher.Check, turns.Text()}, check...)...).Run() == nil
 }
 
 func tell(conn net.Conn) {

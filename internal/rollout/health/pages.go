@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
@@ -27,7 +28,10 @@ type Visitor struct {
 }
 
 // PageError means that a page doesn't work, although it has worked before.
-type PageError struct{ error }
+type PageError struct {
+	error
+	complaint string // see page.Page
+}
 
 // AskPages asks each page that has worked once, all at the same time.
 func (c *Checker) AskPages(ctx context.Context, s *Subject) error {
@@ -58,11 +62,11 @@ func (c *Checker) askPage(ctx context.Context, s *Subject, was page.Page) error 
 	case errors.Is(err, page.ErrClosed) && c.hasGivenUp(ctx, s, was.Port):
 		return nil
 	case errors.Is(err, context.DeadlineExceeded):
-		return PageError{fmt.Errorf("its %s doesn't answer within %s", was, retry.Text(page.CheckLimit))}
+		return PageError{error: fmt.Errorf("its %s doesn't answer within %s", was, retry.Text(page.CheckLimit))}
 	case err != nil:
-		return PageError{fmt.Errorf("its %s doesn't answer: %w", was, err)}
+		return PageError{error: fmt.Errorf("its %s doesn't answer: %w", was, err)}
 	}
-	return PageError{fmt.Errorf("its %s %s", was, now.Answer())}
+	return PageError{fmt.Errorf("its %s %s", was, now.Answer()), now.Complaint}
 }
 
 // hasGivenUp reports whether an instance serves without a port that is closed.
@@ -98,9 +102,21 @@ func (c *Checker) AwaitPages(ctx context.Context, s *Subject) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, ErrTimeout):
-		return GateError{WithLast(fmt.Errorf("its page has worked before, but did not work again within %s", retry.Text(c.Visitor.Limit)), gate.Last())}
+		err = fmt.Errorf("its page has worked before, but did not work again within %s", retry.Text(c.Visitor.Limit))
+		return GateError{withComplaint(ctx, s.Name, WithLast(err, gate.Last()))}
 	case IsTerminal(err):
 		return GateError{err}
 	}
 	return WithLast(retry.ExplainCancel(err), gate.Last())
+}
+
+// maxComplaint is in bytes.
+const maxComplaint = 800
+
+func withComplaint(ctx context.Context, instance string, err error) error {
+	var broken PageError
+	if !errors.As(err, &broken) || broken.complaint == "" {
+		return err
+	}
+	return fmt.Errorf("%w.\nThe page says: %s", err, mask.Shorten(mask.Quote(ctx, instance, broken.complaint), maxComplaint))
 }
