@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
 )
 
 // selfChecking has a service for each kind of image, and for each kind of bad check. The file /data/sick or /config/sick makes a check bad.
@@ -181,8 +182,8 @@ func TestOfficialServicesCheckThemselves(t *testing.T) {
 }
 
 // Incus stores the configuration that a write has begun with. So a check that first passes while the ports open loses its result.
-func TestOfficialServiceIsReadyAfterAWriteOfDevices(t *testing.T) {
-	s := newStage(t)
+func TestOfficialServiceIsReadyAfterIncusHasForgottenIt(t *testing.T) {
+	s := newStageOn(t, lab.AttachAlone(t))
 	run := s.cli()
 	run.file("shop/compose.yaml", "services: {web: {image: probe, restart: always, healthcheck: {test: pidof httpd}}}")
 	run.apply(s.provider() + stack("shop"))
@@ -191,5 +192,12 @@ func TestOfficialServiceIsReadyAfterAWriteOfDevices(t *testing.T) {
 
 	const write = `{"config": {"volatile.last_state.ready": "false"}, "devices": {"extra": {"type": "none"}}}`
 	s.onServer("query", "-X", "PATCH", "/1.0/instances/shop-web?project="+s.project, "-d", write)
+	s.awaitReady("shop-web")
+
+	if err := s.Restart(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	s.awaitReady("shop-web")
+	s.incus("config", "unset", "shop-web", "volatile.last_state.ready") // as a slow start of Incus does, after the watcher has connected
 	s.awaitReady("shop-web")
 }

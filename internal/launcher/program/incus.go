@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"strings"
 	"time"
 )
@@ -92,10 +93,22 @@ func followTags(changed func()) {
 		if err != nil {
 			continue
 		}
-		events := make([]byte, 4096)
-		for _, err := conn.Read(events); err == nil; _, err = conn.Read(events) { // the first read has the header of the response
-			changed()
-		}
+		followEvents(conn, changed)
 		_ = conn.Close()
+	}
+}
+
+// followEvents calls changed for each event until the connection ends, and also after ever longer pauses. While Incus 7.0 starts, it first answers
+// its containers, and later forgets which of them are ready. No event tells that.
+func followEvents(conn net.Conn, changed func()) {
+	connected := time.Now()
+	events := make([]byte, 4096)
+	for {
+		_ = conn.SetReadDeadline(time.Now().Add(5*time.Second + time.Since(connected))) // it fails only if the connection is closed
+		_, err := conn.Read(events)                                                     // the first read has the header of the response
+		if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+			return
+		}
+		changed()
 	}
 }
