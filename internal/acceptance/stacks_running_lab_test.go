@@ -7,6 +7,7 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -77,7 +78,7 @@ func TestOfficialCommandsOfTheStackGuide(t *testing.T) {
 	run.destroy()
 }
 
-// TestOfficialCrashingServicesRunAgain lets programs exit at once for three minutes, as when a share is late.
+// TestOfficialCrashingServicesRunAgain lets programs exit at once for three minutes, as when a share is late. Before that, it kills them.
 func TestOfficialCrashingServicesRunAgain(t *testing.T) {
 	s := newStage(t)
 	run := s.cli()
@@ -87,9 +88,23 @@ services:
   always: {<<: *late, restart: unless-stopped, read_only: true, user: app}
   failure: {<<: *late, restart: on-failure}
   share: {image: probe, volumes: [share:/share]}
+  worker: {image: probe, deploy: {replicas: 2}}
+  quick: {<<: *late, restart: on-failure, environment: {FIRST: "echo quick >>/share/ends; exit 0"}}
+  job: {<<: *late, user: app, cap_drop: [ALL], environment: {FIRST: "until [ -e /share/done ]; do sleep 1; done; echo job >>/share/ends; exit 0"}}
 volumes: {share: }
 `)
 	run.apply(s.provider() + stack("shop") + check)
+	for _, name := range []string{"shop-always", "shop-worker-0", "shop-failure", "shop-job"} {
+		before := s.instance(name)
+		if before.State.Pid <= 0 || syscall.Kill(int(before.State.Pid), syscall.SIGKILL) != nil {
+			t.Fatalf("could not kill process %d of %s", before.State.Pid, name)
+		}
+		s.startsAgain(before)
+	}
+	s.inside("shop-share", "chmod 666 /share/ends; chmod 755 /share; sleep 30; touch /share/done") // longer than the hook looks for its lock
+	await(t, "the job has ended", func() bool { return s.stateOf("shop-job") == "STOPPED" })
+	outputHas(t, run.planned(), "0 to change")
+
 	s.inside("shop-share", "touch /share/late")
 	over := time.After(3 * time.Minute)
 	s.incus("restart", "shop-always", "shop-failure")
@@ -102,6 +117,7 @@ volumes: {share: }
 	}
 	<-over
 	s.inside("shop-share", "rm /share/late")
+	s.prints("shop-share", "cat /share/ends", "quick\njob")
 	answer := func() {
 		t.Helper()
 		for _, name := range []string{"always", "failure"} {

@@ -30,8 +30,8 @@ const (
 
 // Keys of the tags of an instance of a container image.
 const (
-	KeyDockerEnv = TagPrefix + "dockerenv" // "true" if the provider has given it the file /.dockerenv
-	KeyOwnInit   = TagPrefix + "own-init"  // "true" if Incus restarts it in place of the launcher; see launcher.OwnInit
+	KeyDockerEnv   = TagPrefix + "dockerenv" // "true" if the provider has given it the file /.dockerenv
+	KeyRestartable = TagPrefix + "own-init"  // "true" if Incus restarts it although it may end; see launcher.Restartable
 )
 
 // Values of KeyEnds.

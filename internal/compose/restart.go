@@ -13,7 +13,7 @@ import (
 
 // This file decides when a service is restarted.
 
-// readRestart decides whether the service may end. Incus restarts a container whatever its exit status is, so the launcher restarts such a service.
+// readRestart decides whether the service may end. Incus ignores the exit status, so it restarts such a service only if the launcher asks for that.
 func (c *converter) readRestart() {
 	for _, other := range c.project.Services {
 		if other.DependsOn[c.config.Name].Condition == types.ServiceConditionCompletedSuccessfully {

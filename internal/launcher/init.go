@@ -5,8 +5,12 @@ import (
 	"strings"
 )
 
-// OwnInit exists if the launcher has left process 1 to the image's init, and so can't restart it.
-const OwnInit = Folder + "/own-init"
+// Restartable exists if the launcher of a service with Options.OnFailure wants Incus to restart it. Releases up to 27526c9d want that only if
+// the image has its own init.
+const Restartable = Folder + "/own-init"
+
+// Completed is the name that process 1 takes to ask the server for a stop, after its program has ended with status 0.
+const Completed = "job-completed"
 
 // inits are the programs that work only as process 1: s6-overlay, systemd, runit, OpenRC and busybox.
 var inits = []string{

@@ -40,7 +40,7 @@ func TestPlanSaysWhenTheFileOfDockerFirstAppears(t *testing.T) {
 	}
 }
 
-func TestIncusRestartsAServiceThatHasItsOwnInit(t *testing.T) {
+func TestIncusRestartsAServiceWhoseLauncherAsksForIt(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	const file = `services:
@@ -53,18 +53,18 @@ func TestIncusRestartsAServiceThatHasItsOwnInit(t *testing.T) {
 			return nil
 		}
 		return (&rollout.Engine{Incus: client, Clock: retry.SystemClock{}}).Instances().
-			PushFile(t.Context(), i.Name, renderer.File{Path: launcher.OwnInit, Content: "own init"})
+			PushFile(t.Context(), i.Name, renderer.File{Path: launcher.Restartable, Content: "own init"})
 	}
-	asksForOwnInit := func(r incustest.Request) bool {
-		return !r.Mutating() && strings.Contains(r.Path, "/shop-s6/") && r.Query.Get("path") == launcher.OwnInit
+	asksTheLauncher := func(r incustest.Request) bool {
+		return !r.Mutating() && strings.Contains(r.Path, "/shop-s6/") && r.Query.Get("path") == launcher.Restartable
 	}
 	for _, limit := range []string{"1g", "2g"} {
 		s.write("compose.yaml", strings.Replace(file, "1g", limit, 1))
-		s.incus.FailNth(1, asksForOwnInit, http.StatusInternalServerError, "connection reset by peer")
+		s.incus.FailNth(1, asksTheLauncher, http.StatusInternalServerError, "connection reset by peer")
 		s.mustApply(s.config)
 		s.mustBeSettled(s.config)
 		if own, plain := s.configOf("shop-s6")[renderer.RestartKey], s.configOf("shop-plain")[renderer.RestartKey]; own != "true" || plain != "false" {
-			t.Errorf("%s is %q with an own init, and %q without", renderer.RestartKey, own, plain)
+			t.Errorf("%s is %q if the launcher asks, and %q if not", renderer.RestartKey, own, plain)
 		}
 	}
 }

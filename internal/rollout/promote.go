@@ -50,8 +50,8 @@ func (r *run) promote(ctx context.Context, rep *replica) error {
 	if rep.handover > 0 {
 		tags[app.KeyHandover] = rep.handover.Round(time.Millisecond).String()
 	}
-	if rep.want.Spec.Container.Options.OnFailure && r.checker.HasOwnInit(ctx, &rep.next) {
-		tags[app.KeyOwnInit], tags[renderer.RestartKey] = "true", "true"
+	if rep.want.Spec.Container.Options.OnFailure && r.checker.IsRestartable(ctx, &rep.next) {
+		tags[app.KeyRestartable], tags[renderer.RestartKey] = "true", "true"
 	}
 	if seen := rep.next.Seen; seen.Devices[app.LogDevice] != nil {
 		tags[app.KeyStarted] = strconv.FormatInt(seen.LastStart.Unix(), 10)

@@ -93,6 +93,9 @@ func start(s launcher.Settings) error {
 	}
 
 	_ = os.Mkdir(launcher.Folder, 0o755) // only root can
+	if s.OnFailure && isRestartable() {
+		note("ask Incus for restarts", askForRestarts())
+	}
 	if s.Watched {
 		note("start the health checks", startWatcher())
 	}
@@ -118,8 +121,7 @@ func start(s launcher.Settings) error {
 	}
 	_ = os.WriteFile(prepared, nil, 0o644)
 	switch staysParent := s.OnFailure || s.Init; {
-	case staysParent && launcher.NeedsProcess1(s.Command, lookupIn(s.Dir)):
-		_ = os.WriteFile(launcher.OwnInit, []byte("own init\n"), 0o644) // only root can
+	case staysParent && launcher.NeedsProcess1(s.Command, lookupIn(s.Dir)): // the image's init becomes process 1
 	case s.OnFailure:
 		return restartOnFailure(append([]string{launcher.Path, launcher.Exec}, s.Command...), s.StopSignal)
 	case s.Daemon:

@@ -89,14 +89,20 @@ func runAsInit(command []string, daemon bool) error {
 	return nil
 }
 
-// restartOnFailure reboots the container if its program fails, unless it was asked to stop.
+// restartOnFailure reboots the container if its program fails, unless it was asked to stop. Incus restarts a launcher that is killed.
 func restartOnFailure(command []string, stopSignal string) error {
 	s, err := supervise(command)
 	if err != nil {
 		return err
 	}
 	stop := unix.SignalNum(stopSignal) // 0 for a real-time signal
-	if asked := s.passed[stop] || (stop == 0 && len(s.passed) > 0); s.status != 0 && !asked && !isCandidate() {
+	asked := s.passed[stop] || (stop == 0 && len(s.passed) > 0)
+
+	switch {
+	case asked:
+	case s.status == 0 && isRestartable():
+		s.complete()
+	case s.status != 0 && !isCandidate():
 		note("restart the container", unix.Reboot(unix.LINUX_REBOOT_CMD_RESTART))
 	}
 	os.Exit(s.status)

@@ -59,8 +59,12 @@ func shareLines(shares []launcher.Share) (lines []string) {
 	for _, share := range shares {
 		lines = append(lines, shareComment(share))
 	}
-	script := strings.Join(strings.Fields(mountShares), " ")
-	return append(lines, "lxc.hook.start-host = /bin/sh -c '("+script+") </dev/null >/dev/null 2>&1 &'")
+	return append(lines, backgroundHook(mountShares))
+}
+
+// backgroundHook returns the line of raw.lxc that runs a script on the server, beside the container.
+func backgroundHook(script string) string {
+	return "lxc.hook.start-host = /bin/sh -c '(" + strings.Join(strings.Fields(script), " ") + ") </dev/null >/dev/null 2>&1 &'"
 }
 
 func shareComment(share launcher.Share) string {

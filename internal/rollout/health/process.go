@@ -58,11 +58,11 @@ func (c *Checker) launched(ctx context.Context, s *Subject) error {
 	return ErrRestarting
 }
 
-// HasOwnInit reports whether the launcher has left process 1 to the image's init. It is false for an instance that has ended, which must stay stopped.
-func (c *Checker) HasOwnInit(ctx context.Context, s *Subject) bool {
+// IsRestartable reports whether the launcher wants Incus to restart it. It is false for an instance that has ended, which must stay stopped.
+func (c *Checker) IsRestartable(ctx context.Context, s *Subject) bool {
 	const tries = 3 // the ports are closed meanwhile
 	for try := 1; ; try++ {
-		text, _, err := c.ReadFile(ctx, s.Name, launcher.OwnInit)
+		text, _, err := c.ReadFile(ctx, s.Name, launcher.Restartable)
 		if !retry.Temporary(err) || try == tries || c.Reader.Clock.Sleep(ctx, retry.BusyPause) != nil {
 			return text != ""
 		}

@@ -60,9 +60,9 @@ func Patched(config, keys map[string]string) map[string]string {
 	return config
 }
 
-// SpecFor returns a spec as it applies to the instance with a configuration; see app.KeyOwnInit.
+// SpecFor returns a spec as it applies to the instance with a configuration; see app.KeyRestartable.
 func SpecFor(spec renderer.Spec, config map[string]string) renderer.Spec {
-	if config[app.KeyOwnInit] != "" && spec.InPlace.Config[renderer.RestartKey] != "" {
+	if config[app.KeyRestartable] != "" && spec.InPlace.Config[renderer.RestartKey] != "" {
 		spec.InPlace.Config = Patched(spec.InPlace.Config, map[string]string{renderer.RestartKey: "true"})
 	}
 	return spec
