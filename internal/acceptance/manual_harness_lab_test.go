@@ -47,6 +47,7 @@ func newLearner(t *testing.T, transcript string) *learner {
 			return
 		}
 		text := strings.NewReplacer(r.ofTheLab...).Replace(ofALocalBuild.ReplaceAllString(r.transcript.String(), ""))
+		text = temporaryFolder.ReplaceAllString(text, "")
 		if err := os.WriteFile("../docs/testdata/"+transcript+".txt", []byte(text), 0o600); err != nil {
 			t.Error(err)
 		}
@@ -56,6 +57,9 @@ func newLearner(t *testing.T, transcript string) *learner {
 
 // ofALocalBuild matches Terraform's warning about a provider that is not installed.
 var ofALocalBuild = regexp.MustCompile(`(?s)\nWarning: Provider development overrides.*?published\s+releases\.\n`)
+
+// temporaryFolder matches a folder from mktemp.
+var temporaryFolder = regexp.MustCompile(`/tmp/tmp\.\w+/`)
 
 // types runs a command line that must end with this status, and returns its output. It answers "yes" to Terraform.
 func (r *learner) types(status int, line string) string {

@@ -16,6 +16,7 @@ const (
 
 	tfApply    = "terraform apply"
 	listPoints = "terraform state show homelabops_stack.dashboard"
+	brokenPage = "its page / on port 80 answers 500"
 )
 
 // TestOfficialReadme follows README.md, and the tutorial that continues it. It needs Incus 7, see tools/incus7.
@@ -30,6 +31,15 @@ func TestOfficialReadme(t *testing.T) {
 	r.edits("compose.yaml", "2.7.4", "2.7.5")
 	r.types(0, tfApply)
 	answers(t, nil, "http://localhost:8080/release", "2.7.5")
+
+	const impatient = `rollout = { healthy_deadline = "30s" }`
+	r.sets(impatient)
+	r.edits("compose.yaml", "2.7.5", "2.8.0")
+	outputHas(t, r.types(1, tfApply), "Error: Rolled back", brokenPage, failedMigration)
+	answers(t, nil, "http://localhost:8080/", "OK")
+	r.sees("2.7.5", "first")
+	r.edits("compose.yaml", "2.8.0", "2.7.5")
+	r.edits("main.tf", impatient+"\n", "")
 
 	broken := "    " + fromPage(t, tutorialPage, "Break it", "yaml")
 	r.edits("compose.yaml", "    ports:", broken+"    ports:")
@@ -73,7 +83,9 @@ func playNights(r *learner) {
 	r.sees("2.7.4", "first")
 
 	publish("2.8.0")
-	outputHas(r.t, night(1), "Rolled back")
+	r.edits("main.tf", `"3m"`, `"30s"`)
+	outputHas(r.t, night(1), "Rolled back", brokenPage)
+	r.edits("main.tf", `"30s"`, `"3m"`)
 	outputHas(r.t, night(1), "Update held back")
 	r.sees("2.7.4", "first")
 	r.cli.destroy()

@@ -31,7 +31,7 @@ exec application -port 80 -data /data -health /alive`},
 		repository: "linuxserver/heimdall", tag: "2.7.4", next: "2.7.5", broken: "2.8.0",
 		config: Config{Entrypoint: []string{"/init"}}, volumes: []string{"/config"},
 		directories: []Directory{{Path: "/config", Mode: 0o755}},
-		scripts:     map[string]string{"/init": s6Overlay("application -port 80 -data /config -health /health")},
+		scripts:     map[string]string{"/init": s6Overlay("application -port 80 -data /config -health /health -page")},
 	},
 	{ // https://github.com/docker-library/mongo
 		repository: "library/mongo", tag: "8.0.14", next: "8.0.15", broken: "8.2.0",

@@ -5,6 +5,7 @@ package image
 //	STANDIN_PORTS  the ports on which it serves /release and /name
 //	STANDIN_DATA   its folders. Release 3 overwrites the file "rows" in each, as a migration does.
 //	STANDIN_FAILS  if set, release 3 then exits with 1
+//	STANDIN_PAGE   if set, it also serves /. Release 3 prints an error, keeps its ports open, and answers 500 there.
 //	STANDIN_ENDS   if set, it exits with this status
 const serviceScript = `#!/bin/sh
 trap 'exit 0' TERM INT
@@ -14,6 +15,13 @@ if [ "$RELEASE" = 3 ]; then
 fi
 [ -z "$STANDIN_ENDS" ] || exit "$STANDIN_ENDS"
 mkdir -p /tmp/www && echo "$RELEASE" >/tmp/www/release && echo "$HOMELABOPS_APP" >/tmp/www/name
+if [ -n "$STANDIN_PAGE" ]; then
+	status="200 OK"
+	[ "$RELEASE" != 3 ] || { echo "Error: the migration failed" >&2; status="500 Internal Server Error"; }
+	mkdir -p /tmp/www/cgi-bin
+	printf '#!/bin/sh\nprintf "Status: %s\\r\\n\\r\\n"\n' "$status" >/tmp/www/cgi-bin/index.cgi
+	chmod +x /tmp/www/cgi-bin/index.cgi
+fi
 for port in $STANDIN_PORTS; do httpd -p "$port" -h /tmp/www; done
 while :; do sleep 3600 & wait; done
 `

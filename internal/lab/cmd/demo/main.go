@@ -19,7 +19,7 @@ import (
 )
 
 // limit is the timeout of the whole demo.
-const limit = 4 * time.Minute
+const limit = 6 * time.Minute
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

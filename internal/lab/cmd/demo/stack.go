@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
@@ -26,17 +27,17 @@ provider "homelabops" {
 resource "homelabops_stack" "shop" {
   name    = "shop"
   files   = ["compose.yaml"]
-  rollout = { min_healthy_time = "2s", settle_time = "1s", rehearse = %t }
+  rollout = { min_healthy_time = "2s", settle_time = "1s", healthy_deadline = %q, rehearse = %t }
 }
 `
 
-// composeFile needs the release of the service web, and its migration. Release 3 fails after it has started.
+// composeFile needs the release of the service web, and its migration. Release 3 keeps its port open and answers 500, and web has no check.
 const composeFile = `services:
   web:
     image: example/service:%s
     restart: always
     ports: ["8000:8080"]
-    environment: {STANDIN_FAILS: 1}
+    environment: {STANDIN_PAGE: 1}
     depends_on: {migrate: {condition: service_completed_successfully}}
   migrate:
     image: postgres:17.6
@@ -53,6 +54,8 @@ volumes: {db: }
 configs: {hba: {content: "local all all trust\nhost all all all scram-sha-256\n"}}
 `
 
+var brokenPage = regexp.MustCompile(`answers\s+500`)
+
 // stackStory updates a stack to a release that migrates the database and then fails, without a rehearsal and with one. The server ends with
 // the demo, so it cleans up nothing there.
 func stackStory(ctx context.Context, l *lab.Lab) error {
@@ -64,7 +67,11 @@ func stackStory(ctx context.Context, l *lab.Lab) error {
 	var t table
 	apply := func(step, release, migration string, rehearse bool, code int) (string, error) {
 		fmt.Fprintf(os.Stderr, "$ terraform apply   # %s\n", step)
-		err := errors.Join(w.Write("main.tf", fmt.Sprintf(stackConfiguration, l.Socket(), rehearse)),
+		deadline := "2m"
+		if code != 0 { // a page that answers 500 is waited for, because a migration may still be running
+			deadline = "20s"
+		}
+		err := errors.Join(w.Write("main.tf", fmt.Sprintf(stackConfiguration, l.Socket(), deadline, rehearse)),
 			w.Write("compose.yaml", fmt.Sprintf(composeFile, release, migration)))
 		if err != nil {
 			return "", err
@@ -74,6 +81,9 @@ func stackStory(ctx context.Context, l *lab.Lab) error {
 		requests := clients.Stop()
 		if err != nil || out.Code != code {
 			return "", errors.Join(err, fmt.Errorf("terraform apply ended with %d:\n%s", out.Code, out.Text))
+		}
+		if code != 0 && !brokenPage.MatchString(errorText(out.Text)) {
+			return "", fmt.Errorf("the update has not failed because of its page:\n%s", out.Text)
 		}
 		rows, err := l.Incus(ctx, "exec", "shop-db", "--", "psql", "-U", "postgres", "-Atc", "select count(price) from orders")
 		if rows = strings.TrimSpace(rows); err != nil || rows != "1000" {
@@ -94,7 +104,7 @@ func stackStory(ctx context.Context, l *lab.Lab) error {
 		return err
 	}
 	const drop = "alter table orders drop column price"
-	if _, err := apply("drop the column price, then fail", "3", drop, false, 1); err != nil {
+	if _, err := apply("drop the column price, answer 500", "3", drop, false, 1); err != nil {
 		return err
 	}
 	failed, err := apply("the same with rehearse = true", "3", drop, true, 1)

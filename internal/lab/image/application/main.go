@@ -1,5 +1,6 @@
 // Command application is a substitute for a self-hosted application. It stores rows in a file.
 //
+//	GET /          the start page, with -page
 //	GET HEALTH     the health check of the real application
 //	GET /release   the value of RELEASE
 //	GET /rows      all rows
@@ -30,7 +31,8 @@ var (
 	data      = flag.String("data", "", "directory of the data")
 	health    = flag.String("health", "", "path of the health check")
 	healthy   = flag.String("healthy", "ok", "response to the health check")
-	unhealthy = flag.String("unhealthy", "", "response of a broken release to the health check, with status 200; if empty, the release exits")
+	unhealthy = flag.String("unhealthy", "", "response of a broken release to the health check, with status 200; if empty, see -page")
+	page      = flag.Bool("page", false, "serve a start page, on which a broken release answers 500 instead of exiting")
 	dns       = flag.Bool("dns", false, "answer DNS queries")
 )
 
@@ -51,14 +53,21 @@ func run() error {
 	}
 	defer rows.Close()
 	mux, status := http.NewServeMux(), *healthy
+	pageStatus := http.StatusOK
 	if os.Getenv("BROKEN") == "" {
 		handleRows(mux, rows)
 	} else {
 		err := errors.Join(errors.New("the migration failed"), rows.Truncate(0))
-		if status = *unhealthy; status == "" {
+		if *unhealthy == "" && !*page {
 			return err
 		}
 		log.Print("Error: ", err)
+		status = *unhealthy
+		pageStatus = http.StatusInternalServerError
+	}
+
+	if *page {
+		mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) { http.Error(w, http.StatusText(pageStatus), pageStatus) })
 	}
 	mux.HandleFunc("GET "+*health, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, status) })
 	mux.HandleFunc("GET /release", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, os.Getenv("RELEASE")) })
