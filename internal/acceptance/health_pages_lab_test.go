@@ -96,7 +96,7 @@ func selfSigned(t *testing.T) string {
 }
 
 func TestOfficialPagesJudgeAnUpdate(t *testing.T) {
-	const brokenPage = "its page / on port 8444 answers 500"
+	const brokenFront = "its page / on port 8444 answers 500"
 	u := newUpgrade(newStage(t), "27526c9d") // the last release without the page check
 	run := u.now
 	run.file("site/compose.yaml", behindNginx)
@@ -112,7 +112,7 @@ func TestOfficialPagesJudgeAnUpdate(t *testing.T) {
 	u.inside("site-web", "echo row >/cache/rows")
 	rolledBack := run.fails(site(3) + fmt.Sprintf(appWithoutAShell, "v1.11.0"))
 	t.Log(rolledBack)
-	says(t, rolledBack, "Rolled back", brokenPage, "Last output of site-web", "no such table", "its page / on port 8080 answers 500")
+	says(t, rolledBack, "Rolled back", brokenFront, "Last output of site-web", "no such table", "its page / on port 8080 answers 500")
 	u.prints("site-web", "cat /cache/rows", "row")
 
 	t.Log("no odd port stops a good update, and those without HTTP are not asked again")
@@ -128,14 +128,15 @@ func TestOfficialPagesJudgeAnUpdate(t *testing.T) {
 
 	t.Log("a rehearsal, the monitor and a drill see the broken page")
 	started := u.startOf("site-front")
-	says(t, run.fails(rehearsed(site(3, drilled))), "Rehearsal failed", brokenPage)
+	says(t, run.fails(rehearsed(site(3, drilled))), "Rehearsal failed", brokenFront)
 	u.inside("site-web", "echo damaged >/cache/rows")
 	box.gets(t, time.Now(), "PROBLEM", "the page of site-front on port 8444 answers 500")
 	says(t, u.incus("exec", "monitor-home", "--", "status"), "page broken")
 	u.backUp()
 	u.inside("site-web", "echo row >/cache/rows")
-	says(t, run.fails(site(2, drilled)), "Drill failed", brokenPage)
-	box.gets(t, time.Now(), "RESOLVED", "the page of site-front")
+	repaired := time.Now()
+	says(t, run.fails(site(2, drilled)), "Drill failed", brokenFront)
+	box.gets(t, repaired, "RESOLVED", "the page of site-front")
 	if !u.startOf("site-front").Equal(started) {
 		t.Error("a broken page has restarted its service")
 	}

@@ -56,7 +56,7 @@ func (r *run) getHealthy(ctx context.Context, rep *replica) error {
 		r.warn("Boot not confirmed", "virtual machine %s is running, but no Incus agent responded, so the provider can't check whether its image "+
 			"has booted. Set the argument health to check this.", rep.Instance)
 	}
-	if s.Unanswered != 0 {
+	if s.Unanswered != 0 && len(s.Pages.Working()) == 0 {
 		r.warn("Port is unused", "%s doesn't listen on port %d, so it counts as healthy because it keeps running. "+
 			"A version that runs but doesn't work is not rolled back. Give it a health check.", rep.Instance, s.Unanswered)
 	}
