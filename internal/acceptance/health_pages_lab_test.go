@@ -115,7 +115,7 @@ func TestOfficialPagesJudgeAnUpdate(t *testing.T) {
 	says(t, rolledBack, "Rolled back", brokenFront, "Last output of site-web", "no such table", "its page / on port 8080 answers 500")
 	u.prints("site-web", "cat /cache/rows", "row")
 
-	t.Log("no odd port stops a good update, and those without HTTP are not asked again")
+	t.Log("no odd port stops a good update, and one with another protocol is not asked again")
 	box := u.inbox()
 	base += offsite(serverFolder(t)) + fmt.Sprintf("resource \"homelabops_monitor\" \"home\" {\n  name = \"home\"\n  ping_url = %q\n}\n", box.url)
 	drilled := backedUp(`drill_every = "30d"`)
@@ -123,7 +123,7 @@ func TestOfficialPagesJudgeAnUpdate(t *testing.T) {
 	if out := run.applies(site(2, drilled)); strings.Contains(out, "Page has changed") {
 		t.Errorf("a good update warns:\n%s", out)
 	}
-	u.prints("site-odd", "sort -u /cache/asked | xargs", "8003 8004 8005 8006")
+	u.prints("site-odd", "sort -u /cache/asked | xargs", "8002 8003 8004 8005 8006")
 	run.settled()
 
 	t.Log("a rehearsal, the monitor and a drill see the broken page")
@@ -143,7 +143,9 @@ func TestOfficialPagesJudgeAnUpdate(t *testing.T) {
 
 	t.Log("the advice of the error lets that version pass, and a broken page doesn't judge the next one")
 	advice := regexp.MustCompile(`overrides = \{ "front" = .*? \} \} \}`).FindString(strings.Join(strings.Fields(rolledBack), " "))
+	u.inside("site-odd", "rm /cache/asked")
 	run.apply(site(3, drilled, advice))
+	u.prints("site-odd", "sort -u /cache/asked | xargs", "8003 8004 8005 8006") // 8002 has been silent twice
 	run.apply(site(2, drilled))
 	u.prints("site-web", "cat /cache/rows", "migrated")
 }

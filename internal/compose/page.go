@@ -39,9 +39,15 @@ func (c *converter) readPage() {
 		}
 	}
 
-	for _, text := range slices.Concat(ports, c.config.Expose) {
+	c.Page.Routed = tcpPorts(ports)
+	c.Page.Ports = tcpPorts(c.config.Expose)
+}
+
+func tcpPorts(texts []string) (all []int) {
+	for _, text := range texts {
 		if port, err := strconv.ParseUint(strings.TrimSuffix(text, "/tcp"), 10, 16); err == nil && port > 0 {
-			c.Page.Ports = append(c.Page.Ports, int(port))
+			all = append(all, int(port))
 		}
 	}
+	return all
 }

@@ -82,7 +82,7 @@ func (p Page) survey(ctx context.Context, dial Dial, limit time.Duration) Page {
 // Ask returns the page with its present answer. It returns an error if there is none.
 func (p Page) Ask(ctx context.Context, dial Dial, limit time.Duration) (Page, error) {
 	likely, unlikely := HTTP, HTTPS
-	if p.Protocol == HTTPS || (p.Protocol == "" && p.Port%1000 == 443) {
+	if p.Protocol == HTTPS || (!p.isWeb() && p.Port%1000 == 443) {
 		likely, unlikely = HTTPS, HTTP
 	}
 
@@ -104,8 +104,10 @@ func (p Page) Ask(ctx context.Context, dial Dial, limit time.Duration) (Page, er
 	case now.isWeb(), errors.As(secondErr, new(dialError)):
 	case errors.As(secondErr, &greeting) && string(greeting.RecordHeader[:]) == "HTTP/": // a web server whose page is slow
 		now.Protocol = HTTP
-	default:
+	case p.Protocol == Silent, errors.Is(errors.Join(err, secondErr), errNotHTTP):
 		now.Protocol = Other
+	default:
+		now.Protocol = Silent
 	}
 	return now, err
 }

@@ -103,7 +103,7 @@ func TestSurvey(t *testing.T) {
 		"a body that stalls":         {raw("HTTP/1.1 103 Hints\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n"), "http 200 /"},
 		"a page that never begins":   {raw("HTTP/1.1 200 OK\r\n"), "http 0"},
 		"another protocol":           {raw("SSH-2.0-OpenSSH\r\n"), "other 0"},
-		"a silent port":              {raw(""), "other 0"},
+		"a silent port":              {raw(""), "silent 0"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -120,13 +120,16 @@ func TestSurvey(t *testing.T) {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
 
+			if p.Protocol == Silent {
+				found = Survey(t.Context(), dial, found, time.Second)
+			}
 			connections.Store(0)
 			if p.Works() {
 				if again, err := p.Ask(t.Context(), dial, CheckLimit); again != p {
 					t.Errorf("the same version answers %+v: %v", again, err)
 				}
 			}
-			if p.Protocol == Other {
+			if !p.isWeb() {
 				Survey(t.Context(), dial, found, SurveyLimit)
 				if connections.Load() > 0 {
 					t.Error("the port is asked again")

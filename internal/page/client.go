@@ -24,8 +24,11 @@ type client struct {
 	conn     net.Conn // nil between two connections
 }
 
-// errNotHTTP takes the place of the errors of net/http, which quote what the service has sent.
-var errNotHTTP = errors.New("the port sent no HTTP response")
+// These take the place of the errors of net/http, which quote what the service has sent.
+var (
+	errNotHTTP = errors.New("the port sent no HTTP response")
+	errSilent  = errors.New("the connection ended without a response")
+)
 
 // answer is the response to one request.
 type answer struct {
@@ -52,7 +55,7 @@ func (a answer) words() string {
 func (c *client) get(ctx context.Context, at *url.URL) (answer, error) {
 	wasOpen := c.conn != nil
 	a, err := c.exchange(ctx, at)
-	if errors.Is(err, errNotHTTP) && wasOpen { // a server may close a connection without notice
+	if errors.Is(err, errSilent) && wasOpen { // a server may close a connection without notice
 		return c.exchange(ctx, at)
 	}
 	return a, err
@@ -78,6 +81,10 @@ func (c *client) exchange(ctx context.Context, at *url.URL) (answer, error) {
 	_ = request.Write(conn) // there is no response then
 
 	input := bufio.NewReader(io.LimitReader(conn, maxBytes))
+	if _, err := input.Peek(1); err != nil {
+		c.close()
+		return answer{}, cmp.Or(ctx.Err(), errSilent)
+	}
 	for {
 		response, err := http.ReadResponse(input, request)
 		if err != nil {

@@ -19,9 +19,10 @@ type Protocol string
 
 // The protocols.
 const (
-	HTTP  Protocol = "http"
-	HTTPS Protocol = "https"
-	Other Protocol = "other" // the port is not asked again
+	HTTP   Protocol = "http"
+	HTTPS  Protocol = "https"
+	Silent Protocol = "silent" // it has sent nothing once, as a web server may while it starts
+	Other  Protocol = "other"  // the port is not asked again
 )
 
 // Page is a question to one port, with its latest answer. The JSON names are part of app.Format.
@@ -129,12 +130,12 @@ func changeOf(was, now Page) string {
 	const loop = "a loop of redirects"
 	leadsToLogin := loginPage.MatchString(now.Target) && !setupPage.MatchString(now.Target)
 	switch {
-	case !was.IsThere():
+	case !was.Works(), now.Works() && !was.IsThere():
 		return ""
 	case !now.IsThere():
 		return fmt.Sprintf("%s, but the old version answered %d", now.Answer(), was.Status)
 	case now.Target != was.Target && !leadsToLogin:
-		return fmt.Sprintf("leads to %s instead of %s", cmp.Or(now.Target, loop), cmp.Or(was.Target, loop))
+		return fmt.Sprintf("ends at %s instead of %s", cmp.Or(now.Target, loop), cmp.Or(was.Target, loop))
 	}
 	return ""
 }

@@ -47,13 +47,14 @@ func TestWhichChangesAreWorthAWarning(t *testing.T) {
 		{answer(200, "/"), answer(302, "auth.example.net/"), ""},
 		{answer(404, "/"), answer(200, "/new"), ""},
 		{answer(500, "/"), answer(404, "/"), ""},
+		{answer(404, "/"), answer(0, ""), "doesn't answer, but the old version answered 404"},
 		{nil, answer(404, "/"), ""},
 		{answer(200, "/"), answer(404, "/"), "answers 404 Not Found, but the old version answered 200"},
 		{answer(200, "/login"), answer(404, "/login"), "answers 404 Not Found, but the old version answered 200"},
 		{answer(401, "/"), answer(404, "/"), "answers 404 Not Found, but the old version answered 401"},
 		{answer(200, "/"), answer(0, ""), "doesn't answer, but the old version answered 200"},
-		{answer(200, "/login"), answer(200, "/install.php"), "leads to /install.php instead of /login"},
-		{answer(200, "/auth/login"), answer(200, "/auth/register"), "leads to /auth/register instead of /auth/login"},
+		{answer(200, "/login"), answer(200, "/install.php"), "ends at /install.php instead of /login"},
+		{answer(200, "/auth/login"), answer(200, "/auth/register"), "ends at /auth/register instead of /auth/login"},
 	} {
 		got := strings.Join(Changes(c.before, c.after), "")
 		if strings.TrimPrefix(got, "its page / on port 80 ") != c.want {

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Mode says whether the pages of a workload are asked.
+// Mode turns the page check of a workload on or off.
 type Mode int
 
 // The modes.
@@ -17,10 +17,11 @@ const (
 
 // Settings are what the configuration says about the pages of a workload. They are in no hash.
 type Settings struct {
-	Mode  Mode
-	Path  string // empty for "/"
-	Host  string // empty if the configuration names none
-	Ports []int  // TCP ports on which it may serve, the most likely one first
+	Mode   Mode
+	Path   string // empty for "/"
+	Host   string // empty if the configuration names none
+	Ports  []int  // TCP ports on which it may serve, the most likely one first
+	Routed []int  // those to which the configuration sends visitors without publishing them
 }
 
 // maxPorts keeps an image that exposes a range from being scanned.

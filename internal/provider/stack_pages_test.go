@@ -132,6 +132,9 @@ func TestTheNewVersionMustAnswerWhereTheOldOneDid(t *testing.T) {
 			file:   shopWith("labels: ['traefik.http.routers.a.rule=Host(`shop.test`)', traefik.http.services.a.loadbalancer.server.port=80]"),
 			status: when(500, asHost), cause: brokenPage,
 		},
+		"a closed port in a label": {
+			file: shopWith("labels: [traefik.http.services.a.loadbalancer.server.port=80]"), status: when(0, isUpdated), cause: "the port is closed",
+		},
 		"the labels of Caddy": {
 			file: shopWith("labels: {caddy: shop.test, caddy.reverse_proxy: '{{upstreams 80}}'}"), status: when(500, asHost), cause: brokenPage,
 		},
@@ -159,6 +162,9 @@ func TestTheNewVersionMustAnswerWhereTheOldOneDid(t *testing.T) {
 				if c.cause != "" {
 					says(t, said, "Rolled back", c.cause, "page = { enabled = false }")
 					s.holds("1.0.0")
+					if again := texts(s.plan(config).diagnostics); strings.Contains(again, "Restore point available") {
+						t.Errorf("the plan of another try advises the failed data:\n%s", again)
+					}
 					return
 				}
 				s.mustNot("update", said)
@@ -243,6 +249,14 @@ func TestPagesJudgeEachKindOfRollout(t *testing.T) {
 			s.mustApply(s.tag("1.1.0"))
 			s.holds("1.0.0 1.1.0")
 		},
+		"a repair beside a page that has broken since": func(t *testing.T) {
+			s := shopWithPages(t, "", func(visit) int { return 200 })
+			s.servePages(func(visit) int { return 500 })
+			s.setStatus("shop-cron", "Stopped")
+			s.mustNot("refresh", s.refresh())
+			warns(t, s.apply(s.tag("1.1.0")), "Page not checked", "answers 500")
+			s.holds("1.0.0 1.1.0")
+		},
 		"an App behind a site": func(t *testing.T) {
 			w := newWorld(t, withForward)
 			w.servePages(when(500, func(v visit) bool { return isUpdated(v) && v.host == "web.test" }))
@@ -286,6 +300,11 @@ volumes: {db: , media: , queue: }`, func(visit) int { return 200 })
 		if said := texts(s.plan(checked).diagnostics); strings.Contains(said, "No health check") {
 			t.Errorf("the advice doesn't end the warning:\n%s", said)
 		}
+
+		s.servePages(when(400, func(v visit) bool { return v.service == "wiki" && v.host != "wiki.test" }))
+		warns(t, s.plan(checked).diagnostics, "No health check", `overrides = { "wiki" = { page = { host =`)
+		named := overriding(s.tag("1.1.0"), "wiki", values{"page": values{"host": "wiki.test", "path": "/main"}})
+		warns(t, s.plan(named).diagnostics, "No health check", `"shop": broker: the update`)
 
 		warns(t, s.plan(overriding(s.config, "broker", values{"page": values{"path": "/"}})).diagnostics, "Page not checked", "broker")
 		for _, bad := range []values{{"path": "login"}, {"path": "/a\r\nb"}, {"path": "/%"}, {"host": "https://shop.test"}, {"host": "a b"}} {

@@ -103,12 +103,15 @@ func (e *Engine) oldPages(ctx context.Context, a Planned, i *inventory.Instance,
 	return e.survey(ctx, i, recorded)
 }
 
-// isPartlyDown reports whether an instance is down that will run after the update.
+// isPartlyDown reports whether an earlier apply has stopped an instance that will run after the update.
 func isPartlyDown(apps []Planned) bool {
 	isDown := func(t plan.Task) bool {
 		return t.Current != nil && !t.Current.Running() && (t.Action == plan.Start || t.Action == plan.Replace)
 	}
-	return slices.ContainsFunc(apps, func(a Planned) bool { return !a.Want.Ended && slices.ContainsFunc(a.Plan.Tasks, isDown) })
+	return slices.ContainsFunc(apps, func(a Planned) bool {
+		byApply := a.Seen.WasInterrupted() || a.Seen.Halted()
+		return byApply && !a.Want.Ended && slices.ContainsFunc(a.Plan.Tasks, isDown)
+	})
 }
 
 func (r *run) planned() Planned { return Planned{Want: r.want, Seen: r.seen, Plan: r.plan} }

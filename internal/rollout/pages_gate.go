@@ -16,7 +16,7 @@ import (
 
 func (e *Engine) newVisitor(want plan.DesiredState) health.Visitor {
 	return health.Visitor{
-		Dial: e.PageDial, Listens: e.listens, Published: want.PagePorts(), MinHealthy: want.Rollout.MinHealthyTime, Limit: want.Rollout.HealthyDeadline,
+		Dial: e.PageDial, Listens: e.listens, Required: want.PagePorts(), MinHealthy: want.Rollout.MinHealthyTime, Limit: want.Rollout.HealthyDeadline,
 	}
 }
 

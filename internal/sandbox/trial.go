@@ -122,6 +122,8 @@ func (t *trial) request(want plan.Request, at toolbox.Place) plan.Request {
 	if live.IsService() && want.Replicas.PerNode { // a sandbox is on one node
 		in.Replicas, in.Nodes = app.Replicas{Count: 1}, nil
 	}
+	in.Watch.Timing = want.Watch.Timing
+	in.Page.Routed = want.PagePorts()
 	for _, p := range want.Start.Pages { // no proxy has a site for the sandbox
 		in.Page.Host = cmp.Or(in.Page.Host, p.Host)
 	}

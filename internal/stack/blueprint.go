@@ -102,7 +102,7 @@ func (b blueprint) pageOf(s compose.Service) page.Settings {
 	o := b.Overrides[s.Name]
 	switch {
 	case o.Page != nil:
-		return page.Settings{Mode: o.Page.Mode, Path: o.Page.Path, Host: cmp.Or(o.Page.Host, s.Page.Host), Ports: s.Page.Ports}
+		return page.Settings{Mode: o.Page.Mode, Path: o.Page.Path, Host: cmp.Or(o.Page.Host, s.Page.Host), Ports: s.Page.Ports, Routed: s.Page.Routed}
 	case o.Health != nil:
 		return page.Settings{Mode: page.Off}
 	}

@@ -25,7 +25,9 @@ type judged struct {
 
 // warnOfGates asks the pages, if the plan needs them.
 func (w *Work) warnOfGates(ctx context.Context, services []rollout.Planned) {
-	isJudged := func(s ServiceChange) bool { return s.Plan.Has(plan.Create, plan.Replace) || s.Want.Page.Mode == page.Requested }
+	isJudged := func(s ServiceChange) bool {
+		return s.Plan.Has(plan.Create, plan.Replace) || s.Want.Page.Mode == page.Requested
+	}
 	if !slices.ContainsFunc(w.change.Services, isJudged) {
 		return
 	}
@@ -88,7 +90,7 @@ func (c Change) weakGateNotice(all []judged) []plan.Warning {
 			shown = inventory.Routine
 		}
 		if risksData {
-			checks = append(checks, fmt.Sprintf("%q = { %s }", s.Name, health.AdvisedCheck))
+			checks = append(checks, fmt.Sprintf("%q = { %s }", s.Name, s.advisedCheck()))
 		}
 	}
 	if len(names) == 0 {
@@ -105,15 +107,21 @@ func (c Change) weakGateNotice(all []judged) []plan.Warning {
 	return []plan.Warning{{Title: health.NoCheckTitle, Text: text}}
 }
 
+// advisedCheck prefers a page if the service speaks HTTP, but has no page where it was asked.
+func (s judged) advisedCheck() string {
+	if len(s.pages.Working()) > 0 {
+		return `page = { host = "DOMAIN", path = "/PATH" }`
+	}
+	return health.AdvisedCheck
+}
+
 // showsOnPageOf reports whether a failure of the service would break a page: its own, that of the web server in front of it, or that of an
 // application whose database it is.
 func (s judged) showsOnPageOf(other judged) bool {
 	switch {
-	case other.Name == s.Name:
-		return len(s.pages.Working()) > 0
-	case !slices.ContainsFunc(other.pages, page.Page.IsThere): // a proxy answers 404 by itself
+	case !slices.ContainsFunc(other.pages, page.Page.IsThere): // a web server answers 400 and 404 by itself
 		return false
-	case other.Want.App.Name == s.Want.App.Container.Options.Network.Joins:
+	case other.Name == s.Name, other.Want.App.Name == s.Want.App.Container.Options.Network.Joins:
 		return true
 	case s.before == nil, !slices.Contains(other.service.Reaches, s.Name):
 		return false

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -21,7 +22,7 @@ const (
 const (
 	// RiskToData is followed by a line with AdvisedCheck.
 	RiskToData = "the update can change data, but the gate sees at most that a port is open. A version that runs but doesn't work is not rolled back. " +
-		"Add this line, with a command of the image that fails unless the software works:"
+		"Add this line, and replace the capitals so that the check fails unless the software works:"
 	// AdvisedCheck is the argument that gives a workload a check.
 	AdvisedCheck = `health = { exec = { command = ["PROGRAM", "ARGUMENT"] } }`
 )
@@ -39,7 +40,7 @@ type Update struct {
 // Notices says that pages will judge the new instances, or else warns if their image has too weak a check.
 func (u Update) Notices() []inventory.Problem {
 	c := checkOfImage(u.Image)
-	hasPages := u.Replaces && len(u.Pages.Working()) > 0
+	hasPages := u.Replaces && slices.ContainsFunc(u.Pages, page.Page.IsThere)
 	hasData := len(u.App.Volumes) > 0 || app.HasDataDisk(u.App.Devices)
 
 	var p inventory.Problem

@@ -22,7 +22,7 @@ type Visitor struct {
 	Dial func(renderer.Target) page.Dial
 	// Listens reports whether an instance listens on any port.
 	Listens    func(ctx context.Context, instance string) bool
-	Published  []int         // the ports that must stay open. A new version may give up any other one.
+	Required   []int         // the ports that must stay open. A new version may give up any other one.
 	MinHealthy time.Duration // for a page that has failed
 	Limit      time.Duration // how long a page may fail
 }
@@ -71,7 +71,7 @@ func (c *Checker) askPage(ctx context.Context, s *Subject, was page.Page) error 
 
 // hasGivenUp reports whether an instance serves without a port that is closed.
 func (c *Checker) hasGivenUp(ctx context.Context, s *Subject, port int) bool {
-	if slices.Contains(c.Visitor.Published, port) {
+	if slices.Contains(c.Visitor.Required, port) {
 		return false
 	}
 	return c.Checked(s) || c.Visitor.Listens(ctx, s.Name)

@@ -11,12 +11,12 @@ import (
 // maxPageRange tells neighbours such as 80 and 81 from a range, of which software uses only a part.
 const maxPageRange = 3
 
-// PagePorts returns the ports of an instance to which visitors may be sent.
+// PagePorts returns the ports of an instance to which visitors are sent.
 func (s DesiredState) PagePorts() (all []int) {
 	for _, p := range s.visitedPorts() {
 		all = append(all, p.Target)
 	}
-	return all
+	return append(all, s.Page.Routed...)
 }
 
 func (s DesiredState) visitedPorts() []app.Port {

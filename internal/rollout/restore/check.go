@@ -212,7 +212,8 @@ func (s *Store) Notices(ctx context.Context, c Change) ([]inventory.Problem, err
 	all, err := s.read(ctx, c.Owner(), volumes)
 	for _, p := range all {
 		fits := p.usable() && len(p.lacks(slices.DeleteFunc(slices.Clone(volumes), p.spares))) == 0
-		if same, _ := p.hasImage(c.Want.DesiredState); same && fits {
+		wasRolledBack := p.Reason == Failed || p.Reason == Interrupted // another try needs the present data
+		if same, _ := p.hasImage(c.Want.DesiredState); same && fits && !wasRolledBack {
 			return []inventory.Problem{inventory.Notice("Restore point available", "image %q gets the present data, which another version has changed. "+
 				"To also return to the data from %s, set restore_point = %q", c.Want.App.Image, p.When(), p.Name)}, nil
 		}
