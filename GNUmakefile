@@ -43,7 +43,7 @@ test: setup ## run the unit tests, and the main flows on a real Incus
 	@$(suite) $@
 
 .PHONY: test-all
-test-all: micromamba setup ## run all tests except those of torture and test-host
+test-all: micromamba npm setup ## run all tests except those of torture and test-host
 	@$(suite) $@
 
 .PHONY: test-fresh
@@ -63,6 +63,13 @@ test-public: setup ## run the README's stack, the home server and the examples o
 	$(if $(filter-out public lab,$(IMAGES)),$(error IMAGES must be public or lab))
 	@tools/setup --online
 	$(public_server) tools/with-lab go test -tags lab -count=1 -timeout 150m -v -run '$(or $(RUN),^TestPublic)' ./internal/acceptance
+
+trial_images := ^official-((wordpress|mediawiki|gitea|node-red|radicale|rabbitmq|mosquitto|restic|service)/|miniflux/(2.2.6|forky)|mariadb/10.11$$|postgres/17.6)
+
+.PHONY: test-trial
+test-trial: micromamba npm setup ## update, break and restore real applications (RUN=RealApplications/gitea runs one)
+	HOMELABOPS_IMAGES='$(trial_images)' tools/incus7 tools/with-lab \
+		go test -vet=off -tags lab -count=1 -timeout 60m -v -run '$(or $(RUN),^TestOfficial(RealApplications|RabbitMQ))' ./internal/acceptance
 
 .PHONY: mutants
 mutants: launcher ## take out each guard of the rules about data and isolation, and fail unless its table notices (RUN=pattern of the tables)
@@ -91,7 +98,7 @@ test-host: setup ## run tests on an emulated server with ZFS, LVM and power cuts
 	@$(suite) $@
 
 .PHONY: torture
-torture: micromamba setup ## run the long fault tests: kills, server errors, signals, random configurations
+torture: micromamba npm setup ## run the long fault tests: kills, server errors, signals, random configurations
 	@$(suite) $@
 
 # Benchmarks run on Incus 7.0, which has no network to build a missing image.
@@ -177,10 +184,14 @@ setup: packages launcher ## install the packages and the Terraform CLI that test
 packages:
 	@tools/setup
 
-# Debian has neither micromamba nor the programs that it fetches for three images.
+# Debian has neither micromamba nor the programs that it fetches for some images.
 .PHONY: micromamba
 micromamba:
-	@type -P micromamba >/dev/null || { echo "This suite needs micromamba, to get Garage, Traefik and CoreDNS from conda-forge. Install it, or run 'make test'." >&2; exit 1; }
+	@type -P micromamba >/dev/null || { echo "This suite needs micromamba, to get Garage, Gitea, Traefik and CoreDNS from conda-forge. Install it, or run 'make test'." >&2; exit 1; }
+
+.PHONY: npm
+npm:
+	@tools/setup --npm
 
 .PHONY: launcher
 launcher: ## build the programs that the provider puts into containers; go build and go test need them

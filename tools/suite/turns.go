@@ -17,7 +17,7 @@ var turns = [][]string{
 	{
 		`/renderer/postgres/`, `/mediawiki_upgrade_`, `TestKilledUpgradeGoesOn`, `/postgres_\w+_test`, `/kill_upgrade_`, `PatroniExample`, `KilledSwitchover`,
 		`/renderer/(nginx|caddy|staticsite)/`, `/connecting_apps_`,
-		`/acceptance/instance_`, `/acceptance/health_lab_`,
+		`/acceptance/trial_`, `/acceptance/instance_`, `/acceptance/health_lab_`,
 		`^internal/lab/`,
 		`/acceptance/docker_`, `/acceptance/networking_(dhcp|ports|server|stacks|subnets)_`, `/acceptance/stacks_(running|shares)_`,
 		`TestKilledMoveIsUndone`, `TestDestroyAfterAKilledMove`, `(Rehearsal|Drill)KilledAtEachWrite`,

@@ -97,7 +97,7 @@ func (b Builder) Build(ctx context.Context, recipe Recipe) (Image, error) {
 // BuildAll builds all images that aren't cached, except those with cloud-init, a Go module or Kubernetes: they take long, and few tests use them.
 func (b Builder) BuildAll(ctx context.Context) error {
 	for _, recipe := range slices.Concat(Recipes(), Officials(), []Recipe{Bindfs(), OVN()}) {
-		if recipe.CloudInit || recipe.Module != "" || recipe.Conda != "" || recipe.Kubernetes != nil || recipe.SimulatedKubelet {
+		if recipe.CloudInit || recipe.Module != "" || recipe.OnRequest() || recipe.Kubernetes != nil || recipe.SimulatedKubelet {
 			continue
 		}
 		if _, err := b.Build(ctx, recipe); err != nil {
@@ -192,6 +192,11 @@ func (b Builder) build(ctx context.Context, recipe Recipe, directory string) (Im
 	}
 	if recipe.Conda != "" {
 		if err := b.addConda(ctx, root, recipe.Conda); err != nil {
+			return Image{}, err
+		}
+	}
+	if recipe.NPM != "" {
+		if err := addNPM(ctx, root, recipe.NPM); err != nil {
 			return Image{}, err
 		}
 	}

@@ -40,6 +40,8 @@ type Recipe struct {
 	Module string `json:",omitempty"`
 	// Conda, if set, is a program of conda-forge (NAME=VERSION) to install in /usr/bin. Only BuildMatching builds such an image.
 	Conda string `json:",omitempty"`
+	// NPM, if set, is a package of npm (NAME@VERSION) to install in /usr/src/NAME. Only BuildMatching builds such an image.
+	NPM string `json:",omitempty"`
 	// LocaleArchive, if set, is the file into which the locale en_US.UTF-8 is compiled. See withLocale.
 	LocaleArchive string `json:",omitempty"`
 	// Official, if set, makes this a container image for the lab's registry, without init and Service.
@@ -67,6 +69,11 @@ func (r Recipe) Alias() string {
 		return r.Name + "/" + r.Version
 	}
 	return r.Name + "/" + r.Suite
+}
+
+// OnRequest reports whether the image needs a package manager that `make setup` does not install.
+func (r Recipe) OnRequest() bool {
+	return r.Conda != "" || r.NPM != ""
 }
 
 // key returns a hash of the recipe and of all embedded files that the image is built from.

@@ -23,7 +23,7 @@ func images(ctx context.Context, dir string, names []string) error {
 		return image.Builder{Log: os.Stderr}.BuildAll(ctx)
 	}
 	if slices.Equal(names, []string{"official"}) {
-		for _, recipe := range slices.DeleteFunc(image.Officials(), func(r image.Recipe) bool { return r.Conda != "" }) {
+		for _, recipe := range slices.DeleteFunc(image.Officials(), image.Recipe.OnRequest) {
 			if _, err := (image.Builder{Log: os.Stderr}).Build(ctx, recipe); err != nil {
 				return err
 			}

@@ -1,0 +1,4 @@
+# Miniflux refuses an address without a scheme.
+services:
+  app:
+    environment: {BASE_URL: news.example.net}
