@@ -64,7 +64,8 @@ test-public: setup ## run the README's stack, the home server and the examples o
 	@tools/setup --online
 	$(public_server) tools/with-lab go test -tags lab -count=1 -timeout 150m -v -run '$(or $(RUN),^TestPublic)' ./internal/acceptance
 
-trial_images := ^official-((wordpress|mediawiki|gitea|node-red|radicale|rabbitmq|mosquitto|restic|service)/|miniflux/(2.2.6|forky)|mariadb/10.11$$|postgres/17.6)
+trial_programs := wordpress|mediawiki|gitea|node-red|radicale|rabbitmq|mosquitto|restic|service
+trial_images := ^official-(($(trial_programs))/|miniflux/(2.2.6|forky)|mariadb/10.11$$|postgres/17.6)
 
 .PHONY: test-trial
 test-trial: micromamba npm setup ## update, break and restore real applications (RUN=RealApplications/gitea runs one)
@@ -187,7 +188,8 @@ packages:
 # Debian has neither micromamba nor the programs that it fetches for some images.
 .PHONY: micromamba
 micromamba:
-	@type -P micromamba >/dev/null || { echo "This suite needs micromamba, to get Garage, Gitea, Traefik and CoreDNS from conda-forge. Install it, or run 'make test'." >&2; exit 1; }
+	@type -P micromamba >/dev/null || \
+		{ echo "This suite needs micromamba, to get Garage, Gitea, Traefik and CoreDNS from conda-forge. Install it, or run 'make test'." >&2; exit 1; }
 
 .PHONY: npm
 npm:

@@ -48,7 +48,8 @@ const wordPressPost = `<methodCall><methodName>wp.newPost</methodName><params>
 
 var mediaWikiClient = trialClient{
 	install: func(r *trial) {
-		r.inside("mediawiki-app", "php /var/www/html/maintenance/install.php --dbtype postgres --dbserver db --dbname wiki --dbuser wiki --dbpass "+trialPassword+
+		r.inside("mediawiki-app", "php /var/www/html/maintenance/install.php --dbtype postgres --dbserver db --dbname wiki"+
+			" --dbuser wiki --dbpass "+trialPassword+
 			" --confpath /etc/mediawiki --scriptpath '' --server "+r.site()+" --pass "+trialPassword+" Wiki "+trialUser)
 	},
 	migrate: func(r *trial) {

@@ -26,7 +26,6 @@ func TestOfficialRabbitMQSurvivesItsCheck(t *testing.T) {
 		return s.provider() + "resource \"homelabops_stack\" \"shop\" {\n  name = \"shop\"\n  files = " + files + "\n}\n"
 	}
 	run.file("compose.yaml", twoVolumes)
-	run.apply(config(`["compose.yaml"]`))
 
 	rounds := 2
 	if sample.All() {
@@ -34,8 +33,10 @@ func TestOfficialRabbitMQSurvivesItsCheck(t *testing.T) {
 	}
 
 	failures := 0
-	run.write(config(`["compose.yaml", "queue.yaml"]`))
 	for round := 1; round <= rounds; round++ {
+		run.apply(config(`["compose.yaml"]`))
+
+		run.write(config(`["compose.yaml", "queue.yaml"]`))
 		run.file("queue.yaml", fmt.Sprintf(addedRabbitMQ, round))
 		out, err := run.w.Apply(t.Context())
 		if err != nil || out.Code != 0 {
