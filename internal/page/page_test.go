@@ -20,7 +20,8 @@ func TestWhatIsAsked(t *testing.T) {
 		"a mute port on request":   {Settings{Mode: Requested, Ports: []int{80, 81}}, Pages{answered, {Port: 81, Path: "/"}}},
 		"another path":             {Settings{Mode: Requested, Path: "/b", Ports: []int{80}}, Pages{{Port: 80, Path: "/b", Protocol: HTTP}}},
 		"another host": {
-			Settings{Mode: Automatic, Host: "b.test", Ports: []int{80}}, Pages{{Port: 80, Path: "/", Host: "b.test", Protocol: HTTP, Status: 200, Target: "/a"}},
+			Settings{Mode: Automatic, Host: "b.test", Ports: []int{80}},
+			Pages{{Port: 80, Path: "/", Host: "b.test", Protocol: HTTP, Status: 200, Target: "/a"}},
 		},
 	} {
 		if got := c.settings.Pages(Pages{answered, mute}); !slices.Equal(got, c.want) {

@@ -52,7 +52,8 @@ func (w *world) servePages(status func(visit) int) {
 			if r, err := http.ReadRequest(input); err == nil {
 				v.host = r.Host
 				v.path = r.URL.Path
-				fmt.Fprintf(theirs, "HTTP/1.0 %d\r\nContent-Type: text/html\r\n\r\n<style>p { color: red }</style><h1>Oops</h1>\n<p>no &lt;intl&gt;</p>", status(v))
+				fmt.Fprintf(theirs, "HTTP/1.0 %d\r\nContent-Type: text/html\r\n\r\n", status(v))
+				fmt.Fprint(theirs, "<style>p { color: red }</style><h1>Oops</h1>\n<p>no &lt;intl&gt;</p>")
 			}
 		}()
 		return ours, nil

@@ -66,7 +66,9 @@ func TestConfigurationIsRead(t *testing.T) {
 		Digest: digest, Entrypoint: []string{"/entry"}, Command: []string{"web", ""}, Env: map[string]string{"A": "2", "B": "x=y", "EMPTY": ""},
 		User: "web:staff", WorkingDir: "/srv", StopSignal: "SIGQUIT", Labels: map[string]string{"a": "b"}, Layers: []string{"sha256:aa"},
 		TCPPorts: []int{80, 443, 9000}, Volumes: []string{"/cache", "/data"},
-		Health: &app.ImageHealth{Command: []string{"/bin/sh", "-c", "curl -f localhost"}, Timeout: 3 * time.Second, Timing: app.Timing{StartInterval: time.Second}},
+		Health: &app.ImageHealth{
+			Command: []string{"/bin/sh", "-c", "curl -f localhost"}, Timeout: 3 * time.Second, Timing: app.Timing{StartInterval: time.Second},
+		},
 	}
 	if diff := cmp.Diff(want, got); err != nil || diff != "" {
 		t.Error(err, diff)
