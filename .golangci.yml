@@ -26,6 +26,8 @@ linters:
     lll: # only for new code: tools/lint-new enables it
       line-length: 160
       tab-width: 4
+    misspell:
+      ignore-rules: [mosquitto]
     revive:
       rules:
         - name: exported # exported names need a comment
