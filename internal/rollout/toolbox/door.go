@@ -22,13 +22,13 @@ func Door(instances *instance.Client, like func(context.Context) (Place, error))
 			return "", nil, err
 		}
 		at.Node = member
-		t, remove, err := open(ctx, instances, at)
+		t, remove, err := open(ctx, instances, at.WithVolume(pool, volume))
 		closeDoor := func() {
 			_ = remove() // the next toolbox reports it, and the sweeper of the next apply deletes it
 			turn.Release(1)
 		}
 		if err == nil {
-			err = t.enter(ctx, pool, volume)
+			_, err = t.Run(ctx, launcher.Enter, VolumePath, incus.ExecPost{})
 		}
 		if err != nil {
 			closeDoor()
@@ -36,12 +36,4 @@ func Door(instances *instance.Client, like func(context.Context) (Place, error))
 		}
 		return t.name, closeDoor, nil
 	}
-}
-
-func (t *Toolbox) enter(ctx context.Context, pool, volume string) error {
-	path, err := t.Mount(ctx, map[string]string{"pool": pool, "source": volume})
-	if err == nil {
-		_, err = t.Run(ctx, launcher.Enter, path, incus.ExecPost{})
-	}
-	return err
 }

@@ -27,6 +27,18 @@ type Place struct {
 	// Config and Devices are those of an instance that the project allows. The toolbox takes the root disk, and what a project may require.
 	Config  map[string]string
 	Devices map[string]map[string]string
+
+	volume map[string]string // a disk device; nil for none
+}
+
+// VolumePath is where a toolbox has the volume of WithVolume. It is the first of its disks.
+const VolumePath = "/disk1"
+
+// WithVolume returns the place of a toolbox that has a custom volume from its start. Incus 7.0.2 doesn't count a running container among the
+// users of a volume that it is just getting. If exactly one other instance has that volume, Incus then refuses to shift its owners.
+func (p Place) WithVolume(pool, name string) Place {
+	p.volume = map[string]string{"type": "disk", "pool": pool, "source": name, "path": VolumePath}
+	return p
 }
 
 // Root returns the root disk.
@@ -70,6 +82,10 @@ func open(ctx context.Context, instances *instance.Client, at Place) (_ *Toolbox
 			post.Config[key] = at.Config[key]
 		}
 	}
+	if at.volume != nil {
+		post.Devices[t.nextDisk()] = at.volume
+	}
+
 	creation, err := instances.Create(ctx, at.Node, post, instances.Clock.Now().Add(retry.OperationLimit))
 	if err == nil {
 		err = t.start(ctx)
@@ -103,10 +119,14 @@ func (t *Toolbox) start(ctx context.Context) error {
 	return t.instances.Start(ctx, t.name)
 }
 
-// Mount adds a disk device, and returns its path. It chooses one if the device has none.
-func (t *Toolbox) Mount(ctx context.Context, device map[string]string) (string, error) {
+func (t *Toolbox) nextDisk() string {
 	t.mounts++
-	name, device := fmt.Sprint("disk", t.mounts), maps.Clone(device)
+	return fmt.Sprint("disk", t.mounts)
+}
+
+// Mount adds a disk device for a path of the server, and returns its path in the toolbox. It chooses one if the device has none.
+func (t *Toolbox) Mount(ctx context.Context, device map[string]string) (string, error) {
+	name, device := t.nextDisk(), maps.Clone(device)
 	device["type"], device["path"] = "disk", cmp.Or(device["path"], "/"+name)
 	return device["path"], t.instances.Change(ctx, t.name, func(raw *incus.Instance) incus.InstancePut {
 		put := raw.Put()

@@ -96,8 +96,8 @@ func (i Import) origin(e *rollout.Engine) string {
 
 // copyTo fills the volume that has a name now.
 func (i Import) copyTo(ctx context.Context, e *rollout.Engine, at toolbox.Place, pool, name string) (*copying, error) {
-	c := &copying{Import: i, into: map[string]string{"pool": pool, "source": name}, log: e.Instances().Log}
-	err := toolbox.Use(ctx, e.Instances(), at, func(tools *toolbox.Toolbox) error { return c.run(ctx, tools) })
+	c := &copying{Import: i, log: e.Instances().Log}
+	err := toolbox.Use(ctx, e.Instances(), at.WithVolume(pool, name), func(tools *toolbox.Toolbox) error { return c.run(ctx, tools) })
 	if err != nil && c.progress.Unreadable != "" {
 		err = fmt.Errorf("could not read %q: %w. Change its owner. Or run `tar -C %s --xattrs -cf data.tar .` as root, and import that file",
 			c.progress.Unreadable, ErrOwner, shellquote.Join(i.From))
@@ -143,7 +143,6 @@ func (i Import) explain(err error) error {
 // copying is an Import under way.
 type copying struct {
 	Import
-	into     map[string]string // the device of the volume
 	log      func(ctx context.Context, message string, fields map[string]any)
 	progress launcher.Progress
 }
@@ -158,22 +157,20 @@ func (c *copying) run(ctx context.Context, tools *toolbox.Toolbox) error {
 		defer file.Close()
 		tool, streams.Stream = launcher.Unpack, file
 	} else if err := c.mountSource(ctx, tools); errors.Is(err, toolbox.ErrMissing) && c.Top != "" {
-		return c.checkEmpty(ctx, tools)
+		return c.startEmpty(ctx, tools)
 	} else if err != nil {
 		return err
 	}
-	target, err := tools.Mount(ctx, c.into)
-	if err == nil && c.Stopped { // it may have the files of the image, or those of an earlier attempt
-		_, err = tools.Run(ctx, launcher.Clear, target, incus.ExecPost{})
-	}
-	if err != nil {
-		return err
+	if c.Stopped { // it may have the files of the image, or those of an earlier attempt
+		if _, err := tools.Run(ctx, launcher.Clear, toolbox.VolumePath, incus.ExecPost{}); err != nil {
+			return err
+		}
 	}
 	c.log(ctx, fmt.Sprintf("import %s into volume %s", c.From, c.Volume.Common.Name()), nil)
 	reports, output := io.Pipe()
 	streams.Output = output
 	go func() {
-		_, err := tools.Run(ctx, tool, target, streams)
+		_, err := tools.Run(ctx, tool, toolbox.VolumePath, streams)
 		output.CloseWithError(err)
 	}()
 	lines := bufio.NewScanner(reports)
@@ -186,6 +183,16 @@ func (c *copying) run(ctx context.Context, tools *toolbox.Toolbox) error {
 		return c.checkEmpty(ctx, tools)
 	}
 	return lines.Err()
+}
+
+// startEmpty takes the place of the copy of a missing folder. On a block device, even a new volume has lost+found, which initdb refuses.
+func (i Import) startEmpty(ctx context.Context, tools *toolbox.Toolbox) error {
+	if err := i.checkEmpty(ctx, tools); err != nil {
+		return err
+	}
+
+	_, err := tools.Run(ctx, launcher.Clear, toolbox.VolumePath, incus.ExecPost{})
+	return err
 }
 
 // checkEmpty returns an error unless a source may be without files.
