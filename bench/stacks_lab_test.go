@@ -147,8 +147,10 @@ func (w twins) measureDefaults(int) {
 
 	w.set(3, 1)
 	here = w.closedHere(webPort, func() {
-		if out, err := w.Apply(w.b.Context()); err != nil || !strings.Contains(out.Text, "Error: Rolled back") {
-			w.b.Fatalf("want a rollback: %v\n%s", err, out.Text)
+		out, err := w.Apply(w.b.Context())
+		_, message, _ := strings.Cut(out.Text, "Error: Rolled back")
+		if err != nil || !strings.Contains(message, "the migration failed") {
+			w.b.Fatalf("want a rollback because of the migration: %v\n%s", err, out.Text)
 		}
 	})
 	compare(w.what+": port closed, a release that exits at once, beside 2 R + 2 s", 1, here, 2*restart+2*time.Second)

@@ -192,7 +192,7 @@ func TestOfficialBackupRepositoryFaults(t *testing.T) {
 	// A restore that is cut off, and then one that passes over the incomplete backup.
 	copied := w.config + stackLike("copy", "shop", backedUp(latest, `from = "shop"`))
 	unwrap = s.wrapRestic("restore", `echo half >/restore/copy/shop-media/rows; kill -9 $$`)
-	says(t, w.run.fails(copied), "the next apply continues")
+	says(t, w.run.fails(copied), "restic restore: signal: killed", "the next apply continues")
 	w.run.killAt("restore backup")
 	unwrap()
 	s.expireLocks()

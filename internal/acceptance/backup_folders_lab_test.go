@@ -171,7 +171,7 @@ func TestOfficialBackupOfAFolder(t *testing.T) {
 		_ = a.exec(t.Context(), theAgent, "killall -9 restic") // the apply would succeed without that
 		m.cutAt.Store(0)
 	}()
-	says(t, a.run.fails(a.config(latest)), "the next apply continues")
+	says(t, a.run.fails(a.config(latest)), "restic restore: signal: killed", "the next apply continues")
 	a.run.apply(a.config(latest))
 	isWhole("cut off at half")
 	if limit := size*12/10 + 5*16<<20; m.bytes.Load() > limit { // restic has five packs under way

@@ -103,7 +103,7 @@ func TestOfficialBackupGuide(t *testing.T) {
 	r.add("row-1")
 
 	r.whileWritingTo("db", "migration that fails afterwards", func() {
-		out := r.cli.fails(r.with(next + `command = ["sh", "-c", "miniflux -migrate && echo schema is migrated; exit 1"]`))
+		out := r.cli.fails(r.with(next + `command = ["sh", "-c", "miniflux -migrate && echo schema is 'migrated'; exit 1"]`)) // the plan shows the quotes
 		for _, part := range []string{"Rolled back", "schema is migrated", "The data of db, miniflux is as it was before this apply."} {
 			if !words(part).MatchString(out) {
 				t.Errorf("the output does not contain %q:\n%s", part, out)

@@ -120,7 +120,7 @@ func (s *stage) backupReturns(run *cli, repository string) {
 	s.duringUpload("shop", func() {
 		run.settled()
 		write("second")
-		says(t, run.fails(config(3)), "Error: Rolled back")
+		run.rollsBack(config(3), failedMigration)
 		run.apply(config(2))
 		has("shop", "second")
 	})
@@ -168,7 +168,7 @@ func TestOnHostBackupOnZFS(t *testing.T) {
 	s.backUp("wiki")
 	s.duringUpload("shop", func() {
 		s.inside("shop-web", "echo second | tee /db/rows /cache/rows")
-		says(t, run.fails(config("", bad)), "Error: Rolled back")
+		run.rollsBack(config("", bad), failedMigration)
 	})
 	s.prints("shop-web", rows, "second\nsecond")
 	files := s.shows("wiki", describeFiles)
@@ -182,7 +182,7 @@ func TestOnHostBackupOnZFS(t *testing.T) {
 	t.Logf("one apply has brought back a stack and an App in %.1f minutes", time.Since(began).Minutes())
 	s.prints("shop-web", rows+"; echo third >/db/rows", "first\nfirst")
 	s.prints("wiki", describeFiles, files)
-	says(t, run.fails(rehearsed(config(latest, bad))), "Error: Rehearsal failed")
+	says(t, run.fails(rehearsed(config(latest, bad))), "Error: Rehearsal failed", failedMigration)
 	s.prints("shop-web", rows, "third\nfirst")
 	t.Log("rehearsed")
 	run.apply(config(latest, fmt.Sprintf("restore_point = %q", app.BackupPoint(s.backups("shop")[0].ID))))
@@ -279,5 +279,5 @@ func TestOfficialBackupOfAClusterToS3(t *testing.T) {
 	says(t, run.applies(base+stackLike("copy", "shop", `node = "m3"`, backedUp(latest, `from = "shop"`))), "Drill passed")
 	s.inside("copy-web", "grep new /cache/rows")
 	run.settled()
-	says(t, run.fails(strings.Replace(base, quickStack, rehearsed(quickStack)+"\nvariables = { TAG = 3 }", 1)), "Error: Rehearsal failed")
+	says(t, run.fails(strings.Replace(base, quickStack, rehearsed(quickStack)+"\nvariables = { TAG = 3 }", 1)), "Error: Rehearsal failed", failedMigration)
 }

@@ -175,7 +175,9 @@ func galeraMembersFail(t *testing.T) {
 	applied := g.begin(g.new)
 	g.await("the candidate", func() bool { return g.serving() == 4 })
 	g.incus("stop", "--force", "db-2-g0")
-	t.Log(errorText(g.run.expect(1, <-applied, nil)))
+	failure := errorText(g.run.expect(1, <-applied, nil))
+	t.Log(failure)
+	says(t, failure, "db-2-g0") // the words around it depend on the step that misses the member
 	g.run.apply("")
 	g.writes("a member killed during the update", 3)
 

@@ -117,7 +117,7 @@ func TestOnHostLifeOfAVolume(t *testing.T) {
 
 			n.fill(t)
 			out, holder := n.failsWhile(t, func() { n.awaitScheduledSnapshot(t) }), "notes-0-data"
-			says(t, out, "Rolled back")
+			says(t, out, "Rolled back", "the main process of notes exited")
 			n.serves(t, "failed update of the full volume, with a scheduled snapshot", "1.1.0")
 			if tc.driver == "zfs" {
 				holder = named(t, out, `original is now the volume (\S+),`)[0]
@@ -159,7 +159,7 @@ func TestOnHostRollbackBesideSanoid(t *testing.T) {
 	n.fill(t)
 	datasets := lab.HostZFS + "/custom/" + n.project + "_"
 	out := n.failsWhile(t, func() { h.Shell(t, "zfs snapshot "+datasets+"notes-0-data@sanoid") })
-	says(t, out, "Rolled back")
+	says(t, out, "Rolled back", "the main process of notes exited")
 	original := named(t, out, `original is now the volume (\S+),`)[0]
 	h.Shell(t, "zfs list "+datasets+original+"@sanoid")
 	n.serves(t, "failed update of a full volume", "1.0.0")

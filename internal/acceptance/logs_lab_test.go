@@ -200,7 +200,7 @@ func TestOfficialWeekOfNights(t *testing.T) {
 
 	publish("2.8.0")
 	shop(2)
-	night("broken build", badNight, "homelabops_stack.dashboard: Rolled back")
+	night("broken build", badNight, "homelabops_stack.dashboard: Rolled back", failedMigration)
 	r.prints("shop-web", "/.launcher logs | grep ^release | tail -n 1", "release 2")
 	night("same build", badNight, "Update held back", "this build was rolled back")
 

@@ -109,7 +109,7 @@ func playAccidents(r *learner) {
 
 	const removesIndex = `[sh, -c, "rm /icons/index; echo migration failed; exit 1"]`
 	r.edits("compose.yaml", needsIndex, removesIndex)
-	outputHas(r.t, r.types(1, tfApply), "Error: Rollback failed")
+	outputHas(r.t, r.types(1, tfApply), "Error: Rollback failed", "migration failed", "dashboard-heimdall was started again but")
 	mustShell(r.t, "touch "+folder+"/index")
 	r.edits("compose.yaml", removesIndex, needsIndex)
 	r.types(0, tfApply)
@@ -147,7 +147,7 @@ func TestOfficialManualOnBackups(t *testing.T) {
 			r.incus("storage", "volume", "delete", r.Pool(), volume)
 		}
 	}
-	r.types(1, tfApply)
+	outputHas(r.t, r.types(1, tfApply), "it would start without its data")
 	r.edits("main.tf", "offsite.id", `offsite.id, restore = "latest"`)
 	r.types(0, tfApply)
 	r.sees("2.7.4", "first")
@@ -162,16 +162,16 @@ func TestOfficialManualOnRefusals(t *testing.T) {
 		image  = "image: linuxserver/heimdall:2.7.4"
 		socket = image + ", volumes: [/var/run/docker.sock:/var/run/docker.sock]"
 	)
-	for _, c := range []struct{ heading, service string }{
-		{"Homepage", "homepage: {" + socket + "}"},
-		{"Watchtower", "watchtower: {" + socket + "}"},
-		{"Home Assistant", "homeassistant: {" + image + ", network_mode: host}"},
-		{"A GPU", "jellyfin: {" + image + ", gpus: all}"},
-		{"`build`", "web: {build: .}"},
+	for _, c := range []struct{ heading, service, cause string }{
+		{"Homepage", "homepage: {" + socket + "}", "it needs Docker's socket"},
+		{"Watchtower", "watchtower: {" + socket + "}", "it needs Docker's socket"},
+		{"Home Assistant", "homeassistant: {" + image + ", network_mode: host}", "it needs an address of its own"},
+		{"A GPU", "jellyfin: {" + image + ", gpus: all}", "gpus names Docker's GPU drivers"},
+		{"`build`", "web: {build: .}", "it has build, but no image"},
 	} {
 		r.cli.write(config)
 		r.cli.file("compose.yaml", "services:\n  other: {"+image+"}\n  "+c.service+"\n")
-		outputHas(t, r.types(1, "terraform plan"), "Invalid Compose project")
+		outputHas(t, r.types(1, "terraform plan"), "Invalid Compose project", c.cause)
 		inLab := strings.NewReplacer("enp3s0", r.Network(), "ghcr.io/you/web:1.0", "linuxserver/heimdall:2.7.4")
 		r.sets(inLab.Replace(fromPage(t, refusedPage, c.heading, "hcl")))
 		out, err := r.cli.w.Run(t.Context(), "plan")

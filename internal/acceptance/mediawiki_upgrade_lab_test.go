@@ -133,7 +133,7 @@ psql -U postgres -c "create unlogged table rows as select repeat(md5(n::text), 3
 	const content = `cat $PGDATA/PG_VERSION; psql -U postgres -Atc "select count(*) from rows"`
 	want := s.shows("full-db", content)
 
-	says(t, run.fails(config("17.6")), "free for the upgrade of db", "Error: Rolled back", "upgrade PostgreSQL 15 to 17", "All services run as before")
+	says(t, run.rollsBack(config("17.6"), "No space left on device"), "free for the upgrade of db", "upgrade PostgreSQL 15 to 17", "All services run as before")
 	s.prints("full-db", content, want)
 	run.destroy()
 }

@@ -28,7 +28,7 @@ func TestLabNameResolvesAfterUpdateAndRollback(t *testing.T) {
 	resolves("after the creation")
 	run.apply(config("web/1.1.0"))
 	resolves("after the update")
-	run.fails(config("web/2.0.0-bad"))
+	run.rollsBack(config("web/2.0.0-bad"), status500)
 	resolves("after the rollback")
 	run.destroy()
 }

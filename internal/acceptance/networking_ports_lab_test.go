@@ -143,7 +143,7 @@ resource "homelabops_app" "notes" {
 		acknowledged <- rows
 	}()
 	// This version accepts rows, but never passes its check.
-	run.refuses(config("notes/1.1.0", "/missing", "15s"), "Rolled back")
+	run.rollsBack(config("notes/1.1.0", "/missing", "15s"), "/missing: 404 Not Found")
 	answers(t, other.Dial, url, "1.0.0")
 	run.apply(config("notes/1.1.0", "/", "2m"))
 	answers(t, other.Dial, url, "1.1.0")

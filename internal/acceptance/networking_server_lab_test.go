@@ -128,9 +128,7 @@ func TestOfficialStackGetsAnInternalNetwork(t *testing.T) {
 	ways := fmt.Sprintf("unset http_proxy; %s; ping -c 1 -W 5 %s >/dev/null && echo open || echo closed", fetch(outside), other.Address)
 	run.refuses(config(1, "container:other", ""), "the stack has no such container")
 	run.apply(config(1, "bridge", ""))
-	if out := run.fails(config(3, "service:vpn", `"shop/vpn.yaml"`)); !words("Error: Rolled back").MatchString(out) {
-		t.Errorf("want a rollback:\n%s", out)
-	}
+	run.rollsBack(config(3, "service:vpn", `"shop/vpn.yaml"`), failedMigration)
 	s.prints("shop-client", "hostname -i | cut -d . -f 1; "+ways, "172\noutside\nopen")
 
 	run.apply(config(2, "service:vpn", `"shop/vpn.yaml"`, `subnet = "172.30.6.0/24"`))

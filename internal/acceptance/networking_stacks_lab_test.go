@@ -123,9 +123,7 @@ volumes: {data: }`+edge, tag, name))
 	s.inside("one-web", "echo one >/data/rows")
 	s.inside("two-web", "echo two >/data/rows") // release 3 overwrites it before it fails
 	requests = load.StartFrom(t.Context(), other.Dial, url+"three", 2)
-	if out := apps.fails(config(2, 3, 1)); !words("Error: Rolled back").MatchString(out) {
-		t.Errorf("want a rollback:\n%s", out)
-	}
+	apps.rollsBack(config(2, 3, 1), failedMigration)
 	result = requests.Stop()
 	if t.Logf("while the others are updated: %s", result); result.Failed > 0 || result.Sent == 0 {
 		t.Error("the third stack has noticed the updates")

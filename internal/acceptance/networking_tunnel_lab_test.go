@@ -112,9 +112,7 @@ func TestOfficialNothingLeavesOutsideATunnel(t *testing.T) {
 
 	run.apply(config("RELEASE = 2"))
 	flows("updated")
-	if out := run.fails(config(`RELEASE = 3, HEALTHY = "false"`)); !words("Error: Rolled back").MatchString(out) {
-		t.Errorf("want a rollback:\n%s", out)
-	}
+	run.rollsBack(config(`RELEASE = 3, HEALTHY = "false"`), `in media-vpn: exit code 1`)
 	flows("rolled back")
 
 	stops := s.shows("media-client", "wc -l </data/stops")

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -215,7 +216,7 @@ func TestLabVRRPAddressMovesDuringARollout(t *testing.T) {
 		upgrade("haproxy/bookworm", "three"),
 		resource.TestStep{
 			PreConfig: func() { traffic = load.Start(t.Context(), "http://"+v.address+"/", workers) },
-			Config:    half, ExpectError: words("Error: Rolled back"),
+			Config:    half, ExpectError: regexp.MustCompile(`(?s)Error: Rolled back.*lb-1-g\d.*TCP\s+\S+:80:.*connection\s+refused`),
 		},
 		resource.TestStep{
 			PreConfig: func() {

@@ -47,7 +47,7 @@ func TestOfficialOVNOnACluster(t *testing.T) {
 	s.stackServes(1)
 
 	s.update()
-	says(t, s.run.fails(s.configWith("1.1.0", "2.0.0-bad", 3)), "Error: Rolled back", "wiki")
+	says(t, s.run.rollsBack(s.configWith("1.1.0", "2.0.0-bad", 3), status500), `App "wiki"`, failedMigration)
 	s.stackServes(2)
 	s.wikiServes("1.1.0")
 	s.run.write(s.config("1.1.0", 2))

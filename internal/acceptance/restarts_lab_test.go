@@ -102,6 +102,7 @@ func TestLabCrashesAndSlowStops(t *testing.T) {
 	if !strings.Contains(out, "Rolled back") || strings.Contains(out, "Instance killed") {
 		t.Errorf("want a rollback without a forced stop:\n%s", out)
 	}
+	says(t, out, "became unhealthy after it began to serve", "main process")
 	holds("/data/schema", "1\n1") // the old version has started twice
 	holds("/data/saved", "whole")
 	if got := s.instance("a").Config["boot.autorestart"]; got != "true" {

@@ -35,13 +35,11 @@ resource "homelabops_app" "notes" {
 		return strings.TrimSpace(s.incus("exec", "notes", "--", "sh", "-c", command))
 	}
 	pid := func() string { return s.incus("list", "--format", "csv", "--columns", "np") }
-	fails := func(config, text string) {
+	fails := func(config string, texts ...string) {
 		t.Helper()
-		if out := run.fails(config); !words(text).MatchString(out) {
-			t.Fatalf("the error does not contain %q:\n%s", text, out)
-		}
+		says(t, run.fails(config), texts...)
 		if got := in(`sqlite3 /data/notes.db 'select number from rows'`); got != "42" {
-			t.Fatalf("after %q, the data is %q", text, got)
+			t.Fatalf("after %q, the data is %q", texts, got)
 		}
 	}
 	refused := func(config, text string) {
@@ -73,7 +71,7 @@ resource "homelabops_app" "notes" {
 	if !strings.Contains(kept, "notes-g0") || strings.Contains(kept, `"expires_at":"2`) {
 		t.Errorf("want a kept snapshot that doesn't expire, got %s", kept)
 	}
-	fails(config(2, ""), "Rolled back")
+	fails(config(2, ""), "Rolled back", status500)
 
 	project("restricted=false")                   // only the limit remains
 	stick := filepath.Join("/dev/shm", s.project) // Incus accepts only paths in /dev
@@ -87,7 +85,7 @@ resource "homelabops_app" "notes" {
 		t.Fatal(err)
 	}
 	refused(config(2, device), `device "stick" needs`)
-	fails(config(2, ""), "Rolled back") // the old instance starts without its stick
+	fails(config(2, ""), "Rolled back", status500) // the old instance starts without its stick
 	run.apply(config(1, ""))
 
 	project("restricted=true")

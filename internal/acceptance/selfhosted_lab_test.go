@@ -27,9 +27,6 @@ type selfHosted struct {
 	last              func(*home)               // runs before the destroy
 }
 
-// failedMigration is the output of a broken release of the test program "application".
-const failedMigration = "the migration failed"
-
 var selfHostedExamples = map[string]selfHosted{
 	"caddy": {
 		tag: "2.10", next: "2.10.2", broken: "2.11", brokenOutput: "needs a newer kernel", noDowntime: true,

@@ -88,7 +88,7 @@ func TestOfficialUpdatesLeavePostgreSQLRunning(t *testing.T) {
 			t.Fatalf("the update has restarted a service: %s, then %s", before, after)
 		}
 
-		says(t, run.fails(config(3)), "Error: Rolled back", "All services run as before")
+		says(t, run.rollsBack(config(3), failedMigration), "All services run as before")
 		const sound = "select sum(amount), count(*) = (select count(id) from (select id from accounts order by id) by_index) from accounts"
 		if got := sql("set enable_sort = off; " + sound); !strings.HasSuffix(got, "0|t") {
 			t.Fatalf("after rollback %d, the sum of the accounts and the check of their index are %s", round+1, got)

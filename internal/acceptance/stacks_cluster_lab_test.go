@@ -111,7 +111,7 @@ func TestOfficialStackMovesAndOutlivesItsNode(t *testing.T) {
 
 	t.Log("a move fails on the new node")
 	w := startWanderer(t, s, 0)
-	says(t, run.fails(config("m3", 3)), "Error: Rolled back", "on node m3 is kept as old-shop-db-")
+	says(t, run.rollsBack(config("m3", 3), failedMigration), "on node m3 is kept as old-shop-db-")
 	w.stop()
 	runs("shop-db,RUNNING,m2 shop-web,RUNNING,m2")
 	if lost, _ := w.lost(s, "shop-db"); lost > 0 {

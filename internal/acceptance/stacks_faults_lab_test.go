@@ -105,9 +105,7 @@ func TestOnHostStack(t *testing.T) {
 	h.Shell(t, "ip route replace "+listen+" via $(incus network get "+overlay+" volatile.network.ipv4.address)") // see OverlayAddress
 	s.inside("shop-web", "echo row >/db/rows; echo row >/media/rows")
 	serves()
-	if out := run.fails(config(3)); !words("Error: Rolled back").MatchString(out) {
-		t.Errorf("want a rollback:\n%s", out)
-	}
+	run.rollsBack(config(3), failedMigration)
 	serves()
 	run.write(config(1))
 	run.settled()
@@ -141,15 +139,15 @@ func TestOfficialStackRollsBackInAFullPool(t *testing.T) {
 	run.apply(config("shop", "copies", ""))
 	s.inside("shop-web", "echo before >/data/rows")
 	out := run.fails(config("shop", "copies", "yes"))
-	outputHas(t, out, "Error: Rollback failed", "rollout.keep_failed_data = false")
+	outputHas(t, out, "Error: Rollback failed", "the main process of shop-web exited", "rollout.keep_failed_data = false")
 	run.apply(strings.Replace(config("shop", "copies", ""), "rollout = {", "rollout = { keep_failed_data = false,", 1))
 	s.prints("shop-web", "cat /data/*", "before")
 	run.settled()
 
 	run.apply(config("blog", "small", ""))
 	s.inside("blog-web", "echo before >/data/rows")
-	out = run.fails(config("blog", "small", "yes"))
-	outputHas(t, out, "Error: Rolled back", "Warning: Pool is nearly full")
+	out = run.rollsBack(config("blog", "small", "yes"), "the main process of blog-web exited")
+	outputHas(t, out, "Warning: Pool is nearly full")
 	s.prints("blog-web", "cat /data/*", "before")
 	s.incus("storage", "volume", "snapshot", "delete", "small", "blog-data", named(t, out, `delete small blog-data (blog-failed-[0-9-]+)`)[0])
 	soon(t, "the space is free again", func() error {

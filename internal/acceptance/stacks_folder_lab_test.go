@@ -124,9 +124,7 @@ func (s *stage) runStandIns(name string, port int) {
 		}
 	}
 	run.apply(config(2))
-	if out := run.fails(config(3)); !words("Error: Rolled back").MatchString(out) {
-		s.t.Errorf("want a rollback:\n%s", out)
-	}
+	run.rollsBack(config(3), failedMigration)
 	for instance, all := range folders {
 		for _, folder := range all {
 			s.prints(instance, "cat "+folder+"/rows; echo $RELEASE", "row\n2")

@@ -86,7 +86,7 @@ docker exec -w /library photos-web-1 sh -c 'mkdir -m 2750 a empty; for n in $(se
 	run.settled()
 
 	run.file("photos/.env", "TAG=3")
-	says(t, run.fails(s.provider()+block(1)), "Error: Rolled back")
+	run.rollsBack(s.provider()+block(1), failedMigration)
 	same("after a failed update", here(), want)
 
 	s.inside("photos-db", "psql -U postgres -c 'insert into rows values (5)'")
@@ -107,7 +107,6 @@ func TestOfficialImportIsCompleteOrAbsent(t *testing.T) {
 	disk := filepath.Join(l.Server().Dir, "storage-pools", small, "custom")
 	changeServer(t, "mount -t tmpfs -o size=8m none "+disk, "umount -l "+disk)
 	s, source := newStageOn(t, l), serverFolder(t)
-	moveFolderIntoVolume(t, newStageOn(t, l))
 	run := s.cli()
 	run.file("shop/compose.yaml", `{services: {web: {image: "example/service:${TAG:-1}", environment: {STANDIN_FAILS: 1}, volumes: [a1:/a, b1:/b]}},
   volumes: {a1: , b1: }}`)
@@ -165,11 +164,24 @@ services:
     entrypoint:
       - sh
       - -c
-      - exec 3>>/config/rows; trap 'echo stop >&3; exit 0' TERM; echo $$RELEASE >&3; [ $$RELEASE != 3 ] || exit 1; while :; do sleep 3600 & wait; done
+      - |
+        exec 3>>/config/rows; trap 'echo stop >&3; exit 0' TERM; echo $$RELEASE >&3
+        [ $$RELEASE != 3 ] || { echo the migration failed after $$(cat /config/rows); exit 1; }
+        while :; do sleep 3600 & wait; done
 `
 
-// moveFolderIntoVolume imports a folder that the stack's own service uses.
-func moveFolderIntoVolume(t *testing.T, s *stage) {
+// TestOfficialImportIntoARunningStack imports a folder that the stack's own service uses.
+func TestOfficialImportIntoARunningStack(t *testing.T) {
+	for name, settings := range map[string]string{
+		"default": "",
+		// This service has other user IDs on the server than the container that copies its files.
+		"privileged": `overrides = { web = { config = { "security.privileged" = "true" } } }`,
+	} {
+		t.Run(name, func(t *testing.T) { moveFolderIntoVolume(t, newStage(t), settings) })
+	}
+}
+
+func moveFolderIntoVolume(t *testing.T, s *stage, settings string) {
 	run, folder := s.cli(), serverFolder(t)
 	run.file("diary/compose.yaml", diaryProject)
 	config := func(tag int, data string, more ...string) string {
@@ -178,14 +190,17 @@ func moveFolderIntoVolume(t *testing.T, s *stage) {
 	imported := fmt.Sprintf("volumes = { config = { import_from = %q } }", folder)
 	run.apply(config(1, folder))
 	says(t, run.fails(config(1, "config")), "import_from")
-	says(t, run.fails(config(3, "config", imported)), "Error: Rolled back")
+	run.rollsBack(config(3, "config", imported), failedMigration+" after 1 stop 3")
 	s.prints("diary-web", "cat /config/rows", "1\nstop\n1")
-	const privileged = `overrides = { web = { config = { "security.privileged" = "true" } } }`
-	run.apply(config(2, "config", imported, privileged))
+	run.apply(config(2, "config", imported, settings))
 	s.prints("diary-web", "cat /config/rows; stat -c %u /config/rows", "1\nstop\n1\nstop\n2\n0")
 	run.settled()
-	says(t, run.fails(config(2, serverFolder(t), privileged)), "has no files")
-	run.apply(config(2, folder, privileged))
+	says(t, run.fails(config(2, serverFolder(t), settings)), "has no files")
+	run.apply(config(2, folder, settings))
 	s.prints("diary-web", "cat /config/rows", "1\nstop\n1\nstop\n2")
+
+	run.apply(config(2, folder, settings, fmt.Sprintf("adopt_folders = [%q]", folder)))
+	mustShell(t, "rm "+folder+"/rows")
+	s.prints("diary-web", "cat /config/rows; stat -c %u /config/rows", "1\nstop\n1\nstop\n2\nstop\n2\n0")
 	run.destroy()
 }

@@ -235,9 +235,7 @@ services:
     image: postgres:17.6
     entrypoint: [psql, "postgres://miniflux:secret@db/miniflux", -c, "delete from categories; alter table schema_version rename version to v"]
 `))
-	if !words("Error: Rolled back").MatchString(out) || !words("Last output of miniflux-miniflux").MatchString(out) {
-		t.Errorf("want a rollback because of Miniflux:\n%s", out)
-	}
+	outputHas(t, out, "Error: Rolled back", "Last output of miniflux-miniflux", `relation "schema_version" already exists`)
 	rows(3)
 	run.write(config("2.3.6", ""))
 	run.settled()

@@ -125,7 +125,7 @@ volumes: {share: }
 		}
 	}
 	answer()
-	outputHas(t, run.fails(s.provider()+stack("shop", `variables = { MORE = "echo broken; exit 1" }`)), "Error: Rolled back", "broken")
+	run.rollsBack(s.provider()+stack("shop", `variables = { MORE = "echo broken; exit 1" }`), "broken")
 	answer()
 	run.destroy()
 }

@@ -71,7 +71,7 @@ services: {web: {image: "example/service:%d", user: "1000:1000", environment: {S
 	lines := linesToCopy(t, run.fails(config(1, share+":/share")))
 	s.prints("shop-web", "ls /dev/shm", "running")
 
-	says(t, run.fails(config(3, share+":/share", lines[0])), "Error: Rolled back")
+	run.rollsBack(config(3, share+":/share", lines[0]), failedMigration)
 	intact()
 	for n, line := range lines {
 		run.apply(config(1, share+":/share", line))

@@ -71,7 +71,7 @@ func (s *swarm) rolls(writers ...string) {
 	}
 	requests := load.StartFrom(s.t.Context(), s.dial, s.url+"/release", 2)
 	says(s.t, s.applies(s.config(2)), "Rolling update")
-	says(s.t, s.fails(s.config(3)), "Error: Rolled back")
+	s.rollsBack(s.config(3), failedMigration)
 	result := requests.Stop()
 	s.t.Logf("a rolling update, and one that fails: %s", result)
 	if result.Failed > 0 || len(result.Bodies) != 3 {

@@ -89,7 +89,7 @@ func (u *upgrade) returnToRestorePoints(tag *movingTag) {
 	u.writeEach(withRows, "second")
 	tag.push("1.36.0")
 	set("release = 2\ndeadline = \"5s\"")
-	says(t, u.earlier.fails(config), "not tried again")
+	says(t, u.earlier.fails(config), status500, "not tried again")
 	set("release = 2")
 	u.registries = append(u.registries, tag)
 	u.record("containers")

@@ -25,6 +25,7 @@ x-scenario:
   name: share without ID-mapped mounts
   before: mount -t ramfs none /SERVER; chown 1000:1000 /SERVER; chmod 750 /SERVER
   after: umount -l /SERVER
+  # The provider refuses such a share, and offers this line. Service b stays unprivileged, and shares a volume with a.
   stack: overrides = { a = { config = { "security.privileged" = "true" } } }
   then: V=2
 services:

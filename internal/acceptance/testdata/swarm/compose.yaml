@@ -10,7 +10,7 @@ services:
       placement: {constraints: [node.role == manager]}
   web:
     image: example/service:${TAG}
-    entrypoint: [sh, -c, '[ "$$RELEASE.$$SLOT" != 3.2 ] && exec service']
+    entrypoint: [sh, -c, '[ "$$RELEASE.$$SLOT" != 3.2 ] && exec service; echo the migration failed; exit 1']
     environment: {SLOT: "{{.Task.Slot}}"}
     healthcheck: {test: [CMD, wget, -q, -O, /dev/null, "http://127.0.0.1:8080/release"], interval: 2s, start_period: 1m}
     tmpfs: [/cache]
