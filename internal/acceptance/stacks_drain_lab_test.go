@@ -192,3 +192,18 @@ func TestOfficialStackWithRestorePointsMovesAround(t *testing.T) {
 	run.apply(config("m2", 1, `restore_point = "shop-g4"`))
 	s.inside("shop-web", "test $(wc -l </files/rows) = 5")
 }
+
+// TestOfficialMovingStackGetsItsEditedFiles writes to a volume while two nodes have it, which needs a temporary container.
+func TestOfficialMovingStackGetsItsEditedFiles(t *testing.T) {
+	t.Parallel()
+	s := newPrivateScene(t)
+	s.ShareRegistry(t)
+	run := &cli{t: t, w: s.w}
+	run.file("shop/compose.yaml", `services: {web: {image: "example/service:1", tmpfs: [/cache], volumes: [./config:/config]}}`)
+
+	for _, node := range []string{"m1", "m2"} {
+		run.file("shop/config/node", node)
+		run.apply(s.block() + stack("shop", fmt.Sprintf("node = %q", node)))
+		s.inside("shop-web", "grep "+node+" /config/node && test $(stat -c %u /config/node) = 0")
+	}
+}
