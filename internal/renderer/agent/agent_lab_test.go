@@ -45,37 +45,28 @@ func awaitReason(t *testing.T, r Renderer, c *renderertest.Container, params map
 	}
 }
 
-func TestLabAgentIsHealthyWhileItsHeartbeatIsFresh(t *testing.T) {
+func TestLabAgentHasItsIdentityAndIsHealthyWhileItsHeartbeatIsFresh(t *testing.T) {
 	t.Parallel()
 	r, params := Renderer{}, map[string]any{"heartbeat_max_age": "4s"}
+	caCertificate, caKey := newCA(t)
+	params["tls"] = map[string]any{"ca_certificate": caCertificate, "ca_key": caKey}
 	a := renderertest.App(t, r, params)
 	c := renderertest.Deploy(t, r, a, "agent/1.0.0")
 	c.AwaitHealthy(t, r, a)
+	findsItsIdentity(t, c)
+	hasItsOwnCertificate(t, c)
 
 	run(t, c, `kill -STOP "$(cat /run/service.pid)"`)
 	awaitReason(t, r, c, params, "old, more than the maximum of 4s")
 	run(t, c, "touch -d '2100-01-01 00:00' /run/homelab-ops/heartbeat")
 	awaitReason(t, r, c, params, "in the future: the clock was set back")
+	run(t, c, "rm /run/homelab-ops/heartbeat")
+	awaitReason(t, r, c, params, "no heartbeat: ")
 	run(t, c, `kill -CONT "$(cat /run/service.pid)"`)
 	c.AwaitHealthy(t, r, a)
 }
 
-func TestLabAgentWithoutHeartbeatIsUnhealthy(t *testing.T) {
-	for image, words := range map[string]string{"agent/2.0.0-bad": "no heartbeat: ", "agent/2.0.1-stale": "more than the maximum of 4s"} {
-		t.Run(image, func(t *testing.T) {
-			t.Parallel()
-			r, params := Renderer{}, map[string]any{"heartbeat_max_age": "4s"}
-			awaitReason(t, r, renderertest.Deploy(t, r, renderertest.App(t, r, params), image), params, words)
-		})
-	}
-}
-
-func TestLabAgentFindsItsIdentity(t *testing.T) {
-	t.Parallel()
-	r := Renderer{}
-	a := renderertest.App(t, r, nil)
-	c := renderertest.Deploy(t, r, a, "agent/1.0.0")
-	c.AwaitHealthy(t, r, a)
+func findsItsIdentity(t *testing.T, c *renderertest.Container) {
 	response, err := http.Get(c.URL("8080") + "identity")
 	if err != nil {
 		t.Fatal(err)
@@ -96,14 +87,7 @@ func TestLabAgentFindsItsIdentity(t *testing.T) {
 	}
 }
 
-func TestLabAgentHasItsOwnCertificate(t *testing.T) {
-	t.Parallel()
-	caCertificate, caKey := newCA(t)
-	r := Renderer{}
-	a := renderertest.App(t, r, map[string]any{"tls": map[string]any{"ca_certificate": caCertificate, "ca_key": caKey}})
-	c := renderertest.Deploy(t, r, a, "agent/1.0.0")
-	c.AwaitHealthy(t, r, a)
-
+func hasItsOwnCertificate(t *testing.T, c *renderertest.Container) {
 	files := map[string]string{}
 	for name, mode := range map[string]int{"tls.crt": 0o644, "tls.key": 0o400, "ca.crt": 0o644} {
 		content, info, err := c.Client.GetInstanceFile(t.Context(), c.Target.Instance, "/etc/homelab-ops/tls/"+name)

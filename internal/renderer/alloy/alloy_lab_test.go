@@ -32,6 +32,7 @@ func loaded(t *testing.T, c *renderertest.Container) string {
 }
 
 func TestLabAlloyReportsSyntaxErrorsAndReloads(t *testing.T) {
+	t.Parallel()
 	for image, where := range map[string]string{"alloy-standin/1.0.0": "listens everywhere", "alloy-standin/1.1.0": "listens on its loopback"} {
 		t.Run(where, func(t *testing.T) {
 			t.Parallel()

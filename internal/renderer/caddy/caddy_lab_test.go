@@ -14,13 +14,25 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/renderertest"
 )
 
-func TestLabCaddyReloadsUnderLoad(t *testing.T) {
+func TestLabCaddyReportsInvalidConfigurationAndReloadsUnderLoad(t *testing.T) {
+	t.Parallel()
 	r := Renderer{}
 	returning := func(text, more string) renderer.App {
 		return renderertest.App(t, r, map[string]any{"config": fmt.Sprintf(":80 {\n\trespond %s\n}\n%s", text, more)})
 	}
+	invalid := renderertest.App(t, r, map[string]any{"config": ":80 {\n\tnonsense\n}"})
+	c := renderertest.Deploy(t, r, invalid, "caddy/trixie")
+	err := r.Healthy(t.Context(), c.Prober, invalid, c.Target)
+	if !errors.Is(err, renderer.ErrTerminal) || !strings.Contains(err.Error(), "unrecognized directive: nonsense") {
+		t.Errorf("%v", err)
+	}
+	// Caddy has exited, so it can't reload. Init starts it again with the fixed files.
 	a := returning("v0", "")
-	c := renderertest.Deploy(t, r, a, "caddy/trixie")
+	for _, file := range renderertest.Desired(t, r, a).InPlace.Files {
+		if err := c.PushFile(t.Context(), c.Target.Instance, file); err != nil {
+			t.Fatal(err)
+		}
+	}
 	c.AwaitHealthy(t, r, a)
 	reload := func(a renderer.App) error {
 		return r.Reload(t.Context(), c, a, c.Target.Instance, renderertest.Desired(t, r, a))
@@ -44,14 +56,5 @@ func TestLabCaddyReloadsUnderLoad(t *testing.T) {
 	t.Log(result, result.Bodies)
 	if result.Failed != 0 || result.Bodies["v30"] == 0 {
 		t.Errorf("%s, answers %v", result, result.Bodies)
-	}
-}
-
-func TestLabCaddyReportsInvalidConfiguration(t *testing.T) {
-	r := Renderer{}
-	a := renderertest.App(t, r, map[string]any{"config": ":80 {\n\tnonsense\n}"})
-	c := renderertest.Deploy(t, r, a, "caddy/trixie")
-	if err := r.Healthy(t.Context(), c.Prober, a, c.Target); !errors.Is(err, renderer.ErrTerminal) || !strings.Contains(err.Error(), "unrecognized directive: nonsense") {
-		t.Errorf("%v", err)
 	}
 }

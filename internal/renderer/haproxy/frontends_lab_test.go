@@ -61,6 +61,7 @@ func everyFrontend(t *testing.T) renderer.App {
 }
 
 func TestLabAllHAProxyReleasesAcceptGeneratedConfigurationWithoutWarnings(t *testing.T) {
+	t.Parallel()
 	every := everyFrontend(t)
 	config := configuration(every)
 	for _, image := range []string{"haproxy/bullseye", "haproxy/bookworm", "haproxy/trixie", "haproxy/forky"} {

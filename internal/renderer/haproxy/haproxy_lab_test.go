@@ -27,13 +27,13 @@ frontend in
 }
 
 func TestLabHAProxyReloadsUnderLoad(t *testing.T) {
+	t.Parallel()
 	for _, image := range []string{"haproxy/bookworm", "haproxy/trixie"} {
 		t.Run(image, func(t *testing.T) {
 			t.Parallel()
 			r := Renderer{}
-			a := renderertest.App(t, r, configReturning("v0", ""))
-			c := renderertest.Deploy(t, r, a, image)
-			c.AwaitHealthy(t, r, a)
+			c := deployInvalidAndRepair(t, image)
+			keepsOldConfigurationIfBindFails(t, c)
 			if err := c.Prober.HTTP(t.Context(), c.Target, renderer.HTTPProbe{Port: 8404}); err != nil {
 				t.Errorf("the statistics page: %v", err)
 			}
@@ -64,12 +64,11 @@ func TestLabHAProxyReloadsUnderLoad(t *testing.T) {
 	}
 }
 
-// "haproxy -c" accepts an address that the instance doesn't have; only the reload fails. haproxy's old workers then
-// close their ports for about a second, so this test ignores failed requests during that reload.
-func TestLabHAProxyReportsInvalidConfigurationAndKeepsTheOldIfBindFails(t *testing.T) {
+// deployInvalidAndRepair returns a healthy container that answers "old".
+func deployInvalidAndRepair(t *testing.T, image string) *renderertest.Container {
 	r := Renderer{}
 	invalid := renderertest.App(t, r, configReturning("x", "    nonsense\n"))
-	c := renderertest.Deploy(t, r, invalid, "haproxy/bookworm")
+	c := renderertest.Deploy(t, r, invalid, image)
 	if err := r.Healthy(t.Context(), c.Prober, invalid, c.Target); !errors.Is(err, renderer.ErrTerminal) || !strings.Contains(err.Error(), "nonsense") {
 		t.Errorf("%v", err)
 	}
@@ -78,6 +77,14 @@ func TestLabHAProxyReportsInvalidConfigurationAndKeepsTheOldIfBindFails(t *testi
 		t.Error(err)
 	}
 	c.AwaitHealthy(t, r, a)
+	return c
+}
+
+// "haproxy -c" accepts an address that the instance doesn't have; only the reload fails. haproxy's old workers then
+// close their ports for about a second, so this test ignores failed requests during that reload.
+func keepsOldConfigurationIfBindFails(t *testing.T, c *renderertest.Container) {
+	r := Renderer{}
+	a := renderertest.App(t, r, configReturning("old", ""))
 	unbindable := renderertest.App(t, r, configReturning("new", "    bind 192.0.2.1:81\n"))
 	if err := r.Reload(t.Context(), c, unbindable, c.Target.Instance, renderertest.Desired(t, r, unbindable)); !errors.Is(err, daemon.ErrNotTaken) {
 		t.Errorf("error for a port that can't be bound: %v", err)

@@ -21,6 +21,7 @@ func webs(t *testing.T, servers ...*server) renderer.App {
 }
 
 func TestLabServersChangeWithoutFailedRequests(t *testing.T) {
+	t.Parallel()
 	for _, image := range []string{"haproxy/bookworm", "haproxy/trixie"} {
 		t.Run(image, func(t *testing.T) {
 			t.Parallel()

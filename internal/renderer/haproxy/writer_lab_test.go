@@ -25,6 +25,7 @@ func writer(t *testing.T, u renderer.Upstream) renderer.App {
 }
 
 func TestLabPrimaryPortNeverReachesStandby(t *testing.T) {
+	t.Parallel()
 	for _, image := range []string{"haproxy/bookworm", "haproxy/trixie"} {
 		t.Run(image, func(t *testing.T) {
 			t.Parallel()
@@ -82,6 +83,7 @@ func TestLabPrimaryPortNeverReachesStandby(t *testing.T) {
 // After a reload, haproxy treats a server as healthy until its first health check. During that time, it must not mistake a
 // standby for the primary just because the standby is the only server that is up.
 func TestLabPrimaryPortDoesNotReachSingleStandby(t *testing.T) {
+	t.Parallel()
 	databases := startDatabases(t, lab.Attach(t), 1)
 	databases.mu.Lock()
 	databases.primary = -1

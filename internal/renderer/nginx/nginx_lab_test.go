@@ -20,13 +20,13 @@ func siteReturning(text string) map[string]any {
 }
 
 func TestLabNginxReloadsUnderLoad(t *testing.T) {
+	t.Parallel()
 	for _, image := range []string{"nginx/bookworm", "nginx/trixie"} {
 		t.Run(image, func(t *testing.T) {
 			t.Parallel()
 			r := Renderer{}
-			a := renderertest.App(t, r, siteReturning("v0"))
-			c := renderertest.Deploy(t, r, a, image)
-			c.AwaitHealthy(t, r, a)
+			c := deployInvalidAndRepair(t, image)
+			keepsOldConfigurationIfBindFails(t, c)
 
 			traffic := load.Start(t.Context(), c.URL("80"), 4)
 			for i := 1; i <= 5; i++ {
@@ -56,23 +56,32 @@ func TestLabNginxReloadsUnderLoad(t *testing.T) {
 	}
 }
 
-func TestLabNginxReportsInvalidConfigurationAndKeepsTheOldIfBindFails(t *testing.T) {
+func listening(t *testing.T, text, more string) renderer.App {
+	config := fmt.Sprintf("error_log /var/log/nginx/error.log;\nevents {}\nhttp { server { listen 80; return 200 %s; } %s }\n", text, more)
+	return renderertest.App(t, Renderer{}, map[string]any{"config": config})
+}
+
+// deployInvalidAndRepair returns a healthy container that answers "old".
+func deployInvalidAndRepair(t *testing.T, image string) *renderertest.Container {
 	r := Renderer{}
-	listening := func(text, more string) renderer.App {
-		return renderertest.App(t, r, map[string]any{"config": fmt.Sprintf("error_log /var/log/nginx/error.log;\nevents {}\nhttp { server { listen 80; return 200 %s; } %s }\n", text, more)})
-	}
-	invalid := listening("invalid", "nonsense;")
-	c := renderertest.Deploy(t, r, invalid, "nginx/bookworm")
+	invalid := listening(t, "invalid", "nonsense;")
+	c := renderertest.Deploy(t, r, invalid, image)
 	err := r.Healthy(t.Context(), c.Prober, invalid, c.Target)
 	if !errors.Is(err, renderer.ErrTerminal) || !strings.Contains(err.Error(), `unknown directive "nonsense"`) {
 		t.Errorf("%v", err)
 	}
 	// nginx exited because of the invalid configuration. When init restarts it, it must use the fixed one.
-	a := listening("old", "")
+	a := listening(t, "old", "")
 	if err := r.Reload(t.Context(), c, a, c.Target.Instance, renderertest.Desired(t, r, a)); err != nil {
 		t.Error(err)
 	}
 	c.AwaitHealthy(t, r, a)
+	return c
+}
+
+func keepsOldConfigurationIfBindFails(t *testing.T, c *renderertest.Container) {
+	r := Renderer{}
+	a := listening(t, "old", "")
 	usePort := incus.ExecPost{Command: []string{"sh", "-c", "busybox nc -ll -p 82 -e cat </dev/null >/dev/null 2>&1 &"}}
 	if result, err := c.Exec(t.Context(), c.Target.Instance, usePort); err != nil || result.ExitCode != 0 {
 		t.Fatal(result, err)
@@ -84,7 +93,7 @@ func TestLabNginxReportsInvalidConfigurationAndKeepsTheOldIfBindFails(t *testing
 		"server { listen 192.0.2.1:81; }": daemon.ErrRefused,  // "nginx -t" detects a missing address
 		"server { listen 82; }":           daemon.ErrNotTaken, // only the reload detects a port in use
 	} {
-		next := listening("new", more)
+		next := listening(t, "new", more)
 		err := r.Reload(t.Context(), c, next, c.Target.Instance, renderertest.Desired(t, r, next))
 		if !errors.Is(err, want) || !strings.Contains(err.Error(), "bind() to") {
 			t.Errorf("%s: %v", more, err)

@@ -84,6 +84,7 @@ func awaitProcesses(t *testing.T, c *renderertest.Container, want []string) {
 }
 
 func TestLabTunnelsThroughEveryTool(t *testing.T) {
+	t.Parallel()
 	a := renderertest.App(t, generic.Stateless{}, nil)
 	c := renderertest.Deploy(t, generic.Stateless{}, a, "sockets/bookworm")
 	renderertest.Eventually(t, "the servers", func() error {
@@ -121,6 +122,8 @@ func TestLabTunnelsThroughEveryTool(t *testing.T) {
 			closeBlockedTunnel(t, c, p, before)
 		})
 	}
+	openManyTunnelsAtOnce(t, c, before)
+	tunnelBreaksWhenInstanceStops(t, c)
 }
 
 func tunnelHTTP(t *testing.T, c *renderertest.Container, p *probe.Prober) {
@@ -193,13 +196,7 @@ func closeBlockedTunnel(t *testing.T, c *renderertest.Container, p *probe.Prober
 	awaitProcesses(t, c, before)
 }
 
-func TestLabManyTunnelsAtOnce(t *testing.T) {
-	a := renderertest.App(t, generic.Stateless{}, nil)
-	c := renderertest.Deploy(t, generic.Stateless{}, a, "sockets/bookworm")
-	renderertest.Eventually(t, "the server", func() error {
-		return c.Prober.TCP(t.Context(), c.Target, renderer.TCPProbe{Port: 7000})
-	})
-	before := settled(t, c)
+func openManyTunnelsAtOnce(t *testing.T, c *renderertest.Container, before []string) {
 	p := fromInside(c, "")
 	began := time.Now()
 	var all, open sync.WaitGroup
@@ -228,12 +225,7 @@ func TestLabManyTunnelsAtOnce(t *testing.T) {
 	awaitProcesses(t, c, before)
 }
 
-func TestLabTunnelBreaksWhenInstanceStops(t *testing.T) {
-	a := renderertest.App(t, generic.Stateless{}, nil)
-	c := renderertest.Deploy(t, generic.Stateless{}, a, "sockets/bookworm")
-	renderertest.Eventually(t, "the server", func() error {
-		return c.Prober.TCP(t.Context(), c.Target, renderer.TCPProbe{Port: 7000})
-	})
+func tunnelBreaksWhenInstanceStops(t *testing.T, c *renderertest.Container) {
 	conn, err := fromInside(c, "").Dial(t.Context(), c.Target, 7000)
 	if err != nil {
 		t.Fatal(err)
@@ -247,8 +239,7 @@ func TestLabTunnelBreaksWhenInstanceStops(t *testing.T) {
 		t.Fatal(err)
 	}
 	got, err := io.ReadAll(conn)
-	if err == nil {
-		t.Errorf("reading returned %q and no error", got)
+	if err == nil || !strings.Contains(err.Error(), "the command ended with exit code") {
+		t.Errorf("reading returned %q, %v", got, err)
 	}
-	t.Log(err)
 }

@@ -17,11 +17,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/renderertest"
 )
 
-func TestLabAllRoutesGiveTheSameResult(t *testing.T) {
+func TestLabProbesOfPortsCommandsAndFiles(t *testing.T) {
+	t.Parallel()
 	a := renderertest.App(t, generic.Stateless{}, nil)
 	c := renderertest.Deploy(t, generic.Stateless{}, a, "nginx/bookworm")
 	renderertest.Eventually(t, "nginx", func() error { return c.Prober.TCP(t.Context(), c.Target, renderer.TCPProbe{Port: 80}) })
+	allRoutesGiveTheSameResult(t, c)
+	probeCommandsAndFiles(t, c)
+}
 
+func allRoutesGiveTheSameResult(t *testing.T, c *renderertest.Container) {
 	fromInside := &probe.Prober{Server: c.Client, Direct: func(context.Context, string, string) (net.Conn, error) {
 		return nil, errors.New("not reachable from this machine")
 	}}
@@ -44,9 +49,7 @@ func TestLabAllRoutesGiveTheSameResult(t *testing.T) {
 	}
 }
 
-func TestLabCommandsAndFiles(t *testing.T) {
-	a := renderertest.App(t, generic.Stateless{}, nil)
-	c := renderertest.Deploy(t, generic.Stateless{}, a, "nginx/bookworm")
+func probeCommandsAndFiles(t *testing.T, c *renderertest.Container) {
 	run := func(command ...string) error {
 		return c.Prober.Exec(t.Context(), c.Target, renderer.ExecProbe{Command: command})
 	}

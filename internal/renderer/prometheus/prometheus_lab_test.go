@@ -51,6 +51,7 @@ func status(t *testing.T, c *renderertest.Container, page string) map[string]str
 }
 
 func TestLabPrometheusReportsInvalidConfigurationAndReloadsWithoutARestart(t *testing.T) {
+	t.Parallel()
 	for _, image := range []string{"prometheus/bookworm", "prometheus/trixie"} {
 		t.Run(image, func(t *testing.T) {
 			t.Parallel()
@@ -106,10 +107,11 @@ func TestLabPrometheusReportsInvalidConfigurationAndReloadsWithoutARestart(t *te
 				t.Log(err)
 			}
 			expectJob("new")
-			if err := reload(job("newer")); err != nil {
+			if err := reload(job("old")); err != nil {
 				t.Fatal(err)
 			}
-			expectJob("newer")
+			expectJob("old")
+			rejectsInvalidConfigurationWithoutPromtool(t, c)
 			if got := status(t, c, "runtimeinfo")["startTime"]; got != started || got == "" {
 				t.Errorf("Prometheus was restarted: its start time changed from %q to %q", started, got)
 			}
@@ -117,12 +119,9 @@ func TestLabPrometheusReportsInvalidConfigurationAndReloadsWithoutARestart(t *te
 	}
 }
 
-func TestLabPrometheusRejectsInvalidConfigurationWithoutPromtool(t *testing.T) {
-	t.Parallel()
+// rejectsInvalidConfigurationWithoutPromtool needs a server with the job "old", and leaves it with the job "new".
+func rejectsInvalidConfigurationWithoutPromtool(t *testing.T, c *renderertest.Container) {
 	r := Renderer{}
-	a := prometheusApp(t, map[string]any{"config": job("old")})
-	c := renderertest.Deploy(t, r, a, "prometheus/trixie")
-	c.AwaitHealthy(t, r, a)
 	for _, config := range []string{job("new") + "nonsense: 1\n", job("new")} {
 		next := prometheusApp(t, map[string]any{"config": config})
 		file := renderertest.Desired(t, r, next).InPlace.Files[0]

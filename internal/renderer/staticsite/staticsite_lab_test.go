@@ -14,6 +14,7 @@ import (
 )
 
 func TestLabStaticSiteUpdatesContentUnderLoad(t *testing.T) {
+	t.Parallel()
 	r := Renderer{}
 	site := func(version int) renderer.App {
 		texts := map[string]any{"index.html": fmt.Sprintf("v%d\n", version), "css/site.css": "body {}", "big.txt": strings.Repeat("x", 1<<20)}
