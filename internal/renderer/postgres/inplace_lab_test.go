@@ -79,14 +79,15 @@ func (s *stage) reload(p renderer.Peer) error {
 	return s.r.Reload(s.t.Context(), s, s.app, p.Instance, renderertest.Desired(s.t, s.r, s.app))
 }
 
-func TestLabReloadDoesNotRestartPostgreSQL(t *testing.T) {
+func TestLabNewClusterStartsWithLatestDataAndReloadsWithoutARestart(t *testing.T) {
 	t.Parallel()
 	for _, image := range sample.Of(t, 1, []string{"postgres/trixie", "postgres/bookworm"}) {
 		t.Run(strings.ReplaceAll(image, "/", " "), func(t *testing.T) {
 			t.Parallel()
 			s := newStage(t, 2, nil)
-			s.form(image)
+			formAgainFromLatestData(t, s, image)
 			leader := s.leader()
+			s.sql(leader.Instance, "drop table rows;") // its numbers would hide lost rows of the writer
 			started := func() (all string) {
 				for _, p := range s.peers {
 					all += s.sql(p.Instance, "select pg_postmaster_start_time();")
@@ -145,18 +146,17 @@ func TestLabReloadDoesNotRestartPostgreSQL(t *testing.T) {
 	}
 }
 
-func TestLabNewClusterStartsWithLatestData(t *testing.T) {
-	t.Parallel()
-	s := newStage(t, 2, nil)
+// formAgainFromLatestData forms a cluster, deletes its instances, and forms a new one on their volumes.
+func formAgainFromLatestData(t *testing.T, s *stage, image string) {
 	volumes := []map[string]map[string]string{s.volume("db-0-data"), s.volume("db-1-data")}
-	form := func(generation int, image string) {
+	form := func(generation int) {
 		s.set(nil)
 		for n, devices := range volumes {
 			s.make(fmt.Sprint(n), generation, image, devices)
 		}
 		s.join()
 	}
-	form(0, "postgres/trixie")
+	form(0)
 	// The leader continues alone, so its standby lacks the new rows.
 	leader := s.leader()
 	for _, p := range s.peers {
@@ -178,7 +178,7 @@ func TestLabNewClusterStartsWithLatestData(t *testing.T) {
 	for _, p := range s.peers {
 		s.wait(s.Client.DeleteInstance(t.Context(), p.Instance))
 	}
-	form(1, "postgres/trixie")
+	form(1)
 	if now := s.leader(); now.Replica != leader.Replica || s.sql(now.Instance, "select count(*) from rows;") != "500" {
 		t.Errorf("the new leader is %s, but the latest data is from %s", now.Instance, leader.Instance)
 	}

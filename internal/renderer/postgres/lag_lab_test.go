@@ -34,8 +34,8 @@ func TestLabDisconnectedStandbyIsNeverPromoted(t *testing.T) {
 			healthy := func() error { return s.r.Healthy(t.Context(), s.Prober, s.app, replica.Target) }
 			err := healthy()
 			s.log("health: %v", err)
-			if err == nil {
-				t.Error("a disconnected standby is healthy")
+			if err == nil || !strings.Contains(err.Error(), "bytes behind the leader") {
+				t.Errorf("the health check of a disconnected standby returned %v", err)
 			}
 			err = s.r.Promote(t.Context(), renderer.Handover{
 				App: s.app, Replica: leader.Replica, Blue: leader.Target, Green: replica.Target, Peers: s.peers, Machine: s, Look: s.Prober,
