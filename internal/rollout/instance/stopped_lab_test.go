@@ -14,6 +14,7 @@ import (
 )
 
 func TestLabStartDuringTheSnapshotsIsNoticed(t *testing.T) {
+	t.Parallel()
 	l := lab.Attach(t)
 	project := l.Project(t)
 	client, err := incus.New(incus.Config{Address: "unix://" + l.Socket(), Project: project})

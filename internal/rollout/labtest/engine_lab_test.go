@@ -100,7 +100,22 @@ const (
 	onNew = "web-0-g1 active 1.1.0 running; web-1-g1 active 1.1.0 running"
 )
 
+// status500 is what a health check reports for the bad, late and corrupt images.
+const status500 = "500 Internal Server Error"
+
+// hasCause reports whether a failure names a cause. The list of earlier checks doesn't count: each start begins with refused connections.
+func hasCause(failure, cause string) bool {
+	latest, _, _ := strings.Cut(failure, "Last health checks")
+	return strings.Contains(latest, cause)
+}
+
+// failedGate reports whether a health gate has failed with a cause.
+func failedGate(err error, cause string) bool {
+	return errors.Is(err, rollout.ErrGate) && hasCause(err.Error(), cause)
+}
+
 func TestSmokeUpgradeDropsNoRequest(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, lab.Attach(t), 2)
 	b.create(t)
 	requests := load.Start(t.Context(), "http://"+b.listen+"/", 4)
@@ -119,6 +134,8 @@ func TestSmokeUpgradeDropsNoRequest(t *testing.T) {
 }
 
 func TestSmokeFailedUpgradeDropsNoRequest(t *testing.T) {
+	t.Parallel()
+	causes := map[string]string{"2.0.0-bad": status500, "2.0.1-dead": "connection refused", "2.0.2-late": status500}
 	for version, kind := range map[string]error{"2.0.0-bad": rollout.ErrGate, "2.0.1-dead": rollout.ErrGate, "2.0.2-late": rollout.ErrSettle} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
@@ -131,8 +148,8 @@ func TestSmokeFailedUpgradeDropsNoRequest(t *testing.T) {
 			result, err := b.upgrade(t.Context(), version)
 			seen := requests.Stop()
 			t.Logf("failed upgrade: %s", seen)
-			if !errors.Is(err, rollout.ErrRolledBack) || !errors.Is(err, kind) {
-				t.Errorf("want a rollback because of %q, got: %v", kind, err)
+			if !errors.Is(err, rollout.ErrRolledBack) || !errors.Is(err, kind) || !hasCause(err.Error(), causes[version]) {
+				t.Errorf("want a rollback because of %q with %q, got: %v", kind, causes[version], err)
 			}
 			if got := state(result.App); got != onOld {
 				t.Errorf("after the failed upgrade: %s, want %s", got, onOld)
@@ -173,27 +190,32 @@ func TestLabNextApplyContinuesAfterServerIsKilled(t *testing.T) {
 }
 
 func TestLabCancelledUpgradeRollsBackOrCompletes(t *testing.T) {
-	for name, tc := range map[string]struct {
+	t.Parallel()
+	b := newBench(t, lab.Attach(t), 2)
+	b.create(t)
+	// Each rollback leaves the App as the next case needs it.
+	for _, tc := range []struct {
+		name  string
 		until func(o inventory.App) bool
 		want  string
 		err   error
 	}{
-		"during the first health gate": {
+		{
+			"during the first health gate",
 			func(o inventory.App) bool {
 				return o.Replicas["0"].Candidate != nil && o.Replicas["0"].Candidate.Running()
 			}, onOld, rollout.ErrRolledBack,
 		},
-		"after the promotion of the first replica": {
+		{
+			"after the promotion of the first replica",
 			func(o inventory.App) bool { return o.Replicas["0"].Active.Tags.Generation == 1 }, onOld, rollout.ErrRolledBack,
 		},
-		"after the promotion of the second replica": {
+		{
+			"after the promotion of the second replica",
 			func(o inventory.App) bool { return o.Replicas["1"].Active.Tags.Generation == 1 }, onNew, nil,
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			b := newBench(t, lab.Attach(t), 2)
-			b.create(t)
+		t.Run(tc.name, func(t *testing.T) {
 			requests := load.Start(t.Context(), "http://"+b.listen+"/", 2)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
@@ -206,16 +228,19 @@ func TestLabCancelledUpgradeRollsBackOrCompletes(t *testing.T) {
 				result, err := b.upgrade(ctx, "1.1.0")
 				done <- ended{result, err}
 			}()
-			waitFor(t, name, func() bool {
+			waitFor(t, tc.name, func() bool {
 				o, err := b.Observe(t.Context(), "web", inventory.App{})
 				return err == nil && tc.until(o)
 			})
 			cancel()
 			end := <-done
 			seen := requests.Stop()
-			t.Logf("%s: %s", name, seen)
+			t.Logf("%s: %s", tc.name, seen)
 			if !errors.Is(end.err, tc.err) {
 				t.Errorf("the upgrade ended with %v, want %v", end.err, tc.err)
+			}
+			if end.err != nil && !errors.Is(end.err, context.Canceled) {
+				t.Errorf("the cause of the rollback is not the cancellation: %v", end.err)
 			}
 			if got := state(end.result.App); got != tc.want {
 				t.Errorf("after the cancelled run: %s, want %s", got, tc.want)
@@ -239,6 +264,7 @@ func waitFor(t *testing.T, what string, is func() bool) {
 }
 
 func TestLabTwoAppsSwitchTheirEndpointsAtTheSameTime(t *testing.T) {
+	t.Parallel()
 	l := lab.Attach(t)
 	b := newBench(t, l, 2)
 	second := b.desired

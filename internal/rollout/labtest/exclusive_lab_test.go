@@ -30,6 +30,7 @@ func (b *bench) sh(t *testing.T, instance, command string) string {
 }
 
 func TestLabRecreateUpdateKeepsDataAndAddress(t *testing.T) {
+	t.Parallel()
 	l := lab.Attach(t)
 	b := newBench(t, l, 1)
 	b.desired.Endpoint = nil
@@ -68,8 +69,8 @@ func TestLabRecreateUpdateKeepsDataAndAddress(t *testing.T) {
 	bad := b.to("2.0.0-bad")
 	bad.Rollout.HealthyDeadline = 8 * time.Second
 	result, err = b.Apply(t.Context(), rollouttest.ToUpdate(bad))
-	if !errors.Is(err, rollout.ErrRolledBack) || !errors.Is(err, rollout.ErrGate) {
-		t.Errorf("want a rollback, got: %v", err)
+	if !errors.Is(err, rollout.ErrRolledBack) || !failedGate(err, status500) {
+		t.Errorf("want a rollback because of status 500, got: %v", err)
 	}
 	if got := state(result.App); got != "web active 1.1.0 running" {
 		t.Errorf("after the failed update: %s", got)

@@ -16,11 +16,17 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 )
 
-// TestLabPrivateFileIsNeverReadableByOthers pushes a secret into a running instance while another user in the instance tries to
-// read it.
-func TestLabPrivateFileIsNeverReadableByOthers(t *testing.T) {
+func TestLabPushedFileStaysPrivateAndInItsInstance(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, lab.Attach(t), 1)
 	b.create(t)
+	privateFileIsNeverReadableByOthers(t, b)
+	fileStaysInItsInstance(t, b)
+}
+
+// privateFileIsNeverReadableByOthers pushes a secret into a running instance while another user in the instance tries to
+// read it.
+func privateFileIsNeverReadableByOthers(t *testing.T, b *bench) {
 	ctx, stop := context.WithCancel(t.Context())
 	caught := make(chan string, 1)
 	go func() {
@@ -50,11 +56,9 @@ func TestLabPrivateFileIsNeverReadableByOthers(t *testing.T) {
 	}
 }
 
-// TestLabFileStaysInItsInstance pushes files through symbolic links in an instance. The target directory exists both in the
+// fileStaysInItsInstance pushes files through symbolic links in an instance. The target directory exists both in the
 // instance and on the host. The files must not reach the host.
-func TestLabFileStaysInItsInstance(t *testing.T) {
-	b := newBench(t, lab.Attach(t), 1)
-	b.create(t)
+func fileStaysInItsInstance(t *testing.T, b *bench) {
 	outside := t.TempDir() // on the host; the instance gets a directory with the same path
 	up := strings.Repeat("../", 30)
 	b.sh(t, "web-g0", "mkdir -p '"+outside+"'; ln -s '"+outside+"' /absolute; ln -s '"+up+outside[1:]+"' /relative; ln -s /proc/1/root/"+outside+" /kernel")

@@ -31,6 +31,7 @@ func (d imageDeleter) CreateInstance(ctx context.Context, post incus.InstancesPo
 }
 
 func TestOfficialDeletedImageIsDownloadedAgain(t *testing.T) {
+	t.Parallel()
 	l := lab.Attach(t)
 	b := newBench(t, l, 1)
 	_, err := l.Incus(t.Context(), "project", "set", b.client.Project(), "features.images=true")

@@ -110,6 +110,9 @@ func (p *pair) kill(want plan.Request, at killPoint, migrated string) {
 		return nil
 	})
 	engine.Log = func(_ context.Context, message string, _ map[string]any) {
+		if !dead.Load() {
+			checkCause(p.t, message, "connection refused")
+		}
 		if regexp.MustCompile(at.line).MatchString(message) && !reached.Swap(true) {
 			dead.Store(at.call == "")
 		}
@@ -137,6 +140,7 @@ var jointPoints = map[string][]killPoint{
 // TestTortureKilledJointUpdateKeepsAppAndDatabaseTogether kills an update, a failing update and a return to a restore point. The next apply
 // is that of the App, or every other time that of its database.
 func TestTortureKilledJointUpdateKeepsAppAndDatabaseTogether(t *testing.T) {
+	t.Parallel()
 	for strategy, points := range jointPoints {
 		t.Run(strategy, func(t *testing.T) {
 			t.Parallel()
@@ -153,7 +157,7 @@ func TestTortureKilledJointUpdateKeepsAppAndDatabaseTogether(t *testing.T) {
 				switch strategy {
 				case "rollback":
 					want = p.wiki("2.0.1-dead", "")
-					want.Rollout.HealthyDeadline = 2 * time.Second
+					want.Rollout.HealthyDeadline = 8 * time.Second
 				case "return":
 					want, migrated = p.wiki(other, p.newestPoint(other)), ""
 				}

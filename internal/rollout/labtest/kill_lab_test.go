@@ -40,6 +40,7 @@ type testApp struct {
 	guarded  bool     // old instances must not be changed before new ones are promoted
 	alone    bool     // two instances must not run at the same time
 	loaded   bool     // send requests to the endpoint; all must succeed
+	cause    string   // why the killed run rolls back; empty if it doesn't
 
 	// next returns two operations: an apply or destroy that is killed, and the next apply or destroy.
 	next func(t *testing.T, turn int) (killed, then work)
@@ -144,7 +145,7 @@ func (p *testApp) killAt(t *testing.T, turn int, point killPoint) (o outcome) {
 	killed, then := p.next(t, turn)
 	p.guard(t)
 	requests, writers := p.load(t), p.watchWriters(t)
-	line, call := p.killIn(t, killed, point, func(string) {})
+	line, call := p.killIn(t, killed, point, func(line string) { checkCause(t, line, p.cause) })
 	o.at = strings.TrimSpace(fmt.Sprintf("%q %s", line, call))
 	if p.checkKilled != nil {
 		o.wrong.other = append(o.wrong.other, p.checkKilled(t)...)
@@ -171,6 +172,14 @@ func (p *testApp) killAt(t *testing.T, turn int, point killPoint) (o outcome) {
 		o.wrong.other = append(o.wrong.other, p.checkConverged(t)...)
 	}
 	return o
+}
+
+// checkCause fails the test if a log line begins a rollback without naming the cause.
+func checkCause(t *testing.T, line, cause string) {
+	t.Helper()
+	if strings.HasPrefix(line, "roll back: could not") && !hasCause(line, cause) {
+		t.Errorf("want a rollback because of %q, got: %s", cause, line)
+	}
 }
 
 // load sends requests to the App's endpoint until end is called.

@@ -31,6 +31,7 @@ func TestTortureKilledBlueGreenUpgradeConverges(t *testing.T) {
 // TestTortureKilledRollbackConverges kills runs that roll back, because the new version fails its health gate or fails after its
 // promotion. The next run applies either the previous version or another healthy one.
 func TestTortureKilledRollbackConverges(t *testing.T) {
+	t.Parallel()
 	for version, k := range map[string]killTable{
 		"2.0.0-bad":  {strategy: "rollback-of-candidate", points: inRollback(plan.HaltNew, plan.DeleteNew), sample: 2},
 		"2.0.2-late": {strategy: "rollback-of-promoted", points: inRollback(plan.Demote, plan.RouteBack, plan.DeleteNew), sample: 2},
@@ -38,11 +39,12 @@ func TestTortureKilledRollbackConverges(t *testing.T) {
 		t.Run(version, func(t *testing.T) {
 			k.open = func(t *testing.T) *testApp {
 				p := appWithEndpoint(t)
+				p.cause = status500
 				p.loaded = version == "2.0.0-bad" // the version 2.0.2-late fails some requests after its promotion
 				p.next = func(t *testing.T, turn int) (killed, then work) {
 					killed, then = p.apply(t, version), p.apply(t, p.at)
 					if version == "2.0.0-bad" {
-						killed.Desired.Rollout.HealthyDeadline = 2 * time.Second
+						killed.Desired.Rollout.HealthyDeadline = 8 * time.Second
 					} else {
 						killed.Desired.Rollout.SettleTime = 8 * time.Second
 					}

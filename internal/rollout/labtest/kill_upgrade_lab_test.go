@@ -210,6 +210,7 @@ func clusterUpgrade(t *testing.T) *killedUpgrade {
 }
 
 func TestTortureKilledMajorUpgradeKeepsEveryRow(t *testing.T) {
+	t.Parallel()
 	sample.One(t, map[string]func(*testing.T){"while accepting clients": killUpgradeWhileAccepting, "in each step": killUpgradeInEachStep})
 }
 

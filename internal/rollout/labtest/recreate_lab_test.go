@@ -103,11 +103,11 @@ func (p *volumeBench) succeeded(t *testing.T, want string) func(rollout.Result, 
 
 // rolledBack returns a function that checks the outcome of a run. It fails the test unless the health gate failed and the run was
 // rolled back completely.
-func (p *volumeBench) rolledBack(t *testing.T, want string) func(rollout.Result, error) rollout.Result {
+func (p *volumeBench) rolledBack(t *testing.T, want, cause string) func(rollout.Result, error) rollout.Result {
 	return func(result rollout.Result, err error) rollout.Result {
 		t.Helper()
-		if !errors.Is(err, rollout.ErrRolledBack) || !errors.Is(err, rollout.ErrGate) {
-			t.Errorf("want a rollback because of a failed health gate, got: %v", err)
+		if !errors.Is(err, rollout.ErrRolledBack) || !failedGate(err, cause) {
+			t.Errorf("want a rollback because of a health gate that failed with %q, got: %v", cause, err)
 		}
 		t.Logf("the run failed as expected: %v", err)
 		if got := state(result.App); got != want {
@@ -271,6 +271,7 @@ func (p *volumeBench) waitForSamples(t *testing.T, version string, n int) time.T
 }
 
 func TestLabPrometheusIsRecreated(t *testing.T) {
+	t.Parallel()
 	r := prometheus.Renderer{}
 	watching := func(more string) renderer.Params {
 		params, problems := renderer.CheckParams(r.Type().Params, map[string]any{
@@ -318,7 +319,7 @@ func TestLabPrometheusIsRecreated(t *testing.T) {
 	before = p.samples(t, recent)
 	p.desired.Rollout.HealthyDeadline = 8 * time.Second
 	seen = p.outage("-/ready", func() {
-		result = p.rolledBack(t, "web active 2.53.3 running")(p.to(t, "prometheus/broken", "3.0.0"))
+		result = p.rolledBack(t, "web active 2.53.3 running", "connection refused")(p.to(t, "prometheus/broken", "3.0.0"))
 	})
 	p.checkDowntime(t, "2.53.3 → broken → 2.53.3", result, seen)
 	after := p.samples(t, recent)
@@ -329,7 +330,10 @@ func TestLabPrometheusIsRecreated(t *testing.T) {
 	p.waitForSamples(t, "2.53.3", before["2.53.3"]+3) // Prometheus must continue to collect samples
 }
 
-func TestLabWebAppIsRecreated(t *testing.T) {
+func TestLabWebAppIsRecreatedAndMovedToOtherPools(t *testing.T) {
+	t.Parallel()
+	l := lab.Attach(t)
+	pools := []string{l.Pool(), l.ExtraPool(t, "dir"), l.ExtraPool(t, "btrfs")}
 	r := generic.WebApp{}
 	params, problems := renderer.CheckParams(r.Type().Params, nil)
 	if len(problems) > 0 {
@@ -374,10 +378,10 @@ func TestLabWebAppIsRecreated(t *testing.T) {
 	holds("1.1.0", rows+written, unsure)
 
 	// After the rollback from a version that damages the file, all confirmed rows must exist.
-	p.desired.Rollout.HealthyDeadline = 5 * time.Second
+	p.desired.Rollout.HealthyDeadline = 8 * time.Second
 	before := rows + written
 	seen, written, more := upgrade(func() {
-		result = p.rolledBack(t, "web active 1.1.0 running")(p.to(t, "notes/2.0.0-corrupt", "2.0.0"))
+		result = p.rolledBack(t, "web active 1.1.0 running", status500)(p.to(t, "notes/2.0.0-corrupt", "2.0.0"))
 	})
 	p.checkDowntime(t, "1.1.0 → 2.0.0-corrupt → 1.1.0", result, seen)
 	holds("1.1.0", before+written, unsure+more)
@@ -388,9 +392,12 @@ func TestLabWebAppIsRecreated(t *testing.T) {
 	}
 	good := p.desired.App
 	p.desired.App.Image = ""
-	if result, err := p.to(t, "notes/2.0.0-corrupt", "2.0.0"); !errors.Is(err, rollout.ErrGate) || !result.App.Empty() {
+	if result, err := p.to(t, "notes/2.0.0-corrupt", "2.0.0"); !failedGate(err, status500) || !result.App.Empty() {
 		t.Errorf("the create ended with %v and left %s, want a failed health gate and no instance", err, state(result.App))
 	}
 	p.succeeded(t, "web active 1.1.0 running")(p.to(t, good.Image, good.Version))
 	holds("1.1.0", before+written, unsure+more)
+
+	p.desired.Rollout.HealthyDeadline = 20 * time.Second
+	movesToOtherPools(t, p, pools)
 }

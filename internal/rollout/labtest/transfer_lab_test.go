@@ -5,7 +5,6 @@ package labtest_test
 import (
 	"errors"
 	"net/http"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -18,6 +17,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/machine"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/probe"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
@@ -39,27 +39,16 @@ func volumesIn(t *testing.T, client *incus.Client, pools ...string) []string {
 	return all
 }
 
-func TestLabWebAppMovesToAnotherPool(t *testing.T) {
-	l := lab.Attach(t)
-	pools := []string{l.Pool(), l.ExtraPool(t, "dir"), l.ExtraPool(t, "btrfs")}
-	r := generic.WebApp{}
-	params, problems := renderer.CheckParams(r.Type().Params, nil)
-	if len(problems) > 0 {
-		t.Fatal(problems)
+// movesToOtherPools needs version 1.1.0 of the notes in the first of three pools.
+func movesToOtherPools(t *testing.T, p *volumeBench, pools []string) {
+	table := func() string {
+		return p.ask(t, http.MethodGet, "count", "") + " rows with the sum " + p.ask(t, http.MethodGet, "sum", "")
 	}
-	data := renderer.Volume{Name: "data", Path: "/var/lib/app", Size: "64MiB", Pool: pools[0]}
-	a := renderer.App{AppSpec: renderer.AppSpec{Params: params, Volumes: []renderer.Volume{data}}}
-	p := newVolumeBench(t, r, a, 8080, "notes/1.0.0", "notes/1.1.0", "notes/2.0.0-corrupt")
-	p.succeeded(t, "web active 1.0.0 running")(p.to(t, "notes/1.0.0", "1.0.0"))
-	const rows = 1000
-	for n := 1; n <= rows; n++ {
-		p.ask(t, http.MethodPost, "rows", strconv.Itoa(n))
-	}
+	before := table()
 	holds := func(pool string) {
 		t.Helper()
-		count, sum := p.ask(t, http.MethodGet, "count", ""), p.ask(t, http.MethodGet, "sum", "")
-		if count != strconv.Itoa(rows) || sum != strconv.Itoa(rows*(rows+1)/2) {
-			t.Errorf("the table has %s rows with the sum %s, want it unchanged", count, sum)
+		if got := table(); got != before {
+			t.Errorf("the table has %s, want %s", got, before)
 		}
 		if got := strings.Join(volumesIn(t, p.client, pools...), " "); got != pool+"/web-0-data" {
 			t.Errorf("the volumes are %s, want only one, in %s", got, pool)
@@ -82,15 +71,15 @@ func TestLabWebAppMovesToAnotherPool(t *testing.T) {
 			t.Errorf("the plan of another apply is %v (%v), want none", again.Plan.Steps(), err)
 		}
 	}
-	// Move to a pool with another driver, then to a third pool together with a new version.
-	move(pools[1], "notes/1.0.0", "1.0.0", "web active 1.0.0 running")
-	move(pools[2], "notes/1.1.0", "1.1.0", "web active 1.1.0 running")
+	// Move to a pool with another driver, then to a third pool together with another version.
+	move(pools[1], "notes/1.1.0", "1.1.0", "web active 1.1.0 running")
+	move(pools[2], "notes/1.0.0", "1.0.0", "web active 1.0.0 running")
 
 	// The next version damages the data on the copied volume and never becomes healthy.
 	setPool(pools[0])
-	p.desired.Rollout.HealthyDeadline = 6 * time.Second
+	p.desired.Rollout.HealthyDeadline = 8 * time.Second
 	result, err := p.to(t, "notes/2.0.0-corrupt", "2.0.0")
-	if !errors.Is(err, rollout.ErrRolledBack) || !errors.Is(err, rollout.ErrGate) || state(result.App) != "web active 1.1.0 running" {
+	if !errors.Is(err, rollout.ErrRolledBack) || !failedGate(err, status500) || state(result.App) != "web active 1.0.0 running" {
 		t.Errorf("after the failed move: %s: %v", state(result.App), err)
 	}
 	holds(pools[2])
@@ -138,6 +127,7 @@ func (b *bench) rows(t *testing.T, instance string) string {
 }
 
 func TestLabClusterVolumeMovesWithItsApp(t *testing.T) {
+	t.Parallel()
 	c := lab.AttachCluster(t)
 	b := clusterBench(t, c)
 	b.desired.Group = "manager" // contains only m1
@@ -151,6 +141,9 @@ func TestLabClusterVolumeMovesWithItsApp(t *testing.T) {
 	if err != nil || result.App.Replicas["0"].Active.Node != "m1" || len(result.Plan.Data()) > 0 {
 		t.Fatalf("after the upgrade: %s on %s (%v), want it on m1 without a move of its data", state(result.App), result.App.Replicas["0"].Active.Node, err)
 	}
+	if got := b.rows(t, "web"); got != want {
+		t.Errorf("after the upgrade, web has %q, want %q", got, want)
+	}
 	// If the App is pinned to another node, the replica must move.
 	b.desired.Group, b.desired.Node = "", "m3"
 	result, err = b.Apply(t.Context(), rollouttest.ToUpdate(b.to("1.0.0")))
@@ -160,6 +153,17 @@ func TestLabClusterVolumeMovesWithItsApp(t *testing.T) {
 	t.Logf("%s\n%s\ndowntime %s, warnings %v", result.Plan.Downtime, strings.Join(result.Plan.Steps(), "\n"), result.Downtime["0"].Round(time.Millisecond), result.Warnings)
 	if i := result.App.Replicas["0"].Active; i.Node != "m3" || b.rows(t, i.Name) != want {
 		t.Errorf("%s on %s has %q, want %q", i.Name, i.Node, b.rows(t, i.Name), want)
+	}
+	// The replacement of a deleted instance must start on the node that has the data, although any node is allowed.
+	_, err = c.Incus(t.Context(), "delete", "--force", "web", "--project", b.client.Project())
+	must(t, err)
+	repair := b.to("1.0.0")
+	repair.Node = ""
+	repair.Prior.Generations = map[string]int{"0": 2}
+	result, err = b.Apply(t.Context(), rollouttest.ToUpdate(repair))
+	must(t, err)
+	if i := result.App.Replicas["0"].Active; i.Node != "m3" || b.rows(t, i.Name) != want {
+		t.Errorf("%s is on %s, want it on m3, where its data is", i.Name, i.Node)
 	}
 	// If the configured cluster group doesn't contain the replica's node, the replica must move.
 	b.desired.Group, b.desired.Node = "web", ""
@@ -182,6 +186,9 @@ func TestLabClusterVolumeMovesWithItsApp(t *testing.T) {
 	bad := b.to("2.0.0-bad")
 	bad.Group, bad.Node, bad.Rollout.HealthyDeadline = "", "m3", 8*time.Second
 	result, err = b.Apply(t.Context(), rollouttest.ToUpdate(bad))
+	if !failedGate(err, status500) {
+		t.Errorf("want a health gate that failed with status 500, got: %v", err)
+	}
 	if got := result.App.Replicas["0"].Active; !errors.Is(err, rollout.ErrRolledBack) || got.Name != i.Name || got.Node != i.Node || b.rows(t, i.Name) != want {
 		t.Errorf("after the failed move: %s on %s: %v", got.Name, got.Node, err)
 	}
@@ -193,9 +200,16 @@ func TestLabClusterVolumeMovesWithItsApp(t *testing.T) {
 	if err != nil || nodes[false] != i.Node || nodes[true] != "m3" {
 		t.Errorf("unexpected volumes: %+v (%v)", volumes, err)
 	}
+	_, err = b.Destroy(t.Context(), "web", inventory.App{})
+	must(t, err)
+	volumes, err = b.client.GetStoragePoolVolumes(t.Context(), c.Pool(), incus.AllNames)
+	if err != nil || len(volumes) != 1 || !rollouttest.IsSpare(volumes[0]) {
+		t.Errorf("volumes after the destroy: %v (%v), want only the spare one", volumes, err)
+	}
 }
 
 func TestLabClusterInstanceMovesToAnotherNode(t *testing.T) {
+	t.Parallel()
 	c := lab.AttachCluster(t)
 	b := clusterBench(t, c)
 	b.desired.FixedName, b.desired.App.Name, b.desired.App.Type, b.desired.Node = true, "nas", machine.TypeName, "m1"

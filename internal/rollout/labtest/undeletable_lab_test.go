@@ -19,6 +19,7 @@ import (
 // TestLabIncompleteInstanceDoesNotBlockTheNextRun creates the state that Incus leaves if it crashes while it unpacks an image on
 // btrfs: an instance in the database, and a directory instead of the root disk's subvolume.
 func TestLabIncompleteInstanceDoesNotBlockTheNextRun(t *testing.T) {
+	t.Parallel()
 	l := lab.Attach(t)
 	pool := l.ExtraPool(t, "btrfs")
 	b := newBench(t, l, 2)

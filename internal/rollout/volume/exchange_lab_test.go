@@ -22,6 +22,7 @@ func (refusingRestores) RestoreStoragePoolVolumeSnapshot(context.Context, string
 }
 
 func TestLabAttachedVolumeIsExchangedForItsSnapshot(t *testing.T) {
+	t.Parallel()
 	l := lab.Attach(t)
 	project, pool := l.Project(t), l.Pool()
 	cli := func(arguments ...string) string {
