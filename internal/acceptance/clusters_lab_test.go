@@ -3,7 +3,6 @@
 package acceptance_test
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -80,27 +79,6 @@ output "server" { value = "${data.homelabops_server.this.mode} ${data.homelabops
 	s.refused("Unexpected cluster_group")
 }
 
-func TestLabClusterSameConfigurationEverywhere(t *testing.T) {
-	t.Parallel()
-	cluster := newScene(t, "agent/1.0.0")
-	single := lab.Attach(t)
-	single.Image(t, "agent/1.0.0")
-	alone := *cluster
-	alone.w = cluster.w.In(t.TempDir())
-	config := agents("agent", "agent/1.0.0")
-	cluster.write(config)
-	alone.do(alone.w.Write("main.tf", fmt.Sprintf("%s\nprovider \"homelabops\" {\n  address = \"unix://%s\"\n  project = %q\n}\n%s", required, single.Socket(), single.Project(t), config)))
-	for name, s := range map[string]*scene{"cluster": cluster, "standalone": &alone} {
-		s.apply()
-		s.settled("the second time, " + name + ",")
-		apps, err := s.w.Instances(t.Context())
-		s.do(err)
-		if got, want := len(apps["agent"]), map[string]int{"cluster": len(lab.FoundingMembers), "standalone": 1}[name]; got != want {
-			t.Errorf("%s: there are %d replicas, want %d: %s", name, got, want, s.replicas("agent"))
-		}
-	}
-}
-
 func TestLabClusterTwoAppsAtOnceWithANewImage(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)
@@ -118,10 +96,12 @@ func TestLabClusterTwoAppsAtOnceWithANewImage(t *testing.T) {
 	s.refused("Two Apps of the same type can't share a node")
 }
 
-func TestLabClusterNodesKnownAfterApply(t *testing.T) {
+func TestLabClusterPerNodeAppIsCreatedEverywhereAndRenamed(t *testing.T) {
 	t.Parallel()
 	s := newScene(t, "agent/1.0.0")
-	s.write("resource \"terraform_data\" \"first\" {}\n" + strings.Replace(agents("agent", "agent/1.0.0"), `"all" {}`, `"all" { depends_on = [terraform_data.first] }`, 1))
+	const first = "resource \"terraform_data\" \"first\" {}\n"
+	config := first + strings.Replace(agents("agent", "agent/1.0.0"), `"all" {}`, `"all" { depends_on = [terraform_data.first] }`, 1)
+	s.write(config)
 	out, err := s.w.Plan(t.Context())
 	if err != nil || out.Code != 2 || !words("+ instances = (known after apply)").MatchString(strings.Join(strings.Fields(out.Text), " ")) {
 		t.Errorf("plan: %v, code %d\n%s", err, out.Code, out.Text)
@@ -129,16 +109,11 @@ func TestLabClusterNodesKnownAfterApply(t *testing.T) {
 	s.apply()
 	s.settled("after the creation")
 	s.expectReplicas("agent", "m1: agent-m1-g0@m1 1.0.0 running", "m2: agent-m2-g0@m2 1.0.0 running", "m3: agent-m3-g0@m3 1.0.0 running")
-}
+	hasOneAgentOnASingleServer(t, s, config)
 
-func TestLabClusterPerNodeAppIsRenamed(t *testing.T) {
-	t.Parallel()
-	s := newScene(t, "agent/1.0.0")
-	s.write(agents("first", "agent/1.0.0"))
-	s.apply()
 	// Replace the resource block with another block. Terraform deletes the old App and creates the new App at the same time.
-	s.write(agents("second", "agent/1.0.0"))
-	s.expectChanges("with another resource", "first -m1", "first -m2", "first -m3", "second +m1", "second +m2", "second +m3")
+	s.write(first + agents("second", "agent/1.0.0"))
+	s.expectChanges("with another resource", "agent -m1", "agent -m2", "agent -m3", "second +m1", "second +m2", "second +m3")
 	s.apply()
 	s.settled("with another resource")
 	// Rename the App. This forces a new resource.
@@ -146,6 +121,21 @@ func TestLabClusterPerNodeAppIsRenamed(t *testing.T) {
 	s.apply()
 	s.settled("under another name")
 	s.expectReplicas("third", "m1: third-m1-g0@m1 1.0.0 running", "m2: third-m2-g0@m2 1.0.0 running", "m3: third-m3-g0@m3 1.0.0 running")
+}
+
+// hasOneAgentOnASingleServer applies the configuration of a cluster to a server without one.
+func hasOneAgentOnASingleServer(t *testing.T, cluster *scene, config string) {
+	single := newStageOn(t, lab.Attach(t), "agent/1.0.0")
+	alone := *cluster
+	alone.w = cluster.w.In(t.TempDir())
+	alone.do(alone.w.Write("main.tf", single.provider()+config))
+	alone.apply()
+	alone.settled("on a single server")
+	apps, err := alone.w.Instances(t.Context())
+	alone.do(err)
+	if len(apps["agent"]) != 1 {
+		t.Errorf("a single server has the replicas %q, want one", alone.replicas("agent"))
+	}
 }
 
 func TestLabClusterSecondPlanOfEveryExampleIsEmpty(t *testing.T) {

@@ -124,7 +124,7 @@ func TestOfficialMinifluxWithItsDatabase(t *testing.T) {
 	s.whileWriting("failed update of a killed PostgreSQL", func() {
 		// A suspended server can't shut down. It is killed, so that the snapshot has the data of a crashed database.
 		s.inside("miniflux-db", `read -r pid <"$PGDATA/postmaster.pid" && kill -STOP "$pid"`)
-		fails(s.miniflux("2.3.6", "17.7", "s3cret"), "lose their connections: miniflux")
+		fails(s.miniflux("2.3.6", "17.7", "s3cret"), "incompatible with server", "lose their connections: miniflux")
 	})
 	if log := s.incus("console", "--show-log", "miniflux-db"); !strings.Contains(log, "automatic recovery in progress") {
 		t.Errorf("PostgreSQL was not killed:\n%s", log)
@@ -135,6 +135,7 @@ func TestOfficialMinifluxWithItsDatabase(t *testing.T) {
 }
 
 // TestOfficialProxiesFollowReplicas updates an App behind Caddy and nginx: first without downtime, then with downtime.
+// In between, a reload of nginx fails.
 func TestOfficialProxiesFollowReplicas(t *testing.T) {
 	s := newStage(t)
 	run := s.cli()
@@ -191,6 +192,10 @@ resource "homelabops_app" "nginx" {
 	run.apply(config("v1.10.3", "replicas = 2"))
 	underLoad(config("v1.10.4", "replicas = 2"), false)
 	run.apply(config("v1.10.4", "replicas = 1"))
+	s.inside("proxy-nginx-g0", `echo 'pid /tmp/pid; error_log /tmp/log; events {} http { access_log off; server { listen 81; } }' >/tmp/conf
+cp /usr/sbin/nginx /tmp/other && /tmp/other -e /tmp/log -c /tmp/conf`)
+	portInUse := strings.Replace(config("v1.10.4", "replicas = 1"), "listen 80;", "listen 80; listen 81;", 1)
+	outputHas(t, run.fails(portInUse), "bind() to 0.0.0.0:81 failed")
 	underLoad(config("v1.10.3", "replicas = 1\n  volumes = { data = { path = \"/data\" } }"), true)
 	run.destroy()
 }

@@ -126,7 +126,7 @@ resource "homelabops_app" "proxy" {
 	backend.apply("web ×1 → ×4", web("web/1.1.0", 4))
 	proxy.settled("with more replicas")
 	backend.must(backend.w.Write("main.tf", web("web/2.0.0-bad", 4)))
-	if out, err := backend.w.Apply(t.Context()); err != nil || out.Code == 0 || !strings.Contains(out.Text, "Rolled back") {
+	if out, err := backend.w.Apply(t.Context()); err != nil || out.Code == 0 || !inOrder("Rolled back", "500 Internal Server Error").MatchString(out.Text) {
 		t.Errorf("the bad release: exit code %d (%v)\n%s", out.Code, err, out.Text)
 	}
 	proxy.settled("after an upgrade that failed")

@@ -150,19 +150,6 @@ resource "homelabops_app" "it" {
 	run.destroy()
 }
 
-func TestOfficialReloadThatCannotBind(t *testing.T) {
-	s := newStage(t)
-	run := s.cli()
-	config := func(listen string) string {
-		return s.oneContainer("nginx", "docker:nginx:1.28.0", `params = { sites = { main = "server { listen 80; `+listen+` }" } }`)
-	}
-	run.apply(config(""))
-	s.incus("exec", "it-g0", "--", "sh", "-c", `echo 'pid /tmp/pid; error_log /tmp/log; events {} http { access_log off; server { listen 81; } }' >/tmp/conf
-cp /usr/sbin/nginx /tmp/other && /tmp/other -e /tmp/log -c /tmp/conf`)
-	outputHas(t, run.fails(config("listen 81;")), "bind() to 0.0.0.0:81 failed")
-	run.destroy()
-}
-
 // busyboxDigest returns the digest of library/busybox:1.37 in the lab's registries.
 func busyboxDigest(t *testing.T) string {
 	t.Helper()
@@ -241,11 +228,10 @@ func TestOfficialImportNeedsTheDigestOfAnImageWithoutATag(t *testing.T) {
 	run.destroy()
 }
 
-// TestOfficialLoginWithSpecialCharacters logs in with characters that a URL must encode, and pulls by tag and digest.
-func TestOfficialLoginWithSpecialCharacters(t *testing.T) {
-	s := newStage(t)
-	run := s.cli()
-	const password = "p@ss/w:o#r%41d! ä"
+// registryWithLogin starts a registry for the user ci@example.net, and returns a provider block that has it as the remote "private".
+func (s *stage) registryWithLogin(password string) string {
+	t := s.t
+	t.Helper()
 	server := httptest.NewServer(registry.Registry{Images: officialDirectories(), Username: "ci@example.net", Password: password})
 	t.Cleanup(server.Close)
 	address := server.Listener.Addr().String()
@@ -254,7 +240,5 @@ func TestOfficialLoginWithSpecialCharacters(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.Remove(insecure) })
-	provider := strings.NewReplacer("127.0.0.1:5001", address, `"ci"`, `"ci@example.net"`).Replace(s.privateRegistry(password))
-	run.apply(provider + busybox("private:library/busybox:1.37@"+busyboxDigest(t)))
-	run.destroy()
+	return strings.NewReplacer("127.0.0.1:5001", address, `"ci"`, `"ci@example.net"`).Replace(s.privateRegistry(password))
 }

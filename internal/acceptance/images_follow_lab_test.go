@@ -149,7 +149,7 @@ resource "homelabops_app" "vault" {
 	curl("/rows", "-d", "2")
 
 	outputHas(t, show("The tag refers to a bad build.", 2, plan...), good, bad, `"1.35.0" -> "1.36.0"`)
-	outputHas(t, show("The bad build is applied.", 1, "apply", "plan"), "Rolled back", "not tried again")
+	outputHas(t, show("The bad build is applied.", 1, "apply", "plan"), "Rolled back", "500 Internal Server Error", "not tried again")
 	serves("1.35.0", "2")
 
 	outputHas(t, show("The next plan.", 0, plan...), "No changes", "Update held back", "was rolled back")

@@ -45,10 +45,10 @@ func TestOfficialProcessRunsAsInDocker(t *testing.T) {
   command            = ["report", "two\nlines\n"]
   args               = ["'both' \"quotes\" \\n\r", ""]
   environment        = { "discovery.type" = "single-node" }
-  config             = { "security.privileged" = "true" }
   secrets_wo         = { key = "hush" }
   secrets_wo_version = 1`) + reporting("init", "1.1", "init = true\nstdin_open = true") +
-			reporting("daemon", "1.1", "init = true\n"+`command = ["sh", "-c", "report &"]`)
+			reporting("daemon", "1.1", "init = true\n"+`command = ["sh", "-c", "report &"]`) +
+			reporting("privileged", "1.1", `user = "other"`+"\n"+`config = { "security.privileged" = "true" }`)
 	}
 	run.apply(config("other"))
 	run.settled()
@@ -84,7 +84,8 @@ func TestOfficialProcessRunsAsInDocker(t *testing.T) {
 	row("user by name", "1001:1001 /srv", file("named", "user"))
 	row("its environment", "HOME=/home/other discovery.type=single-node", variables("named", "HOME", "discovery.type"))
 	row("its volume and secret", "1001:1001 1001", in("named", "echo $(stat -c %u:%g /data) $(stat -c %u /etc/homelab-ops/secrets/key)"))
-	row("groups, privileged", "1001 2000", file("named", "groups"))
+	row("its groups", "1001 2000", file("named", "groups"))
+	row("groups, privileged", "1001 2000", file("privileged", "groups"))
 	row("groups, unprivileged", "1000 2000", file("plain", "groups"))
 	row("exec check", "1000:1000 /srv /home/app image .", file("plain", "check"))
 	row("exec check, user by name", "1001:1001 /srv /home/other image image.", file("named", "check"))

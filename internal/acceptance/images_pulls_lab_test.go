@@ -57,7 +57,8 @@ func TestOfficialPullsAreFew(t *testing.T) {
 	}
 	const images = 2
 	run.file("shop/compose.yaml", "services:\n"+tags.pushServices(images))
-	run.fails(s.provider() + stack("shop", "follow_tags = true", `variables = { STATUS = "1" }`))
+	failure := run.fails(s.provider() + stack("shop", "follow_tags = true", `variables = { STATUS = "1" }`))
+	outputHas(t, failure, "the main process of shop-s", "exited")
 	counted("the first apply", 3*images)
 	run.apply(s.provider() + stack("shop", "follow_tags = true"))
 	counted("the second try", 0)

@@ -37,10 +37,12 @@ resource "homelabops_app" "files" {
 }
 
 // TestOfficialContainerSettings replaces the command of an image from a private registry. Like all tests of official images, it needs Incus 7.
+// It logs in with characters that a URL must encode, and pulls by tag and digest.
 func TestOfficialContainerSettings(t *testing.T) {
 	s := newStage(t)
 	run := s.cli()
-	run.apply(s.privateRegistry("lab") + busybox("private:library/busybox:1.37"))
+	const plain = "hunter2" // the part of the password that no encoding changes
+	run.apply(s.registryWithLogin("p@ss/w:o#r%41d! ä"+plain) + busybox("private:library/busybox:1.37@"+busyboxDigest(t)))
 	run.settled()
 	got, err := s.Incus(t.Context(), "exec", "--project", s.project, "files-g0", "--", "cat", "/tmp/user")
 	if err != nil || got != "1000\n/srv\n" {
@@ -48,7 +50,7 @@ func TestOfficialContainerSettings(t *testing.T) {
 	}
 	s.incus("stop", "files-g0", "--timeout", "60") // fails if the process ignores the stop signal
 	state, err := os.ReadFile(filepath.Join(run.w.Dir, "terraform.tfstate"))
-	if err != nil || strings.Contains(string(state), `"lab"`) {
+	if err != nil || strings.Contains(string(state), plain) {
 		t.Errorf("the state contains the password, or can't be read: %v", err)
 	}
 	run.destroy()

@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -133,15 +134,18 @@ func TestLabUnmanagedInstanceIsImported(t *testing.T) {
 func TestLabInstanceThatCannotStartIsDeleted(t *testing.T) {
 	s := newStage(t, "web/1.0.0")
 	// The first limit prevents the start. With the second, the web server runs out of memory, but init may survive.
-	for _, limit := range []string{"4KiB", "1MiB"} {
-		s.run(resource.TestStep{Config: s.nas("web/1.0.0", fmt.Sprintf(`limits = { memory = %q }`, limit), probedMachine, shortRollout), ExpectError: words("Everything that was created has been removed")})
+	removed := words("Everything that was created has been removed")
+	for limit, cause := range map[string]string{"4KiB": `LXC\s+reports`, "1MiB": `main\s+process\s+of\s+nas\s+exited|connection\s+refused`} {
+		s.run(resource.TestStep{
+			Config:      s.nas("web/1.0.0", fmt.Sprintf(`limits = { memory = %q }`, limit), probedMachine, shortRollout),
+			ExpectError: regexp.MustCompile(fmt.Sprintf("(?s)(%s).*%s", cause, removed)),
+		})
 		if err := s.has(); err != nil {
 			t.Error(err)
 		}
 	}
-	// The server has no QEMU, so the virtual machine can't start.
 	s.run(
-		resource.TestStep{Config: s.nas("web/1.0.0", `type = "virtual-machine"`, shortRollout), ExpectError: words("nas")},
+		resource.TestStep{Config: s.nas("web/1.0.0", `type = "virtual-machine"`, shortRollout), ExpectError: words("is for a container, not for a")},
 		resource.TestStep{Config: s.nas("web/1.0.0", probedMachine, shortRollout)},
 		resource.TestStep{Config: s.nas("web/1.0.0", probedMachine, shortRollout), ConfigPlanChecks: emptyPlan()},
 	)

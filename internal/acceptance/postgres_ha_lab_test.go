@@ -177,6 +177,7 @@ func (d *database) leader() string {
 }
 
 func TestTorturePostgresLosesNothing(t *testing.T) {
+	t.Parallel()
 	sample.One(t, map[string]func(*testing.T){"updates": moduleIsUpdatedDuringWrites, "kills": leaderAndProviderAreKilled})
 }
 

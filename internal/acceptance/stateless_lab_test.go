@@ -16,6 +16,7 @@ import (
 
 func TestLabCreateUpgradeAndDestroy(t *testing.T) {
 	s := newStage(t, "web/1.0.0", "web/1.1.0")
+	inPlace := []string{`description = "the shop"`, `limits = { memory = "64MiB", processes = "100" }`}
 	s.run(
 		resource.TestStep{
 			Config: s.web("web/1.0.0", 2),
@@ -35,35 +36,28 @@ func TestLabCreateUpgradeAndDestroy(t *testing.T) {
 				known(attribute("endpoints").AtSliceIndex(0), is("tcp://"+s.listen+":80"))),
 			Check: func(_ *terraform.State) error { return s.has("web-0-g1", "web-1-g1") },
 		},
-	)
-	if err := s.has(); err != nil {
-		t.Errorf("after the destroy: %v", err)
-	}
-}
-
-func TestLabChangesInPlaceAndScale(t *testing.T) {
-	s := newStage(t, "web/1.0.0")
-	inPlace := []string{`description = "the shop"`, `limits = { memory = "64MiB", processes = "100" }`}
-	s.run(
-		resource.TestStep{Config: s.web("web/1.0.0", 2)},
 		resource.TestStep{
-			Config: s.web("web/1.0.0", 2, inPlace...),
-			ConfigPlanChecks: planned(updates(), known(replica("0", "instance"), is("web-0-g0")), known(replica("0", "ipv4"), knownvalue.NotNull()),
-				known(attribute("image_fingerprint"), knownvalue.NotNull()), known(attribute("version"), is("1.0.0")),
+			Config: s.web("web/1.1.0", 2, inPlace...),
+			ConfigPlanChecks: planned(updates(), known(replica("0", "instance"), is("web-0-g1")), known(replica("0", "ipv4"), knownvalue.NotNull()),
+				known(attribute("image_fingerprint"), knownvalue.NotNull()), known(attribute("version"), is("1.1.0")),
 				known(attribute("rollout_plan").AtMapKey("strategy"), is("in-place"))),
 			Check: func(_ *terraform.State) error {
-				if got := s.incus("config", "get", "web-1-g0", "limits.memory"); strings.TrimSpace(got) != "64MiB" {
+				if got := s.incus("config", "get", "web-1-g1", "limits.memory"); strings.TrimSpace(got) != "64MiB" {
 					return fmt.Errorf("limits.memory is %q", got)
 				}
 				return nil
 			},
 		},
 		resource.TestStep{
-			Config:           s.web("web/1.0.0", 3, inPlace...),
-			ConfigPlanChecks: planned(known(replica("0", "ipv4"), knownvalue.NotNull()), known(replica("2", "instance"), is("web-2-g0")), known(attribute("image_fingerprint"), knownvalue.NotNull())),
+			Config: s.web("web/1.1.0", 3, inPlace...),
+			ConfigPlanChecks: planned(known(replica("0", "ipv4"), knownvalue.NotNull()), known(replica("2", "instance"), is("web-2-g0")),
+				known(attribute("image_fingerprint"), knownvalue.NotNull())),
 		},
-		resource.TestStep{Config: s.web("web/1.0.0", 1, inPlace...), Check: func(_ *terraform.State) error { return s.has("web-0-g0") }},
+		resource.TestStep{Config: s.web("web/1.1.0", 1, inPlace...), Check: func(_ *terraform.State) error { return s.has("web-0-g1") }},
 	)
+	if err := s.has(); err != nil {
+		t.Errorf("after the destroy: %v", err)
+	}
 }
 
 func TestLabImportBlockGivesAnEmptyPlan(t *testing.T) {

@@ -174,6 +174,9 @@ func (d *terminal) stopped(i interruption, out terraform.Output, state []string,
 	if !strings.Contains(strings.Join(strings.Fields(out.Text), " "), said) {
 		d.t.Errorf("%s %s: the CLI does not say %q:\n%s", i.verb, i.when, said, out.Text)
 	}
+	if i.verb == "upgrade" && !i.finishes {
+		outputHas(d.t, out.Text, "run was cancelled")
+	}
 	if i.verb == "destroy" {
 		for name, i := range left {
 			if !runs(i) {

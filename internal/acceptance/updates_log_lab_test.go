@@ -34,6 +34,6 @@ func TestLabLogShowsEachStep(t *testing.T) {
 
 	bad := strings.Replace(s.web("web/2.0.0-bad", 2), `healthy_deadline = "60s"`, `healthy_deadline = "20s"`, 1)
 	expect(run.fails(bad), "web, replica 1 of 2: web-0-g2 is not healthy yet", "web: roll back", "deleted web-0-g2", "web: apply failed",
-		"Error: Rolled back", "Last health checks of web-0-g2:", "Last output of web-0-g2:")
+		"Error: Rolled back", "Last health checks of web-0-g2:", "500 Internal", "Last output of web-0-g2:")
 	run.destroy()
 }

@@ -13,6 +13,7 @@ import (
 
 // TestLabMissingAppIsPlannedAgain runs the real CLI, because versions of the CLI handle a missing resource differently.
 func TestLabMissingAppIsPlannedAgain(t *testing.T) {
+	t.Parallel()
 	l := lab.Attach(t)
 	l.Image(t, "web/1.0.0")
 	project := l.Project(t)

@@ -5,6 +5,7 @@ package acceptance_test
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -57,22 +58,38 @@ func (s *stage) holds(instance, file, want string) error {
 	return nil
 }
 
+// inOrder matches an error that has the texts in this order.
+func inOrder(texts ...string) *regexp.Regexp {
+	var patterns []string
+	for _, text := range texts {
+		patterns = append(patterns, words(text).String())
+	}
+	return regexp.MustCompile(strings.Join(patterns, ".*"))
+}
+
 func TestLabVolumeIsResizedKeptAndReused(t *testing.T) {
-	s := newStage(t, "web/1.0.0", "web/1.1.0", "web/2.0.0-bad")
+	s := newStage(t, "web/1.0.0", "web/1.1.0", "web/1.2.0")
 	strategy := attribute("rollout_plan").AtMapKey("strategy")
+	endpoint := fmt.Sprintf("endpoint = { listen_address = %q, ports = [{ listen = 80, target = 8080 }] }", s.listen)
+	config := func(image, volume string, allow bool) string {
+		return s.keeper(image, `uid = 472, mode = "0750", `+volume, allow, endpoint)
+	}
 	s.run(
 		resource.TestStep{
-			Config:           s.keeper("web/1.0.0", `size = "64MiB"`, false),
+			Config:           config("web/1.0.0", `size = "64MiB"`, false),
 			ConfigPlanChecks: planned(known(attribute("class"), is("exclusive"))),
 			Check: func(_ *terraform.State) error {
 				s.inside("web", "echo precious > /data/file && sync")
+				if got := s.shows("web", "stat -c '%u %g %a' /data"); got != "472 472 750" {
+					return fmt.Errorf("owner, group and mode of the volume are %q", got)
+				}
 				return nil
 			},
 		},
-		resource.TestStep{Config: s.keeper("web/1.0.0", `size = "64MiB"`, false), ConfigPlanChecks: emptyPlan()},
+		resource.TestStep{Config: config("web/1.0.0", `size = "64MiB"`, false), ConfigPlanChecks: emptyPlan()},
 		// Increase the size while the instance runs.
 		resource.TestStep{
-			Config:           s.keeper("web/1.0.0", `size = "96MiB"`, false),
+			Config:           config("web/1.0.0", `size = "96MiB"`, false),
 			ConfigPlanChecks: planned(updates(), known(strategy, is("in-place")), known(replica("0", "ipv4"), knownvalue.NotNull())),
 			Check: func(_ *terraform.State) error {
 				if got := strings.TrimSpace(s.incus("storage", "volume", "get", s.Pool(), "web-0-data", "size")); got != "96MiB" {
@@ -81,29 +98,40 @@ func TestLabVolumeIsResizedKeptAndReused(t *testing.T) {
 				return s.has("web")
 			},
 		},
-		resource.TestStep{Config: s.keeper("web/1.0.0", `size = "96MiB"`, false), ConfigPlanChecks: emptyPlan()},
-		resource.TestStep{Config: s.keeper("web/1.0.0", `size = "32MiB"`, false), ExpectError: words(`volume "data" would shrink from 96MiB to 32MiB`)},
+		resource.TestStep{Config: config("web/1.0.0", `size = "96MiB"`, false), ConfigPlanChecks: emptyPlan()},
+		resource.TestStep{Config: config("web/1.0.0", `size = "32MiB"`, false), ExpectError: words(`volume "data" would shrink from 96MiB to 32MiB`)},
 		// A new version causes downtime.
-		resource.TestStep{Config: s.keeper("web/1.1.0", `size = "96MiB"`, false), ExpectError: words("would stop web, because only one instance can use volume data (at /data)")},
 		resource.TestStep{
-			Config:           s.keeper("web/1.1.0", `size = "96MiB"`, true),
-			ConfigPlanChecks: planned(updates(), known(strategy, is("recreate")), known(attribute("rollout_plan").AtMapKey("downtime"), knownvalue.NotNull()), known(replica("0", "instance"), is("web"))),
-			Check:            func(_ *terraform.State) error { return s.holds("web", "/data/file", "precious") },
+			Config:      config("web/1.1.0", `size = "96MiB"`, false),
+			ExpectError: words("would stop web, because only one instance can use volume data (at /data)"),
 		},
-		resource.TestStep{Config: s.keeper("web/1.1.0", `size = "96MiB"`, true), ConfigPlanChecks: emptyPlan()},
-		resource.TestStep{Config: s.keeper("web/2.0.0-bad", `size = "96MiB"`, true), ExpectError: words("Rolled back")},
 		resource.TestStep{
-			Config: s.keeper("web/1.1.0", `size = "96MiB"`, true), ConfigPlanChecks: emptyPlan(),
+			Config: config("web/1.1.0", `size = "96MiB"`, true),
+			ConfigPlanChecks: planned(updates(), known(strategy, is("recreate")),
+				known(attribute("rollout_plan").AtMapKey("downtime"), knownvalue.NotNull()), known(replica("0", "instance"), is("web"))),
+			Check: func(_ *terraform.State) error { return s.holds("web", "/data/file", "precious") },
+		},
+		resource.TestStep{Config: config("web/1.1.0", `size = "96MiB"`, true), ConfigPlanChecks: emptyPlan()},
+		// The health check and the endpoint get a port on which nothing listens. The rollback must use the previous ports.
+		resource.TestStep{
+			Config:      strings.ReplaceAll(config("web/1.2.0", `size = "96MiB"`, true), "= 8080", "= 9090"),
+			ExpectError: inOrder("Error: Rolled back", ":9090", "connection refused"),
+		},
+		resource.TestStep{
+			Config: config("web/1.1.0", `size = "96MiB"`, true), ConfigPlanChecks: emptyPlan(),
 			Check: func(_ *terraform.State) error { return s.holds("web", "/data/file", "precious") },
 		},
 		// A tainted App is replaced and keeps its volume.
 		resource.TestStep{
-			Config: s.keeper("web/1.1.0", `size = "96MiB"`, true), Taint: []string{theApp},
+			Config: config("web/1.1.0", `size = "96MiB"`, true), Taint: []string{theApp},
 			ConfigPlanChecks: planned(plancheck.ExpectResourceAction(theApp, plancheck.ResourceActionDestroyBeforeCreate)),
 			Check:            func(_ *terraform.State) error { return s.holds("web", "/data/file", "precious") },
 		},
 		// With retain = false, the volume is deleted with its App.
-		resource.TestStep{Config: s.keeper("web/1.1.0", `size = "96MiB", retain = false`, true), ConfigPlanChecks: planned(updates(), known(strategy, is("in-place")))},
+		resource.TestStep{
+			Config:           config("web/1.1.0", `size = "96MiB", retain = false`, true),
+			ConfigPlanChecks: planned(updates(), known(strategy, is("in-place"))),
+		},
 		resource.TestStep{Config: s.provider(), Check: func(_ *terraform.State) error {
 			if got := s.incus("storage", "volume", "list", s.Pool(), "type=custom", "--format", "csv"); strings.TrimSpace(got) != "" {
 				return fmt.Errorf("these volumes still exist: %s", got)
@@ -111,16 +139,6 @@ func TestLabVolumeIsResizedKeptAndReused(t *testing.T) {
 			return s.has()
 		}},
 	)
-}
-
-func TestLabVolumeGetsItsOwner(t *testing.T) {
-	s := newStage(t, "web/1.0.0")
-	s.run(resource.TestStep{Config: s.keeper("web/1.0.0", `uid = 472, mode = "0750", retain = false`, false), Check: func(*terraform.State) error {
-		if got := s.inside("web", "stat -c '%u %g %a' /data"); got != "472 472 750" {
-			return fmt.Errorf("owner, group and mode of the volume are %q", got)
-		}
-		return nil
-	}})
 }
 
 // TestLabExistingVolumeIsRestoredButNotChanged updates an App whose volume was created by the user. It then rolls back to the first
@@ -139,7 +157,7 @@ func TestLabExistingVolumeIsRestoredButNotChanged(t *testing.T) {
 			s.inside("web", "echo first > /data/file && sync")
 			return nil
 		}},
-		resource.TestStep{Config: config("web/2.0.0-bad"), ExpectError: words("Rolled back")},
+		resource.TestStep{Config: config("web/2.0.0-bad"), ExpectError: inOrder("Rolled back", "500 Internal Server Error")},
 		resource.TestStep{Config: config("web/1.1.0"), Check: func(*terraform.State) error {
 			s.inside("web", "echo second > /data/file && sync")
 			return s.has("web")
