@@ -1,7 +1,6 @@
 package incus
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,22 +12,38 @@ import (
 // A response may come not from Incus but from a proxy or an unrelated server. The client always treats such a response as an error:
 // even a 404 or an empty list says nothing about the objects in Incus.
 
-// readEnvelope parses the JSON envelope in got.raw. It returns an error if the request failed or the response is not from Incus.
-func readEnvelope(got *answer, k call, location string) error {
-	parseErr := json.Unmarshal(got.raw, got)
-	fail := &Error{Method: k.method, Path: withoutSecrets(location), Status: got.code, Message: got.Error}
-	failed := got.Type == "error" || got.code >= 400
-	switch {
-	case parseErr != nil || failed && (got.Type != "error" || got.Error == "") || !failed && got.Type != "sync" && got.Type != "async":
-		return foreign(fail, got, parseErr)
-	case !failed:
-		return nil
+// envelope is the outer object of a response.
+type envelope struct {
+	Type      string `json:"type"`
+	Operation string `json:"operation"`
+	ErrorCode int    `json:"error_code"`
+	Error     string `json:"error"`
+	Metadata  any    `json:"metadata"`
+
+	misfit error // why the metadata doesn't fit its type; only a caller that needs it minds
+}
+
+// readEnvelope parses a response in one pass. If out is a pointer, it gets the metadata. It returns an error if the request failed or the
+// response is not from Incus.
+func readEnvelope(got *answer, k call, location string, out any) (envelope, error) {
+	e, parseErr := parse(got, out)
+	fail := &Error{Method: k.method, Path: withoutSecrets(location), Status: got.code, Message: e.Error}
+	failed := e.Type == "error" || got.code >= 400
+	fromIncus := e.Type == "sync" || e.Type == "async"
+	if failed {
+		fromIncus = e.Type == "error" && e.Error != ""
 	}
-	if got.ErrorCode >= 400 {
-		fail.Status = got.ErrorCode
+	switch {
+	case parseErr != nil || !fromIncus:
+		return e, foreign(fail, got, parseErr)
+	case !failed:
+		return e, nil
+	}
+	if e.ErrorCode >= 400 {
+		fail.Status = e.ErrorCode
 	}
 	if k.longPoll && got.code == http.StatusOK {
-		return nil // the operation failed, but the request for its result succeeded
+		return e, nil // the operation failed, but the request for its result succeeded
 	}
 	fail.Kind = kindOf(fail.Status, fail.Message)
 	if k.leader && strings.Contains(fail.Message, "context deadline exceeded") {
@@ -37,7 +52,34 @@ func readEnvelope(got *answer, k call, location string) error {
 	if k.target && strings.Contains(fail.Message, "Cluster member not found") {
 		fail.Kind = ErrInvalid // not ErrNotFound: the cluster member is missing, but the object may exist
 	}
-	return fail
+	return e, fail
+}
+
+// parse counts null and missing metadata as a misfit, because both would otherwise pass as an empty list or object.
+func parse(got *answer, out any) (e envelope, err error) {
+	if out == nil {
+		out = &struct{}{}
+	}
+	holder := reflect.New(reflect.TypeOf(out)) // points to nil until there is metadata
+	e.Metadata = holder.Interface()
+	err = json.Unmarshal(got.raw, &e)
+
+	due := "an object"
+	if reflect.TypeOf(out).Elem().Kind() == reflect.Slice {
+		due = "a list"
+	}
+	wrong, isWrong := errors.AsType[*json.UnmarshalTypeError](err)
+	switch {
+	case isWrong && strings.HasPrefix(wrong.Field, "metadata."):
+		e.misfit = fmt.Errorf("%w: %s", err, shown(got))
+	case isWrong && wrong.Field == "metadata", err == nil && holder.Elem().IsNil():
+		e.misfit = fmt.Errorf("expected %s, got %s", due, shown(got))
+	case err != nil:
+		return e, err
+	default:
+		reflect.ValueOf(out).Elem().Set(holder.Elem().Elem())
+	}
+	return e, nil
 }
 
 // foreign returns the error for a response that is not from Incus.
@@ -80,20 +122,18 @@ func isStream(resp *http.Response) bool {
 	return resp.StatusCode == http.StatusOK && strings.HasPrefix(resp.Header.Get("Content-Type"), "application/octet-stream")
 }
 
-// decode decodes a response's metadata. It rejects null, which would otherwise be decoded as an empty list or object.
+// decode reads a response that must have metadata.
 func (c *Client) decode(k call, got *answer, out any) error {
-	fail := &Error{Method: k.method, Path: withoutSecrets(c.location(k))}
-	begins, due := byte('{'), "an object"
-	if reflect.TypeOf(out).Elem().Kind() == reflect.Slice {
-		begins, due = '[', "a list"
+	e, err := readEnvelope(got, k, c.location(k), out)
+	if err != nil {
+		return err
 	}
-	if metadata := bytes.TrimSpace(got.Metadata); len(metadata) == 0 || metadata[0] != begins {
-		fail.Message = fmt.Sprintf("unexpected response: expected %s, got %s", due, shown(got))
-		return fail
+	return c.needMetadata(k, e)
+}
+
+func (c *Client) needMetadata(k call, e envelope) error {
+	if e.misfit == nil {
+		return nil
 	}
-	if err := json.Unmarshal(got.Metadata, out); err != nil {
-		fail.Message, fail.Err = fmt.Sprintf("unexpected response: %v: %s", err, shown(got)), err
-		return fail
-	}
-	return nil
+	return &Error{Method: k.method, Path: withoutSecrets(c.location(k)), Message: "unexpected response: " + e.misfit.Error(), Err: e.misfit}
 }

@@ -59,16 +59,20 @@ func (c *Client) start(ctx context.Context, k call) (*operation, error) {
 		return nil, err
 	}
 	op := &operation{client: c, started: k}
-	if got.Type != "async" {
-		op.state.StatusCode = operationSucceeded
+	e, err := readEnvelope(got, k, c.location(k), &op.state)
+	if err != nil {
+		return nil, err
+	}
+	if e.Type != "async" {
+		op.state = operationState{StatusCode: operationSucceeded}
 		return op, nil
 	}
-	if err := c.decode(k, got, &op.state); err != nil {
+	if err := c.needMetadata(k, e); err != nil {
 		return nil, errors.Join(err, ErrOutcomeUnknown)
 	}
 	op.id = op.state.ID
 	if op.id == "" {
-		op.id = operationID(got.Operation)
+		op.id = operationID(e.Operation)
 	}
 	if op.id == "" {
 		return nil, &Error{Method: k.method, Path: withoutSecrets(c.location(k)), Message: "the server returned an operation without an ID", Err: ErrOutcomeUnknown}
@@ -169,15 +173,19 @@ func (o *operation) poll(ctx context.Context) (operationState, error) {
 	if err != nil {
 		return operationState{}, err
 	}
-	if got.Type != "error" {
-		var state operationState
-		return state, o.client.decode(k, got, &state)
+	var state operationState
+	e, err := readEnvelope(got, k, o.client.location(k), &state)
+	if err != nil {
+		return operationState{}, err
 	}
-	if strings.Contains(got.Error, context.DeadlineExceeded.Error()) {
+	if e.Type != "error" {
+		return state, o.client.needMetadata(k, e)
+	}
+	if strings.Contains(e.Error, context.DeadlineExceeded.Error()) {
 		// "context deadline exceeded" can come from the poll or from the operation itself. Read the operation to find out.
 		return o.peek(ctx)
 	}
-	return operationState{ID: o.id, StatusCode: operationFailed, Err: got.Error}, nil
+	return operationState{ID: o.id, StatusCode: operationFailed, Err: e.Error}, nil
 }
 
 // peek reads an operation without waiting.

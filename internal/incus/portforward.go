@@ -83,7 +83,7 @@ func upgradeFailure(resp *http.Response, k call, location string) error {
 	}
 	asked := k
 	asked.method = http.MethodGet // treat it as a read, since connecting has no side effects
-	fail := readEnvelope(&answer{code: resp.StatusCode, header: resp.Header, raw: content}, asked, location)
+	_, fail := readEnvelope(&answer{code: resp.StatusCode, header: resp.Header, raw: content}, asked, location, nil)
 	var failed *Error
 	if !errors.As(fail, &failed) {
 		return &Error{Method: k.method, Path: location, Status: resp.StatusCode, Message: "the server did not open the connection"}

@@ -38,16 +38,8 @@ type call struct {
 	skipTrust bool   // sent without calling ensureTrust first
 }
 
-// answer is a response of the server.
+// answer is a response of the server. If it is JSON with a status of success, nothing has checked it yet: the caller does, as it decodes it.
 type answer struct {
-	Type       string          `json:"type"`
-	Status     string          `json:"status"`
-	StatusCode int             `json:"status_code"`
-	Operation  string          `json:"operation"`
-	ErrorCode  int             `json:"error_code"`
-	Error      string          `json:"error"`
-	Metadata   json.RawMessage `json:"metadata"`
-
 	code   int
 	header http.Header
 	raw    []byte
@@ -244,7 +236,10 @@ func (c *Client) exchange(req *http.Request, k call, location string) (*answer, 
 	if k.stream && isStream(resp) {
 		return got, nil
 	}
-	return got, readEnvelope(got, k, location)
+	if k.stream || k.head || got.code >= http.StatusMultipleChoices {
+		_, err = readEnvelope(got, k, location, nil)
+	}
+	return got, err
 }
 
 // lost returns the error for a request that got no response. The server may still have executed it.

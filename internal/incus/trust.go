@@ -82,7 +82,7 @@ func (c *Client) trusted(ctx context.Context) (bool, error) {
 // succeeds if another process with the same certificate has already used the token.
 func (c *Client) redeem(ctx context.Context) error {
 	body := map[string]any{"type": "client", "trust_token": c.link.cfg.TrustToken}
-	_, err := c.do(ctx, call{method: http.MethodPost, path: apiPath("certificates"), body: body, global: true, skipTrust: true})
+	_, err := c.start(ctx, call{method: http.MethodPost, path: apiPath("certificates"), body: body, global: true, skipTrust: true})
 	if err == nil {
 		return nil
 	}
