@@ -1,25 +1,35 @@
-// Command demo demonstrates the provider on a private Incus server with one stateful and one stateless App. It updates each App
-// while clients use it, first to a good version and then to a bad one, which is rolled back. It deletes everything afterwards,
-// unless KEEP=1 is set. With the argument "stack", it shows the rollback of a stack instead, which needs tools/incus7.
+//go:build linux
+
+// Command demo demonstrates the provider on a private Incus server. Its arguments name the stories, which run at the same time.
+// "apps" updates a stateful and a stateless App while clients use them, first to a good version and then to a bad one, which is rolled back.
+// "stack" shows the rollback of a stack, and needs tools/incus7. It deletes everything afterwards, unless KEEP=1 is set.
 package main
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/load"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/terraform"
 )
 
 // limit is the timeout of the whole demo.
 const limit = 6 * time.Minute
+
+var status500 = regexp.MustCompile(`500\s+Internal\s+Server\s+Error`)
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -48,27 +58,47 @@ func run(ctx context.Context) (err error) {
 			}
 		}()
 	}
-	if slices.Contains(os.Args[1:], "stack") {
-		return stackStory(ctx, l)
+	w, err := terraform.New(ctx, ".", filepath.Join(os.TempDir(), "homelabops-demo"))
+	if err != nil {
+		return err
 	}
+	if !keep {
+		defer os.RemoveAll(w.Dir)
+	}
+
+	var ofStack, ofApps strings.Builder
+	stories, ctx := errgroup.WithContext(ctx)
+	if slices.Contains(os.Args, "stack") {
+		stories.Go(func() error { return stackStory(ctx, l, w, &ofStack) })
+	}
+	if slices.Contains(os.Args, "apps") {
+		stories.Go(func() error { return appsStory(ctx, l, w, keep, &ofApps) })
+	}
+	if err := stories.Wait(); err != nil {
+		return err
+	}
+	fmt.Printf("%s%s\nFinished in %s.\n", &ofStack, &ofApps, time.Since(begin).Round(time.Second))
+	return nil
+}
+
+func appsStory(ctx context.Context, l *lab.Lab, w *terraform.Workspace, keep bool, report io.Writer) error {
 	for _, alias := range []string{"notes/1.0.0", "notes/1.1.0", "notes/2.0.0-corrupt", "web/1.0.0", "web/1.1.0", "web/2.0.0-bad"} {
 		if err := l.Import(ctx, alias, os.Stderr); err != nil {
 			return err
 		}
 	}
-	a, err := newApp(ctx, l)
+	a, err := newApp(l, w)
 	if err != nil {
 		return err
 	}
 	if !keep {
 		defer a.cleanUp(context.WithoutCancel(ctx))
 	}
-	if err := story(ctx, a, "http://"+a.listen+"/"); err != nil {
+	if err := story(ctx, a, "http://"+a.listen+"/", report); err != nil {
 		return err
 	}
-	fmt.Printf("\nFinished in %s.\n", time.Since(begin).Round(time.Second))
 	if keep {
-		fmt.Print(instructions(l, a))
+		fmt.Fprint(report, instructions(l, a))
 	}
 	return nil
 }
@@ -83,7 +113,7 @@ func openLab(ctx context.Context) (l *lab.Lab, ours bool, err error) {
 }
 
 // story runs the steps of the demo. It returns an error if a step doesn't have the expected result.
-func story(ctx context.Context, a *app, url string) error {
+func story(ctx context.Context, a *app, url string, report io.Writer) error {
 	var t table
 	created, err := a.rollOut(ctx, "web", "web/1.0.0")
 	if err != nil {
@@ -112,6 +142,9 @@ func story(ctx context.Context, a *app, url string) error {
 	if err == nil {
 		return fmt.Errorf("the update to the broken image didn't fail")
 	}
+	if !status500.MatchString(errorText(bad.text)) {
+		return fmt.Errorf("the update has not failed because of its health check: %w", err)
+	}
 	t.row("update to web/2.0.0-bad", bad.took, traffic(result), "rolled back, still running "+bad.instances["web"])
 	if result.Failed > 0 {
 		return fmt.Errorf("requests failed during the rollback: %s", result)
@@ -122,9 +155,9 @@ func story(ctx context.Context, a *app, url string) error {
 	}
 	t.row("plan again", pending.took, "", "shows the same change: "+pending.text)
 
-	fmt.Println()
-	t.print(os.Stdout)
-	fmt.Printf("\nTerraform's error for the notes version that damaged its data:\n%s\n", indent(errorText(broken)))
+	fmt.Fprintln(report)
+	t.print(report)
+	fmt.Fprintf(report, "\nTerraform's error for the notes version that damaged its data:\n%s\n", indent(errorText(broken)))
 	return nil
 }
 
@@ -143,6 +176,9 @@ func storyWithData(ctx context.Context, a *app, t *table) (broken string, err er
 	bad, err := a.rollOut(ctx, "notes", "notes/2.0.0-corrupt")
 	if err == nil {
 		return "", errors.New("the update to the notes version that damages its data did not fail")
+	}
+	if !status500.MatchString(errorText(bad.text)) {
+		return "", fmt.Errorf("the update has not failed because of its health check: %w", err)
 	}
 	if written, _, err = rows.result(count); err != nil {
 		return "", err

@@ -1,9 +1,12 @@
+//go:build linux
+
 package main
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -58,12 +61,11 @@ var brokenPage = regexp.MustCompile(`answers\s+500`)
 
 // stackStory updates a stack to a release that migrates the database and then fails, without a rehearsal and with one. The server ends with
 // the demo, so it cleans up nothing there.
-func stackStory(ctx context.Context, l *lab.Lab) error {
-	w, err := terraform.New(ctx, ".", filepath.Join(os.TempDir(), "homelabops-demo-stack"))
-	if err != nil {
+func stackStory(ctx context.Context, l *lab.Lab, built *terraform.Workspace, report io.Writer) error {
+	w := built.In(filepath.Join(built.Dir, "stack"))
+	if err := os.MkdirAll(w.Dir, 0o755); err != nil {
 		return err
 	}
-	defer os.RemoveAll(w.Dir)
 	var t table
 	apply := func(step, release, migration string, rehearse bool, code int) (string, error) {
 		fmt.Fprintf(os.Stderr, "$ terraform apply   # %s\n", step)
@@ -111,8 +113,8 @@ func stackStory(ctx context.Context, l *lab.Lab) error {
 	if err != nil {
 		return err
 	}
-	fmt.Println()
-	t.print(os.Stdout)
-	fmt.Printf("\nTerraform's error for the stack:\n%s\n", indent(errorText(failed)))
+	fmt.Fprintln(report)
+	t.print(report)
+	fmt.Fprintf(report, "\nTerraform's error for the stack:\n%s\n", indent(errorText(failed)))
 	return nil
 }

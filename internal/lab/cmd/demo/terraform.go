@@ -1,3 +1,5 @@
+//go:build linux
+
 package main
 
 import (
@@ -5,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"time"
@@ -63,12 +64,8 @@ resource "homelabops_app" "web" {
 }
 `
 
-// newApp builds the provider and writes the configuration.
-func newApp(ctx context.Context, l *lab.Lab) (*app, error) {
-	w, err := terraform.New(ctx, ".", filepath.Join(os.TempDir(), "homelabops-demo"))
-	if err != nil {
-		return nil, err
-	}
+// newApp writes the configuration.
+func newApp(l *lab.Lab, w *terraform.Workspace) (*app, error) {
 	a := &app{Workspace: w, listen: l.Record().Subnet.DemoForward().String(), images: map[string]string{"notes": "notes/1.0.0", "web": "web/1.0.0"}}
 	return a, w.Write("main.tf", fmt.Sprintf(configuration, l.Socket(), a.listen))
 }
@@ -114,16 +111,13 @@ func (a *app) pending(ctx context.Context) (outcome, error) {
 	return outcome{took: out.Took, text: strings.TrimPrefix(planLine.FindString(out.Text), "Plan: ")}, nil
 }
 
-// cleanUp destroys the Apps and deletes the workspace.
+// cleanUp destroys the Apps.
 func (a *app) cleanUp(ctx context.Context) {
 	ctx, stop := context.WithTimeout(ctx, time.Minute)
 	defer stop()
 	out, err := a.Destroy(ctx, a.variables()...)
 	if err == nil && out.Code != 0 {
 		err = errors.New(out.Text)
-	}
-	if err == nil {
-		err = a.Remove()
 	}
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "demo: could not destroy the Apps: %v\n", err)
