@@ -92,7 +92,7 @@ func TestCrashDuringWaitHasUnknownOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := incustest.New()
 		op := begin(t, server.Client(t))
-		server.Kill(1, incustest.Any, false)
+		server.LoseNth(0, incustest.Any)
 		err := op.Wait(t.Context())
 		if !errors.Is(err, incus.ErrOutcomeUnknown) || !errors.Is(err, incus.ErrUnreachable) {
 			t.Errorf("got %v, want unreachable with an unknown outcome", err)

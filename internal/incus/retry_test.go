@@ -115,7 +115,7 @@ func TestRetriesEnd(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				server.Kill(1, incustest.Any, false)
+				server.LoseNth(0, incustest.Any)
 				began := time.Now() // simulated by synctest
 				_, err := client.GetFreshServer(t.Context())
 				took := time.Since(began)
@@ -134,7 +134,7 @@ func TestRetriesEndWithContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := incustest.New()
 		client := server.Client(t, func(cfg *incus.Config) { cfg.Retry = incus.RetryPolicy{Elapsed: time.Hour, FirstContact: time.Hour} })
-		server.Kill(1, incustest.Any, false)
+		server.LoseNth(0, incustest.Any)
 		ctx, cancel := context.WithTimeout(t.Context(), 7*time.Second)
 		defer cancel()
 		began := time.Now()

@@ -113,7 +113,7 @@ func TestStartThatFailsKeepsTheChangedBackup(t *testing.T) {
 		usbSaves := o.addUSB()
 		h.mustApply(halted(toUSB))
 
-		says(t, h.apply(broken), "Rolled back")
+		says(t, h.apply(broken), "Rolled back", badVersion)
 		if !usbSaves() || o.saves() {
 			t.Error("the rollback has changed the backup")
 		}

@@ -165,7 +165,9 @@ func TestAQuoteIsShortAndPlain(t *testing.T) {
 	}
 
 	s.incus.OnConsole = func(string) string { return noise }
-	check(s.apply(s.tag("2.0.0-bad")), "Rolled back")
+	failed := s.apply(s.tag("2.0.0-bad"))
+	says(t, failed, "Rolled back", badVersion)
+	check(failed, "Rolled back")
 }
 
 func TestTheFirstPlanOfAnOrdinaryStackHasNoWarning(t *testing.T) {

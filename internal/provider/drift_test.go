@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
@@ -163,6 +164,7 @@ func killedUpdateIsShownAndFinished(t *testing.T) {
 	}
 	r.state, r.private = before, nil // the CLI keeps the attributes, but loses the private state
 	w.incus.Revive()
+	time.Sleep(2 * time.Minute) // its lock expires
 	w.mustNot("refresh", r.refresh())
 	r.expect("image", "web/1.0.0")
 	if got := at(r.state, "instances.0.status"); got == "running" {
@@ -187,6 +189,7 @@ func leftoverCandidateIsShownAndRemoved(t *testing.T) {
 	r.apply(to)
 	r.state, r.private = before, private
 	w.incus.Revive()
+	time.Sleep(2 * time.Minute) // its lock expires
 	w.mustNot("refresh", r.refresh())
 	r.expect("instances.0.status", "unfinished")
 	r.expect("instances.0.instance", "web-0-g0")

@@ -128,7 +128,7 @@ func TestRollbackInAFullPoolNamesAWayWithoutACopy(t *testing.T) {
 		h.mustBeSettled(discarding)
 
 		failed := h.apply(with(h.bad, "rollout", discarding["rollout"]))
-		says(t, failed, "Rolled back")
+		says(t, failed, "Rolled back", badVersion)
 		h.sees(h.instance, rowsFile, "before")
 		if keptAs.MatchString(texts(failed)) {
 			t.Errorf("a restore point is named:\n%s", texts(failed))
@@ -158,6 +158,7 @@ func TestPlanAfterAKilledRollbackNamesTheRestorePointThatIsDeleted(t *testing.T)
 				h.incus.Revive()
 				h.state, h.private = state, private
 				h.pass(time.Hour)
+				time.Sleep(2 * time.Minute) // its locks expire
 
 				h.mustNot("refresh", h.refresh())
 				h.appliesWith(h.good, willPrune, "deletes "+points[0]+" (")

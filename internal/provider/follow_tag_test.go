@@ -132,7 +132,7 @@ func TestRolledBackBuildIsNotTriedAgain(t *testing.T) {
 	for _, changes := range []values{{}, withData} {
 		f := newTracker(t, appType, changes)
 		good, bad := f.push("1.0.0"), f.push("1.1.0-bad")
-		says(t, f.carryOut(f.nightly()), "Rolled back", "not tried again until the tag moves", "follow_tag_retry")
+		says(t, f.carryOut(f.nightly()), "Rolled back", badVersion, "not tried again until the tag moves", "follow_tag_retry")
 		f.expect("image_digest", good)
 		warns(t, f.stays(), "Update held back", "1.1.0-bad", "was rolled back")
 
@@ -143,7 +143,7 @@ func TestRolledBackBuildIsNotTriedAgain(t *testing.T) {
 		f.config["follow_tag_retry"] = "monday"
 		c := f.nightly()
 		c.expect(t, "image_digest", bad)
-		says(t, f.carryOut(c), "Rolled back")
+		says(t, f.carryOut(c), "Rolled back", badVersion)
 		f.update() // it only records follow_tag_retry
 		f.stays()
 
@@ -200,7 +200,7 @@ func TestCancelledUpdateOfAFollowedTagIsTriedAgain(t *testing.T) {
 		cancel()
 		return incus.ExecResult{ExitCode: 1}, nil
 	}
-	says(t, f.carryOutIn(ctx, c), "Rolled back")
+	says(t, f.carryOutIn(ctx, c), "Rolled back", "cancel")
 	f.incus.OnExec = healthy
 	f.update()
 	f.runs(next)
@@ -394,7 +394,7 @@ func TestFollowedTagConvergesAfterAKilledUpdate(t *testing.T) {
 	t.Parallel()
 	for _, changes := range []values{{}, withData} {
 		following := func(t *testing.T) *tracker { return newTracker(t, appType, changes) }
-		afterEachWrite(t, 3, following, func(f *tracker, write int) (over bool) {
+		afterEachWrite(t, 7, following, func(f *tracker, write int) (over bool) {
 			f.push("1.1.0")
 			c, saved := f.nightly(), *f.testResource
 			f.incus.Kill(write, incustest.Mutating, true)

@@ -218,7 +218,7 @@ func TestUnmanagedObjectsAreNotTouchedByAnApp(t *testing.T) {
 	}
 	r.mustApply(next)
 	n.untouched("the upgrade", "web")
-	says(t, r.apply(web(values{"image": "web/2.0.0-bad"})), "Rolled back")
+	says(t, r.apply(web(values{"image": "web/2.0.0-bad"})), "Rolled back", badVersion)
 	n.untouched("a rolled back upgrade", "web")
 
 	more := web(values{"image": "web/1.1.0", "replicas": 3})

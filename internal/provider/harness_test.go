@@ -17,6 +17,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup/backuptest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
@@ -105,7 +106,7 @@ func newWorldOf(t *testing.T, types *renderer.Registry, options ...incustest.Opt
 		w.server = nil
 		w.schema = nil
 	})
-	w.serve(provider.Options{Version: "test", Transport: w.incus.Transport(), Registries: w.incus.Registry(), Clock: w.clock, Types: types})
+	w.serve(provider.Options{Version: "test", Transport: w.incus.Transport(), Registries: w.incus.Registry(), Clock: w.providerClock(), Types: types})
 	return w
 }
 
@@ -243,11 +244,12 @@ func (r *testResource) validate(config values) []*tfprotov6.Diagnostic {
 	return resp.Diagnostics
 }
 
-// plan plans a change twice, like the Terraform CLI, and fails if the results differ.
+// plan plans a change twice, like the Terraform CLI, and fails if the results differ. Only `make check` takes the time for the second plan.
 func (r *testResource) plan(config values) change {
 	r.t.Helper()
 	first := r.planOnce(config)
-	if hasError(first.diagnostics) || first.empty(r) { // no apply follows
+	applies := !hasError(first.diagnostics) && !first.empty(r)
+	if !applies || !sample.Thorough() {
 		return first
 	}
 
@@ -428,9 +430,15 @@ func (c change) expect(t *testing.T, path, want string) {
 	}
 }
 
+// badVersion is why a version with "bad" in its name fails.
+const badVersion = "exit code 1"
+
 // says fails unless an error has this title and contains all parts.
 func says(t *testing.T, diagnostics []*tfprotov6.Diagnostic, summary string, parts ...string) {
 	t.Helper()
+	if summary == "Rolled back" && len(parts) == 0 {
+		t.Errorf("the test has to name the cause of this rollback:\n%s", texts(diagnostics))
+	}
 	for _, d := range diagnostics {
 		text := d.Detail
 		if d.Severity == tfprotov6.DiagnosticSeverityError && d.Summary == summary && !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(text, part) }) {

@@ -220,7 +220,7 @@ func TestNewWorkloadStartsNoBuildThatWasRolledBack(t *testing.T) {
 	t.Parallel()
 	heirs(t, true, func(t *testing.T, f *tracker) {
 		f.push("1.1.0-bad")
-		says(t, f.carryOut(f.nightly()), "Rolled back")
+		says(t, f.carryOut(f.nightly()), "Rolled back", badVersion)
 		f.startOver()
 		f.appliesWith(f.config, "Update held back", "Apply again to update")
 		f.runsVersion("1.0.0")

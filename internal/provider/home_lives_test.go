@@ -38,7 +38,10 @@ import (
 // chooses what each home begins with.
 func TestNothingIsLostInTheLifeOfAHomeServer(t *testing.T) {
 	t.Parallel()
-	lives := 3
+	lives := 2
+	if sample.Thorough() {
+		lives = 10
+	}
 	if sample.Torture() {
 		lives = 60
 	}
@@ -132,7 +135,7 @@ func (h *memoryHome) Lose() {
 	for _, b := range h.builds {
 		h.push(b)
 	}
-	h.serve(provider.Options{Version: "test", Transport: h.incus.Transport(), Registries: h.incus.Registry(), Clock: h.clock})
+	h.serve(provider.Options{Version: "test", Transport: h.incus.Transport(), Registries: h.incus.Registry(), Clock: h.providerClock()})
 }
 
 func (h *memoryHome) Reboot() { h.must(h.incus.Reboot()) }

@@ -13,6 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
@@ -269,7 +270,7 @@ func TestHostileNamesAreRefusedAtPlan(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
-			for _, text := range hostile {
+			for _, text := range sample.Few(t, 6, hostile) {
 				config := values{"name": "web", "type": "generic-stateless", "image": "web/1.0.0", "replicas": 1, "health": probe}
 				maps.Copy(config, put(text))
 				c := w.app().planOnce(config)

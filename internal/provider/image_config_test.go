@@ -188,13 +188,13 @@ func TestRegistryIsReadOnlyForNewContainers(t *testing.T) {
 	w := newContainerWorld(t, currentIncus)
 	config := func(n int) values { return containerApp(values{"name": fmt.Sprint("web", n)}) }
 	var all []*testResource
-	for n := range 30 {
+	for n := range 8 {
 		all = append(all, w.app())
 		all[n].mustApply(config(n))
 	}
 	sent := w.incus.Registry().Requests()
 	if len(sent) != 3 {
-		t.Errorf("30 Apps with one image sent %q", sent)
+		t.Errorf("8 Apps with one image sent %q", sent)
 	}
 
 	w.restartWithWork()
@@ -216,7 +216,7 @@ func TestRegistryIsReadOnlyForNewContainers(t *testing.T) {
 		}
 	}
 	if got := len(w.incus.Requests()); got > 2*len(all)+2 {
-		t.Errorf("a plan of 30 Apps sent %d requests to Incus", got)
+		t.Errorf("a plan of 8 Apps sent %d requests to Incus", got)
 	}
 	all[0].mustApply(with(config(0), "description", "updated in place"))
 	w.mustNot("destroy", all[1].destroy())

@@ -55,7 +55,7 @@ func instanceKeepsItsNameThroughAnUpdate(t *testing.T) {
 	r.mustBeSettled(to)
 	w.has("nas")
 
-	says(t, r.apply(nas(probed, values{"image": "web/2.0.0-bad"})), "Rolled back", `Instance "nas"`)
+	says(t, r.apply(nas(probed, values{"image": "web/2.0.0-bad"})), "Rolled back", badVersion, `Instance "nas"`)
 	r.expect("image", "web/1.1.0")
 	r.mustBeSettled(to)
 	w.mustNot("destroy", r.destroy())
@@ -304,7 +304,7 @@ func instanceMovesToItsNode(t *testing.T) {
 	// If the new version never becomes healthy, the instance stays on its node.
 	bad := on("m1", allowed, values{"image": "web/2.0.0-bad"})
 	failed := r.apply(bad)
-	says(t, failed, "Rolled back", "All replicas run as before")
+	says(t, failed, "Rolled back", badVersion, "All replicas run as before")
 	r.expect("location", "m2")
 	r.mustBeSettled(on("m2", allowed))
 	w.deleteKeptVolume(failed)

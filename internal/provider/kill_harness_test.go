@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
@@ -73,6 +74,7 @@ func (r *testResource) killedAt(write int, config values) bool {
 	r.incus.Revive()
 	if killed {
 		r.state, r.private = state, private
+		time.Sleep(2 * time.Minute) // its locks expire
 	}
 	return killed
 }

@@ -73,7 +73,7 @@ func TestFailedUpgradeKeepsTheOldStateAndTheNextPlan(t *testing.T) {
 	bad := web(values{"image": "web/2.0.0-bad"})
 	c := r.plan(bad)
 	before := r.state
-	says(t, r.carryOut(c), "Rolled back", "web-0-g1", "All replicas run as before", "The next plan shows the same change")
+	says(t, r.carryOut(c), "Rolled back", badVersion, "web-0-g1", "All replicas run as before", "The next plan shows the same change")
 	if !r.state.Equal(before) {
 		t.Errorf("state is\n%s\nwant\n%s", r.state, before)
 	}

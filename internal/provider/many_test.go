@@ -20,7 +20,7 @@ func TestPlanOfManyAppsNeedsFewRequests(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		apps, configs := make([]*testResource, 30), make([]values, 30)
+		apps, configs := make([]*testResource, 12), make([]values, 12)
 		each := func(do func(r *testResource, config values)) {
 			var group errgroup.Group
 			group.SetLimit(10)

@@ -111,7 +111,7 @@ func TestTheMonitorIsQuietAboutWhatTheUserDoes(t *testing.T) {
 		}
 
 		w.mustApply(w.tag("1.1.0"))
-		says(t, w.apply(w.tag("2.0.0-bad")), "Rolled back")
+		says(t, w.apply(w.tag("2.0.0-bad")), "Rolled back", badVersion)
 		w.must(w.backup.night())
 		w.hears()
 		w.mustApply(with(w.tag("1.1.0"), "overrides", values{"web": values{"running": false}}))

@@ -24,6 +24,7 @@ func (r *testResource) killedAtFirst(path string, config values) {
 	r.apply(config)
 	r.state, r.private = state, private
 	r.incus.Revive()
+	time.Sleep(2 * time.Minute) // its locks expire
 }
 
 // serves fails unless instances run. With an agent, it first lets the deadline of a pause pass.
@@ -57,7 +58,7 @@ func TestRehearsalKilledAtEachWriteLeavesTheStackServing(t *testing.T) {
 				s.mustApply(s.config)
 				return s
 			}
-			afterEachWrite(t, 13, running, func(s *shop, write int) (over bool) {
+			afterEachWrite(t, 37, running, func(s *shop, write int) (over bool) {
 				killed := s.killedAt(write, s.tag("2.0.0-bad"))
 				s.serves(o, "shop-db", "shop-web")
 				s.mustNot("refresh", s.refresh())
@@ -87,7 +88,6 @@ func TestAgentEndsTheFreezeAndTheSandboxOfAKilledRehearsal(t *testing.T) {
 		s.serves(o, "shop-db", "shop-web")
 
 		s.killedAtFirst("/instances/"+temporary.SandboxName("shop")+"-web/state", s.tag("1.1.0"))
-		time.Sleep(2 * time.Minute) // the locks expire
 		s.must(o.night())
 		for _, name := range s.incus.Names() {
 			if temporary.IsInstanceOf("shop", name) {
@@ -135,7 +135,7 @@ func dueShop(t *testing.T) (*shop, *offsite) {
 
 func TestDrillKilledAtEachWriteLeavesTheStackServing(t *testing.T) {
 	t.Parallel()
-	afterEachWrite(t, 17, onlyShop(dueShop), func(s *shop, write int) (over bool) {
+	afterEachWrite(t, 41, onlyShop(dueShop), func(s *shop, write int) (over bool) {
 		killed := s.killedAt(write, s.config)
 		s.serves(nil, "shop-db", "shop-web")
 		s.mustNot("refresh", s.refresh())
@@ -188,7 +188,7 @@ func TestTroubleWithBackupsKeepsNothingDown(t *testing.T) {
 
 func TestCompleteImportOutlivesAKillAndItsSource(t *testing.T) {
 	t.Parallel()
-	afterEachWrite(t, 7, importingDiary("/srv/y:/other"), func(d *diary, write int) (over bool) {
+	afterEachWrite(t, 19, importingDiary("/srv/y:/other"), func(d *diary, write int) (over bool) {
 		config := importing(d.config)
 		if !d.killedAt(write, config) {
 			return true
@@ -217,7 +217,6 @@ func TestPlanAfterAnInterruptedUpdateOfAnAppSaysThatItsDataReturns(t *testing.T)
 		update := keeper(allowed, values{"image": "web/1.1.0"})
 		r.killedAtFirst("/exec", update)
 
-		time.Sleep(2 * time.Minute) // the locks expire
 		r.mustNot("refresh", r.refresh())
 		r.appliesWith(update, "Interrupted update", "first restores the data", "kept as a restore point")
 		r.mustBeSettled(update)

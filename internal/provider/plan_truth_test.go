@@ -89,7 +89,7 @@ func TestAPlanAfterAKilledMoveBlamesNoManualChange(t *testing.T) {
 func TestAPlanAfterAKilledUpdateBlamesNoManualChange(t *testing.T) {
 	t.Parallel()
 	t.Run("stack", func(t *testing.T) {
-		afterEachWrite(t, 19, runningShop, func(s *shop, write int) bool { return s.blamesNobody(write, s.config, s.tag("1.1.0")) })
+		afterEachWrite(t, 37, runningShop, func(s *shop, write int) bool { return s.blamesNobody(write, s.config, s.tag("1.1.0")) })
 	})
 
 	t.Run("App", func(t *testing.T) {

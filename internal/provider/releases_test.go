@@ -12,6 +12,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/recording"
 )
 
@@ -143,8 +144,11 @@ func TestAppliesThatEarlierReleasesLeftUnfinished(t *testing.T) {
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no recordings: %v", err)
 	}
-	for _, file := range files {
-		for _, then := range []string{"notes/1.0.0", "notes/1.1.0", "destroy"} {
+	for n, file := range files {
+		for m, then := range []string{"notes/1.0.0", "notes/1.1.0", "destroy"} {
+			if m != n%3 && !sample.Thorough() {
+				continue
+			}
 			t.Run(strings.TrimPrefix(file, "testdata/releases/")+"/"+then, func(t *testing.T) {
 				t.Parallel()
 				w, resources := replay(t, file)
@@ -226,7 +230,7 @@ func TestVolumeOfFormat0IsUsedAndRestoredByANewApp(t *testing.T) {
 		return nil
 	}
 	config["image"] = "web/2.0.0-bad"
-	says(t, r.apply(config), "Rolled back")
+	says(t, r.apply(config), "Rolled back", badVersion)
 	if got, _ := w.incus.VolumeContent(incustest.DefaultPool, "notes-0-data"); got != ownData {
 		t.Errorf("the volume has %q", got)
 	}

@@ -54,7 +54,7 @@ func TestAStoppedStackKeepsItsBackupsAndStartsWithAnUpdate(t *testing.T) {
 	s.expect("services.web.version", "1.0.0")
 	s.rests(shopServices...)
 
-	says(t, s.apply(broken), "Rolled back")
+	says(t, s.apply(broken), "Rolled back", badVersion)
 	s.holds("1.0.0")
 	s.mustNot("refresh", s.refresh())
 	s.mustApply(halted(s.tag("1.1.0")))
@@ -109,7 +109,7 @@ func TestALogLastsAsLongAsItsServiceAndIsInNoBackup(t *testing.T) {
 	s, o := backedUpShop(t, backuptest.NewRepository())
 	s.crashes("shop-web", "first words")
 	s.mustApply(s.tag("1.1.0"))
-	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back")
+	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back", badVersion)
 	s.must(o.night())
 	s.hasLogs("shop-cron.log", "shop-db.log", "shop-web.log")
 	if files := s.incus.VolumeFiles("default", "shop-web.log"); len(files) != 3 {
@@ -144,7 +144,7 @@ func TestAppsAndInstancesStopAndStart(t *testing.T) {
 			r.mustApply(halted(broken))
 			r.mustBeSettled(halted(broken))
 			w.rests(name)
-			says(t, r.apply(broken), "Rolled back")
+			says(t, r.apply(broken), "Rolled back", badVersion)
 			w.has(name)
 			r.mustNot("refresh", r.refresh())
 			r.mustApply(halted(broken))

@@ -43,7 +43,7 @@ func staysStopped(t *testing.T) {
 	warns(t, s.plan(next).diagnostics, "Sandbox differs", "the stopped service cron")
 	s.mustApply(next)
 	s.mustBeSettled(next)
-	says(t, s.apply(withoutCron(s.tag("2.0.0-bad"))), "Rolled back")
+	says(t, s.apply(withoutCron(s.tag("2.0.0-bad"))), "Rolled back", badVersion)
 	s.killedAtFirst("/snapshots", withoutCron(s.config))
 	s.pass(2 * time.Minute)
 	s.mustNot("refresh", s.refresh())

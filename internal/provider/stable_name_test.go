@@ -22,7 +22,7 @@ func TestStableNameKeepsNamesAndAddresses(t *testing.T) {
 	good := web(stableName, values{"image": "web/1.1.0"})
 	r.plan(good).expect(t, "rollout_plan.strategy", "recreate")
 	r.mustApply(good)
-	says(t, r.apply(web(stableName, values{"image": "web/2.0.0-bad"})), "Rolled back")
+	says(t, r.apply(web(stableName, values{"image": "web/2.0.0-bad"})), "Rolled back", badVersion)
 	w.has("web-0", "web-1")
 	if after := w.macOf("web-0") + w.macOf("web-1"); after != before {
 		t.Errorf("the MAC addresses changed from %s to %s", before, after)
@@ -51,7 +51,7 @@ func TestFailedUpdateToAStableNameIsRolledBack(t *testing.T) {
 	w := newWorld(t)
 	r := w.app()
 	r.mustApply(counted(1))
-	says(t, r.apply(counted(1, stableName, values{"image": "web/2.0.0-bad"})), "Rolled back")
+	says(t, r.apply(counted(1, stableName, values{"image": "web/2.0.0-bad"})), "Rolled back", badVersion)
 	r.mustBeSettled(counted(1))
 	r.mustApply(counted(1, stableName))
 	w.has("web")

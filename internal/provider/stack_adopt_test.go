@@ -38,7 +38,7 @@ func TestAdoptedFolderIsRolledBackAndNeverCopiedAgain(t *testing.T) {
 		}
 		return true
 	}
-	says(t, d.apply(d.set("TAG", "1.1.0")), "Rolled back")
+	says(t, d.apply(d.set("TAG", "1.1.0")), "Rolled back", badVersion)
 
 	d.mustNot("destroy", d.destroy())
 	d.appliesWith(d.config, "Nothing is imported")
@@ -79,7 +79,7 @@ func TestNoServiceGetsTheStaleDataOfAnAdoptedFolder(t *testing.T) {
 func TestFailedAdoptionReturnsToTheFolder(t *testing.T) {
 	t.Parallel()
 	d := runningDiary(t, "/srv/x:/data")
-	says(t, d.apply(adopting(d.set("TAG", "2.0.0-bad"), "/srv")), "Rolled back")
+	says(t, d.apply(adopting(d.set("TAG", "2.0.0-bad"), "/srv")), "Rolled back", badVersion)
 	d.mustApply(d.set("TAG", "1.1.0"))
 	d.mustApply(adopting(d.config, "/srv"))
 	d.hasAdopted()
@@ -87,7 +87,7 @@ func TestFailedAdoptionReturnsToTheFolder(t *testing.T) {
 
 func TestKilledAdoptionLosesNoWrite(t *testing.T) {
 	t.Parallel()
-	afterEachWrite(t, 6, func(t *testing.T) *diary { t.Helper(); return runningDiary(t, "/srv/x:/data") }, func(d *diary, write int) bool {
+	afterEachWrite(t, 17, func(t *testing.T) *diary { t.Helper(); return runningDiary(t, "/srv/x:/data") }, func(d *diary, write int) bool {
 		killed := d.killedAt(write, adopting(d.config, "/srv"))
 		d.mustApply(adopting(d.config, "/srv"))
 		d.hasAdopted()

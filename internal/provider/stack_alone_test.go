@@ -60,7 +60,7 @@ func TestServiceThatIsReplacedAloneLeavesDataAndRestorePoints(t *testing.T) {
 	s.incus.OnStart = func(incus.Instance) error { // the other services write meanwhile
 		return errors.Join(s.incus.SetVolumeContent("default", "shop-db", "newer"), s.incus.SetVolumeContent("default", "shop-media", "newer"))
 	}
-	says(t, s.apply(with(s.config, "variables", values{"V": "bad"})), "Rolled back")
+	says(t, s.apply(with(s.config, "variables", values{"V": "bad"})), "Rolled back", badVersion)
 	s.holds("newer")
 	s.mustBeSettled(s.config)
 	next := with(s.config, "variables", values{"V": "2"})

@@ -42,7 +42,7 @@ func TestPostgreSQLIsFrozenAfterItsClientsHaveStopped(t *testing.T) {
 		t.Error("the update has stopped the database")
 	}
 
-	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back", "All services run as before")
+	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back", badVersion, "All services run as before")
 	if s.holds("1.0.0 1.1.0"); !wasStopped("shop-db") {
 		t.Error("the rollback has restored the data of a database that runs")
 	}
@@ -106,7 +106,7 @@ func TestEarlySnapshotsAreTakenAgainAfterALateRestart(t *testing.T) {
 			return true
 		})
 
-		says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back")
+		says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back", badVersion)
 		if got, _ := s.incus.VolumeContent("default", "shop-media"); got != "1.0.0 late" {
 			t.Errorf("the rollback has restored %q", got)
 		}

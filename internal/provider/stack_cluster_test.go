@@ -43,7 +43,7 @@ func TestStackWithANodeStaysThere(t *testing.T) {
 	s.config = with(s.config, "node", "m2")
 	s.mustApply(s.config)
 	s.mustApply(s.tag("1.1.0"))
-	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back")
+	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back", badVersion)
 	s.holds("1.0.0 1.1.0")
 	s.mustBeSettled(s.tag("1.1.0"))
 	s.resolves("shop-web", "db", "shop-db")

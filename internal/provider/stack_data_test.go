@@ -296,7 +296,7 @@ func TestRollbackLeavesAnExternalVolumeAlone(t *testing.T) {
 		}
 		return true
 	}
-	says(t, n.apply(n.set("TAG", "2.0.0-bad")), "Rolled back", "The rollback has not restored data,")
+	says(t, n.apply(n.set("TAG", "2.0.0-bad")), "Rolled back", badVersion, "The rollback has not restored data,")
 	if got := n.incus.VolumeFiles(incustest.DefaultPool, "data")["/rows"]; got != "row" || n.incus.Count(restoresVolume("data")) > 0 {
 		t.Errorf("the external volume was restored, and has %q", got)
 	}

@@ -50,7 +50,7 @@ func TestStackStartsFromItsBackupWhileItsNodeIsOffline(t *testing.T) {
 	s.resolves("shop-web-on-m3", "db", "shop-db-on-m3")
 	s.expect("services.web.instance", "shop-web-on-m3")
 	s.mustBeSettled(s.config)
-	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back")
+	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back", badVersion)
 	s.config = s.tag("1.0.0")
 	s.mustApply(s.config)
 	s.appends("shop-db-on-m3", rows, "d")

@@ -148,7 +148,7 @@ func TestNewStackJoinsStacksOfAnEarlierRelease(t *testing.T) {
 		return s
 	}
 
-	afterEachWrite(t, 1, besideThem, func(s *shop, write int) (over bool) {
+	afterEachWrite(t, 3, besideThem, func(s *shop, write int) (over bool) {
 		state, private := s.state, s.private
 		s.incus.Kill(write, changesNetwork, true)
 		s.apply(s.config)

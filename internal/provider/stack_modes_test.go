@@ -50,7 +50,7 @@ func TestARehearsalHasNoWayIntoTheHomeNetwork(t *testing.T) {
 	if _, started := copies.Load("cron"); !started {
 		t.Error("the sandbox lacks a service")
 	}
-	says(t, s.apply(with(s.tag("2.0.0-bad"), "rollout", with(s.config["rollout"].(values), "rehearse", false))), "Rolled back")
+	says(t, s.apply(with(s.tag("2.0.0-bad"), "rollout", with(s.config["rollout"].(values), "rehearse", false))), "Rolled back", badVersion)
 	s.mustBeSettled(s.tag("1.1.0"))
 	s.expect("services.web.mac_address", before.Devices["eth1"]["hwaddr"])
 }

@@ -75,7 +75,7 @@ func TestFailedMoveReturnsAndKeepsWhatTheNewNodeHasWritten(t *testing.T) {
 	t.Parallel()
 	s := writtenShop(t)
 	said := s.apply(with(s.tag("2.0.0-bad"), "node", "m3"))
-	says(t, said, "Rolled back")
+	says(t, said, "Rolled back", badVersion)
 	mentions(t, said, "volume shop-media on node m3 is kept as old-shop-media-")
 	s.runs(shopOn("m2"))
 	s.sees("shop-db", rows, "ab")

@@ -110,7 +110,7 @@ func TestStackJoinsANetworkAllOrNothing(t *testing.T) {
 	s.mustApply(s.config)
 	s.compose(behindDoor)
 	mentions(t, s.plan(s.config).diagnostics, "Services move to new bridges")
-	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back")
+	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back", badVersion)
 	s.reaches("door-proxy", "shop-web", "web", false)
 	s.hasBridges(3) // the proxy keeps its hub
 	s.mustApply(s.config)
@@ -228,7 +228,7 @@ func TestMoveToNewBridgesSurvivesAKillAtEachChangeOfANetwork(t *testing.T) {
 		return s
 	}
 
-	afterEachWrite(t, 1, beforeTheMove, func(s *shop, write int) (over bool) {
+	afterEachWrite(t, 3, beforeTheMove, func(s *shop, write int) (over bool) {
 		state, private := s.state, s.private
 		s.incus.Kill(write, changesNetwork, true)
 		s.apply(s.config)

@@ -25,7 +25,7 @@ func TestAnotherOfflineNodeBlocksOnlyChangesOfTheNetwork(t *testing.T) {
 	s.incus.OfflineMember("m3")
 	s.mustBeSettled(s.config)
 	s.mustApply(s.tag("1.1.0"))
-	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back")
+	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back", badVersion)
 	s.config = s.tag("1.1.0")
 	s.mustBeSettled(s.config)
 	for what, file := range map[string]string{

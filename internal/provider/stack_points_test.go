@@ -16,6 +16,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 )
 
 const willPrune = "Restore points will be deleted"
@@ -128,11 +129,15 @@ func TestSlowClockPrunesNoNewRestorePoint(t *testing.T) {
 	}
 }
 
-func TestThirtyNightlyAppliesKeepFewRestorePoints(t *testing.T) {
+func TestManyNightlyAppliesKeepFewRestorePoints(t *testing.T) {
 	t.Parallel()
 	n, most := runningNotes(t), 0
 	tags := []string{"1.1.0", "1.1.0", "1.2.0-late", "1.0.0", "2.0.0-bad", "1.2.0-late", "1.0.0"}
-	for night := range 30 {
+	nights := 2 * len(tags)
+	if sample.Thorough() {
+		nights = 30
+	}
+	for night := range nights {
 		n.apply(n.set("TAG", tags[night%len(tags)], "DB", []string{"1.0.0", "1.1.0"}[night/4%2], "MODE", fmt.Sprint(night)))
 		most = max(most, len(n.points()))
 	}
@@ -198,7 +203,7 @@ func TestRollbackOfAnAppKeepsWhatClientsHaveWritten(t *testing.T) {
 				return incus.ExecResult{}, nil
 			}
 			failed := r.apply(with(config, "image", "web/1.1.0"))
-			says(t, failed, "Rolled back")
+			says(t, failed, "Rolled back", badVersion)
 			w.sees("web", "/data/rows", "")
 			point := keptPoint(t, failed)
 			if !slices.ContainsFunc(w.incus.Volumes(), func(v incus.StorageVolume) bool {

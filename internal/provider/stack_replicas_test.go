@@ -11,6 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup/backuptest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 )
 
 const swarmFile = `services:
@@ -143,7 +144,7 @@ func TestRollingUpdateKeepsAReplicaInTheNameAndStopsNoOtherService(t *testing.T)
 		s.appliesWith(s.tag("1.1.0"), "Rolling update", "no restore point")
 		s.expect("rollout_plan.strategy", "rolling")
 		s.answers(3, "1.1.0")
-		says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back")
+		says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back", badVersion)
 		s.answers(3, "1.1.0")
 		s.mustBeSettled(s.tag("1.1.0"))
 		s.incus.OnExec = exec
@@ -159,7 +160,7 @@ func TestRollingUpdateKeepsAReplicaInTheNameAndStopsNoOtherService(t *testing.T)
 
 func TestRollingUpdateConvergesAfterAKill(t *testing.T) {
 	onServerAndCluster(t, func(t *testing.T, running func(*testing.T) *shop) {
-		for _, then := range []string{"1.0.0", "1.1.0"} {
+		for _, then := range sample.Few(t, 1, []string{"1.0.0", "1.1.0"}) {
 			t.Run("then to "+then, func(t *testing.T) {
 				afterEachWrite(t, longStory, running, func(s *shop, write int) bool {
 					if !s.killedAt(write, s.tag("1.1.0")) {

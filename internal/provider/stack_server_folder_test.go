@@ -150,10 +150,10 @@ func TestFolderThatTheStackUsesIsImportedAfterItsLastWrite(t *testing.T) {
 	for name, fail := range map[string]func(*diary){
 		"at once": func(*diary) {},
 		"after a bad version": func(d *diary) {
-			says(d.t, d.apply(importing(d.set("TAG", "2.0.0-bad"))), "Rolled back")
+			says(d.t, d.apply(importing(d.set("TAG", "2.0.0-bad"))), "Rolled back", badVersion)
 		},
 		"after a version that has served": func(d *diary) {
-			says(d.t, d.apply(importing(d.set("TAG", "1.2.0-late"))), "Rolled back")
+			says(d.t, d.apply(importing(d.set("TAG", "1.2.0-late"))), "Rolled back", badVersion)
 			d.appends("shop-web", "/data/sub/rows", "row")
 			says(d.t, d.plan(d.config).diagnostics, "Change refused", "would be empty")
 		},
@@ -236,7 +236,7 @@ func (d *diary) checkpoint() (rewind func()) {
 
 func TestImportOfAFolderConvergesAfterAKilledApply(t *testing.T) {
 	t.Parallel()
-	afterEachWrite(t, 11, importingDiary("/srv/x:/data"), func(d *diary, write int) (over bool) {
+	afterEachWrite(t, 23, importingDiary("/srv/x:/data"), func(d *diary, write int) (over bool) {
 		config := importing(d.config)
 		if !d.killedAt(write, config) {
 			return true

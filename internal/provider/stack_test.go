@@ -158,7 +158,7 @@ func TestStackIsCreatedUpdatedRolledBackAndDestroyed(t *testing.T) {
 	s.mustNot("update", s.carryOut(c))
 	s.mustBeSettled(s.tag("1.1.0"))
 
-	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back", `Stack "shop", service "web"`, "All services run as before the update.")
+	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back", badVersion, `Stack "shop", service "web"`, "All services run as before the update.")
 	s.holds("1.0.0 1.1.0")
 	s.mustBeSettled(s.tag("1.1.0"))
 
@@ -276,11 +276,11 @@ func TestStackRollsBackAChangedHealthCheckAndARotatedSecret(t *testing.T) {
 	}
 	check(`"${PASSWORD}"`)
 	s.mustApply(secret("right", 1))
-	says(t, s.apply(secret("wrong", 2)), "Rolled back")
+	says(t, s.apply(secret("wrong", 2)), "Rolled back", badVersion)
 
 	check("wrong")
 	s.plan(secret("right", 1)).expect(t, "rollout_plan.services.web", "replace: healthcheck")
-	says(t, s.apply(secret("right", 1)), "Rolled back")
+	says(t, s.apply(secret("right", 1)), "Rolled back", badVersion)
 	s.holds("1.0.0")
 	mentions(t, s.plan(with(secret("right", 1), "name", "store")).diagnostics, `Stack "store" gets new, empty volumes`)
 }
@@ -305,7 +305,7 @@ func TestRenamedServiceKeepsItsVolumeAndIsRolledBack(t *testing.T) {
 	renamed := strings.NewReplacer("  db:\n", "  database:\n", "[db]", "[database]").Replace(shopFile)
 	s.write("compose.yaml", renamed)
 	mentions(t, s.plan(s.config).diagnostics, "no service mounts volume shop-db-sockets any more. It is kept")
-	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back")
+	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back", badVersion)
 	s.has("shop-cron", "shop-db", "shop-web")
 	s.holds("1.0.0")
 	s.write("compose.yaml", shopFile)
@@ -328,7 +328,7 @@ func TestPortMovesToARenamedServiceAndAServiceIsRemoved(t *testing.T) {
 	}
 	renamed := strings.Replace(shopFile, "  web:\n", "  site:\n", 1)
 	s.write("compose.yaml", renamed)
-	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back")
+	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back", badVersion)
 	publishes("shop-web")
 	s.mustApply(s.config)
 	publishes("shop-site")
@@ -485,7 +485,7 @@ func TestStackFollowsTagsWithAllServicesOfAnImage(t *testing.T) {
 
 	push("1.2.0-bad")
 	s.mustNot("refresh", s.refresh())
-	says(t, s.apply(config), "Rolled back", "is not tried again")
+	says(t, s.apply(config), "Rolled back", badVersion, "is not tried again")
 	s.mustBeSettled(config)
 	push("2.0.0")
 	s.mustBeSettled(config)
@@ -503,7 +503,7 @@ func TestStackConvergesAfterAKilledApply(t *testing.T) {
 			if to == "1.0.0" {
 				setUp = func(t *testing.T) *shop { return newShop(t) }
 			}
-			afterEachWrite(t, 17, setUp, func(s *shop, write int) bool { return stackConverges(s, to, write) })
+			afterEachWrite(t, 37, setUp, func(s *shop, write int) bool { return stackConverges(s, to, write) })
 		})
 	}
 }

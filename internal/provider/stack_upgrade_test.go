@@ -124,7 +124,7 @@ func TestFailedUpgradeEndsWithTheOldVersion(t *testing.T) {
 		if step == "the gate" {
 			config = with(config, "variables", values{"PG": "18", "TAG": "2.0.0-bad"})
 		}
-		says(t, u.apply(config), "Rolled back")
+		says(t, u.apply(config), "Rolled back", badVersion)
 		u.serves("17", "rows")
 	}
 }
@@ -150,7 +150,7 @@ func TestRehearsedUpgradeFailsBeforeAnythingStops(t *testing.T) {
 
 func TestKilledUpgradeGoesOnOrReturns(t *testing.T) {
 	t.Parallel()
-	afterEachWrite(t, 8, func(t *testing.T) *upgrading { t.Helper(); return runningUpgrading(t) }, func(u *upgrading, write int) bool {
+	afterEachWrite(t, 19, func(t *testing.T) *upgrading { t.Helper(); return runningUpgrading(t) }, func(u *upgrading, write int) bool {
 		killed := u.killedAt(write, u.to("18"))
 		if write%3 == 0 {
 			u.mustNot("refresh", u.refresh())

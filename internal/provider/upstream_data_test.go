@@ -29,7 +29,7 @@ func TestPlanAndRollbackNameUpstreamsWithData(t *testing.T) {
 	}
 	c := wiki.plan(failing("wiki", "db", "web"))
 	warns(t, c.diagnostics, "Upstream data is not rolled back", "data of upstream App db.", "Back up")
-	says(t, wiki.carryOut(c), "Rolled back", "data of upstream App db was not rolled back", "restore it from a backup")
+	says(t, wiki.carryOut(c), "Rolled back", badVersion, "data of upstream App db was not rolled back", "restore it from a backup")
 
 	reconfigured := stateful("wiki", "1.0.0", "db", "web")
 	reconfigured["environment"] = values{"LOG": "debug"}

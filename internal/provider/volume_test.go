@@ -318,7 +318,7 @@ func volumeMovesToAnotherPool(t *testing.T) {
 	r.mustBeSettled(config)
 	holds("fast")
 	failed := r.apply(in(incustest.DefaultPool, values{"image": "web/2.0.0-bad"}))
-	says(t, failed, "Rolled back")
+	says(t, failed, "Rolled back", badVersion)
 	w.deleteKeptVolume(failed)
 	r.mustBeSettled(config)
 	holds("fast")

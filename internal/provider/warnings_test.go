@@ -25,7 +25,7 @@ func TestTitlesOfWarningsNameTheirStackOnce(t *testing.T) {
 	named("first plan", s.plan(s.config).diagnostics)
 	s.mustApply(s.config)
 	named("plan with downtime", s.plan(s.tag("1.1.0")).diagnostics)
-	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back")
+	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back", badVersion)
 	destroyed := s.destroy()
 	named("destroy", destroyed)
 	warns(t, destroyed, `(destroy of stack "shop")`) // the creation that follows in a replacement may give the same title

@@ -93,11 +93,11 @@ func TestLoadBalancerFollowsUpdatesAndRollbacks(t *testing.T) {
 					t.Errorf("the load balancer has no health checks: %v", s.listener().Config)
 				}
 				s.watchBackends(2)
-				s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack)
+				s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack, rollouttest.BadVersion)
 				s.expectAllReplicas("after a failed gate", 3, "1.0.0")
 				s.Desired.Rollout.SettleTime = 20 * time.Second
 				s.failsWhileSettling("1.2.0")
-				s.Fails(s.Upgrade("1.2.0")).As(rollout.ErrRolledBack)
+				s.Fails(s.Upgrade("1.2.0")).As(rollout.ErrRolledBack, rollouttest.BadVersion)
 				s.expectAllReplicas("after a failure in the settle time", 3, "1.0.0")
 				s.Must(s.Upgrade("1.1.0"))
 				s.expectAllReplicas("after the update", 3, "1.1.0")
@@ -146,7 +146,7 @@ func TestLoadBalancerConvergesAfterAKill(t *testing.T) {
 	for name, prepare := range strategiesOnOVN {
 		for _, versions := range [][2]string{{"1.1.0", "1.1.0"}, {"1.1.0", "1.0.0"}, {"1.2.0", "1.0.0"}} {
 			t.Run(name+" to "+versions[0]+", then "+versions[1], func(t *testing.T) {
-				atEachWrite(t, 19, func(kill func(*sim)) (killed bool) {
+				atEachWrite(t, 47, func(kill func(*sim)) (killed bool) {
 					onNetwork(t, incustest.OverlayNetwork, 3, func(t *testing.T, s *sim) {
 						prepare(s)
 						s.MustCreate()
@@ -216,7 +216,7 @@ func TestWithdrawnInstanceIsABackendAgainIfItCannotBeStopped(t *testing.T) {
 		strategiesOnOVN["recreate"](s)
 		s.MustCreate()
 		s.Server.FailAfterNth(1, incustest.To(http.MethodPatch, "/1.0/networks/*/load-balancers/*"))
-		s.Fails(s.Upgrade("1.1.0")).As(rollout.ErrRolledBack)
+		s.Fails(s.Upgrade("1.1.0")).As(rollout.ErrRolledBack, "could not update the load balancer")
 		s.expectAllReplicas("afterwards", 2, "1.0.0")
 	})
 }
@@ -235,7 +235,7 @@ func TestBackendsHaveTheTargetPortsOfTheirVersion(t *testing.T) {
 			return true
 		})
 		s.Unhealthy("web-1-g1")
-		s.Fails(s.Upgrade("1.1.0")).As(rollout.ErrRolledBack)
+		s.Fails(s.Upgrade("1.1.0")).As(rollout.ErrRolledBack, "connection refused")
 		s.expectAllReplicas("after the rollback", 2, "1.0.0")
 		s.Unhealthy("")
 		s.Must(s.Upgrade("1.1.0"))

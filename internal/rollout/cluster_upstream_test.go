@@ -38,7 +38,7 @@ func TestProxyFollowsPartlyUpdatedCluster(t *testing.T) {
 					}
 					return nil
 				}
-				s.Fails(s.Upgrade("1.1.0"))
+				s.Fails(s.Upgrade("1.1.0")).Because("not in sync")
 				s.Expect("afterwards", "web-0-g1 active 1.1.0 Running; web-1-g0 active 1.0.0 Running; web-2-g0 active 1.0.0 Running → nothing")
 			})
 		})

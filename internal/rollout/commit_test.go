@@ -7,6 +7,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // The apply after a kill keeps a committed version. So a rollback must revoke the commit before it touches the instances or the data.
@@ -19,7 +20,7 @@ func TestKilledRollbackAfterTheCommitNeverMixesVersionAndData(t *testing.T) {
 
 		rewind()
 		late.fault(w)
-		w.Fails(w.to(late.version, ""))
+		w.Fails(w.to(late.version, "")).Because(rollouttest.BadVersion)
 		writes := slices.DeleteFunc(w.Server.Requests(), func(r incustest.Request) bool { return !r.Mutating() })
 		commit := slices.IndexFunc(writes, func(r incustest.Request) bool { return bytes.Contains(r.Body, []byte(app.KeyCommitted+`":"wiki/2/`)) })
 		if commit < 0 {

@@ -42,8 +42,9 @@ func TestResumedCreateKeepsServingInstances(t *testing.T) {
 		s.Expect("after the kill", rollouttest.SimOld)
 		s.Desired.Replicas.Count, s.Desired.App.Replicas = 3, 3
 		s.Server.FailNth(1, patchOf("web-2-g0"), 400, "no")
-		_, err := s.Create()
-		if !errors.Is(err, rollout.ErrRolledBack) || strings.Contains(err.Error(), "Everything that was created") {
+		result, err := s.Create()
+		s.Fails(result, err).As(rollout.ErrRolledBack, "promote web-2-g0: no")
+		if strings.Contains(err.Error(), "Everything that was created") {
 			t.Errorf("the create ended with %v, want a rollback that keeps the serving instances", err)
 		}
 		s.Expect("after the failure", rollouttest.SimOld)
@@ -101,7 +102,7 @@ func TestExistingDataIsRestoredIfCreateNeverServed(t *testing.T) {
 				}
 				s.leaveData("web-0-data", "web-1-data")
 				s.Server.FailNth(1, tc.fails, 400, "no")
-				s.Fails(s.Create())
+				s.Fails(s.Create()).Because("promote web-0: no")
 				s.expectContent("web-0-data", "found")
 				s.expectContent("web-1-data", "found")
 			})

@@ -134,9 +134,7 @@ func TestLostEndpointSwitchIsRepeatedBeforeAnythingStops(t *testing.T) {
 func (s *sim) rollbackWithLostSwitch() error {
 	s.Unhealthy("web-1-g1")
 	s.Server.Overtake(3, changesOfForwards) // after the switch to the new instance and its confirmation
-	if _, err := s.Upgrade("1.1.0"); !errors.Is(err, rollout.ErrRolledBack) {
-		return errors.Join(errors.New("want a rollback"), err)
-	}
+	s.Fails(s.Upgrade("1.1.0")).As(rollout.ErrRolledBack, "connection refused")
 	return nil
 }
 
@@ -149,7 +147,7 @@ func TestEndpointSwitchIsConfirmedLateEnough(t *testing.T) {
 		var changes []time.Time
 		s.Server.Meanwhile(0, changesOfForwards, func(context.Context) bool { changes = append(changes, time.Now()); return true })
 		s.Unhealthy("web-1-g1")
-		s.Fails(s.Upgrade("1.1.0")).As(rollout.ErrRolledBack)
+		s.Fails(s.Upgrade("1.1.0")).As(rollout.ErrRolledBack, "connection refused")
 		if len(changes) != 4 || changes[1].Sub(changes[0]) < retry.LateForward || changes[3].Sub(changes[2]) < retry.LateForward {
 			t.Errorf("the endpoint was changed at %v, want two switches, each confirmed %s later", changes, retry.LateForward)
 		}
@@ -254,7 +252,7 @@ func TestOldEndpointReturnsToRunningInstance(t *testing.T) {
 		s.Expect("after the kill", "web-0-g1 candidate 1.0.0 Running; web-1-g0 active 1.0.0 Running → web-0-g1")
 		s.Desired.Endpoint = nil
 		s.Server.FailNth(2, patchOf("web-0-g1"), 400, "no") // the first write only adopts the candidate
-		s.Fails(s.Upgrade("1.0.0"))
+		s.Fails(s.Upgrade("1.0.0")).Because("promote web-0-g1: no")
 		s.Expect("afterwards", "web-1-g0 active 1.0.0 Running → web-1-g0")
 	})
 }
@@ -334,7 +332,8 @@ func TestRollbackKeepsThePreviousEndpoint(t *testing.T) {
 						return nil
 					}
 					after, err := s.Upgrade("2.0.0")
-					if !errors.Is(err, rollout.ErrRolledBack) || !reflect.DeepEqual(after.App.Forwards, before.App.Forwards) {
+					s.Fails(after, err).As(rollout.ErrRolledBack, rollouttest.BadVersion)
+					if !reflect.DeepEqual(after.App.Forwards, before.App.Forwards) {
 						t.Errorf("the endpoints are %+v, want %+v: %v", after.App.Forwards, before.App.Forwards, err)
 					}
 					after, err = s.Upgrade("1.1.0")

@@ -112,7 +112,7 @@ func TestNextRunRollsBackPromotionOfKilledRun(t *testing.T) {
 		s.Killed(s.Upgrade("1.1.0"))
 		s.Expect("after the kill", "web-0-g0 active 1.0.0 Stopped; web-0-g1 active 1.1.0 Running; web-1-g0 active 1.0.0 Running → web-0-g1")
 		s.Unhealthy("web-1-g1")
-		s.Fails(s.Upgrade("1.1.0")).As(rollout.ErrRolledBack)
+		s.Fails(s.Upgrade("1.1.0")).As(rollout.ErrRolledBack, "connection refused")
 		s.Expect("after the next run", rollouttest.SimOld)
 	})
 }
@@ -319,7 +319,7 @@ func TestOldEndpointWorksUntilRolloutIsComplete(t *testing.T) {
 			}
 			return healthy(instance, version, age)
 		}
-		s.Fails(s.Upgrade("1.1.0")).As(rollout.ErrRolledBack) // after the first replica's promotion
+		s.Fails(s.Upgrade("1.1.0")).As(rollout.ErrRolledBack, "connection refused") // after the first replica's promotion
 		s.Health = healthy
 		if forward, ok := s.Server.Forward(incustest.DefaultNetwork, rollouttest.Listen); !ok || forward.Ports[0].TargetAddress != s.Server.Address("web-0-g0") {
 			t.Errorf("after the rollback the old endpoint is %+v, want it to point to web-0-g0", forward)

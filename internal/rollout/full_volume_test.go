@@ -13,6 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // onFullZFS creates an App whose data exceeds the size of its volume. meanwhile runs while version 2.0.0 fails.
@@ -70,7 +71,7 @@ func TestFullVolumeOnZFSIsRolledBack(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			onFullZFS(t, renderer.Volume{Size: "4B"}, meanwhile, func(t *testing.T, s *sim) {
 				result, err := s.Upgrade("2.0.0")
-				if s.Fails(result, err).As(rollout.ErrRolledBack); !warned(result, "so it now has 1MiB") {
+				if s.Fails(result, err).As(rollout.ErrRolledBack, rollouttest.BadVersion); !warned(result, "so it now has 1MiB") {
 					t.Errorf("the warnings are %v", result.Warnings)
 				}
 				s.Must(s.Upgrade("1.1.0")) // the configured size is still valid
@@ -108,7 +109,7 @@ func TestRefusedLimitDoesNotKeepTheAppDown(t *testing.T) {
 		s.Server.FailNth(0, limits, http.StatusInternalServerError, "Failed checking if volume update allowed: Reached maximum aggregate value")
 	}, func(t *testing.T, s *sim) {
 		result, err := s.Upgrade("2.0.0")
-		if s.Fails(result, err).As(rollout.ErrRolledBack); !warned(result, "now has no limit") {
+		if s.Fails(result, err).As(rollout.ErrRolledBack, rollouttest.BadVersion); !warned(result, "now has no limit") {
 			t.Errorf("the warnings are %v", result.Warnings)
 		}
 		s.Server.Revive()

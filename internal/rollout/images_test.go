@@ -45,7 +45,7 @@ func TestDownloadedImagesAreDeletedWhenUnused(t *testing.T) {
 		s.Must(s.Apply(s.Context(), rollouttest.ToUpdate(want("1.1.0"))))
 		expect("after an update", "1.1.0")
 		s.Unhealthy("web-0-g2")
-		s.Fails(s.Apply(s.Context(), rollouttest.ToUpdate(want("2.0.0")))).As(rollout.ErrRolledBack)
+		s.Fails(s.Apply(s.Context(), rollouttest.ToUpdate(want("2.0.0")))).As(rollout.ErrRolledBack, "connection refused")
 		expect("after a rollback", "1.1.0")
 		s.Must(s.DestroyApp())
 		expect("after the destroy")

@@ -147,7 +147,7 @@ func TestUpdateAfterInterruptedMoveCanRollBack(t *testing.T) {
 	moving(t, func(t *testing.T, s *sim) {
 		s.killAfterStart("1.1.0")
 		s.toPool(false)
-		s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack)
+		s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack, rollouttest.BadVersion)
 		if content, _ := s.Server.VolumeContent(incustest.DefaultPool, "web-0-data"); content != "precious" {
 			t.Errorf("after the rollback the volume contains %q, want precious", content)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // asStack returns the requests for db and wiki as the stack "docs", in which db keeps its version.
@@ -112,7 +113,7 @@ func TestKilledStackConvergesIfOnlyOneServiceKeepsItsNewVersion(t *testing.T) {
 			return wants
 		}
 		w.Server.Kill(1, incustest.To(http.MethodPost, "/1.0/storage-pools/*/volumes/custom/*/snapshots"), true)
-		w.Fails(w.applyStack(newDatabase("1.1.0")))
+		w.Fails(w.applyStack(newDatabase("1.1.0"))).Because(incustest.ErrKilled.Error())
 		w.Server.Revive()
 		w.Must(w.applyStack(newDatabase("1.0.0")))
 		w.expect("1.0.0", "1.0.0 a")
@@ -150,7 +151,7 @@ func TestStackWaitsOnceAndWatchesEachNewInstanceThatLong(t *testing.T) {
 			return result, err
 		}
 		w.Must(waits("1.0.0", "1.1.0", "", 1))
-		w.Fails(waits("1.0.0", "2.0.0", "", 2)).As(rollout.ErrRolledBack) // only the deadline
+		w.Fails(waits("1.0.0", "2.0.0", "", 2)).As(rollout.ErrRolledBack, rollouttest.BadVersion) // only the deadline
 		w.Must(waits("1.0.0", "1.0.0", "docs-g0", 1))
 		w.Must(waits("1.1.0", "1.1.0", "", 1))
 	})
@@ -202,7 +203,7 @@ func TestUpstreamThatNeedsItsDependentComesBackAfterFailuresAndKills(t *testing.
 			wants[1].Start.Loose = []string{"db"}
 			return wants
 		}
-		w.Fails(w.applyStack(loose("1.0.0", "2.0.0"))).As(rollout.ErrRolledBack)
+		w.Fails(w.applyStack(loose("1.0.0", "2.0.0"))).As(rollout.ErrRolledBack, rollouttest.BadVersion)
 		for _, versions := range [][2]string{{"1.1.0", "1.0.0"}, {"1.0.0", "1.1.0"}} {
 			w.Server.Kill(1, commitsGroup, false)
 			w.Killed(w.applyStack(loose(versions[0], versions[1])))
@@ -231,8 +232,10 @@ func TestAppThatStaysMayCrashOnceDuringAGateButNotAgainAndAgain(t *testing.T) {
 			for n := range wants {
 				wants[n].Rollout.MinHealthyTime, wants[n].Rollout.HealthyDeadline = 30*time.Second, time.Minute
 			}
-			if _, err := w.applyStack(wants); (crashes == 1 && err != nil) || (crashes > 1 && !errors.Is(err, rollout.ErrRolledBack)) {
-				t.Errorf("with %d crashes, the apply returns %v", crashes, err)
+			if crashes == 1 {
+				w.Must(w.applyStack(wants))
+			} else {
+				w.Fails(w.applyStack(wants)).As(rollout.ErrRolledBack, "db", "main process")
 			}
 		})
 	}

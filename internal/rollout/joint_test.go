@@ -358,7 +358,7 @@ func TestFailedReturnKeepsThePresentData(t *testing.T) {
 				w.Must(w.to("1.1.0", ""))
 				w.write("b")
 				fault(w)
-				w.Fails(w.to("1.0.0", "wiki-g0-1.0.0")).As(rollout.ErrRolledBack)
+				w.Fails(w.to("1.0.0", "wiki-g0-1.0.0")).As(rollout.ErrRolledBack, rollouttest.BadVersion)
 				w.expect("1.1.0", "1.0.0 a 1.1.0 b")
 				if w.broken != "" { // it has run
 					w.expectPoints("wiki-failed", "wiki-g0-1.0.0")
@@ -528,7 +528,7 @@ func TestAllReplicasStopForARestorePoint(t *testing.T) {
 			return onStart(i)
 		}
 		w.Unhealthy("wiki-1-g1")
-		w.Fails(w.apply(scaled("1.1.0", 2))).As(rollout.ErrRolledBack)
+		w.Fails(w.apply(scaled("1.1.0", 2))).As(rollout.ErrRolledBack, "connection refused")
 		running := slices.DeleteFunc(w.Server.Instances(), func(i incus.Instance) bool { return !i.Running() })
 		if len(running) != 4 || w.data("db") != "1.0.0 a" {
 			t.Errorf("%d instances run, and db has %q", len(running), w.data("db"))

@@ -107,8 +107,9 @@ func TestLockIsKeptWhileServerDoesNotAnswer(t *testing.T) {
 			time.AfterFunc(90*time.Second, s.Server.Revive)
 			return starts(i)
 		}
-		_, err := s.Upgrade("1.1.0")
-		if !errors.Is(err, rollout.ErrRolledBack) || errors.Is(err, lease.ErrLost) || strings.Contains(err.Error(), "other run") {
+		result, err := s.Upgrade("1.1.0")
+		s.Fails(result, err).As(rollout.ErrRolledBack, "EOF")
+		if errors.Is(err, lease.ErrLost) || strings.Contains(err.Error(), "other run") {
 			t.Errorf("the upgrade ended with %v, want a rollback", err)
 		}
 		s.Expect("afterwards", rollouttest.SimOld)

@@ -74,7 +74,7 @@ func TestRestorePointOutlivesItsApp(t *testing.T) {
 		}
 		w.Must(w.apply(rollouttest.ToCreate(w.request("1.0.0", ""))))
 		w.Must(w.to("1.0.0", ""))
-		w.Fails(w.to("2.0.0", "")).As(rollout.ErrRolledBack)
+		w.Fails(w.to("2.0.0", "")).As(rollout.ErrRolledBack, rollouttest.BadVersion)
 		w.expectPoints("wiki-failed", "wiki-g0-1.0.0")
 		w.Must(w.to("1.0.0", "wiki-g0-1.0.0"))
 		w.expect("1.0.0", "1.0.0 a")

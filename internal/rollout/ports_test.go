@@ -132,7 +132,7 @@ func TestPortsReturnWithoutClosingIfALaterReplicaFails(t *testing.T) {
 		s.leadsTo("after the creation", 80, "web-0-g0")
 		s.failsAfterPromotion("2")
 		s.watchPort(false)
-		s.Fails(s.Upgrade("1.2.0")).As(rollout.ErrRolledBack)
+		s.Fails(s.Upgrade("1.2.0")).As(rollout.ErrRolledBack, "connection refused")
 		holder := s.Server.PortLeadsTo("", "tcp", incustest.HostAddress, 80)
 		s.leadsTo("after the rollback", 80, holder)
 		if again := s.Must(s.Upgrade("1.0.0")); !again.Plan.Empty() {
@@ -167,7 +167,7 @@ func TestPortsCloseBeforeAnInstanceStops(t *testing.T) {
 			s.leadsTo("at the stop of version "+i.Config[app.KeyVersion], 80, "")
 			return nil
 		}
-		s.Fails(s.Upgrade("1.2.0")).As(rollout.ErrRolledBack)
+		s.Fails(s.Upgrade("1.2.0")).As(rollout.ErrRolledBack, "connection refused")
 		s.leadsTo("after the rollback", 80, "web")
 		if stops != 2 {
 			t.Errorf("%d instances stopped, want 2", stops)

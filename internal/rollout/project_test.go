@@ -67,7 +67,7 @@ func TestUpdateAndRollbackWorkInAProjectThatProtectsVolatileKeys(t *testing.T) {
 				s.Exclusive()
 				s.MustCreate()
 				s.Fill("precious")
-				s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack)
+				s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack, rollouttest.BadVersion)
 				s.Expect("after the failed update", "web active 1.0.0 Running → nothing")
 				s.CheckData("after the failed update")
 				s.Server.Kill(1, promotionOf("web"), false)

@@ -11,6 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // expectOneWriter reports a violation if an instance starts while another running instance uses the same volume.
@@ -48,7 +49,7 @@ func TestRollbackWithUndeletableInstanceHasOneWriter(t *testing.T) {
 		s.failAfterPromotion()
 		s.expectOneWriter()
 		s.Server.FailOperation(0, incustest.To(http.MethodDelete, "/1.0/instances/*"), "dataset is busy")
-		s.Fails(s.Upgrade("2.0.0"))
+		s.Fails(s.Upgrade("2.0.0")).Because(rollouttest.BadVersion)
 		s.Expect("after the rollback", "web active 1.0.0 Running; web-g1 candidate 2.0.0 Stopped → nothing")
 		s.Server.Revive()
 		s.Must(s.Upgrade("1.0.0"))
@@ -71,7 +72,7 @@ func TestInterruptedRollbackRestoresTheData(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
 				s.failAfterPromotion()
 				spoil(s)
-				s.Fails(s.Upgrade("2.0.0"))
+				s.Fails(s.Upgrade("2.0.0")).Because(rollouttest.BadVersion)
 				s.Server.Revive()
 				s.Must(s.Upgrade("1.0.0"))
 				s.expectContent(s.Volume(), "before")
@@ -88,7 +89,7 @@ func TestRollbackOfAnInstanceIsRetried(t *testing.T) {
 		s.MustCreate()
 		s.Fill("before")
 		s.Server.FailNth(2, stateTo("web", "start"), 503, "busy") // the first start is that of the new instance
-		s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack)
+		s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack, rollouttest.BadVersion)
 		s.Expect("after the rollback", "web active 1.0.0 Running → nothing")
 	})
 }

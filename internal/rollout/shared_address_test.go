@@ -128,7 +128,7 @@ func TestAppsShareAnAddressUntilTheLastIsDestroyed(t *testing.T) {
 				t.Errorf("an earlier provider would replace all ports for App %s", owner)
 			}
 			s.Must(s.Upgrade("1.1.0"))
-			s.Fails(s.Apply(t.Context(), rollouttest.ToUpdate(s.neighbour("api", 81, "2.0.0")))).As(rollout.ErrRolledBack)
+			s.Fails(s.Apply(t.Context(), rollouttest.ToUpdate(s.neighbour("api", 81, "2.0.0")))).As(rollout.ErrRolledBack, rollouttest.BadVersion)
 			s.Fails(s.Apply(t.Context(), rollouttest.ToCreate(s.neighbour("bad", 82, "2.0.0")))).As(rollout.ErrGate)
 			s.expectRoutes("after an update and two rollbacks", "80 → web-g1; 81 → api-g0")
 

@@ -51,7 +51,7 @@ func TestSnapshotsOfLastUpdatesAreKept(t *testing.T) {
 		s.Desired.App.Environment = map[string]string{"LOG": "debug"}
 		s.Must(s.Upgrade("1.1.0"))
 		expect("after a change without a new image", "web-g0-1.0.0 web-g1-1.1.0")
-		s.Fails(s.Upgrade("2.0.0"))
+		s.Fails(s.Upgrade("2.0.0")).Because(rollouttest.BadVersion)
 		expect("after a failed update", "web-g0-1.0.0 web-g1-1.1.0 web-failed")
 
 		s.Server.Remove("web")

@@ -34,9 +34,7 @@ func TestStoppedInstanceIsStartedBeforeItsUpdate(t *testing.T) {
 				s.MustCreate()
 				s.Fill("before")
 				s.byHand(s.Names()[0], "stop")
-				if _, err := s.Upgrade("2.0.0"); !errors.Is(err, rollout.ErrRolledBack) {
-					t.Errorf("the upgrade ended with %v, want a rollback", err)
-				}
+				s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack, rollouttest.BadVersion)
 				s.Expect("after the rollback", tc.want)
 			})
 		})
@@ -140,7 +138,7 @@ func TestFailedRenameDoesNotKeepInstanceStopped(t *testing.T) {
 				s.MustCreate()
 				s.Server.FailNth(0, incustest.To(http.MethodDelete, "/1.0/instances/*"), 500, "no such dataset")
 				s.Server.FailNth(n, incustest.To(http.MethodPost, "/1.0/instances/*"), 503, "busy")
-				s.Fails(s.Upgrade("2.0.0"))
+				s.Fails(s.Upgrade("2.0.0")).Because("no such dataset")
 				if i, there := s.Server.Instance("web"); !there || !i.Running() || i.Config[app.KeyVersion] != "1.0.0" {
 					t.Errorf("the old instance does not run: %s", s.Has())
 				}

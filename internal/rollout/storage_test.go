@@ -68,7 +68,7 @@ func TestSnapshotsDoNotExpire(t *testing.T) {
 		s.Fill("precious")
 		s.configureVolume("default", "snapshots.expiry", "1d")
 		s.duringFailure(s.Server.ExpireSnapshots)
-		s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack)
+		s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack, rollouttest.BadVersion)
 		s.CheckData("after the rollback")
 
 		for _, name := range []string{"web-g7-0.8.0", "web-g8-0.9.0", "daily"} {
@@ -145,7 +145,7 @@ func (s *sim) expectOneVolume() {
 func TestRollbackOnZFSKeepsTheSnapshotOfAnotherTool(t *testing.T) {
 	besideSanoid(t, "", func(t *testing.T, s *sim) {
 		result, err := s.Upgrade("2.0.0")
-		s.Fails(result, err).As(rollout.ErrRolledBack)
+		s.Fails(result, err).As(rollout.ErrRolledBack, rollouttest.BadVersion)
 		if !warned(result, "The original is now the volume web-0-data-2000") {
 			t.Errorf("the warnings are %v", result.Warnings)
 		}
@@ -174,7 +174,7 @@ func TestRollbackBesideAnotherToolCanBeKilledAtEachRequest(t *testing.T) {
 						s.Server.TakeForeignSnapshot("tank", s.Volume())
 						s.Server.Kill(n, incustest.Mutating, true)
 					})
-					s.Fails(s.Upgrade("2.0.0"))
+					s.Fails(s.Upgrade("2.0.0")).Because(rollouttest.BadVersion)
 					if killed = s.Server.Killed(); killed {
 						s.Server.Revive()
 						time.Sleep(time.Minute)
@@ -195,7 +195,7 @@ func TestRollbackMovesLaterSnapshotsInEachPoolThatNeedsIt(t *testing.T) {
 			s.MustCreate()
 			s.Fill("precious")
 			s.duringFailure(func() { s.await(s.Incus.CreateStoragePoolVolumeSnapshot(t.Context(), "tank", s.Volume(), "hourly")) })
-			s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack)
+			s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack, rollouttest.BadVersion)
 			s.expectOneVolume()
 			s.expectMovedSnapshot()
 		}, incustest.WithPool("tank", driver))
@@ -240,7 +240,7 @@ func TestLongNamesWorkThroughUpdateRollbackAndMove(t *testing.T) {
 		s.MustCreate()
 		must(t, s.Server.SetVolumeContent("default", volume, "precious"))
 		s.duringFailure(func() { must(t, s.Server.SetVolumeContent("default", volume, "spoiled")) })
-		s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack)
+		s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack, rollouttest.BadVersion)
 		s.Must(s.Upgrade("1.1.0"))
 		s.Must(s.Upgrade("1.2.0"))
 		if all, err := s.Incus.GetStoragePoolVolumeSnapshots(t.Context(), "default", volume); err != nil || len(all) != 2 {
@@ -273,7 +273,7 @@ func TestLongNamesOfEarlierReleasesAreRestored(t *testing.T) {
 			s.Server.SetVersion("7.0.2")
 			must(t, s.Server.SetVolumeContent("default", volume, "spoiled"))
 		})
-		s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack)
+		s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack, rollouttest.BadVersion)
 		all, err := s.Incus.GetStoragePoolVolumeSnapshots(t.Context(), "default", volume)
 		if got, _ := s.Server.VolumeContent("default", volume); got != "precious" || len(all) != 1 || !strings.Contains(all[0].Name, "-failed-") {
 			t.Errorf("the volume contains %q and has the snapshots %v (%v)", got, all, err)

@@ -113,7 +113,7 @@ func TestSuspendedInstanceGetsItsSettingsBack(t *testing.T) {
 			"the update fails": func(s *sim) {
 				s.Exclusive()
 				s.MustCreate()
-				s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack)
+				s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack, rollouttest.BadVersion)
 			},
 			"the next apply restores it": func(s *sim) {
 				s.killDuringGate()
@@ -196,7 +196,7 @@ func TestRollbackKeepsCloudInitID(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
 		s.ExclusiveMachine()
 		s.MustCreate()
-		s.keepsCloudInitID(func() { s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack) })
+		s.keepsCloudInitID(func() { s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack, rollouttest.BadVersion) })
 	})
 }
 

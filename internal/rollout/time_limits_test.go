@@ -22,7 +22,7 @@ func TestRollbackHasTimeForItsDrains(t *testing.T) {
 		before := s.Has()
 		s.Server.OnRead = connected
 		s.Unhealthy("web-11-g1")
-		s.Fails(s.Upgrade("1.1.0")).As(rollout.ErrRolledBack)
+		s.Fails(s.Upgrade("1.1.0")).As(rollout.ErrRolledBack, "connection refused")
 		s.Expect("after the rollback", before)
 	})
 }
@@ -83,7 +83,7 @@ func TestRollbackWaitsForSlowBoot(t *testing.T) {
 					}
 					return nil
 				}
-				s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack)
+				s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack, rollouttest.BadVersion)
 				time.Sleep(10 * time.Minute)
 				s.Expect("afterwards", "web active 1.0.0 Running → web")
 				s.CheckData("afterwards")

@@ -84,7 +84,7 @@ func TestFilesAreForgottenAgainIfASnapshotPassesThroughTheFirstCopy(t *testing.T
 func TestFirstCopyOfAKilledMoveIsDeletedBeforeTheNextOne(t *testing.T) {
 	moving(t, func(t *testing.T, s *sim) {
 		s.Server.Kill(1, copying, true)
-		s.Fails(s.Upgrade("1.1.0"))
+		s.Fails(s.Upgrade("1.1.0")).Because(incustest.ErrKilled.Error())
 		s.Server.Revive()
 		s.Server.Meanwhile(1, copying, func(context.Context) bool {
 			if all := s.Server.Volumes(); len(all) != 1 {

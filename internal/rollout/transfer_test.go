@@ -286,7 +286,7 @@ func killRollbacks(t *testing.T, remove func(s *sim) error) {
 					return started(i)
 				}
 				s.Server.Kill(n, incustest.Mutating, after)
-				s.Fails(s.Upgrade("1.1.0"))
+				s.Fails(s.Upgrade("1.1.0")).Because(incustest.ErrKilled.Error())
 				if done = !s.Server.Killed(); done {
 					return
 				}

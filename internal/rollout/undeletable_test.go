@@ -142,7 +142,7 @@ func TestRunningCandidateIsUsedBesideUndeletableOne(t *testing.T) {
 		s.Fill("found")
 		s.Must(s.DestroyApp())
 		s.Server.HalfMakeNth(1, incustest.To(http.MethodPost, "/1.0/instances"))
-		s.Fails(s.Create())
+		s.Fails(s.Create()).Because("Not a Btrfs subvolume")
 		s.Server.Kill(1, promotionOf("web"), false)
 		s.Killed(s.Create())
 		s.MustCreate()
@@ -157,7 +157,7 @@ func TestUndeletableInstanceDoesNotRenameCandidate(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
 		s.MustCreate()
 		s.Server.HalfMakeNth(1, incustest.To(http.MethodPost, "/1.0/instances"))
-		s.Fails(s.Upgrade("1.1.0"))
+		s.Fails(s.Upgrade("1.1.0")).Because("Not a Btrfs subvolume")
 		s.Server.Kill(1, patchOf("web-g2"), false)
 		s.Killed(s.Upgrade("1.1.0"))
 		s.Expect("after the kill", "web-g0 active 1.0.0 Running; web-g1 candidate 1.1.0 Stopped; web-g2 candidate 1.1.0 Running → web-g0")
@@ -182,7 +182,9 @@ func TestCandidateIsDeletedAfterFailedStart(t *testing.T) {
 			return nil
 		}
 		s.Server.FailNth(1, incustest.To(http.MethodDelete, "/1.0/instances/web-0-g1"), 400, "Instance is running")
-		if _, err := s.Upgrade("2.0.0"); !errors.Is(err, rollout.ErrRolledBack) || errors.Is(err, rollout.ErrRollbackFailed) {
+		result, err := s.Upgrade("2.0.0")
+		s.Fails(result, err).As(rollout.ErrRolledBack, rollouttest.BadVersion)
+		if errors.Is(err, rollout.ErrRollbackFailed) {
 			t.Errorf("the upgrade ended with %v, want a complete rollback", err)
 		}
 		s.Expect("after the rollback", before)

@@ -117,7 +117,7 @@ func TestNextRunUndoesReloadWithoutTag(t *testing.T) {
 		}, false)
 		s.Killed(s.Upgrade("1.1.0"))
 		s.Unhealthy("web-1-g1")
-		s.Fails(s.Upgrade("1.1.0")).As(rollout.ErrRolledBack)
+		s.Fails(s.Upgrade("1.1.0")).As(rollout.ErrRolledBack, "connection refused")
 		s.Expect("afterwards", rollouttest.SimOld)
 		s.CheckProxies("afterwards")
 	})

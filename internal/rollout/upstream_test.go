@@ -104,7 +104,7 @@ func TestProxyFollowsInstanceThroughUpdates(t *testing.T) {
 				s.CheckProxies("before")
 				s.Must(s.Upgrade("1.1.0"))
 				s.CheckProxies("after an upgrade")
-				s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack)
+				s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack, rollouttest.BadVersion)
 				s.CheckProxies("after a failed upgrade")
 			})
 		})
@@ -113,7 +113,7 @@ func TestProxyFollowsInstanceThroughUpdates(t *testing.T) {
 
 func TestFailedRolloutSwitchesProxiesBack(t *testing.T) {
 	withProxies(t, func(t *testing.T, s *sim) {
-		s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack)
+		s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack, rollouttest.BadVersion)
 		s.CheckProxies("after the rollback")
 		s.Expect("after the rollback", rollouttest.SimOld)
 	})
@@ -320,9 +320,7 @@ func TestNewInstanceServesUntilRollbackIsComplete(t *testing.T) {
 		next := db
 		next.App.Image, next.App.Version = "web/1.1.0", "1.1.0"
 		s.Must(s.Apply(t.Context(), rollouttest.ToUpdate(next)))
-		if err := <-ended; !errors.Is(err, rollout.ErrRolledBack) {
-			t.Errorf("want a rollback, got: %v", err)
-		}
+		s.Fails(rollout.Result{}, <-ended).As(rollout.ErrRolledBack, "web-1-g1", "not ready")
 		if n := reloads.Load() - before; n < 4 {
 			t.Errorf("the proxies were reloaded only %d times during the rollback of web, want at least 4", n)
 		}

@@ -37,7 +37,7 @@ func TestDataOfManuallyStartedInstanceIsKept(t *testing.T) {
 		bubble(t, 1, func(t *testing.T, s *sim) {
 			startOld(s)
 			s.Server.FailOperation(1, incustest.To(http.MethodDelete, "/1.0/instances/web"), "Not a Btrfs subvolume")
-			s.Fails(s.DestroyApp())
+			s.Fails(s.DestroyApp()).Because("Not a Btrfs subvolume")
 			s.Server.Revive()
 			s.Must(s.DestroyApp())
 			s.expectContent(s.Volume(), s.Data)
@@ -174,7 +174,7 @@ func TestExistingDataIsRestoredIfEndpointWasNeverCreated(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
 				s.leaveData("web-0-data")
 				fails(s)
-				s.Fails(s.Create())
+				s.Fails(s.Create()).Because("an instance: busy")
 				s.Expect("after the failure", " → nothing")
 				s.expectContent("web-0-data", "found")
 			})
@@ -189,7 +189,7 @@ func TestDestroyOfKeptCreateRestoresExistingData(t *testing.T) {
 		s.leaveData("web-0-data")
 		s.Desired.OnFailure = plan.Keep
 		s.Server.FailNth(1, incustest.To(http.MethodPost, "/1.0/networks/*/forwards"), 400, "no")
-		s.Fails(s.Create())
+		s.Fails(s.Create()).Because("an instance: no")
 		if _, err := s.DestroyApp(); err != nil { // as Terraform does with a tainted resource
 			t.Fatal(err)
 		}

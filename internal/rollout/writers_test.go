@@ -71,7 +71,7 @@ func TestWritableDiskDeviceHasOneWriter(t *testing.T) {
 					s.Fails(s.Upgrade("1.1.0")).As(inventory.ErrRefused, "allow_downtime")
 					s.Desired.Rollout.AllowDowntime = true
 					s.Must(s.Upgrade("1.1.0"))
-					s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack)
+					s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack, rollouttest.BadVersion)
 					if *both != "" {
 						t.Errorf("%s ran at the same time", *both)
 					}

@@ -13,6 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 )
 
 // onZFS creates an App with data on ZFS. A scheduled snapshot is taken while a broken version of the App is running.
@@ -61,7 +62,7 @@ func (s *sim) expectMovedSnapshot() {
 func TestRollbackOnZFSMovesLaterSnapshots(t *testing.T) {
 	onZFS(t, "", func(t *testing.T, s *sim) {
 		result, err := s.Upgrade("2.0.0")
-		s.Fails(result, err).As(rollout.ErrRolledBack)
+		s.Fails(result, err).As(rollout.ErrRolledBack, rollouttest.BadVersion)
 		if !warned(result, "The original is now the volume web-0-data-") {
 			t.Errorf("the warnings are %v", result.Warnings)
 		}

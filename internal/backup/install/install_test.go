@@ -7,15 +7,17 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/backup/binary"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	programs "github.com/homelabops/terraform-provider-homelabops/internal/launcher/binary"
 )
 
+func TestMain(m *testing.M) {
+	programs.UsePlaceholders()
+	m.Run()
+}
+
 func TestStateOfAnAgent(t *testing.T) {
-	architecture := "x86_64"
+	const architecture = "x86_64"
 	program, err := binary.For(architecture)
-	if err != nil { // `make launcher` builds only the agent for this machine
-		architecture = "aarch64"
-		program, err = binary.For(architecture)
-	}
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,13 +3,16 @@ package incustest
 import (
 	"context"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
-	"strings"
 )
 
-// directTransport calls the server's handler directly for plain reads, which are most of the requests of a fault test. A connection costs
-// more CPU time than the handler. All other requests use a connection, because they stream, or because it matters what arrives before it breaks.
+// ErrKilled is what a client gets after a Kill. To the client it is a host that doesn't exist, so it doesn't try again.
+var ErrKilled error = &net.DNSError{Err: "the process is killed", Name: "incus", IsNotFound: true}
+
+// directTransport calls the server's handler directly, because a connection costs more CPU time than the handler. Only a request that streams
+// uses a connection.
 type directTransport struct {
 	*http.Transport
 	s *Server
@@ -17,14 +20,18 @@ type directTransport struct {
 
 // RoundTrip implements http.RoundTripper.
 func (d directTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	streams := r.Header.Get("Upgrade") != "" || strings.HasSuffix(r.URL.Path, "/wait")
-	if r.Method != http.MethodGet || r.Body != nil || streams || r.Context().Err() != nil || d.s.isClosed() {
+	if d.s.Killed() {
+		return nil, ErrKilled
+	}
+	if r.Header.Get("Upgrade") != "" || r.Context().Err() != nil || d.s.isClosed() {
 		return d.Transport.RoundTrip(r)
 	}
 	ctx, disconnect := context.WithCancel(context.Background()) // a server sees neither the deadline nor the values of its client
 	defer disconnect()
 	received := r.Clone(ctx)
-	received.Body = http.NoBody
+	if received.Body == nil {
+		received.Body = http.NoBody
+	}
 	answer := make(chan *http.Response, 1)
 	go func() { answer <- d.s.respond(received) }() //nolint:bodyclose // the client closes it
 	select {

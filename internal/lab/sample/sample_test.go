@@ -8,6 +8,7 @@ import (
 
 func TestSeedsTogetherCoverEveryCase(t *testing.T) {
 	t.Setenv("TORTURE", "")
+	t.Setenv("THOROUGH", "")
 	table := []int{0, 1, 2, 3, 4, 5, 6, 7, 8, 9}
 	each := func(usual int) (all []int) {
 		Each(t, usual, func(n int) bool {

@@ -18,6 +18,9 @@ var loaded sync.Map // all instances share one copy
 
 // For returns the launcher for an architecture of Incus; empty if the provider has none.
 func For(architecture string) string {
+	if placeholders {
+		return placeholder("launcher", architecture)
+	}
 	read, _ := loaded.LoadOrStore(architecture, sync.OnceValue(func() string {
 		content, _ := built.ReadFile("built/launcher-" + Builds[architecture])
 		return string(content)

@@ -29,22 +29,34 @@ type Program struct {
 
 // For returns the build for an architecture of Incus.
 func (p *Packed) For(architecture string) (Program, error) {
-	load, _ := p.loaded.LoadOrStore(architecture, sync.OnceValues(func() (Program, error) { return p.unpack(architecture) }))
+	load, _ := p.loaded.LoadOrStore(architecture, sync.OnceValues(func() (Program, error) { return p.load(architecture) }))
 	return load.(func() (Program, error))()
 }
 
-func (p *Packed) unpack(architecture string) (Program, error) {
-	packed, err := p.Files.ReadFile("built/" + p.Name + "-" + Builds[architecture] + ".gz")
+func (p *Packed) load(architecture string) (Program, error) {
+	content, err := p.unpack(architecture)
 	if err != nil {
+		return Program{}, err
+	}
+	if len(content) == 0 {
 		return Program{}, fmt.Errorf("this build of the provider has no %s for %s. `make install` builds it for x86_64 and ARM", p.What, architecture)
+	}
+	return Program{Content: string(content), Digest: fmt.Sprintf("%x", sha256.Sum256(content))}, nil
+}
+
+// unpack returns nothing if there is no such build.
+func (p *Packed) unpack(architecture string) ([]byte, error) {
+	if placeholders {
+		return []byte(placeholder(p.Name, architecture)), nil
+	}
+
+	packed, _ := p.Files.ReadFile("built/" + p.Name + "-" + Builds[architecture] + ".gz") // fails only if it is missing
+	if packed == nil {
+		return nil, nil
 	}
 	unpacked, err := gzip.NewReader(bytes.NewReader(packed))
 	if err != nil {
-		return Program{}, err
+		return nil, err
 	}
-	content, err := io.ReadAll(unpacked)
-	if err != nil {
-		return Program{}, err
-	}
-	return Program{Content: string(content), Digest: fmt.Sprintf("%x", sha256.Sum256(content))}, nil
+	return io.ReadAll(unpacked)
 }

@@ -54,6 +54,9 @@ type Sim struct {
 // Listen is the address of the endpoint.
 const Listen = "10.99.1.1"
 
+// BadVersion is in the error of a version that answers its health checks with 500, as 2.0.0 does.
+const BadVersion = ": 500"
+
 // New returns a simulator for the stateless App web, which is not created yet.
 func New(t *testing.T, replicas int, options ...incustest.Option) *Sim {
 	t.Helper()
@@ -99,7 +102,7 @@ func New(t *testing.T, replicas int, options ...incustest.Option) *Sim {
 	}
 	types, err := renderer.NewRegistry(FakeType{}, reloadableType{}, s.Quorum, s.Database, ProxyType{s})
 	must(t, err)
-	s.Engine = &rollout.Engine{Incus: s.Server.Client(t), Types: types, Look: s, Clock: retry.SystemClock{}, Locks: &rollout.Locks{}}
+	s.Engine = &rollout.Engine{Incus: s.Server.Client(t), Types: types, Look: s, Clock: MortalClock{retry.SystemClock{}, s.Server}, Locks: &rollout.Locks{}}
 	s.Desired = plan.Request{DesiredState: plan.DesiredState{
 		App: renderer.App{AppSpec: renderer.AppSpec{
 			Name: "web", Type: "fake", Image: "web/1.0.0", Version: "1.0.0", Replicas: replicas, Profiles: []string{"default"},
@@ -323,13 +326,22 @@ type Failure struct {
 // As checks that the error wraps kind and that its text contains all parts.
 func (f Failure) As(kind error, parts ...string) {
 	f.t.Helper()
+	if errors.Is(kind, rollout.ErrRolledBack) && len(parts) == 0 {
+		f.t.Errorf("the test has to name the cause of this rollback: %v", f.Err)
+	}
 	if !errors.Is(f.Err, kind) {
 		f.t.Errorf("want %q, got: %v", kind, f.Err)
 	}
 	for _, part := range parts {
-		if !strings.Contains(f.Err.Error(), part) {
-			f.t.Errorf("the error does not contain %q: %v", part, f.Err)
-		}
+		f.Because(part)
+	}
+}
+
+// Because checks that the text of the error contains a cause.
+func (f Failure) Because(cause string) {
+	f.t.Helper()
+	if !strings.Contains(f.Err.Error(), cause) {
+		f.t.Errorf("the error does not contain %q: %v", cause, f.Err)
 	}
 }
 

@@ -1,0 +1,52 @@
+package provider_test
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
+)
+
+// providerClock returns the world's clock as a provider has it.
+func (w *world) providerClock() retry.Clock {
+	return rollouttest.MortalClock{Clock: &drowsyClock{Clock: w.clock, polls: map[context.Context]poll{}}, Server: w.incus}
+}
+
+// drowsyClock oversleeps if its caller polls, which means that it asks for the same pause again and again. A wait of five minutes then looks
+// 60 times instead of 700. Other pauses are exact: all replicas share the time, so each pause uses up the deadlines of the others.
+type drowsyClock struct {
+	retry.Clock
+
+	mu    sync.Mutex
+	polls map[context.Context]poll // each replica has its own context
+}
+
+type poll struct {
+	pause time.Duration
+	times int
+}
+
+func (c *drowsyClock) Sleep(ctx context.Context, d time.Duration) error {
+	switch times := c.count(ctx, d); {
+	case times > 20:
+		d = max(d, 10*time.Second)
+	case times > 2:
+		d = max(d, time.Second)
+	}
+	return c.Clock.Sleep(ctx, d)
+}
+
+// count returns how many times in a row a caller has asked for a pause.
+func (c *drowsyClock) count(ctx context.Context, d time.Duration) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	p := c.polls[ctx]
+	if p.pause != d {
+		p = poll{pause: d}
+	}
+	p.times++
+	c.polls[ctx] = p
+	return p.times
+}
