@@ -1,4 +1,4 @@
-//go:build unix
+//go:build programs || lab
 
 package acceptance_test
 

@@ -1,3 +1,5 @@
+//go:build linux
+
 // Package lab runs real Incus servers for tests, benchmarks and the demo. A lab is a private daemon with its own
 // directory, storage pool, bridge, HTTPS listener and client certificate. It needs no init system and can be deleted
 // completely.

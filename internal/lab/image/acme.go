@@ -1,3 +1,5 @@
+//go:build linux
+
 package image
 
 // currentCaddy contains Caddy 2.11 or later. The other images contain Debian's Caddy 2.6, whatever their tag.

@@ -1,3 +1,5 @@
+//go:build linux
+
 package image
 
 // Bindfs returns the recipe for a file system in user space, which a test copies to the emulated server.

@@ -1,3 +1,5 @@
+//go:build linux
+
 // Package image builds small Incus images for the lab from Debian packages.
 //
 // The root file system contains the unpacked packages, a static busybox as init, and one service. apt resolves,

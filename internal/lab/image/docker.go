@@ -1,3 +1,5 @@
+//go:build linux
+
 package image
 
 // Docker returns the recipe for a Debian root file system with Docker and Compose, for package lab/docker.

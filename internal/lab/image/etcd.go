@@ -1,3 +1,5 @@
+//go:build linux
+
 package image
 
 // etcd returns the recipe for Debian's etcd. It runs as the user etcd, with its data in /var/lib/etcd, and starts when

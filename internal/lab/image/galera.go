@@ -1,3 +1,5 @@
+//go:build linux
+
 package image
 
 // galera returns the recipe for Debian's MariaDB with Galera. Its service is the script that the App type writes.

@@ -1,3 +1,5 @@
+//go:build linux
+
 package image
 
 // haproxy returns the recipe for Debian's HAProxy, which starts when it has a valid configuration. SIGUSR2 to the

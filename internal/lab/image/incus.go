@@ -1,3 +1,5 @@
+//go:build linux
+
 package image
 
 // Incus7 returns the recipe for a Debian root file system with Incus 7.0. tools/incus7 runs commands in it. It can't be used

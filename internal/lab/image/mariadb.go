@@ -1,3 +1,5 @@
+//go:build linux
+
 package image
 
 // singleMariaDB is officialMariaDB with an entrypoint, and without Galera.

@@ -1,3 +1,5 @@
+//go:build linux
+
 package image
 
 // OVN returns the recipe for the programs of OVN and Open vSwitch. They run in tools/incus7, with its C library.

@@ -1,3 +1,5 @@
+//go:build linux
+
 package image
 
 // postgres returns the recipe for Debian's PostgreSQL with Patroni. Both run as the user postgres and start when

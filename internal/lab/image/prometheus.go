@@ -1,3 +1,5 @@
+//go:build linux
+
 package image
 
 // prometheus returns the recipe for Debian's Prometheus. It runs as in Debian's package: as the user prometheus, with

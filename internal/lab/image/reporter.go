@@ -1,3 +1,5 @@
+//go:build linux
+
 package image
 
 // reporter returns an image whose program writes what it sees to files in /tmp. It leaves a daemon behind, takes 3 seconds to stop, and

@@ -1,3 +1,5 @@
+//go:build linux
+
 package image
 
 // serviceScript stands in for any service of a Compose file. It ignores its arguments.

@@ -1,3 +1,5 @@
+//go:build linux
+
 package image
 
 // sockets returns the recipe for tests of connections into an instance. The image contains socat and netcat. It runs an

@@ -1,3 +1,5 @@
+//go:build linux
+
 // Package registry is a container registry for the lab's images. It only supports pulls
 // (https://github.com/opencontainers/distribution-spec).
 package registry

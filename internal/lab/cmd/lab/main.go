@@ -1,3 +1,5 @@
+//go:build linux
+
 // Command lab manages the private Incus server and cluster for tests, benchmarks and the demo.
 package main
 

@@ -1,3 +1,5 @@
+//go:build linux
+
 // Command application is a substitute for a self-hosted application. It stores rows in a file.
 //
 //	GET /          the start page, with -page

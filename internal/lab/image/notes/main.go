@@ -1,3 +1,5 @@
+//go:build linux
+
 // Command notes is a small web application for tests. It stores rows in a SQLite database in STORE_PATH and listens on
 // PORT. It responds to POST /rows when the row is on disk.
 //

@@ -1,3 +1,5 @@
+//go:build linux && (programs || lab)
+
 package main
 
 import (

@@ -1,3 +1,5 @@
+//go:build linux
+
 // Command standin is a minimal substitute for software that Debian doesn't have. It implements only the functions that
 // tests of rollouts need. The name of the program file selects the software:
 //

@@ -1,3 +1,5 @@
+//go:build linux
+
 // Command webserver is a web server for tests. It listens on port 8080, shuts down gracefully, and can be broken in
 // several ways.
 //
