@@ -7,11 +7,11 @@ MAKEFLAGS += --no-print-directory
 # As in a release. All targets then share one build of the dependencies, apart from that for the race detector.
 export CGO_ENABLED ?= 0
 
-# test-unit and test-lab run the tests whose names match RUN, in the packages that match PKG.
+# Each suite runs only the tests whose names match RUN. test-unit and test-lab look in the packages that match PKG.
 PKG ?= ./...
 RUN ?=
 BENCH ?= .
-# INCUS=7 runs demo and test-lab on Incus 7.0, even if this machine has another release.
+# INCUS=7 runs test-lab on Incus 7.0, even if this machine has another release.
 INCUS ?=
 DEBIAN ?= 13
 IMAGES ?= public
@@ -19,19 +19,18 @@ IMAGES ?= public
 lab_packages := $(PKG) $(if $(filter ./internal/provider ./internal/provider/ ./internal/provider/...,$(PKG)),./internal/acceptance)
 lab_packages += $(if $(filter ./internal/rollout ./internal/rollout/,$(PKG)),./internal/rollout/labtest)
 on_incus7 := $(if $(filter 7,$(INCUS)),tools/incus7)
-# GOGC=400 saves a quarter of the CPU time. Git refuses to read another user's clone as root, so builds don't ask it.
-suite := RUN='$(RUN)' GOGC=400 GOFLAGS="$${GOFLAGS:-} -buildvcs=false" go run ./tools/suite
+suite := RUN='$(RUN)' tools/suite
 
 .PHONY: help
 help: ## list these targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: demo
-demo: packages ## deploy, update and roll back a stack and Apps on a private Incus server (KEEP=1 keeps the App and the server)
+demo: lab-needs packages ## deploy, update and roll back a stack and Apps on a private Incus server (KEEP=1 keeps the App and the server)
 	@tools/demo
 
 .PHONY: compose-check
-compose-check: launcher ## print the resource for each Compose project in and below DIR, or what refuses it (needs no Incus and no root)
+compose-check: ## print the resource for each Compose project in and below DIR, or what refuses it (needs no Incus and no root)
 	@cd internal/provider && COMPOSE_DIR='$(abspath $(or $(DIR),examples/stacks))' go test -vet=off -count=1 -run '^TestComposeFolder$$' | sed '/^PASS$$/d; /^ok /d'
 
 .PHONY: install
@@ -39,15 +38,19 @@ install: ## build the provider and install it for terraform init and tofu init (
 	@tools/install
 
 .PHONY: test
-test: setup ## run the unit tests, and the main flows on a real Incus
+test: ## run the tests in memory, and the main flows on a real Incus if this machine can run one
+	@$(suite) $@
+
+.PHONY: check
+check: lab-needs micromamba npm setup ## the gate of a release: test, lint, docs, races, mutants, kill tables, the package, and tools/gate.txt
 	@$(suite) $@
 
 .PHONY: test-all
-test-all: micromamba npm setup ## run all tests except those of torture and test-host
+test-all: lab-needs micromamba npm setup ## run all tests except those of torture and test-host
 	@$(suite) $@
 
 .PHONY: test-fresh
-test-fresh: packages ## run install, demo, test and lint-new in a minimal Debian without caches (DEBIAN=12 or 13; TARGETS=docs runs only that)
+test-fresh: packages ## run install and what CI runs in a minimal Debian without caches (DEBIAN=12 or 13; TARGETS=docs runs only that)
 	@tools/fresh '$(DEBIAN)' $(TARGETS)
 
 .PHONY: test-docker
@@ -64,30 +67,26 @@ test-public: setup ## run the README's stack, the home server and the examples o
 	@tools/setup --online
 	$(public_server) tools/with-lab go test -tags lab -count=1 -timeout 150m -v -run '$(or $(RUN),^TestPublic)' ./internal/acceptance
 
-trial_programs := wordpress|mediawiki|gitea|node-red|radicale|rabbitmq|mosquitto|restic|service
-trial_images := ^official-(($(trial_programs))/|miniflux/(2.2.6|forky)|mariadb/10.11$$|postgres/17.6)
-
 .PHONY: test-trial
-test-trial: micromamba npm setup ## update, break and restore real applications (RUN=RealApplications/gitea runs one)
-	HOMELABOPS_IMAGES='$(trial_images)' tools/incus7 tools/with-lab \
-		go test -vet=off -tags lab -count=1 -timeout 60m -v -run '$(or $(RUN),^TestOfficial(RealApplications|RabbitMQ))' ./internal/acceptance
+test-trial: lab-needs micromamba npm setup ## update, break and restore real applications (RUN=RealApplications/gitea runs one)
+	@$(suite) $@
 
 .PHONY: mutants
-mutants: launcher ## take out each guard of the rules about data and isolation, and fail unless its table notices (RUN=pattern of the tables)
+mutants: ## take out each guard of the rules about data and isolation, and fail unless its table notices (RUN=pattern of the tables)
 	@GOGC=400 go run ./tools/mutants '$(RUN)'
 
 .PHONY: test-status
-test-status: launcher ## tell which suites haven't passed on the present code
-	@$(suite) status
+test-status: ## print the results of the last run of each suite, with its commit
+	@tail -n +1 bin/suite/*/results 2>/dev/null || echo 'No suite has run in this clone.'
 
 .PHONY: test-tofu
 test-tofu: setup ## run a selection of the acceptance tests with OpenTofu
 	@$(suite) $@
 
 .PHONY: test-unit
-test-unit: launcher ## run the tests that need no Incus, without the race detector
+test-unit: ## run the tests that need no Incus, without the race detector
 	@tools/setup --unit
-	go test -parallel 8 $(if $(RUN),-run '$(RUN)') $(PKG)
+	go test -tags programs $(if $(RUN),-run '$(RUN)') $(PKG)
 
 .PHONY: test-lab
 test-lab: setup ## run selected tests on a real Incus and show their logs: make test-lab RUN=TestLabForward PKG=./internal/lab
@@ -99,7 +98,7 @@ test-host: setup ## run tests on an emulated server with ZFS, LVM and power cuts
 	@$(suite) $@
 
 .PHONY: torture
-torture: micromamba npm setup ## run the long fault tests: kills, server errors, signals, random configurations
+torture: lab-needs micromamba npm setup ## run the long fault tests: kills, server errors, signals, random configurations
 	@$(suite) $@
 
 # Benchmarks run on Incus 7.0, which has no network to build a missing image.
@@ -117,6 +116,10 @@ bench-data: setup ## the same for the downtime with gigabytes of data
 .PHONY: vet
 vet: ## run go vet, also on the tests that need a real Incus
 	go vet -tags lab ./...
+
+.PHONY: vet-others
+vet-others: ## build and vet for macOS and Windows
+	for system in darwin windows; do GOOS=$$system go build ./...; GOOS=$$system go vet ./...; done
 
 .PHONY: lint
 lint: ## check wording, formatting, common mistakes, workflows and known vulnerabilities (the first run takes some minutes)
@@ -181,6 +184,10 @@ cluster-down: ## stop and delete only the test cluster
 setup: packages launcher ## install the packages and the Terraform CLI that tests need (Debian 12 or 13, as root)
 	@tools/cli >/dev/null
 
+.PHONY: lab-needs
+lab-needs:
+	@lacking=$$(tools/lab-needs) || { printf '%s\n' "make $(MAKECMDGOALS) can't run here. Its Incus server needs:" "$$lacking" >&2; exit 1; }
+
 .PHONY: packages
 packages:
 	@tools/setup
@@ -196,7 +203,7 @@ npm:
 	@tools/setup --npm
 
 .PHONY: launcher
-launcher: ## build the programs that the provider puts into containers; go build and go test need them
+launcher: ## build the programs that the provider puts into containers; a provider for a real Incus needs them
 	@tools/launcher
 
 .PHONY: clean

@@ -8,11 +8,13 @@ permissions:
   contents: read
 
 jobs:
-  test:
-    uses: ./.github/workflows/test.yml
+  check:
+    uses: ./.github/workflows/suite.yml
+    with:
+      target: check
 
   release:
-    needs: test
+    needs: check
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     environment: release

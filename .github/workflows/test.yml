@@ -4,9 +4,6 @@ on:
   pull_request:
   push:
     branches: [main]
-  schedule:
-    - cron: "17 3 * * 1" # runs all tests, and finds new vulnerabilities
-  workflow_call:
 
 permissions:
   contents: read
@@ -18,7 +15,7 @@ concurrency:
 jobs:
   lint:
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@v5
         with:
@@ -27,11 +24,11 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
-      - run: make lint
+      - run: make lint vet vet-others docs-check
 
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 60
     # The tests start their own Incus servers, which needs root on Debian, loop devices and cgroups.
     container:
       image: golang:1.26-bookworm
@@ -40,16 +37,6 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # tests build earlier releases
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - if: github.event_name != 'schedule' && github.ref_type != 'tag'
-        run: .ci/run demo test
-      - if: github.event_name == 'schedule' || github.ref_type == 'tag'
-        run: make setup
-      - if: github.event_name == 'schedule' || github.ref_type == 'tag'
-        uses: hashicorp/setup-terraform@v3
-        with:
-          terraform_wrapper: false
-      - if: github.event_name == 'schedule' || github.ref_type == 'tag'
-        run: make test-all release-check
+      - run: .ci/run demo test
