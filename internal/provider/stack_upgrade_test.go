@@ -121,10 +121,12 @@ func TestFailedUpgradeEndsWithTheOldVersion(t *testing.T) {
 		u := runningUpgrading(t)
 		u.fails = step
 		config := u.to("18")
+		cause := `extension "vector" is not available`
 		if step == "the gate" {
+			cause = badVersion
 			config = with(config, "variables", values{"PG": "18", "TAG": "2.0.0-bad"})
 		}
-		says(t, u.apply(config), "Rolled back", badVersion)
+		says(t, u.apply(config), "Rolled back", cause)
 		u.serves("17", "rows")
 	}
 }
