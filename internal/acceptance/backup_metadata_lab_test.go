@@ -12,6 +12,7 @@ import (
 
 // The share has survived in part, and contains the repository. The photos are behind a link to a disk that is new.
 func TestOfficialBackupGivesBackWhatItHasSaved(t *testing.T) {
+	t.Parallel()
 	s, root := privateStage(t), serverFolder(t)
 	there := func(script string) string { return mustShell(t, "set -e; cd "+root+"\n"+script) }
 	there(`mkdir -p srv disk/photos share/restic share/old share/new; ln -s ../disk/photos srv/photos

@@ -167,6 +167,7 @@ func TestLabGaleraLosesNoRowInAnUpdateOrAnOutage(t *testing.T) {
 }
 
 func TestTortureGaleraLosesNoRow(t *testing.T) {
+	t.Parallel()
 	sample.One(t, map[string]func(*testing.T){"members fail": galeraMembersFail, "the server fails": serverFaultsWithGaleraAndKubernetes})
 }
 

@@ -84,6 +84,7 @@ func TestLabKubernetesControlPlaneKeepsQuorumAndWrites(t *testing.T) {
 }
 
 func TestTortureKubernetes(t *testing.T) {
+	t.Parallel()
 	sample.One(t, map[string]func(*testing.T){
 		"control plane faults": controlPlaneFaults, "deleted replicas": forgetsDeletedReplicas, "external etcd": followsAnExternalEtcd,
 	})

@@ -117,6 +117,7 @@ func TestOfficialStackUpgradesPgvectorOrReturns(t *testing.T) {
 }
 
 func TestOfficialUpgradeThatFillsThePoolReturns(t *testing.T) {
+	t.Parallel()
 	s := privateStage(t)
 	s.onServer("storage", "create", "small", "btrfs", "size=1536MiB")
 	run := s.cli()

@@ -297,6 +297,7 @@ resource "homelabops_instance" "static" {
 }
 
 func TestLabClusterPortsAreOnTheNodeOfEachReplica(t *testing.T) {
+	t.Parallel()
 	s := newScene(t, "web/1.0.0", "web/1.1.0")
 	for _, version := range []string{"1.0.0", "1.1.0"} {
 		s.write(strings.Replace(publishing("web", "web/"+version, `"127.0.0.1:18400:8080"`), "replicas = 1", `replicas = "per-node"

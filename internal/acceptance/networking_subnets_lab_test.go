@@ -25,6 +25,8 @@ func TestOfficialBridgeHasItsSubnetAlone(t *testing.T) {
 	if out, err := s.Incus(t.Context(), "network", "create", "second-bridge", "ipv4.address="+gateway, "ipv6.address=none"); err == nil {
 		t.Errorf("a second bridge has got %s: %s", gateway, out)
 		s.onServer("network", "delete", "second-bridge")
+	} else {
+		says(t, err.Error(), "Address already in use")
 	}
 	s.prints("shop-web", "nslookup -type=a web "+strings.TrimSuffix(gateway, "/24")+" | grep -c "+s.addressOf("shop-web")+"$", "1")
 	run.destroy()

@@ -27,6 +27,7 @@ type ovnScene struct {
 
 // TestOfficialOVNOnACluster runs Apps and a stack on OVN networks with a physical uplink, updates them, and then loses a node.
 func TestOfficialOVNOnACluster(t *testing.T) {
+	t.Parallel()
 	s := ovnScene{scene: newPrivateScene(t, "web/1.0.0", "web/1.1.0", "web/2.0.0-bad", "haproxy/trixie")}
 	s.ShareRegistry(t)
 	s.ovn = s.StartOVN(t)

@@ -169,6 +169,8 @@ func TestOfficialStackMovesAndOutlivesItsNode(t *testing.T) {
 	runs("shop-db,STOPPED,m3 shop-db-on-m2,RUNNING,m2 shop-web,STOPPED,m3 shop-web-on-m2,RUNNING,m2")
 	if out, err := s.Incus(t.Context(), "exec", theAgent+"-m3", "--", "backup", "now", "shop"); err == nil {
 		t.Errorf("its agent has backed up the old copy: %s", out)
+	} else {
+		says(t, err.Error(), `this agent doesn't back up "shop"`)
 	}
 	says(t, run.applies(config("m2", 1, latest)), "Old copy is deleted", "volume shop-db on node m3 is kept as old-shop-db-")
 	runs("shop-db-on-m2,RUNNING,m2 shop-web-on-m2,RUNNING,m2")

@@ -62,6 +62,7 @@ func (c *cli) signalAfter(text string, await func(), signal syscall.Signal) {
 
 // TestOfficialStackConvergesAfterAKill kills an update that damages the data. The unit tests kill it after each write.
 func TestOfficialStackConvergesAfterAKill(t *testing.T) {
+	t.Parallel()
 	lines := []string{"take restore point", "shop-db passed its health gate", "roll back: could not", "restore volume shop-media"}
 	for n, text := range sample.Of(t, 2, lines) {
 		t.Run(text, func(t *testing.T) {
@@ -126,6 +127,7 @@ volumes: {data: }
 
 // TestOfficialStackRollsBackInAFullPool has two small pools. Btrfs can take a snapshot when it is full, but a dir pool has to copy.
 func TestOfficialStackRollsBackInAFullPool(t *testing.T) {
+	t.Parallel()
 	folder := serverFolder(t)
 	mustShell(t, "mount -t tmpfs -o size=64m tmpfs "+folder)
 	s := privateStage(t)

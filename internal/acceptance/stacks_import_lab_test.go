@@ -172,6 +172,7 @@ services:
 
 // TestOfficialImportIntoARunningStack imports a folder that the stack's own service uses.
 func TestOfficialImportIntoARunningStack(t *testing.T) {
+	t.Parallel()
 	for name, settings := range map[string]string{
 		"default": "",
 		// This service has other user IDs on the server than the container that copies its files.

@@ -23,6 +23,7 @@ var backedUpRows = map[string]string{
 }
 
 func TestOfficialUpgradeWithBackups(t *testing.T) {
+	t.Parallel()
 	for _, release := range sample.Of(t, 1, recording.WithBackups) {
 		t.Run(release, func(t *testing.T) {
 			t.Run("running", func(t *testing.T) { newStackUpgrade(t, release).returnToEarlierBackup() })

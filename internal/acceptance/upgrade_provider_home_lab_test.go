@@ -23,6 +23,7 @@ const (
 )
 
 func TestOfficialUpgradeWithLogsAndFolders(t *testing.T) {
+	t.Parallel()
 	for _, release := range sample.Of(t, 1, recording.WithLogs) {
 		t.Run(release, func(t *testing.T) {
 			t.Run("running", func(t *testing.T) { newStackUpgrade(t, release).continueAtHome() })
@@ -94,6 +95,7 @@ func (u *upgrade) recoverFolderFromRecording() {
 }
 
 func TestOfficialUpgradeWithAMonitorAndAHub(t *testing.T) {
+	t.Parallel()
 	for _, release := range sample.Of(t, 1, recording.WithMonitors) {
 		t.Run(release, func(t *testing.T) { newStackUpgrade(t, release).continueWatching() })
 	}

@@ -54,6 +54,7 @@ func (u *upgrade) writeEach(files map[string]string, row string) {
 // TestOfficialUpgradeWithStacksAndRestorePoints lets an earlier provider update a stack and Apps, and roll back a build of a followed tag. The
 // present provider must plan no change, and then return to the restore points of that update.
 func TestOfficialUpgradeWithStacksAndRestorePoints(t *testing.T) {
+	t.Parallel()
 	tag := newMovingTag(t)
 	for _, release := range sample.Of(t, 1, recording.WithStacks) { // the tests in memory replay all of them
 		t.Run(release, func(t *testing.T) { newStackUpgrade(t, release).returnToRestorePoints(tag) })
@@ -119,6 +120,7 @@ func (u *upgrade) returnToRestorePoints(tag *movingTag) {
 
 // TestOfficialUpgradeAfterKilledStack kills an earlier provider in an update that damages the data. The present provider must undo that update.
 func TestOfficialUpgradeAfterKilledStack(t *testing.T) {
+	t.Parallel()
 	for _, release := range sample.Of(t, 1, recording.WithStacks) {
 		t.Run(release, func(t *testing.T) { newStackUpgrade(t, release).undoKilledStack() })
 	}

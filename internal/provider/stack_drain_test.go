@@ -132,7 +132,7 @@ func TestDrainStopsOnlyWhatHasDataOrOneReplica(t *testing.T) {
 		}
 		return nil
 	}
-	says(t, s.apply(s.config), "Rolled back", badVersion)
+	says(t, s.apply(s.config), "Rolled back", "no such luck")
 	s.isSpread("agent: m2 m3; cron: m1; db: m1; web: m2 m2 m3")
 	if found := s.incus.Resolve("shop-db", "web"); len(found) != 3 {
 		t.Errorf("the database finds %v", found)

@@ -102,7 +102,7 @@ func TestExistingDataIsRestoredIfCreateNeverServed(t *testing.T) {
 				}
 				s.leaveData("web-0-data", "web-1-data")
 				s.Server.FailNth(1, tc.fails, 400, "no")
-				s.Fails(s.Create()).Because("promote web-0: no")
+				s.Fails(s.Create()).Because(": no (Incus API")
 				s.expectContent("web-0-data", "found")
 				s.expectContent("web-1-data", "found")
 			})

@@ -358,7 +358,8 @@ func TestFailedReturnKeepsThePresentData(t *testing.T) {
 				w.Must(w.to("1.1.0", ""))
 				w.write("b")
 				fault(w)
-				w.Fails(w.to("1.0.0", "wiki-g0-1.0.0")).As(rollout.ErrRolledBack, rollouttest.BadVersion)
+				cause := map[string]string{"unhealthy": rollouttest.BadVersion, "half-way": "input/output error"}[name]
+				w.Fails(w.to("1.0.0", "wiki-g0-1.0.0")).As(rollout.ErrRolledBack, cause)
 				w.expect("1.1.0", "1.0.0 a 1.1.0 b")
 				if w.broken != "" { // it has run
 					w.expectPoints("wiki-failed", "wiki-g0-1.0.0")

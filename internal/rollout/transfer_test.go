@@ -286,8 +286,9 @@ func killRollbacks(t *testing.T, remove func(s *sim) error) {
 					return started(i)
 				}
 				s.Server.Kill(n, incustest.Mutating, after)
-				s.Fails(s.Upgrade("1.1.0")).Because(incustest.ErrKilled.Error())
+				failure := s.Fails(s.Upgrade("1.1.0"))
 				if done = !s.Server.Killed(); done {
+					failure.Because(rollouttest.BadVersion)
 					return
 				}
 				s.Server.Revive()

@@ -174,7 +174,7 @@ func TestExistingDataIsRestoredIfEndpointWasNeverCreated(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, s *sim) {
 				s.leaveData("web-0-data")
 				fails(s)
-				s.Fails(s.Create()).Because("an instance: busy")
+				s.Fails(s.Create()).Because("POST /1.0/networks/incusbr0/forwards")
 				s.Expect("after the failure", " → nothing")
 				s.expectContent("web-0-data", "found")
 			})

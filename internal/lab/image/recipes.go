@@ -23,7 +23,6 @@ func Recipes() []Recipe {
 		agent("1.0.0", "good"),
 		agent("1.1.0", "good"),
 		agent("2.0.0-bad", "bad"),
-		agent("2.0.1-stale", "stale"),
 		alloyStandin("1.0.0", "0.0.0.0:12345"),
 		alloyStandin("1.1.0", "127.0.0.1:12345"),
 		etcd("bookworm"),

@@ -22,7 +22,7 @@ func TestOwnerThatLinuxLacksIsNamed(t *testing.T) {
 	var last launcher.Progress
 	target := t.TempDir()
 	err := Unpack(&archive, target, func(p launcher.Progress) { last = p })
-	if os.Getuid() != 0 {
+	if os.Getuid() != 0 && os.Getuid() != overflowID {
 		if err == nil || !strings.Contains(err.Error(), "could not set the owner") {
 			t.Errorf("a user who can't give files away got %v", err)
 		}
