@@ -119,7 +119,10 @@ func TestServicesBecomeAppsInTheOrderOfTheirStart(t *testing.T) {
 		if err := os.Chmod(filepath.Join(in.Root, "app/config", name), mode); err != nil {
 			t.Fatal(err)
 		}
-		modes[name] = renderer.Mode{FileMode: mode, UID: os.Getuid(), GID: os.Getgid()}
+		modes[name] = renderer.Mode{FileMode: mode}
+		if max(os.Getuid(), os.Getgid()) < 65534 { // a container has no higher IDs
+			modes[name] = renderer.Mode{FileMode: mode, UID: os.Getuid(), GID: os.Getgid()}
+		}
 	}
 	p := load(t, in)
 	var names []string

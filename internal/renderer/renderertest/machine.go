@@ -90,6 +90,9 @@ func (m *Machine) PushFile(_ context.Context, _ string, f renderer.File) error {
 	if err := os.MkdirAll(filepath.Dir(m.Path(f.Path)), 0o755); err != nil {
 		return err
 	}
+	if old, err := os.Stat(m.Path(f.Path)); err == nil && old.Mode()&0o200 == 0 {
+		_ = os.Remove(m.Path(f.Path)) // Incus overwrites it as root, which a test may not be
+	}
 	return os.WriteFile(m.Path(f.Path), []byte(f.Content), fs.FileMode(f.Permissions()))
 }
 

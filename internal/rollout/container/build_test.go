@@ -5,7 +5,13 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/launcher/binary"
 )
+
+func TestMain(m *testing.M) {
+	binary.UsePlaceholders()
+	m.Run()
+}
 
 func TestBuildWithoutALauncherRefusesWhatWouldLeaveMorePrivileges(t *testing.T) {
 	for _, c := range []struct {

@@ -17,16 +17,11 @@ import (
 
 // Behaviours of a release.
 const (
-	good  = "good"  // writes its heartbeat
-	bad   = "bad"   // never writes it
-	stale = "stale" // stops writing it after staleAfter
+	good = "good" // writes its heartbeat
+	bad  = "bad"  // never writes it
 )
 
-const (
-	beat = 2 * time.Second
-	// staleAfter is long enough for a short health gate to pass.
-	staleAfter = 5 * time.Second
-)
+const beat = 2 * time.Second
 
 // runAgent writes a heartbeat and listens on port 8080:
 //
@@ -35,7 +30,7 @@ const (
 func runAgent(ctx context.Context, arguments []string) error {
 	flags := flag.NewFlagSet("agent", flag.ExitOnError)
 	version := flags.String("version", "", "version to return at /")
-	behaviour := flags.String("behaviour", good, "good, bad or stale")
+	behaviour := flags.String("behaviour", good, good+" or "+bad)
 	heartbeat := flags.String("heartbeat", "/run/homelab-ops/heartbeat", "file to write")
 	listen := flags.String("listen", ":8080", "address to listen on")
 	if err := flags.Parse(arguments); err != nil {
@@ -51,12 +46,11 @@ func runAgent(ctx context.Context, arguments []string) error {
 
 // keepBeating writes the heartbeat until the context ends.
 func keepBeating(ctx context.Context, path, behaviour string) error {
-	started := time.Now()
 	ticker := time.NewTicker(beat)
 	defer ticker.Stop()
 	for {
 		now := time.Now()
-		if beats(behaviour, now.Sub(started)) {
+		if behaviour == good {
 			if err := writeHeartbeat(path, now); err != nil {
 				return err
 			}
@@ -67,11 +61,6 @@ func keepBeating(ctx context.Context, path, behaviour string) error {
 			return nil
 		}
 	}
-}
-
-// beats reports whether an agent of this age writes its heartbeat.
-func beats(behaviour string, age time.Duration) bool {
-	return behaviour == good || behaviour == stale && age < staleAfter
 }
 
 // writeHeartbeat replaces the file atomically.

@@ -12,14 +12,6 @@ import (
 	"time"
 )
 
-func TestHeartbeatByBehaviour(t *testing.T) {
-	for behaviour, want := range map[string][2]bool{good: {true, true}, bad: {false, false}, stale: {true, false}} {
-		if young, old := beats(behaviour, time.Second), beats(behaviour, time.Minute); young != want[0] || old != want[1] {
-			t.Errorf("%s: writes a heartbeat after 1s: %v, after 1m: %v", behaviour, young, old)
-		}
-	}
-}
-
 func TestHeartbeatContainsItsInstance(t *testing.T) {
 	t.Setenv("AGENT_NODE_NAME", "n1")
 	t.Setenv("AGENT_INSTANCE_NAME", "agent-n1-g0")
