@@ -54,7 +54,7 @@ test-fresh: packages ## run install and what CI runs in a minimal Debian without
 	@tools/fresh '$(DEBIAN)' $(TARGETS)
 
 .PHONY: test-docker
-test-docker: setup ## run the same Compose files in a real Docker and as stacks, and compare what the services see
+test-docker: lab-needs setup ## run the same Compose files in a real Docker and as stacks, and compare what the services see
 	@$(suite) $@
 
 # The stand-ins for the images of test-public.
@@ -80,7 +80,7 @@ test-status: ## print the results of the last run of each suite, with its commit
 	@tail -n +1 bin/suite/*/results 2>/dev/null || echo 'No suite has run in this clone.'
 
 .PHONY: test-tofu
-test-tofu: setup ## run a selection of the acceptance tests with OpenTofu
+test-tofu: lab-needs setup ## run a selection of the acceptance tests with OpenTofu
 	@$(suite) $@
 
 .PHONY: test-unit

@@ -9,9 +9,12 @@ permissions:
 
 jobs:
   check:
+    strategy:
+      matrix:
+        target: [check, vet-others]
     uses: ./.github/workflows/suite.yml
     with:
-      target: check
+      target: ${{ matrix.target }}
 
   release:
     needs: check

@@ -36,6 +36,7 @@ var realApplications = []realApplication{
 }
 
 // TestOfficialRealApplications runs all rows at once, whatever -parallel says: some wait for the default healthy_deadline.
+// It is not parallel: its applications use all cores, and port 8080, which TestOfficialReadme publishes too.
 func TestOfficialRealApplications(t *testing.T) {
 	var rows sync.WaitGroup
 	for n, application := range realApplications {
