@@ -38,7 +38,7 @@ import (
 // chooses what each home begins with.
 func TestNothingIsLostInTheLifeOfAHomeServer(t *testing.T) {
 	t.Parallel()
-	lives := 2
+	lives := 3
 	if sample.Thorough() {
 		lives = 10
 	}

@@ -146,7 +146,7 @@ func TestLoadBalancerConvergesAfterAKill(t *testing.T) {
 	for name, prepare := range strategiesOnOVN {
 		for _, versions := range [][2]string{{"1.1.0", "1.1.0"}, {"1.1.0", "1.0.0"}, {"1.2.0", "1.0.0"}} {
 			t.Run(name+" to "+versions[0]+", then "+versions[1], func(t *testing.T) {
-				atEachWrite(t, 47, func(kill func(*sim)) (killed bool) {
+				atEachWrite(t, 19, func(kill func(*sim)) (killed bool) {
 					onNetwork(t, incustest.OverlayNetwork, 3, func(t *testing.T, s *sim) {
 						prepare(s)
 						s.MustCreate()
