@@ -236,7 +236,8 @@ func (c *Client) exchange(req *http.Request, k call, location string) (*answer, 
 	if k.stream && isStream(resp) {
 		return got, nil
 	}
-	if k.stream || k.head || got.code >= http.StatusMultipleChoices {
+	isJSON := strings.HasPrefix(resp.Header.Get("Content-Type"), "application/json")
+	if !isJSON || k.stream || k.head || got.code >= http.StatusMultipleChoices {
 		_, err = readEnvelope(got, k, location, nil)
 	}
 	return got, err

@@ -88,9 +88,6 @@ func (w *Workspace) Write(name, text string) error {
 	return os.WriteFile(filepath.Join(w.Dir, name), []byte(text), 0o644)
 }
 
-// Remove deletes the workspace.
-func (w *Workspace) Remove() error { return os.RemoveAll(w.Dir) }
-
 // Output is the result of a command.
 type Output struct {
 	Text string // standard output and standard error
