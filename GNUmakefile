@@ -16,7 +16,7 @@ INCUS ?=
 DEBIAN ?= 13
 IMAGES ?= public
 # The provider and the engine keep their tests on a real Incus in other packages.
-lab_packages := $(PKG) $(if $(filter ./internal/provider ./internal/provider/ ./internal/provider/...,$(PKG)),./internal/acceptance)
+lab_packages := $(PKG) $(if $(filter ./internal/provider ./internal/provider/ ./internal/provider/...,$(PKG)),./internal/test/acceptance)
 lab_packages += $(if $(filter ./internal/rollout ./internal/rollout/,$(PKG)),./internal/rollout/labtest)
 on_incus7 := $(if $(filter 7,$(INCUS)),tools/incus7)
 suite := RUN='$(RUN)' tools/suite
@@ -65,7 +65,7 @@ public_server := $(if $(filter lab,$(IMAGES)),HOMELABOPS_IMAGES='$(public_images
 test-public: setup ## run the README's stack, the home server and the examples of stacks with their public images (IMAGES=lab takes stand-ins, offline)
 	$(if $(filter-out public lab,$(IMAGES)),$(error IMAGES must be public or lab))
 	@tools/setup --online
-	$(public_server) tools/with-lab go test -tags lab -count=1 -timeout 150m -v -run '$(or $(RUN),^TestPublic)' ./internal/acceptance
+	$(public_server) tools/with-lab go test -tags lab -count=1 -timeout 150m -v -run '$(or $(RUN),^TestPublic)' ./internal/test/acceptance
 
 .PHONY: test-trial
 test-trial: lab-needs micromamba npm setup ## update, break and restore real applications (RUN=RealApplications/gitea runs one)
@@ -89,8 +89,8 @@ test-unit: ## run the tests that need no Incus, without the race detector
 	go test -tags programs $(if $(RUN),-run '$(RUN)') $(PKG)
 
 .PHONY: test-lab
-test-lab: setup ## run selected tests on a real Incus and show their logs: make test-lab RUN=TestLabForward PKG=./internal/lab
-	$(if $(on_incus7),go run ./internal/lab/cmd/lab image official)
+test-lab: setup ## run selected tests on a real Incus and show their logs: make test-lab RUN=TestLabForward PKG=./internal/test/lab
+	$(if $(on_incus7),go run ./internal/test/lab/cmd/lab image official)
 	$(on_incus7) tools/with-lab $(if $(on_incus7),,--cluster) go test -tags lab -count=1 -timeout 60m -v -run '$(or $(RUN),^Test(Smoke|Lab))' $(lab_packages)
 
 .PHONY: test-host
@@ -102,7 +102,7 @@ torture: lab-needs micromamba npm setup ## run the long fault tests: kills, serv
 	@$(suite) $@
 
 # Benchmarks run on Incus 7.0, which has no network to build a missing image.
-run_bench = go run ./internal/lab/cmd/lab image official >/dev/null && COMMIT="$$(git rev-parse --short HEAD)" \
+run_bench = go run ./internal/test/lab/cmd/lab image official >/dev/null && COMMIT="$$(git rev-parse --short HEAD)" \
 	HOMELABOPS_IMAGES='^(docker|web|postgres|etcd)/' tools/incus7 tools/with-lab go test -vet=off -tags lab -v -run '^$$' -benchtime 1x -timeout 3h ./bench
 
 .PHONY: bench
@@ -161,24 +161,24 @@ release: ## publish the current Git tag on GitHub (needs GITHUB_TOKEN and GPG_FI
 
 .PHONY: lab-up
 lab-up: setup ## start a private Incus server and a cluster for tests, and keep them running
-	@go run ./internal/lab/cmd/lab up
-	@go run ./internal/lab/cmd/lab status
-	@go run ./internal/lab/cmd/lab cluster up
-	@go run ./internal/lab/cmd/lab cluster status
+	@go run ./internal/test/lab/cmd/lab up
+	@go run ./internal/test/lab/cmd/lab status
+	@go run ./internal/test/lab/cmd/lab cluster up
+	@go run ./internal/test/lab/cmd/lab cluster status
 
 .PHONY: lab-down
 lab-down: ## stop and delete the test server and cluster
-	@go run ./internal/lab/cmd/lab down
-	@go run ./internal/lab/cmd/lab cluster down
+	@go run ./internal/test/lab/cmd/lab down
+	@go run ./internal/test/lab/cmd/lab cluster down
 
 .PHONY: cluster-up
 cluster-up: setup ## start or repair only the test cluster
-	@go run ./internal/lab/cmd/lab cluster up
-	@go run ./internal/lab/cmd/lab cluster status
+	@go run ./internal/test/lab/cmd/lab cluster up
+	@go run ./internal/test/lab/cmd/lab cluster status
 
 .PHONY: cluster-down
 cluster-down: ## stop and delete only the test cluster
-	@go run ./internal/lab/cmd/lab cluster down
+	@go run ./internal/test/lab/cmd/lab cluster down
 
 .PHONY: setup
 setup: packages launcher ## install the packages and the Terraform CLI that tests need (Debian 12 or 13, as root)
@@ -208,4 +208,4 @@ launcher: ## build the programs that the provider puts into containers; a provid
 
 .PHONY: clean
 clean: ## delete build output
-	rm -rf bin dist internal/launcher/binary/built/launcher-* internal/backup/binary/built/agent-* internal/link/binary/built/link-*
+	rm -rf bin dist internal/guest/launcher/binary/built/launcher-* internal/guest/agent/binary/built/agent-* internal/guest/link/binary/built/link-*

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab/load"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/load"
 )
 
 // restart stops an instance, takes a snapshot of its volume "data", and starts it. It returns a function that deletes the snapshot.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
 )
 
 // dataPairs replaces pairs in benchmarks with gigabytes.

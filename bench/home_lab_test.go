@@ -16,10 +16,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab/docker"
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab/load"
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab/terraform"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/docker"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/load"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/terraform"
 )
 
 const (

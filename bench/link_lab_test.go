@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
 )
 
 const twoNodes = `services:

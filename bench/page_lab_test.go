@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/page"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
 )
 
 // loggingSite notes the agent of each request for its page.

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab/terraform"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/terraform"
 )
 
 // pairs is how often the provider and its floor are measured.

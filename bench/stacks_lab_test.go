@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab/docker"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/docker"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
 )
 
 // forwarding creates a network for the test and returns a client for its forwards. subnet is the first three bytes of

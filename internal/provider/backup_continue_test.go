@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/backup/backuptest"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/backuptest"
 )
 
 func (w *world) partials() (names []string) {

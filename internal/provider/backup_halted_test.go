@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/backup/backuptest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/backuptest"
 )
 
 // addUSB applies a second homelabops_backup. The function that it returns runs its backup, and reports whether that has saved anything.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/terraform-plugin-go/tftypes"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/backup/backuptest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/backuptest"
 )
 
 const (

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 // providerClock returns the world's clock as a provider has it.

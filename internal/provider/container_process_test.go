@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	domain "github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
-	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 )
 
 // newProcessWorld returns a world with the images work:web:3, which has the given stop signal, and work:web:4. Both have users.

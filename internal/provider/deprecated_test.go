@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 )
 
 func TestDeprecatedProviderArgumentsTakeEffect(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 )
 
 // createConcurrently causes a name conflict. It delays the provider's request to create the instance `name` until the instance `started`

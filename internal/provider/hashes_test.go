@@ -10,7 +10,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/machine"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/machine"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 

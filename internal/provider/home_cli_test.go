@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
 	"github.com/hashicorp/terraform-plugin-go/tftypes"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab/life"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/life"
 )
 
 // This file does for a memoryHome what the Terraform CLI does.

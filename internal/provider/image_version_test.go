@@ -8,7 +8,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/postgres"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/postgres"
 )
 
 // readingPostgres is plainPostgres, and reads the version in its images.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/sample"
 )
 
 // A fixture is a resource in its world.

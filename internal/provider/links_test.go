@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestEditorsCanFollowTheLinksInDescriptions needs whole addresses. The tests in internal/docs check where they point.
+// TestEditorsCanFollowTheLinksInDescriptions needs whole addresses. The tests in internal/test/docs check where they point.
 func TestEditorsCanFollowTheLinksInDescriptions(t *testing.T) {
 	t.Parallel()
 	w := newWorldUnconfigured(t)

@@ -4,7 +4,7 @@ import (
 	"runtime/debug"
 	"testing"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/launcher/binary"
+	"github.com/homelabops/terraform-provider-homelabops/internal/guest/launcher/binary"
 )
 
 func TestMain(m *testing.M) {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/terraform-plugin-go/tftypes"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/monitor"
+	"github.com/homelabops/terraform-provider-homelabops/internal/guest/agent/monitor"
 )
 
 const (

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/backup/backuptest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/temporary"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/backuptest"
 )
 
 // killedAtFirst applies, and kills the provider after its first write to a path. The state stays as it was.

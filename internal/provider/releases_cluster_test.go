@@ -10,7 +10,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/recording"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/recording"
 )
 
 func TestEarlierReplicasKeepRunningAndRoll(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/recording"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/recording"
 )
 
 const withStacks = "testdata/releases/4a513180/containers.json"

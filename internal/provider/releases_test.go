@@ -12,8 +12,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/recording"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/sample"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/recording"
 )
 
 func deployedBy(release string) string {

@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 	"github.com/hashicorp/terraform-plugin-framework/types/basetypes"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/connect"
+	"github.com/homelabops/terraform-provider-homelabops/internal/operation/connect"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
 // TestComposeFolder is `make compose-check`: it plans each Compose project in and below COMPOSE_DIR, as if main.tf were in that folder. Server

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
 const smbOptions = `{type: cifs, device: //nas/media, o: "user=home,pass=${PASSWORD},uid=1000"}`

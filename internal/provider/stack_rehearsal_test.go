@@ -8,7 +8,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/temporary"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
 )
 
 // rehearsingShop is a shop whose service web writes to the volumes that it really has.

@@ -8,10 +8,10 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/backup/backuptest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/backuptest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/sample"
 )
 
 const swarmFile = `services:

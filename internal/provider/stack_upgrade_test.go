@@ -8,10 +8,10 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/backup/backuptest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/major"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/backuptest"
 )
 
 // upgrading is a shop whose database notes its dump and its load in its data. The step in fails does that, and then fails.

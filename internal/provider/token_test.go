@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 // expiring answers like Incus does if a request has an expired token.

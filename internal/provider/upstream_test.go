@@ -14,8 +14,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/generic"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/nginx"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/generic"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/nginx"
 )
 
 // follower is an App type with one file that lists the replicas of its upstreams. A reload with mode = "bad" fails.

@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
 // quorumType is a simple App type with the name and class of etcd, and with one configuration file.

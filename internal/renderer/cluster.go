@@ -3,7 +3,7 @@ package renderer
 import (
 	"context"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/version"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 )
 
 // Clustered is a Renderer whose instances form a cluster, such as etcd or PostgreSQL (app.Asymmetric, app.ScaleOut or

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
 // Container says how to start and stop the software of a container image. It has no effect on a system image, which has its

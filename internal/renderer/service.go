@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 )
 
 // CommonVolume describes a volume that belongs to an App.Owner instead of an App. All Apps that name it mount the same volume.

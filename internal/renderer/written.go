@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
 // WrittenPaths has the paths of mounts as the user wrote them, by the paths in the App. It is in no hash, and only a new instance needs it.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/sample"
 )
 
 // TestEndpointPointsToRunningInstanceAfterKill kills an update while its request to switch the endpoint is in flight. The server handles

@@ -15,8 +15,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 // TestLostEndpointSwitchIsRepeatedBeforeAnythingStops simulates a race in Incus: if two network forwards change at the same time,

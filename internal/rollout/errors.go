@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 )
 
 // Sentinel errors of a run. Packages inventory and lease define more. The provider uses their texts as titles of diagnostics.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 // rollbackReserve is the part of a token's lifetime that is kept for a rollback.

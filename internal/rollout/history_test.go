@@ -3,7 +3,7 @@ package rollout
 import (
 	"testing"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
 func TestWhichCandidateCountsAsTried(t *testing.T) {

@@ -25,7 +25,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/k8s"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/k8s"
 )
 
 // TestEveryCallOfAWorkerRolloutMayFail is TestEveryCallMayFail for the App type k8s-worker. No instance may stop before its Node is drained.

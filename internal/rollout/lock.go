@@ -9,8 +9,8 @@ import (
 	"sync"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 )
 
 // Locks prevents two runs of one process from changing the same App at the same time. Its zero value is ready to use.

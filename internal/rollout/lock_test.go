@@ -11,8 +11,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 )
 
 func TestRunWritesNothingAfterLosingItsLock(t *testing.T) {

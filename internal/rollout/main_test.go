@@ -6,10 +6,10 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/guest/launcher/binary"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab/sample"
-	"github.com/homelabops/terraform-provider-homelabops/internal/launcher/binary"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/sample"
 )
 
 func TestMain(m *testing.M) {

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 // An App owns the upstreams for which it sets restore = true. Its applies lock, stop and start them.

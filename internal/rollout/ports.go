@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/publish"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
 // newPublisher returns the Publisher of one apply. staying has the key of each replica that the App has afterwards.

@@ -9,8 +9,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/settings"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 // promote makes the new instance the replica's active instance, after a final health check. A cancellation doesn't interrupt the promotion,

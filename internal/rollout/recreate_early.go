@@ -5,9 +5,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
 // Incus needs 0.6 s to finish the stop of an instance whose program has ended. This file takes the snapshots of a stack in that time.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 )
 
 // The run's computer sleeps while a reloaded instance is checked. When it wakes up, another run has the lock.

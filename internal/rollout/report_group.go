@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
 // nowTexts joins what the outcomes of a group say about its Apps. For a stack, it says each thing once.

@@ -7,10 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
 // scope has the clients with which one apply or destroy changes an App, and collects what it tells the user.

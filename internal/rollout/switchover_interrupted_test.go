@@ -15,7 +15,7 @@ import (
 )
 
 // leaderStays is the quorum type, but its leader can't leave the cluster. The App type postgres has the same rule
-// (renderer/postgres/leave.go).
+// (renderer/types/postgres/leave.go).
 type leaderStays struct{ *rollouttest.Quorum }
 
 func (l leaderStays) Leave(ctx context.Context, c renderer.Cluster) error {

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
 // toPool configures the pool "fast" for the App's volume, or the default pool if moved is false.

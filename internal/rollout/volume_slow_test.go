@@ -10,7 +10,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 // These calls are slow on storage drivers that copy a whole volume for each snapshot.

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
 func TestWhichUsesOfAnAdoptedFolderGetStaleData(t *testing.T) {

@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/publish"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
 // Check runs the engine's checks, and adds the warnings that only a plan has. It also returns the plans of the services as they are now.

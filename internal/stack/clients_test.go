@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
 func TestWhichServiceIsOnlyAClientOfADatabase(t *testing.T) {

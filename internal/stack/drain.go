@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
 // This file decides how replicas leave a node: because it is drained or lost, or to be spread evenly again.

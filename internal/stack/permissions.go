@@ -3,9 +3,9 @@ package stack
 import (
 	"slices"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
 // warnOfPermissions names the files whose permissions cause an update. Copying a configuration may change them unnoticed. If that happens to a

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
 )
 
 // NoteRoom records which applies would keep all restore points. The end of an interrupted apply may take or delete any.

@@ -6,9 +6,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
 // This file has the services with running = false. Such a service keeps its instances, and its changes wait for its next start.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
 // storedConfig is the configuration of a service in its record. It has neither secrets nor the contents of files.

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/version"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
 // checkVersion returns an error if a database gets data of another major version. A volume that is new to the service tells its own.

@@ -51,15 +51,15 @@ var tables = []table{
 			`revokeKeeping: !b.group.promised is false`: "before the commit, it writes the tags that the instance has",
 		},
 	},
-	{path: "internal/rollout/restore/ending_test.go", rules: []string{"ending.go"}},
-	{path: "internal/rollout/restore/added_test.go", rules: []string{"added.go"}},
+	{path: "internal/server/restore/ending_test.go", rules: []string{"ending.go"}},
+	{path: "internal/server/restore/added_test.go", rules: []string{"added.go"}},
 
 	// Restore points.
-	{path: "internal/rollout/restore/outside_test.go", rules: []string{"outside.go", "change.go configured", "point.go is"}},
-	{path: "internal/rollout/restore/prune_test.go", rules: []string{"prune.go mayDelete returns", "interrupted.go discards"}},
-	{path: "internal/rollout/restore/surplus_test.go", rules: []string{"surplus.go"}},
+	{path: "internal/server/restore/outside_test.go", rules: []string{"outside.go", "change.go configured", "point.go is"}},
+	{path: "internal/server/restore/prune_test.go", rules: []string{"prune.go mayDelete returns", "interrupted.go discards"}},
+	{path: "internal/server/restore/surplus_test.go", rules: []string{"surplus.go"}},
 	{
-		path:  "internal/rollout/restore/leftover_test.go",
+		path:  "internal/server/restore/leftover_test.go",
 		rules: []string{"leftover.go newestActive isLeftover wasReplaced"},
 		excuses: map[string]string{
 			`newestActive: ours is true`: "the tags of any other instance have no phase",
@@ -68,11 +68,11 @@ var tables = []table{
 
 	// Volumes and their copies.
 	{
-		path:  "internal/rollout/volume/move_states_test.go",
+		path:  "internal/server/volume/move_states_test.go",
 		rules: []string{"move_states.go", "list.go split", "generation.go newerThan"},
 	},
 	{
-		path: "internal/rollout/volume/deletion_test.go",
+		path: "internal/server/volume/deletion_test.go",
 		rules: []string{
 			"list.go DeleteAll", "set.go Undo", "common.go DeleteUnused", "failed.go", "store.go owns", "move_end.go EndMove Retire",
 			"generation.go perGeneration deleteLeftover DeleteGeneration DeleteCreatedFor DeleteUnusedGenerations",
@@ -83,11 +83,11 @@ var tables = []table{
 			`DeleteUnusedGenerations: len(v.UsedBy) > 0 is false`:   "Incus refuses to delete a volume that is in use",
 		},
 	},
-	{path: "internal/rollout/temporary/names_test.go", rules: []string{"names.go"}},
-	{path: "internal/rollout/volume/folder_test.go", rules: []string{"folder.go Untouched FateOf"}},
+	{path: "internal/server/temporary/names_test.go", rules: []string{"names.go"}},
+	{path: "internal/server/volume/folder_test.go", rules: []string{"folder.go Untouched FateOf"}},
 	{path: "internal/stack/files_test.go", rules: []string{"files.go isWritten noteCopied"}},
 	{
-		path:  "internal/backup/program/folders_test.go",
+		path:  "internal/guest/agent/folders_test.go",
 		rules: []string{"folders.go Merge"},
 		excuses: map[string]string{
 			`Merge: missing == nil is true`: deletedMeanwhile,
@@ -96,7 +96,7 @@ var tables = []table{
 	{path: "internal/rollout/history_outside_test.go", rules: []string{"history_outside.go writesOutside"}},
 	{path: "internal/rollout/history_test.go", rules: []string{"history.go tried"}},
 	{path: "internal/rollout/plan/history_test.go", rules: []string{"history.go Before"}},
-	{path: "internal/follow/heir_test.go", rules: []string{"heir.go Choose refusal"}},
+	{path: "internal/rollout/follow/heir_test.go", rules: []string{"heir.go Choose refusal"}},
 
 	// Edits of a stack that could leave its data behind, or start a wrong version on it.
 	{path: "internal/stack/remount_test.go", rules: []string{"remount.go remounts remountAt formerVolume isDropped stillMounts"}},
@@ -124,7 +124,7 @@ var tables = []table{
 	},
 
 	// Other nodes.
-	{path: "internal/placement/drain_test.go", rules: []string{"group.go canLeave"}},
+	{path: "internal/stack/placement/drain_test.go", rules: []string{"group.go canLeave"}},
 	{path: "internal/stack/copies_test.go", rules: []string{"copies.go sortCopies", "place.go movesData"}},
 	{
 		path:  "internal/stack/node_test.go",
@@ -145,24 +145,24 @@ var tables = []table{
 	},
 
 	// Backups.
-	{path: "internal/recovery/decide_test.go", rules: []string{"decide.go"}},
-	{path: "internal/recovery/decide_folder_test.go", rules: []string{"decide_folder.go"}},
+	{path: "internal/operation/recovery/decide_test.go", rules: []string{"decide.go"}},
+	{path: "internal/operation/recovery/decide_folder_test.go", rules: []string{"decide_folder.go"}},
 	{
-		path:  "internal/backup/agent/retention_test.go",
+		path:  "internal/guest/agent/backups/retention_test.go",
 		rules: []string{"retention.go"},
 		excuses: map[string]string{
 			`surplus: lost is true`: "without a loss, it keeps a time that no backup has",
 		},
 	},
-	{path: "internal/backup/agent/loss_test.go", rules: []string{"loss.go"}},
+	{path: "internal/guest/agent/backups/loss_test.go", rules: []string{"loss.go"}},
 
 	// Who may reach whom.
-	{path: "internal/rollout/volume/name_test.go", rules: []string{"name.go NamesOf"}},
-	{path: "internal/rollout/network/allocate_test.go", rules: []string{"allocate.go keepsVacant claims"}},
-	{path: "internal/rollout/network/surplus_test.go", rules: []string{"surplus.go"}},
+	{path: "internal/server/volume/name_test.go", rules: []string{"name.go NamesOf"}},
+	{path: "internal/server/network/allocate_test.go", rules: []string{"allocate.go keepsVacant claims"}},
+	{path: "internal/server/network/surplus_test.go", rules: []string{"surplus.go"}},
 	{path: "internal/stack/deploy/stack_test.go", rules: []string{"stack.go layoutAfter"}},
 	{
-		path: "internal/rollout/network/firewall_test.go",
+		path: "internal/server/network/firewall_test.go",
 		rules: []string{
 			"firewall.go isOfMembers openTo openTunnel attached addressesOf hasHidden guards has admit rules destinationOf", "segment.go namesFor config",
 			"hub.go acl", "roster.go entryOf assignHubs sharedNetworks", "connect.go neighboursOf",
@@ -174,7 +174,7 @@ var tables = []table{
 		},
 	},
 	{
-		path:  "internal/sandbox/seal_test.go",
+		path:  "internal/operation/sandbox/seal_test.go",
 		rules: []string{"seal.go seal mayHaveSockets", "trial.go mount layout request"},
 		excuses: map[string]string{
 			`request: New is false`: withinSandbox,

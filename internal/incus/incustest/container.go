@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 )
 
 // containerExtensions are API extensions that Incus 7.0.2 has besides instance_oci. A server with instance_oci has them too, unless

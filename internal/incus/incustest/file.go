@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
 // file is a file, directory or symbolic link in an instance.

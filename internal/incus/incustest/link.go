@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/link"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/link"
 )
 
 // This file stands in for the links of stacks, and for the name servers of their bridges.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/pkg/sftp"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
 )
 
 // tree has the files of a volume or an instance, by their absolute paths.

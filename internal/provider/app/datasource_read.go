@@ -18,8 +18,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/machine"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/machine"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
 type dataModel struct {

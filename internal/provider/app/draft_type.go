@@ -3,9 +3,9 @@ package app
 import (
 	"github.com/hashicorp/terraform-plugin-framework/path"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/version"
 )
 
 // readType reads the parameters and checks the App against its type.

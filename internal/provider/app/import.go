@@ -9,7 +9,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/machine"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/machine"
 )
 
 // ImportState implements resource.ResourceWithImportState. It reads the arguments that are stored on the App's instances. Arguments

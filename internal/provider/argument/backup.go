@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/recovery"
+	"github.com/homelabops/terraform-provider-homelabops/internal/operation/recovery"
 )
 
 type backupModel struct {

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/recovery"
+	"github.com/homelabops/terraform-provider-homelabops/internal/operation/recovery"
 )
 
 // readScope reads the lists of the argument "backup". Package recovery compares them with the volumes and the mounts.

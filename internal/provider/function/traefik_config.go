@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 	"github.com/hashicorp/terraform-plugin-go/tftypes"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/traefik"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/traefik"
 )
 
 // TraefikConfig implements provider::homelabops::traefik_config.

@@ -8,7 +8,7 @@ import (
 	domain "github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/machine"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/machine"
 )
 
 // draft is the desired state, as read from a configuration. Arguments with unknown values are left out.

@@ -15,8 +15,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/machine"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/machine"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
 // ImportState implements resource.ResourceWithImportState. If the provider created the instance, ImportState reads the arguments stored on the

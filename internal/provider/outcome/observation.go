@@ -2,7 +2,7 @@ package outcome
 
 import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
 // observation is an inventory.App as private state stores it. Its JSON names are part of app.Format.

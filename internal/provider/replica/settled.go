@@ -3,7 +3,7 @@ package replica
 import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
 // Settled returns the planned replicas with their unknown attributes filled in from o. It is used after a successful apply.

@@ -6,7 +6,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
 // FindImport reads the workload being imported. On failure, it adds an error to resp and returns false. A workload that doesn't exist

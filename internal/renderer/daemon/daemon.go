@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/mask"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 

@@ -21,9 +21,9 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/generic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/probe"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/renderertest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/generic"
 )
 
 // within is an Incus client. If folder is set, commands in an instance can only use the programs in that folder.

@@ -18,7 +18,7 @@ func TestMain(m *testing.M) {
 		os.Exit(standIn(name, os.Args[1:]))
 	}
 	// The lab's daemon keeps running after the test that started it, and so does the goroutine that waits for it.
-	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/homelabops/terraform-provider-homelabops/internal/lab.reap"))
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/homelabops/terraform-provider-homelabops/internal/test/lab.reap"))
 }
 
 // standIn connects to a port as the named tool would. It imitates only the tool's arguments and exit codes. The lab tests

@@ -12,9 +12,9 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/generic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/probe"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/renderertest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/generic"
 )
 
 func TestLabProbesOfPortsCommandsAndFiles(t *testing.T) {

@@ -14,9 +14,9 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/probe"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
 )
 
 // Container is an App's instance on the test server of package lab. It implements renderer.Machine.

@@ -3,9 +3,9 @@ package container
 import (
 	"fmt"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
-	"github.com/homelabops/terraform-provider-homelabops/internal/launcher/binary"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/guest/launcher/binary"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
 // BuildProblems returns what a new container loses if this build of the provider has no launcher for its architecture.

@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/project"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/site"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/project"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/site"
 )
 
 // AllowsLowLevel reports whether the project allows raw.lxc.

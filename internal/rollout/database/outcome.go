@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
-	"github.com/homelabops/terraform-provider-homelabops/internal/version"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
 // ErrInitialized means that a new database has taken the place of one with data.

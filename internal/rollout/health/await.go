@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 // progressInterval is how often a health gate logs its progress while nothing changes.

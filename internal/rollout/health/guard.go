@@ -5,7 +5,7 @@ import (
 	"net"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 // Guard returns a renderer.Look whose connections refuse writes once checkLock fails.

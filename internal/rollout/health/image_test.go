@@ -8,8 +8,8 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/generic"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/generic"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
 // lastCheck records the latest check.

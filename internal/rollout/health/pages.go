@@ -9,10 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/mask"
-	"github.com/homelabops/terraform-provider-homelabops/internal/page"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 // This file has the page check. It follows an instance's own check, because a page may need the services that wait for that.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 // ErrTimeout means that an instance did not pass its gate before the deadline.

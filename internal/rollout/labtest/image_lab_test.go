@@ -7,11 +7,11 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
 )
 
 // imageDeleter deletes the image before the first request for each instance, as the destroy of another App can.

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/k8s"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/k8s"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
 )
 
 // kubernetesApp returns an App of Kubernetes nodes. Each update changes an environment variable.

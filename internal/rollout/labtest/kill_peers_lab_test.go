@@ -12,14 +12,14 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/etcd"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/galera"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/postgres"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/etcd"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/galera"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/postgres"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
 )
 
 // clusterApp returns an App whose three replicas form a cluster and have volumes. Each update applies the next set of parameters.

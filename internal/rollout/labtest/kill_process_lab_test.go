@@ -15,18 +15,18 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/etcd"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/galera"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/generic"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/k8s"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/machine"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/postgres"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/probe"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/etcd"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/galera"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/generic"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/k8s"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/machine"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/postgres"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 // work is an apply or a destroy of an App.

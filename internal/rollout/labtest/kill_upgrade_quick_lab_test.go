@@ -6,7 +6,7 @@ import (
 	"context"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/postgres"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/postgres"
 )
 
 // skippedConversions saves time in an apply that will be killed: pg_upgrade doesn't run on copies that no server will use. The engine still

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/lease"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
 )
 
 // TestLabClusterNoTwoRunsHaveTheLock lets eight runs compete for the lock of one App, 200 times. They use the remaining nodes of

@@ -12,8 +12,8 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/lab"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
 )
 
 // TestLabIncompleteInstanceDoesNotBlockTheNextRun creates the state that Incus leaves if it crashes while it unpacks an image on

@@ -3,7 +3,7 @@ package plan
 import (
 	"slices"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
 // hasImage reports whether an instance runs the expected digest. The fingerprint decides for an instance that has no digest in its tags.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/generic"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/generic"
 )
 
 func TestRemovedFileStaysInItsVolume(t *testing.T) {

@@ -3,7 +3,7 @@ package plan
 import (
 	"slices"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
 // In a joint rollout, all instances that belong together stop, one restore point is taken, and they start again. It is used if an App

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/version"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 )
 
 // withPort matches a name that begins with a registry's host and port.

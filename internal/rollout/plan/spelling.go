@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
-	"github.com/homelabops/terraform-provider-homelabops/internal/version"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
 // SameImage reports whether two names are spellings of the same image, such as "docker:nginx:1.28" and "docker.io/library/nginx:1.28".

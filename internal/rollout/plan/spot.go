@@ -4,7 +4,7 @@ import (
 	"net/netip"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
 // NoImage is the App.Image of an instance that has nothing but its files.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 // MortalClock is the clock of a process that a test may kill. Each of its waits fails from then on, so it stops instead of retrying.

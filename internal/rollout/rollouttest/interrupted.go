@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/restore"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
 // A rollback keeps the data of a candidate on purpose if clients could write, as after an interrupted apply. Checks for leftovers don't count that data.

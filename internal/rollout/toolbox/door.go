@@ -5,9 +5,9 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/instance"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
 )
 
 // Door returns an incus.VolumeDoor that uses the toolbox of an owner, for one volume at a time. like returns its place, on any node.

@@ -7,9 +7,9 @@ import (
 	"path"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/launcher"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/mount"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/mount"
 )
 
 // ErrMissing means that the server doesn't have a path.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
 // lateBalancer is how long OVN may take to apply a change of a load balancer. Incus doesn't wait for that, and can't be asked.

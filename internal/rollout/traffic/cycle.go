@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
 // cycleProblems refuses a new upstream that closes a cycle. A cycle through upstreams that the App already has is only a notice, so that

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
 // floating is a VRRP address. The instances decide among themselves which of them has it, and it ends with the last instance.

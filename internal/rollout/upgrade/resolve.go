@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
 // Resolve handles an unfinished upgrade. If the new instance is promoted, it deletes the old instances. Otherwise it rolls back.

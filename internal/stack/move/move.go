@@ -11,7 +11,7 @@
 //	End       deletes the sources, or sets the copies aside after a rollback
 //	Reclaim   undoes Abandon if the stack could not start elsewhere
 //
-// rollout/volume/move_states.go has the states of the volumes, and what may be deleted in each. All that reads volumes needs them.
+// server/volume/move_states.go has the states of the volumes, and what may be deleted in each. All that reads volumes needs them.
 package move
 
 import (
@@ -19,14 +19,14 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/toolbox"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/volume"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
 // Move is what an apply of a stack on a cluster does about its nodes.

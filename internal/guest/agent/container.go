@@ -1,0 +1,105 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/guest/agent/backups"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
+)
+
+// container implements backups.Machine.
+type container struct{ backup.Secrets }
+
+func (container) Measure(ctx context.Context, folder string) (backups.Usage, error) {
+	u := backups.Usage{Changed: time.Now()}
+	err := filepath.WalkDir(folder, func(file string, entry fs.DirEntry, err error) error {
+		var info unix.Stat_t
+		if err = errors.Join(err, unix.Lstat(file, &info), ctx.Err()); err != nil {
+			return err
+		}
+		if changed := time.Unix(info.Ctim.Unix()); changed.Before(u.Changed) {
+			u.Changed = changed
+		}
+		if entry.Type().IsRegular() {
+			u.Files++
+			u.Bytes += uint64(info.Blocks) * 512 / max(uint64(info.Nlink), 1) //nolint:unconvert // it has 32 bits on ARM
+		}
+		return nil
+	})
+	return u, err
+}
+
+func (container) Sync(folder string) error {
+	file, err := os.Open(folder)
+	if err != nil {
+		return err
+	}
+	return errors.Join(unix.Syncfs(int(file.Fd())), file.Close())
+}
+
+func (container) List(folder string) (names []string) {
+	entries, _ := os.ReadDir(folder) // it may not exist
+	for _, entry := range entries {
+		names = append(names, entry.Name())
+	}
+	return names
+}
+
+func (container) Exists(file string) bool {
+	_, err := os.Stat(file)
+	return err == nil
+}
+
+func (container) Write(file string, content []byte) error {
+	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+		return err
+	}
+	return os.WriteFile(file, content, 0o600)
+}
+
+func (container) Remove(file string) error { return os.Remove(file) }
+
+func (container) RemoveAll(folder string) error { return os.RemoveAll(folder) }
+
+func (container) MakeFolder(folder string) error { return os.MkdirAll(folder, 0o755) }
+
+func (container) Lock(ctx context.Context, name string, how backups.LockMode) (unlock func(), err error) {
+	if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
+		return nil, err
+	}
+	file, err := os.Create(name)
+	if err != nil {
+		return nil, err
+	}
+	mode := syscall.LOCK_EX
+	if how == backups.Shared {
+		mode = syscall.LOCK_SH
+	}
+	for {
+		err := syscall.Flock(int(file.Fd()), mode|syscall.LOCK_NB)
+		if err == nil {
+			return func() { _ = file.Close() }, nil
+		}
+		switch {
+		case !errors.Is(err, syscall.EWOULDBLOCK):
+		case how == backups.IfFree:
+			err = backups.ErrInUse
+		default:
+			err = retry.SystemClock{}.Sleep(ctx, 200*time.Millisecond)
+		}
+		if err != nil {
+			return nil, errors.Join(err, file.Close())
+		}
+	}
+}

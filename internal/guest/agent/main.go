@@ -1,0 +1,108 @@
+//go:build linux
+
+// The agent of a homelabops_backup, and under another name a homelabops_monitor. The packages agent and monitor have their logic.
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log"
+	"net/http"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path"
+	"syscall"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/guest/agent/backups"
+	"github.com/homelabops/terraform-provider-homelabops/internal/guest/agent/monitor"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
+)
+
+// stopLimit is the time to thaw and to ping. Incus refuses the rest of the clean-up while it stops the agent.
+const stopLimit = 8 * time.Second
+
+func main() {
+	signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE) // restic sends SIGHUP to the process number in a stale lock, and a terminal may go away
+	s, client, err := load()
+	isMonitor := path.Base(os.Args[0]) == path.Base(monitor.Program)
+	if err == nil && isMonitor {
+		err = runMonitor(s, client)
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	if isMonitor {
+		return
+	}
+
+	p := backups.New(s, backups.Env{Machine: container{s}, Incus: client, Clock: retry.SystemClock{}, Pings: http.DefaultTransport, Log: log.Default()})
+	err = run(p, os.Args[1:])
+	if status, is := err.(*exec.ExitError); is { //nolint:errorlint // only that of `backup restic`, which has said all
+		os.Exit(max(status.ExitCode(), 1))
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, p.Masked(err))
+		os.Exit(backups.ExitStatus(err))
+	}
+}
+
+func load() (s backup.Secrets, client *incus.Client, err error) {
+	text, err := os.ReadFile(backup.SecretsFile)
+	if err != nil {
+		return s, nil, err
+	}
+	if err := json.Unmarshal(text, &s); err != nil {
+		return s, nil, err
+	}
+
+	client, err = incus.New(incus.Config{
+		Address: "https://" + backup.API, ClientCertificate: s.Certificate, ClientKey: s.Key, ServerCertificate: s.Settings.Server,
+		Project: s.Settings.Project, UserAgent: "homelabops-backup", Retry: incus.RetryPolicy{FirstContact: 30 * time.Second},
+	})
+	return s, client, err
+}
+
+func runMonitor(s backup.Secrets, client *incus.Client) error {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	env := monitor.Env{Incus: client, Clock: retry.SystemClock{}, Web: http.DefaultTransport, Log: log.Default()}
+	return monitor.New(s, env).Command(ctx, os.Args[1:], os.Stdout)
+}
+
+func run(p *backups.Process, words []string) error {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	switch {
+	case len(words) > 0 && words[0] == "restic":
+		cmd := container{p.Secrets}.command(ctx, words[1:])
+		cmd.Stdin = os.Stdin
+		cmd.Stdout = os.Stdout
+		cmd.Stderr = os.Stderr
+		return p.WithRepository(ctx, cmd.Run)
+	case len(words) > 0 && words[0] == "serve":
+		return serve(ctx, p)
+	}
+	return p.Command(ctx, words, os.Stdout)
+}
+
+func serve(ctx context.Context, p *backups.Process) error {
+	// restic takes a lock with its own host name for stale, if it doesn't see the process.
+	name := p.Settings.Origin() + "-" + p.Settings.Instance
+	if err := syscall.Sethostname([]byte(name[:min(len(name), 63)])); err != nil {
+		return err
+	}
+	if err := p.Start(ctx); err != nil {
+		return err
+	}
+	context.AfterFunc(ctx, func() {
+		_ = syscall.Kill(-1, syscall.SIGTERM) // for `backup now`
+		time.AfterFunc(stopLimit, func() { os.Exit(0) })
+	})
+	return p.Serve(ctx)
+}

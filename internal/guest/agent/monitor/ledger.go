@@ -1,0 +1,170 @@
+package monitor
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
+)
+
+// ledgerKey is a note of the monitor's instance, and no tag: a new instance inherits it.
+const ledgerKey = "user.monitor.ledger"
+
+// Ledger is what a monitor has reported, and what it still has to send. The JSON names in this file are part of app.Format.
+type Ledger struct {
+	Open     map[string]Trouble `json:"open,omitempty"`     // by subject
+	Outboxes map[string]*Outbox `json:"outboxes,omitempty"` // by the argument of the receiver
+
+	suspected map[string]Trouble // seen, but not yet for long enough
+}
+
+// Trouble is what is wrong with a subject: a replica, an update, a node, a pool, a backup or Incus.
+type Trouble struct {
+	Kind  kind      `json:"kind"`
+	Text  string    `json:"text"`
+	Since time.Time `json:"since"`
+	// Scopes name all that it depends on; see sight.unclear.
+	Scopes []string `json:"scopes,omitempty"`
+	// Calm is how long an instance that keeps crashing has to run for that to be over.
+	Calm time.Duration `json:"calm,omitempty"`
+	// Port is that of a broken page.
+	Port int `json:"port,omitempty"`
+
+	grace time.Duration // how long it must last to be reported
+}
+
+// String returns the report of its beginning.
+func (t Trouble) String() string {
+	return fmt.Sprintf("PROBLEM since %s: %s.", backup.When(t.Since), t.Text)
+}
+
+type kind string
+
+const (
+	dead        kind = "dead"
+	sick        kind = "unhealthy"
+	pageless    kind = "page"
+	crashing    kind = "crashing"
+	interrupted kind = "interrupted"
+	offline     kind = "offline"
+	full        kind = "full"
+	unsaved     kind = "backup"
+	silent      kind = "silent"
+)
+
+// Outbox is what one receiver has not got yet.
+type Outbox struct {
+	Reports []Report `json:"reports,omitempty"`
+	Failure string   `json:"failure,omitempty"` // of the latest request
+
+	beaten time.Time // when it last got a request
+}
+
+// Report is the beginning or the end of a trouble.
+type Report struct {
+	Text string `json:"text"`
+	Ends bool   `json:"ends,omitempty"`
+	Left int    `json:"left,omitempty"` // the troubles that are open after it
+}
+
+// LedgerOf reads the ledger in the configuration of a monitor's instance.
+func LedgerOf(config map[string]string) *Ledger {
+	l := &Ledger{Open: map[string]Trouble{}, Outboxes: map[string]*Outbox{}, suspected: map[string]Trouble{}}
+	_ = json.Unmarshal([]byte(config[ledgerKey]), l) // a new monitor has none
+	return l
+}
+
+func (l *Ledger) text() string {
+	text, _ := json.Marshal(l) // can't fail for strings, numbers and the present time
+	return string(text)
+}
+
+// note returns the reports that follow from a look. The beginnings come first, so that a receiver doesn't turn green in between.
+func (l *Ledger) note(seen sight, now time.Time) (reports []Report) {
+	maps.DeleteFunc(l.suspected, func(subject string, t Trouble) bool { return seen.troubles[subject].Kind != t.Kind })
+
+	for _, subject := range slices.Sorted(maps.Keys(seen.troubles)) {
+		t := seen.troubles[subject]
+		if open := l.Open[subject]; open.Kind == t.Kind {
+			open.Calm = t.Calm
+			l.Open[subject] = open
+			continue
+		}
+
+		t.Since = cmp.Or(l.suspected[subject].Since, now)
+		l.suspected[subject] = t
+		if now.Sub(t.Since) < t.grace {
+			continue
+		}
+		delete(l.suspected, subject)
+		l.Open[subject] = t
+		reports = append(reports, Report{Text: t.String(), Left: len(l.Open)})
+	}
+
+	for _, subject := range slices.Sorted(maps.Keys(l.Open)) {
+		t := l.Open[subject]
+		if _, lasts := seen.troubles[subject]; lasts || seen.hides(t) {
+			continue
+		}
+		delete(l.Open, subject)
+		headline, _, _ := strings.Cut(t.Text, ". ")
+		reports = append(reports, Report{Text: fmt.Sprintf("RESOLVED at %s: %s.", backup.When(now), headline), Ends: true, Left: len(l.Open)})
+	}
+	return reports
+}
+
+// maxReports limits the note. One service that fails and recovers each three minutes fills it in a day.
+const maxReports = 1000
+
+func (l *Ledger) outbox(argument string) *Outbox {
+	l.Outboxes[argument] = cmp.Or(l.Outboxes[argument], &Outbox{})
+	return l.Outboxes[argument]
+}
+
+// queue adds a report. A full outbox drops the oldest ones, and says so.
+func (l *Ledger) queue(argument string, r Report) {
+	box := l.outbox(argument)
+	box.Reports = append(box.Reports, r)
+	if len(box.Reports) > maxReports {
+		box.Reports = box.Reports[1:]
+		box.Reports[0] = Report{Text: "PROBLEM: earlier reports were dropped, because too many were waiting.", Left: 1}
+	}
+}
+
+// maxMessage is the size of one request's text. Uptime Kuma gets it in the URL, and ntfy makes an attachment of more than 4096 bytes.
+const maxMessage = 1500
+
+// next returns the first reports that fit into one message. They are all beginnings, or all ends.
+func (b *Outbox) next() []Report {
+	size := 0
+	for n, r := range b.Reports {
+		size += len(r.Text) + 1
+		if n > 0 && (size > maxMessage || r.Ends != b.Reports[0].Ends) {
+			return b.Reports[:n]
+		}
+	}
+	return b.Reports
+}
+
+// Problems returns the open troubles.
+func (l *Ledger) Problems() (all []string) {
+	for _, subject := range slices.Sorted(maps.Keys(l.Open)) {
+		all = append(all, l.Open[subject].String())
+	}
+	return all
+}
+
+// Complaints returns why the receivers don't get their requests.
+func (l *Ledger) Complaints() (all []string) {
+	for _, argument := range slices.Sorted(maps.Keys(l.Outboxes)) {
+		if box := l.Outboxes[argument]; box != nil && box.Failure != "" {
+			all = append(all, fmt.Sprintf("could not call %s: %s. Waiting reports: %d", argument, box.Failure, len(box.Reports)))
+		}
+	}
+	return all
+}

@@ -1,0 +1,121 @@
+//go:build linux
+
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
+)
+
+// toSwitchUser are the capabilities that a later `exec` needs. LXC 6.0 gives it only those that process 1 could get.
+const toSwitchUser = 1<<unix.CAP_SETUID | 1<<unix.CAP_SETGID | 1<<unix.CAP_SETPCAP
+
+// become replaces the launcher with a command, which gets the user, the folder, the variables and the limits of the settings.
+func become(s launcher.Settings, command []string) error {
+	passwd, _ := os.ReadFile("/etc/passwd") // an image may have neither
+	group, _ := os.ReadFile("/etc/group")
+	a, err := launcher.FindAccount(cmp.Or(s.User, strconv.Itoa(os.Getuid())), s.Groups, string(passwd), string(group))
+	if err != nil {
+		return err
+	}
+	if os.Getpid() == 1 && a.UID != 0 {
+		s.Dropped &^= toSwitchUser
+	}
+	if s.Dir != "" {
+		err = os.Chdir(s.Dir)
+	}
+	if err = errors.Join(err, setVariables(s, a), restrict(s.Options)); err != nil {
+		return err
+	}
+	if s.User != "" && os.Getuid() == 0 {
+		if err := switchUser(a); err != nil && (a.UID != 0 || !errors.Is(err, unix.EPERM)) { // root may have dropped them
+			return fmt.Errorf("could not become user %s: %w", s.User, err)
+		}
+	}
+	return execute(command, func(path string, command []string) error { return syscall.Exec(path, command, os.Environ()) })
+}
+
+// execute finds the program of a command as execvp does, and calls run with it.
+func execute(command []string, run func(path string, command []string) error) error {
+	path, err := exec.LookPath(command[0])
+	if err != nil && !errors.Is(err, exec.ErrDot) {
+		return err
+	}
+	err = run(path, command)
+	if errors.Is(err, unix.ENOEXEC) && run("/bin/sh", append([]string{"/bin/sh", path}, command[1:]...)) == nil { // a script without #!
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("exec %s: %w", path, err)
+	}
+	return nil
+}
+
+func setVariables(s launcher.Settings, a *launcher.Account) error {
+	errs := []error{os.Unsetenv(launcher.Variable)}
+	if slices.Contains(s.Derived, "HOME") {
+		errs = append(errs, os.Setenv("HOME", cmp.Or(a.Home, "/")))
+	}
+	if name, err := os.Hostname(); err == nil && slices.Contains(s.Derived, "HOSTNAME") {
+		errs = append(errs, os.Setenv("HOSTNAME", name))
+	}
+	if _, err := unix.IoctlGetTermios(0, unix.TCGETS); err != nil && slices.Contains(s.Derived, "TERM") {
+		errs = append(errs, os.Unsetenv("TERM"))
+	}
+	for _, name := range s.Unset {
+		errs = append(errs, os.Unsetenv(name))
+	}
+	for name, value := range s.Variables {
+		errs = append(errs, os.Setenv(name, value))
+	}
+	return errors.Join(errs...)
+}
+
+func restrict(o launcher.Options) error {
+	syscall.Umask(*cmp.Or(o.Umask, new(0o022)))
+	for n := range uintptr(64) {
+		if has, _ := unix.PrctlRetInt(unix.PR_CAPBSET_READ, n, 0, 0, 0); has != 1 || o.Dropped&(1<<n) == 0 {
+			continue
+		}
+		if err := unix.Prctl(unix.PR_CAPBSET_DROP, n, 0, 0, 0); err != nil {
+			return fmt.Errorf("could not drop capability %d: %w", n, err)
+		}
+	}
+	if o.NoNewPrivileges {
+		return os.NewSyscallError("no-new-privileges", unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0))
+	}
+	return nil
+}
+
+// unmapped is how a group of the server looks inside a container.
+const unmapped = 65534
+
+func switchUser(a *launcher.Account) error {
+	for _, output := range []int{1, 2} {
+		_ = unix.Fchown(output, a.UID, -1) // for software that opens /dev/stdout
+	}
+	groups, _ := os.Getgroups() // those of lxc.init.groups
+	groups = slices.Concat(slices.DeleteFunc(groups, func(id int) bool { return id == 0 || id == unmapped }), a.Groups, []int{a.GID})
+	slices.Sort(groups)
+	return errors.Join(syscall.Setgroups(slices.Compact(groups)), syscall.Setgid(a.GID), syscall.Setuid(a.UID))
+}
+
+// closeInput replaces the console, on which a program such as psql would wait for a person.
+func closeInput() error {
+	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	defer null.Close()
+	return unix.Dup3(int(null.Fd()), 0, 0)
+}

@@ -1,0 +1,92 @@
+//go:build linux
+
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/signal"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/guest/launcher/transfer"
+)
+
+// toolbox runs a command of launcher.Toolbox, and exits.
+func toolbox(arguments []string) {
+	if len(arguments) != 2 {
+		stop := make(chan os.Signal, 1)
+		signal.Notify(stop, unix.SIGPWR, unix.SIGTERM)
+		<-stop
+	} else if err := useTool(arguments[0], arguments[1]); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	os.Exit(0)
+}
+
+// mayHaveFiles is also true for a folder that the toolbox can't read.
+func mayHaveFiles(path string) bool {
+	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	return filepath.WalkDir(path, func(_ string, entry fs.DirEntry, err error) error {
+		if err == nil && !entry.IsDir() {
+			return fs.ErrExist
+		}
+		if entry != nil && entry.Name() == "lost+found" {
+			return fs.SkipDir
+		}
+		return err
+	}) != nil
+}
+
+func useTool(tool, path string) error {
+	unix.Umask(0)
+	report := func(p launcher.Progress) { _ = json.NewEncoder(os.Stdout).Encode(p) } // the exit status tells the outcome
+	switch tool {
+	case launcher.Access:
+		if unix.Access(path, unix.R_OK) != nil {
+			fmt.Print(launcher.Unreadable)
+		} else if err := unix.Access(path, unix.W_OK); err != nil && !errors.Is(err, unix.EROFS) {
+			fmt.Print(launcher.Unwritable)
+		}
+		return nil
+	case launcher.Nodes:
+		return fs.WalkDir(os.DirFS(path), ".", func(name string, entry fs.DirEntry, err error) error {
+			if err == nil && entry.Type()&(fs.ModeCharDevice|fs.ModeSymlink) != 0 {
+				fmt.Println(name)
+			}
+			return err
+		})
+	case launcher.Enter:
+		return unix.Mount(path, "/", "", unix.MS_BIND, "")
+	case launcher.Mkdir:
+		return os.MkdirAll(path, 0o755)
+	case launcher.Readlink:
+		target, _ := os.Readlink(path) // it may be missing, or no link
+		fmt.Print(target)
+		return nil
+	case launcher.Clear:
+		entries, err := os.ReadDir(path)
+		for _, entry := range entries {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(path, entry.Name())))
+		}
+		return err
+	case launcher.Empty:
+		if !mayHaveFiles(path) {
+			fmt.Print(launcher.Empty)
+		}
+		return nil
+	case launcher.Copy:
+		return transfer.Copy(launcher.Source, path, report)
+	case launcher.Unpack:
+		return transfer.Unpack(os.Stdin, path, report)
+	}
+	return fmt.Errorf("unknown command %q", tool)
+}

@@ -1,0 +1,76 @@
+//go:build linux
+
+package transfer
+
+import (
+	"archive/tar"
+	"bufio"
+	"compress/gzip"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
+)
+
+// Unpack fills a folder from a tar file, which may be compressed with gzip.
+func Unpack(archive io.Reader, target string, report func(launcher.Progress)) error {
+	w := newWriter(target, report)
+	switch err := w.unpack(bufio.NewReaderSize(archive, chunk)); {
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return fmt.Errorf("the tar file is cut off: %w", err)
+	case errors.Is(err, tar.ErrHeader), errors.Is(err, gzip.ErrChecksum):
+		return fmt.Errorf("it is damaged, or no tar file: %w", err)
+	case err != nil:
+		return err
+	}
+	return w.finish()
+}
+
+func (w *writer) unpack(buffered *bufio.Reader) (err error) {
+	var plain io.Reader = buffered
+	if magic, _ := buffered.Peek(2); string(magic) == "\x1f\x8b" {
+		if plain, err = gzip.NewReader(buffered); err != nil {
+			return err
+		}
+	}
+	for entries := tar.NewReader(endless{plain}); ; {
+		h, err := entries.Next()
+		if errors.Is(err, io.EOF) {
+			_, err = io.Copy(padding{}, plain) // gzip's checksum is at the end
+			return err
+		}
+		if err == nil && h.Typeflag != tar.TypeXGlobalHeader {
+			err = w.add(h, entries)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// endless is a reader whose end is an error. Package tar would accept a file that is cut off between two entries.
+type endless struct{ io.Reader }
+
+func (e endless) Read(p []byte) (int, error) {
+	n, err := e.Reader.Read(p)
+	switch {
+	case !errors.Is(err, io.EOF):
+		return n, err
+	case n > 0:
+		return n, nil
+	}
+	return 0, io.ErrUnexpectedEOF
+}
+
+// padding accepts only zeros. Anything else after the end of an archive is data that would be lost.
+type padding struct{}
+
+func (padding) Write(p []byte) (int, error) {
+	for _, b := range p {
+		if b != 0 {
+			return 0, fmt.Errorf("%w: there is data after the end of the archive", tar.ErrHeader)
+		}
+	}
+	return len(p), nil
+}

@@ -1,0 +1,164 @@
+package install
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/guest/agent/monitor"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+)
+
+// Monitor is a homelabops_monitor. A cluster has one: if its node dies, the receiver misses its heartbeat.
+type Monitor struct {
+	Engine             *rollout.Engine
+	Name               string
+	App                renderer.App // only what the user writes
+	PingURL, NotifyURL string
+}
+
+// Unreachable is the state of a monitor whose node is offline or evacuated.
+const Unreachable = "unreachable"
+
+// Instance returns the name of its instance.
+func (m Monitor) Instance() string { return "monitor-" + m.Name }
+
+// site reads the place of the monitor. It stays on its node, and a new one takes the first that is online. The error is inventory.ErrOffline if its
+// node is not.
+func (m Monitor) site(ctx context.Context) (site, error) {
+	s := site{settings: backup.Settings{Name: m.Name, Instance: m.Instance()}}
+	project, err := inventory.ReadProject(ctx, m.Engine.Incus, inventory.NoStates)
+	if err != nil {
+		return s, err
+	}
+	nodes, err := fleet.Read(ctx, m.Engine.Incus.UseTarget(""))
+	if err != nil {
+		return s, err
+	}
+
+	for _, raw := range project.Instances {
+		settings := settingsOf(raw, app.KeyMonitor)
+		if settings.Name == m.Name || (raw.Name == m.Instance() && raw.Unreachable()) {
+			s.agents = append(s.agents, backup.Agent{Instance: raw, Settings: settings})
+			s.node = s.agents[0].Node()
+		}
+		if err := app.CheckFormat("monitor "+settings.Name, settings.Format); err != nil && settings.Name == m.Name {
+			return s, err
+		}
+	}
+
+	at := slices.IndexFunc(nodes.Nodes, func(node fleet.Node) bool { return node.Online() && (s.node == "" || s.node == node.Name) })
+	if at < 0 {
+		return s, fmt.Errorf("%w: the monitor is on node %s. Bring the node back, or remove it from the cluster", inventory.ErrOffline, s.node)
+	}
+	s.architecture = nodes.Nodes[at].Architecture
+	if nodes.Mode == fleet.Cluster {
+		s.node = nodes.Nodes[at].Name
+	}
+	err = s.locate(ctx, m.Engine)
+	return s, err
+}
+
+// Check returns inventory.ErrRefused if the server can't run the monitor.
+func (m Monitor) Check(ctx context.Context) error {
+	_, err := m.checkedSite(ctx)
+	return err
+}
+
+func (m Monitor) checkedSite(ctx context.Context) (site, error) {
+	s, err := m.site(ctx)
+	if err != nil {
+		return s, err
+	}
+	return s, cmp.Or(s.checkAddress(), s.checkLockProject(ctx, m.Engine))
+}
+
+// Read returns the state of the monitor, and why its receivers get nothing.
+func (m Monitor) Read(ctx context.Context) (state string, warnings []plan.Warning, err error) {
+	s, err := m.site(ctx)
+	if errors.Is(err, inventory.ErrOffline) {
+		return Unreachable, []plan.Warning{{Title: "Monitor doesn't run", Text: fmt.Sprintf("its node %s is not online.", s.node)}}, nil
+	}
+	if err != nil {
+		return "", nil, err
+	}
+
+	for _, a := range s.served() {
+		ledger := monitor.LedgerOf(a.Config)
+		for _, text := range ledger.Complaints() {
+			warnings = append(warnings, plan.Warning{Title: "Monitor can't report", Text: text + ". Check the URL, and the network of the monitor."})
+		}
+	}
+	trusted, err := trustedBy(ctx, m.Engine)
+	return s.state(trusted), warnings, err
+}
+
+// Apply replaces the monitor. Errors contain a *rollout.Failure.
+func (m Monitor) Apply(ctx context.Context) (warnings []plan.Warning, err error) {
+	locked, ctx, release, err := m.Engine.LockOwner(ctx, "monitor."+m.Name) // creates the project of the locks, which a certificate must find
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	m.Engine = locked
+
+	s, err := m.checkedSite(ctx)
+	if err != nil {
+		return nil, m.failure("start it", err)
+	}
+	defer func() {
+		warnings = append(warnings, notDistrusted(distrustUnused(ctx, m.Engine, app.KeyMonitor, s))...)
+	}()
+	want, err := m.prepare(ctx, s)
+	if err != nil {
+		return nil, m.failure("start it", err)
+	}
+
+	result, err := m.Engine.Apply(ctx, want)
+	return slices.DeleteFunc(result.Warnings, func(w plan.Warning) bool { return w.OfImage }), err
+}
+
+// prepare returns the request for a new monitor. That starts last and stops first, so that a reboot is no trouble.
+func (m Monitor) prepare(ctx context.Context, s site) (plan.Request, error) {
+	secrets, err := trust(ctx, m.Engine, s.settings)
+	if err != nil {
+		return plan.Request{}, err
+	}
+	secrets.PingURL = m.PingURL
+	secrets.NotifyURL = m.NotifyURL
+
+	a := m.App
+	a.Description = monitor.Description(m.Name)
+	a.Config = map[string]string{inventory.StartPriorityKey: "-1000", inventory.StopPriorityKey: "1000"}
+	return s.request(a, monitor.Program, app.KeyMonitor, secrets)
+}
+
+// Destroy deletes the monitor and its certificate.
+func (m Monitor) Destroy(ctx context.Context) error {
+	s, err := m.site(ctx)
+	if err != nil {
+		return m.failure("delete it", err)
+	}
+
+	if len(s.agents) > 0 {
+		if _, err := m.Engine.Destroy(ctx, m.Instance(), inventory.App{}); err != nil {
+			return err
+		}
+	}
+	if err := distrustUnused(ctx, m.Engine, app.KeyMonitor, s); err != nil {
+		return m.failure("delete its certificate", err)
+	}
+	return nil
+}
+
+func (m Monitor) failure(doing string, cause error) error {
+	return &rollout.Failure{Kind: cause, App: m.Name, Doing: doing, Cause: cause}
+}

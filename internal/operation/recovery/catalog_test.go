@@ -1,0 +1,85 @@
+package recovery
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
+)
+
+// history returns the backups of an owner. Each word is an origin and a day, such as "a1", and becomes the ID.
+// The origin "u" stands for a backup whose tags were removed.
+func history(t *testing.T, owner, words string) (c catalog) {
+	t.Helper()
+	for word := range strings.FieldsSeq(words) {
+		var day int
+		if _, err := fmt.Sscan(word[1:], &day); err != nil {
+			t.Fatal(err)
+		}
+		c = append(c, backup.Snapshot{
+			ID: word, Owner: owner, Origin: word[:1], Time: time.Date(2026, 1, day, 3, 30, 0, 0, time.UTC), Size: 2048, Complete: true,
+		})
+		if last := &c[len(c)-1]; last.Origin == "u" {
+			*last = backup.Snapshot{ID: word, Owner: owner, Time: last.Time, Unverified: true}
+		}
+	}
+	slices.Reverse(c)
+	return c
+}
+
+const asks = "Set backup.restore to the ID"
+
+// expect compares an answer with want. If there is an error, want is a part of its text.
+func expect(t *testing.T, name, got string, err error, want string) {
+	t.Helper()
+	if err == nil && got == want {
+		return
+	}
+	if err == nil || !strings.Contains(want, " ") || !strings.Contains(err.Error(), want) {
+		t.Errorf("%s: got %q (%v), want %q", name, got, err, want)
+	}
+}
+
+func TestLatestIsNeverAGuess(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ name, backups, here, want string }{
+		{"the same server", "a1 a2", "a", "a2"},
+		{"a new server", "a1 a2", "n", "a2"},
+		{"a trial has the last word", "a1 a2 b3", "n", asks},
+		{"a trial between two backups", "a1 b2 a3", "n", asks},
+		{"a trial that goes on", "a1 b2 a3 b4 a5 b6", "n", asks},
+		{"a successor, or a trial that has outlived the server", "a1 a2 b3 b50 b99", "n", asks},
+		{"three origins", "a1 b2 c3", "n", asks},
+		{"the server of a trial takes over", "a1 b2 a3 b4 b5", "b", asks},
+		{"the real server, after a trial", "a1 a2 b3", "a", asks},
+		{"the real server, long after a trial", "a1 b2 a3 a32", "a", "a32"},
+		{"a successor after 29 days", "a1 a2 b3 b31", "b", asks},
+		{"a successor after 30 days", "a1 a2 b3 b32", "b", "b32"},
+		{"a successor with a recent trial", "a1 b3 c90 b99", "b", asks},
+		{"a server that another has replaced", "a1 b2 b99", "a", asks},
+		{"the newest is unverified", "a1 u2", "a", asks},
+		{"a trial after backups that have lost their tags", "u1 a2", "n", asks},
+		{"the real server, long after a backup has lost its tags", "u1 a2 a32", "a", "a32"},
+	} {
+		got, err := history(t, "shop", c.backups).choose(Latest, c.here, "shop")
+		expect(t, c.name, got.ID, err, c.want)
+	}
+}
+
+func TestOriginsOfOtherOwnersDontCount(t *testing.T) {
+	t.Parallel()
+	got, err := slices.Concat(history(t, "blog", "b3"), history(t, "shop", "a1 a2")).choose(Latest, "n", "shop")
+	expect(t, "shop", got.ID, err, "a2")
+}
+
+func TestRefusalListsTheLatestBackupOfEachOrigin(t *testing.T) {
+	t.Parallel()
+	_, err := history(t, "shop", "a1 a2 b3").choose(Latest, "a", "shop")
+	expect(t, "list", "", err, `
+- b3: 2026-01-03 03:30:00 UTC, 2.0 KiB, origin b, its only backup
+- a2: 2026-01-02 03:30:00 UTC, 2.0 KiB, origin a (this server), 2 backups since 2026-01-01
+`)
+}

@@ -1,0 +1,108 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
+)
+
+// Halted is the argument backup of a group with running = false. No rollout gives it to the instances, so they get app.KeyHaltedBackup.
+type Halted struct {
+	Policy
+	Images map[string]string // as the user wrote them, by the name of each App of the group
+}
+
+func (h Halted) owns(raw incus.Instance) bool {
+	_, listed := h.Images[raw.Config[app.KeyApp]]
+	return listed
+}
+
+// Check returns an error if an agent could not back up the group. Its next start checks the rest.
+func (h Halted) Check(ctx context.Context, e *rollout.Engine, owner string) error {
+	if h.To == "" {
+		return nil
+	}
+	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
+	own := project.Where(h.owns)
+	if err != nil || len(own) == 0 {
+		return err
+	}
+	for _, other := range append([]string{h.Project}, h.AlsoIn...) {
+		if other != "" && other != e.Incus.Project() {
+			return refuse("backup names a backup in project %q. Each project needs its own homelabops_backup", other)
+		}
+	}
+
+	before := app.BackupOf(own[0].Config)
+	for _, name := range h.Destinations() {
+		agents, err := backup.AgentsIn(project, e.Points(), name)
+		if err != nil {
+			return err
+		}
+		if len(agents) == 0 && !slices.Contains(before.Destinations(), name) {
+			return refuse("this project has no homelabops_backup named %q. Refer to its id in backup", name)
+		}
+	}
+	return cmp.Or(h.checkNamesakes(project, owner, app.OwnerOf(own[0].Config)), h.checkRepositories(project, before.Scope))
+}
+
+// Apply tells the agents.
+func (h Halted) Apply(ctx context.Context, e *rollout.Engine) error {
+	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
+	if err != nil {
+		return err
+	}
+	for _, raw := range project.Where(h.owns) {
+		have := app.BackupOf(raw.Config)
+		have.Image = cmp.Or(have.Image, h.Images[raw.Config[app.KeyApp]])
+		want := app.BackupTag{Backup: h.Backup, Image: have.Image}.Text()
+		if want != have.Text() {
+			err = errors.Join(err, tagHalted(ctx, e, raw.Name, raw.Description, want))
+		}
+	}
+	return err
+}
+
+// Warnings tells the user if no agent will back up the stopped workload. If it can't tell, the first failed backup does.
+func (h Halted) Warnings(ctx context.Context, e *rollout.Engine) []plan.Warning {
+	if h.To == "" {
+		return nil
+	}
+	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
+	if err != nil || !(restore.Live{Instances: project.Where(h.owns)}).Unsettled() {
+		return nil
+	}
+	return []plan.Warning{{Title: "No backup until the next start", Text: "an earlier apply was interrupted, so the data may be between two " +
+		"versions, and each backup fails. Apply once without running = false, and then stop it again."}}
+}
+
+// EndHalted follows a rollout that has succeeded, and so has given app.KeyBackup to the instances.
+func EndHalted(ctx context.Context, e *rollout.Engine, a inventory.App) (err error) {
+	for _, i := range a.Instances() {
+		if i.Config[app.KeyHaltedBackup] != "" {
+			err = errors.Join(err, tagHalted(ctx, e, i.Name, i.Description, ""))
+		}
+	}
+	return err
+}
+
+func tagHalted(ctx context.Context, e *rollout.Engine, instance, description, value string) error {
+	err := retry.WhileTemporary(ctx, e.Clock, func() error {
+		return e.Instances().Tag(ctx, instance, description, map[string]string{app.KeyHaltedBackup: value})
+	})
+	if err != nil {
+		return fmt.Errorf("could not change the backup of %s: %w", instance, err)
+	}
+	return nil
+}

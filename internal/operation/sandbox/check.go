@@ -1,0 +1,93 @@
+package sandbox
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+)
+
+// Check returns what would keep the sandbox from running, and notices about how it differs. It changes nothing.
+func (s Sandbox) Check(ctx context.Context) ([]inventory.Problem, error) {
+	t, err := s.read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return t.problems(ctx), nil
+}
+
+func (t *trial) problems(ctx context.Context) (all []inventory.Problem) {
+	refuse := func(format string, args ...any) {
+		all = append(all, inventory.Refusal("it can't run in a sandbox, because "+format+". Remove rehearse and drill_every", args...))
+	}
+	if len(t.leaks) > 0 {
+		refuse("raw.lxc or raw.qemu of %s may reach outside", inventory.Joined(t.leaks))
+	}
+	if nodes, err := fleet.Read(ctx, t.Engine.Incus); err == nil && len(nodes.Offline()) > 0 {
+		all = append(all, inventory.Refusal("a sandbox needs a new network, but Incus creates none while a node is offline: %s. "+
+			"Bring the node back, or do without rollout.rehearse until then", inventory.Joined(nodes.Offline())))
+	}
+	want := t.Wants[0]
+	if len(t.live.Nodes()) > 1 || len(t.requests[0].Nodes) > 1 {
+		refuse("it is on several nodes")
+	}
+	if kind, err := t.Engine.Types.Get(want.App.Type); err == nil {
+		if class, _ := plan.ClassOf(kind, want.App); class.Rolls() {
+			refuse("its instances form a cluster")
+		}
+		for _, spec := range kind.Type().Upstreams {
+			if upstream, used := want.App.Upstreams[spec.Name]; used && t.names[upstream.App] == "" {
+				refuse("it needs its upstream %q, which has data of its own", spec.Name)
+			}
+		}
+	}
+	if at := slices.IndexFunc(want.App.Volumes, func(v renderer.Volume) bool { return v.Existing != "" && !v.Shared }); at >= 0 && !want.App.IsService() {
+		refuse("the provider doesn't copy the existing volume %s", want.App.Volumes[at].Existing)
+	}
+	if len(t.lacks) > 0 {
+		all = append(all, inventory.Notice("Sandbox differs", "it lacks %s. Software that needs these to start fails there",
+			strings.Join(t.lacks, ", ")).As(inventory.Once))
+	}
+	needs := map[inventory.Place]uint64{{Pool: t.rootPool, Node: t.node}: 0}
+	for _, v := range t.live.Volumes {
+		needs[v.Place] = 0
+	}
+	return slices.Concat(all, t.memoryProblems(ctx), t.SpaceProblems(ctx, needs))
+}
+
+// memoryProblems only warns, because both figures include caches.
+func (t *trial) memoryProblems(ctx context.Context) []inventory.Problem {
+	var used int64
+	for _, raw := range t.project.Where(func(raw incus.Instance) bool { return t.names[raw.Config[app.KeyApp]] != "" && raw.State != nil }) {
+		used += raw.State.Memory.Usage
+	}
+	server, err := t.Engine.Incus.UseTarget(t.node).GetResources(ctx)
+	if err != nil || used <= server.Memory.Total-server.Memory.Used {
+		return nil
+	}
+	t.cramped = true
+	return []inventory.Problem{inventory.Notice("Not enough memory", "a sandbox is a second copy of what uses %s, but the server has %s free. "+
+		"Free some memory, or remove rehearse and drill_every", humanize.IBytes(uint64(used)), humanize.IBytes(uint64(server.Memory.Total-server.Memory.Used)))}
+}
+
+// reserve is the space that must be left for the writes of the sandbox and of the live instances.
+const reserve = 512 << 20
+
+// SpaceProblems refuses copies of these sizes if they would fill a pool.
+func (s Sandbox) SpaceProblems(ctx context.Context, needs map[inventory.Place]uint64) (all []inventory.Problem) {
+	for at, need := range needs {
+		if free, err := s.Engine.Incus.UseTarget(at.Node).GetStoragePoolFreeSpace(ctx, at.Pool); err == nil && free < need+reserve {
+			all = append(all, inventory.Refusal("a second copy of its data needs %s in %s, which has %s free. Free some space or grow the pool",
+				humanize.IBytes(need+reserve), at, humanize.IBytes(free)))
+		}
+	}
+	return all
+}

@@ -1,0 +1,97 @@
+package sandbox
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
+)
+
+// Rehearse starts the group on clones of its volumes. The error is a *rollout.Failure.
+func (s Sandbox) Rehearse(ctx context.Context) ([]plan.Warning, error) {
+	r := &rehearsal{Sandbox: s}
+	startups, f := s.Run(ctx, r.clone)
+	if f == nil {
+		return []plan.Warning{{Title: "Rehearsal passed", Text: "on a copy of its data, the new version was healthy: " + startups + "."}}, nil
+	}
+	f.Doing, f.Now = "start the new version on a copy of its data", append(f.Now, "The old version was never stopped, and its data is untouched.")
+	if errors.Is(f.Kind, ErrUnhealthy) {
+		f.Kind, f.Now = rollout.ErrRehearsal, append(f.Now, f.Advice+" If the software needs that to start, set rollout.rehearse = false.")
+		f.Advice = "Fix the cause and apply again, or undo your change."
+		if r.skewed {
+			f.Now = append(f.Now, "The volumes were cloned one after the other. If a database spans several, add a homelabops_backup to the project: "+
+				"with its agent, a rehearsal freezes the instances for a moment.")
+		}
+	}
+	return nil, f
+}
+
+type rehearsal struct {
+	Sandbox
+	skewed bool // the clones are of slightly different moments
+}
+
+// clone is the Fill of a rehearsal. It freezes the instances only if an agent would thaw them after a kill. Nothing else on a server can.
+func (r *rehearsal) clone(ctx context.Context, present restore.Live, names map[string]string) error {
+	problems, err := r.poolProblems(ctx, present)
+	if err = errors.Join(err, inventory.Errors(problems)); err != nil {
+		return err
+	}
+	project, err := inventory.ReadProject(ctx, r.Engine.Incus, inventory.NoStates)
+	if err != nil {
+		return err
+	}
+	owner, instances := rollout.OwnerOf(r.Wants), r.Engine.Instances()
+	m := restore.Moment{Live: restore.Live{Volumes: present.Volumes}, Purpose: temporary.SandboxName(owner), Limit: restore.DefaultPause}
+	agent, thaws := temporary.Thawer(project)
+	switch {
+	case len(present.Volumes) < 2: // one snapshot is of one moment
+	case !thaws:
+		r.skewed = true
+	default:
+		m.Record = temporary.FreezeRecord{Instances: instances, Agent: agent, Owner: owner, Purpose: temporary.ForRehearsal}
+		m.Instances = present.Instances
+	}
+	for _, raw := range m.Instances {
+		if raw.Status != incus.StatusStopped {
+			m.Freeze = append(m.Freeze, raw.Name)
+		}
+	}
+	instances.Log(ctx, "clone the volumes for the rehearsal", nil)
+	_, err = r.Engine.Points().CloneMoment(ctx, m, func(v volume.Stored) incus.StorageVolume {
+		clone := v.Identity().For(names[v.Identity().Holder()])
+		maps.Copy(clone.Config, volume.Untagged(v.Config))
+		return incus.StorageVolume{Name: clone.Name, Description: "volume " + v.Name + " during a rehearsal", Config: clone.Config}
+	})
+	return err
+}
+
+// CheckRehearsal is Check for a rehearsal.
+func (s Sandbox) CheckRehearsal(ctx context.Context) ([]inventory.Problem, error) {
+	t, err := s.read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all, err := s.poolProblems(ctx, t.live)
+	return slices.Concat(all, t.problems(ctx)), err
+}
+
+func (s Sandbox) poolProblems(ctx context.Context, live restore.Live) ([]inventory.Problem, error) {
+	pools, err := fleet.Pools(ctx, s.Engine.Incus, inventory.Project{Instances: live.Instances}.Pools()...)
+	for _, v := range live.Volumes {
+		if fleet.Find(pools, v.Pool).Driver == "dir" {
+			return []inventory.Problem{inventory.Refusal("pool %q has the driver dir, which has no instant snapshots, "+
+				"so a rehearsal would copy data that is changing. Use a pool with btrfs, ZFS or LVM, or remove rollout.rehearse", v.Pool)}, nil
+		}
+	}
+	return nil, err
+}

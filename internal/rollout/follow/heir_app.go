@@ -1,0 +1,136 @@
+package follow
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
+)
+
+// Inherit completes the request of an App or an instance whose new replicas start on existing data. It changes nothing on the server.
+// The error is inventory.ErrRefused if the image can't use that data. awaitsBackup is set if missing volumes are yet to be restored.
+func Inherit(ctx context.Context, e *rollout.Engine, want *plan.Request, awaitsBackup bool) ([]plan.Warning, error) {
+	if !want.Prior.New && (len(want.App.Volumes) == 0 || !addsReplicas(*want)) {
+		return nil, nil
+	}
+	kind, err := e.Types.Get(want.App.Type)
+	if err != nil {
+		return nil, err
+	}
+	before, err := readPast(ctx, e, want.App)
+	if err != nil {
+		return nil, err
+	}
+	if awaitsBackup && len(want.App.Volumes) > 0 && len(before.volumes) == 0 { // the backup decides on the build
+		return nil, nil
+	}
+	want.LastRan, err = lastRan(ctx, e, *want, before)
+	if err != nil || !want.Prior.New {
+		return nil, err // the other replicas decide on the build
+	}
+
+	replicas := want.ReplicaList()
+	at := slices.IndexFunc(replicas, func(r app.Replica) bool { return want.LastRan[r.Key].Fingerprint != "" })
+	if at < 0 || want.Expected.Digest != "" { // a backup brings the build of its data
+		return nil, nil
+	}
+
+	class, _ := plan.ClassOf(kind, want.App)
+	h := Heir{Last: want.LastRan[replicas[at].Key], Follows: want.FollowTag, Written: want.App.Version}
+	h.Plan = plan.Plan{Versions: kind.Type().Versions, Class: class}
+	h.SameName = h.Last.Image != "" && want.HasImage(h.Last.Image)
+	h.Read(ctx, e, kind, want.App.Image)
+
+	choice := h.Choose()
+	if choice.Refusal != "" {
+		return nil, fmt.Errorf("%w: %s. %s", inventory.ErrRefused, choice.Refusal, before.howToStartAnew())
+	}
+	want.Expected.Digest = choice.Digest
+	if choice.Held == "" {
+		return nil, nil
+	}
+	return []plan.Warning{h.Warning(want.App.Image, choice.Held)}, nil
+}
+
+func addsReplicas(want plan.Request) bool {
+	return slices.ContainsFunc(want.ReplicaList(), func(r app.Replica) bool {
+		seen := want.Prior.App.Replicas[r.Key]
+		return seen == nil || seen.Active == nil
+	})
+}
+
+func (p past) howToStartAnew() string {
+	var steps []string
+	if len(p.volumes) > 0 {
+		steps = append(steps, "rename or delete its volumes")
+	}
+	if p.outside.Project != "" {
+		steps = append(steps, "set its data outside volumes aside and run "+p.outside.HowToForget())
+	}
+	return "To start without that data, " + strings.Join(steps, ", and ")
+}
+
+// past is what has run on the data that an App gets.
+type past struct {
+	volumes []volume.Stored
+	outside rollout.OutsideHistory
+}
+
+func readPast(ctx context.Context, e *rollout.Engine, a renderer.App) (p past, err error) {
+	w := rollout.Workload{Name: a.Name, Apps: []inventory.App{{Name: a.Name}}, Pools: []string{a.StoragePool}}
+	for _, v := range a.Volumes {
+		w.Pools = append(w.Pools, v.Pool)
+	}
+
+	if len(a.Volumes) > 0 {
+		found, err := e.ReadPast(ctx, w)
+		if err != nil {
+			return p, err
+		}
+		p.volumes = found.Volumes
+	}
+
+	inProfile, err := ProfilesHoldData(ctx, e, a.Profiles)
+	hasDataOutside := inProfile || WritesOutside(a) || len(a.Upstreams) > 0
+	if err != nil || !hasDataOutside {
+		return p, err
+	}
+	p.outside, err = e.ReadOutside(ctx, w)
+	return p, err
+}
+
+// lastRan returns the build that has last run on the data of each replica.
+func lastRan(ctx context.Context, e *rollout.Engine, want plan.Request, p past) (map[string]plan.Build, error) {
+	a := want.App
+	all := map[string]plan.Build{}
+	for _, r := range want.ReplicaList() {
+		if last, known := p.outside.Of(""); known {
+			all[r.Key] = last
+		}
+		for _, have := range p.volumes {
+			mounted := slices.ContainsFunc(a.Volumes, func(v renderer.Volume) bool { return have.Identity().Is(a.Name, r.Key, v) })
+			if last, known := plan.ParseHistory(have.Config).Of(""); known && mounted {
+				all[r.Key] = last
+			}
+		}
+	}
+	if len(all) == 0 {
+		return nil, nil
+	}
+
+	// An apply that was killed has not told the volumes.
+	seen, err := e.Observe(ctx, a.Name, inventory.App{})
+	for key, last := range all {
+		if r := seen.Replicas[key]; r != nil && r.Active != nil && !r.Active.Unreachable() {
+			all[key], _ = plan.History{Builds: []plan.Build{last}}.With(plan.BuildOf(r.Active, "")).Of("")
+		}
+	}
+	return all, err
+}

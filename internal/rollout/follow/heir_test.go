@@ -1,0 +1,66 @@
+package follow
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+)
+
+func TestBuildThatStartsOnKeptData(t *testing.T) {
+	build := func(release string) Build {
+		return Build{Digest: "sha256:" + release, Version: release, Content: release}
+	}
+	postgres := func(major string) Build {
+		return Build{Digest: "sha256:" + major, Database: &version.Database{Software: "PostgreSQL", Version: major}}
+	}
+	for name, one := range map[string]struct {
+		heir          Heir
+		stays         bool
+		held, refusal string
+	}{
+		"the same build":                    {heir: Heir{SameName: true, Follows: true, Next: build("5.1.0")}},
+		"a minor version":                   {heir: Heir{SameName: true, Next: build("5.2.0")}},
+		"a followed minor version":          {heir: Heir{SameName: true, Follows: true, Next: build("5.2.0")}, stays: true, held: "Apply again"},
+		"a major version":                   {heir: Heir{SameName: true, Next: build("6.0.0")}, stays: true, held: "another major version than 5.1.0"},
+		"an accepted major version":         {heir: Heir{SameName: true, Follows: true, Written: "6", Next: build("6.0.0")}},
+		"a registry that is down":           {heir: Heir{SameName: true}, stays: true},
+		"gone, and a minor version":         {heir: Heir{SameName: true, Follows: true, Gone: true, Next: build("5.2.0")}},
+		"gone, and a major version":         {heir: Heir{SameName: true, Gone: true, Next: build("6.0.0")}, refusal: "no longer has the build"},
+		"another name":                      {heir: Heir{Written: "6.0.0", Next: build("6.0.0")}},
+		"another name of a database":        {heir: Heir{Before: postgres("17"), Next: postgres("18")}, refusal: "the data is from 17"},
+		"gone, and a registry that is down": {heir: Heir{SameName: true, Gone: true}},
+		"a followed minor version of a build that was only tried": {heir: Heir{SameName: true, Follows: true, Tried: true, Next: build("5.2.0")}},
+		"a major version of a build that was only tried": {
+			heir: Heir{SameName: true, Tried: true, Next: build("6.0.0")}, stays: true, held: "another major version than 5.1.0",
+		},
+		"a followed build of the written version": {
+			heir: Heir{SameName: true, Follows: true, Written: "5.1.0", Next: Build{Digest: "sha256:new", Version: "5.1.0"}}, stays: true, held: "Apply again",
+		},
+		"a type without a downgrade": {
+			heir: Heir{Before: build("18.0"), Written: "17.5", Plan: plan.Plan{Versions: version.PostgreSQL}}, refusal: "can't be used by version 17.5",
+		},
+		"a type that knows its versions better than its image": {
+			heir: Heir{
+				Before: Build{Digest: "sha256:17", Version: "17.5", Database: postgres("17").Database}, Next: postgres("18"),
+				Written: "17.6", Plan: plan.Plan{Versions: version.PostgreSQL},
+			},
+		},
+		"a type that needs an upgrade": {
+			heir: Heir{Before: build("17.5"), Written: "18.0", Plan: plan.Plan{Versions: version.PostgreSQL}}, refusal: "its data is from version 17.5",
+		},
+	} {
+		h := one.heir
+		h.Last = plan.Build{Digest: "sha256:5.1.0", Version: "5.1.0"}
+		if h.Before.Digest == "" && !h.Gone {
+			h.Before = build("5.1.0")
+		}
+
+		got := h.Choose()
+		says := func(text, part string) bool { return (text == "") == (part == "") && strings.Contains(text, part) }
+		if (got.Digest == h.Last.Digest) != one.stays || !says(got.Held, one.held) || !says(got.Refusal, one.refusal) {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}

@@ -1,0 +1,40 @@
+package follow
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+)
+
+func TestObjection(t *testing.T) {
+	cluster := func(from, to string, strategy plan.Strategy) plan.Plan {
+		return plan.Plan{Versions: version.PostgreSQL, Class: app.Asymmetric, From: from, To: to, Strategy: strategy, Reason: "no downtime is allowed"}
+	}
+	same, generic := cluster("17", "17", plan.Switchover), plan.Plan{Class: app.ExclusiveHolder}
+	replacing := plan.Plan{Tasks: []plan.Task{{Action: plan.Replace}}}
+	for name, c := range map[string]struct {
+		Update
+		want string
+	}{
+		"minor":                       {Update{From: "17.5", To: "17.6", Plan: same}, ""},
+		"major":                       {Update{From: "17.6", To: "18.0", Plan: same}, "another major version"},
+		"major, from the argument":    {Update{To: "18.0", Plan: same}, "another major version than 17"},
+		"major, accepted":             {Update{From: "17.6", To: "18.0", Plan: cluster("17", "18", plan.MajorUpgrade), Without: replacing}, ""},
+		"major, accepted too early":   {Update{From: "17.6", To: "18.0", Plan: cluster("18", "18", plan.Switchover)}, "requires a major upgrade"},
+		"major, accepted and refused": {Update{From: "17.6", To: "18.0", Asked: true, Plan: cluster("17", "18", plan.Refused)}, ""},
+		"older major":                 {Update{From: "17.6", To: "16.9", Plan: same}, "can't use the data"},
+		"no version in the image":     {Update{From: "17.6", Plan: same}, "doesn't say which version"},
+		"version only in the tag":     {Update{Tagged: true, Plan: same}, ""},
+		"cluster with other changes":  {Update{From: "17.5", To: "17.6", Plan: same, Without: replacing}, "together with other changes"},
+		"running version unknown":     {Update{To: "2.0", Plan: generic}, "running version is unknown"},
+		"no version at all":           {Update{Plan: generic}, ""},
+	} {
+		c.Data = true
+		if got := c.Objection(); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,98 @@
+package follow
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"path"
+	"regexp"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
+)
+
+// Build is one of the images to which a tag has referred.
+type Build struct {
+	Digest  string `json:"digest"`
+	Version string `json:"version,omitempty"` // empty if the image doesn't say
+	// Content identifies the image for the server's architecture. Digest also changes if only the image for another architecture does.
+	// Content is empty if the image could not be read.
+	Content string `json:"content,omitempty"`
+	// Database is nil if the image could not be read, or if an earlier release has read it.
+	Database *version.Database `json:"database,omitempty"`
+}
+
+func (b Build) is(other Build) bool {
+	return b.Digest == other.Digest || (b.Content != "" && b.Content == other.Content)
+}
+
+// Contains returns the database in the image; zero for none, and if that is unknown.
+func (b Build) Contains() version.Database { return *cmp.Or(b.Database, &version.Database{}) }
+
+// String returns the version and the beginning of the digest.
+func (b Build) String() string {
+	if b.Version == "" {
+		return fmt.Sprintf("%.19s", b.Digest)
+	}
+	return fmt.Sprintf("%s (%.19s)", b.Version, b.Digest)
+}
+
+// Source reads the builds of a tag.
+type Source struct {
+	Registry *registry.Client
+	Name     registry.Name
+	Kind     renderer.Renderer
+	Server   interface {
+		GetServer(ctx context.Context) (*incus.Server, error)
+	}
+}
+
+func (s Source) config(ctx context.Context, digest string) (*app.ImageConfig, error) {
+	server, err := s.Server.GetServer(ctx)
+	if err != nil {
+		return nil, err
+	}
+	name := s.Name
+	name.Reference = digest
+	return s.Registry.Config(ctx, name, server.Environment.Architectures...)
+}
+
+// read returns the build with a digest. If that fails, the result has only the digest.
+func (s Source) read(ctx context.Context, digest string) (Build, error) {
+	config, err := s.config(ctx, digest)
+	if err != nil {
+		return Build{Digest: digest}, err
+	}
+	content := *config
+	content.Digest = ""
+	text, err := json.Marshal(content)
+	declared := cmp.Or(s.officialVersion(config), image.Version(s.Kind, config))
+	return Build{Digest: digest, Version: declared, Content: fmt.Sprintf("%x", sha256.Sum256(text)), Database: new(version.DatabaseOf(config.Env))}, err
+}
+
+// packaging matches what Debian's packages add to a version, as in "1:11.8.3+maria~ubu2404" and "17.6-1.pgdg13+1".
+var packaging = regexp.MustCompile(`^\d+:|(\+|-\d).*`)
+
+// officialVersion returns the version in a variable such as REDIS_VERSION of the image "redis". Docker's official images have no label for
+// it, and a generic App type may run them.
+func (s Source) officialVersion(config *app.ImageConfig) string {
+	if _, knows := s.Kind.(renderer.VersionReader); knows {
+		return ""
+	}
+	variable := strings.ToUpper(strings.ReplaceAll(path.Base(s.Name.Repository), "-", "_")) + "_VERSION"
+	if config.Env["PGDATA"] != "" { // also images that add an extension
+		variable = "PG_VERSION"
+	}
+	text := packaging.ReplaceAllString(config.Env[variable], "")
+	if _, err := version.Parse(text); err != nil {
+		return ""
+	}
+	return text
+}

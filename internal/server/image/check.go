@@ -1,0 +1,91 @@
+package image
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+)
+
+// Check returns what is known about the image at plan time, and its problems. It downloads nothing. If the plan creates no instance, it
+// sends no request.
+func (f Finder) Check(ctx context.Context, req Request) (Image, []inventory.Problem, error) {
+	if !req.Plan.Has(plan.Create, plan.Replace) {
+		return Image{}, nil, nil
+	}
+	s, err := f.begin(ctx, req)
+	if err != nil {
+		return Image{}, nil, err
+	}
+	var all []inventory.Problem
+	switch {
+	case s.image.Container:
+		all = s.checkInRegistry(ctx)
+	case s.ref.Remote == "" && s.unknown == nil:
+		if all, err = s.checkOnServer(ctx); err != nil {
+			return Image{}, nil, err
+		}
+	}
+	return s.image, slices.Concat(all, s.notices(), s.versionProblems(ctx)), nil
+}
+
+func (s *search) checkInRegistry(ctx context.Context) []inventory.Problem {
+	s.image.Fingerprint = s.Fingerprint
+	if s.Fingerprint == "" {
+		s.image.Login = s.remote
+	}
+	s.readRegistry(ctx)
+	s.matchFingerprint()
+	if s.Follows || s.ref.Digest != "" || (s.ref.Tag != "" && s.ref.Tag != "latest") {
+		return nil
+	}
+	return []inventory.Problem{{Notice: "Image without a version", Kind: inventory.Once, OfImage: true, Err: fmt.Errorf("image %q has no "+
+		"version tag. New releases are not deployed until you change `image`. Use a tag with a version, or set `follow_tag`", s.App.Image)}}
+}
+
+// checkOnServer reports a missing local image, and suggests setting `version` if the image declares one.
+func (s *search) checkOnServer(ctx context.Context) ([]inventory.Problem, error) {
+	found := &incus.Image{}
+	fingerprint, err := s.Incus.EnsureImage(ctx, s.named, "")
+	if err == nil && (s.App.Version == "" || s.server.HasExtension("instance_oci")) {
+		found, err = s.Incus.GetImage(ctx, fingerprint)
+	}
+	switch {
+	case errors.Is(err, incus.ErrNotFound):
+		return []inventory.Problem{{Missing: true, Err: fmt.Errorf("image %q does not exist on the server "+
+			"(an image from a registry needs a tag, such as \":latest\")", s.App.Image)}}, nil
+	case err != nil:
+		return nil, err
+	}
+	s.image.Fingerprint, s.image.Container = cmp.Or(s.Fingerprint, fingerprint), found.Properties["type"] == "oci"
+	if s.App.Version != "" || found.Properties["version"] == "" {
+		return nil, nil
+	}
+	return []inventory.Problem{{Notice: "Version found in the image", Err: fmt.Errorf("image %q contains version %s. Set the `version` "+
+		"argument, so that plans show whether a change is a patch, minor or major release", s.App.Image, found.Properties["version"])}}, nil
+}
+
+// Unsupported returns the reasons why the server or the App can't use a container image from a registry. It sends no request.
+func Unsupported(server *incus.Server, remotes map[string]plan.ImageRemote, a renderer.App, p plan.Plan) []inventory.Problem {
+	s, err := Finder{Remotes: remotes}.parse(Request{App: a})
+	if err != nil || !s.image.Container || !p.Has(plan.Create, plan.Replace) {
+		return nil
+	}
+	var all []inventory.Problem
+	if !server.HasExtension("instance_oci") {
+		all = append(all, inventory.Problem{Err: fmt.Errorf("image %q is a container image, which requires Incus 6.3 or later, and this server has %s: "+
+			"upgrade Incus to %s, or use a system image such as \"images:debian/13/cloud\".\n%s",
+			a.Image, server.Environment.ServerVersion, incus.Recommended, server.WhereToUpgrade())})
+	}
+	if a.Floating != nil {
+		all = append(all, inventory.Problem{Err: fmt.Errorf("%w: endpoint.vrrp requires a second service in each instance, which container images "+
+			"such as %q don't run: use a system image", inventory.ErrRefused, a.Image)})
+	}
+	return all
+}

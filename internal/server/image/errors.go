@@ -1,0 +1,78 @@
+package image
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+)
+
+// Error says why an App can't get or use its image. No instance was changed.
+type Error struct {
+	Doing   string // what was attempted, such as "get its image"
+	Cause   error
+	Advice  string // what the user should do; may be empty
+	Refused bool   // the image exists, but the App can't use it
+}
+
+func (e *Error) Error() string { return fmt.Sprintf("could not %s: %s", e.Doing, e.Cause) }
+
+// Unwrap returns the cause.
+func (e *Error) Unwrap() error { return e.Cause }
+
+// LimitAdvice says what to do at the rate limit of a registry.
+const LimitAdvice = "The registry allows no more pulls for now. Wait and apply again; Docker Hub counts the last six hours. " +
+	"Or log in for a higher limit: set `username` and `password` for the registry in `image_remotes` of the provider."
+
+// explain explains why Incus could not get the image.
+func (s *search) explain(err error) *Error {
+	e := &Error{Doing: "get its image", Cause: fmt.Errorf("image %q: %w", s.App.Image, err), Advice: s.advice(err)}
+	var answered *incus.Error
+	if e.Advice != "" && errors.As(err, &answered) {
+		e.Cause = fmt.Errorf("image %q: %s", s.App.Image, answered.Message) // omit the API request from the message
+	}
+	return e
+}
+
+// remoteHint explains a name such as "imges:debian", which is Docker's only because no remote has that prefix.
+func (s *search) remoteHint() string {
+	written, _ := version.ParseImage(s.App.Image)
+	if _, known := s.Remotes[written.Remote]; known || written.Remote == "" || strings.Contains(s.App.Image, "/") {
+		return ""
+	}
+	return fmt.Sprintf(" %q is not a remote, so it names an image on Docker Hub. For another server, correct it or add it to `image_remotes`.", written.Remote)
+}
+
+func (s *search) advice(err error) string {
+	server, remote := s.named.Server, s.ref.Remote
+	switch {
+	case errors.Is(err, incus.ErrArchitecture):
+		return "Use an image or tag for the architecture of the server."
+	case !s.image.Downloaded():
+		return ""
+	case errors.Is(err, incus.ErrNotFound):
+		return fmt.Sprintf("%s has no such image. Check the name and the tag in `image`.", server) + s.remoteHint()
+	case errors.Is(err, incus.ErrImageLimit):
+		return LimitAdvice
+	case errors.Is(err, incus.ErrImageAccess):
+		advice := fmt.Sprintf("%s denies access. Check the name in `image`. If the image is private, "+
+			"set a valid `username` and `password` for %q in `image_remotes` of the provider.", server, remote)
+		if incus.LoginNeedsEncoding(s.named.Username, s.named.Password) {
+			advice += fmt.Sprintf(" This login has characters such as @ / : # %% !, which work only since Incus %s.", incus.Recommended)
+		}
+		return advice + s.remoteHint()
+	case errors.Is(err, incus.ErrImageServer):
+		return fmt.Sprintf("The Incus server can't connect to %s. Check the network, DNS and proxy settings of the Incus server. "+
+			"If %q is in `image_remotes`, check its address too.", server, remote)
+	case errors.Is(err, incus.ErrForbidden): // Incus 7.0 returns this if the project shares the default project's images
+		return fmt.Sprintf("This client is not allowed to add images to project %q. Ask an administrator for a project with features.images = true. "+
+			"This setting can be enabled only while a project is empty.", s.Project)
+	case errors.Is(err, incus.ErrImageHidden):
+		return fmt.Sprintf("Another project already has this image, and this client can't access that project. In this case, Incus 7.0 often fails "+
+			"to download the image. Apply again. If that fails too, ask an administrator to copy the image: "+
+			"`incus image copy <fingerprint> local: --project <other project> --target-project %s`.", s.Project)
+	}
+	return ""
+}

@@ -1,0 +1,247 @@
+// Package image finds the image for new instances: the server's copy, and what its registry says about it.
+package image
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
+)
+
+// Incus is the part of Incus's API that this package uses.
+type Incus interface {
+	GetServer(ctx context.Context) (*incus.Server, error)
+	GetImage(ctx context.Context, fingerprint string) (*incus.Image, error)
+	GetImageRuntime(ctx context.Context, fingerprint string) (*incus.ImageRuntime, error)
+	GetUsedImages(ctx context.Context) (map[string]bool, error)
+	GetImageAliases(ctx context.Context) ([]incus.ImageAlias, error)
+	CreateImageAlias(ctx context.Context, alias incus.ImageAlias) error
+	DeleteImageAlias(ctx context.Context, name string) error
+	DeleteImage(ctx context.Context, fingerprint string) error
+	EnsureImage(ctx context.Context, source incus.ImageSource, instanceType string) (string, error)
+}
+
+// Finder finds images for one server.
+type Finder struct {
+	Incus    Incus
+	Registry *registry.Client // nil to read no registry
+	Remotes  map[string]plan.ImageRemote
+	Project  string
+	// Architectures are those of all nodes. The first is that of the node that downloads images.
+	Architectures []string
+	// Kept has the images that need no download.
+	Kept []Kept
+	// Needed returns the images that must stay although no instance uses them. It is optional.
+	Needed func(context.Context) (map[string]bool, error)
+	Log    func(ctx context.Context, message string, fields map[string]any)
+}
+
+// Request says which image is needed, and for what.
+type Request struct {
+	App  renderer.App
+	Kind renderer.Renderer
+	Plan plan.Plan
+	Seen inventory.App
+	// Fingerprint pins the image, in case its name has moved. If it is empty, App.Image is resolved.
+	Fingerprint string
+	// Digest is the build of a followed tag that the plan has promised; empty for none.
+	Digest string
+	// Follows is set if the App is updated when its tag moves.
+	Follows bool
+}
+
+// Image is the image from which new instances are created.
+type Image struct {
+	Fingerprint string // empty at plan time if the server has yet to download the image
+	Version     string // of the software; empty if unknown
+	Container   bool   // a container image (OCI) instead of a system image
+	// Architecture is Incus's name, such as "x86_64". It is known with Fingerprint.
+	Architecture string
+	// Config is what the registry says about exactly this image. It is nil for a system image, for a container image that was not
+	// downloaded from a registry, and if the registry can't be read.
+	Config *app.ImageConfig
+	// Digest identifies the image in its registry; empty if unknown.
+	Digest string
+	// Source is where the server downloads the image. Its Protocol is empty for a local image.
+	Source incus.ImageSource
+	// Login is the registry to which the server has yet to log in. It is set only at plan time.
+	Login plan.ImageRemote
+}
+
+// Downloaded reports whether the server got the image from a remote.
+func (i Image) Downloaded() bool { return i.Source.Protocol != "" }
+
+// Unread reports whether the server has the image from a registry that the provider could not read.
+func (i Image) Unread() bool {
+	return i.Fingerprint != "" && i.Source.Protocol == "oci" && i.Config == nil
+}
+
+// Tags returns the tags that an instance gets from its image, besides those in app.Tags.
+func (i Image) Tags() map[string]string {
+	tags := map[string]string{}
+	if i.Downloaded() {
+		tags[app.KeyDownloaded] = "true"
+	}
+	if i.Digest != "" {
+		tags[app.KeyDigest] = i.Digest
+	}
+	if packed := packConfig(i.Config); packed != "" {
+		tags[app.KeyImageConfig] = packed
+	}
+	return tags
+}
+
+// Get returns the image for new instances, and warnings about it. If the server doesn't have the image, the server downloads it.
+// Errors are of type *Error.
+func (f Finder) Get(ctx context.Context, req Request) (Image, []plan.Warning, error) {
+	s, err := f.begin(ctx, req)
+	if err != nil {
+		return Image{}, nil, err
+	}
+	found, err := s.find(ctx)
+	if errors.Is(err, errDeleted) {
+		found, err = s.find(ctx)
+	}
+	if err != nil {
+		return Image{}, nil, err
+	}
+	s.adopt(ctx, found)
+	refusal := s.refusal(ctx)
+	if refusal != nil {
+		if s.image.Downloaded() && req.Fingerprint == "" {
+			f.DeleteUnused(ctx, map[string]bool{found.Fingerprint: true})
+		}
+		return Image{}, nil, refusal
+	}
+	var warnings []plan.Warning
+	for _, p := range s.notices() {
+		warnings = append(warnings, plan.Warning{Title: p.Notice, Text: p.Err.Error() + ".", OfImage: p.OfImage})
+	}
+	return s.image, warnings, nil
+}
+
+// errDeleted means that the update or the destroy of another App has taken the image for unused.
+var errDeleted = errors.New("it was deleted right after its download")
+
+// find returns the server's copy of the image.
+func (s *search) find(ctx context.Context) (*incus.Image, error) {
+	pinned := s.Fingerprint
+	if pinned != "" {
+		found, err := s.Incus.GetImage(ctx, pinned)
+		if err == nil {
+			return found, nil
+		}
+		if !errors.Is(err, incus.ErrNotFound) {
+			return nil, &Error{Doing: "find its image", Cause: err}
+		}
+	}
+	if s.unknown != nil {
+		return nil, &Error{Doing: "find its image", Cause: s.unknown}
+	}
+	s.Log(ctx, "get image "+s.App.Image, nil)
+	fingerprint, err := s.keptOrDownloaded(ctx)
+	if err != nil {
+		return nil, s.explain(err)
+	}
+	if pinned != "" && fingerprint != pinned {
+		return nil, &Error{
+			Doing: "get its image", Advice: fmt.Sprintf("To roll out the new image, set image to its fingerprint: %q.", fingerprint),
+			Cause: fmt.Errorf("the App uses image %.12s, which the server no longer has. The name %q now refers to a different image, %.12s",
+				pinned, s.App.Image, fingerprint),
+		}
+	}
+	found, err := s.Incus.GetImage(ctx, fingerprint)
+	if errors.Is(err, incus.ErrNotFound) {
+		err = fmt.Errorf("%w: %w", errDeleted, err)
+	}
+	if err != nil {
+		return nil, &Error{Doing: "read its image", Cause: err}
+	}
+	if !slices.Contains(s.Architectures, found.Architecture) {
+		if s.image.Downloaded() {
+			s.DeleteUnused(ctx, map[string]bool{fingerprint: true})
+		}
+		return nil, s.explain(fmt.Errorf("%w: it is for %s, not %s", incus.ErrArchitecture, found.Architecture, strings.Join(s.Architectures, " or ")))
+	}
+	s.checkReuse(found)
+	return found, nil
+}
+
+// download makes the server get the image. It asks for the digest whose configuration was read, because a tag can move at any time.
+func (s *search) download(ctx context.Context) (string, error) {
+	resume := retry.PauseTimeout(ctx)
+	defer resume()
+	if s.image.Digest != "" && s.ref.Digest == "" {
+		s.image.Source.Alias = s.repository() + "@" + s.image.Digest
+		if config := s.image.Config; config != nil {
+			if found, err := s.Incus.GetImage(ctx, fingerprintOf(config.Digest, config.Layers)); err == nil {
+				return found.Fingerprint, nil
+			}
+		}
+		fingerprint, err := s.Incus.EnsureImage(ctx, s.image.Source, s.instanceType())
+		alsoForTag := errors.Is(err, incus.ErrImageServer) || errors.Is(err, incus.ErrImageHidden) || errors.Is(err, incus.ErrImageLimit)
+		if err == nil || s.Digest != "" || ctx.Err() != nil || alsoForTag {
+			return fingerprint, err
+		}
+		// The server may use a mirror with other content, or the registry has deleted the digest. Mirrors differ in how they say so.
+		s.image.Source, s.image.Digest = s.named, ""
+	}
+	return s.Incus.EnsureImage(ctx, s.image.Source, s.instanceType())
+}
+
+// adopt completes the image from the server's copy.
+func (s *search) adopt(ctx context.Context, found *incus.Image) {
+	s.image.Fingerprint = found.Fingerprint
+	s.image.Architecture = found.Architecture
+	s.image.Container = found.Properties["type"] == "oci"
+	s.readRegistry(ctx)
+	s.matchFingerprint()
+	if s.Fingerprint != "" && s.image.Digest != "" && s.ref.Digest == "" && s.named.Alias != "" { // for GetAgain, because the tag may have moved
+		s.image.Source.Alias = s.repository() + "@" + s.image.Digest
+	}
+	s.image.Version = cmp.Or(s.App.Version, found.Properties["version"], Version(s.Kind, s.image.Config))
+}
+
+// refusal returns why the App can't use the image, or nil.
+func (s *search) refusal(ctx context.Context) *Error {
+	if set := s.App.Container.Differences(renderer.Container{}); !s.image.Container && len(set) > 0 {
+		return &Error{
+			Refused: true, Doing: "use its image", Advice: "Remove these arguments, or use a container image such as \"docker:nginx:1.28\".",
+			Cause: fmt.Errorf("%q is a system image, but these arguments require a container image: %s", s.App.Image, strings.Join(set, ", ")),
+		}
+	}
+	for _, p := range s.versionProblems(ctx) {
+		if p.Notice == "" {
+			return &Error{Refused: true, Doing: "start the rollout", Cause: p.Err}
+		}
+	}
+	return nil
+}
+
+// checkReuse warns if the server may have taken the image for another one.
+func (s *search) checkReuse(found *incus.Image) {
+	first := found.Properties["id"]
+	same := first == "" || first == s.named.Alias || (s.image.Digest != "" && strings.HasSuffix(first, "@"+s.image.Digest))
+	if s.named.Protocol != "oci" || same || !identifiesByLayers(s.server) {
+		return
+	}
+	s.reused = fmt.Errorf("the server's Incus %s uses the image that it downloaded as %q for %q, because both have the same files. "+
+		"If they differ in their command or variables, the instances get the old ones. In that case, upgrade Incus to %s and replace the instances",
+		s.server.Environment.ServerVersion, first, s.named.Alias, incus.Recommended)
+}
+
+// identifiesByLayers reports whether the server may give the same fingerprint to container images that differ only in their configuration,
+// as Incus 6.19 to 7.0.1, and 7.1 to 7.3, do.
+func identifiesByLayers(server *incus.Server) bool {
+	return server.HasExtension("storage_volume_full") && !server.HasExtension(incus.RecommendedExtension) // the former came with 6.19
+}

@@ -1,0 +1,149 @@
+package image
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+)
+
+// Kept is a downloaded image that stays on the server without an instance, so that a workload can start again without its registry.
+// An alias keeps it, whose description is this JSON. Its names are part of app.Format.
+type Kept struct {
+	Fingerprint string `json:"-"`
+	Image       string `json:"image"` // as the user wrote it
+	Digest      string `json:"digest,omitempty"`
+	Config      string `json:"config,omitempty"` // see app.KeyImageConfig
+}
+
+// KeptOf returns the image of an instance. That of an earlier release lacks the configuration, which the registry may still have.
+func (f Finder) KeptOf(ctx context.Context, i *inventory.Instance, name string) Kept {
+	k := Kept{Fingerprint: i.Tags.Image, Image: name, Digest: i.Tags.Digest, Config: i.Config[app.KeyImageConfig]}
+	at, inRegistry := RegistryName(name, f.Remotes)
+	canAsk := inRegistry && f.Registry != nil && k.Digest != ""
+	if k.Config != "" || !canAsk {
+		return k
+	}
+
+	at.Reference = k.Digest
+	config, _ := f.Registry.Config(ctx, at, f.Architectures...)
+	k.Config = packConfig(config)
+	return k
+}
+
+// Known returns the configurations of some images.
+func Known(all []Kept, remotes map[string]plan.ImageRemote) (known []registry.Known) {
+	for _, k := range all {
+		name, _ := RegistryName(k.Image, remotes)
+		if config := unpackConfig(k.Config); config != nil {
+			known = append(known, registry.Known{Name: name, Config: config})
+		}
+	}
+	return known
+}
+
+// Wanted is the image of an instance that is yet to be created.
+type Wanted struct {
+	Name        string `json:"name"`
+	VM          bool   `json:"vm,omitempty"`
+	NeedsConfig bool   `json:"needs_config,omitempty"` // the instance can't be created without Image.Config
+}
+
+// Fetch makes the server get an image. The result is zero for a local image. Errors are of type *Error.
+func (f Finder) Fetch(ctx context.Context, wanted Wanted) (Kept, error) {
+	var a renderer.App
+	a.Image = wanted.Name
+	a.VM = wanted.VM
+	s, err := f.begin(ctx, Request{App: a, Plan: plan.Plan{Tasks: []plan.Task{{Action: plan.Create}}}})
+	if err != nil || s.ref.Remote == "" {
+		return Kept{}, err
+	}
+	found, err := s.find(ctx)
+	if err != nil {
+		return Kept{}, err
+	}
+
+	s.image.Fingerprint = found.Fingerprint
+	s.matchFingerprint()
+	if wanted.NeedsConfig && s.unread != nil {
+		return Kept{}, &Error{Doing: "read the configuration of image " + a.Image, Cause: s.unread}
+	}
+	return Kept{Fingerprint: found.Fingerprint, Image: a.Image, Digest: s.image.Digest, Config: packConfig(s.image.Config)}, nil
+}
+
+// keptOrDownloaded returns the fingerprint of the image. If nothing says which build its name refers to, a kept one will do.
+func (s *search) keptOrDownloaded(ctx context.Context) (string, error) {
+	s.readRegistry(ctx)
+	digest := s.image.Digest
+	for _, k := range s.Kept {
+		if digest != "" && k.Digest == digest {
+			return k.Fingerprint, nil
+		}
+	}
+
+	fingerprint, err := s.download(ctx)
+	if err == nil || digest != "" {
+		return fingerprint, err
+	}
+	for _, k := range s.Kept {
+		if k.Image == s.App.Image {
+			s.image.Digest = k.Digest
+			return k.Fingerprint, nil
+		}
+	}
+	return "", err
+}
+
+// aliasPrefix begins the aliases of a holder. Projects may share their images, and an alias has at most 64 characters.
+func (f Finder) aliasPrefix(holder string) string {
+	return fmt.Sprintf("homelabops-%.34s-%.4x", holder, sha256.Sum256([]byte(f.Project+"/"+holder)))
+}
+
+func (f Finder) aliasOf(holder string, k Kept) string {
+	return fmt.Sprintf("%s%.4x", f.aliasPrefix(holder), sha256.Sum256([]byte(k.Image+k.Fingerprint)))
+}
+
+// Keep keeps an image for a holder.
+func (f Finder) Keep(ctx context.Context, holder string, k Kept) error {
+	description, _ := json.Marshal(k) // can't fail for strings
+	err := f.Incus.CreateImageAlias(ctx, incus.ImageAlias{Name: f.aliasOf(holder, k), Description: string(description), Target: k.Fingerprint})
+	if errors.Is(err, incus.ErrAlreadyExists) {
+		return nil
+	}
+	return err
+}
+
+// KeptFor returns the images that are kept for a holder.
+func (f Finder) KeptFor(ctx context.Context, holder string) (all []Kept, err error) {
+	aliases, err := f.Incus.GetImageAliases(ctx)
+	for _, alias := range aliases {
+		k := Kept{Fingerprint: alias.Target}
+		if strings.HasPrefix(alias.Name, f.aliasPrefix(holder)) && json.Unmarshal([]byte(alias.Description), &k) == nil {
+			all = append(all, k)
+		}
+	}
+	return all, err
+}
+
+// Release undoes Keep, and deletes the images that nothing else needs.
+func (f Finder) Release(ctx context.Context, holder string, all []Kept) error {
+	released := map[string]bool{}
+	for _, k := range all {
+		if err := f.Incus.DeleteImageAlias(ctx, f.aliasOf(holder, k)); err != nil && !errors.Is(err, incus.ErrNotFound) {
+			return err
+		}
+		released[k.Fingerprint] = true
+	}
+
+	f.DeleteUnused(ctx, released)
+	return nil
+}

@@ -1,0 +1,119 @@
+package image
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"regexp"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+)
+
+// ubuntuRelease matches the version label that images inherit from Ubuntu's.
+var ubuntuRelease = regexp.MustCompile(`^\d\d\.(04|10)$`)
+
+// Version returns the version of the software in an image, or "" if the image doesn't say. An App type that knows its images decides.
+// For other types, the label org.opencontainers.image.version does. config may be nil.
+func Version(kind renderer.Renderer, config *app.ImageConfig) string {
+	if config == nil {
+		return ""
+	}
+	text := config.Labels["org.opencontainers.image.version"]
+	if reader, ok := kind.(renderer.VersionReader); ok {
+		text = reader.ImageVersion(config.Env)
+	} else if config.Labels["org.opencontainers.image.ref.name"] == "ubuntu" && ubuntuRelease.MatchString(text) {
+		return ""
+	}
+	if _, err := version.ParseFor(kind.Type().Versions, text); err != nil {
+		return ""
+	}
+	return text
+}
+
+// CheckStep returns an error if instances can't be replaced from one version to another. upgrades reports whether the rollout is a major
+// upgrade. Unknown versions pass.
+func CheckStep(policy *version.Policy, from, to string, upgrades bool) error {
+	switch v := version.CheckStep(policy, from, to); {
+	case !v.Allowed:
+		return fmt.Errorf("it contains version %s, and the App runs %s: %s", to, from, v.Refusal())
+	case v.Upgrade && !upgrades:
+		return fmt.Errorf("it contains version %s, and the App runs %s. That requires a major upgrade, which was not planned. "+
+			"To upgrade, first set `version` to %q with the previous image and apply. Then change `image` and set `version` to %q", to, from, from, to)
+	}
+	return nil
+}
+
+// versionProblems compares the version in the image with the configured one, and with those that the App runs. Plans are made from tags and
+// the argument "version", which can be wrong. Labels can be wrong too, so only a version that the App type has read causes a refusal.
+func (s *search) versionProblems(ctx context.Context) []inventory.Problem {
+	if !s.image.Container || !s.Plan.Has(plan.Create, plan.Replace) || s.Seen.Upgrading() { // an interrupted upgrade has instances of both versions
+		return nil
+	}
+	_, certain := s.Kind.(renderer.VersionReader)
+	has := Version(s.Kind, s.image.Config)
+	if s.image.Config == nil {
+		has = s.versionOnServer(ctx, s.image.Fingerprint)
+	}
+	if has == "" {
+		return nil
+	}
+	problem := func(refuse bool, err error) []inventory.Problem {
+		p := inventory.Problem{Err: fmt.Errorf("image %q: %w", s.App.Image, err)}
+		if !refuse {
+			p.Notice = "Version found in the image"
+		}
+		return []inventory.Problem{p}
+	}
+	contradicted := !version.SameMajor(s.Kind.Type().Versions, s.App.Version, has)
+	argument := s.App.Version != s.ref.VersionFor(s.Kind.Type().Versions) && s.App.Version != s.ref.Version
+	if contradicted && argument && certain && s.Fingerprint == "" && !s.runs(ctx, has) {
+		return problem(true, fmt.Errorf("it contains version %s, but `version` is %q. Correct `version`, or choose another image", has, s.App.Version))
+	}
+	for _, from := range s.replacedVersions(ctx) {
+		if err := CheckStep(s.Kind.Type().Versions, from, has, s.Plan.Strategy == plan.MajorUpgrade); err != nil && s.Plan.RestorePoint == "" {
+			return problem(certain, err)
+		}
+	}
+	if contradicted && (argument || certain) {
+		return problem(false, fmt.Errorf("it contains version %s, but plans assume %s. Set `version` to %q", has, s.App.Version, has))
+	}
+	return nil
+}
+
+// runs reports whether the App already runs the major release of a version, so that a wrong argument "version" does no harm.
+func (s *search) runs(ctx context.Context, release string) bool {
+	all := s.replacedVersions(ctx)
+	return s.Plan.Strategy != plan.MajorUpgrade && len(all) > 0 && version.SameMajor(s.Kind.Type().Versions, all[0], release)
+}
+
+// replacedVersions returns the version of each other image whose instances the plan replaces.
+func (s *search) replacedVersions(ctx context.Context) []string {
+	var all []string
+	seen := map[string]bool{s.image.Fingerprint: true}
+	for _, t := range s.Plan.Tasks {
+		if t.Action != plan.Replace || t.Current == nil || seen[t.Current.Tags.Image] {
+			continue
+		}
+		seen[t.Current.Tags.Image] = true
+		if from := cmp.Or(s.versionOnServer(ctx, t.Current.Tags.Image), t.Current.Tags.Version); from != "" {
+			all = append(all, from)
+		}
+	}
+	return all
+}
+
+// versionOnServer returns the version that the App type finds in the server's copy of an image, or "".
+func (s *search) versionOnServer(ctx context.Context, fingerprint string) string {
+	if _, ok := s.Kind.(renderer.VersionReader); !ok || fingerprint == "" {
+		return ""
+	}
+	runtime, err := s.Incus.GetImageRuntime(ctx, fingerprint)
+	if err != nil {
+		return "" // the image is gone, or is a system image
+	}
+	return Version(s.Kind, &app.ImageConfig{Env: runtime.Env})
+}

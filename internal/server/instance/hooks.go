@@ -1,0 +1,30 @@
+package instance
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
+)
+
+// runHooks runs the hooks of a running instance, until one fails. As with Compose, a restart by the server runs none.
+func (c *Client) runHooks(ctx context.Context, raw *incus.Instance, kind string) error {
+	ctx, stop := context.WithTimeout(ctx, retry.OperationLimit)
+	defer stop()
+	settings, _ := launcher.Parse(raw.Config[launcher.Key])
+	as := renderer.ProcessOf(raw.Config)
+	for n := range settings.Hooks(kind) {
+		result, err := c.Exec(ctx, raw.Name, incus.ExecPost{Command: []string{launcher.Path, kind, strconv.Itoa(n)}, User: as.UID, Group: as.GID, Cwd: as.Dir})
+		if err == nil && result.ExitCode != 0 {
+			err = fmt.Errorf("exit code %d\n%s", result.ExitCode, Excerpt(ctx, raw.Name, string(result.Stdout)+string(result.Stderr)))
+		}
+		if err != nil {
+			return fmt.Errorf("%s hook %d of %s failed: %w", kind, n+1, raw.Name, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,104 @@
+package instance
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
+)
+
+// MissingHostPath returns a device whose path doesn't exist on a node, and that path. It returns empty strings if all paths exist, or if
+// the server doesn't tell. config and devices include the settings of profiles.
+//
+// Incus has no request for the files of a host, but it checks the sources of disks when it creates an instance. So MissingHostPath asks
+// for an empty instance with one disk for each path. The last disk has an impossible source, so that the request always fails and leaves
+// nothing behind.
+func (c *Client) MissingHostPath(ctx context.Context, node string, config map[string]string, devices map[string]map[string]string) (device, path string) {
+	post := incus.InstancesPost{Name: "homelab-ops-check-" + strings.ToLower(rand.Text()), Type: "container", Source: incus.InstanceSource{Type: "none"}}
+	post.Profiles = []string{}
+	post.Config = map[string]string{}
+	post.Devices = map[string]map[string]string{}
+	for _, key := range []string{"limits.cpu", "limits.memory", "limits.processes"} { // a project with limits requires them
+		if config[key] != "" {
+			post.Config[key] = config[key]
+		}
+	}
+	var names []string
+	for _, name := range slices.Sorted(maps.Keys(devices)) {
+		if source := hostPath(devices[name]); source != "" {
+			post.Devices[fmt.Sprint("check", len(names))] = map[string]string{"type": "disk", "source": source, "path": fmt.Sprint("/check/", len(names))}
+			names = append(names, name)
+		} else if d := devices[name]; d["type"] == "disk" && d["path"] == "/" {
+			post.Devices["root"] = d
+		}
+	}
+	if len(names) == 0 {
+		return "", ""
+	}
+	post.Devices["last"] = map[string]string{"type": "disk", "source": "/dev/null/none", "path": "/last"} // Incus checks disks in the order of their paths
+	ctx, stop := retry.Detached(ctx, retry.SwitchLimit)
+	defer stop()
+	err := c.create(ctx, node, post, &Creation{})
+	if err == nil {
+		err = c.Discard(ctx, post.Name)
+	}
+	for n, name := range names {
+		if path := hostPath(devices[name]); err != nil && strings.Contains(err.Error(), fmt.Sprintf("Missing source path %q for disk \"check%d\"", path, n)) {
+			return name, path
+		}
+	}
+	c.Log(ctx, "checked the paths of devices on the host", map[string]any{"answer": fmt.Sprint(err)})
+	return "", ""
+}
+
+// ExcuseMissingPaths makes the devices of an instance optional if their paths are gone, because it couldn't start again otherwise. It returns
+// their names. It skips the paths in next, which are the devices of its replacement and already checked.
+func (c *Client) ExcuseMissingPaths(ctx context.Context, node string, i *inventory.Instance, config map[string]string, next map[string]map[string]string,
+) ([]string, error) {
+	unchecked := maps.Clone(i.Devices)
+	maps.DeleteFunc(unchecked, func(name string, d map[string]string) bool {
+		return hostPath(d) != "" && hostPath(d) == hostPath(next[name])
+	})
+	optional := map[string]map[string]string{}
+	for {
+		name, _ := c.MissingHostPath(ctx, node, config, unchecked)
+		if name == "" {
+			break
+		}
+		optional[name] = maps.Clone(unchecked[name])
+		optional[name]["required"] = "false"
+		delete(optional[name], "recursive") // Incus allows it only for a folder that exists
+		delete(unchecked, name)
+	}
+	if len(optional) == 0 {
+		return nil, nil
+	}
+	return slices.Sorted(maps.Keys(optional)), c.Change(ctx, i.Name, func(raw *incus.Instance) incus.InstancePut {
+		put := raw.Put()
+		put.Devices = map[string]map[string]string{}
+		maps.Copy(put.Devices, raw.Devices)
+		maps.Copy(put.Devices, optional)
+		return put
+	})
+}
+
+// hostPath returns the path of the host without which a device can't start; empty if there is none.
+func hostPath(device map[string]string) string {
+	switch kind := device["type"]; {
+	case device["required"] != "" && !app.IsTrue(device["required"]), app.IsTrue(device["optional"]):
+		return ""
+	case app.OfItsHost(device):
+		return device["source"]
+	case (kind == "unix-char" || kind == "unix-block") && (device["major"] == "" || device["minor"] == ""):
+		return cmp.Or(device["source"], device["path"])
+	}
+	return ""
+}

@@ -1,0 +1,85 @@
+package instance
+
+import (
+	"context"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
+)
+
+// consoleTries limits the attempts to read an instance's console log. Incus 7.0 rejects the request while the instance is stopping.
+const consoleTries = 5
+
+// LastOutput returns the last lines of an instance's console, or of its cloud-init log. It returns "" if it can't read them.
+func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool) string {
+	read := c.Incus.GetInstanceConsole
+	if cloudInit {
+		read = func(ctx context.Context, instance string) (string, error) {
+			text, _, err := c.ReadFile(ctx, instance, "/var/log/cloud-init-output.log")
+			return text, err
+		}
+	}
+	ctx, stop := context.WithTimeout(ctx, retry.OutputLimit)
+	defer stop()
+	output, err := read(ctx, instance)
+	mayCome := func() bool { // each automatic restart empties the console
+		raw, _, err := c.Incus.GetInstance(ctx, instance)
+		return err == nil && app.IsTrue(raw.ExpandedConfig[renderer.RestartKey])
+	}
+	for try := 1; (err != nil || (output == "" && mayCome())) && try < consoleTries && c.Clock.Sleep(ctx, retry.BusyPause) == nil; try++ {
+		output, err = read(ctx, instance)
+	}
+	if err != nil {
+		c.Log(ctx, "could not read the output of an instance", map[string]any{"instance": instance, "error": err.Error()})
+		return ""
+	}
+	return Excerpt(ctx, instance, output)
+}
+
+var (
+	errorLine = regexp.MustCompile(`(?i)error|fatal|panic|exception|fail`)
+	// varying matches what differs between the repeats of a line in a log, such as a time or the ID of a request.
+	varying = regexp.MustCompile(`[0-9a-f]*[0-9][0-9a-f]*`)
+)
+
+// Excerpt quotes the last lines of an output, after the first and the last errors before them. The first error is often the cause, and an
+// explanation or a stack trace follows it.
+func Excerpt(ctx context.Context, instance, output string) string {
+	const lastLines, errorLines = 25, 3
+	all := strings.Split(strings.TrimSpace(mask.Plain(output)), "\n")
+	all = withoutRepeatedErrors(slices.DeleteFunc(all, isOurRequest))
+	cut := max(0, len(all)-lastLines)
+
+	earlier := slices.DeleteFunc(slices.Clone(all[:cut]), func(line string) bool { return !errorLine.MatchString(line) })
+	if len(earlier) > 2*errorLines {
+		earlier = slices.Replace(earlier, errorLines, len(earlier)-errorLines, "…")
+	}
+	if len(earlier) > 0 {
+		earlier = append(earlier, "…")
+	}
+	return mask.Quote(ctx, instance, strings.Join(append(earlier, all[cut:]...), "\n"))
+}
+
+// isOurRequest reports whether a line is only the page check in an access log.
+func isOurRequest(line string) bool {
+	return strings.Contains(line, page.Agent) && !errorLine.MatchString(line)
+}
+
+// withoutRepeatedErrors keeps the first of each error, and the last line. A broken page logs the same error for each request.
+func withoutRepeatedErrors(lines []string) (kept []string) {
+	isKept := map[string]bool{}
+	for n, line := range lines {
+		shape := varying.ReplaceAllString(line, "")
+		if !isKept[shape] || n == len(lines)-1 {
+			kept = append(kept, line)
+		}
+		isKept[shape] = errorLine.MatchString(line)
+	}
+	return kept
+}

@@ -1,0 +1,77 @@
+package restore
+
+import (
+	"testing"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+)
+
+func TestHowAJournalEnds(t *testing.T) {
+	type instances = []*inventory.Instance
+	tagged := func(key, value string, suspended bool) *inventory.Instance {
+		return &inventory.Instance{Suspended: suspended, Config: map[string]string{key: value}}
+	}
+	var (
+		waiting   = tagged(app.KeyHeld, `{"point": "shop-g1"}`, true)
+		started   = tagged(app.KeyHeld, `{"point": "shop-g1"}`, false)
+		earlier   = tagged(app.KeyHeld, `{"point": "shop-g0"}`, false)
+		candidate = tagged(app.KeyPending, "this", false)
+		committed = tagged(app.KeyCommitted, "this", false)
+		replacing = Journal{Name: "shop-g1", Group: "this", Replaces: true}
+		restoring = Journal{Name: "shop-g1", Group: "this", Replaces: true, Restoring: true}
+		adding    = Journal{Name: "shop-g1", Group: "this"}
+	)
+	for _, c := range []struct {
+		name      string
+		journal   Journal
+		instances instances
+		want      ending
+	}{
+		{"an unfinished rollout is restored", replacing, instances{waiting, candidate}, endRestored},
+		{"one committed instance commits all", replacing, instances{waiting, candidate, committed}, endCommitted},
+		{"a commit counts after the old instances are gone", replacing, instances{committed}, endCommitted},
+		{"the commit of another rollout doesn't count", replacing, instances{waiting, tagged(app.KeyCommitted, "other", false)}, endRestored},
+		{"a restore that has begun is finished despite a commit", restoring, instances{waiting, committed}, endRestored},
+		{"the data stays if the user has started one old instance", replacing, instances{waiting, started, candidate}, endSetAside},
+		{"the data stays if the user has started one during a restore", restoring, instances{started}, endSetAside},
+		{"the data stays if the user has deleted all old instances", replacing, instances{candidate}, endSetAside},
+		{"an old instance of another rollout doesn't prevent the restore", replacing, instances{waiting, earlier}, endRestored},
+		{"a rollout that replaces nothing needs no old instance", adding, instances{candidate}, endRestored},
+	} {
+		if got := c.journal.ending(c.instances); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+func TestWhatIsKeptBeforeARestore(t *testing.T) {
+	type want = preparation
+	const ran, idle = time.Second, 0
+	served := &Point{}
+	for _, c := range []struct {
+		name    string
+		journal Journal
+		keep    Keeping
+		since   time.Duration // from the journal to the last start
+		want    want
+	}{
+		{"a later apply keeps what a running database has written", Journal{InUse: true}, KeepAll, idle, want{keepInterrupted: true, noteRestoring: true}},
+		{"it doesn't take half-restored data for that", Journal{InUse: true, Restoring: true}, KeepAll, idle, want{}},
+		{"an apply discards what its new version wrote without clients", Journal{}, KeepNoted, ran, want{noteRestoring: true}},
+		{"an apply keeps what clients could write", Journal{Served: served}, KeepNoted, ran, want{keepServed: true, noteRestoring: true}},
+		{"a later apply keeps the data if an instance has run", Journal{}, KeepAll, ran, want{keepInterrupted: true, noteRestoring: true}},
+		{"a later apply keeps nothing if no instance has run", Journal{}, KeepAll, idle, want{noteRestoring: true}},
+		{"a later apply keeps what the earlier one meant to", Journal{Served: served}, KeepAll, idle, want{keepServed: true, noteRestoring: true}},
+		{"the user can have all discarded", Journal{Served: served}, KeepNothing, ran, want{deleteServed: true, noteRestoring: true}},
+		{"half-restored data is not kept", Journal{Served: served, Restoring: true}, KeepAll, idle, want{}},
+		{"what was kept before the restore began is not deleted", Journal{Served: served, Restoring: true}, KeepNothing, idle, want{}},
+		{"half-restored data is kept if an instance has run on it", Journal{Restoring: true}, KeepAll, ran, want{keepInterrupted: true, noteRestoring: true}},
+	} {
+		c.journal.LastStart = noon
+		if got := c.journal.beforeRestore(c.keep, noon.Add(c.since)); got != c.want {
+			t.Errorf("%s: got %+v, want %+v", c.name, got, c.want)
+		}
+	}
+}

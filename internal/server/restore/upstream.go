@@ -1,0 +1,153 @@
+package restore
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+)
+
+// binding returns a problem with an owned upstream. It is only a warning if the change takes no restore point and doesn't set restore.
+func (c Change) binding(upstream string, p inventory.Problem) inventory.Problem {
+	if before := c.Want.Prior.Config; !c.Plan.Has(plan.Replace) && before != nil && before.App.Restore[upstream] {
+		p.Notice = "Upstream can't be restored"
+	}
+	return p
+}
+
+// sharingProblems returns a problem for each upstream that belongs to one App and is used by another.
+func (c Change) sharingProblems() []inventory.Problem {
+	self, added := c.Want.App.Name, c.Want.App.Named()
+	if before := c.Want.Prior.Config; before != nil {
+		added = slices.DeleteFunc(added, func(name string) bool { return slices.Contains(before.App.Named(), name) })
+	}
+	uses, owners := map[string][]string{}, map[string]string{}
+	for _, raw := range c.Seen.Project.Instances {
+		if name := raw.Config[app.KeyApp]; name != "" && name != self {
+			uses[name] = slices.AppendSeq(uses[name], maps.Values(app.Uses(raw.Config)))
+			for _, upstream := range app.Restores(raw.Config) {
+				owners[upstream] = name
+			}
+		}
+	}
+	maps.Copy(uses, c.Want.Others.Uses)
+	var all []inventory.Problem
+	for _, upstream := range c.Want.App.Owned() {
+		users := slices.DeleteFunc(slices.Collect(maps.Keys(uses)), func(name string) bool { return name == self || !slices.Contains(uses[name], upstream) })
+		if len(users) > 0 {
+			all = append(all, c.binding(upstream, inventory.Refusal("upstream App %q has restore = true, but %s uses it too, "+
+				"and would lose data in a rollback. Give each App its own upstream, or set restore = false", upstream, inventory.Joined(users))))
+		}
+	}
+	if owner := owners[self]; slices.Contains(uses[owner], self) {
+		if c.Plan.RestorePoint != "" {
+			all = append(all, inventory.Refusal("the data of this App belongs to App %[1]q (restore = true), and must not be restored without it. "+
+				"Set restore_point on App %[1]q instead, or first apply that App with restore = false", owner))
+		}
+		for _, upstream := range c.Want.App.Owned() {
+			all = append(all, c.binding(upstream, inventory.Refusal("upstream App %q has restore = true, but this App belongs to App %q, "+
+				"whose rollback would restore only this App's own data. Set restore = false in one of them", upstream, owner)))
+		}
+	}
+	for _, upstream := range added {
+		if owner := owners[upstream]; slices.Contains(uses[owner], upstream) && !c.Want.App.Restore[upstream] {
+			all = append(all, inventory.Refusal("upstream App %q belongs to App %[2]q (restore = true), whose rollback would discard this App's data. "+
+				"Give each App its own upstream, or first apply App %[2]q with restore = false", upstream, owner))
+		}
+	}
+	return all
+}
+
+// upstreamProblems returns why the data of an owned upstream can't be restored.
+func (s *Store) upstreamProblems(ctx context.Context, c Change, a inventory.App) ([]inventory.Problem, error) {
+	refuse := func(format string, args ...any) ([]inventory.Problem, error) {
+		p := inventory.Refusal("upstream App %q has restore = true, but %s", a.Name, fmt.Sprintf(format, args...))
+		return []inventory.Problem{c.binding(a.Name, p)}, nil
+	}
+	i, wanted := newest(a), c.dataOf(a)
+	_, planned := c.Want.Others.Versions[a.Name] // the same apply may change it first, and this App's apply checks again
+	planning, configured := c.Want.Others.Upstreams[a.Name]
+	switch {
+	case len(a.Unreachable()) > 0:
+		return refuse("the node of %s is offline. Bring the node back", inventory.Joined(a.Unreachable()))
+	case s.clustered(c, a):
+		return refuse("its instances form a cluster, whose data no snapshot can restore. Set restore = false, and use the backups of that software")
+	case len(planning.App.Owned()) > 0 || (!configured && i != nil && i.Config[app.KeyRestores] != ""):
+		return refuse("it has such an upstream itself, whose data would not be restored. Set restore = false in one of them")
+	case i != nil && i.Config[app.KeyStack] != "":
+		return refuse("its data is restored only with its stack %q. Set restore = false", i.Config[app.KeyStack])
+	case len(wanted) == 0 && (configured || i != nil):
+		return refuse("it has no volumes. Add volumes to that App, or set restore = false")
+	case a.Halted() && !planned:
+		return refuse("it has running = false, and this update would start it. Start that App first")
+	case unfinished(a) && !planned:
+		return refuse("its own last apply was interrupted. Apply App %q first", a.Name)
+	case i == nil || unfinished(a):
+		return nil, nil // another check reports a missing upstream
+	}
+	volumes, list := volumesOf(a, renderer.App{AppSpec: renderer.AppSpec{Volumes: wanted}}), s.newListing()
+	for _, v := range volumes {
+		have, err := list.find(ctx, v)
+		if err != nil {
+			return nil, err
+		}
+		if have != nil && !v.Shared && len(outsiders(have, []inventory.App{a})) > 0 {
+			return refuse("instance %s also uses its volume %s. Detach the volume from that instance, or set restore = false",
+				inventory.Joined(outsiders(have, []inventory.App{a})), v.Name)
+		}
+	}
+	if !c.Plan.Joint {
+		return nil, nil
+	}
+	pools, err := fleet.Pools(ctx, s.Volumes.Incus, poolsOf(volumes)...)
+	if err != nil {
+		return nil, err
+	}
+	var devices []string
+	for _, v := range wanted {
+		devices = append(devices, v.Name)
+	}
+	all := append(s.Volumes.CheckSpaceOf(ctx, pools, i, devices), uncovered(i, devices)...)
+	if i.Config[app.KeyPorts] != "" || len(a.Forwards) > 0 {
+		all = append(all, inventory.Notice("Upstream has other clients", "its ports and its endpoint stay open while the new version is checked. "+
+			"A rollback discards what other clients write in that time. Stop them before you apply"))
+	}
+	for n := range all {
+		all[n].Err = fmt.Errorf("upstream App %q: %w", a.Name, all[n].Err)
+	}
+	return all, nil
+}
+
+// clustered reports whether the instances of an upstream replicate their data, or share other state.
+func (s *Store) clustered(c Change, a inventory.App) bool {
+	if want, known := c.Want.Others.Upstreams[a.Name]; known {
+		if kind, err := s.Types.Get(want.App.Type); err == nil {
+			class, _ := plan.ClassOf(kind, want.App)
+			return class.Rolls()
+		}
+	}
+	i := newest(a)
+	if i == nil {
+		return false
+	}
+	// Without the configuration, the names tell: instances of a cluster get a new name with each update.
+	kind, err := s.Types.Get(i.Tags.Type)
+	return err == nil && kind.Type().Class.Rolls() && i.Name == app.InstanceName(a.Name, len(a.Replicas) == 1, i.Tags.Replica, i.Tags.Generation)
+}
+
+// uncovered returns a notice for each writable disk of an instance that is not one of the given devices.
+func uncovered(i *inventory.Instance, devices []string) []inventory.Problem {
+	var all []inventory.Problem
+	for _, name := range slices.Sorted(maps.Keys(i.OwnDevices)) {
+		if !slices.Contains(devices, name) && app.HasDataDisk(map[string]map[string]string{name: i.OwnDevices[name]}) {
+			all = append(all, inventory.Notice("Upstream data is not rolled back", "a restore point has only its volumes, not the data of its device %q", name))
+		}
+	}
+	return all
+}

@@ -1,0 +1,161 @@
+package site
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/boot"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/project"
+)
+
+// Incus is the part of Incus's API that Read uses.
+type Incus interface {
+	fleet.Incus
+	fleet.PoolLister
+	Project() string
+	GetProject(ctx context.Context, name string) (*incus.Project, error)
+	GetProfile(ctx context.Context, name string) (*incus.Profile, string, error)
+	GetNetwork(ctx context.Context, name string) (*incus.Network, error)
+}
+
+// Read reads the parts of an App's site that a plan needs.
+func Read(ctx context.Context, server Incus, want plan.Request, p plan.Plan, seen inventory.App) (Site, error) {
+	s, err := readServer(ctx, server)
+	if err != nil {
+		return Site{}, err
+	}
+	s.Drained = want.Drained
+	a := want.App
+	creates, boots := p.Has(plan.Create, plan.Replace), p.Has(plan.Create, plan.Replace, plan.Update, plan.Start)
+	s.Attaches, s.KnownPools = creates || want.Endpoint != nil || len(a.Volumes)+len(a.Ports) > 0, seen.MountedPools()
+	if !boots && !s.Attaches {
+		return s, nil
+	}
+	profiles, missing, err := readProfiles(ctx, server, a.Profiles)
+	if err != nil {
+		return Site{}, err
+	}
+	if s.Attaches {
+		s.Profiles, s.Missing = profiles, missing
+		if err := s.readNetworkAndPools(ctx, server, a); err != nil {
+			return Site{}, err
+		}
+	}
+	if want.Endpoint != nil && s.Network != "" && s.Attached == nil {
+		s.Attached, err = server.GetNetwork(ctx, s.Network)
+		if err != nil && !errors.Is(err, incus.ErrNotFound) {
+			return Site{}, err
+		}
+	}
+	stopTimeout := boots && a.Lifecycle.StopTimeout != 0
+	if stopTimeout || ((creates || len(a.Ports) > 0) && len(s.Missing) == 0) {
+		read, err := server.GetProject(ctx, s.Project)
+		if err != nil {
+			return Site{}, fmt.Errorf("could not read project %s: %w", s.Project, err)
+		}
+		s.Rules = project.Rules(*read)
+	}
+	if boots {
+		s.Boot = boot.Defaults{
+			Restarts:        s.Server.HasExtension("instance_auto_restart"),
+			ShutdownTimeout: stopTimeout && (!s.Rules.Restricted() || s.Rules.Config[project.LowLevelKey(a.VM)] == "allow"),
+			Profiles:        map[string]string{},
+		}
+		for _, profile := range profiles { // later profiles override earlier ones
+			maps.Copy(s.Boot.Profiles, profile.Config)
+		}
+	}
+	return s, nil
+}
+
+// readServer reads the server's nodes and features.
+func readServer(ctx context.Context, server Incus) (Site, error) {
+	info, err := server.GetServer(ctx)
+	if err != nil {
+		return Site{}, err
+	}
+	nodes, err := fleet.Read(ctx, server)
+	if err != nil {
+		return Site{}, err
+	}
+	s := Site{
+		Fleet: nodes, Server: info, Project: cmp.Or(server.Project(), "default"),
+		Version: info.Environment.ServerVersion, Architectures: slices.Clone(info.Environment.Architectures),
+		StartsOnCreate:      info.HasExtension("instance_create_start"),
+		RunsContainerImages: info.HasExtension("instance_oci"),
+		ProtectsStart:       info.HasExtension("instance_protection_start"),
+	}
+	for _, node := range nodes.Nodes {
+		if node.Architecture != "" && !slices.Contains(s.Architectures, node.Architecture) {
+			s.Architectures = append(s.Architectures, node.Architecture)
+		}
+	}
+	if nodes.Mode == fleet.Standalone {
+		s.Node = nodes.Nodes[0].Name
+	}
+	return s, nil
+}
+
+func readProfiles(ctx context.Context, server Incus, names []string) (found []incus.Profile, missing []error, err error) {
+	for _, name := range names {
+		switch profile, _, err := server.GetProfile(ctx, name); {
+		case errors.Is(err, incus.ErrNotFound):
+			missing = append(missing, fmt.Errorf("profile %q does not exist in this project", name))
+		case err != nil:
+			return nil, nil, fmt.Errorf("could not read profile %s: %w", name, err)
+		default:
+			found = append(found, *profile)
+		}
+	}
+	return found, missing, nil
+}
+
+// readNetworkAndPools finds the network and the storage pools of the instances.
+func (s *Site) readNetworkAndPools(ctx context.Context, server Incus, a renderer.App) (err error) {
+	for _, profile := range s.Profiles { // later profiles override earlier ones
+		for _, device := range profile.Devices {
+			if device["type"] == "disk" && device["path"] == "/" {
+				s.DefaultPool = device["pool"]
+			}
+		}
+		s.Network = cmp.Or(inventory.ManagedNetwork(profile.Devices), s.Network)
+	}
+	if a.Network != "" {
+		s.Network = a.Network
+		network, err := server.GetNetwork(ctx, a.Network)
+		s.Attached = network
+		if errors.Is(err, incus.ErrNotFound) {
+			s.Missing = append(s.Missing, fmt.Errorf("network %q does not exist", a.Network))
+		} else if err != nil {
+			return err
+		}
+	}
+	if a.StoragePool != "" {
+		s.DefaultPool = a.StoragePool
+		if _, err := server.GetStoragePool(ctx, a.StoragePool); errors.Is(err, incus.ErrNotFound) {
+			s.Missing = append(s.Missing, fmt.Errorf("storage pool %q does not exist", a.StoragePool))
+		} else if err != nil {
+			return err
+		}
+	}
+	s.KnownPools = append(s.KnownPools, s.DefaultPool)
+	for _, v := range a.Volumes {
+		s.KnownPools = append(s.KnownPools, v.Pool)
+		if v.Common != nil {
+			s.KnownPools = append(s.KnownPools, v.Common.Pool)
+		}
+	}
+	if len(a.Volumes) > 0 && len(s.Missing) == 0 {
+		s.Pools, err = fleet.Pools(ctx, server, s.KnownPools...)
+	}
+	return err
+}

@@ -1,0 +1,213 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
+)
+
+// ZFS can't restore a snapshot if there is a later one. If a tool such as sanoid has taken that, Incus can neither list nor delete it. The
+// provider then clones its snapshot and exchanges the volume for the clone. The original keeps all its snapshots, under a spare name.
+
+// keyExchange is the tag of an instance from which a volume is detached for an exchange. It holds an exchange as JSON.
+const keyExchange = inventory.ExchangeKey
+
+// exchange has all that is needed to finish an exchange after an interruption.
+type exchange struct {
+	Pool    string                       `json:"pool"`
+	Volume  string                       `json:"volume"`
+	Clone   string                       `json:"clone"`   // name of the clone until the exchange
+	Spare   string                       `json:"spare"`   // name of the original after the exchange
+	Devices map[string]map[string]string `json:"devices"` // the devices that were removed from this instance
+}
+
+// exchangeable reports whether the provider manages a volume, and can detach it from all that uses it.
+func (s *Store) exchangeable(ctx context.Context, place inventory.Place, volume string, managed bool) (bool, error) {
+	have, _, err := s.at(place).GetStoragePoolVolume(ctx, place.Pool, volume)
+	if err != nil || !managed {
+		return false, err
+	}
+	return !slices.ContainsFunc(have.UsedBy, func(user string) bool {
+		u, err := url.Parse(user)
+		return err != nil || !strings.Contains(u.Path, "/instances/") || cmp.Or(u.Query().Get("project"), s.Project) != s.Project
+	}), nil
+}
+
+// exchange replaces a volume with a clone of a snapshot. The clone is tagged as an incomplete copy, so that a later apply deletes it if the
+// exchange never begins.
+func (s *Store) exchange(ctx context.Context, place inventory.Place, volume string, from Source) error {
+	at, pool := s.at(place), place.Pool
+	have, _, err := at.GetStoragePoolVolume(ctx, pool, volume)
+	if err != nil {
+		return err
+	}
+	if _, _, err := at.GetStoragePoolVolume(ctx, pool, s.spareName(volume)); err == nil { // of an exchange in this second
+		if err := s.Clock.Sleep(ctx, time.Second); err != nil {
+			return err
+		}
+	}
+	x := exchange{Pool: pool, Volume: volume, Clone: s.copyName(volume), Spare: s.spareName(volume)}
+	config := inventory.Patched(have.Config, map[string]string{app.KeyCopyOf: tag(placeOf(pool, have.Location)), app.KeyPhase: string(app.Copying)})
+	if err = s.delete(ctx, at, pool, x.Clone); err == nil { // of an earlier attempt
+		err = s.CloneSnapshot(ctx, place, from, incus.StorageVolume{Name: x.Clone, Description: have.Description, Config: config})
+	}
+	if err == nil {
+		err = takeSnapshot(ctx, at, pool, x.Clone, from.Snapshot) // a repeated rollback needs it
+	}
+	if err != nil {
+		return fmt.Errorf("the pool restores only the latest snapshot, and the provider could not copy the snapshot to a new volume: %w", err)
+	}
+	return s.finishExchange(ctx, at, x, nil)
+}
+
+// FinishExchanges completes the exchanges of an interrupted rollback. Call it before anything else uses the volumes:
+// during an exchange, no volume may have the usual name.
+func (s *Store) FinishExchanges(ctx context.Context, a inventory.App) error {
+	for _, i := range a.Instances() {
+		if i.Config[keyExchange] == "" {
+			continue
+		}
+		var x exchange
+		err := json.Unmarshal([]byte(i.Config[keyExchange]), &x)
+		if err == nil {
+			err = s.finishExchange(ctx, s.on(i.Node), x, []string{i.Name})
+		}
+		if err != nil {
+			return fmt.Errorf("could not finish restoring a volume of %s: %w", i.Name, err)
+		}
+	}
+	return nil
+}
+
+// finishExchange does the steps of an exchange that are still missing. detached lists instances from which the volume is already detached.
+func (s *Store) finishExchange(ctx context.Context, at Incus, x exchange, detached []string) error {
+	// A temporary error must not end the exchange, because a repeated restore may not find the volume.
+	err := retry.WhileTemporary(ctx, s.Clock, func() error {
+		if err := s.swapNames(ctx, at, x, &detached); err != nil {
+			return err
+		}
+		if err := s.swapTags(ctx, at, x); err != nil {
+			return err
+		}
+		for _, name := range detached {
+			if err := s.editInstance(ctx, name, reattach); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if retry.Temporary(err) {
+		return errors.New(err.Error()) // the rollback must not retry; the next apply continues
+	}
+	if err != nil {
+		return err
+	}
+	s.Warn("Snapshots moved", "the pool can't restore this data in place, so volume %s was replaced with a copy of it. "+
+		"The original is now the volume %s, with all its snapshots and restore points. Delete that volume if you don't need them.", x.Volume, x.Spare)
+	return nil
+}
+
+func (s *Store) swapNames(ctx context.Context, at Incus, x exchange, detached *[]string) error {
+	if _, _, err := at.GetStoragePoolVolume(ctx, x.Pool, x.Clone); err != nil {
+		_, err = retry.Gone(err) // already renamed
+		return err
+	}
+	have, _, err := at.GetStoragePoolVolume(ctx, x.Pool, x.Volume)
+	if err == nil {
+		err = s.detach(ctx, have, x, detached)
+	}
+	if err == nil {
+		err = at.RenameStoragePoolVolume(ctx, x.Pool, x.Volume, x.Spare)
+	}
+	if err != nil && !errors.Is(err, incus.ErrNotFound) {
+		return err
+	}
+	return at.RenameStoragePoolVolume(ctx, x.Pool, x.Clone, x.Volume)
+}
+
+// detach removes a volume from its instances, because Incus 6.0.4 can't rename an attached volume.
+func (s *Store) detach(ctx context.Context, have *incus.StorageVolume, x exchange, detached *[]string) error {
+	users, err := s.users(ctx, have)
+	if err != nil {
+		return err
+	}
+	for _, user := range users {
+		if !slices.Contains(*detached, user.Name) {
+			*detached = append(*detached, user.Name)
+		}
+		err := s.editInstance(ctx, user.Name, func(put *incus.InstancePut) error {
+			x.Devices = map[string]map[string]string{}
+			for name, mounted := range inventory.MountsOf(put.Devices) {
+				if mounted.Pool == x.Pool && mounted.Volume == x.Volume {
+					x.Devices[name] = put.Devices[name]
+					delete(put.Devices, name)
+				}
+			}
+			text, err := json.Marshal(x)
+			put.Config[keyExchange] = string(text)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// reattach undoes detach.
+func reattach(put *incus.InstancePut) error {
+	text, there := put.Config[keyExchange]
+	if !there {
+		return nil
+	}
+	var x exchange
+	err := json.Unmarshal([]byte(text), &x)
+	maps.Copy(put.Devices, x.Devices)
+	delete(put.Config, keyExchange)
+	return err
+}
+
+// swapTags makes the clone the App's volume, and then removes the original from the App.
+func (s *Store) swapTags(ctx context.Context, at Incus, x exchange) error {
+	spare, _, err := at.GetStoragePoolVolume(ctx, x.Pool, x.Spare)
+	if err != nil || spare.Config[spareKey] == x.Volume {
+		_, err = retry.Gone(err)
+		return err
+	}
+	tags := map[string]string{app.KeyCopyOf: spare.Config[app.KeyCopyOf], app.KeyPhase: spare.Config[app.KeyPhase]}
+	if err := s.setTags(ctx, at, x.Pool, x.Volume, tags); err != nil {
+		return err
+	}
+	return at.UpdateStoragePoolVolume(ctx, x.Pool, x.Spare, spareOf(x.Volume, spare.Config), "")
+}
+
+// editInstance changes the configuration and the devices of an instance.
+func (s *Store) editInstance(ctx context.Context, name string, edit func(*incus.InstancePut) error) error {
+	raw, etag, err := s.Incus.GetInstance(ctx, name)
+	if err != nil {
+		return err
+	}
+	put := raw.Put()
+	put.Config, put.Devices = maps.Clone(raw.Config), map[string]map[string]string{}
+	maps.Copy(put.Devices, raw.Devices)
+	if err := edit(&put); err != nil || (maps.Equal(put.Config, raw.Config) && len(put.Devices) == len(raw.Devices)) {
+		return err
+	}
+	op, err := s.Incus.UpdateInstance(ctx, name, put, etag)
+	if err != nil {
+		return err
+	}
+	return op.Wait(ctx)
+}

@@ -1,0 +1,217 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+)
+
+// The titles of warnings.
+const (
+	leftBehind = "Volumes not deleted"
+	// Kept is the title of warnings about volumes that are not deleted with their App or replica.
+	Kept = "Volumes kept"
+)
+
+// Stored is a volume on the server, with its location.
+type Stored struct {
+	incus.StorageVolume
+	inventory.Place
+}
+
+// volumeKey identifies the replica and the configured volume that a stored volume belongs to.
+type volumeKey struct{ replica, volume string }
+
+func (v Stored) key() volumeKey { return volumeKey{v.Config[app.KeyReplica], v.Config[app.KeyVolume]} }
+
+func (v Stored) isLog() bool { return v.Config[app.KeyLog] != "" }
+
+// List returns the App's volumes in all pools, without its logs.
+func (s *Store) List(ctx context.Context) ([]Stored, error) {
+	all, err := s.listWithLogs(ctx)
+	return slices.DeleteFunc(all, Stored.isLog), err
+}
+
+func (s *Store) listWithLogs(ctx context.Context) ([]Stored, error) {
+	pools, err := fleet.Pools(ctx, s.Incus, s.KnownPools...)
+	if err != nil {
+		return nil, err
+	}
+	mayBeOurs := func(name string) bool { return NamesOf(s.App)(name) || strings.HasPrefix(name, s.App+".") }
+
+	var all []Stored
+	for _, pool := range pools {
+		volumes, err := s.Incus.GetStoragePoolVolumes(ctx, pool.Name, mayBeOurs)
+		if errors.Is(err, incus.ErrNotFound) {
+			continue // the pool was deleted after it was listed
+		}
+		if err != nil {
+			return nil, fmt.Errorf("could not list the volumes of pool %q: %w", pool.Name, err)
+		}
+		for _, v := range volumes {
+			if v.Config[app.KeyApp] != s.App {
+				continue
+			}
+			if err := app.CheckFormatTag("volume "+v.Name, v.Config); err != nil {
+				return nil, err
+			}
+			v.Config = app.Current(v.Config)
+			all = append(all, Stored{v, placeOf(pool.Name, v.Location)})
+		}
+	}
+	return s.withoutShadows(ctx, all)
+}
+
+// split separates the volumes that hold the App's live data from leftovers. A leftover is an incomplete copy, an unpromoted copy whose
+// source still exists, or the source of a promoted copy.
+func split(all []Stored) (data, rest []Stored) {
+	another := func(v Stored, matches func(other Stored) bool) bool {
+		return slices.ContainsFunc(all, func(other Stored) bool {
+			return other.key() == v.key() && (other.Name != v.Name || other.Place != v.Place) && matches(other)
+		})
+	}
+	for _, v := range all {
+		var obsolete bool
+		switch copyOf, phase := v.Config[app.KeyCopyOf], app.Phase(v.Config[app.KeyPhase]); {
+		case copyOf != "" && phase == app.Copying:
+			obsolete = true
+		case copyOf != "" && phase == app.Candidate:
+			obsolete = another(v, func(o Stored) bool { return tag(o.Place) == copyOf && o.Config[app.KeyPhase] != string(app.Copying) })
+		default:
+			obsolete = another(v, func(o Stored) bool {
+				return o.Config[app.KeyCopyOf] == tag(v.Place) && o.Config[app.KeyPhase] == string(app.Active) && o.Name == v.Name
+			})
+		}
+		if obsolete {
+			rest = append(rest, v)
+		} else {
+			data = append(data, v)
+		}
+	}
+	return data, rest
+}
+
+// Data returns where each of the replica's unshared volumes is stored, keyed by configured name. A volume can have several locations,
+// because the same name can exist in several pools or on several nodes.
+func (s *Set) Data(ctx context.Context) (map[string][]inventory.Place, error) {
+	own := s.Own()
+	if len(own) == 0 {
+		return nil, nil
+	}
+	all, err := s.store.List(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("could not find the data of replica %q: %w", s.Key, err)
+	}
+	data, _ := split(all)
+	found := map[string][]inventory.Place{}
+	for _, v := range own {
+		if v.Want.Existing != "" {
+			if found[v.Want.Name], err = s.store.findExisting(ctx, v); err != nil {
+				return nil, err
+			}
+			continue
+		}
+		for _, have := range data {
+			if have.Name == v.Name && s.store.owns(&have.StorageVolume, v) {
+				found[v.Want.Name] = append(found[v.Want.Name], have.Place)
+			}
+		}
+	}
+	return found, nil
+}
+
+// findExisting returns the locations of a volume configured with `existing`. In a local pool, several nodes can have a volume of that name.
+func (s *Store) findExisting(ctx context.Context, v Volume) ([]inventory.Place, error) {
+	all, err := s.Incus.GetStoragePoolVolumes(ctx, v.Pool, incus.Named(v.Name))
+	if err != nil && !errors.Is(err, incus.ErrNotFound) {
+		return nil, fmt.Errorf("could not find volume %s in pool %q: %w", v.Name, v.Pool, err)
+	}
+	var places []inventory.Place
+	for _, one := range all {
+		places = append(places, placeOf(v.Pool, one.Location))
+	}
+	return places, nil
+}
+
+// placeOf converts a volume's pool and location to a Place. Incus may report "none" instead of a node.
+func placeOf(pool, location string) inventory.Place {
+	if location == "none" {
+		location = ""
+	}
+	return inventory.Place{Pool: pool, Node: location}
+}
+
+// Orphans returns the names of unattached volumes that should have been deleted with the App (retain = false).
+func (s *Store) Orphans(ctx context.Context) ([]string, error) {
+	all, err := s.listWithLogs(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("could not find the volumes left by App %q: %w", s.App, err)
+	}
+	var names []string
+	for _, v := range all {
+		if v.Config[app.KeyRetain] == "false" && len(v.UsedBy) == 0 {
+			names = append(names, v.Name)
+		}
+	}
+	return names, nil
+}
+
+// DeleteAll deletes the volumes of a deleted App, apart from data that the user wants to keep. It warns of that data unless it has a heir.
+func (s *Store) DeleteAll(ctx context.Context, hasHeir bool) error {
+	all, err := s.listWithLogs(ctx)
+	if err != nil {
+		return err
+	}
+	data, rest := split(all)
+	for _, v := range data {
+		if v.Config[app.KeyRetain] == "false" {
+			rest = append(rest, v)
+			continue
+		}
+		if hasHeir {
+			continue
+		}
+		s.Warn(Kept, "volume %s in %s was kept with its data. A new resource with name = %q will use it again. To delete it, run `incus storage volume delete %s %s`. To have volumes deleted when their App is destroyed, set retain = false.", v.Name, v.Place, s.App, v.Pool, v.Name)
+	}
+	for _, v := range rest {
+		if err := s.deleteCopy(ctx, v.Place, &v.StorageVolume); err != nil {
+			return fmt.Errorf("could not delete volume %s in %s: %w", v.Name, v.Place, err)
+		}
+	}
+	return nil
+}
+
+// SettleCopies records on each copied volume whether it holds the live data. Call it before deleting the instances, because only their
+// mounts show which volume is live.
+func (s *Store) SettleCopies(ctx context.Context, a inventory.App) error {
+	if !slices.ContainsFunc(a.Instances(), func(i *inventory.Instance) bool { return len(i.Mounts) > 0 }) {
+		return nil
+	}
+	all, err := s.List(ctx)
+	if err != nil {
+		return err
+	}
+	for _, v := range all {
+		replica := a.Replicas[v.Config[app.KeyReplica]]
+		if v.Config[app.KeyCopyOf] == "" || v.Config[app.KeyPhase] == string(app.Copying) || replica == nil || replica.Active == nil {
+			continue
+		}
+		phase := app.Candidate
+		for device, mounted := range replica.Active.Mounts {
+			if mounted.Volume == v.Name && replica.Active.PlaceOf(device) == v.Place {
+				phase = app.Active
+			}
+		}
+		if err := s.setPhase(ctx, s.at(v.Place), v.Pool, v.Name, phase); err != nil {
+			return err
+		}
+	}
+	return nil
+}

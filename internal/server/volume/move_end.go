@@ -1,0 +1,92 @@
+package volume
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+)
+
+// EndMove ends a move, whether it was committed or rolled back. It leaves abandoned volumes alone. No instance may run on a shadow.
+func (s *Store) EndMove(ctx context.Context, all []Judged) error {
+	if !MoveIsOpen(all) {
+		return nil
+	}
+
+	for _, step := range endings {
+		for _, v := range all {
+			if v.State != step.state {
+				continue
+			}
+			if err := step.do(s, ctx, v.Stored); err != nil {
+				return fmt.Errorf("volume %s in %s: %w", v.Name, v.Place, err)
+			}
+		}
+	}
+	return nil
+}
+
+func (s *Store) tagAsLeft(ctx context.Context, v Stored) error { return s.tagMove(ctx, v, left) }
+
+func (s *Store) removeMoveTag(ctx context.Context, v Stored) error { return s.tagMove(ctx, v, "") }
+
+func (s *Store) deleteShadow(ctx context.Context, v Stored) error {
+	return s.Discard(ctx, v.Place, v.Name)
+}
+
+func (s *Store) setDivergedAside(ctx context.Context, v Stored) error {
+	return s.SetAside(ctx, v, "it is from a move or a start on that node that was not completed, and instances may have written to it")
+}
+
+func (s *Store) tagMove(ctx context.Context, v Stored, value string) error {
+	return s.setTags(ctx, s.at(v.Place), v.Pool, v.Name, map[string]string{app.KeyMove: value})
+}
+
+// SetAside gives a shadow a name and tags with which it belongs to nothing, and tells the user why.
+func (s *Store) SetAside(ctx context.Context, v Stored, why string) error {
+	name := s.spareName("old-" + v.Name)
+	if _, err := s.release(ctx, v.Place, v.Name); err != nil {
+		return err
+	}
+	if err := s.at(v.Place).RenameStoragePoolVolume(ctx, v.Pool, v.Name, name); err != nil {
+		return err
+	}
+	s.Warn(Kept, "volume %s on node %s is kept as %s: %s. To delete it, run `incus storage volume delete %s %[3]s --target %[2]s`.",
+		v.Name, v.Node, name, why, v.Pool)
+	removed := map[string]string{}
+	for key := range v.Config {
+		if app.OurKey(key) {
+			removed[key] = ""
+		}
+	}
+	return s.setTags(ctx, s.at(v.Place), v.Pool, name, removed)
+}
+
+// Retire sets the volumes of an abandoned copy aside, and deletes those that have no data of their own.
+func (s *Store) Retire(ctx context.Context, a inventory.Abandoned) error {
+	pools, err := fleet.Pools(ctx, s.Incus, s.KnownPools...)
+	if err != nil {
+		return err
+	}
+	for _, pool := range pools {
+		all, err := s.allInPool(ctx, pool.Name, incus.AllNames)
+		if err != nil {
+			return err
+		}
+		for _, v := range slices.DeleteFunc(all, func(v Stored) bool { return !a.HasVolume(v.Name, v.Node) }) {
+			if v.isLog() || v.Config[app.KeyMove] == ahead {
+				err = s.Discard(ctx, v.Place, v.Name)
+			} else {
+				err = s.SetAside(ctx, v, "it has what was written there before the stack started elsewhere, and while that node was cut off")
+			}
+			if err != nil {
+				return fmt.Errorf("volume %s in %s: %w", v.Name, v.Place, err)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,58 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+)
+
+// OfTask returns the volumes of a task's replica. node is the node of its new instance; empty if it isn't chosen yet.
+func (s *Store) OfTask(seen inventory.App, t plan.Task, node string) *Set {
+	current := t.Current
+	if replica := seen.Replicas[t.Replica.Key]; replica != nil {
+		current = cmp.Or(replica.Active, current) // the instance in the plan may lack details
+	}
+	return s.Of(Replica{
+		Key: t.Replica.Key, Node: node, Generation: t.Generation, Current: current, Candidate: t.Candidate,
+		Joins: (t.Action == plan.Create && !s.forming) || (t.Action == plan.Replace && s.rolls),
+		Stays: !t.Creates(),
+	})
+}
+
+// Attaching returns the unshared volumes configured with `existing` that the new instance gets, and that the current one doesn't have.
+func (s *Set) Attaching() []Stored {
+	var all []Stored
+	for _, v := range s.Own() {
+		if v.Want.Existing != "" && !s.Stays && s.Current.VolumeAt(v.Want.Name) != v.Name {
+			all = append(all, Stored{incus.StorageVolume{Name: v.Name}, s.place(v)})
+		}
+	}
+	return all
+}
+
+// DataNode returns the node that has the replica's local volumes; empty if there are none. It returns an error if several nodes have such
+// volumes.
+func (s *Set) DataNode(ctx context.Context) (string, error) {
+	data, err := s.Data(ctx)
+	if err != nil {
+		return "", err
+	}
+	found := ""
+	for _, v := range s.Own() {
+		for _, at := range data[v.Want.Name] {
+			switch {
+			case at.Pool != v.Pool || at.Node == "":
+			case found != "" && found != at.Node:
+				return "", fmt.Errorf("the volumes of replica %q are on several nodes (%s and %s), but must be on one. "+
+					"Delete outdated volumes, and move the others to one node", s.Key, found, at.Node)
+			default:
+				found = at.Node
+			}
+		}
+	}
+	return found, nil
+}

@@ -1,0 +1,128 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+)
+
+// Transfer takes the volumes of a stack to another node. Each copy has the name of its source, so that the new instances can be created before
+// the downtime. The sources stay as they are for a rollback. See move_states.go for which of the two counts.
+type Transfer struct{ set *Set }
+
+// TransferTo returns the Transfer of some volumes of a stack. It changes nothing.
+func (s *Store) TransferTo(ctx context.Context, stack, node string, volumes []Stored) (*Transfer, error) {
+	pools, err := fleet.Pools(ctx, s.Incus, s.KnownPools...)
+	if err != nil {
+		return nil, err
+	}
+	store := &Store{Env: s.Env, Project: s.Project, Cluster: true, CopiesAhead: true, Pools: pools} // each Incus that runs stacks copies ahead
+	set := store.Of(Replica{Node: node})
+	for _, v := range volumes {
+		to := inventory.Place{Pool: v.Pool, Node: node}
+		clone := Partial{Owner: stack, Final: v.Name}.Name()
+		set.copies = append(set.copies, &dataCopy{Volume: Volume{Name: v.Name, Pool: v.Pool}, from: v.Place, to: to, inPlace: true, clone: clone})
+	}
+	return &Transfer{set}, nil
+}
+
+// CopyAhead makes the first copies while the stack runs. It can take a long time and can be cancelled.
+func (t *Transfer) CopyAhead(ctx context.Context) error { return t.set.CopyAhead(ctx) }
+
+// Complete copies what has changed since, and what belongs to the restore point. All instances must be stopped. rollout is the ID with whose
+// commit the copies become the stack's data.
+func (t *Transfer) Complete(ctx context.Context, rollout string) error {
+	detached, err := t.detach(ctx)
+	if err != nil {
+		return err
+	}
+	for _, c := range t.set.copies {
+		if c.ahead {
+			continue
+		}
+		if err := t.set.clearPlace(ctx, c); err != nil {
+			return fmt.Errorf("could not delete the empty copy of volume %s: %w", c.Name, err)
+		}
+	}
+	if err := t.set.Copy(ctx); err != nil {
+		return err
+	}
+
+	for name, disks := range detached {
+		if err := t.set.store.EditDevices(ctx, name, func(devices map[string]map[string]string) { maps.Copy(devices, disks) }); err != nil {
+			return fmt.Errorf("could not attach the copied volumes to %s: %w", name, err)
+		}
+	}
+	for _, c := range t.set.copies {
+		if err := t.set.store.setTags(ctx, t.set.store.at(c.to), c.Pool, c.Name, map[string]string{app.KeyMove: rollout}); err != nil {
+			return fmt.Errorf("could not mark the copy of volume %s as complete: %w", c.Name, err)
+		}
+	}
+	return nil
+}
+
+// detach takes the copies from the new instances, so that they can be replaced. It returns the devices that each instance has lost.
+func (t *Transfer) detach(ctx context.Context) (map[string]map[string]map[string]string, error) {
+	project, err := inventory.ReadProject(ctx, t.set.store.Incus, inventory.NoStates)
+	if err != nil {
+		return nil, err
+	}
+
+	detached := map[string]map[string]map[string]string{}
+	for _, raw := range project.Instances {
+		disks := maps.Clone(raw.Devices)
+		maps.DeleteFunc(disks, func(_ string, device map[string]string) bool {
+			name, _, _ := strings.Cut(device["source"], "/")
+			return !slices.ContainsFunc(t.set.copies, func(c *dataCopy) bool {
+				return c.to.Node == raw.Location && c.Pool == device["pool"] && c.Name == name
+			})
+		})
+		if len(disks) == 0 {
+			continue
+		}
+
+		detached[raw.Name] = disks
+		err := t.set.store.EditDevices(ctx, raw.Name, func(devices map[string]map[string]string) {
+			maps.DeleteFunc(devices, func(name string, _ map[string]string) bool { return disks[name] != nil })
+		})
+		if err != nil {
+			return nil, fmt.Errorf("could not detach the copied volumes from %s: %w", raw.Name, err)
+		}
+	}
+	return detached, nil
+}
+
+// clearPlace deletes what the new node has of a copy.
+func (s *Set) clearPlace(ctx context.Context, c *dataCopy) error {
+	switch have, _, err := s.store.at(c.to).GetStoragePoolVolume(ctx, c.Pool, c.Name); {
+	case errors.Is(err, incus.ErrNotFound):
+		return nil
+	case err != nil:
+		return err
+	case have.Config[app.KeyMove] != ahead:
+		return fmt.Errorf("%w: a volume with this name already exists there", inventory.ErrExists)
+	default:
+		return s.store.deleteCopy(ctx, c.to, have)
+	}
+}
+
+// startEmpty puts an empty volume in the place of a first copy that has failed, because the new instances need one.
+func (s *Set) startEmpty(ctx context.Context, c *dataCopy) error {
+	source, err := s.readSource(ctx, c)
+	if err != nil {
+		return err
+	}
+	config, err := s.copyConfig(c, source)
+	if err != nil {
+		return err
+	}
+	return s.store.at(c.to).CreateStoragePoolVolume(ctx, c.Pool, incus.StorageVolume{Name: c.Name, Description: source.Description, Config: config})
+}

@@ -1,0 +1,98 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
+)
+
+func (s *Store) restoresOnlyLatest(ctx context.Context, pool string) (bool, error) {
+	p, err := s.Incus.GetStoragePool(ctx, pool)
+	return err == nil && fleet.Pool{Driver: p.Driver}.RestoresOnlyLatest(), err
+}
+
+// CheckExisting warns about each volume configured with `existing` whose rollback a later snapshot would block.
+func (s *Set) CheckExisting() []inventory.Problem {
+	var all []inventory.Problem
+	for _, v := range s.Own() {
+		if pool := fleet.Find(s.store.Pools, v.Pool); v.Want.Existing != "" && pool.RestoresOnlyLatest() {
+			all = append(all, inventory.Problem{Notice: "Later snapshots block a rollback", Err: fmt.Errorf("pool %q (%s) restores only the latest snapshot, "+
+				"and the provider never replaces the existing volume %q. If a schedule or another tool takes a snapshot during a failed update, "+
+				"the App stays down until you delete that snapshot. Pause such tools during the apply", pool.Name, pool.Driver, v.Name)})
+		}
+	}
+	return all
+}
+
+// spareOf returns the settings of a volume outside the App that keeps the snapshots of another volume.
+func spareOf(volume string, config map[string]string) incus.StorageVolumePut {
+	config = maps.Clone(config)
+	maps.DeleteFunc(config, func(key, _ string) bool { return app.OurKey(key) || key == "snapshots.schedule" })
+	if config["size"] != "" && config[refQuotaKey] == "true" && config["block.filesystem"] == "" {
+		config["size"] = unlimited // the volume may be full
+	}
+	config[spareKey] = volume // if config were empty, a copy would get the source's, including the App's tags
+	return incus.StorageVolumePut{Description: "volume " + volume + " before a rollback", Config: config}
+}
+
+// Blocks reports whether a new snapshot of a volume would keep Return from restoring an earlier one.
+func (s *Store) Blocks(ctx context.Context, place inventory.Place, volume string, managed bool) (bool, error) {
+	if blocks, err := s.restoresOnlyLatest(ctx, place.Pool); err != nil || !blocks {
+		return false, err
+	}
+	can, err := s.exchangeable(ctx, place, volume, managed)
+	return !can, err
+}
+
+// MoveSnapshot moves a snapshot to a new spare volume, and returns the name of that volume. It copies all data: a clone would depend on the snapshot.
+func (s *Store) MoveSnapshot(ctx context.Context, place inventory.Place, volume, snapshot string) (string, error) {
+	at, name := s.at(place), s.spareName(volume)
+	have, _, err := at.GetStoragePoolVolume(ctx, place.Pool, volume)
+	if err != nil {
+		return "", err
+	}
+	spare := spareOf(volume, have.Config)
+	from := incus.StorageVolumeSource{Pool: place.Pool, Name: volume}
+	err = s.copyInPool(ctx, place.Node, from, incus.StorageVolume{Name: name, Description: spare.Description, Config: spare.Config})
+	// The caller's next attempt makes a new copy, so none may stay after a temporary error. The volume still has the snapshot.
+	if retry.Temporary(err) {
+		unfinished := incus.StorageVolume{Name: name, Config: map[string]string{app.KeyPhase: string(app.Copying)}}
+		err = errors.Join(err, s.deleteCopy(ctx, place, &unfinished))
+	}
+	if err != nil {
+		return "", err
+	}
+	return name, retry.WhileTemporary(ctx, s.Clock, func() error { return deleteSnapshot(ctx, at, place.Pool, volume, snapshot) })
+}
+
+// blockers returns the later snapshots that keep the pool from restoring a snapshot. With zfs.remove_snapshots, it would delete them.
+func (s *Store) blockers(ctx context.Context, place inventory.Place, volume, snapshot string) ([]string, error) {
+	all, err := snapshotNames(ctx, s.at(place), place.Pool, volume)
+	later := all[slices.Index(all, snapshot)+1:]
+	if err != nil || len(later) == 0 {
+		return nil, err
+	}
+	if blocks, err := s.restoresOnlyLatest(ctx, place.Pool); err != nil || !blocks {
+		return nil, err
+	}
+	return later, nil
+}
+
+func blockedError(pool, volume string, later []string) error {
+	what := "another tool has taken a later one (see `zfs list -t snapshot`). Delete it and apply again"
+	if len(later) > 0 {
+		what = fmt.Sprintf("the volume has later ones: %s. Run `incus storage volume snapshot delete %s %s NAME` for each of them",
+			strings.Join(later, ", "), pool, volume)
+	}
+	return fmt.Errorf("the pool restores only the latest snapshot, but %s. "+
+		"The provider can't replace the volume instead, because it isn't only this App's", what)
+}

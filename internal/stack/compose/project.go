@@ -1,0 +1,213 @@
+// Package compose reads a Compose project, and returns an App for each of its services. It reads files, but neither the network nor the
+// environment of the process.
+package compose
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+)
+
+// The limits of a project.
+const (
+	MaxFileSize   = 1 << 20  // of a Compose file or an env file, in bytes
+	MaxFiles      = 1000     // of all kinds, mounted files too
+	MaxTotalSize  = 16 << 20 // of all files, in bytes
+	MaxServices   = 50
+	MaxReplicas   = 20       // of a service
+	MaxYAMLValues = 50_000   // in a file, after its aliases are expanded
+	MaxExpansion  = 16 << 20 // of the text of a file after its aliases are expanded, and of all values of variables, in bytes
+	MaxStackName  = 30
+)
+
+// Input names a project.
+type Input struct {
+	Name      string   // of the stack
+	Files     []string // later files override earlier ones
+	Contents  []string // the texts of further Compose files, which follow Files
+	EnvFiles  []string // take the place of .env. Later files override earlier ones.
+	Adopted   []string // folders of the server. Those at and below them to which a service writes become volumes.
+	Root      string   // the folder of the configuration. Only files in it, or in the folder of one of Files, are read.
+	Variables map[string]string
+	Unknown   []string // names of variables whose values a plan lacks. Variables may have their former values.
+	Secrets   []string // names of variables that get a renderer.SecretPlaceholder as their value
+	Overrides map[string]Override
+	// Copied has the folders that are volumes already. While Adopted covers one, it stays that volume, however the services mount it.
+	Copied []string
+	// Imported has the keys of the volumes that are filled from elsewhere; see KeyOf. Their folders are not read.
+	Imported []string
+	// AsBefore reads the files as 4a513180 did: each service has its own copy of a writable file, links are followed, and only Git's modes count.
+	AsBefore bool
+	Subnet   netip.Prefix // of the main bridge, from ParseSubnet; it overrides the files
+	Overlay  bool         // the stack has an overlay instead of bridges
+	Home     HomeNetwork
+	Project  string // of Incus
+	// Lenient leaves out the settings in Project.Recent, as b3915cf7 did. AsBefore implies it.
+	Lenient bool
+	// WithoutRestarts leaves out the settings in Project.Restarts, as 22a7f2de did. Lenient implies it.
+	WithoutRestarts bool
+}
+
+// Override leaves out a service, or parts of it.
+type Override struct {
+	Skip        bool
+	Image       string   // takes the place of image and build
+	Ignore      []string // keys of the service, or the paths of mounts in the container
+	ShareSafe   string   // why several instances may write to its volumes and folders
+	OnUnhealthy string   // RestartUnhealthy or KeepUnhealthy; empty if the label autoheal decides
+}
+
+// The values of the argument on_unhealthy.
+const (
+	RestartUnhealthy = "restart"
+	KeepUnhealthy    = "ignore"
+)
+
+// Project is what a stack runs.
+type Project struct {
+	Services []Service // each follows the services that it depends on
+	Digest   string    // of all that was read
+	Notes    []Note
+	Folders  map[string]string // the relative path or the adopted folder for which a volume stands, by its key
+	InDocker map[string]string // the folder in which Docker keeps a named volume, by its key
+	Env      Env
+	Overlays []string // the networks with that driver
+	Inactive []string // the profiles of the services that don't run
+	Guesses  Guesses
+	// Recent has the settings that earlier releases have ignored, such as "mac_address of web".
+	Recent []string
+	// Restarts is like Recent, for the settings that restart a service without the key restart.
+	Restarts []string
+	// Absent has an error for each missing folder that must not be created, by the key of its volume. It counts if that is missing too.
+	Absent map[string]error
+}
+
+// Env describes the file .env.
+type Env struct {
+	File    string // as messages write it
+	Missing bool
+	Sets    []string // the variables that have their value from it
+	Unset   []string // the variables that the Compose files ask for in vain, with or without a default
+
+	project string // COMPOSE_PROJECT_NAME
+}
+
+// Mounts reports whether a service mounts the volume of the stack with a name in Incus.
+func (p *Project) Mounts(name string) bool {
+	return slices.ContainsFunc(p.Services, func(s Service) bool {
+		return slices.ContainsFunc(s.App.Volumes, func(v renderer.Volume) bool { return v.Common != nil && v.Common.Name() == name })
+	})
+}
+
+// Service is a service of a project.
+type Service struct {
+	Name     string
+	App      renderer.App      // complete except for what WithImage adds
+	Aliases  []string          // all names under which other services reach it, sorted
+	Keys     map[string]string // a digest of each key's value, and of the files that it names
+	Ends     string            // value of app.KeyEnds
+	Deadline time.Duration     // after which Compose would give up on its healthcheck; 0 without one
+	// CheckTimeout is the timeout of its healthcheck; 0 without one.
+	CheckTimeout time.Duration
+	// GivesUp is when the retries of its healthcheck are used up; 0 if the file sets none.
+	GivesUp time.Duration
+	// Timing is what its healthcheck sets.
+	Timing app.Timing
+	// Page is what the files say about its pages.
+	Page page.Settings
+	// Heals is set if it is restarted when it falls sick.
+	Heals bool
+	// Containers are the further names of its container in Docker, such as shop-web-1 and web.shop_default. They are in no hash.
+	Containers []string
+	Loose      []string // the Apps among its upstreams that may be healthy only when it runs
+	Retry      bool     // it ends, and is started again if it fails
+	Reaches    []string // the services that it depends on, or may name
+	Followed   bool     // another service wants a restart after its update
+	Follows    bool     // it wants a restart after the update of another service
+	Database   bool     // it runs the server of a well-known database, cache or queue
+	Segment    Segment
+	Deploy     Deploy
+	// Unplaceable is the error of a constraint. It counts only if the stack uses several nodes.
+	Unplaceable error
+	NIC         map[string]string // further keys of its device on the stack's network
+	// Labels are in no hash. A value from a secret or an env file is nil, and such a part of a name stays a variable.
+	Labels  map[string]*string
+	Exposed int // the lowest port in expose and ports; 0 for none
+	// Undecided is set if a plan lacks a value that may change it; see Input.Unknown.
+	Undecided bool
+
+	stack     string
+	unchecked bool // the file turns the health check off
+	port      int  // the first TCP port of the container that the file publishes
+}
+
+// Note is something that the user should know about a project.
+type Note struct {
+	Title, Text string
+	Mistake     bool   // the user has to correct something
+	Limits      string // the service whose updates it limits; empty for none
+}
+
+// The titles of notes.
+const (
+	Ignored     = "Compose keys without effect"
+	NotRestored = "Data outside restore points"
+	Differs     = "Differences from Docker"
+	Variables   = "Check the variables"
+	NotRead     = "File is not read"
+	Unprotected = "Database outside restore points"
+	StaleFolder = "Folder gets no new data"
+)
+
+// Error is a problem in a project.
+type Error struct {
+	Where string // "FILE:LINE" or "FILE"; may be empty
+	Text  string
+}
+
+func (e *Error) Error() string {
+	if e.Where == "" {
+		return e.Text
+	}
+	return e.Where + ": " + e.Text
+}
+
+// Service returns the service with a name.
+func (p *Project) Service(name string) (Service, bool) {
+	n := slices.IndexFunc(p.Services, func(s Service) bool { return s.Name == name })
+	if n < 0 {
+		return Service{}, false
+	}
+	return p.Services[n], true
+}
+
+// AppName returns the name of a service's App.
+func AppName(stack, service string) string { return stack + "-" + label(service) }
+
+// label converts a name to lower-case letters and digits, separated by dashes.
+func label(name string) string { return cmp.Or(asciiWords(name), digest(name)[:6]) }
+
+// asciiWords joins the runs of ASCII letters and digits in a name with hyphens.
+func asciiWords(name string) string {
+	words := strings.FieldsFunc(strings.ToLower(name), func(r rune) bool { return (r < 'a' || r > 'z') && (r < '0' || r > '9') })
+	return strings.Join(words, "-")
+}
+
+// shortLabel is label with at most 32 characters.
+func shortLabel(name string) string {
+	text := label(name)
+	if len(text) <= 32 {
+		return text
+	}
+	return fmt.Sprintf("%s-%.6s", labelPrefix(text), digest(text))
+}
+
+// labelPrefix returns the part of a label that shortLabel always keeps.
+func labelPrefix(text string) string { return strings.TrimRight(text[:min(len(text), 25)], "-") }

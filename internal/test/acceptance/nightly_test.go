@@ -1,0 +1,172 @@
+//go:build programs || lab
+
+package acceptance_test
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+)
+
+// receiver is a monitor like Healthchecks.
+type receiver struct {
+	lock  sync.Mutex
+	pings []string
+}
+
+// installNightly puts the nightly job of the home server into a folder, with a monitor.
+func installNightly(t *testing.T, folder string) *receiver {
+	t.Helper()
+	r := &receiver{}
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, request *http.Request) {
+		body, _ := io.ReadAll(request.Body) // a short body fails the test
+		r.lock.Lock()
+		defer r.lock.Unlock()
+		r.pings = append(r.pings, strings.TrimSpace(fmt.Sprintf("%s %s\n%s", request.Method, request.URL, body)))
+	}))
+	t.Cleanup(server.Close)
+	script, err := os.ReadFile("../../../examples/home-server/nightly.sh")
+	if err != nil {
+		t.Fatal(err)
+	}
+	writeProgram(t, folder, "nightly.sh", string(script))
+	writeProgram(t, folder, "ping_url", server.URL+"/key?create=1\n")
+	return r
+}
+
+func writeProgram(t *testing.T, folder, name, text string) {
+	t.Helper()
+	if err := os.WriteFile(filepath.Join(folder, name), []byte(text), 0o700); err != nil {
+		t.Fatal(err)
+	}
+}
+
+const (
+	goodNight = "GET /key?create=1"
+	badNight  = "POST /key/fail?create=1\n"
+)
+
+// only returns the one ping that has arrived since the last call.
+func (r *receiver) only(t *testing.T) string {
+	t.Helper()
+	r.lock.Lock()
+	defer r.lock.Unlock()
+	if len(r.pings) != 1 {
+		t.Fatalf("the monitor has got %q", r.pings)
+	}
+	ping := r.pings[0]
+	r.pings = nil
+	return ping
+}
+
+// scriptedCLI answers its nth call with the file n, and fails if that has an error. Its refresh finds what the file "found" has.
+const scriptedCLI = `#!/bin/sh
+case $* in *-refresh-only*) exit ;; show*) exec cat found ;; esac
+echo "$*" | sed 's/ -json.*//; s/ -auto-approve//' >>calls
+answer=$(wc -l <calls | tr -d ' ')
+cat "$answer" && ! grep -q '"error"' "$answer"
+`
+
+func TestTheNightlyJobReportsByStructureAndGoesOnAfterAFailure(t *testing.T) {
+	diagnostic := func(severity, address, summary string) string {
+		const format = `{"@message":%[3]q,"type":"diagnostic","diagnostic":{"severity":%[1]q,"address":%[2]q,"summary":%[3]q,"detail":"Why.","range":{}}}`
+		return fmt.Sprintf(format+"\n", severity, address, summary)
+	}
+	change := func(address string) string {
+		return fmt.Sprintf(`{"type":"planned_change","change":{"action":"update","resource":{"addr":%q}}}`+"\n", address)
+	}
+	const (
+		a, b       = "homelabops_stack.a", `module.m.homelabops_stack.b["x y"]`
+		begin      = `{"type":"apply_start","hook":{"action":"update"}}` + "\n"
+		ofTheCLI   = `{"type":"diagnostic","diagnostic":{"severity":"warning","summary":"Overrides","detail":""}}` + "\nno JSON\n"
+		notApplied = ": Not applied\nThe plan still has a change for this resource."
+	)
+	failure := diagnostic("error", a, "Failure")
+	for name, c := range map[string]struct {
+		answers     []string
+		calls, ping string
+	}{
+		"good": {[]string{begin + diagnostic("warning", a, "Downtime"), ofTheCLI}, "apply, plan", goodNight},
+		"warning": {
+			[]string{diagnostic("warning", b, "Anything"), diagnostic("warning", b, "Anything")}, "apply, plan", badNight + b + ": Anything\nWhy.",
+		},
+		"skipped dependent": {[]string{begin + failure, change(b), begin, ""}, "apply, plan, apply, plan", badNight + a + ": Failure\nWhy."},
+		"no second try": {
+			[]string{begin + failure, change(a), change(a)}, "apply, plan, plan", badNight + a + ": Failure\nWhy.\n\n" + a + notApplied,
+		},
+		"failed plan": {
+			[]string{failure, "data.homelabops_server.s\n" + a + "\n" + b + "\n", begin, failure},
+			"apply, state list, apply -target=" + b + ", plan", badNight + a + ": Failure\nWhy.",
+		},
+		"destroy": {
+			[]string{`{"type":"apply_complete","hook":{"action":"delete","resource":{"addr":"` + a + `"}}}`, ""},
+			"apply, plan", badNight + a + ": Destroyed\nThis night has destroyed it.",
+		},
+		"crash of the CLI": {nil, "apply, plan", badNight + "terraform apply ended with status 1."},
+	} {
+		t.Run(name, func(t *testing.T) {
+			folder := t.TempDir()
+			monitor := installNightly(t, folder)
+			writeProgram(t, folder, "cli", scriptedCLI)
+			writeProgram(t, folder, "found", "{}")
+			for n, answer := range c.answers {
+				writeProgram(t, folder, fmt.Sprint(n+1), answer)
+			}
+			job := exec.CommandContext(t.Context(), filepath.Join(folder, "nightly.sh"))
+			job.Env = []string{"PATH=" + os.Getenv("PATH"), "TERRAFORM=./cli"}
+			out, err := job.CombinedOutput()
+			ping := monitor.only(t)
+			if isCrash := c.answers == nil && strings.HasPrefix(ping, c.ping); ping != c.ping && !isCrash {
+				t.Errorf("the monitor has got:\n%s\nwant:\n%s", ping, c.ping)
+			}
+			if quiet := err == nil && len(out) == 0; quiet != (c.ping == goodNight) {
+				t.Errorf("the job prints %q (%v)", out, err)
+			}
+			calls, _ := os.ReadFile(filepath.Join(folder, "calls"))
+			if got := strings.ReplaceAll(strings.TrimSpace(string(calls)), "\n", ", "); got != c.calls {
+				t.Errorf("the calls are %s, want %s", got, c.calls)
+			}
+			if logs, _ := filepath.Glob(folder + "/logs/*.log"); len(logs) != 1 {
+				t.Errorf("the logs are %q", logs)
+			}
+		})
+	}
+}
+
+func TestTheNightlyJobReportsWhatItHasRepaired(t *testing.T) {
+	const stopped = `{"status":"stopped"}`
+	for _, c := range []struct{ values, want string }{
+		{`"services":{"db":{"status":"running"},"web":` + stopped + `}`, "web had the status stopped."},
+		{`"instances":{"0":{"status":"candidate"}}`, "0 had the status candidate."},
+		{`"status":"stopped","instances":["backup-nas"]`, "nas had the status stopped."},
+		{`"services":{"job":{"status":"completed"}}`, ""},
+		{`"running":false,"services":{"web":` + stopped + `}`, ""},
+		{`"overrides":{"web":{"running":false}},"services":{"web":` + stopped + `}`, ""},
+	} {
+		folder := t.TempDir()
+		monitor := installNightly(t, folder)
+		resource := `{"address":"a","mode":"managed","type":"homelabops_stack","values":{"name":"nas",` + c.values + `}}`
+		found := `{"prior_state":{"values":{"root_module":{"child_modules":[{"resources":[` + resource + `]}]}}}}`
+		for name, text := range map[string]string{"cli": scriptedCLI, "1": "", "2": "", "found": found} {
+			writeProgram(t, folder, name, text)
+		}
+
+		job := exec.CommandContext(t.Context(), filepath.Join(folder, "nightly.sh"))
+		job.Env = []string{"PATH=" + os.Getenv("PATH"), "TERRAFORM=./cli"}
+		out, _ := job.CombinedOutput() // the ping tells more than its status
+		want := badNight + "a: Found before the apply\n" + c.want
+		if c.want == "" {
+			want = goodNight
+		}
+		if ping := monitor.only(t); ping != want {
+			t.Errorf("for %s, the monitor has got:\n%s\nThe job prints:\n%s", c.values, ping, out)
+		}
+	}
+}

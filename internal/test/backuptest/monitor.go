@@ -1,0 +1,43 @@
+package backuptest
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"log"
+	"net/http"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/guest/agent/monitor"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
+)
+
+// Monitor returns a new process of the monitor in an instance. web answers for its receivers. No round runs by itself.
+func (a *Agents) Monitor(instance string, web http.RoundTripper) (*monitor.Monitor, error) {
+	var secrets backup.Secrets
+	text, _, _ := a.server.File(instance, backup.SecretsFile)
+	if err := json.Unmarshal(text, &secrets); err != nil {
+		return nil, fmt.Errorf("read %s in %s: %w", backup.SecretsFile, instance, err)
+	}
+
+	client, err := incus.New(incus.Config{Transport: a.server.Transport(), Project: secrets.Settings.Project, UserAgent: "homelabops-backup"})
+	if err != nil {
+		return nil, err
+	}
+	return monitor.New(secrets, monitor.Env{Incus: client, Clock: a.clock, Web: web, Log: log.New(io.Discard, "", 0)}), nil
+}
+
+func (a *Agents) execMonitor(ctx context.Context, c incustest.Command) incus.ExecResult {
+	var output bytes.Buffer
+	m, err := a.Monitor(c.Instance, nil)
+	if err == nil {
+		err = m.Command(ctx, c.Command[1:], &output)
+	}
+	if err != nil {
+		return incus.ExecResult{ExitCode: 1, Stderr: []byte(err.Error())}
+	}
+	return incus.ExecResult{Stdout: output.Bytes()}
+}

@@ -1,0 +1,67 @@
+//go:build linux
+
+// Package registry is a container registry for the lab's images. It only supports pulls
+// (https://github.com/opencontainers/distribution-spec).
+package registry
+
+import (
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/image"
+)
+
+// Registry is the HTTP handler of the registry.
+type Registry struct {
+	Images   map[string]string // directory of each image, by REPOSITORY:TAG
+	Username string            // empty if no login is necessary
+	Password string
+}
+
+// ServeHTTP implements http.Handler.
+func (r Registry) ServeHTTP(w http.ResponseWriter, request *http.Request) {
+	if username, password, _ := request.BasicAuth(); r.Username != "" && (username != r.Username || password != r.Password) {
+		w.Header().Set("WWW-Authenticate", `Basic realm="registry"`)
+		refuse(w, http.StatusUnauthorized, "UNAUTHORIZED", "authentication required")
+		return
+	}
+	path := strings.TrimPrefix(request.URL.Path, "/v2/")
+	if path == "" {
+		return // the client asks for the protocol's version
+	}
+	repository, reference, isManifest := strings.Cut(path, "/manifests/")
+	if !isManifest {
+		repository, reference, _ = strings.Cut(path, "/blobs/")
+	}
+	for name, directory := range r.Images {
+		file := filepath.Join(directory, filepath.Base(reference))
+		if name == repository+":"+reference {
+			file = filepath.Join(directory, image.ManifestFile)
+		}
+		if info, err := os.Stat(file); err != nil || info.IsDir() || !strings.HasPrefix(name, repository+":") {
+			continue
+		}
+		if isManifest {
+			digest, err := filepath.EvalSymlinks(file)
+			if err != nil {
+				http.Error(w, err.Error(), http.StatusInternalServerError)
+				return
+			}
+			w.Header().Set("Content-Type", image.ManifestType)
+			w.Header().Set("Docker-Content-Digest", filepath.Base(digest))
+		} else {
+			w.Header().Set("Content-Type", "application/octet-stream")
+		}
+		http.ServeFile(w, request, file)
+		return
+	}
+	refuse(w, http.StatusNotFound, "MANIFEST_UNKNOWN", "manifest unknown")
+}
+
+func refuse(w http.ResponseWriter, status int, code, message string) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_, _ = w.Write([]byte(`{"errors":[{"code":"` + code + `","message":"` + message + `"}]}`))
+}
