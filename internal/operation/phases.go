@@ -59,7 +59,7 @@ func connectNetwork(ctx context.Context, o *operation) (err error) {
 	strategy := o.Stack.Strategy()
 	o.engine.Instances().Log(ctx, fmt.Sprintf("the strategy is %s, because %s", strategy.Kind, strategy.Reason), nil)
 
-	o.links = &deploy.Links{Engine: o.engine, Network: o.Stack.Network}
+	o.links = &deploy.Links{Engine: o.engine, Network: o.Stack.Deployment.Network}
 	o.deployment, err = o.Stack.Deployment.Connect(ctx, o.engine, o.links)
 	return unchanged(o.owner(), "prepare its network", err)
 }
@@ -72,7 +72,7 @@ func reachStacks(ctx context.Context, o *operation) error {
 }
 
 func importData(ctx context.Context, o *operation) error {
-	if err := o.deployment.CheckFolders(ctx, o.engine); err != nil {
+	if err := o.deployment.CheckFolders(ctx, o.engine, o.Stack.Folders); err != nil {
 		return unchanged(o.owner(), "mount a path of the server", err)
 	}
 

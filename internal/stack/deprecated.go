@@ -153,8 +153,8 @@ func (c Change) modeNotices() (all []plan.Warning) {
 }
 
 // checkHome refuses to put an empty volume in the place of a home folder. For ~ in an included file, 4a513180 has mounted a folder of the server.
-func (w *Work) checkHome(service string, before renderer.App, v renderer.Volume) error {
-	folder := w.Project.Folders[v.Common.Key]
+func (b blueprint) checkHome(service string, before renderer.App, v renderer.Volume) error {
+	folder := b.Project.Folders[v.Common.Key]
 	for _, device := range before.Devices {
 		if strings.HasPrefix(folder, "~") && app.OfItsHost(device) && device["path"] == v.Path {
 			return fmt.Errorf("%w: %s is the server's %s now, but %s is a volume. To keep using the data, write its absolute path. "+
@@ -171,11 +171,16 @@ type movedFile struct {
 	copied  map[string]string // see renderer.CommonVolume.Copied
 }
 
-// findMovedFiles sets w.movedFiles, and warns of the writable files whose changes end with their instances.
-func (w *Work) findMovedFiles(ctx context.Context) {
-	w.movedFiles = map[string]*movedFile{}
-	for _, s := range w.change.Services {
-		now := w.now[s.Want.App.Name]
+type movedFiles struct {
+	byVolume map[string]*movedFile
+	warnings Warnings
+}
+
+// findMovedFiles also warns of the writable files whose changes end with their instances.
+func (r reader) findMovedFiles(ctx context.Context) movedFiles {
+	all := movedFiles{byVolume: map[string]*movedFile{}}
+	for _, s := range r.Services {
+		now := r.now[s.Want.App.Name]
 		if now == nil || now.record == nil || now.Seen.First() == nil || (!s.Removed() && !s.Plan.Has(plan.Replace)) {
 			continue
 		}
@@ -184,31 +189,32 @@ func (w *Work) findMovedFiles(ctx context.Context) {
 		if len(writable) == 0 {
 			continue
 		}
-		found := w.filesOf(ctx, now, before)
+		found := r.filesOf(ctx, now, before)
 		pushed := pushedDigests(s, now, before, found)
 		for _, f := range writable {
 			at := slices.IndexFunc(s.Want.App.Volumes, func(v renderer.Volume) bool { return v.IsFile() && v.Path == f.Path })
 			switch {
 			case at >= 0:
-				w.addCopy(s, s.Want.App.Volumes[at], found[f.Path], pushed[f.Path])
+				all.addCopy(s, s.Want.App.Volumes[at], found[f.Path], pushed[f.Path])
 			case found[f.Path] == nil || !volume.Untouched(*found[f.Path], pushed[f.Path]):
-				w.Warnings.Addf("Changes to a file are lost", "service %s has its own copy of %s, which this apply deletes. "+
+				all.warnings.Addf("Changes to a file are lost", "service %s has its own copy of %s, which this apply deletes. "+
 					"To keep it, first run `incus file pull %s%[2]s .`", s.Name, f.Path, now.Seen.First().Name)
 			}
 		}
 	}
+	return all
 }
 
 // addCopy adds the copy of a service. The first one that its service has changed becomes the file of all services.
-func (w *Work) addCopy(s ServiceChange, v renderer.Volume, found *incus.FoundFile, pushed string) {
+func (all *movedFiles) addCopy(s ServiceChange, v renderer.Volume, found *incus.FoundFile, pushed string) {
 	name, self := v.Common.Name(), s.Want.App.Name
-	m := cmp.Or(w.movedFiles[name], &movedFile{targets: map[string]string{}})
-	w.movedFiles[name] = m
+	m := cmp.Or(all.byVolume[name], &movedFile{targets: map[string]string{}})
+	all.byVolume[name] = m
 	changed := func(f *incus.FoundFile, digest string) bool { return f == nil || !volume.Untouched(*f, digest) }
 	if len(m.targets) > 0 && (!changed(found, pushed) || changed(m.found, m.copied[renderer.OnlyFile])) {
 		m.targets[self] = renderer.OnlyFile + "." + self
 		if changed(found, pushed) && (found == nil || m.found == nil || *found != *m.found) {
-			w.Warnings.Addf(volume.FileReplaced, "from now on, the services share %s. The version of service %s becomes the file %s of volume %s.",
+			all.warnings.Addf(volume.FileReplaced, "from now on, the services share %s. The version of service %s becomes the file %s of volume %s.",
 				v.Path, s.Name, m.targets[self], name)
 		}
 		return
@@ -225,11 +231,11 @@ func (w *Work) addCopy(s ServiceChange, v renderer.Volume, found *incus.FoundFil
 }
 
 // filesOf reads the files that a service has got. It leaves out those that it can't read.
-func (w *Work) filesOf(ctx context.Context, now *Service, before renderer.App) map[string]*incus.FoundFile {
+func (r reader) filesOf(ctx context.Context, now *Service, before renderer.App) map[string]*incus.FoundFile {
 	i, all := now.Seen.First(), map[string]*incus.FoundFile{}
 	for _, f := range before.Files {
 		tree, inside := volume.TreeAt(i, f.Path)
-		if found, _ := w.files.FindFiles(ctx, tree, []string{inside}); found[inside] != nil {
+		if found, _ := r.files.FindFiles(ctx, tree, []string{inside}); found[inside] != nil {
 			all[f.Path] = found[inside]
 		}
 	}

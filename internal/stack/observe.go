@@ -166,3 +166,22 @@ type Memory struct {
 	Tags     map[string]*follow.Record `json:"tags,omitempty"` // by image, so that the services of an image move together
 	Room     restore.Room              `json:"room,omitzero"`
 }
+
+// WasCreated reports whether the stack exists, and its creation has ended.
+func (all Services) WasCreated() bool {
+	return !all.Empty() && !all.any(func(s *Service) bool { return s.Seen.Unfinished() })
+}
+
+// adoptedFolders returns the value of compose.Input.Copied.
+func (all Services) adoptedFolders() (folders []string) {
+	for _, s := range all.Sorted() {
+		folders = slices.AppendSeq(folders, maps.Values(s.Adopted))
+	}
+	return folders
+}
+
+// showsFiles reports whether the files in the mounts of a service can be read.
+func (s *Service) showsFiles() bool {
+	i := s.Seen.First()
+	return i != nil && i.Running() && !i.Frozen()
+}

@@ -9,10 +9,10 @@ const (
 var tables = []table{
 	// What an update stops.
 	{
-		path: "internal/stack/strategy_test.go",
+		path: "internal/stack/plan_strategy_test.go",
 		rules: []string{
-			"strategy.go", "service_data.go", "change.go restores applied GetsInstances", "planner.go passOnStrategy",
-			"rolling.go changesReplicas asksToRoll obstacle hasUnsharedData scarceDevice whyNotRolling wantsRolling",
+			"plan_strategy.go", "plan_service_data.go", "plan_change.go restores applied GetsInstances", "plan.go passOnStrategy",
+			"plan_rolling.go changesReplicas asksToRoll obstacle hasUnsharedData scarceDevice whyNotRolling wantsRolling",
 		},
 		excuses: map[string]string{
 			`passOnStrategy: s.Want.StartsFirst() is true`: "any other service gets the same plan again",
@@ -85,7 +85,7 @@ var tables = []table{
 	},
 	{path: "internal/server/temporary/names_test.go", rules: []string{"names.go"}},
 	{path: "internal/server/volume/folder_test.go", rules: []string{"folder.go Untouched FateOf"}},
-	{path: "internal/stack/files_test.go", rules: []string{"files.go isWritten noteCopied"}},
+	{path: "internal/stack/request_files_test.go", rules: []string{"request_files.go isWritten copiedAfter"}},
 	{
 		path:  "internal/guest/agent/folders_test.go",
 		rules: []string{"folders.go Merge"},
@@ -99,10 +99,14 @@ var tables = []table{
 	{path: "internal/rollout/follow/heir_test.go", rules: []string{"heir.go Choose refusal"}},
 
 	// Edits of a stack that could leave its data behind, or start a wrong version on it.
-	{path: "internal/stack/remount_test.go", rules: []string{"remount.go remounts remountAt formerVolume isDropped stillMounts"}},
+	{path: "internal/stack/request_remount_test.go", rules: []string{"request_remount.go remounts remountAt formerVolume isDropped stillMounts"}},
 	{
-		path:  "internal/stack/volumes_test.go",
-		rules: []string{"volumes.go checkRemount checkDropped isImported brings findData", "folders.go checkFromOutside checkToFolder isUnfinished"},
+		path: "internal/stack/check_volumes_test.go",
+		rules: []string{
+			"check_volumes.go checkRemount checkDropped isImported brings findData",
+			"check_folders.go checkFromOutside checkToFolder",
+			"read_facts.go isUnfinished",
+		},
 		excuses: map[string]string{
 			`brings: found[data] != nil is true`:    deletedMeanwhile,
 			`findData: found[path] != nil is true`:  deletedMeanwhile,
@@ -111,13 +115,13 @@ var tables = []table{
 			`findData: len(ours) == 0 is false`:     "it only saves requests",
 		},
 	},
-	{path: "internal/stack/adopt_test.go", rules: []string{"adopt.go mayHaveAdopted hasAdopted isStale"}},
-	{path: "internal/stack/upgrade_test.go", rules: []string{"upgrade.go checkInnerMounts"}},
-	{path: "internal/stack/version_test.go", rules: []string{"version.go checkVersion"}},
-	{path: "internal/stack/clients_test.go", rules: []string{"clients.go isClient dataFolders isOfServer"}},
+	{path: "internal/stack/check_adopt_test.go", rules: []string{"check_adopt.go mayHaveAdopted isStale", "read_facts.go hasAdopted"}},
+	{path: "internal/stack/read_upgrade_test.go", rules: []string{"read_upgrade.go checkInnerMounts"}},
+	{path: "internal/stack/read_version_test.go", rules: []string{"read_version.go checkVersion"}},
+	{path: "internal/stack/read_clients_test.go", rules: []string{"read_clients.go isClient dataFolders isOfServer"}},
 	{
-		path:  "internal/stack/follow_test.go",
-		rules: []string{"follow.go followTags isOf followedTags whyWaits followsTags whyHeld updateOf joinsOtherStacks"},
+		path:  "internal/stack/plan_follow_test.go",
+		rules: []string{"plan_follow.go followTags isOf followedTags whyWaits followsTags whyHeld updateOf joinsOtherStacks"},
 		excuses: map[string]string{
 			`whyHeld: why != "" is true`: "a service has no policy of versions, so Objection has each refusal of its database",
 		},
@@ -125,10 +129,10 @@ var tables = []table{
 
 	// Other nodes.
 	{path: "internal/stack/placement/drain_test.go", rules: []string{"group.go canLeave"}},
-	{path: "internal/stack/copies_test.go", rules: []string{"copies.go sortCopies", "place.go movesData"}},
+	{path: "internal/stack/plan_copies_test.go", rules: []string{"plan_copies.go sortCopies", "plan_place.go movesData"}},
 	{
-		path:  "internal/stack/node_test.go",
-		rules: []string{"node.go checkAbandons whyNotBeside whyNotElsewhere lostVolumes checkLostData", "nodes_change.go checkImportNodes"},
+		path:  "internal/stack/check_offline_test.go",
+		rules: []string{"check_offline.go checkAbandons whyNotBeside whyNotElsewhere lostVolumes losesData checkLostData", "check_move.go checkImportNodes"},
 		excuses: map[string]string{
 			`checkLostData: found.Recorded is true`: "a change retires a copy without a record only if it also gives up that node",
 		},

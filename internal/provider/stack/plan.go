@@ -258,16 +258,17 @@ func (r *Resource) look(ctx context.Context, c stack.Change, next, state *model)
 	}
 	w.Warnings.Add(next.limits().Warnings(state == nil, deadline)...)
 
-	services, problems, err := w.Check(ctx)
+	forecast, err := w.Forecast(ctx)
+	w.Warnings.Add(forecast.Warnings...)
 	if err != nil {
 		return w.Warnings, diag.Diagnostics{r.refusal(ctx, name, err)}
 	}
-	more, err := operation.Check(ctx, w.Reader(), next.request(w, state), services)
+	more, err := operation.Check(ctx, w.Reader(), next.request(w, state), forecast.Services)
 	if err != nil {
 		return w.Warnings, diag.Diagnostics{r.refusal(ctx, name, err)}
 	}
 
-	warnings, diags := r.Judge(name, append(problems, more...))
+	warnings, diags := r.Judge(name, append(forecast.Problems, more...))
 	w.Warnings.Add(warnings...)
 	return w.Warnings, diags
 }

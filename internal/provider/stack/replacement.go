@@ -70,10 +70,10 @@ func (r *Resource) problemsAsUpdate(ctx context.Context, creation stack.Change, 
 		return nil, nil
 	}
 
-	services, problems, err := w.Check(ctx)
+	forecast, err := w.Forecast(ctx)
 	if err != nil {
 		return nil, err
 	}
-	more, err := operation.Check(ctx, reader, next.request(w, next), services)
-	return append(problems, more...), err
+	more, err := operation.Check(ctx, reader, next.request(w, next), forecast.Services)
+	return append(forecast.Problems, more...), err
 }

@@ -18,8 +18,8 @@ type Folder struct {
 }
 
 // CheckFolders returns the Refusal of the first folder without files.
-func (s Stack) CheckFolders(ctx context.Context, e *rollout.Engine) error {
-	if len(s.Folders) == 0 {
+func (s Stack) CheckFolders(ctx context.Context, e *rollout.Engine, folders []Folder) error {
+	if len(folders) == 0 {
 		return nil
 	}
 	at, err := e.PlaceLike(ctx, s.Services)
@@ -33,10 +33,10 @@ func (s Stack) CheckFolders(ctx context.Context, e *rollout.Engine) error {
 		}
 		on := at
 		on.Node = cmp.Or(node, at.Node)
-		empty[node], err = s.emptyFolders(ctx, e, on)
+		empty[node], err = emptyFolders(ctx, e, on, folders)
 		return empty[node][path], err
 	}
-	for _, folder := range s.Folders {
+	for _, folder := range folders {
 		lacksFiles, err := isEmpty(folder.Node, folder.Path)
 		hadNone := false
 		if err == nil && lacksFiles && folder.From != "" {
@@ -53,10 +53,10 @@ func (s Stack) CheckFolders(ctx context.Context, e *rollout.Engine) error {
 }
 
 // emptyFolders tells for each of the folders whether it is empty or missing on a node.
-func (s Stack) emptyFolders(ctx context.Context, e *rollout.Engine, at toolbox.Place) (map[string]bool, error) {
+func emptyFolders(ctx context.Context, e *rollout.Engine, at toolbox.Place, folders []Folder) (map[string]bool, error) {
 	all := map[string]bool{}
 	return all, toolbox.Use(ctx, e.Instances(), at, func(tools *toolbox.Toolbox) error {
-		for _, folder := range s.Folders {
+		for _, folder := range folders {
 			empty, err := tools.IsEmpty(ctx, folder.Path)
 			if err != nil && !errors.Is(err, toolbox.ErrMissing) {
 				return err

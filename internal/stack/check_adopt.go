@@ -1,0 +1,202 @@
+package stack
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
+)
+
+// This file keeps services from the stale data in a folder whose place a volume has taken.
+
+const goesStale = "The folder gets no new data from then on, which matters to your own backups and shares of it. " +
+	"A file with a hard link outside the folder becomes a copy of its own, and a service can make no such link any more."
+
+// topOf returns the entry of adopt_folders for a volume; empty for none.
+func (b blueprint) topOf(v renderer.Volume) string {
+	if v.Common.Folder == "" {
+		return ""
+	}
+	return app.Scope{Folders: b.Input.Adopted}.FolderOf(v.Common.Folder)
+}
+
+// FolderUses returns the folders that the services mount after the change, and those that it adopts.
+func (c Change) FolderUses() (all []app.FolderUse) {
+	for _, s := range c.Services {
+		if s.StaysStopped() {
+			continue
+		}
+		all = append(all, app.FolderUses(c.Input.Name, s.Want.App.Devices)...)
+		for _, v := range s.Want.App.Volumes {
+			if v.Common != nil && v.Common.Folder != "" && !c.keys.exists[v.Common.Name()] {
+				all = append(all, app.FolderUse{Owner: c.Input.Name, Path: v.Common.Folder, Adopted: true})
+			}
+		}
+	}
+	return all
+}
+
+// CheckFolders returns inventory.ErrRefused if two owners would no longer share a folder, because one of them adopts it.
+func CheckFolders(own, others []app.FolderUse) (warnings Warnings, err error) {
+	for _, a := range own {
+		for _, b := range others {
+			adopted, other := a, b
+			if !a.Adopted {
+				adopted, other = b, a
+			}
+
+			switch {
+			case !adopted.Adopted || !overlap(a.Path, b.Path):
+			case other.Adopted || within(other.Path, adopted.Path):
+				return nil, refuse("%s is a volume of stack %s, but %s uses %s, so they would no longer share their files. Name only other folders in "+
+					"adopt_folders. Or let the second one mount that volume with `external: true` and `name: %[2]s-%[5]s`",
+					adopted.Path, adopted.Owner, other.Owner, other.Path, compose.VolumeKey(adopted.Path))
+			case other.Path != "/":
+				warnings.Addf(compose.StaleFolder, "%s mounts %s, and finds no new data in %s, which is a volume of stack %s. If it backs that data up, "+
+					"give the stack the argument backup.", other.Owner, other.Path, adopted.Path, adopted.Owner)
+			}
+		}
+	}
+	return warnings, nil
+}
+
+// checkAdoptions refuses the folders that are new to the stack, if their data is in a volume or is about to be.
+func (c *checker) checkAdoptions(ctx context.Context) error {
+	uses := slices.DeleteFunc(c.change.FolderUses(), c.usesAlready)
+	if len(uses) == 0 {
+		return nil
+	}
+	if err := c.checkOtherOwners(ctx, uses); err != nil {
+		return err
+	}
+	return c.checkStale(ctx, uses)
+}
+
+// checkOtherOwners compares some uses with those of all other instances.
+func (c *checker) checkOtherOwners(ctx context.Context, uses []app.FolderUse) error {
+	project, err := inventory.ReadProject(ctx, c.server.engine.Incus, inventory.NoStates)
+	if err != nil {
+		return err
+	}
+	var others []app.FolderUse
+	for _, raw := range project.Instances {
+		owner := cmp.Or(app.OwnerOf(raw.Config), raw.Config[app.KeyApp], raw.Name)
+		if owner != c.Input.Name && !app.IsAgent(raw.Config) && !temporary.IsInstance(raw.Name) {
+			others = append(others, app.FolderUses(owner, raw.ExpandedDevices)...)
+		}
+	}
+
+	warnings, err := CheckFolders(uses, others)
+	c.found.warnings.Add(warnings...)
+	return err
+}
+
+func (p present) usesAlready(use app.FolderUse) bool {
+	return p.now.any(func(s *Service) bool {
+		config, _ := s.Config()
+		return slices.Contains(app.FolderUses(use.Owner, config.App.Devices), use)
+	})
+}
+
+// checkStale refuses to mount or to copy a folder whose later data is in a volume, also if another stack has only kept that.
+func (c *checker) checkStale(ctx context.Context, uses []app.FolderUse) error {
+	volumes, err := c.server.engine.Volumes(c.deployment.Pools).Named(ctx, nil, func(name string) bool {
+		return slices.ContainsFunc(uses, func(use app.FolderUse) bool { return mayHaveAdopted(name, use) })
+	})
+	if err != nil {
+		return err
+	}
+
+	for _, have := range volumes {
+		for _, use := range uses {
+			if c.isStale(use, have) {
+				return refuseStale(use, have)
+			}
+		}
+	}
+	return nil
+}
+
+// mayHaveAdopted judges by the name of a volume, because reading all volumes is slow.
+func mayHaveAdopted(volume string, use app.FolderUse) bool {
+	for folder := use.Path; folder != "/"; folder = path.Dir(folder) {
+		if strings.HasSuffix(volume, "-"+compose.VolumeKey(folder)) {
+			return true
+		}
+	}
+	return use.Adopted && strings.Contains(volume, "-"+compose.KeyPrefix(use.Path))
+}
+
+// isStale reports whether a volume has later data than a use would get from its folder.
+func (p present) isStale(use app.FolderUse, have volume.Stored) bool {
+	if !p.hasAdopted(have) {
+		return false
+	}
+
+	folder, owner := have.Config[app.KeyAdopted], have.Config[app.KeyStack]
+	if !use.Adopted {
+		return within(use.Path, folder)
+	}
+	getsThatVolume := owner == use.Owner && use.Path == folder
+	return overlap(use.Path, folder) && !getsThatVolume
+}
+
+func refuseStale(use app.FolderUse, have volume.Stored) error {
+	return refuse("a service would get the stale data in %s, because volume %s has taken the place of %s. Undo the change of adopt_folders or "+
+		"of the mounts. Or write the volume back (%s), and run `incus storage volume unset %s %[2]s %[6]s`",
+		use.Path, have.Name, have.Config[app.KeyAdopted], app.Manual+"guides/move-from-docker.md#the-way-back", have.Pool, app.KeyAdopted)
+}
+
+// WrittenFolders warns of the adopted folders that something has changed since their copy. It leaves out those that it can't read.
+func (all Services) WrittenFolders(ctx context.Context, server *incus.Client) (warnings []plan.Warning) {
+	seen := map[string]bool{}
+	for _, s := range all.Sorted() {
+		if !s.showsFiles() {
+			continue
+		}
+
+		i := s.Seen.First()
+		for _, device := range slices.Sorted(maps.Keys(i.Mounts)) {
+			m := i.Mounts[device]
+			if s.Adopted[m.Volume] == "" || seen[m.Volume] {
+				continue
+			}
+			seen[m.Volume] = true
+			if file := laterFile(ctx, server.UseTarget(cmp.Or(s.Nodes()...)), i, m); file != "" {
+				warnings = append(warnings, plan.Warning{Title: "Adopted folder was changed", Text: fmt.Sprintf("%s was changed after volume %s has taken its "+
+					"place, and no service gets that change. Stop what writes there, such as Docker, and copy what you need into the service. "+
+					"To end this warning, run `incus storage volume unset %s %[2]s %[4]s`.", s.Adopted[m.Volume]+file, m.Volume, m.Pool, app.KeyLastWrite)})
+			}
+		}
+	}
+	return warnings
+}
+
+// laterFile returns a path in the folder of a volume, with a leading slash, that has changed since its copy; empty for none.
+func laterFile(ctx context.Context, server *incus.Client, i *inventory.Instance, m inventory.Mount) string {
+	have, _, err := server.GetStoragePoolVolume(ctx, m.Pool, m.Volume)
+	if err != nil {
+		return ""
+	}
+	seconds, err := strconv.ParseInt(have.Config[app.KeyLastWrite], 10, 64)
+	if err != nil {
+		return ""
+	}
+
+	file, _ := server.FindLaterFile(ctx, incus.FileTree{Instance: i.Name}, app.AdoptedPath(m.Volume), time.Unix(seconds, 0))
+	return file
+}

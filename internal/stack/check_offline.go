@@ -1,0 +1,247 @@
+package stack
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/move"
+)
+
+// This file has the checks of a stack whose nodes are offline.
+
+// Outage is the loss of a node on which the configuration has services run.
+type Outage struct {
+	Node     string
+	Offline  bool // otherwise it is evacuated
+	Services []string
+	Pinned   bool // by the argument node
+	Drained  bool
+	HasData  bool   // the node has the volumes of the stack
+	Obstacle string // why the stack can't leave the node, although that is drained
+}
+
+// evacuation returns nil unless a node of the services is evacuated.
+func (all Services) evacuation() *Outage {
+	for _, s := range all.Sorted() {
+		for _, r := range s.Seen.Replicas {
+			if i := cmp.Or(r.Active, r.Candidate); r.Offline != "" && i != nil {
+				return &Outage{Node: i.Node, Offline: i.Unreachable(), Pinned: true}
+			}
+		}
+	}
+	return nil
+}
+
+// String says what has happened, and what the user can do.
+func (o Outage) String() string {
+	switch {
+	case !o.Offline && !o.Pinned && !o.Drained:
+		return fmt.Sprintf("node %s is evacuated, so %s are stopped there. To start them, run `incus cluster restore %[1]s`. "+
+			"To start them elsewhere, set drain_nodes = [%[1]q] in the provider", o.Node, "the replicas of "+inventory.Joined(o.Services))
+	case !o.Offline:
+		return fmt.Sprintf("its node %s is evacuated, so its services there are stopped. To start them, run `incus cluster restore %[1]s`", o.Node)
+	case len(o.Services) == 0:
+		return fmt.Sprintf("it has instances or volumes on node %s, which is offline. %s", o.Node, move.RemovalAdvice(o.Node))
+	case o.Pinned:
+		return fmt.Sprintf("its node %s is offline. Bring it back. If it stays down, set another node and backup.restore = \"latest\", "+
+			"to start the stack from its backup", o.Node)
+	case o.Obstacle != "":
+		return fmt.Sprintf("node %s, which runs %s, is offline, and the stack can't leave it: %s. %s",
+			o.Node, inventory.Joined(o.Services), o.Obstacle, move.RemovalAdvice(o.Node))
+	}
+
+	var lines []string
+	if !o.Drained {
+		lines = append(lines, fmt.Sprintf("drain_nodes = [%q] in the provider", o.Node))
+	}
+	if o.HasData {
+		lines = append(lines, `backup.restore = "latest", because it has the volumes`)
+	}
+	text := fmt.Sprintf("node %s, which runs %s, is offline. Bring it back", o.Node, inventory.Joined(o.Services))
+	if len(lines) == 0 {
+		return text + ". No other node can take them"
+	}
+	return text + ". To go on without it, set " + strings.Join(lines, ", and ")
+}
+
+// checkNodes returns an error if the nodes are not as the plan has seen them, or can't take the replicas.
+func (b blueprint) checkNodes(now fleet.Fleet) error {
+	for _, n := range now.Nodes {
+		hasReplicas := len(b.placed.ServicesOn(n.Name)) > 0
+		switch then := b.cluster.node(n.Name); {
+		case hasReplicas && !n.Online() && then.Status == n.Status:
+			return refuse("its node %s is %s. Bring it back, and apply again", n.Name, n.Status)
+		case then.Status != n.Status && (b.spans || hasReplicas || len(b.cluster.Copies) > 0):
+			return refuse("node %s was %s when the plan was made, and is %s now. Run `terraform plan` again", n.Name, then.Status, n.Status)
+		}
+	}
+	for _, then := range b.cluster.Nodes {
+		if _, exists := now.Node(then.Name); !exists && len(b.placed.ServicesOn(then.Name)) > 0 {
+			return refuse("node %s has left the cluster since the plan was made. Run `terraform plan` again", then.Name)
+		}
+	}
+	return nil
+}
+
+// checkAbandons returns an error unless the stack can run beside the copies that it leaves.
+func (c Change) checkAbandons() error {
+	for _, found := range c.abandons {
+		if why := c.whyNotBeside(found); why != "" && c.cluster.IsOffline(found.Node) {
+			return refuse("it can't start elsewhere while node %s is offline: %s. %s", found.Node, why, move.RemovalAdvice(found.Node))
+		}
+	}
+	return nil
+}
+
+// whyNotDrained says why drain_nodes doesn't take the stack off an offline node; empty if only a restore or another node is missing.
+func (b blueprint) whyNotDrained(found Copy) string {
+	if found.Node == b.placed.Data && b.cluster.node(found.Node).Evacuated {
+		return "the data of an evacuated node is not given up"
+	}
+	return b.whyNotBeside(found)
+}
+
+func (b blueprint) whyNotBeside(found Copy) string {
+	joinsNetwork := func(s compose.Service) bool { return s.App.Container.Options.Network.Joins != "" }
+	switch {
+	case b.Network.Uplink != "":
+		return "OVN gives no address to a second instance"
+	case !found.Fenced:
+		return "an earlier provider has created its instances, so nothing would keep them from starting when that node returns"
+	case slices.ContainsFunc(b.Project.Services, joinsNetwork):
+		return "its services share a network by the name of an instance, which that node still has"
+	}
+
+	for _, s := range b.formerServices.Sorted() {
+		if why := s.whyNotElsewhere(found.Node); why != "" {
+			return why
+		}
+	}
+	return ""
+}
+
+func (s *Service) whyNotElsewhere(node string) string {
+	for _, i := range s.Seen.Instances() {
+		if i.Node == node && s.OwnsShare {
+			return "if it is only cut off, service " + s.Name + " may still write to its share"
+		}
+		for _, m := range i.Mounts {
+			if i.Node == node && !m.Local {
+				return "if it is only cut off, it may still write to volume " + m.Volume + " in the shared pool"
+			}
+		}
+	}
+	return ""
+}
+
+// lostVolumes returns the volumes of services that have lost their instances, and which no node that is in use has.
+func (c Change) lostVolumes(p present) (names []string) {
+	for name, s := range c.formerServices {
+		if now := p.now[name]; now == nil || now.Seen.First() == nil {
+			names = append(names, s.Volumes...)
+		}
+	}
+	names = slices.DeleteFunc(names, func(name string) bool {
+		have, exists := p.volumes[name]
+		return exists && have.Config[app.KeyRestoring] == ""
+	})
+	return slices.Compact(slices.Sorted(slices.Values(names)))
+}
+
+// losesData returns Work.LostData.
+func (c Change) losesData(p present) bool {
+	return len(c.lostVolumes(p)) > 0 && (c.givesUpNode() || c.spans)
+}
+
+// checkLostData refuses to start the services of a lost node on empty volumes without a word of the user.
+func (c Change) checkLostData(p present, dataNode string) error {
+	lost := c.lostVolumes(p)
+	gaveUp := c.givesUpNode()
+	for _, found := range c.retires {
+		returns := found.Recorded && found.Node == dataNode
+		if len(lost) > 0 && !gaveUp && returns {
+			return p.refuseReturn(found)
+		}
+	}
+
+	switch {
+	case !c.losesData(p) || c.RestoresBackup || c.StartsEmpty:
+		return nil
+	case c.Backup.To != "":
+		return refuse("no node that it can use has the volumes %s. Set backup.restore = \"latest\" to start from its backup, or \"none\" to start empty",
+			inventory.Joined(lost))
+	}
+	return refuse("no node that it can use has the volumes %s, and it has no backup. Bring their node back. If that is lost for good, "+
+		"remove it with `incus cluster remove --force`, destroy the stack, and apply to start empty", inventory.Joined(lost))
+}
+
+// refuseReturn says how to undo a start on another node that was interrupted.
+func (p present) refuseReturn(found Copy) error {
+	var standIns []string
+	for _, s := range p.now.Sorted() {
+		for _, i := range s.Seen.Instances() {
+			if strings.Contains(i.Name, app.StandInName("", i.Node)) {
+				standIns = append(standIns, i.Name)
+			}
+		}
+	}
+	commands := fmt.Sprintf("`incus profile set --project %s %s %s= %s= %s=`",
+		found.Project, found.Fence().Name, app.KeyAbandoned, inventory.BootKey, found.FenceKey())
+	if found.Idles {
+		commands += ". Stop those that run"
+	}
+	if len(standIns) > 0 {
+		commands = fmt.Sprintf("`incus delete --force --project %s %s`, and then %s", found.Project, strings.Join(standIns, " "), commands)
+	}
+	return refuse("an interrupted apply has given up its instances on node %s, which is back. To use them and their data again, run %s. "+
+		"To go on from the backup, choose another node", found.Node, commands)
+}
+
+// checkOfflineNodes refuses a change that needs another network or firewall while any node is offline.
+func (c *checker) checkOfflineNodes(ctx context.Context) error {
+	if len(c.nodes.Offline()) == 0 {
+		return nil
+	}
+	same, err := c.Network.Matches(ctx, c.server.engine.Incus, c.deployment.Layout, c.server.engine.States)
+	if err != nil || (same && !slices.ContainsFunc(c.deployment.Services, c.changesFirewall)) {
+		return err
+	}
+	return NetworkIsFixed(c.nodes, "the services, their networks or their published ports change")
+}
+
+// changesFirewall reports whether a request opens or closes a port of its service for other machines.
+func (f facts) changesFirewall(want plan.Request) bool {
+	var present []string
+	if now := f.now[want.App.Name]; now != nil && now.Seen.First() != nil {
+		present = openPorts(app.PortsOf(now.Seen.First().Config))
+	} else if before := f.change.known.Services[want.App.Name]; before != nil {
+		present = before.Open
+	}
+	return !slices.Equal(present, openPorts(want.App.Ports))
+}
+
+func openPorts(ports []app.Published) (open []string) {
+	for _, p := range ports {
+		if !p.Address.IsLoopback() {
+			open = append(open, p.Protocol+"/"+p.TargetText())
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(open)))
+}
+
+// NetworkIsFixed returns inventory.ErrRefused if a node is offline. why says what needs a change of the stack's network.
+func NetworkIsFixed(nodes fleet.Fleet, why string) error {
+	if len(nodes.Offline()) == 0 {
+		return nil
+	}
+	return refuse("%s, but Incus changes no network while a node is offline: %s. Bring the node back, or remove it from the cluster",
+		why, inventory.Joined(nodes.Offline()))
+}

@@ -1,0 +1,181 @@
+package stack
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
+)
+
+// inVolume returns the top of a volume of shop, which a service has at /opt.
+func inVolume(key string, local ...renderer.File) place {
+	return place{volume: renderer.Volume{Name: key, Path: "/opt", Common: &renderer.CommonVolume{Owner: "shop", Key: key, Files: local}}, folder: "/"}
+}
+
+func inFolder(folder string) place {
+	return place{volume: renderer.Volume{Path: "/opt"}, folder: folder}
+}
+
+func onNAS(share string) place {
+	return place{volume: renderer.Volume{Path: "/opt"}, folder: "/", share: share}
+}
+
+func readOnly(p place) place {
+	p.volume.ReadOnly = true
+	return p
+}
+
+func rowsFile(content string) renderer.File {
+	return renderer.File{Path: "/rows", Content: content, Mode: 0o644}
+}
+
+// serverWithInstances has the instance "writer", which sees a file in /opt, and the instance "idle".
+func serverWithInstances(t *testing.T) *incus.Client {
+	t.Helper()
+	server := incustest.New(incustest.WithExtensions("custom_volume_sftp"))
+	client := server.Client(t)
+	source := incus.InstanceSource{Type: "image", Fingerprint: server.AddImage("web", "1")}
+	for _, name := range []string{"writer", "idle"} {
+		op, err := client.CreateInstance(t.Context(), incus.InstancesPost{Name: name, Start: true, Source: source})
+		if err == nil {
+			err = op.Wait(t.Context())
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	server.Append("writer", "/opt/rows", "a")
+	return client
+}
+
+// remountOf returns the remount of /opt. The instance "idle" has the folder /empty, none has /destroyed, and "writer" has all others.
+func remountOf(from, to place) remount {
+	m := remount{service: "web", at: "/opt", from: from, to: to, dropped: to.folder == ""}
+	old := &inventory.Instance{Name: "writer", State: inventory.Running}
+	if from.folder == "/empty" {
+		old.Name = "idle"
+	}
+	if from.onServer() {
+		m.before.Devices = map[string]map[string]string{"data": {"type": "disk", "source": from.folder, "path": m.at}}
+	}
+	if from.folder != "/destroyed" {
+		m.old.Replicas = map[string]*inventory.Replica{"0": {Active: old}}
+	}
+	return m
+}
+
+// checkerWithVolumes returns a checker for shop on a server that has some of its volumes. The volume "imported" is to get a copy of /srv.
+func checkerWithVolumes(t *testing.T) *checker {
+	t.Helper()
+	client := serverWithInstances(t)
+	w := &checker{}
+	w.volumes = map[string]volume.Stored{}
+	w.written = map[string]string{"shop-imported": "imported"}
+	w.Input.Name = "shop"
+	w.Project = &compose.Project{Folders: map[string]string{"home": "~/data", "imported": "~/imported"}}
+	w.Storage = map[string]Storage{"imported": {From: "/srv"}}
+	w.deployment.Imports = []deploy.Import{{Volume: inVolume("imported").volume}}
+	w.now = Services{"shop-web": {summary: summary{Volumes: []string{"shop-used", "shop-used-empty"}}}}
+
+	importing := map[string]string{app.KeyImporting: "true"}
+	copied := map[string]string{app.KeyCopied: fmt.Sprintf(`{"/rows": %q}`, rowsFile("local").Digest())}
+	for key, v := range map[string]struct {
+		rows string
+		tags map[string]string
+	}{
+		"full": {rows: "a"}, "kept": {rows: "b"}, "web-0": {rows: "e"}, "empty": {}, "used-empty": {},
+		"copied": {"local", copied}, "edited": {"theirs", copied}, "unfinished": {"d", importing}, "used": {"c", importing},
+	} {
+		have := incus.StorageVolume{Name: "shop-" + key, Config: v.tags}
+		err := client.CreateStoragePoolVolume(t.Context(), incustest.DefaultPool, have)
+		if err == nil && v.rows != "" {
+			err = client.WriteStoragePoolVolumeFiles(t.Context(), incustest.DefaultPool, have.Name, []incus.VolumeFile{{Path: "/rows", Content: v.rows}})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		if w.isMounted(have.Name) {
+			have.UsedBy = []string{"/1.0/instances/shop-web"}
+		}
+		w.volumes[have.Name] = volume.Stored{StorageVolume: have, Place: inventory.Place{Pool: incustest.DefaultPool}}
+	}
+	w.server = reader{present: w.present, files: client}
+	return w
+}
+
+func TestWhichRemountWouldLeaveDataBehind(t *testing.T) {
+	const emptied, toFolder = "would be empty", "Data is not copied to the folder"
+	external := place{volume: renderer.Volume{Name: "photos", Path: "/opt", Existing: "photos"}, folder: "/srv/db"}
+	ofReplica := inVolume("full")
+	ofReplica.volume.Common = &renderer.CommonVolume{Owner: "shop-web", Key: "0"}
+	ready := checkerWithVolumes(t)
+	for _, c := range []struct {
+		what           string
+		from, to       place
+		refuses, warns string
+	}{
+		{"data gives way to a new volume", inVolume("full"), inVolume("new"), emptied, ""},
+		{"to an empty one", inVolume("full"), inVolume("empty"), emptied, ""},
+		{"to other local files", inVolume("full"), inVolume("new", rowsFile("other")), emptied, ""},
+		{"to the same content under another name", inVolume("full"), inVolume("new", renderer.File{Path: "/other", Content: "a", Mode: 0o644}), emptied, ""},
+		{"to a local copy of it", inVolume("full"), inVolume("new", rowsFile("a")), "", ""},
+		{"to a kept volume", inVolume("full"), inVolume("kept"), "", "Data is not copied to the volume"},
+		{"to one that a service has filled", inVolume("full"), inVolume("used"), "", ""},
+		{"to an import", inVolume("full"), inVolume("imported"), "", ""},
+		{"to an external volume", inVolume("full"), external, "", ""},
+		{"to a folder", inVolume("full"), inFolder("/srv"), "", toFolder},
+		{"to a share", inVolume("full"), onNAS("nas:/data"), "", toFolder},
+		{"to the root disk", inVolume("full"), place{}, "mount a named volume", ""},
+		{"the data of a replica, to the root disk", ofReplica, place{}, "keep the previous image", ""},
+
+		{"an empty volume gives way", inVolume("empty"), inVolume("new"), "", ""},
+		{"an empty one, to a folder", inVolume("empty"), inFolder("/srv"), "", ""},
+		{"an empty one, to the root disk", inVolume("empty"), place{}, "", ""},
+		{"one that is gone", inVolume("gone"), inVolume("new"), "", ""},
+		{"one with only copied files", inVolume("copied"), inVolume("new"), "", ""},
+		{"one with a copied file that a service has changed", inVolume("edited"), inVolume("new"), emptied, ""},
+		{"one that the service only reads", readOnly(inVolume("full")), inVolume("new"), "", ""},
+
+		{"a folder gives way to a new volume", inFolder("/srv"), inVolume("new"), emptied, ""},
+		{"to an empty one", inFolder("/srv"), inVolume("used-empty"), emptied, ""},
+		{"to the rest of a failed import", inFolder("/srv"), inVolume("unfinished"), emptied, ""},
+		{"to older data", inFolder("/srv"), inVolume("kept"), "would get the earlier data", ""},
+		{"to a volume that a service has filled", inFolder("/srv"), inVolume("used"), "", ""},
+		{"to its import", inFolder("/srv"), inVolume("imported"), "", ""},
+		{"to the import of another folder", inFolder("/mnt"), inVolume("imported"), "", ""},
+		{"to the import of its parent", inFolder("/srv/db"), inVolume("imported"), "would get /srv, but has /srv/db", ""},
+		{"to another folder", inFolder("/srv"), inFolder("/mnt"), "", toFolder},
+		{"to a share", inFolder("/srv"), onNAS("nas:/data"), "", toFolder},
+		{"to a local copy of its file", inFolder("/srv"), inVolume("new", rowsFile("a")), "", ""},
+		{"to a volume for ~", inFolder("/srv"), inVolume("home"), "write its absolute path", ""},
+		{"an empty folder, to a new volume", inFolder("/empty"), inVolume("new"), "", ""},
+		{"an empty folder, to another", inFolder("/empty"), inFolder("/mnt"), "", ""},
+		{"a folder that no instance shows", inFolder("/destroyed"), inVolume("new"), emptied, ""},
+		{"an external volume, to an import", external, inVolume("imported"), "", ""},
+		{"a share, to another", onNAS("nas:/data"), onNAS("nas:/new"), "", toFolder},
+		{"a folder that it only reads", readOnly(inFolder("/srv")), inVolume("new"), "", "Folder is no longer mounted"},
+		{"that folder, to its import", readOnly(inFolder("/srv")), inVolume("imported"), "", ""},
+		{"that folder, to another", readOnly(inFolder("/srv")), inFolder("/mnt"), "", ""},
+	} {
+		w := *ready
+		err := w.checkRemount(t.Context(), remountOf(c.from, c.to))
+
+		warns := strings.Join(each(w.found.warnings, func(one plan.Warning) string { return one.Title }), ", ")
+		if !says(err, c.refuses) || warns != c.warns {
+			t.Errorf("%s: it warns %q, and refuses with %v", c.what, warns, err)
+		}
+		if looks := len(w.found.folders) > 0; looks != (c.warns == toFolder && c.to.onServer()) {
+			t.Errorf("%s: the apply looks into the folder: %t", c.what, looks)
+		}
+	}
+}

@@ -1,0 +1,231 @@
+package stack
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/publish"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
+)
+
+// Forecast is what only a plan finds out about the work.
+type Forecast struct {
+	Services []rollout.Planned // with their present instances
+	Warnings Warnings
+	Problems []inventory.Problem // of the engine's checks
+}
+
+// Forecast also returns warnings after an error.
+func (w *Work) Forecast(ctx context.Context) (Forecast, error) {
+	c := &checker{facts: w.facts, deployment: w.Deployment, server: w.server}
+	services, problems, err := c.forecast(ctx)
+	return Forecast{Services: services, Warnings: c.found.warnings, Problems: problems}, err
+}
+
+func (c *checker) forecast(ctx context.Context) ([]rollout.Planned, []inventory.Problem, error) {
+	c.warnOfConflicts(ctx)
+	c.found.warnings.Add(c.placementNotice()...)
+	c.warnOfPermissions()
+	c.warnOfCopies(ctx)
+	c.warnOfUpgrades(ctx)
+
+	if err := c.checkBridges(ctx); err != nil {
+		return nil, nil, err
+	}
+	services, err := c.planAgain(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	c.warnOfGates(ctx, services)
+	if err := c.warnOfDowntime(ctx, services); err != nil {
+		return nil, nil, err
+	}
+
+	for n := range services {
+		services[n].Want.App.Upstreams = nil // they are all in the stack
+	}
+	all, err := c.server.engine.Preflight(ctx, services...)
+	bringsBridge := slices.ContainsFunc(c.deployment.Services, func(want plan.Request) bool { return c.lacksBridge(want.App) })
+	return services, slices.DeleteFunc(all, func(p inventory.Problem) bool {
+		return p.OfImage || (bringsBridge && errors.Is(p.Err, publish.ErrNoNetwork)) // the stack reads its images itself
+	}), err
+}
+
+// planAgain plans each service with its present instances.
+func (c *checker) planAgain(ctx context.Context) (services []rollout.Planned, err error) {
+	for _, want := range c.deployment.Services {
+		seen, err := c.server.engine.Observe(ctx, want.App.Name, inventory.App{})
+		if err != nil {
+			return nil, err
+		}
+		if c.lacksBridge(want.App) { // without the stack's network, the engine would check nothing else
+			want.App.Network = ""
+			want.Endpoint = nil
+			want.App.Devices = maps.Clone(want.App.Devices)
+			delete(want.App.Devices, "eth0")
+		}
+		if len(c.unread) > 0 {
+			want.App.Container.Args = nil // they need the image, about which the plan has a warning
+		}
+		p, err := plan.Of(Kind, want, seen)
+		if err != nil {
+			return nil, err
+		}
+		services = append(services, rollout.Planned{Want: want, Seen: seen, Plan: p})
+	}
+	return services, nil
+}
+
+func (c *checker) warnOfDowntime(ctx context.Context, services []rollout.Planned) error {
+	kind := c.change.Strategy.Kind
+	if kind == plan.StackRolling {
+		c.found.warnings.Add(c.change.rollingNotices()...)
+		return nil
+	}
+	if !c.change.GetsInstances() || c.change.losesData(c.present) {
+		return nil
+	}
+
+	var stopped, running, closed, caches []string
+	for _, s := range c.change.Services {
+		if c.change.StopsService(s) && s.before != nil {
+			stopped = append(stopped, s.Name)
+		} else if s.Want.KeepsRunning && !s.StaysStopped() {
+			running = append(running, s.Name)
+		}
+		if s.Want.KeepsRunning && !s.Want.StaysOpen && len(s.Want.App.Ports) > 0 {
+			closed = append(closed, s.Name)
+		}
+		if s.Want.RootDisk == plan.ResetDisk {
+			caches = append(caches, s.Name)
+		}
+	}
+	if len(stopped)+len(closed) == 0 && len(running) > 0 {
+		return nil
+	}
+	estimate, err := c.server.engine.EstimateDowntime(ctx, services...)
+	if err != nil {
+		return err
+	}
+
+	for _, u := range c.upgrades() {
+		estimate.Add(u.duration(), "to dump and load the databases of "+u.service)
+	}
+
+	names := strings.Join(stopped, ", ")
+	subject := fmt.Sprintf("Stack %q", c.Input.Name)
+	text := fmt.Sprintf("the update stops all services (%s), takes a restore point, and starts them again. "+
+		"If a service fails its health check, all versions and the volumes of the stack are restored.", names)
+	if kind == plan.StackRecreate && len(running) > 0 {
+		subject = fmt.Sprintf("A part of stack %q", c.Input.Name)
+		text = fmt.Sprintf("the update stops %s, takes a restore point, and starts the new versions. It leaves %s running",
+			cmp.Or(names, "no service"), strings.Join(running, ", "))
+		if len(closed) > 0 {
+			text += ", but closes the published ports of " + strings.Join(closed, ", ")
+		}
+		text += ". If a service fails its health check, all stop, and all versions and the volumes of the stack are restored."
+	}
+	if len(caches) > 0 {
+		text += fmt.Sprintf(" Without a volume, %s then may lose what is only in memory.", strings.Join(caches, ", "))
+	}
+	if kind == plan.StackReplace {
+		subject = fmt.Sprintf("A part of stack %q", c.Input.Name)
+		text = fmt.Sprintf("the update stops only %s, which can't touch data of this stack. The other services keep running, and no restore point is taken. "+
+			"After a failure, the old instances start again.", names)
+	}
+
+	title := subject + " will be down for " + estimate.About()
+	c.found.warnings.Add(plan.Warning{Title: title, Text: text + "\n\n" + estimate.String(), Kind: inventory.Downtime})
+	return nil
+}
+
+// lacksBridge reports whether the apply may have to create the bridge of an App.
+func (c *checker) lacksBridge(a renderer.App) bool {
+	return !c.deployment.Partial && !slices.ContainsFunc(c.deployment.Former, func(m network.Member) bool { return c.Network.On(m.Bridge).Name() == a.Network })
+}
+
+func (c *checker) checkBridges(ctx context.Context) error {
+	conflicts, err := c.Network.Check(ctx, c.server.engine.Incus, c.deployment.Layout)
+	for _, text := range conflicts {
+		c.found.warnings.Addf("Subnet is in use", "%s", text)
+	}
+	return err
+}
+
+// warnOfUpgrades says what each upgrade does, and how much space it needs.
+func (c *checker) warnOfUpgrades(ctx context.Context) {
+	for _, u := range c.upgrades() {
+		have, need := c.volumes[u.Volume.Name()], 2*u.size
+		text := fmt.Sprintf("service %s goes from PostgreSQL %s to %s. After the restore point, the old image dumps all databases and roles, and the new one "+
+			"loads them. Any error restores the old version with its data.", u.service, u.From, u.To)
+		if c.Policy.Rehearse {
+			text += " The upgrade first runs on a copy, while the stack serves."
+		}
+		if u.size > 0 {
+			text += fmt.Sprintf(" For %s of data, it needs about %s of free space, in pool %q and in volume %s.",
+				humanize.IBytes(u.size), humanize.IBytes(need), have.Pool, have.Name)
+		}
+		if free, err := c.server.engine.Incus.UseTarget(have.Node).GetStoragePoolFreeSpace(ctx, have.Pool); err == nil && free < need {
+			c.found.warnings.Addf("Update will fail", "pool %q has only %s free for the upgrade of %s. Free some space first.",
+				have.Pool, humanize.IBytes(free), u.service)
+		}
+		c.found.warnings.Addf("Database is upgraded", "%s", text)
+	}
+}
+
+// placementNotice says where the services run.
+func (f facts) placementNotice() []plan.Warning {
+	const title = "Placement"
+	if !f.spans {
+		var ruled []string
+		for _, s := range f.Project.Services {
+			if s.Deploy.Global || len(s.Deploy.Constraints) > 0 || s.Deploy.MaxPerNode > 0 {
+				ruled = append(ruled, "the placement of "+s.Name)
+			}
+		}
+		ruled = append(ruled, each(f.Project.Overlays, func(key string) string { return "the overlay network " + key })...)
+		if len(ruled) == 0 {
+			return nil
+		}
+		text := fmt.Sprintf("all replicas run on one server. So these have no effect: %s.", strings.Join(ruled, ", "))
+		if f.cluster != nil {
+			text += " To use all nodes, remove node."
+		}
+		return []plan.Warning{{Title: title, Text: text, Kind: inventory.Once}}
+	}
+	var lines []string
+	for _, s := range f.Project.Services {
+		lines = append(lines, s.Name+" on "+cmp.Or(strings.Join(f.placed.NodesOf(s.Name), ", "), "no node"))
+	}
+	changes := func(s ServiceChange) bool { return s.leavesNode() || s.Plan.Has(plan.Create, plan.Remove) }
+	if !slices.ContainsFunc(f.change.Services, changes) {
+		return nil
+	}
+	return append(f.crowdingNotices(), plan.Warning{Title: title, Text: fmt.Sprintf(
+		"%s. Local volumes are on %s. A port is published only on the nodes of its service.", strings.Join(lines, "; "), f.placed.Data)})
+}
+
+// crowdingNotices says why the replicas of a service share one node, if its file doesn't show that.
+func (f facts) crowdingNotices() (all []plan.Warning) {
+	for _, s := range f.Project.Services {
+		a, _ := f.appOf(s, f.images[s.Name])
+		if s.App.Replicas < 2 || len(a.Volumes) <= len(s.App.Volumes) || len(f.placed.NodesOf(s.Name)) != 1 {
+			continue
+		}
+		paths := each(a.Volumes[len(s.App.Volumes):], func(v renderer.Volume) string { return v.Path })
+		all = append(all, plan.Warning{Title: "Replicas share one node", Text: fmt.Sprintf("all replicas of %s run on the node with the data, "+
+			"because its image declares a volume at %s. If the service keeps nothing there, give it `tmpfs: [%[2]s]`.", s.Name, strings.Join(paths, ", "))})
+	}
+	return all
+}

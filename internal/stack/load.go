@@ -1,0 +1,49 @@
+package stack
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
+)
+
+// Draft is the arguments of a stack with its files.
+type Draft struct {
+	Arguments
+	Project *compose.Project
+
+	earlier earlierReadings
+}
+
+// Load reads the files of a stack. known has its present services, which an earlier release may have created.
+func Load(ctx context.Context, a Arguments, known Services) (*Draft, error) {
+	a.Input.Project = a.Network.Project
+	a.Input.Copied = known.adoptedFolders()
+	project, err := compose.Load(ctx, a.Input)
+	if err != nil {
+		return nil, err
+	}
+
+	d := &Draft{Arguments: a, Project: project}
+	d.earlier = d.readAsBefore(ctx, known)
+	return d, d.checkOverlay()
+}
+
+func (d *Draft) checkOverlay() error {
+	if d.Network.Uplink == "" {
+		return nil
+	}
+
+	for _, s := range d.Project.Services {
+		if s.App.Replicas > 1 {
+			return fmt.Errorf("service %q has several replicas, but on an overlay a service has one address. Run one replica, or remove uplink", s.Name)
+		}
+
+		public := slices.IndexFunc(s.App.Ports, isPublic)
+		if public >= 0 && d.Listen == "" {
+			return fmt.Errorf("service %q publishes %s, but an overlay can't use the server's addresses. Set listen_address", s.Name, s.App.Ports[public])
+		}
+	}
+	return nil
+}

@@ -1,0 +1,52 @@
+package stack
+
+import (
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+)
+
+// This file has what a proxy and the home network need to know about a service.
+
+// Addresses are those that the configuration gives to a service. They are empty if it has none.
+type Addresses struct {
+	MAC    string
+	Home   string
+	Leased bool // Home comes from DHCP
+}
+
+// AddressesOf returns those of the App of a service.
+func AddressesOf(a renderer.App) Addresses {
+	home := a.Container.Options.Network.Home
+	if home == nil {
+		return Addresses{MAC: a.Devices["eth0"]["hwaddr"]}
+	}
+	fixed, _, _ := strings.Cut(home.Address, "/")
+	return Addresses{MAC: a.Devices[launcher.HomeDevice]["hwaddr"], Home: fixed, Leased: fixed == ""}
+}
+
+// Addresses returns those of the service, with its present lease.
+func (s *Service) Addresses() Addresses {
+	config, _ := s.Config()
+	all := AddressesOf(config.App)
+	if i := s.Seen.First(); i != nil && all.Leased {
+		for _, a := range i.NICs[launcher.HomeDevice].Addresses {
+			if a.Family == "inet" && all.Home == "" {
+				all.Home = a.Address
+			}
+		}
+	}
+	return all
+}
+
+// Labels returns those of the service; see compose.Service.
+func (s ServiceChange) Labels() map[string]*string { return s.service.Labels }
+
+// LowestPort returns the lowest port that the service exposes; 0 for none. With a new image, only Work.LowestPort knows it.
+func (s ServiceChange) LowestPort() (port int, known bool) {
+	if !s.keepsImage() || s.before.Facts.Digest == "" {
+		return 0, false
+	}
+	return s.service.LowestPort(s.before.Facts), true
+}

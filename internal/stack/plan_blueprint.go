@@ -1,0 +1,163 @@
+package stack
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/placement"
+)
+
+// blueprint is all that decides how a service of the files becomes an App.
+type blueprint struct {
+	Arguments
+	Project *compose.Project
+	reading reading
+
+	formerServices Services // as the last refresh has found them
+	keys           volumeKeys
+	bridges        bridges
+
+	cluster   *Cluster // nil on a standalone server
+	placed    placement.Placement
+	addressed bool // see network.Access
+	spans     bool
+	reserved  []string // the names of abandoned instances on nodes that are still offline
+	lost      []string // see placement.Stack
+}
+
+// desired returns the configuration of a service with an image, and a description of its health check.
+func (b blueprint) desired(s compose.Service, image compose.Image) (plan.DesiredState, compose.Gate) {
+	a, gate := b.appOf(s, image)
+	want := plan.DesiredState{
+		App: a, Replicas: app.Replicas{Count: a.Replicas}, Rollout: b.Policy, OnFailure: cmp.Or(b.OnFailure, plan.Undo),
+		OfflineNodes: plan.FailOffline, FollowTag: b.FollowTags, Page: b.pageOf(s),
+	}
+	if len(b.placed.Waiting[s.Name]) > 0 {
+		want.OfflineNodes = plan.SkipOffline
+	}
+	b.replicate(s, &want)
+	b.timeChecks(s, &want)
+
+	if b.Network.Uplink != "" {
+		b.onOverlay(s.Name, &want)
+		maps.Copy(want.App.Devices["eth0"], s.NIC)
+	}
+	return want, gate
+}
+
+// overridden returns a service with the overrides that matter before its image does.
+func (b blueprint) overridden(s compose.Service) compose.Service {
+	o := b.Overrides[s.Name]
+	s.App.Health = cmp.Or(o.Health, s.App.Health)
+
+	s.App.Devices = maps.Clone(s.App.Devices)
+	maps.Copy(s.App.Devices, o.Devices)
+	s.App.HostPaths = maps.Clone(s.App.HostPaths)
+	maps.DeleteFunc(s.App.HostPaths, func(name string, _ renderer.HostPath) bool { return o.Devices[name] != nil })
+
+	if s.Deploy.Global && b.spans {
+		s.App.Replicas = len(b.nodesOfGlobal(s.Name))
+	}
+	return s
+}
+
+func (b blueprint) appOf(s compose.Service, image compose.Image) (a renderer.App, gate compose.Gate) {
+	o := b.Overrides[s.Name]
+	a, gate = b.overridden(s).WithImage(image)
+	b.dropCovered(&a, len(s.App.Volumes))
+	b.store(&a)
+
+	if b.Node != "" || b.cluster != nil {
+		a.Config["cluster.evacuate"] = "stop" // on another node, a service would lack its volumes and the other services
+	}
+	for key, value := range o.Config {
+		if key == renderer.SignalKey && a.Config[key] != "" {
+			value = a.Config[key] + "\n" + value
+		}
+		a.Config[key] = value
+	}
+	b.attach(s, &a)
+
+	a.Backup = b.Backup
+	a.Version = cmp.Or(o.Version, a.Version)
+	a.Profiles = b.Profiles
+	a.StoragePool = b.StoragePool
+	if usesSecrets(a) {
+		a.SecretsVersion = fmt.Sprint(b.SecretsVersion)
+	}
+	return a, gate
+}
+
+// usesSecrets reports whether an App has a value of secrets_wo.
+func usesSecrets(a renderer.App) bool {
+	texts := textsOf(a.Environment, a.Container.Options, a.Container.Command, a.Container.Args)
+	for _, f := range a.Files {
+		texts = append(texts, f.Content)
+	}
+	for _, share := range a.Container.Options.Shares {
+		texts = append(texts, share.Options...)
+	}
+	return slices.ContainsFunc(texts, renderer.HasPlaceholder)
+}
+
+// pageOf returns how the pages of a service are asked. The user's own check takes their place, unless the user has written both.
+func (b blueprint) pageOf(s compose.Service) page.Settings {
+	o := b.Overrides[s.Name]
+	switch {
+	case o.Page != nil:
+		return page.Settings{Mode: o.Page.Mode, Path: o.Page.Path, Host: cmp.Or(o.Page.Host, s.Page.Host), Ports: s.Page.Ports, Routed: s.Page.Routed}
+	case o.Health != nil:
+		return page.Settings{Mode: page.Off}
+	}
+	return s.Page
+}
+
+// timeChecks sets how often and how long the health of a service is checked. The arguments win over the files.
+func (b blueprint) timeChecks(s compose.Service, want *plan.DesiredState) {
+	o := b.Overrides[s.Name]
+	want.Health = cmp.Or(o.Checks, b.DefaultChecks)
+
+	want.Watch = plan.Watch{Timing: app.Timing{Interval: o.Interval}.Or(s.Timing), Restarts: s.Heals}
+
+	want.App.HealthTimeoutSet = o.HasTimeout || s.CheckTimeout > 0
+	if !o.HasTimeout {
+		want.Health.Timeout = cmp.Or(s.CheckTimeout, want.Health.Timeout)
+	}
+	if !b.HasDeadline {
+		want.Rollout.HealthyDeadline = max(want.Rollout.HealthyDeadline, s.Deadline+want.Rollout.MinHealthyTime)
+	}
+}
+
+// onOverlay gives a service a fixed address, the names of all services in /etc/hosts, and an endpoint for its ports.
+func (b blueprint) onOverlay(name string, want *plan.DesiredState) {
+	a := &want.App
+	addresses := b.Network.Addresses(each(b.Project.Services, func(s compose.Service) string { return s.Name }))
+	a.Devices["eth0"] = map[string]string{"type": "nic", "name": "eth0", "network": a.Network, "ipv4.address": addresses[name]}
+
+	a.Container.Hosts = slices.Clone(a.Container.Hosts)
+	for _, s := range b.Project.Services {
+		for _, alias := range s.Aliases {
+			a.Container.Hosts = append(a.Container.Hosts, renderer.Host{Name: alias, Address: addresses[s.Name]})
+		}
+	}
+
+	var public []app.Port
+	for _, p := range a.Ports {
+		for n := 0; n < p.Count && isPublic(p); n++ {
+			public = append(public, app.Port{Protocol: p.Protocol, Listen: p.Listen + n, Target: p.Target + n})
+		}
+	}
+	if len(public) > 0 {
+		want.Endpoint = &app.Endpoint{ListenAddress: b.Listen, Ports: public}
+	}
+	a.Ports = slices.DeleteFunc(slices.Clone(a.Ports), isPublic)
+}
+
+func isPublic(p app.Published) bool { return !p.Address.IsLoopback() }

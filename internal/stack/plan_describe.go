@@ -1,0 +1,173 @@
+package stack
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
+)
+
+// This file has what a plan shows of a change.
+
+// Descriptions says what happens to each service. It leaves out those to which nothing happens.
+func (c Change) Descriptions() map[string]string {
+	all := map[string]string{}
+	for _, s := range c.Services {
+		if text := s.describe(); text != "" {
+			all[s.Name] = text
+		} else if c.StopsService(s) {
+			all[s.Name] = "restart"
+		} else if c.tidies() != "" {
+			all[s.Name] = c.tidies()
+		}
+	}
+	return all
+}
+
+// describe says what happens to a service; empty for nothing.
+func (s ServiceChange) describe() string {
+	switch {
+	case s.Removed():
+		return "remove"
+	case s.StaysStopped() && s.NeedsStop():
+		return "stop"
+	case s.Want.StartsFirst() && !s.Plan.Has(plan.Replace):
+		return fmt.Sprintf("scale to %d", len(s.Want.ReplicaList()))
+	case s.Plan.Has(plan.Create) && !s.Plan.Has(plan.Replace):
+		return "create"
+	case s.Plan.Empty():
+		return ""
+	}
+	var keys []string
+	now := shortDigests(s.service.Keys)
+	for _, key := range slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(slices.Collect(maps.Keys(now)), maps.Keys(s.before.Keys))))) {
+		if now[key] != s.before.Keys[key] {
+			keys = append(keys, key)
+		}
+	}
+	if s.Want.App.SecretsVersion != s.before.Secrets {
+		keys = append(keys, "secrets_wo_version")
+	}
+	from, to := s.before.Version, s.Want.App.Version
+	if s.movedTag != nil {
+		from = s.movedTag.Present.String()
+		to = s.movedTag.Latest.String()
+		keys = append(keys, "the tag has moved")
+	}
+	text := "update in place"
+	if s.Plan.Has(plan.Replace) {
+		text = "replace"
+	} else if s.Plan.Has(plan.Start) {
+		text = "start"
+	}
+	if from != to {
+		text += fmt.Sprintf(" %s → %s", cmp.Or(from, "unknown"), cmp.Or(to, "unknown"))
+	}
+	if n := slices.IndexFunc(s.Plan.Tasks, func(t plan.Task) bool { return len(t.Reasons) > 0 }); len(keys) == 0 && n >= 0 {
+		keys = s.Plan.Tasks[n].Reasons
+	}
+	return strings.TrimSuffix(text+": "+strings.Join(keys, ", "), ": ")
+}
+
+// Notices returns the warnings about a plan with changes.
+func (c Change) Notices() []plan.Warning {
+	all := slices.Concat(c.modeNotices(), c.copyNotices(), c.warningsOf(c.Project.Notes), c.profileNotices())
+	if !c.applied() && c.RestorePoint != "" && (c.prior == nil || c.RestorePoint != c.prior.RestorePoint) {
+		all = append(all, plan.Warning{Title: "Argument has no effect", Text: "restore_point is only recorded, because the stack is new or imported. " +
+			"To return to it, remove it and apply. Then set it again."})
+	}
+	mounted := map[string]bool{}
+	for _, s := range c.Services {
+		for _, v := range s.Want.App.Volumes {
+			mounted[s.Want.VolumeName("0", v)] = true
+		}
+	}
+	for _, s := range c.Services {
+		if s.before == nil {
+			continue
+		}
+		for _, name := range s.before.Volumes {
+			if !mounted[name] {
+				mounted[name] = true
+				all = append(all, plan.Warning{Title: volume.Kept, Text: fmt.Sprintf("no service mounts volume %s any more. It is kept with its data. "+
+					"If you have renamed a service, a volume or a folder, the new one starts empty.", name)})
+			}
+		}
+		for _, w := range s.Plan.ManualChanges() {
+			all = append(all, plan.Warning{Title: w.Title, Text: fmt.Sprintf("service %s: %s", s.Name, w.Text)})
+		}
+	}
+	return all
+}
+
+// NameService adds the name of the service to the failure of an App.
+func (c Change) NameService(err error) {
+	var f *rollout.Failure
+	for _, s := range c.Services {
+		if errors.As(err, &f) && f.App == s.Want.App.Name {
+			f.Service = s.Name
+		}
+	}
+}
+
+// Summary says in one line what happens to the services, such as "replace cron, web; restart db".
+func (c Change) Summary() string {
+	services := map[string][]string{}
+	descriptions := c.Descriptions()
+	for _, name := range slices.Sorted(maps.Keys(descriptions)) {
+		verb := strings.TrimSuffix(strings.Fields(descriptions[name])[0], ":")
+		services[verb] = append(services[verb], name)
+	}
+	var parts []string
+	for _, verb := range slices.Sorted(maps.Keys(services)) {
+		parts = append(parts, verb+" "+strings.Join(services[verb], ", "))
+	}
+	return cmp.Or(strings.Join(parts, "; "), "no service changes")
+}
+
+func (c Change) warningsOf(notes []compose.Note) (all []plan.Warning) {
+	for _, note := range notes {
+		w := plan.Warning{Title: note.Title, Text: note.Text}
+		if !note.Mistake && !c.replaces(note.Limits) {
+			w.Kind = inventory.Once
+		}
+		all = append(all, w)
+	}
+	return all
+}
+
+// NoticesWithoutChange returns the notes that explain why an edit of the files plans no change.
+func (c Change) NoticesWithoutChange() []plan.Warning {
+	if !c.applied() { // an import doesn't know which notes the user has seen
+		return nil
+	}
+
+	return c.warningsOf(slices.DeleteFunc(slices.Clone(c.Project.Notes), func(n compose.Note) bool {
+		return n.Title != compose.Ignored && n.Title != compose.NotRead
+	}))
+}
+
+// profileNotices warns of a profile of the Compose files in the argument profiles.
+func (c Change) profileNotices() []plan.Warning {
+	meant := slices.DeleteFunc(slices.Clone(c.Project.Inactive), func(name string) bool { return name == "default" || !slices.Contains(c.Profiles, name) })
+	if len(meant) == 0 {
+		return nil
+	}
+
+	names := strings.Join(meant, ",")
+	return []plan.Warning{{Title: "Compose profile is not active", Text: fmt.Sprintf("the argument profiles names profiles of Incus, so the services "+
+		"of %s don't run. To run them, set variables = { COMPOSE_PROFILES = %[1]q } instead.", names)}}
+}
+
+// replaces reports whether a service gets a new instance in place of one that it has.
+func (c Change) replaces(service string) bool {
+	return slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return s.Name == service && s.Plan.Has(plan.Replace) })
+}

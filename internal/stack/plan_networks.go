@@ -1,0 +1,210 @@
+package stack
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strconv"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
+)
+
+// bridges has the bridge of each service, by the name of its App.
+type bridges map[string]network.Bridge
+
+// main returns the value of the attribute network.
+func (all bridges) main(n network.Network) string {
+	if len(all) > 0 {
+		n = n.On(slices.MinFunc(slices.Collect(maps.Values(all)), network.Bridge.Compare))
+	}
+	return n.Name()
+}
+
+// MainNetwork returns the name of the present main bridge, or of the overlay.
+func (all Services) MainNetwork(n network.Network) string { return all.bridges().main(n) }
+
+// MainNetwork returns the name of the main bridge after the change, or of the overlay.
+func (c Change) MainNetwork() string { return c.bridges.main(c.Network) }
+
+func (all Services) bridges() bridges {
+	found := bridges{}
+	for name, s := range all {
+		if s.Image != "" { // an interrupted creation leaves instances without a record
+			found[name] = s.Bridge
+		}
+	}
+	return found
+}
+
+// assignBridges sets p.bridges.
+func (p *planner) assignBridges() {
+	if p.Input.Overlay {
+		return
+	}
+	var groups []network.Group
+	for _, s := range p.Project.Services {
+		for len(groups) <= s.Segment.Index {
+			groups = append(groups, network.Group{})
+		}
+		g := &groups[s.Segment.Index]
+		g.Apps = append(g.Apps, s.App.Name)
+		g.Gateway = s.Segment.Gateway
+	}
+
+	former := p.known.Services.bridges()
+	p.bridges = network.Assign(groups, former)
+
+	for name, b := range p.bridges {
+		if old, exists := former[name]; exists && old != b {
+			p.Warnings.Addf("Services move to new bridges", "all services get new instances and addresses, because the networks or subnets of some change. "+
+				"Services that share no network don't reach each other. A firewall on the server must allow the bridges %s*.", network.Prefix)
+		}
+	}
+}
+
+// attach puts the App of a service on its bridge.
+func (b blueprint) attach(s compose.Service, a *renderer.App) {
+	a.Network = b.Network.On(b.bridges[a.Name]).Name()
+	own := maps.Clone(s.NIC)
+	if s.Segment.Address.IsValid() {
+		own["ipv4.address"] = s.Segment.Address.String()
+	}
+	if len(own) > 0 {
+		maps.Copy(own, map[string]string{"type": "nic", "name": "eth0", "network": a.Network})
+		a.Devices["eth0"] = own
+	}
+}
+
+func (b blueprint) access(s compose.Service) network.Access {
+	at := s.Segment
+	exact := at.Address.IsValid() || (at.Index == 0 && b.Input.Subnet.IsValid())
+	return network.Access{
+		Networks: at.Networks, Internal: at.Internal, Address: at.Address, Exact: exact,
+		Addressed: b.addressed, Pooled: s.Deploy.Pooled, Spare: b.hasSpareAddresses(s), Spans: b.spans, Plain: b.spans && at.Plain,
+	}
+}
+
+// hasSpareAddresses reports whether a new instance of a service can start beside the old one. On a cluster, replicas need that to change their nodes.
+func (b blueprint) hasSpareAddresses(s compose.Service) bool {
+	if s.Deploy.StartsFirst {
+		return true
+	}
+	if !b.spans || !s.Deploy.Pooled || s.Deploy.Global || s.Segment.Gateway.IsValid() { // a subnet of the user may have no room
+		return false
+	}
+	return !b.networkIsFixed() || cmp.Or(b.formerServices[s.App.Name], &Service{}).Spare
+}
+
+// member returns a service as a member of its bridge. Its aliases resolve to the instance first, to the one whose network that shares, or to
+// all its replicas. With fixed addresses, no name depends on an instance.
+func (r *record) member(first string, seen inventory.App) network.Member {
+	m := network.Member{App: r.Config.App.Name, Bridge: r.Summary.Bridge, Access: r.Access, Names: map[string]string{}}
+	lender := r.Config.App.Container.Options.Network.Joins
+	if want := r.Config.load(); m.Addressed && want.Replicas.PerNode {
+		first = m.App
+	} else if m.Addressed {
+		first = app.StableName(m.App, want.Replicas.Single(), "0")
+	}
+	if lender == "" {
+		m.Replicas = r.addresses(seen)
+		m.PerNode = r.Config.Replicas.PerNode
+	}
+	if m.Spare && !r.Config.Replicas.PerNode {
+		m.Reserved = r.possibleNames()
+	}
+	for n := 1; n < r.Config.Replicas.Count; n++ {
+		name := fmt.Sprint(m.App, "-", n)
+		m.Names[name] = name
+	}
+	for _, alias := range append([]string{first, cmp.Or(r.host(), first)}, r.Aliases...) {
+		m.Names[alias] = cmp.Or(lender, first)
+		if m.Pooled {
+			m.Names[alias] = alias
+		}
+	}
+	if lender != "" { // other bridges learn by themselves only the names that are no alias
+		m.Networks = maps.Clone(m.Networks)
+		for name, names := range m.Networks {
+			m.Networks[name] = append(slices.Clone(names), first)
+		}
+	}
+	return m
+}
+
+// possibleNames returns the names of the replicas of a service for any number of them, without those that another service has.
+func (r *record) possibleNames() []string {
+	a := r.Config.App
+	names := []string{a.Name}
+	for n := range compose.MaxReplicas {
+		names = append(names, app.StableName(a.Name, false, strconv.Itoa(n)))
+	}
+
+	return slices.DeleteFunc(names, func(name string) bool {
+		return name != a.Name && slices.ContainsFunc(r.Services, func(other string) bool { return compose.AppName(a.Stack, other) == name })
+	})
+}
+
+func (r *record) host() string {
+	if r == nil || !r.Access.Addressed {
+		return ""
+	}
+	return r.Config.App.Name
+}
+
+// Host returns the name that resolves to all replicas, on any node. It is empty if the service has only the name of its instance.
+func (s *Service) Host() string { return s.record.host() }
+
+// HostOf returns what Service.Host will be for a service that gets new instances.
+func (c Change) HostOf(s ServiceChange) string {
+	if !c.addressed {
+		return ""
+	}
+	return s.Want.App.Name
+}
+
+// addresses returns the value of network.Member.Replicas.
+func (r *record) addresses(seen inventory.App) map[string]netip.Addr {
+	want, all := r.Config.load(), map[string]netip.Addr{}
+	for _, replica := range want.ReplicaList() {
+		var address netip.Addr
+		if now := seen.Replicas[replica.Key]; now != nil && now.Active != nil {
+			leased, _ := netip.ParseAddr(now.Active.IPv4)
+			address = cmp.Or(inventory.FixedAddress(now.Active.Devices), leased)
+		}
+		all[app.StableName(want.App.Name, want.Replicas.Single(), replica.Key)] = address
+	}
+	return all
+}
+
+// Layout returns the network that the present instances need.
+func (all Services) Layout() (l network.Layout) {
+	for _, s := range all.Sorted() {
+		if i := s.Seen.First(); i != nil && s.record != nil {
+			l = append(l, s.record.member(i.Name, s.Seen))
+		}
+	}
+	return l
+}
+
+// NetworkMatches reports whether the bridges and their links suit the present instances. While a node is offline, no apply could repair them.
+func (all Services) NetworkMatches(ctx context.Context, e *rollout.Engine, n network.Network, on *Cluster) (bool, error) {
+	if len(on.Offline()) > 0 {
+		return true, nil
+	}
+
+	layout := all.Layout()
+	matches, err := n.Matches(ctx, e.Incus, layout, e.States)
+	if !matches || !slices.ContainsFunc(layout, func(m network.Member) bool { return m.Addressed }) {
+		return matches, err
+	}
+	return (&deploy.Links{Engine: e, Network: n}).Match(ctx)
+}

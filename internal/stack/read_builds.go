@@ -1,0 +1,221 @@
+package stack
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
+)
+
+// This file chooses the builds of the services that start on data which has outlived their instances.
+
+// Workload returns the services as package rollout records them.
+func (all Services) Workload(stack string) rollout.Workload {
+	w := rollout.Workload{Name: stack, IsStack: true, SharesNetwork: all.Layout().IsShared(stack)}
+	w.ImageOf = func(i *inventory.Instance) string { return cmp.Or(all[i.Tags.App], &Service{}).Image }
+	for _, s := range all.Sorted() {
+		w.Apps = append(w.Apps, s.Seen)
+	}
+	return w
+}
+
+// readPast returns what has run on the data, with the later one of its two histories. The second result is present.outside.
+func (c Change) readPast(ctx context.Context, e *rollout.Engine, now Services) (rollout.Past, *rollout.OutsideHistory, error) {
+	workload := now.Workload(c.Input.Name)
+	workload.Pools = c.pools(now)
+	names, err := c.formerApps(ctx, e, now)
+	if err != nil {
+		return rollout.Past{}, nil, err
+	}
+	for _, s := range c.Services {
+		names = append(names, s.Want.App.Name)
+	}
+	for _, name := range names {
+		workload.Apps = append(workload.Apps, inventory.App{Name: name})
+	}
+
+	past, err := e.ReadPast(ctx, workload)
+	hasVolumes := slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return len(s.Want.App.Volumes) > 0 })
+	backupDecides := c.RestoresBackup && hasVolumes && len(past.Volumes) == 0
+	if err != nil || backupDecides {
+		return past, nil, err
+	}
+	hasData, err := c.hasDataOutside(ctx, e)
+	if err != nil || !hasData {
+		return past, nil, err
+	}
+
+	outside, err := e.ReadOutside(ctx, workload)
+	past.History = workload.After(volume.NewestHistory(past.Volumes).OrNewer(outside.History))
+	return past, &outside, err
+}
+
+// formerApps returns the services of a destroyed stack whose replicas have left volumes. Those have the name of their App, but not of their stack.
+func (c Change) formerApps(ctx context.Context, e *rollout.Engine, now Services) (names []string, err error) {
+	if !now.Empty() {
+		return nil, nil
+	}
+	left, err := e.Volumes(c.pools(now)).Where(ctx, nil, volume.NamesOf(c.Input.Name), func(v volume.Stored) bool {
+		return slices.ContainsFunc(plan.ParseHistory(v.Config).Builds, func(b plan.Build) bool {
+			return b.Service != "" && v.Config[app.KeyApp] == c.Input.Name+"-"+compose.VolumeKey(b.Service)
+		})
+	})
+	for _, v := range left {
+		names = append(names, v.Config[app.KeyApp])
+	}
+	return names, err
+}
+
+// hasDataOutside reports whether a service can write to anything but the volumes of the stack.
+func (c Change) hasDataOutside(ctx context.Context, e *rollout.Engine) (bool, error) {
+	writes := func(s ServiceChange) bool { return follow.WritesOutside(s.Want.App) || c.joinsOtherStacks(s) }
+	if slices.ContainsFunc(c.Services, writes) {
+		return true, nil
+	}
+	return follow.ProfilesHoldData(ctx, e, c.Profiles)
+}
+
+// inheritedBuilds returns the digest that each image keeps, by its name. The services of one image get the same build.
+func (r reader) inheritedBuilds(ctx context.Context) (kept map[string]string, held Warnings, err error) {
+	kept = map[string]string{}
+	if len(r.past.Volumes) == 0 && r.outside == nil {
+		return kept, held, nil
+	}
+
+	for _, s := range r.Services {
+		name := s.Want.App.Image
+		last, tried, known := r.past.History.Before(s.Name, name)
+		_, promoted := r.past.History.For(s.Name, name)
+
+		exists := s.before != nil && promoted
+		pinned := exists || s.Want.Expected.Digest != "" || s.Want.Expected.Fingerprint != ""
+		if !known || pinned || r.restores() || kept[name] != "" {
+			continue
+		}
+		if last.Image != name && !follow.WritesOutside(s.Want.App) { // checkVersion has the rules for the data in volumes
+			continue
+		}
+
+		h := follow.Heir{Last: last, Tried: tried, SameName: last.Image == name, Follows: r.FollowTags, Written: r.Overrides[s.Name].Version}
+		h.Read(ctx, r.engine, Kind, name)
+		choice := h.Choose()
+		where := fmt.Sprintf(". In a stack, `version` is in overrides[%q]", s.Name)
+		if choice.Refusal != "" {
+			return nil, held, fmt.Errorf("service %q: %w: %s%s", s.Name, inventory.ErrRefused, choice.Refusal, where+r.howToForget())
+		}
+
+		kept[name] = choice.Digest
+		if choice.Held == follow.AwaitsRunningBuild {
+			where = ""
+		}
+		if choice.Held != "" {
+			held.Add(h.Warning(name, choice.Held+where))
+		}
+	}
+	return kept, held, nil
+}
+
+func (p present) howToForget() string {
+	if p.outside == nil || p.outside.Project == "" {
+		return ""
+	}
+	return ". If its data outside volumes is gone, run " + p.outside.HowToForget()
+}
+
+// restoredBuilds returns the build of each App in the restore point that the stack returns to.
+func (r reader) restoredBuilds(ctx context.Context) (map[string]string, error) {
+	if !r.restores() || len(r.now) == 0 {
+		return nil, nil
+	}
+
+	var apps []string
+	for _, s := range r.now.Sorted() {
+		apps = append(apps, s.Seen.Name)
+	}
+	points, err := r.engine.RestorePoints(ctx, r.Input.Name, apps...)
+
+	builds := map[string]string{}
+	for _, p := range points {
+		for _, s := range r.Services {
+			if then, _ := p.App(s.Want.App.Name); p.Name == r.RestorePoint && then.Image == s.Want.App.Image {
+				builds[then.Name] = then.Digest
+			}
+		}
+	}
+	return builds, err
+}
+
+// wayBack continues the refusal of an image with the latest restore point that has its data; empty for none.
+func (r reader) wayBack(ctx context.Context, s ServiceChange, image compose.Image) string {
+	now := r.now[s.Want.App.Name]
+	if now == nil || !image.Precedes(now.Facts.Database) {
+		return ""
+	}
+
+	points, _ := r.engine.RestorePoints(ctx, r.Input.Name, now.Seen.Name) // the refusal holds without them
+	for _, p := range points {
+		if then, _ := p.App(now.Seen.Name); then.Image == s.Want.App.Image {
+			return fmt.Sprintf(". Or return to the data from %s: set restore_point = %q", p.When(), p.Name)
+		}
+	}
+	return ""
+}
+
+// readImages returns what the image of each service says, and the errors of those that it can't read.
+func (r reader) readImages(ctx context.Context, kept map[string]string) (images map[string]compose.Image, unread []error, err error) {
+	server, err := r.engine.Incus.GetServer(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	restored, err := r.restoredBuilds(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	images = map[string]compose.Image{}
+	for _, s := range r.staying() {
+		a := s.Want.App
+		images[s.Name], err = r.imageOf(ctx, s, restored[a.Name], kept[a.Image], server.Environment.Architectures)
+		if err != nil {
+			unread = append(unread, fmt.Errorf("service %q: could not read the configuration of image %q: %w", s.Name, a.Image, err))
+		}
+	}
+	return images, unread, nil
+}
+
+// imageOf returns what the image of a service says. Only a new image needs the registry. restored and kept are digests, or empty.
+func (r reader) imageOf(ctx context.Context, s ServiceChange, restored, kept string, architectures []string) (compose.Image, error) {
+	name := s.Want.App.Image
+	if restored != "" {
+		if facts, err := r.readImage(ctx, name, restored, architectures); err == nil { // the server has it even if the registry doesn't
+			return facts, nil
+		}
+	}
+	if b := s.before; b != nil && b.Image == name && b.Facts.Digest != "" && s.movedTag == nil {
+		return b.Facts, nil
+	}
+	return r.readImage(ctx, name, cmp.Or(s.Want.Expected.Digest, kept), architectures)
+}
+
+func (r reader) readImage(ctx context.Context, name, digest string, architectures []string) (compose.Image, error) {
+	at, ok := image.RegistryName(name, r.engine.Remotes)
+	if !ok || r.engine.Registry == nil {
+		return compose.Image{}, errors.New("it is in no container registry")
+	}
+	at.Reference = cmp.Or(digest, at.Reference)
+	config, err := r.engine.Registry.Config(ctx, at, architectures...)
+	if err != nil {
+		return compose.Image{}, err
+	}
+	return compose.ImageOf(config), nil
+}

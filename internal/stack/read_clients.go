@@ -1,0 +1,80 @@
+package stack
+
+import (
+	"context"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
+)
+
+// This file tells a database from a client: a service that has such an image only for its programs, such as pg_dump.
+
+// isClient decides by the files. A script may start the server too, so the command alone proves nothing.
+func (c Change) isClient(s ServiceChange, facts compose.Image) bool {
+	if facts.Software == "" || !s.service.RunsNoServer(facts) {
+		return false
+	}
+
+	return !slices.ContainsFunc(dataFolders(s.service.App, facts), func(folder string) bool {
+		at, mounted := placeOf(s.service.App, folder)
+		return mounted && !at.volume.ReadOnly && !c.isOfServer(at, folder)
+	})
+}
+
+// dataFolders returns where the server of an image may have its data. PostgreSQL 18 has left the usual folder.
+func dataFolders(a renderer.App, facts compose.Image) []string {
+	if facts.IsPostgreSQL() {
+		return []string{dataFolder(a, facts), "/var/lib/postgresql/data"}
+	}
+	return append([]string{"/var/lib/mysql"}, facts.Volumes...)
+}
+
+// isOfServer reports whether a well-known database has the same place at a folder.
+func (c Change) isOfServer(at place, folder string) bool {
+	return slices.ContainsFunc(c.Project.Services, func(other compose.Service) bool {
+		its, _ := placeOf(other.App, folder)
+		return other.Database && its.holder() == at.holder() && its.folder == at.folder
+	})
+}
+
+// isProvenClient also looks into the anonymous volume that the service has got from its present image.
+func (r reader) isProvenClient(ctx context.Context, s ServiceChange, facts compose.Image) bool {
+	if !r.isClient(s, facts) {
+		return false
+	}
+	now := r.now[s.service.App.Name]
+	if now == nil || now.record == nil {
+		return true
+	}
+
+	old := now.record.Config.load().App
+	at, _ := placeOf(old, dataFolders(old, now.Facts)[0])
+	if !at.isAnonymous() {
+		return true
+	}
+	found, err := r.findData(ctx, at)
+	return err == nil && found == ""
+}
+
+// databaseOf returns what has written the data of a service that exists; zero for a client.
+func (c Change) databaseOf(s ServiceChange) version.Database {
+	if c.isClient(s, s.before.Facts) {
+		return version.Database{}
+	}
+	return s.before.Facts.Database
+}
+
+// deciderFor returns the service whose arguments decide on a new build for s. A client follows the database that has the same image.
+func (c Change) deciderFor(s ServiceChange) ServiceChange {
+	for _, other := range c.Services {
+		if other.before == nil || other.Removed() || other.Want.App.Image != s.Want.App.Image {
+			continue
+		}
+		if facts := other.before.Facts; c.isClient(s, facts) && !c.isClient(other, facts) {
+			return other
+		}
+	}
+	return s
+}

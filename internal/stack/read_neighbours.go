@@ -1,0 +1,94 @@
+package stack
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
+)
+
+// A restore point ends at its stack, but a shared network doesn't. This file finds who has data in common with a service.
+
+// neighbour is a service of another stack.
+type neighbour struct {
+	stack, service string
+	networks       map[string][]string // its names on each
+	isDatabase     bool
+}
+
+// withNeighbours returns the change with plan.Request.Neighbours.
+func (c Change) withNeighbours(now Services) Change {
+	if len(now) == 0 {
+		return c
+	}
+
+	others := neighboursIn(now.Sorted()[0].Seen.Project, c.Input.Name)
+	c.Services = each(c.Services, func(s ServiceChange) ServiceChange {
+		if !s.Removed() {
+			s.Want.Neighbours = c.neighboursOf(s, others)
+		}
+		return s
+	})
+	return c
+}
+
+func neighboursIn(project inventory.Project, stack string) (all []neighbour) {
+	for _, raw := range project.Instances {
+		owner := app.OwnerOf(raw.Config)
+		if owner == "" || owner == stack {
+			continue
+		}
+
+		if r, _ := parseRecord(raw.Config[app.KeyArguments]); r != nil { // its own stack reports a record that can't be read
+			isDatabase := r.Summary.Facts.Software != "" || compose.IsDatabaseImage(r.Summary.Image)
+			all = append(all, neighbour{stack: owner, service: r.Summary.Name, networks: r.Access.Networks, isDatabase: isDatabase})
+		}
+	}
+	return all
+}
+
+// neighboursOf errs towards more, because an application may have the address of its database in a secret or in a volume.
+func (c Change) neighboursOf(s ServiceChange, others []neighbour) (found plan.Neighbours) {
+	takesWrites := s.service.Database || c.leadsToData(s, map[string]bool{})
+	hosts := s.service.Hosts()
+	isCalled := func(name string) bool { return hosts[strings.ToLower(name)] && !c.hasAlias(name) }
+
+	for _, other := range others {
+		names := other.namesOn(s.service.Segment.Networks)
+		if len(names) == 0 {
+			continue
+		}
+
+		if takesWrites {
+			found.Clients = append(found.Clients, fmt.Sprintf("stack %q", other.stack))
+			found.OfDatabase = s.service.Database
+		}
+		if other.isDatabase || slices.ContainsFunc(names, isCalled) {
+			found.Stores = append(found.Stores, fmt.Sprintf("the data of %s in stack %q", other.service, other.stack))
+		}
+	}
+
+	if takesWrites && s.Want.KeepsRunning && len(s.Want.App.Ports) > 0 {
+		found.Clients = append(found.Clients, "open connections to the ports of "+s.Name)
+	}
+	return found
+}
+
+func (c Change) hasAlias(name string) bool {
+	return slices.ContainsFunc(c.Project.Services, func(s compose.Service) bool { return slices.Contains(s.Aliases, name) })
+}
+
+// namesOn returns the names under which a service on some networks reaches the neighbour.
+func (n neighbour) namesOn(networks map[string][]string) (names []string) {
+	for network := range networks {
+		if aliases, isOn := n.networks[network]; isOn {
+			names = append(names, aliases...)
+			names = append(names, compose.AppName(n.stack, n.service))
+		}
+	}
+	return names
+}

@@ -1,0 +1,105 @@
+package stack
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
+)
+
+// initFork matches the file with which PostgreSQL overwrites an unlogged table, unless it was shut down cleanly.
+var initFork = regexp.MustCompile(`/\d+/\d+_init$`)
+
+// withUnloggedStopped stops each PostgreSQL whose snapshot would lack rows if it were only frozen. No attribute of a plan depends on that.
+func (r reader) withUnloggedStopped(ctx context.Context) Change {
+	c := r.Change
+	if c.Strategy.Kind != plan.StackRecreate {
+		return c
+	}
+
+	c.Services = each(c.Services, func(s ServiceChange) ServiceChange {
+		if s.Want.KeepsRunning && r.mayHaveUnloggedTables(ctx, s) {
+			s.Want.KeepsRunning = false
+			s.Want.StaysOpen = false
+		}
+		return s
+	})
+	return c
+}
+
+// mayHaveUnloggedTables looks at the files, which needs no login, and finds all databases and tablespaces.
+func (r reader) mayHaveUnloggedTables(ctx context.Context, s ServiceChange) bool {
+	return slices.ContainsFunc(s.Want.App.Volumes, func(v renderer.Volume) bool {
+		found, err := r.files.FindAnyFile(ctx, incus.FileTree{Instance: s.FirstInstance()}, v.Path, initFork.MatchString)
+		return found != "" || err != nil
+	})
+}
+
+// database is what a change does to the database of a service. It is zero for any other service.
+type database struct {
+	upgrade  *upgrade // nil for none
+	newMajor bool
+	volumes  []string // those that it writes to
+}
+
+// checkVersion returns an error if a database gets data of another major version. A volume that is new to the service tells its own.
+func (r reader) checkVersion(ctx context.Context, s ServiceChange, a renderer.App, facts compose.Image) (d database, err error) {
+	if r.isProvenClient(ctx, s, facts) {
+		return d, nil
+	}
+
+	d.upgrade, err = r.planUpgrade(ctx, s, a, facts)
+	if err != nil {
+		return d, err
+	}
+	d.newMajor = d.upgrade != nil
+
+	var before []compose.Image
+	last := s.before
+	if now := r.now[a.Name]; now != nil && now.record != nil {
+		last = now // the state is older if an apply was killed
+	}
+	if last != nil && d.upgrade == nil {
+		before = append(before, last.Facts)
+	}
+
+	for _, v := range a.Volumes {
+		if v.Common == nil || v.ReadOnly || facts.Software == "" {
+			continue
+		}
+		isNew := s.before == nil || !slices.Contains(s.before.Volumes, v.Common.Name())
+		if isNew {
+			software, release, _ := strings.Cut(r.volumes[v.Common.Name()].Config[app.KeyData], " ")
+			before = append(before, compose.Image{Database: version.Database{Software: software, Version: release}})
+		}
+		d.volumes = append(d.volumes, v.Common.Name())
+	}
+
+	for _, data := range before {
+		d.newMajor = d.newMajor || data.CheckStep(s.Name, facts, "") != nil
+		if err := data.CheckStep(s.Name, facts, r.Overrides[s.Name].Version); err != nil && !r.restores() {
+			if r.consents(s.Name, facts.Database) && data.Precedes(facts.Database) {
+				return d, fmt.Errorf("the data is from PostgreSQL %s, and an upgrade needs its instance. "+
+					"First apply with the old image, and then upgrade", data.Version)
+			}
+			return d, err
+		}
+	}
+	return d, nil
+}
+
+// leavesMajor reports whether an image has another major version of a database than the volumes of an App.
+func (p present) leavesMajor(a renderer.App, facts compose.Image) bool {
+	return slices.ContainsFunc(a.Volumes, func(v renderer.Volume) bool {
+		software, release, _ := strings.Cut(p.volumes[v.Common.Name()].Config[app.KeyData], " ")
+		return version.Database{Software: software, Version: release}.Refusal(facts.Database, "", "") != ""
+	})
+}

@@ -1,0 +1,308 @@
+package stack
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
+)
+
+// requests is what the engine and package deploy have to do for a change.
+type requests struct {
+	deployment deploy.Stack
+	remounts   []remount
+	storage    storagePlan
+	warnings   Warnings
+}
+
+// serviceRequest is the part of one service in requests.
+type serviceRequest struct {
+	want     plan.Request
+	record   *record
+	copied   map[string]map[string]string // what each of its volumes will have got; see record.Copied
+	warnings Warnings
+}
+
+// requests is the one function that makes the requests of a stack, for a plan and for an apply.
+func (f facts) requests() requests {
+	d := deploy.Stack{Network: f.Network, Former: f.now.Layout(), Pools: f.pools(f.now)}
+	if f.cluster != nil {
+		d.OnCluster = true
+		d.Partial = f.change.givesUpNode() || len(f.lost) > 0
+		d.Fenced = f.fencedNodes()
+	}
+
+	var warnings Warnings
+	copied := map[string]map[string]string{}
+	for order, s := range f.change.staying() {
+		q := f.requestOf(order, s)
+		d.Services = append(d.Services, q.want)
+		d.Layout = append(d.Layout, q.record.member(s.Plan.Tasks[0].Instance, f.services[s.Name].now.Seen))
+		if s.IsStopped() {
+			d.Stopped = append(d.Stopped, s.Want.App.Name)
+		}
+		maps.Copy(copied, q.copied)
+		warnings.Add(q.warnings...)
+	}
+	for _, s := range slices.Backward(f.change.leaving(f.now)) {
+		d.Services = slices.Insert(d.Services, firstUser(d.Services, s.Seen.Name), f.removalOf(s)) // a rollback starts them in this order
+	}
+
+	remounts, shifts := f.findRemounts(d.Services)
+	warnings.Add(shifts...)
+	storage := f.planStorage(d.Services, remounts)
+	d.Imports = storage.imports
+	d.Tags = f.volumeTags(copied, storage.imports)
+
+	if importsInDowntime(d.Imports) { // such a volume has no data before the stop
+		for n := range d.Services {
+			d.Services[n].Rollout.Rehearse = false
+		}
+	}
+	return requests{deployment: d, remounts: remounts, storage: storage, warnings: warnings}
+}
+
+func importsInDowntime(all []deploy.Import) bool {
+	return slices.ContainsFunc(all, func(i deploy.Import) bool { return i.Stopped })
+}
+
+// volumeTags returns deploy.Stack.Tags.
+func (f facts) volumeTags(copied map[string]map[string]string, imports []deploy.Import) map[string]map[string]string {
+	all := map[string]map[string]string{}
+	tag := func(name, key, value string) {
+		if all[name] == nil {
+			all[name] = map[string]string{}
+		}
+		all[name][key] = value
+	}
+
+	for _, s := range f.change.staying() {
+		for _, name := range f.services[s.Name].database.volumes {
+			tag(name, app.KeyData, f.images[s.Name].Software+" "+f.images[s.Name].Version)
+		}
+	}
+	for name, digests := range copied {
+		text, _ := json.Marshal(digests) // can't fail for strings
+		tag(name, app.KeyCopied, string(text))
+	}
+
+	for name := range f.volumes {
+		if f.isMounted(name) || f.Project.Mounts(name) { // an apply may have been killed after its commit
+			tag(name, app.KeyImporting, "")
+		}
+	}
+	for _, i := range imports {
+		if i.Stopped {
+			tag(i.Volume.Common.Name(), app.KeyImporting, "")
+		}
+	}
+	return all
+}
+
+func (f facts) requestOf(order int, s ServiceChange) serviceRequest {
+	now, image := f.services[s.Name].now, f.images[s.Name]
+	if s.StaysStopped() {
+		return f.requestOfStopped(order, s, now)
+	}
+
+	want := s.Want
+	want.DesiredState, _ = f.desired(*s.service, image)
+	s.roll(&want)
+	record := f.newRecord(*s.service, order, image, want.DesiredState)
+	record.Arguments = f.Packed
+
+	want.Arguments = record.text()
+	want.RestorePoint = s.Want.RestorePoint
+	want.Ended = now.Ended
+	want.Prior = f.priorOf(s, now)
+	want.Expected = f.expectedOf(s)
+	want.LastRan = f.lastRan(s, want)
+	want.Start = plan.Startup{
+		Listens: s.service.Listens(image), Loose: s.service.Loose, Retry: s.service.Retry, Tries: want.Start.Tries, Patience: f.patience(s, now, want.App),
+		Empty: f.Overrides[s.Name].StartEmpty, Accepts: f.Overrides[s.Name].Version,
+	}
+	want.App.Variables = f.Secrets
+
+	q := f.placeVolumes(want, record.Copied)
+	q.record = record
+	if image.Digest != "" && f.overridden(*s.service).Unguarded(image) {
+		q.warnings.Addf("VPN without a health check", "the services on the network of %s may start before its tunnel is up, and then connect directly. "+
+			"Give it a health check with a command that passes only when the tunnel works.", s.Name)
+	}
+	return q
+}
+
+func (f facts) priorOf(s ServiceChange, now *Service) plan.Prior {
+	prior := s.Want.Prior
+	prior.New = now.Seen.First() == nil
+	if now.Rendered != nil {
+		prior.Config = new(now.record.Config.load())
+		prior.Config.App = f.withFormerSecrets(prior.Config.App)
+	}
+	return prior
+}
+
+// expectedOf returns what the plan has promised of a service.
+func (f facts) expectedOf(s ServiceChange) plan.Expected {
+	expected := s.Want.Expected
+	if expected.Fingerprint == "" && !f.change.restores() {
+		expected.Digest = cmp.Or(expected.Digest, f.images[s.Name].Digest) // the tag may move at any time
+	}
+	if f.change.prior == nil { // an interrupted creation may have left instances that the plan doesn't know
+		return expected
+	}
+
+	expected.Instances = s.Plan.Instances()
+	expected.Generations = map[string]int{}
+	for _, t := range s.Plan.Tasks {
+		expected.Generations[t.Replica.Key] = t.Generation
+	}
+	return expected
+}
+
+// patience returns when a service fails because the retries of its healthcheck are used up, as in Docker. It returns 0 if that could cut a
+// migration short, or if the check or the deadline is not that of the file.
+func (f facts) patience(s ServiceChange, now *Service, a renderer.App) time.Duration {
+	const margin = 5 * time.Second // Docker's interval doesn't include the checks themselves
+	if s.service.GivesUp == 0 || f.HasDeadline || f.mayMigrate() {
+		return 0
+	}
+
+	hasCommand := a.Health != nil && a.Health.Exec != nil
+	if f.Overrides[s.Name].Health != nil || !hasCommand || a.Health.Exec.Listens != 0 {
+		return 0
+	}
+
+	last := 0
+	if i := now.Seen.First(); i != nil {
+		last, _ = strconv.Atoi(i.Config[app.KeyStartup])
+	}
+	return max(s.service.GivesUp, 2*time.Duration(last)*time.Second) + margin
+}
+
+// mayMigrate reports whether any image is new to the data.
+func (f facts) mayMigrate() bool {
+	hasData := f.change.prior != nil || len(f.volumes) > 0 || f.imports()
+	return hasData && slices.ContainsFunc(f.change.Services, func(s ServiceChange) bool { return !s.Removed() && !s.keepsImage() })
+}
+
+// requestOfStopped has the configuration of the present instances, with what belongs to the whole stack.
+func (f facts) requestOfStopped(order int, s ServiceChange, now *Service) serviceRequest {
+	want := s.Want
+	want.DesiredState = now.record.Config.load()
+	want.Rollout = f.Policy
+	want.App.Backup = f.Backup
+	want.RestorePoint = s.Want.RestorePoint
+	want.Prior = f.priorOf(s, now)
+	want.Expected = plan.Expected{}
+
+	kept := *now.record
+	kept.Arguments = f.Packed
+	kept.Digest = f.Project.Digest
+	kept.Services = each(f.Project.Services, func(other compose.Service) string { return other.Name })
+	kept.Summary.Order = order
+	kept.Config = storeConfig(want.DesiredState)
+	want.Arguments = kept.text()
+	want.App = f.withFormerSecrets(want.App)
+
+	q := f.placeVolumes(want, nil)
+	q.record = &kept
+	return q
+}
+
+// removalOf returns a request without replicas.
+func (f facts) removalOf(s *Service) plan.Request {
+	want := plan.Request{Prior: plan.Prior{App: s.Seen}, Ended: s.Ended}
+	want.App = renderer.App{AppSpec: renderer.AppSpec{Name: s.Seen.Name, Type: compose.AppType, Owner: f.Input.Name}}
+	want.Health = f.DefaultChecks
+	if s.record != nil {
+		want.DesiredState = s.record.Config.load()
+		want = f.placeVolumes(want, nil).want
+		want.App = f.withFormerSecrets(want.App)
+		want.Prior.Config = new(want.DesiredState)
+	}
+
+	want.Replicas = app.Replicas{}
+	want.Nodes = nil
+	want.Node = cmp.Or(f.placed.Data, want.Node)
+	want.App.Replicas = 0
+	want.Rollout = f.Policy
+	want.Endpoint = nil
+	want.App.Ports = nil
+	want.App.Upstreams = nil
+	return want
+}
+
+// firstUser returns the position of the first service that has depended on an App, or else the end.
+func firstUser(wants []plan.Request, name string) int {
+	for n, want := range wants {
+		if want.Prior.Config != nil && slices.Contains(want.Prior.Config.App.Named(), name) {
+			return n
+		}
+	}
+	return len(wants)
+}
+
+// withFormerSecrets gives the secrets to the App of an instance that exists. Its check can't run if it needs a secret that has changed since.
+func (b blueprint) withFormerSecrets(a renderer.App) renderer.App {
+	a.Variables = b.Secrets
+	if a.Health == nil || a.Health.Exec == nil {
+		return a
+	}
+
+	probe := a.Health.Exec
+	command := strings.Join(probe.Command, " ")
+	if !renderer.HasPlaceholder(command) {
+		return a
+	}
+	rotated := a.SecretsVersion != "" && a.SecretsVersion != fmt.Sprint(b.SecretsVersion)
+	if !rotated && !renderer.HasPlaceholder(a.Reveal(command)[0]) {
+		return a
+	}
+
+	if probe.Listens != 0 {
+		a.Health = &renderer.Health{TCP: &renderer.TCPProbe{Port: probe.Listens}}
+		return a
+	}
+	a.Health = nil
+	a.IgnoresImageCheck = true
+	return a
+}
+
+// fencedNodes returns the nodes that have instances before or after the change, if those get a fence.
+func (f facts) fencedNodes() (nodes []string) {
+	if !f.addressed {
+		return nil
+	}
+
+	for _, n := range f.cluster.Nodes {
+		hasInstances := f.now.any(func(s *Service) bool { return slices.Contains(s.Nodes(), n.Name) })
+		if hasInstances || len(f.placed.ServicesOn(n.Name)) > 0 {
+			nodes = append(nodes, n.Name)
+		}
+	}
+	return nodes
+}
+
+// lastRan returns plan.Request.LastRan.
+func (p present) lastRan(s ServiceChange, want plan.Request) map[string]plan.Build {
+	last, known := p.past.History.For(s.Name, want.App.Image)
+	if !known {
+		return nil
+	}
+	all := map[string]plan.Build{}
+	for _, r := range want.ReplicaList() {
+		all[r.Key] = last
+	}
+	return all
+}

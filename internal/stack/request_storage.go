@@ -1,0 +1,177 @@
+package stack
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
+)
+
+// This file applies the argument volumes.
+
+// storageOf returns the settings of a volume that has been through store.
+func (f facts) storageOf(v renderer.Volume) Storage {
+	key := f.written[v.Common.Name()]
+	s := f.Storage[key]
+	if s.From == FromDocker {
+		s.From = cmp.Or(f.Project.InDocker[key], FromDocker)
+	}
+
+	s.From = cmp.Or(s.From, v.Common.Folder)
+	s.Written = cmp.Or(s.Written, v.Common.Folder)
+	return s
+}
+
+// storagePlan is what the new volumes start with.
+type storagePlan struct {
+	imports  []deploy.Import
+	warnings Warnings
+	refusal  error
+}
+
+func (f facts) planStorage(wants []plan.Request, remounts []remount) (p storagePlan) {
+	mounted := map[string]renderer.Volume{}
+	for _, want := range wants {
+		for _, v := range want.App.Volumes {
+			if v.Common == nil || len(want.ReplicaList()) == 0 {
+				continue
+			}
+			if !v.ReadOnly || !f.change.isWritten(v.Common.Name()) {
+				mounted[f.written[v.Common.Name()]] = v
+			}
+		}
+	}
+
+	for _, key := range slices.Sorted(maps.Keys(f.Storage)) {
+		if err := f.checkKey(key, mounted); err != nil {
+			return storagePlan{refusal: err}
+		}
+	}
+
+	for _, key := range slices.Sorted(maps.Keys(mounted)) {
+		for _, s := range f.sourcesOf(mounted[key]) {
+			one := f.planVolume(mounted[key], s, remounts)
+			p.imports = append(p.imports, one.imports...)
+			p.warnings.Add(one.warnings...)
+			if one.refusal != nil {
+				return storagePlan{warnings: p.warnings, refusal: one.refusal}
+			}
+		}
+	}
+	return f.expectingData(p)
+}
+
+// checkKey returns an error unless an element of the argument can take effect. mounted has the volumes by their keys.
+func (f facts) checkKey(key string, mounted map[string]renderer.Volume) error {
+	if mounted[key].Common != nil || len(f.unread) > 0 {
+		return nil
+	}
+
+	s, inner := f.Storage[key], f.innerVolumes()
+	at := slices.IndexFunc(inner, func(v dataPath) bool { return v.key() == key })
+	switch {
+	case at < 0:
+		return refuse("volumes has %q, but the stack has no such volume. It has: %s", s.Written,
+			strings.Join(each(slices.Sorted(maps.Keys(mounted)), f.asWritten), ", "))
+	case inner[at].onServer():
+		return refuse("volumes has %q, but that is %s, which no import changes. To make it a part of a volume, set %s", s.Written, inner[at].place,
+			compose.AdoptLine(append(slices.Clone(f.Input.Adopted), inner[at].top())))
+	case s.Size != "" || s.Pool != "":
+		return refuse("volumes has %q, which is a folder in %s. Move its size and pool to %q", s.Written, inner[at].place,
+			f.asWritten(f.written[inner[at].holder()]))
+	}
+	return nil
+}
+
+// asWritten returns how the argument names the volume with a key.
+func (b blueprint) asWritten(key string) string { return cmp.Or(b.Project.Folders[key], key) }
+
+func (f facts) awaitsBackup() bool {
+	lacksData := f.now.Empty() || f.change.losesData(f.present)
+	return f.RestoresBackup && !f.change.isRestored && lacksData && len(f.volumes) == 0
+}
+
+const whereData = "Folders and volumes"
+
+// planVolume is planStorage for one source of a volume.
+func (f facts) planVolume(v renderer.Volume, s source, remounts []remount) (p storagePlan) {
+	name := v.Common.Name()
+	folder := f.Project.Folders[f.written[name]] // the relative path for which it stands, if any
+	mustWait := slices.ContainsFunc(f.sourcesOf(v), func(one source) bool { return one.From != "" && f.writesTo(one.From, name, remounts) })
+
+	switch have, exists := f.volumes[name]; {
+	case exists && s.Pool != "" && s.Pool != have.Pool:
+		p.refusal = refuse("volume %s is in pool %q, and stays there. To move it, destroy the stack, which keeps its volumes, "+
+			"run `incus storage volume move %[2]s/%[1]s %[3]s/%[1]s`, and apply again", name, have.Pool, s.Pool)
+	case have.Config[app.KeyRestoring] != "":
+	case s.From == FromDocker:
+		p.refusal = refuse("import_from of %q is %q, but that is only for a named volume. Write the absolute path of its folder", s.Written, FromDocker)
+	case s.From != "" && f.isUnfinished(have), s.From != "" && !exists && mustWait:
+		return f.importStopped(deploy.Import{Volume: v, From: s.From, Inside: s.inside, Top: s.top, Exists: exists}, s.Written)
+	case f.isUnfinished(have):
+		p.warnings.Addf("Import is unfinished", "volume %s has what the import of a failed update has copied, which may be outdated or incomplete. "+
+			"To copy again, set import_from. To start empty, give the volume another name.", name)
+	case exists && s.From != "" && (f.keys.kept[name] || !strings.Contains(have.Config[app.KeyImported], "from "+s.From+" at ")):
+		p.warnings.Addf("Nothing is imported", "volume %s exists, so %s is not read. Its last import: %s. To import, destroy the stack, and rename the volume "+
+			"with `incus storage volume rename %s %[1]s old-%[1]s`.", name, s.From, cmp.Or(have.Config[app.KeyImported], "none"), have.Pool)
+	case exists && folder != "" && f.keys.kept[name]:
+		p.warnings.Addf(whereData, "%s is the existing volume %s, not a folder of the server.", folder, name)
+	case exists && f.keys.kept[name] && f.change.prior == nil && !f.change.isRestored:
+		p.warnings.Addf("Existing data is used", "the new stack starts on volume %s, which an earlier stack of this name has left. "+
+			"To start empty, first run `incus storage volume delete %s %[1]s`.", name, have.Pool)
+	case exists, f.awaitsBackup():
+	case slices.Contains(f.missingArchives, s.From):
+		p.refusal = refuse("import_from of %q is %s, but the machine that runs Terraform has no such file", s.Written, s.From)
+	case s.From != "":
+		p.imports = append(p.imports, deploy.Import{Volume: v, From: s.From, Inside: s.inside, Top: s.top})
+		what := "the new volume " + name
+		if s.inside != "" {
+			what = "a folder in " + what
+		}
+		text := fmt.Sprintf("%s is %s, and gets only a copy of %s. Stop all that uses the source before the apply.", s.Written, what, s.From)
+		if s.top != "" {
+			text += " " + goesStale
+		}
+		p.warnings.Addf(whereData, "%s", text)
+	case folder != "" && len(v.Common.Files) == 0:
+		p.warnings.Addf(whereData, "%s is the new volume %s, and starts empty. To use a folder of the server, write its absolute path. "+
+			"To bring data in, set import_from in `volumes`.", folder, name)
+	case folder != "":
+		p.warnings.Addf(whereData, "%s is the new volume %s, and gets a copy of its files (%d). Nothing is copied back.", folder, name, len(v.Common.Files))
+	}
+	return p
+}
+
+// writesTo reports whether the present services may write to the source of an import. A link may give their folder another name.
+func (f facts) writesTo(source, holder string, remounts []remount) bool {
+	if deploy.IsArchive(source) || !f.change.GetsInstances() {
+		return false
+	}
+	return slices.ContainsFunc(f.writtenFolders(), func(folder string) bool { return overlap(folder, path.Clean(source)) }) ||
+		slices.ContainsFunc(remounts, func(m remount) bool { return m.from.onServer() && m.to.holder() == holder })
+}
+
+// importStopped plans an import for the downtime of the stack.
+func (f facts) importStopped(i deploy.Import, written string) (p storagePlan) {
+	i.Stopped = true
+	p.imports = []deploy.Import{i}
+
+	text := fmt.Sprintf("%s is volume %s, and gets a copy of %s while all services are stopped, which adds to the downtime. "+
+		"The source stays as it is, and a failed update returns to it.", written, i.Volume.Common.Name(), i.From)
+	if i.Top != "" {
+		text += " " + goesStale
+	}
+	if f.Policy.Rehearse {
+		text += " This update is not rehearsed, because the volume has no data before the stop."
+	}
+	p.warnings.Addf("Folder is copied into a volume", "%s", text)
+	return p
+}
