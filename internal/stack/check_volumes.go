@@ -59,7 +59,7 @@ func (c *checker) checkRemount(ctx context.Context, m remount) error {
 	case m.from.volume.ReadOnly:
 		if m.from.onServer() && m.to.inStack() && !c.isImported(m.to.volume) {
 			c.found.warnings.Addf("Folder is no longer mounted", "in service %s, %s becomes %s, which doesn't get the files of %s.",
-m.service, m.at, m.to, m.from)
+				m.service, m.at, m.to, m.from)
 		}
 		return nil
 	case m.dropped:
@@ -213,7 +213,7 @@ func (c *checker) warnOfLeftReplicas() {
 		}
 		if len(names) > 0 {
 			c.found.warnings.Addf(volume.Kept, "service %s loses the replicas with the volumes %s. "+
-"These are kept with their data, which no other replica gets.", 				s.Name, inventory.Joined(names))
+				"These are kept with their data, which no other replica gets.", s.Name, inventory.Joined(names))
 		}
 	}
 }
