@@ -22,7 +22,7 @@ type Client struct {
 	guard   func(context.Context) error
 	aside   bool             // requests don't count towards MaxConcurrency
 	now     func() time.Time // set by Cached
-	door    VolumeDoor       // nil for none
+	helper  VolumeHelper     // nil for none
 }
 
 // link is the state that all copies of a client share.

@@ -92,8 +92,8 @@ func (c *Client) WriteStoragePoolVolumeFiles(ctx context.Context, pool, volume s
 func (c *Client) connectVolume(ctx context.Context, pool, volume string) (client *sftp.Client, closeClient func(), err error) {
 	for try := 1; ; try++ {
 		client, closeClient, err = c.connectVolumeOnce(ctx, pool, volume)
-		if c.needsDoor(err) {
-			return c.connectThroughDoor(ctx, pool, volume)
+		if c.needsHelper(err) {
+			return c.connectThroughHelper(ctx, pool, volume)
 		}
 		if !errors.Is(err, io.ErrUnexpectedEOF) || try == 3 {
 			return client, closeClient, err

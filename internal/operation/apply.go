@@ -6,6 +6,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation/recovery"
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation/sandbox"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
@@ -74,8 +75,8 @@ const (
 	clusterStacks
 )
 
-// Request is what an apply has to do.
-type Request struct {
+// Goal is what an apply has to do.
+type Goal struct {
 	// Either Stack or App is set.
 	Stack *stack.Work
 	App   *plan.Request
@@ -85,16 +86,16 @@ type Request struct {
 }
 
 // apps returns the requests of the group. An App is a group of one.
-func (q Request) apps() []plan.Request {
+func (q Goal) apps() []plan.Request {
 	if q.Stack != nil {
 		return q.Stack.Deployment.Services
 	}
 	return []plan.Request{*q.App}
 }
 
-func (q Request) owner() string { return rollout.OwnerOf(q.apps()) }
+func (q Goal) owner() string { return rollout.OwnerOf(q.apps()) }
 
-func (q Request) kind() workloads {
+func (q Goal) kind() workloads {
 	switch {
 	case q.Stack == nil:
 		return allWorkloads
@@ -105,7 +106,7 @@ func (q Request) kind() workloads {
 }
 
 // hasTemporaries reports whether this apply, or an earlier one, may make anything temporary.
-func (q Request) hasTemporaries() bool {
+func (q Goal) hasTemporaries() bool {
 	if q.Stack != nil || q.SandboxLeft {
 		return true
 	}
@@ -115,7 +116,7 @@ func (q Request) hasTemporaries() bool {
 }
 
 // sandbox returns the sandbox for some requests of the group.
-func (q Request) sandbox(e *rollout.Engine, wants []plan.Request) sandbox.Sandbox {
+func (q Goal) sandbox(e *rollout.Engine, wants []plan.Request) sandbox.Sandbox {
 	s := sandbox.Sandbox{Engine: e, Wants: wants}
 	if q.Stack != nil {
 		s.Layout = q.Stack.Deployment.Layout
@@ -123,7 +124,7 @@ func (q Request) sandbox(e *rollout.Engine, wants []plan.Request) sandbox.Sandbo
 	return s
 }
 
-func (q Request) backupJob(e *rollout.Engine) *recovery.Job {
+func (q Goal) backupJob(e *rollout.Engine) *recovery.Job {
 	return &recovery.Job{Sandbox: q.sandbox(e, q.apps()), Intent: q.Backup}
 }
 
@@ -131,7 +132,7 @@ func (q Request) backupJob(e *rollout.Engine) *recovery.Job {
 type Report struct {
 	Work      *stack.Work      // of a stack: that of the request, or the one for its restored data
 	Results   []rollout.Result // one for each App; none if the rollout has not begun
-	Warnings  []plan.Warning
+	Warnings  app.Warnings
 	Committed bool  // the Apps are as requested, even if a later phase has failed
 	Err       error // the first failure; it contains a *rollout.Failure
 }
@@ -143,7 +144,7 @@ func (r Report) Remains() bool {
 
 // operation is an apply under way.
 type operation struct {
-	Request
+	Goal
 	Report
 	engine *rollout.Engine // it has the locks
 	backup *recovery.Job
@@ -159,7 +160,7 @@ type operation struct {
 }
 
 // Apply changes a stack, an App or an instance.
-func Apply(ctx context.Context, e *rollout.Engine, q Request) Report {
+func Apply(ctx context.Context, e *rollout.Engine, q Goal) Report {
 	e, ctx, release, err := lock(ctx, e, q.owner(), q.hasTemporaries(), q.apps())
 	if err != nil {
 		return Report{Work: q.Stack, Err: err}
@@ -167,9 +168,9 @@ func Apply(ctx context.Context, e *rollout.Engine, q Request) Report {
 	defer release()
 
 	if q.kind() == clusterStacks {
-		e = move.WithDoor(e, q.apps())
+		e = move.WithVolumeHelper(e, q.apps())
 	}
-	o := &operation{Request: q, engine: e, backup: q.backupJob(e)}
+	o := &operation{Goal: q, engine: e, backup: q.backupJob(e)}
 	o.Err = o.take(ctx, applyPhases)
 
 	o.Work = o.Stack
@@ -213,15 +214,6 @@ func lock(ctx context.Context, e *rollout.Engine, owner string, withOwner bool, 
 		releaseApps()
 		releaseOwner()
 	}, nil
-}
-
-// warn adds warnings to the report, each one once.
-func (r *Report) warn(warnings ...plan.Warning) {
-	for _, w := range warnings {
-		if !slices.Contains(r.Warnings, w) {
-			r.Warnings = append(r.Warnings, w)
-		}
-	}
 }
 
 // unchanged returns the error of a phase that has failed before it changed anything; nil if cause is nil.

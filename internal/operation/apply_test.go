@@ -15,12 +15,12 @@ import (
 )
 
 func TestWhichPhasesRun(t *testing.T) {
-	ofApp := Request{App: &plan.Request{}}
-	ofStack := Request{Stack: &stack.Work{}}
-	onCluster := Request{Stack: &stack.Work{Move: &move.Move{}}}
+	ofApp := Goal{App: &plan.Request{}}
+	ofStack := Goal{Stack: &stack.Work{}}
+	onCluster := Goal{Stack: &stack.Work{Move: &move.Move{}}}
 	for _, c := range []struct {
 		what    string
-		request Request
+		request Goal
 		fails   string
 		want    string
 	}{
@@ -40,7 +40,7 @@ func TestWhichPhasesRun(t *testing.T) {
 			}
 		}
 
-		err := (&operation{Request: c.request}).take(t.Context(), []phase{
+		err := (&operation{Goal: c.request}).take(t.Context(), []phase{
 			{run: noting("first")}, {run: noting("network"), of: stacks}, {run: noting("move"), of: clusterStacks},
 			{run: noting("tidy"), afterFailure: true}, {run: noting("last")},
 		})

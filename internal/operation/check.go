@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -12,7 +13,7 @@ import (
 )
 
 // Check returns the problems of a plan with backups, drills and rehearsals. apps has the plans of the request's Apps. It changes nothing.
-func Check(ctx context.Context, e *rollout.Engine, q Request, apps []rollout.Planned) ([]inventory.Problem, error) {
+func Check(ctx context.Context, e *rollout.Engine, q Goal, apps []rollout.Planned) ([]inventory.Problem, error) {
 	inherited, err := checkInheritance(ctx, e, q)
 	if err != nil {
 		return nil, err
@@ -28,8 +29,8 @@ func Check(ctx context.Context, e *rollout.Engine, q Request, apps []rollout.Pla
 		var more []inventory.Problem
 		more, err = job.CheckRehearsal(ctx)
 		for _, p := range more {
-			if rehearses && p.Kind == inventory.Once { // it limits what this rehearsal shows
-				p.Kind = inventory.Routine
+			if rehearses && p.Kind == app.Once { // it limits what this rehearsal shows
+				p.Kind = app.Routine
 			}
 			all = append(all, p)
 		}
@@ -37,7 +38,7 @@ func Check(ctx context.Context, e *rollout.Engine, q Request, apps []rollout.Pla
 	all = slices.Concat(all, unprotected(apps), otherStores(apps), otherWriters(apps), follow.VersionNotices(ctx, e, apps))
 	if rehearses {
 		all = append(all, inventory.Notice("Update is rehearsed", "the new version first starts in a sandbox, on a copy of the data. "+
-			"If it fails there, the old version is never stopped").As(inventory.Routine))
+			"If it fails there, the old version is never stopped").As(app.Routine))
 	}
 	if want.Rollout.DiscardsFailedData {
 		all = append(all, inventory.Notice("A rollback keeps no copy", "with rollout.keep_failed_data = false, a rollback discards what clients "+
@@ -118,7 +119,7 @@ func otherWriters(apps []rollout.Planned) []inventory.Problem {
 
 	found := notice("a rollback also takes back what these clients write during the update: %s")
 	if !slices.ContainsFunc(apps, func(a rollout.Planned) bool { return a.Want.Neighbours.OfDatabase }) { // most often a proxy
-		found.Kind = inventory.Routine
+		found.Kind = app.Routine
 	}
 	return []inventory.Problem{found}
 }

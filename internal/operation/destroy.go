@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation/recovery"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
@@ -30,7 +30,7 @@ type Removal struct {
 
 // Destroy deletes the Apps in reverse order, then all that is temporary, and then the network of a stack. It keeps the volumes with data. If it
 // fails, it can be called again. Errors contain a *rollout.Failure.
-func Destroy(ctx context.Context, e *rollout.Engine, q Removal) (warnings []plan.Warning, err error) {
+func Destroy(ctx context.Context, e *rollout.Engine, q Removal) (warnings app.Warnings, err error) {
 	e = new(*e)
 	e.HasHeir = q.Successor != nil && q.Successor.GetsData
 
@@ -74,7 +74,7 @@ func Destroy(ctx context.Context, e *rollout.Engine, q Removal) (warnings []plan
 	return append(warnings, kept...), nil
 }
 
-func destroyApps(ctx context.Context, e *rollout.Engine, q Removal) (warnings []plan.Warning, err error) {
+func destroyApps(ctx context.Context, e *rollout.Engine, q Removal) (warnings app.Warnings, err error) {
 	w := q.workload(ctx, e)
 	warnings, err = keepImages(ctx, e, w, q.Successor)
 	if err != nil {
@@ -98,7 +98,7 @@ func destroyApps(ctx context.Context, e *rollout.Engine, q Removal) (warnings []
 }
 
 // destroyRest returns the warnings about the volumes of a stack, which stay.
-func destroyRest(ctx context.Context, e *rollout.Engine, q Removal) ([]plan.Warning, error) {
+func destroyRest(ctx context.Context, e *rollout.Engine, q Removal) (app.Warnings, error) {
 	var pools []string
 	for _, a := range q.Apps {
 		pools = append(pools, a.MountedPools()...)

@@ -2,19 +2,18 @@ package operation
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation/recovery"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 // Halt stops the Apps that a destroy would delete, in the same order, and gives them a backup. If it fails, it can be called again. Errors
 // contain a *rollout.Failure.
-func Halt(ctx context.Context, e *rollout.Engine, q Removal, policy recovery.Policy) (warnings []plan.Warning, err error) {
+func Halt(ctx context.Context, e *rollout.Engine, q Removal, policy recovery.Policy) (warnings app.Warnings, err error) {
 	if q.Network != nil || q.HasTemporaries {
 		var release func()
 		e, ctx, release, err = e.LockOwner(ctx, q.Owner)
@@ -55,7 +54,7 @@ func haltServices(ctx context.Context, o *operation) error {
 			continue
 		}
 		warnings, err := o.engine.Halt(ctx, want.App.Name, want.Prior.App)
-		o.warn(warnings...)
+		o.Warnings.Add(warnings...)
 		if err != nil {
 			return err
 		}
@@ -77,9 +76,9 @@ func haltAgain(ctx context.Context, o *operation) error {
 			continue
 		}
 		warnings, err := o.engine.Halt(ctx, result.App.Name, result.App)
-		o.warn(warnings...)
+		o.Warnings.Add(warnings...)
 		if err != nil { // an error would taint a new stack
-			o.warn(plan.Warning{Title: "Cleanup incomplete", Text: fmt.Sprintf("could not stop %s: %s. Apply again.", result.App.Name, err)})
+			o.Warnings.Addf("Cleanup incomplete", "could not stop %s: %s. Apply again.", result.App.Name, err)
 		}
 	}
 	return nil

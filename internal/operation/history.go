@@ -3,13 +3,12 @@ package operation
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
@@ -72,16 +71,16 @@ func observeAll(ctx context.Context, e *rollout.Engine, names []string) (all []i
 // inheritData follows a restore, whose volumes bring their history. A stack has chosen its builds already, because they decide on its volumes.
 func inheritData(ctx context.Context, o *operation) error {
 	if o.Stack != nil {
-		o.warn(o.Stack.Held...)
+		o.Warnings.Add(o.Stack.Held...)
 		return nil
 	}
 	warnings, err := follow.Inherit(ctx, o.engine, o.App, false)
-	o.warn(warnings...)
+	o.Warnings.Add(warnings...)
 	return unchanged(o.owner(), "start on its existing data", err)
 }
 
 // checkInheritance is inheritData for a plan.
-func checkInheritance(ctx context.Context, e *rollout.Engine, q Request) (all []inventory.Problem, err error) {
+func checkInheritance(ctx context.Context, e *rollout.Engine, q Goal) (all []inventory.Problem, err error) {
 	if q.Stack != nil {
 		return nil, nil
 	}
@@ -113,7 +112,7 @@ func noteBuilds(ctx context.Context, o *operation) error {
 
 	err := retry.WhileTemporary(ctx, o.engine.Clock, func() error { return o.engine.NoteBuilds(ctx, w, o.Committed) })
 	if err != nil && o.Committed {
-		o.warn(notNoted(err))
+		o.Warnings.Add(notNoted(err))
 	}
 	return nil
 }
@@ -130,14 +129,14 @@ func (q Removal) workload(ctx context.Context, e *rollout.Engine) rollout.Worklo
 }
 
 // noteDestroy also gives a history to the data of an earlier release, and of an apply that was killed.
-func noteDestroy(ctx context.Context, e *rollout.Engine, w rollout.Workload) []plan.Warning {
+func noteDestroy(ctx context.Context, e *rollout.Engine, w rollout.Workload) app.Warnings {
 	if err := retry.WhileTemporary(ctx, e.Clock, func() error { return e.NoteBuilds(ctx, w, false) }); err != nil {
-		return []plan.Warning{notNoted(err)}
+		return app.Warnings{notNoted(err)}
 	}
 	return nil
 }
 
-func notNoted(err error) plan.Warning {
-	return plan.Warning{Title: "Cleanup incomplete", Text: fmt.Sprintf("could not record which version has run on its data: %s. "+
-		"Check the version of the image before you create it again.", err)}
+func notNoted(err error) app.Warning {
+	return app.Warningf("Cleanup incomplete", "could not record which version has run on its data: %s. "+
+		"Check the version of the image before you create it again.", err)
 }

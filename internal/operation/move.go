@@ -3,7 +3,6 @@ package operation
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
@@ -20,7 +19,7 @@ func abandonCopies(ctx context.Context, o *operation) error {
 
 func retireCopies(ctx context.Context, o *operation) error {
 	warnings, err := o.Stack.Move.Retire(ctx, o.engine)
-	o.warn(warnings...)
+	o.Warnings.Add(warnings...)
 	if err != nil {
 		return &rollout.Failure{Kind: err, App: o.owner(), Doing: "delete its abandoned instances", Cause: err, Now: []string{"The stack runs as before."}}
 	}
@@ -33,7 +32,7 @@ func giveUpMove(ctx context.Context, o *operation) error {
 	}
 
 	warnings, err := o.Stack.Move.GiveUp(ctx, o.engine)
-	o.warn(warnings...)
+	o.Warnings.Add(warnings...)
 	if err != nil {
 		return &rollout.Failure{Kind: err, App: o.owner(), Doing: "end an earlier move", Cause: err, Now: []string{"Its data was not restored."}}
 	}
@@ -60,7 +59,7 @@ func moveReplicas(ctx context.Context, o *operation) error {
 
 func endEarlierMove(ctx context.Context, o *operation) error {
 	warnings, err := o.Stack.Move.End(ctx, o.engine)
-	o.warn(warnings...)
+	o.Warnings.Add(warnings...)
 	return unchanged(o.owner(), "end an earlier move", err)
 }
 
@@ -81,7 +80,7 @@ func completeMove(ctx context.Context, o *operation) error {
 	}
 
 	err := o.copies.Complete(ctx, o.rolloutID)
-	o.warn(o.copies.Warnings...)
+	o.Warnings.Add(o.copies.Warnings...)
 	return rollout.FailedTo("move its data", err)
 }
 
@@ -93,9 +92,9 @@ func endMove(ctx context.Context, o *operation) error {
 	defer stop()
 
 	warnings, err := o.Stack.Move.End(ctx, o.engine)
-	o.warn(warnings...)
+	o.Warnings.Add(warnings...)
 	if err != nil {
-		o.warn(plan.Warning{Title: "Cleanup incomplete", Text: fmt.Sprintf("two nodes may have its volumes: %s. Apply again.", err)})
+		o.Warnings.Addf("Cleanup incomplete", "two nodes may have its volumes: %s. Apply again.", err)
 	}
 	return nil
 }
@@ -106,7 +105,7 @@ func reclaimCopies(ctx context.Context, o *operation) error {
 	}
 
 	if err := o.Stack.Move.Reclaim(ctx, o.engine); err != nil {
-		o.warn(plan.Warning{Title: "Cleanup incomplete", Text: fmt.Sprintf("its instances on the offline node stay abandoned: %s.", err)})
+		o.Warnings.Addf("Cleanup incomplete", "its instances on the offline node stay abandoned: %s.", err)
 	}
 	return nil
 }

@@ -25,16 +25,14 @@ func sweep(ctx context.Context, o *operation) error {
 		pools = o.Stack.Deployment.Pools
 	}
 	if err := o.engine.Sweeper(pools).Sweep(ctx, o.owner()); err != nil { // a phase that needs one of the names fails by itself
-		o.warn(plan.Warning{
-			Title: "Cleanup incomplete", Text: fmt.Sprintf("could not delete what an earlier apply has left: %s. The next apply tries again.", err),
-		})
+		o.Warnings.Addf("Cleanup incomplete", "could not delete what an earlier apply has left: %s. The next apply tries again.", err)
 	}
 	return nil
 }
 
 func restoreBackup(ctx context.Context, o *operation) error {
 	warnings, err := o.backup.RestoreData(ctx)
-	o.warn(warnings...)
+	o.Warnings.Add(warnings...)
 	if err != nil {
 		return err
 	}
@@ -84,7 +82,7 @@ func importData(ctx context.Context, o *operation) error {
 		}
 		return &rollout.Failure{Kind: err, App: o.owner(), Doing: "import its data", Cause: err, Now: []string{"Nothing was changed."}, Advice: advice}
 	}
-	o.warn(warnings...)
+	o.Warnings.Add(warnings...)
 	return nil
 }
 
@@ -116,7 +114,7 @@ func (o *operation) warnOf(results []rollout.Result) {
 	for _, result := range results {
 		for _, w := range result.Warnings {
 			if o.Stack == nil || !w.OfImage { // a stack reads its images itself
-				o.warn(w)
+				o.Warnings.Add(w)
 			}
 		}
 	}
@@ -139,20 +137,20 @@ func rehearse(ctx context.Context, o *operation) error {
 		}
 	}
 	warnings, err := s.Rehearse(ctx)
-	o.warn(warnings...)
+	o.Warnings.Add(warnings...)
 	return err
 }
 
 func importWhileStopped(ctx context.Context, o *operation) error {
 	warnings, err := o.deployment.ImportStopped(ctx, o.engine)
-	o.warn(warnings...)
+	o.Warnings.Add(warnings...)
 	return rollout.FailedTo("import its data", err)
 }
 
 func upgradeDatabases(ctx context.Context, o *operation) error {
 	for _, u := range o.Stack.Upgrades() {
 		warnings, err := u.Run(ctx, o.engine, o.deployment.Services, o.owner())
-		o.warn(warnings...)
+		o.Warnings.Add(warnings...)
 		if err != nil {
 			return rollout.AppFailedTo(u.App, u.String(), err)
 		}
@@ -169,7 +167,7 @@ func finishStack(ctx context.Context, o *operation) error {
 	}
 
 	if err := o.deployment.Finish(ctx, o.engine, o.Results, o.Err); err != nil {
-		o.warn(plan.Warning{Title: "Cleanup incomplete", Text: fmt.Sprintf("%s. Published ports may be closed to other machines. Apply again.", err)})
+		o.Warnings.Addf("Cleanup incomplete", "%s. Published ports may be closed to other machines. Apply again.", err)
 	}
 	return nil
 }
@@ -179,19 +177,19 @@ func endHaltedBackup(ctx context.Context, o *operation) error {
 	defer stop()
 	for _, result := range o.Results {
 		if err := recovery.EndHalted(ctx, o.engine, result.App); err != nil {
-			o.warn(plan.Warning{Title: "Cleanup incomplete", Text: fmt.Sprintf("%s. Until its next update, it has the backup of running = false.", err)})
+			o.Warnings.Addf("Cleanup incomplete", "%s. Until its next update, it has the backup of running = false.", err)
 		}
 	}
 	return nil
 }
 
 func finishRestore(ctx context.Context, o *operation) error {
-	o.warn(o.backup.Finish(ctx)...)
+	o.Warnings.Add(o.backup.Finish(ctx)...)
 	return nil
 }
 
 func drill(ctx context.Context, o *operation) error {
 	warnings, err := o.backup.Drill(ctx)
-	o.warn(warnings...)
+	o.Warnings.Add(warnings...)
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
@@ -39,7 +40,7 @@ func provideFor(ctx context.Context, e *rollout.Engine, w rollout.Workload, next
 }
 
 // keepImages keeps what the successor of a workload needs, and the images that have last run on its data. Only the former can stop a destroy.
-func keepImages(ctx context.Context, e *rollout.Engine, w rollout.Workload, next *Successor) ([]plan.Warning, error) {
+func keepImages(ctx context.Context, e *rollout.Engine, w rollout.Workload, next *Successor) (app.Warnings, error) {
 	if next != nil {
 		if err := provideFor(ctx, e, w, *next); err != nil {
 			return nil, &rollout.Failure{
@@ -54,12 +55,12 @@ func keepImages(ctx context.Context, e *rollout.Engine, w rollout.Workload, next
 
 	warnings, err := keepForData(ctx, e, w)
 	if err != nil {
-		warnings = append(warnings, plan.Warning{Title: "Cleanup incomplete", Text: fmt.Sprintf("%s. To start on its data again, it needs its registry.", err)})
+		warnings = append(warnings, app.Warningf("Cleanup incomplete", "%s. To start on its data again, it needs its registry.", err))
 	}
 	return warnings, nil
 }
 
-func keepForData(ctx context.Context, e *rollout.Engine, w rollout.Workload) (warnings []plan.Warning, err error) {
+func keepForData(ctx context.Context, e *rollout.Engine, w rollout.Workload) (warnings app.Warnings, err error) {
 	running, err := e.RunningImages(ctx, w)
 	if err != nil || len(running) == 0 {
 		return nil, err
@@ -79,7 +80,7 @@ func keepForData(ctx context.Context, e *rollout.Engine, w rollout.Workload) (wa
 		}
 	}
 	text := fmt.Sprintf("its images were kept, so that it can start on its data without a registry. If nothing else uses them, `%s` deletes them.", command)
-	return []plan.Warning{{Title: "Images kept", Text: text}}, nil
+	return app.Warnings{{Title: "Images kept", Text: text}}, nil
 }
 
 // useKeptImages lets a creation do without a registry.
@@ -98,7 +99,7 @@ func useKeptImages(ctx context.Context, o *operation) (err error) {
 
 func releaseImages(ctx context.Context, o *operation) error {
 	if err := o.engine.ReleaseImages(ctx, o.workload(nil)); err != nil {
-		o.warn(plan.Warning{Title: "Cleanup incomplete", Text: fmt.Sprintf("could not delete the aliases that have kept its images: %s.", err)})
+		o.Warnings.Addf("Cleanup incomplete", "could not delete the aliases that have kept its images: %s.", err)
 	}
 	return nil
 }

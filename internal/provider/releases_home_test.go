@@ -223,7 +223,7 @@ func (w *world) remembers(stack, service, version string) {
 	w.must(err)
 
 	for _, tags := range []map[string]string{volume.Config, note.Config} {
-		if build, _ := plan.ParseHistory(tags).Of(service); build.Version != version {
+		if build, _ := plan.ParseHistory(tags).OwnBuild(service); build.Version != version {
 			w.t.Errorf("the history is %s, want version %s of %s", tags[app.KeyHistory], version, service)
 		}
 	}

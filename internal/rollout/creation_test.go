@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
@@ -128,7 +129,7 @@ func TestFailedCleanupDoesNotFailTheCreate(t *testing.T) {
 				s.Must(s.DestroyApp())
 				s.Server.FailNth(0, fails, 400, "no")
 				result := s.Must(s.Create())
-				if !slices.ContainsFunc(result.Warnings, func(w plan.Warning) bool { return w.Title == "Cleanup incomplete" }) {
+				if !slices.ContainsFunc(result.Warnings, func(w app.Warning) bool { return w.Title == "Cleanup incomplete" }) {
 					t.Errorf("the warnings are %v, want \"Cleanup incomplete\"", result.Warnings)
 				}
 				s.Expect("afterwards", "web active 1.0.0 Running → web")

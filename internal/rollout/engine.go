@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
@@ -60,7 +61,7 @@ type Result struct {
 	Served      bool   // Terraform is creating the App, but replicas from an earlier apply were already serving
 	Fingerprint string // fingerprint of the image for new instances; empty if no image was needed
 	Version     string // software version in the image; empty if unknown
-	Warnings    []plan.Warning
+	Warnings    app.Warnings
 	// Downtime maps each replica key to the time from stopping the old instance until the new one serves or, after a rollback, until
 	// the old one is healthy again.
 	Downtime map[string]time.Duration

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
@@ -14,7 +13,7 @@ import (
 
 // Halt stops an App until an apply starts it, also across reboots. It leaves the rest of an interrupted rollout to that apply. Errors are of
 // type *Failure.
-func (e *Engine) Halt(ctx context.Context, name string, prior inventory.App) ([]plan.Warning, error) {
+func (e *Engine) Halt(ctx context.Context, name string, prior inventory.App) (app.Warnings, error) {
 	locked, ctx, release, err := e.lock(ctx, name)
 	if err != nil {
 		return nil, adviseRetry(ctx, err)

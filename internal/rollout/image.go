@@ -23,8 +23,8 @@ func (e *Engine) images(architectures []string) image.Finder {
 	}
 }
 
-func imageRequest(r *run) image.Request {
-	return image.Request{
+func imageRequest(r *run) image.Need {
+	return image.Need{
 		App: r.want.App, Kind: r.kind, Plan: r.plan, Seen: r.seen,
 		Fingerprint: r.want.Expected.Fingerprint, Digest: r.want.Expected.Digest, Follows: r.want.FollowTag,
 	}
@@ -92,9 +92,7 @@ func getImage(ctx context.Context, r *run) error {
 	if found.Downloaded() {
 		r.instances.Download = func(ctx context.Context, instanceType string) error { return images.GetAgain(ctx, found, instanceType) }
 	}
-	for _, w := range warnings {
-		r.add(w)
-	}
+	r.add(warnings...)
 	return nil
 }
 
@@ -105,7 +103,7 @@ func checkImage(ctx context.Context, r *run) (err error) {
 	if n := slices.IndexFunc(problems, func(p inventory.Problem) bool { return p.Notice == "" }); n >= 0 {
 		return r.unchanged(inventory.ErrRefused, "start the rollout", problems[n].Err)
 	}
-	request := container.Request{Site: r.site, App: r.want.App, Plan: r.plan, Image: found, Run: r.id, WithoutLog: r.WithoutLogs}
+	request := container.Inputs{Site: r.site, App: r.want.App, Plan: r.plan, Image: found, Run: r.id, WithoutLog: r.WithoutLogs}
 	r.containers, err = container.Prepare(ctx, r.Incus, r.instances, request)
 	if errors.Is(err, inventory.ErrRefused) {
 		return r.unchanged(ErrUnfitImage, "use its image", err)
@@ -113,7 +111,7 @@ func checkImage(ctx context.Context, r *run) (err error) {
 		return r.unchanged(nil, "prepare its containers", err)
 	}
 	for _, p := range r.containers.Warnings() {
-		r.warn(p.Notice, "%s.", p.Err)
+		r.add(p.Warning())
 	}
 	return nil
 }

@@ -82,7 +82,7 @@ func (r *run) configureInPlace(ctx context.Context, rep *replica) error {
 
 // configure writes the App's settings to an instance.
 func (r *run) configure(ctx context.Context, rep *replica, want plan.Rendered, version string) error {
-	change := settings.Change{Want: want, Planned: rep.want, Version: version, Boot: r.site.Boot, Volumes: rep.volumes.All()}
+	change := settings.Target{Want: want, Planned: rep.want, Version: version, Boot: r.site.Boot, Volumes: rep.volumes.All()}
 	return r.instances.Change(ctx, rep.next.Name, change.Put)
 }
 

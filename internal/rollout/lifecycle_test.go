@@ -80,8 +80,8 @@ func (s *sim) crashesAfter(version string, after time.Duration) {
 	}
 }
 
-func warningsTitled(result rollout.Result, title string) []plan.Warning {
-	return slices.DeleteFunc(slices.Clone(result.Warnings), func(w plan.Warning) bool { return w.Title != title })
+func warningsTitled(result rollout.Result, title string) app.Warnings {
+	return slices.DeleteFunc(slices.Clone(result.Warnings), func(w app.Warning) bool { return w.Title != title })
 }
 
 func TestCrashedInstanceIsRestartedUnlessTheUserSaysOtherwise(t *testing.T) {

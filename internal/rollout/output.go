@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
@@ -60,7 +61,7 @@ func (e *Engine) crashesOf(ctx context.Context, i *inventory.Instance) *logs.Cra
 }
 
 // Crashes returns a warning for each active instance that keeps crashing.
-func (e *Engine) Crashes(ctx context.Context, seen inventory.App) (all []plan.Warning) {
+func (e *Engine) Crashes(ctx context.Context, seen inventory.App) (all app.Warnings) {
 	for _, key := range seen.Keys() {
 		i := seen.Replicas[key].Active
 		c := e.crashesOf(ctx, i)
@@ -73,7 +74,7 @@ func (e *Engine) Crashes(ctx context.Context, seen inventory.App) (all []plan.Wa
 			text += " Its last output:\n" + output
 		}
 		text += "\n\n" + e.logAdvice(i.Name)
-		all = append(all, plan.Warning{Title: "Keeps crashing", Text: text})
+		all = append(all, app.Warning{Title: "Keeps crashing", Text: text})
 	}
 	return all
 }
@@ -87,7 +88,7 @@ const notHealthy = "Not healthy"
 
 // Unhealthy returns a warning if the health check of an App fails three times in a row. The members of a cluster are
 // not checked, because their checks need a rollout's view of the cluster.
-func (e *Engine) Unhealthy(ctx context.Context, kind renderer.Renderer, want plan.DesiredState) []plan.Warning {
+func (e *Engine) Unhealthy(ctx context.Context, kind renderer.Renderer, want plan.DesiredState) app.Warnings {
 	const tries = 3
 	if class, _ := plan.ClassOf(kind, want.App); class.Rolls() {
 		return nil
@@ -101,7 +102,7 @@ func (e *Engine) Unhealthy(ctx context.Context, kind renderer.Renderer, want pla
 			return nil
 		}
 		if try == tries || e.Clock.Sleep(ctx, want.Health.Interval) != nil {
-			return []plan.Warning{{Title: notHealthy, Text: fmt.Sprintf("the health check of %s fails: %s", want.App.Name, err)}}
+			return app.Warnings{app.Warningf(notHealthy, "the health check of %s fails: %s", want.App.Name, err)}
 		}
 	}
 }

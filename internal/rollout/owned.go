@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -110,7 +111,7 @@ func (g *group) startUpstreams(ctx context.Context, upstreams []inventory.App) e
 
 // RestoreOwned returns the upstreams of an App that has no instances to a restore point of spare volumes. Their present volumes become spares.
 // The engine must have their locks.
-func (e *Engine) RestoreOwned(ctx context.Context, upstreams []string, p restore.Point) ([]plan.Warning, error) {
+func (e *Engine) RestoreOwned(ctx context.Context, upstreams []string, p restore.Point) (app.Warnings, error) {
 	s := e.newScope(p.Owner)
 	s.volumes = e.newVolumes(inventory.App{}, s.warn)
 	err := uninterrupted(ctx, func(ctx context.Context) error { return s.points().RestoreApps(ctx, upstreams, p) })

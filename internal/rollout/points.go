@@ -19,7 +19,7 @@ func (e *Engine) RestorePoints(ctx context.Context, owner string, apps ...string
 }
 
 // OwnerOf returns the name under which a group has its restore points.
-func OwnerOf(wants []plan.Request) string { return restore.Change{Want: wants[0]}.Owner() }
+func OwnerOf(wants []plan.Request) string { return restore.PlannedApp{Want: wants[0]}.Owner() }
 
 // ReadLive reads the instances and the volumes of a group, with those of the upstreams that it owns.
 func (e *Engine) ReadLive(ctx context.Context, wants []plan.Request) (restore.Live, error) {
@@ -46,12 +46,12 @@ func (e *Engine) pointsOn(volumes *volume.Store) *restore.Store {
 
 func (s *scope) points() *restore.Store { return s.pointsOn(s.volumes) }
 
-func restoreChange(r *run) restore.Change {
-	return restore.Change{Want: r.want, Plan: r.plan, Seen: r.seen, Volumes: r.volumes}
+func restoreChange(r *run) restore.PlannedApp {
+	return restore.PlannedApp{Want: r.want, Plan: r.plan, Seen: r.seen, Volumes: r.volumes}
 }
 
-func (g *group) changes() []restore.Change {
-	var all []restore.Change
+func (g *group) changes() []restore.PlannedApp {
+	var all []restore.PlannedApp
 	for _, r := range g.runs {
 		all = append(all, restoreChange(r))
 	}

@@ -96,7 +96,7 @@ func (e *Engine) EstimateDowntime(ctx context.Context, apps ...Planned) (preflig
 	if err != nil {
 		return preflight.Estimate{}, err
 	}
-	var changes []preflight.Change
+	var changes []preflight.Subject
 	for _, r := range g.runs {
 		changes = append(changes, changeOf(r))
 	}
@@ -170,8 +170,8 @@ func (r *run) waitForUpstreams(ctx context.Context) error {
 	return nil
 }
 
-func changeOf(r *run) preflight.Change {
-	return preflight.Change{
+func changeOf(r *run) preflight.Subject {
+	return preflight.Subject{
 		Kind: r.kind, Want: r.want, Plan: r.plan, Seen: r.seen, Site: r.site,
 		Incus: r.Incus, Reader: r.reader(), Upstreams: r.newUpstreams(), Volumes: r.volumes, Remotes: r.Remotes,
 	}

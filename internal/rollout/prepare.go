@@ -28,9 +28,7 @@ func (r *run) prepare(ctx context.Context) error {
 	if err := r.waitForUpstreams(ctx); err != nil {
 		return err
 	}
-	for _, w := range r.plan.Warnings() {
-		r.warn(w.Title, "%s", w.Text)
-	}
+	r.add(r.plan.Warnings()...)
 	if err := r.volumes.FinishExchanges(ctx, r.seen); err != nil {
 		return r.stopped("finish the rollback of an earlier apply", "", err)
 	}

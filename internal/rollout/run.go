@@ -126,7 +126,7 @@ func (r *run) finish(ctx context.Context, result *Result, outcome error) {
 		r.warn("State may be out of date", "could not read the instances after the run: %s. The next refresh corrects the state.", lost)
 	}
 	rolledBack := errors.Is(outcome, ErrRolledBack)
-	result.Warnings = slices.DeleteFunc(r.warnings, func(w plan.Warning) bool { return rolledBack && w.UnlessRolledBack })
+	result.Warnings = slices.DeleteFunc(r.warnings, func(w app.Warning) bool { return rolledBack && w.UnlessRolledBack })
 }
 
 // createsApp reports whether the App is new: it is not in Terraform's state, and no earlier apply has promoted any of its instances.

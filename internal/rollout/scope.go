@@ -2,12 +2,10 @@ package rollout
 
 import (
 	"context"
-	"fmt"
-	"slices"
 	"sync"
 	"time"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
@@ -22,7 +20,7 @@ type scope struct {
 	router    *traffic.Router
 
 	mu       sync.Mutex
-	warnings []plan.Warning
+	warnings app.Warnings
 	downtime map[string]time.Duration // by replica key
 }
 
@@ -36,15 +34,13 @@ func (e *Engine) newScope(name string) *scope {
 const finished = "Completed although cancelled"
 
 func (s *scope) warn(title, format string, args ...any) {
-	s.add(plan.Warning{Title: title, Text: fmt.Sprintf(format, args...)})
+	s.add(app.Warningf(title, format, args...))
 }
 
-func (s *scope) add(w plan.Warning) {
+func (s *scope) add(warnings ...app.Warning) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !slices.Contains(s.warnings, w) {
-		s.warnings = append(s.warnings, w)
-	}
+	s.warnings.Add(warnings...)
 }
 
 func (s *scope) noteDowntime(key string, downtime time.Duration) {

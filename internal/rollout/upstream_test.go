@@ -351,5 +351,5 @@ func (s *sim) stop(name string) {
 }
 
 func warned(r rollout.Result, text string) bool {
-	return slices.ContainsFunc(r.Warnings, func(w plan.Warning) bool { return strings.Contains(w.Text, text) })
+	return slices.ContainsFunc(r.Warnings, func(w app.Warning) bool { return strings.Contains(w.Text, text) })
 }

@@ -124,14 +124,14 @@ func (r *run) foreseeNoRestart(ctx context.Context, t plan.Task, found image.Ima
 }
 
 // Troubles returns the warnings about the instances of an App that keep crashing, or else about those that are unhealthy. It runs no check.
-func (e *Engine) Troubles(ctx context.Context, seen inventory.App) []plan.Warning {
+func (e *Engine) Troubles(ctx context.Context, seen inventory.App) app.Warnings {
 	if crashes := e.Crashes(ctx, seen); len(crashes) > 0 {
 		return crashes
 	}
 	return e.sickness(ctx, seen)
 }
 
-func (e *Engine) sickness(ctx context.Context, seen inventory.App) (all []plan.Warning) {
+func (e *Engine) sickness(ctx context.Context, seen inventory.App) (all app.Warnings) {
 	if !slices.ContainsFunc(seen.Instances(), func(i *inventory.Instance) bool { return i.Sick }) {
 		return nil
 	}
@@ -151,7 +151,7 @@ func (e *Engine) sickness(ctx context.Context, seen inventory.App) (all []plan.W
 		}
 
 		text := fmt.Sprintf("the health check of %s fails: %s\n\n%s", raw.Name, instance.Excerpt(ctx, raw.Name, found.Output), e.logAdvice(raw.Name))
-		all = append(all, plan.Warning{Title: notHealthy, Text: text})
+		all = append(all, app.Warning{Title: notHealthy, Text: text})
 	}
 	return all
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/move"
@@ -22,7 +23,7 @@ type checker struct {
 
 // findings has the fields of Work that the checks give it.
 type findings struct {
-	warnings Warnings
+	warnings app.Warnings
 	folders  []deploy.Folder
 	move     *move.Move
 }

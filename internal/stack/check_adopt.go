@@ -3,7 +3,6 @@ package stack
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"path"
 	"slices"
@@ -14,7 +13,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
@@ -51,7 +49,7 @@ func (c Change) FolderUses() (all []app.FolderUse) {
 }
 
 // CheckFolders returns inventory.ErrRefused if two owners would no longer share a folder, because one of them adopts it.
-func CheckFolders(own, others []app.FolderUse) (warnings Warnings, err error) {
+func CheckFolders(own, others []app.FolderUse) (warnings app.Warnings, err error) {
 	for _, a := range own {
 		for _, b := range others {
 			adopted, other := a, b
@@ -162,7 +160,7 @@ func refuseStale(use app.FolderUse, have volume.Stored) error {
 }
 
 // WrittenFolders warns of the adopted folders that something has changed since their copy. It leaves out those that it can't read.
-func (all Services) WrittenFolders(ctx context.Context, server *incus.Client) (warnings []plan.Warning) {
+func (all Services) WrittenFolders(ctx context.Context, server *incus.Client) (warnings app.Warnings) {
 	seen := map[string]bool{}
 	for _, s := range all.Sorted() {
 		if !s.showsFiles() {
@@ -177,9 +175,9 @@ func (all Services) WrittenFolders(ctx context.Context, server *incus.Client) (w
 			}
 			seen[m.Volume] = true
 			if file := laterFile(ctx, server.UseTarget(cmp.Or(s.Nodes()...)), i, m); file != "" {
-				warnings = append(warnings, plan.Warning{Title: "Adopted folder was changed", Text: fmt.Sprintf("%s was changed after volume %s has taken its "+
+				warnings = append(warnings, app.Warningf("Adopted folder was changed", "%s was changed after volume %s has taken its "+
 					"place, and no service gets that change. Stop what writes there, such as Docker, and copy what you need into the service. "+
-					"To end this warning, run `incus storage volume unset %s %[2]s %[4]s`.", s.Adopted[m.Volume]+file, m.Volume, m.Pool, app.KeyLastWrite)})
+					"To end this warning, run `incus storage volume unset %s %[2]s %[4]s`.", s.Adopted[m.Volume]+file, m.Volume, m.Pool, app.KeyLastWrite))
 			}
 		}
 	}

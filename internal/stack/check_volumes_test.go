@@ -9,7 +9,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
@@ -170,7 +169,7 @@ func TestWhichRemountWouldLeaveDataBehind(t *testing.T) {
 		w := *ready
 		err := w.checkRemount(t.Context(), remountOf(c.from, c.to))
 
-		warns := strings.Join(each(w.found.warnings, func(one plan.Warning) string { return one.Title }), ", ")
+		warns := strings.Join(each(w.found.warnings, func(one app.Warning) string { return one.Title }), ", ")
 		if !says(err, c.refuses) || warns != c.warns {
 			t.Errorf("%s: it warns %q, and refuses with %v", c.what, warns, err)
 		}

@@ -107,7 +107,7 @@ func (d *Draft) planAsBefore(prior *Prior, known Memory) (Change, bool) {
 	return c, true
 }
 
-func (d *Draft) waitingNotices(keys []string, read reading) (all Warnings) {
+func (d *Draft) waitingNotices(keys []string, read reading) (all app.Warnings) {
 	const title = "Compose keys not yet in effect"
 	if len(keys) > 0 {
 		all.Addf(title, "an earlier provider has created the instances, and has ignored %s. "+
@@ -130,7 +130,7 @@ func (d *Draft) keepsFilesInInstances(known Services) bool {
 }
 
 // modeNotices names the files that lose their readers when a stack of 4a513180 is first replaced.
-func (c Change) modeNotices() (all []plan.Warning) {
+func (c Change) modeNotices() (all app.Warnings) {
 	for _, s := range c.Services {
 		if s.before == nil || s.before.Options || c.reading == withoutOptions {
 			continue
@@ -145,8 +145,8 @@ func (c Change) modeNotices() (all []plan.Warning) {
 			}
 		}
 		if len(paths) > 0 {
-			all = append(all, plan.Warning{Title: "Files become private", Text: fmt.Sprintf("as in Docker, other users in service %s can no longer read %s. "+
-				"If they must, run `chmod o+rX` on the local files first.", s.Name, inventory.Joined(paths))})
+			all = append(all, app.Warningf("Files become private", "as in Docker, other users in service %s can no longer read %s. "+
+				"If they must, run `chmod o+rX` on the local files first.", s.Name, inventory.Joined(paths)))
 		}
 	}
 	return all
@@ -173,7 +173,7 @@ type movedFile struct {
 
 type movedFiles struct {
 	byVolume map[string]*movedFile
-	warnings Warnings
+	warnings app.Warnings
 }
 
 // findMovedFiles also warns of the writable files whose changes end with their instances.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -22,7 +23,7 @@ import (
 // Forecast is what only a plan finds out about the work.
 type Forecast struct {
 	Services []rollout.Planned // with their present instances
-	Warnings Warnings
+	Warnings app.Warnings
 	Problems []inventory.Problem // of the engine's checks
 }
 
@@ -146,7 +147,7 @@ func (c *checker) warnOfDowntime(ctx context.Context, services []rollout.Planned
 	}
 
 	title := subject + " will be down for " + estimate.About()
-	c.found.warnings.Add(plan.Warning{Title: title, Text: text + "\n\n" + estimate.String(), Kind: inventory.Downtime})
+	c.found.warnings.Add(app.Warning{Title: title, Text: text + "\n\n" + estimate.String(), Kind: app.Downtime})
 	return nil
 }
 
@@ -185,7 +186,7 @@ func (c *checker) warnOfUpgrades(ctx context.Context) {
 }
 
 // placementNotice says where the services run.
-func (f facts) placementNotice() []plan.Warning {
+func (f facts) placementNotice() app.Warnings {
 	const title = "Placement"
 	if !f.spans {
 		var ruled []string
@@ -202,7 +203,7 @@ func (f facts) placementNotice() []plan.Warning {
 		if f.cluster != nil {
 			text += " To use all nodes, remove node."
 		}
-		return []plan.Warning{{Title: title, Text: text, Kind: inventory.Once}}
+		return app.Warnings{{Title: title, Text: text, Kind: app.Once}}
 	}
 	var lines []string
 	for _, s := range f.Project.Services {
@@ -212,20 +213,20 @@ func (f facts) placementNotice() []plan.Warning {
 	if !slices.ContainsFunc(f.change.Services, changes) {
 		return nil
 	}
-	return append(f.crowdingNotices(), plan.Warning{Title: title, Text: fmt.Sprintf(
-		"%s. Local volumes are on %s. A port is published only on the nodes of its service.", strings.Join(lines, "; "), f.placed.Data)})
+	return append(f.crowdingNotices(), app.Warningf(title,
+		"%s. Local volumes are on %s. A port is published only on the nodes of its service.", strings.Join(lines, "; "), f.placed.Data))
 }
 
 // crowdingNotices says why the replicas of a service share one node, if its file doesn't show that.
-func (f facts) crowdingNotices() (all []plan.Warning) {
+func (f facts) crowdingNotices() (all app.Warnings) {
 	for _, s := range f.Project.Services {
 		a, _ := f.appOf(s, f.images[s.Name])
 		if s.App.Replicas < 2 || len(a.Volumes) <= len(s.App.Volumes) || len(f.placed.NodesOf(s.Name)) != 1 {
 			continue
 		}
 		paths := each(a.Volumes[len(s.App.Volumes):], func(v renderer.Volume) string { return v.Path })
-		all = append(all, plan.Warning{Title: "Replicas share one node", Text: fmt.Sprintf("all replicas of %s run on the node with the data, "+
-			"because its image declares a volume at %s. If the service keeps nothing there, give it `tmpfs: [%[2]s]`.", s.Name, strings.Join(paths, ", "))})
+		all = append(all, app.Warningf("Replicas share one node", "all replicas of %s run on the node with the data, "+
+			"because its image declares a volume at %s. If the service keeps nothing there, give it `tmpfs: [%[2]s]`.", s.Name, strings.Join(paths, ", ")))
 	}
 	return all
 }

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
@@ -49,7 +49,7 @@ func (c *checker) warnOfGates(ctx context.Context, services []rollout.Planned) {
 }
 
 // gateNotice says how an update is judged.
-func (c Change) gateNotice(all []judged) []plan.Warning {
+func (c Change) gateNotice(all []judged) app.Warnings {
 	isUpdated := func(s judged) bool { return s.gate.Text != "" && !c.onlyMoves(s.ServiceChange) }
 	if c.prior == nil || !slices.ContainsFunc(all, isUpdated) {
 		return nil
@@ -64,7 +64,7 @@ func (c Change) gateNotice(all []judged) []plan.Warning {
 			text += fmt.Sprintf(". Its %s %s now, so it proves nothing", broken[0], broken[0].Answer())
 		}
 	}
-	return []plan.Warning{{Title: health.GateTitle, Text: text, Kind: inventory.Routine}}
+	return app.Warnings{{Title: health.GateTitle, Text: text, Kind: app.Routine}}
 }
 
 func (s judged) demands() []string {
@@ -75,9 +75,9 @@ func (s judged) demands() []string {
 }
 
 // weakGateNotice names the services whose failure may go unnoticed. If an update can damage data that way, it is a warning of its own.
-func (c Change) weakGateNotice(all []judged) []plan.Warning {
+func (c Change) weakGateNotice(all []judged) app.Warnings {
 	var names, checks []string
-	shown := inventory.Once
+	shown := app.Once
 	for _, s := range all {
 		risksData := c.replaces(s.Name) && !c.onlyMoves(s.ServiceChange) && c.leadsToData(s.ServiceChange, map[string]bool{})
 		isWeak := s.gate.Proof == compose.OnlyRuns || (s.gate.Proof == compose.OnlyPort && risksData)
@@ -87,7 +87,7 @@ func (c Change) weakGateNotice(all []judged) []plan.Warning {
 
 		names = append(names, s.Name)
 		if c.replaces(s.Name) {
-			shown = inventory.Routine
+			shown = app.Routine
 		}
 		if risksData {
 			checks = append(checks, fmt.Sprintf("%q = { %s }", s.Name, s.advisedCheck()))
@@ -97,14 +97,13 @@ func (c Change) weakGateNotice(all []judged) []plan.Warning {
 		return nil
 	}
 
-	text := strings.Join(names, ", ") + ": "
 	if len(checks) == 0 {
-		text += "a service without a check counts as healthy if it keeps running. " +
+		text := "a service without a check counts as healthy if it keeps running. " +
 			"A version that runs but doesn't work is not rolled back. Give it a healthcheck."
-		return []plan.Warning{{Title: health.NoCheckTitle, Text: text, Kind: shown}}
+		return app.Warnings{{Title: health.NoCheckTitle, About: names, Text: text, Kind: shown}}
 	}
-	text += health.RiskToData + "\n  overrides = { " + strings.Join(checks, ", ") + " }"
-	return []plan.Warning{{Title: health.NoCheckTitle, Text: text}}
+	text := health.RiskToData + "\n  overrides = { " + strings.Join(checks, ", ") + " }"
+	return app.Warnings{{Title: health.NoCheckTitle, About: names, Text: text}}
 }
 
 // advisedCheck prefers a page if the service speaks HTTP, but has no page where it was asked.
@@ -130,11 +129,11 @@ func (s judged) showsOnPageOf(other judged) bool {
 }
 
 // unansweredNotices warns of each argument page that has no effect.
-func unansweredNotices(all []judged) (warnings []plan.Warning) {
+func unansweredNotices(all []judged) (warnings app.Warnings) {
 	for _, s := range all {
 		if s.Want.Page.Mode == page.Requested && s.before != nil && len(s.pages.Working()) == 0 {
 			text := s.Name + " has the argument page, but no working page was found. Check path and host, and name its port in ports or expose."
-			warnings = append(warnings, plan.Warning{Title: health.NoPageTitle, Text: text})
+			warnings = append(warnings, app.Warning{Title: health.NoPageTitle, Text: text})
 		}
 	}
 	return warnings

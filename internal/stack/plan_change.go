@@ -1,10 +1,10 @@
 package stack
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -16,7 +16,7 @@ type Change struct {
 	blueprint
 	Strategy Strategy
 	Services []ServiceChange // in the order in which they start; removed services last
-	Warnings Warnings
+	Warnings app.Warnings
 	// Unattended is set if only moved tags cause new instances.
 	Unattended bool
 	// Outage is set if the stack can't be changed now, and Refusal if it can't be placed. Services is then empty.
@@ -103,21 +103,4 @@ func (c Change) OutdatesBackup() bool {
 // Repairs reports whether the change starts a service that should be running.
 func (c Change) Repairs() bool {
 	return slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return s.Plan.Has(plan.Start) })
-}
-
-// Warnings is a list that has each warning once.
-type Warnings []plan.Warning
-
-// Add adds the warnings that the list lacks.
-func (all *Warnings) Add(more ...plan.Warning) {
-	for _, w := range more {
-		if !slices.Contains(*all, w) {
-			*all = append(*all, w)
-		}
-	}
-}
-
-// Addf is Add for one warning.
-func (all *Warnings) Addf(title, format string, args ...any) {
-	all.Add(plan.Warning{Title: title, Text: fmt.Sprintf(format, args...)})
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
@@ -165,14 +164,14 @@ func (c Change) tidies() string {
 	return ""
 }
 
-func (c Change) copyNotices() (all []plan.Warning) {
+func (c Change) copyNotices() (all app.Warnings) {
 	for _, found := range c.abandons {
 		if !c.cluster.IsOffline(found.Node) {
 			continue
 		}
-		all = append(all, plan.Warning{Title: "Node is given up", Text: fmt.Sprintf("node %s is offline, and this apply goes on without what it has: %s. "+
+		all = append(all, app.Warningf("Node is given up", "node %s is offline, and this apply goes on without what it has: %s. "+
 			"Make sure that the node is really off, or its services keep running beside the new ones. When it boots again, they don't start. "+
-			"The next apply then deletes them, and keeps their volumes under other names.", found.Node, found.contents())})
+			"The next apply then deletes them, and keeps their volumes under other names.", found.Node, found.contents()))
 	}
 	for _, found := range c.retires {
 		text := fmt.Sprintf("node %s is back. This apply deletes the instances that were given up there, and keeps their volumes under other names.",
@@ -184,7 +183,7 @@ func (c Change) copyNotices() (all []plan.Warning) {
 			text += " Apply before you run `incus cluster restore`, which would fail on them."
 		}
 		if found.Recorded && len(found.Instances)+len(found.Volumes) > 0 && c.cluster.node(found.Node).Architecture != "" {
-			all = append(all, plan.Warning{Title: "Old copy is deleted", Text: text})
+			all = append(all, app.Warning{Title: "Old copy is deleted", Text: text})
 		}
 	}
 	return all

@@ -8,11 +8,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
-	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
 // This file has what a plan shows of a change.
@@ -78,10 +77,10 @@ func (s ServiceChange) describe() string {
 }
 
 // Notices returns the warnings about a plan with changes.
-func (c Change) Notices() []plan.Warning {
+func (c Change) Notices() app.Warnings {
 	all := slices.Concat(c.modeNotices(), c.copyNotices(), c.warningsOf(c.Project.Notes), c.profileNotices())
 	if !c.applied() && c.RestorePoint != "" && (c.prior == nil || c.RestorePoint != c.prior.RestorePoint) {
-		all = append(all, plan.Warning{Title: "Argument has no effect", Text: "restore_point is only recorded, because the stack is new or imported. " +
+		all = append(all, app.Warning{Title: "Argument has no effect", Text: "restore_point is only recorded, because the stack is new or imported. " +
 			"To return to it, remove it and apply. Then set it again."})
 	}
 	mounted := map[string]bool{}
@@ -97,12 +96,12 @@ func (c Change) Notices() []plan.Warning {
 		for _, name := range s.before.Volumes {
 			if !mounted[name] {
 				mounted[name] = true
-				all = append(all, plan.Warning{Title: volume.Kept, Text: fmt.Sprintf("no service mounts volume %s any more. It is kept with its data. "+
-					"If you have renamed a service, a volume or a folder, the new one starts empty.", name)})
+				all = append(all, app.Warningf(volume.Kept, "no service mounts volume %s any more. It is kept with its data. "+
+					"If you have renamed a service, a volume or a folder, the new one starts empty.", name))
 			}
 		}
 		for _, w := range s.Plan.ManualChanges() {
-			all = append(all, plan.Warning{Title: w.Title, Text: fmt.Sprintf("service %s: %s", s.Name, w.Text)})
+			all = append(all, app.Warningf(w.Title, "service %s: %s", s.Name, w.Text))
 		}
 	}
 	return all
@@ -133,38 +132,37 @@ func (c Change) Summary() string {
 	return cmp.Or(strings.Join(parts, "; "), "no service changes")
 }
 
-func (c Change) warningsOf(notes []compose.Note) (all []plan.Warning) {
+func (c Change) warningsOf(notes app.Warnings) (all app.Warnings) {
 	for _, note := range notes {
-		w := plan.Warning{Title: note.Title, Text: note.Text}
-		if !note.Mistake && !c.replaces(note.Limits) {
-			w.Kind = inventory.Once
+		if c.replaces(note.Limits) {
+			note.Kind = app.Always
 		}
-		all = append(all, w)
+		all = append(all, note)
 	}
 	return all
 }
 
 // NoticesWithoutChange returns the notes that explain why an edit of the files plans no change.
-func (c Change) NoticesWithoutChange() []plan.Warning {
+func (c Change) NoticesWithoutChange() app.Warnings {
 	if !c.applied() { // an import doesn't know which notes the user has seen
 		return nil
 	}
 
-	return c.warningsOf(slices.DeleteFunc(slices.Clone(c.Project.Notes), func(n compose.Note) bool {
-		return n.Title != compose.Ignored && n.Title != compose.NotRead
+	return c.warningsOf(slices.DeleteFunc(slices.Clone(c.Project.Notes), func(n app.Warning) bool {
+		return !n.WithoutEffect
 	}))
 }
 
 // profileNotices warns of a profile of the Compose files in the argument profiles.
-func (c Change) profileNotices() []plan.Warning {
+func (c Change) profileNotices() app.Warnings {
 	meant := slices.DeleteFunc(slices.Clone(c.Project.Inactive), func(name string) bool { return name == "default" || !slices.Contains(c.Profiles, name) })
 	if len(meant) == 0 {
 		return nil
 	}
 
 	names := strings.Join(meant, ",")
-	return []plan.Warning{{Title: "Compose profile is not active", Text: fmt.Sprintf("the argument profiles names profiles of Incus, so the services "+
-		"of %s don't run. To run them, set variables = { COMPOSE_PROFILES = %[1]q } instead.", names)}}
+	return app.Warnings{app.Warningf("Compose profile is not active", "the argument profiles names profiles of Incus, so the services "+
+		"of %s don't run. To run them, set variables = { COMPOSE_PROFILES = %[1]q } instead.", names)}
 }
 
 // replaces reports whether a service gets a new instance in place of one that it has.

@@ -98,7 +98,7 @@ func (s ServiceChange) roll(want *plan.Request) {
 	}
 }
 
-func (c Change) rollingNotices() []plan.Warning {
+func (c Change) rollingNotices() app.Warnings {
 	var names []string
 	for _, s := range c.Services {
 		if s.Want.StartsFirst() && !s.movesFirst {
@@ -111,5 +111,5 @@ func (c Change) rollingNotices() []plan.Warning {
 	text := fmt.Sprintf("the replicas of %s are replaced while the stack serves. If one fails, all return to the old version. "+
 		"The other services keep running, so no restore point is taken, and a rollback doesn't undo what the new version has written.",
 		strings.Join(names, ", "))
-	return []plan.Warning{{Title: "Rolling update", Text: text, Kind: inventory.Downtime}}
+	return app.Warnings{{Title: "Rolling update", Text: text, Kind: app.Downtime}}
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
@@ -69,7 +70,7 @@ func (p *planner) warnOfStopped() {
 	for _, s := range p.Services {
 		switch s.stop {
 		case withWaiting:
-			p.Warnings.Add(plan.Warning{Title: "Changes wait for the next start", Kind: inventory.Once,
+			p.Warnings.Add(app.Warning{Title: "Changes wait for the next start", Kind: app.Once,
 				Text: fmt.Sprintf("service %s has running = false, so it keeps its present instances.", s.Name)})
 		case afterStart:
 			p.Warnings.Addf("Stopped service runs for a moment", "service %s has running = false, but needs a new instance. That runs until the apply "+

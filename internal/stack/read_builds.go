@@ -86,7 +86,7 @@ func (c Change) hasDataOutside(ctx context.Context, e *rollout.Engine) (bool, er
 }
 
 // inheritedBuilds returns the digest that each image keeps, by its name. The services of one image get the same build.
-func (r reader) inheritedBuilds(ctx context.Context) (kept map[string]string, held Warnings, err error) {
+func (r reader) inheritedBuilds(ctx context.Context) (kept map[string]string, held app.Warnings, err error) {
 	kept = map[string]string{}
 	if len(r.past.Volumes) == 0 && r.outside == nil {
 		return kept, held, nil
@@ -94,8 +94,8 @@ func (r reader) inheritedBuilds(ctx context.Context) (kept map[string]string, he
 
 	for _, s := range r.Services {
 		name := s.Want.App.Image
-		last, tried, known := r.past.History.Before(s.Name, name)
-		_, promoted := r.past.History.For(s.Name, name)
+		last, tried, known := r.past.History.LastBuildOnData(s.Name, name)
+		_, promoted := r.past.History.FollowedBuild(s.Name, name)
 
 		exists := s.before != nil && promoted
 		pinned := exists || s.Want.Expected.Digest != "" || s.Want.Expected.Fingerprint != ""

@@ -22,7 +22,7 @@ type requests struct {
 	deployment deploy.Stack
 	remounts   []remount
 	storage    storagePlan
-	warnings   Warnings
+	warnings   app.Warnings
 }
 
 // serviceRequest is the part of one service in requests.
@@ -30,7 +30,7 @@ type serviceRequest struct {
 	want     plan.Request
 	record   *record
 	copied   map[string]map[string]string // what each of its volumes will have got; see record.Copied
-	warnings Warnings
+	warnings app.Warnings
 }
 
 // requests is the one function that makes the requests of a stack, for a plan and for an apply.
@@ -42,7 +42,7 @@ func (f facts) requests() requests {
 		d.Fenced = f.fencedNodes()
 	}
 
-	var warnings Warnings
+	var warnings app.Warnings
 	copied := map[string]map[string]string{}
 	for order, s := range f.change.staying() {
 		q := f.requestOf(order, s)
@@ -296,7 +296,7 @@ func (f facts) fencedNodes() (nodes []string) {
 
 // lastRan returns plan.Request.LastRan.
 func (p present) lastRan(s ServiceChange, want plan.Request) map[string]plan.Build {
-	last, known := p.past.History.For(s.Name, want.App.Image)
+	last, known := p.past.History.FollowedBuild(s.Name, want.App.Image)
 	if !known {
 		return nil
 	}

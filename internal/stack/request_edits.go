@@ -14,7 +14,7 @@ import (
 // This file finds out what each service has mounted before a change. Its instances tell, or else the history of the volumes.
 
 // findRemounts returns the remounts that could leave data behind.
-func (f facts) findRemounts(wants []plan.Request) (all []remount, warnings Warnings) {
+func (f facts) findRemounts(wants []plan.Request) (all []remount, warnings app.Warnings) {
 	if f.change.restores() || len(f.unread) > 0 {
 		return nil, nil
 	}
@@ -115,7 +115,7 @@ func keyIn(last plan.Build, a renderer.App, keys []string) string {
 
 // predecessors returns what has run in place of a service without instances: the service itself, or those that it may be the new name of.
 func (f facts) predecessors(s ServiceChange) (all []plan.Build) {
-	if own, known := f.past.History.Of(s.Name); known {
+	if own, known := f.past.History.OwnBuild(s.Name); known {
 		return []plan.Build{own}
 	}
 	for _, last := range f.past.History.Builds {

@@ -90,7 +90,7 @@ func (c Change) isWritten(name string) bool {
 
 // copiedAfter returns what a volume will have got, and the copies to delete because their folder no longer has them. They stay if
 // a service can write there. A folder without any file is more likely missing than emptied.
-func (c Change) copiedAfter(name string, copied, local map[string]string) (now map[string]string, removed []string, warnings Warnings) {
+func (c Change) copiedAfter(name string, copied, local map[string]string) (now map[string]string, removed []string, warnings app.Warnings) {
 	now = map[string]string{}
 	maps.Copy(now, local)
 	gone := slices.DeleteFunc(slices.Sorted(maps.Keys(copied)), func(path string) bool {

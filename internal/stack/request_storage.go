@@ -33,7 +33,7 @@ func (f facts) storageOf(v renderer.Volume) Storage {
 // storagePlan is what the new volumes start with.
 type storagePlan struct {
 	imports  []deploy.Import
-	warnings Warnings
+	warnings app.Warnings
 	refusal  error
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -19,10 +20,10 @@ type Work struct {
 	Deployment deploy.Stack
 	Folders    []deploy.Folder // those in which the apply has to find files
 	Move       *move.Move      // nil on a standalone server
-	Warnings   Warnings
-	Held       []plan.Warning // about the builds that stay although their tags have moved
-	Unread     []error        // images whose configuration is unknown
-	LostData   bool           // see recovery.Intent
+	Warnings   app.Warnings
+	Held       app.Warnings // about the builds that stay although their tags have moved
+	Unread     []error      // images whose configuration is unknown
+	LostData   bool         // see recovery.Intent
 
 	facts  facts
 	server reader

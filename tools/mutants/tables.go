@@ -95,7 +95,7 @@ var tables = []table{
 	},
 	{path: "internal/rollout/history_outside_test.go", rules: []string{"history_outside.go writesOutside"}},
 	{path: "internal/rollout/history_test.go", rules: []string{"history.go tried"}},
-	{path: "internal/rollout/plan/history_test.go", rules: []string{"history.go Before"}},
+	{path: "internal/rollout/plan/history_test.go", rules: []string{"history.go LastBuildOnData"}},
 	{path: "internal/rollout/follow/heir_test.go", rules: []string{"heir.go Choose refusal"}},
 
 	// Edits of a stack that could leave its data behind, or start a wrong version on it.

@@ -34,11 +34,11 @@ type Probe struct {
 	// Healthcheck stands for Settings.Healthcheck.
 	Healthcheck bool     `json:"healthcheck,omitempty"`
 	Listens     int      `json:"listens,omitempty"` // a TCP port
-	Get         *Request `json:"get,omitempty"`
+	Get         *HTTPGet `json:"get,omitempty"`
 }
 
-// Request is an HTTP request, with the answers that pass.
-type Request struct {
+// HTTPGet is an HTTP request, with the answers that pass.
+type HTTPGet struct {
 	Port   int    `json:"port"`
 	Target string `json:"target"`           // the path and the query, escaped
 	Host   string `json:"host,omitempty"`   // empty for the address of the instance
@@ -54,7 +54,7 @@ const (
 )
 
 // Accepts reports whether a status passes.
-func (r Request) Accepts(status int) bool {
+func (r HTTPGet) Accepts(status int) bool {
 	if len(r.Status) == 0 {
 		return status >= 200 && status <= 399
 	}

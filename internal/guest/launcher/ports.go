@@ -71,7 +71,7 @@ func dial(ctx context.Context, addresses []netip.Addr, port int) (net.Conn, erro
 }
 
 // get sends a request without net/http, which is larger than the launcher.
-func get(ctx context.Context, own []netip.Addr, r launcher.Request) error {
+func get(ctx context.Context, own []netip.Addr, r launcher.HTTPGet) error {
 	if r.Loopback {
 		own = []netip.Addr{netip.MustParseAddr("127.0.0.1")}
 	}

@@ -94,7 +94,7 @@ func TestGateAndWatcherAgree(t *testing.T) {
 			}
 			agree("tcp", c.tcp, prober.TCP(ctx, target, renderer.TCPProbe{Port: port}), listens(ctx, addresses, port))
 			agree("http", c.http, prober.HTTP(ctx, target, renderer.HTTPProbe{Port: port, Status: c.status}),
-				get(ctx, addresses, launcher.Request{Port: port, Target: "/", Status: c.status}))
+				get(ctx, addresses, launcher.HTTPGet{Port: port, Target: "/", Status: c.status}))
 		})
 	}
 }

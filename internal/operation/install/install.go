@@ -98,7 +98,7 @@ func (s *site) locate(ctx context.Context, e *rollout.Engine) error {
 }
 
 // Read returns the state of each agent by its instance, and the failures of their last runs that concern no single owner.
-func (b Backup) Read(ctx context.Context) (states map[string]string, warnings []plan.Warning, err error) {
+func (b Backup) Read(ctx context.Context) (states map[string]string, warnings app.Warnings, err error) {
 	sites, err := b.sites(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -109,10 +109,10 @@ func (b Backup) Read(ctx context.Context) (states map[string]string, warnings []
 		states[s.settings.Instance] = s.state(trusted)
 		for _, a := range s.agents {
 			if run := a.Statuses()[backup.WholeRun]; run.Error != "" {
-				warnings = append(warnings, plan.Warning{Title: backup.FailedTitle, Text: run.Error + "\n\n" + a.Advice()})
+				warnings = append(warnings, app.Warning{Title: backup.FailedTitle, Text: run.Error + "\n\n" + a.Advice()})
 			}
 			if failed := a.FailedCheck(); failed != nil {
-				warnings = append(warnings, plan.Warning{Title: backup.CheckTitle, Text: failed.Error() + "."})
+				warnings = append(warnings, app.Warning{Title: backup.CheckTitle, Text: failed.Error() + "."})
 			}
 		}
 	}
@@ -140,7 +140,7 @@ func (s site) state(trusted []string) string {
 }
 
 // Apply replaces each agent, one after the other, because the first one may create the repository. Errors contain a *rollout.Failure.
-func (b Backup) Apply(ctx context.Context, isNew bool) (instances []string, warnings []plan.Warning, err error) {
+func (b Backup) Apply(ctx context.Context, isNew bool) (instances []string, warnings app.Warnings, err error) {
 	locked, ctx, release, err := b.Engine.LockOwner(ctx, "backup."+b.Settings.Name) // creates the project of the locks, which a certificate must find
 	if err != nil {
 		return nil, nil, err
@@ -161,7 +161,7 @@ func (b Backup) Apply(ctx context.Context, isNew bool) (instances []string, warn
 			return nil, warnings, b.failure("start its agent "+s.settings.Instance, err)
 		}
 		result, err := b.Engine.Apply(ctx, want)
-		warnings = append(warnings, slices.DeleteFunc(result.Warnings, func(w plan.Warning) bool { return w.OfImage })...)
+		warnings = append(warnings, slices.DeleteFunc(result.Warnings, func(w app.Warning) bool { return w.OfImage })...)
 		if f := (*rollout.Failure)(nil); errors.As(err, &f) && f.Output != "" {
 			f.Checks, f.Advice = "", "Check repository and secrets_wo, and apply again."
 		}

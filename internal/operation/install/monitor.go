@@ -82,10 +82,10 @@ func (m Monitor) checkedSite(ctx context.Context) (site, error) {
 }
 
 // Read returns the state of the monitor, and why its receivers get nothing.
-func (m Monitor) Read(ctx context.Context) (state string, warnings []plan.Warning, err error) {
+func (m Monitor) Read(ctx context.Context) (state string, warnings app.Warnings, err error) {
 	s, err := m.site(ctx)
 	if errors.Is(err, inventory.ErrOffline) {
-		return Unreachable, []plan.Warning{{Title: "Monitor doesn't run", Text: fmt.Sprintf("its node %s is not online.", s.node)}}, nil
+		return Unreachable, app.Warnings{app.Warningf("Monitor doesn't run", "its node %s is not online.", s.node)}, nil
 	}
 	if err != nil {
 		return "", nil, err
@@ -94,7 +94,7 @@ func (m Monitor) Read(ctx context.Context) (state string, warnings []plan.Warnin
 	for _, a := range s.served() {
 		ledger := monitor.LedgerOf(a.Config)
 		for _, text := range ledger.Complaints() {
-			warnings = append(warnings, plan.Warning{Title: "Monitor can't report", Text: text + ". Check the URL, and the network of the monitor."})
+			warnings = append(warnings, app.Warning{Title: "Monitor can't report", Text: text + ". Check the URL, and the network of the monitor."})
 		}
 	}
 	trusted, err := trustedBy(ctx, m.Engine)
@@ -102,7 +102,7 @@ func (m Monitor) Read(ctx context.Context) (state string, warnings []plan.Warnin
 }
 
 // Apply replaces the monitor. Errors contain a *rollout.Failure.
-func (m Monitor) Apply(ctx context.Context) (warnings []plan.Warning, err error) {
+func (m Monitor) Apply(ctx context.Context) (warnings app.Warnings, err error) {
 	locked, ctx, release, err := m.Engine.LockOwner(ctx, "monitor."+m.Name) // creates the project of the locks, which a certificate must find
 	if err != nil {
 		return nil, err
@@ -123,7 +123,7 @@ func (m Monitor) Apply(ctx context.Context) (warnings []plan.Warning, err error)
 	}
 
 	result, err := m.Engine.Apply(ctx, want)
-	return slices.DeleteFunc(result.Warnings, func(w plan.Warning) bool { return w.OfImage }), err
+	return slices.DeleteFunc(result.Warnings, func(w app.Warning) bool { return w.OfImage }), err
 }
 
 // prepare returns the request for a new monitor. That starts last and stops first, so that a reboot is no trouble.

@@ -15,9 +15,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
@@ -90,9 +90,9 @@ func settingsOf(raw incus.Instance, key string) (s backup.Settings) {
 	return s
 }
 
-func notDistrusted(err error) []plan.Warning {
+func notDistrusted(err error) app.Warnings {
 	if err == nil {
 		return nil
 	}
-	return []plan.Warning{{Title: "Cleanup incomplete", Text: fmt.Sprintf("could not remove an unused certificate: %s.", err)}}
+	return app.Warnings{app.Warningf("Cleanup incomplete", "could not remove an unused certificate: %s.", err)}
 }

@@ -201,10 +201,10 @@ func (j *Job) uncovered(project inventory.Project) []inventory.Problem {
 	switch {
 	case len(outside) > 0:
 		return []inventory.Problem{inventory.Notice(notCovered, "a backup has only backup.folders, and the volumes that the provider creates. It lacks %s",
-			strings.Join(slices.Compact(slices.Sorted(slices.Values(outside))), ", ")).As(inventory.Once)}
+			strings.Join(slices.Compact(slices.Sorted(slices.Values(outside))), ", ")).As(app.Once)}
 	case len(j.wanted())+len(j.Wants[0].App.Owned())+len(j.Folders) == 0:
 		note := inventory.Notice(notCovered, "it has no volumes, so its backups have no data. Root disks are not backed up")
-		return []inventory.Problem{note.As(inventory.Once)}
+		return []inventory.Problem{note.As(app.Once)}
 	}
 	return nil
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
@@ -48,7 +47,7 @@ func (p Policy) DrillState(agents backup.Agents, project inventory.Project, owne
 }
 
 // Drill runs the drill if it is due, and records its outcome. The error is a *rollout.Failure of the kind ErrDrill.
-func (j *Job) Drill(ctx context.Context) ([]plan.Warning, error) {
+func (j *Job) Drill(ctx context.Context) (app.Warnings, error) {
 	if !j.Drills {
 		return nil, nil
 	}

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -98,8 +98,8 @@ func (j *Job) judgeDamage(f *found, err error) error {
 		return fmt.Errorf("%s is damaged in the repository. All its files are whole, except:\n\n%s\n"+
 			"Choose another backup, or set backup.accept_damage = %q to start with these files incomplete or missing", f, files, f.snapshot.ID)
 	}
-	j.warnings = append(j.warnings, plan.Warning{Title: "Damaged files were accepted", Text: fmt.Sprintf("these files of %s are missing, "+
-		"or have zeros in place of their damaged parts:\n\n%s\nLook for them in another backup, and remove backup.accept_damage.", f, files)})
+	j.warnings = append(j.warnings, app.Warningf("Damaged files were accepted", "these files of %s are missing, "+
+		"or have zeros in place of their damaged parts:\n\n%s\nLook for them in another backup, and remove backup.accept_damage.", f, files))
 	return nil
 }
 

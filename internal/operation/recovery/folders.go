@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/toolbox"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
@@ -145,7 +144,7 @@ func (j *Job) gapOf(ctx context.Context, f *found, folder backup.Folder) (gap ba
 const folderNotRestored = "Folder was not restored"
 
 func (j *Job) warn(title, format string, args ...any) {
-	j.warnings = append(j.warnings, plan.Warning{Title: title, Text: fmt.Sprintf(format, args...)})
+	j.warnings = append(j.warnings, app.Warningf(title, format, args...))
 }
 
 // folder returns nil if the backup lacks a folder.

@@ -10,7 +10,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
@@ -75,7 +74,7 @@ func (h Halted) Apply(ctx context.Context, e *rollout.Engine) error {
 }
 
 // Warnings tells the user if no agent will back up the stopped workload. If it can't tell, the first failed backup does.
-func (h Halted) Warnings(ctx context.Context, e *rollout.Engine) []plan.Warning {
+func (h Halted) Warnings(ctx context.Context, e *rollout.Engine) app.Warnings {
 	if h.To == "" {
 		return nil
 	}
@@ -83,7 +82,7 @@ func (h Halted) Warnings(ctx context.Context, e *rollout.Engine) []plan.Warning 
 	if err != nil || !(restore.Live{Instances: project.Where(h.owns)}).Unsettled() {
 		return nil
 	}
-	return []plan.Warning{{Title: "No backup until the next start", Text: "an earlier apply was interrupted, so the data may be between two " +
+	return app.Warnings{{Title: "No backup until the next start", Text: "an earlier apply was interrupted, so the data may be between two " +
 		"versions, and each backup fails. Apply once without running = false, and then stop it again."}}
 }
 

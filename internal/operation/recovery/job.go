@@ -62,7 +62,7 @@ type Job struct {
 	live     restore.Live
 	restored *found // what RestoreData has restored, now or in an earlier apply; nil for nothing
 	damage   string // lists the files that the downloads could not give whole, until judgeDamage
-	warnings []plan.Warning
+	warnings app.Warnings
 }
 
 // Sentinel errors. The provider uses their texts as titles.
@@ -110,7 +110,7 @@ func (j *Job) failure(kind error, doing string, cause error) error {
 }
 
 // RestoreData restores what the apply needs. Errors contain a *rollout.Failure.
-func (j *Job) RestoreData(ctx context.Context) ([]plan.Warning, error) {
+func (j *Job) RestoreData(ctx context.Context) (app.Warnings, error) {
 	if j.To == "" {
 		return nil, nil
 	}
@@ -158,7 +158,7 @@ func (j *Job) WithBuild(want plan.Request) plan.Request {
 }
 
 // Finish follows an apply that has succeeded.
-func (j *Job) Finish(ctx context.Context) []plan.Warning {
+func (j *Job) Finish(ctx context.Context) app.Warnings {
 	if j.To == "" {
 		return nil
 	}
@@ -168,7 +168,7 @@ func (j *Job) Finish(ctx context.Context) []plan.Warning {
 		return errors.Join(j.tagVolumes(ctx, ""), DeleteDownloads(ctx, j.Engine, j.owner()))
 	})
 	if err != nil {
-		return []plan.Warning{{Title: "Cleanup incomplete", Text: "could not record the state of its backup: " + err.Error() + "."}}
+		return app.Warnings{{Title: "Cleanup incomplete", Text: "could not record the state of its backup: " + err.Error() + "."}}
 	}
 	return nil
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
@@ -57,7 +56,7 @@ func (j *Job) download(ctx context.Context, id string) error {
 	}
 	if err == nil {
 		text := fmt.Sprintf("restore point %s has the data of %s%s.", app.BackupPoint(id), f, f.without()+j.adoptedAfter(f))
-		j.warnings = append(j.warnings, plan.Warning{Title: "Backup was downloaded", Text: text})
+		j.warnings = append(j.warnings, app.Warning{Title: "Backup was downloaded", Text: text})
 	}
 	return err
 }

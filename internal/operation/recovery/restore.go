@@ -8,7 +8,6 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
@@ -110,7 +109,7 @@ func (j *Job) restoreVolumes(ctx context.Context, s situation, f *found) error {
 		return err
 	}
 	for _, p := range s.notices(f, inApply) {
-		j.warnings = append(j.warnings, plan.Warning{Title: p.Notice, Text: p.Err.Error() + "."})
+		j.warnings = append(j.warnings, p.Warning())
 	}
 	j.restored = f
 	return j.tagVolumes(ctx, f.snapshot.ID)

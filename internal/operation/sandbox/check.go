@@ -54,7 +54,7 @@ func (t *trial) problems(ctx context.Context) (all []inventory.Problem) {
 	}
 	if len(t.lacks) > 0 {
 		all = append(all, inventory.Notice("Sandbox differs", "it lacks %s. Software that needs these to start fails there",
-			strings.Join(t.lacks, ", ")).As(inventory.Once))
+			strings.Join(t.lacks, ", ")).As(app.Once))
 	}
 	needs := map[inventory.Place]uint64{{Pool: t.rootPool, Node: t.node}: 0}
 	for _, v := range t.live.Volumes {

@@ -6,9 +6,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
@@ -17,11 +17,11 @@ import (
 )
 
 // Rehearse starts the group on clones of its volumes. The error is a *rollout.Failure.
-func (s Sandbox) Rehearse(ctx context.Context) ([]plan.Warning, error) {
+func (s Sandbox) Rehearse(ctx context.Context) (app.Warnings, error) {
 	r := &rehearsal{Sandbox: s}
 	startups, f := s.Run(ctx, r.clone)
 	if f == nil {
-		return []plan.Warning{{Title: "Rehearsal passed", Text: "on a copy of its data, the new version was healthy: " + startups + "."}}, nil
+		return app.Warnings{{Title: "Rehearsal passed", Text: "on a copy of its data, the new version was healthy: " + startups + "."}}, nil
 	}
 	f.Doing, f.Now = "start the new version on a copy of its data", append(f.Now, "The old version was never stopped, and its data is untouched.")
 	if errors.Is(f.Kind, ErrUnhealthy) {

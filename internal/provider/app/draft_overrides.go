@@ -121,7 +121,7 @@ func (o *override) read(fields map[string]any, found renderer.Renderer, given ma
 		merged := maps.Clone(given)
 		maps.Copy(merged, params)
 		checked, problems := renderer.CheckParams(found.Type().Params, merged)
-		if len(o.draft.Problems()) == 0 {
+		if len(o.draft.Diagnostics()) == 0 {
 			o.add(".params", problems) // errors in the App's own params would be repeated for each replica
 		}
 		o.Params = checked

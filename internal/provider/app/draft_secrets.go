@@ -75,17 +75,13 @@ func (d *draft) readSecretValues(config *model) {
 }
 
 func (d *draft) checkSecrets() {
-	reported := map[renderer.Problem]bool{}
 	check := renderer.CheckSecrets
 	if !d.Known("replicas", "nodes") { // a missing secret may be set for each replica
 		check = renderer.CheckGivenSecrets
 	}
 	report := func(a renderer.App) {
 		for _, p := range check(d.Renderer.Type(), a) {
-			if !reported[p] {
-				reported[p] = true
-				d.AddProblem(p)
-			}
+			d.AddProblem(p)
 		}
 	}
 	if len(d.replicas()) == 0 {

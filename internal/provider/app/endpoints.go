@@ -1,13 +1,11 @@
 package app
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
-	"github.com/hashicorp/terraform-plugin-framework/path"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
@@ -41,8 +39,8 @@ func (r *Resource) claimEndpoints(d *workload.Draft) diag.Diagnostics {
 	if rival == "" {
 		return nil
 	}
-	return diag.Diagnostics{diag.NewAttributeErrorDiagnostic(path.Root("endpoint"), outcome.Refused, fmt.Sprintf(
-		"App %q: %s is also an endpoint of App %q in this configuration. Choose another port or address for one of them.", d.Want.App.Name, taken, rival))}
+	return diag.Diagnostics{outcome.RefusalAt("endpoint",
+		"App %q: %s is also an endpoint of App %q in this configuration. Choose another port or address for one of them.", d.Want.App.Name, taken, rival)}
 }
 
 // observedEndpoints returns the addresses that the server forwards to running replicas. If they match the configured endpoint, it

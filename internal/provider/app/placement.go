@@ -32,7 +32,7 @@ func (r *Resource) place(ctx context.Context, d *workload.Draft, creates bool) d
 		return nil
 	}
 	refuse := func(format string, args ...any) diag.Diagnostics {
-		return diag.Diagnostics{diag.NewAttributeErrorDiagnostic(path.Root("deployment_mode"), outcome.Refused, fmt.Sprintf("App %q: %s", d.Want.App.Name, fmt.Sprintf(format, args...)))}
+		return diag.Diagnostics{outcome.RefusalAt("deployment_mode", "App %q: %s", d.Want.App.Name, fmt.Sprintf(format, args...))}
 	}
 	f, err := fleet.Read(ctx, r.Connection.Client)
 	switch {
@@ -68,7 +68,8 @@ func (r *Resource) checkGroup(ctx context.Context, p *workload.Planning) diag.Di
 	}
 	group := f.Group(w.Group)
 	if p.Creates() && len(group) > 0 && !slices.ContainsFunc(group, fleet.Node.Online) {
-		diags.AddAttributeError(path.Root("cluster_group"), outcome.Refused, fmt.Sprintf("App %q: no node of cluster group %q is online. Bring one back or change cluster_group.", w.App.Name, w.Group))
+		diags.Append(outcome.RefusalAt("cluster_group",
+			"App %q: no node of cluster group %q is online. Bring one back or change cluster_group.", w.App.Name, w.Group))
 	}
 	if p.New() || p.Before.Want.Group == w.Group || len(group) == 0 {
 		return diags
@@ -137,8 +138,9 @@ func (r *Resource) claim(d *workload.Draft) diag.Diagnostics {
 
 func nodeConflict(d *workload.Draft, rival, node, more string) diag.Diagnostics {
 	a := d.Want.App
-	return diag.Diagnostics{diag.NewAttributeErrorDiagnostic(path.Root("nodes"), outcome.Refused, fmt.Sprintf(
-		"App %q: node %q is also used by App %q, which has the same type (%s). Two Apps of the same type can't share a node if both have replicas = \"per-node\". %s", a.Name, node, rival, a.Type, more))}
+	return diag.Diagnostics{outcome.RefusalAt("nodes",
+		"App %q: node %q is also used by App %q, which has the same type (%s). "+
+			"Two Apps of the same type can't share a node if both have replicas = \"per-node\". %s", a.Name, node, rival, a.Type, more)}
 }
 
 const (

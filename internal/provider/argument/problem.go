@@ -33,7 +33,7 @@ func (r *Reader) AddProblem(p renderer.Problem) {
 			at, detail = nested(at, rest), p.Detail
 		}
 	}
-	r.problems = append(r.problems, Problem{at, p.Summary, detail})
+	r.problems.AddAttributeError(at, p.Summary, detail)
 }
 
 // RootOf returns the first step of a renderer.Problem path, such as "params" for "params.frontends[0].port".

@@ -17,13 +17,7 @@ import (
 // Reader reads arguments. It records which are unknown and which are invalid.
 type Reader struct {
 	unknown  map[string]bool // arguments with unknown values
-	problems []Problem
-}
-
-// Problem is an error in an argument.
-type Problem struct {
-	At              path.Path
-	Summary, Detail string
+	problems diag.Diagnostics
 }
 
 // objectOptions convert a null or unknown object to an empty struct.
@@ -44,20 +38,14 @@ func (r *Reader) NotKnown(argument string) {
 
 // Refuse records an error in an argument.
 func (r *Reader) Refuse(at path.Path, summary, format string, args ...any) {
-	r.problems = append(r.problems, Problem{at, summary, fmt.Sprintf(format, args...)})
+	r.problems.AddAttributeError(at, summary, fmt.Sprintf(format, args...))
 }
 
-// Problems returns the recorded errors.
-func (r *Reader) Problems() []Problem { return r.problems }
+// Append records errors.
+func (r *Reader) Append(errs ...diag.Diagnostic) { r.problems.Append(errs...) }
 
-// Diagnostics returns the recorded errors as diagnostics.
-func (r *Reader) Diagnostics() diag.Diagnostics {
-	var diags diag.Diagnostics
-	for _, p := range r.problems {
-		diags.AddAttributeError(p.At, p.Summary, p.Detail)
-	}
-	return diags
-}
+// Diagnostics returns the recorded errors.
+func (r *Reader) Diagnostics() diag.Diagnostics { return slices.Clone(r.problems) }
 
 // Written reports whether all values are known and not null. An unknown value doesn't count as set, because it may turn out to be
 // null.

@@ -79,7 +79,7 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 		next.ID = types.StringValue(r.Connection.Project + "/" + name)
 		switch err := next.on(r.Connection.Reader).Check(ctx); {
 		case errors.Is(err, inventory.ErrRefused):
-			resp.Diagnostics.AddError(outcome.Refused, fmt.Sprintf("Backup %q: %s", name, outcome.Cause(err)))
+			resp.Diagnostics.Append(outcome.Refusal("Backup %q: %s", name, outcome.Cause(err)))
 		case err != nil:
 			resp.Diagnostics.Append(r.Connection.Diagnose(ctx, fmt.Sprintf("check backup %q on the server", name), err))
 		}

@@ -77,8 +77,8 @@ func (r *Resource) importUnmanaged(ctx context.Context, name string, observed in
 		d.refuse("its image is unknown (volatile.base_image is not set)")
 	} else {
 		d.Image = types.StringValue(append(made.Images, made.Fingerprint)[0])
-		for _, p := range newDraft(ctx, &d.model).Problems() {
-			d.refuse("%s: %s", p.Summary, p.Detail)
+		for _, p := range newDraft(ctx, &d.model).Diagnostics() {
+			d.refuse("%s: %s", p.Summary(), p.Detail())
 		}
 	}
 	if len(d.problems) > 0 {

@@ -46,8 +46,8 @@ func (r *Resource) moveFromIncus(ctx context.Context, req resource.MoveStateRequ
 	if why := from.withoutImage(); why != "" {
 		d.refuse("%s", why)
 	} else {
-		for _, p := range newDraft(ctx, &d.model).Problems() {
-			d.refuse("%s: %s", p.Summary, p.Detail)
+		for _, p := range newDraft(ctx, &d.model).Diagnostics() {
+			d.refuse("%s: %s", p.Summary(), p.Detail())
 		}
 	}
 	if len(d.problems) > 0 {

@@ -85,7 +85,7 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 func (r *Resource) check(ctx context.Context, m install.Monitor) (diags diag.Diagnostics) {
 	switch err := m.Check(ctx); {
 	case errors.Is(err, inventory.ErrRefused), errors.Is(err, inventory.ErrOffline):
-		diags.AddError(outcome.Refused, fmt.Sprintf("Monitor %q: %s", m.Name, outcome.Cause(err)))
+		diags.Append(outcome.Refusal("Monitor %q: %s", m.Name, outcome.Cause(err)))
 	case err != nil:
 		diags.Append(r.Connection.Diagnose(ctx, fmt.Sprintf("check monitor %q on the server", m.Name), err))
 	}

@@ -11,12 +11,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
 // Downtime returns a warning for a planned rollout with downtime. The title names the App, because the CLI shows only the first of several
 // warnings with the same title. estimate is nil if the server was not asked.
-func Downtime(noun string, p plan.Plan, estimate *preflight.Estimate) []plan.Warning {
+func Downtime(noun string, p plan.Plan, estimate *preflight.Estimate) app.Warnings {
 	if p.Downtime == "" {
 		return nil
 	}
@@ -32,7 +31,7 @@ func Downtime(noun string, p plan.Plan, estimate *preflight.Estimate) []plan.War
 		reason += ". This time excludes snapshots of volumes, which in some pools take longer with more data"
 	}
 	text := fmt.Sprintf("%sThe update causes downtime%s. Steps:\n- %s", expected, reason, strings.Join(p.Steps(), "\n- "))
-	return []plan.Warning{{Title: fmt.Sprintf("%s %q will be down for %s", noun, p.App, duration), Text: text, Kind: inventory.Downtime}}
+	return app.Warnings{{Title: fmt.Sprintf("%s %q will be down for %s", noun, p.App, duration), Text: text, Kind: app.Downtime}}
 }
 
 // Measured returns a line for the log with the measured downtime of each replica.

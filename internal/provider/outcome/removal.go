@@ -1,26 +1,48 @@
 package outcome
 
 import (
+	"fmt"
+
 	"github.com/hashicorp/terraform-plugin-framework/diag"
+	"github.com/hashicorp/terraform-plugin-framework/path"
 )
 
-// Refused is the title of errors about changes that the provider refuses, for example because they would delete data.
-const Refused = "Change refused"
+// Refusal returns the error for a change that the provider refuses, for example because it would delete data.
+func Refusal(format string, args ...any) diag.Diagnostic {
+	return refusal{diag.NewErrorDiagnostic("Change refused", fmt.Sprintf(format, args...))}
+}
+
+// RefusalAt is a Refusal that points to an argument.
+func RefusalAt(argument, format string, args ...any) diag.Diagnostic {
+	return refusalAt{Refusal(format, args...), argument}
+}
+
+type refusal struct{ diag.Diagnostic }
+
+func (r refusal) Equal(other diag.Diagnostic) bool { return other == r }
+
+type refusalAt struct {
+	diag.Diagnostic
+	argument string
+}
+
+func (r refusalAt) Equal(other diag.Diagnostic) bool { return other == r }
+
+func (r refusalAt) Path() path.Path { return path.Root(r.argument) }
 
 // removal explains how to destroy a resource whose plan is refused. `terraform destroy` first makes a normal plan to refresh the state, and stops
 // if that plan fails.
 const removal = "To delete this resource instead, remove it from the configuration and apply. To destroy all resources, run `terraform destroy -refresh=false`: without this option, the command fails with the same error."
 
-// ExplainRemoval extends each "Change refused" error with instructions for destroying the resource.
+// ExplainRemoval extends each Refusal with instructions for destroying the resource.
 func ExplainRemoval(diags diag.Diagnostics) diag.Diagnostics {
 	var all diag.Diagnostics
 	for _, d := range diags {
-		if d.Severity() == diag.SeverityError && d.Summary() == Refused {
-			explained := diag.Diagnostic(diag.NewErrorDiagnostic(Refused, d.Detail()+"\n\n"+removal))
-			if at, ok := d.(diag.DiagnosticWithPath); ok {
-				explained = diag.WithPath(at.Path(), explained)
-			}
-			d = explained
+		switch r := d.(type) {
+		case refusal:
+			d = Refusal("%s\n\n%s", r.Detail(), removal)
+		case refusalAt:
+			d = RefusalAt(r.argument, "%s\n\n%s", r.Detail(), removal)
 		}
 		all = append(all, d)
 	}

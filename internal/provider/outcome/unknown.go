@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
@@ -22,7 +22,7 @@ type Gap struct {
 }
 
 // Warning says what the plan could not check.
-func (g Gap) Warning() plan.Warning {
+func (g Gap) Warning() app.Warning {
 	sentences := []string{fmt.Sprintf("only the apply knows %s.", inventory.Joined(g.Values))}
 	switch {
 	case g.Checked && g.Exists:
@@ -40,7 +40,7 @@ func (g Gap) Warning() plan.Warning {
 
 	sentences = append(sentences, "The apply checks again before it changes this resource, but doesn't ask again. "+
 		"For a complete plan, first apply the resource that has the value, with -target.")
-	return plan.Warning{Title: Incomplete, Text: strings.Join(sentences, " ")}
+	return app.Warning{Title: Incomplete, Text: strings.Join(sentences, " ")}
 }
 
 // Doubt turns the errors of a plan with assumed values into a warning.

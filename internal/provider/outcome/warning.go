@@ -7,19 +7,18 @@ import (
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
 // Warnings returns warnings as diagnostics. It joins warnings with the same title, because the CLI shows only the first warning of each title.
-func Warnings(noun, name string, warnings []plan.Warning) diag.Diagnostics {
+func Warnings(noun, name string, warnings app.Warnings) diag.Diagnostics {
 	var titles []string
 	texts := map[string][]string{}
 	for _, w := range joinToDowntime(warnings) {
 		if !slices.Contains(titles, w.Title) {
 			titles = append(titles, w.Title)
 		}
-		texts[w.Title] = append(texts[w.Title], w.Text)
+		texts[w.Title] = append(texts[w.Title], w.Body())
 	}
 	var diags diag.Diagnostics
 	for _, title := range titles {
@@ -33,14 +32,14 @@ func Warnings(noun, name string, warnings []plan.Warning) diag.Diagnostics {
 }
 
 // joinToDowntime makes the routine warnings paragraphs of the warning about downtime, if there is one.
-func joinToDowntime(warnings []plan.Warning) []plan.Warning {
-	others := slices.DeleteFunc(slices.Clone(warnings), func(w plan.Warning) bool { return w.Kind == inventory.Routine })
-	at := slices.IndexFunc(others, func(w plan.Warning) bool { return w.Kind == inventory.Downtime })
+func joinToDowntime(warnings app.Warnings) app.Warnings {
+	others := slices.DeleteFunc(slices.Clone(warnings), func(w app.Warning) bool { return w.Kind == app.Routine })
+	at := slices.IndexFunc(others, func(w app.Warning) bool { return w.Kind == app.Downtime })
 	if at < 0 {
 		return warnings
 	}
 	for _, w := range warnings {
-		if w.Kind == inventory.Routine {
+		if w.Kind == app.Routine {
 			others[at].Text += "\n\n" + w.String()
 		}
 	}

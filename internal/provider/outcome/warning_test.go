@@ -7,12 +7,14 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/path"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
 func TestWarningsWithTheSameTitleAreJoined(t *testing.T) {
-	diags := outcome.Warnings("App", "web", []plan.Warning{{Title: "Replica skipped", Text: "one."}, {Title: "Volumes kept", Text: "data."}, {Title: "Replica skipped", Text: "two."}})
+	diags := outcome.Warnings("App", "web", app.Warnings{
+		{Title: "Replica skipped", Text: "one."}, {Title: "Volumes kept", Text: "data."}, {Title: "Replica skipped", Text: "two."},
+	})
 	var got []string
 	for _, d := range diags {
 		got = append(got, d.Severity().String()+" "+d.Summary()+" | "+d.Detail())
@@ -28,8 +30,8 @@ func TestWarningsWithTheSameTitleAreJoined(t *testing.T) {
 
 func TestRefusedChangeExplainsHowToDelete(t *testing.T) {
 	var diags diag.Diagnostics
-	diags.AddError("Change refused", "It would stop web-g0.")
-	diags.AddAttributeError(path.Root("node"), "Change refused", "It is on m1.")
+	diags.Append(outcome.Refusal("It would stop web-g0."))
+	diags.Append(outcome.RefusalAt("node", "It is on m1."))
 	diags.AddError("Name in use", "It is not managed.")
 	diags.AddWarning("Downtime", "web-g0.")
 	explained := outcome.ExplainRemoval(diags)

@@ -60,24 +60,24 @@ func (o *opened) mayMove() bool {
 	return o.next != nil && o.known.Cluster != nil && o.known.Cluster.Data != "" && o.known.Cluster.Data != o.next.Node.ValueString()
 }
 
-// Change implements workload.Workload. It reads the files again, and the server.
-func (o *opened) Change(ctx context.Context, written tfsdk.Config) (change workload.Change, diags diag.Diagnostics) {
+// Goal implements workload.Workload. It reads the files again, and the server.
+func (o *opened) Goal(ctx context.Context, written tfsdk.Config) (goal operation.Goal, diags diag.Diagnostics) {
 	var config model
 	diags = written.Get(ctx, &config)
 	arguments, more := readArguments(ctx, &config, o.Connection.Project)
 	if diags.Append(more...); diags.HasError() {
-		return change, diags
+		return goal, diags
 	}
 
 	arguments.Packed = argument.Pack(written)
 	d, more := load(ctx, arguments, o.known)
 	o.hideSecrets(ctx, o.state, d)
 	if diags.Append(more...); diags.HasError() {
-		return change, diags
+		return goal, diags
 	}
 	o.known, more = o.withCluster(ctx, &config, d, o.known)
 	if diags.Append(more...); diags.HasError() {
-		return change, diags
+		return goal, diags
 	}
 
 	name := d.Input.Name
@@ -85,12 +85,12 @@ func (o *opened) Change(ctx context.Context, written tfsdk.Config) (change workl
 	if !o.next.Digest.IsUnknown() && o.next.Digest.ValueString() != c.Project.Digest {
 		diags.AddError("Plan is stale", fmt.Sprintf("Stack %q: its files have changed since the plan was created. Nothing was changed. "+
 			"Run `terraform plan` again.", name))
-		return change, diags
+		return goal, diags
 	}
 
 	w, err := c.Inspect(ctx, o.Connection.Engine, o.Connection.Client)
 	if err != nil {
-		return change, append(diags, o.refusal(ctx, name, err))
+		return goal, append(diags, o.refusal(ctx, name, err))
 	}
 	if len(w.Unread) > 0 {
 		diags.AddError("Image not available",
@@ -101,11 +101,11 @@ func (o *opened) Change(ctx context.Context, written tfsdk.Config) (change workl
 	if o.next.Drill.IsUnknown() {
 		o.next.Plan(o.state.protection(), c.OutdatesBackup() || c.Repairs())
 	}
-	return workload.Change{Request: o.next.request(w, o.state)}, diags
+	return o.next.request(w, o.state), diags
 }
 
 // request returns the operation that leads from a state, which may be nil, to m.
-func (m *model) request(w *stack.Work, state *model) operation.Request {
+func (m *model) request(w *stack.Work, state *model) operation.Goal {
 	q := m.Request(state.protection())
 	q.Stack = w
 	q.Backup.LostData = w.LostData

@@ -6,8 +6,8 @@ import (
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
@@ -15,7 +15,7 @@ import (
 // duringOutage is the plan of a stack without its node. If the user has changed nothing, it only warns, so that other resources go on.
 func duringOutage(name string, outage stack.Outage, unchanged bool) diag.Diagnostics {
 	if unchanged {
-		return outcome.Warnings(noun, name, []plan.Warning{{Title: "Stack is without its node", Text: outage.String() + "."}})
+		return outcome.Warnings(noun, name, app.Warnings{{Title: "Stack is without its node", Text: outage.String() + "."}})
 	}
 	text := fmt.Sprintf("Stack %q: %s. Until then, undo the change, so that other resources can be applied.\n\nNothing was changed.", name, outage)
 	return diag.Diagnostics{diag.NewErrorDiagnostic("Node is offline", text)}

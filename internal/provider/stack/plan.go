@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
@@ -112,7 +113,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	}
 	resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)
 
-	var warnings stack.Warnings
+	var warnings app.Warnings
 	switch {
 	case len(c.Descriptions()) > 0 || !resp.Plan.Raw.Equal(req.State.Raw):
 		next.Services = services
@@ -156,7 +157,7 @@ func (r *Resource) claim(c stack.Change, known stack.Memory) {
 }
 
 // review returns all warnings and errors of a change.
-func (r *Resource) review(ctx context.Context, c stack.Change, next, state *model) (stack.Warnings, diag.Diagnostics) {
+func (r *Resource) review(ctx context.Context, c stack.Change, next, state *model) (app.Warnings, diag.Diagnostics) {
 	warnings := slices.Concat(c.Warnings, c.Notices())
 	found, diags := r.look(ctx, c, next, state)
 	warnings.Add(found...)
@@ -225,7 +226,7 @@ func (r *Resource) refusal(ctx context.Context, name string, err error) diag.Dia
 	case errors.Is(err, inventory.ErrExists):
 		return diag.NewErrorDiagnostic("Name in use", text)
 	case errors.Is(err, inventory.ErrRefused):
-		return diag.NewErrorDiagnostic(outcome.Refused, text)
+		return outcome.Refusal("%s", text)
 	}
 	return r.Connection.Diagnose(ctx, fmt.Sprintf("check stack %q on the server", name), err)
 }
@@ -238,7 +239,7 @@ func unreadAdvice(errs ...error) string {
 }
 
 // look queries the server for problems that would fail the apply.
-func (r *Resource) look(ctx context.Context, c stack.Change, next, state *model) (stack.Warnings, diag.Diagnostics) {
+func (r *Resource) look(ctx context.Context, c stack.Change, next, state *model) (app.Warnings, diag.Diagnostics) {
 	name := c.Input.Name
 	w, err := c.Inspect(ctx, r.Connection.Reader, r.Connection.Client)
 	if state == nil && errors.Is(err, inventory.ErrExists) { // the same apply may destroy it first

@@ -11,13 +11,13 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
@@ -119,7 +119,7 @@ func (r *Resource) withCluster(ctx context.Context, m *model, d *stack.Draft, kn
 
 // refreshTags asks the registries about the tags of the services.
 func (o *opened) refreshTags(ctx context.Context) diag.Diagnostics {
-	var warnings []plan.Warning
+	var warnings app.Warnings
 	asked, tags := map[string]bool{}, o.known.Tags
 	for _, s := range o.known.Services.Sorted() {
 		source, ok := o.TagSource(s.Image, stack.Kind)

@@ -9,9 +9,9 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
@@ -40,7 +40,7 @@ type trial struct {
 }
 
 // planPartly checks a configuration with unknown values, and sets the attributes of next that they can't change.
-func (r *Resource) planPartly(ctx context.Context, req resource.ModifyPlanRequest, next, state *model, known stack.Memory) ([]plan.Warning, diag.Diagnostics) {
+func (r *Resource) planPartly(ctx context.Context, req resource.ModifyPlanRequest, next, state *model, known stack.Memory) (app.Warnings, diag.Diagnostics) {
 	config, unknown := argument.Assume(req.Config, req.State.Raw)
 	p := &partial{Resource: r, unknown: unknown, state: state, known: known}
 	if diags := config.Get(ctx, &p.assumed); diags.HasError() {
@@ -57,7 +57,7 @@ func (r *Resource) planPartly(ctx context.Context, req resource.ModifyPlanReques
 	p.keep(next, changed, same)
 
 	checked := changed.change != nil && !changed.change.Project.Guesses.Invented
-	var warnings []plan.Warning
+	var warnings app.Warnings
 	if checked {
 		warnings, changed.diags = r.review(ctx, *changed.change, &changed.planned, state)
 	} else if changed.change != nil {

@@ -28,7 +28,7 @@ type opened struct {
 	seen     inventory.App // at the last refresh
 	takeover Takeover
 
-	// Set by Change.
+	// Set by Goal.
 	draft *Draft
 	tag   follow.Record
 }
@@ -76,11 +76,11 @@ func (o *opened) adopt(ctx context.Context) diag.Diagnostics {
 	return Takeover{}.Remember(ctx, o.private)
 }
 
-// Change implements Workload.
-func (o *opened) Change(ctx context.Context, written tfsdk.Config) (Change, diag.Diagnostics) {
+// Goal implements Workload.
+func (o *opened) Goal(ctx context.Context, written tfsdk.Config) (operation.Goal, diag.Diagnostics) {
 	d, diags := o.prepare(ctx, written, o.next)
 	if diags.HasError() {
-		return Change{}, diags
+		return operation.Goal{}, diags
 	}
 	o.draft = d
 	o.hideSecrets(ctx, o.before, d)
@@ -88,7 +88,7 @@ func (o *opened) Change(ctx context.Context, written tfsdk.Config) (Change, diag
 	var prior Protection
 	if o.state != nil {
 		if diags.Append(o.adopt(ctx)...); diags.HasError() {
-			return Change{}, diags
+			return operation.Goal{}, diags
 		}
 		prior = o.state.Shared().Protection
 		d.follow(o.state, o.before, o.seen)
@@ -101,7 +101,7 @@ func (o *opened) Change(ctx context.Context, written tfsdk.Config) (Change, diag
 	}
 	q := o.next.Shared().Request(prior)
 	q.App = &d.Want
-	return Change{Request: q}, diags
+	return q, diags
 }
 
 // Record implements Workload.

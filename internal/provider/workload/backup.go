@@ -15,7 +15,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation/recovery"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -60,8 +59,8 @@ func (p *Protection) Plan(prior Protection, postpone bool) {
 }
 
 // Request returns the part of an apply that follows from these attributes and their prior values.
-func (p Protection) Request(prior Protection) operation.Request {
-	return operation.Request{SandboxLeft: !prior.Sandbox.IsNull(), Backup: recovery.Intent{
+func (p Protection) Request(prior Protection) operation.Goal {
+	return operation.Goal{SandboxLeft: !prior.Sandbox.IsNull(), Backup: recovery.Intent{
 		Policy: p.policy(), Before: prior.policy(), FirstDrill: prior.Drill.IsNull() && !p.Drill.IsNull(),
 		Drills: prior.Drill.ValueString() == recovery.Due && p.Drill.ValueString() == recovery.Passed,
 	}}
@@ -81,7 +80,7 @@ func (p *Protection) NoteDrill(report operation.Report) {
 
 // RefreshProtection sets the computed attributes, and warns of failed backups.
 func (r *Base) RefreshProtection(ctx context.Context, name string, p *Protection, rolloutArgument types.Object, project inventory.Project) diag.Diagnostics {
-	var warnings []plan.Warning
+	var warnings app.Warnings
 	e, policy := r.Connection.Reader, p.policy()
 	for _, raw := range r.instancesOf(project, name) {
 		if raw.Config[app.KeyHaltedBackup] != "" {
@@ -104,20 +103,20 @@ func (r *Base) RefreshProtection(ctx context.Context, name string, p *Protection
 				return diag.Diagnostics{r.Connection.Diagnose(ctx, fmt.Sprintf("read the backups of %s %q", r.noun, name), err)}
 			}
 			for _, w := range more.Warnings(name, e.Clock.Now()) {
-				warnings = append(warnings, plan.Warning{Title: backup.FurtherTitle, Text: fmt.Sprintf("to %q: %s", other, w.Text)})
+				warnings = append(warnings, app.Warningf(backup.FurtherTitle, "to %q: %s", other, w.Text))
 			}
 		}
 		if p.Drill.ValueString() == recovery.Failed {
-			warnings = append(warnings, plan.Warning{Title: "Last drill failed", Text: fmt.Sprintf("its backup did not come back in the drill of %s. "+
-				"Fix the cause, and back up again. The next apply then repeats the drill.", backup.When(agents.FailedDrill(name)))})
+			warnings = append(warnings, app.Warningf("Last drill failed", "its backup did not come back in the drill of %s. "+
+				"Fix the cause, and back up again. The next apply then repeats the drill.", backup.When(agents.FailedDrill(name))))
 		}
 	}
 	running := project.Where(func(raw incus.Instance) bool { return strings.HasPrefix(raw.Name, temporary.SandboxName(name)) })
 	p.Sandbox = types.StringNull()
 	if (rehearses(rolloutArgument) || policy.DrillEvery > 0 || len(running) > 0) && e.Sweeper(nil).HasSandbox(ctx, name) {
 		p.Sandbox = types.StringValue(temporary.SandboxName(name))
-		warnings = append(warnings, plan.Warning{Title: "Sandbox is left", Text: fmt.Sprintf("%s belongs to an apply that is running or was killed. "+
-			"The next apply deletes it.", temporary.SandboxName(name))})
+		warnings = append(warnings, app.Warningf("Sandbox is left", "%s belongs to an apply that is running or was killed. "+
+			"The next apply deletes it.", temporary.SandboxName(name)))
 	}
 	return outcome.Warnings(r.Noun, name, warnings)
 }

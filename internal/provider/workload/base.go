@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 	"github.com/hashicorp/terraform-plugin-go/tftypes"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/identity"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
@@ -21,7 +22,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
@@ -96,7 +96,7 @@ func (r *Base) Imported(ctx context.Context, name string, resp *resource.ImportS
 }
 
 // Report returns the warnings and the error of an apply or a destroy. ctx must not be the one from Begin, which may have expired.
-func (r *Base) Report(ctx context.Context, name string, warnings []plan.Warning, err error) diag.Diagnostics {
+func (r *Base) Report(ctx context.Context, name string, warnings app.Warnings, err error) diag.Diagnostics {
 	diags := outcome.Warnings(r.Noun, name, warnings)
 	if err == nil {
 		return diags
@@ -122,31 +122,32 @@ func (r *Base) Notes(req resource.ModifyPlanRequest, resp *resource.ModifyPlanRe
 
 // Judge sorts the problems that the engine has found for a plan into warnings and errors. Missing objects are only warnings, because the same apply
 // may create them.
-func (r *Base) Judge(name string, problems []inventory.Problem) (warnings []plan.Warning, errs diag.Diagnostics) {
+func (r *Base) Judge(name string, problems []inventory.Problem) (warnings app.Warnings, errs diag.Diagnostics) {
 	var missing []string
 	for _, p := range problems {
-		text := outcome.Cause(p.Err)
+		found := app.Warning{Title: p.Notice, Text: outcome.Cause(p.Err), Kind: p.Kind}
 		if p.App != "" && p.App != name {
-			text = p.App + ": " + text
+			found.About = []string{p.App}
 		}
+		text := found.Body()
 		switch {
 		case p.Upstream != "" && r.Connection.Claims.Heard(p.Upstream): // it is in the same configuration, and will be created first
 		case p.Holder != "" && r.Connection.Names.IsReplacedBy(p.Holder, name): // its destroy comes first
 		case p.Holder != "" && r.Connection.Claims.Heard(p.Holder):
-			warnings = append(warnings, plan.Warning{Title: "Address is still in use", Text: fmt.Sprintf("%s If the same apply removes the address from "+
-				"App %q, ignore this warning. If that apply fails because the address is not free yet, apply again.", text, p.Holder)})
+			warnings = append(warnings, app.Warningf("Address is still in use", "%s If the same apply removes the address from "+
+				"App %q, ignore this warning. If that apply fails because the address is not free yet, apply again.", text, p.Holder))
 		case p.Notice != "":
-			warnings = append(warnings, plan.Warning{Title: p.Notice, Text: text, Kind: p.Kind})
+			warnings = append(warnings, found)
 		case p.Missing:
 			missing = append(missing, sentence.Of(p.Err))
 		case errors.Is(p.Err, inventory.ErrExists):
 			errs.AddAttributeError(path.Root("name"), "Name in use", fmt.Sprintf("%s %q: %s", r.Noun, name, text))
 		default:
-			errs.AddError(outcome.Refused, fmt.Sprintf("%s %q: %s", r.Noun, name, text))
+			errs.Append(outcome.Refusal("%s %q: %s", r.Noun, name, text))
 		}
 	}
 	if len(missing) > 0 {
-		warnings = append(warnings, plan.Warning{Title: "Missing on the server", Text: strings.Join(slices.Compact(missing), " ") +
+		warnings = append(warnings, app.Warning{Title: "Missing on the server", Text: strings.Join(slices.Compact(missing), " ") +
 			"\n\nCreate the missing objects before the apply. If the same configuration creates them, add them to depends_on of the " + r.noun + "."})
 	}
 	return warnings, errs
@@ -160,10 +161,10 @@ func (r *Base) TagSource(name string, kind renderer.Renderer) (follow.Source, bo
 }
 
 // TagNotChecked returns the warning for an error of follow.Record.Refresh. Trouble with a registry is no reason to fail.
-func (r *Base) TagNotChecked(name string, source follow.Source, err error) plan.Warning {
-	return plan.Warning{Title: "Tag not checked", Text: fmt.Sprintf("could not look for a new build of %q at %s: %s\n\n"+
+func (r *Base) TagNotChecked(name string, source follow.Source, err error) app.Warning {
+	return app.Warningf("Tag not checked", "could not look for a new build of %q at %s: %s\n\n"+
 		"The %s keeps its image. If this warning stays, check `image`, the login in `image_remotes`, and the network of this computer.",
-		name, source.Name.Server, outcome.Cause(err), r.noun)}
+		name, source.Name.Server, outcome.Cause(err), r.noun)
 }
 
 // Applied returns the configuration to apply. It takes the arguments from the plan, because Terraform respects ignore_changes in the plan,

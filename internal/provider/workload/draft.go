@@ -91,7 +91,7 @@ func (d *Draft) Read(ctx context.Context, c *Common, taken map[string]string) {
 
 // Complete reports whether the draft is valid and all arguments that affect instances are known.
 func (d *Draft) Complete() bool {
-	return d.Renderer != nil && len(d.Problems()) == 0 && d.Known(renderArguments...)
+	return d.Renderer != nil && len(d.Diagnostics()) == 0 && d.Known(renderArguments...)
 }
 
 // Check checks the known arguments against the App type.
@@ -101,7 +101,7 @@ func (d *Draft) Check() {
 		d.add(renderer.Check(d.Renderer, a))
 		return
 	}
-	if len(d.Problems()) == 0 { // invalid values are left out of the draft, so Validate would also report them as missing
+	if len(d.Diagnostics()) == 0 { // invalid values are left out of the draft, so Validate would also report them as missing
 		a.Unknown = slices.DeleteFunc(slices.Clone(renderArguments), func(name string) bool { return d.Known(name) })
 		if !d.Known("nodes") {
 			a.Replicas = 0 // the count is uncertain: unknown node names may turn out to be duplicates

@@ -70,7 +70,7 @@ func (r *Resource) refreshTag(ctx context.Context, from outcome.Private, to outc
 		digest, c.ImageFingerprint = i.Tags.Digest, outcome.Text(i.Tags.Image)
 	}
 	if err := record.Refresh(ctx, source, digest, c.ImageFingerprint.ValueString()); err != nil {
-		diags.Append(outcome.Warnings(r.Noun, d.Want.App.Name, []plan.Warning{r.TagNotChecked(d.Want.App.Image, source, err)})...)
+		diags.Append(outcome.Warnings(r.Noun, d.Want.App.Name, app.Warnings{r.TagNotChecked(d.Want.App.Image, source, err)})...)
 	}
 	c.ImageDigest, c.ImageVersion = outcome.Text(record.Present.Digest), outcome.Text(record.Present.Version)
 	return append(diags, rememberTag(ctx, to, record)...)

@@ -48,8 +48,8 @@ type Stored struct {
 // Workload is a stack, an App or an instance in one call of Terraform. Its methods write its private state.
 type Workload interface {
 	Header() Header
-	// Change returns what an apply has to do.
-	Change(ctx context.Context, written tfsdk.Config) (Change, diag.Diagnostics)
+	// Goal returns what an apply has to do.
+	Goal(ctx context.Context, written tfsdk.Config) (operation.Goal, diag.Diagnostics)
 	// Record returns the model for the state after an apply; nil to leave the state as it is. It may add to the text of the report's error.
 	Record(ctx context.Context, report operation.Report) (saved any, diags diag.Diagnostics)
 	// Refresh returns the model as the server shows it; nil if the workload is gone.
@@ -62,11 +62,6 @@ type Workload interface {
 type Header struct {
 	ID, Name types.String
 	Limits   TimeLimits
-}
-
-// Change is what an apply has to do.
-type Change struct {
-	Request operation.Request
 }
 
 // Create implements resource.Resource. A workload that fails is saved to state only if something of it is left; see rollout.Result.Remains.
@@ -128,11 +123,11 @@ func (r *Lifecycle) apply(
 	if diags.Append(more...); diags.HasError() {
 		return diags
 	}
-	change, more := w.Change(bounded, Applied(config, *stored.Plan))
+	goal, more := w.Goal(bounded, Applied(config, *stored.Plan))
 	if diags.Append(more...); diags.HasError() {
 		return diags
 	}
-	report := operation.Apply(bounded, r.Connection.Engine, change.Request)
+	report := operation.Apply(bounded, r.Connection.Engine, goal)
 	saved, more := w.Record(ctx, report)
 	diags = slices.Concat(diags, more, r.Report(ctx, header.Name.ValueString(), report.Warnings, report.Err))
 	if saved != nil {

@@ -39,7 +39,7 @@ func (p *Planning) look(ctx context.Context) diag.Diagnostics {
 	if p.New() {
 		diags.Append(outcome.Warnings(p.Noun, p.Plan.App, p.Plan.Warnings())...)
 		if len(p.Plan.Tasks) > 0 && !slices.ContainsFunc(p.Plan.Tasks, func(t plan.Task) bool { return t.Action != plan.Skip }) {
-			diags.AddError(outcome.Refused, fmt.Sprintf("%s %q: all of its nodes are offline or evacuated. Bring a node back or choose other nodes.", p.Noun, name))
+			diags.Append(outcome.Refusal("%s %q: all of its nodes are offline or evacuated. Bring a node back or choose other nodes.", p.Noun, name))
 		}
 	}
 	return diags

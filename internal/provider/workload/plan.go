@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
@@ -29,7 +30,7 @@ type Planning struct {
 	// Assumed is set if Draft has values in place of unknown ones. Such a plan gives only warnings and errors.
 	Assumed bool
 
-	Warnings []plan.Warning // they become diagnostics at the end of the plan
+	Warnings app.Warnings // they become diagnostics at the end of the plan
 
 	seen     inventory.App // the workload as the latest refresh found it
 	rendered map[string]plan.Rendered
@@ -80,7 +81,9 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	replaced := !p.New() && p.Draft.replaces(p.Before)
 	switch {
 	case replaced && p.takeover.Pending:
-		resp.Diagnostics.AddError(outcome.Refused, fmt.Sprintf("Instance %q was imported and has not been updated since, so its name and type can't be changed yet. Restore the previous name and type, and apply an in-place update, such as a new description. Then try again. Alternatively, remove the instance from state with `terraform state rm`.\n\nNothing was changed.", p.Before.Want.App.Name))
+		resp.Diagnostics.Append(outcome.Refusal("Instance %q was imported and has not been updated since, so its name and type can't be changed yet. "+
+			"Restore the previous name and type, and apply an in-place update, such as a new description. Then try again. "+
+			"Alternatively, remove the instance from state with `terraform state rm`.\n\nNothing was changed.", p.Before.Want.App.Name))
 		return
 	case replaced:
 		if r.Connection.Known() {
@@ -162,7 +165,7 @@ func (p *Planning) review(ctx context.Context, looks bool) (diags diag.Diagnosti
 }
 
 func (p *Planning) refuse(why string) diag.Diagnostic {
-	return diag.NewErrorDiagnostic(outcome.Refused, fmt.Sprintf("%s %q: %s\n\nNothing was changed.", p.Noun, p.Plan.App, why))
+	return outcome.Refusal("%s %q: %s\n\nNothing was changed.", p.Noun, p.Plan.App, why)
 }
 
 // replaces reports whether the change forces a new resource.
@@ -177,7 +180,7 @@ func (p *Planning) checkVolumes() {
 		return
 	}
 	for _, err := range plan.CheckVolumeChange(p.Before.Want.App, p.Draft.Want.App) {
-		p.Draft.Refuse(path.Root("volumes"), outcome.Refused, "%s %q: %s Nothing was changed.", p.Noun, p.Draft.Want.App.Name, sentence.End(err.Error()))
+		p.Draft.Append(outcome.RefusalAt("volumes", "%s %q: %s Nothing was changed.", p.Noun, p.Draft.Want.App.Name, sentence.End(err.Error())))
 	}
 }
 

@@ -2,10 +2,8 @@ package workload
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
-	"github.com/hashicorp/terraform-plugin-framework/path"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 )
@@ -24,7 +22,7 @@ func (p *Planning) claimPorts(ctx context.Context) diag.Diagnostics {
 	if server, err := p.Connection.Client.GetServer(ctx); err != nil || server.Environment.ServerClustered {
 		return nil
 	}
-	return diag.Diagnostics{diag.NewAttributeErrorDiagnostic(path.Root("ports"), outcome.Refused, fmt.Sprintf(
+	return diag.Diagnostics{outcome.RefusalAt("ports",
 		"%s %q: the port %q can't be published, because %q in this configuration needs it too. Choose another port for one of them.",
-		p.Noun, a.Name, port, rival))}
+		p.Noun, a.Name, port, rival)}
 }

@@ -106,7 +106,7 @@ func (r *Lifecycle) planRenaming(ctx context.Context, req resource.ModifyPlanReq
 
 	consents := textOf(req.Config.Raw, renamedFrom) == renaming.From
 	if why := whyNotRenamed(renaming, state, s.Former != "", consents); why != "" {
-		resp.Diagnostics.AddError(outcome.Refused, fmt.Sprintf("%s %q: %s\n\nNothing was changed.", r.Noun, renaming.To, why))
+		resp.Diagnostics.Append(outcome.Refusal("%s %q: %s\n\nNothing was changed.", r.Noun, renaming.To, why))
 		return
 	}
 	if !state.IsDue() || !consents {
@@ -200,7 +200,7 @@ func (r *Lifecycle) checkUnplannedName(ctx context.Context, s Succession, state 
 
 	found, err := r.Connection.Engine.ReadRenaming(ctx, renaming)
 	if why := whyNotRenamed(renaming, found, true, s.Renames); err == nil && why != "" {
-		diags.AddError(outcome.Refused, fmt.Sprintf("%s %q: %s\n\nNothing was changed.", r.Noun, s.Name, why))
+		diags.Append(outcome.Refusal("%s %q: %s\n\nNothing was changed.", r.Noun, s.Name, why))
 	}
 	return diags
 }

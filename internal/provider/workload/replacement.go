@@ -2,7 +2,6 @@ package workload
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 
@@ -19,7 +18,7 @@ func (p *Planning) checkRenaming() (diags diag.Diagnostics) {
 	name := p.Draft.Want.App.Name
 	p.Connection.Claims.See(name)
 	if class, known := p.Draft.Class(); known && class.Rolls() {
-		diags.AddError(outcome.Refused, fmt.Sprintf("%s %q: its instances form a cluster, whose data has their names. "+
+		diags.Append(outcome.Refusal("%s %q: its instances form a cluster, whose data has their names. "+
 			"Keep the name, or set renamed_from = \"\" to start without the data.\n\nNothing was changed.", p.Noun, name))
 	}
 	return diags

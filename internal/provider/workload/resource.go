@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
-	"github.com/hashicorp/terraform-plugin-framework/path"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
@@ -56,8 +55,8 @@ func (r *Resource) ValidateConfig(ctx context.Context, req resource.ValidateConf
 		resp.Diagnostics.Append(warnOfDeprecated(req.Config, d)...)
 		resp.Diagnostics.Append(warnOfIdleRetry(config.Shared())...)
 		if class, known := d.Class(); known && class.Rolls() && isHalted(req.Config.Raw) {
-			resp.Diagnostics.AddAttributeError(path.Root("running"), outcome.Refused, "The instances of this App form a cluster, "+
-				"which may not come back by itself after all of them have stopped. Remove running = false.")
+			resp.Diagnostics.Append(outcome.RefusalAt("running", "The instances of this App form a cluster, "+
+				"which may not come back by itself after all of them have stopped. Remove running = false."))
 		}
 	}
 }

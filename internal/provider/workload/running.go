@@ -173,7 +173,7 @@ func (r *Lifecycle) planHalt(ctx context.Context, req resource.ModifyPlanRequest
 	}
 	slices.Sort(waiting)
 	if argument := cannotWait(planned, prior); argument != "" {
-		resp.Diagnostics.AddError(outcome.Refused, fmt.Sprintf("%s %q has running = false, and a change of %s can't wait for the next start. "+
+		resp.Diagnostics.Append(outcome.Refusal("%s %q has running = false, and a change of %s can't wait for the next start. "+
 			"Apply it without running = false, or undo it.\n\nNothing was changed.", r.Noun, name, argument))
 		return
 	}

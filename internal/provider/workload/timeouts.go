@@ -2,14 +2,13 @@ package workload
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/hashicorp/terraform-plugin-framework-timeouts/resource/timeouts"
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
@@ -60,7 +59,7 @@ func (l TimeLimits) of(operation string) (time.Duration, diag.Diagnostics) {
 }
 
 // Warnings warns if the timeout of an apply ends before an instance has had its time to become healthy.
-func (l TimeLimits) Warnings(creates bool, deadline time.Duration) []plan.Warning {
+func (l TimeLimits) Warnings(creates bool, deadline time.Duration) app.Warnings {
 	operation := "update"
 	if creates {
 		operation = "create"
@@ -69,8 +68,8 @@ func (l TimeLimits) Warnings(creates bool, deadline time.Duration) []plan.Warnin
 	if diags.HasError() || limit > deadline {
 		return nil
 	}
-	return []plan.Warning{{Title: "Timeout is too short", Text: fmt.Sprintf("an instance may take %s to become healthy, "+
-		"but timeouts.%s ends the apply after %s. Increase that timeout.", retry.Text(deadline), operation, retry.Text(limit))}}
+	return app.Warnings{app.Warningf("Timeout is too short", "an instance may take %s to become healthy, "+
+		"but timeouts.%s ends the apply after %s. Increase that timeout.", retry.Text(deadline), operation, retry.Text(limit))}
 }
 
 func (c *Common) limits() TimeLimits {

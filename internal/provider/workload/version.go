@@ -2,15 +2,14 @@ package workload
 
 import (
 	"cmp"
-	"fmt"
 
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 	"github.com/hashicorp/terraform-plugin-go/tftypes"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
@@ -60,6 +59,6 @@ func (p *Planning) warnOfStaleVersion() {
 		return
 	}
 
-	p.Warnings = append(p.Warnings, plan.Warning{Title: "Version differs from the image", Text: fmt.Sprintf("the image changes from %s to %s, "+
-		"but version is still %[1]q. The plan therefore sees no change of version, not even a downgrade. Remove version.", from, to)})
+	p.Warnings = append(p.Warnings, app.Warningf("Version differs from the image", "the image changes from %s to %s, "+
+		"but version is still %[1]q. The plan therefore sees no change of version, not even a downgrade. Remove version.", from, to))
 }

@@ -32,8 +32,8 @@ type Incus interface {
 	GetImageRuntime(ctx context.Context, fingerprint string) (*incus.ImageRuntime, error)
 }
 
-// Request describes an apply.
-type Request struct {
+// Inputs are the facts of an apply from which its containers are prepared.
+type Inputs struct {
 	Site  site.Site
 	App   renderer.App
 	Plan  plan.Plan
@@ -45,7 +45,7 @@ type Request struct {
 
 // Setup has all that is needed to configure the new containers of an apply. A nil Setup changes nothing.
 type Setup struct {
-	Request
+	Inputs
 	first    plan.Task       // the first task that creates an instance
 	specs    []renderer.Spec // of the new instances; they have the same user
 	networks networks
@@ -59,12 +59,12 @@ type Setup struct {
 
 // Prepare reads the image and the networks, and leaves nothing on the server. It returns nil if the plan creates no instance of a container
 // image. The error is inventory.ErrRefused if the image can't run as the App says.
-func Prepare(ctx context.Context, server Incus, instances *instance.Client, q Request) (*Setup, error) {
+func Prepare(ctx context.Context, server Incus, instances *instance.Client, q Inputs) (*Setup, error) {
 	tasks := slices.DeleteFunc(slices.Clone(q.Plan.Tasks), func(t plan.Task) bool { return !t.Creates() })
 	if !q.Image.Container || len(tasks) == 0 {
 		return nil, nil
 	}
-	s := &Setup{Request: q, first: tasks[0], launcher: binary.For(q.Image.Architecture)}
+	s := &Setup{Inputs: q, first: tasks[0], launcher: binary.For(q.Image.Architecture)}
 	for _, t := range tasks {
 		s.specs = append(s.specs, q.Plan.Rendered[t.Replica.Key].Spec)
 	}

@@ -121,7 +121,7 @@ func shareProblems(where site.Site, spec renderer.Spec) (all []inventory.Problem
 		if share.IsNFS() && !hasOwners {
 			all = append(all, inventory.Notice("Owners are not mapped", "on the share %s, the service has the rights of any other user, "+
 				"and files seem to belong to user 65534. That is enough if the NAS maps all users to one. %s", share,
-				hostpath.OwnersAdvice(spec.Config[app.KeyService])).As(inventory.Once))
+				hostpath.OwnersAdvice(spec.Config[app.KeyService])).As(app.Once))
 		}
 	}
 	return all

@@ -24,7 +24,7 @@ func CheckEarlier(want plan.Request, env map[string]string, volumes map[string]m
 	for _, v := range want.App.Volumes {
 		name := want.VolumeName("0", v)
 		tags := volumes[name]
-		then, _ := plan.ParseHistory(tags).Of(want.App.Config[app.KeyService])
+		then, _ := plan.ParseHistory(tags).OwnBuild(want.App.Config[app.KeyService])
 		at := mountOf(then.Mounts, d.Folder)
 
 		software, release, _ := strings.Cut(tags[app.KeyData], " ")

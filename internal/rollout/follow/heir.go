@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
@@ -97,9 +98,9 @@ func (h Heir) Choose() Choice {
 }
 
 // Warning tells the user that an image is held back.
-func (h Heir) Warning(name, why string) plan.Warning {
-	return plan.Warning{Title: "Update held back", Text: fmt.Sprintf("%q starts as %s, which has last run on the data. It is not updated to %s: %s.",
-		name, h.Before, h.Next, why)}
+func (h Heir) Warning(name, why string) app.Warning {
+	return app.Warningf("Update held back", "%q starts as %s, which has last run on the data. It is not updated to %s: %s.",
+		name, h.Before, h.Next, why)
 }
 
 func (h Heir) update() Update {

@@ -16,7 +16,7 @@ import (
 
 // Inherit completes the request of an App or an instance whose new replicas start on existing data. It changes nothing on the server.
 // The error is inventory.ErrRefused if the image can't use that data. awaitsBackup is set if missing volumes are yet to be restored.
-func Inherit(ctx context.Context, e *rollout.Engine, want *plan.Request, awaitsBackup bool) ([]plan.Warning, error) {
+func Inherit(ctx context.Context, e *rollout.Engine, want *plan.Request, awaitsBackup bool) (app.Warnings, error) {
 	if !want.Prior.New && (len(want.App.Volumes) == 0 || !addsReplicas(*want)) {
 		return nil, nil
 	}
@@ -56,7 +56,7 @@ func Inherit(ctx context.Context, e *rollout.Engine, want *plan.Request, awaitsB
 	if choice.Held == "" {
 		return nil, nil
 	}
-	return []plan.Warning{h.Warning(want.App.Image, choice.Held)}, nil
+	return app.Warnings{h.Warning(want.App.Image, choice.Held)}, nil
 }
 
 func addsReplicas(want plan.Request) bool {
@@ -111,12 +111,12 @@ func lastRan(ctx context.Context, e *rollout.Engine, want plan.Request, p past) 
 	a := want.App
 	all := map[string]plan.Build{}
 	for _, r := range want.ReplicaList() {
-		if last, known := p.outside.Of(""); known {
+		if last, known := p.outside.OwnBuild(""); known {
 			all[r.Key] = last
 		}
 		for _, have := range p.volumes {
 			mounted := slices.ContainsFunc(a.Volumes, func(v renderer.Volume) bool { return have.Identity().Is(a.Name, r.Key, v) })
-			if last, known := plan.ParseHistory(have.Config).Of(""); known && mounted {
+			if last, known := plan.ParseHistory(have.Config).OwnBuild(""); known && mounted {
 				all[r.Key] = last
 			}
 		}
@@ -129,7 +129,7 @@ func lastRan(ctx context.Context, e *rollout.Engine, want plan.Request, p past) 
 	seen, err := e.Observe(ctx, a.Name, inventory.App{})
 	for key, last := range all {
 		if r := seen.Replicas[key]; r != nil && r.Active != nil && !r.Active.Unreachable() {
-			all[key], _ = plan.History{Builds: []plan.Build{last}}.With(plan.BuildOf(r.Active, "")).Of("")
+			all[key], _ = plan.History{Builds: []plan.Build{last}}.With(plan.BuildOf(r.Active, "")).OwnBuild("")
 		}
 	}
 	return all, err

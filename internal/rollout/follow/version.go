@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -46,7 +47,7 @@ func VersionNotices(ctx context.Context, e *rollout.Engine, apps []rollout.Plann
 		notice := inventory.Notice("Followed image has no version", "%q doesn't say which version it contains. A new major version is "+
 			"therefore not held back, although it may convert the data. To avoid that, follow a tag that names the major version", a.Want.App.Image)
 		if !a.Plan.ChangesDigest(a.Want.Expected) {
-			notice.Kind = inventory.Once
+			notice.Kind = app.Once
 		}
 		all = append(all, notice)
 	}

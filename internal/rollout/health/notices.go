@@ -47,7 +47,7 @@ func (u Update) Notices() []inventory.Problem {
 	switch {
 	case hasPages && u.HasDowntime:
 		demands := strings.Join(u.Pages.Demands(), ", and ")
-		p = inventory.Notice(GateTitle, "the update is rolled back unless the new instance is healthy, and %s", demands).As(inventory.Routine)
+		p = inventory.Notice(GateTitle, "the update is rolled back unless the new instance is healthy, and %s", demands).As(app.Routine)
 	case hasPages, !usesImage(u.Kind, u.App), len(c.Command) > 0:
 		return nil
 	case u.Replaces && hasData:
@@ -70,7 +70,7 @@ func (u Update) unchecked() inventory.Problem {
 	p := inventory.Notice(NoCheckTitle, "%s, so an instance counts as healthy if it keeps running. "+
 		"A version that runs but doesn't work is not rolled back. Set health with http, tcp or exec", why)
 	if u.Replaces {
-		return p.As(inventory.Routine)
+		return p.As(app.Routine)
 	}
-	return p.As(inventory.Once)
+	return p.As(app.Once)
 }

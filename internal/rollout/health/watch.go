@@ -95,7 +95,7 @@ func (r *recorder) HTTP(ctx context.Context, _ renderer.Target, p renderer.HTTPP
 	if err != nil {
 		return err
 	}
-	return r.add(ctx, launcher.Probe{Get: &launcher.Request{Port: p.Port, Target: address.RequestURI(), Host: p.Host, Status: p.Status, Loopback: p.Loopback}})
+	return r.add(ctx, launcher.Probe{Get: &launcher.HTTPGet{Port: p.Port, Target: address.RequestURI(), Host: p.Host, Status: p.Status, Loopback: p.Loopback}})
 }
 
 // TCP implements renderer.Look.

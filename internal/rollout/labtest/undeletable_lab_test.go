@@ -12,7 +12,6 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
 )
 
@@ -67,7 +66,7 @@ func TestLabIncompleteInstanceDoesNotBlockTheNextRun(t *testing.T) {
 	if got := state(result.App); got != want {
 		t.Errorf("after the upgrade: %s, want %s", got, want)
 	}
-	warned := slices.ContainsFunc(result.Warnings, func(w plan.Warning) bool {
+	warned := slices.ContainsFunc(result.Warnings, func(w app.Warning) bool {
 		return strings.HasPrefix(w.String(), "Instance not deleted: instance web-0-g1 can't be deleted: ")
 	})
 	if !warned {

@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 
@@ -15,7 +14,7 @@ const StaysOnDrained = "Stays on a drained node"
 
 // leavers returns why each replica of an App has to leave its node: that is drained, or a node that it has avoided is back. It warns of those
 // that can't. exclusive is from ClassOf.
-func (r Request) leavers(seen inventory.App, class app.Class, exclusive []string) (reasons map[string]string, staying []Warning) {
+func (r Request) leavers(seen inventory.App, class app.Class, exclusive []string) (reasons map[string]string, staying app.Warnings) {
 	counts := r.replicasOnOpenNodes(seen)
 	reasons = map[string]string{}
 	for _, replica := range r.ReplicaList() {
@@ -31,7 +30,7 @@ func (r Request) leavers(seen inventory.App, class app.Class, exclusive []string
 		}
 		switch isDrained := slices.Contains(r.Drained, i.Node); {
 		case isDrained && why != "":
-			staying = append(staying, Warning{Title: StaysOnDrained, Text: fmt.Sprintf("%s stays on node %s, because %s.", i.Name, i.Node, why)})
+			staying = append(staying, app.Warningf(StaysOnDrained, "%s stays on node %s, because %s.", i.Name, i.Node, why))
 		case isDrained && now.Offline != "" && seen.Nodes[i.Node] == app.NodeOnline: // another node holds it up
 		case isDrained:
 			reasons[replica.Key] = "node " + i.Node + " is drained"

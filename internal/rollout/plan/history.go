@@ -71,14 +71,14 @@ func (h History) String() string {
 	return string(text)
 }
 
-// Of returns the build of a service.
-func (h History) Of(service string) (Build, bool) {
+// OwnBuild returns the build of a service.
+func (h History) OwnBuild(service string) (Build, bool) {
 	return h.first(func(b Build) bool { return b.Service == service })
 }
 
-// For returns the build that a service with an image follows. A renamed service follows another one with that image.
-func (h History) For(service, image string) (Build, bool) {
-	own, has := h.Of(service)
+// FollowedBuild returns the build that a service with an image follows. A renamed service follows another one with that image.
+func (h History) FollowedBuild(service, image string) (Build, bool) {
+	own, has := h.OwnBuild(service)
 	if has && own.Image == image && !own.Removed {
 		return own, true
 	}
@@ -100,7 +100,7 @@ func (h History) first(matches func(Build) bool) (Build, bool) {
 
 // With returns the history after a build has run. A build whose image has no name keeps the name that it had.
 func (h History) With(b Build) History {
-	if before, _ := h.Of(b.Service); before.Fingerprint == b.Fingerprint {
+	if before, _ := h.OwnBuild(b.Service); before.Fingerprint == b.Fingerprint {
 		b.Image = cmp.Or(b.Image, before.Image)
 	}
 
@@ -115,10 +115,10 @@ func (h History) WithTried(candidate *inventory.Instance) History {
 	return h
 }
 
-// Before returns the build that has last run on the data of a service that starts with an image. A tried build counts only under the same
+// LastBuildOnData returns the build that has last run on the data of a service that starts with an image. A tried build counts only under the same
 // name of the image: with another name, the user corrects the creation.
-func (h History) Before(service, image string) (last Build, tried, known bool) {
-	last, known = h.For(service, image)
+func (h History) LastBuildOnData(service, image string) (last Build, tried, known bool) {
+	last, known = h.FollowedBuild(service, image)
 	if last.Image == image {
 		return last, false, known
 	}

@@ -31,7 +31,7 @@ func TestWhichBuildHasLastRunOnTheData(t *testing.T) {
 		{"a tried build after one of its name", tried(promoted(History{}, "web:latest"), "web:latest"), "promoted"},
 		{"a promotion ends the trial", promoted(tried(History{}, "web:latest"), "web:1"), "promoted"},
 	} {
-		last, isTried, known := c.history.Before("web", "web:latest")
+		last, isTried, known := c.history.LastBuildOnData("web", "web:latest")
 		if last.Version != c.want || isTried != (c.want == "tried") || known != (c.want != "") {
 			t.Errorf("%s: the build is %q (tried: %t, known: %t), want %q", c.what, last.Version, isTried, known, c.want)
 		}

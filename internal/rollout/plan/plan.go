@@ -43,8 +43,8 @@ type Plan struct {
 	volumes bool // whether the App has volumes
 	udp     bool // whether the App's endpoint or ports forward UDP
 
-	startsFirst bool      // see Request.StartsFirst
-	staying     []Warning // about the replicas that can't leave a drained node
+	startsFirst bool         // see Request.StartsFirst
+	staying     app.Warnings // about the replicas that can't leave a drained node
 }
 
 // Of returns the plan for an App that was just read from the server. It records in seen what was changed by hand.

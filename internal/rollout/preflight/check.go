@@ -33,8 +33,8 @@ type Incus interface {
 	GetImageContainerConfig(ctx context.Context, fingerprint string) (map[string]string, error)
 }
 
-// Change is a planned change of an App, with the means to look at its server.
-type Change struct {
+// Subject is a planned change of an App, with the means to look at its server.
+type Subject struct {
 	Kind renderer.Renderer
 	Want plan.Request
 	Plan plan.Plan
@@ -49,7 +49,7 @@ type Change struct {
 }
 
 // Check returns the problems that would stop a change, and notices for the user. CheckInstances adds those that depend on the image.
-func Check(ctx context.Context, c Change) ([]inventory.Problem, error) {
+func Check(ctx context.Context, c Subject) ([]inventory.Problem, error) {
 	all := slices.Concat(c.planProblems(), c.nodeProblems(), c.balancerProblems(),
 		image.Unsupported(c.Site.Server, c.Remotes, c.Want.App, c.Plan), c.bootProblems())
 	if len(c.Want.App.Upstreams) > 0 && !c.Plan.Empty() {
@@ -81,7 +81,7 @@ func Check(ctx context.Context, c Change) ([]inventory.Problem, error) {
 	return all, nil
 }
 
-func (c Change) missing() []inventory.Problem {
+func (c Subject) missing() []inventory.Problem {
 	var all []inventory.Problem
 	for _, err := range c.Site.Missing {
 		all = append(all, inventory.Problem{Missing: true, Err: err})
@@ -89,14 +89,14 @@ func (c Change) missing() []inventory.Problem {
 	return all
 }
 
-func (c Change) floatingProblems(ctx context.Context) ([]inventory.Problem, error) {
+func (c Subject) floatingProblems(ctx context.Context) ([]inventory.Problem, error) {
 	if c.Want.App.Floating == nil {
 		return nil, nil
 	}
 	return traffic.CheckFloating(ctx, c.Incus, c.Seen.Project, c.Want.App.Name, c.Site.Network, *c.Want.App.Floating, c.Site.Mode == fleet.Cluster)
 }
 
-func (c Change) endpointProblems(ctx context.Context) ([]inventory.Problem, error) {
+func (c Subject) endpointProblems(ctx context.Context) ([]inventory.Problem, error) {
 	if c.Want.Endpoint == nil {
 		return nil, nil
 	}

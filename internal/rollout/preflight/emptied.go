@@ -53,7 +53,7 @@ func takeovers(before, after []mounted) (all []takeover) {
 }
 
 // emptiedProblems returns a problem for each path that has data in one volume, and would get an empty one. A stack checks its own volumes.
-func (c Change) emptiedProblems(ctx context.Context, t plan.Task) (all []inventory.Problem, err error) {
+func (c Subject) emptiedProblems(ctx context.Context, t plan.Task) (all []inventory.Problem, err error) {
 	if !t.Creates() || c.Want.App.IsService() || c.Plan.Class.Rolls() {
 		return nil, nil
 	}
@@ -99,7 +99,7 @@ func (c Change) emptiedProblems(ctx context.Context, t plan.Task) (all []invento
 }
 
 // newPathProblems returns the problems of a volume at a path where an old instance has no volume that it takes over from.
-func (c Change) newPathProblems(ctx context.Context, old *inventory.Instance, v volume.Placed) ([]inventory.Problem, error) {
+func (c Subject) newPathProblems(ctx context.Context, old *inventory.Instance, v volume.Placed) ([]inventory.Problem, error) {
 	if old == nil {
 		return nil, nil
 	}
@@ -108,7 +108,7 @@ func (c Change) newPathProblems(ctx context.Context, old *inventory.Instance, v 
 }
 
 // mountedBefore returns the volumes of a replica's old instance. Without one, the history of the kept volumes tells.
-func (c Change) mountedBefore(ctx context.Context, t plan.Task) (all []mounted, err error) {
+func (c Subject) mountedBefore(ctx context.Context, t plan.Task) (all []mounted, err error) {
 	if old := t.Current; old != nil {
 		for _, device := range slices.Sorted(maps.Keys(old.Mounts)) {
 			at, m := app.AsWritten(old.OwnDevices[device])["path"], old.Mounts[device]
@@ -123,7 +123,7 @@ func (c Change) mountedBefore(ctx context.Context, t plan.Task) (all []mounted, 
 	kept = slices.DeleteFunc(kept, func(v volume.Stored) bool {
 		return v.Config[app.KeyReplica] != "" && v.Config[app.KeyReplica] != t.Replica.Key
 	})
-	last, _ := volume.NewestHistory(kept).Of("")
+	last, _ := volume.NewestHistory(kept).OwnBuild("")
 	for _, at := range slices.Sorted(maps.Keys(last.Mounts)) {
 		for _, v := range kept {
 			if v.Name == last.Mounts[at] && v.Config[app.KeyRetain] != "false" {
@@ -135,7 +135,7 @@ func (c Change) mountedBefore(ctx context.Context, t plan.Task) (all []mounted, 
 }
 
 // empties reports whether a path has files before a takeover, and none after it.
-func (c Change) empties(ctx context.Context, t takeover) (bool, error) {
+func (c Subject) empties(ctx context.Context, t takeover) (bool, error) {
 	v, managed := c.Want.App.Volume(t.to.key)
 	if !managed || v.Existing != "" { // the user has filled it
 		return false, nil

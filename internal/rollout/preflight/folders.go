@@ -31,7 +31,7 @@ func within(name, folder string) bool {
 }
 
 // hiddenFolders returns a problem for each folder of the server whose files a volume would take the place of.
-func (c Change) hiddenFolders(ctx context.Context, old *inventory.Instance, v volume.Placed) (all []inventory.Problem, err error) {
+func (c Subject) hiddenFolders(ctx context.Context, old *inventory.Instance, v volume.Placed) (all []inventory.Problem, err error) {
 	for _, device := range writtenFolders(old.OwnDevices) {
 		at := v.Want.Path
 		if !within(at, device["path"]) {
@@ -64,13 +64,13 @@ func (c Change) hiddenFolders(ctx context.Context, old *inventory.Instance, v vo
 }
 
 // mayHaveFiles reports whether a folder has a file, or can't be read.
-func (c Change) mayHaveFiles(ctx context.Context, tree incus.FileTree, folder string) bool {
+func (c Subject) mayHaveFiles(ctx context.Context, tree incus.FileTree, folder string) bool {
 	found, err := c.Volumes.Incus.UseTarget("").FindAnyFile(ctx, tree, folder, func(string) bool { return true })
 	return found != "" || err != nil
 }
 
 // folderNotices names the paths with data that a new instance has in another folder of the server. An App.Owner checks its own.
-func (c Change) folderNotices() (all []inventory.Problem) {
+func (c Subject) folderNotices() (all []inventory.Problem) {
 	for _, planned := range c.Plan.Tasks {
 		t := c.refreshed(planned)
 		if t.Action != plan.Replace || t.Current == nil || c.Want.App.IsService() {

@@ -11,7 +11,7 @@ import (
 )
 
 // planProblems returns problems with the plan itself and with existing instances.
-func (c Change) planProblems() []inventory.Problem {
+func (c Subject) planProblems() []inventory.Problem {
 	var all []inventory.Problem
 	add := func(format string, args ...any) {
 		all = append(all, inventory.Problem{Err: fmt.Errorf(format, args...)})
@@ -47,7 +47,7 @@ func (c Change) planProblems() []inventory.Problem {
 }
 
 // nodeProblems returns problems with nodes, and a notice for each stopped instance that will be started before its update.
-func (c Change) nodeProblems() []inventory.Problem {
+func (c Subject) nodeProblems() []inventory.Problem {
 	var all []inventory.Problem
 	if c.Want.Group != "" {
 		switch nodes := c.Site.Group(c.Want.Group); {
@@ -78,7 +78,7 @@ func (c Change) nodeProblems() []inventory.Problem {
 }
 
 // balancerProblems refuses to take an instance out of a load balancer while any node is offline, as Incus 7.0 would in the middle of the rollout.
-func (c Change) balancerProblems() []inventory.Problem {
+func (c Subject) balancerProblems() []inventory.Problem {
 	offline := c.Site.Offline()
 	balanced := slices.IndexFunc(c.Seen.Forwards, func(f inventory.Forward) bool { return len(f.Backends) > 0 })
 	if len(offline) == 0 || balanced < 0 || !c.Plan.ReplacesActive() {
@@ -89,7 +89,7 @@ func (c Change) balancerProblems() []inventory.Problem {
 }
 
 // bootProblems returns a problem for each argument about restarts and shutdowns that can't take effect.
-func (c Change) bootProblems() []inventory.Problem {
+func (c Subject) bootProblems() []inventory.Problem {
 	if !c.Plan.Has(plan.Create, plan.Replace, plan.Update, plan.Start) {
 		return nil
 	}

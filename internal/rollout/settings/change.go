@@ -15,8 +15,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// Change describes an update in place.
-type Change struct {
+// Target is what an update in place has to reach.
+type Target struct {
 	Want    plan.Rendered // what to write: Planned, or in a rollback the previous configuration
 	Planned plan.Rendered
 	Version string // empty to keep the instance's
@@ -25,7 +25,7 @@ type Change struct {
 }
 
 // Put returns the request that changes an instance. It preserves unrelated settings.
-func (c Change) Put(raw *incus.Instance) incus.InstancePut {
+func (c Target) Put(raw *incus.Instance) incus.InstancePut {
 	spec := inventory.SpecFor(c.Want.Spec, raw.Config)
 	put := raw.Put()
 	put.Config, put.Devices = maps.Clone(inventory.Given(raw)), maps.Clone(put.Devices)

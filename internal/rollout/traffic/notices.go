@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -21,7 +22,7 @@ func (u *Upstreams) DowntimeNotices(ctx context.Context, name string) ([]invento
 	}
 	return []inventory.Problem{{
 		Notice: "Other Apps are affected",
-		Kind:   inventory.Routine,
+		Kind:   app.Routine,
 		Err:    fmt.Errorf("this update causes downtime. The following Apps depend on this App and will lose their connections: %s", inventory.Joined(users)),
 	}}, nil
 }

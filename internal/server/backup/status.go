@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
 // Outcomes are notes of the agent's instance, and no tags: a new instance inherits them.
@@ -172,16 +171,16 @@ func (a Agent) Advice() string {
 }
 
 // Warnings says what is wrong with the backups of an owner.
-func (all Agents) Warnings(owner string, now time.Time) []plan.Warning {
+func (all Agents) Warnings(owner string, now time.Time) app.Warnings {
 	warnings := all.failures(owner, now)
 	if loss := all.Statuses()[owner].Loss; loss != "" {
-		warnings = append(warnings, plan.Warning{Title: LossTitle, Text: loss + "."})
+		warnings = append(warnings, app.Warning{Title: LossTitle, Brief: "has lost most of its data", Text: loss + "."})
 	}
 	return warnings
 }
 
 // failures returns a warning if an owner's backup has failed or is overdue.
-func (all Agents) failures(owner string, now time.Time) []plan.Warning {
+func (all Agents) failures(owner string, now time.Time) app.Warnings {
 	s := all.Statuses()[owner]
 	node := ""
 	for _, a := range all {
@@ -197,12 +196,13 @@ func (all Agents) failures(owner string, now time.Time) []plan.Warning {
 			since = began
 		}
 	}
-	w := plan.Warning{Title: OverdueTitle}
+	w := app.Warning{Title: OverdueTitle, Brief: "is overdue"}
 	switch last := "Last good backup: " + When(s.Good) + "."; {
 	case err != nil:
 		w.Text = fmt.Sprintf("%s. %s", err, last)
 	case s.Error != "":
-		w.Title, w.Text = FailedTitle, fmt.Sprintf("%s\n\n%s %s", s.Error, last, a.Advice())
+		w.Title, w.Brief = FailedTitle, "has failed"
+		w.Text = fmt.Sprintf("%s\n\n%s %s", s.Error, last, a.Advice())
 	case !a.Settings.Overdue(since, now):
 		return nil
 	case s.Running:
@@ -210,5 +210,5 @@ func (all Agents) failures(owner string, now time.Time) []plan.Warning {
 	default:
 		w.Text = fmt.Sprintf("the schedule %q has made no backup in time. %s %s", a.Settings.Schedule, last, a.Advice())
 	}
-	return []plan.Warning{w}
+	return app.Warnings{w}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -15,7 +16,7 @@ import (
 
 // Check returns what is known about the image at plan time, and its problems. It downloads nothing. If the plan creates no instance, it
 // sends no request.
-func (f Finder) Check(ctx context.Context, req Request) (Image, []inventory.Problem, error) {
+func (f Finder) Check(ctx context.Context, req Need) (Image, []inventory.Problem, error) {
 	if !req.Plan.Has(plan.Create, plan.Replace) {
 		return Image{}, nil, nil
 	}
@@ -45,7 +46,7 @@ func (s *search) checkInRegistry(ctx context.Context) []inventory.Problem {
 	if s.Follows || s.ref.Digest != "" || (s.ref.Tag != "" && s.ref.Tag != "latest") {
 		return nil
 	}
-	return []inventory.Problem{{Notice: "Image without a version", Kind: inventory.Once, OfImage: true, Err: fmt.Errorf("image %q has no "+
+	return []inventory.Problem{{Notice: "Image without a version", Kind: app.Once, OfImage: true, Err: fmt.Errorf("image %q has no "+
 		"version tag. New releases are not deployed until you change `image`. Use a tag with a version, or set `follow_tag`", s.App.Image)}}
 }
 
@@ -73,7 +74,7 @@ func (s *search) checkOnServer(ctx context.Context) ([]inventory.Problem, error)
 
 // Unsupported returns the reasons why the server or the App can't use a container image from a registry. It sends no request.
 func Unsupported(server *incus.Server, remotes map[string]plan.ImageRemote, a renderer.App, p plan.Plan) []inventory.Problem {
-	s, err := Finder{Remotes: remotes}.parse(Request{App: a})
+	s, err := Finder{Remotes: remotes}.parse(Need{App: a})
 	if err != nil || !s.image.Container || !p.Has(plan.Create, plan.Replace) {
 		return nil
 	}

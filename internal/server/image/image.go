@@ -46,8 +46,8 @@ type Finder struct {
 	Log    func(ctx context.Context, message string, fields map[string]any)
 }
 
-// Request says which image is needed, and for what.
-type Request struct {
+// Need says which image is needed, and for what.
+type Need struct {
 	App  renderer.App
 	Kind renderer.Renderer
 	Plan plan.Plan
@@ -103,7 +103,7 @@ func (i Image) Tags() map[string]string {
 
 // Get returns the image for new instances, and warnings about it. If the server doesn't have the image, the server downloads it.
 // Errors are of type *Error.
-func (f Finder) Get(ctx context.Context, req Request) (Image, []plan.Warning, error) {
+func (f Finder) Get(ctx context.Context, req Need) (Image, app.Warnings, error) {
 	s, err := f.begin(ctx, req)
 	if err != nil {
 		return Image{}, nil, err
@@ -123,9 +123,9 @@ func (f Finder) Get(ctx context.Context, req Request) (Image, []plan.Warning, er
 		}
 		return Image{}, nil, refusal
 	}
-	var warnings []plan.Warning
+	var warnings app.Warnings
 	for _, p := range s.notices() {
-		warnings = append(warnings, plan.Warning{Title: p.Notice, Text: p.Err.Error() + ".", OfImage: p.OfImage})
+		warnings = append(warnings, p.Warning())
 	}
 	return s.image, warnings, nil
 }

@@ -63,7 +63,7 @@ func (f Finder) Fetch(ctx context.Context, wanted Wanted) (Kept, error) {
 	var a renderer.App
 	a.Image = wanted.Name
 	a.VM = wanted.VM
-	s, err := f.begin(ctx, Request{App: a, Plan: plan.Plan{Tasks: []plan.Task{{Action: plan.Create}}}})
+	s, err := f.begin(ctx, Need{App: a, Plan: plan.Plan{Tasks: []plan.Task{{Action: plan.Create}}}})
 	if err != nil || s.ref.Remote == "" {
 		return Kept{}, err
 	}

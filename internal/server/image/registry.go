@@ -19,7 +19,7 @@ var errOtherImage = errors.New("the name now refers to another image than the on
 
 // RegistryName returns the name of a container image in its registry. It reports false for all other images.
 func RegistryName(image string, remotes map[string]plan.ImageRemote) (registry.Name, bool) {
-	s, err := Finder{Remotes: remotes}.parse(Request{App: renderer.App{AppSpec: renderer.AppSpec{Image: image}}})
+	s, err := Finder{Remotes: remotes}.parse(Need{App: renderer.App{AppSpec: renderer.AppSpec{Image: image}}})
 	if err != nil || s.named.Protocol != "oci" || s.named.Alias == "" {
 		return registry.Name{}, false
 	}

@@ -12,7 +12,7 @@ import (
 // search is one call of Get or Check.
 type search struct {
 	Finder
-	Request
+	Need
 	server  *incus.Server
 	ref     version.Image
 	remote  plan.ImageRemote  // zero for a local image
@@ -25,7 +25,7 @@ type search struct {
 	reused error // see checkReuse
 }
 
-func (f Finder) begin(ctx context.Context, req Request) (*search, error) {
+func (f Finder) begin(ctx context.Context, req Need) (*search, error) {
 	s, err := f.parse(req)
 	if err != nil {
 		return nil, err
@@ -37,11 +37,11 @@ func (f Finder) begin(ctx context.Context, req Request) (*search, error) {
 	return s, nil
 }
 
-func (f Finder) parse(req Request) (*search, error) {
+func (f Finder) parse(req Need) (*search, error) {
 	if _, err := version.ParseImage(req.App.Image); err != nil {
 		return nil, &Error{Doing: "parse its image reference", Cause: err}
 	}
-	s := &search{Finder: f, Request: req}
+	s := &search{Finder: f, Need: req}
 	s.ref, s.remote, s.unknown = plan.ResolveImage(req.App.Image, f.Remotes)
 	s.named = source(s.ref, s.remote)
 	s.image = Image{Version: req.App.Version, Container: s.named.Protocol == "oci", Source: s.named}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
@@ -24,16 +25,15 @@ func (offlineError) Error() string { return "node is offline" }
 
 func (offlineError) Is(target error) bool { return target == incus.ErrUnreachable }
 
-// Problem is a reason to refuse a run, or a notice for the user.
+// Problem is what a check has found. Its caller decides whether that is an error, an app.Warning or nothing.
 type Problem struct {
 	Err error
 	// App is the App whose check has found the problem. It is only set for a plan, and is empty for a problem of the whole group.
 	App string
 	// Notice, if set, makes the problem a warning with this title. Otherwise the problem stops the run.
-	Notice string
-	Kind   NoticeKind
-	// OfImage is set for a notice about what the image says or lacks. A caller that reads the image itself has its own words for that.
-	OfImage bool
+	Notice  string
+	Kind    app.WarningKind
+	OfImage bool // see app.Warning
 	// OfServer is set for a problem that is the same for each App of a group, so that a plan says it once.
 	OfServer bool
 	// Missing reports whether the cause is a missing object that the same apply may create.
@@ -69,18 +69,13 @@ func Errors(all []Problem) (err error) {
 	return err
 }
 
-// NoticeKind says how a plan shows a warning. Without one, each plan shows it by itself.
-type NoticeKind int
-
-// The kinds of warnings.
-const (
-	Once     NoticeKind = iota + 1 // it is about a configuration that may be right as it is, and later plans leave it out
-	Downtime                       // it says what will be down, or that nothing will
-	Routine                        // it describes an ordinary update, and is a paragraph of the warning about Downtime if there is one
-)
+// Warning returns a notice as an apply shows it.
+func (p Problem) Warning() app.Warning {
+	return app.Warning{Title: p.Notice, Text: p.Err.Error() + ".", OfImage: p.OfImage}
+}
 
 // As returns the notice with a kind.
-func (p Problem) As(kind NoticeKind) Problem {
+func (p Problem) As(kind app.WarningKind) Problem {
 	p.Kind = kind
 	return p
 }

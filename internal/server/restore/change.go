@@ -15,8 +15,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// Change is a planned change of an App.
-type Change struct {
+// PlannedApp is an App with its planned change.
+type PlannedApp struct {
 	Want    plan.Request
 	Plan    plan.Plan
 	Seen    inventory.App // just read from the server
@@ -24,10 +24,10 @@ type Change struct {
 }
 
 // Owner returns the App or the stack whose restore points have the App's data.
-func (c Change) Owner() string { return cmp.Or(c.Want.App.Owner, c.Want.App.Name) }
+func (c PlannedApp) Owner() string { return cmp.Or(c.Want.App.Owner, c.Want.App.Name) }
 
 // appOf describes an old instance. Its hash tells which configuration has the name of its image.
-func (c Change) appOf(i *inventory.Instance) App {
+func (c PlannedApp) appOf(i *inventory.Instance) App {
 	switch now := c.Plan.Rendered[i.Tags.Replica]; {
 	case now.Previous != nil && i.Tags.Spec == now.Previous.Cold:
 		return appOf(i, now.Previous.Image)
@@ -55,7 +55,7 @@ func configured(v Volume, a renderer.App, want renderer.Volume) Volume {
 }
 
 // volumesBefore returns the volumes that the App had in its previous configuration.
-func (c Change) volumesBefore() []Volume {
+func (c PlannedApp) volumesBefore() []Volume {
 	if c.Want.Prior.Config == nil {
 		return nil
 	}
@@ -77,7 +77,7 @@ func volumesOf(a inventory.App, wanted renderer.App) []Volume {
 
 // volumesAfter returns the volumes that the App and the upstreams that it owns use after the change, where they are now. Some may not exist
 // yet. It also returns those upstreams.
-func (s *Store) volumesAfter(ctx context.Context, c Change) (all []Volume, upstreams []inventory.App, err error) {
+func (s *Store) volumesAfter(ctx context.Context, c PlannedApp) (all []Volume, upstreams []inventory.App, err error) {
 	for _, t := range c.Plan.Tasks {
 		if t.Action == plan.Skip || t.Action == plan.Remove {
 			continue
@@ -102,7 +102,7 @@ func (s *Store) volumesAfter(ctx context.Context, c Change) (all []Volume, upstr
 }
 
 // dataOf returns the argument volumes of an upstream. If its configuration is unknown, all its writable custom volumes count.
-func (c Change) dataOf(upstream inventory.App) []renderer.Volume {
+func (c PlannedApp) dataOf(upstream inventory.App) []renderer.Volume {
 	if want, known := c.Want.Others.Upstreams[upstream.Name]; known {
 		return want.App.Volumes
 	}
@@ -139,7 +139,7 @@ func Without(owner string) Rollout {
 }
 
 // Prepare reads what a joint rollout of the given Apps needs. It changes nothing.
-func (s *Store) Prepare(ctx context.Context, changes []Change) (Rollout, error) {
+func (s *Store) Prepare(ctx context.Context, changes []PlannedApp) (Rollout, error) {
 	r := Rollout{Point: Point{Owner: changes[0].Owner(), Joint: true, Reason: SameImage}}
 	var (
 		after, before []Volume
@@ -213,7 +213,7 @@ func named(all []Point, name string) *Point {
 }
 
 // nextName returns the name of a new restore point. That of an App has its generation and version, and those of a stack are numbered.
-func nextName(c Change, existing []Point) string {
+func nextName(c PlannedApp, existing []Point) string {
 	if i := newest(c.Seen); !c.Want.App.IsService() && i != nil {
 		name := nameOf(i.Tags.App, i.Tags.Generation, i.Tags.Version)
 		for n := 2; named(existing, name) != nil; n++ { // a destroyed App of the same name has taken it

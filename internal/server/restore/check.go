@@ -15,7 +15,7 @@ import (
 )
 
 // Check returns what would keep a change from taking or restoring a restore point, and says whose data is restored.
-func (s *Store) Check(ctx context.Context, c Change) ([]inventory.Problem, error) {
+func (s *Store) Check(ctx context.Context, c PlannedApp) ([]inventory.Problem, error) {
 	if on := c.Seen.Journal; on != nil { // volumes may have other names now; the apply checks again after the rollback
 		return []inventory.Problem{inventory.Notice("Interrupted update", "an apply was interrupted while it changed %s. If its new instances were not "+
 			"all healthy yet, this apply first stops these Apps and restores their data. What was written since then is kept as a restore point",
@@ -47,7 +47,7 @@ func (s *Store) Check(ctx context.Context, c Change) ([]inventory.Problem, error
 }
 
 // strategyProblems returns why the instances of the App itself can't all be stopped.
-func (c Change) strategyProblems() []inventory.Problem {
+func (c PlannedApp) strategyProblems() []inventory.Problem {
 	offline := slices.IndexFunc(c.Plan.Tasks, func(t plan.Task) bool { return t.Action == plan.Skip })
 	switch {
 	case c.Plan.Class.Rolls():
@@ -69,7 +69,7 @@ func (c Change) strategyProblems() []inventory.Problem {
 }
 
 // targetProblems checks the restore point that a change returns to.
-func (s *Store) targetProblems(ctx context.Context, c Change, volumes []Volume, upstreams []inventory.App) ([]inventory.Problem, error) {
+func (s *Store) targetProblems(ctx context.Context, c PlannedApp, volumes []Volume, upstreams []inventory.App) ([]inventory.Problem, error) {
 	all, err := s.read(ctx, c.Owner(), withVolumes(slices.Clone(volumes), c.ownersVolumes())) // an App without volumes must have the right image too
 	if err != nil {
 		return nil, err
@@ -137,7 +137,7 @@ func choices(all []Point) string {
 }
 
 // versionProblems returns a problem for each App whose version can't use the data of a restore point.
-func (s *Store) versionProblems(c Change, p Point, upstreams []inventory.App) []inventory.Problem {
+func (s *Store) versionProblems(c PlannedApp, p Point, upstreams []inventory.App) []inventory.Problem {
 	if then, _ := p.App(c.Want.App.Name); version.CheckStep(c.Plan.Versions, then.Version, c.Plan.From).Upgrade {
 		return []inventory.Problem{inventory.Refusal("restore point %s is from before the major upgrade to version %s, which has new volumes. "+
 			"Remove restore_point, and follow \"Return to the old version\" (%s)",
@@ -175,7 +175,7 @@ func (s *Store) versionProblems(c Change, p Point, upstreams []inventory.App) []
 }
 
 // volumeProblems returns why the volumes can't all return to the restore point.
-func (p Point) volumeProblems(c Change, volumes []Volume) []inventory.Problem {
+func (p Point) volumeProblems(c PlannedApp, volumes []Volume) []inventory.Problem {
 	if moves := c.Plan.Data(); len(moves) > 0 {
 		return []inventory.Problem{inventory.Refusal("an apply can't both return to a restore point and move %s. Apply these changes separately", moves[0])}
 	}
@@ -200,7 +200,7 @@ func (p Point) volumeProblems(c Change, volumes []Volume) []inventory.Problem {
 }
 
 // Notices names the restore point of an image to which a plan returns without it.
-func (s *Store) Notices(ctx context.Context, c Change) ([]inventory.Problem, error) {
+func (s *Store) Notices(ctx context.Context, c PlannedApp) ([]inventory.Problem, error) {
 	before := c.Want.Prior.Config
 	if c.Plan.Strategy != plan.Recreate || !c.Plan.Has(plan.Replace) || c.Plan.RestorePoint != "" || before == nil || c.Want.HasImage(before.App.Image) {
 		return nil, nil
@@ -222,7 +222,7 @@ func (s *Store) Notices(ctx context.Context, c Change) ([]inventory.Problem, err
 }
 
 // interruptedReplicas says that the data of a replica returns, if an apply has stopped its instance for a new one and has not ended.
-func (c Change) interruptedReplicas() []inventory.Problem {
+func (c PlannedApp) interruptedReplicas() []inventory.Problem {
 	for _, r := range c.Seen.Replicas {
 		if r.Active != nil && r.Active.Suspended && r.Candidate != nil && len(c.Want.App.Volumes) > 0 {
 			return []inventory.Problem{inventory.Notice("Interrupted update", "an apply was interrupted before its new instance was promoted. "+

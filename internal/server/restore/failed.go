@@ -14,7 +14,7 @@ import (
 
 // Failing is a new instance that is about to be rolled back.
 type Failing struct {
-	Change   Change
+	Change   PlannedApp
 	Instance *inventory.Instance
 	Volumes  *volume.Set
 }

@@ -48,7 +48,7 @@ func mountsOf(a inventory.App) []Volume {
 }
 
 // ownersVolumes returns the custom volumes of all Apps that have their restore points together with the App.
-func (c Change) ownersVolumes() (all []Volume) {
+func (c PlannedApp) ownersVolumes() (all []Volume) {
 	for _, raw := range c.Seen.Project.OfOwner(c.Want.App.Owner) {
 		for _, m := range inventory.MountsOf(raw.Devices) {
 			all = append(all, Volume{App: raw.Config[app.KeyApp], Name: m.Volume, Pool: m.Pool})

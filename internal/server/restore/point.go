@@ -177,7 +177,7 @@ func (p Point) Holders() []string {
 func (p Point) TagsOf(a App, service string) map[string]map[string]string {
 	all := map[string]map[string]string{}
 	for _, one := range p.snapshots {
-		if last, known := plan.ParseHistory(one.tags).Of(service); known && last.Is(a.Fingerprint, a.Digest) {
+		if last, known := plan.ParseHistory(one.tags).OwnBuild(service); known && last.Is(a.Fingerprint, a.Digest) {
 			all[one.Name] = one.tags
 		}
 	}

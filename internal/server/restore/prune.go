@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
@@ -16,12 +17,12 @@ const keptFailures = 3
 type Pruning struct {
 	Named []Point // the existing restore points that are deleted if the apply succeeds
 
-	changes []Change
+	changes []PlannedApp
 	kept    []string // the names of the other ones
 }
 
 // PlanPruning finds what the changes of one owner's Apps will make surplus.
-func (s *Store) PlanPruning(ctx context.Context, changes []Change) (Pruning, error) {
+func (s *Store) PlanPruning(ctx context.Context, changes []PlannedApp) (Pruning, error) {
 	result := Pruning{changes: changes}
 	all, present, err := s.readFor(ctx, changes)
 	if err != nil {
@@ -47,7 +48,7 @@ func (s *Store) PlanPruning(ctx context.Context, changes []Change) (Pruning, err
 
 // returns reports whether the apply returns to a restore point. The user may want to try another one next.
 func (p Pruning) returns() bool {
-	return slices.ContainsFunc(p.changes, func(c Change) bool { return c.Plan.RestorePoint != "" })
+	return slices.ContainsFunc(p.changes, func(c PlannedApp) bool { return c.Plan.RestorePoint != "" })
 }
 
 // mayDelete reports whether an apply deletes a restore point that is surplus.
@@ -75,11 +76,11 @@ func (p Pruning) Notices() []inventory.Problem {
 		names = append(names, one.Name+" ("+one.Describe()+")")
 	}
 	return []inventory.Problem{inventory.Notice("Restore points will be deleted",
-		"this apply deletes %s. Export what you need first%s", strings.Join(names, "; "), more).As(inventory.Routine)}
+		"this apply deletes %s. Export what you need first%s", strings.Join(names, "; "), more).As(app.Routine)}
 }
 
 // reuses reports whether the update of a single replica needs the name of a restore point. A destroyed App of the same name may have taken it.
-func (c Change) reuses(name string) bool {
+func (c PlannedApp) reuses(name string) bool {
 	return !c.Plan.Joint && c.Plan.Strategy == plan.Recreate && slices.ContainsFunc(c.Plan.Tasks, func(t plan.Task) bool {
 		return t.Action == plan.Replace && t.Current.Tags.Generation == c.Seen.NewestGeneration() &&
 			name == nameBefore(t.Current)
@@ -87,7 +88,7 @@ func (c Change) reuses(name string) bool {
 }
 
 // expected describes an App after a change, as far as a plan can tell.
-func (c Change) expected() App {
+func (c PlannedApp) expected() App {
 	i, want := newest(c.Seen), c.Want
 	if i != nil && !c.Plan.Has(plan.Replace) {
 		return appOf(i, want.App.Image)
@@ -96,7 +97,7 @@ func (c Change) expected() App {
 }
 
 // expectedPoint returns the restore point that the changes will take, if any.
-func expectedPoint(changes []Change, volumes []Volume) []Point {
+func expectedPoint(changes []PlannedApp, volumes []Volume) []Point {
 	p := Point{Name: nameOf(changes[0].Owner(), 0, ""), Owner: changes[0].Owner(), Reason: SameImage}
 	takes := false
 	for _, c := range changes {
@@ -114,8 +115,8 @@ func expectedPoint(changes []Change, volumes []Volume) []Point {
 }
 
 // owedPoint returns the restore point that an interrupted rollback has yet to take, if any. The apply takes it before anything else.
-func owedPoint(changes []Change, existing []Point) []Point {
-	at := slices.IndexFunc(changes, func(c Change) bool { return c.Seen.Journal != nil })
+func owedPoint(changes []PlannedApp, existing []Point) []Point {
+	at := slices.IndexFunc(changes, func(c PlannedApp) bool { return c.Seen.Journal != nil })
 	if at < 0 || changes[at].Want.Rollout.DiscardsFailedData {
 		return nil
 	}
@@ -138,7 +139,7 @@ func (p Point) asTaken() Point {
 }
 
 // readFor returns the restore points of the changes' owner, and the volumes that its Apps use after the changes.
-func (s *Store) readFor(ctx context.Context, changes []Change) (all []Point, present []Volume, err error) {
+func (s *Store) readFor(ctx context.Context, changes []PlannedApp) (all []Point, present []Volume, err error) {
 	former := changes[0].ownersVolumes() // after the apply, the new restore point names these too
 	for _, c := range changes {
 		volumes, _, err := s.volumesAfter(ctx, c)

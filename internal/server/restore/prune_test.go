@@ -7,8 +7,8 @@ import (
 )
 
 func TestWhichSurplusRestorePointAnApplyDeletes(t *testing.T) {
-	update := Pruning{changes: []Change{{}}, kept: []string{"unnamed"}}
-	back := Pruning{changes: []Change{{Plan: plan.Plan{RestorePoint: "shop-g0"}}}}
+	update := Pruning{changes: []PlannedApp{{}}, kept: []string{"unnamed"}}
+	back := Pruning{changes: []PlannedApp{{Plan: plan.Plan{RestorePoint: "shop-g0"}}}}
 	for _, c := range []struct {
 		what      string
 		pruning   Pruning

@@ -29,7 +29,7 @@ func atRisk(name string, set *volume.Set) []Volume {
 }
 
 // Before returns the restore point to take before a replica's instance is replaced.
-func (c Change) Before(old *inventory.Instance, set *volume.Set, next Next) Point {
+func (c PlannedApp) Before(old *inventory.Instance, set *volume.Set, next Next) Point {
 	name := old.Tags.App
 	p := Point{Name: nameBefore(old), Owner: name, Reason: SameImage, Run: c.Volumes.Run, Apps: []App{c.appOf(old)}, Volumes: atRisk(name, set)}
 	if next.Fingerprint != old.Tags.Image {
@@ -39,14 +39,14 @@ func (c Change) Before(old *inventory.Instance, set *volume.Set, next Next) Poin
 }
 
 // BeforeFirst returns the restore point to take before the first instance of a replica starts.
-func (c Change) BeforeFirst(set *volume.Set) Point {
+func (c PlannedApp) BeforeFirst(set *volume.Set) Point {
 	name := c.Want.App.Name
 	return Point{Name: shortened(name + foundWord + c.Volumes.Run), Owner: name, Reason: Found, Volumes: atRisk(name, set)}
 }
 
 // BeforeHeir is BeforeFirst for the data of another build. It stays, like the restore point of an update. Its name has the time, because the
 // generations of a new App begin again.
-func (c Change) BeforeHeir(set *volume.Set, last plan.Build, next Next) Point {
+func (c PlannedApp) BeforeHeir(set *volume.Set, last plan.Build, next Next) Point {
 	name := c.Want.App.Name
 	p := Point{
 		Name: nameOf(name, 0, c.Volumes.Clock.Now().UTC().Format(timeInName)), Owner: name, Reason: Update, Run: c.Volumes.Run, Adds: true,

@@ -14,7 +14,7 @@ import (
 )
 
 // binding returns a problem with an owned upstream. It is only a warning if the change takes no restore point and doesn't set restore.
-func (c Change) binding(upstream string, p inventory.Problem) inventory.Problem {
+func (c PlannedApp) binding(upstream string, p inventory.Problem) inventory.Problem {
 	if before := c.Want.Prior.Config; !c.Plan.Has(plan.Replace) && before != nil && before.App.Restore[upstream] {
 		p.Notice = "Upstream can't be restored"
 	}
@@ -22,7 +22,7 @@ func (c Change) binding(upstream string, p inventory.Problem) inventory.Problem 
 }
 
 // sharingProblems returns a problem for each upstream that belongs to one App and is used by another.
-func (c Change) sharingProblems() []inventory.Problem {
+func (c PlannedApp) sharingProblems() []inventory.Problem {
 	self, added := c.Want.App.Name, c.Want.App.Named()
 	if before := c.Want.Prior.Config; before != nil {
 		added = slices.DeleteFunc(added, func(name string) bool { return slices.Contains(before.App.Named(), name) })
@@ -65,7 +65,7 @@ func (c Change) sharingProblems() []inventory.Problem {
 }
 
 // upstreamProblems returns why the data of an owned upstream can't be restored.
-func (s *Store) upstreamProblems(ctx context.Context, c Change, a inventory.App) ([]inventory.Problem, error) {
+func (s *Store) upstreamProblems(ctx context.Context, c PlannedApp, a inventory.App) ([]inventory.Problem, error) {
 	refuse := func(format string, args ...any) ([]inventory.Problem, error) {
 		p := inventory.Refusal("upstream App %q has restore = true, but %s", a.Name, fmt.Sprintf(format, args...))
 		return []inventory.Problem{c.binding(a.Name, p)}, nil
@@ -125,7 +125,7 @@ func (s *Store) upstreamProblems(ctx context.Context, c Change, a inventory.App)
 }
 
 // clustered reports whether the instances of an upstream replicate their data, or share other state.
-func (s *Store) clustered(c Change, a inventory.App) bool {
+func (s *Store) clustered(c PlannedApp, a inventory.App) bool {
 	if want, known := c.Want.Others.Upstreams[a.Name]; known {
 		if kind, err := s.Types.Get(want.App.Type); err == nil {
 			class, _ := plan.ClassOf(kind, want.App)

@@ -13,7 +13,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
@@ -47,7 +46,7 @@ func FateOf(found incus.FoundFile, local renderer.File, copied string) incus.Fat
 }
 
 // Conflict returns the warning about a file that a service has written and that differs from the local one. It reports false for other files.
-func Conflict(v renderer.Volume, found incus.FoundFile, local renderer.File) (plan.Warning, bool) {
+func Conflict(v renderer.Volume, found incus.FoundFile, local renderer.File) (app.Warning, bool) {
 	copied, at := v.Common.Copied[local.Path], path.Join(v.Path, local.Path)
 	aside := at + incus.AsideSuffix
 	if v.IsFile() {
@@ -55,13 +54,13 @@ func Conflict(v renderer.Volume, found incus.FoundFile, local renderer.File) (pl
 	}
 	switch fate := FateOf(found, local, copied); {
 	case fate == incus.SetAside:
-		return plan.Warning{Title: FileReplaced, UnlessRolledBack: true, Text: fmt.Sprintf("both you and a service have changed %s. Your version replaces it. "+
+		return app.Warning{Title: FileReplaced, UnlessRolledBack: true, Text: fmt.Sprintf("both you and a service have changed %s. Your version replaces it. "+
 			"The service's version becomes %s, with a number if that name is taken. Copy what you need from it into your file.", at, aside)}, true
 	case fate == incus.Keep && copied == "":
-		return plan.Warning{Title: FileKept, Text: fmt.Sprintf("a service has written %s, so it stays, and your file has no effect. "+
-			"To replace it, edit your file after this apply, and apply again.", at)}, true
+		return app.Warningf(FileKept, "a service has written %s, so it stays, and your file has no effect. "+
+			"To replace it, edit your file after this apply, and apply again.", at), true
 	}
-	return plan.Warning{}, false
+	return app.Warning{}, false
 }
 
 // CopyFolders writes the files that the volumes of a stack get from folders. It has the same requirements as WriteFiles.

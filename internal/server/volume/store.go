@@ -53,8 +53,8 @@ type Env struct {
 	Clock retry.Clock
 	Log   func(ctx context.Context, message string, fields map[string]any)
 	Warn  func(title, format string, args ...any)
-	Note  func(plan.Warning) // like Warn; only a rollout needs it
-	Run   string             // ID of this apply; new volumes are tagged with it
+	Note  func(...app.Warning) // like Warn; only a rollout needs it
+	Run   string               // ID of this apply; new volumes are tagged with it
 }
 
 // Store manages the volumes of one App. NewStore and StoreOf set its fields, and they never change.

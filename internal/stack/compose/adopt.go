@@ -64,7 +64,7 @@ func (r *reader) findAdopted() {
 
 	for _, folder := range r.Adopted {
 		if !slices.ContainsFunc(r.adopted, func(source string) bool { return app.Within(source, folder) }) {
-			r.noteMistake("Argument has no effect", "adopt_folders has %s, but no service mounts a folder at or below it for writing.", folder)
+			r.notes.Addf("Argument has no effect", "adopt_folders has %s, but no service mounts a folder at or below it for writing.", folder)
 		}
 	}
 }
@@ -120,7 +120,7 @@ func (c *converter) addAdoptedBelow(m mount, source string) {
 		if m.ReadOnly {
 			line += ":ro"
 		}
-		c.noteMistake(StaleFolder, "service %s mounts %s, and no longer finds new data in %s, which is a volume now. "+
+		c.notes.Addf(StaleFolder, "service %s mounts %s, and no longer finds new data in %s, which is a volume now. "+
 			"If it needs that data, add %q to its volumes.", c.config.Name, source, folder, line)
 	}
 }
@@ -142,7 +142,7 @@ func (c *converter) noteDatabase() {
 	}
 	for _, share := range c.App.Container.Options.Shares {
 		if !share.ReadOnly && hasData(share.Path) {
-			c.noteMistake(Unprotected, "service %s keeps its data on the share %s. No rollback restores it, and it can be damaged if the share goes away. "+
+			c.notes.Addf(Unprotected, "service %s keeps its data on the share %s. No rollback restores it, and it can be damaged if the share goes away. "+
 				"Move it into a volume.", c.config.Name, share)
 		}
 	}
@@ -164,7 +164,7 @@ func (r *reader) noteExposed() {
 		folders = append(folders, d.Folder)
 	}
 	slices.Sort(places)
-	r.noteMistake(Unprotected, "%s. If an update fails, the old version starts on what the new one has left there. To have that data restored, set:\n\n  %s",
+	r.notes.Addf(Unprotected, "%s. If an update fails, the old version starts on what the new one has left there. To have that data restored, set:\n\n  %s",
 		strings.Join(places, ", and "), AdoptLine(folders))
 }
 

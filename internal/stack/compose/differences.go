@@ -109,7 +109,7 @@ func hasSystemPath(s Service, _ types.ServiceConfig) bool {
 	return false
 }
 
-func (r *reader) differenceNotes(services []Service) (all []Note) {
+func (r *reader) differenceNotes(services []Service) (all app.Warnings) {
 	for _, d := range Differences {
 		var names []string
 		for _, s := range services {
@@ -118,7 +118,7 @@ func (r *reader) differenceNotes(services []Service) (all []Note) {
 			}
 		}
 		if len(names) > 0 {
-			all = append(all, Note{Title: Differs, Text: strings.Join(names, ", ") + ": " + d.Text})
+			all = append(all, differs(names, "%s", d.Text))
 		}
 	}
 	return all

@@ -146,8 +146,8 @@ func (r *reader) checkFolders() (errs []error) {
 	for _, outer := range all {
 		for _, inner := range all {
 			if name, is := strings.CutPrefix(inner, filePrefix); is && (strings.HasPrefix(folderPrefix+name, outer+"/") || outer == folderPrefix+".") {
-				r.note(Ignored, "%s is inside %s, and both are mounted. "+
-					"They are two volumes, so a service's changes to one don't show in the other.", inner, outer)
+				r.notes.Add(noEffect(Ignored, "%s is inside %s, and both are mounted. "+
+					"They are two volumes, so a service's changes to one don't show in the other.", inner, outer))
 			}
 			if (strings.HasPrefix(outer, folderPrefix) && strings.HasPrefix(inner, outer+"/")) ||
 				(outer == folderPrefix+"." && inner != outer && strings.HasPrefix(inner, folderPrefix) && !strings.HasPrefix(inner, folderPrefix+"~")) {

@@ -197,7 +197,7 @@ func (r *reader) connectHome(services []Service) (errs []error) {
 		}
 	}
 	if r.Home.Parent != "" && len(owners) == 0 {
-		r.note(Ignored, "no service has network_mode: host or a macvlan network, so host_network has no effect.")
+		r.notes.Add(noEffect(Ignored, "no service has network_mode: host or a macvlan network, so host_network has no effect."))
 	}
 	return errs
 }
@@ -211,7 +211,7 @@ func (r *reader) localPorts(of Service) (all []launcher.LocalPort) {
 		switch {
 		case !onLocalhost(p):
 		case p.Count > maxLocalPorts:
-			r.note(Differs, "%s: localhost doesn't reach a range of more than %d ports. Use the name of the service.", of.Name, maxLocalPorts)
+			r.notes.Add(differs([]string{of.Name}, "localhost doesn't reach a range of more than %d ports. Use the name of the service.", maxLocalPorts))
 		default:
 			all = append(all, local)
 		}

@@ -144,15 +144,15 @@ func (r *reader) checkProjectKeys() error {
 	return nil
 }
 
-func (r *reader) ignoredNotes() []Note {
-	var all []Note
+func (r *reader) ignoredNotes() app.Warnings {
+	var all app.Warnings
 	for _, entry := range slices.Sorted(maps.Keys(r.ignored)) {
 		key, hint, hinted := strings.Cut(entry, "\x00")
 		text := fmt.Sprintf("%s of %s", key, strings.Join(slices.Sorted(slices.Values(r.ignored[entry])), ", "))
 		if hinted {
 			text += ": " + hint
 		}
-		all = append(all, Note{Title: Ignored, Text: text + "."})
+		all = append(all, noEffect(Ignored, "%s.", text))
 	}
 	return all
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
@@ -114,17 +115,15 @@ func digestOf(services []Service) string {
 }
 
 func (s *scanner) note(title, format string, args ...any) {
-	s.addNote(Note{Title: title, Text: fmt.Sprintf(format, args...)})
+	s.notes.Add(app.Warning{Title: title, Text: fmt.Sprintf(format, args...), Kind: app.Once})
 }
 
-func (s *scanner) noteMistake(title, format string, args ...any) {
-	s.addNote(Note{Title: title, Text: fmt.Sprintf(format, args...), Mistake: true})
+func noEffect(title, format string, args ...any) app.Warning {
+	return app.Warning{Title: title, Text: fmt.Sprintf(format, args...), Kind: app.Once, WithoutEffect: true}
 }
 
-func (s *scanner) addNote(n Note) {
-	if !slices.Contains(s.notes, n) {
-		s.notes = append(s.notes, n)
-	}
+func differs(services []string, format string, args ...any) app.Warning {
+	return app.Warning{Title: Differs, About: services, Text: fmt.Sprintf(format, args...), Kind: app.Once}
 }
 
 // noteOverrideFile names the file that `docker compose` reads by itself unless it gets -f.
@@ -132,7 +131,7 @@ func (r *reader) noteOverrideFile() {
 	for _, name := range []string{"compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"} {
 		file := filepath.Join(r.folder, name)
 		if _, err := os.Stat(file); err == nil && !r.seen[file] {
-			r.note(NotRead, "`docker compose` would also read %[1]s. To use it, add %[1]q to the end of `files`.", r.shown(file))
+			r.notes.Add(noEffect(NotRead, "`docker compose` would also read %[1]s. To use it, add %[1]q to the end of `files`.", r.shown(file)))
 		}
 	}
 }
@@ -343,7 +342,7 @@ func (r *reader) checkUsed(services []Service) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Variables)) {
 		if name != "COMPOSE_PROFILES" && !r.mentions(name) {
-			r.noteMistake(Variables, "no file uses the variable %[1]s. To pass it to a service, list it under `environment` in a further Compose file.", name)
+			r.notes.Addf(Variables, "no file uses the variable %[1]s. To pass it to a service, list it under `environment` in a further Compose file.", name)
 		}
 	}
 	return nil

@@ -147,7 +147,7 @@ func (c *converter) addNamed(m mount) {
 	default:
 		c.ignoreOthers("volume "+m.Source, "", object(c.model["volumes"])[m.Source], "name", "driver")
 		if !strings.HasPrefix(v.Name, c.Input.Name+"_") {
-			c.note(Ignored, "the name of volume %s counts only in this stack. Another stack gets its own volume for that name.", m.Source)
+			c.notes.Add(noEffect(Ignored, "the name of volume %s counts only in this stack. Another stack gets its own volume for that name.", m.Source))
 		}
 		c.inDocker[VolumeKey(m.Source)] = c.dockerFolder(m.Source)
 		c.addVolume(m, VolumeKey(m.Source), "the volume "+m.Source, renderer.CommonVolume{Named: v.Name, Empty: m.Volume != nil && m.Volume.NoCopy})

@@ -74,7 +74,7 @@ const (
 type Project struct {
 	Services []Service // each follows the services that it depends on
 	Digest   string    // of all that was read
-	Notes    []Note
+	Notes    app.Warnings
 	Folders  map[string]string // the relative path or the adopted folder for which a volume stands, by its key
 	InDocker map[string]string // the folder in which Docker keeps a named volume, by its key
 	Env      Env
@@ -146,13 +146,6 @@ type Service struct {
 	stack     string
 	unchecked bool // the file turns the health check off
 	port      int  // the first TCP port of the container that the file publishes
-}
-
-// Note is something that the user should know about a project.
-type Note struct {
-	Title, Text string
-	Mistake     bool   // the user has to correct something
-	Limits      string // the service whose updates it limits; empty for none
 }
 
 // The titles of notes.

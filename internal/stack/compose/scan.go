@@ -12,6 +12,8 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/template"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
 // scanner looks at each Compose file before compose-go does, which reads any path, expands any alias, and knows no line numbers.
@@ -21,7 +23,7 @@ type scanner struct {
 	places    map[string]string // "FILE:LINE" by a path such as "services.web.ports"
 	values    []value
 	seen      map[string]bool
-	notes     []Note
+	notes     app.Warnings
 }
 
 // value is a scalar of a file.

@@ -59,7 +59,7 @@ func (r *reader) networksOf(name string) []string {
 			keys = append(keys, "default")
 		}
 		if keys = slices.Compact(slices.Sorted(slices.Values(keys))); len(keys) > 1 || slices.ContainsFunc(keys, r.shared) {
-			r.note(Differs, "%s: it has no networks of its own, so it joins %s to reach the other services.", name, strings.Join(keys, ", "))
+			r.notes.Add(differs([]string{name}, "it has no networks of its own, so it joins %s to reach the other services.", strings.Join(keys, ", ")))
 		}
 	}
 	if len(keys) == 0 {

@@ -131,9 +131,9 @@ func (r *reader) noteTunnels(services []Service) {
 
 		isElsewhere := func(other Service) bool { return other.Segment.Index != s.Segment.Index }
 		if slices.ContainsFunc(r.networksOf(s.Name), r.shared) || slices.ContainsFunc(services, isElsewhere) {
-			r.note(Differs, "%s: its firewall lets only its own subnet bypass the tunnel, but its neighbours are in several. "+
+			r.notes.Add(differs([]string{s.Name}, "its firewall lets only its own subnet bypass the tunnel, but its neighbours are in several. "+
 				"To reach them, set %s: %q in its environment.",
-				s.Name, variable, strings.TrimPrefix(s.App.Environment[variable]+","+app.BridgeRange.String(), ","))
+				variable, strings.TrimPrefix(s.App.Environment[variable]+","+app.BridgeRange.String(), ",")))
 		}
 	}
 }

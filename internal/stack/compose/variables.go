@@ -77,7 +77,7 @@ func (s *scanner) noteDollars(file string, content []byte, unset map[string]bool
 	for n, line := range strings.Split(string(content), "\n") {
 		entry := envEntry.FindStringSubmatch(line)
 		if entry != nil && slices.ContainsFunc(plainVariable.FindAllStringSubmatch(entry[2], -1), func(m []string) bool { return unset[m[1]+m[2]] }) {
-			s.noteMistake(Variables, "%s:%d: in %s, a $ begins a variable that is not set, so that part is left out, as in Docker. "+
+			s.notes.Addf(Variables, "%s:%d: in %s, a $ begins a variable that is not set, so that part is left out, as in Docker. "+
 				"To keep it, put the value in single quotes.", s.shown(file), n+1, entry[1])
 		}
 	}
@@ -187,7 +187,7 @@ func (r *reader) overrideEnv(file string, read map[string]string) {
 		case slices.Contains(r.envFiles(), file):
 			read[name] = r.variables[name]
 		default:
-			r.noteMistake(Variables, "%s sets %s itself, and its services get that value. To use the stack's, write %[2]s=${%[2]s} there.", r.shown(file), name)
+			r.notes.Addf(Variables, "%s sets %s itself, and its services get that value. To use the stack's, write %[2]s=${%[2]s} there.", r.shown(file), name)
 		}
 	}
 }
@@ -229,10 +229,10 @@ func (r *reader) checkUnset(runs func(service string) bool) error {
 		}
 	}
 	if names := slices.DeleteFunc(slices.Sorted(maps.Keys(empty)), func(n string) bool { return r.includes && r.definedInEnvFile(n) }); len(names) > 0 {
-		r.noteMistake(Variables, "these variables are not set, so they are empty: %s. Set them in `variables`, `secrets_wo` or .env.",
+		r.notes.Addf(Variables, "these variables are not set, so they are empty: %s. Set them in `variables`, `secrets_wo` or .env.",
 			strings.Join(names, ", "))
 		if r.env.Missing {
-			r.noteMistake(Variables, "there is no %s. A saved plan that was made with it fails here as an inconsistent final plan.", r.env.File)
+			r.notes.Addf(Variables, "there is no %s. A saved plan that was made with it fails here as an inconsistent final plan.", r.env.File)
 		}
 	}
 	return nil

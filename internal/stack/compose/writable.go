@@ -9,6 +9,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
@@ -45,7 +46,7 @@ func (c *converter) addMountedFile(m mount, name, local string, mode renderer.Mo
 		c.addFile(m.key, local, f)
 		if !m.ReadOnly && MayBeData(m.Target) && c.App.Replicas > 1 {
 			text := fmt.Sprintf("each replica of service %s gets a copy of %s. If it changes its copy, the next update undoes that.", c.config.Name, m.Source)
-			c.addNote(Note{Title: NotRestored, Text: text, Limits: c.config.Name})
+			c.notes.Add(app.Warning{Title: NotRestored, Text: text, Kind: app.Once, Limits: c.config.Name})
 		}
 		return
 	}

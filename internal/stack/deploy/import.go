@@ -25,7 +25,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/toolbox"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
@@ -52,7 +51,7 @@ var archiveName = regexp.MustCompile(`(?i)\.(tar|tar\.gz|tgz)$`)
 func IsArchive(from string) bool { return archiveName.MatchString(from) }
 
 // ImportAll carries out all imports or none. Data from different moments would not fit together.
-func (s Stack) ImportAll(ctx context.Context, e *rollout.Engine) (warnings []plan.Warning, err error) {
+func (s Stack) ImportAll(ctx context.Context, e *rollout.Engine) (warnings app.Warnings, err error) {
 	if len(s.Imports) == 0 {
 		return nil, nil
 	}
@@ -128,22 +127,22 @@ func (c *copying) tags() map[string]string {
 var ErrOwner = errors.New("its user or group is beyond the IDs that a container has")
 
 // warnings names what the volume lacks.
-func (c *copying) warnings() (all []plan.Warning) {
+func (c *copying) warnings() (all app.Warnings) {
 	if c.progress.Entries == 0 {
-		all = append(all, plan.Warning{Title: "Check the import", Text: fmt.Sprintf("%s is empty or missing, so volume %s starts empty.",
-			c.From, c.Volume.Common.Name())})
+		all = append(all, app.Warningf("Check the import", "%s is empty or missing, so volume %s starts empty.",
+			c.From, c.Volume.Common.Name()))
 	}
 	if n := c.progress.Devices; n > 0 {
-		all = append(all, plan.Warning{Title: "Check the import", Text: fmt.Sprintf("%d device files of %s were left out.", n, c.From)})
+		all = append(all, app.Warningf("Check the import", "%d device files of %s were left out.", n, c.From))
 	}
 	if n := c.progress.Unlinked; n > 0 {
-		all = append(all, plan.Warning{Title: "Hard links became copies", Text: fmt.Sprintf("%d files of %s have a hard link outside that folder. "+
-			"In volume %s, they are copies, which take %s.", n, c.From, c.Volume.Common.Name(), humanize.IBytes(uint64(c.progress.UnlinkedBytes)))})
+		all = append(all, app.Warningf("Hard links became copies", "%d files of %s have a hard link outside that folder. "+
+			"In volume %s, they are copies, which take %s.", n, c.From, c.Volume.Common.Name(), humanize.IBytes(uint64(c.progress.UnlinkedBytes))))
 	}
 	if n := c.progress.Beyond; n > 0 {
-		all = append(all, plan.Warning{Title: "Owners were not imported", Text: fmt.Sprintf("%d files and folders of %s, such as %q, have a user or "+
+		all = append(all, app.Warningf("Owners were not imported", "%d files and folders of %s, such as %q, have a user or "+
 			"a group beyond the IDs that a container has. In volume %s, 65534 takes the place of such an owner, and an ACL with such an ID is left out. "+
-			"Set their owners and rights inside the service.", n, c.From, c.progress.BeyondNames, c.Volume.Common.Name())})
+			"Set their owners and rights inside the service.", n, c.From, c.progress.BeyondNames, c.Volume.Common.Name()))
 	}
 	return all
 }

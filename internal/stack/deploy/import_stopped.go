@@ -9,7 +9,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/toolbox"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
@@ -19,7 +18,7 @@ import (
 // is filled in the downtime. It has app.KeyImporting until the update succeeds, so that the next attempt fills it again.
 
 // ImportStopped fills those volumes. All services must be stopped, and the restore point must not be taken yet.
-func (s Stack) ImportStopped(ctx context.Context, e *rollout.Engine) (warnings []plan.Warning, err error) {
+func (s Stack) ImportStopped(ctx context.Context, e *rollout.Engine) (warnings app.Warnings, err error) {
 	if !slices.ContainsFunc(s.Imports, func(i Import) bool { return i.Stopped }) {
 		return nil, nil
 	}

@@ -4,7 +4,6 @@ package deploy
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -170,14 +169,14 @@ func NoteNames(ctx context.Context, e *rollout.Engine, w rollout.Workload, named
 }
 
 // Disconnect deletes the network of a stack without services. It returns a warning for each volume, which stays.
-func Disconnect(ctx context.Context, e *rollout.Engine, n network.Network, pools []string) (warnings []plan.Warning, err error) {
+func Disconnect(ctx context.Context, e *rollout.Engine, n network.Network, pools []string) (warnings app.Warnings, err error) {
 	volumes, err := Volumes(ctx, e, n.Owner, pools)
 	if err != nil {
 		return nil, err
 	}
 	for _, name := range slices.Sorted(maps.Keys(volumes)) {
-		warnings = append(warnings, plan.Warning{Title: volume.Kept, Text: fmt.Sprintf("volume %s was kept with its data. A new stack of this name "+
-			"will use it again. To delete it, run `incus storage volume delete %s %[1]s`.", name, volumes[name].Pool)})
+		warnings = append(warnings, app.Warningf(volume.Kept, "volume %s was kept with its data. A new stack of this name "+
+			"will use it again. To delete it, run `incus storage volume delete %s %[1]s`.", name, volumes[name].Pool))
 	}
 	if err := leave(ctx, e, n, nil); err != nil {
 		return warnings, err

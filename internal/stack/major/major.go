@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -46,7 +47,7 @@ func (u Upgrade) String() string { return fmt.Sprintf("upgrade PostgreSQL %s to 
 
 // Run converts the data, which nothing else may use. wants has the request of the service. If holder is not the owner of the volumes, it
 // converts their copies that belong to holder.
-func (u Upgrade) Run(ctx context.Context, e *rollout.Engine, wants []plan.Request, holder string) (warnings []plan.Warning, err error) {
+func (u Upgrade) Run(ctx context.Context, e *rollout.Engine, wants []plan.Request, holder string) (warnings app.Warnings, err error) {
 	c := conversion{Upgrade: u, instances: e.Instances(), holder: holder}
 	if needed, err := c.prepare(ctx, e, wants); err != nil || !needed {
 		return nil, err
@@ -76,7 +77,7 @@ func (u Upgrade) Run(ctx context.Context, e *rollout.Engine, wants []plan.Reques
 	}
 
 	for note := range strings.Lines(strings.ToValidUTF8(dumpNotes+loadNotes, "?")) {
-		warnings = append(warnings, plan.Warning{Title: "Work left after the upgrade", Text: "in " + u.App + ": " + strings.TrimSpace(note)})
+		warnings = append(warnings, app.Warning{Title: "Work left after the upgrade", Text: "in " + u.App + ": " + strings.TrimSpace(note)})
 	}
 	return warnings, nil
 }

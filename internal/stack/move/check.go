@@ -11,7 +11,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
@@ -21,7 +20,7 @@ import (
 
 // Check returns the warning about a move of the volumes to a node; nil if all are there. The error is inventory.ErrRefused if they can't move.
 // It changes nothing.
-func (m Move) Check(ctx context.Context, e *rollout.Engine, to string, offline []string) (*plan.Warning, error) {
+func (m Move) Check(ctx context.Context, e *rollout.Engine, to string, offline []string) (*app.Warning, error) {
 	store := e.Volumes(m.Pools)
 	all, err := store.OfStack(ctx, m.Stack, m.Apps)
 	if err != nil {
@@ -55,9 +54,9 @@ func (m Move) Check(ctx context.Context, e *rollout.Engine, to string, offline [
 	if err := checkRoom(ctx, e, to, sizes); err != nil {
 		return nil, err
 	}
-	return &plan.Warning{Title: "Data moves", Text: fmt.Sprintf("the volumes %s go from node %s to %s, with their restore points. They are copied "+
+	return new(app.Warningf("Data moves", "the volumes %s go from node %s to %s, with their restore points. They are copied "+
 		"while the stack runs, and what has changed meanwhile after its stop. The originals are deleted once it is healthy there. "+
-		"Until then, a failure returns it to them.", strings.Join(names, ", "), leaving[0].Node, to)}, nil
+		"Until then, a failure returns it to them.", strings.Join(names, ", "), leaving[0].Node, to)), nil
 }
 
 // obstacle says why a volume can't leave its node; empty if it can.

@@ -10,7 +10,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
@@ -19,7 +18,7 @@ import (
 // This file has the fences of a stack, and the copies that it abandons with them; see app.FenceName and inventory.Abandoned.
 
 // Retire deletes the instances of abandoned copies whose nodes are back or gone, and keeps their volumes under other names.
-func (m Move) Retire(ctx context.Context, e *rollout.Engine) (warnings []plan.Warning, err error) {
+func (m Move) Retire(ctx context.Context, e *rollout.Engine) (warnings app.Warnings, err error) {
 	store := reporting(e, m.Pools, &warnings)
 	for _, a := range m.Retires {
 		if err := deleteAbandoned(ctx, e, a); err != nil {

@@ -16,9 +16,9 @@ package move
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -41,7 +41,7 @@ type Move struct {
 }
 
 // GiveUp ends an interrupted move whose old node is lost, so that a restore can have the names of the volumes.
-func (m Move) GiveUp(ctx context.Context, e *rollout.Engine) ([]plan.Warning, error) {
+func (m Move) GiveUp(ctx context.Context, e *rollout.Engine) (app.Warnings, error) {
 	all, err := e.Volumes(m.Pools).OfStack(ctx, m.Stack, m.Apps)
 	if err != nil {
 		return nil, err
@@ -62,7 +62,7 @@ func (m Move) GiveUp(ctx context.Context, e *rollout.Engine) ([]plan.Warning, er
 
 	warnings, err := m.End(ctx, e)
 	if len(warnings) > 0 {
-		warnings = append(warnings, plan.Warning{Title: "Newer data than the backup", Text: "an interrupted move has left volumes on another node, " +
+		warnings = append(warnings, app.Warning{Title: "Newer data than the backup", Text: "an interrupted move has left volumes on another node, " +
 			"which may have data that the backup lacks. They are kept as old-NAME-TIME. Look at them before you delete them."})
 	}
 	return warnings, err
@@ -73,7 +73,7 @@ func mountsShadow(raw incus.Instance, all []volume.Judged) bool {
 }
 
 // End deletes or sets aside what a move has left on the node that the stack doesn't use.
-func (m Move) End(ctx context.Context, e *rollout.Engine) (warnings []plan.Warning, err error) {
+func (m Move) End(ctx context.Context, e *rollout.Engine) (warnings app.Warnings, err error) {
 	nodes, err := fleet.Read(ctx, e.Incus)
 	if err != nil {
 		return nil, err
@@ -103,7 +103,7 @@ func mustWait(v volume.Judged, offline []string) bool {
 // Copies is the volumes on their way.
 type Copies struct {
 	transfer *volume.Transfer
-	Warnings []plan.Warning
+	Warnings app.Warnings
 }
 
 // Begin makes the first copies while the stack runs. Its result is nil if no volume moves.
@@ -142,7 +142,7 @@ func (c *Copies) Complete(ctx context.Context, rollout string) error {
 }
 
 // EndForDestroy ends moves and abandoned copies while the instances still tell which volumes have the data.
-func EndForDestroy(ctx context.Context, e *rollout.Engine, stack string, seen []inventory.App) ([]plan.Warning, error) {
+func EndForDestroy(ctx context.Context, e *rollout.Engine, stack string, seen []inventory.App) (app.Warnings, error) {
 	onCluster := slices.ContainsFunc(seen, func(a inventory.App) bool { return len(a.Nodes) > 0 })
 	if !onCluster {
 		return nil, nil
@@ -166,20 +166,20 @@ func EndForDestroy(ctx context.Context, e *rollout.Engine, stack string, seen []
 	return append(retired, ended...), err
 }
 
-// WithDoor returns an engine that writes to the volumes of a stack also while two nodes have them: during a move, and beside an abandoned copy.
-func WithDoor(e *rollout.Engine, services []plan.Request) *rollout.Engine {
+// WithVolumeHelper returns an engine that writes to the volumes of a stack also while two nodes have them: during a move, and beside an abandoned copy.
+func WithVolumeHelper(e *rollout.Engine, services []plan.Request) *rollout.Engine {
 	like := func(ctx context.Context) (toolbox.Place, error) { return e.PlaceLike(ctx, services) }
 
 	with := *e
-	with.Incus = e.Incus.UseTarget("").WithVolumeDoor(toolbox.Door(e.Instances(), like))
+	with.Incus = e.Incus.UseTarget("").WithVolumeHelper(toolbox.VolumeHelper(e.Instances(), like))
 	return &with
 }
 
 // reporting returns the volumes of the project, whose warnings it adds to a list.
-func reporting(e *rollout.Engine, pools []string, warnings *[]plan.Warning) *volume.Store {
+func reporting(e *rollout.Engine, pools []string, warnings *app.Warnings) *volume.Store {
 	store := e.Volumes(pools)
 	store.Warn = func(title, format string, args ...any) {
-		*warnings = append(*warnings, plan.Warning{Title: title, Text: fmt.Sprintf(format, args...)})
+		*warnings = append(*warnings, app.Warningf(title, format, args...))
 	}
 	return store
 }

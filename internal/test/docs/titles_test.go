@@ -34,6 +34,7 @@ func TestTroubleshootingHasEachTitle(t *testing.T) {
 var titleArgument = map[string]int{
 	"AddError": 0, "NewErrorDiagnostic": 0, "AddAttributeError": 1, "NewAttributeErrorDiagnostic": 1, "Refuse": 1, "refuse": 1,
 	"AddWarning": 0, "NewWarningDiagnostic": 0, "AddAttributeWarning": 1, "warn": 0, "Warn": 0, "notice": 0, "note": 0,
+	"Warningf": 0, "noEffect": 0,
 }
 
 // errorTitles returns the constant titles of errors and warnings in the source code.

@@ -208,7 +208,6 @@ func (m *Monitor) readGauges(ctx context.Context, p project, s sight) (all []res
 
 // lookAtBackups tells only what has failed. The cause may quote the names of files.
 func (m *Monitor) lookAtBackups(p project, s sight) {
-	headlines := map[string]string{backup.FailedTitle: "has failed", backup.OverdueTitle: "is overdue", backup.LossTitle: "has lost most of its data"}
 	for owner, names := range p.backups() {
 		for _, name := range names {
 			agents, _ := backup.AgentsIn(p.Project, nil, name) // one of a later release counts as missing
@@ -223,7 +222,7 @@ func (m *Monitor) lookAtBackups(p project, s sight) {
 				continue
 			}
 			text := fmt.Sprintf("backup %s of %s %s. Last good backup: %s. `terraform plan` tells more",
-				name, owner, headlines[warnings[0].Title], backup.When(agents.Statuses()[owner].Good))
+				name, owner, warnings[0].Brief, backup.When(agents.Statuses()[owner].Good))
 			s.troubles[fmt.Sprintf("backup %s of %s", name, owner)] = Trouble{Kind: unsaved, Text: text, Scopes: scopes, grace: backupGrace}
 		}
 	}

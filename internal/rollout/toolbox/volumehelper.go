@@ -10,8 +10,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
 )
 
-// Door returns an incus.VolumeDoor that uses the toolbox of an owner, for one volume at a time. like returns its place, on any node.
-func Door(instances *instance.Client, like func(context.Context) (Place, error)) incus.VolumeDoor {
+// VolumeHelper returns an incus.VolumeHelper that uses the toolbox of an owner, for one volume at a time. like returns its place, on any node.
+func VolumeHelper(instances *instance.Client, like func(context.Context) (Place, error)) incus.VolumeHelper {
 	turn := semaphore.NewWeighted(1)
 	return func(ctx context.Context, member, pool, volume string) (string, func(), error) {
 		at, err := like(ctx)
@@ -23,7 +23,7 @@ func Door(instances *instance.Client, like func(context.Context) (Place, error))
 		}
 		at.Node = member
 		t, remove, err := open(ctx, instances, at.WithVolume(pool, volume))
-		closeDoor := func() {
+		deleteHelper := func() {
 			_ = remove() // the next toolbox reports it, and the sweeper of the next apply deletes it
 			turn.Release(1)
 		}
@@ -31,9 +31,9 @@ func Door(instances *instance.Client, like func(context.Context) (Place, error))
 			_, err = t.Run(ctx, launcher.Enter, VolumePath, incus.ExecPost{})
 		}
 		if err != nil {
-			closeDoor()
+			deleteHelper()
 			return "", nil, err
 		}
-		return t.name, closeDoor, nil
+		return t.name, deleteHelper, nil
 	}
 }
