@@ -6,7 +6,7 @@ import (
 	"strconv"
 )
 
-// Format is the version of what this provider stores: state, private state, tags, hashes, snapshot names and locks. CONTRIBUTING.md says when
+// Format is the version of what this provider stores: state, private state, tags, hashes, snapshot names and locks. RELEASING.md says when
 // to increase it.
 const Format = 1
 

@@ -16,7 +16,7 @@ import (
 
 const storedAdvice = `Upgrading the provider must neither replace nor update an instance, and these hashes decide that.
 Undo the change to what the App type generates, or make it depend on a new argument. If old instances must differ from new ones,
-follow "Change what is stored" in CONTRIBUTING.md. Never edit the files in testdata/releases to make this test pass.`
+follow "Change what is stored" in RELEASING.md. Never edit the files in testdata/releases to make this test pass.`
 
 // pinned is a configuration whose hashes must never change.
 type pinned struct {

@@ -6,4 +6,7 @@
 //
 // apply.go has the calls of a Rollout, strategy.go the stages of a group, and plan/steps.go the steps of a replica. steps.go maps the steps of Forward
 // and Commit to their functions, and undo.go those of Back.
+//
+// One write commits all Apps of a group. New members of a cluster and major upgrades commit as they go, so they can't be part of a larger group.
+// A kill doesn't undo the changes in place of a group: the next plan shows them.
 package rollout

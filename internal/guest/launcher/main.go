@@ -1,6 +1,6 @@
 //go:build linux
 
-// Command program is the launcher. It uses no file of the image besides /etc/passwd and /etc/group, so the image needs no shell.
+// Command launcher starts the program of a container. It uses no file of the image besides /etc/passwd and /etc/group, so the image needs no shell.
 package main
 
 import (

@@ -1,6 +1,6 @@
 //go:build linux
 
-// Command program is the only process of a link; see package link. With an argument, it is a client of that process.
+// Command link is the only process of a link; see package link. With an argument, it is a client of that process.
 package main
 
 import (
