@@ -83,6 +83,7 @@ var tables = []table{
 			`DeleteUnusedGenerations: len(v.UsedBy) > 0 is false`:   "Incus refuses to delete a volume that is in use",
 		},
 	},
+	{path: "internal/server/volume/generation_test.go", rules: []string{"generation.go checkKeptAnywhere needsEmpty kept"}},
 	{path: "internal/server/temporary/names_test.go", rules: []string{"names.go"}},
 	{path: "internal/server/volume/folder_test.go", rules: []string{"folder.go Untouched FateOf"}},
 	{path: "internal/stack/request_files_test.go", rules: []string{"request_files.go isWritten copiedAfter"}},
@@ -127,6 +128,10 @@ var tables = []table{
 		},
 	},
 
+	// A new name.
+	{path: "internal/rollout/rename_test.go", rules: []string{"rename.go sort obstacle"}},
+	{path: "internal/provider/workload/rename_test.go", rules: []string{"rename.go whyNotRenamed"}},
+
 	// Other nodes.
 	{path: "internal/stack/placement/drain_test.go", rules: []string{"group.go canLeave"}},
 	{path: "internal/stack/plan_copies_test.go", rules: []string{"plan_copies.go sortCopies", "plan_place.go movesData"}},
@@ -159,6 +164,8 @@ var tables = []table{
 		},
 	},
 	{path: "internal/guest/agent/backups/loss_test.go", rules: []string{"loss.go"}},
+	{path: "internal/guest/agent/backups/repository_test.go", rules: []string{"repository.go open"}},
+	{path: "internal/server/temporary/freeze_test.go", rules: []string{"freeze.go Thaw"}},
 
 	// Who may reach whom.
 	{path: "internal/server/volume/name_test.go", rules: []string{"name.go NamesOf"}},

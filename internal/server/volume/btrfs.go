@@ -12,8 +12,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 )
 
-// Incus 7.0.2 can't send a volume on whose snapshots btrfs has received from another pool or node. A refresh takes each of them for a new one.
-// And a snapshot that came with a refresh loses its identity while it is sent, so the next one lacks its parent.
+// Once btrfs has received the snapshots of a volume from another pool or node, Incus 7.0.2 fails to send that volume again, in two ways:
+//   - A refresh doesn't recognize the received snapshots, and treats each as new.
+//   - A snapshot that arrived by a refresh loses its identity while it is sent, so the next snapshot can't find its parent.
 
 // lacksParent matches both failures.
 var lacksParent = regexp.MustCompile(`cannot find parent subvolume`)

@@ -33,7 +33,7 @@ const (
 	Load = "load"
 )
 
-// Upgrade is that of one service.
+// Upgrade converts the data of one PostgreSQL service to a new major version.
 type Upgrade struct {
 	App      string
 	From, To string // the major versions

@@ -1,0 +1,38 @@
+package workload
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
+)
+
+func TestWhenANewNameIsRefused(t *testing.T) {
+	type state = rollout.RenamingState
+	one := []volume.Stored{{}}
+	running := []string{"web-g0"}
+
+	for _, c := range []struct {
+		what               string
+		state              state
+		replaces, consents bool
+		want               string
+	}{
+		{what: "no data", state: state{Users: running}, consents: true},
+		{what: "only a history", state: state{HasHistory: true}, replaces: true},
+		{what: "a history that is in use", state: state{HasHistory: true, Users: running}, consents: true, want: "still runs"},
+		{what: "no renamed_from", state: state{Volumes: one}, replaces: true, want: "it would start with empty volumes"},
+		{what: "a replacement", state: state{Volumes: one, Users: running}, replaces: true, consents: true},
+		{what: "after a destroy", state: state{Volumes: one}, consents: true},
+		{what: "beside the old one", state: state{Volumes: one, Users: running}, consents: true, want: "still runs"},
+		{what: "an obstacle", state: state{Volumes: one, Obstacle: "instance blog exists"}, consents: true, want: "instance blog exists."},
+		{what: "both names have data", state: state{Volumes: one, Rivals: one}, replaces: true, consents: true, want: "the earlier data of this name"},
+		{what: "renamed_from is left over", state: state{Volumes: one, Rivals: one, Users: running}, consents: true},
+	} {
+		got := whyNotRenamed(rollout.Renaming{From: "web", To: "blog"}, c.state, c.replaces, c.consents)
+		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %q, want %q", c.what, got, c.want)
+		}
+	}
+}
