@@ -62,6 +62,9 @@ func TestReplacementRefusesWhatOnlyAnUpdateCan(t *testing.T) {
 	} {
 		says(t, c.resource.replace(c.config), "Change refused", "Only an update can "+c.what, "without -replace")
 		says(t, c.resource.planSuccessor(c.config, nil).diagnostics, "Change refused", c.what, "terraform untaint")
+		if c.resource != r && !strings.Contains(c.what, "new image") {
+			says(t, c.resource.planSuccessor(with(c.config, "contents", later{}), nil).diagnostics, "Change refused", c.what)
+		}
 		c.resource.mustApply(c.config)
 	}
 

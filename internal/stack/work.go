@@ -121,3 +121,19 @@ func (w *Work) OnlyAnUpdateCan() string {
 	}
 	return ""
 }
+
+// OnlyAnUpdateCan is that of Work, as far as it needs no Compose file. applied is the restore_point of the last apply.
+func (a Arguments) OnlyAnUpdateCan(running Services, applied string) string {
+	if a.RestorePoint != "" && a.RestorePoint != applied {
+		return "return to restore point " + a.RestorePoint
+	}
+
+	for _, s := range running.Sorted() {
+		next := s.Facts.Database
+		next.Version = a.Overrides[s.Name].UpgradeTo
+		if s.Facts.Precedes(next) {
+			return "upgrade the database of service " + s.Name
+		}
+	}
+	return ""
+}

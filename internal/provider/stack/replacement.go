@@ -77,3 +77,25 @@ func (r *Resource) problemsAsUpdate(ctx context.Context, creation stack.Change, 
 	more, err := operation.Check(ctx, reader, next.request(w, next), forecast.Services)
 	return append(forecast.Problems, more...), err
 }
+
+// checkReplacementPartly refuses the arguments that a replacement would not carry out, whatever its unknown values are.
+func (p *partial) checkReplacementPartly(ctx context.Context) diag.Diagnostics {
+	if p.state != nil || p.unknown.Has("name") {
+		return nil
+	}
+
+	arguments, _ := readArguments(ctx, &p.assumed, p.Connection.Project) // a value that was left out may be required
+	name := arguments.Input.Name
+	running, err := stack.Observe(ctx, p.Connection.Reader, name, nil)
+	if err != nil || !running.WasCreated() { // its project may not exist yet
+		return nil
+	}
+
+	stored, _ := running.Stored()
+	what := arguments.OnlyAnUpdateCan(running, argument.PackedText(stored.Arguments, "restore_point"))
+	if what == "" {
+		return nil
+	}
+	_, errs := p.Judge(name, []inventory.Problem{workload.RefuseReplacement(what)})
+	return errs
+}

@@ -50,6 +50,10 @@ func (r *Resource) planPartly(ctx context.Context, req resource.ModifyPlanReques
 		p.unknown = append(p.unknown, argument.Unknown{Argument: "secrets_wo"})
 	}
 
+	if diags := p.checkReplacementPartly(ctx); diags.HasError() {
+		return nil, diags
+	}
+
 	var changed, same trial
 	if !p.unknown.Has("name") && !p.unknown.Has("secrets_wo") && len(p.assumed.Files.Elements())+len(p.assumed.Contents.Elements()) > 0 {
 		changed, same = p.try(ctx, true), p.try(ctx, false)

@@ -165,6 +165,25 @@ var habits = []struct {
 		h.run.file("closed_override.tf", "")
 		says(h.t, h.apply(0, h.each("-target")...), "2 added, 0 changed, 2 destroyed")
 	}},
+	{"taint with a new image", func(h *household) {
+		h.types("taint", h.address("stack"))
+		h.run.file("compose.yaml", fmt.Sprintf(householdFile, "2"))
+		h.types(adviceIn(h.t, h.apply(1), "`terraform (untaint)`")[0], h.address("stack"))
+		says(h.t, h.apply(0), "0 added, 1 changed, 0 destroyed")
+	}},
+	{"a new key, and an import", func(h *household) {
+		before := *h
+		h.key = "imported"
+		h.run.write(h.config())
+		for _, kind := range resourceTypes[1:] {
+			h.types("state", "mv", before.address(kind), h.address(kind))
+		}
+		h.types("import", h.address("stack"), h.name("stack"))
+
+		command := adviceIn(h.t, h.apply(1), "`terraform (state rm) OLD_ADDRESS`")[0]
+		h.types(append(strings.Fields(command), before.address("stack"))...)
+		h.apply(0)
+	}},
 	{"a new label, and moved", func(h *household) { h.move("second", h.key) }},
 	{"a new key, and moved", func(h *household) { h.move(h.label, "b") }},
 	{"create_before_destroy", func(h *household) {
