@@ -23,6 +23,15 @@ type diary struct {
 
 func runningDiary(t *testing.T, mount string) *diary {
 	t.Helper()
+	d := newDiary(t)
+	d.mount(mount)
+	d.mustApply(d.config)
+	d.appends("shop-web", "/data/sub/rows", "row")
+	return d
+}
+
+func newDiary(t *testing.T) *diary {
+	t.Helper()
 	d := &diary{notes: newNotes(t), folder: "row"}
 	exec := d.incus.OnExec
 	d.incus.OnExec = func(ctx context.Context, c incustest.Command) (incus.ExecResult, error) {
@@ -39,9 +48,6 @@ func runningDiary(t *testing.T, mount string) *diary {
 		}
 		return nil
 	}
-	d.mount(mount)
-	d.mustApply(d.config)
-	d.appends("shop-web", "/data/sub/rows", "row")
 	return d
 }
 

@@ -226,3 +226,19 @@ func TestUpgradeWithoutAWayBackIsRefused(t *testing.T) {
 	u.mustNot("destroy", u.destroy())
 	says(t, u.plan(u.to("18")).diagnostics, "Change refused", "First apply with the old image")
 }
+
+func TestReturnToAnotherMajorVersionNeedsItsAdoptedFolder(t *testing.T) {
+	t.Parallel()
+	s := newDiary(t)
+	s.config = with(s.config, "rollout", values{"keep_snapshots": 3})
+	s.write("compose.yaml", strings.Replace(shopFile, "db:/data", "/srv/db:/data", 1))
+	s.mustApply(s.config)
+	s.mustApply(s.tag("1.1.0"))
+	s.incus.Append("shop-db", "/data/rows", "1")
+	adopted := adopting(s.config, "/srv/db")
+	s.mustApply(adopting(s.tag("1.1.0"), "/srv/db"))
+	s.mustApply(with(with(adopted, "variables", values{"TAG": "1.1.0", "PG": "18"}), "overrides", values{"db": values{"version": "18"}}))
+
+	says(t, s.plan(with(adopted, "restore_point", "shop-g0")).diagnostics, "Change refused", "from before the adoption of /srv/db")
+	s.mustApply(with(adopting(s.tag("1.1.0"), "/srv/db"), "restore_point", "shop-g2"))
+}

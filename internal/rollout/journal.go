@@ -38,6 +38,9 @@ func (s *scope) resolveJournal(ctx context.Context, seen inventory.App, keep res
 	if len(done.Restored) == 0 {
 		return done, nil
 	}
+	if len(done.Reset) > 0 {
+		s.warn("Interrupted update", "its rollback has reset %s to the files from before that update.", inventory.Joined(done.Reset))
+	}
 	if len(others) > 0 {
 		s.warn("Interrupted update", "the data of %s was restored, because an apply was interrupted while it changed them. Apply %s to bring it back "+
 			"into service.", inventory.Joined(done.Restored), inventory.Joined(others))

@@ -115,6 +115,8 @@ func (c Change) rootDiskOf(s ServiceChange) plan.RootDisk {
 	switch {
 	case s.service.Database:
 		return plan.ResetDisk
+	case len(s.Want.App.Ports) > 0, c.joinsOtherStacks(s): // it also has what others have sent, and nothing would keep a copy
+		return plan.LeaveDisk
 	case slices.ContainsFunc(c.Services, isClient):
 		return plan.ResetDiskIfQuick
 	}
@@ -123,7 +125,8 @@ func (c Change) rootDiskOf(s ServiceChange) plan.RootDisk {
 
 // closesPorts reports whether clients of a service that keeps running could write data that a rollback would discard.
 func (c Change) closesPorts(s ServiceChange) bool {
-	return c.Strategy.Kind == plan.StackRecreate && !c.movesData() && c.leadsToData(s, map[string]bool{})
+	isRestored := c.leadsToData(s, map[string]bool{}) || c.rootDiskOf(s) == plan.ResetDisk
+	return c.Strategy.Kind == plan.StackRecreate && !c.movesData() && isRestored
 }
 
 // StopsService reports whether the change stops a service.

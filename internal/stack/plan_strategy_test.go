@@ -282,6 +282,8 @@ func TestWhichRootDiskARollbackResets(t *testing.T) {
 		plan.LeaveDisk: {
 			{what: "a service that only names itself", file: postgresShop, clock: "command: [clock]"},
 			{what: "a service whose client is removed", file: called, from: "  web:", to: "  new: {image: example/new}\n  #"},
+			{what: "a service with a published port", file: called, clock: `ports: ["81:80"]`},
+			{what: "a service on a shared network", file: called + "\nnetworks: {default: {name: edge}}\n"},
 			{what: "a cache with a volume", file: cache, clock: "volumes: [/data]"},
 			{what: "a cache that is replaced", file: cache, from: "redis:1", to: "redis:2"},
 			{what: "a cache that is stopped", file: cache, both: overrides(Override{Stopped: true}), known: instanceOf("clock", halted)},
@@ -295,6 +297,9 @@ func TestWhichRootDiskARollbackResets(t *testing.T) {
 			for _, s := range u.plan(t).Services {
 				if s.Name == "clock" && s.Want.RootDisk != want {
 					t.Errorf("%s: got %d, want %d", u.what, s.Want.RootDisk, want)
+				}
+				if s.Want.RootDisk == plan.ResetDisk && s.Want.StaysOpen {
+					t.Errorf("%s: its ports stay open", u.what)
 				}
 			}
 		}

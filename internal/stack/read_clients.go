@@ -2,6 +2,7 @@ package stack
 
 import (
 	"context"
+	"regexp"
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
@@ -13,7 +14,7 @@ import (
 
 // isClient decides by the files. A script may start the server too, so the command alone proves nothing.
 func (c Change) isClient(s ServiceChange, facts compose.Image) bool {
-	if facts.Software == "" || !s.service.RunsNoServer(facts) {
+	if facts.Software == "" || !s.service.RunsNoServer(facts) || !c.hasServerElsewhere(s, facts) {
 		return false
 	}
 
@@ -21,6 +22,29 @@ func (c Change) isClient(s ServiceChange, facts compose.Image) bool {
 		at, mounted := placeOf(s.service.App, folder)
 		return mounted && !at.volume.ReadOnly && !c.isOfServer(at, folder)
 	})
+}
+
+// clientProgram matches the command of a service that needs a server.
+var clientProgram = regexp.MustCompile(`\b(pg_dump|pg_dumpall|psql|mariadb-dump|mysqldump)\b`)
+
+// hasServerElsewhere reports whether the files show that another service, or another stack, is the database.
+func (c Change) hasServerElsewhere(s ServiceChange, facts compose.Image) bool {
+	own := s.service.App
+	if slices.ContainsFunc(slices.Concat(own.Container.Command, own.Container.Args), clientProgram.MatchString) {
+		return true
+	}
+
+	for _, other := range c.Project.Services {
+		hasSameImage := repositoryOf(other.App.Image) == repositoryOf(own.Image)
+		hasData := slices.ContainsFunc(dataFolders(other.App, facts), func(folder string) bool {
+			_, mounted := placeOf(other.App, folder)
+			return mounted
+		})
+		if !other.RunsNoServer(facts) && (hasSameImage || hasData) {
+			return true
+		}
+	}
+	return false
 }
 
 // dataFolders returns where the server of an image may have its data. PostgreSQL 18 has left the usual folder.

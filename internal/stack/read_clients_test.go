@@ -31,8 +31,10 @@ func TestWhichServiceIsOnlyAClientOfADatabase(t *testing.T) {
 		{derived, `volumes: ["/srv/pg:/pg"]`, false},
 		{derived, `entrypoint: postgres`, false},
 		{mariadb, `command: mariadb-dump shop`, true},
-		{mariadb, `command: /run, volumes: ["own:/var/lib/mysql"]`, false},
-		{app.ImageConfig{}, `command: /run`, false},
+		{mariadb, `command: mysqldump, volumes: ["own:/var/lib/mysql"]`, false},
+		{mariadb, `command: /run, volumes: ["own:/data"]`, false},
+		{mariadb, `command: /run}, server: {image: example/it`, true},
+		{app.ImageConfig{}, `command: psql`, false},
 	} {
 		file := `{volumes: {db: , own: }, services: {db: {image: postgres, volumes: ["db:/pg"]}, it: {image: example/it, ` + c.keys + `}}}`
 		change := draftOf(t, file).Plan(nil, Memory{})

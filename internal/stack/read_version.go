@@ -3,6 +3,7 @@ package stack
 import (
 	"context"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
@@ -85,15 +87,37 @@ func (r reader) checkVersion(ctx context.Context, s ServiceChange, a renderer.Ap
 
 	for _, data := range before {
 		d.newMajor = d.newMajor || data.CheckStep(s.Name, facts, "") != nil
-		if err := data.CheckStep(s.Name, facts, r.Overrides[s.Name].Version); err != nil && !r.restores() {
-			if r.consents(s.Name, facts.Database) && data.Precedes(facts.Database) {
-				return d, fmt.Errorf("the data is from PostgreSQL %s, and an upgrade needs its instance. "+
-					"First apply with the old image, and then upgrade", data.Version)
-			}
+		err := data.CheckStep(s.Name, facts, r.Overrides[s.Name].Version)
+		switch {
+		case err == nil:
+		case r.restores():
+			return d, r.checkAdoptedSince(ctx, a, facts)
+		case r.consents(s.Name, facts.Database) && data.Precedes(facts.Database):
+			return d, fmt.Errorf("the data is from PostgreSQL %s, and an upgrade needs its instance. "+
+				"First apply with the old image, and then upgrade", data.Version)
+		default:
 			return d, err
 		}
 	}
 	return d, nil
+}
+
+// checkAdoptedSince refuses a return to another major version if the data stays, because its folder was adopted after the restore point.
+func (r reader) checkAdoptedSince(ctx context.Context, a renderer.App, image compose.Image) error {
+	at, _ := placeOf(a, dataFolders(a, image)[0])
+	if !at.inStack() || at.volume.Common.Folder == "" {
+		return nil
+	}
+
+	points, err := r.engine.RestorePoints(ctx, r.Input.Name, slices.Sorted(maps.Keys(r.now))...)
+	for _, p := range points {
+		hasData := slices.ContainsFunc(p.Volumes, func(v restore.Volume) bool { return v.Name == at.holder() })
+		if p.Name == r.RestorePoint && !hasData {
+			return fmt.Errorf("restore point %s is from before the adoption of %s, so %s %s would start on the data of another major version. "+
+				"Choose a later restore point", p.Name, at.volume.Common.Folder, image.Software, image.Version)
+		}
+	}
+	return err
 }
 
 // leavesMajor reports whether an image has another major version of a database than the volumes of an App.

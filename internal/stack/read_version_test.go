@@ -78,6 +78,7 @@ func TestWhichDataADatabaseMayStartOn(t *testing.T) {
 	}
 	onlyDumps := func(w *input, _ *renderer.Volume) {
 		w.image = compose.Image{Database: postgres("18").Database, NoServer: true}
+		w.Project = &compose.Project{Services: []compose.Service{{Database: true}}}
 	}
 	for _, c := range []struct {
 		what                   string

@@ -57,7 +57,7 @@ var tables = []table{
 	// Restore points.
 	{path: "internal/server/restore/outside_test.go", rules: []string{"outside.go", "change.go configured", "point.go is"}},
 	{path: "internal/server/restore/prune_test.go", rules: []string{"prune.go mayDelete returns", "interrupted.go discards"}},
-	{path: "internal/server/restore/surplus_test.go", rules: []string{"surplus.go"}},
+	{path: "internal/server/restore/retention_test.go", rules: []string{"retention.go"}},
 	{
 		path:  "internal/server/restore/leftover_test.go",
 		rules: []string{"leftover.go newestActive isLeftover wasReplaced"},
@@ -119,7 +119,7 @@ var tables = []table{
 	{path: "internal/stack/check_adopt_test.go", rules: []string{"check_adopt.go mayHaveAdopted isStale", "read_facts.go hasAdopted"}},
 	{path: "internal/stack/read_upgrade_test.go", rules: []string{"read_upgrade.go checkInnerMounts"}},
 	{path: "internal/stack/read_version_test.go", rules: []string{"read_version.go checkVersion"}},
-	{path: "internal/stack/read_clients_test.go", rules: []string{"read_clients.go isClient dataFolders isOfServer"}},
+	{path: "internal/stack/read_clients_test.go", rules: []string{"read_clients.go isClient hasServerElsewhere dataFolders isOfServer"}},
 	{
 		path:  "internal/stack/plan_follow_test.go",
 		rules: []string{"plan_follow.go followTags isOf followedTags whyWaits followsTags whyHeld updateOf joinsOtherStacks"},

@@ -98,6 +98,9 @@ func (s *Store) targetProblems(ctx context.Context, c PlannedApp, volumes []Volu
 	if err != nil {
 		return nil, err
 	}
+	if len(volumes) == 0 && stay != "" {
+		return []inventory.Problem{inventory.Notice("Data will be restored", "only the version returns to restore point %s%s", p.Name, stay)}, nil
+	}
 	whose := []string{c.Want.App.Name}
 	for _, v := range volumes {
 		if pool := fleet.Find(pools, v.Pool); v.Existing && pool.RestoresOnlyLatest() {
