@@ -16,7 +16,7 @@ import (
 const module = "github.com/homelabops/terraform-provider-homelabops/internal/"
 
 // layers are the folders of internal. Each imports only those after it.
-var layers = []string{"provider", "operation", "stack", "rollout", "guest", "server", "renderer", "registry", "incus", "app"}
+var layers = []string{"cli", "provider", "operation", "stack", "rollout", "guest", "server", "renderer", "registry", "incus", "app"}
 
 func TestImportDirections(t *testing.T) {
 	checked := 0
