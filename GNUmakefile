@@ -34,7 +34,7 @@ compose-check: ## print the resource for each Compose project in and below DIR, 
 	@cd internal/provider && COMPOSE_DIR='$(abspath $(or $(DIR),examples/stacks))' go test -vet=off -count=1 -run '^TestComposeFolder$$' | sed '/^PASS$$/d; /^ok /d'
 
 .PHONY: install
-install: ## build the provider and install it for terraform init and tofu init (MIRROR=folder, defaults to ~/.terraform.d/plugins)
+install: ## build the provider and install it for terraform init and tofu init (MIRROR=~/.terraform.d/plugins), and as the command homelabops (BINDIR=~/.local/bin)
 	@tools/install
 
 .PHONY: test

@@ -1,11 +1,12 @@
 #!/bin/sh
 # Installs a release of terraform-provider-homelabops for Terraform and OpenTofu, after it has verified its signature and its checksum.
-# It needs curl and gpg.
+# It needs curl and gpg. With unzip, it also installs the command homelabops.
 #
 #   sh install.sh          the latest release
 #   sh install.sh 0.1.0    that release
 #
-# MIRROR is the folder to install into. HOMELABOPS_RELEASES is the address of a copy of the releases, and HOMELABOPS_KEY another signing key.
+# MIRROR is the folder for the provider, and BINDIR that for the command.
+# HOMELABOPS_RELEASES is the address of a copy of the releases, and HOMELABOPS_KEY another signing key.
 set -eu
 
 # The fingerprint of the key that signs the releases.
@@ -53,6 +54,20 @@ verify_checksum() {
 	grep -qixF "$sum  $archive" "$work/$sums"
 }
 
+# The command is the provider's program under another name.
+install_command() {
+	name=homelabops
+	[ "$system" != windows ] || name=homelabops.exe
+	unzip -p "$work/$archive" 'terraform-provider-homelabops_v*' >"$work/$name" || return 1
+	mkdir -p "$bindir" && install "$work/$name" "$bindir/$name" || return 1
+
+	echo "Installed the command homelabops in $bindir."
+	case :$PATH: in
+	*":$bindir:"*) ;;
+	*) echo "Add $bindir to your PATH." ;;
+	esac
+}
+
 main() {
 	key=${HOMELABOPS_KEY:-$release_key}
 	releases=${HOMELABOPS_RELEASES:-https://github.com/homelabops/terraform-provider-homelabops/releases}
@@ -65,6 +80,7 @@ main() {
 	mirror=$HOME/.terraform.d/plugins
 	[ "$system" != windows ] || mirror=$APPDATA/terraform.d/plugins
 	mirror=${MIRROR:-$mirror}
+	bindir=${BINDIR:-$HOME/.local/bin}
 
 	work=$(mktemp -d)
 	trap 'rm -rf "$work"' EXIT
@@ -91,6 +107,7 @@ main() {
 		cp "$work/$archive" "$mirror/$host/homelabops/homelabops/"
 	done
 	echo "Installed homelabops/homelabops $version in $mirror."
+	install_command || echo "install: the command homelabops was left out. It needs unzip, and a folder in BINDIR that you can write to." >&2
 	echo "Run 'terraform init' or 'tofu init' in your configuration. Add -upgrade if it uses an earlier version."
 }
 

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -182,6 +183,30 @@ func (h *home) measureCreateAndPlan(small *home) {
 	record(fmt.Sprint(h.size, " stacks: memory of Incus"), " MB", 0, server).section = wholeHome
 }
 
+func (h *home) measureStatus() {
+	goal := 0.0
+	if h.size == largeHome {
+		goal = 2
+	}
+
+	for pair := range 5 {
+		var here, there time.Duration
+		inTurn(pair, func() {
+			status := exec.CommandContext(h.b.Context(), filepath.Join(h.built, "terraform-provider-homelabops"), "status")
+			status.Dir = h.Dir
+			began := time.Now()
+			h.must(status.Run())
+			here = time.Since(began)
+		}, func() {
+			began := time.Now()
+			_, err := h.lab.Incus(h.b.Context(), "list", "--project", h.client.Project())
+			h.must(err)
+			there = time.Since(began)
+		})
+		compare(fmt.Sprint(h.size, " stacks: `homelabops status`, beside `incus list`"), goal, here, there).section = wholeHome
+	}
+}
+
 // measureOneStack adds, updates and removes a stack while another serves.
 func (h *home) measureOneStack(small *home) {
 	one := fmt.Sprintf("-target=homelabops_stack.app[%d]", h.size-1)
@@ -272,6 +297,7 @@ func BenchmarkHome(b *testing.B) {
 			}
 
 			h.measureCreateAndPlan(small)
+			h.measureStatus()
 			h.measureOneStack(small)
 			h.measureAllStacks(small)
 			if size != largeHome { // the lab ends after it

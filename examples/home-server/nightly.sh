@@ -1,5 +1,6 @@
 #!/bin/bash
 # Applies the configuration in this folder, and reports what has needed or needs your attention. It needs jq and curl.
+# `homelabops nightly` has taken its place, and needs neither.
 #
 # A good night calls the URL in the file ping_url. Any other night posts its problems to that URL with /fail, and prints them.
 # The folder logs has the output of the last 30 days.

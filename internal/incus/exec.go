@@ -24,6 +24,8 @@ type execPost struct {
 	User             uint32            `json:"user"`
 	Group            uint32            `json:"group"`
 	Cwd              string            `json:"cwd,omitempty"`
+	Width            int               `json:"width,omitempty"`
+	Height           int               `json:"height,omitempty"`
 }
 
 // ExecInstance runs a command in a running instance and waits until it ends. A non-zero exit code is a result, not an
@@ -79,6 +81,7 @@ func (c *Client) startExec(ctx context.Context, name string, post ExecPost) (*op
 func (c *Client) startExecOnce(ctx context.Context, name string, post ExecPost) (*operation, *execStreams, error) {
 	k := call{method: http.MethodPost, path: apiPath("instances", name, "exec"), body: execPost{
 		Command: post.Command, Environment: post.Environment, WaitForWebsocket: true, User: post.User, Group: post.Group, Cwd: post.Cwd,
+		Interactive: post.terminal != Window{}, Width: post.terminal.Width, Height: post.terminal.Height,
 	}}
 	if len(post.Command) == 0 {
 		return nil, nil, &Error{Kind: ErrInvalid, Method: k.method, Path: k.path, Message: "no command to run"}
@@ -90,7 +93,9 @@ func (c *Client) startExecOnce(ctx context.Context, name string, post ExecPost) 
 	var metadata struct {
 		Fds map[string]string `json:"fds"`
 	}
-	if err := json.Unmarshal(op.state.Metadata, &metadata); err != nil || metadata.Fds["0"] == "" || metadata.Fds["control"] == "" {
+	err = json.Unmarshal(op.state.Metadata, &metadata)
+	hasOutput := post.terminal != Window{} || (metadata.Fds["1"] != "" && metadata.Fds["2"] != "")
+	if err != nil || metadata.Fds["0"] == "" || metadata.Fds["control"] == "" || !hasOutput {
 		return nil, nil, op.failure("the server returned no streams for the command")
 	}
 	streams, err := c.openStreams(ctx, op, metadata.Fds)

@@ -46,7 +46,9 @@ func (c *Client) openStreams(ctx context.Context, op *operation, secrets map[str
 	if err == nil {
 		var others errgroup.Group
 		for _, fd := range []string{"0", "1", "2"} {
-			others.Go(func() error { return open(fd) })
+			if secrets[fd] != "" { // a terminal has only "0"
+				others.Go(func() error { return open(fd) })
+			}
 		}
 		err = others.Wait()
 	}

@@ -53,6 +53,7 @@ func (c *Client) pullOnce(ctx context.Context, k call) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	defer op.watchProgress(ctx)()
 	state, err := op.result(ctx)
 	if err != nil {
 		return "", err

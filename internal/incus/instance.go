@@ -159,6 +159,8 @@ type ExecPost struct {
 	Stream io.Reader
 	// Output gets the standard output while the command runs, in place of the result.
 	Output io.Writer
+
+	terminal Window // zero for none
 }
 
 // ExecResult is the result of a command. Stdout and Stderr are each truncated to 1 MiB.

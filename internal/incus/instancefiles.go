@@ -42,12 +42,15 @@ func (f *InstanceFiles) Read(name string) (string, error) {
 }
 
 // Resolve returns an absolute path with all symbolic links replaced by their targets. It keeps parts that don't exist or can't be read.
-func (f *InstanceFiles) Resolve(name string) string {
+func (f *InstanceFiles) Resolve(name string) string { return ResolveLinks(name, f.link) }
+
+// ResolveLinks is InstanceFiles.Resolve for any files. link returns the target of a path, or "" if that is no link.
+func ResolveLinks(name string, link func(path string) string) string {
 	resolved, rest := "/", strings.Split(name, "/")
 	for followed := 0; len(rest) > 0; {
 		next := path.Join(resolved, rest[0])
 		rest = rest[1:]
-		target := f.link(next)
+		target := link(next)
 		if target == "" || followed == maxLinks {
 			resolved = next
 			continue

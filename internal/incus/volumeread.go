@@ -49,22 +49,14 @@ func (t FileTree) String() string {
 	return "volume " + t.Volume
 }
 
-// inTree calls use with a connection to a tree. For a volume, it returns ErrUnsupported with Incus 6.0.
-func (c *Client) inTree(ctx context.Context, t FileTree, use func(*sftp.Client) error) (err error) {
-	var (
-		client *sftp.Client
-		done   func()
-	)
-	if t.Instance != "" {
-		client, done, err = c.connectFiles(ctx, call{path: apiPath("instances", t.Instance, "sftp")})
-	} else if err = c.require(ctx, "custom_volume_sftp", "access to the files of a volume"); err == nil {
-		client, done, err = c.UseTarget(t.Member).connectPresentVolume(ctx, t.Pool, t.Volume)
-	}
+// inTree calls use with a connection to a tree.
+func (c *Client) inTree(ctx context.Context, t FileTree, use func(*sftp.Client) error) error {
+	tree, err := c.OpenTree(ctx, t)
 	if err != nil {
 		return err
 	}
-	defer done()
-	if err := use(client); err != nil {
+	defer tree.Close()
+	if err := use(tree.Client); err != nil {
 		return errors.Join(context.Cause(ctx), err)
 	}
 	return nil

@@ -105,6 +105,7 @@ func logRollout(ctx context.Context, message string, fields map[string]any) {
 		write = tflog.SubsystemDebug
 	}
 	message, fields = maskLog(ctx, message, fields)
+	tellStep(rollout.LogPrefix(ctx), message, fields)
 	write(tflog.NewSubsystem(ctx, subsystem), subsystem, rollout.LogPrefix(ctx)+message, fields)
 }
 

@@ -49,6 +49,7 @@ type answers struct {
 	configs  memo[configKey, *app.ImageConfig]
 	digests  memo[Name, string]
 	sessions memo[Name, *session] // by remote and repository
+	tags     memo[Name, []string]
 	outages  outages
 }
 

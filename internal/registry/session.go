@@ -64,7 +64,11 @@ func (c *Client) open(ctx context.Context, image Name) (*session, error) {
 
 // send returns the headers and the body of a manifest or a blob.
 func (s *session) send(ctx context.Context, method, kind, reference string) (http.Header, []byte, error) {
-	request, err := http.NewRequestWithContext(ctx, method, s.base.String()+"/"+kind+"/"+url.PathEscape(cmp.Or(reference, "latest")), nil)
+	return s.sendTo(ctx, method, "/"+kind+"/"+url.PathEscape(cmp.Or(reference, "latest")))
+}
+
+func (s *session) sendTo(ctx context.Context, method, location string) (http.Header, []byte, error) {
+	request, err := http.NewRequestWithContext(ctx, method, s.base.String()+location, nil)
 	if err != nil {
 		return nil, nil, err
 	}

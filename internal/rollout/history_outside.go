@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
@@ -34,9 +36,25 @@ func (e *Engine) ReadOutside(ctx context.Context, w Workload) (OutsideHistory, e
 	}
 
 	project := e.reader().Project()
-	name := lease.NameOf("history", project, w.noun(), w.Name)
+	name := w.noteName(project)
 	text, home, err := e.Leases.ReadNote(ctx, project, name)
 	return OutsideHistory{History: plan.ParseHistory(map[string]string{app.KeyHistory: text}), Project: home, Profile: name}, err
+}
+
+func (w Workload) noteName(project string) string {
+	return lease.NameOf("history", project, w.noun(), w.Name)
+}
+
+// OwnerOfHistory returns the workload of a project whose OutsideHistory a profile has; empty for none. The name of the profile proves it.
+func OwnerOfHistory(project string, p incus.Profile) string {
+	for word := range strings.FieldsSeq(p.Description) {
+		for _, w := range []Workload{{Name: word}, {Name: word, IsStack: true}} {
+			if w.noteName(project) == p.Name {
+				return word
+			}
+		}
+	}
+	return ""
 }
 
 // noun is part of app.Format.

@@ -13,6 +13,9 @@ import (
 // LogSkipped is the log field that is set if a step had nothing to do.
 const LogSkipped = "skipped"
 
+// LogRun is the log field with the ID under which an apply takes a lock.
+const LogRun = "run"
+
 type logPrefixKey struct{}
 
 // LogPrefix returns the prefix for a message passed to Engine.Log, such as "web, replica 1 of 2: ".

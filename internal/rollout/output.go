@@ -80,7 +80,7 @@ func (e *Engine) Crashes(ctx context.Context, seen inventory.App) (all app.Warni
 }
 
 func (e *Engine) logAdvice(instance string) string {
-	return fmt.Sprintf("For more, run `incus exec --project %s %s -- %s %s`.", e.reader().Project(), instance, launcher.Path, launcher.Logs)
+	return fmt.Sprintf("For more, run `homelabops logs --project %s %s`.", e.reader().Project(), instance)
 }
 
 // notHealthy is the title of a warning.

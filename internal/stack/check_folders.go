@@ -67,7 +67,7 @@ func (f facts) importSteps(m remount) string {
 	have, exists := f.volumes[m.to.holder()]
 	switch {
 	case m.to.volume.IsFile():
-		return "copy the file from the running service to its new place beside the Compose file, with `incus file pull`"
+		return "copy the file from the running service to its new place beside the Compose file, with `homelabops cp`"
 	case !m.from.onServer():
 		return "stop the service, pack that data into a tar file, and set import_from in `volumes` to that file"
 	case !fits, source == "", exists && !f.isUnfinished(have):

@@ -157,7 +157,7 @@ func (f facts) stepsToKeep(m remount) string {
 	whole := m.from.folder == "/" && m.to.folder == "/"
 	switch {
 	case m.from.volume.IsFile(), m.to.volume.IsFile():
-		return "copy the file from the running service to its new place beside the Compose file, with `incus file pull`"
+		return "copy the file from the running service to its new place beside the Compose file, with `homelabops cp`"
 	case whole && (f.isOfReplica(m.from) || f.isOfReplica(m.to)):
 		return f.copySteps(m)
 	case whole:

@@ -30,6 +30,10 @@ var tables = []table{
 		},
 	},
 
+	// The place and the owner of a copied file, and what `df` offers to delete.
+	{path: "internal/cli/files/rules_test.go", rules: []string{"rules.go"}},
+	{path: "internal/cli/space/leftover_test.go", rules: []string{"leftover.go"}},
+
 	// Whether a database has found its data.
 	{
 		path:  "internal/rollout/database/database_test.go",

@@ -66,6 +66,9 @@ func (d Database) conflict(next Database) string {
 	return fmt.Sprintf("the image has %s %s, but the data is from %s. ", d.Software, next.Version, d.Version)
 }
 
+// Policy returns the rules for the versions of the software; nil for none.
+func (d Database) Policy() *Policy { return databases[d.Software] }
+
 // IsPostgreSQL reports whether that is the software.
 func (d Database) IsPostgreSQL() bool { return d.Software == "PostgreSQL" }
 

@@ -53,6 +53,10 @@ func (c container) Restic(ctx context.Context, call backups.Call) ([]byte, error
 	if call.Output != nil {
 		cmd.Stdout = call.Output
 	}
+	if call.Arguments[0] == "restore" && os.Getenv(backup.ProgressVariable) != "" {
+		cmd.Env = append(cmd.Env, "RESTIC_PROGRESS_FPS=0.1") // it overrides --quiet, and stays below idleRate
+		cmd.Stdout = os.Stdout
+	}
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}

@@ -59,7 +59,7 @@ func under(folder, path string) string {
 
 func (c *Configuration) readModule(modules map[string]string, key, folder string) {
 	locals := hcl.Attributes{}
-	for _, b := range blocksIn(folder) {
+	for _, b := range BlocksIn(folder, topLevel) {
 		arguments, _ := b.Body.JustAttributes() // it complains of blocks such as lifecycle, and returns the attributes all the same
 		switch b.Type {
 		case "locals":
@@ -80,22 +80,37 @@ func (c *Configuration) readModule(modules map[string]string, key, folder string
 	}
 }
 
-func blocksIn(folder string) (all hcl.Blocks) {
+// BlocksIn returns some of the blocks in the valid files of a module.
+func BlocksIn(folder string, wanted *hcl.BodySchema) (all hcl.Blocks) {
 	entries, _ := os.ReadDir(folder)
 	for _, entry := range entries {
 		if file := parse(filepath.Join(folder, entry.Name())); file != nil {
-			content, _, _ := file.Body.PartialContent(topLevel)
+			content, _, _ := file.Body.PartialContent(wanted)
 			all = append(all, content.Blocks...)
 		}
 	}
 	return all
 }
 
+// InvalidIn returns the names of the files that BlocksIn can't read.
+func InvalidIn(folder string) (names []string) {
+	entries, _ := os.ReadDir(folder)
+	for _, entry := range entries {
+		if !entry.IsDir() && isOfTerraform(entry.Name()) && parse(filepath.Join(folder, entry.Name())) == nil {
+			names = append(names, entry.Name())
+		}
+	}
+	return names
+}
+
+func isOfTerraform(path string) bool {
+	extension := filepath.Ext(strings.TrimSuffix(path, ".json"))
+	return !strings.HasPrefix(filepath.Base(path), ".") && (extension == ".tf" || extension == ".tofu")
+}
+
 // parse returns nil for all but a valid file of Terraform or OpenTofu.
 func parse(path string) *hcl.File {
-	native, isJSON := strings.CutSuffix(path, ".json")
-	extension := filepath.Ext(native)
-	if strings.HasPrefix(filepath.Base(path), ".") || (extension != ".tf" && extension != ".tofu") {
+	if !isOfTerraform(path) {
 		return nil
 	}
 	text, err := os.ReadFile(path)
@@ -107,7 +122,7 @@ func parse(path string) *hcl.File {
 		file     *hcl.File
 		problems hcl.Diagnostics
 	)
-	if isJSON {
+	if strings.HasSuffix(path, ".json") {
 		file, problems = hcljson.Parse(text, path)
 	} else {
 		file, problems = hclsyntax.ParseConfig(text, path, hcl.InitialPos)

@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -145,8 +144,10 @@ const DamageStatus = 3
 
 // Run runs a command of Program, and returns its output, also with a DamageError.
 func (a Agent) Run(ctx context.Context, arguments ...string) ([]byte, error) {
-	var output bytes.Buffer
-	ended, err := a.Points.Instances.Exec(ctx, a.Name, incus.ExecPost{Command: append([]string{Program}, arguments...), Cwd: "/", Output: &output})
+	output := &progressFilter{tell: func(text string) { a.Points.Instances.Log(ctx, text, nil) }}
+	ended, err := a.Points.Instances.Exec(ctx, a.Name, incus.ExecPost{
+		Command: append([]string{Program}, arguments...), Environment: map[string]string{ProgressVariable: "true"}, Cwd: "/", Output: output,
+	})
 	switch text := strings.TrimSpace(string(ended.Stderr)); {
 	case err != nil:
 		return nil, fmt.Errorf("could not run a command in %s: %w", a.Name, retry.ExplainCancel(err))

@@ -149,7 +149,8 @@ func (s *search) find(ctx context.Context) (*incus.Image, error) {
 		return nil, &Error{Doing: "find its image", Cause: s.unknown}
 	}
 	s.Log(ctx, "get image "+s.App.Image, nil)
-	fingerprint, err := s.keptOrDownloaded(ctx)
+	tell := func(text string) { s.Log(ctx, "pull "+s.App.Image+": "+text, nil) }
+	fingerprint, err := s.keptOrDownloaded(incus.WithProgress(ctx, tell))
 	if err != nil {
 		return nil, s.explain(err)
 	}

@@ -112,6 +112,11 @@ func (f Finder) aliasOf(holder string, k Kept) string {
 	return fmt.Sprintf("%s%.4x", f.aliasPrefix(holder), sha256.Sum256([]byte(k.Image+k.Fingerprint)))
 }
 
+// IsKeptBy reports whether Keep has made an alias.
+func IsKeptBy(alias incus.ImageAliasName) bool {
+	return strings.HasPrefix(alias.Name, "homelabops-") && json.Unmarshal([]byte(alias.Description), &Kept{}) == nil
+}
+
 // Keep keeps an image for a holder.
 func (f Finder) Keep(ctx context.Context, holder string, k Kept) error {
 	description, _ := json.Marshal(k) // can't fail for strings

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -57,4 +58,29 @@ func (l *Leases) WriteNote(ctx context.Context, project, home string, n Note) (e
 		}
 	}
 	return err
+}
+
+// Stored is a profile with a note, or with a term of a lock.
+type Stored struct {
+	incus.Profile
+	Held bool
+}
+
+// List returns the project that has the locks and the notes of a project's Apps, and all of them that it has, also those of other projects.
+func (l *Leases) List(ctx context.Context, project string) (home string, all []Stored, err error) {
+	for _, home := range l.homesOf(project) {
+		profiles, now, err := l.Profiles(home).GetProfilesAt(ctx)
+		if isOutOfReach(err) {
+			continue
+		}
+
+		for _, p := range profiles {
+			expires, _ := time.Parse(time.RFC3339, p.Config[keyExpires]) // a note has none
+			if p.Config[keyHolder] != "" || p.Config[app.KeyHistory] != "" {
+				all = append(all, Stored{p, p.Config[keyReleased] != "true" && now.Before(expires)})
+			}
+		}
+		return home, all, err
+	}
+	return "", nil, nil
 }

@@ -47,3 +47,12 @@ func addImages(images map[string]bool, snapshots []incus.StorageVolumeSnapshot) 
 		}
 	}
 }
+
+// PointOf returns the owner of a snapshot's restore point, and the downloaded images that it needs. owner is empty for any other snapshot.
+func PointOf(snapshot incus.StorageVolumeSnapshot) (owner string, images []string) {
+	p, _ := parseRecord(snapshot.Description)
+	if p == nil {
+		return "", nil
+	}
+	return p.Owner, p.images()
+}

@@ -62,9 +62,9 @@ func TestOfficialManualOnFailedUpdates(t *testing.T) {
 func playNights(r *learner) {
 	publish := r.mirrorsDockerHub()
 	installNightly(r.t, r.cli.w.Dir)
-	r.cli.w.Env = append(r.cli.w.Env, "TERRAFORM="+r.cli.w.CLI)
-	job := r.finds(`/srv/homelab(/\S*)`, fromPage(r.t, updatesPage, "Update every night", "text"))
-	night := func(status int) string { return r.types(status, "."+job) }
+	r.cli.installCommand()
+	job := r.finds(`/bin/(.*) /srv/homelab`, fromPage(r.t, updatesPage, "Update every night", "text"))
+	night := func(status int) string { return r.types(status, job) }
 	publish("")
 	r.hurries("39701")
 	r.edits("compose.yaml", "2.7.4", "latest")
@@ -73,7 +73,8 @@ func playNights(r *learner) {
 	r.writes("first")
 
 	publish("2.7.5")
-	night(0)
+	outputHas(r.t, r.types(0, "homelabops outdated"), "heimdall:latest", "the tag has moved")
+	outputHas(r.t, night(0), "homelabops_stack.dashboard: Updated heimdall:")
 	r.types(0, "cat logs/*.log")
 	r.writes("second")
 	r.sees("2.7.5", "first", "second")
@@ -131,7 +132,10 @@ func TestOfficialManualOnBackups(t *testing.T) {
 	r.types(0, "incus exec backup-offsite -- backup now")
 	id := r.finds(`(?m)^([0-9a-f]{8}) `, r.types(0, "incus exec backup-offsite -- backup restic snapshots --compact"))
 	r.types(0, "incus exec backup-offsite -- backup restic ls --host dashboard latest")
-	r.types(0, "incus exec backup-offsite -- backup restic dump --host dashboard latest /backup/dashboard/dashboard-config/rows >rows")
+	r.cli.installCommand()
+	for line := range strings.Lines(fromPage(t, backupPage, "Get one file back", "shell")) {
+		r.types(0, strings.TrimSpace(line))
+	}
 	outputHas(t, r.read("rows"), "first")
 
 	r.writes("second")

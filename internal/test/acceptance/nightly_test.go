@@ -3,6 +3,8 @@
 package acceptance_test
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -13,6 +15,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/cli/nightly"
 )
 
 // receiver is a monitor like Healthchecks.
@@ -74,7 +78,34 @@ answer=$(wc -l <calls | tr -d ' ')
 cat "$answer" && ! grep -q '"error"' "$answer"
 `
 
+type nightlyJob func(folder string) (output []byte, err error)
+
+// withEachJob runs a test with the command, and with the script that users have saved.
+func withEachJob(t *testing.T, test func(*testing.T, nightlyJob)) {
+	t.Run("command", func(t *testing.T) {
+		test(t, func(folder string) ([]byte, error) {
+			var out bytes.Buffer
+			good, err := nightly.Job{Folder: folder, Program: "./cli", Out: &out}.Run(t.Context())
+			if !good {
+				err = errors.New("a bad night")
+			}
+			return out.Bytes(), err
+		})
+	})
+	t.Run("script", func(t *testing.T) {
+		test(t, func(folder string) ([]byte, error) {
+			job := exec.CommandContext(t.Context(), filepath.Join(folder, "nightly.sh"))
+			job.Env = []string{"PATH=" + os.Getenv("PATH"), "TERRAFORM=./cli"}
+			return job.CombinedOutput()
+		})
+	})
+}
+
 func TestTheNightlyJobReportsByStructureAndGoesOnAfterAFailure(t *testing.T) {
+	withEachJob(t, reportsByStructure)
+}
+
+func reportsByStructure(t *testing.T, run nightlyJob) {
 	diagnostic := func(severity, address, summary string) string {
 		const format = `{"@message":%[3]q,"type":"diagnostic","diagnostic":{"severity":%[1]q,"address":%[2]q,"summary":%[3]q,"detail":"Why.","range":{}}}`
 		return fmt.Sprintf(format+"\n", severity, address, summary)
@@ -119,9 +150,7 @@ func TestTheNightlyJobReportsByStructureAndGoesOnAfterAFailure(t *testing.T) {
 			for n, answer := range c.answers {
 				writeProgram(t, folder, fmt.Sprint(n+1), answer)
 			}
-			job := exec.CommandContext(t.Context(), filepath.Join(folder, "nightly.sh"))
-			job.Env = []string{"PATH=" + os.Getenv("PATH"), "TERRAFORM=./cli"}
-			out, err := job.CombinedOutput()
+			out, err := run(folder)
 			ping := monitor.only(t)
 			if isCrash := c.answers == nil && strings.HasPrefix(ping, c.ping); ping != c.ping && !isCrash {
 				t.Errorf("the monitor has got:\n%s\nwant:\n%s", ping, c.ping)
@@ -140,7 +169,9 @@ func TestTheNightlyJobReportsByStructureAndGoesOnAfterAFailure(t *testing.T) {
 	}
 }
 
-func TestTheNightlyJobReportsWhatItHasRepaired(t *testing.T) {
+func TestTheNightlyJobReportsWhatItHasRepaired(t *testing.T) { withEachJob(t, reportsRepairs) }
+
+func reportsRepairs(t *testing.T, run nightlyJob) {
 	const stopped = `{"status":"stopped"}`
 	for _, c := range []struct{ values, want string }{
 		{`"services":{"db":{"status":"running"},"web":` + stopped + `}`, "web had the status stopped."},
@@ -158,9 +189,7 @@ func TestTheNightlyJobReportsWhatItHasRepaired(t *testing.T) {
 			writeProgram(t, folder, name, text)
 		}
 
-		job := exec.CommandContext(t.Context(), filepath.Join(folder, "nightly.sh"))
-		job.Env = []string{"PATH=" + os.Getenv("PATH"), "TERRAFORM=./cli"}
-		out, _ := job.CombinedOutput() // the ping tells more than its status
+		out, _ := run(folder) // the ping tells more than its status
 		want := badNight + "a: Found before the apply\n" + c.want
 		if c.want == "" {
 			want = goodNight

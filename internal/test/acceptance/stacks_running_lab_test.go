@@ -47,16 +47,16 @@ func TestOfficialCommandsOfTheStackGuide(t *testing.T) {
 `)
 	run.apply(s.provider() + stack("shop"))
 	s.awaitReady("shop-web")
-	wants := []string{"shop-web READY", "hello", "uid=1000(app) gid=1000(app) groups=1000(app),2000(media)", "uid=0", "DRY=1", "", "", ""}
-	commands := regexp.MustCompile("\\| `incus (.*)` \\|").FindAllStringSubmatch(guide, -1)
+	wants := []string{"healthy", "hello", "uid=1000(app) gid=1000(app) groups=1000(app),2000(media)", "uid=0", "DRY=1", "", "", ""}
+	commands := regexp.MustCompile("\\| `((?:incus|homelabops) .*)` \\|").FindAllStringSubmatch(guide, -1)
 	if len(commands) != len(wants) {
 		t.Fatalf("the guide has the commands %q", commands)
 	}
-	local := strings.NewReplacer(" notes.txt", " "+run.w.Dir+"/notes.txt", " copy.txt", " "+run.w.Dir+"/copy.txt")
+	user := s.shellIn(run)
 	for n, command := range commands {
-		out := s.incus(strings.Fields(local.Replace(command[1]))...)
+		out := user.types(0, command[1])
 		for try := 0; try < 3 && out == "" && wants[n] != ""; try++ { // see prints
-			out = s.incus(strings.Fields(command[1])...)
+			out = user.types(0, command[1])
 		}
 		if outputHas(t, out, wants[n]); wants[n] == "hello" && !strings.Contains(s.shows("shop-web", "/.launcher logs"), "hello") {
 			t.Error("the log can't be read twice")

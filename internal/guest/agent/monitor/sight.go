@@ -69,10 +69,11 @@ func (m *Monitor) readProject(ctx context.Context) (p project, err error) {
 		return p, err
 	}
 	own := p.Where(func(raw incus.Instance) bool { return raw.Name == m.Settings.Instance && !raw.Unreachable() })
-	if len(own) == 0 {
+	if len(own) > 0 {
+		p.self = own[0]
+	} else if m.Settings.Instance != "" { // Survey has none
 		return p, fmt.Errorf("the monitor can't read its instance %s from Incus", m.Settings.Instance)
 	}
-	p.self = own[0]
 
 	p.apps = map[string][]inventory.App{}
 	reader := inventory.Reader{Incus: m.Incus, Clock: m.Clock, States: inventory.NoStates, Known: p.Project}

@@ -14,7 +14,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/logs"
 )
@@ -37,7 +36,7 @@ func (m *Monitor) printStatus(ctx context.Context, output io.Writer) error {
 			for _, key := range a.Keys() {
 				if i := a.Replicas[key].Active; i != nil && !isOurs(i.Config) {
 					fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", i.Name, cmp.Or(mask.Plain(i.Tags.Version), "-"), m.statusOf(ctx, p, i),
-						m.restartsOf(ctx, i), p.lastBackup(owner))
+						m.restartsOf(ctx, i), p.rowOf(owner).BackupText())
 				}
 			}
 		}
@@ -67,13 +66,4 @@ func (m *Monitor) restartsOf(ctx context.Context, i *inventory.Instance) string 
 		return "-"
 	}
 	return strconv.Itoa(len(runs))
-}
-
-func (p project) lastBackup(owner string) string {
-	names := p.backups()[owner]
-	if len(names) == 0 {
-		return "-"
-	}
-	agents, _ := backup.AgentsIn(p.Project, nil, names[0]) // one of a later release counts as missing
-	return backup.When(agents.Statuses()[owner].Good)
 }

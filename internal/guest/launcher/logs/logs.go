@@ -1,4 +1,4 @@
-// Package logs is the launcher's command that prints the log of a replica.
+// Package logs prints the log of a replica, for the launcher and for the command homelabops.
 package logs
 
 import (
@@ -9,7 +9,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -29,33 +28,42 @@ func Print(out io.Writer, folder string, arguments []string, pause func() bool) 
 	if flags.Parse(arguments) != nil || flags.NArg() > 0 {
 		return fmt.Errorf("usage: %s %s [-f] [--tail LINES]", launcher.Path, launcher.Logs)
 	}
-	p := &printer{out: out, folder: folder, read: map[string]position{}}
-	if *tail >= 0 {
-		if err := p.skipAllBut(*tail); err != nil {
-			return err
-		}
+	p := NewPrinter(out, os.DirFS(folder))
+	if err := p.SkipAllBut(*tail); err != nil {
+		return err
 	}
 	for {
-		if err := p.printNew(); err != nil || !*follow || !pause() {
+		if err := p.PrintNew(); err != nil || !*follow || !pause() {
 			return err
 		}
 	}
 }
 
-// printer prints each byte of a log once.
-type printer struct {
+// Printer prints each byte of a log once.
+type Printer struct {
 	out    io.Writer
-	folder string
+	folder fs.FS
 	read   map[string]position // by the name of the file
 	marked string              // the file whose mark was printed last
 	open   bool                // the last line has not ended
 }
 
+// NewPrinter returns a Printer that has printed nothing yet. The files of the folder must implement io.ReaderAt.
+func NewPrinter(out io.Writer, folder fs.FS) *Printer {
+	return &Printer{out: out, folder: folder, read: map[string]position{}}
+}
+
 // position is how far a file has been read.
 type position struct {
-	file   fs.FileInfo
 	offset int64
+	last   []byte // what comes right before it
 }
+
+const (
+	// endedSize is what remains of a longer file when its run has ended; see package server/logs.
+	endedSize = 1 << 20
+	lastSize  = 1 << 10
+)
 
 type run struct {
 	launcher.Run
@@ -70,8 +78,8 @@ func (r run) lastWrite() time.Time {
 	return r.file.ModTime()
 }
 
-func (p *printer) list() ([]run, error) {
-	entries, err := os.ReadDir(p.folder)
+func (p *Printer) list() ([]run, error) {
+	entries, err := fs.ReadDir(p.folder, ".")
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, ErrNoLog
 	}
@@ -87,8 +95,8 @@ func (p *printer) list() ([]run, error) {
 }
 
 // content returns a file from an offset on, without what was rotated out. It is empty if a later start has deleted the file.
-func (p *printer) content(r run, offset int64) ([]byte, error) {
-	file, err := os.Open(filepath.Join(p.folder, r.File))
+func (p *Printer) content(r run, offset int64) ([]byte, error) {
+	file, err := p.folder.Open(r.File)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -98,16 +106,24 @@ func (p *printer) content(r run, offset int64) ([]byte, error) {
 	defer func() { _ = file.Close() }()
 
 	offset = max(offset, r.file.Size()-2*launcher.LogKept)
-	text, err := io.ReadAll(io.NewSectionReader(file, offset, r.file.Size()-offset))
-	return bytes.TrimLeft(text, "\x00"), err
+	text := make([]byte, r.file.Size()-offset)
+	n, err := file.(io.ReaderAt).ReadAt(text, offset)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	return bytes.TrimLeft(text[:n], "\x00"), nil
 }
 
-// skipAllBut counts all but the last lines as read.
-func (p *printer) skipAllBut(lines int) error {
+// SkipAllBut counts all but the last lines as read. A negative number skips nothing.
+func (p *Printer) SkipAllBut(lines int) error {
+	if lines < 0 {
+		return nil
+	}
+
 	all, err := p.list()
 	for _, r := range slices.Backward(all) {
 		if lines == 0 {
-			p.read[r.File] = position{r.file, r.file.Size()}
+			p.read[r.File] = position{offset: r.file.Size()}
 			continue
 		}
 		text, err := p.content(r, 0)
@@ -119,27 +135,42 @@ func (p *printer) skipAllBut(lines int) error {
 			text = text[:bytes.LastIndexByte(text[:len(text)-1], '\n')+1]
 		}
 		if len(text) > 0 {
-			p.read[r.File] = position{r.file, rotated + int64(len(text))}
+			p.read[r.File] = position{offset: rotated + int64(len(text))}
 		}
 	}
 	return err
 }
 
-func (p *printer) printNew() error {
+// after returns what a file has got since it was read.
+func (p *Printer) after(r run, at position) ([]byte, error) {
+	switch size := r.file.Size(); {
+	case size == at.offset:
+		return nil, nil
+	case size == endedSize && len(at.last) > 0:
+		text, err := p.content(r, 0)
+		if found := bytes.LastIndex(text, at.last); found >= 0 {
+			text = text[found+len(at.last):]
+		}
+		return text, err
+	case size == endedSize:
+		return p.content(r, min(at.offset, size))
+	case size < at.offset: // the file was emptied
+		return p.content(r, 0)
+	}
+	return p.content(r, at.offset)
+}
+
+// PrintNew prints what the log has got since the last call.
+func (p *Printer) PrintNew() error {
 	all, err := p.list()
 	for _, r := range all {
 		at, seen := p.read[r.File]
-		switch {
-		case seen && !os.SameFile(at.file, r.file): // the run has ended, and its file was shortened
-			at.offset = min(at.offset, r.file.Size())
-		case at.offset > r.file.Size(): // the file was emptied
-			at.offset = 0
-		}
-		text, err := p.content(r, at.offset)
+		text, err := p.after(r, at)
 		if err != nil {
 			return err
 		}
-		p.read[r.File] = position{r.file, r.file.Size()}
+		last := slices.Concat(at.last, text[max(len(text)-lastSize, 0):])
+		p.read[r.File] = position{r.file.Size(), last[max(len(last)-lastSize, 0):]}
 		if seen && len(text) == 0 {
 			continue
 		}
@@ -150,7 +181,7 @@ func (p *printer) printNew() error {
 	return err
 }
 
-func (p *printer) print(r run, text []byte) error {
+func (p *Printer) print(r run, text []byte) error {
 	text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")) // the console is a terminal
 	if p.marked != r.File {
 		mark := r.Mark() + "\n"

@@ -82,3 +82,22 @@ func TestBadArgumentsAndAMissingLogAreErrors(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestFollowGetsTheLastWordsOfALongRun(t *testing.T) {
+	folder := t.TempDir()
+	long := strings.Repeat("a line\n", 200_000)
+	var out strings.Builder
+	p := logs.NewPrinter(&out, os.DirFS(folder))
+
+	ended := long + "panic\n"
+	for _, text := range []string{long, ended[len(ended)-1<<20:]} {
+		out.Reset()
+		write(t, folder, oldFile, text, 10)
+		if err := p.PrintNew(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if out.String() != "panic\n" {
+		t.Errorf("after the end of the run, it prints %.100q", out.String())
+	}
+}

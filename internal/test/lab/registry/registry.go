@@ -5,9 +5,13 @@
 package registry
 
 import (
+	"encoding/json"
+	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/image"
@@ -30,6 +34,10 @@ func (r Registry) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 	path := strings.TrimPrefix(request.URL.Path, "/v2/")
 	if path == "" {
 		return // the client asks for the protocol's version
+	}
+	if repository, is := strings.CutSuffix(path, "/tags/list"); is {
+		r.listTags(w, repository, request.URL.Query().Get("last"))
+		return
 	}
 	repository, reference, isManifest := strings.Cut(path, "/manifests/")
 	if !isManifest {
@@ -58,6 +66,23 @@ func (r Registry) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 		return
 	}
 	refuse(w, http.StatusNotFound, "MANIFEST_UNKNOWN", "manifest unknown")
+}
+
+// listTags gives fewer tags than a client asks for, as public registries do.
+func (r Registry) listTags(w http.ResponseWriter, repository, last string) {
+	const pageSize = 2
+	tags := []string{}
+	for _, name := range slices.Sorted(maps.Keys(r.Images)) {
+		if tag, is := strings.CutPrefix(name, repository+":"); is && tag > last {
+			tags = append(tags, tag)
+		}
+	}
+
+	if len(tags) > pageSize {
+		tags = tags[:pageSize]
+		w.Header().Set("Link", fmt.Sprintf(`</v2/%s/tags/list?last=%s>; rel="next"`, repository, tags[pageSize-1]))
+	}
+	_ = json.NewEncoder(w).Encode(map[string]any{"name": repository, "tags": tags})
 }
 
 func refuse(w http.ResponseWriter, status int, code, message string) {

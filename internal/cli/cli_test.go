@@ -1,0 +1,133 @@
+package cli
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
+	"github.com/hashicorp/terraform-plugin-framework/tfsdk"
+	"github.com/hashicorp/terraform-plugin-go/tftypes"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
+	"github.com/homelabops/terraform-provider-homelabops/internal/registry/registrytest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+)
+
+func TestBadInputGetsOneLine(t *testing.T) {
+	empty := incustest.New().Transport()
+	for line, want := range map[string]string{
+		"stauts":                 "Did you mean this? status",
+		"status shop":            `project default has no stack, App or instance "shop". It has: none`,
+		"logs":                   "usage: homelabops logs NAME",
+		"logs -t shop":           "See `homelabops logs --help`",
+		"logs --tail few shop":   "--tail takes a number",
+		"exec shop web sh":       "usage: homelabops exec",
+		"exec shop web --":       "usage: homelabops exec",
+		"cp a ./b:c":             "write one side as STACK/SERVICE:PATH",
+		"cp shop:/a -":           "For a stream",
+		"cp --backup latest a b": "with --backup, write the source as",
+	} {
+		var out strings.Builder
+		root := rootCommand(provider.Options{Transport: empty, Configuration: t.TempDir()})
+		root.SetArgs(strings.Fields(line))
+		root.SetErr(&out)
+
+		code := execute(t.Context(), root)
+		if got := out.String(); code != 1 || !strings.Contains(got, want) || strings.Count(got, "\n") != 1 {
+			t.Errorf("%s ends with %d: %s", line, code, got)
+		}
+	}
+}
+
+func TestTheServerIsThatOfTheProviderBlock(t *testing.T) {
+	t.Setenv("TF_VAR_b", "environment")
+	t.Setenv("HOMELABOPS_ADDRESS", "")
+	t.Setenv("HOMELABOPS_PROJECT", "home")
+	const rest = `
+variable "a" { default = "default" }
+variable "b" {}
+locals { both = "${var.a} ${var.b}" }
+provider "incus" { remote = "other" }
+provider "homelabops" {
+  alias  = "other"
+  remote = "other"
+}
+`
+	for _, c := range []struct{ argument, flag, want string }{
+		{`remote = local.both`, "", `{"remote":"file environment"}`},
+		{`remote = "half`, "", "could not read main.tf"},
+		{`address = module.a.b`, "nas", `{"remote":"nas"}`},
+		{`address = "https://${module.a.b}"`, "", "Set HOMELABOPS_ADDRESS"},
+		{`project = incus_project.a.name`, "", `{"project":null}`},
+		{`image_remotes = { a = { server = "b", password = data.c.d } }`, "", `{"password":null,"server":"b"}`},
+	} {
+		folder := t.TempDir()
+		for name, text := range map[string]string{"main.tf": `provider "homelabops" { ` + c.argument + " }" + rest, "my.auto.tfvars": `a = "file"`} {
+			if err := os.WriteFile(filepath.Join(folder, name), []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		s := settings{options: provider.Options{Configuration: folder}, remote: c.flag}
+		if got, err := s.arguments(); !strings.Contains(fmt.Sprint(string(got), err), c.want) {
+			t.Errorf("%s: got %s (%v), want %s", c.argument, got, err, c.want)
+		}
+	}
+}
+
+func TestNewerVersionsAreClassifiedAsInAPlan(t *testing.T) {
+	for _, c := range []struct {
+		rules               versionRules
+		present, tags, want string
+	}{
+		{versionRules{}, "1.2.3", "1.2.2 1.2.10 1.2.9 1.3.0 2.0.0 3.0.0-rc1 4 5.0.0-alpine 2021.11.28 latest", "1.2.10 patch, 1.3.0 minor, 2.0.0 major"},
+		{versionRules{}, "v1.0-ls9", "v1.0-ls8 v1.0-ls10", "v1.0-ls10 patch"},
+		{versionRules{ofDatabase: version.MariaDB}, "11.4.2", "11.4.5 11.8.1", "11.4.5 patch, 11.8.1 major needs an upgrade of the data"},
+		{versionRules{ofType: version.Etcd}, "v3.4.30", "v3.5.26 v3.6.5", "v3.5.26 minor, v3.6.5 minor refused"},
+	} {
+		var got []string
+		for _, u := range c.rules.newerThan(c.present, strings.Fields(c.tags)) {
+			note, _, _ := strings.Cut(u.Note, ":")
+			got = append(got, oneLine(fmt.Sprintln(u.Available, u.Change, note)))
+		}
+		if strings.Join(got, ", ") != c.want {
+			t.Errorf("%s: got %q, want %s", c.present, got, c.want)
+		}
+	}
+}
+
+func TestARegistryAtItsLimitIsLeftAlone(t *testing.T) {
+	var limited registrytest.Registry
+	limited.Intercept(func(w http.ResponseWriter, _ *http.Request) bool {
+		w.Header().Set("Retry-After", "3600")
+		w.WriteHeader(http.StatusTooManyRequests)
+		return true
+	})
+	s := settings{options: provider.Options{Transport: incustest.New().Transport(), Registries: &limited, Configuration: t.TempDir()}}
+	on, err := s.connect(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var all replicas
+	for _, name := range []string{"a", "b"} {
+		given := tfsdk.Config{Schema: schema.Schema{Attributes: map[string]schema.Attribute{"image": schema.StringAttribute{Required: true}}}}
+		values := map[string]tftypes.Value{"image": tftypes.NewValue(tftypes.String, "registry.example.net/"+name+":1.0")}
+		given.Raw = tftypes.NewValue(given.Schema.Type().TerraformType(t.Context()), values)
+		config := map[string]string{"image.type": "oci", app.KeyArguments: argument.Pack(given)}
+		all = append(all, replica{Instance: &inventory.Instance{Tags: app.Tags{App: name, Type: "generic-stateless"}, Config: config}})
+	}
+
+	found := on.findUpdates(t.Context(), all)
+	if len(found) != 2 || !strings.Contains(found[1].Error, "rate limit") || len(limited.Requests()) != 1 {
+		t.Errorf("got %+v after the requests %q", found, limited.Requests())
+	}
+}

@@ -1,0 +1,195 @@
+package cli
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/cli/files"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
+)
+
+// place is an argument of cp.
+type place struct {
+	words []string // NAME and perhaps SERVICE; none for this machine
+	path  string
+}
+
+var inInstance = regexp.MustCompile(`(?s)^(\w[\w.-]*(?:/[\w.-]+)?):(.*)$`)
+
+func parsePlace(text string) place {
+	match := inInstance.FindStringSubmatch(text)
+	if match == nil || filepath.VolumeName(text) != "" {
+		return place{path: filepath.ToSlash(text)}
+	}
+	return place{strings.Split(match[1], "/"), "/" + strings.TrimPrefix(match[2], "/")}
+}
+
+func (p place) isLocal() bool { return p.words == nil }
+
+// copying is a run of cp.
+type copying struct {
+	from, to      place
+	backup, index string
+	notes         io.Writer
+}
+
+func cpCommand(s *settings) *cobra.Command {
+	var c copying
+	cmd := &cobra.Command{
+		Use:   "cp SOURCE DESTINATION",
+		Short: "Copy a file or a folder to or from a service, or out of a backup",
+		Long: `Copy a file or a folder to or from a service, also a stopped one.
+
+Write STACK/SERVICE:PATH, or NAME:PATH for an App or an instance. FOLDER/. is the
+content of a folder. Each file gets its name only when it is complete.
+
+A file from a backup keeps its owner, and so does a file that is replaced. Others
+go to the service's user, or if that is root, to the owner of their folder.`,
+		Example: `  homelabops cp notes.txt shop/web:/data/
+  homelabops cp shop/web:/data/photos .
+  homelabops cp --backup latest shop/web:/data/a.jpg shop/web:/data/`,
+		Args: takes(2, 2),
+		PreRunE: func(cmd *cobra.Command, arguments []string) error {
+			c.from = parsePlace(arguments[0])
+			c.to = parsePlace(arguments[1])
+			c.notes = cmd.ErrOrStderr()
+			return c.check()
+		},
+		RunE: s.connected(func(ctx context.Context, on server, _ []string) error { return c.run(ctx, on) }),
+	}
+	cmd.Flags().StringVar(&c.backup, "backup", "", "take the source from the backup with this `ID`, or from the \"latest\"")
+	cmd.Flags().StringVar(&c.index, "index", "", indexUsage)
+	return cmd
+}
+
+func (c copying) check() error {
+	switch paths := []string{c.from.path, c.to.path}; {
+	case slices.Contains(paths, ""), slices.Contains(paths, "-"):
+		return errors.New("cp needs two paths. For a stream, use `homelabops exec` with cat or tar")
+	case c.backup != "" && c.from.isLocal():
+		return errors.New("with --backup, write the source as STACK/SERVICE:PATH")
+	case c.backup == "" && c.from.isLocal() == c.to.isLocal():
+		return errors.New("write one side as STACK/SERVICE:PATH, and the other as a local path. Begin a local name that has a colon with ./")
+	}
+	return nil
+}
+
+func (c copying) run(ctx context.Context, on server) error {
+	if c.backup == "" && c.to.isLocal() {
+		return c.whileLocked(ctx, on, c.from, func(ctx context.Context, r replica) error {
+			instance := files.Open(ctx, on.Client, r.Instance, nil)
+			defer instance.Close()
+			return c.copy(ctx, files.On(instance, c.from.path), files.Local())
+		})
+	}
+
+	source, err := c.source(ctx, on)
+	if err != nil {
+		return err
+	}
+	if c.to.isLocal() {
+		return c.copy(ctx, source, files.Local())
+	}
+	return c.whileLocked(ctx, on, c.to, func(ctx context.Context, r replica) error {
+		if r.app.WasInterrupted() && !r.app.Halted() {
+			return fmt.Errorf("nothing was copied: an update of %s is unfinished, and its rollback could undo the copy. Apply first", r.owner())
+		}
+		user, err := on.accountOf(ctx, r, r.user())
+		if err != nil {
+			return err
+		}
+
+		instance := files.Open(ctx, on.Client, r.Instance, &user)
+		defer instance.Close()
+		return c.copy(ctx, source, instance)
+	})
+}
+
+func (c copying) copy(ctx context.Context, from files.Source, to files.Side) error {
+	skipped, err := files.Copy(ctx, from, to, c.to.path)
+	for _, name := range skipped {
+		fmt.Fprintf(c.notes, "Left out %q, which is a socket, a pipe or a device.\n", name)
+	}
+	return err
+}
+
+// source returns one on this machine or in a backup.
+func (c copying) source(ctx context.Context, on server) (files.Source, error) {
+	if c.from.isLocal() {
+		return files.On(files.Local(), c.from.path), nil
+	}
+
+	r, err := on.findOne(ctx, c.from.words, c.index)
+	if err != nil {
+		return files.Source{}, err
+	}
+	raw := r.app.Project.Where(func(raw incus.Instance) bool { return raw.Name == r.Name })[0]
+	name := app.BackupOf(raw.Config).To
+	if name == "" {
+		return files.Source{}, fmt.Errorf("%s has no argument `backup`", r.owner())
+	}
+	agents, err := backup.AgentsIn(r.app.Project, &restore.Store{Instances: on.Engine.Instances()}, name)
+	if err != nil {
+		return files.Source{}, err
+	}
+
+	found, err := files.FindBackup(ctx, agents, r.owner(), c.backup)
+	if err != nil {
+		return files.Source{}, err
+	}
+	fmt.Fprintf(c.notes, "Reading backup %s of %s (%s).\n", found.ID, backup.When(found.Time), found.Outcome())
+	return found.Source(ctx, r.Instance, c.from.path), nil
+}
+
+// whileLocked refuses to begin during an apply, whose rollback would undo the copy. An apply or a backup that comes later waits.
+// A download needs that too: Incus completes no shutdown while a file of the instance is being read.
+func (c copying) whileLocked(ctx context.Context, on server, at place, use func(context.Context, replica) error) error {
+	r, err := on.findOne(ctx, at.words, c.index)
+	if err != nil {
+		return err
+	}
+
+	owner := r.owner()
+	leases := *on.Engine.Leases
+	leases.Awaited = true
+	leases.Wait = 0
+	ctx, lost := context.WithCancelCause(ctx)
+	defer lost(nil)
+	for _, name := range []string{lease.OfOwner(owner), r.Tags.App} {
+		slow := time.AfterFunc(10*time.Second, func() { fmt.Fprintf(c.notes, "Waiting for a backup or another copy of %s.\n", owner) })
+		held, err := leases.Take(ctx, on.Project, name, rand.Text())
+		slow.Stop()
+		if errors.Is(err, lease.ErrHeld) {
+			return fmt.Errorf("nothing was copied: an apply is changing %s. Try again when it has ended", owner)
+		}
+		if err != nil {
+			return fmt.Errorf("could not %w", err)
+		}
+
+		held.Keep(ctx, lost)
+		release := held.Forget
+		if name == r.Tags.App { // its instances refer to its terms
+			release = held.Release
+		}
+		defer func() { _ = release(context.WithoutCancel(ctx)) }() // or else it expires
+	}
+
+	if r, err = on.findOne(ctx, at.words, c.index); err != nil { // an apply may just have replaced it
+		return err
+	}
+	return use(ctx, r)
+}

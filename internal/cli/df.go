@@ -1,0 +1,66 @@
+package cli
+
+import (
+	"context"
+	"io"
+	"slices"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/cli/space"
+)
+
+func dfCommand(s *settings) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "df",
+		Short: "Show what takes the space, and what is left over",
+		Long: `Show the pools, volumes, logs, restore points and images, and print the commands
+that delete what is left over. It deletes nothing.
+
+If Incus doesn't know the size of a volume, as on Btrfs, it adds up the files.
+That takes a while if there are many.`,
+		Example:           "  homelabops df",
+		Args:              takes(0, 0),
+		ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	asJSON := jsonFlag(cmd)
+
+	cmd.RunE = s.connected(func(ctx context.Context, on server, _ []string) error {
+		items, err := space.List(ctx, on.Client, on.Engine.Leases)
+		if err != nil {
+			return err
+		}
+		if *asJSON {
+			return printJSON(cmd.OutOrStdout(), items)
+		}
+		return printSpace(cmd.OutOrStdout(), on.name, items)
+	})
+	return cmd
+}
+
+func printSpace(out io.Writer, host string, items []space.Item) error {
+	rows := [][]string{{"KIND", "NAME", "OWNER", "SIZE", "NOTE"}}
+	var commands []string
+	firstHistory := slices.IndexFunc(items, func(item space.Item) bool { return item.Protects })
+	for n, item := range items {
+		if n == firstHistory {
+			commands = append(commands, "", "Only if their data in folders, shares and external volumes is gone too:")
+		}
+		size := ""
+		if item.Bytes != nil {
+			size = humanize.IBytes(*item.Bytes)
+		}
+		if item.Delete != "" {
+			item.Note = "left over: " + item.Note
+			commands = append(commands, "  "+item.Delete)
+		}
+		rows = append(rows, []string{item.Kind, item.Name, item.Owner, size, item.Note})
+	}
+
+	below := []string{"The rest of a pool is restore points, unpacked images and the disks of instances."}
+	if len(commands) > 0 {
+		below = append(below, "", "To delete what is left over, with its data and for good, run on "+oneLine(host)+":")
+	}
+	return printTable(out, rows, append(below, commands...))
+}

@@ -1,0 +1,177 @@
+package files
+
+import (
+	"archive/tar"
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+)
+
+// Backup is one backup of a stack, an App or an instance.
+type Backup struct {
+	backup.Snapshot
+	manifest backup.Manifest
+	agent    backup.Agent
+}
+
+// FindBackup returns the backup with an ID. "latest" is the newest complete one that this server has made.
+func FindBackup(ctx context.Context, agents backup.Agents, owner, id string) (Backup, error) {
+	agent, err := agents.On("")
+	if err != nil {
+		return Backup{}, err
+	}
+	all, err := agents.List(ctx)
+	if err != nil {
+		return Backup{}, err
+	}
+
+	var others []string
+	for _, s := range slices.DeleteFunc(all, func(s backup.Snapshot) bool { return s.Owner != owner }) {
+		isLatest := id == "latest" && s.Complete && s.Origin == agent.Settings.Origin()
+		if isLatest || strings.HasPrefix(id, s.ID) {
+			manifest, err := agents.Manifest(ctx, s)
+			s.Time = manifest.Time // of its data, as all messages have it
+			return Backup{s, manifest, agent}, err
+		}
+		others = append(others, fmt.Sprintf("%s (%s)", s.ID, backup.When(s.Time)))
+	}
+	if len(others) == 0 {
+		return Backup{}, fmt.Errorf("%s has no backup yet", owner)
+	}
+	return Backup{}, fmt.Errorf("%s has no backup %q. Choose an ID, such as %s", owner, id, strings.Join(others[:min(len(others), 5)], ", "))
+}
+
+// Source returns what the backup has of a path of an instance.
+func (b Backup) Source(ctx context.Context, i *inventory.Instance, name string) Source {
+	return Source{name, func(visit func(entry) error) error {
+		inside, found := b.pathOf(locateIn(i, name))
+		if !found {
+			return fmt.Errorf("%s of %s is in no volume and no folder of backup %s", name, i.Name, b.ID)
+		}
+		inside = path.Join(backup.SourceFolder, b.Owner, inside)
+		top, err := b.describe(ctx, inside)
+		if err != nil {
+			return fmt.Errorf("could not read %s in backup %s: %w", name, b.ID, err)
+		}
+
+		if top.mode.IsRegular() {
+			return b.dump(ctx, b.ID, inside, func(content io.Reader) error {
+				top.content = content
+				return visit(top)
+			})
+		}
+		if err := visit(top); err != nil {
+			return err
+		}
+		return b.dump(ctx, b.ID+":"+inside, "/", func(archive io.Reader) error { return walkArchive(archive, visit) })
+	}}
+}
+
+func (b Backup) pathOf(at location) (string, bool) {
+	for _, v := range b.manifest.Volumes {
+		if v.Name == at.volume {
+			return path.Join(v.Folder, at.path), true
+		}
+	}
+	for _, f := range b.manifest.Folders {
+		if at.storage == onServer && app.Within(at.path, f.Path) {
+			return path.Join(f.Folder, strings.TrimPrefix(at.path, f.Path)), true
+		}
+	}
+	return "", false
+}
+
+func (b Backup) describe(ctx context.Context, name string) (entry, error) {
+	var found *entry
+	err := b.restic(ctx, []string{"ls", "--no-lock", "--json", b.ID, name}, func(list io.Reader) error {
+		for lines := bufio.NewScanner(list); found == nil && lines.Scan(); {
+			var node struct {
+				Owner
+				Path  string
+				Size  int64
+				Mode  fs.FileMode
+				Mtime time.Time
+			}
+			if json.Unmarshal(lines.Bytes(), &node) == nil && node.Path == name {
+				found = &entry{name: ".", mode: node.Mode, modified: node.Mtime, size: node.Size, owner: &node.Owner}
+			}
+		}
+		return nil
+	})
+
+	switch {
+	case err != nil:
+		return entry{}, err
+	case found == nil:
+		return entry{}, fs.ErrNotExist
+	case !found.mode.IsDir() && !found.mode.IsRegular():
+		return entry{}, errors.New("it is neither a file nor a folder")
+	}
+	return *found, nil
+}
+
+func (b Backup) dump(ctx context.Context, snapshot, name string, read func(io.Reader) error) error {
+	return b.restic(ctx, []string{"dump", "--no-lock", "--quiet", snapshot, name}, read)
+}
+
+// errEnded takes the place of io.EOF, which package tar would take for the end of an archive that was cut off.
+var errEnded = errors.New("the output of restic has ended")
+
+// restic passes the output of a command to read while it runs.
+func (b Backup) restic(ctx context.Context, arguments []string, read func(io.Reader) error) error {
+	ctx, stop := context.WithCancel(ctx)
+	output, input := io.Pipe()
+	var running sync.WaitGroup
+	running.Go(func() {
+		post := incus.ExecPost{Command: append([]string{backup.Program, "restic"}, arguments...), Cwd: "/", Output: input}
+		ended, err := b.agent.Points.Instances.Exec(ctx, b.agent.Name, post)
+		if err == nil && ended.ExitCode != 0 {
+			err = fmt.Errorf("restic has ended with status %d: %s", ended.ExitCode, ended.Stderr)
+		}
+		input.CloseWithError(cmp.Or(err, errEnded))
+	})
+	defer running.Wait()
+	defer func() { _ = output.Close() }()
+	defer stop()
+
+	if err := read(output); err != nil {
+		return err
+	}
+	if _, err := io.Copy(io.Discard, output); !errors.Is(err, errEnded) {
+		return err
+	}
+	return nil
+}
+
+func walkArchive(stream io.Reader, visit func(entry) error) error {
+	for archive := tar.NewReader(stream); ; {
+		h, err := archive.Next()
+		if err == io.EOF { //nolint:errorlint // a lost connection may wrap it
+			return nil
+		}
+		if err != nil {
+			return fmt.Errorf("the copy lacks files: %w", err)
+		}
+
+		e := entry{name: path.Clean(h.Name), mode: h.FileInfo().Mode(), modified: h.ModTime, size: h.Size, content: archive, target: h.Linkname}
+		e.owner = &Owner{h.Uid, h.Gid}
+		if err := visit(e); err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,140 @@
+// Package files copies between this machine, instances and backups. A file gets its name only when it is complete.
+package files
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path"
+	"path/filepath"
+	"strings"
+	"time"
+)
+
+// Side is this machine or an instance. Its paths have slashes.
+type Side interface {
+	// resolve replaces the links in a path.
+	resolve(name string) string
+	// find returns the disk that has a resolved path, and the path there.
+	find(name string) (disk, string, error)
+	checkReplace(name string) error
+	user() Owner
+}
+
+// entry is a file, a folder or a link to be copied.
+type entry struct {
+	name     string // below the source, which is "." itself
+	mode     fs.FileMode
+	modified time.Time
+	size     int64
+	content  io.Reader
+	target   string // of a link
+	owner    *Owner // set by a backup
+}
+
+// Source is a file or a folder.
+type Source struct {
+	name string // as the user wrote it
+	// walk visits each folder before its content.
+	walk func(visit func(entry) error) error
+}
+
+// On returns the source at a path of a Side. It follows a link at that path, and copies the links below it.
+func On(side Side, name string) Source {
+	return Source{name, func(visit func(entry) error) error { return walk(side, side.resolve(name), ".", visit) }}
+}
+
+func walk(side Side, top, name string, visit func(entry) error) error {
+	unreadable := func(err error) error { return fmt.Errorf("could not read %s: %w", path.Join(top, name), err) }
+	d, at, err := side.find(path.Join(top, name))
+	if err != nil {
+		return err
+	}
+	info, err := d.Lstat(at)
+	if err != nil {
+		return unreadable(err)
+	}
+
+	e := entry{name: name, mode: info.Mode(), modified: info.ModTime(), size: info.Size()}
+	var children []string
+	switch {
+	case e.mode.IsDir():
+		children, err = d.list(at)
+	case e.mode.Type() == fs.ModeSymlink:
+		e.target, err = d.ReadLink(at)
+	case e.mode.IsRegular():
+		file, err := d.open(at)
+		if err != nil {
+			return unreadable(err)
+		}
+		defer func() { _ = file.Close() }()
+		e.content = bufio.NewReaderSize(file, int(min(e.size, 1<<20))) // SFTP sends the requests of a large read at once
+	}
+	if err != nil {
+		return unreadable(err)
+	}
+
+	if err := visit(e); err != nil {
+		return err
+	}
+	for _, child := range children {
+		if err := walk(side, top, path.Join(name, child), visit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Copy copies a source to a path, by the rules of `docker cp`. It returns the sockets, pipes and devices that it has left out.
+func Copy(ctx context.Context, from Source, to Side, name string) (skipped []string, err error) {
+	var top string
+	isFolder := map[string]bool{} // nothing is written through a link
+	err = from.walk(func(e entry) (err error) {
+		isSpecial := e.mode.Type()&^(fs.ModeDir|fs.ModeSymlink) != 0
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case e.name == "." && isSpecial:
+			return fmt.Errorf("%s is neither a file nor a folder", from.name)
+		case e.name == ".":
+			if top, err = destination(from, e, to, name); err != nil {
+				return err
+			}
+		case !filepath.IsLocal(e.name) || !isFolder[filepath.ToSlash(filepath.Dir(e.name))]:
+			return fmt.Errorf("%q is no name for a file here", e.name)
+		case isSpecial:
+			skipped = append(skipped, path.Join(from.name, e.name))
+			return nil
+		}
+
+		isFolder[e.name] = e.mode.IsDir()
+		if err := write(ctx, to, path.Join(top, e.name), e); err != nil {
+			return fmt.Errorf("could not write %s, which stays as it was: %w", path.Join(top, e.name), err)
+		}
+		return nil
+	})
+	return skipped, err
+}
+
+// destination returns the path that the source itself gets.
+func destination(from Source, top entry, to Side, name string) (string, error) {
+	resolved := to.resolve(name)
+	d, at, err := to.find(resolved)
+	if err != nil {
+		return "", err
+	}
+
+	info, err := d.Lstat(at)
+	switch {
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return "", fmt.Errorf("could not read %s: %w", name, err)
+	case err == nil && info.IsDir():
+		return path.Join(resolved, path.Join("/", path.Base(from.name))), nil
+	case strings.HasSuffix(name, "/") && !top.mode.IsDir():
+		return "", fmt.Errorf("there is no folder %s", name)
+	}
+	return resolved, nil
+}

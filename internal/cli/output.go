@@ -1,0 +1,65 @@
+package cli
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
+)
+
+// colour is a code of ANSI. The five after red tell the services in a log apart.
+type colour int
+
+const red colour = 31
+
+// terminalOf returns the descriptor of a stream, and whether that is a terminal.
+func terminalOf(stream any) (int, bool) {
+	file, isFile := stream.(*os.File)
+	if !isFile {
+		return 0, false
+	}
+	return int(file.Fd()), term.IsTerminal(int(file.Fd()))
+}
+
+func paint(out io.Writer, c colour, text string) string {
+	if _, isTerminal := terminalOf(out); !isTerminal || os.Getenv("NO_COLOR") != "" || os.Getenv("TERM") == "dumb" {
+		return text
+	}
+	return fmt.Sprintf("\x1b[%dm%s\x1b[0m", c, text)
+}
+
+func oneLine(text string) string { return strings.Join(strings.Fields(mask.Plain(text)), " ") }
+
+// printTable prints rows, and then some lines as a paragraph.
+func printTable(out io.Writer, rows [][]string, below []string) error {
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	for _, row := range rows {
+		var cells []string
+		for _, cell := range row {
+			cells = append(cells, cmp.Or(oneLine(cell), "-"))
+		}
+		fmt.Fprintln(table, strings.Join(cells, "\t"))
+	}
+	if err := table.Flush(); err != nil || len(below) == 0 {
+		return err
+	}
+
+	_, err := fmt.Fprintf(out, "\n%s\n", strings.Join(below, "\n"))
+	return err
+}
+
+func jsonFlag(cmd *cobra.Command) *bool { return cmd.Flags().Bool("json", false, "print JSON") }
+
+func printJSON(out io.Writer, value any) error {
+	encoder := json.NewEncoder(out)
+	encoder.SetIndent("", "  ")
+	return encoder.Encode(value)
+}

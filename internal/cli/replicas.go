@@ -1,0 +1,157 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
+)
+
+// replica is the instance that serves for a replica, or else its candidate.
+type replica struct {
+	*inventory.Instance
+	app inventory.App
+}
+
+// owner returns the name of its stack, App or instance in Terraform.
+func (r replica) owner() string { return cmp.Or(app.OwnerOf(r.Config), r.Tags.App) }
+
+func (r replica) service() string { return r.Config[app.KeyService] }
+
+func (r replica) key() string { return r.Tags.Replica }
+
+type replicas []replica
+
+func (all replicas) where(matches func(replica) bool) replicas {
+	return slices.DeleteFunc(slices.Clone(all), func(r replica) bool { return !matches(r) })
+}
+
+// names returns the different values of a property.
+func (all replicas) names(of func(replica) string) (names []string) {
+	for _, r := range all {
+		if name := of(r); name != "" && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+func (all replicas) list(of func(replica) string) string {
+	return cmp.Or(strings.Join(all.names(of), ", "), "none")
+}
+
+func (all replicas) apps() []string { return all.names(func(r replica) string { return r.Tags.App }) }
+
+// replicas also returns the instances on offline nodes, whose owners Incus doesn't tell.
+func (s server) replicas(ctx context.Context) (all replicas, offline []string, err error) {
+	project, err := inventory.ReadProject(ctx, s.Client, inventory.NoStates)
+	if err != nil {
+		return nil, nil, err
+	}
+	apps := map[string]bool{}
+	for _, raw := range project.Instances {
+		isInternal := temporary.IsInstance(raw.Name) || raw.Config[app.KeyLinkOf] != ""
+		if name := raw.Config[app.KeyApp]; name != "" && !isInternal {
+			apps[name] = true
+		}
+		if raw.Unreachable() {
+			offline = append(offline, raw.Name)
+		}
+	}
+
+	reader := inventory.Reader{Incus: s.Client, Clock: s.Engine.Clock, States: inventory.NoStates, Known: project}
+	for _, name := range slices.Sorted(maps.Keys(apps)) {
+		a, err := reader.List(ctx, name)
+		if err != nil {
+			return nil, nil, err
+		}
+		for _, key := range a.Keys() {
+			if i := cmp.Or(a.Replicas[key].Active, a.Replicas[key].Candidate); i != nil {
+				all = append(all, replica{i, a})
+			}
+		}
+	}
+	return all, offline, nil
+}
+
+// find returns the replicas that the words NAME [SERVICE...] mean. Without words, it returns all.
+func (s server) find(ctx context.Context, words ...string) (replicas, error) {
+	all, offline, err := s.replicas(ctx)
+	if err != nil || len(words) == 0 {
+		return all, err
+	}
+
+	found, err := all.named(s.Project, words[0], words[1:])
+	if err != nil && len(offline) > 0 {
+		err = fmt.Errorf("%w. On offline nodes: %s", err, strings.Join(offline, ", "))
+	}
+	return found, err
+}
+
+// named also takes the name that an instance has in Incus.
+func (all replicas) named(project, name string, services []string) (replicas, error) {
+	found := all.where(func(r replica) bool { return r.owner() == name })
+	if len(found) == 0 {
+		found = all.where(func(r replica) bool { return r.Name == name })
+	}
+	if len(found) == 0 {
+		return nil, fmt.Errorf("project %s has no stack, App or instance %q. It has: %s", project, name, all.list(replica.owner))
+	}
+
+	for _, service := range services {
+		if !slices.Contains(found.names(replica.service), service) {
+			return nil, fmt.Errorf("%s has no service %q. It has: %s", name, service, found.list(replica.service))
+		}
+	}
+	return found.where(func(r replica) bool { return len(services) == 0 || slices.Contains(services, r.service()) }), nil
+}
+
+// findOne returns the replica with an index, or else the first one that runs.
+func (s server) findOne(ctx context.Context, words []string, index string) (replica, error) {
+	found, err := s.find(ctx, words...)
+	if err != nil {
+		return replica{}, err
+	}
+	if len(found.apps()) > 1 {
+		return replica{}, fmt.Errorf("name a service of %s. It has: %s", words[0], found.list(replica.service))
+	}
+	if index == "" {
+		return found[max(slices.IndexFunc(found, replica.Running), 0)], nil
+	}
+
+	at := slices.IndexFunc(found, func(r replica) bool { return r.key() == index })
+	if at < 0 {
+		return replica{}, fmt.Errorf("%s has no replica %q. It has: %s", strings.Join(words, "/"), index, found.list(replica.key))
+	}
+	return found[at], nil
+}
+
+const indexUsage = "number or node of the replica (default: the first that runs)"
+
+// complete offers the names, and then the services, for at most some words.
+func (s *settings) complete(most int) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, words []string, _ string) (choices []string, _ cobra.ShellCompDirective) {
+		property := replica.service
+		if len(words) == 0 {
+			property = replica.owner
+		}
+		offer := s.connected(func(ctx context.Context, on server, name []string) error {
+			found, err := on.find(ctx, name...)
+			choices = found.names(property)
+			return err
+		})
+
+		if len(words) < most && offer(cmd, words[:min(len(words), 1)]) != nil {
+			return nil, cobra.ShellCompDirectiveError
+		}
+		return choices, cobra.ShellCompDirectiveNoFileComp
+	}
+}

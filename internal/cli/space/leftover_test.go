@@ -1,0 +1,62 @@
+package space
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
+)
+
+func TestWhatIsLeftOver(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*facts)
+		want   string
+	}{
+		"all is destroyed":       {func(*facts) {}, "volume image history lock"},
+		"a node is offline":      {func(f *facts) { f.isPartial = true }, ""},
+		"another stack runs":     {func(f *facts) { f.owners["wiki"] = true }, "volume image history"},
+		"another stack is new":   {func(f *facts) { f.profiles[0].Held = true }, "volume image history"},
+		"an apply is unfinished": {func(f *facts) { f.unsettled["shop"] = true }, "lock"},
+		"its stack runs":         {func(f *facts) { f.owners["shop"] = true }, ""},
+		"a volume of the user":   {func(f *facts) { f.volumes[0].Config = nil }, "history lock"},
+		"a mounted volume":       {func(f *facts) { f.volumes[0].UsedBy = []string{"an instance"} }, "history lock"},
+		"an image in use":        {func(f *facts) { f.imageUsers["a"]++ }, "volume history lock"},
+		"an alias of the user":   {func(f *facts) { f.images[0].Aliases[0].Name = "mine" }, "volume history lock"},
+		"a home-made image":      {func(f *facts) { f.images[0].UpdateSource = nil }, "volume history lock"},
+		"offline, and no restore point": {func(f *facts) {
+			f.isPartial = true
+			f.imageUsers = nil
+		}, ""},
+	} {
+		v := volume{points: []string{"shop-g0"}, images: []string{"a", "b"}}
+		v.Config = map[string]string{app.KeyStack: "shop"}
+		kept := []incus.ImageAliasName{{Name: "homelabops-stack-shop-1", Description: "{}"}}
+		f := facts{
+			volumes: []volume{v}, images: []incus.Image{{Fingerprint: "a", Aliases: kept, UpdateSource: &incus.ImageUpdateSource{}}},
+			profiles: []lease.Stored{{}}, owners: map[string]bool{}, unsettled: map[string]bool{}, imageUsers: map[string]int{"a": 1},
+		}
+		c.change(&f)
+
+		for kind, isLeft := range map[string]bool{
+			"volume": f.isLeftVolume(f.volumes[0]), "image": f.isLeftImage(f.images[0]), "history": f.isLeftProfile("shop"), "lock": f.isLeftProfile(""),
+		} {
+			if isLeft != strings.Contains(c.want, kind) {
+				t.Errorf("%s: the %s is left over: %t", name, kind, isLeft)
+			}
+		}
+	}
+}
+
+func TestASpareBelongsToTheOwnerOfItsOriginal(t *testing.T) {
+	f := facts{volumes: []volume{
+		{StorageVolume: incus.StorageVolume{Name: "renamed", Config: map[string]string{app.KeyApp: "wiki"}}},
+		{StorageVolume: incus.StorageVolume{Name: "of the user"}},
+	}}
+	for original, want := range map[string]string{"renamed": "wiki", "of the user": "", "deleted": "shop", "": ""} {
+		if got := f.ownerOf(volume{original: original, pointOwner: "shop"}); got != want {
+			t.Errorf("%q: got %q, want %q", original, got, want)
+		}
+	}
+}

@@ -1,0 +1,113 @@
+package terraform
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclparse"
+	"github.com/zclconf/go-cty/cty"
+	"github.com/zclconf/go-cty/cty/function"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/spelling"
+)
+
+var topLevel = &hcl.BodySchema{Blocks: []hcl.BlockHeaderSchema{
+	{Type: "provider", LabelNames: []string{"name"}}, {Type: "variable", LabelNames: []string{"name"}}, {Type: "locals"},
+}}
+
+// ProviderArguments returns the arguments of the block provider "homelabops" that has no alias. A value is unknown if it needs more than
+// variables, locals and the function file.
+func ProviderArguments(folder string) (map[string]cty.Value, error) {
+	if names := spelling.InvalidIn(folder); len(names) > 0 {
+		return nil, fmt.Errorf("could not read %s, which may name the server. Run `terraform validate`, or leave this folder", names[0])
+	}
+
+	blocks := spelling.BlocksIn(folder, topLevel)
+	scope := scopeOf(folder, blocks)
+
+	all := map[string]cty.Value{}
+	for _, b := range blocks.OfType("provider") {
+		arguments := evaluate(b.Body, scope)
+		if _, hasAlias := arguments["alias"]; b.Labels[0] == "homelabops" && !hasAlias {
+			maps.Copy(all, arguments)
+		}
+	}
+	delete(all, "version") // it is Terraform's
+	return all, nil
+}
+
+func evaluate(body hcl.Body, scope *hcl.EvalContext) map[string]cty.Value {
+	all := map[string]cty.Value{}
+	attributes, _ := body.JustAttributes() // it complains of blocks, and returns the attributes all the same
+	for name, attribute := range attributes {
+		value, problems := attribute.Expr.Value(scope)
+		if problems.HasErrors() && value.IsWhollyKnown() {
+			value = cty.DynamicVal
+		}
+		all[name] = value
+	}
+	return all
+}
+
+func scopeOf(folder string, blocks hcl.Blocks) *hcl.EvalContext {
+	here := cty.StringVal(folder)
+	scope := &hcl.EvalContext{
+		Variables: map[string]cty.Value{
+			"var":  cty.ObjectVal(variablesOf(folder, blocks)),
+			"path": cty.ObjectVal(map[string]cty.Value{"module": here, "root": here}),
+		},
+		Functions: map[string]function.Function{"file": readFile},
+	}
+
+	locals := map[string]cty.Value{}
+	for _, b := range blocks.OfType("locals") {
+		maps.Copy(locals, evaluate(b.Body, scope))
+	}
+	scope.Variables["local"] = cty.ObjectVal(locals)
+	return scope
+}
+
+// variablesOf reads the sources of variables in Terraform's order.
+func variablesOf(folder string, blocks hcl.Blocks) map[string]cty.Value {
+	all := map[string]cty.Value{}
+	for _, b := range blocks.OfType("variable") {
+		name := b.Labels[0]
+		if value, has := evaluate(b.Body, nil)["default"]; has {
+			all[name] = value
+		}
+		if text, has := os.LookupEnv("TF_VAR_" + name); has {
+			all[name] = cty.StringVal(text)
+		}
+	}
+
+	automatic, _ := fs.Glob(os.DirFS(folder), "*.auto.tfvars*") // the pattern is valid
+	parser := hclparse.NewParser()
+	parsers := map[string]func(string) (*hcl.File, hcl.Diagnostics){".tfvars": parser.ParseHCLFile, ".json": parser.ParseJSONFile}
+	for _, name := range append([]string{"terraform.tfvars", "terraform.tfvars.json"}, automatic...) {
+		parse := parsers[filepath.Ext(name)]
+		if _, err := os.Stat(filepath.Join(folder, name)); parse == nil || errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+
+		file, problems := parse(filepath.Join(folder, name))
+		if problems.HasErrors() { // it may set any of them
+			return nil
+		}
+		maps.Copy(all, evaluate(file.Body, nil))
+	}
+	return all
+}
+
+var readFile = function.New(&function.Spec{
+	Params: []function.Parameter{{Type: cty.String}},
+	Type:   function.StaticReturnType(cty.String),
+	Impl: func(arguments []cty.Value, _ cty.Type) (cty.Value, error) {
+		text, err := os.ReadFile(arguments[0].AsString())
+		return cty.StringVal(string(text)), err
+	},
+})

@@ -1,0 +1,183 @@
+package monitor
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"log"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/logs"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
+)
+
+// Overview is what a monitor would see in one look. Its JSON is the output of `homelabops status`.
+type Overview struct {
+	Instances []Row    `json:"instances"`
+	Problems  []string `json:"problems"`
+}
+
+// Row describes a replica.
+type Row struct {
+	Name       string    `json:"name"` // of the stack, the App or the instance
+	Service    string    `json:"service"`
+	Instance   string    `json:"instance"`
+	Node       string    `json:"node"`
+	Version    string    `json:"version"`
+	Digest     string    `json:"digest"`
+	Health     string    `json:"health"`
+	Ports      []string  `json:"ports"`
+	BackedUp   bool      `json:"has_backup"`
+	LastBackup time.Time `json:"last_backup,omitzero"`
+}
+
+// Survey looks once, without a monitor. With the names of some Apps, it looks only at their owners, and also asks their pages.
+func Survey(ctx context.Context, server *incus.Client, lockProject string, apps ...string) (Overview, error) {
+	settings := backup.Settings{Project: server.Project(), LockProject: lockProject}
+	m := New(backup.Secrets{Settings: settings}, Env{Incus: server, Clock: retry.SystemClock{}, Log: log.New(io.Discard, "", 0)})
+	m.ledger = LedgerOf(nil)
+	p, err := m.readProject(ctx)
+	if err != nil {
+		return Overview{}, err
+	}
+
+	s := sight{troubles: map[string]Trouble{}, unclear: map[string]bool{}}
+	if len(apps) > 0 {
+		p = p.only(apps)
+		m.visitPages(ctx, p)
+	} else {
+		p.addMonitored(s)
+	}
+	p.nodes = m.lookAtNodes(ctx, s)
+	m.lookAtPools(ctx, p, s)
+	m.lookAtBackups(p, s)
+
+	o := Overview{Instances: []Row{}, Problems: []string{}}
+	crashes := m.findCrashes(ctx, p)
+	for _, owner := range slices.Sorted(maps.Keys(p.apps)) {
+		m.lookAtOwner(ctx, p, owner, s)
+		shared := p.rowOf(owner)
+		for _, i := range p.replicasOf(owner) {
+			row := shared.with(i)
+			row.Health = m.statusOf(ctx, p, i)
+			if crashes[i.Name] {
+				row.Health = string(crashing)
+				s.troubles[subjectOf(i)] = Trouble{Text: i.Name + " keeps crashing"}
+			}
+			o.Instances = append(o.Instances, row)
+		}
+	}
+	for _, raw := range p.Where(func(raw incus.Instance) bool { return raw.Unreachable() }) {
+		o.Instances = append(o.Instances, Row{Instance: raw.Name, Node: raw.Location, Health: string(offline), Ports: []string{}})
+	}
+
+	for _, subject := range slices.Sorted(maps.Keys(s.troubles)) {
+		o.Problems = append(o.Problems, s.troubles[subject].Text)
+	}
+	return o, ctx.Err()
+}
+
+// only leaves out the workloads that have none of some Apps.
+func (p project) only(apps []string) project {
+	kept := map[string][]inventory.App{}
+	for _, raw := range p.OfApp(apps...) {
+		kept[ownerOf(raw.Config)] = p.apps[ownerOf(raw.Config)]
+	}
+
+	p.apps = kept
+	p.Instances = p.Where(func(raw incus.Instance) bool {
+		return kept[ownerOf(raw.Config)] != nil || isOurs(raw.Config) || raw.Unreachable()
+	})
+	return p
+}
+
+// addMonitored takes from a monitor what is slow to find out, and whether it can report.
+func (p project) addMonitored(s sight) {
+	for _, raw := range p.Where(func(raw incus.Instance) bool { return raw.Running() }) {
+		ledger := LedgerOf(raw.Config)
+		for subject, t := range ledger.Open {
+			if t.Kind == pageless || t.Kind == full {
+				s.troubles[subject] = t
+			}
+		}
+		for _, text := range ledger.Complaints() {
+			s.troubles[raw.Name+text] = Trouble{Text: raw.Name + ": " + text}
+		}
+	}
+}
+
+// replicasOf returns an instance for each replica of the user's software.
+func (p project) replicasOf(owner string) (all []*inventory.Instance) {
+	for _, a := range p.apps[owner] {
+		for _, key := range a.Keys() {
+			if i := cmp.Or(a.Replicas[key].Active, a.Replicas[key].Candidate); i != nil && !isOurs(i.Config) {
+				all = append(all, i)
+			}
+		}
+	}
+	slices.SortStableFunc(all, func(a, b *inventory.Instance) int { return cmp.Compare(a.Tags.App, b.Tags.App) })
+	return all
+}
+
+// findCrashes asks the logs, because one look sees no restart.
+func (m *Monitor) findCrashes(ctx context.Context, p project) map[string]bool {
+	var (
+		guard   sync.Mutex
+		reading sync.WaitGroup
+	)
+	crashes := map[string]bool{}
+	turns := make(chan struct{}, parallelVisits)
+	for owner := range p.apps {
+		for _, i := range p.replicasOf(owner) {
+			reading.Go(func() {
+				turns <- struct{}{}
+				found, _ := logs.FindCrashes(ctx, m.Incus, i, m.Clock.Now()) // the client may not be allowed to use SFTP
+				<-turns
+
+				guard.Lock()
+				defer guard.Unlock()
+				crashes[i.Name] = found != nil && !i.Halted
+			})
+		}
+	}
+	reading.Wait()
+	return crashes
+}
+
+// rowOf returns what the rows of an owner have in common.
+func (p project) rowOf(owner string) Row {
+	names := p.backups()[owner]
+	if len(names) == 0 {
+		return Row{Name: owner}
+	}
+	agents, _ := backup.AgentsIn(p.Project, nil, names[0]) // one of a later release counts as missing
+	return Row{Name: owner, BackedUp: true, LastBackup: agents.Statuses()[owner].Good}
+}
+
+func (r Row) with(i *inventory.Instance) Row {
+	r.Service = i.Config[app.KeyService]
+	r.Instance = i.Name
+	r.Node = i.Node
+	r.Version = i.Tags.Version
+	r.Digest = i.Tags.Digest
+	r.Ports = []string{}
+	for _, port := range app.PortsOf(i.Config) {
+		r.Ports = append(r.Ports, port.String())
+	}
+	return r
+}
+
+// BackupText returns LastBackup for a table.
+func (r Row) BackupText() string {
+	if !r.BackedUp {
+		return "-"
+	}
+	return backup.When(r.LastBackup)
+}
