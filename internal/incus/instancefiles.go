@@ -41,6 +41,12 @@ func (f *InstanceFiles) Read(name string) (string, error) {
 	return string(content), err
 }
 
+// Glob returns the paths that match a pattern.
+func (f *InstanceFiles) Glob(pattern string) ([]string, error) { return f.client.Glob(pattern) }
+
+// StatFS describes the file system that has a path.
+func (f *InstanceFiles) StatFS(name string) (*sftp.StatVFS, error) { return f.client.StatVFS(name) }
+
 // Resolve returns an absolute path with all symbolic links replaced by their targets. It keeps parts that don't exist or can't be read.
 func (f *InstanceFiles) Resolve(name string) string { return ResolveLinks(name, f.link) }
 

@@ -23,6 +23,7 @@ type listener struct {
 	isDown     bool
 	refusal    string // its answer with the status 200
 	heartbeats int
+	greetings  int
 	reports    []string
 
 	process *monitor.Monitor
@@ -43,10 +44,16 @@ func (l *listener) RoundTrip(r *http.Request) (*http.Response, error) {
 		return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(l.refusal))}, nil
 	}
 
-	if r.Body == nil {
+	var text []byte
+	if r.Body != nil {
+		text, _ = io.ReadAll(r.Body) // it is in memory
+	}
+	switch {
+	case len(text) == 0:
 		l.heartbeats++
-	} else {
-		text, _ := io.ReadAll(r.Body) // it is in memory
+	case strings.HasPrefix(string(text), monitor.Greeting):
+		l.greetings++
+	default:
 		l.reports = append(l.reports, strings.Split(string(text), "\n")...)
 	}
 	return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil

@@ -35,10 +35,12 @@ func newWatchedShop(t *testing.T) *watchedShop {
 	s.servePages(when(500, func(visit) bool { return pageIsBroken.Load() }))
 	time.Sleep(time.Until(s.clock.Now())) // the server has the time of the bubble
 	o := s.runningOffsite(backuptest.NewRepository())
+	s.incus.UsedBelow = map[string]uint64{"/media": 10}
 	s.config = backedUp(s.config)
 	s.mustApply(s.config)
 
 	w := &watchedShop{shop: s, backup: o, watcher: s.monitor(), ear: &listener{world: s.world}, pageIsBroken: pageIsBroken}
+	w.agents.Receivers = w.ear
 	w.watcher.mustApply(homeMonitor)
 	w.hears()
 	return w
@@ -79,6 +81,10 @@ func TestTheMonitorReportsEachTroubleOnceAndItsEnd(t *testing.T) {
 			(*watchedShop).repair,
 		},
 		"is 95% full": {func(w *watchedShop) { w.incus.UsedSpace = 95 << 30 }, func(w *watchedShop) { w.incus.UsedSpace = 0 }},
+		"volume shop-media is 99% full, with 1.0 MiB free": {
+			func(w *watchedShop) { w.incus.UsedBelow["/media"] = 99 },
+			func(w *watchedShop) { w.incus.UsedBelow["/media"] = 80 },
+		},
 		"backup offsite of shop is overdue": {
 			func(w *watchedShop) { w.pass(72 * time.Hour) }, func(w *watchedShop) { w.must(w.backup.night()) },
 		},
@@ -138,6 +144,7 @@ func TestAReceiverThatWasDownForADayGetsEachReportOnce(t *testing.T) {
 		w.setStatus("shop-web", "Stopped")
 		w.hears()
 		w.repair()
+		w.hears()
 		w.setStatus("shop-cron", "Stopped")
 		w.hears()
 
@@ -147,7 +154,8 @@ func TestAReceiverThatWasDownForADayGetsEachReportOnce(t *testing.T) {
 		if strings.Contains(texts(said), "canary") {
 			t.Errorf("the warning has the URL:\n%s", texts(said))
 		}
-		w.watcher.mustApply(with(homeMonitor, "ping_url", "https://ping.example.net/another"))
+		moved := with(homeMonitor, "ping_url", "https://ping.example.net/another")
+		warns(t, w.watcher.apply(moved), "Greeting failed", "ping_url", "connection refused")
 
 		w.ear.isDown = false
 		w.ear.refusal = "OK (rate limited)"
@@ -156,8 +164,11 @@ func TestAReceiverThatWasDownForADayGetsEachReportOnce(t *testing.T) {
 		w.hears("shop-web is stopped", "RESOLVED", "shop-cron is stopped")
 		w.hears()
 
-		w.watcher.mustApply(with(homeMonitor, "notify_url", "https://ntfy.example.net/home"))
+		w.watcher.mustApply(with(moved, "notify_url", "https://ntfy.example.net/home"))
 		w.hears("shop-cron is stopped") // only the new receiver
+		if w.ear.greetings != 3 {
+			t.Errorf("three URLs have got %d greetings", w.ear.greetings)
+		}
 	})
 }
 
@@ -178,6 +189,9 @@ func TestAMonitorIsRepairedAndLeavesNothing(t *testing.T) {
 		w := newWatchedShop(t)
 		w.watcher.mustBeSettled(homeMonitor)
 		says(t, w.watcher.validate(with(homeMonitor, "ping_url", "ping.example.net")), "Invalid monitor", "https://")
+		for _, password := range []string{"a#b", "1#b", "a/b", "a?b", "a%", "a b"} {
+			says(t, w.watcher.validate(with(homeMonitor, "notify_url", "https://me:"+password+"@ntfy.example.net/home")), "Invalid monitor", "# as %23")
+		}
 
 		w.setStatus(theMonitor, "Stopped")
 		w.mustNot("refresh", w.watcher.refresh())

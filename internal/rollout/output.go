@@ -44,7 +44,7 @@ func (e *Engine) NoteTroubles(ctx context.Context, seen inventory.App) {
 		if i.Crashing || !i.Running() { // a plan tells only of the crashes
 			continue
 		}
-		i.Sick = e.Instances().Health(ctx, incus.Instance{Name: i.Name, Status: i.Status, Config: i.Config}).Status == launcher.Unhealthy
+		i.Sick = e.healthOf(ctx, incus.Instance{Name: i.Name, Status: i.Status, Config: i.Config}).Status == launcher.Unhealthy
 	}
 }
 

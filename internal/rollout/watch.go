@@ -10,6 +10,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
@@ -145,7 +146,7 @@ func (e *Engine) sickness(ctx context.Context, seen inventory.App) (all app.Warn
 		if !raw.Running() || raw.Config[app.KeyPhase] != string(app.Active) {
 			continue
 		}
-		found := e.Instances().Health(ctx, raw)
+		found := e.healthOf(ctx, raw)
 		if found.Status != launcher.Unhealthy {
 			continue
 		}
@@ -154,4 +155,12 @@ func (e *Engine) sickness(ctx context.Context, seen inventory.App) (all app.Warn
 		all = append(all, app.Warning{Title: notHealthy, Text: text})
 	}
 	return all
+}
+
+// healthOf counts an instance as unhealthy while its program can't start.
+func (e *Engine) healthOf(ctx context.Context, raw incus.Instance) launcher.Health {
+	if lack, err := e.Instances().Lack(ctx, raw); err == nil && lack != "" {
+		return launcher.Health{Status: launcher.Unhealthy, Output: "it waits for its " + lack}
+	}
+	return e.Instances().Health(ctx, raw)
 }

@@ -174,13 +174,14 @@ var tables = []table{
 	// Who may reach whom.
 	{path: "internal/server/volume/name_test.go", rules: []string{"name.go NamesOf"}},
 	{path: "internal/server/network/allocate_test.go", rules: []string{"allocate.go keepsVacant claims"}},
+	{path: "internal/guest/launcher/nat/nat_test.go", rules: []string{"nat.go leadsTo Judge isAstray covers"}},
 	{path: "internal/server/network/surplus_test.go", rules: []string{"surplus.go"}},
 	{path: "internal/stack/deploy/stack_test.go", rules: []string{"stack.go layoutAfter"}},
 	{
 		path: "internal/server/network/firewall_test.go",
 		rules: []string{
 			"firewall.go isOfMembers openTo openTunnel attached addressesOf hasHidden guards has admit rules destinationOf", "segment.go namesFor config",
-			"hub.go acl", "roster.go entryOf assignHubs sharedNetworks", "connect.go neighboursOf",
+			"hub.go acl", "roster.go entryOf assignHubs sharedNetworks", "connect.go neighboursOf editOf", "senders.go",
 		},
 		excuses: map[string]string{
 			`admit: !f.has(other) is false`:       "rules asks the same",

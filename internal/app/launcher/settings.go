@@ -52,6 +52,8 @@ type Settings struct {
 	Server []string `json:"server,omitempty"`
 	// AwaitsAddress is set if Incus starts the instance before DHCP has answered.
 	AwaitsAddress bool `json:"awaits_address,omitempty"`
+	// AwaitsDevices is set if the instance has devices with AwaitedKey.
+	AwaitsDevices bool `json:"awaits_devices,omitempty"`
 	// Check is the command of the health check. It is set with LendsWhenHealthy.
 	Check []string `json:"check,omitempty"`
 	// Watched gives the instance a second process, which follows its Watch and keeps its log short. The next two are for that.

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -71,7 +72,7 @@ func load() (s backup.Secrets, client *incus.Client, err error) {
 func runMonitor(s backup.Secrets, client *incus.Client) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	env := monitor.Env{Incus: client, Clock: retry.SystemClock{}, Web: http.DefaultTransport, Log: log.Default()}
+	env := monitor.Env{Incus: client, Clock: retry.SystemClock{}, Web: monitor.NewTransport(), Lookup: net.DefaultResolver.LookupHost, Log: log.Default()}
 	return monitor.New(s, env).Command(ctx, os.Args[1:], os.Stdout)
 }
 

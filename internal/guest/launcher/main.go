@@ -12,8 +12,10 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"path"
 	"runtime"
 	"strconv"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -53,6 +55,8 @@ func main() {
 func run(arguments []string) error {
 	s, known := launcher.Parse(os.Getenv(launcher.Variable))
 	switch {
+	case len(arguments) == 1 && strings.HasPrefix(path.Base(os.Args[0]), launcher.NATCleaner):
+		return cleanNAT(arguments[0])
 	case len(arguments) > 1 && os.Getpid() == 1 && (arguments[0] == asInit || arguments[0] == asDaemonInit):
 		return runAsInit(arguments[1:], arguments[0] == asDaemonInit)
 	case len(arguments) > 0 && arguments[0] == launcher.Logs:
@@ -103,6 +107,11 @@ func start(s launcher.Settings) error {
 	pace()
 	if os.Getuid() == 0 { // a restricted project starts the launcher as the user
 		if err := errors.Join(misplaced, prepareNetwork(s), prepareFiles(s)); err != nil {
+			return err
+		}
+	}
+	if s.AwaitsDevices {
+		if err := awaitDevices(); err != nil {
 			return err
 		}
 	}

@@ -4,6 +4,7 @@ package main
 
 import (
 	"encoding/binary"
+	"iter"
 	"slices"
 	"syscall"
 
@@ -58,52 +59,72 @@ func send(protocol int, messages ...[]byte) error {
 
 // dump asks the kernel for a list, and returns the body of each entry.
 func dump(protocol int, kind uint16, request []byte) (entries [][]byte, err error) {
+	err = dumpEach(protocol, kind, request, func(entry []byte) { entries = append(entries, entry) })
+	return entries, err
+}
+
+// dumpEach is dump for a long list. The error is unix.EINTR if the list has changed meanwhile.
+func dumpEach(protocol int, kind uint16, request []byte, visit func(entry []byte)) error {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, protocol)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer unix.Close(fd) //nolint:errcheck // the answer has the result
 
 	header, _ := binary.Append(nil, binary.NativeEndian,
 		unix.NlMsghdr{Len: uint32(unix.SizeofNlMsghdr + len(request)), Type: kind, Flags: unix.NLM_F_REQUEST | unix.NLM_F_DUMP})
 	if _, err := unix.Write(fd, append(header, request...)); err != nil {
-		return nil, err
+		return err
 	}
 
 	buffer := make([]byte, 8<<10)
 	for {
 		size, err := unix.Read(fd, buffer)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		messages, err := syscall.ParseNetlinkMessage(buffer[:size])
 		if err != nil {
-			return nil, err
+			return err
 		}
 
 		for _, m := range messages {
-			if m.Header.Type != unix.NLMSG_DONE && m.Header.Type != unix.NLMSG_ERROR {
-				entries = append(entries, slices.Clone(m.Data))
-			} else if code := int32(binary.NativeEndian.Uint32(m.Data)); code != 0 {
-				return nil, syscall.Errno(-code)
-			} else {
-				return entries, nil
+			if m.Header.Flags&unix.NLM_F_DUMP_INTR != 0 {
+				return unix.EINTR
 			}
+			if m.Header.Type != unix.NLMSG_DONE && m.Header.Type != unix.NLMSG_ERROR {
+				visit(slices.Clone(m.Data))
+			} else if code := int32(binary.NativeEndian.Uint32(m.Data)); code != 0 {
+				return syscall.Errno(-code)
+			} else {
+				return nil
+			}
+		}
+	}
+}
+
+// eachField yields the kind and the value of each field.
+func eachField(fields []byte) iter.Seq2[uint16, []byte] {
+	return func(yield func(uint16, []byte) bool) {
+		for len(fields) >= unix.SizeofNlAttr {
+			size := int(binary.NativeEndian.Uint16(fields))
+			if size < unix.SizeofNlAttr || size > len(fields) {
+				return
+			}
+			if !yield(binary.NativeEndian.Uint16(fields[2:])&^unix.NLA_F_NESTED, fields[unix.SizeofNlAttr:size]) {
+				return
+			}
+			fields = fields[min(size+(-size&3), len(fields)):]
 		}
 	}
 }
 
 // findField returns the value of a field; nil if it is missing.
 func findField(fields []byte, kind uint16) []byte {
-	for len(fields) >= unix.SizeofNlAttr {
-		size := int(binary.NativeEndian.Uint16(fields))
-		if size < unix.SizeofNlAttr || size > len(fields) {
-			return nil
+	for found, value := range eachField(fields) {
+		if found == kind {
+			return value
 		}
-		if binary.NativeEndian.Uint16(fields[2:]) == kind {
-			return fields[unix.SizeofNlAttr:size]
-		}
-		fields = fields[min(size+(-size&3), len(fields)):]
 	}
 	return nil
 }

@@ -27,11 +27,9 @@ func ownAddresses() (all []netip.Addr) {
 		all = append(all, first)
 	}
 
-	addresses, _ := net.InterfaceAddrs()
-	for _, address := range addresses {
-		prefix, _ := netip.ParsePrefix(address.String())
-		if prefix.Addr().IsGlobalUnicast() && !slices.Contains(all, prefix.Addr()) {
-			all = append(all, prefix.Addr())
+	for _, address := range globalAddresses() {
+		if !slices.Contains(all, address) {
+			all = append(all, address)
 		}
 	}
 	return all

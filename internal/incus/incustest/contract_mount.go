@@ -39,4 +39,11 @@ func (c *contract) volumeBelowMapped() {
 	}
 	same(c, "the volume is mounted", parents["/outer/inner"] != "", true)
 	same(c, "the parent of the hidden volume", parents["/outer/inner"], parents["/outer"])
+
+	inside, err := c.Client.OpenInstanceFiles(c.ctx, name)
+	c.must(err)
+	defer inside.Close()
+	space, err := inside.StatFS("/outer")
+	c.must(err)
+	same(c, "the volume has free space", space.FreeSpace() > 0, true)
 }

@@ -32,6 +32,8 @@ const (
 type Server struct {
 	// UsedSpace is what each pool reports as used, of 100 GiB.
 	UsedSpace uint64
+	// UsedBelow is the percentage that is used of the disk at a path of each instance. Other paths are on the pool.
+	UsedBelow map[string]uint64
 	// CutOff is a member whose links hear no others.
 	CutOff string
 	// OpenRequests is what the launcher of each instance reports at the end of a drain.

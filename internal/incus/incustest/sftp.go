@@ -115,6 +115,17 @@ func (sftpReply) Filewrite(*sftp.Request) (io.WriterAt, error) { return nil, err
 // Filecmd implements sftp.FileCmder.
 func (sftpReply) Filecmd(*sftp.Request) error { return errReadOnly }
 
+// StatVFS implements sftp.StatVFSFileCmder.
+func (u sftpReply) StatVFS(request *sftp.Request) (*sftp.StatVFS, error) {
+	u.s.mu.Lock()
+	defer u.s.mu.Unlock()
+	if used, has := u.s.UsedBelow[request.Filepath]; has {
+		return &sftp.StatVFS{Frsize: 1 << 20, Blocks: 100, Bfree: 100 - used, Bavail: 100 - used}, nil
+	}
+	free := 100 - u.s.UsedSpace>>30
+	return &sftp.StatVFS{Frsize: 1 << 30, Blocks: 100, Bfree: free, Bavail: free}, nil
+}
+
 // Filelist implements sftp.FileLister.
 func (u sftpReply) Filelist(request *sftp.Request) (sftp.ListerAt, error) {
 	u.s.mu.Lock()

@@ -5,10 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/guest/agent/monitor"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -23,6 +27,7 @@ type Monitor struct {
 	Name               string
 	App                renderer.App // only what the user writes
 	PingURL, NotifyURL string
+	NewURLs            []string // the arguments whose URLs get a greeting
 }
 
 // Unreachable is the state of a monitor whose node is offline or evacuated.
@@ -123,7 +128,41 @@ func (m Monitor) Apply(ctx context.Context) (warnings app.Warnings, err error) {
 	}
 
 	result, err := m.Engine.Apply(ctx, want)
-	return slices.DeleteFunc(result.Warnings, func(w app.Warning) bool { return w.OfImage }), err
+	warnings = slices.DeleteFunc(result.Warnings, func(w app.Warning) bool { return w.OfImage })
+	if err != nil {
+		return warnings, err
+	}
+
+	complaints, unknown := m.awaitGreetings(ctx)
+	if unknown != nil {
+		complaints = []string{fmt.Sprint("could not tell whether its receivers answer: ", unknown)}
+	}
+	for _, text := range complaints {
+		warnings = append(warnings, app.Warningf("Greeting failed", "%s. The monitor runs and keeps trying, but you may not hear of a problem. "+
+			"Check the URL, and the network of the monitor. `incus exec %s -- status` shows whether it still fails.", text, m.Instance()))
+	}
+	return warnings, nil
+}
+
+// awaitGreetings returns why the receivers of a new monitor have got no greeting.
+func (m Monitor) awaitGreetings(ctx context.Context) (complaints []string, err error) {
+	ctx, stop := context.WithTimeout(ctx, 2*time.Minute)
+	defer stop()
+	result, err := m.Engine.Incus.ExecInstance(ctx, m.Instance(), incus.ExecPost{Command: []string{monitor.Program, monitor.Greeted}})
+	if err != nil {
+		return nil, err
+	}
+	if result.ExitCode != 0 {
+		return nil, errors.New(strings.TrimSpace(string(result.Stderr)))
+	}
+
+	raw, _, err := m.Engine.Incus.GetInstance(ctx, m.Instance())
+	if err != nil {
+		return nil, err
+	}
+	ledger := monitor.LedgerOf(raw.Config)
+	maps.DeleteFunc(ledger.Outboxes, func(_ string, box *monitor.Outbox) bool { return box == nil || box.Greeted })
+	return ledger.Complaints(), nil
 }
 
 // prepare returns the request for a new monitor. That starts last and stops first, so that a reboot is no trouble.
@@ -134,6 +173,7 @@ func (m Monitor) prepare(ctx context.Context, s site) (plan.Request, error) {
 	}
 	secrets.PingURL = m.PingURL
 	secrets.NotifyURL = m.NotifyURL
+	secrets.NewURLs = m.NewURLs
 
 	a := m.App
 	a.Description = monitor.Description(m.Name)

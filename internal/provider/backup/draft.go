@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"net/url"
 	gopath "path"
 	"regexp"
 	"slices"
@@ -58,8 +57,8 @@ func readArguments(m *model) *draft {
 		d.checkRepository(m)
 	}
 	d.PingURL = m.PingURL.ValueString()
-	if u, err := url.Parse(d.PingURL); argument.Written(m.PingURL) && (err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https")) {
-		d.refuse("ping_url", "ping_url must be a URL that begins with http:// or https://.")
+	if problem := argument.URLProblem(d.PingURL); argument.Written(m.PingURL) && problem != "" {
+		d.refuse("ping_url", "ping_url %s", problem)
 	}
 	d.App.Network, d.App.Profiles = m.Network.ValueString(), d.List("profiles", m.Profiles)
 	if !m.Image.IsNull() {

@@ -104,9 +104,14 @@ func (r *Resource) Update(ctx context.Context, req resource.UpdateRequest, resp 
 }
 
 func (r *Resource) apply(ctx context.Context, verb string, planned tfsdk.Plan, state *tfsdk.State, id *tfsdk.ResourceIdentity) diag.Diagnostics {
-	var next model
+	var prior, next model
 	unread := planned.Get(ctx, &next)
+	if !state.Raw.IsNull() {
+		unread.Append(state.Get(ctx, &prior)...)
+	}
 	m, problems := readArguments(&next)
+	m.NewURLs = next.newURLs(prior)
+
 	bounded, stop, diags := r.Begin(ctx, verb, types.StringNull(), next.limits())
 	defer stop()
 	diags = slices.Concat(diags, unread, problems)

@@ -36,6 +36,17 @@ type model struct {
 
 func (m *model) limits() workload.TimeLimits { return workload.TimeLimits{Timeouts: m.Timeouts} }
 
+// newURLs returns the arguments that have got another URL.
+func (m *model) newURLs(prior model) (names []string) {
+	if !m.PingURL.IsNull() && !m.PingURL.Equal(prior.PingURL) {
+		names = append(names, "ping_url")
+	}
+	if !m.NotifyURL.IsNull() && !m.NotifyURL.Equal(prior.NotifyURL) {
+		names = append(names, "notify_url")
+	}
+	return names
+}
+
 // Schema implements resource.Resource.
 func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *resource.SchemaResponse) {
 	text := func(description string) schema.Attribute {
@@ -101,10 +112,8 @@ func readArguments(m *model) (install.Monitor, diag.Diagnostics) {
 const invalid = "Invalid monitor"
 
 func readURL(r *argument.Reader, name string, value types.String) string {
-	address, err := url.Parse(value.ValueString())
-	isWeb := err == nil && address.Host != "" && (address.Scheme == "http" || address.Scheme == "https")
-	if argument.Written(value) && !isWeb {
-		r.Refuse(path.Root(name), invalid, "%s must be a URL that begins with http:// or https://.", name)
+	if problem := argument.URLProblem(value.ValueString()); argument.Written(value) && problem != "" {
+		r.Refuse(path.Root(name), invalid, "%s %s", name, problem)
 	}
 	return value.ValueString()
 }

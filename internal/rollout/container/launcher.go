@@ -92,6 +92,7 @@ func (s *Setup) settings(spec renderer.Spec) launcher.Settings {
 	}
 	s.completeMode(spec, &l)
 	s.addWatcher(spec, &l)
+	l.AwaitsDevices = slices.ContainsFunc(slices.Collect(maps.Values(spec.Devices)), isPlugged)
 	l.Daemon = l.Init && c.Init && !s.App.IsService()
 	if c.User == "" { // otherwise the launcher looks them up
 		l.Groups = slices.Concat(l.Groups, s.groups(spec))
@@ -201,7 +202,7 @@ func (s *Setup) launch(spec renderer.Spec, config map[string]string) []string {
 	if port, err := strconv.Atoi(configured(s.Site, spec, "linux."+lowPorts)); err == nil {
 		lines = append(lines, fmt.Sprintf("lxc.%s = %d", lowPorts, port))
 	}
-	return slices.Concat(lines, personal, s.joinLines(spec), shareLines(spec.Container.Options.Shares), jobLines(spec.Container.Options))
+	return slices.Concat(lines, personal, s.joinLines(spec), shareLines(spec.Container.Options.Shares), jobLines(spec.Container.Options), s.natLines())
 }
 
 // Files returns the files that a new container needs besides those of its spec.

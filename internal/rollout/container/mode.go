@@ -86,7 +86,7 @@ func (s *Setup) joinLines(spec renderer.Spec) []string {
 		"lxc.mount.auto =", "lxc.mount.auto = proc:rw cgroup:rw:force",
 		"lxc.mount.entry = none sys tmpfs mode=755,create=dir 0 0", "lxc.mount.entry = none sys/fs/cgroup tmpfs mode=755,create=dir 0 0",
 	}
-	for _, part := range []string{"block", "bus", "class", "dev", "devices", "kernel", "module"} {
+	for _, part := range []string{"block", "bus", "class", "dev", "devices", "fs/btrfs", "kernel", "module"} {
 		lines = append(lines, fmt.Sprintf("lxc.mount.entry = /sys/%s sys/%[1]s none rbind,ro,create=dir,optional 0 0", part))
 	}
 	return lines

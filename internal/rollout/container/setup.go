@@ -40,7 +40,8 @@ type Inputs struct {
 	Image image.Image
 	Run   string // ID of the apply
 
-	WithoutLog bool // see package logs
+	HasEndpoint bool
+	WithoutLog  bool // see package logs
 }
 
 // Setup has all that is needed to configure the new containers of an apply. A nil Setup changes nothing.
@@ -123,6 +124,7 @@ func (s *Setup) Configure(spec renderer.Spec, config map[string]string, devices 
 	s.showAdopted(devices)
 	s.networks.turnOffIPv6(config, devices)
 	s.fitHome(devices)
+	leaveToLauncher(config, devices)
 }
 
 // showAdopted adds an app.AdoptedDevice for each volume that has taken the place of a folder.

@@ -64,7 +64,12 @@ func shareLines(shares []launcher.Share) (lines []string) {
 
 // backgroundHook returns the line of raw.lxc that runs a script on the server, beside the container.
 func backgroundHook(script string) string {
-	return "lxc.hook.start-host = /bin/sh -c '(" + strings.Join(strings.Fields(script), " ") + ") </dev/null >/dev/null 2>&1 &'"
+	return startHook("(" + script + ") </dev/null >/dev/null 2>&1 &")
+}
+
+// startHook is backgroundHook for a script that ends before the container starts.
+func startHook(script string) string {
+	return "lxc.hook.start-host = /bin/sh -c '" + strings.Join(strings.Fields(script), " ") + "'"
 }
 
 func shareComment(share launcher.Share) string {

@@ -52,7 +52,7 @@ func (c *Checker) launched(ctx context.Context, s *Subject) error {
 		return nil
 	case text == launcher.WaitsForNetwork:
 		return errors.New("it waits for its network")
-	case strings.HasPrefix(text, launcher.WaitsForShare):
+	case strings.HasPrefix(text, launcher.WaitsForShare), strings.HasPrefix(text, launcher.WaitsForDevice):
 		return errors.New("it waits for its " + text)
 	}
 	return ErrRestarting

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
 // udpAdvice is keyed by whether stable_name would change the App's strategy to Recreate.
@@ -18,8 +20,7 @@ var udpAdvice = map[bool]string{
 // earlier apply, and about UDP clients that the update cuts off.
 func (p Plan) Warnings() app.Warnings {
 	all := slices.Clone(p.staying)
-	// The kernel keeps sending a client's packets to the address that it first chose, and Incus 7.0 has no way to reset that.
-	if p.udp && p.Has(Replace) && !p.StableNames {
+	if p.udp && slices.ContainsFunc(p.Tasks, Task.strandsFlows) && !p.StableNames {
 		all = append(all, app.Warning{Title: "UDP clients are cut off", Text: "the new instances get new addresses. A UDP client that keeps its socket " +
 			"gets no more answers, until it opens a new socket or is silent for two minutes. " + udpAdvice[p.Class.Atomic()]})
 	}
@@ -62,4 +63,9 @@ func (p Plan) ManualChanges() app.Warnings {
 		}
 	}
 	return all
+}
+
+// strandsFlows reports whether the server's NAT may go on sending packets to an instance that is replaced.
+func (t Task) strandsFlows() bool {
+	return t.Action == Replace && t.Current != nil && !strings.Contains(t.Current.Config[renderer.SignalKey], launcher.NATCleaner)
 }

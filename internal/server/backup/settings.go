@@ -53,6 +53,7 @@ type Secrets struct {
 	Files       map[string]string `json:"files"` // digests of the secret files as they were written; nil for an agent of b3915cf7
 	PingURL     string            `json:"ping_url,omitempty"`
 	NotifyURL   string            `json:"notify_url,omitempty"` // only for a monitor
+	NewURLs     []string          `json:"new_urls,omitempty"`   // the arguments of a monitor whose URLs its predecessor lacked
 	Certificate string            `json:"certificate"`
 	Key         string            `json:"key"`
 	MustExist   bool              `json:"must_exist,omitempty"` // an earlier agent has had this repository

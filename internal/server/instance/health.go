@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -37,4 +38,20 @@ func (c *Client) Health(ctx context.Context, raw incus.Instance) launcher.Health
 		return launcher.Health{Status: launcher.Unknown}
 	}
 	return found
+}
+
+// Lack returns the device or the share for which a running instance holds its program back, as launcher.Waiting has it; empty for none.
+func (c *Client) Lack(ctx context.Context, raw incus.Instance) (string, error) {
+	settings, _ := launcher.Parse(raw.Config[launcher.Key])
+	if mayWait := settings.AwaitsDevices || len(settings.Shares) > 0; !mayWait || raw.Status == incus.StatusReady {
+		return "", nil
+	}
+
+	ctx, stop := context.WithTimeout(ctx, retry.CheckLimit)
+	defer stop()
+	text, _, err := c.ReadFile(ctx, raw.Name, launcher.Waiting)
+	if strings.HasPrefix(text, launcher.WaitsForDevice) || strings.HasPrefix(text, launcher.WaitsForShare) {
+		return text, nil
+	}
+	return "", err
 }

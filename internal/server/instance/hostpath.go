@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
@@ -33,7 +34,7 @@ func (c *Client) MissingHostPath(ctx context.Context, node string, config map[st
 	}
 	var names []string
 	for _, name := range slices.Sorted(maps.Keys(devices)) {
-		if source := hostPath(devices[name]); source != "" {
+		if source := RequiredPath(devices[name]); source != "" {
 			post.Devices[fmt.Sprint("check", len(names))] = map[string]string{"type": "disk", "source": source, "path": fmt.Sprint("/check/", len(names))}
 			names = append(names, name)
 		} else if d := devices[name]; d["type"] == "disk" && d["path"] == "/" {
@@ -51,7 +52,7 @@ func (c *Client) MissingHostPath(ctx context.Context, node string, config map[st
 		err = c.Discard(ctx, post.Name)
 	}
 	for n, name := range names {
-		if path := hostPath(devices[name]); err != nil && strings.Contains(err.Error(), fmt.Sprintf("Missing source path %q for disk \"check%d\"", path, n)) {
+		if path := RequiredPath(devices[name]); err != nil && strings.Contains(err.Error(), fmt.Sprintf("Missing source path %q for disk \"check%d\"", path, n)) {
 			return name, path
 		}
 	}
@@ -64,8 +65,13 @@ func (c *Client) MissingHostPath(ctx context.Context, node string, config map[st
 func (c *Client) ExcuseMissingPaths(ctx context.Context, node string, i *inventory.Instance, config map[string]string, next map[string]map[string]string,
 ) ([]string, error) {
 	unchecked := maps.Clone(i.Devices)
+	for name, device := range unchecked {
+		if device[launcher.AwaitedKey] != "" {
+			unchecked[name] = app.AsWritten(device)
+		}
+	}
 	maps.DeleteFunc(unchecked, func(name string, d map[string]string) bool {
-		return hostPath(d) != "" && hostPath(d) == hostPath(next[name])
+		return RequiredPath(d) != "" && RequiredPath(d) == RequiredPath(next[name])
 	})
 	optional := map[string]map[string]string{}
 	for {
@@ -90,8 +96,8 @@ func (c *Client) ExcuseMissingPaths(ctx context.Context, node string, i *invento
 	})
 }
 
-// hostPath returns the path of the host without which a device can't start; empty if there is none.
-func hostPath(device map[string]string) string {
+// RequiredPath returns the path of the host without which a device can't start; empty if there is none.
+func RequiredPath(device map[string]string) string {
 	switch kind := device["type"]; {
 	case device["required"] != "" && !app.IsTrue(device["required"]), app.IsTrue(device["optional"]):
 		return ""

@@ -16,6 +16,8 @@ type entry struct {
 	point      string // where it is mounted
 	kind       string // type of the file system
 	source     string
+	isReadOnly bool
+	options    string // of the file system
 }
 
 // inMemory reports whether the mount is a whole tmpfs, rather than a folder that is stored on one.
@@ -34,9 +36,13 @@ func parseTable(text string) (table, error) {
 	for line := range strings.Lines(text) {
 		mount, filesystem, _ := strings.Cut(line, " - ")
 		m, f := strings.Split(mount, " "), strings.Split(filesystem, " ")
-		if len(m) >= 5 && len(f) >= 2 {
-			t.entries = append(t.entries, entry{id: m[0], parent: m[1], root: m[3], point: unescape.Replace(m[4]), kind: f[0], source: f[1]})
+		if len(m) < 6 || len(f) < 3 {
+			continue
 		}
+		t.entries = append(t.entries, entry{
+			id: m[0], parent: m[1], root: m[3], point: unescape.Replace(m[4]), isReadOnly: strings.HasPrefix(m[5], "ro"),
+			kind: f[0], source: f[1], options: f[2],
+		})
 	}
 	n := slices.IndexFunc(t.entries, func(e entry) bool { return e.point == "/" })
 	if n < 0 {

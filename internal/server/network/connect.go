@@ -9,6 +9,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
@@ -74,7 +75,7 @@ func (n Network) Matches(ctx context.Context, server Incus, l Layout, states inv
 	}
 
 	for _, s := range v.own {
-		acl, _, err := firewall{s, server, v.list}.next(ctx, s.openTo(v.neighboursOf(s, nil).peers))
+		acl, _, err := firewall{s, server, v.list}.next(ctx, v.editOf(s, false))
 		if err != nil || acl != nil {
 			return false, err
 		}
@@ -266,7 +267,22 @@ func (v view) writeRules(ctx context.Context, s segment) error {
 	if s.Type != "bridge" {
 		return nil
 	}
-	return firewall{s, v.server, v.list}.update(ctx, s.openTo(v.neighboursOf(s, nil).peers))
+
+	nodes, err := fleet.Read(ctx, v.server)
+	if err != nil {
+		return err
+	}
+	return firewall{s, v.server, v.list}.update(ctx, v.editOf(s, len(nodes.Offline()) == 0)) // Incus changes no ACL while a node is offline
+}
+
+// editOf returns the edit of a bridge's own ACL. One of an earlier release doesn't check senders, and is right as it is unless upgrades is set.
+func (v view) editOf(s segment, upgrades bool) func(*incus.NetworkACL) {
+	return func(acl *incus.NetworkACL) {
+		s.openTo(v.neighboursOf(s, nil).peers)(acl)
+		if upgrades || slices.ContainsFunc(acl.Egress, isSendersRule) {
+			s.checkSenders(acl)
+		}
+	}
 }
 
 // deleteUnused also deletes the ACLs that an interrupted apply has left without a bridge.

@@ -174,12 +174,51 @@ func TestWhichBridgesReachEachOther(t *testing.T) {
 	}
 }
 
-func TestOpenBridgeHasNoRulesForWhatLeaves(t *testing.T) {
+func TestOpenBridgeNeedsNoRulesToReachItsPeers(t *testing.T) {
 	s := bridge(1, "shop", "db", Access{}, "proxy")
 	s.Link = &Link{Nodes: map[string]LinkNode{"m2": {Endpoint: netip.MustParseAddr("192.0.2.2")}}}
 	peers := []segment{bridge(2, "proxy", "caddy", Access{}, "proxy"), bridge(3, "shop", "web", Access{}, "proxy")}
 	if acl := aclOf(t, s, peers, nil, nil); len(acl.Egress) > 0 {
 		t.Errorf("got %+v", acl.Egress)
+	}
+}
+
+func TestABridgeLetsOutOnlyItsOwnAddresses(t *testing.T) {
+	for _, c := range []struct {
+		routes, from, to string
+		passes           bool
+	}{
+		{"", "10.0.1.9", "10.0.2.9", true},
+		{"", "10.0.2.0", "10.0.2.9", false},
+		{"", "10.0.0.255", "192.0.2.9", false},
+		{"", "192.0.2.9", "10.0.1.1", false},
+		{"", "192.0.2.9", "10.0.1.8", true}, // from one replica to another
+		{"10.8.0.0/24, 9.0.0.0/8", "10.8.0.2", "192.0.2.9", true},
+		{"10.8.0.0/24, 9.0.0.0/8", "9.0.0.2", "192.0.2.9", true},
+		{"10.8.0.0/24, 9.0.0.0/8", "10.0.2.8", "10.0.2.9", false},
+		{"0.0.0.0/0", "10.0.2.8", "10.0.2.9", true},
+	} {
+		s := bridge(1, "shop", "db", Access{})
+		var acl incus.NetworkACL
+		viewOf(s).editOf(s, true)(&acl)
+		s.Config["ipv4.routes"] = c.routes
+		viewOf(s).editOf(s, false)(&acl)
+
+		isDropped := slices.ContainsFunc(acl.Egress, func(rule incus.NetworkACLRule) bool {
+			return rule.Action == "drop" && has(rule.Source, netip.MustParseAddr(c.from)) && has(rule.Destination, netip.MustParseAddr(c.to))
+		})
+		if isDropped == c.passes {
+			t.Errorf("%+v: the rules are %+v", c, acl.Egress)
+		}
+	}
+
+	var acl incus.NetworkACL
+	s := bridge(1, "shop", "db", Access{})
+	viewOf(s).editOf(s, false)(&acl)
+	s.Config["ipv4.address"] = "none"
+	viewOf(s).editOf(s, true)(&acl)
+	if len(acl.Egress) > 0 {
+		t.Errorf("a bridge of an earlier release, or one without addresses, gets %+v", acl.Egress)
 	}
 }
 

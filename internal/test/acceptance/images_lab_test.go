@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -191,7 +192,7 @@ func TestOfficialImages(t *testing.T) {
 					row = append(row, fmt.Sprintf("%s %.1f s", what, time.Since(began).Seconds()))
 					return
 				}
-				requests := load.Start(t.Context(), "http://"+s.listen+cmp.Or(o.path, "/"), 2)
+				requests := load.StartFrom(t.Context(), new(net.Dialer).DialContext, "http://"+s.listen+cmp.Or(o.path, "/"), 2)
 				began := time.Now()
 				act()
 				took := time.Since(began)

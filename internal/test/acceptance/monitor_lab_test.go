@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -83,20 +84,44 @@ services:
   sick: *service
   resting: *service
   crashing: {<<: *service, entrypoint: [sh, -c, "[ ! -e /crash ] || { sleep 2; exit 1; }; exec service"]}
+  filling: {<<: *service, volumes: [small:/small, "${MEDIA}:/media"]}
+  radio: {<<: *service, devices: ["${STICK}:/dev/ttyUSB0"], init: true, entrypoint: [sh, -c, "while [ -c /dev/ttyUSB0 ]; do sleep 1; done; exit 1"]}
   job: {image: "example/service:1", tmpfs: [/cache], environment: {STANDIN_ENDS: 0}}
   after: {<<: *service, depends_on: {job: {condition: service_completed_successfully}}}
+volumes: {small: }
 `
+
+func homeMonitor(arguments ...string) string {
+	return "resource \"homelabops_monitor\" \"home\" {\n  name = \"home\"\n  " + strings.Join(arguments, "\n  ") + "\n}\n"
+}
 
 func TestOfficialMonitorReportsADayOfTroubles(t *testing.T) {
 	s := newStage(t)
 	box, run := s.inbox(), s.cli()
 	run.file("home/compose.yaml", troubled)
 	run.file("blog/compose.yaml", `services: {web: {image: "example/service:${TAG}", restart: always, volumes: [data:/cache]}}`+"\nvolumes: {data: }")
+	phone := s.ntfy()
+	media := serverFolder(t)
+	mustShell(t, "mount -t tmpfs -o size=8m tmpfs "+media)
+	stick := "/dev/" + s.project + "/by-id/stick" // Incus watches only the file system of /dev
+	plug := func() { mustShell(t, "mkdir -p "+path.Dir(stick)+" && ln -s /dev/full "+stick) }
+	unplug := func() { mustShell(t, "rm -f "+stick+" && sleep 1 && rm -rf /dev/"+s.project) }
+	t.Cleanup(unplug)
+	plug()
+
+	home := stack("home", "overrides = { resting = { running = false } }", `volumes = { small = { size = "64MiB" } }`,
+		fmt.Sprintf("variables = { MEDIA = %q, STICK = %q }", media, stick))
+	password := "canary-wrong"
 	config := func(tag int, more string) string {
-		return s.provider() + stack("home", "overrides = { resting = { running = false } }") + stack("blog", fmt.Sprintf("variables = { TAG = %d }", tag)) +
-			fmt.Sprintf("resource \"homelabops_monitor\" \"home\" {\n  name = \"home\"\n  ping_url = %q\n  %s\n}\n", box.url, more)
+		return s.provider() + home + stack("blog", fmt.Sprintf("variables = { TAG = %d }", tag)) +
+			homeMonitor(fmt.Sprintf("ping_url = %q", box.url), notifyURL(phone.address, password), more)
 	}
-	run.apply(config(1, ""))
+	says(t, run.applies(config(1, "")), "Greeting failed", "notify_url", "refuses the user, the password")
+	says(t, s.incus("exec", "monitor-home", "--", "status"), "could not call notify_url")
+	password = ntfyPassword
+	if out := run.applies(config(1, "")); strings.Contains(out, "Greeting failed") {
+		t.Errorf("with the right password:\n%s", out)
+	}
 	run.settled()
 
 	run.diesAt(config(2, ""), "stays? healthy", func() {})
@@ -105,12 +130,25 @@ func TestOfficialMonitorReportsADayOfTroubles(t *testing.T) {
 	s.inside("home-sick", "touch /sick")
 	s.inside("home-crashing", "touch /crash")
 	_ = s.exec(t.Context(), "home-crashing", "kill 1") // the command may die with the container
-	for _, text := range []string{"home-dead is stopped", "home-sick is unhealthy", "home-crashing keeps crashing", "blog was interrupted"} {
+	unplug()
+	s.inside("home-filling", "for n in $(seq 70); do dd if=/dev/urandom of=/small/$n bs=1M count=1 conv=fsync; done; cat /dev/zero >/media/film; true")
+	s.incus("storage", "volume", "snapshot", "create", s.Pool(), "home-small", "shared") // Incus no longer counts these bytes
+	troubles := []string{
+		"home-dead is stopped", "home-sick is unhealthy", "home-crashing keeps crashing", "blog was interrupted",
+		"home-radio waits for a device", "the disk of " + media + " is 100% full", "volume home-small is",
+	}
+	for _, text := range troubles {
 		box.gets(t, began, "PROBLEM", text)
+		phone.gets(began, "PROBLEM", text)
 	}
 	status := s.incus("exec", "monitor-home", "--", "status")
 	t.Log("\n" + status)
-	says(t, status, "home-sick", "unhealthy", "stopped (running = false)", "completed", "% used")
+	says(t, status, "home-sick", "unhealthy", "stopped (running = false)", "completed", media+": 100% used")
+	says(t, run.planned(), "waits for its device")
+
+	plug()
+	s.awaitReady("home-radio")
+	s.inside("home-filling", "rm /small/* /media/film")
 
 	t.Log("the receiver is down while all is repaired, and the monitor is replaced")
 	box.isDown.Store(true)
@@ -120,14 +158,19 @@ func TestOfficialMonitorReportsADayOfTroubles(t *testing.T) {
 	await(t, "the plan tells", func() bool { return strings.Contains(run.planned(), "Monitor can't report") })
 	box.isDown.Store(false)
 	began = time.Now()
-	for _, text := range []string{"home-dead", "home-sick", "home-crashing", "blog"} {
+	for _, text := range troubles {
 		box.gets(t, began, "RESOLVED", text)
+		phone.gets(began, "RESOLVED", text)
+	}
+	want := 1 + 2*len(troubles) // with the greeting
+	if lines, _ := phone.lines(); len(lines) != want {
+		t.Errorf("ntfy has:\n%s", strings.Join(lines, "\n"))
 	}
 
 	run.destroy()
 	box.lock.Lock()
 	defer box.lock.Unlock()
-	if all := strings.Join(box.lines, "\n"); len(box.lines) != 8 || box.heartbeats == 0 || strings.Contains(all, "canary") {
+	if all := strings.Join(box.lines, "\n"); len(box.lines) != want || box.heartbeats == 0 || strings.Contains(all, "canary") {
 		t.Errorf("%d heartbeats, and the reports:\n%s", box.heartbeats, all)
 	}
 }

@@ -26,7 +26,8 @@ import (
 
 // Agents runs the agents in the default project of one server. They have the same Repository, except after Add. No schedule runs by itself.
 type Agents struct {
-	ClonesAreCopies bool // the files of a clone are new, as in a dir pool
+	ClonesAreCopies bool              // the files of a clone are new, as in a dir pool
+	Receivers       http.RoundTripper // gets the greetings of monitors; nil takes all
 
 	repository *Repository
 	server     *incustest.Server

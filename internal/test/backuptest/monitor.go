@@ -2,12 +2,14 @@ package backuptest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"log"
 	"net/http"
+	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/guest/agent/monitor"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -27,12 +29,16 @@ func (a *Agents) Monitor(instance string, web http.RoundTripper) (*monitor.Monit
 	if err != nil {
 		return nil, err
 	}
-	return monitor.New(secrets, monitor.Env{Incus: client, Clock: a.clock, Web: web, Log: log.New(io.Discard, "", 0)}), nil
+	lookup := func(context.Context, string) ([]string, error) { return []string{"192.0.2.1"}, nil }
+	return monitor.New(secrets, monitor.Env{Incus: client, Clock: a.clock, Web: web, Lookup: lookup, Log: log.New(io.Discard, "", 0)}), nil
 }
 
 func (a *Agents) execMonitor(ctx context.Context, c incustest.Command) incus.ExecResult {
 	var output bytes.Buffer
-	m, err := a.Monitor(c.Instance, nil)
+	m, err := a.Monitor(c.Instance, cmp.Or[http.RoundTripper](a.Receivers, anyReceiver{}))
+	if err == nil && slices.Contains(c.Command, monitor.Greeted) { // as the main process has at its start
+		m.Greet(ctx)
+	}
 	if err == nil {
 		err = m.Command(ctx, c.Command[1:], &output)
 	}
@@ -40,4 +46,12 @@ func (a *Agents) execMonitor(ctx context.Context, c incustest.Command) incus.Exe
 		return incus.ExecResult{ExitCode: 1, Stderr: []byte(err.Error())}
 	}
 	return incus.ExecResult{Stdout: output.Bytes()}
+}
+
+// anyReceiver takes each request.
+type anyReceiver struct{}
+
+// RoundTrip implements http.RoundTripper.
+func (anyReceiver) RoundTrip(*http.Request) (*http.Response, error) {
+	return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
@@ -21,9 +20,10 @@ type Ledger struct {
 	Outboxes map[string]*Outbox `json:"outboxes,omitempty"` // by the argument of the receiver
 
 	suspected map[string]Trouble // seen, but not yet for long enough
+	ended     map[string]Trouble // within longQuiet
 }
 
-// Trouble is what is wrong with a subject: a replica, an update, a node, a pool, a backup or Incus.
+// Trouble is what is wrong with a subject: a replica, an update, a node, a pool, a disk, a backup or Incus.
 type Trouble struct {
 	Kind  kind      `json:"kind"`
 	Text  string    `json:"text"`
@@ -34,8 +34,13 @@ type Trouble struct {
 	Calm time.Duration `json:"calm,omitempty"`
 	// Port is that of a broken page.
 	Port int `json:"port,omitempty"`
+	// Told has the other kinds that were reported since the subject was last well.
+	Told []kind `json:"told,omitempty"`
+	// Relapses counts how often it has come back soon after its end.
+	Relapses int `json:"relapses,omitempty"`
 
 	grace time.Duration // how long it must last to be reported
+	gone  time.Time     // since when each look has found the subject well
 }
 
 // String returns the report of its beginning.
@@ -61,8 +66,16 @@ const (
 type Outbox struct {
 	Reports []Report `json:"reports,omitempty"`
 	Failure string   `json:"failure,omitempty"` // of the latest request
+	// Greeted is set once the URL has taken a greeting.
+	Greeted bool `json:"greeted,omitempty"`
+	// NewTo is the certificate of the monitor that was the first to have the URL.
+	NewTo string `json:"new_to,omitempty"`
+	// Addresses are those of the URL's host, for the time when no name server answers.
+	Addresses []string `json:"addresses,omitempty"`
 
-	beaten time.Time // when it last got a request
+	beaten  time.Time // when it last got a request
+	located time.Time // when its host was last looked up
+	denied  time.Time // when it last refused the password
 }
 
 // Report is the beginning or the end of a trouble.
@@ -74,7 +87,7 @@ type Report struct {
 
 // LedgerOf reads the ledger in the configuration of a monitor's instance.
 func LedgerOf(config map[string]string) *Ledger {
-	l := &Ledger{Open: map[string]Trouble{}, Outboxes: map[string]*Outbox{}, suspected: map[string]Trouble{}}
+	l := &Ledger{Open: map[string]Trouble{}, Outboxes: map[string]*Outbox{}, suspected: map[string]Trouble{}, ended: map[string]Trouble{}}
 	_ = json.Unmarshal([]byte(config[ledgerKey]), l) // a new monitor has none
 	return l
 }
@@ -82,40 +95,6 @@ func LedgerOf(config map[string]string) *Ledger {
 func (l *Ledger) text() string {
 	text, _ := json.Marshal(l) // can't fail for strings, numbers and the present time
 	return string(text)
-}
-
-// note returns the reports that follow from a look. The beginnings come first, so that a receiver doesn't turn green in between.
-func (l *Ledger) note(seen sight, now time.Time) (reports []Report) {
-	maps.DeleteFunc(l.suspected, func(subject string, t Trouble) bool { return seen.troubles[subject].Kind != t.Kind })
-
-	for _, subject := range slices.Sorted(maps.Keys(seen.troubles)) {
-		t := seen.troubles[subject]
-		if open := l.Open[subject]; open.Kind == t.Kind {
-			open.Calm = t.Calm
-			l.Open[subject] = open
-			continue
-		}
-
-		t.Since = cmp.Or(l.suspected[subject].Since, now)
-		l.suspected[subject] = t
-		if now.Sub(t.Since) < t.grace {
-			continue
-		}
-		delete(l.suspected, subject)
-		l.Open[subject] = t
-		reports = append(reports, Report{Text: t.String(), Left: len(l.Open)})
-	}
-
-	for _, subject := range slices.Sorted(maps.Keys(l.Open)) {
-		t := l.Open[subject]
-		if _, lasts := seen.troubles[subject]; lasts || seen.hides(t) {
-			continue
-		}
-		delete(l.Open, subject)
-		headline, _, _ := strings.Cut(t.Text, ". ")
-		reports = append(reports, Report{Text: fmt.Sprintf("RESOLVED at %s: %s.", backup.When(now), headline), Ends: true, Left: len(l.Open)})
-	}
-	return reports
 }
 
 // maxReports limits the note. One service that fails and recovers each three minutes fills it in a day.

@@ -1,7 +1,7 @@
 // Package monitor is the program of a homelabops_monitor. It looks at the instances of a project, and reports each trouble when it begins and when
 // it ends. It writes nothing but a note on its own instance, and listens on no port.
 //
-// sight.go finds the troubles of one moment. ledger.go decides, without I/O, which of them are news. receivers.go sends these.
+// sight.go finds the troubles of one moment. news.go decides, without I/O, which of them are news. receivers.go sends these.
 package monitor
 
 import (
@@ -28,15 +28,16 @@ const (
 	// Pause is the time between two looks.
 	Pause = 10 * time.Second
 	// lookLimit keeps a server that hangs from silencing the monitor.
-	lookLimit = 30 * time.Second
+	lookLimit = 40 * time.Second
 )
 
 // Env is what a monitor needs of its surroundings.
 type Env struct {
-	Incus *incus.Client
-	Clock retry.Clock
-	Web   http.RoundTripper // for the receivers
-	Log   *log.Logger
+	Incus  *incus.Client
+	Clock  retry.Clock
+	Web    http.RoundTripper // for the receivers; see NewTransport
+	Lookup Lookup
+	Log    *log.Logger
 }
 
 // Monitor is one process of a monitor.
@@ -50,11 +51,17 @@ type Monitor struct {
 	starts map[string]starts
 	exits  map[string]exit
 	visits map[string]*visits // by instance
+	disks  map[string]*disks  // likewise
+
+	launched map[string]time.Time // the start of each instance whose program is known to run
 }
 
 // New returns a process of the monitor that has some secrets.
 func New(secrets backup.Secrets, env Env) *Monitor {
-	return &Monitor{Secrets: secrets, Env: env, receivers: receiversOf(secrets), starts: map[string]starts{}, exits: map[string]exit{}}
+	return &Monitor{
+		Secrets: secrets, Env: env, receivers: receiversOf(secrets),
+		starts: map[string]starts{}, exits: map[string]exit{}, launched: map[string]time.Time{},
+	}
 }
 
 // Command runs a command of Program.
@@ -65,7 +72,10 @@ func (m *Monitor) Command(ctx context.Context, words []string, output io.Writer)
 	case "ready": // its health check
 		_, err := m.readProject(ctx)
 		return err
+	case Greeted:
+		return m.awaitGreetings(ctx)
 	case "serve":
+		m.Greet(ctx)
 		for {
 			m.Round(ctx)
 			if m.Clock.Sleep(ctx, Pause) != nil {
@@ -120,6 +130,12 @@ func (m *Monitor) load(self incus.Instance) {
 		}
 		for _, text := range m.ledger.Problems() { // a new receiver would get only their ends
 			m.ledger.queue(to.argument(), Report{Text: text, Left: len(m.ledger.Open)})
+		}
+	}
+
+	for _, argument := range m.NewURLs {
+		if box := m.ledger.outbox(argument); box.NewTo != m.Settings.Certificate {
+			*box = Outbox{Reports: box.Reports, NewTo: m.Settings.Certificate}
 		}
 	}
 }

@@ -20,7 +20,7 @@ import (
 const (
 	// pagePause is the time between two requests for a page. Incus starts a process for each.
 	pagePause = time.Minute
-	// pageGrace is how long a page must be broken. Meanwhile, each look asks it again.
+	// pageGrace is how long a page must be broken. Until its trouble is over, each look asks it again.
 	pageGrace = 25 * time.Second
 	// pageLimit is the time for one page, and pagesLimit that for all pages of one look.
 	pageLimit, pagesLimit = 10 * time.Second, 15 * time.Second
@@ -123,8 +123,8 @@ func (m *Monitor) visit(ctx context.Context, i *inventory.Instance, v *visits) {
 	}
 
 	_, isBroken := v.broken()
-	isNews := isBroken && m.ledger.Open[subjectOf(i)].Kind != pageless
-	if !isNews && ctx.Err() == nil {
+	isWell := !isBroken && m.ledger.Open[subjectOf(i)].Kind != pageless
+	if isWell && ctx.Err() == nil {
 		v.due = now.Add(pagePause)
 	}
 }

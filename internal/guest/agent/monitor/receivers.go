@@ -21,19 +21,33 @@ const (
 	requestLimit   = 15 * time.Second
 	// messagesAtOnce leaves time for the next look, and stays below the rate limit of ntfy.
 	messagesAtOnce = 2
+	// deniedPause follows a wrong password. ntfy 2.11 locks out an address that sends more than one in a minute.
+	deniedPause = 90 * time.Second
 )
 
 // message is one request. Without a text, it is a heartbeat.
 type message struct {
 	text    string
-	alarm   bool // troubles have begun
+	title   title
 	allWell bool // no trouble is open
 }
+
+// title is what a message is about.
+type title string
+
+const (
+	hello  title = "hello"
+	alarm  title = "problem"
+	relief title = "resolved"
+)
+
+var errDenied = errors.New("it refuses the user, the password or the token")
 
 // receiver is a service that tells the user.
 type receiver interface {
 	// argument returns the argument of the resource that has its URL.
 	argument() string
+	host() string
 	// request returns nil if the receiver has no use for a message.
 	request(message) *http.Request
 }
@@ -73,6 +87,8 @@ type healthchecks struct{ address *url.URL }
 
 func (healthchecks) argument() string { return "ping_url" }
 
+func (h healthchecks) host() string { return h.address.Hostname() }
+
 func (h healthchecks) request(m message) *http.Request {
 	if m.allWell {
 		return newRequest(h.address, m.text)
@@ -84,6 +100,8 @@ func (h healthchecks) request(m message) *http.Request {
 type uptimeKuma struct{ address *url.URL }
 
 func (uptimeKuma) argument() string { return "ping_url" }
+
+func (k uptimeKuma) host() string { return k.address.Hostname() }
 
 func (k uptimeKuma) request(m message) *http.Request {
 	query := k.address.Query() // the URL that it shows has both keys already
@@ -107,15 +125,16 @@ type ntfy struct {
 
 func (ntfy) argument() string { return "notify_url" }
 
+func (n ntfy) host() string { return n.topic.Hostname() }
+
 func (n ntfy) request(m message) *http.Request {
 	if m.text == "" {
 		return nil
 	}
 
 	r := newRequest(n.topic, m.text)
-	r.Header.Set("Title", n.monitor+": resolved")
-	if m.alarm {
-		r.Header.Set("Title", n.monitor+": problem")
+	r.Header.Set("Title", n.monitor+": "+string(m.title))
+	if m.title == alarm {
 		r.Header.Set("Priority", "high")
 	}
 	return r
@@ -124,6 +143,11 @@ func (n ntfy) request(m message) *http.Request {
 // deliver sends the reports that wait, in their order, or else a heartbeat. After an error, the next round tries again.
 func (m *Monitor) deliver(ctx context.Context, to receiver) {
 	box := m.ledger.outbox(to.argument())
+	m.locate(ctx, to)
+	if m.Clock.Now().Sub(box.denied) < deniedPause || !m.greet(ctx, to) {
+		return
+	}
+
 	isDue := m.Clock.Now().Sub(box.beaten) >= heartbeatPause-Pause
 	if len(box.Reports) == 0 && isDue {
 		m.send(ctx, to, message{allWell: len(m.ledger.Open) == 0}, 0)
@@ -137,7 +161,11 @@ func (m *Monitor) deliver(ctx context.Context, to receiver) {
 		}
 
 		last := reports[len(reports)-1]
-		if !m.send(ctx, to, message{text: strings.Join(lines, "\n"), alarm: !last.Ends, allWell: last.Left == 0}, len(reports)) {
+		one := message{text: strings.Join(lines, "\n"), title: alarm, allWell: last.Left == 0}
+		if last.Ends {
+			one.title = relief
+		}
+		if !m.send(ctx, to, one, len(reports)) {
 			return
 		}
 	}
@@ -152,10 +180,17 @@ func (m *Monitor) send(ctx context.Context, to receiver, one message, reports in
 	defer m.save(ctx)
 
 	box := m.ledger.outbox(to.argument())
-	if err := m.call(ctx, request); err != nil {
+	err := m.call(context.WithValue(ctx, addressesOf(to.host()), box.Addresses), request)
+	if errors.Is(err, errDenied) {
+		box.denied = m.Clock.Now()
+		box.Failure = ""
+	}
+	if err != nil {
 		box.Failure = cmp.Or(box.Failure, mask.Shorten(mask.Plain(err.Error()), 200)) // the text of a timeout has another port each time
 		return false
 	}
+
+	box.Greeted = true
 	box.Reports = box.Reports[reports:]
 	box.Failure = ""
 	box.beaten = m.Clock.Now()
@@ -176,6 +211,8 @@ func (m *Monitor) call(ctx context.Context, request *http.Request) error {
 	switch {
 	case strings.HasPrefix(string(answer), "OK ("): // as in "OK (not found)" and "OK (rate limited)" of Healthchecks
 		return fmt.Errorf("it has answered %q", answer)
+	case response.StatusCode == http.StatusUnauthorized, response.StatusCode == http.StatusForbidden:
+		return fmt.Errorf("%w (status %d)", errDenied, response.StatusCode)
 	case response.StatusCode >= http.StatusMultipleChoices:
 		return fmt.Errorf("it has answered with the status %d", response.StatusCode)
 	case response.Request != nil && response.Request.Method != request.Method: // the redirect has dropped the text

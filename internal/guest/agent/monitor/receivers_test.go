@@ -10,8 +10,8 @@ import (
 
 func TestEachReceiverGetsTheRequestsOfItsAPI(t *testing.T) {
 	heartbeat, uneasy := message{allWell: true}, message{}
-	problem := message{text: "a & b", alarm: true}
-	oneEnd, lastEnd := message{text: "a"}, message{text: "b", allWell: true}
+	problem := message{text: "a & b", title: alarm}
+	oneEnd, lastEnd := message{text: "a", title: relief}, message{text: "b", title: relief, allWell: true}
 	healthchecks := backup.Secrets{PingURL: "https://hc.example/key/slug?create=1"}
 	kuma := backup.Secrets{PingURL: "https://kuma.example/api/push/key?status=up&msg=OK&ping="}
 	ntfy := backup.Secrets{NotifyURL: "https://ntfy.example/topic?auth=key", Settings: backup.Settings{Name: "home"}}

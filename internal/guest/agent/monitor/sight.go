@@ -125,7 +125,9 @@ func (m *Monitor) look(ctx context.Context) sight {
 		s.unclear[allNodes] = s.unclear[allNodes] || raw.Unreachable()
 	}
 	p.nodes = m.lookAtNodes(ctx, s)
-	m.lookAtPools(ctx, p, s)
+	pools := m.readGauges(ctx, p, s)
+	m.lookAtPools(ctx, pools, s)
+	m.lookAtDisks(ctx, p, pools, s)
 	m.lookAtBackups(p, s)
 	m.visitPages(ctx, p)
 	for owner := range p.apps {
@@ -171,16 +173,23 @@ func (m *Monitor) lookAtNodes(ctx context.Context, s sight) map[string]app.NodeS
 	return nodes
 }
 
-// easedPercent ends the trouble of a full pool. It is below restore.FullPercent, so that a pool at the limit is reported once.
+// easedPercent ends the trouble of a full pool or disk. It is below restore.FullPercent, so that one at the limit is reported once.
 const easedPercent = restore.FullPercent - 3
 
-func (m *Monitor) lookAtPools(ctx context.Context, p project, s sight) {
-	for _, g := range m.readGauges(ctx, p, s) {
-		open, isOpen := m.ledger.Open[g.Name()]
-		switch {
-		case isOpen && g.Percent() >= easedPercent:
+func (m *Monitor) isFull(subject string, percent int) bool {
+	if _, isOpen := m.ledger.Open[subject]; isOpen {
+		return percent >= easedPercent
+	}
+	return percent >= restore.FullPercent
+}
+
+func (m *Monitor) lookAtPools(ctx context.Context, pools []restore.Gauge, s sight) {
+	for _, g := range pools {
+		switch open, isOpen := m.ledger.Open[g.Name()]; {
+		case !m.isFull(g.Name(), g.Percent()):
+		case isOpen:
 			s.troubles[g.Name()] = open
-		case g.Percent() >= restore.FullPercent:
+		default:
 			s.troubles[g.Name()] = Trouble{Kind: full, Text: g.Describe(ctx, m.Incus), Scopes: []string{allPools, allNodes}}
 		}
 	}

@@ -49,9 +49,11 @@ func (m *Monitor) printStatus(ctx context.Context, output io.Writer) error {
 	}
 
 	var lines []string
-	for _, g := range m.readGauges(ctx, p, unused) {
+	pools := m.readGauges(ctx, p, unused)
+	for _, g := range pools {
 		lines = append(lines, fmt.Sprintf("%s: %d%% used", g.Name(), g.Percent()))
 	}
+	lines = append(lines, m.diskLines(ctx, p, pools)...)
 	_, err = fmt.Fprintf(output, "\n%s\n", strings.Join(slices.Concat(lines, m.ledger.Problems(), m.ledger.Complaints()), "\n"))
 	return err
 }

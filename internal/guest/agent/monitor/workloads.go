@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -100,6 +101,8 @@ func (m *Monitor) troubleOf(ctx context.Context, p project, subject string, i *i
 			t.grace = bootGrace
 		}
 		return t, true
+	case status == lacksDevice, status == lacksShare:
+		return Trouble{Kind: dead, Text: i.Name + " " + status, grace: deadGrace}, true
 	case status == string(launcher.Unhealthy):
 		return Trouble{Kind: sick, Text: i.Name + " is unhealthy"}, true
 	case status == pageBroken:
@@ -127,6 +130,9 @@ func (m *Monitor) statusOf(ctx context.Context, p project, i *inventory.Instance
 	raw := p.raw(i.Name)
 	switch {
 	case i.Running():
+		if lack := m.lackOf(ctx, raw); lack != "" {
+			return lack
+		}
 		status := m.instances().Health(ctx, raw).Status
 		if status.IsReady() && m.pageTrouble(i).Kind != "" {
 			return pageBroken
@@ -143,6 +149,32 @@ func (m *Monitor) statusOf(ctx context.Context, p project, i *inventory.Instance
 	}
 	return stopped
 }
+
+// The statuses of an instance whose launcher holds the program back.
+const (
+	lacksDevice = "waits for a device"
+	lacksShare  = "waits for a share"
+)
+
+// lackOf returns one of these statuses, or nothing.
+func (m *Monitor) lackOf(ctx context.Context, raw incus.Instance) string {
+	if m.launched[raw.Name].Equal(raw.LastUsedAt) {
+		return ""
+	}
+
+	switch lack, err := m.instances().Lack(ctx, raw); {
+	case strings.HasPrefix(lack, launcher.WaitsForDevice):
+		return lacksDevice
+	case lack != "":
+		return lacksShare
+	case err == nil && m.Clock.Now().Sub(raw.LastUsedAt) > launchLimit:
+		m.launched[raw.Name] = raw.LastUsedAt
+	}
+	return ""
+}
+
+// launchLimit is how long after its start an instance may begin to wait.
+const launchLimit = 5 * time.Minute
 
 // exit is how one start of an instance has ended.
 type exit struct {

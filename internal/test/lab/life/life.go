@@ -39,6 +39,7 @@ type memory struct {
 	heard       map[string][]Message // since the last apply that has succeeded
 	recovering  map[string]*saved
 	reported    map[string]bool // the headlines of the monitor that have not ended
+	sicknesses  int
 	missed      map[string]bool // the resources that were interrupted at the last backup
 	shrunk      map[string]bool // those of them that only the user can end
 

@@ -34,6 +34,8 @@ const (
 	monitorType = "homelabops_monitor"
 	// reportLimit is how long a report may take.
 	reportLimit = 2 * time.Minute
+	// flapLimit is how much longer the end of a third sickness may take.
+	flapLimit = 30 * time.Minute
 )
 
 func (l *life) monitorResource() []Resource {
@@ -71,6 +73,12 @@ func (l *life) trouble() bool {
 	l.settle(Command{})
 	l.listen("")
 	l.listen("") // crashes are over when an instance has run for longer than they have taken
+	if kind == Sick {
+		l.sicknesses++
+	}
+	for waited := time.Duration(0); l.sicknesses > 2 && l.reported[headline] && waited < flapLimit; waited += reportLimit {
+		l.listen("")
+	}
 	if l.reported[headline] {
 		l.t.Fatalf("the monitor has not reported the end of %q", headline)
 	}

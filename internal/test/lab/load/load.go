@@ -49,7 +49,7 @@ const timeout = 5 * time.Second
 // on another machine: Linux prefers odd ports for a socket that binds first, and even ones otherwise.
 //
 // A program that stops may reset such a connection. For 10 seconds, NAT then leads a new connection from the same port to the old instance,
-// and Incus has no call to end that. The manual states this limit under "Steps of a blue-green rollout".
+// unless that has a container image. The manual states this limit under "Clients that keep their source port".
 var ownPorts = net.Dialer{LocalAddr: &net.TCPAddr{}}
 
 // Start sends requests from several workers until Stop is called. Half of the workers open a connection for each

@@ -1,0 +1,25 @@
+package argument
+
+import (
+	"net/url"
+	"strings"
+)
+
+// URLProblem completes a sentence about an argument that is no URL of a web server. It never quotes the URL, which may be a secret.
+func URLProblem(text string) string {
+	scheme, rest, _ := strings.Cut(strings.ToLower(text), "://")
+	if scheme != "http" && scheme != "https" {
+		return "must be a URL that begins with http:// or https://."
+	}
+
+	address, err := url.Parse(text)
+	isCutShort := err == nil && strings.Contains(address.Fragment, "@")
+	switch {
+	case isCutShort, err != nil && strings.Contains(rest, "@"):
+		return `is not a valid URL. In a user or a password, write # as %23, / as %2F, ? as %3F, % as %25 and a space as %20. ` +
+			`This does it for all characters: replace(urlencode(var.password), "+", "%20")`
+	case err != nil || address.Host == "":
+		return "is not a valid URL. Check its host and its port, and that it has no space or line break."
+	}
+	return ""
+}

@@ -1,0 +1,37 @@
+package container
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+)
+
+// cleanNAT runs the launcher on the server, as launcher.NATCleaner. The container can change that file, so only a private copy with the right
+// digest runs. The copy is in the pool, because other folders may be mounted with noexec.
+//
+// The hook opens the file before the container runs, which could put a link in its place. It also works with the programs of BusyBox.
+const cleanNAT = `PATH=` + renderer.ServerPath + `;
+	root=${LXC_ROOTFS_PATH#dir:};
+	file=$root` + launcher.Path + `;
+	run() {
+		copy=$(mktemp "${root%/containers/*}/` + launcher.NATCleaner + `.XXXXXX") || return;
+		head -c SIZE <&3 >"$copy" && echo "DIGEST *$copy" | sha256sum -c >/dev/null && chmod 500 "$copy" && env -i "$copy" $LXC_PID;
+		rm -f "$copy";
+	};
+	[ -f "$file" ] && [ ! -h "$file" ] || exit 0;
+	exec 3<"$file" </dev/null >/dev/null 2>&1;
+	(said=$(run 2>&1); [ -z "$said" ] || printf "could not clean the NAT of the server: %s\n" "$said" >>"$LXC_CONSOLE_LOGPATH") &`
+
+// natLines returns the lines of raw.lxc for an instance that clients reach through the server's NAT.
+func (s *Setup) natLines() []string {
+	if len(s.App.Ports) == 0 && !s.HasEndpoint {
+		return nil
+	}
+
+	values := strings.NewReplacer("SIZE", strconv.Itoa(len(s.launcher)), "DIGEST", fmt.Sprintf("%x", sha256.Sum256([]byte(s.launcher))))
+	return []string{startHook(values.Replace(cleanNAT))}
+}
