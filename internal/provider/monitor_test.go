@@ -122,8 +122,11 @@ func TestTheMonitorIsQuietAboutWhatTheUserDoes(t *testing.T) {
 		w.hears()
 		w.mustApply(with(w.tag("1.1.0"), "overrides", values{"web": values{"running": false}}))
 		w.hears()
+		w.incus.UsedBelow["/media"] = 99
+		w.hears("volume shop-media")
 		w.mustApply(halted(w.tag("1.1.0")))
-		w.hears()
+		w.hears("RESOLVED") // nothing writes there any more
+		w.incus.UsedBelow["/media"] = 10
 		w.mustApply(w.tag("1.1.0"))
 		w.must(w.incus.Reboot())
 		w.hears()
@@ -189,7 +192,7 @@ func TestAMonitorIsRepairedAndLeavesNothing(t *testing.T) {
 		w := newWatchedShop(t)
 		w.watcher.mustBeSettled(homeMonitor)
 		says(t, w.watcher.validate(with(homeMonitor, "ping_url", "ping.example.net")), "Invalid monitor", "https://")
-		for _, password := range []string{"a#b", "1#b", "a/b", "a?b", "a%", "a b"} {
+		for _, password := range []string{"a#b", "1#b", "a/b", "1/b", "1?b", "a?b", "a%", "a b"} {
 			says(t, w.watcher.validate(with(homeMonitor, "notify_url", "https://me:"+password+"@ntfy.example.net/home")), "Invalid monitor", "# as %23")
 		}
 

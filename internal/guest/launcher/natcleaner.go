@@ -52,7 +52,7 @@ func cleanNAT(process string) error {
 		return err
 	}
 
-	for {
+	for began := time.Now(); ; {
 		err := c.clean()
 		isInterrupted := errors.Is(err, unix.EINTR)
 		if err != nil && !isInterrupted {
@@ -61,7 +61,8 @@ func cleanNAT(process string) error {
 		debug.FreeOSMemory()
 
 		limit := noLimit
-		if isInterrupted || c.isDraining || len(c.view.Instance) == 0 {
+		mayLackAddress := len(c.cleanedFor) == 0 && time.Since(began) < time.Minute // the rule of an endpoint outlasts a restart
+		if isInterrupted || c.isDraining || mayLackAddress {
 			limit = drainPause
 		}
 		if hasEnded := c.wait(limit); hasEnded {

@@ -135,7 +135,7 @@ func (m Monitor) Apply(ctx context.Context) (warnings app.Warnings, err error) {
 
 	complaints, unknown := m.awaitGreetings(ctx)
 	if unknown != nil {
-		complaints = []string{fmt.Sprint("could not tell whether its receivers answer: ", unknown)}
+		complaints = []string{fmt.Sprint("could not check that its receivers answer: ", unknown)}
 	}
 	for _, text := range complaints {
 		warnings = append(warnings, app.Warningf("Greeting failed", "%s. The monitor runs and keeps trying, but you may not hear of a problem. "+

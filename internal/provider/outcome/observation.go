@@ -47,6 +47,7 @@ type storedInstance struct {
 	Restarted   *inventory.Restarts          `json:"restarted,omitempty"`
 	Sick        bool                         `json:"sick,omitempty"`
 	HeedsFence  bool                         `json:"heeds_fence,omitempty"`
+	Watched     bool                         `json:"watched,omitempty"`
 	Avoids      []string                     `json:"avoids,omitempty"`
 }
 
@@ -121,6 +122,7 @@ func store(i *inventory.Instance) *storedInstance {
 		Suspended: i.Suspended, Devices: i.Devices, Defaults: i.Defaults, Drift: i.Drift, Added: i.Added, Stale: i.Stale, Unaddressed: i.Unaddressed,
 		Mounts: convertMap(i.Mounts, func(m inventory.Mount) storedMount { return storedMount(m) }), Restarted: restartsIfCrashing(i), Halted: i.Halted,
 		Interrupted: i.Interrupted, Sick: i.Sick, HeedsFence: i.HeedsFence, Avoids: i.Avoids,
+		Watched: i.Watched,
 	}
 }
 
@@ -141,6 +143,7 @@ func load(i *storedInstance) *inventory.Instance {
 		Suspended: i.Suspended, Devices: i.Devices, Defaults: i.Defaults, Drift: i.Drift, Added: i.Added, Stale: i.Stale, Unaddressed: i.Unaddressed,
 		Mounts: convertMap(i.Mounts, func(m storedMount) inventory.Mount { return inventory.Mount(m) }), Halted: i.Halted,
 		Restarted: i.Restarted, Crashing: i.Restarted != nil, Interrupted: i.Interrupted, Sick: i.Sick, HeedsFence: i.HeedsFence, Avoids: i.Avoids,
+		Watched: i.Watched,
 	}
 }
 

@@ -6,8 +6,6 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
 // udpAdvice is keyed by whether stable_name would change the App's strategy to Recreate.
@@ -65,7 +63,8 @@ func (p Plan) ManualChanges() app.Warnings {
 	return all
 }
 
-// strandsFlows reports whether the server's NAT may go on sending packets to an instance that is replaced.
+// strandsFlows reports whether the server's NAT may go on sending packets to an instance that is replaced. The successor of a watched one
+// has a launcher.NATCleaner.
 func (t Task) strandsFlows() bool {
-	return t.Action == Replace && t.Current != nil && !strings.Contains(t.Current.Config[renderer.SignalKey], launcher.NATCleaner)
+	return t.Action == Replace && t.Current != nil && !t.Current.Watched
 }

@@ -52,7 +52,8 @@ func (c *Client) MissingHostPath(ctx context.Context, node string, config map[st
 		err = c.Discard(ctx, post.Name)
 	}
 	for n, name := range names {
-		if path := RequiredPath(devices[name]); err != nil && strings.Contains(err.Error(), fmt.Sprintf("Missing source path %q for disk \"check%d\"", path, n)) {
+		path := RequiredPath(devices[name])
+		if err != nil && strings.Contains(err.Error(), fmt.Sprintf("Missing source path %q for disk \"check%d\"", path, n)) {
 			return name, path
 		}
 	}

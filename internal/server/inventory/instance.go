@@ -71,6 +71,8 @@ type Instance struct {
 	Restarted *Restarts
 	// HeedsFence is launcher.Settings.HeedsFence.
 	HeedsFence bool
+	// Watched is launcher.Settings.Watched. Such an instance has a container image, and may have hooks.
+	Watched bool
 	// Avoids has the nodes that were drained when the instance was created.
 	Avoids []string
 	// Crashing reports whether a refresh has found that the instance keeps crashing; see rollout.Engine.NoteTroubles.
@@ -117,8 +119,9 @@ func newInstance(raw *incus.Instance, tags app.Tags, server *incus.Server) *Inst
 	i.RestartsPaused = raw.Config[app.KeyPaused] != ""
 	i.Halted = raw.Config[app.KeyHalted] != ""
 	i.Avoids = strings.FieldsFunc(raw.Config[app.KeyAvoids], func(r rune) bool { return r == ',' })
+	settings, _ := launcher.Parse(raw.Config[launcher.Key])
+	i.Watched = settings.Watched
 	if raw.Config[app.KeyStack] != "" && server.Environment.ServerClustered {
-		settings, _ := launcher.Parse(raw.Config[launcher.Key])
 		i.HeedsFence = settings.HeedsFence
 	}
 	i.LastStart = raw.LastUsedAt

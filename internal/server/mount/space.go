@@ -2,6 +2,8 @@ package mount
 
 import (
 	"context"
+	"errors"
+	"io/fs"
 	"path"
 	"regexp"
 	"strconv"
@@ -13,6 +15,8 @@ import (
 // Space is what a container can write to one file system.
 type Space struct {
 	Kind string
+	// Device is the same for all folders of one disk. It is empty if the file system has not answered.
+	Device string
 	// Size includes what the file system keeps for root, unlike Used and Free.
 	Size, Used, Free uint64
 	// HasQuota is set if the numbers are those of a subvolume's limit.
@@ -54,7 +58,7 @@ func ReadSpaces(ctx context.Context, server Incus, instance string, paths []stri
 			continue
 		}
 
-		if space, err := measure(inside, e); err == nil { // the container may lack the right
+		if space, err := measure(inside, e); !errors.Is(err, fs.ErrPermission) {
 			all[asked[top]][strings.TrimPrefix(e.point, top)] = space
 		}
 	}
@@ -66,14 +70,15 @@ func (e entry) takesData() bool { return !e.isReadOnly && e.kind != "autofs" }
 
 func measure(inside *incus.InstanceFiles, e entry) (Space, error) {
 	if used, limit := readQuota(inside, e); limit > 0 {
-		return Space{Kind: e.kind, Size: limit, Used: used, Free: limit - min(used, limit), HasQuota: true}, nil
+		return Space{Kind: e.kind, Device: e.device, Size: limit, Used: used, Free: limit - min(used, limit), HasQuota: true}, nil
 	}
 
 	found, err := inside.StatFS(e.point)
 	if err != nil {
 		return Space{}, err
 	}
-	s := Space{Kind: e.kind, Size: found.TotalSpace(), Used: found.TotalSpace() - found.FreeSpace(), Free: found.Bavail * found.Frsize}
+	s := Space{Kind: e.kind, Device: e.device, Size: found.TotalSpace(), Free: found.Bavail * found.Frsize}
+	s.Used = s.Size - found.FreeSpace()
 	if strings.HasPrefix(e.kind, "ext") { // others make inodes as they need them, or invent the numbers
 		s.FilePercent = int(100 * (found.Files - found.Ffree) / max(found.Files, 1))
 	}

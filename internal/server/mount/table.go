@@ -16,6 +16,7 @@ type entry struct {
 	point      string // where it is mounted
 	kind       string // type of the file system
 	source     string
+	device     string // the number of the file system
 	isReadOnly bool
 	options    string // of the file system
 }
@@ -41,7 +42,7 @@ func parseTable(text string) (table, error) {
 		}
 		t.entries = append(t.entries, entry{
 			id: m[0], parent: m[1], root: m[3], point: unescape.Replace(m[4]), isReadOnly: strings.HasPrefix(m[5], "ro"),
-			kind: f[0], source: f[1], options: f[2],
+			device: m[2], kind: f[0], source: f[1], options: f[2],
 		})
 	}
 	n := slices.IndexFunc(t.entries, func(e entry) bool { return e.point == "/" })

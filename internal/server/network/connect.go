@@ -272,7 +272,8 @@ func (v view) writeRules(ctx context.Context, s segment) error {
 	if err != nil {
 		return err
 	}
-	return firewall{s, v.server, v.list}.update(ctx, v.editOf(s, len(nodes.Offline()) == 0)) // Incus changes no ACL while a node is offline
+	upgrades := s.owner() == v.Owner && len(nodes.Offline()) == 0 // Incus changes no ACL while a node is offline
+	return firewall{s, v.server, v.list}.update(ctx, v.editOf(s, upgrades))
 }
 
 // editOf returns the edit of a bridge's own ACL. One of an earlier release doesn't check senders, and is right as it is unless upgrades is set.

@@ -90,6 +90,7 @@ func aclOf(t *testing.T, s segment, others []segment, instances []incus.Instance
 	known := v.neighboursOf(s, hubsOf(v))
 	acl := incus.NetworkACL{Ingress: slices.Clone(present)}
 	s.openTo(known.peers)(&acl)
+	s.checkSenders(&acl)
 
 	var err error
 	acl.Ingress, err = firewall{s, otherNetworks{}, inventory.Project{Instances: instances}}.rules(t.Context(), acl.Ingress)
@@ -178,7 +179,7 @@ func TestOpenBridgeNeedsNoRulesToReachItsPeers(t *testing.T) {
 	s := bridge(1, "shop", "db", Access{}, "proxy")
 	s.Link = &Link{Nodes: map[string]LinkNode{"m2": {Endpoint: netip.MustParseAddr("192.0.2.2")}}}
 	peers := []segment{bridge(2, "proxy", "caddy", Access{}, "proxy"), bridge(3, "shop", "web", Access{}, "proxy")}
-	if acl := aclOf(t, s, peers, nil, nil); len(acl.Egress) > 0 {
+	if acl := aclOf(t, s, peers, nil, nil); len(acl.Egress) != 1 || acl.Egress[0].Action != "drop" {
 		t.Errorf("got %+v", acl.Egress)
 	}
 }

@@ -84,7 +84,7 @@ services:
   sick: *service
   resting: *service
   crashing: {<<: *service, entrypoint: [sh, -c, "[ ! -e /crash ] || { sleep 2; exit 1; }; exec service"]}
-  filling: {<<: *service, volumes: [small:/small, "${MEDIA}:/media"]}
+  filling: {<<: *service, volumes: [small:/small, "${MEDIA}:/media", "${MEDIA}/tv:/tv"]}
   radio: {<<: *service, devices: ["${STICK}:/dev/ttyUSB0"], init: true, entrypoint: [sh, -c, "while [ -c /dev/ttyUSB0 ]; do sleep 1; done; exit 1"]}
   job: {image: "example/service:1", tmpfs: [/cache], environment: {STANDIN_ENDS: 0}}
   after: {<<: *service, depends_on: {job: {condition: service_completed_successfully}}}
@@ -144,7 +144,7 @@ func TestOfficialMonitorReportsADayOfTroubles(t *testing.T) {
 	status := s.incus("exec", "monitor-home", "--", "status")
 	t.Log("\n" + status)
 	says(t, status, "home-sick", "unhealthy", "stopped (running = false)", "completed", media+": 100% used")
-	says(t, run.planned(), "waits for its device")
+	says(t, run.planned(), "device "+stick) // after a third restart, in the warning of crashes
 
 	plug()
 	s.awaitReady("home-radio")

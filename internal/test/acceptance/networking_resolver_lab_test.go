@@ -116,7 +116,7 @@ volumes: {data: }`, tag, phone.address, option))
 			homeMonitor(notifyURL("ntfy.example.net", ntfyPassword), "depends_on = [homelabops_stack.dns]")
 	}
 
-	anew := func(dial dialer, server string) func(byte) bool {
+	withNewSockets := func(dial dialer, server string) func(byte) bool {
 		return func(number byte) bool {
 			conn, err := dial(t.Context(), "udp", server+":53")
 			if err != nil {
@@ -127,10 +127,10 @@ volumes: {data: }`, tag, phone.address, option))
 		}
 	}
 	kept := mustDial(t, other.Dial, "udp", other.Server+":53")
-	port := keepAsking(t, anew(other.Dial, other.Server))
+	port := keepAsking(t, withNewSockets(other.Dial, other.Server))
 	clients := map[string]*lookups{
 		"a machine that keeps its socket":    keepAsking(t, func(number byte) bool { return resolves(kept, number) }),
-		"a client of a bridge's name server": keepAsking(t, anew(new(net.Dialer).DialContext, s.gateway())),
+		"a client of a bridge's name server": keepAsking(t, withNewSockets(new(net.Dialer).DialContext, s.gateway())),
 	}
 	recovers := func(from string) {
 		closed, _ := port.failures(t, "a new socket")

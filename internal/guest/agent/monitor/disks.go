@@ -30,13 +30,22 @@ const (
 	poolPause = 10 * time.Minute
 	// diskLimit is the time for one instance. A look begins no further one after it.
 	diskLimit = 5 * time.Second
-	// mountDelay is how long an instance must have run. One that keeps crashing is left alone.
+	// mountDelay is how long an instance must have run. An instance that keeps crashing is left alone.
 	mountDelay = 15 * time.Second
+	// A large disk is not full while it has plenty of bytes left. Its trouble ends at easedPlenty.
+	plenty, easedPlenty = 50 << 30, 65 << 30
 )
+
+// reading is the space of a place at one time.
+type reading struct {
+	mount.Space
+	disk string // the same for places that fill up together
+	at   time.Time
+}
 
 // disks is the latest measurement of an instance.
 type disks struct {
-	spaces map[string]mount.Space // by the name of the place; nil until it has succeeded
+	spaces map[string]reading // by the name of the place; nil until it has succeeded
 	config string
 	due    time.Time
 	failed time.Duration // the pause after a failure. It grows, because each look at a dead NAS leaves a thread that waits.
@@ -86,7 +95,7 @@ func hasOwnLimit(volume mount.Space, pool incus.PoolSpace) bool {
 }
 
 // measure returns the places of an instance that have a limit of their own.
-func (m *Monitor) measure(ctx context.Context, raw incus.Instance, pools []restore.Gauge) (map[string]mount.Space, error) {
+func (m *Monitor) measure(ctx context.Context, raw incus.Instance, pools []restore.Gauge) (map[string]reading, error) {
 	ctx, stop := context.WithTimeout(ctx, diskLimit)
 	defer stop()
 	places := placesOf(raw)
@@ -96,12 +105,12 @@ func (m *Monitor) measure(ctx context.Context, raw incus.Instance, pools []resto
 	}
 
 	node := backup.Agent{Instance: raw}.Node()
-	all := map[string]mount.Space{}
+	all := map[string]reading{}
 	for at, p := range places {
 		pool := slices.IndexFunc(pools, func(g restore.Gauge) bool { return g.Pool == p.pool && g.Node == node })
 		for below, space := range found[at] {
 			isOfPool := pool >= 0 && (below != "" || !hasOwnLimit(space, pools[pool].PoolSpace))
-			if isOfPool || space.Size == 0 {
+			if isOfPool {
 				continue
 			}
 
@@ -109,7 +118,11 @@ func (m *Monitor) measure(ctx context.Context, raw incus.Instance, pools []resto
 			if node != "" {
 				name += " on node " + node
 			}
-			all[name] = space
+			r := reading{Space: space, disk: name, at: m.Clock.Now()}
+			if p.pool == "" && !space.HasQuota {
+				r.disk = fmt.Sprintf("%s %s %d", node, space.Device, space.Size)
+			}
+			all[name] = r
 		}
 	}
 	return all, nil
@@ -119,7 +132,8 @@ func (m *Monitor) measure(ctx context.Context, raw incus.Instance, pools []resto
 func (p project) containers() []incus.Instance {
 	return p.Where(func(raw incus.Instance) bool {
 		isActive := raw.Config[app.KeyPhase] == string(app.Active)
-		return isActive && raw.Type == "container" && !isOurs(raw.Config) && !temporary.IsInstance(raw.Name)
+		isResting := !raw.Running() && (raw.Config[app.KeyHalted] != "" || raw.Config[app.KeyEnds] != "")
+		return isActive && !isResting && raw.Type == "container" && !isOurs(raw.Config) && !temporary.IsInstance(raw.Name)
 	})
 }
 
@@ -157,7 +171,7 @@ func (m *Monitor) measureDue(ctx context.Context, p project, pools []restore.Gau
 	}
 }
 
-func (d *disks) note(spaces map[string]mount.Space, now time.Time) {
+func (d *disks) note(spaces map[string]reading, now time.Time) {
 	d.spaces = spaces
 	d.failed = 0
 	d.due = now.Add(diskPause)
@@ -170,6 +184,9 @@ func (d *disks) note(spaces map[string]mount.Space, now time.Time) {
 func (m *Monitor) lookAtDisks(ctx context.Context, p project, pools []restore.Gauge, s sight) {
 	m.measureDue(ctx, p, pools)
 
+	scopes := map[string][]string{} // by place
+	places := map[string][]string{} // by disk
+	latest := map[string]reading{}  // likewise
 	for _, raw := range p.containers() {
 		d, scope := m.disks[raw.Name], "disks of "+raw.Config[app.KeyApp]
 		if d.spaces == nil || !raw.Running() {
@@ -177,12 +194,43 @@ func (m *Monitor) lookAtDisks(ctx context.Context, p project, pools []restore.Ga
 			continue
 		}
 
-		for name, space := range d.spaces {
-			if m.isFull(name, space.Percent()) {
-				s.troubles[name] = Trouble{Kind: full, Text: describeFull(name, space), Scopes: []string{scope, ofOwner(ownerOf(raw.Config)), allNodes}}
+		for name, r := range d.spaces {
+			s.unclear[name] = s.unclear[name] || r.Device == ""
+			scopes[name] = []string{name, scope, ofOwner(ownerOf(raw.Config)), allNodes}
+			places[r.disk] = append(places[r.disk], name)
+			if r.at.After(latest[r.disk].at) {
+				latest[r.disk] = r
 			}
 		}
 	}
+
+	for disk, r := range latest {
+		for _, name := range m.ledger.subjectsAmong(places[disk]) {
+			if m.isDiskFull(name, r.Space) {
+				s.troubles[name] = Trouble{Kind: full, Text: describeFull(name, r.Space), Scopes: scopes[name]}
+			}
+		}
+	}
+}
+
+// subjectsAmong returns those places of one disk that were reported, or else its first.
+func (l *Ledger) subjectsAmong(places []string) []string {
+	open := slices.DeleteFunc(slices.Clone(places), func(name string) bool { return l.Open[name].Kind != full })
+	if len(open) > 0 {
+		return open
+	}
+	return []string{slices.Min(places)}
+}
+
+func (m *Monitor) isDiskFull(name string, space mount.Space) bool {
+	enough := uint64(plenty)
+	if m.ledger.Open[name].Kind == full {
+		enough = easedPlenty
+	}
+	if space.Free >= enough {
+		return m.isFull(name, space.FilePercent)
+	}
+	return m.isFull(name, space.Percent())
 }
 
 func describeFull(name string, space mount.Space) string {
@@ -194,7 +242,7 @@ func describeFull(name string, space mount.Space) string {
 
 // diskLines measures all containers, for the command `status`.
 func (m *Monitor) diskLines(ctx context.Context, p project, pools []restore.Gauge) (lines []string) {
-	all := map[string]mount.Space{}
+	all := map[string]reading{}
 	for _, raw := range p.containers() {
 		if !raw.Running() {
 			continue
@@ -207,7 +255,11 @@ func (m *Monitor) diskLines(ctx context.Context, p project, pools []restore.Gaug
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		lines = append(lines, fmt.Sprintf("%s: %d%% used", name, all[name].Percent()))
+		if r := all[name]; r.Device == "" {
+			lines = append(lines, name+": unknown")
+		} else if r.Size > 0 {
+			lines = append(lines, fmt.Sprintf("%s: %d%% used", name, r.Percent()))
+		}
 	}
 	return lines
 }

@@ -56,7 +56,7 @@ func Survey(ctx context.Context, server *incus.Client, lockProject string, apps 
 		p.addMonitored(s)
 	}
 	p.nodes = m.lookAtNodes(ctx, s)
-	m.lookAtPools(ctx, p, s)
+	m.lookAtPools(ctx, m.readGauges(ctx, p, s), s)
 	m.lookAtBackups(p, s)
 
 	o := Overview{Instances: []Row{}, Problems: []string{}}

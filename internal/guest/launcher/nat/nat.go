@@ -10,7 +10,7 @@ import (
 	"syscall"
 )
 
-// Rule leads a range of ports to an instance.
+// Rule routes a range of ports to an instance.
 type Rule struct {
 	Protocol    byte
 	Address     netip.Addr // zero for all addresses of the server
@@ -38,7 +38,7 @@ type Flow struct {
 type View struct {
 	Instance, Server []netip.Addr
 	rules            []Rule // of all instances
-	ports            []Rule // that lead to the instance, or once have
+	ports            []Rule // that route to the instance, or once have
 }
 
 // With returns the view after the server's rules have changed.
@@ -89,7 +89,7 @@ func (v View) Judge(f Flow) Verdict {
 	return Keep
 }
 
-// isAstray reports whether front is a port of the instance, and no longer leads to back.
+// isAstray reports whether front is a port of the instance, and no longer routes to back.
 func (v View) isAstray(protocol byte, front, back netip.AddrPort) bool {
 	if !slices.ContainsFunc(v.ports, func(r Rule) bool { return v.covers(r, protocol, front) }) {
 		return false

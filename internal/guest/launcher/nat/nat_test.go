@@ -28,7 +28,7 @@ func TestWhichFlowsTheServerForgets(t *testing.T) {
 			{Protocol: syscall.IPPROTO_TCP, Address: address("server"), First: 80, Last: 80, Target: address(target), TargetPort: 8080},
 		}
 	}
-	fresh := View{Instance: []netip.Addr{address("own")}, Server: []netip.Addr{address("server"), address("fd00::1")}}
+	fresh := View{Instance: []netip.Addr{address("own")}, Server: []netip.Addr{address("server"), address("10.0.0.1"), address("fd00::1")}}
 	open := fresh.With(to("own"))
 	moved, closed := open.With(to("next")), open.With(nil)
 
@@ -47,7 +47,7 @@ func TestWhichFlowsTheServerForgets(t *testing.T) {
 		{"another protocol", open, "udp client:9 server:80 server:80 client:9", Keep},
 		{"another IP version", open, "udp server6:9 server6:53 server6:53 server6:9", Keep},
 		{"a question to another machine", open, "udp own:9 client:53 client:53 server:9", Keep},
-		{"another address", open, "reset server:9 client:80 client:80 server:9", Keep},
+		{"another address", open, "reset client:9 10.0.0.1:80 10.0.0.1:80 client:9", Keep},
 		{"the port of a stranger", fresh.With(to("next")), "udp client:9 server:53 server:53 client:9", Keep},
 		{"its client after a switch", moved, "udp client:9 server:53 own:53 client:9", Forget},
 		{"its client at a closed port", closed, "udp client:9 server:53 own:53 client:9", Forget},
