@@ -21,6 +21,7 @@ func prepareNetwork(s launcher.Settings) error {
 		awaitAddress()
 	}
 	if !s.Network.Special() {
+		announceAddress("eth0")
 		return writeNames(s)
 	}
 	_ = os.WriteFile(launcher.Waiting, []byte(launcher.WaitsForNetwork), 0o644)
