@@ -186,7 +186,8 @@ func (c configured) files(to inventory.Upstreams, own bool) (renderer.Spec, erro
 		return spec, err
 	}
 	spec.InPlace.Files = slices.DeleteFunc(spec.InPlace.Files, func(f renderer.File) bool {
-		return f.Secret || contentOf(without, f.Path) == contentOf(with, f.Path)
+		plain := contentOf(without, f.Path)
+		return f.Secret || (plain == contentOf(with, f.Path) && plain == f.Content)
 	})
 	return spec, nil
 }

@@ -10,20 +10,31 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// A reload of Caddy 2.11 closes the HTTP/1.1 connections that have not sent their request yet, for all sites. So a site with one replica reads
-// its address from a file at each request, and its update needs no reload. Caddy can't read a list of addresses that way.
+// A reload of Caddy 2.11 closes the HTTP/1.1 connections that have not sent their request yet, for all sites. So a site reads the address of each
+// replica from a file at each request, and only another number of replicas needs a reload.
 
-func addressPath(site renderer.Params) string {
-	return fmt.Sprintf("/etc/caddy/upstream-%s-%d", site.String("upstream"), site.Int("port"))
+// siteAddresses returns a file for each replica of a site's upstream, and one if it has none.
+func siteAddresses(a renderer.App, site renderer.Params) (files []renderer.File) {
+	for n, address := range strings.Fields(a.Repeat(placeholder(site), backend)) {
+		path := fmt.Sprintf("/etc/caddy/upstream-%s-%d%s", site.String("upstream"), site.Int("port"), suffix(n))
+		files = append(files, renderer.File{Path: path, Content: address})
+	}
+	return files
 }
 
-// addressFiles returns the files with the first address of each site.
+// suffix ends the names for the nth replica.
+func suffix(n int) string {
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprint("_", n)
+}
+
+// addressFiles returns the files of all sites.
 func addressFiles(a renderer.App) (files []renderer.File) {
 	sites := a.Params.Object("sites")
 	for name := range sites {
-		site := sites.Object(name)
-		first, _, _ := strings.Cut(a.Repeat(placeholder(site), backend), " ")
-		files = append(files, renderer.File{Path: addressPath(site), Content: first})
+		files = append(files, siteAddresses(a, sites.Object(name))...)
 	}
 	slices.SortFunc(files, func(a, b renderer.File) int { return strings.Compare(a.Path, b.Path) })
 	return slices.Compact(files)

@@ -101,7 +101,7 @@ func explain(ctx context.Context, look renderer.Look, t renderer.Target, probed 
 
 // Reload implements renderer.Reloader. It passes the new configuration to Caddy on standard input, and writes the file
 // only after Caddy has loaded it. With --force, Caddy reloads even an unchanged configuration, to close idle
-// connections to old replicas of upstreams. Sites have no such connections.
+// connections to old replicas of upstreams. Caddy 2.6 may keep them all the same. Sites have no such connections.
 func (Renderer) Reload(ctx context.Context, machine renderer.Machine, a renderer.App, instance string, spec renderer.Spec) error {
 	// During a reload, Caddy opens new listeners and closes the old listeners. This resets the connections that Caddy has not
 	// accepted yet. With tcp_migrate_req (Linux 5.14), the kernel passes these connections to the new listeners. In 60 reloads

@@ -66,23 +66,25 @@ func siteBlock(a renderer.App, name string, site renderer.Params) string {
 	if more := strings.TrimSpace(site.String("config")); more != "" {
 		block += "\t" + more + "\n"
 	}
-	to := placeholder(site)
-	hold := site.Duration("hold")
+
 	// The address from a file is also in a comment, because the rollout of an upstream only updates files that contain it.
-	switch {
-	case len(a.Upstreams[site.String("upstream")].Replicas) > 1:
-	case hold > 0: // Caddy reads the file at each try. Without "tcp/", it would take the start of the path for a network.
-		block += fmt.Sprintf("\t# %s\n", to)
-		to = fmt.Sprintf("tcp/{file.%s}", addressPath(site))
-	default:
-		block += fmt.Sprintf("\tvars site_upstream {file.%s} # %s\n", addressPath(site), to)
-		to = "{vars.site_upstream}"
+	var to []string
+	hold := site.Duration("hold")
+	for n, f := range siteAddresses(a, site) {
+		if hold > 0 { // Caddy reads the file at each try. Without "tcp/", it would take the start of the path for a network.
+			block += fmt.Sprintf("\t# %s\n", f.Content)
+			to = append(to, fmt.Sprintf("tcp/{file.%s}", f.Path))
+		} else {
+			block += fmt.Sprintf("\tvars site_upstream%s {file.%s} # %s\n", suffix(n), f.Path, f.Content)
+			to = append(to, fmt.Sprintf("{vars.site_upstream%s}", suffix(n)))
+		}
 	}
+
 	options := proxyOptions
 	if hold > 0 {
 		options = fmt.Sprintf(holdOptions, hold) + strings.TrimPrefix(proxyOptions, " {")
 	}
-	return block + "\treverse_proxy " + to + options + unavailable + "}\n"
+	return block + "\treverse_proxy " + strings.Join(to, " ") + options + unavailable + "}\n"
 }
 
 // Sites implements renderer.Proxy.

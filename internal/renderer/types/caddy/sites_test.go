@@ -33,7 +33,9 @@ func TestSitesFollowTheConfiguration(t *testing.T) {
 		t.Fatal(err, problems)
 	}
 	want := "{\n\tlocal_certs\n}\n\n" +
-		"https://docs.test {\n\treverse_proxy 192.0.2.1:8000 [2001:db8::2]:8000" + proxyOptions + unavailable + "}\n\n" +
+		"https://docs.test {\n\tvars site_upstream {file./etc/caddy/upstream-docs-8000} # 192.0.2.1:8000\n" +
+		"\tvars site_upstream_1 {file./etc/caddy/upstream-docs-8000_1} # [2001:db8::2]:8000\n" +
+		"\treverse_proxy {vars.site_upstream} {vars.site_upstream_1}" + proxyOptions + unavailable + "}\n\n" +
 		"https://import {\n\tencode gzip\n\tvars site_upstream {file./etc/caddy/upstream-down-80} # 127.0.0.1:1\n" +
 		"\treverse_proxy {vars.site_upstream}" + proxyOptions + unavailable + "}\n"
 	for _, from := range []renderer.App{a, stored.WithReplicas(a.Upstreams)} {
