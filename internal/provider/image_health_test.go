@@ -25,7 +25,7 @@ func newCheckedImages(t *testing.T) *checkedImages {
 	w := &checkedImages{world: newContainerWorld(t, currentIncus), ran: map[string]bool{}}
 	programs := map[string]string{}
 	for _, tag := range []string{"1", "2", "bad"} {
-		config := app.ImageConfig{Health: &app.ImageHealth{Command: []string{"check-" + tag}}, TCPPorts: []int{80}}
+		config := app.ImageConfig{Command: []string{"web"}, Health: &app.ImageHealth{Command: []string{"check-" + tag}}, TCPPorts: []int{80}}
 		fingerprint, _ := w.incus.AddContainerImage(workRegistry, "checked:"+tag, config)
 		programs[fingerprint] = "check-" + tag
 	}
@@ -190,4 +190,18 @@ func TestOldInstanceIsDrainedOnThePortsOfItsImage(t *testing.T) {
 		return []byte("sl local_address rem_address st\n0: 0500000A:0050 0700000A:8A3C 01 00000000:00000000 00:00000000 00000000 0 0 2\n")
 	}
 	warns(t, r.apply(checkedApp("2")), "Connections cut off", "web-g0", "open connections (1)")
+
+	// Behind Caddy, the launcher knows that the connection is only kept alive.
+	params := values{"config": "reverse_proxy {upstreams.web:80}"}
+	caddy := counted(1, values{"name": "door", "type": "caddy", "upstreams": values{"web": values{"app": "web"}}, "params": params})
+	door := w.app()
+	door.mustApply(caddy)
+	hasTitles(t, r.apply(checkedApp("1")))
+	w.incus.OpenRequests = 2
+	warns(t, r.apply(checkedApp("2")), "Connections cut off", "open connections (2)")
+
+	// A site keeps no connection alive, so a silent one is a session.
+	w.mustNot("refresh", door.refresh())
+	door.mustApply(with(caddy, "params", values{"sites": values{"a.test": values{"upstream": "web", "port": 80}}}))
+	warns(t, r.apply(checkedApp("1")), "Connections cut off", "open connections (1)")
 }

@@ -33,6 +33,7 @@ type summary struct {
 type user struct {
 	name    string
 	tags    app.Tags
+	config  map[string]string
 	running bool
 	current bool                // whether the instance is in service
 	was     inventory.Upstreams // upstream replicas that the instance is configured to use
@@ -86,7 +87,9 @@ func (u *Upstreams) dependenciesIn(project inventory.Project) dependencies {
 				continue // no upstreams, or unreadable tags; the App's own plan reports the latter
 			}
 		}
-		d.instances[tags.App] = append(d.instances[tags.App], user{name: raw.Name, tags: tags, running: raw.Running(), was: was, maybe: maybe, unclear: unclear})
+		d.instances[tags.App] = append(d.instances[tags.App], user{
+			name: raw.Name, tags: tags, config: raw.Config, running: raw.Running(), was: was, maybe: maybe, unclear: unclear,
+		})
 	}
 	for _, all := range d.instances {
 		for n := range all {

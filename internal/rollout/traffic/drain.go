@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
@@ -87,10 +88,21 @@ func (r *Router) portsOf(ctx context.Context, i *inventory.Instance) []int {
 	return append(ports, open...)
 }
 
-// awaitRequests has the launcher drain a replica of a service. It can tell an open request from a connection that is only kept alive, and it
+// ignoresIdle reports whether a silent connection counts as only kept alive. For an App with clients of its own, it may be a session.
+func (r *Router) ignoresIdle(ctx context.Context, i *inventory.Instance) bool {
+	if r.route.Names != nil {
+		return true
+	}
+
+	_, hasPeers := r.route.Type.(renderer.Clustered)
+	hasClients := len(r.route.Before.Forwards) > 0 || len(app.PortsOf(i.Config)) > 0
+	return !hasPeers && !hasClients && r.dependents.leavesOnlyIdle(ctx)
+}
+
+// awaitRequests has the launcher drain a replica behind a proxy. It can tell an open request from a connection that is only kept alive, and it
 // ends the latter. It reports false if the launcher can't do that, as one of an earlier release.
 func (r *Router) awaitRequests(ctx context.Context, i *inventory.Instance) bool {
-	if settings, _ := launcher.Parse(i.Config[launcher.Key]); r.route.Names == nil || !settings.Watched {
+	if settings, _ := launcher.Parse(i.Config[launcher.Key]); !settings.Watched || !r.ignoresIdle(ctx, i) {
 		return false
 	}
 
