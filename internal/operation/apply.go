@@ -9,6 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation/recovery"
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation/sandbox"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
@@ -112,7 +113,17 @@ func (q Goal) hasTemporaries() bool {
 	}
 
 	hasBackup := q.Backup.To != "" || q.Backup.Before.To != ""
-	return hasBackup || q.App.Rollout.Rehearse
+	return hasBackup || q.App.Rollout.Rehearse || q.repeatsVolumes()
+}
+
+// repeatsVolumes reports whether several nodes may have a volume of one name. In a local pool, each node of an App has its own shared volume.
+func (q Goal) repeatsVolumes() bool {
+	if q.Stack != nil {
+		return q.kind() == clusterStacks
+	}
+
+	repeats := func(v renderer.Volume) bool { return v.Shared && (v.Local || q.App.Replicas.PerNode) }
+	return slices.ContainsFunc(q.App.App.Volumes, repeats)
 }
 
 // sandbox returns the sandbox for some requests of the group.
@@ -167,7 +178,7 @@ func Apply(ctx context.Context, e *rollout.Engine, q Goal) Report {
 	}
 	defer release()
 
-	if q.kind() == clusterStacks {
+	if q.repeatsVolumes() {
 		e = move.WithVolumeHelper(e, q.apps())
 	}
 	o := &operation{Goal: q, engine: e, backup: q.backupJob(e)}

@@ -166,7 +166,7 @@ func EndForDestroy(ctx context.Context, e *rollout.Engine, stack string, seen []
 	return append(retired, ended...), err
 }
 
-// WithVolumeHelper returns an engine that writes to the volumes of a stack also while two nodes have them: during a move, and beside an abandoned copy.
+// WithVolumeHelper returns an engine that writes to volumes also while two nodes have them, as during a move, or beside an abandoned copy.
 func WithVolumeHelper(e *rollout.Engine, services []plan.Request) *rollout.Engine {
 	like := func(ctx context.Context) (toolbox.Place, error) { return e.PlaceLike(ctx, services) }
 
