@@ -175,6 +175,7 @@ func TestTrustTokenIsRedeemed(t *testing.T) {
 	const token = "eyJjbGllbnRfbmFtZSI6InRlc3QiLCJzZWNyZXQiOiJzIn0="
 	w := connecting(t, incustest.WithTrustToken(token))
 	address, server := w.incus.ServeTLS(t)
+	says(t, w.tryConfigure(values{"address": address, "trust_token": token}), "Invalid trust_token", "Set client_certificate and client_key")
 	w.works(values{"address": address, "server_certificate": server, "client_certificate": certificate, "client_key": key, "trust_token": token})
 	w.works(values{"address": address, "server_certificate": server, "client_certificate": certificate, "client_key": key})
 }

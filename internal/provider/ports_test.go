@@ -25,6 +25,7 @@ func TestPortsAreChangedInPlaceAndRepaired(t *testing.T) {
 	r.mustApply(config)
 	r.mustBeSettled(config)
 	w.portLeadsTo(8080, "web-0-g0")
+	r.expect("endpoints", "[tcp://0.0.0.0:8080; udp://127.0.0.1:9000]")
 
 	w.must(w.incus.Edit("web-0-g0", func(i *incus.Instance) { i.Devices = map[string]map[string]string{} }))
 	r.refresh()

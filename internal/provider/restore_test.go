@@ -174,3 +174,17 @@ func TestInstanceReturnsToARestorePoint(t *testing.T) {
 		t.Errorf("the volume has the data %q", got)
 	}
 }
+
+func TestARefusedDowngradeNamesTheRestorePointOfThatVersion(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.incus.AddImage("web/2.40.0", "2.40.0")
+	w.incus.AddImage("web/3.5.0", "3.5.0")
+	old := keeper(values{"type": "prometheus", "image": "web/2.40.0", "params": values{"config": "scrape_configs: []"}})
+	r := w.app()
+	r.mustApply(old)
+	r.mustApply(with(old, "image", "web/3.5.0"))
+
+	says(t, r.plan(old).diagnostics, "Change refused", `set restore_point = "web-g0-2.40.0"`)
+	r.mustApply(with(old, "restore_point", "web-g0-2.40.0"))
+}

@@ -42,6 +42,7 @@ type imageRemoteModel struct {
 	Certificate types.String `tfsdk:"certificate"`
 	Username    types.String `tfsdk:"username"`
 	Password    types.String `tfsdk:"password"`
+	SendLogin   types.Bool   `tfsdk:"send_login"`
 }
 
 // Schema implements provider.Provider.
@@ -76,7 +77,8 @@ func (p *Provider) Schema(_ context.Context, _ provider.SchemaRequest, resp *pro
 			},
 			"trust_token": schema.StringAttribute{
 				Optional: true, Sensitive: true,
-				MarkdownDescription: "Token from `incus config trust add`, used once to add the client certificate to the server. Environment variable: `HOMELABOPS_TRUST_TOKEN`.",
+				MarkdownDescription: "Token from `incus config trust add`, used once to add `client_certificate` to the server. " +
+					"Environment variable: `HOMELABOPS_TRUST_TOKEN`.",
 			},
 			"oidc_token": schema.StringAttribute{
 				Optional: true, Sensitive: true,
@@ -132,11 +134,16 @@ func (p *Provider) Schema(_ context.Context, _ provider.SchemaRequest, resp *pro
 							stringvalidator.LengthAtLeast(1), stringvalidator.AlsoRequires(path.MatchRelative().AtParent().AtName("password")),
 						},
 					},
+					"send_login": schema.BoolAttribute{
+						Optional: true,
+						MarkdownDescription: "Whether the Incus server gets `username` and `password`. With `false`, only the provider uses them, " +
+							"and the server needs [its own login](../guides/images.md#log-in-on-the-server). Defaults to `true`.",
+					},
 					"password": schema.StringAttribute{
 						Optional: true, Sensitive: true,
 						MarkdownDescription: "Password or access token. Incus stores it with each image, " +
 							"where everyone with access to the project can read it. " +
-							"You can [log in on the server](../guides/secrets.md#private-registries) instead.",
+							"To avoid that, see `send_login`.",
 						Validators: []validator.String{stringvalidator.LengthAtLeast(1), stringvalidator.AlsoRequires(path.MatchRelative().AtParent().AtName("username"))},
 					},
 				}},

@@ -77,8 +77,8 @@ func (l *schemaLines) addAttributes(path string, attributes []*tfprotov6.SchemaA
 			kind = fmt.Sprintf("Nested[%s]", a.NestedType.Nesting)
 			l.addAttributes(path+"."+a.Name, a.NestedType.Attributes)
 		}
-		if fields := fieldsOf(a); fields != nil {
-			kind = "Nested[MAP]"
+		if nesting, fields := fieldsOf(a); fields != nil {
+			kind = fmt.Sprintf("Nested[%s]", nesting)
 			l.addAttributes(path+"."+a.Name, fields)
 		}
 		var flags []string
@@ -94,14 +94,21 @@ func (l *schemaLines) addAttributes(path string, attributes []*tfprotov6.SchemaA
 	}
 }
 
-// fieldsOf returns those of a computed map of objects. To a configuration and a state, that is the same as a nested attribute.
-func fieldsOf(a *tfprotov6.SchemaAttribute) (fields []*tfprotov6.SchemaAttribute) {
-	outer, _ := a.Type.(tftypes.Map)
-	inner, _ := outer.ElementType.(tftypes.Object)
+// fieldsOf returns those of a computed map or list of objects. To a configuration and a state, that is the same as a nested attribute.
+func fieldsOf(a *tfprotov6.SchemaAttribute) (nesting string, fields []*tfprotov6.SchemaAttribute) {
+	var element tftypes.Type
+	switch outer := a.Type.(type) {
+	case tftypes.Map:
+		nesting, element = "MAP", outer.ElementType
+	case tftypes.List:
+		nesting, element = "LIST", outer.ElementType
+	}
+
+	inner, _ := element.(tftypes.Object)
 	for name, kind := range inner.AttributeTypes {
 		if a.Computed {
 			fields = append(fields, &tfprotov6.SchemaAttribute{Name: name, Type: kind, Computed: true})
 		}
 	}
-	return fields
+	return nesting, fields
 }

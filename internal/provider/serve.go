@@ -32,7 +32,7 @@ func NewServer(options Options) (tfprotov6.ProviderServer, error) {
 		return nil, err
 	}
 	framework := withSpelling(providerserver.NewProtocol6(served)(), options.Configuration)
-	masked := door{sizeLimits{unknownObjects{absoluteLinks{framework}}}}
+	masked := door{sizeLimits{unknownObjects{absoluteLinks{mockable{framework}}}}}
 	return numbersAsText{unfoldedWarnings{masked, options.said}}, nil
 }
 

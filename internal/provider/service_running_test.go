@@ -172,7 +172,7 @@ func TestARollingUpdateSaysThatItHasCutRequestsOff(t *testing.T) {
 	s := newSwarm(t)
 	s.mustApply(s.config)
 	s.incus.OpenRequests = 2
-	warns(t, s.apply(s.tag("1.1.0")), "Connections cut off", "open connections (2)")
+	warns(t, s.apply(with(s.tag("1.1.0"), "rollout", values{"drain_timeout": "45s"})), "Connections cut off", "of 45s", "open connections (2)")
 }
 
 func TestAServiceIsUpdatedWhileItsDependencyStaysStopped(t *testing.T) {

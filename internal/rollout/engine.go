@@ -106,6 +106,11 @@ func (e *Engine) Orphans(ctx context.Context, a inventory.App) ([]string, error)
 	return e.newVolumes(a, func(string, string, ...any) {}).Orphans(ctx)
 }
 
+// ReplacedVolumes returns the volumes with the data that major upgrades of an App have kept.
+func (e *Engine) ReplacedVolumes(ctx context.Context, a inventory.App) ([]volume.Stored, error) {
+	return e.newVolumes(a, func(string, string, ...any) {}).Replaced(ctx)
+}
+
 func (e *Engine) reader() inventory.Reader {
 	return inventory.Reader{Incus: e.Incus, Clock: e.Clock, States: e.States}
 }

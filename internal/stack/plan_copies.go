@@ -157,9 +157,9 @@ func recordsOf(copies []Copy) []inventory.Abandoned {
 func (c Change) tidies() string {
 	switch {
 	case len(c.retires) > 0:
-		return "tidy: the abandoned copy on " + c.retires[0].Node
+		return "the abandoned copy on " + c.retires[0].Node
 	case c.prior != nil && c.cluster != nil && c.cluster.Unsettled:
-		return "tidy: the volumes of an interrupted move"
+		return "the volumes of an interrupted move"
 	}
 	return ""
 }

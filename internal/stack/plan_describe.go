@@ -1,10 +1,7 @@
 package stack
 
 import (
-	"cmp"
 	"errors"
-	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -14,67 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// This file has what a plan shows of a change.
-
-// Descriptions says what happens to each service. It leaves out those to which nothing happens.
-func (c Change) Descriptions() map[string]string {
-	all := map[string]string{}
-	for _, s := range c.Services {
-		if text := s.describe(); text != "" {
-			all[s.Name] = text
-		} else if c.StopsService(s) {
-			all[s.Name] = "restart"
-		} else if c.tidies() != "" {
-			all[s.Name] = c.tidies()
-		}
-	}
-	return all
-}
-
-// describe says what happens to a service; empty for nothing.
-func (s ServiceChange) describe() string {
-	switch {
-	case s.Removed():
-		return "remove"
-	case s.StaysStopped() && s.NeedsStop():
-		return "stop"
-	case s.Want.StartsFirst() && !s.Plan.Has(plan.Replace):
-		return fmt.Sprintf("scale to %d", len(s.Want.ReplicaList()))
-	case s.Plan.Has(plan.Create) && !s.Plan.Has(plan.Replace):
-		return "create"
-	case s.Plan.Empty():
-		return ""
-	}
-	var keys []string
-	now := shortDigests(s.service.Keys)
-	for _, key := range slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(slices.Collect(maps.Keys(now)), maps.Keys(s.before.Keys))))) {
-		if now[key] != s.before.Keys[key] {
-			keys = append(keys, key)
-		}
-	}
-	if s.Want.App.SecretsVersion != s.before.Secrets {
-		keys = append(keys, "secrets_wo_version")
-	}
-	from, to := s.before.Version, s.Want.App.Version
-	if s.movedTag != nil {
-		from = s.movedTag.Present.String()
-		to = s.movedTag.Latest.String()
-		keys = append(keys, "the tag has moved")
-	}
-	text := "update in place"
-	if s.Plan.Has(plan.Replace) {
-		text = "replace"
-	} else if s.Plan.Has(plan.Start) {
-		text = "start"
-	}
-	if from != to {
-		text += fmt.Sprintf(" %s → %s", cmp.Or(from, "unknown"), cmp.Or(to, "unknown"))
-	}
-	if n := slices.IndexFunc(s.Plan.Tasks, func(t plan.Task) bool { return len(t.Reasons) > 0 }); len(keys) == 0 && n >= 0 {
-		keys = s.Plan.Tasks[n].Reasons
-	}
-	return strings.TrimSuffix(text+": "+strings.Join(keys, ", "), ": ")
-}
+// This file has the warnings and errors of a change.
 
 // Notices returns the warnings about a plan with changes.
 func (c Change) Notices() app.Warnings {
@@ -115,21 +52,6 @@ func (c Change) NameService(err error) {
 			f.Service = s.Name
 		}
 	}
-}
-
-// Summary says in one line what happens to the services, such as "replace cron, web; restart db".
-func (c Change) Summary() string {
-	services := map[string][]string{}
-	descriptions := c.Descriptions()
-	for _, name := range slices.Sorted(maps.Keys(descriptions)) {
-		verb := strings.TrimSuffix(strings.Fields(descriptions[name])[0], ":")
-		services[verb] = append(services[verb], name)
-	}
-	var parts []string
-	for _, verb := range slices.Sorted(maps.Keys(services)) {
-		parts = append(parts, verb+" "+strings.Join(services[verb], ", "))
-	}
-	return cmp.Or(strings.Join(parts, "; "), "no service changes")
 }
 
 func (c Change) warningsOf(notes app.Warnings) (all app.Warnings) {

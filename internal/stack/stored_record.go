@@ -28,6 +28,8 @@ type summary struct {
 	Keys    map[string]string `json:"keys"` // see shortDigests
 	Volumes []string          `json:"volumes,omitempty"`
 	Named   map[string]string `json:"named,omitempty"` // the name of each named volume in Incus, by its name in Docker
+	// Sources has the shortDigests of compose.Service.Sources. It is nil in the record of an earlier release.
+	Sources map[string]string `json:"sources,omitzero"`
 	// Adopted has the folder of the server whose place a volume has taken, by the name of the volume.
 	Adopted map[string]string `json:"adopted,omitempty"`
 	// OwnsShare is set if it writes to a share, and no second instance may.
@@ -87,6 +89,7 @@ func (b blueprint) newRecord(s compose.Service, order int, facts compose.Image, 
 		Summary: summary{Name: s.Name, Order: order, Image: want.App.Image, Version: want.App.Version, Facts: facts, Keys: shortDigests(s.Keys)},
 	}
 	r.Summary.Secrets = want.App.SecretsVersion
+	r.Summary.Sources = shortDigests(s.Sources)
 	r.Summary.Named = map[string]string{}
 	r.Summary.Adopted = map[string]string{}
 	r.Summary.OwnsShare = len(want.App.Container.Options.WrittenShares()) > 0 && !s.Deploy.SharesSafely

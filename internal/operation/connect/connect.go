@@ -9,8 +9,10 @@ import (
 	"net"
 	"os"
 	"os/user"
+	"strings"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/probe"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
@@ -46,6 +48,11 @@ func (s Settings) Open(config incus.Config, engine *rollout.Engine) (client *inc
 	if s.Address == "" {
 		s.takeSocket(packagedSocket())
 	}
+	if s.wastesToken() {
+		return nil, []Invalid{{"trust_token", errors.New("the token makes the server trust a client certificate, but none is set. The token was not used. " +
+			"Set client_certificate and client_key. To create them, see " + app.Manual + "guides/remote-runs.md#connect")}}
+	}
+
 	read := func(setting, value string, resolve func(string) (string, error)) string {
 		text, err := resolve(value)
 		if err != nil {
@@ -81,6 +88,12 @@ func (s Settings) Open(config incus.Config, engine *rollout.Engine) (client *inc
 		Profiles: lease.ProfilesOf(client), CreateProject: client.CreateProject, Project: s.LockProject, Wait: s.LockTimeout, Holder: holder(),
 	}
 	return client, nil
+}
+
+// wastesToken reports whether the trust token would be sent without a certificate. Incus 7.0 then deletes the token, and trusts no client.
+func (s Settings) wastesToken() bool {
+	isTrusted := strings.HasPrefix(s.Address, "unix:") || s.OIDCToken != ""
+	return s.TrustToken != "" && s.ClientCertificate == "" && !isTrusted
 }
 
 // holder identifies this process by user, host and PID. Other applies display it if they find an App locked.

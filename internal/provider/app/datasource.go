@@ -49,7 +49,7 @@ func (d *DataSource) Schema(_ context.Context, _ datasource.SchemaRequest, resp 
 					"such as `stateless` (no downtime) or `exclusive` (downtime).",
 			},
 			"version":   schema.StringAttribute{Computed: true, MarkdownDescription: "Version of the software. Null if unknown."},
-			"endpoints": schema.ListAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "Addresses that clients connect to, such as `tcp://203.0.113.7:80`."},
+			"endpoints": schema.ListAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: endpointsDescription},
 			"upstreams": schema.MapAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "IDs of the Apps that this App connects to, keyed by upstream name."},
 			"instances": schema.MapNestedAttribute{
 				Computed:            true,

@@ -89,7 +89,7 @@ func (d *DataSource) Read(ctx context.Context, req datasource.ReadRequest, resp 
 	}
 	m.ID = types.StringValue(project + "/" + name)
 	m.Type, m.Version, m.Class = outcome.Text(first.Tags.Type), outcome.Text(first.Tags.Version), outcome.Text(d.classOf(was, first.Tags.Type))
-	m.Endpoints = outcome.Texts(observedEndpoints(was, o))
+	m.Endpoints = withPorts(observedEndpoints(was, o), domain.PortsOf(first.Config))
 	m.Instances = replica.Value(replica.Observed(nil, o, nil))
 	upstreams := map[string]attr.Value{}
 	for alias, other := range o.Upstreams() {

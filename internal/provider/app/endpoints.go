@@ -6,12 +6,15 @@ import (
 	"strings"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
+	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
+
+const endpointsDescription = "Addresses of `endpoint` and then of `ports`, such as `tcp://203.0.113.7:80`. `0.0.0.0` stands for any address of the server."
 
 // endpointTexts returns the addresses of an endpoint, such as "tcp://203.0.113.7:80".
 func endpointTexts(endpoint *app.Endpoint) []string {
@@ -27,6 +30,33 @@ func endpointTexts(endpoint *app.Endpoint) []string {
 		texts = append(texts, port.Protocol+"://"+netip.AddrPortFrom(ip.Unmap(), uint16(port.Listen)).String())
 	}
 	return texts
+}
+
+// withPorts returns the attribute "endpoints": the addresses of the endpoint, and then the published ports.
+func withPorts(addresses []string, ports []app.Published) types.List {
+	return outcome.Texts(append(addresses, outcome.Ports(ports)...))
+}
+
+// lacksPorts reports whether an earlier release has left the ports out of "endpoints". They are added with the next image or port, so that an
+// upgrade of the provider changes no output.
+func (m *model) lacksPorts(ports []app.Published) bool {
+	if m.Endpoints.IsNull() || len(ports) == 0 {
+		return false
+	}
+	return !slices.ContainsFunc(m.Endpoints.Elements(), types.StringValue(outcome.Ports(ports)[0]).Equal)
+}
+
+func plannedEndpoints(p *workload.Planning) types.List {
+	isEarlier := !p.New() && p.State.(*model).lacksPorts(p.Before.Want.App.Ports)
+	if !p.Draft.Known("endpoint", "ports") || (isEarlier && !p.Draft.Known("image")) {
+		return types.ListUnknown(types.StringType)
+	}
+
+	a := p.Draft.Want.App
+	if isEarlier && a.Image == p.Before.Want.App.Image && slices.Equal(a.Ports, p.Before.Want.App.Ports) {
+		a.Ports = nil
+	}
+	return withPorts(endpointTexts(p.Draft.Endpoint), a.Ports)
 }
 
 // claimEndpoints returns an error if another App of this configuration has a port of the App's endpoint. The server can't tell that

@@ -11,7 +11,6 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -31,10 +30,7 @@ func (r *Resource) Fill(next workload.Model, p *workload.Planning) {
 	if mode != "" && p.Draft.Known("deployment_mode") {
 		m.DeploymentMode = types.StringValue(string(mode))
 	}
-	m.Endpoints = types.ListUnknown(types.StringType)
-	if p.Draft.Known("endpoint") {
-		m.Endpoints = outcome.Texts(endpointTexts(p.Draft.Endpoint))
-	}
+	m.Endpoints = plannedEndpoints(p)
 }
 
 // Check implements workload.Kind.
@@ -72,7 +68,12 @@ func (r *Resource) Found(ctx context.Context, state workload.Model, d *workload.
 	if !justImported && !r.optedOut(ctx, m, before, now) {
 		m.DeploymentMode = types.StringValue(string(modeOf(now)))
 	}
-	m.Endpoints = outcome.Texts(observedEndpoints(d, now))
+
+	ports := d.Want.App.Ports
+	if m.lacksPorts(ports) {
+		ports = nil
+	}
+	m.Endpoints = withPorts(observedEndpoints(d, now), ports)
 }
 
 // optedOut reports whether the user has set deployment_mode = "standalone" on a cluster. State alone can't tell: the provider may have

@@ -113,7 +113,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			Computed:            true,
 			MarkdownDescription: "Category that determines the update strategy. `exclusive` means [downtime](../guides/rollout-rules.md#downtime).",
 		},
-		"endpoints": schema.ListAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "Addresses that clients connect to, such as `tcp://203.0.113.7:80`."},
+		"endpoints": schema.ListAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: endpointsDescription},
 		"instances": schema.MapNestedAttribute{
 			Computed:            true,
 			MarkdownDescription: "Instances, keyed by ordinal or node name.",

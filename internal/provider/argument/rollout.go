@@ -77,10 +77,18 @@ func RolloutAttribute(replicas bool) schema.Attribute {
 		attributes["keep_old_for"] = schema.StringAttribute{Optional: true, MarkdownDescription: "Retention of old data after a " +
 			"[PostgreSQL major upgrade](../guides/postgres.md#upgrade-to-a-new-major-version). " +
 			"Defaults to `168h`.", Validators: []validator.String{durationText{}}}
-		attributes["drain_timeout"] = schema.StringAttribute{Optional: true, MarkdownDescription: "Time for open connections to finish. Defaults to `30s`.", Validators: []validator.String{durationText{}}}
+		attributes["drain_timeout"] = DrainTimeoutAttribute()
 		attributes["max_parallel"] = schema.Int64Attribute{Optional: true, MarkdownDescription: "Replicas to update at once. Defaults to `1`, or to all for per-node Apps.", Validators: []validator.Int64{int64validator.AtLeast(1)}}
 	}
 	return schema.SingleNestedAttribute{Optional: true, MarkdownDescription: description, Attributes: attributes}
+}
+
+// DrainTimeoutAttribute returns the schema of rollout.drain_timeout.
+func DrainTimeoutAttribute() schema.Attribute {
+	return schema.StringAttribute{
+		Optional: true, Validators: []validator.String{durationText{}},
+		MarkdownDescription: "Time for the open connections of an old replica to finish. Defaults to `30s`.",
+	}
 }
 
 // Rollout reads the argument "rollout".
@@ -116,21 +124,14 @@ func (r *Reader) Rollout(ctx context.Context, object types.Object) plan.Policy {
 // rolloutFields reads the "rollout" argument into a struct. Fields missing from the resource's schema are null.
 func (r *Reader) rolloutFields(ctx context.Context, at path.Path, object types.Object) (rolloutModel, bool) {
 	var block rolloutModel
-	if _, replicas := object.AttributeTypes(ctx)["max_parallel"]; replicas {
-		return block, r.Fields(ctx, at, object, &block)
+	kinds := RolloutAttribute(true).GetType().(types.ObjectType).AttrTypes
+	values := object.Attributes()
+	for name, kind := range kinds {
+		if values[name] == nil {
+			values[name] = kind.ValueType(ctx) // it is null
+		}
 	}
-	var own struct {
-		MinHealthyTime  types.String `tfsdk:"min_healthy_time"`
-		HealthyDeadline types.String `tfsdk:"healthy_deadline"`
-		SettleTime      types.String `tfsdk:"settle_time"`
-		AllowDowntime   types.Bool   `tfsdk:"allow_downtime"`
-		KeepSnapshots   types.Int64  `tfsdk:"keep_snapshots"`
-		Rehearse        types.Bool   `tfsdk:"rehearse"`
-		KeepFailedData  types.Bool   `tfsdk:"keep_failed_data"`
-	}
-	ok := r.Fields(ctx, at, object, &own)
-	return rolloutModel{
-		MinHealthyTime: own.MinHealthyTime, HealthyDeadline: own.HealthyDeadline, SettleTime: own.SettleTime, AllowDowntime: own.AllowDowntime,
-		KeepSnapshots: own.KeepSnapshots, Rehearse: own.Rehearse, KeepFailedData: own.KeepFailedData,
-	}, ok
+
+	ok := r.Fields(ctx, at, types.ObjectValueMust(kinds, values), &block)
+	return block, ok
 }

@@ -26,6 +26,8 @@ func steps(p plan.Plan) types.List {
 			all = append(all, "remove "+leftover.Name)
 		}
 		switch {
+		case t.Action == plan.Replace && t.Current.Name == t.Instance:
+			all = append(all, "replace "+t.Instance)
 		case t.Action == plan.Replace:
 			all = append(all, fmt.Sprintf("replace %s with %s", t.Current.Name, t.Instance))
 		case t.Action == plan.Remove && t.Current != nil:

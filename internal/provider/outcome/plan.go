@@ -2,6 +2,7 @@ package outcome
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/hashicorp/terraform-plugin-framework/attr"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
@@ -23,6 +24,7 @@ func PlanAttribute() schema.Attribute {
 			"strategy": schema.StringAttribute{Computed: true, MarkdownDescription: "[Update strategy](../guides/rollout-rules.md), such as `blue-green`."},
 			"downtime": schema.StringAttribute{Computed: true, MarkdownDescription: "Expected downtime, such as `up to 5m`. Null if none."},
 			"steps":    stepsAttribute,
+			"summary":  SummaryAttribute("#2: 1.28.0 → 1.28.1 (patch), blue-green, no downtime; changed: image"),
 		},
 	}
 }
@@ -34,26 +36,43 @@ type planModel struct {
 	Strategy types.String `tfsdk:"strategy"`
 	Downtime types.String `tfsdk:"downtime"`
 	Steps    types.List   `tfsdk:"steps"`
+	Summary  types.String `tfsdk:"summary"`
 }
 
 // PlanType is the type of rollout_plan.
 var PlanType = types.ObjectType{AttrTypes: map[string]attr.Type{
 	"change": types.StringType, "from": types.StringType, "to": types.StringType, "strategy": types.StringType,
-	"downtime": types.StringType, "steps": types.ListType{ElemType: types.StringType},
+	"downtime": types.StringType, "steps": types.ListType{ElemType: types.StringType}, "summary": types.StringType,
 }}
 
 // Plan converts p to the Terraform value of rollout_plan. Set fresh if the plan creates the workload.
-func Plan(p plan.Plan, fresh bool) types.Object {
+func Plan(p plan.Plan, fresh bool, summary types.String) types.Object {
 	change, strategy := string(p.Change), string(p.Strategy)
 	if fresh {
 		change, strategy = "create", "create" // Terraform hides unchanged values, so use a value that the first update always changes
 	}
 	value, diags := types.ObjectValueFrom(context.Background(), PlanType.AttrTypes, planModel{
 		Change: types.StringValue(change), From: Text(p.From), To: Text(p.To),
-		Strategy: types.StringValue(strategy), Downtime: Text(p.Downtime), Steps: steps(p),
+		Strategy: types.StringValue(strategy), Downtime: Text(p.Downtime), Steps: steps(p), Summary: summary,
 	})
 	if diags.HasError() {
 		return types.ObjectUnknown(PlanType.AttrTypes)
 	}
 	return value
+}
+
+// SummaryAttribute returns the schema of rollout_plan.summary.
+func SummaryAttribute(example string) schema.Attribute {
+	return schema.StringAttribute{
+		Computed:            true,
+		MarkdownDescription: "The change [in one line](../guides/rollout-rules.md#the-summary-of-a-plan), such as `" + example + "`. Its wording may change.",
+	}
+}
+
+// Summary returns rollout_plan.summary. Terraform hides what is the same as in the prior rollout_plan, so each change gets the next number.
+func Summary(prior types.Object, text string) types.String {
+	number := 0
+	last, _ := prior.Attributes()["summary"].(types.String)
+	_, _ = fmt.Sscanf(last.ValueString(), "#%d", &number) // earlier releases have no summary
+	return types.StringValue(fmt.Sprintf("#%d: %s", number+1, text))
 }

@@ -2,8 +2,11 @@ package outcome
 
 import (
 	"context"
+	"net"
 
 	"github.com/hashicorp/terraform-plugin-framework/types"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
 // Text converts a Go string to a Terraform string. The empty string becomes null.
@@ -29,4 +32,16 @@ func Texts(texts []string) types.List {
 		return types.ListUnknown(types.StringType)
 	}
 	return value
+}
+
+// Ports returns published ports as the attribute "endpoints" has them, such as "tcp://0.0.0.0:80".
+func Ports(ports []app.Published) (all []string) {
+	for _, p := range ports {
+		address := "0.0.0.0"
+		if p.Address.IsValid() {
+			address = p.Address.String()
+		}
+		all = append(all, p.Protocol+"://"+net.JoinHostPort(address, p.ListenText()))
+	}
+	return all
 }

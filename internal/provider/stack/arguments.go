@@ -98,13 +98,7 @@ func (d *reader) readNetwork() {
 
 // readPolicy reads "rollout", which is that of an App without allow_downtime: choosing a stack is consent.
 func (d *reader) readPolicy(ctx context.Context) {
-	object := d.m.Rollout
-	if argument.Written(object) {
-		of, values := object.AttributeTypes(ctx), object.Attributes()
-		of["allow_downtime"], values["allow_downtime"] = types.BoolType, types.BoolNull()
-		object = types.ObjectValueMust(of, values)
-	}
-	d.Policy = d.Rollout(ctx, object)
+	d.Policy = d.Rollout(ctx, d.m.Rollout)
 	d.Policy.AllowDowntime = true
 	d.HasDeadline = workload.WrittenDeadline(d.m.Rollout) > 0
 }

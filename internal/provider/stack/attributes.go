@@ -3,7 +3,6 @@ package stack
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"net"
 	"slices"
@@ -12,6 +11,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -142,14 +142,7 @@ func withoutNewLabels(planned types.Map, state *model) types.Map {
 
 // endpointsOf returns the published ports of a service.
 func endpointsOf(want plan.DesiredState) []string {
-	var all []string
-	for _, p := range want.App.Ports {
-		address := "0.0.0.0"
-		if p.Address.IsValid() {
-			address = p.Address.String()
-		}
-		all = append(all, p.Protocol+"://"+net.JoinHostPort(address, p.ListenText()))
-	}
+	all := outcome.Ports(want.App.Ports)
 	if e := want.Endpoint; e != nil {
 		for _, p := range e.Ports {
 			all = append(all, p.Protocol+"://"+net.JoinHostPort(e.ListenAddress, app.Published{Listen: p.Listen, Count: 1}.ListenText()))
@@ -162,16 +155,15 @@ func sortedTexts(texts []string) types.List {
 	return outcome.Texts(append([]string{}, slices.Sorted(slices.Values(texts))...))
 }
 
-// planValue returns the attribute rollout_plan. state may be nil. Terraform hides what is the same as in the last change, so the summary has a number.
-func planValue(c stack.Change, state *model) types.Object {
-	number := 0
-	if state != nil {
-		summary, _ := state.RolloutPlan.Attributes()["summary"].(types.String)
-		_, _ = fmt.Sscanf(summary.ValueString(), "#%d", &number) // earlier releases have no summary
+// planValue returns the attribute rollout_plan. state may be nil.
+func planValue(c stack.Change, state *model, edits argument.Edits) types.Object {
+	summary := outcome.Summary(cmp.Or(state, &model{}).RolloutPlan, c.Summary(edits.Names))
+	if edits.Unknown {
+		summary = types.StringUnknown()
 	}
-	services, _ := types.MapValueFrom(context.Background(), types.StringType, c.Descriptions()) // can't fail for strings
+
+	services, _ := types.MapValueFrom(context.Background(), types.StringType, c.Descriptions(edits.Names...)) // can't fail for strings
 	return types.ObjectValueMust(planType, map[string]attr.Value{
-		"strategy": types.StringValue(string(c.Strategy.Kind)), "services": services,
-		"summary": types.StringValue(fmt.Sprintf("#%d: %s", number+1, c.Summary())),
+		"strategy": types.StringValue(string(c.Strategy.Kind)), "services": services, "summary": summary,
 	})
 }

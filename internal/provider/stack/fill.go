@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
@@ -165,7 +166,7 @@ func (m *model) complete(c stack.Change, w *stack.Work, state *model, now model)
 		m.Endpoints = now.Endpoints
 	}
 	if m.RolloutPlan.IsUnknown() {
-		m.RolloutPlan = planValue(c, state)
+		m.RolloutPlan = planValue(c, state, argument.Edits{})
 	}
 
 	m.RestorePoints = completedPoints(m.RestorePoints, now.RestorePoints)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
@@ -117,7 +118,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	switch {
 	case len(c.Descriptions()) > 0 || !resp.Plan.Raw.Equal(req.State.Raw):
 		next.Services = services
-		next.RolloutPlan = planValue(c, state)
+		next.RolloutPlan = planValue(c, state, argument.EditsOf(req.Config, req.State.Raw))
 		next.RestorePoints = next.plannedPoints(ctx, c, state)
 		next.PointDetails = next.plannedDetails(state)
 		resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)
@@ -232,10 +233,17 @@ func (r *Resource) refusal(ctx context.Context, name string, err error) diag.Dia
 }
 
 func unreadAdvice(errs ...error) string {
-	if errors.Is(errors.Join(errs...), registry.ErrRateLimit) {
+	const need = "A stack needs it to find the image's volumes and health check. "
+	switch err := errors.Join(errs...); {
+	case errors.Is(err, registry.ErrRateLimit):
 		return image.LimitAdvice
+	case errors.Is(err, registry.ErrLogin):
+		return need + "Check the name. If the image is private, set `username` and `password` in `image_remotes` of the provider, " +
+			"even if the Incus server has its own login. To keep them from the server, add send_login = false."
+	case errors.Is(err, registry.ErrUnreachable):
+		return need + "The computer that runs Terraform has to reach the registry. Check its network, HTTPS_PROXY, and `image_remotes` of the provider."
 	}
-	return "A stack needs it to find the image's volumes and health check. Check the name, and `image_remotes` of the provider."
+	return need + "Check the name, and `image_remotes` of the provider."
 }
 
 // look queries the server for problems that would fail the apply.

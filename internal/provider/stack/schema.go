@@ -12,7 +12,6 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework-validators/listvalidator"
 	"github.com/hashicorp/terraform-plugin-framework-validators/mapvalidator"
 	"github.com/hashicorp/terraform-plugin-framework-validators/stringvalidator"
-	"github.com/hashicorp/terraform-plugin-framework/attr"
 	"github.com/hashicorp/terraform-plugin-framework/path"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
@@ -22,6 +21,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
@@ -114,6 +114,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 	subnet.Validators = append([]validator.String{stringvalidator.ConflictsWith(path.MatchRoot("uplink"))}, subnet.Validators...)
 	rollout := argument.RolloutAttribute(false).(schema.SingleNestedAttribute)
 	delete(rollout.Attributes, "allow_downtime")
+	rollout.Attributes["drain_timeout"] = argument.DrainTimeoutAttribute()
 	resp.Schema = schema.Schema{
 		Version:             app.Format,
 		MarkdownDescription: "Runs a Compose file. If an update fails, all services and their data are rolled back.",
@@ -195,7 +196,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 					"strategy": computed("`create`, `in-place`, `rolling` if nothing stops, " +
 						"`replace` if only the changed services stop, or `recreate` if the update takes a restore point."),
 					"services": schema.MapAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "What changes in each service."},
-					"summary":  computed("Number of the change, and all services that it concerns, such as `#2: replace web; restart db`."),
+					"summary":  outcome.SummaryAttribute("#2: replace web 1.0.0 → 1.1.0 (minor); restart db; recreate, with downtime; changed: image"),
 				},
 			},
 		},
@@ -241,7 +242,7 @@ func overridesAttribute() schema.Attribute {
 }
 
 func servicesAttribute() schema.Attribute {
-	return mockable("Services, by their name in the Compose file.", map[string]schema.Attribute{
+	fields := map[string]schema.Attribute{
 		"id":       computed("ID of the service's App, for the `upstreams` of other Apps."),
 		"image":    computed("Full name of the image."),
 		"digest":   computed("Digest of the image."),
@@ -261,16 +262,8 @@ func servicesAttribute() schema.Attribute {
 			Computed: true, ElementType: types.StringType,
 			MarkdownDescription: "Labels, for example [for Traefik](../guides/traefik.md). A value from `secrets_wo` or an env file is null.",
 		},
-	})
-}
-
-// mockable returns a computed map of objects. `terraform test` could give no value to a nested attribute, so the description has the fields.
-func mockable(description string, fields map[string]schema.Attribute) schema.Attribute {
-	element := types.ObjectType{AttrTypes: map[string]attr.Type{}}
-	description += " Each has these attributes:\n"
-	for _, name := range slices.Sorted(maps.Keys(fields)) {
-		element.AttrTypes[name] = fields[name].GetType()
-		description += fmt.Sprintf("\n  - `%s`: %s", name, fields[name].GetMarkdownDescription())
 	}
-	return schema.MapAttribute{Computed: true, ElementType: element, MarkdownDescription: description + "\n\n  Their types are below."}
+	return schema.MapNestedAttribute{
+		Computed: true, MarkdownDescription: "Services, by their name in the Compose file.", NestedObject: schema.NestedAttributeObject{Attributes: fields},
+	}
 }

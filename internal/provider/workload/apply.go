@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
@@ -210,7 +211,7 @@ func (r *Resource) settle(m Model, result rollout.Result, created bool) {
 		c.ImageFingerprint = outcome.Text(fingerprint)
 	}
 	if c.RolloutPlan.IsUnknown() {
-		c.RolloutPlan = outcome.Plan(result.Plan, created)
+		c.RolloutPlan = planValue(result.Plan, created, c.RolloutPlan, argument.Edits{})
 	}
 	c.Class, c.Version = outcome.KnownOrNull(c.Class), outcome.KnownOrNull(c.Version)
 	m.Settle(result.App)

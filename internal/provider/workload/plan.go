@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
@@ -106,7 +107,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	p.fill(next)
 	p.planDrill(next.Shared())
 	if why := p.refusal(); why != "" {
-		resp.Diagnostics.Append(p.refuse(why))
+		resp.Diagnostics.Append(p.refuse(why + p.wayBack(ctx)))
 		return
 	}
 	if renamed {
@@ -122,7 +123,8 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	}
 	changes := !resp.Plan.Raw.Equal(req.State.Raw)
 	if changes && p.Plan != nil {
-		resp.Diagnostics.Append(resp.Plan.SetAttribute(ctx, path.Root("rollout_plan"), outcome.Plan(p.shown(), p.New()))...)
+		value := planValue(p.shown(), p.New(), p.State.Shared().RolloutPlan, argument.EditsOf(req.Config, req.State.Raw))
+		resp.Diagnostics.Append(resp.Plan.SetAttribute(ctx, path.Root("rollout_plan"), value)...)
 	}
 	if replaced || resp.Diagnostics.HasError() {
 		return

@@ -180,6 +180,7 @@ func (r *Lifecycle) planHalt(ctx context.Context, req resource.ModifyPlanRequest
 	resp.Plan.Raw = tftypes.NewValue(req.Plan.Raw.Type(), planned)
 	if stopped := whenStopped(resp.Plan, replica.Stopped); !isHalted(req.State.Raw) || !stopped.Equal(whenStopped(resp.Plan, nil)) { // something runs
 		resp.Plan.Raw = stopped
+		resp.Diagnostics.Append(summarizeStop(ctx, &resp.Plan)...)
 	}
 	if len(waiting) > 0 {
 		resp.Diagnostics.AddWarning("Changes wait for the next start",

@@ -205,4 +205,14 @@ type ImageRemote struct {
 	Certificate string // expected server certificate as PEM; if empty, the system's root certificates are used
 	Username    string // for a registry that requires a login
 	Password    string
+	// ServerLogsIn is set if the Incus server has a login of its own. Only the provider then uses Username and Password.
+	ServerLogsIn bool
+}
+
+// ForServer returns the remote as the Incus server gets it.
+func (r ImageRemote) ForServer() ImageRemote {
+	if r.ServerLogsIn {
+		r.Username, r.Password = "", ""
+	}
+	return r
 }

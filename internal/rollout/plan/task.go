@@ -41,7 +41,8 @@ type Task struct {
 	Steps      Steps
 	Reasons    []string
 
-	role string // what messages call the instances if their names are unknown until the apply
+	edits int    // how many of the first Reasons only say that the configuration has changed
+	role  string // what messages call the instances if their names are unknown until the apply
 }
 
 // Creates reports whether the replica gets a new instance.
@@ -69,7 +70,7 @@ func skip(t Task, reason string) Task {
 
 // Removal returns the task that deletes all instances of a replica.
 func Removal(key string, r *inventory.Replica) Task {
-	t := Task{Replica: app.Replica{Key: key}, Action: Remove, Current: r.Active, Discard: r.Retired, Reasons: []string{"no longer configured"}}
+	t := Task{Replica: app.Replica{Key: key}, Action: Remove, Current: r.Active, Discard: r.Retired, Reasons: []string{"no longer configured"}, edits: 1}
 	if r.Candidate != nil {
 		t.Discard = append(slices.Clone(t.Discard), r.Candidate)
 	}
@@ -137,6 +138,7 @@ func taskOf(seen inventory.App, s Request, want Rendered, class app.Class, leave
 		case s.GoesBackTo(seen) != "":
 			t.Reasons = []string{"returns to restore point " + s.RestorePoint}
 		case !want.runs(r.Active):
+			t.edits = 1
 		case relocates:
 			t.Reasons = []string{cmp.Or(leaves, "moves to node "+node)}
 			t.OnlyMoves = s.Expected.hasImage(r.Active)
@@ -178,6 +180,8 @@ func keep(s Request, want Rendered, class app.Class, r *inventory.Replica, t Tas
 	if s.App.Version != "" && !s.VersionImplied && now.Tags.Version != s.App.Version {
 		because(Update, "version changed")
 	}
+	t.edits = len(t.Reasons)
+
 	if now.Tags.Upgrade != "" {
 		because(Update, "a major upgrade is unfinished")
 	}

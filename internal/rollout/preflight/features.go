@@ -69,7 +69,7 @@ var features = []feature{
 		},
 	},
 	{
-		extension: "disk_attached", since: "6.15", instead: "remove `username` and `password` from `image_remotes`, and run `skopeo login` on the server",
+		extension: "disk_attached", since: "6.15", instead: "set send_login = false in `image_remotes`, and run `skopeo login` on the server",
 		use: func(u usage) string { return when(u.login.Username != "", "logging in to "+u.login.Server) },
 	},
 	{

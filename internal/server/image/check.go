@@ -39,7 +39,7 @@ func (f Finder) Check(ctx context.Context, req Need) (Image, []inventory.Problem
 func (s *search) checkInRegistry(ctx context.Context) []inventory.Problem {
 	s.image.Fingerprint = s.Fingerprint
 	if s.Fingerprint == "" {
-		s.image.Login = s.remote
+		s.image.Login = s.remote.ForServer()
 	}
 	s.readRegistry(ctx)
 	s.matchFingerprint()

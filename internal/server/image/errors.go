@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
@@ -56,6 +57,9 @@ func (s *search) advice(err error) string {
 		return fmt.Sprintf("%s has no such image. Check the name and the tag in `image`.", server) + s.remoteHint()
 	case errors.Is(err, incus.ErrImageLimit):
 		return LimitAdvice
+	case errors.Is(err, incus.ErrImageAccess) && s.remote.ServerLogsIn:
+		return fmt.Sprintf("%s denies access to the Incus server. Remove send_login = false from %q in `image_remotes`, or log in on each node: %s",
+			server, remote, app.Manual+"guides/images.md#log-in-on-the-server")
 	case errors.Is(err, incus.ErrImageAccess):
 		advice := fmt.Sprintf("%s denies access. Check the name in `image`. If the image is private, "+
 			"set a valid `username` and `password` for %q in `image_remotes` of the provider.", server, remote)

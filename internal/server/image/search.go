@@ -43,7 +43,7 @@ func (f Finder) parse(req Need) (*search, error) {
 	}
 	s := &search{Finder: f, Need: req}
 	s.ref, s.remote, s.unknown = plan.ResolveImage(req.App.Image, f.Remotes)
-	s.named = source(s.ref, s.remote)
+	s.named = source(s.ref, s.remote.ForServer())
 	s.image = Image{Version: req.App.Version, Container: s.named.Protocol == "oci", Source: s.named}
 	return s, nil
 }

@@ -136,12 +136,19 @@ func (s *Store) KeepReplaced(ctx context.Context, old *inventory.Instance) ([]st
 	var names []string
 	for _, v := range clones {
 		name := v.Config[app.KeyUpgradeOf]
-		if err := s.setTags(ctx, s.at(v.Place), v.Pool, name, map[string]string{app.KeyReplacedAt: s.Clock.Now().UTC().Format(time.RFC3339)}); err != nil {
+		tags := map[string]string{app.KeyReplacedAt: s.Clock.Now().UTC().Format(time.RFC3339), app.KeyVersion: old.Tags.Version}
+		if err := s.setTags(ctx, s.at(v.Place), v.Pool, name, tags); err != nil {
 			return nil, err
 		}
 		names = append(names, name)
 	}
 	return names, nil
+}
+
+// Replaced returns the unused volumes that KeepReplaced has tagged. Those of an earlier release lack app.KeyVersion.
+func (s *Store) Replaced(ctx context.Context) ([]Stored, error) {
+	all, err := s.List(ctx)
+	return slices.DeleteFunc(all, func(v Stored) bool { return v.Config[app.KeyReplacedAt] == "" || len(v.UsedBy) > 0 }), err
 }
 
 // DiscardDuplicates marks a volume of i for deletion if `writer` mounts a different volume as the same device. A destroy deletes marked
@@ -174,7 +181,7 @@ func (s *Store) DeleteReplaced(ctx context.Context, before time.Time) error {
 		switch at, invalid := time.Parse(time.RFC3339, v.Config[app.KeyReplacedAt]); {
 		case invalid != nil:
 		case len(v.UsedBy) > 0:
-			err = s.setTags(ctx, s.at(v.Place), v.Pool, v.Name, map[string]string{app.KeyReplacedAt: ""})
+			err = s.setTags(ctx, s.at(v.Place), v.Pool, v.Name, map[string]string{app.KeyReplacedAt: "", app.KeyVersion: ""})
 		case at.Before(before):
 			s.Log(ctx, "delete the data of an old major version", map[string]any{"volume": v.Name})
 			err = s.delete(ctx, s.at(v.Place), v.Pool, v.Name)

@@ -25,6 +25,7 @@ func (c *converter) readFile(local string, f renderer.File) (renderer.File, erro
 		f.Mode = cmp.Or(f.Mode, 0o755)
 	}
 	f.Content, f.Secret = string(content), true // app.KeyContent stands for the files in hashes
+	c.Sources["file "+c.shown(local)] = digest(content, f.Mode)
 	return f, err
 }
 
@@ -71,6 +72,7 @@ func (c *converter) addObject(key, folder string, ref types.FileReferenceConfig,
 		c.reject(key, "%s needs the variable %s. Set it in `secrets_wo`, `variables` or .env", ref.Source, o.Environment)
 	default:
 		f.Content = cmp.Or(value, f.Content)
+		c.Sources[key+"."+ref.Source] = f.Digest()
 		c.App.Files = append(c.App.Files, f)
 	}
 	if n := len(c.App.Files); key == "secrets" && n > 0 && c.App.Files[n-1].Path == f.Path {

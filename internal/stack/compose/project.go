@@ -112,6 +112,7 @@ type Service struct {
 	App      renderer.App      // complete except for what WithImage adds
 	Aliases  []string          // all names under which other services reach it, sorted
 	Keys     map[string]string // a digest of each key's value, and of the files that it names
+	Sources  map[string]string // a digest of each of these files, by the name that a plan gives it
 	Ends     string            // value of app.KeyEnds
 	Deadline time.Duration     // after which Compose would give up on its healthcheck; 0 without one
 	// CheckTimeout is the timeout of its healthcheck; 0 without one.

@@ -52,6 +52,7 @@ func (r *reader) convert(config types.ServiceConfig) (Service, []error) {
 		Owner: r.Name, Config: map[string]string{app.KeyStack: r.Name, app.KeyService: config.Name},
 		Limits: map[string]string{}, Devices: map[string]map[string]string{}, HostPaths: map[string]renderer.HostPath{},
 	}}}
+	c.Sources = map[string]string{}
 	for key, value := range c.written {
 		if TreatmentOf(key) == Honoured && key != "env_file" && key != "labels" {
 			c.Keys[key] = digest(value)

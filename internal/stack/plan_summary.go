@@ -1,0 +1,185 @@
+package stack
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+)
+
+// This file has what a plan shows of a change. edited names the arguments of the resource that have changed, such as "overrides.web".
+
+// description is what happens to a service.
+type description struct {
+	verb, detail string // such as "scale" and "to 3"; empty for nothing
+	from, to     string // versions or builds
+	change       version.Change
+	edits        []string // keys of the service, its files, and arguments
+	reasons      []string
+}
+
+func (d description) String() string {
+	text := strings.TrimSpace(d.verb + " " + d.detail)
+	if d.from != d.to {
+		text += fmt.Sprintf(" %s → %s", cmp.Or(d.from, "unknown"), cmp.Or(d.to, "unknown"))
+	}
+	if causes := slices.Concat(d.edits, d.reasons); len(causes) > 0 {
+		text += ": " + plan.ShortList(causes)
+	}
+	return text
+}
+
+// Descriptions says what happens to each service. It leaves out those to which nothing happens.
+func (c Change) Descriptions(edited ...string) map[string]string {
+	all := map[string]string{}
+	for _, s := range c.Services {
+		if d := c.describe(s, edited); d.verb != "" {
+			all[s.Name] = d.String()
+		}
+	}
+	return all
+}
+
+// Summary says in one line what a change is, such as "replace cron, web 1.0.0 → 1.1.0 (minor); restart db; recreate, with downtime; changed: image".
+func (c Change) Summary(edited []string) string {
+	type action struct{ verb, detail string }
+	services := map[action][]string{}
+	edits := slices.Clone(edited)
+	var reasons []string
+	for _, s := range c.Services {
+		d := c.describe(s, edited)
+		if d.verb == "" {
+			continue
+		}
+		a := action{d.verb, d.detail}
+		if d.from != d.to {
+			a.detail = plan.VersionText(d.from, d.to, d.change)
+		}
+		services[a] = append(services[a], s.Name)
+		edits = append(edits, d.edits...)
+		reasons = append(reasons, d.reasons...)
+	}
+
+	var parts []string
+	for a, names := range services {
+		parts = append(parts, strings.TrimSpace(a.verb+" "+strings.Join(sortedOnce(names), ", ")+" "+a.detail))
+	}
+	text := cmp.Or(strings.Join(sortedOnce(parts), "; "), "no service changes")
+	if c.prior == nil {
+		return text
+	}
+	if len(parts) > 0 {
+		text += fmt.Sprintf("; %s, %s", c.Strategy.Kind, c.downtime())
+	}
+	return text + plan.CauseText(sortedOnce(edits), sortedOnce(reasons))
+}
+
+// downtime has no duration, because only the server can tell one.
+func (c Change) downtime() string {
+	for _, s := range c.Services {
+		isStopped := s.StaysStopped() && s.NeedsStop()
+		restarts := c.StopsService(s) && s.before != nil
+		isClosed := s.Want.KeepsRunning && !s.Want.StaysOpen && len(s.Want.App.Ports) > 0
+		if isStopped || restarts || isClosed {
+			return "with downtime"
+		}
+	}
+	return "no downtime"
+}
+
+func (c Change) describe(s ServiceChange, edited []string) description {
+	switch {
+	case s.Removed():
+		return description{verb: "remove"}
+	case s.StaysStopped() && s.NeedsStop():
+		return description{verb: "stop"}
+	case (s.Want.StartsFirst() || s.isScaled()) && !s.Plan.Has(plan.Replace):
+		return description{verb: "scale", detail: fmt.Sprint("to ", len(s.Want.ReplicaList()))}
+	case s.Plan.Has(plan.Create) && !s.Plan.Has(plan.Replace):
+		return description{verb: "create"}
+	case !s.Plan.Empty():
+		return s.describeUpdate(edited)
+	case c.StopsService(s):
+		return description{verb: "restart"}
+	case c.tidies() != "":
+		return description{verb: "tidy", reasons: []string{c.tidies()}}
+	}
+	return description{}
+}
+
+// isScaled reports whether an edit adds or removes replicas of an existing service.
+func (s ServiceChange) isScaled() bool {
+	if s.before == nil || s.before.Seen.Empty() || !s.Plan.Has(plan.Create, plan.Remove) {
+		return false
+	}
+	keys := s.editedKeys()
+	return slices.Contains(keys, "deploy") || slices.Contains(keys, "scale")
+}
+
+func (s ServiceChange) describeUpdate(edited []string) description {
+	d := description{from: s.before.Version, to: s.Want.App.Version, edits: s.editedKeys()}
+	switch {
+	case s.Plan.Has(plan.Replace):
+		d.verb = "replace"
+	case s.Plan.Has(plan.Start):
+		d.verb = "start"
+	default:
+		d.verb, d.detail = "update", "in place"
+	}
+
+	policy := s.Plan.Versions
+	if s.before.Facts.IsPostgreSQL() {
+		policy = version.PostgreSQL
+	}
+	if tag := s.movedTag; tag != nil {
+		d.from, d.to = tag.Present.String(), tag.Latest.String()
+		d.change, _ = version.Classify(policy, tag.Present.Version, tag.Latest.Version)
+		d.reasons = []string{"the tag has moved"}
+		return d
+	}
+
+	d.change, _ = version.Classify(policy, d.from, d.to)
+	if len(d.edits) == 0 && s.Plan.FollowsEdit() {
+		d.edits = slices.DeleteFunc(slices.Clone(edited), s.ignoresArgument)
+	}
+	d.reasons = s.Plan.ReasonsBeside(d.edits)
+	return d
+}
+
+// editedKeys names the keys and the files of a service that have changed.
+func (s ServiceChange) editedKeys() []string {
+	keys := differingKeys(s.before.Keys, shortDigests(s.service.Keys))
+	sources := differingKeys(s.before.Sources, shortDigests(s.service.Sources))
+	if len(sources) == 0 || (s.before.Sources == nil && len(sources) > 1) {
+		sources = []string{"a mounted file"}
+	}
+	if at := slices.Index(keys, "files"); at >= 0 {
+		keys = slices.Replace(keys, at, at+1, sources...)
+	}
+	if s.Want.App.SecretsVersion != s.before.Secrets {
+		keys = append(keys, "secrets_wo_version")
+	}
+	return keys
+}
+
+// indirectArguments change no instance, or only through the keys of a service.
+var indirectArguments = []string{
+	"files", "contents", "env_files", "variables", "secrets_wo_version", "rollout", "on_failure", "timeouts", "running", "renamed_from",
+}
+
+// ignoresArgument reports whether an edit can't be the reason for the change of a service whose keys stay.
+func (s ServiceChange) ignoresArgument(name string) bool {
+	argument, key, _ := strings.Cut(name, ".")
+	return slices.Contains(indirectArguments, argument) || (argument == "overrides" && key != s.Name)
+}
+
+func differingKeys(a, b map[string]string) []string {
+	keys := slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b))
+	return slices.DeleteFunc(sortedOnce(keys), func(key string) bool { return a[key] == b[key] })
+}
+
+func sortedOnce(texts []string) []string { return slices.Compact(slices.Sorted(slices.Values(texts))) }
