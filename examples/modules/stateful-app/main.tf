@@ -1,20 +1,6 @@
-resource "homelabops_app" "app" {
-  name     = var.name
-  type     = "generic-stateful"
-  image    = var.image
-  replicas = 1
-  config   = { "boot.autorestart" = "true" }
-
-  environment = var.environment
-  upstreams   = { database = { app = homelabops_app.database.id, restore = true } }
-  volumes     = var.volumes
-  health      = var.health_path == null ? null : { http = { port = var.port, path = var.health_path } }
-  rollout     = var.rollout
-
-  restore_point = var.restore_point
-
-  secrets_wo         = merge(var.secrets, { database = var.database_password })
-  secrets_wo_version = var.secrets_version
+locals {
+  # Without a shared pool, a cluster needs this consent.
+  on_one_node = { local = true, local_reason = "One instance uses it, and stays on its node" }
 }
 
 resource "homelabops_app" "database" {
@@ -22,14 +8,40 @@ resource "homelabops_app" "database" {
   type     = "postgres"
   image    = var.database_image
   replicas = 1
-  config   = { "boot.autorestart" = "true", "boot.autostart.priority" = "10" }
+  network  = var.network
+  rollout  = var.rollout
 
   environment = { POSTGRES_USER = var.name, POSTGRES_DB = var.name }
-  volumes     = { data = { path = "/var/lib/postgresql/data", size = var.database_size } }
-  rollout     = var.rollout
+  volumes     = { data = merge(local.on_one_node, { path = "/var/lib/postgresql/data", size = var.database_size }) }
 
   secrets_wo         = { superuser = var.database_password }
   secrets_wo_version = var.secrets_version
+}
+
+resource "homelabops_app" "app" {
+  name     = var.name
+  type     = length(var.volumes) > 0 ? "generic-stateful" : "generic-stateless"
+  image    = var.image
+  replicas = var.replicas
+  network  = var.network
+  rollout  = var.rollout
+
+  environment = var.environment
+  volumes     = { for name, volume in var.volumes : name => merge(local.on_one_node, volume) }
+  health      = var.health_path == null ? null : { http = { port = var.port, path = var.health_path } }
+
+  upstreams     = { database = { app = homelabops_app.database.id, restore = var.restore_database } }
+  restore_point = var.restore_point
+
+  secrets_wo         = merge(var.secrets, { database = var.database_password })
+  secrets_wo_version = var.secrets_version
+}
+
+locals {
+  upstreams = { (var.name) = { app = homelabops_app.app.id } }
+  sites     = { (var.domain) = { upstream = var.name, port = var.port, config = var.site_config } }
+
+  on_server_ports = var.listen_address == "0.0.0.0"
 }
 
 # Caddy gets and renews the certificate.
@@ -39,20 +51,15 @@ resource "homelabops_app" "proxy" {
   name     = "${var.name}-proxy"
   type     = "caddy"
   image    = var.proxy_image
-  replicas = 1
-  config   = { "boot.autorestart" = "true" }
+  replicas = var.proxy_nodes == null ? "1" : "per-node"
+  nodes    = var.proxy_nodes
+  network  = var.network
+  rollout  = var.rollout
 
-  upstreams = { app = { app = homelabops_app.app.id } }
-  rollout   = var.rollout
-  volumes   = { data = { path = "/data", shared = true, share_safe = "Caddy locks its storage" } }
-  endpoint  = { listen_address = var.listen_address, ports = [{ listen = 80 }, { listen = 443 }] }
-  params    = { config = local.site }
-}
+  upstreams = local.upstreams
+  params    = { sites = local.sites }
+  volumes   = { data = { path = "/data", pool = var.certificate_pool, shared = true, share_safe = "Caddy locks its storage" } }
 
-locals {
-  site = <<-EOT
-    ${var.domain} {
-      reverse_proxy ${var.name}:${var.port}
-    }
-  EOT
+  ports    = local.on_server_ports ? ["80:80", "443:443"] : null
+  endpoint = local.on_server_ports ? null : { listen_address = var.listen_address, ports = [{ listen = 80 }, { listen = 443 }] }
 }

@@ -8,6 +8,23 @@ variable "image" {
   type        = string
 }
 
+variable "replicas" {
+  description = "Number of replicas of the application."
+  type        = number
+  default     = 1
+
+  validation {
+    condition     = var.replicas == 1 || length(var.volumes) == 0
+    error_message = "Each replica would have its own data. With volumes, run one replica."
+  }
+}
+
+variable "restore_database" {
+  description = "Whether a rollback also restores the database. Each update then has downtime."
+  type        = bool
+  default     = true
+}
+
 variable "restore_point" {
   description = "Restore point to which the application and its database return. Set it together with the image of that time."
   type        = string
@@ -26,8 +43,9 @@ variable "health_path" {
 }
 
 variable "volumes" {
-  description = "Folders with data, by volume name. At least one is required."
+  description = "Folders with data, by volume name. Adding the first or removing the last forces a new App."
   type        = map(object({ path = string, size = optional(string), uid = optional(number), mode = optional(string) }))
+  default     = {}
 }
 
 variable "environment" {
@@ -41,9 +59,34 @@ variable "domain" {
   type        = string
 }
 
-variable "listen_address" {
-  description = "IP address of the proxy. With null, the module creates no proxy."
+variable "site_config" {
+  description = "More directives for the site in Caddy, such as \"tls internal\"."
   type        = string
+  default     = null
+}
+
+variable "listen_address" {
+  description = "IP address of the proxy. The default publishes the ports 80 and 443 of the server. With null, the module creates no proxy."
+  type        = string
+  default     = "0.0.0.0"
+}
+
+variable "network" {
+  description = "Network of all instances. On a cluster, name an OVN network. Defaults to the network in the profiles."
+  type        = string
+  default     = null
+}
+
+variable "proxy_nodes" {
+  description = "On a cluster, the nodes that each run a proxy."
+  type        = set(string)
+  default     = null
+}
+
+variable "certificate_pool" {
+  description = "Storage pool of the certificates. Proxies on several nodes share them only in a pool such as CephFS."
+  type        = string
+  default     = null
 }
 
 variable "database_password" {
@@ -70,7 +113,7 @@ variable "secrets_version" {
 variable "database_image" {
   description = "Image of PostgreSQL."
   type        = string
-  default     = "docker:postgres:17.10"
+  default     = "postgres:17.10"
 }
 
 variable "database_size" {
@@ -82,7 +125,7 @@ variable "database_size" {
 variable "proxy_image" {
   description = "Image of Caddy."
   type        = string
-  default     = "docker:caddy:2.10"
+  default     = "caddy:2.11.2"
 }
 
 variable "rollout" {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -197,5 +198,47 @@ cp /usr/sbin/nginx /tmp/other && /tmp/other -e /tmp/log -c /tmp/conf`)
 	portInUse := strings.Replace(config("v1.10.4", "replicas = 1"), "listen 80;", "listen 80; listen 81;", 1)
 	outputHas(t, run.fails(portInUse), "bind() to 0.0.0.0:81 failed")
 	underLoad(config("v1.10.3", "replicas = 1\n  volumes = { data = { path = \"/data\" } }"), true)
+	run.destroy()
+}
+
+// TestOfficialIdleConnectionOfCaddyIsNotCutOff has a Caddyfile with which Caddy keeps its connections through a reload.
+func TestOfficialIdleConnectionOfCaddyIsNotCutOff(t *testing.T) {
+	s := newStage(t)
+	config := s.provider() + `
+resource "homelabops_app" "web" {
+  name     = "web"
+  type     = "generic-stateless"
+  image    = "traefik/whoami:v1.10.3"
+  replicas = 1
+  health   = { http = { port = 8080 } }
+}
+
+resource "homelabops_app" "door" {
+  name      = "door"
+  type      = "caddy"
+  image     = "caddy:2.10"
+  replicas  = 1
+  ports     = ["38238:80"]
+  upstreams = { web = { app = homelabops_app.web.id } }
+  params    = { config = ":80 {\n  reverse_proxy {upstreams.web:8080}\n}\n" }
+}
+
+output "door" { value = homelabops_app.door.endpoints[0] }
+`
+	run := s.cli()
+	outputHas(t, run.applies(config), "tcp://0.0.0.0:38238")
+	answers := func(want string) {
+		t.Helper()
+		if got, err := call("http://127.0.0.1:38238/", ""); !strings.Contains(got, want) {
+			t.Errorf("got %q (%v), want %s", got, err, want)
+		}
+	}
+
+	answers("v1.10.3")
+	s.prints("door-g0", "caddy reload --force --config /etc/caddy/Caddyfile 2>/dev/null; sleep 1; grep -c ':1F90 01' /proc/net/tcp", "1")
+	out := run.applies(strings.Replace(config, "v1.10.3", "v1.10.4", 1))
+	t.Log(regexp.MustCompile(`Modifications complete after \S+`).FindString(out))
+	hasNoWarning(t, out)
+	answers("v1.10.4")
 	run.destroy()
 }

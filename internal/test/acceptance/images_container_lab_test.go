@@ -230,9 +230,16 @@ func TestOfficialImportNeedsTheDigestOfAnImageWithoutATag(t *testing.T) {
 
 // registryWithLogin starts a registry for the user ci@example.net, and returns a provider block that has it as the remote "private".
 func (s *stage) registryWithLogin(password string) string {
+	s.t.Helper()
+	address := s.serveRegistry("ci@example.net", password)
+	return strings.NewReplacer("127.0.0.1:5001", address, `"ci"`, `"ci@example.net"`).Replace(s.privateRegistry(password))
+}
+
+// serveRegistry starts a registry with plain HTTP, and returns its address.
+func (s *stage) serveRegistry(username, password string) string {
 	t := s.t
 	t.Helper()
-	server := httptest.NewServer(registry.Registry{Images: officialDirectories(), Username: "ci@example.net", Password: password})
+	server := httptest.NewServer(registry.Registry{Images: officialDirectories(), Username: username, Password: password})
 	t.Cleanup(server.Close)
 	address := server.Listener.Addr().String()
 	insecure := filepath.Join("/etc/containers/registries.conf.d", strings.ReplaceAll(address, ":", "-")+".conf") // private to tools/incus7
@@ -240,5 +247,5 @@ func (s *stage) registryWithLogin(password string) string {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.Remove(insecure) })
-	return strings.NewReplacer("127.0.0.1:5001", address, `"ci"`, `"ci@example.net"`).Replace(s.privateRegistry(password))
+	return address
 }

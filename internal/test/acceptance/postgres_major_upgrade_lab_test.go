@@ -190,7 +190,7 @@ func TestOfficialMajorUpgradeAndReturn(t *testing.T) {
 	p.rebuildsOutdatedIndexes(t)
 	p.settled()
 	w.check(t, "after the upgrade")
-	mustSay(t, p.fails(p.official("15.14")), "can't use the data of PostgreSQL 17")
+	says(t, p.fails(p.official("15.14")), "can't use the data of PostgreSQL 17", "Volume db-0-data-g0", "has the data of 15.14", "#return-to-the-old-version")
 
 	p.incus("delete", "--force", "db")
 	p.incus("storage", "volume", "delete", p.Pool(), "db-0-data-g1")

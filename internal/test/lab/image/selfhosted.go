@@ -10,7 +10,19 @@ func selfHosted() []Recipe {
 	for _, a := range applications {
 		recipes = append(recipes, a.recipe())
 	}
-	return recipes
+	return append(recipes, shop())
+}
+
+// shop is a web application without volumes, with two patch releases and one that doesn't start. It needs its database to start.
+func shop() Recipe {
+	recipe := application{
+		repository: "example/shop", tag: "1.0.0", next: "1.0.1", broken: "1.0.3", config: Config{Entrypoint: []string{"/run.sh"}},
+		scripts: map[string]string{"/run.sh": `
+database shop-db shop shop /etc/homelab-ops/secrets/database
+exec application -port 8080 -data /tmp -health /health`},
+	}.recipe()
+	recipe.Official.Releases["1.0.2"] = []string{"RELEASE=1.0.2"}
+	return recipe
 }
 
 var applications = []application{
