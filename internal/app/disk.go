@@ -55,6 +55,9 @@ func OfItsHost(device map[string]string) bool {
 	return device["type"] == "disk" && device["pool"] == "" && strings.HasPrefix(device["source"], "/")
 }
 
+// KeyShared marks a device whose host path is in shared storage, and so is the same on all nodes.
+const KeyShared = TagPrefix + "shared"
+
 // IsTrue parses a boolean as Incus does.
 func IsTrue(text string) bool {
 	return slices.Contains([]string{"true", "1", "yes", "on"}, strings.ToLower(text))

@@ -25,6 +25,7 @@ var applyPhases = []phase{
 	{run: sweep},                            // ends what a killed apply has left temporary
 	{run: giveUpMove, of: clusterStacks},    // if the old node is lost
 	{run: useKeptImages},                    // those that a destroy has left
+	{run: provideShared, of: clusterStacks}, // the folders in shared_storage
 	{run: restoreBackup},                    // into new volumes, or as a restore point
 	{run: noteTried, of: stacks},            // by an interrupted creation
 	{run: inheritData},                      // chooses the build that starts on existing data

@@ -30,6 +30,10 @@ func sweep(ctx context.Context, o *operation) error {
 	return nil
 }
 
+func provideShared(ctx context.Context, o *operation) error {
+	return unchanged(o.owner(), "use its shared storage", o.Stack.Deployment.ProvideShared(ctx, o.engine))
+}
+
 func restoreBackup(ctx context.Context, o *operation) error {
 	warnings, err := o.backup.RestoreData(ctx)
 	o.Warnings.Add(warnings...)
@@ -72,6 +76,9 @@ func reachStacks(ctx context.Context, o *operation) error {
 func importData(ctx context.Context, o *operation) error {
 	if err := o.deployment.CheckFolders(ctx, o.engine, o.Stack.Folders); err != nil {
 		return unchanged(o.owner(), "mount a path of the server", err)
+	}
+	if err := o.deployment.CheckShared(ctx, o.engine, o.Stack.SharedFolders); err != nil {
+		return unchanged(o.owner(), "use its shared storage", err)
 	}
 
 	warnings, err := o.deployment.ImportAll(ctx, o.engine)

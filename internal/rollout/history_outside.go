@@ -84,7 +84,7 @@ func (w Workload) writesOutside(managed []volume.Stored) bool {
 			}
 		}
 		settings, _ := launcher.Parse(i.Config[launcher.Key])
-		return app.HoldsData(others) || len(settings.WrittenShares()) > 0
+		return app.HoldsData(others) || len(settings.WrittenShares())+len(settings.Shared) > 0
 	})
 }
 

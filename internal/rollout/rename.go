@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -33,6 +35,7 @@ type RenamingState struct {
 	Doomed  []string        // the volumes with retain = false
 	Users   []string        // the instances of the old name
 
+	Shared     string // the folder in shared storage that the instances of the old name use; empty for none
 	HasHistory bool   // only the old name has one of its data outside volumes
 	Obstacle   string // why the Renaming would fail; empty for none
 }
@@ -140,6 +143,9 @@ func (e *Engine) ReadRenaming(ctx context.Context, r Renaming) (RenamingState, e
 		switch {
 		case raw.Config[key] == r.From:
 			s.Users = append(s.Users, raw.Name)
+			for _, folder := range launcher.SharedFoldersOf(raw.Config) {
+				s.Shared = path.Dir(folder)
+			}
 		case hasNewName, !r.IsStack && raw.Name == r.To:
 			s.Obstacle = fmt.Sprintf("instance %s exists. Choose another name", raw.Name)
 		case s.isMountedBy(raw) && !temporary.IsInstance(raw.Name):

@@ -25,6 +25,7 @@ type checker struct {
 type findings struct {
 	warnings app.Warnings
 	folders  []deploy.Folder
+	shared   []deploy.Folder
 	move     *move.Move
 }
 

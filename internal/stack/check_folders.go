@@ -31,6 +31,15 @@ func (r reader) findOutside(ctx context.Context, m remount) string {
 	return found
 }
 
+// leavesData reports whether the former place of a remount may have data.
+func (r reader) leavesData(ctx context.Context, m remount) (bool, error) {
+	if !m.from.inStack() {
+		return r.findOutside(ctx, m) != "", nil
+	}
+	data, err := r.findData(ctx, m.from)
+	return err == nil && data != "", err
+}
+
 // checkFromOutside returns an error if a volume of the stack takes the place of a folder or an external volume, and doesn't get its data.
 func (c *checker) checkFromOutside(ctx context.Context, m remount) error {
 	name, source := m.to.holder(), c.storageOf(m.to.volume).From
@@ -79,12 +88,8 @@ func (f facts) importSteps(m remount) string {
 
 // checkToFolder makes the apply check that a folder which takes the place of data has files. A plan can't look at the server's folders.
 func (c *checker) checkToFolder(ctx context.Context, m remount) error {
-	if m.from.inStack() {
-		if data, err := c.server.findData(ctx, m.from); err != nil || data == "" {
-			return err
-		}
-	} else if c.server.findOutside(ctx, m) == "" {
-		return nil
+	if has, err := c.server.leavesData(ctx, m); !has {
+		return err
 	}
 	c.found.warnings.Addf("Data is not copied to the folder", "in service %s, %s becomes %s, and has the data of %s now. "+
 		"Copy that data there before the apply, while the service is stopped. The apply refuses an empty folder.", m.service, m.at, m.to, m.from)

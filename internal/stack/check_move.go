@@ -74,6 +74,7 @@ func (c *checker) checkServerPaths(want plan.Request) {
 			service, to, strings.Join(ofServer(want.App.Devices), ", "))
 		for _, device := range want.App.Devices {
 			source, isData := app.ServerData(device)
+			isData = isData && device[app.KeyShared] == ""
 			if !isData || (c.change.losesData(c.present) && c.RestoresBackup && c.Backup.FolderOf(source) != "") {
 				continue
 			}
@@ -94,7 +95,8 @@ func (c *checker) checkImportNodes() error {
 		for _, s := range c.now.Sorted() {
 			config, _ := s.Config()
 			usesIt := func(use app.FolderUse) bool { return !use.Adopted && within(use.Path, path.Clean(one.From)) }
-			if slices.ContainsFunc(app.FolderUses(c.Input.Name, config.App.Devices), usesIt) {
+			isEverywhere := slices.Contains(s.Shared, path.Clean(one.From))
+			if !isEverywhere && slices.ContainsFunc(app.FolderUses(c.Input.Name, config.App.Devices), usesIt) {
 				nodes = append(nodes, s.Nodes()...)
 			}
 		}

@@ -56,7 +56,11 @@ func (c *checker) checkRemount(ctx context.Context, m remount) error {
 		}
 	}
 	switch {
-	case m.from.volume.ReadOnly:
+	case m.to.shared:
+		return c.checkToShared(ctx, m)
+	case m.from.shared && m.dropped:
+		return c.checkDroppedShared(ctx, m)
+	case m.from.volume.ReadOnly && !m.from.shared:
 		if m.from.onServer() && m.to.inStack() && !c.isImported(m.to.volume) {
 			c.found.warnings.Addf("Folder is no longer mounted", "in service %s, %s becomes %s, which doesn't get the files of %s.",
 				m.service, m.at, m.to, m.from)

@@ -37,6 +37,7 @@ func (w *Work) Forecast(ctx context.Context) (Forecast, error) {
 func (c *checker) forecast(ctx context.Context) ([]rollout.Planned, []inventory.Problem, error) {
 	c.warnOfConflicts(ctx)
 	c.found.warnings.Add(c.placementNotice()...)
+	c.tellHomes()
 	c.warnOfPermissions()
 	c.warnOfCopies(ctx)
 	c.warnOfUpgrades(ctx)
@@ -221,10 +222,11 @@ func (f facts) placementNotice() app.Warnings {
 func (f facts) crowdingNotices() (all app.Warnings) {
 	for _, s := range f.Project.Services {
 		a, _ := f.appOf(s, f.images[s.Name])
-		if s.App.Replicas < 2 || len(a.Volumes) <= len(s.App.Volumes) || len(f.placed.NodesOf(s.Name)) != 1 {
+		ofImage := slices.DeleteFunc(a.Volumes, func(v renderer.Volume) bool { return !isOwn(v) })
+		if s.App.Replicas < 2 || len(ofImage) == 0 || len(f.placed.NodesOf(s.Name)) != 1 {
 			continue
 		}
-		paths := each(a.Volumes[len(s.App.Volumes):], func(v renderer.Volume) string { return v.Path })
+		paths := each(ofImage, func(v renderer.Volume) string { return v.Path })
 		all = append(all, app.Warningf("Replicas share one node", "all replicas of %s run on the node with the data, "+
 			"because its image declares a volume at %s. If the service keeps nothing there, give it `tmpfs: [%[2]s]`.", s.Name, strings.Join(paths, ", ")))
 	}

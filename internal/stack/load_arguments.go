@@ -23,6 +23,7 @@ type Arguments struct {
 	SecretsVersion int64
 	Overrides      map[string]Override // by service
 	Storage        map[string]Storage  // by the key of the volume
+	SharedStorage  string              // a path of the nodes, or an export such as "nas:/export"; empty for none
 	Policy         plan.Policy
 	HasDeadline    bool // the user has set Policy.HealthyDeadline
 	DefaultChecks  plan.HealthChecks
@@ -62,6 +63,7 @@ type Storage struct {
 	Size    string
 	Pool    string
 	From    string // import_from
+	Local   string // why it is not in shared storage
 }
 
 // FromDocker is the value of import_from for the volume of the same project in Docker.

@@ -22,6 +22,7 @@ type blueprint struct {
 
 	formerServices Services // as the last refresh has found them
 	keys           volumeKeys
+	homes          map[string]home // by the key of a volume; nil unless the stack uses shared storage
 	bridges        bridges
 
 	cluster   *Cluster // nil on a standalone server
@@ -72,6 +73,7 @@ func (b blueprint) appOf(s compose.Service, image compose.Image) (a renderer.App
 	o := b.Overrides[s.Name]
 	a, gate = b.overridden(s).WithImage(image)
 	b.dropCovered(&a, len(s.App.Volumes))
+	a = compose.WithShared(a, b.sharedFolders())
 	b.store(&a)
 
 	if b.Node != "" || b.cluster != nil {

@@ -103,7 +103,8 @@ func (c Change) onlyMoves(s ServiceChange) bool {
 
 	isSame := s.keepsImage() && maps.Equal(s.before.Keys, shortDigests(s.service.Keys)) && s.before.Bridge == c.bridges[s.Want.App.Name]
 	hasOtherReason := slices.ContainsFunc(s.Plan.Tasks, func(t plan.Task) bool { return t.Action == plan.Replace && !t.OnlyMoves })
-	return isSame && !hasOtherReason && !s.hasData() && !s.isAwaited() && !s.seen().Halted()
+	isFree := !s.hasData() || s.takesDataAlong()
+	return isSame && !hasOtherReason && isFree && !s.isAwaited() && !s.seen().Halted()
 }
 
 // findMovers sets ServiceChange.movesFirst. A new instance may need the other services, so those have to run.

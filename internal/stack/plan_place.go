@@ -24,6 +24,11 @@ func (b blueprint) place(facts func(compose.Service) compose.Image) (blueprint, 
 		return b, errors.New("with uplink, all services run on one node. Set node, or remove uplink to use all nodes")
 	}
 
+	b, err := b.withHomes(facts)
+	if err != nil {
+		return b, err
+	}
+
 	b.spans = b.spansNodes()
 	b.addressed = b.addressed || b.spans || b.hasFixedAddresses()
 
@@ -37,7 +42,6 @@ func (b blueprint) place(facts func(compose.Service) compose.Image) (blueprint, 
 		whole.Services = append(whole.Services, b.placeable(s, facts(s)))
 	}
 
-	var err error
 	b.placed, err = whole.Place()
 	return b, err
 }
@@ -87,6 +91,10 @@ func (b blueprint) placeable(s compose.Service, facts compose.Image) placement.S
 // tiesOf returns what keeps a service on the node of others.
 func (b blueprint) tiesOf(s compose.Service, facts compose.Image) (ties []string) {
 	a, _ := s.WithImage(facts)
+	a = compose.WithShared(a, b.sharedFolders())
+	for _, key := range b.writesAlone(s, a) { // sockets and the locks of SQLite work only within one node
+		ties = append(ties, "volume "+key)
+	}
 	for _, v := range a.Volumes {
 		pool, name := b.cluster.DefaultPool, cmp.Or(v.Existing, a.Name+"-"+v.Name)
 		if v.Common != nil {
@@ -103,18 +111,25 @@ func (b blueprint) tiesOf(s compose.Service, facts compose.Image) (ties []string
 			ties = append(ties, placement.Local)
 		}
 	}
-	// Any other node would have an empty folder or another device, unless the user says which node has them, or that all do.
-	chosen := len(s.Deploy.Constraints) > 0 || s.Deploy.Global || b.Input.Overrides[s.Name].ShareSafe != ""
-	if len(ofServer(a.Devices))+len(ofServer(b.Overrides[s.Name].Devices)) > 0 && !chosen {
+	if len(b.ofOneNode(s)) > 0 {
 		ties = append(ties, placement.Local)
 	}
-	if b.backsUpFolderOf(a.Devices) || b.backsUpFolderOf(b.Overrides[s.Name].Devices) { // one agent makes the whole backup
+	if b.backsUpFolderOf(s.App.Devices) || b.backsUpFolderOf(b.Overrides[s.Name].Devices) { // one agent makes the whole backup
 		ties = append(ties, placement.Local)
 	}
 	if network := a.Container.Options.Network; network.Joins != "" || network.Lends != "" {
 		ties = append(ties, "the network of "+cmp.Or(network.Joins, a.Name))
 	}
 	return ties
+}
+
+// ofOneNode returns the folders and devices that keep a service on its node. Any other node would have an empty folder or another device, unless
+// the user says which node has them, or that all do.
+func (b blueprint) ofOneNode(s compose.Service) []string {
+	if len(s.Deploy.Constraints) > 0 || s.Deploy.Global || b.Input.Overrides[s.Name].ShareSafe != "" {
+		return nil
+	}
+	return slices.Concat(ofServer(s.App.Devices), ofServer(b.Overrides[s.Name].Devices))
 }
 
 func (b blueprint) backsUpFolderOf(devices map[string]map[string]string) bool {
@@ -135,6 +150,7 @@ func ofServer(devices map[string]map[string]string) (all []string) {
 		device := devices[name]
 		folder, isData := app.ServerData(device)
 		switch kind := device["type"]; {
+		case device[app.KeyShared] != "":
 		case isData:
 			all = append(all, "folder "+folder)
 		case kind == "nic" && device["parent"] != "":

@@ -48,7 +48,7 @@ func (s ServiceChange) hasUnsharedData() bool {
 		return true
 	}
 
-	hasVolumeOfImage := len(s.Want.App.Volumes) > len(s.service.App.Volumes)
+	hasVolumeOfImage := len(s.Want.App.Volumes)+len(s.Want.App.Container.Options.Shared) > len(s.service.App.Volumes)
 	return hasVolumeOfImage && s.shareSafe == ""
 }
 

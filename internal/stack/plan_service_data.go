@@ -42,6 +42,10 @@ func (s ServiceChange) keepsImage() bool {
 
 // changesMounts reports whether the mounts of a service or their local files change. The provider may then write to its volumes.
 func (s ServiceChange) changesMounts() bool {
+	if s.changesHomes() {
+		return true
+	}
+
 	now := shortDigests(s.service.Keys)
 	return len(s.Want.App.Volumes) > 0 &&
 		slices.ContainsFunc([]string{"files", "volumes", "modes", "adopt_folders"}, func(key string) bool { return now[key] != s.before.Keys[key] })

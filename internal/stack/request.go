@@ -60,6 +60,8 @@ func (f facts) requests() requests {
 
 	remounts, shifts := f.findRemounts(d.Services)
 	warnings.Add(shifts...)
+	remounts = f.withRehomed(remounts, d.Services)
+	d.Shared = f.planShared(d.Services)
 	storage := f.planStorage(d.Services, remounts)
 	d.Imports = storage.imports
 	d.Tags = f.volumeTags(copied, storage.imports)
@@ -90,6 +92,9 @@ func (f facts) volumeTags(copied map[string]map[string]string, imports []deploy.
 		for _, name := range f.services[s.Name].database.volumes {
 			tag(name, app.KeyData, f.images[s.Name].Software+" "+f.images[s.Name].Version)
 		}
+	}
+	for name, folder := range f.leftShared() {
+		tag(name, keyLeftShared, folder)
 	}
 	for name, digests := range copied {
 		text, _ := json.Marshal(digests) // can't fail for strings

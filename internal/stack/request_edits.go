@@ -150,7 +150,7 @@ func (f facts) mountedBy(last plan.Build, heir string, wants []plan.Request) (a 
 		}
 		a.Volumes = append(a.Volumes, v)
 	}
-	return a
+	return f.withSharedOf(last, a, wants)
 }
 
 func goesToAnother(wants []plan.Request, name, service string) bool {

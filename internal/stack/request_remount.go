@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
@@ -17,6 +18,7 @@ type place struct {
 	volume renderer.Volume // for a place outside volumes, it has only Path and ReadOnly
 	folder string          // in the volume, on the share or on the server
 	share  string
+	shared bool // it is in shared_storage
 }
 
 func (p place) inStack() bool { return p.volume.Common != nil }
@@ -54,7 +56,10 @@ func mountsOf(a renderer.App) (all []place) {
 		}
 	}
 	for _, share := range a.Container.Options.Shares {
-		all = append(all, place{renderer.Volume{Path: share.Path, ReadOnly: share.ReadOnly}, "/", share.String()})
+		all = append(all, place{volume: renderer.Volume{Path: share.Path, ReadOnly: share.ReadOnly}, folder: "/", share: share.String()})
+	}
+	for n, top := range all {
+		all[n].shared = slices.ContainsFunc(a.Container.Options.Shared, func(v launcher.SharedVolume) bool { return v.Path == top.volume.Path })
 	}
 	slices.SortFunc(all, func(a, b place) int { return strings.Compare(a.volume.Path, b.volume.Path) })
 	return all
@@ -64,7 +69,7 @@ func mountsOf(a renderer.App) (all []place) {
 func placeOf(a renderer.App, at string) (place, bool) {
 	for _, top := range slices.Backward(mountsOf(a)) { // a path follows its parents
 		if within(at, top.volume.Path) {
-			return place{top.volume, path.Join(top.folder, strings.TrimPrefix(at, top.volume.Path)), top.share}, true
+			return place{top.volume, path.Join(top.folder, strings.TrimPrefix(at, top.volume.Path)), top.share, top.shared}, true
 		}
 	}
 	return place{}, false
@@ -132,7 +137,8 @@ func (e edit) remountAt(at string) (remount, bool) {
 
 	m := remount{service: e.service, at: at, from: from, to: to, before: e.before, old: e.old, replica: e.replica}
 	if !has {
-		m.dropped = e.isDropped(at) && from.isAnonymous() && !e.stillMounts(from)
+		isLeft := from.isAnonymous() && !e.stillMounts(from)
+		m.dropped = e.isDropped(at) && (isLeft || from.shared)
 		return m, m.dropped
 	}
 	stays := from.holder() == to.holder() && from.folder == to.folder

@@ -71,16 +71,19 @@ func (f facts) planStorage(wants []plan.Request, remounts []remount) (p storageP
 
 // checkKey returns an error unless an element of the argument can take effect. mounted has the volumes by their keys.
 func (f facts) checkKey(key string, mounted map[string]renderer.Volume) error {
-	if mounted[key].Common != nil || len(f.unread) > 0 {
+	if mounted[key].Common != nil || f.homes[key].shared || len(f.unread) > 0 {
 		return nil
 	}
 
+	keys := slices.Concat(slices.Sorted(maps.Keys(mounted)), slices.Sorted(maps.Keys(f.sharedFolders())))
 	s, inner := f.Storage[key], f.innerVolumes()
 	at := slices.IndexFunc(inner, func(v dataPath) bool { return v.key() == key })
 	switch {
 	case at < 0:
 		return refuse("volumes has %q, but the stack has no such volume. It has: %s", s.Written,
-			strings.Join(each(slices.Sorted(maps.Keys(mounted)), f.asWritten), ", "))
+			strings.Join(each(keys, f.asWritten), ", "))
+	case inner[at].shared, s.Local != "":
+		return refuse("volumes has %q, which is only a folder of the mount at %s. Set local for the volume of that mount", s.Written, inner[at].volume.Path)
 	case inner[at].onServer():
 		return refuse("volumes has %q, but that is %s, which no import changes. To make it a part of a volume, set %s", s.Written, inner[at].place,
 			compose.AdoptLine(append(slices.Clone(f.Input.Adopted), inner[at].top())))

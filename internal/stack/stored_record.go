@@ -32,6 +32,8 @@ type summary struct {
 	Sources map[string]string `json:"sources,omitzero"`
 	// Adopted has the folder of the server whose place a volume has taken, by the name of the volume.
 	Adopted map[string]string `json:"adopted,omitempty"`
+	// Shared has the folders of its volumes in shared storage.
+	Shared []string `json:"shared,omitempty"`
 	// OwnsShare is set if it writes to a share, and no second instance may.
 	OwnsShare bool `json:"owns_share,omitempty"`
 	// Options is set once the stack honours the keys that need the launcher.
@@ -93,6 +95,8 @@ func (b blueprint) newRecord(s compose.Service, order int, facts compose.Image, 
 	r.Summary.Named = map[string]string{}
 	r.Summary.Adopted = map[string]string{}
 	r.Summary.OwnsShare = len(want.App.Container.Options.WrittenShares()) > 0 && !s.Deploy.SharesSafely
+	r.Summary.OwnsShare = r.Summary.OwnsShare || len(b.writesAlone(s, want.App)) > 0
+	r.Summary.Shared = want.App.Container.Options.SharedFolders()
 	r.Summary.Options = b.reading != withoutOptions
 	r.Summary.Strict = b.reading < withoutRecent
 	r.Summary.Restarts = b.reading == asWritten

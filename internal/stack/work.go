@@ -17,13 +17,14 @@ import (
 
 // Work is what a change needs on the server as it is now. A plan takes only warnings and errors from it.
 type Work struct {
-	Deployment deploy.Stack
-	Folders    []deploy.Folder // those in which the apply has to find files
-	Move       *move.Move      // nil on a standalone server
-	Warnings   app.Warnings
-	Held       app.Warnings // about the builds that stay although their tags have moved
-	Unread     []error      // images whose configuration is unknown
-	LostData   bool         // see recovery.Intent
+	Deployment    deploy.Stack
+	Folders       []deploy.Folder // those in which the apply has to find files
+	SharedFolders []deploy.Folder // the same in shared storage
+	Move          *move.Move      // nil on a standalone server
+	Warnings      app.Warnings
+	Held          app.Warnings // about the builds that stay although their tags have moved
+	Unread        []error      // images whose configuration is unknown
+	LostData      bool         // see recovery.Intent
 
 	facts  facts
 	server reader
@@ -56,7 +57,7 @@ func (c Change) Inspect(ctx context.Context, e *rollout.Engine, files *incus.Cli
 	found, err := check(ctx, server, known, wanted)
 
 	w := &Work{
-		Deployment: wanted.deployment, Folders: found.folders, Move: found.move,
+		Deployment: wanted.deployment, Folders: found.folders, SharedFolders: found.shared, Move: found.move,
 		Held: held, Unread: known.unread, LostData: c.losesData(known.present), facts: known, server: server,
 	}
 	w.Warnings.Add(slices.Concat(held, known.moved.warnings, wanted.warnings, found.warnings)...)
@@ -65,6 +66,9 @@ func (c Change) Inspect(ctx context.Context, e *rollout.Engine, files *incus.Cli
 
 // Reader returns an engine that sees the server as the apply will; see rollout.Engine.Assuming.
 func (w *Work) Reader() *rollout.Engine { return w.server.engine }
+
+// Backup returns the argument backup, with the folder in shared storage.
+func (w *Work) Backup() app.Backup { return w.facts.Backup }
 
 // Strategy returns that of the change.
 func (w *Work) Strategy() Strategy { return w.facts.change.Strategy }
@@ -108,6 +112,9 @@ func (w *Work) OnlyAnUpdateCan() string {
 	}
 	if change.movesData() {
 		return "move its data to another node"
+	}
+	if len(w.SharedFolders) > 0 {
+		return "check that shared storage has its data"
 	}
 	if importsInDowntime(w.Deployment.Imports) {
 		return "return to a folder whose copy fails"

@@ -34,6 +34,9 @@ var tables = []table{
 	{path: "internal/cli/files/rules_test.go", rules: []string{"rules.go"}},
 	{path: "internal/cli/space/leftover_test.go", rules: []string{"leftover.go"}},
 
+	// The home of a volume, and whether its data is elsewhere.
+	{path: "internal/stack/plan_homes_test.go", rules: []string{"plan_homes.go", "request_shared.go homesIn rehomed"}},
+
 	// Whether a database has found its data.
 	{
 		path:  "internal/rollout/database/database_test.go",

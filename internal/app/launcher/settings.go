@@ -86,6 +86,8 @@ type Options struct {
 	PreStop   []Hook `json:"pre_stop,omitempty"`
 	// Shares are in the order of their paths.
 	Shares []Share `json:"shares,omitempty"`
+	// Shared has the volumes that are in shared storage.
+	Shared []SharedVolume `json:"shared,omitempty"`
 	// Staged has the paths of the files that belong into a tmpfs, a share or a folder of the server.
 	Staged []string `json:"staged,omitempty"`
 	// Locked has the paths of the tmpfs that are read-only, which Incus 7.0 can't mount.

@@ -1,6 +1,7 @@
 package launcher
 
 import (
+	"slices"
 	"strings"
 )
 
@@ -23,6 +24,9 @@ const (
 	CIFS = "cifs"
 	SMB3 = "smb3"
 )
+
+// IsShareKind reports whether a file system is one of these.
+func IsShareKind(kind string) bool { return slices.Contains([]string{NFS, NFS4, CIFS, SMB3}, kind) }
 
 // WaitsForShare begins the content of Waiting until the shares are there. The name of the missing one follows.
 const WaitsForShare = "share "

@@ -18,6 +18,14 @@ const (
 // Readlink is one more of them. It prints the target of a symbolic link, and nothing for any other path.
 const Readlink = "readlink"
 
+// These are for shared storage.
+const (
+	Await   = "await"   // waits until the server has mounted a share there
+	Missing = "missing" // prints Missing if the path doesn't exist
+	Provide = "provide" // like Mkdir, but all users can write to the last folder
+	Rmdir   = "rmdir"
+)
+
 // Source is the folder that Copy reads.
 const Source = "/source"
 

@@ -98,6 +98,9 @@ func (c container) Merge(from, to string) error {
 	for _, entry := range entries {
 		source, target := filepath.Join(from, entry.Name()), filepath.Join(to, entry.Name())
 		err := unix.Renameat2(unix.AT_FDCWD, source, unix.AT_FDCWD, target, unix.RENAME_NOREPLACE)
+		if errors.Is(err, unix.EINVAL) { // NFS lacks that flag, but Linux has already looked for the target
+			err = unix.Rename(source, target)
+		}
 		if errors.Is(err, fs.ErrExist) {
 			err = nil
 			if there, missing := os.Lstat(target); missing == nil && there.IsDir() && entry.IsDir() {
@@ -108,10 +111,15 @@ func (c container) Merge(from, to string) error {
 			return fmt.Errorf("could not move %s to its place: %w", entry.Name(), err)
 		}
 	}
-	return errors.Join(
+
+	err = errors.Join(
 		os.Lchown(to, int(info.Uid), int(info.Gid)), copyAttributes(from, to), unix.Chmod(to, info.Mode&0o7777),
 		unix.UtimesNano(to, []unix.Timespec{info.Atim, info.Mtim}),
 	)
+	if errors.Is(err, unix.EPERM) { // a share decides on its owners, and the download has reported that
+		return nil
+	}
+	return err
 }
 
 // maxAttribute is the limit of Linux for an extended attribute, and for the list of their names.

@@ -118,6 +118,9 @@ func start(s launcher.Settings) error {
 	if err := awaitShares(s.Shares); err != nil {
 		return err
 	}
+	if err := seedShared(s.Shared); err != nil {
+		return err
+	}
 	if err := placeStaged(s.Staged); err != nil {
 		return err
 	}

@@ -3,13 +3,16 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/guest/launcher/transfer"
 )
 
 // candidatePatience is how long a new instance waits for a share. Any other waits until the share is there.
@@ -25,7 +28,7 @@ func awaitShares(shares []launcher.Share) error {
 		for pause := 10 * time.Millisecond; !isShare(share.Path); pause = min(2*pause, time.Second) {
 			if time.Since(began) > candidatePatience && isCandidate() {
 				return fmt.Errorf("the server could not mount the share %s. "+
-					"Check that the NAS is up and admits the server, and the volume's driver_opts", share)
+					"Check that the NAS is up and admits the server, and the volume's driver_opts or shared_storage", share)
 			}
 			sleepUnlessStopped(pause)
 		}
@@ -40,4 +43,42 @@ func isShare(folder string) bool {
 	}
 	kind := uint32(found.Type)
 	return kind == unix.NFS_SUPER_MAGIC || kind == unix.CIFS_SUPER_MAGIC || kind == unix.SMB2_SUPER_MAGIC
+}
+
+// awaitExport is awaitShares for a toolbox.
+func awaitExport(folder string) error {
+	for began := time.Now(); !isShare(folder); time.Sleep(100 * time.Millisecond) {
+		if time.Since(began) > candidatePatience {
+			return errors.New("the node could not mount it")
+		}
+	}
+	return nil
+}
+
+// seedShared gives each empty volume in shared storage the files that the image has at its path, as Docker does.
+func seedShared(volumes []launcher.SharedVolume) error {
+	for _, v := range volumes {
+		isWritable := unix.Access(v.Path, unix.W_OK) == nil
+		if v.NoCopy || !isWritable || os.Getuid() != 0 || !transfer.NeedsSeed(v.Path) {
+			continue
+		}
+		if err := seed(v.Path); err != nil {
+			return fmt.Errorf("could not copy the image's files at %s to %s: %w", v.Path, v.Folder, err)
+		}
+	}
+	return nil
+}
+
+func seed(folder string) error {
+	folder, err := filepath.EvalSymlinks(folder)
+	if err != nil {
+		return err
+	}
+	root, err := unix.OpenTree(unix.AT_FDCWD, "/", unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC) // without the mounts that hide the image
+	if err != nil {
+		return err
+	}
+	defer func() { _ = unix.Close(root) }()
+
+	return transfer.Seed(fmt.Sprintf("/proc/self/fd/%d%s", root, folder), folder)
 }

@@ -68,6 +68,17 @@ func useTool(tool, path string) error {
 		return unix.Mount(path, "/", "", unix.MS_BIND, "")
 	case launcher.Mkdir:
 		return os.MkdirAll(path, 0o755)
+	case launcher.Provide:
+		return errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.MkdirAll(path, 0o777))
+	case launcher.Rmdir:
+		return unix.Rmdir(path)
+	case launcher.Await:
+		return awaitExport(path)
+	case launcher.Missing:
+		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+			fmt.Print(launcher.Missing)
+		}
+		return nil
 	case launcher.Readlink:
 		target, _ := os.Readlink(path) // it may be missing, or no link
 		fmt.Print(target)

@@ -179,7 +179,9 @@ func (j *Job) uncovered(project inventory.Project) []inventory.Problem {
 			}
 		}
 		for _, share := range want.App.Container.Options.Shares {
-			outside = append(outside, "the share "+share.String())
+			if !j.HasShare(share.String()) || j.FolderOf(share.String()) == "" {
+				outside = append(outside, "the share "+share.String())
+			}
 		}
 		for _, v := range want.App.Volumes {
 			if v.Existing != "" {

@@ -26,12 +26,14 @@ func (j *Job) seesLive(source string) bool {
 // standsIn reports whether a drill mounts its volume in place of a path of the server.
 func (j *Job) standsIn(source string) bool {
 	_, isData := app.ServerData(map[string]string{"type": "disk", "source": source})
+	isData = isData || slices.Contains(j.savedShares(), source)
 	return (isData || j.FolderOf(source) != "") && !j.seesLive(source)
 }
 
 // drillSandbox returns the sandbox of a drill whose volume is in a pool.
 func (j *Job) drillSandbox(pool string) sandbox.Sandbox {
 	box := j.Sandbox
+	box.SavedShares = j.savedShares()
 	box.StandIn = func(device map[string]string) map[string]string {
 		if !j.standsIn(device["source"]) {
 			return nil

@@ -77,6 +77,11 @@ func (j *Job) open(ctx context.Context, c catalog, s backup.Snapshot) (*found, e
 			m.Apps[n].Digest = ""
 		}
 	}
+	for n, folder := range m.Folders {
+		if folder.Shared { // the storage or the name of the stack may be another one now
+			m.Folders[n].Path = cmp.Or(j.Shared, folder.Path)
+		}
+	}
 	a := j.Wants[0].App
 	owned := maps.Clone(a.Uses())
 	maps.DeleteFunc(owned, func(_, name string) bool { return !a.Restore[name] })

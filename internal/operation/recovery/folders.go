@@ -71,6 +71,12 @@ func (j *Job) compareFolders(ctx context.Context, s situation, f *found, vacant 
 		return r, nil
 	}
 
+	if slices.Contains(vacant, j.Shared) {
+		if err := checkStorage(f, nil, j.sharedKeys()); err != nil {
+			return r, err
+		}
+	}
+
 	for _, source := range j.Folders {
 		folder := f.folder(source)
 		state := folderState{vacant: slices.Contains(vacant, source)}
@@ -181,7 +187,7 @@ func (j *Job) withFolder(ctx context.Context, source string, do func(backup.Agen
 		return err
 	}
 	t := backup.Transfer{Mount: path.Join(backup.TargetFolder, j.owner(), backup.FolderName(source)), Owner: j.owner()}
-	if err = agent.MountFolder(ctx, source, t.Mount, false); err == nil {
+	if err = agent.MountFolder(ctx, j.sources(), source, t.Mount, false); err == nil {
 		err = do(agent, t)
 	}
 	ctx, stop := retry.Detached(ctx, retry.OperationLimit)

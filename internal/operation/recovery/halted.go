@@ -62,10 +62,11 @@ func (h Halted) Apply(ctx context.Context, e *rollout.Engine) error {
 	if err != nil {
 		return err
 	}
+	shared := sharedFolderOf(project.Where(h.owns))
 	for _, raw := range project.Where(h.owns) {
 		have := app.BackupOf(raw.Config)
 		have.Image = cmp.Or(have.Image, h.Images[raw.Config[app.KeyApp]])
-		want := app.BackupTag{Backup: h.Backup, Image: have.Image}.Text()
+		want := app.BackupTag{Backup: h.WithShared(shared), Image: have.Image}.Text()
 		if want != have.Text() {
 			err = errors.Join(err, tagHalted(ctx, e, raw.Name, raw.Description, want))
 		}

@@ -53,6 +53,9 @@ func (j *Job) decide(ctx context.Context, s situation) (*found, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := checkStorage(f, s.missing, nil); err != nil {
+		return nil, err
+	}
 	if accepted, err := s.accepts(f); !accepted {
 		return nil, err
 	}

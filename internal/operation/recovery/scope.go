@@ -14,8 +14,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// mounted returns the paths of the server that the group mounts.
-func (j *Job) mounted() (sources []string) {
+// mounted returns the paths of the server that the group mounts, and the shares of its backup.
+func (j *Job) mounted() []string {
+	sources := j.savedShares()
 	for _, want := range j.Wants {
 		for _, device := range want.App.Devices {
 			if app.OfItsHost(device) {
@@ -35,8 +36,12 @@ func (j *Job) checkScope(ctx context.Context) error {
 	}
 	mounted := j.mounted()
 	listed := cmp.Or(inventory.Joined(mounted), "none")
+	if shares := j.shareNames(); len(shares) > 0 {
+		listed += ". Its shares are: " + inventory.Joined(shares)
+	}
 	for _, folder := range j.Folders {
-		if !slices.ContainsFunc(mounted, func(source string) bool { return app.Within(source, folder) || app.Within(folder, source) }) {
+		overlaps := func(source string) bool { return app.Within(source, folder) || app.Within(folder, source) }
+		if folder != j.Shared && !slices.ContainsFunc(mounted, overlaps) {
 			return refuse("backup.folders has %s, which it doesn't mount. Its paths of the server are: %s", folder, listed)
 		}
 	}
@@ -77,7 +82,8 @@ func (p Policy) checkRepositories(project inventory.Project, before app.Scope) e
 }
 
 // volumeKeys returns what backup.exclude can name. A backup also has the volumes that were kept after their last use.
-func (j *Job) volumeKeys() (keys []string) {
+func (j *Job) volumeKeys() []string {
+	keys := j.sharedKeys()
 	for _, w := range j.wanted() {
 		keys = append(keys, w.key())
 	}
@@ -92,7 +98,7 @@ func (j *Job) volumeKeys() (keys []string) {
 // lacksVolume reports whether an entry of backup.exclude begins with a volume that doesn't exist.
 func (j *Job) lacksVolume(entry string) bool {
 	key, _, _ := strings.Cut(entry, "/")
-	return key != "" && !slices.Contains(j.volumeKeys(), key)
+	return key != "" && j.FolderOf(entry) == "" && !slices.Contains(j.volumeKeys(), key)
 }
 
 func (j *Job) checkExclude() error {

@@ -27,6 +27,8 @@ type Sandbox struct {
 	Layout network.Layout // has the names under which the Apps find each other; empty for a single App
 	// StandIn returns the device that takes the place of a path of the server; nil to see that path read-only. It is optional.
 	StandIn func(device map[string]string) map[string]string
+	// SavedShares has the names of the shares for which StandIn is asked too.
+	SavedShares []string
 	// Convert changes the copies of the volumes, which belong to holder, as the update would. It is optional.
 	Convert func(ctx context.Context, holder string) error
 }

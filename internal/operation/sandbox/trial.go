@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
@@ -148,6 +150,7 @@ func (t *trial) request(want plan.Request, at toolbox.Place) plan.Request {
 		return !strings.HasPrefix(h.Address, "127.") && slices.ContainsFunc(t.Layout, func(m network.Member) bool { return m.Names[h.Name] != "" })
 	})
 	t.mount(live, a, at)
+	t.replaceShares(a)
 	t.sealShares(&a.Container.Options)
 	if shared := &a.Container.Options.Network; shared.Joins != "" {
 		shared.Joins = cmp.Or(t.names[shared.Joins], t.name) // never a live instance
@@ -183,6 +186,25 @@ func (t *trial) mount(live renderer.App, a *renderer.App, at toolbox.Place) {
 			a.HostPaths[name] = renderer.ExistingPath // a missing one is not created
 		}
 	}
+}
+
+// replaceShares mounts the stand-ins of the shares that have one.
+func (t *trial) replaceShares(a *renderer.App) {
+	var live []launcher.Share
+	for _, share := range a.Container.Options.Shares {
+		var device map[string]string
+		if slices.Contains(t.SavedShares, share.String()) {
+			device = t.StandIn(map[string]string{"source": share.String(), "path": share.Path, "readonly": strconv.FormatBool(share.ReadOnly)})
+		}
+		if device == nil {
+			live = append(live, share)
+			continue
+		}
+
+		a.Devices["for-"+renderer.Tmpfs{Path: share.Path}.DeviceName()] = device
+		a.Tmpfs = slices.DeleteFunc(slices.Clone(a.Tmpfs), func(holder renderer.Tmpfs) bool { return holder.Path == share.Path })
+	}
+	a.Container.Options.Shares = live
 }
 
 // usePoolsOf makes the Apps find their copies, also if the update moves the originals.

@@ -59,7 +59,8 @@ func BackupAttribute() schema.Attribute {
 			"drill_every": schema.StringAttribute{Optional: true, MarkdownDescription: "Interval of [drills](../guides/sandbox.md), such as `30d`."},
 			"drill_sees":  list("Folders of the server that a drill sees live and read-only. Other folders come from the backup, or are empty."),
 			"also_to":     list("`id` of each further `homelabops_backup`. Restores and drills use only `to`."),
-			"folders":     list("Folders of the server to include in the backup. This resource must mount each folder, or a folder inside it."),
+			"folders": list("Folders of the server to include in the backup, and shares such as `nas:/photos` or `//nas/scans`. " +
+				"This resource must mount each share, and each folder or a folder inside it."),
 			"exclude": list("What to leave out: volumes such as `cache`, and patterns in volumes or `folders`, " +
 				"such as `data/thumbs/**` or `/srv/photos/**/*.tmp`."),
 			"exclude_caches": schema.BoolAttribute{

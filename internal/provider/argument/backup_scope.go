@@ -65,9 +65,10 @@ func (r *Reader) backupFolders(name string, list types.List) (folders []string) 
 	for _, entry := range r.backupList(name, list) {
 		folder := gopath.Clean(entry)
 		overlaps := func(other string) bool { return app.Within(folder, other) || app.Within(other, folder) }
+		hasRoot := gopath.IsAbs(folder) || strings.Contains(entry, ":/")
 		switch {
-		case !gopath.IsAbs(folder) || folder == "/":
-			r.refuseBackup(name, `%q is not a folder of the server, such as "/srv/photos".`, entry)
+		case !hasRoot || folder == "/":
+			r.refuseBackup(name, `%q is not a folder of the server, such as "/srv/photos", or a share, such as "nas:/photos".`, entry)
 		case slices.ContainsFunc(folders, overlaps):
 			r.refuseBackup(name, "%q overlaps with another entry of %s. Keep only the outer folder.", entry, name)
 		}

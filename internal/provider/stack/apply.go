@@ -108,6 +108,7 @@ func (o *opened) Goal(ctx context.Context, written tfsdk.Config) (goal operation
 func (m *model) request(w *stack.Work, state *model) operation.Goal {
 	q := m.Request(state.protection())
 	q.Stack = w
+	q.Backup.Backup = w.Backup()
 	q.Backup.LostData = w.LostData
 	return q
 }

@@ -63,6 +63,7 @@ func readArguments(ctx context.Context, m *model, project string) (stack.Argumen
 	d.readPolicy(ctx)
 	d.readSecrets()
 	d.readStorage(ctx)
+	d.readSharedStorage(ctx)
 	d.readAdopted()
 	d.readNetwork()
 	d.readHostNetwork(ctx)
@@ -154,7 +155,7 @@ func (d *reader) readOverride(ctx context.Context, name string, m overrideModel)
 // known reports whether Terraform knows all that the plan of a stack depends on. That excludes the values of secrets.
 func (m *model) known(ctx context.Context) bool {
 	return !m.Secrets.IsUnknown() && !slices.ContainsFunc([]attr.Value{
-		m.Volumes, m.Backup, m.Contents, m.EnvFiles, m.AdoptFolders,
+		m.Volumes, m.Backup, m.Contents, m.EnvFiles, m.AdoptFolders, m.SharedStorage,
 		m.Name, m.Files, m.Variables, m.SecretsVersion, m.FollowTags, m.FollowRetry, m.Overrides, m.Rollout, m.RestorePoint, m.StoragePool, m.Profiles,
 		m.Node, m.Subnet, m.HostNetwork, m.Uplink, m.ListenAddress, m.OnFailure,
 	}, func(v attr.Value) bool {

@@ -42,6 +42,7 @@ type model struct {
 	FollowRetry    types.String   `tfsdk:"follow_tags_retry"`
 	Overrides      types.Map      `tfsdk:"overrides"`
 	Volumes        types.Map      `tfsdk:"volumes"`
+	SharedStorage  types.Object   `tfsdk:"shared_storage"`
 	Rollout        types.Object   `tfsdk:"rollout"`
 	RenamedFrom    types.String   `tfsdk:"renamed_from"`
 	RestorePoint   types.String   `tfsdk:"restore_point"`
@@ -154,6 +155,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			"running":           argument.RunningAttribute(),
 			"overrides":         overridesAttribute(),
 			"volumes":           volumesAttribute(),
+			"shared_storage":    sharedStorageAttribute(),
 			"rollout":           rollout,
 			"renamed_from":      workload.RenamedFromAttribute(),
 			"restore_point": text("One of `restore_points` to " +

@@ -23,6 +23,7 @@ type storageModel struct {
 	Size       types.String `tfsdk:"size"`
 	Pool       types.String `tfsdk:"pool"`
 	ImportFrom types.String `tfsdk:"import_from"`
+	Local      types.String `tfsdk:"local"`
 }
 
 func volumesAttribute() schema.Attribute {
@@ -34,7 +35,8 @@ func volumesAttribute() schema.Attribute {
 			"size": schema.StringAttribute{
 				Optional: true, Validators: argument.IsSize, MarkdownDescription: "Size, such as `500GiB`. It grows without downtime, and can't shrink.",
 			},
-			"pool": text("Storage pool in which the volume is created. Defaults to `storage_pool`."),
+			"pool":  text("Storage pool in which the volume is created. Defaults to `storage_pool`."),
+			"local": text("Why the volume must stay out of `shared_storage`. Its services then run on the node with the local volumes."),
 			"import_from": text("[Fills the volume](../guides/move-from-docker.md) if it doesn't exist yet: from the absolute path of a folder on the " +
 				"Incus server, from a local file that ends with `.tar`, `.tar.gz` or `.tgz`, or with `docker` from the same volume in Docker."),
 		}},
@@ -56,6 +58,7 @@ func (d *reader) readStorage(ctx context.Context) {
 			continue
 		}
 		s := stack.Storage{Written: name, Size: one.Size.ValueString(), Pool: one.Pool.ValueString(), From: one.ImportFrom.ValueString()}
+		s.Local = one.Local.ValueString()
 		if other, twice := d.Storage[key]; twice {
 			d.Refuse(at, "Invalid volume", "%q and %q are the same volume. Remove one of the two.", other.Written, name)
 		}

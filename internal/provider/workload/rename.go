@@ -50,7 +50,8 @@ func (r *Base) mayBeRenamed(ctx context.Context, dropped, added []connection.Nam
 				continue
 			}
 			state, err := r.Connection.Reader.ReadRenaming(ctx, rollout.Renaming{From: from.Name, To: to.Name, IsStack: kind == "stack"})
-			if err == nil && state.IsDue() && len(state.Volumes) > 0 {
+			hasVolumes := len(state.Volumes) > 0 || state.Shared != ""
+			if err == nil && state.IsDue() && hasVolumes {
 				diags.AddWarning("The new resource starts without data", fmt.Sprintf("This plan destroys %s %q, and creates %q with empty volumes. "+
 					"If that is its new name, set renamed_from = %[2]q, and add this block with both addresses:\n\n%[4]s",
 					r.noun, from.Name, to.Name, movedBlock))
@@ -133,6 +134,10 @@ func startsEmpty(config tftypes.Value) bool {
 // whyNotRenamed returns why a workload can't get its new name; empty if it can. replaces says that the plan destroys it under the old name first,
 // and consents that renamed_from has that name.
 func whyNotRenamed(r rollout.Renaming, state rollout.RenamingState, replaces, consents bool) string {
+	if state.Shared != "" && replaces {
+		return fmt.Sprintf("its shared volumes are in %s, which has the old name. Destroy the stack, which keeps its data. "+
+			"Then rename that folder, and apply with renamed_from = %q.", state.Shared, r.From)
+	}
 	if takesHistory := consents && state.IsDue(); len(state.Volumes) == 0 && !takesHistory {
 		return ""
 	}

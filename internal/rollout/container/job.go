@@ -3,6 +3,7 @@ package container
 import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/lxc"
 )
 
 // Only Incus can restart a container whose process 1 was killed. But Incus 7.0 then restarts it after each end, except for a stop through its API,
@@ -29,5 +30,5 @@ func jobLines(o launcher.Options) []string {
 	if !o.OnFailure {
 		return nil
 	}
-	return []string{backgroundHook(stopCompletedJob)}
+	return []string{lxc.BackgroundHook(stopCompletedJob)}
 }

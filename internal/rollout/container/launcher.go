@@ -202,7 +202,8 @@ func (s *Setup) launch(spec renderer.Spec, config map[string]string) []string {
 	if port, err := strconv.Atoi(configured(s.Site, spec, "linux."+lowPorts)); err == nil {
 		lines = append(lines, fmt.Sprintf("lxc.%s = %d", lowPorts, port))
 	}
-	return slices.Concat(lines, personal, s.joinLines(spec), shareLines(spec.Container.Options.Shares), jobLines(spec.Container.Options), s.natLines())
+	options := spec.Container.Options
+	return slices.Concat(lines, personal, s.joinLines(spec), lxc.ShareLines(options.Shares), jobLines(options), s.natLines())
 }
 
 // Files returns the files that a new container needs besides those of its spec.

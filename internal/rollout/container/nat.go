@@ -8,6 +8,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/lxc"
 )
 
 // cleanNAT runs the launcher on the server, as launcher.NATCleaner. The container can change that file, so only a private copy with the right
@@ -33,5 +34,5 @@ func (s *Setup) natLines() []string {
 	}
 
 	values := strings.NewReplacer("SIZE", strconv.Itoa(len(s.launcher)), "DIGEST", fmt.Sprintf("%x", sha256.Sum256([]byte(s.launcher))))
-	return []string{startHook(values.Replace(cleanNAT))}
+	return []string{lxc.StartHook(values.Replace(cleanNAT))}
 }

@@ -94,7 +94,7 @@ func (c Container) arrange(name string, found toolbox.Path) error {
 		case f.Maps || privileged || c.Config["raw.idmap"] != "":
 		case n == 0 && (f.Denied == launcher.Unreadable || (f.Denied != "" && !readOnly)):
 			return fmt.Errorf("it would be %s, because %s. %s", f.Denied, why, c.advice())
-		default:
+		case written[app.KeyShared] == "": // in shared storage, the service has created the files
 			c.Warn("Owners are not mapped", "%s: %s. Its files seem to belong to user 65534, and the service has the rights of any other user. %s",
 				source, why, c.advice())
 		}

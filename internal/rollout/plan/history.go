@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
@@ -20,15 +21,19 @@ type Build struct {
 	Pages       string `json:"pages,omitempty"` // see app.KeyPages
 	// Mounts has the source of each writable volume, such as "shop-db" or "shop-db/sub", by its path.
 	Mounts map[string]string `json:"mounts,omitempty"`
+	// Shared has its volumes in shared storage.
+	Shared []launcher.SharedVolume `json:"shared,omitempty"`
 	// Removed is set once an apply has left the stack without the service.
 	Removed bool `json:"removed,omitempty"`
 }
 
 // BuildOf returns the build of an instance. image is the name of its image.
 func BuildOf(i *inventory.Instance, image string) Build {
+	settings, _ := launcher.Parse(i.Config[launcher.Key])
 	b := Build{
 		Service: i.Config[app.KeyService], Image: image, Fingerprint: i.Tags.Image, Digest: i.Tags.Digest, Version: i.Tags.Version,
 		Downloaded: i.Config[app.KeyDownloaded] != "", Pages: i.Config[app.KeyPages], Mounts: map[string]string{},
+		Shared: settings.Shared,
 	}
 	for name := range i.Mounts {
 		if device := app.AsWritten(i.OwnDevices[name]); device["path"] != "" && !app.IsTrue(device["readonly"]) {

@@ -15,7 +15,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/lxc"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
 )
@@ -29,6 +29,7 @@ type Place struct {
 	Devices map[string]map[string]string
 
 	volume map[string]string // a disk device; nil for none
+	shares []launcher.Share
 }
 
 // VolumePath is where a toolbox has the volume of WithVolume. It is the first of its disks.
@@ -74,13 +75,9 @@ func Use(ctx context.Context, instances *instance.Client, at Place, use func(*To
 // open starts a toolbox. The caller must call remove, also after an error.
 func open(ctx context.Context, instances *instance.Client, at Place) (_ *Toolbox, remove func() error, _ error) {
 	t := &Toolbox{instances: instances, name: temporary.ToolboxName(at.Owner), maps: map[string]bool{}}
-	post := incus.InstancesPost{Name: t.name, Type: "container", Source: incus.InstanceSource{Type: "none"}}
-	post.Description, post.Profiles = "temporary container of "+at.Owner, []string{}
-	post.Config, post.Devices = map[string]string{inventory.BootKey: inventory.NoBoot}, map[string]map[string]string{"root": at.Root()}
-	for _, key := range []string{"limits.cpu", "limits.memory", "limits.processes", "security.idmap.isolated", "security.idmap.size"} {
-		if at.Config[key] != "" {
-			post.Config[key] = at.Config[key]
-		}
+	post := temporary.Toolbox(t.name, at.Owner, at.Config, at.Devices)
+	if len(at.shares) > 0 {
+		post.Config[renderer.SignalKey] = strings.Join(lxc.ShareLines(at.shares), "\n")
 	}
 	if at.volume != nil {
 		post.Devices[t.nextDisk()] = at.volume

@@ -127,6 +127,9 @@ func (a Agent) Tidy(ctx context.Context) error {
 		if err == nil {
 			err = a.Points.DeleteMoment(ctx, restore.Moment{Live: l, Purpose: a.Purpose()})
 		}
+		if err == nil && len(SharesOf(l.Instances)) > 0 {
+			err = a.Points.Instances.Discard(ctx, a.lenderName(path.Join(SourceFolder, owner)))
+		}
 		if err != nil {
 			return err
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -48,7 +49,7 @@ func Coverage(ctx context.Context, points *restore.Store, name string) ([]Item, 
 	}
 	all := map[string]Item{}
 	for _, raw := range project.Where(func(raw incus.Instance) bool { return raw.Config[app.KeyApp] != "" && raw.Config[app.KeyAgent] == "" }) {
-		for _, item := range sharesOf(raw) {
+		for _, item := range c.sharesOf(raw) {
 			all[item.Owner+" "+item.Kind+" "+item.Source] = item
 		}
 		for name, device := range raw.Devices {
@@ -67,10 +68,14 @@ func Coverage(ctx context.Context, points *restore.Store, name string) ([]Item, 
 	return sorted, nil
 }
 
-func sharesOf(raw incus.Instance) (all []Item) {
+func (c coverage) sharesOf(raw incus.Instance) (all []Item) {
 	settings, _ := launcher.Parse(raw.Config[launcher.Key])
 	for _, share := range settings.Shares {
-		all = append(all, Item{Owner: ownerOf(raw), Kind: FolderKind, Source: share.String(), Reason: "it is a share"})
+		if app.BackupOf(raw.Config).HasShare(share.String()) {
+			all = append(all, c.foldersIn(raw, share.String())...)
+		} else {
+			all = append(all, Item{Owner: ownerOf(raw), Kind: FolderKind, Source: share.String(), Reason: "it is a share that is not in backup.folders"})
+		}
 	}
 	return all
 }
@@ -100,9 +105,13 @@ func (c coverage) itemsOf(raw incus.Instance, device map[string]string) (all []I
 	if !isData && !slices.Contains(folders, device["source"]) {
 		return nil
 	}
-	source = cmp.Or(source, device["source"])
-	for _, folder := range folders {
-		if folder != source && app.Within(folder, source) {
+	return c.foldersIn(raw, cmp.Or(source, device["source"]))
+}
+
+// foldersIn returns a mounted folder or share, and the parts of it that the backup has.
+func (c coverage) foldersIn(raw incus.Instance, source string) (all []Item) {
+	for _, folder := range app.BackupOf(raw.Config).Folders {
+		if folder != path.Clean(source) && app.Within(folder, source) {
 			all = append(all, c.folder(raw, folder))
 		}
 	}
@@ -113,6 +122,10 @@ func (c coverage) folder(raw incus.Instance, source string) Item {
 	item := Item{Owner: ownerOf(raw), Kind: FolderKind, Source: source}
 	tag := app.BackupOf(raw.Config)
 	folder := tag.FolderOf(source)
+	source = path.Clean(source)
+	if tag.IsShared(source) { // backup.exclude has its key
+		source = strings.TrimPrefix(source, tag.Shared+"/")
+	}
 	switch {
 	case !c.has(raw):
 		item.Reason = elsewhere(tag)

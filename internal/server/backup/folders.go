@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/mount"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
@@ -22,7 +23,7 @@ import (
 // Errors of Agent.MountFolder.
 var (
 	ErrNoFolder = errors.New("it does not exist on the server, or is not a folder")
-	ErrNoOwners = errors.New("its owners can't be mapped into a container, as with NFS, SMB, most FUSE mounts and the paths of a restricted project")
+	ErrNoOwners = errors.New("its owners can't be mapped into a container, as with most FUSE mounts and the paths of a restricted project")
 )
 
 var unusual = regexp.MustCompile(`[^A-Za-z0-9]+`)
@@ -35,7 +36,12 @@ func FolderName(source string) string {
 
 // MountFolder attaches a folder of the server with its owners, and with the file systems below it. Each of these gets a device: Incus 7.0 leaves
 // them out if it maps the owners of a recursive mount in a running container.
-func (a Agent) MountFolder(ctx context.Context, source, at string, readOnly bool) error {
+func (a Agent) MountFolder(ctx context.Context, from Sources, source, at string, readOnly bool) error {
+	if share, is := from.shareOf(source); is {
+		share.ReadOnly = readOnly
+		return a.mountShare(ctx, share, at)
+	}
+
 	if err := a.mountPaths(ctx, at, map[string]string{"source": source, "path": at, "recursive": "true"}); err != nil {
 		return err
 	}
@@ -46,9 +52,17 @@ func (a Agent) MountFolder(ctx context.Context, source, at string, readOnly bool
 	var devices []map[string]string
 	for _, p := range points {
 		devices = append(devices, map[string]string{
-			"source": path.Join(source, p.Path), "path": path.Join(at, p.Path), "shift": "true", "readonly": strconv.FormatBool(readOnly),
-			"propagation": "private", "required": "false",
+			"source": path.Join(source, p.Path), "path": path.Join(at, p.Path), "readonly": strconv.FormatBool(readOnly),
+			"shift": strconv.FormatBool(!launcher.IsShareKind(p.Kind)), "propagation": "private", "required": "false",
 		})
+	}
+
+	err = a.mountPaths(ctx, at, devices...)
+	if !errors.Is(err, ErrNoOwners) || !from.IsShared(source) {
+		return err
+	}
+	for _, device := range devices { // the services have it that way too
+		delete(device, "shift")
 	}
 	return a.mountPaths(ctx, at, devices...)
 }

@@ -35,6 +35,9 @@ type Folder struct {
 	Path   string `json:"path"`   // on the server
 	Folder string `json:"folder"` // beside the volumes
 	Empty  bool   `json:"empty,omitempty"`
+	// Shared is set for app.Scope.Shared. Volumes then has the keys of those that were in use.
+	Shared  bool     `json:"shared,omitempty"`
+	Volumes []string `json:"volumes,omitempty"`
 }
 
 // Excluded lists what the user has left out.

@@ -58,7 +58,7 @@ var Differences = []Difference{
 	{
 		"tmpfs", "A tmpfs allows programs to run, and its mode defaults to 1777.",
 		func(s Service, _ types.ServiceConfig) bool {
-			return slices.ContainsFunc(s.App.Tmpfs, func(t renderer.Tmpfs) bool { return t.Path != renderer.SharedMemoryPath && !s.isShareAt(t.Path) })
+			return slices.ContainsFunc(s.App.Tmpfs, func(t renderer.Tmpfs) bool { return t.Path != renderer.SharedMemoryPath && !isShareAt(s.App, t.Path) })
 		},
 	},
 	{

@@ -86,22 +86,22 @@ func isScript(system string, content []byte) bool {
 }
 
 // stageFiles leaves it to the launcher to place the files that a tmpfs, a share or a folder of the server would hide.
-func (c *converter) stageFiles() {
+func stageFiles(a *renderer.App) {
 	var hiding []string
-	for _, t := range c.App.Tmpfs {
+	for _, t := range a.Tmpfs {
 		hiding = append(hiding, t.Path)
 	}
-	for _, device := range c.App.Devices {
+	for _, device := range a.Devices {
 		if app.OfItsHost(device) {
 			hiding = append(hiding, device["path"])
 		}
 	}
 
-	for n, f := range c.App.Files {
-		v, _ := c.App.VolumeAt(f.Path)
+	for n, f := range a.Files {
+		v, _ := a.VolumeAt(f.Path)
 		if slices.ContainsFunc(hiding, func(at string) bool { return strings.HasPrefix(f.Path, at+"/") && len(at) > len(v.Path) }) {
-			c.App.Container.Options.Staged = append(c.App.Container.Options.Staged, f.Path)
-			c.App.Files[n].Path = launcher.Staging + f.Path
+			a.Container.Options.Staged = append(a.Container.Options.Staged, f.Path)
+			a.Files[n].Path = launcher.Staging + f.Path
 		}
 	}
 }

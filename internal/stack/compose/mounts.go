@@ -101,7 +101,7 @@ func (c *converter) readMounts() {
 	}
 	c.readTmpfs()
 	c.readFiles()
-	c.stageFiles()
+	stageFiles(&c.App)
 	c.checkBelowShares()
 	c.noteDatabase()
 	c.keepRun()

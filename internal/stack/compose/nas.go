@@ -29,10 +29,10 @@ var (
 )
 
 func isShare(options map[string]string) bool {
-	return slices.Contains([]string{launcher.NFS, launcher.NFS4, launcher.CIFS, launcher.SMB3}, options["type"])
+	return launcher.IsShareKind(options["type"])
 }
 
-// addShare mounts a share. A tmpfs holds its place until the server has done that.
+// addShare mounts a share.
 func (c *converter) addShare(m mount, options map[string]string) {
 	written := launcher.Share{Options: strings.Split(options["o"], ",")}
 	share := launcher.Share{Kind: options["type"], Device: options["device"], Path: m.Target}
@@ -57,12 +57,17 @@ func (c *converter) addShare(m mount, options map[string]string) {
 	}
 	c.checkShare(m, share)
 
-	shares := append(c.App.Container.Options.Shares, share)
-	slices.SortFunc(shares, func(a, b launcher.Share) int { return strings.Compare(a.Path, b.Path) })
-	c.App.Container.Options.Shares = shares
-	c.Keys["shares"] = digest(shares)
-	c.App.Tmpfs = append(c.App.Tmpfs, renderer.Tmpfs{Path: share.Path, Size: 4096, Options: map[string]string{"mode": "0555"}})
+	mountShare(&c.App, share)
+	c.Keys["shares"] = digest(c.App.Container.Options.Shares)
 	c.private = append(c.private, privateValue{name: "the password of " + m.Source, text: share.Option("password"), secret: true})
+}
+
+// mountShare gives an App a share. A tmpfs holds its place until the server has mounted it.
+func mountShare(a *renderer.App, share launcher.Share) {
+	shares := append(slices.Clone(a.Container.Options.Shares), share)
+	slices.SortFunc(shares, func(a, b launcher.Share) int { return strings.Compare(a.Path, b.Path) })
+	a.Container.Options.Shares = shares
+	a.Tmpfs = append(slices.Clone(a.Tmpfs), renderer.Tmpfs{Path: share.Path, Size: 4096, Options: map[string]string{"mode": "0555"}})
 }
 
 // hostOf returns the host in the device of a share.
@@ -93,18 +98,25 @@ func (c *converter) checkShare(m mount, share launcher.Share) {
 	}
 }
 
-func (s Service) isShareAt(at string) bool {
-	return slices.ContainsFunc(s.App.Container.Options.Shares, func(share launcher.Share) bool { return share.Path == at })
+func isShareAt(a renderer.App, at string) bool {
+	return slices.ContainsFunc(a.Container.Options.Shares, func(share launcher.Share) bool { return share.Path == at })
 }
 
-// checkBelowShares refuses the mounts that a share would hide, because it comes after them. Files and other shares come after it.
+// HiddenBy returns a mount that the share at a path would hide, because it comes after it; empty for none. Files and other shares come after it.
+func HiddenBy(a renderer.App, top string) string {
+	for _, at := range slices.Sorted(slices.Values(mountPaths(a))) {
+		if isShareAt(a, top) && strings.HasPrefix(at, top+"/") && !isShareAt(a, path.Clean(at)) {
+			return at
+		}
+	}
+	return ""
+}
+
 func (c *converter) checkBelowShares() {
 	for _, share := range c.App.Container.Options.Shares {
-		for _, at := range mountPaths(c.App) {
-			if strings.HasPrefix(at, share.Path+"/") && !c.isShareAt(path.Clean(at)) {
-				c.reject("volumes", "the share at %s would hide the mount at %s. Mount one of the two elsewhere. "+
-					"Or mount the share on the server, and write its absolute path", share.Path, at)
-			}
+		if at := HiddenBy(c.App, share.Path); at != "" {
+			c.reject("volumes", "the share at %s would hide the mount at %s. Mount one of the two elsewhere. "+
+				"Or mount the share on the server, and write its absolute path", share.Path, at)
 		}
 	}
 }

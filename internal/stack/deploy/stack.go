@@ -26,6 +26,7 @@ type Stack struct {
 	Former   network.Layout               // before this apply
 	Tags     map[string]map[string]string // what each volume gets after a success
 	Imports  []Import
+	Shared   Shared
 	Pools    []string // to search if the client can't list all pools
 	Stopped  []string // the Apps of the services with running = false
 

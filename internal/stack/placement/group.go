@@ -48,8 +48,8 @@ func (s Stack) nodeOf(g group) (string, error) {
 	why := strings.Join(slices.Compact(slices.Sorted(slices.Values(g.ties))), " and ")
 	for _, service := range g.services {
 		if service.Global || (service.MaxPerNode > 0 && service.Replicas > service.MaxPerNode) {
-			return "", fmt.Errorf("service %q needs several nodes, but %s keeps it on one. Use a pool that all nodes reach, or a folder of each node, "+
-				"or leave the mount out with ignore in overrides", service.Name, why)
+			return "", fmt.Errorf("service %q needs several nodes, but %s keeps it on one. Use shared_storage, a pool that all nodes reach, "+
+				"or a folder of each node, or leave the mount out with ignore in overrides", service.Name, why)
 		}
 		all.Constraints = append(all.Constraints, service.Constraints...)
 		members = append(members, service.Name)

@@ -90,6 +90,18 @@ func (c Constraint) Allows(n Node) bool {
 	return strings.EqualFold(have, want) == (c.Operator == "==")
 }
 
+// Pin returns the constraint that names the one node of a service. A label is none, because other nodes can get it.
+func (r Rules) Pin() (Constraint, bool) {
+	for _, c := range r.Constraints {
+		isManager := c.Key == "node.role" && c.Allows(Node{Manager: true})
+		isNamed := c.Operator == "==" && slices.Contains([]string{"node.hostname", "node.id"}, c.Key)
+		if isManager || isNamed {
+			return c, !r.Global
+		}
+	}
+	return Constraint{}, false
+}
+
 // Allows reports whether a node meets all constraints.
 func (r Rules) Allows(n Node) bool {
 	return !slices.ContainsFunc(r.Constraints, func(c Constraint) bool { return !c.Allows(n) })

@@ -88,6 +88,13 @@ func (h Host) Boot(t testing.TB) {
 	t.Logf("the server booted in %.0f s", time.Since(began).Seconds())
 }
 
+// BecomeCluster makes the server a cluster whose only node is m1. Incus can't undo that, so the server gets new disks after the test.
+func (h Host) BecomeCluster(t testing.TB) {
+	t.Helper()
+	t.Cleanup(func() { h.manage(t, "reset") })
+	h.Shell(t, "incus config set core.https_address="+h.record.Address+" && incus cluster enable m1")
+}
+
 func (h Host) manage(t testing.TB, arguments ...string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Minute)

@@ -169,3 +169,13 @@ func shell(ctx context.Context, name string, arguments ...string) error {
 	}
 	return nil
 }
+
+// Hide makes a folder empty for the member, like the mount point of a share that it has not mounted.
+func (m Member) Hide(ctx context.Context, folder string) error {
+	return shell(ctx, "nsenter", "--mount="+m.mountNamespace(), "mount", "-t", "tmpfs", "none", folder)
+}
+
+// Show undoes Hide.
+func (m Member) Show(ctx context.Context, folder string) error {
+	return shell(ctx, "nsenter", "--mount="+m.mountNamespace(), "umount", "-l", folder)
+}

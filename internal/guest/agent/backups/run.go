@@ -24,6 +24,7 @@ type subject struct {
 	apps     []string // see restore.Store.ReadLive
 	location string   // the agent there backs it up
 	maxPause time.Duration
+	services []incus.Instance // of a stack
 }
 
 // owns reports whether a volume is not that of an upstream, to which Scope doesn't apply.
@@ -65,7 +66,7 @@ func (p *Process) dataNode(instances []incus.Instance, scope app.Scope) string {
 			}
 		}
 		for _, device := range raw.Devices {
-			if app.OfItsHost(device) && scope.FolderOf(device["source"]) != "" {
+			if app.OfItsHost(device) && device[app.KeyShared] == "" && scope.FolderOf(device["source"]) != "" {
 				withFolders = max(withFolders, raw.Location)
 			}
 		}

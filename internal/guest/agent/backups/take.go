@@ -80,6 +80,7 @@ func (t *taking) lockAndClone(ctx context.Context, owner string) (err error) {
 		return errors.New("it was deleted or moved during the backup")
 	}
 	t.subject = s
+	t.subject.services = project.OfOwner(owner)
 	locks := slices.Insert(slices.Sorted(slices.Values(s.apps)), 0, lease.OfOwner(owner))
 	ctx, lost := context.WithCancelCause(ctx)
 	defer lost(nil)

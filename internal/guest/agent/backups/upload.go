@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
 
@@ -115,7 +116,7 @@ func (u *uploading) addFolder(ctx context.Context, source string, before backup.
 		u.exclude(at, []string{literal(strings.TrimPrefix(path.Clean(repository), source+"/"))})
 	}
 
-	if err := u.own().MountFolder(ctx, source, at, true); err != nil {
+	if err := u.own().MountFolder(ctx, backup.Sources{Scope: u.Scope, Shares: backup.SharesOf(u.services)}, source, at, true); err != nil {
 		return err
 	}
 	if err := u.Machine.CheckMounted(at); err != nil {
@@ -148,10 +149,23 @@ func (u *uploading) addFolder(ctx context.Context, source string, before backup.
 		}
 	}
 	u.exclude(at, u.ExcludedIn(source))
-	u.manifest.Folders = append(u.manifest.Folders, backup.Folder{Path: source, Folder: name, Empty: len(now) == 0})
+	folder := backup.Folder{Path: source, Folder: name, Empty: len(now) == 0, Shared: source == u.Shared}
+	if folder.Shared {
+		folder.Volumes = u.sharedKeys()
+	}
+	u.manifest.Folders = append(u.manifest.Folders, folder)
 	u.status.Saved = append(u.status.Saved, source)
 	u.status.Folders[source] = now
 	return nil
+}
+
+func (s subject) sharedKeys() (keys []string) {
+	for _, raw := range s.services {
+		for _, folder := range launcher.SharedFoldersOf(raw.Config) {
+			keys = append(keys, path.Base(folder))
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(keys)))
 }
 
 // mountsInRepository returns what the owner's latest complete backup tells about a folder: whether it has had files.

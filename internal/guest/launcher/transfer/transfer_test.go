@@ -145,3 +145,23 @@ func TestPathThatLeavesATarFileIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestSeedContinuesAfterABreakAndOverwritesNothing(t *testing.T) {
+	source, target := sample(t), t.TempDir()
+	shell(t, target, "mkdir -p storage/cache")
+	must(t, Seed(filepath.Join(source, "missing"), target))
+	if !NeedsSeed(target) {
+		t.Error("an empty folder needs no files")
+	}
+
+	shell(t, target, "echo own >hard; touch "+seeding+"; echo half >"+nextFile)
+	if !NeedsSeed(target) {
+		t.Error("an interrupted copy counts as complete")
+	}
+	must(t, Seed(source, target))
+
+	got := string(shell(t, target, `cat hard "a b/file"; readlink soft; stat -c %a "a b"; find . -name '.homelab*'`))
+	if got != "own\ntext\n/no/where\n2750\n" || NeedsSeed(target) {
+		t.Errorf("the folder has %q", got)
+	}
+}

@@ -1,0 +1,59 @@
+package stack
+
+import (
+	"context"
+	"path"
+	"regexp"
+	"strings"
+	"unicode"
+
+	tfpath "github.com/hashicorp/terraform-plugin-framework/path"
+	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
+	"github.com/hashicorp/terraform-plugin-framework/types"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+)
+
+type sharedStorageModel struct {
+	NFS  types.String `tfsdk:"nfs"`
+	Path types.String `tfsdk:"path"`
+}
+
+func sharedStorageAttribute() schema.Attribute {
+	return schema.SingleNestedAttribute{
+		Optional: true,
+		MarkdownDescription: "[Storage that all nodes reach](../guides/storage.md#shared-storage), for the volumes of services that may run on any node. " +
+			"On a single server, all volumes stay local.",
+		Attributes: map[string]schema.Attribute{
+			"nfs":  text("Export on an NFS 4.1 server, such as `nas.lan:/export`. Set either `nfs` or `path`."),
+			"path": text("Folder at which each node has mounted the same storage, such as `/mnt/shared`."),
+		},
+	}
+}
+
+var nfsExport = regexp.MustCompile(`^(\w[\w.-]*|\[[0-9a-fA-F:]+\]):(/\PC*)$`)
+
+func (d *reader) readSharedStorage(ctx context.Context) {
+	const name, invalid = "shared_storage", "Invalid shared storage"
+	at := tfpath.Root(name)
+	var m sharedStorageModel
+	if !d.Given(name, d.m.SharedStorage) || !d.Fields(ctx, at, d.m.SharedStorage, &m) {
+		return
+	}
+
+	export := nfsExport.FindStringSubmatch(m.NFS.ValueString())
+	folder, isData := app.ServerData(map[string]string{"type": "disk", "source": path.Clean(m.Path.ValueString())})
+	switch {
+	case m.NFS.IsUnknown(), m.Path.IsUnknown():
+	case m.NFS.IsNull() == m.Path.IsNull():
+		d.Refuse(at, invalid, "Set either nfs or path.")
+	case export != nil:
+		d.SharedStorage = export[1] + ":" + path.Clean(export[2])
+	case !m.NFS.IsNull():
+		d.Refuse(at.AtName("nfs"), invalid, `%s is not an export such as "nas.lan:/export".`, m.NFS)
+	case !isData, folder == "/", strings.ContainsFunc(folder, unicode.IsControl):
+		d.Refuse(at.AtName("path"), invalid, `%s is not the absolute path of a folder for data, such as "/mnt/shared".`, m.Path)
+	default:
+		d.SharedStorage = folder
+	}
+}
