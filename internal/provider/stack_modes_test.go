@@ -93,14 +93,16 @@ func (s *shop) routes(of tftypes.Value) (tftypes.Value, string) {
 func TestLabelsRouteWithoutARestartAndShowNoSecret(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
-	s.write(".env", "DOMAIN=hunter2.example")
+	s.write(".env", "TOKEN=hunter2-token\nDOMAIN=${TOKEN}.example")
 	s.write("compose.yaml", withKeys(shopFile, "web", "labels: ['traefik.http.routers.web.rule=Host(`${DOMAIN}`)']"))
 	s.mustApply(s.config)
 	if _, failure := s.routes(s.state); !strings.Contains(failure, "routers.web.rule has a value from") || strings.Contains(s.state.String(), "hunter2") {
 		t.Errorf("%s\n%s", failure, s.state)
 	}
 	before, _ := s.incus.Instance("shop-web")
-	s.config = with(s.config, "variables", values{"DOMAIN": "shop.example"})
+	s.write(".env", "DOMAIN=shop.example")
+	s.mustBeSettled(s.config) // the state is that of a release that has withheld each domain
+	s.config = with(s.config, "follow_tags_retry", "labels")
 	routes, failure := s.routes(s.plan(s.config).planned)
 	if !strings.Contains(routes.String(), "shop.example") || !strings.Contains(routes.String(), "http://shop-web:80") {
 		t.Errorf("%s%s", routes, failure)

@@ -51,7 +51,7 @@ func TestAnUnknownVariableLeavesTheRestOfAStacksPlan(t *testing.T) {
 	warnsOf(t, s.plan(with(unknown, "restore_point", "shop-g0")).diagnostics, "Data will be restored", "shop-g0")
 	says(t, s.plan(with(unknown, "restore_point", "shop-g7")).diagnostics, "Change refused", "shop-g7")
 	says(t, s.plan(s.vars(values{"PASSWORD": later{}, "PG": "18"})).diagnostics, "Change refused", "18")
-	s.write("compose.yaml", withKeys(shopFile, "db", "network_mode: none"))
+	s.write("compose.yaml", withKeys(shopFile, "db", "network_mode: other"))
 	says(t, s.plan(unknown).diagnostics, "Invalid Compose project", "network_mode")
 }
 

@@ -281,3 +281,35 @@ func pushedDigests(s ServiceChange, now *Service, before renderer.App, found map
 	}
 	return nil
 }
+
+// withFormerPWD returns the project of a stack that runs with compose.Input.PWDOfFile; nil for any other. now is nil if it can't be read without.
+func withFormerPWD(ctx context.Context, in compose.Input, now *compose.Project, known Services) *compose.Project {
+	if len(known) == 0 || (now != nil && !now.NestsPWD) {
+		return nil
+	}
+	in.PWDOfFile = true
+	former, err := compose.Load(ctx, in)
+	if err != nil {
+		return nil
+	}
+	if now != nil && !known.any(func(s *Service) bool { return s.hasOnlyFrom(former, now) }) {
+		return nil
+	}
+
+	former.Notes.Add(app.Warning{Title: compose.Differs, Kind: app.Once, Text: "in an included or extended file of this stack, ${PWD} is the folder " +
+		"of that file. In Docker and in a new stack, it is that of the project. Write . in its place to keep these paths."})
+	return former
+}
+
+// hasOnlyFrom reports whether the service has a volume or the value of a key that one reading gives it, and the other doesn't.
+func (s *Service) hasOnlyFrom(one, other *compose.Project) bool {
+	inOne, _ := one.Service(s.Name)
+	inOther, _ := other.Service(s.Name)
+	otherKeys := shortDigests(inOther.Keys)
+	for key, digest := range shortDigests(inOne.Keys) {
+		if digest == s.Keys[key] && digest != otherKeys[key] {
+			return true
+		}
+	}
+	return slices.ContainsFunc(s.Volumes, func(name string) bool { return one.Mounts(name) && !other.Mounts(name) })
+}

@@ -21,6 +21,10 @@ func Load(ctx context.Context, a Arguments, known Services) (*Draft, error) {
 	a.Input.Project = a.Network.Project
 	a.Input.Copied = known.adoptedFolders()
 	project, err := compose.Load(ctx, a.Input)
+	if former := withFormerPWD(ctx, a.Input, project, known); former != nil {
+		a.Input.PWDOfFile = true
+		project, err = former, nil
+	}
 	if err != nil {
 		return nil, err
 	}

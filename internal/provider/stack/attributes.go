@@ -17,6 +17,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
 // Statuses that replicas of an App don't have.
@@ -126,15 +127,21 @@ func withUnreachable(services types.Map, all stack.Services) (types.Map, bool) {
 // ofFiles has the null values of the attributes that the server doesn't know.
 var ofFiles = entry{"labels": types.MapNull(types.StringType), "port": types.Int64Null()}
 
-// withoutNewLabels leaves ofFiles null where an earlier release or an import has, so that these alone cause no change.
-func withoutNewLabels(planned types.Map, state *model) types.Map {
+// withoutNewLabels leaves ofFiles and single labels null where an earlier release or an import has, so that these alone cause no change.
+func withoutNewLabels(planned types.Map, state *model, project *compose.Project) types.Map {
 	if state == nil {
 		return planned
 	}
 	entries := entriesOf(planned)
 	for name, prior := range entriesOf(state.Services) {
-		if prior["labels"].IsNull() && entries[name] != nil {
+		s, _ := project.Service(name)
+		former, _ := types.MapValueFrom(context.Background(), types.StringType, s.FormerLabels) // can't fail for strings
+		switch {
+		case entries[name] == nil:
+		case prior["labels"].IsNull():
 			maps.Copy(entries[name], ofFiles)
+		case prior["labels"].Equal(former):
+			entries[name]["labels"] = former
 		}
 	}
 	return servicesValue(entries)

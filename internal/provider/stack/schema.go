@@ -262,7 +262,8 @@ func servicesAttribute() schema.Attribute {
 		"port": schema.Int64Attribute{Computed: true, MarkdownDescription: "Lowest port that the file or the image exposes. Null for none."},
 		"labels": schema.MapAttribute{
 			Computed: true, ElementType: types.StringType,
-			MarkdownDescription: "Labels, for example [for Traefik](../guides/traefik.md). A value from `secrets_wo` or an env file is null.",
+			MarkdownDescription: "Labels, for example [for Traefik](../guides/traefik.md). A value from `secrets_wo` or an env file is null, " +
+				"except for domains and the like in Traefik's labels.",
 		},
 	}
 	return schema.MapNestedAttribute{

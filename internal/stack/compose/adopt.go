@@ -1,7 +1,6 @@
 package compose
 
 import (
-	"cmp"
 	"fmt"
 	"path"
 	"regexp"
@@ -175,21 +174,4 @@ func AdoptLine(folders []string) string {
 		quoted = append(quoted, strconv.Quote(folder))
 	}
 	return "adopt_folders = [" + strings.Join(quoted, ", ") + "]"
-}
-
-// dockerFolder returns where Docker keeps a named volume. Its project has the name that the files give it, or else that of the stack.
-func (r *reader) dockerFolder(key string) string {
-	project := r.Name
-	for _, v := range r.values {
-		if slices.Equal(v.path, []string{"name"}) {
-			project = r.substituted(v.text)
-		}
-	}
-	project = cmp.Or(r.env.project, project)
-
-	name := r.project.Volumes[key].Name
-	if name == r.Name+"_"+key {
-		name = project + "_" + key
-	}
-	return path.Join("/var/lib/docker/volumes", name, "_data")
 }

@@ -40,6 +40,10 @@ var Differences = []Difference{
 		func(_ Service, c types.ServiceConfig) bool { return c.NetworkMode == "host" },
 	},
 	{
+		"none", "It has an address on an internal network of its own, where only the server's DNS and DHCP answer.",
+		func(_ Service, c types.ServiceConfig) bool { return c.NetworkMode == "none" },
+	},
+	{
 		"follows", "When the service whose network it shares has restarted, it restarts too. Without a restart policy, it is killed for that.",
 		func(s Service, _ types.ServiceConfig) bool { return s.App.Container.Options.Network.Joins != "" },
 	},

@@ -35,10 +35,7 @@ func KeyOf(name string) string {
 // addRelative mounts a file or a folder beside the Compose file. A path in the home folder stands for a volume that starts empty.
 func (c *converter) addRelative(m mount) {
 	name, volume := path.Clean(filepath.ToSlash(m.Source)), renderer.CommonVolume{Empty: true}
-	key, written := relativeKey("dir-", name), name
-	if first, _, _ := strings.Cut(name, "/"); first != "." && first != ".." && !strings.HasPrefix(name, "~") {
-		written = "./" + name
-	}
+	key, written := relativeKey("dir-", name), asFolder(name)
 	if !strings.HasPrefix(name, "~") && !slices.Contains(c.Imported, key) {
 		local := under(c.folder, name)
 		info, err := os.Stat(local)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
@@ -53,7 +54,7 @@ func (c *converter) addHostPath(m mount, source string) {
 	if ofKernel(source) {
 		return
 	}
-	c.note(NotRestored, "%s is a path of the Incus server. Rollbacks don't restore it.", source)
+	c.notes.Add(ServerPathNote(source))
 	switch {
 	case source == "/": // below it are the file systems of all instances
 	case bool(options.CreateHostPath) && SeemsFolder(source):
@@ -63,23 +64,28 @@ func (c *converter) addHostPath(m mount, source string) {
 	}
 }
 
+// ServerPathNote returns the note about a mounted path of the server.
+func ServerPathNote(source string) app.Warning {
+	return app.Warning{Title: NotRestored, Text: source + " is a path of the Incus server. Rollbacks don't restore it.", Kind: app.Once}
+}
+
 func ofKernel(source string) bool {
 	top, _, _ := strings.Cut(source[1:], "/")
 	return slices.Contains([]string{"dev", "proc", "sys"}, top)
 }
 
 // withTilde undoes what compose-go 2.16 does in included and extended files: it puts the home folder of this machine in place of ~.
-func (c *converter) withTilde(source string) string {
+func (r *reader) withTilde(source string) string {
 	home, err := os.UserHomeDir()
-	if err != nil || c.AsBefore {
+	if err != nil || r.AsBefore {
 		return source
 	}
 	result := source
-	for _, v := range c.values {
+	for _, v := range r.values {
 		if len(v.path) < 4 || v.path[2] != "volumes" {
 			continue
 		}
-		written, _, _ := strings.Cut(c.substituted(v.text), ":")
+		written, _, _ := strings.Cut(r.substituted(v.text), ":")
 		switch other := filepath.Join(home, strings.TrimPrefix(written, "~")); {
 		case !strings.HasPrefix(written, "~"):
 		case other == source:

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -37,28 +36,6 @@ var refusals = map[string]string{
 	"pre_start":       "is a hook, which the provider doesn't run. Put the command into a service that ends",
 	"provider":        "needs a plugin of Docker. Create that resource with Terraform, and pass its address in `variables`",
 	"use_api_socket":  noSocket,
-}
-
-const noSocket = "needs Docker's socket, and Incus has none"
-
-// insteadOfSocket says what takes the place of Docker's socket, by a part of the image's name.
-var insteadOfSocket = []struct {
-	images *regexp.Regexp
-	advice string
-}{
-	{regexp.MustCompile(`traefik`), "Give Traefik its routes with the function traefik_config: see " + app.Manual + "guides/traefik.md"},
-	{regexp.MustCompile(`watchtower|diun|ouroboros|wud`), "Set skip = true in its overrides, and follow_tags = true on each stack"},
-	{regexp.MustCompile(`portainer|dockge|dozzle|yacht|socket-proxy`), "It only manages Docker. Set skip = true in its overrides, and use the command incus"},
-}
-
-// socketRefusal returns why a service can't have Docker's socket, and what to do.
-func (c *converter) socketRefusal() string {
-	for _, instead := range insteadOfSocket {
-		if instead.images.MatchString(c.config.Image) {
-			return noSocket + ". " + instead.advice
-		}
-	}
-	return noSocket
 }
 
 // hints say what to do about a key that has no effect.

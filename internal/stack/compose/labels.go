@@ -10,6 +10,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/template"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/traefik"
 )
 
@@ -22,28 +23,50 @@ func (r *reader) lookUpPublic(name string) (string, bool) {
 	return text, set
 }
 
-// withheldLabels returns the name that a plan may show for each "NAME=VALUE" with a private variable. compose-go doesn't tell where a value is from.
-func (r *reader) withheldLabels() map[string]string {
-	all := map[string]string{}
+// privateLabel is a label with a private variable.
+type privateLabel struct {
+	shown     string // the name that a plan may show without the value
+	variables []privateValue
+}
+
+// privateLabels returns them by their "NAME=VALUE". compose-go doesn't tell where a value is from.
+func (r *reader) privateLabels() map[string]privateLabel {
+	all := map[string]privateLabel{}
+	add := func(label, shown string, s substitution) {
+		all[label] = privateLabel{shown, slices.Concat(all[label].variables, s.variables)}
+	}
+
 	for _, v := range r.values {
 		if len(v.path) < 4 || v.path[0] != "services" || !slices.Contains([]string{"labels", "deploy.labels"}, strings.Join(v.path[2:len(v.path)-1], ".")) {
 			continue
 		}
 		key := v.path[len(v.path)-1]
-		for _, result := range r.withheld[v.text] {
-			all[key+"="+result] = key
+		for _, s := range r.withheld[v.text] {
+			add(key+"="+s.result, key, s)
 			if _, err := strconv.Atoi(key); err != nil { // no item of a list
 				continue
 			}
-			name, value, _ := strings.Cut(result, "=")
+			name, value, _ := strings.Cut(s.result, "=")
 			shown, _, _ := strings.Cut(v.text, "=")
 			if public, _ := template.SubstituteWithOptions(shown, r.lookUpPublic, template.WithoutLogging); public == name {
 				shown = name
 			}
-			all[name+"="+value] = shown
+			add(name+"="+value, shown, s)
 		}
 	}
 	return all
+}
+
+// secretVariable matches DB_PASSWORD and APIKEY, but neither KEYCLOAK_HOST nor AUTH_DOMAIN.
+var secretVariable = regexp.MustCompile(`(?i)(pass(word|wd|phrase)?|pwd?|secret|token|key|salt|credential|hash|private)s?(_|\d|$)`)
+
+// mayBeSecret reports whether a variable is a secret, has the name of one, or contains one.
+func (r *reader) mayBeSecret(v privateValue) bool {
+	const shortest = 8 // a shorter value is a part of others by chance
+	isPart := func(other privateValue) bool {
+		return secretVariable.MatchString(other.name) && len(other.text) >= shortest && strings.Contains(v.text, other.text)
+	}
+	return renderer.HasPlaceholder(v.text) || secretVariable.MatchString(v.name) || slices.ContainsFunc(r.private, isPart)
 }
 
 // tellsReplicasApart matches the labels of Traefik that need a server for each replica.
@@ -61,19 +84,28 @@ func (c *converter) writtenLabels() map[string]string {
 // readLabels sets what a proxy needs to know about the service.
 func (c *converter) readLabels() {
 	c.Labels = map[string]*string{}
-	withheld := c.withheldLabels()
+	c.FormerLabels = map[string]*string{}
+	private := c.privateLabels()
 	for name, value := range c.writtenLabels() {
 		if (c.App.Replicas > 1 || c.Deploy.Global) && tellsReplicasApart.MatchString(name) {
 			c.ignore("the label "+name, "Traefik gets one name for all replicas, which routes to those that are ready")
 		}
-		if shown, private := withheld[name+"="+value]; private {
-			c.Labels[shown] = nil
-		} else {
+
+		switch label, isPrivate := private[name+"="+value]; {
+		case !isPrivate:
 			c.Labels[name] = &value
+			c.FormerLabels[name] = &value
+		case traefik.OnlyRoutes(name, value) && !slices.ContainsFunc(label.variables, c.mayBeSecret):
+			c.Labels[name] = &value
+			c.FormerLabels[label.shown] = nil
+		default:
+			c.Labels[label.shown] = nil
+			c.FormerLabels[label.shown] = nil
 		}
 	}
 	if len(c.config.LabelFiles) > 0 {
 		c.Labels[traefik.LabelFile] = nil
+		c.FormerLabels[traefik.LabelFile] = nil
 	}
 	for _, port := range c.config.Ports {
 		c.Exposed = lowest(c.Exposed, int(port.Target))

@@ -26,7 +26,6 @@ import (
 type reader struct {
 	Input
 	*scanner
-	folder    string // of the first file: the base of relative paths
 	includes  bool
 	project   *types.Project
 	model     map[string]any    // the project as the files write it, merged
@@ -41,12 +40,26 @@ type reader struct {
 	recent    []string
 	restarts  []string
 	absent    map[string]error
-	withheld  map[string][]string // the results of each text that has a private variable
+	withheld  map[string][]substitution // the results of each text that has a private variable
 	guesses   guesser
 }
 
 // Load reads a project. The error has an *Error for each problem. It gives the Mask of the context the secrets that it has read.
 func Load(ctx context.Context, in Input) (*Project, error) {
+	r, err := newReader(in)
+	if err != nil {
+		return nil, err
+	}
+
+	project, err := r.load(ctx)
+	if err != nil {
+		return nil, r.doubt(err)
+	}
+	r.markUndecided(project)
+	return project, nil
+}
+
+func newReader(in Input) (*reader, error) {
 	if len(in.Files)+len(in.Contents) == 0 {
 		return nil, &Error{Text: "no Compose file is given"}
 	}
@@ -56,23 +69,21 @@ func Load(ctx context.Context, in Input) (*Project, error) {
 	}
 	in.Files = slices.Concat(in.Files, files.given)
 	r := &reader{
-		Input: in, folder: filepath.Dir(under(files.root, in.Files[0])), keys: map[string]string{}, ignored: map[string][]string{},
-		relative: map[string]string{}, inDocker: map[string]string{}, absent: map[string]error{}, withheld: map[string][]string{},
-		scanner: &scanner{source: files, places: map[string]string{}, seen: map[string]bool{}},
+		Input: in, keys: map[string]string{}, ignored: map[string][]string{},
+		relative: map[string]string{}, inDocker: map[string]string{}, absent: map[string]error{}, withheld: map[string][]substitution{},
+		scanner: &scanner{source: files, folder: filepath.Dir(under(files.root, in.Files[0])), places: map[string]string{}, seen: map[string]bool{}},
 	}
 	r.markUnknown()
-	project, err := r.load(ctx)
-	if err != nil {
-		return nil, r.doubt(err)
-	}
-	r.markUndecided(project)
-	return project, nil
+	return r, nil
 }
 
 func (r *reader) load(ctx context.Context) (*Project, error) {
 	var services []Service
 	defer func() { r.hideSecrets(mask.Of(ctx), services) }() // an error may quote a value too
 	if err := r.parse(ctx); err != nil {
+		return nil, err
+	}
+	if err := r.checkCount(r.project.ServiceNames(), MaxServices, "services"); err != nil {
 		return nil, err
 	}
 	services, err := r.services()
@@ -87,6 +98,7 @@ func (r *reader) load(ctx context.Context) (*Project, error) {
 	return &Project{
 		Services: services, Digest: digestOf(services), Notes: notes, Folders: r.relative, Env: r.env, Recent: r.recent, Absent: r.absent,
 		Overlays: r.overlays(), Inactive: r.inactiveProfiles(), Restarts: r.restarts, InDocker: r.inDocker,
+		NestsPWD: len(r.seen) > len(r.Files) && (r.mentions("$PWD") || r.mentions("${PWD")),
 	}, nil
 }
 
@@ -126,9 +138,11 @@ func differs(services []string, format string, args ...any) app.Warning {
 	return app.Warning{Title: Differs, About: services, Text: fmt.Sprintf(format, args...), Kind: app.Once}
 }
 
-// noteOverrideFile names the file that `docker compose` reads by itself unless it gets -f.
+// OverrideNames are those of the file that `docker compose` reads by itself unless it gets -f.
+var OverrideNames = []string{"compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"}
+
 func (r *reader) noteOverrideFile() {
-	for _, name := range []string{"compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"} {
+	for _, name := range OverrideNames {
 		file := filepath.Join(r.folder, name)
 		if _, err := os.Stat(file); err == nil && !r.seen[file] {
 			r.notes.Add(noEffect(NotRead, "`docker compose` would also read %[1]s. To use it, add %[1]q to the end of `files`.", r.shown(file)))
@@ -141,7 +155,7 @@ func (r *reader) parse(ctx context.Context) (err error) {
 	if err := r.readVariables(); err != nil {
 		return err
 	}
-	details := types.ConfigDetails{WorkingDir: r.folder, Environment: r.variables}
+	details := types.ConfigDetails{WorkingDir: r.folder, Environment: r.marked}
 	for _, name := range r.Files {
 		file := under(r.root, name)
 		content, err := r.scan(file, r.folder)
@@ -151,7 +165,7 @@ func (r *reader) parse(ctx context.Context) (err error) {
 		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: file, Content: content})
 	}
 	r.includes = r.places["include"] != ""
-	if err := r.checkCount(); err != nil {
+	if err := r.checkCount(r.declared("services"), MaxDeclared, "services in all profiles"); err != nil { // before compose-go spends time on them
 		return err
 	}
 	defer func() {
@@ -166,31 +180,23 @@ func (r *reader) parse(ctx context.Context) (err error) {
 		}
 		return r.explain(err)
 	}
+	r.model = object(withTexts(r.model, withDot))
 	if err := r.override(); err != nil {
 		return err
 	}
 	r.resolveContainers()
-	// ModelToProject changes its argument.
-	options := loader.ToOptions(&details, []func(*loader.Options){r.configure})
-	r.project, err = loader.ModelToProject(cloned(r.model).(map[string]any), options, details)
+	r.project, err = r.bind(details)
 	if err != nil {
 		return r.explain(err)
 	}
 	return r.checkUnset(func(name string) bool { return r.project.Services[name].Name != "" })
 }
 
-// checkCount refuses too many services before compose-go spends time on them.
-func (r *reader) checkCount() error {
-	names := map[string]bool{}
-	for _, v := range r.values {
-		if len(v.path) > 1 && v.path[0] == "services" {
-			names[v.path[1]] = true
-			if len(names) > MaxServices {
-				return &Error{v.where, fmt.Sprintf("the project exceeds the limit of %d services. Split it into several stacks", MaxServices)}
-			}
-		}
+func (r *reader) checkCount(services []string, limit int, what string) error {
+	if len(services) <= limit {
+		return nil
 	}
-	return nil
+	return &Error{r.where("services." + services[limit]), fmt.Sprintf("the project exceeds the limit of %d %s. Split it into several stacks", limit, what)}
 }
 
 func (r *reader) configure(o *loader.Options) {
@@ -201,11 +207,11 @@ func (r *reader) configure(o *loader.Options) {
 	o.Profiles = r.activeProfiles()
 	size := 0
 	o.Interpolate.Substitute = func(written string, lookUp template.Mapping) (string, error) {
-		private := false
+		var private []privateValue
 		text, err := r.substituteUnknown(written, func(name string) (string, bool) {
 			value, set := lookUp(name)
 			if public, _ := r.lookUpPublic(name); value != public {
-				private = true
+				private = append(private, privateValue{name: name, text: withDot(value)})
 			}
 			if !set && !slices.Contains(r.env.Unset, name) {
 				r.env.Unset = append(r.env.Unset, name)
@@ -218,25 +224,28 @@ func (r *reader) configure(o *loader.Options) {
 		if size > MaxExpansion {
 			err = fmt.Errorf("the values of the variables exceed the limit of %d MiB", MaxExpansion>>20)
 		}
-		if private {
-			r.withheld[written] = append(r.withheld[written], text)
+		if len(private) > 0 {
+			r.withheld[written] = append(r.withheld[written], substitution{withDot(text), private})
 		}
-		return text, err
+		return r.resolvePWD(written, text), err
 	}
 }
 
-func cloned(v any) any {
+// withTexts returns a copy of a model in which each text and each key is converted.
+func withTexts(v any, convert func(string) string) any {
 	switch v := v.(type) {
+	case string:
+		return convert(v)
 	case map[string]any:
 		all := make(map[string]any, len(v))
 		for key, item := range v {
-			all[key] = cloned(item)
+			all[convert(key)] = withTexts(item, convert)
 		}
 		return all
 	case []any:
 		all := make([]any, len(v))
 		for n, item := range v {
-			all[n] = cloned(item)
+			all[n] = withTexts(item, convert)
 		}
 		return all
 	}
@@ -252,7 +261,7 @@ var (
 
 // explain adds the file and the line to an error of compose-go.
 func (r *reader) explain(err error) error {
-	text := strings.TrimSuffix(strings.ReplaceAll(err.Error(), r.root+string(filepath.Separator), ""), ": invalid compose project")
+	text := strings.TrimSuffix(strings.ReplaceAll(withDot(err.Error()), r.root+string(filepath.Separator), ""), ": invalid compose project")
 	key := asPath.Replace(errorPath.FindString(text))
 	if m := errorKey.FindStringSubmatch(text); m != nil {
 		key = strings.TrimPrefix(key+"."+m[1], ".")

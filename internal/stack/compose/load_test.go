@@ -48,6 +48,10 @@ func web(lines ...string) files {
 	return files{"compose.yaml": "services:\n  web:\n    image: nginx\n    " + strings.Join(lines, "\n    ") + "\n"}
 }
 
+func smb(device, options string) files {
+	return web(fmt.Sprintf("volumes: [nas:/nas]\nvolumes: {nas: {driver_opts: {type: cifs, device: %q, o: %q}}}", device, options))
+}
+
 func equal[T any](t *testing.T, what string, got, want T) {
 	t.Helper()
 	if diff := cmp.Diff(want, got); diff != "" {
@@ -223,6 +227,11 @@ func TestBadInputNamesFileLineAndCause(t *testing.T) {
 		{web("extends: {file: ../../a.yaml, service: a}"), "app/compose.yaml:4: ../a.yaml is outside"},
 		{web("depends_on: [web]"), "app/compose.yaml:2: dependency cycle detected: web -> web"},
 		{web("volumes: [/var/run/docker.sock:/sock]"), `Incus has none. To run the service without it, set overrides = { "web" = { ignore = ["/sock"] } }`},
+		{web("volumes: [/var/lib/docker/volumes/:/v]"), "Incus has none"},
+		{files{"compose.yaml": "services: {a: {image: a, depends_on: [b]}, b: {image: a, links: [c]}, c: {image: a, depends_on: [b]}}"}, "b -> c -> b"},
+		{web("depends_on: [other]"), `depends on undefined service "other"`},
+		{smb("//nas/a", "password=hunter2,,b"), "has a comma"},
+		{with(smb("//nas/a", "pass=${P},uid=1"), ".env", "P=hunter2,b=c"), "has a comma"},
 		{web("network_mode: host"), `app/compose.yaml:4: service "web": it needs an address of its own on your home network`},
 		{files{"compose.yaml": "services:\n  web:\n    build: ."}, "it has build, but no image"},
 		{web(`hostname: "a\nlxc.hook.start = x"`), "is not a host name"},

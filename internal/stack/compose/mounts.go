@@ -56,7 +56,8 @@ func (c *converter) mountsOf(config types.ServiceConfig) []mount {
 	return all
 }
 
-var dockerSocket = regexp.MustCompile(`/(docker|podman|containerd)\.sock$|^/var/lib/docker(/|$)`)
+// isTimeZone reports whether a path is a link in most images. LXC mounts nothing on a link.
+func isTimeZone(target string) bool { return target == "/etc/localtime" || target == "/etc/timezone" }
 
 func (c *converter) readMounts() {
 	for _, m := range c.mountsOf(c.config) {
@@ -67,9 +68,9 @@ func (c *converter) readMounts() {
 		}
 		host := m.Type == types.VolumeTypeBind && path.IsAbs(m.Source)
 		switch err := renderer.CheckPath(m.Target); {
-		case host && dockerSocket.MatchString(m.Source):
+		case host && isOfDocker(m.Source):
 			c.rejectKey(m.key, written, "it "+c.socketRefusal())
-		case m.Target == "/etc/localtime" || m.Target == "/etc/timezone": // a link in most images, and LXC mounts nothing on a link
+		case isTimeZone(m.Target):
 			c.ignore("the mount at "+m.Target, "set the variable TZ")
 		case m.Type == types.VolumeTypeTmpfs:
 			t := renderer.Tmpfs{Path: m.Target, Options: map[string]string{}}

@@ -2,6 +2,8 @@ package compose
 
 import (
 	"cmp"
+	"net"
+	"net/url"
 	"path"
 	"regexp"
 	"slices"
@@ -38,10 +40,16 @@ func (c *converter) addShare(m mount, options map[string]string) {
 	share := launcher.Share{Kind: options["type"], Device: options["device"], Path: m.Target}
 	share.ReadOnly = m.ReadOnly || slices.Contains(written.Options, "ro")
 	share.Host = strings.Trim(cmp.Or(written.Option("addr"), written.Option("ip"), hostOf(share)), "[]")
+	share.Device = unescapedDevice(share, written.Option("addr"))
 	if part := m.subpath(); part != "" {
 		share.Device = strings.TrimSuffix(share.Device, "/") + part
 	}
 
+	if c.splitsLogin(options["o"]) {
+		c.reject(m.key, "the login of volume %q has a comma, which mount can't pass on. Choose another one on the NAS. "+
+			"Or mount the share on the server, and write its absolute path", m.Source)
+		return
+	}
 	for _, option := range written.Options {
 		name, _, _ := strings.Cut(strings.TrimSpace(option), "=")
 		option = cmp.Or(longNames[name], name) + strings.TrimPrefix(strings.TrimSpace(option), name)
@@ -68,6 +76,36 @@ func mountShare(a *renderer.App, share launcher.Share) {
 	slices.SortFunc(shares, func(a, b launcher.Share) int { return strings.Compare(a.Path, b.Path) })
 	a.Container.Options.Shares = shares
 	a.Tmpfs = append(slices.Clone(a.Tmpfs), renderer.Tmpfs{Path: share.Path, Size: 4096, Options: map[string]string{"mode": "0555"}})
+}
+
+var (
+	escapedComma = regexp.MustCompile(`\bpass(word)?2?=[^,]*,,[^,=]+(,|$)`)
+	endsInLogin  = regexp.MustCompile(`\b(pass(word)?2?|user(name)?|domain)=$`)
+)
+
+// splitsLogin reports whether a comma in the options belongs to a password or a name. The kernel takes two for one in a password.
+func (r *reader) splitsLogin(options string) bool {
+	for _, value := range r.variables {
+		before, _, isUsed := strings.Cut(options, value)
+		if isUsed && strings.Contains(value, ",") && endsInLogin.MatchString(before) {
+			return true
+		}
+	}
+	return escapedComma.MatchString(options)
+}
+
+// unescapedDevice reads the device as a URL if Docker 28 does: that is when it resolves the host of SMB in the device, and not in addr.
+func unescapedDevice(share launcher.Share, addr string) string {
+	resolvesAddr := addr != "" && net.ParseIP(addr).To4() == nil
+	if share.Kind != launcher.CIFS || resolvesAddr || net.ParseIP(hostOf(share)) != nil {
+		return share.Device
+	}
+
+	device, err := url.PathUnescape(share.Device)
+	if err != nil {
+		return share.Device
+	}
+	return device
 }
 
 // hostOf returns the host in the device of a share.

@@ -26,7 +26,9 @@ func (c *converter) readNetwork() {
 		c.rejectKey("network_mode", "network_mode", fmt.Sprintf("network_mode is %q, but the stack has no such container. "+
 			"Add the Compose file with that container to the stack's `files`", mode))
 	case mode == "none":
-		c.rejectKey("network_mode", "network_mode", `network_mode is "none", but each service has an address. Give it an internal network of its own`)
+		if c.Overlay {
+			c.rejectKey("network_mode", "network_mode", `network_mode is "none", but on an overlay each service reaches the others. Remove uplink`)
+		}
 	default:
 		c.rejectKey("network_mode", "network_mode", fmt.Sprintf("network_mode is %q. To join a network, name it in networks", mode))
 	}
@@ -136,6 +138,11 @@ func (c *converter) readResolver() {
 }
 
 func (c *converter) readPorts() {
+	if c.config.NetworkMode == "none" && len(c.config.Ports) > 0 {
+		c.ignore("ports", "as in Docker, network_mode: none publishes nothing")
+		return
+	}
+
 	for _, port := range c.config.Ports {
 		listen, _, _ := strings.Cut(port.Published, "-") // of a range, Docker takes a free port
 		if listen == "" || listen == "0" {

@@ -14,7 +14,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// services converts the services that run, and sorts them. compose-go has refused cycles.
+// services converts the services that run, and sorts them. bind has refused cycles.
 func (r *reader) services() ([]Service, error) {
 	maps.DeleteFunc(r.project.Services, func(_ string, config types.ServiceConfig) bool {
 		return config.GetScale() <= 0

@@ -20,7 +20,8 @@ const (
 	MaxFileSize   = 1 << 20  // of a Compose file or an env file, in bytes
 	MaxFiles      = 1000     // of all kinds, mounted files too
 	MaxTotalSize  = 16 << 20 // of all files, in bytes
-	MaxServices   = 50
+	MaxServices   = 50       // that run
+	MaxDeclared   = 500      // services, with those of inactive profiles
 	MaxReplicas   = 20       // of a service
 	MaxYAMLValues = 50_000   // in a file, after its aliases are expanded
 	MaxExpansion  = 16 << 20 // of the text of a file after its aliases are expanded, and of all values of variables, in bytes
@@ -53,6 +54,8 @@ type Input struct {
 	Lenient bool
 	// WithoutRestarts leaves out the settings in Project.Restarts, as 22a7f2de did. Lenient implies it.
 	WithoutRestarts bool
+	// PWDOfFile takes ${PWD} in an included or extended file for the folder of that file, as 27526c9d did.
+	PWDOfFile bool
 }
 
 // Override leaves out a service, or parts of it.
@@ -81,6 +84,7 @@ type Project struct {
 	Overlays []string // the networks with that driver
 	Inactive []string // the profiles of the services that don't run
 	Guesses  Guesses
+	NestsPWD bool // Input.PWDOfFile may make a difference
 	// Recent has the settings that earlier releases have ignored, such as "mac_address of web".
 	Recent []string
 	// Restarts is like Recent, for the settings that restart a service without the key restart.
@@ -138,9 +142,11 @@ type Service struct {
 	// Unplaceable is the error of a constraint. It counts only if the stack uses several nodes.
 	Unplaceable error
 	NIC         map[string]string // further keys of its device on the stack's network
-	// Labels are in no hash. A value from a secret or an env file is nil, and such a part of a name stays a variable.
-	Labels  map[string]*string
-	Exposed int // the lowest port in expose and ports; 0 for none
+	// Labels are in no hash. Unless it only routes, a value from a secret or an env file is nil, and such a part of a name stays a variable.
+	Labels map[string]*string
+	// FormerLabels are the Labels of 27526c9d, which has also withheld routes.
+	FormerLabels map[string]*string
+	Exposed      int // the lowest port in expose and ports; 0 for none
 	// Undecided is set if a plan lacks a value that may change it; see Input.Unknown.
 	Undecided bool
 

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/template"
+	"github.com/compose-spec/compose-go/v2/types"
 	"go.yaml.in/yaml/v3"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
@@ -19,17 +21,27 @@ import (
 // scanner looks at each Compose file before compose-go does, which reads any path, expands any alias, and knows no line numbers.
 type scanner struct {
 	*source
-	variables map[string]string
-	places    map[string]string // "FILE:LINE" by a path such as "services.web.ports"
-	values    []value
-	seen      map[string]bool
-	notes     app.Warnings
+	folder     string // of the first file: the base of relative paths
+	variables  map[string]string
+	marked     map[string]string // the same with pwdMark
+	unsetInEnv []string          // the variables that env files ask for in vain
+	places     map[string]string // "FILE:LINE" by a path such as "services.web.ports"
+	values     []value
+	seen       map[string]bool
+	extended   []string // the files that only extends names
+	notes      app.Warnings
 }
 
 // value is a scalar of a file.
 type value struct {
 	path        []string
 	text, where string
+}
+
+// namesFile reports whether it is a path in include or extends.
+func (v value) namesFile() bool {
+	p := v.path
+	return (len(p) >= 2 && p[0] == "include") || (len(p) == 4 && p[0] == "services" && p[2] == "extends" && p[3] == "file")
 }
 
 var yamlLine = regexp.MustCompile(`(?s)^yaml: (?:unmarshal errors:\s+)?line (\d+): (.*)`)
@@ -99,18 +111,20 @@ func at(where string, err error) error {
 // follow checks the file that a value names, if compose-go would read it by itself.
 func (s *scanner) follow(v value, folder string, siblings []value) error {
 	p := v.path
-	included := len(p) >= 2 && p[0] == "include"
-	if !included && (len(p) != 4 || p[0] != "services" || p[2] != "extends" || p[3] != "file") {
+	if !v.namesFile() {
 		return nil
 	}
-	name := s.substituted(v.text)
+	name := s.fileName(v.text)
 	if strings.Contains(name, "://") || strings.HasPrefix(name, "git@") {
 		return fmt.Errorf("%s is a remote file, which the provider doesn't read. Download it, and write its path", name)
 	}
 	file := under(folder, name)
 	base := filepath.Dir(file)
 	switch {
-	case !included:
+	case p[0] != "include":
+		if !s.seen[file] {
+			s.extended = append(s.extended, file)
+		}
 		_, err := s.scan(file, base)
 		return err
 	case len(p) > 2 && p[2] == "project_directory":
@@ -120,8 +134,9 @@ func (s *scanner) follow(v value, folder string, siblings []value) error {
 		return err
 	}
 	if n := slices.IndexFunc(siblings, func(o value) bool { return slices.Equal(o.path, []string{"include", p[1], "project_directory"}) }); n >= 0 {
-		base = under(folder, s.substituted(siblings[n].text))
+		base = under(folder, s.fileName(siblings[n].text))
 	}
+	s.extended = slices.DeleteFunc(s.extended, func(other string) bool { return other == file })
 	if _, err := s.scan(file, base); err != nil {
 		return err
 	}
@@ -139,6 +154,23 @@ func (s *scanner) lookUp(name string) (string, bool) {
 func (s *scanner) substituted(text string) string {
 	text, _ = template.SubstituteWithOptions(text, s.lookUp, template.WithoutLogging) // compose-go reports the error
 	return text
+}
+
+// fileName is substituted for a value that names a file.
+func (s *scanner) fileName(text string) string {
+	text, _ = template.SubstituteWithOptions(text, types.Mapping(s.marked).Resolve, template.WithoutLogging) // compose-go reports the error
+	return strings.ReplaceAll(text, pwdMark, s.folder)
+}
+
+// declared returns the keys of a top-level section in all files.
+func (s *scanner) declared(section string) []string {
+	names := map[string]bool{}
+	for _, v := range s.values {
+		if len(v.path) > 1 && v.path[0] == section {
+			names[v.path[1]] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(names))
 }
 
 // where returns the place of a path, or of the nearest key above it.

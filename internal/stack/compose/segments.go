@@ -39,10 +39,17 @@ func isHostOf(subnet netip.Prefix, address netip.Addr) bool {
 	return subnet.Contains(address.Prev()) && subnet.Contains(address.Next())
 }
 
+// noNetwork begins the key of the internal network that a service with network_mode: none has to itself. No file can write such a key.
+const noNetwork = "~none-"
+
 // networksOf returns the keys of a service's networks. If overrides has taken its networks, it is on all of the stack's own.
 func (r *reader) networksOf(name string) []string {
 	name = r.lenderOf(name)
 	config := r.project.Services[name]
+	if config.NetworkMode == "none" {
+		return []string{noNetwork + name}
+	}
+
 	bridged := func(config types.ServiceConfig) []string {
 		return slices.DeleteFunc(slices.Collect(maps.Keys(config.Networks)), r.isHome)
 	}
@@ -75,7 +82,7 @@ func (r *reader) shared(key string) bool {
 }
 
 func (r *reader) internal(keys []string) bool {
-	return !slices.ContainsFunc(keys, func(key string) bool { return !r.project.Networks[key].Internal })
+	return !slices.ContainsFunc(keys, func(key string) bool { return !r.project.Networks[key].Internal && !strings.HasPrefix(key, noNetwork) })
 }
 
 // namesOn returns the names of a service without the aliases that it has only on other networks.

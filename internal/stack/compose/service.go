@@ -90,6 +90,10 @@ func (c *converter) readImage() {
 	parsed.Alias = host + "/" + repository
 	c.App.Image = parsed.String()
 	c.App.Version = parsed.Version
+	if c.config.Build != nil && !strings.HasPrefix(name, host+"/") {
+		c.notes.Addf("Image is not built", "service %s has build, but gets %s from Docker Hub, where that name may be a stranger's. "+
+			"Push your image to a registry, or confirm this one, and write its name: overrides = { %[1]q = { image = \"…\" } }", c.config.Name, c.App.Image)
+	}
 	c.Database = databases.MatchString(repository)
 	if namesNoServer(slices.Concat(c.config.Entrypoint, c.config.Command)) {
 		c.Database = false // a client, for a dump or a migration

@@ -34,7 +34,7 @@ func (r *reader) resolveContainers() {
 	}
 }
 
-// lenderOf returns the service that has the network of a service: that itself, unless it joins another. compose-go has refused cycles.
+// lenderOf returns the service that has the network of a service: that itself, unless it joins another. bind has refused cycles.
 func (r *reader) lenderOf(name string) string {
 	if other, joins := strings.CutPrefix(r.project.Services[name].NetworkMode, types.ServicePrefix); joins {
 		return r.lenderOf(other)

@@ -35,12 +35,12 @@ func newSource(in Input) (*source, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &source{root: root, folders: []string{resolved(root)}, contents: map[string][]byte{}}
+	s := &source{root: root, folders: []string{Resolved(root)}, contents: map[string][]byte{}}
 	for _, file := range in.Files {
-		s.folders = append(s.folders, filepath.Dir(resolved(under(root, file))))
+		s.folders = append(s.folders, filepath.Dir(Resolved(under(root, file))))
 	}
 	for _, file := range in.EnvFiles {
-		s.folders = append(s.folders, resolved(under(root, file)))
+		s.folders = append(s.folders, Resolved(under(root, file)))
 	}
 
 	for n, text := range in.Contents {
@@ -62,13 +62,13 @@ func under(folder, path string) string {
 	return filepath.Join(folder, path)
 }
 
-// resolved follows the symbolic links in the part of a path that exists.
-func resolved(path string) string {
+// Resolved follows the symbolic links in the part of a path that exists.
+func Resolved(path string) string {
 	if target, err := filepath.EvalSymlinks(path); err == nil {
 		return target
 	}
 	if parent := filepath.Dir(path); parent != path {
-		return filepath.Join(resolved(parent), filepath.Base(path))
+		return filepath.Join(Resolved(parent), filepath.Base(path))
 	}
 	return path
 }
@@ -83,7 +83,7 @@ func (s *source) shown(path string) string {
 
 // allow returns an error for a path outside the project's folders.
 func (s *source) allow(path string) error {
-	target := resolved(path)
+	target := Resolved(path)
 	if slices.ContainsFunc(s.folders, func(folder string) bool {
 		relative, err := filepath.Rel(folder, target)
 		return err == nil && filepath.IsLocal(relative)

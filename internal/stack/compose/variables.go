@@ -37,10 +37,7 @@ func (r *reader) readVariables() error {
 	for _, name := range r.Secrets {
 		r.variables[name] = renderer.SecretPlaceholder(name)
 	}
-	defaults := map[string]string{"PWD": "."} // a shell sets PWD, and people run Compose in its folder
-	if r.AsBefore {
-		defaults = nil
-	}
+	defaults := r.shellVariables()
 
 	all := types.Mapping{}
 	for _, file := range r.envFiles() {
@@ -54,7 +51,8 @@ func (r *reader) readVariables() error {
 	}
 
 	r.env.Sets = slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(name string) bool { _, set := r.variables[name]; return set })
-	r.variables = types.Mapping(r.variables).Merge(all).Merge(defaults)
+	r.marked = types.Mapping(r.variables).Merge(all).Merge(defaults)
+	r.variables = withDots(r.marked)
 	r.env.project = r.variables["COMPOSE_PROJECT_NAME"]
 	return nil
 }
@@ -87,7 +85,7 @@ func (s *scanner) noteDollars(file string, content []byte, unset map[string]bool
 func (s *scanner) readEnv(file, format string, lookUp dotenv.LookupFn) (map[string]string, error) {
 	all, err := s.parseEnv(file, format, lookUp)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		s.private = append(s.private, privateValue{name: name, text: all[name]})
+		s.private = append(s.private, privateValue{name: name, text: withDot(all[name])})
 	}
 	return all, err
 }
@@ -123,6 +121,7 @@ func (s *scanner) parseEnv(file, format string, lookUp dotenv.LookupFn) (map[str
 	}
 	if err == nil {
 		s.noteDollars(file, content, unset)
+		s.unsetInEnv = slices.AppendSeq(s.unsetInEnv, maps.Keys(unset))
 		return all, nil
 	}
 	where, text := s.shown(file), strings.TrimPrefix(err.Error(), "failed to read : ")

@@ -101,8 +101,18 @@ func mayBeOurs(label string) bool {
 	return strings.HasPrefix(known, prefix) || (hidden && strings.HasPrefix(prefix, known)) || label == LabelFile
 }
 
-var errWithheld = errors.New("has a value from secrets_wo or an env file, which a stack doesn't show. " +
-	"Set that variable in the stack's `variables`, which are in the state. Give passwords to Traefik in a usersfile")
+var (
+	forCredentials = regexp.MustCompile(`(?i)\.(users|key|password|username)(\[\d+\])?$|\.(plugin|customrequestheaders|healthcheck\.headers)\.|\.set-cookie$`)
+	likeCredential = regexp.MustCompile(`(?i)\b(Headers?|Query)(Regexp)?\s*\(|://[^/\s]*@|[?&][\w-]*(key|token|secret|pass)\w*=`)
+)
+
+// OnlyRoutes reports whether a label is one of Traefik's, and no place for a password.
+func OnlyRoutes(label, value string) bool {
+	return strings.HasPrefix(strings.ToLower(label), prefix) && !forCredentials.MatchString(label) && !likeCredential.MatchString(value)
+}
+
+var errWithheld = errors.New("has a value from secrets_wo, or one from an env file that may be a secret, so the stack doesn't show it. " +
+	"If it is no secret, set that variable in the stack's `variables`, which are in the state. Give passwords to Traefik in a usersfile")
 
 // parse returns what the labels of a service say, and an error for each label that can't be translated.
 func parse(labels map[string]*string) (*node, []error) {

@@ -103,8 +103,7 @@ func TestOfficialTraefikRoutesByLabels(t *testing.T) {
 
 	run.file("door/compose.yaml", fmt.Sprintf(traefikFile, "--providers.file.directory=/routes", "configs: [{source: labels, target: /routes/labels.yml}]"))
 	door := stack("door", "variables = { ROUTES = provider::homelabops::traefik_config({ apps = homelabops_stack.apps.services }, false) }")
-	run.refuses(s.provider()+stack("apps")+door, "traefik.http.routers.wiki.rule has a value from secrets_wo or an env file")
-	run.apply(s.provider() + stack("apps", `variables = { DOMAIN = "home.test" }`) + door)
+	run.apply(s.provider() + stack("apps") + door)
 	run.settled()
 	got := askTraefik(t, func(do func() error) error { return do() })
 	t.Logf("Traefik answers:\n%s", strings.Join(got[len(got)-12:], "\n"))

@@ -68,6 +68,17 @@ services:
     environment: {SEE: "cat /run/secrets/token /data/file; can 'echo >>/run/secrets/token'; echo '${PASSWORD}'"}
 secrets: {token: {file: token}}
 ---
+x-scenario:
+  name: PWD in an included file
+  files:
+    data/file: "of the project\n"
+    more/data/file: "of the file\n"
+    more/base.yaml: 'services: {base: {image: probe, volumes: ["${PWD}/data:/extended"]}}'
+    more/compose.yaml: 'secrets: {token: {file: "${PWD}/data/file"}}'
+include: [more/compose.yaml]
+services:
+  a: {extends: {file: more/base.yaml, service: base}, secrets: [token], environment: {SEE: cat /extended/file /run/secrets/token}}
+---
 x-scenario: {name: subpath}
 services:
   a: {image: probe, volumes: ["data:/data"], environment: {FIRST: mkdir /data/sub; echo row >/data/sub/rows}, healthcheck: {test: pidof httpd, interval: 1s}}

@@ -46,6 +46,21 @@ services:
     environment: {SEE: "getent hosts nas six b; can 'ping -c 1 host.docker.internal'"}
   b: {image: probe, extra_hosts: {nas: 192.0.2.6}, environment: {SEE: getent hosts nas}}
 ---
+x-scenario: {name: none reaches nothing, connect: ["tcp 127.0.0.1:28209"]}
+services:
+  a:
+    image: probe
+    network_mode: none
+    depends_on: [b]
+    ports: ["127.0.0.1:28209:8080"]
+    environment: {SEE: "can 'soon get 127.0.0.1'; can 'timeout 3 getent hosts b'; can 'ping -c 1 -W 2 172.30.9.5'; can 'ping -c 1 -W 2 172.30.9.1'"}
+  b: {image: probe, networks: {default: {ipv4_address: 172.30.9.5}}, environment: {SEE: "can 'ping -c 1 -W 2 172.30.9.1'"}}
+networks: {default: {ipam: {config: [{subnet: 172.30.9.0/24}]}}}
+---
+x-scenario: {name: none has an address, differs: none}
+services:
+  a: {image: probe, network_mode: none, environment: {SEE: "can 'ls /sys/class/net/eth0'"}}
+---
 x-scenario: {name: dns_search}
 services:
   a: {image: probe, dns_search: [example.net, example.org], environment: {SEE: grep ^search /etc/resolv.conf}}
