@@ -30,8 +30,9 @@ demo: lab-needs packages ## deploy, update and roll back a stack and Apps on a p
 	@tools/demo
 
 .PHONY: compose-check
-compose-check: ## print the resource for each Compose project in and below DIR, or what refuses it (needs no Incus and no root)
-	@cd internal/provider && COMPOSE_DIR='$(abspath $(or $(DIR),examples/stacks))' go test -vet=off -count=1 -run '^TestComposeFolder$$' | sed '/^PASS$$/d; /^ok /d'
+compose-check: ## run `homelabops init` in DIR: print a configuration for its Compose projects (needs no Incus and no root)
+	@go build -o bin/compose-check/homelabops .
+	@cd '$(or $(DIR),examples/stacks)' && '$(CURDIR)/bin/compose-check/homelabops' init
 
 .PHONY: install
 install: ## build the provider and install it for terraform init and tofu init (MIRROR=~/.terraform.d/plugins), and as the command homelabops (BINDIR=~/.local/bin)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/cli/movein"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider"
 	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
 )
@@ -77,7 +78,7 @@ by the variables HOMELABOPS_*, or else on this machine.`,
 		cmd.Flags().StringVar(&s.project, "project", "", "project of Incus")
 		root.AddCommand(cmd)
 	}
-	root.AddCommand(applyCommand(), nightlyCommand())
+	root.AddCommand(movein.Command(), applyCommand(), nightlyCommand())
 	return root
 }
 

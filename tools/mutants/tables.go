@@ -37,6 +37,9 @@ var tables = []table{
 	// The home of a volume, and whether its data is elsewhere.
 	{path: "internal/stack/plan_homes_test.go", rules: []string{"plan_homes.go", "request_shared.go homesIn rehomed"}},
 
+	// Which folders `homelabops init` takes along.
+	{path: "internal/cli/movein/fate_test.go", rules: []string{"fate.go"}},
+
 	// Whether a database has found its data.
 	{
 		path:  "internal/rollout/database/database_test.go",

@@ -161,7 +161,7 @@ func (r *trial) send(method, path, contentType, body string) string {
 		request.Header.Set("Content-Type", contentType)
 	}
 
-	client := http.Client{Timeout: 3 * time.Minute, Transport: &http.Transport{DisableKeepAlives: true}}
+	client := http.Client{Timeout: 3 * time.Minute, Transport: &http.Transport{DisableKeepAlives: true, DialContext: r.dial}}
 	response, err := client.Do(request)
 	if err != nil {
 		r.t.Fatal(err)

@@ -3,7 +3,9 @@
 package acceptance_test
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -75,6 +77,7 @@ type trial struct {
 	terraform  *cli
 	host       string // the address of the published ports
 	repository string
+	dial       func(ctx context.Context, network, address string) (net.Conn, error) // nil unless the application runs in Docker
 
 	version string   // as the application reports it
 	records []string // what the application must have

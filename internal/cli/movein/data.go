@@ -1,0 +1,124 @@
+package movein
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
+)
+
+// addData sets the arguments for the fate of a mount, and names what they don't take along.
+func (r *resource) addData(u use, f fate) {
+	r.compareWithDocker(u)
+
+	switch f.action {
+	case imported:
+		r.addImport(u)
+	case adopted:
+		r.adopt(u, f.folder)
+	case stays:
+		r.leave(u, f.why)
+	case copied:
+		if u.content == missing {
+			r.todof("%s doesn't exist on this machine, so it starts empty.", u.key())
+		} else if !u.ReadOnly {
+			r.notef("%s is copied by the apply. Nothing is copied back.", u.key())
+		}
+	case startsEmpty:
+		if u.content == missing {
+			r.todof("%s doesn't exist on this machine, so it starts empty. If it has data, set its import_from in `volumes`.", u.key())
+		} else {
+			r.notef("%s is empty now, so it starts empty. If it gets data, as a cache may when it stops, run this command again.", u.key())
+		}
+	case notFound:
+		r.todof("%s is an anonymous volume, and starts empty. If it has data, see %s#find-the-data", u.key(), guide)
+	}
+}
+
+// compareWithDocker notices a path that has come from a variable of the user's shell.
+func (r *resource) compareWithDocker(u use) {
+	for _, m := range r.project.containerOf(u.service).Mounts {
+		if m.Type == "bind" && m.Destination == u.Target && realPath(m.Source) != u.path {
+			r.refusef("in Docker, service %s has %s at %s, but its files say %s. Correct them or their .env, and run this command again.",
+				u.service, m.Source, u.Target, u.key())
+		}
+	}
+}
+
+func (r *resource) addImport(u use) {
+	r.imports[u.key()] = u.path
+	r.input.Imported = append(r.input.Imported, compose.KeyOf(u.key()))
+	if u.Kind == compose.ExternalMount {
+		r.changes.at("volumes")[u.Source] = object{"external": false, "name": withoutVariables(u.Volume)}
+	}
+}
+
+// shortenImports writes "docker" for each source that the provider finds by itself.
+func (r *resource) shortenImports() {
+	for key, source := range r.imports {
+		if usual := r.loaded.InDocker[compose.KeyOf(key)]; usual != "" && realPath(usual) == source {
+			r.imports[key] = stack.FromDocker
+		}
+	}
+}
+
+func (r *resource) adopt(u use, folder string) {
+	if u.Source != u.path {
+		r.mountFromServer(u)
+	}
+	if !slices.Contains(r.input.Adopted, folder) {
+		r.input.Adopted = append(r.input.Adopted, folder)
+	}
+	if u.path == folder && u.content == missing {
+		r.todof("%s doesn't exist on this machine. Check that the server has it.", folder)
+	}
+}
+
+func (r *resource) leave(u use, why string) {
+	if u.isRelative() || !u.isBind() {
+		r.mountFromServer(u)
+	}
+
+	r.explained.Add(compose.ServerPathNote(u.Source), compose.ServerPathNote(u.path))
+	switch {
+	case !u.isBind():
+		r.todof("volume %s stays in Docker's folder, because %s. Move it to another folder before you prune volumes or remove Docker.", u.key(), why)
+	case u.ReadOnly && u.role == systemFiles:
+	default:
+		r.notef("%s stays on the server, outside restore points: %s.", u.key(), why)
+	}
+}
+
+// mountFromServer replaces the source of a mount with its absolute path.
+func (r *resource) mountFromServer(u use) {
+	if u.content == missing {
+		r.todof("%s doesn't exist on this machine. Check that the server has it.", u.path)
+	}
+
+	service := r.changes.at("services").at(u.service)
+	mounts, _ := service["volumes"].([]any)
+	service["volumes"] = append(mounts, u.fromServer())
+}
+
+// fromServer returns an entry of a service's volumes. Only the short form creates a missing folder, which must not take the place of a volume.
+func (u use) fromServer() any {
+	source, target := withoutVariables(u.path+u.Subpath), withoutVariables(u.Target)
+	isShort := u.isBind() && u.Propagation == "" && !strings.Contains(source+target, ":")
+	switch {
+	case isShort && u.ReadOnly:
+		return source + ":" + target + ":ro"
+	case isShort:
+		return source + ":" + target
+	}
+
+	mount := object{"type": "bind", "source": source, "target": target, "read_only": u.ReadOnly}
+	mount.at("bind")["create_host_path"] = false
+	if u.Propagation != "" {
+		mount.at("bind")["propagation"] = u.Propagation
+	}
+	return mount
+}
+
+// withoutVariables returns a text as a Compose file has to write it.
+func withoutVariables(text string) string { return strings.ReplaceAll(text, "$", "$$") }

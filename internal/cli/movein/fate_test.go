@@ -1,0 +1,119 @@
+package movein
+
+import (
+	"path"
+	"strings"
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
+)
+
+// usesOf reads "STACK SOURCE TRAITS…", separated by commas. The project of a stack is in /srv/STACK.
+func usesOf(text string) (all []use) {
+	contents := map[string]content{"empty": empty, "missing": missing, "file": noFolder, "unreadable": unreadable}
+	roles := map[string]role{"users": usersFiles, "system": systemFiles, "unclear": unclear}
+	for one := range strings.SplitSeq(text, ",") {
+		words := strings.Fields(one)
+		u := use{stack: words[0], Mount: compose.Mount{Source: words[1]}, path: absolute("/srv/"+words[0], words[1])}
+		if !strings.Contains(u.Source, "/") {
+			u.Kind = compose.VolumeMount
+			u.path = path.Join("/docker", u.Source)
+		}
+
+		for _, trait := range words[2:] {
+			u.content += contents[trait]
+			u.role += roles[trait]
+			switch trait {
+			case "ro":
+				u.ReadOnly = true
+			case "small":
+				u.copyable = true
+			case "external":
+				u.Kind = compose.ExternalMount
+			case "unknown":
+				u.path = ""
+			}
+		}
+		all = append(all, u)
+	}
+	return all
+}
+
+func TestWhatBecomesOfTheFirstMount(t *testing.T) {
+	for uses, want := range map[string]string{
+		"a db":                       "imported",
+		"a db ro":                    "imported",
+		"a db missing":               "imported",
+		"a db empty":                 "starts empty",
+		"a db empty external":        "imported",
+		"a db unknown":               "not found",
+		"a db, a db, b other":        "imported",
+		"a db, b /docker":            "imported",
+		"a db, b db":                 "stays stack b mounts /docker/db",
+		"a db, b /docker/db/logs ro": "stays stack b mounts /docker/db/logs",
+
+		"a ./data small":                    "imported",
+		"a ./data unreadable":               "imported",
+		"a ./data ro small, a ./data small": "imported",
+		"a ./data empty small":              "starts empty",
+		"a ./data missing small":            "starts empty",
+		"a ../data missing":                 "stays it has no files",
+		"a ./data, a ./data/db":             "adopted /srv/a/data",
+		"a ./data/db, a ./data":             "adopted /srv/a/data",
+		"a ./data, b ../a/data ro":          "stays stack b mounts /srv/a/data",
+		"a ./site ro small":                 "copied",
+		"a ./site ro":                       "stays it is mounted read-only",
+		"a ./site ro small, a ./site/x ro":  "stays it is mounted read-only",
+		"a ./music ro small users":          "stays it is mounted read-only",
+
+		"a ./x.db file small":                      "copied",
+		"a ./x.db file":                            "stays it is no folder",
+		"a ./x.db file small, b ../a/x.db file":    "stays stack b mounts /srv/a/x.db",
+		"a ./c/x file ro small, a ./c":             "adopted /srv/a/c",
+		"a ./x file ro small, a ./data, b /srv ro": "copied",
+
+		"a /x":                                  "adopted /x",
+		"a /x missing":                          "adopted /x",
+		"a /x, b / system, b db unknown, b /xy": "adopted /x",
+		"a /x empty":                            "stays it is empty",
+		"a /x system":                           "stays it belongs to the system",
+		"a /x unclear, a /x/db":                 "stays it may have your own files",
+		"a /x, a /x/films users":                "stays it seems to have your own files",
+		"a /x/db, b /x ro":                      "stays stack b mounts /x",
+		"a /x/db, a /x ro":                      "stays it is in /x, which is mounted read-only",
+		"a /x/db, a /x, b /x/other":             "stays it is in /x, which is shared with another stack",
+	} {
+		all := usesOf(uses)
+		f := fateOf(all[0], all)
+		if got := strings.TrimSpace(string(f.action) + " " + f.folder + f.why); got != want {
+			t.Errorf("%s: got %q, want %q", uses, got, want)
+		}
+	}
+}
+
+func TestWhatAFolderIsFor(t *testing.T) {
+	for mount, want := range map[string]role{
+		"/tank/My Data:/var/lib/influxdb2:x":   applicationData,
+		"/tank/a:/config:x":                    applicationData,
+		"/tank/a:/data:redis":                  applicationData,
+		"/tank/a:/tsdb:prom/prometheus":        applicationData,
+		"/srv/home/uploads:/a:x":               applicationData,
+		"/tank/appdata/a:/a:x":                 applicationData,
+		"/tank/gitea/data:/data:gitea/gitea":   applicationData,
+		"/tank/a:/data:sqlite":                 applicationData,
+		"/var/lib/docker/volumes/a/_data:/a:x": applicationData,
+		"/home/me:/data:sqlite":                unclear,
+		"/mnt/data:/data:x":                    unclear,
+		"/tank/a:/backups:postgres":            usersFiles,
+		"/tank/Books:/a:sqlite":                usersFiles,
+		"/srv/home:/config:x":                  usersFiles,
+		"/etc/a:/config:x":                     systemFiles,
+		"/var/log/a:/logs:a":                   systemFiles,
+	} {
+		parts := strings.Split(mount, ":")
+		c := clues{source: parts[0], target: parts[1], image: parts[2], folder: "/srv/home", names: []string{"home"}, hasDatabase: parts[2] == "sqlite"}
+		if got := c.role(); got != want {
+			t.Errorf("%s: got role %d, want %d", mount, got, want)
+		}
+	}
+}

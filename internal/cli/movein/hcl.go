@@ -1,0 +1,112 @@
+package movein
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/hashicorp/hcl/v2/hclwrite"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// The values of a configuration are these, strings, bools and lists.
+type (
+	object     map[string]any
+	asYAML     object
+	modulePath string // relative to the configuration
+)
+
+// at returns the object with a key, and creates it if necessary.
+func (o object) at(key string) object {
+	inner, exists := o[key].(object)
+	if !exists {
+		inner = object{}
+		o[key] = inner
+	}
+	return inner
+}
+
+func listOf(texts []string) (all []any) {
+	for _, text := range texts {
+		all = append(all, text)
+	}
+	return all
+}
+
+var bareKey = regexp.MustCompile(`^[A-Za-z]\w*$`)
+
+// expression returns a value in Terraform's language, without indentation.
+func expression(value any) string {
+	var parts []string
+	switch value := value.(type) {
+	case string:
+		return quote(value)
+	case modulePath:
+		return `"${path.module}/` + quote(string(value))[1:]
+	case asYAML:
+		return "yamlencode(" + expression(object(value)) + ")"
+	case []any:
+		for _, item := range value {
+			parts = append(parts, expression(item))
+		}
+		if len(parts) == 1 || fitsLine(parts) {
+			return "[" + strings.Join(parts, ", ") + "]"
+		}
+		return "[\n" + strings.Join(parts, ",\n") + ",\n]"
+	case object:
+		for _, key := range slices.Sorted(maps.Keys(value)) {
+			parts = append(parts, objectKey(key)+" = "+expression(value[key]))
+		}
+		if fitsLine(parts) {
+			return "{ " + strings.Join(parts, ", ") + " }"
+		}
+		return "{\n" + strings.Join(parts, "\n") + "\n}"
+	}
+	return fmt.Sprint(value)
+}
+
+func objectKey(key string) string {
+	if bareKey.MatchString(key) && key != "for" {
+		return key
+	}
+	return quote(key)
+}
+
+func fitsLine(parts []string) bool {
+	line := strings.Join(parts, ", ")
+	return len(line) <= 100 && !strings.Contains(line, "\n")
+}
+
+// quote writes a dollar or a percent sign before an escaped template by its number, because HCL 2.24 would take it for a part of that escape.
+func quote(text string) string {
+	quoted := string(hclwrite.TokensForValue(cty.StringVal(text)).Bytes())
+	return beforeEscape.ReplaceAllStringFunc(quoted, strings.NewReplacer("${", "{", "%{", "{", "$", `\u0024`, "%", `\u0025`).Replace)
+}
+
+var beforeEscape = regexp.MustCompile(`[$%]{3,}\{`)
+
+// changedByTerraform returns the texts in a value that no configuration can have.
+func changedByTerraform(value any) (all []string) {
+	switch value := value.(type) {
+	case string:
+		if !utf8.ValidString(value) || cty.NormalizeString(value) != value {
+			return []string{value}
+		}
+	case modulePath:
+		return changedByTerraform(string(value))
+	case asYAML:
+		return changedByTerraform(object(value))
+	case []any:
+		for _, item := range value {
+			all = append(all, changedByTerraform(item)...)
+		}
+	case object:
+		for _, key := range slices.Sorted(maps.Keys(value)) {
+			all = append(all, changedByTerraform(value[key])...)
+		}
+	}
+	return all
+}

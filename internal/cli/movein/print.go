@@ -1,0 +1,144 @@
+package movein
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2/hclwrite"
+)
+
+const introduction = `# Read the comments, stop the projects with "docker compose stop", and run "terraform init" and "terraform apply".
+# The apply copies what import_from and adopt_folders name into volumes. The sources stay as they are, and get no new data.
+# See ` + guide + "\n"
+
+const requiredProviders = `
+terraform {
+  required_providers {
+    homelabops = { source = "homelabops/homelabops" }
+  }
+}
+`
+
+// String returns the content of main.tf.
+func (c *configuration) String() string {
+	parts := []string{introduction + c.lines() + requiredProviders}
+	for _, r := range c.resources {
+		parts = append(parts, r.String())
+	}
+
+	var out strings.Builder
+	secrets := c.exposedSecrets()
+	for line := range strings.Lines(strings.Join(parts, "\n")) {
+		if strings.HasPrefix(line, "#") {
+			line = secrets.Replace(line)
+		}
+		out.WriteString(line)
+	}
+	return out.String()
+}
+
+// exposedSecrets hides those in paths, which the comments of any stack may name.
+func (c *configuration) exposedSecrets() *strings.Replacer {
+	var pairs []string
+	for _, r := range c.resources {
+		for name, value := range r.project.Exposed {
+			pairs = append(pairs, value, "${"+name+"}")
+		}
+	}
+	return strings.NewReplacer(pairs...)
+}
+
+func (c *configuration) summary() string {
+	var stacks, refused int
+	todos := len(c.todos)
+	for _, r := range c.resources {
+		todos += len(r.todos)
+		if len(r.refusals) > 0 {
+			refused++
+		} else if !r.isNeedless() {
+			stacks++
+		}
+	}
+	return fmt.Sprintf("Projects: %d. Stacks: %d. Marked REFUSED: %d. Comments with TODO: %d.", len(c.resources), stacks, refused, todos)
+}
+
+// String returns the resource with its comments. If it is refused, it is a comment itself, so that the others can be applied.
+func (r *resource) String() string {
+	head := commented("--- "+r.input.Files[0]) + r.lines()
+	switch {
+	case r.isNeedless(), len(r.project.Services) == 0, len(r.project.Exposed) > 0:
+		return head
+	case len(r.refusals) > 0:
+		return head + commented(r.block())
+	}
+	return head + r.block()
+}
+
+// paragraphs has the order of the arguments.
+var paragraphs = [][]string{{"name", "files", "env_files", "variables"}, {"contents"}, {"adopt_folders", "volumes"}, {"host_network", "overrides"}}
+
+func (r *resource) block() string {
+	arguments := r.arguments()
+	var body []string
+	for _, names := range paragraphs {
+		var lines []string
+		for _, name := range names {
+			if value, isSet := arguments[name]; isSet {
+				lines = append(lines, name+" = "+expression(value))
+			}
+		}
+		if len(lines) > 0 {
+			body = append(body, strings.Join(lines, "\n"))
+		}
+	}
+	return string(hclwrite.Format(fmt.Appendf(nil, "resource \"homelabops_stack\" %q {\n%s\n}\n", r.input.Name, strings.Join(body, "\n\n"))))
+}
+
+func (r *resource) arguments() object {
+	in := r.input
+	all := object{"name": in.Name, "files": r.localFiles(in.Files)}
+	if len(in.EnvFiles) > 0 {
+		all["env_files"] = r.localFiles(in.EnvFiles)
+	}
+	if len(r.changes) > 0 {
+		all["contents"] = []any{asYAML(r.changes)}
+	}
+	if len(in.Adopted) > 0 {
+		all["adopt_folders"] = listOf(in.Adopted)
+	}
+	if in.Home.Parent != "" {
+		all["host_network"] = object{"parent": in.Home.Parent}
+	}
+
+	for name, value := range in.Variables {
+		all.at("variables")[name] = value
+	}
+	for key, source := range r.imports {
+		all.at("volumes")[key] = object{"import_from": source}
+	}
+	for name, o := range in.Overrides {
+		override := all.at("overrides").at(name)
+		if o.Skip {
+			override["skip"] = true
+		}
+		if o.Image != "" {
+			override["image"] = o.Image
+		}
+		if len(o.Ignore) > 0 {
+			override["ignore"] = listOf(o.Ignore)
+		}
+	}
+	return all
+}
+
+func (r *resource) localFiles(files []string) (all []any) {
+	for _, file := range files {
+		if relative, err := filepath.Rel(r.input.Root, file); err == nil && filepath.IsLocal(relative) {
+			all = append(all, modulePath(filepath.ToSlash(relative)))
+		} else {
+			all = append(all, filepath.ToSlash(file))
+		}
+	}
+	return all
+}
