@@ -150,8 +150,12 @@ func adviseRoutes(all []*resource) {
 			}
 		}
 		r.todof("Traefik finds no labels until it gets them as a file. See %sguides/traefik.md", app.Manual)
+		if slices.ContainsFunc(r.services(), hasRoutes) {
+			r.todof("Traefik can't get the labels of its own stack. Move it into another project, and its own labels into a file.")
+		}
 		if len(stacks) > 0 {
-			r.todof("The variable for that file is:\n  ROUTES = provider::homelabops::traefik_config({ %s }, false)", strings.Join(stacks, ", "))
+			r.todof("This is the variable for its routes. Write true at the end unless you have turned exposedByDefault off:\n"+
+				"  ROUTES = provider::homelabops::traefik_config({ %s }, false)", strings.Join(stacks, ", "))
 		}
 	}
 }

@@ -128,9 +128,9 @@ var homes = map[string]struct {
 	"odd names": {
 		files{
 			"1 ${a} \"%{b}/compose.yaml": service("volumes: [./media:/media]"), "a\n}\x1b[2J/compose.yaml": service(""),
-			"cafe\u0301/compose.yaml": service(""), "broken/compose.yaml": "services: [",
+			"cafe\u0301/compose.yaml": service(""), "broken/compose.yaml": "services: [", "a_b/compose.yaml": service("command: $COMPOSE_PROJECT_NAME"),
 		},
-		[]string{`"stack-1ab"`, `/1 $${a} \"%%{b}/compose.yaml"`, "!\x1b", "composed form", "invalid YAML", "Stacks: 2."},
+		[]string{`"stack-1ab"`, `/1 $${a} \"%%{b}/compose.yaml"`, "!\x1b", "composed form", "invalid YAML", "from a_b to a-b", "Stacks: 2."},
 	},
 }
 
@@ -157,10 +157,11 @@ func TestDockerTellsWhatTheFilesDoNot(t *testing.T) {
 	prints(t, home, home, []container{
 		started("shop", home+"/a/compose.yaml,"+home+"/a/compose.prod.yaml",
 			dockerMount{"volume", "/tank/shop_db/_data", "/db", true}, dockerMount{"volume", "/tank/4f1c/_data", "/db/inner", true}),
-		started("b", home+"/b/compose.yaml", dockerMount{"bind", "/tank/b", "/data", true}),
+		started("b", home+"/b/compose.yaml", dockerMount{"bind", "/tank/b", "/data", true}, dockerMount{"bind", "/tank/gone", "/gone", true}),
 		started("backup", "/elsewhere/compose.yaml", dockerMount{"bind", home + "/a/seen", "/source", false}),
 	}, `name = "shop"`, `compose.prod.yaml"`, `COMPOSE_PROFILES = "all"`, `db = { import_from = "/tank/shop_db/_data" }`,
-		`"web:/db/inner" = { import_from = "/tank/4f1c/_data" }`, "backup in Docker mounts /HOME/a/seen", "has /tank/b at /data", "Projects: 2. Stacks: 1.")
+		`"web:/db/inner" = { import_from = "/tank/4f1c/_data" }`, "backup in Docker mounts /HOME/a/seen", "has /tank/b at /data",
+		"has /tank/gone at /gone", "Docker also has backup", "Projects: 2. Stacks: 1.")
 }
 
 func TestEachTextStaysText(t *testing.T) {

@@ -26,13 +26,20 @@ func (r *resource) addData(u use, f fate) {
 			r.notef("%s is copied by the apply. Nothing is copied back.", u.key())
 		}
 	case startsEmpty:
-		if u.content == missing {
-			r.todof("%s doesn't exist on this machine, so it starts empty. If it has data, set its import_from in `volumes`.", u.key())
-		} else {
-			r.notef("%s is empty now, so it starts empty. If it gets data, as a cache may when it stops, run this command again.", u.key())
-		}
+		r.nameEmpty(u)
 	case notFound:
 		r.todof("%s is an anonymous volume, and starts empty. If it has data, see %s#find-the-data", u.key(), guide)
+	}
+}
+
+func (r *resource) nameEmpty(u use) {
+	switch c := r.project.containerOf(u.service); {
+	case u.content == missing:
+		r.todof("%s doesn't exist on this machine, so it starts empty. If it has data, set its import_from in `volumes`.", u.key())
+	case c.ID == "", c.State.Running:
+		r.todof("%s is empty now, so it starts empty. If service %s still runs, stop it, and run this command again.", u.key(), u.service)
+	default:
+		r.notef("%s is empty, so it starts empty.", u.key())
 	}
 }
 
@@ -42,6 +49,15 @@ func (r *resource) compareWithDocker(u use) {
 		if m.Type == "bind" && m.Destination == u.Target && realPath(m.Source) != u.path {
 			r.refusef("in Docker, service %s has %s at %s, but its files say %s. Correct them or their .env, and run this command again.",
 				u.service, m.Source, u.Target, u.key())
+		}
+	}
+}
+
+// checkUnwritten notices a folder that has come from a Compose file which is gone.
+func (r *resource) checkUnwritten(s compose.SurveyedService) {
+	for _, m := range r.project.containerOf(s.Name).Mounts {
+		if m.Type == "bind" && m.RW && r.project.lacks(s, m) && (clues{source: m.Source}).role() != systemFiles {
+			r.refusef("in Docker, service %s has %s at %s, but its files don't. Add that mount, and run this command again.", s.Name, m.Source, m.Destination)
 		}
 	}
 }
@@ -84,6 +100,8 @@ func (r *resource) leave(u use, why string) {
 	switch {
 	case !u.isBind():
 		r.todof("volume %s stays in Docker's folder, because %s. Move it to another folder before you prune volumes or remove Docker.", u.key(), why)
+	case u.path == "/":
+		r.todof("Service %s mounts /, where imported and adopted folders get no new data. If it backs them up, give their stacks a backup.", u.service)
 	case u.ReadOnly && u.role == systemFiles:
 	default:
 		r.notef("%s stays on the server, outside restore points: %s.", u.key(), why)

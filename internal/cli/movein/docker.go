@@ -2,6 +2,7 @@ package movein
 
 import (
 	"archive/tar"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -22,8 +23,9 @@ const (
 
 // container is a part of what `docker inspect` prints.
 type container struct {
-	ID     string
-	Config struct {
+	ID, Name string
+	State    struct{ Running bool }
+	Config   struct {
 		Image  string
 		Labels map[string]string
 	}
@@ -36,6 +38,9 @@ type dockerMount struct {
 }
 
 func (c container) label(name string) string { return c.Config.Labels[composeLabel+name] }
+
+// owner returns its project, or its own name if it has none.
+func (c container) owner() string { return cmp.Or(c.label("project"), strings.TrimPrefix(c.Name, "/")) }
 
 // paths returns those in a label.
 func (c container) paths(label string) []string {
@@ -53,9 +58,9 @@ func (c container) sourceOf(target string) string {
 	return c.Mounts[at].Source
 }
 
-// listContainers returns those of all services, newest first.
+// listContainers returns those of all services and the others that run, newest first.
 func listContainers(ctx context.Context) (all []container, err error) {
-	ids, err := askDocker(ctx, "ps", "--all", "--quiet", "--filter", "label="+composeLabel+"oneoff=False")
+	ids, err := askDocker(ctx, "ps", "--all", "--quiet")
 	if err != nil || len(ids) == 0 {
 		return nil, err
 	}
@@ -65,7 +70,10 @@ func listContainers(ctx context.Context) (all []container, err error) {
 		return nil, err
 	}
 	err = json.Unmarshal(text, &all)
-	return all, err
+	return slices.DeleteFunc(all, func(c container) bool {
+		isLeftOver := c.label("project") == "" && !c.State.Running
+		return isLeftOver || c.label("oneoff") == "True"
+	}), err
 }
 
 func dockerCommand(ctx context.Context, arguments ...string) *exec.Cmd {

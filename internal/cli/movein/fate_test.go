@@ -105,6 +105,7 @@ func TestWhatAFolderIsFor(t *testing.T) {
 		"/home/me:/data:sqlite":                unclear,
 		"/mnt/data:/data:x":                    unclear,
 		"/tank/a:/backups:postgres":            usersFiles,
+		"/nas/backups/a:/db:mysql-backup":      usersFiles,
 		"/tank/Books:/a:sqlite":                usersFiles,
 		"/srv/home:/config:x":                  usersFiles,
 		"/etc/a:/config:x":                     systemFiles,

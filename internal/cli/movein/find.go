@@ -1,6 +1,7 @@
 package movein
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,6 +60,11 @@ func findHome(ctx context.Context, folder string, m machine) (h home, err error)
 			h.todof("%s can't be read. If it has a project, run this command as its owner.", closed)
 		}
 	}
+	for _, c := range m.containers {
+		if !slices.ContainsFunc(h.projects, func(p *project) bool { return p.input.Name == c.label("project") }) {
+			h.todof("Docker also has %s (from %s), which is left out with its data.", c.owner(), cmp.Or(c.label("project.config_files"), "`docker run`"))
+		}
+	}
 	nameStacks(h.projects)
 	return h, nil
 }
@@ -93,7 +99,7 @@ func (s *search) visit(ctx context.Context, folder string, levels int) {
 		case entry.IsDir():
 			s.visit(ctx, below, levels-1)
 		case entry.Type() == fs.ModeSymlink && !within(realPath(below), s.top):
-			s.visit(ctx, below, min(levels-1, 1)) // it may lead to a whole disk
+			s.visit(ctx, below, min(levels-1, 1)) // it may point to a whole disk
 		}
 	}
 }

@@ -30,21 +30,19 @@ func newResource(p *project, uses []use, m machine) *resource {
 	r.input.Root = m.root
 	r.input.Overrides = map[string]compose.Override{}
 
-	if p.stack != p.input.Name {
+	if p.stack != p.input.Name && p.UsesName {
+		r.refusef("${COMPOSE_PROJECT_NAME} would change from %s to %s. Write %[1]s in its place, and run this command again.", p.input.Name, p.stack)
+	} else if p.stack != p.input.Name {
 		r.notef("In Docker, the project is %s. Names such as that of its network %[1]s_default now begin with %s.", p.input.Name, p.stack)
 	}
 	if m.dockerError == nil && len(p.containers) == 0 {
 		r.todof("Docker has no container from this file, so anonymous volumes are not imported. If you don't use the project, remove it here.")
 	}
-	for _, c := range p.containers {
-		if name := c.label("project"); name != p.input.Name {
-			r.todof("Docker also runs this file as the project %s, which is left out with its data.", name)
-		}
-	}
 
 	for _, s := range p.Services {
 		if moves(s) {
 			r.addService(s, m)
+			r.checkUnwritten(s)
 		} else {
 			r.leaveOut(s)
 		}

@@ -33,9 +33,10 @@ var (
 	wholeDisk    = regexp.MustCompile(`^(/home|/mnt|/media|/mnt/user)?/[^/]+$`)
 	usersName    = regexp.MustCompile(`(?i)/(media|movies|films|tv|(tv.?)?shows|series|anime|music|videos?|photos|pictures|(audio|e)?books|comics|podcasts|` +
 		`recordings|downloads?|torrents|usenet|documents|backups?|dumps?|consume|import|export|watch|sync|share)$`)
-	dataTarget = regexp.MustCompile(`^/(var/lib|bitnami|etc)/.|^/(prometheus|loki|alertmanager|app/data)$|/\.?(config|db|database|pgdata)$`)
-	dataSource = regexp.MustCompile(`(?i)/(app.?data|(docker.?)?volumes)/.`)
-	dataImage  = regexp.MustCompile(`postgres|mariadb|mysql|mongo|influxdb|prometheus|victoria-|(elastic|open|meili)search|couchdb|clickhouse|vaultwarden`)
+	backupSource = regexp.MustCompile(`(?i)[/_-](backups?|dumps?)(/|$)`)
+	dataTarget   = regexp.MustCompile(`^/(var/lib|bitnami|etc)/.|^/(prometheus|loki|alertmanager|app/data)$|/\.?(config|db|database|pgdata)$`)
+	dataSource   = regexp.MustCompile(`(?i)/(app.?data|(docker.?)?volumes)/.`)
+	dataImage    = regexp.MustCompile(`postgres|mariadb|mysql|mongo|influxdb|prometheus|victoria-|(elastic|open|meili)search|couchdb|clickhouse|vaultwarden`)
 )
 
 func (c clues) role() role {
@@ -44,7 +45,7 @@ func (c clues) role() role {
 	switch {
 	case !isData && !isOwn, systemSource.MatchString(c.source):
 		return systemFiles
-	case within(c.folder, c.source), usersName.MatchString(c.target):
+	case within(c.folder, c.source), usersName.MatchString(c.target), backupSource.MatchString(c.source) && !isOwn:
 		return usersFiles
 	case dataTarget.MatchString(c.target), compose.IsDatabaseImage(c.image), dataImage.MatchString(path.Base(c.image)):
 		return applicationData

@@ -48,7 +48,7 @@ func (p *project) uses(ctx context.Context, m machine) (all []use) {
 	return all
 }
 
-// usesOfOthers returns those of the projects in Docker that get no stack.
+// usesOfOthers returns those of the containers that get no stack.
 func usesOfOthers(projects []*project, m machine) (all []use) {
 	for _, c := range m.containers {
 		isItsProject := func(p *project) bool { return p.input.Name == c.label("project") && len(p.Services) > 0 }
@@ -58,7 +58,7 @@ func usesOfOthers(projects []*project, m machine) (all []use) {
 
 		for _, mount := range c.Mounts {
 			if mount.Source != "" {
-				u := use{stack: c.label("project") + " in Docker", path: realPath(mount.Source), role: clues{source: mount.Source}.role()}
+				u := use{stack: c.owner() + " in Docker", path: realPath(mount.Source), role: clues{source: mount.Source}.role()}
 				u.Mount = compose.Mount{Source: mount.Source, ReadOnly: !mount.RW}
 				all = append(all, u)
 			}
@@ -70,8 +70,7 @@ func usesOfOthers(projects []*project, m machine) (all []use) {
 // imageVolumes returns the anonymous volumes that the files don't name.
 func (p *project) imageVolumes(s compose.SurveyedService) (all []compose.Mount) {
 	for _, m := range p.containerOf(s.Name).Mounts {
-		isWritten := slices.ContainsFunc(s.Mounts, func(written compose.Mount) bool { return written.Target == m.Destination })
-		if m.Type == "volume" && !isWritten && !p.borrows(s, m) {
+		if m.Type == "volume" && p.lacks(s, m) {
 			all = append(all, compose.Mount{Kind: compose.VolumeMount, Target: m.Destination})
 		}
 	}
@@ -79,8 +78,11 @@ func (p *project) imageVolumes(s compose.SurveyedService) (all []compose.Mount) 
 	return all
 }
 
-func (p *project) borrows(s compose.SurveyedService, m dockerMount) bool {
-	return slices.ContainsFunc(s.VolumesFrom, func(other string) bool { return p.containerOf(other).sourceOf(m.Destination) == m.Source })
+// lacks reports whether the files don't give a service one of its mounts.
+func (p *project) lacks(s compose.SurveyedService, m dockerMount) bool {
+	isWritten := slices.ContainsFunc(s.Mounts, func(written compose.Mount) bool { return written.Target == m.Destination })
+	isBorrowed := slices.ContainsFunc(s.VolumesFrom, func(other string) bool { return p.containerOf(other).sourceOf(m.Destination) == m.Source })
+	return !isWritten && !isBorrowed
 }
 
 func (p *project) lookAtVolume(ctx context.Context, u use, s compose.SurveyedService) use {

@@ -44,7 +44,7 @@ func (r *reader) bind(details types.ConfigDetails) (*types.Project, error) {
 	return checked, nil
 }
 
-// findCycle returns one that a service is on or depends on. way has the services that lead to it.
+// findCycle returns one that a service is on or depends on. way has the services before it.
 func findCycle(services types.Services, way []string, name string, visited map[string]bool) []string {
 	if at := slices.Index(way, name); at >= 0 {
 		return append(way[at:], name)

@@ -10,13 +10,14 @@ import (
 
 func TestPWDIsTheFolderOfTheProjectInEachFile(t *testing.T) {
 	in := input(t, files{
-		"compose.yaml": "include: ['${PWD}/more/a.yaml']", ".env": "DATA=${PWD}/data", "a.env": "FROM=project", "base.yaml": "services: {base: {image: a}}",
+		"compose.yaml": "include: ['${PWD}/more/a.yaml']", ".env": "DATA=${PWD}/data", "a.env": "FROM=${COMPOSE_PROJECT_NAME}",
+		"base.yaml": "services: {base: {image: a}}",
 		"more/a.yaml": `services: {a: {extends: {file: "$PWD/base.yaml", service: base}, env_file: "${PWD}/a.env", environment: {AT: "${PWD}/x"},
-  volumes: ["${PWD}/one:/1", "${DATA}:/2", "./own:/3"]}}`,
+  volumes: ["${PWD}/one:/1", "${DATA}:/2", "./own:/3", "/srv/${COMPOSE_PROJECT_NAME}:/4"]}}`,
 	})
 	p := load(t, in)
 	equal(t, "folders", p.Folders, files{"dir-one": "./one", "dir-data": "./data", "dir-more-own": "./more/own"})
-	equal(t, "environment", p.Services[0].App.Environment, files{"AT": "./x", "FROM": "project"})
+	equal(t, "environment", p.Services[0].App.Environment, files{"AT": "./x", "FROM": "shop"})
 
 	in = input(t, web(`volumes: ["${PWD}/a/:/a", {type: bind, source: "$PWD/b", target: /b}]`, "command: ls $PWD", "environment: [PWD]"))
 	now := load(t, in).Digest
@@ -57,29 +58,37 @@ func TestTheDeviceOfAShareIsUnescapedAsInDocker(t *testing.T) {
 		{"//nas/My%20Films", "addr=192.0.2.1", "//nas/My Films"},
 		{"//nas/My%20Films", "addr=nas", "//nas/My%20Films"},
 		{"//192.0.2.1/My%20Films", "", "//192.0.2.1/My%20Films"},
+		{"//nas/a", "password=x,${EXTRA:-},ro", "//nas/a"},
+		{"//nas/a", "username=${LOGIN}", "//nas/a"},
 		{"//nas/100%", "", "//nas/100%"},
 	} {
-		equal(t, c.options, load(t, input(t, smb(c.device, c.options))).Services[0].App.Container.Options.Shares[0].Device, c.want)
+		all := smb(c.device, c.options)
+		all[".env"] = "LOGIN=me,password=x"
+		equal(t, c.options, load(t, input(t, all)).Services[0].App.Container.Options.Shares[0].Device, c.want)
 	}
 }
 
 func TestLabelsOfTraefikShowRoutesFromAnEnvFileButNoSecret(t *testing.T) {
 	for label, isShown := range map[string]bool{
-		"routers.a.rule=Host(`a.${X}`)":                         true,
-		"routers.${X}.rule=Host(`${KEYCLOAK_HOST}`)":            true,
-		"middlewares.a.forwardauth.address=http://a/?rd=${X}":   true,
-		"middlewares.a.forwardauth.address=http://me:${X}@a":    false,
-		"middlewares.a.forwardauth.address=http://a?token=${X}": false,
-		"middlewares.a.basicauth.users=${X}":                    false,
-		"middlewares.a.headers.customRequestHeaders.A=${X}":     false,
-		"middlewares.a.plugin.bouncer.lapi=${X}":                false,
-		"routers.a.rule=Header(`A`, `${X}`)":                    false,
-		"routers.a.rule=Path(`/${APIKEY}`)":                     false,
-		"routers.a.rule=Path(`${HOOK}`)":                        false,
-		"routers.a.rule=Host(`${HIDDEN}`)":                      false,
+		"routers.a.rule=Host(`a.${X}`)":                                true,
+		"routers.${X}.rule=Host(`${KEYCLOAK_HOST}`)":                   true,
+		"middlewares.a.forwardauth.address=http://a/?rd=https://${X}/": true,
+		"middlewares.a.forwardauth.address=http://me:${X}@a":           false,
+		"middlewares.a.forwardauth.address=http://a?token=${X}":        false,
+		"middlewares.a.basicauth.users=${X}":                           false,
+		"middlewares.a.headers.customRequestHeaders.A=${X}":            false,
+		"middlewares.a.plugin.bouncer.lapi=${X}":                       false,
+		"routers.a.tls.certresolver=${X}":                              true,
+		"routers.a.rule=Host(`${X}`) && Path(`/a`)":                    true,
+		"routers.a.rule=Host(`${X}`) && Path(`/${X}`)":                 false,
+		"routers.a.rule=${RULE}":                                       false,
+		"routers.a.rule=Header(`A`, `${X}`)":                           false,
+		"routers.a.rule=Host(`${APIKEY}`)":                             false,
+		"routers.a.rule=Host(`${HOOK}`)":                               false,
+		"routers.a.rule=Host(`${HIDDEN}`)":                             false,
 	} {
 		all := web("environment: [HIDDEN]", fmt.Sprintf("labels: [%q]", "traefik.http."+label))
-		all[".env"] = "X=x\nKEYCLOAK_HOST=id\nAPIKEY=hunter2-key\nHOOK=/${APIKEY}"
+		all[".env"] = "X=example\nRULE=Host(`a`) && Path(`/b`)\nKEYCLOAK_HOST=id\nAPIKEY=hunter2-key\nHOOK=/${APIKEY}"
 		in := input(t, all)
 		in.Secrets = []string{"HIDDEN"}
 		for _, value := range load(t, in).Services[0].Labels {

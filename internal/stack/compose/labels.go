@@ -58,7 +58,7 @@ func (r *reader) privateLabels() map[string]privateLabel {
 }
 
 // secretVariable matches DB_PASSWORD and APIKEY, but neither KEYCLOAK_HOST nor AUTH_DOMAIN.
-var secretVariable = regexp.MustCompile(`(?i)(pass(word|wd|phrase)?|pwd?|secret|token|key|salt|credential|hash|private)s?(_|\d|$)`)
+var secretVariable = regexp.MustCompile(`(?i)pass(word|wd|phrase)|secret|token|credential|(pass|pwd?|key|salt|hash|private)s?(_|\d|$)`)
 
 // mayBeSecret reports whether a variable is a secret, has the name of one, or contains one.
 func (r *reader) mayBeSecret(v privateValue) bool {
@@ -91,11 +91,12 @@ func (c *converter) readLabels() {
 			c.ignore("the label "+name, "Traefik gets one name for all replicas, which routes to those that are ready")
 		}
 
+		isWithheld := func(v privateValue) bool { return c.mayBeSecret(v) || !traefik.OnlyRoutes(name, value, v.text) }
 		switch label, isPrivate := private[name+"="+value]; {
 		case !isPrivate:
 			c.Labels[name] = &value
 			c.FormerLabels[name] = &value
-		case traefik.OnlyRoutes(name, value) && !slices.ContainsFunc(label.variables, c.mayBeSecret):
+		case !slices.ContainsFunc(label.variables, isWithheld):
 			c.Labels[name] = &value
 			c.FormerLabels[label.shown] = nil
 		default:

@@ -174,6 +174,7 @@ func (r *reader) parse(ctx context.Context) (err error) {
 		}
 	}()
 	r.model, err = loader.LoadModelWithContext(ctx, details, r.configure)
+	r.variables = withDots(r.marked) // compose-go has added COMPOSE_PROJECT_NAME
 	if err != nil {
 		if strings.Contains(err.Error(), "invalid spec") { // such as ":/data"
 			return cmp.Or(r.checkUnset(func(string) bool { return true }), r.explain(err))

@@ -79,19 +79,24 @@ func mountShare(a *renderer.App, share launcher.Share) {
 }
 
 var (
-	escapedComma = regexp.MustCompile(`\bpass(word)?2?=[^,]*,,[^,=]+(,|$)`)
-	endsInLogin  = regexp.MustCompile(`\b(pass(word)?2?|user(name)?|domain)=$`)
+	escapedComma = regexp.MustCompile(`\bpass(?:word)?2?=[^,]+,,([^,=]+)(?:,|$)`)
+	usualOption  = regexp.MustCompile(`^\s*((pass(word)?|user(name)?|dom(ain)?|vers|[ug]id|(file|dir)_mode|iocharset|sec|cache|port|addr|ip|[rw]size)=|` +
+		`(|r[ow]|no[a-z]+|force[ug]id|soft|hard|seal|guest|mfsymlinks|serverino|relatime|a?sync|defaults|auto|_netdev)(,|$))`)
+	endsInLogin = regexp.MustCompile(`\b(pass(word)?2?|user(name)?|domain)=$`)
 )
 
 // splitsLogin reports whether a comma in the options belongs to a password or a name. The kernel takes two for one in a password.
 func (r *reader) splitsLogin(options string) bool {
 	for _, value := range r.variables {
 		before, _, isUsed := strings.Cut(options, value)
-		if isUsed && strings.Contains(value, ",") && endsInLogin.MatchString(before) {
+		_, rest, hasComma := strings.Cut(value, ",")
+		if isUsed && hasComma && endsInLogin.MatchString(before) && !usualOption.MatchString(strings.TrimLeft(rest, ",")) {
 			return true
 		}
 	}
-	return escapedComma.MatchString(options)
+
+	m := escapedComma.FindStringSubmatch(options)
+	return m != nil && !usualOption.MatchString(m[1])
 }
 
 // unescapedDevice reads the device as a URL if Docker 28 does: that is when it resolves the host of SMB in the device, and not in addr.

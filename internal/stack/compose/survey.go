@@ -16,6 +16,7 @@ import (
 // Survey is what the files say about a project in Docker, also if Load refuses it.
 type Survey struct {
 	Name     string            // from the files or COMPOSE_PROJECT_NAME; may be empty
+	UsesName bool              // the files have ${COMPOSE_PROJECT_NAME}
 	Services []SurveyedService // none if the files are invalid
 	Files    []string          // the Compose files that were read
 	Extended []string          // those of them that only extends names
@@ -80,8 +81,10 @@ func SurveyOf(ctx context.Context, in Input) Survey {
 		s.Services = append(s.Services, r.surveyService(all[name]))
 		for _, file := range all[name].EnvFiles {
 			s.EnvFiles = addOnce(s.EnvFiles, under(r.folder, file.Path))
+			_, _ = r.text(under(r.folder, file.Path)) // for mentions
 		}
 	}
+	s.UsesName = r.mentions("${COMPOSE_PROJECT_NAME") || r.mentions("$COMPOSE_PROJECT_NAME")
 	return s
 }
 

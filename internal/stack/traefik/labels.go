@@ -102,17 +102,30 @@ func mayBeOurs(label string) bool {
 }
 
 var (
-	forCredentials = regexp.MustCompile(`(?i)\.(users|key|password|username)(\[\d+\])?$|\.(plugin|customrequestheaders|healthcheck\.headers)\.|\.set-cookie$`)
-	likeCredential = regexp.MustCompile(`(?i)\b(Headers?|Query)(Regexp)?\s*\(|://[^/\s]*@|[?&][\w-]*(key|token|secret|pass)\w*=`)
+	// publicOption matches the labels whose whole value is names, ports, addresses or switches.
+	publicOption = regexp.MustCompile(`(?i)\.(enable|network|entrypoints|middlewares|service|priority|tls|certresolver|options|main|sans|passthrough|` +
+		`port|scheme|serverstransport|passhostheader|permanent|sourcerange|sslhost|allowedhosts|stsseconds|average|burst)(\[\d+\])?$`)
+	// hostPart matches the hosts in a rule or a URL.
+	hostPart = regexp.MustCompile("(?i)\\b(Host(SNI)?(Regexp)?|ClientIP)\\((\\s*(`[^`]*`|\"[^\"]*\")\\s*,?)+\\)|://[^/?#@\\s]*([/?#\\s]|$)")
 )
 
-// OnlyRoutes reports whether a label is one of Traefik's, and no place for a password.
-func OnlyRoutes(label, value string) bool {
-	return strings.HasPrefix(strings.ToLower(label), prefix) && !forCredentials.MatchString(label) && !likeCredential.MatchString(value)
+// OnlyRoutes reports whether a label is one of Traefik's, and has a text only where no secret can be: in its name, as a host, or as a plain option.
+func OnlyRoutes(label, value, text string) bool {
+	if !strings.HasPrefix(strings.ToLower(label), prefix) {
+		return false
+	}
+	if publicOption.MatchString(label) || text == "" {
+		return true
+	}
+
+	isElsewhere := strings.Contains(hostPart.ReplaceAllString(value, " "), text)
+	isInHost := slices.ContainsFunc(hostPart.FindAllString(value, -1), func(host string) bool { return strings.Contains(host, text) })
+	return !isElsewhere && (isInHost || strings.Contains(label, text))
 }
 
-var errWithheld = errors.New("has a value from secrets_wo, or one from an env file that may be a secret, so the stack doesn't show it. " +
-	"If it is no secret, set that variable in the stack's `variables`, which are in the state. Give passwords to Traefik in a usersfile")
+var errWithheld = errors.New("has a value from secrets_wo or an env file, which the stack doesn't show. " +
+	`If it is a domain or a port from an env file, the stack's next change shows it: set follow_tags_retry = "labels" there. ` +
+	"Otherwise set that variable in the stack's `variables`, which are in the state. Give passwords to Traefik in a usersfile")
 
 // parse returns what the labels of a service say, and an error for each label that can't be translated.
 func parse(labels map[string]*string) (*node, []error) {
