@@ -7,6 +7,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/generic"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
@@ -38,7 +39,7 @@ type Arguments struct {
 	StoragePool    string
 	RestorePoint   string
 	FollowTags     bool
-	FollowRetry    string
+	Follow         follow.Policy
 	Packed         string // all of them but the secrets, to be stored for an import
 }
 

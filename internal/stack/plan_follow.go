@@ -3,13 +3,11 @@ package stack
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
@@ -22,19 +20,18 @@ func (p *planner) followTags() {
 	}
 
 	changesAnyway := p.GetsInstances()
-	tags := p.followedTags()
-	for _, tag := range tags {
-		if !tag.Moved(tag.Present) {
+	for _, tag := range p.Follow.Decide(p.followedTags(), p.whyHeld) {
+		if !tag.Moved() {
 			continue
 		}
-		if why := cmp.Or(tag.held, tag.whyWaits(tags)); why != "" {
-			p.Warnings.Addf("Update held back", "%q is not updated to %s: %s", tag.image, tag.Latest, strings.TrimSuffix(why, ".")+".")
+		if tag.Held != "" {
+			p.Warnings.Addf("Update held back", "%q is not updated to %s: %s.", tag.Image, tag.Latest, strings.TrimSuffix(tag.Held, "."))
 			continue
 		}
 
 		p.Unattended = !changesAnyway
 		for n, s := range p.Services {
-			if tag.isOf(s) {
+			if s.runs(tag.Image) {
 				s.movedTag = &tag.Record
 				s.Want.Expected = plan.Expected{Digest: tag.Latest.Digest}
 				p.Services[n] = p.decide(s)
@@ -44,42 +41,17 @@ func (p *planner) followTags() {
 	p.keepVersions()
 }
 
-// followedTag is the tag of an image that services run.
-type followedTag struct {
-	follow.Record
-	image string
-	held  string // why its latest build must not run
-}
+func (s ServiceChange) runs(image string) bool { return s.Want.App.Image == image && !s.StaysStopped() }
 
-func (t followedTag) isOf(s ServiceChange) bool {
-	return s.Want.App.Image == t.image && !s.StaysStopped()
-}
-
-func (c Change) followedTags() (all []followedTag) {
-	for _, name := range slices.Sorted(maps.Keys(c.known.Tags)) {
-		tag := followedTag{Record: *c.known.Tags[name], image: name}
-		tag.Retry(c.FollowRetry)
-		if slices.ContainsFunc(c.Services, tag.isOf) {
-			tag.held = c.whyHeld(&tag.Record, tag.isOf)
-			all = append(all, tag)
+// followedTags returns the records of the images that services run.
+func (c Change) followedTags() map[string]follow.Record {
+	all := map[string]follow.Record{}
+	for image, record := range c.known.Tags {
+		if slices.ContainsFunc(c.Services, func(s ServiceChange) bool { return s.runs(image) }) {
+			all[image] = *record
 		}
 	}
 	return all
-}
-
-// whyWaits names an image that stays, and that may need the same release, as a worker needs that of its server. It is empty for none.
-func (t followedTag) whyWaits(all []followedTag) string {
-	for _, other := range all {
-		if other.Unchecked && !strings.Contains(other.image, "@") {
-			return fmt.Sprintf("the tag of %q could not be checked, and the two may need the same release. Apply again when its registry answers", other.image)
-		}
-
-		hasSameVersions := t.Present.Version == other.Present.Version && t.Latest.Version == other.Latest.Version
-		if other.held != "" && hasSameVersions && t.Latest.Version != t.Present.Version {
-			return fmt.Sprintf("it waits for %q, which has the same versions and is held back", other.image)
-		}
-	}
-	return ""
 }
 
 // keepVersions leaves a service its version while the one in overrides is that of a build which it doesn't get.
@@ -102,17 +74,13 @@ func (p *planner) keepVersions() {
 func (c Change) followsTags() bool { return c.FollowTags && !c.restores() }
 
 // whyHeld says why the services of an image don't get the latest build of its tag; empty if they do.
-func (c Change) whyHeld(record *follow.Record, hasImage func(ServiceChange) bool) string {
-	if record.RolledBack() {
-		return "this build was rolled back. To try it again, set follow_tags_retry to a new value, such as today's date"
-	}
-
+func (c Change) whyHeld(tag follow.Tag) string {
 	for _, s := range c.Services {
-		if !hasImage(s) {
+		if !s.runs(tag.Image) {
 			continue
 		}
 		s = c.deciderFor(s)
-		u := c.updateOf(s, record)
+		u := c.updateOf(s, &tag.Record)
 		why := u.Objection()
 		if why != "" && u.Database.Refusal(u.NextDatabase, u.Written, "") != "" {
 			return u.Database.StackRefusal(u.NextDatabase, u.Written, s.Name)
@@ -155,11 +123,15 @@ func (m *Memory) NoteApply(ctx context.Context, c Change, committed bool, err er
 	for image, record := range m.Tags {
 		m.Tags[image] = new(*record) // the change has the old one
 		if c.followsTags() {
-			m.Tags[image].Retry(c.FollowRetry)
+			m.Tags[image].Retry(c.Follow.Retry)
 		}
 	}
 
-	m.noteRollback(ctx, c, err)
+	for _, s := range c.Services {
+		if record := m.Tags[s.Want.App.Image]; s.movedTag != nil && !record.Rejects(s.Want.Expected.Digest) {
+			c.Follow.Blame(ctx, err, record, s.Want)
+		}
+	}
 	if !committed {
 		return
 	}
@@ -168,28 +140,6 @@ func (m *Memory) NoteApply(ctx context.Context, c Change, committed bool, err er
 	m.Services = c.waiting() // the server has all others
 	if !c.FollowTags {
 		m.Tags = nil
-	}
-}
-
-// noteRollback records that the builds of a failed update are not tried again.
-func (m *Memory) noteRollback(ctx context.Context, c Change, err error) {
-	failure := follow.Blames(ctx, err)
-	if failure == nil {
-		return
-	}
-
-	for _, s := range c.Services {
-		record := m.Tags[s.Want.App.Image]
-		if s.movedTag == nil || record.Rejects(s.Want.Expected.Digest) {
-			continue
-		}
-
-		record.Reject(s.Want.Expected.Digest, c.FollowRetry)
-		failure.Now = append(failure.Now, fmt.Sprintf("The build %s of %s is not tried again until its tag moves, or follow_tags_retry changes.",
-			record.Latest, s.Want.App.Image))
-		if !errors.Is(err, rollout.ErrRollbackFailed) {
-			failure.Advice = "Wait for a fixed build, or fix the cause and set follow_tags_retry to a new value, such as today's date."
-		}
 	}
 }
 
@@ -202,7 +152,7 @@ func (m *Memory) noteReturn(c Change) {
 	for _, s := range c.known.Services {
 		record, i := m.Tags[s.Image], s.Seen.First()
 		if record != nil && i != nil && i.Tags.Digest != "" {
-			record.Reject(i.Tags.Digest, c.FollowRetry)
+			record.Reject(i.Tags.Digest, c.Follow.Retry)
 		}
 	}
 }

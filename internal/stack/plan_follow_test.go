@@ -47,7 +47,7 @@ func TestWhichMovedTagIsFollowed(t *testing.T) {
 		{what: "a major version of an image with a database", file: alone, tag: to("2.0.0"), database: "11.8.1", held: "major version"},
 		{what: "a tag that has not moved", file: hasData, tag: func(r *follow.Record) { r.Latest = r.Present }},
 		{what: "a build that was rolled back", file: hasData, tag: rolledBack, held: "was rolled back"},
-		{what: "that build on request", file: hasData, tag: rolledBack, argument: func(a *Arguments) { a.FollowRetry = "today" }, want: "web"},
+		{what: "that build on request", file: hasData, tag: rolledBack, argument: func(a *Arguments) { a.Follow.Retry = "today" }, want: "web"},
 		{what: "without follow_tags", file: hasData, tag: to("1.1.0"), argument: func(a *Arguments) { a.FollowTags = false }},
 		{what: "for a stopped service", file: hasData, tag: to("1.1.0"), argument: stopsWeb},
 		{what: "for the twin of a stopped service", file: alone, tag: to("1.1.0"), argument: stopsWeb, want: "twin"},
@@ -112,29 +112,6 @@ func TestWhenAMovedTagUpgradesPostgreSQL(t *testing.T) {
 		warnings := strings.Join(each(change.Warnings, func(one app.Warning) string { return one.Text }), " ")
 		if updated != (c.held == "") || !strings.Contains(warnings, c.held) {
 			t.Errorf("%s: it is updated: %t, and warns %q", c.what, updated, warnings)
-		}
-	}
-}
-
-func TestWhichImageWaitsForAnother(t *testing.T) {
-	tag := func(from, to, held string) followedTag {
-		return followedTag{Record: follow.Record{Present: follow.Build{Version: from}, Latest: follow.Build{Version: to}}, held: held}
-	}
-	server := tag("1", "2", "")
-	for what, c := range map[string]struct {
-		own, other followedTag
-		waits      bool
-	}{
-		"an unchecked tag":           {server, followedTag{Record: follow.Record{Unchecked: true}}, true},
-		"an unchecked digest":        {server, followedTag{Record: follow.Record{Unchecked: true}, image: "a@sha256:a"}, false},
-		"a worker that is held":      {server, tag("1", "2", "major"), true},
-		"a worker that moves too":    {server, server, false},
-		"one from another version":   {server, tag("0", "2", "major"), false},
-		"one to another version":     {server, tag("1", "3", "major"), false},
-		"two images without version": {tag("", "", ""), tag("", "", "rolled back"), false},
-	} {
-		if why := c.own.whyWaits([]followedTag{c.own, c.other}); (why != "") != c.waits {
-			t.Errorf("%s: got %q", what, why)
 		}
 	}
 }

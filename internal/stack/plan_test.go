@@ -20,7 +20,7 @@ import (
 func TestPlanningAndInspectingChangeNoneOfTheirInputs(t *testing.T) {
 	follows := func(a *Arguments) {
 		a.FollowTags = true
-		a.FollowRetry = "today"
+		a.Follow.Retry = "today"
 	}
 	known := applied(draftOf(t, shop, follows))
 	rejected := &follow.Rejection{Build: follow.Build{Digest: "sha256:b"}}

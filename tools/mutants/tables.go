@@ -108,6 +108,7 @@ var tables = []table{
 	{path: "internal/rollout/history_test.go", rules: []string{"history.go tried"}},
 	{path: "internal/rollout/plan/history_test.go", rules: []string{"history.go LastBuildOnData"}},
 	{path: "internal/rollout/follow/heir_test.go", rules: []string{"heir.go Choose refusal"}},
+	{path: "internal/rollout/follow/rules_test.go", rules: []string{"rules.go whyWaits"}},
 
 	// Edits of a stack that could leave its data behind, or start a wrong version on it.
 	{path: "internal/stack/request_remount_test.go", rules: []string{"request_remount.go remounts remountAt formerVolume isDropped stillMounts"}},
@@ -132,7 +133,7 @@ var tables = []table{
 	{path: "internal/stack/read_clients_test.go", rules: []string{"read_clients.go isClient hasServerElsewhere dataFolders isOfServer"}},
 	{
 		path:  "internal/stack/plan_follow_test.go",
-		rules: []string{"plan_follow.go followTags isOf followedTags whyWaits followsTags whyHeld updateOf joinsOtherStacks"},
+		rules: []string{"plan_follow.go followTags runs followedTags followsTags whyHeld updateOf joinsOtherStacks"},
 		excuses: map[string]string{
 			`whyHeld: why != "" is true`: "a service has no policy of versions, so Objection has each refusal of its database",
 		},

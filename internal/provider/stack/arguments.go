@@ -18,6 +18,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
@@ -40,7 +41,7 @@ func readArguments(ctx context.Context, m *model, project string) (stack.Argumen
 		Secrets: map[string]string{}, SecretsVersion: m.SecretsVersion.ValueInt64(), Overrides: map[string]stack.Override{},
 		Network: m.network(project), Node: m.Node.ValueString(), StoragePool: m.StoragePool.ValueString(),
 		OnFailure: plan.OnFailure(m.OnFailure.ValueString()), RestorePoint: m.RestorePoint.ValueString(),
-		FollowTags: m.FollowTags.ValueBool(), FollowRetry: m.FollowRetry.ValueString(),
+		FollowTags: m.FollowTags.ValueBool(), Follow: follow.Policy{Retry: m.FollowRetry.ValueString(), OfStack: true},
 	}
 	d.Input = compose.Input{
 		Root: ".", // Terraform starts providers in the folder of the configuration

@@ -122,7 +122,7 @@ func (o *opened) refreshTags(ctx context.Context) diag.Diagnostics {
 	var warnings app.Warnings
 	asked, tags := map[string]bool{}, o.known.Tags
 	for _, s := range o.known.Services.Sorted() {
-		source, ok := o.TagSource(s.Image, stack.Kind)
+		source, ok := follow.SourceOf(o.Connection.Reader, s.Image, stack.Kind)
 		i := s.Seen.First()
 		if !o.state.FollowTags.ValueBool() || !ok || i == nil || asked[s.Image] {
 			continue

@@ -96,7 +96,7 @@ func (o *opened) Goal(ctx context.Context, written tfsdk.Config) (operation.Goal
 		var more diag.Diagnostics
 		o.tag, more = recallTag(ctx, o.private, d, o.before)
 		diags.Append(more...)
-		o.tag.Retry(d.retry)
+		o.tag.Retry(d.tags.Retry)
 		d.expectDigest(o.tag, o.next.Shared().ImageDigest.ValueString())
 		d.keepVersion(o.tag, o.next.Shared().ImageDigest.ValueString(), o.seen)
 	}
@@ -113,7 +113,9 @@ func (o *opened) Record(ctx context.Context, report operation.Report) (saved any
 	result := report.Results[0]
 	d := o.draft
 	rejected := o.tag.Rejected
-	noteRollback(ctx, &o.tag, d, result, report.Err)
+	if result.Plan.ChangesDigest(d.Want.Expected) && o.tag.Latest.Digest != "" {
+		d.tags.Blame(ctx, report.Err, &o.tag, d.Want)
+	}
 	for _, line := range outcome.Measured(result) {
 		o.Connection.Engine.Log(ctx, line, nil)
 	}
@@ -144,7 +146,7 @@ func (o *opened) noteReturn(result rollout.Result) {
 		return
 	}
 	if left := o.state.Shared().ImageDigest.ValueString(); left != "" {
-		o.tag.Reject(left, o.draft.retry)
+		o.tag.Reject(left, o.draft.tags.Retry)
 	}
 }
 

@@ -19,10 +19,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/identity"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
-	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
@@ -151,13 +149,6 @@ func (r *Base) Judge(name string, problems []inventory.Problem) (warnings app.Wa
 			"\n\nCreate the missing objects before the apply. If the same configuration creates them, add them to depends_on of the " + r.noun + "."})
 	}
 	return warnings, errs
-}
-
-// TagSource returns the registry of a followed tag. It reports false if the image is in none.
-func (r *Base) TagSource(name string, kind renderer.Renderer) (follow.Source, bool) {
-	at, ok := image.RegistryName(name, r.Connection.Remotes)
-	reader := r.Connection.Reader
-	return follow.Source{Registry: reader.Registry, Name: at, Kind: kind, Server: reader.Incus}, ok && reader.Registry != nil && kind != nil
 }
 
 // TagNotChecked returns the warning for an error of follow.Record.Refresh. Trouble with a registry is no reason to fail.

@@ -11,6 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -26,7 +27,7 @@ type Draft struct {
 	Mode     fleet.Mode        // configured deployment_mode; empty if not set
 
 	remotes map[string]plan.ImageRemote
-	retry   string // the argument follow_tag_retry
+	tags    follow.Policy
 }
 
 // renderArguments are the arguments of homelabops_app and homelabops_instance that affect Incus instances.
@@ -48,7 +49,7 @@ func (d *Draft) Read(ctx context.Context, c *Common, taken map[string]string) {
 	w.Group = d.Text("cluster_group", c.ClusterGroup)
 	a.Name = d.Name(c.Name)
 	a.Image, a.Version = d.Image(c.Image, c.Version)
-	w.FollowTag, d.retry = d.Bool("follow_tag", c.FollowTag, false), d.Text("follow_tag_retry", c.FollowTagRetry)
+	w.FollowTag, d.tags.Retry = d.Bool("follow_tag", c.FollowTag, false), d.Text("follow_tag_retry", c.FollowTagRetry)
 	w.RestorePoint = d.Text("restore_point", c.RestorePoint)
 	a.Description = d.Text("description", c.Description)
 	a.Network = d.Text("network", c.Network)

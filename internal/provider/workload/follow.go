@@ -2,8 +2,6 @@ package workload
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
@@ -13,7 +11,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
@@ -59,7 +56,7 @@ func (d *Draft) mayConvertData(record *follow.Record, p plan.Plan) bool {
 
 // refreshTag asks the registry about a followed tag, and updates the attributes of the image. Trouble with the registry is a warning.
 func (r *Resource) refreshTag(ctx context.Context, from outcome.Private, to outcome.PrivateSetter, c *Common, d *Draft, now inventory.App) diag.Diagnostics {
-	source, ok := r.TagSource(d.Want.App.Image, d.Renderer)
+	source, ok := follow.SourceOf(r.Connection.Reader, d.Want.App.Image, d.Renderer)
 	if !d.Want.FollowTag || !ok {
 		return nil
 	}
@@ -105,7 +102,7 @@ func (r *Resource) settleTag(ctx context.Context, to outcome.PrivateSetter, c *C
 		}
 	}
 	digest := c.ImageDigest.ValueString()
-	if source, ok := r.TagSource(d.Want.App.Image, d.Renderer); ok {
+	if source, ok := follow.SourceOf(r.Connection.Reader, d.Want.App.Image, d.Renderer); ok {
 		record.Runs(ctx, source, digest)
 	}
 	if c.ImageVersion.IsUnknown() {
@@ -115,19 +112,6 @@ func (r *Resource) settleTag(ctx context.Context, to outcome.PrivateSetter, c *C
 		record.Rejected = nil // the rollback had failed, and this apply has completed the update
 	}
 	return rememberTag(ctx, to, record)
-}
-
-// noteRollback records that the update to a new build of a followed tag has failed, and says so in the error.
-func noteRollback(ctx context.Context, record *follow.Record, d *Draft, result rollout.Result, err error) {
-	failure := follow.Blames(ctx, err)
-	if failure == nil || !result.Plan.ChangesDigest(d.Want.Expected) || record.Latest.Digest == "" {
-		return
-	}
-	record.Reject(d.Want.Expected.Digest, d.retry)
-	failure.Now = append(failure.Now, fmt.Sprintf("The build %s is not tried again until the tag moves.", record.Rejected.Build))
-	if !errors.Is(err, rollout.ErrRollbackFailed) {
-		failure.Advice = "Wait for a fixed build, or fix the cause and set follow_tag_retry to a new value, such as today's date."
-	}
 }
 
 func warnOfIdleRetry(c *Common) (diags diag.Diagnostics) {

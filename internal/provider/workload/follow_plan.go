@@ -17,9 +17,9 @@ import (
 
 // tagPlan is the part of a plan that concerns a followed tag.
 type tagPlan struct {
-	record follow.Record
-	update *follow.Update // nil unless the plan updates to the tag's latest build
-	held   string         // why it doesn't, although the tag has moved
+	record  follow.Record
+	update  *follow.Update // nil unless the plan updates to the tag's latest build
+	decided follow.Tag
 }
 
 // decideImage plans the rollout and the attributes of its image.
@@ -28,15 +28,7 @@ func (p *Planning) decideImage(c *Common) {
 		p.decide(p.seen) // the apply takes the build from the restore point
 		return
 	}
-	present := p.presentBuild()
-	p.decideFor(present.Digest)
-	build := present
-	if p.followTag(present) {
-		build = p.tag.record.Latest
-	} else {
-		p.Draft.keepVersion(p.tag.record, present.Digest, p.seen)
-		p.decide(p.seen)
-	}
+	build := p.followTag(p.presentBuild())
 	if fingerprint := p.Draft.Want.Expected.Fingerprint; fingerprint != "" {
 		c.ImageFingerprint = types.StringValue(fingerprint)
 	}
@@ -76,35 +68,39 @@ func (p *Planning) decideFor(digest string) {
 	p.decide(p.seen)
 }
 
-// followTag plans the update to the tag's latest build if nothing speaks against it, and reports whether it has.
-func (p *Planning) followTag(present follow.Build) bool {
+// followTag plans the update to the tag's latest build if nothing speaks against it. It returns the build that the workload gets.
+func (p *Planning) followTag(present follow.Build) follow.Build {
+	p.decideFor(present.Digest)
+	record := p.tag.record
+	record.Present = present
+	p.tag.decided = p.Draft.tags.Decide(map[string]follow.Record{p.Draft.Want.App.Image: record}, p.tryUpdate)[0]
+	if p.tag.update != nil && p.tag.decided.Held == "" {
+		return p.tag.decided.Latest
+	}
+
+	p.tag.update = nil
+	p.Draft.keepVersion(p.tag.record, present.Digest, p.seen)
+	p.decideFor(present.Digest)
+	return present
+}
+
+// tryUpdate plans the update to the latest build of a tag, and returns the objection to it.
+func (p *Planning) tryUpdate(tag follow.Tag) string {
 	d, record := p.Draft, &p.tag.record
-	if record.RolledBack() {
-		p.tag.held = "this build was rolled back or refused. To try it again, set follow_tag_retry to a new value, such as today's date"
-		return false
-	}
-	if !record.Moved(present) {
-		return false
-	}
 	without := *p.Plan
-	p.decideFor(record.Latest.Digest)
+	p.decideFor(tag.Latest.Digest)
+	if !p.Replaces() { // a workload without instances gets its present build first, so that the update has something to roll back to
+		return ""
+	}
+
 	name, _ := version.ParseImage(d.Want.App.Image)
-	update := follow.Update{
-		From: cmp.Or(present.Version, record.Present.Version), To: record.Latest.Version,
+	p.tag.update = &follow.Update{
+		From: cmp.Or(tag.Present.Version, record.Present.Version), To: tag.Latest.Version,
 		Tagged: name.VersionFor(without.Versions) != "", Asked: d.Want.App.Version != d.Want.Prior.Version,
 		Data: d.mayConvertData(record, *p.Plan), Plan: *p.Plan, Without: without,
-		Database: record.Present.Contains(), NextDatabase: record.Latest.Contains(), Written: d.Want.App.Version,
+		Database: record.Present.Contains(), NextDatabase: tag.Latest.Contains(), Written: d.Want.App.Version,
 	}
-	// A workload without instances gets its present build first, so that the update has something to roll back to.
-	if p.Replaces() {
-		p.tag.held = update.Objection()
-		if p.tag.held == "" {
-			p.tag.update = &update
-			return true
-		}
-	}
-	p.decideFor(present.Digest)
-	return false
+	return p.tag.update.Objection()
 }
 
 // shown returns the plan for the attribute rollout_plan. After a tag has moved, the images have more precise versions than the tag.
@@ -119,12 +115,12 @@ func (p *Planning) shown() plan.Plan {
 
 // heldBack returns the warning about a tag that the plan doesn't follow.
 func (p *Planning) heldBack() diag.Diagnostics {
-	if p.tag.held == "" {
+	if p.tag.decided.Held == "" {
 		return nil
 	}
 	a := p.Draft.Want.App
 	return diag.Diagnostics{diag.NewWarningDiagnostic("Update held back",
-		fmt.Sprintf("%s %q is not updated to %s of %q: %s", p.Noun, a.Name, p.tag.record.Latest, a.Image, sentence.End(p.tag.held)))}
+		fmt.Sprintf("%s %q is not updated to %s of %q: %s", p.Noun, a.Name, p.tag.decided.Latest, a.Image, sentence.End(p.tag.decided.Held)))}
 }
 
 // tolerate turns errors into warnings if only a moved tag causes new instances. An error in a plan would also block all other resources.

@@ -98,7 +98,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 		p.seen = seen
 		p.tag.record, diags = recallTag(ctx, req.Private, p.Draft, p.Before)
 		resp.Diagnostics.Append(diags...)
-		p.tag.record.Retry(p.Draft.retry)
+		p.tag.record.Retry(p.Draft.tags.Retry)
 		p.checkVolumes()
 	}
 	if resp.Diagnostics.Append(p.Draft.Diagnostics()...); resp.Diagnostics.HasError() {

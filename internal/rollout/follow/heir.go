@@ -13,7 +13,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
 )
 
 // Heir is a workload without instances that starts on the data of earlier ones.
@@ -32,12 +31,11 @@ type Heir struct {
 
 // Read asks the registry about the last build, and about the build to which the name of an image refers now.
 func (h *Heir) Read(ctx context.Context, e *rollout.Engine, kind renderer.Renderer, name string) {
-	at, inRegistry := image.RegistryName(name, e.Remotes)
-	if !inRegistry || e.Registry == nil {
+	s, inRegistry := SourceOf(e, name, kind)
+	if !inRegistry {
 		h.SameName = false
 		return
 	}
-	s := Source{Registry: e.Registry, Name: at, Kind: kind, Server: e.Incus}
 
 	var record Record
 	_ = record.Refresh(ctx, s, "", h.Last.Fingerprint) // Next stays empty

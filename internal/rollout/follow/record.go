@@ -32,7 +32,7 @@ type Rejection struct {
 // Refresh asks the registry for the tag. digest and fingerprint identify the image that the workload runs, and digest may be empty.
 // After an error, the Record is valid and has no Latest.
 func (r *Record) Refresh(ctx context.Context, s Source, digest, fingerprint string) error {
-	latest, err := s.Registry.Digest(ctx, s.Name)
+	latest, err := s.engine.Registry.Digest(ctx, s.Name)
 	found := Build{}
 	if err == nil {
 		found, err = r.build(ctx, s, latest)

@@ -5,18 +5,76 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 )
 
-// Moved reports whether the tag refers to another image than the build that the workload runs.
-func (r *Record) Moved(present Build) bool { return r.Latest.Digest != "" && !r.Latest.is(present) }
+// Policy says how a workload follows its tags.
+type Policy struct {
+	Retry   string // the argument follow_tag_retry
+	OfStack bool   // a stack has other names for its arguments
+}
 
-// RolledBack reports whether the tag refers to the build that was rolled back.
-func (r *Record) RolledBack() bool { return r.Rejected != nil && r.Latest.is(r.Rejected.Build) }
+// Tag is the decision about the tag of an image.
+type Tag struct {
+	Record
+	Image string
+	Held  string // why its latest build must not run
+}
+
+// Moved reports whether the tag refers to another image than the build that the workload runs.
+func (r *Record) Moved() bool { return r.Latest.Digest != "" && !r.Latest.is(r.Present) }
+
+// Decide decides about all images of a workload. objection returns the Update.Objection to a moved tag.
+func (p Policy) Decide(records map[string]Record, objection func(Tag) string) (all []Tag) {
+	for _, image := range slices.Sorted(maps.Keys(records)) {
+		tag := Tag{Record: records[image], Image: image}
+		tag.Retry(p.Retry)
+		if tag.Rejected != nil && tag.Latest.is(tag.Rejected.Build) {
+			tag.Held = p.whyRejected()
+		} else if tag.Moved() {
+			tag.Held = objection(tag)
+		}
+		all = append(all, tag)
+	}
+
+	alone := slices.Clone(all)
+	for n, tag := range alone {
+		if tag.Moved() && tag.Held == "" {
+			all[n].Held = tag.whyWaits(alone)
+		}
+	}
+	return all
+}
+
+// whyWaits names an image that stays, and that may need the same release, as a worker needs that of its server. It is empty for none.
+func (t Tag) whyWaits(all []Tag) string {
+	for _, other := range all {
+		if other.Unchecked && !strings.Contains(other.Image, "@") {
+			return fmt.Sprintf("the tag of %q could not be checked, and the two may need the same release. Apply again when its registry answers", other.Image)
+		}
+
+		hasSameVersions := t.Present.Version == other.Present.Version && t.Latest.Version == other.Latest.Version
+		if other.Held != "" && hasSameVersions && t.Latest.Version != t.Present.Version {
+			return fmt.Sprintf("it waits for %q, which has the same versions and is held back", other.Image)
+		}
+	}
+	return ""
+}
+
+func (p Policy) whyRejected() string {
+	if p.OfStack {
+		return "this build was rolled back. To try it again, set follow_tags_retry" + newValue
+	}
+	return "this build was rolled back or refused. To try it again, set follow_tag_retry" + newValue
+}
+
+const newValue = " to a new value, such as today's date."
 
 // Update is an update that a moved tag calls for.
 type Update struct {
@@ -65,12 +123,25 @@ func (u Update) Objection() string {
 	return ""
 }
 
-// Blames returns the failure of an update if it counts against the new build. An apply that the user has cancelled says nothing about the build.
-func Blames(ctx context.Context, err error) (failure *rollout.Failure) {
+// Blame rejects the build of a failed update, and says so in err. An apply that the user has cancelled says nothing about the build.
+func (p Policy) Blame(ctx context.Context, err error, r *Record, want plan.Request) {
 	// ErrGate and ErrSettle come without a rollback if some replicas were updated.
 	kinds := []error{rollout.ErrRolledBack, rollout.ErrRollbackFailed, rollout.ErrGate, rollout.ErrSettle, rollout.ErrUnfitImage, rollout.ErrRehearsal}
-	if ctx.Err() == nil && slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) }) && errors.As(err, &failure) {
-		return failure
+	counts := slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
+	var failure *rollout.Failure
+	if ctx.Err() != nil || !counts || !errors.As(err, &failure) {
+		return
 	}
-	return nil
+
+	r.Reject(want.Expected.Digest, p.Retry)
+	argument := "follow_tag_retry"
+	now := fmt.Sprintf("The build %s is not tried again until the tag moves.", r.Rejected.Build)
+	if p.OfStack {
+		argument = "follow_tags_retry"
+		now = fmt.Sprintf("The build %s of %s is not tried again until its tag moves, or %s changes.", r.Rejected.Build, want.App.Image, argument)
+	}
+	failure.Now = append(failure.Now, now)
+	if !errors.Is(err, rollout.ErrRollbackFailed) {
+		failure.Advice = "Wait for a fixed build, or fix the cause and set " + argument + newValue
+	}
 }

@@ -38,3 +38,26 @@ func TestObjection(t *testing.T) {
 		}
 	}
 }
+
+func TestWhichImageWaitsForAnother(t *testing.T) {
+	tag := func(from, to, held string) Tag {
+		return Tag{Record: Record{Present: Build{Version: from}, Latest: Build{Version: to}}, Held: held}
+	}
+	server := tag("1", "2", "")
+	for what, c := range map[string]struct {
+		own, other Tag
+		waits      bool
+	}{
+		"an unchecked tag":           {server, Tag{Record: Record{Unchecked: true}}, true},
+		"an unchecked digest":        {server, Tag{Record: Record{Unchecked: true}, Image: "a@sha256:a"}, false},
+		"a worker that is held":      {server, tag("1", "2", "major"), true},
+		"a worker that moves too":    {server, server, false},
+		"one from another version":   {server, tag("0", "2", "major"), false},
+		"one to another version":     {server, tag("1", "3", "major"), false},
+		"two images without version": {tag("", "", ""), tag("", "", "rolled back"), false},
+	} {
+		if why := c.own.whyWaits([]Tag{c.own, c.other}); (why != "") != c.waits {
+			t.Errorf("%s: got %q", what, why)
+		}
+	}
+}

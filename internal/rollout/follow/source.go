@@ -12,9 +12,9 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
-	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
 )
 
@@ -46,22 +46,25 @@ func (b Build) String() string {
 
 // Source reads the builds of a tag.
 type Source struct {
-	Registry *registry.Client
-	Name     registry.Name
-	Kind     renderer.Renderer
-	Server   interface {
-		GetServer(ctx context.Context) (*incus.Server, error)
-	}
+	Name   registry.Name
+	engine *rollout.Engine
+	kind   renderer.Renderer
+}
+
+// SourceOf returns the registry of an image. It reports false if the image is in none.
+func SourceOf(e *rollout.Engine, name string, kind renderer.Renderer) (Source, bool) {
+	at, inRegistry := image.RegistryName(name, e.Remotes)
+	return Source{Name: at, engine: e, kind: kind}, inRegistry && e.Registry != nil && kind != nil
 }
 
 func (s Source) config(ctx context.Context, digest string) (*app.ImageConfig, error) {
-	server, err := s.Server.GetServer(ctx)
+	server, err := s.engine.Incus.GetServer(ctx)
 	if err != nil {
 		return nil, err
 	}
 	name := s.Name
 	name.Reference = digest
-	return s.Registry.Config(ctx, name, server.Environment.Architectures...)
+	return s.engine.Registry.Config(ctx, name, server.Environment.Architectures...)
 }
 
 // read returns the build with a digest. If that fails, the result has only the digest.
@@ -73,7 +76,7 @@ func (s Source) read(ctx context.Context, digest string) (Build, error) {
 	content := *config
 	content.Digest = ""
 	text, err := json.Marshal(content)
-	declared := cmp.Or(s.officialVersion(config), image.Version(s.Kind, config))
+	declared := cmp.Or(s.officialVersion(config), image.Version(s.kind, config))
 	return Build{Digest: digest, Version: declared, Content: fmt.Sprintf("%x", sha256.Sum256(text)), Database: new(version.DatabaseOf(config.Env))}, err
 }
 
@@ -83,7 +86,7 @@ var packaging = regexp.MustCompile(`^\d+:|(\+|-\d).*`)
 // officialVersion returns the version in a variable such as REDIS_VERSION of the image "redis". Docker's official images have no label for
 // it, and a generic App type may run them.
 func (s Source) officialVersion(config *app.ImageConfig) string {
-	if _, knows := s.Kind.(renderer.VersionReader); knows {
+	if _, knows := s.kind.(renderer.VersionReader); knows {
 		return ""
 	}
 	variable := strings.ToUpper(strings.ReplaceAll(path.Base(s.Name.Repository), "-", "_")) + "_VERSION"

@@ -11,7 +11,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
@@ -68,17 +67,16 @@ func mayConvertData(e *rollout.Engine, a rollout.Planned) bool {
 // lacksVersion reports whether neither the name of an image nor its build has a version. Other checks report an image that can't be read.
 func lacksVersion(ctx context.Context, e *rollout.Engine, want plan.Request) bool {
 	kind, err := e.Types.Get(want.App.Type)
-	at, inRegistry := image.RegistryName(want.App.Image, e.Remotes)
-	if err != nil || !inRegistry || e.Registry == nil {
+	source, inRegistry := SourceOf(e, want.App.Image, kind)
+	if err != nil || !inRegistry {
 		return false
 	}
 
-	_, err = version.ParseFor(kind.Type().Versions, at.Reference)
+	_, err = version.ParseFor(kind.Type().Versions, source.Name.Reference)
 	if err == nil || strings.Contains(want.App.Image, "@") {
 		return false
 	}
 
-	source := Source{Registry: e.Registry, Name: at, Kind: kind, Server: e.Incus}
-	build, err := source.read(ctx, cmp.Or(want.Expected.Digest, at.Reference))
+	build, err := source.read(ctx, cmp.Or(want.Expected.Digest, source.Name.Reference))
 	return err == nil && build.Version == "" && build.Contains().Software == ""
 }
