@@ -20,6 +20,9 @@ type ImageConfig struct {
 	Volumes    []string     // clean, absolute paths, sorted
 	Labels     map[string]string
 	Layers     []string // digests of the layers, lowest first
+
+	// Created is the date that the image claims; zero for none. It is not in the JSON, whose hash identifies a build.
+	Created time.Time `json:"-"`
 }
 
 // ImageHealth is the HEALTHCHECK of a container image.

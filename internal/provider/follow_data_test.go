@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -181,4 +182,52 @@ func TestFollowedImagesWaitForOneThatIsRateLimited(t *testing.T) {
 	f.incus.Registry().Intercept(nil)
 	f.update()
 	f.expect("services.web.digest", next)
+}
+
+func TestFollowedBuildWaitsForMinAge(t *testing.T) {
+	t.Parallel()
+	stack := followingStack(t, "healthcheck: {test: [CMD, healthy]}", "")
+	stack.push("1.0.0")
+	stack.mustApply(stack.config)
+	for _, f := range []*tracker{stack, newTracker(t, appType), newTracker(t, machineType, withData)} {
+		digest, follows := "image_digest", "follow_tag"
+		if f == stack {
+			digest, follows = "services.web.digest", "follow_tags"
+		}
+		pass := func(days time.Duration) { f.clock.reach(f.clock.Now().Add(days * 24 * time.Hour)) }
+		first := f.push("1.0.0")
+		second := f.push("1.1.0")
+		f.config["min_age"] = "3d"
+		says(t, f.validate(with(f.config, "min_age", "3 days")), "Invalid duration", `"3d"`)
+		says(t, f.validate(with(f.config, follows, nil)), "Argument has no effect", follows+" = true")
+		f.update()
+		f.expect(digest, first)
+
+		pass(2)
+		f.push("1.2.0-bad")
+		warns(t, f.stays(), "Update waits", "the build 1.1.0", "until 2027-01-18", "moved on to 1.2.0-bad")
+		pass(1)
+		f.update()
+		f.expect(digest, second)
+
+		deleted := f.push("1.3.0")
+		f.stays()
+		pass(2)
+		says(t, f.carryOut(f.nightly()), "Rolled back", badVersion, "The build 1.2.0-bad")
+		warns(t, f.stays(), "Update held back", "1.2.0-bad", "was rolled back")
+
+		f.incus.Registry().Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+			isDeleted := strings.HasSuffix(r.URL.Path, deleted)
+			if isDeleted {
+				w.WriteHeader(http.StatusNotFound)
+			}
+			return isDeleted
+		})
+		pass(1)
+		last := f.push("1.4.0")
+		mentions(t, f.stays(), "the registry has deleted", "Lower min_age")
+		f.config["min_age"] = "0s"
+		f.update()
+		f.expect(digest, last)
+	}
 }

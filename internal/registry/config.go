@@ -29,7 +29,8 @@ type descriptor struct {
 // configFile has the fields of v1.ConfigFile that matter here. Some builders write dates that v1.ConfigFile can't parse.
 type configFile struct {
 	v1.Platform
-	Config containerConfig
+	Config  containerConfig
+	Created any
 }
 
 // containerConfig adds a field of Docker 25 that v1.Config lacks.
@@ -69,6 +70,9 @@ func (s *session) config(ctx context.Context, reference string, architectures []
 	}
 	config := convert(file.Config)
 	config.Digest = digest
+	if created, err := time.Parse(time.RFC3339, fmt.Sprint(file.Created)); err == nil {
+		config.Created = created.UTC()
+	}
 	for _, layer := range m.Layers {
 		config.Layers = append(config.Layers, layer.Digest)
 	}

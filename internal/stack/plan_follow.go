@@ -21,6 +21,7 @@ func (p *planner) followTags() {
 
 	changesAnyway := p.GetsInstances()
 	for _, tag := range p.Follow.Decide(p.followedTags(), p.whyHeld) {
+		p.Warnings.Add(tag.Later...)
 		if !tag.Moved() {
 			continue
 		}
@@ -136,6 +137,11 @@ func (m *Memory) NoteApply(ctx context.Context, c Change, committed bool, err er
 		return
 	}
 
+	for _, s := range c.Services {
+		if s.movedTag != nil {
+			m.Tags[s.Want.App.Image].Advance(s.movedTag.Latest)
+		}
+	}
 	m.noteReturn(c)
 	m.Services = c.waiting() // the server has all others
 	if !c.FollowTags {

@@ -1,9 +1,13 @@
 package argument
 
 import (
+	"time"
+
 	"github.com/hashicorp/terraform-plugin-framework-validators/stringvalidator"
+	"github.com/hashicorp/terraform-plugin-framework/path"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
 	"github.com/hashicorp/terraform-plugin-framework/schema/validator"
+	"github.com/hashicorp/terraform-plugin-framework/types"
 )
 
 // FollowAttributes returns the schema of the argument "follow_tag" and of the attributes that belong to it.
@@ -19,6 +23,7 @@ func FollowAttributes() map[string]schema.Attribute {
 			MarkdownDescription: "Any text, such as a date. A new value makes `follow_tag` try a build again that was rolled back.",
 			Validators:          []validator.String{stringvalidator.LengthAtLeast(1)},
 		},
+		"min_age": MinAgeAttribute(),
 		"image_digest": schema.StringAttribute{
 			Computed: true, MarkdownDescription: "Digest of the image in its registry. Null without `follow_tag`, or if unknown.",
 		},
@@ -26,4 +31,32 @@ func FollowAttributes() map[string]schema.Attribute {
 			Computed: true, MarkdownDescription: "Version that the image with `image_digest` declares. Null without `follow_tag`, or if unknown.",
 		},
 	}
+}
+
+// MinAgeAttribute returns the schema of the argument "min_age".
+func MinAgeAttribute() schema.Attribute {
+	return schema.StringAttribute{
+		Optional: true,
+		MarkdownDescription: "[Age that a new build needs](../guides/updates.md#let-a-new-build-wait) before a followed tag updates to it, " +
+			"such as `72h` or `3d`. Defaults to `0s`.",
+	}
+}
+
+// MinAge reads the argument "min_age". follows is the value of the argument that turns following on, and name is its name.
+func (r *Reader) MinAge(v types.String, name string, follows types.Bool) time.Duration {
+	text := r.Text("min_age", v)
+	if v.IsNull() || v.IsUnknown() {
+		return 0
+	}
+
+	age := ParseInterval(text)
+	_, err := time.ParseDuration(text)
+	isZero := text == "0d" || (err == nil && age == 0)
+	if age <= 0 && !isZero {
+		r.Refuse(path.Root("min_age"), "Invalid duration", `%q is not an age such as "72h" or "3d".`, text)
+	}
+	if follows.IsNull() {
+		r.Refuse(path.Root("min_age"), "Argument has no effect", "min_age needs %s = true. Set that, or remove it.", name)
+	}
+	return age
 }

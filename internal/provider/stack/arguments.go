@@ -43,6 +43,7 @@ func readArguments(ctx context.Context, m *model, project string) (stack.Argumen
 		OnFailure: plan.OnFailure(m.OnFailure.ValueString()), RestorePoint: m.RestorePoint.ValueString(),
 		FollowTags: m.FollowTags.ValueBool(), Follow: follow.Policy{Retry: m.FollowRetry.ValueString(), OfStack: true},
 	}
+	d.Follow.MinAge = d.MinAge(m.MinAge, "follow_tags", m.FollowTags)
 	d.Input = compose.Input{
 		Root: ".", // Terraform starts providers in the folder of the configuration
 		Name: d.Name(m.Name), Files: d.List("files", m.Files), Variables: d.Texts("variables", m.Variables), Overrides: map[string]compose.Override{},
@@ -157,7 +158,8 @@ func (d *reader) readOverride(ctx context.Context, name string, m overrideModel)
 func (m *model) known(ctx context.Context) bool {
 	return !m.Secrets.IsUnknown() && !slices.ContainsFunc([]attr.Value{
 		m.Volumes, m.Backup, m.Contents, m.EnvFiles, m.AdoptFolders, m.SharedStorage,
-		m.Name, m.Files, m.Variables, m.SecretsVersion, m.FollowTags, m.FollowRetry, m.Overrides, m.Rollout, m.RestorePoint, m.StoragePool, m.Profiles,
+		m.Name, m.Files, m.Variables, m.SecretsVersion, m.FollowTags, m.FollowRetry, m.MinAge,
+		m.Overrides, m.Rollout, m.RestorePoint, m.StoragePool, m.Profiles,
 		m.Node, m.Subnet, m.HostNetwork, m.Uplink, m.ListenAddress, m.OnFailure,
 	}, func(v attr.Value) bool {
 		raw, err := v.ToTerraformValue(ctx)

@@ -138,6 +138,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 // planOf returns the change of a stack. edited is stack.Prior.Edited.
 func (r *Resource) planOf(d *stack.Draft, state *model, known stack.Memory, edited bool) stack.Change {
 	d.Drained = r.Connection.Drained
+	d.Follow.OnlyTroubles = r.Connection.ChecksHealth
 	prior := state.prior()
 	if prior != nil {
 		prior.Edited = edited

@@ -133,6 +133,7 @@ func (o *opened) refreshTags(ctx context.Context) diag.Diagnostics {
 		if err := tags[s.Image].Refresh(ctx, source, i.Tags.Digest, i.Tags.Image); err != nil {
 			warnings = append(warnings, o.TagNotChecked(s.Image, source, err))
 		}
+		tags[s.Image].Track(ctx, source, argument.ParseInterval(o.state.MinAge.ValueString()), i)
 	}
 	maps.DeleteFunc(tags, func(image string, _ *follow.Record) bool { return !asked[image] })
 	return outcome.Warnings(noun, o.state.Name.ValueString(), warnings)

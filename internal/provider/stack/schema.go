@@ -40,6 +40,7 @@ type model struct {
 	Running        types.Bool     `tfsdk:"running"`
 	FollowTags     types.Bool     `tfsdk:"follow_tags"`
 	FollowRetry    types.String   `tfsdk:"follow_tags_retry"`
+	MinAge         types.String   `tfsdk:"min_age"`
 	Overrides      types.Map      `tfsdk:"overrides"`
 	Volumes        types.Map      `tfsdk:"volumes"`
 	SharedStorage  types.Object   `tfsdk:"shared_storage"`
@@ -152,6 +153,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 				Optional: true, MarkdownDescription: "Plan an [update when a tag moves](../guides/updates.md#update-every-night). Defaults to `false`.",
 			},
 			"follow_tags_retry": text("Change this to try builds again that were rolled back."),
+			"min_age":           argument.MinAgeAttribute(),
 			"running":           argument.RunningAttribute(),
 			"overrides":         overridesAttribute(),
 			"volumes":           volumesAttribute(),

@@ -35,7 +35,7 @@ var renderArguments = []string{
 	"name", "type", "description", "image", "version", "replicas", "nodes", "node", "cluster_group", "params", "overrides", "environment", "files", "limits",
 	"config", "profiles", "command", "user", "working_dir", "stop_signal", "volumes", "devices", "network", "static_ip", "mac", "security", "storage_pool", "upstreams", "health", "rollout",
 	"secrets_wo_version", "secrets_uid", "restart", "stop_timeout",
-	"stable_name", "restore_point", "follow_tag", "follow_tag_retry",
+	"stable_name", "restore_point", "follow_tag", "follow_tag_retry", "min_age",
 	"args", "init", "stdin_open", "extra_hosts", "tmpfs", "shm_size", "ports", "backup",
 	"vrrp", // field of endpoint
 }
@@ -50,6 +50,7 @@ func (d *Draft) Read(ctx context.Context, c *Common, taken map[string]string) {
 	a.Name = d.Name(c.Name)
 	a.Image, a.Version = d.Image(c.Image, c.Version)
 	w.FollowTag, d.tags.Retry = d.Bool("follow_tag", c.FollowTag, false), d.Text("follow_tag_retry", c.FollowTagRetry)
+	d.tags.MinAge = d.MinAge(c.MinAge, "follow_tag", c.FollowTag)
 	w.RestorePoint = d.Text("restore_point", c.RestorePoint)
 	a.Description = d.Text("description", c.Description)
 	a.Network = d.Text("network", c.Network)

@@ -73,6 +73,7 @@ func (p *Planning) followTag(present follow.Build) follow.Build {
 	p.decideFor(present.Digest)
 	record := p.tag.record
 	record.Present = present
+	p.Draft.tags.OnlyTroubles = p.Connection.Known() && p.Connection.ChecksHealth
 	p.tag.decided = p.Draft.tags.Decide(map[string]follow.Record{p.Draft.Want.App.Image: record}, p.tryUpdate)[0]
 	if p.tag.update != nil && p.tag.decided.Held == "" {
 		return p.tag.decided.Latest

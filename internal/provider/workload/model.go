@@ -63,6 +63,7 @@ type Common struct {
 	RestorePoint   types.String `tfsdk:"restore_point"`
 	FollowTag      types.Bool   `tfsdk:"follow_tag"`
 	FollowTagRetry types.String `tfsdk:"follow_tag_retry"`
+	MinAge         types.String `tfsdk:"min_age"`
 
 	// Arguments that the provider computes if the user doesn't set them.
 	Version types.String `tfsdk:"version"`

@@ -154,6 +154,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 func (p *Planning) review(ctx context.Context, looks bool) (diags diag.Diagnostics) {
 	if p.Plan != nil && !p.New() {
 		diags.Append(p.heldBack()...)
+		p.Warnings.Add(p.tag.decided.Later...)
 		p.warnOfStaleVersion()
 		diags.Append(p.troubles(ctx)...)
 		p.Warnings = append(p.Warnings, outcome.Downtime(p.Noun, *p.Plan, p.estimate(ctx))...)

@@ -47,7 +47,7 @@ func (r *Registry) Add(server, name string, c app.ImageConfig) string {
 	if c.Health != nil {
 		config.Healthcheck = &v1.HealthConfig{Test: append([]string{"CMD"}, c.Health.Command...), Timeout: c.Health.Timeout}
 	}
-	return r.AddFile(server, name, v1.ConfigFile{OS: "linux", Architecture: "amd64", Config: config}, c.Layers...)
+	return r.AddFile(server, name, v1.ConfigFile{OS: "linux", Architecture: "amd64", Created: v1.Time{Time: c.Created}, Config: config}, c.Layers...)
 }
 
 // AddFile is like Add, but takes the configuration as registries store it, and the digests of the layers.

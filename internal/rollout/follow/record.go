@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -21,6 +22,10 @@ type Record struct {
 	DataDevice bool `json:"data_device,omitempty"`
 	// Unchecked is set if the tag may have moved, but the last refresh could not read it.
 	Unchecked bool `json:"unchecked,omitempty"`
+	// Pending has the builds that the tag has had after Present, oldest first.
+	Pending []Sighting `json:"pending,omitempty"`
+	// Checked is when the tag was read. A plan has no other clock.
+	Checked time.Time `json:"checked,omitzero"`
 }
 
 // Rejection is a build that was rolled back.
@@ -57,7 +62,7 @@ func (r *Record) Runs(ctx context.Context, s Source, digest string) {
 	if digest != "" {
 		present, _ = r.build(ctx, s, digest) // registries delete builds that have lost their tag; the version is then unknown
 	}
-	r.Present = present
+	r.Advance(present)
 }
 
 // build returns the build with a digest. It sends no request if the Record has the build.
@@ -80,6 +85,9 @@ func (r *Record) Known(digest string) Build {
 		if b.Digest == digest {
 			return b
 		}
+	}
+	if at := r.indexOf(Build{Digest: digest}); at >= 0 {
+		return r.Pending[at].Build
 	}
 	return Build{Digest: digest}
 }

@@ -8,7 +8,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -18,24 +20,34 @@ import (
 type Policy struct {
 	Retry   string // the argument follow_tag_retry
 	OfStack bool   // a stack has other names for its arguments
+	MinAge  time.Duration
+	// OnlyTroubles leaves out the warning that a build waits for MinAge. The nightly job reports each warning of its last plan.
+	OnlyTroubles bool
 }
 
-// Tag is the decision about the tag of an image.
+// Tag is the decision about the tag of an image. Its Latest is the newest build that is old enough.
 type Tag struct {
 	Record
 	Image string
-	Held  string // why its latest build must not run
+	Held  string       // why its latest build must not run
+	Later app.Warnings // about the builds after that one
 }
 
 // Moved reports whether the tag refers to another image than the build that the workload runs.
 func (r *Record) Moved() bool { return r.Latest.Digest != "" && !r.Latest.is(r.Present) }
+
+func (r *Record) rolledBack() bool { return r.Rejected != nil && r.Latest.is(r.Rejected.Build) }
 
 // Decide decides about all images of a workload. objection returns the Update.Objection to a moved tag.
 func (p Policy) Decide(records map[string]Record, objection func(Tag) string) (all []Tag) {
 	for _, image := range slices.Sorted(maps.Keys(records)) {
 		tag := Tag{Record: records[image], Image: image}
 		tag.Retry(p.Retry)
-		if tag.Rejected != nil && tag.Latest.is(tag.Rejected.Build) {
+		if p.MinAge > 0 && tag.Moved() && !tag.rolledBack() {
+			tag.Latest, tag.Later = p.newestOfAge(tag, records)
+		}
+
+		if tag.rolledBack() {
 			tag.Held = p.whyRejected()
 		} else if tag.Moved() {
 			tag.Held = objection(tag)

@@ -9,6 +9,7 @@ import (
 	"path"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
@@ -27,6 +28,7 @@ type Build struct {
 	Content string `json:"content,omitempty"`
 	// Database is nil if the image could not be read, or if an earlier release has read it.
 	Database *version.Database `json:"database,omitempty"`
+	Created  time.Time         `json:"created,omitzero"` // as the image claims
 }
 
 func (b Build) is(other Build) bool {
@@ -77,7 +79,10 @@ func (s Source) read(ctx context.Context, digest string) (Build, error) {
 	content.Digest = ""
 	text, err := json.Marshal(content)
 	declared := cmp.Or(s.officialVersion(config), image.Version(s.kind, config))
-	return Build{Digest: digest, Version: declared, Content: fmt.Sprintf("%x", sha256.Sum256(text)), Database: new(version.DatabaseOf(config.Env))}, err
+	return Build{
+		Digest: digest, Version: declared, Created: config.Created,
+		Content: fmt.Sprintf("%x", sha256.Sum256(text)), Database: new(version.DatabaseOf(config.Env)),
+	}, err
 }
 
 // packaging matches what Debian's packages add to a version, as in "1:11.8.3+maria~ubu2404" and "17.6-1.pgdg13+1".

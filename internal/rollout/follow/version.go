@@ -21,7 +21,9 @@ func (r *Record) Awaits(written string) bool {
 	}
 
 	wasRejected := r.Rejected != nil && r.Rejected.hasVersion(written)
-	return wasRejected || r.Latest.hasVersion(written) || !version.SameMajor(nil, written, r.Present.Version)
+	isPending := slices.ContainsFunc(r.Pending, func(s Sighting) bool { return s.hasVersion(written) })
+	isKnown := wasRejected || isPending || r.Latest.hasVersion(written)
+	return isKnown || !version.SameMajor(nil, written, r.Present.Version)
 }
 
 // hasVersion reports whether a text is the build's version, or its first numbers.
