@@ -59,6 +59,8 @@ var (
 	ErrImageLimit = errors.New("rate limit of the image server is reached")
 	// ErrImageServer means that Incus can't connect to an image server.
 	ErrImageServer = errors.New("image server unreachable")
+	// ErrImageBusy means that the server of an image has failed, or has broken off a download.
+	ErrImageBusy = errors.New("image server has failed")
 	// ErrArchitecture means that an image doesn't exist for the server's architecture.
 	ErrArchitecture = errors.New("wrong architecture")
 	// ErrImageHidden means that the container image is in another project, which the client can't access. A retry may succeed: Incus 7.0

@@ -41,7 +41,7 @@ var fingerprintLike = regexp.MustCompile(`^[0-9a-f]{6,64}$`)
 // share one pull. instanceType is "container", "virtual-machine", or empty for both.
 //
 // If the image doesn't exist, the error is ErrNotFound. A failed pull can also return ErrImageAccess, ErrImageLimit, ErrImageServer,
-// ErrArchitecture or ErrImageHidden.
+// ErrImageBusy, ErrArchitecture or ErrImageHidden.
 func (c *Client) EnsureImage(ctx context.Context, source ImageSource, instanceType string) (string, error) {
 	if (source.Alias == "") == (source.Fingerprint == "") {
 		return "", &Error{Kind: ErrInvalid, Method: http.MethodGet, Path: apiPath("images"), Message: "set either the alias or the fingerprint of the image"}

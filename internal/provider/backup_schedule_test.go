@@ -63,6 +63,8 @@ func TestBackupFollowsTheDiskThatIsMountedNow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const usb = "/mnt/usb"
 		s, o := backedUpShop(t, backuptest.NewRepository())
+		o.incus.RemoveHostPaths("/mnt/my disk")
+		says(t, o.apply(with(o.config, "repository", "/mnt/my disk")), "Change refused", "mkdir -p '/mnt/my disk'")
 		o.change("repository", usb)
 		o.serveFor(time.Minute)
 		o.agents.Add(usb, backuptest.NewRepository()) // the empty mount point

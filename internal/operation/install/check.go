@@ -5,11 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"path"
 	"strings"
+
+	"github.com/kballard/go-shellquote"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
@@ -53,6 +58,28 @@ func (b Backup) checkedSites(ctx context.Context, isNew bool) ([]site, error) {
 		}
 	}
 	return sites, sites[0].checkLockProject(ctx, b.Engine)
+}
+
+// checkFolder refuses a new repository whose folder is missing. Its disk may not be mounted, so a new folder could be on the disk of the data.
+func (b Backup) checkFolder(ctx context.Context, s site, want plan.Request) error {
+	folder := b.Settings.Folder()
+	if folder == "" || s.hasUsed(b.Settings.Repository) {
+		return nil
+	}
+	at, err := b.Engine.PlaceLike(ctx, []plan.Request{want})
+	if err != nil {
+		return b.failure("start its agent", err)
+	}
+
+	devices := map[string]map[string]string{"root": at.Root(), "repository": {"type": "disk", "source": path.Clean(folder), "path": backup.LocalFolder}}
+	if missing, _ := b.Engine.Instances().MissingHostPath(ctx, at.Node, at.Config, devices); missing == "" {
+		return nil
+	}
+	return &rollout.Failure{
+		Kind: inventory.ErrRefused, App: b.Settings.Name, Doing: "open its repository", Cause: fmt.Errorf("the server has no folder %s", folder),
+		Now:    []string{"Nothing was changed."},
+		Advice: "Mount its disk, and apply again. For a new repository, first run on the server:\n  " + shellquote.Join("mkdir", "-p", folder),
+	}
 }
 
 func (s site) checkAddress() error {

@@ -160,6 +160,9 @@ func (b Backup) Apply(ctx context.Context, isNew bool) (instances []string, warn
 		if err != nil {
 			return nil, warnings, b.failure("start its agent "+s.settings.Instance, err)
 		}
+		if err := b.checkFolder(ctx, s, want); err != nil {
+			return nil, warnings, err
+		}
 		result, err := b.Engine.Apply(ctx, want)
 		warnings = append(warnings, slices.DeleteFunc(result.Warnings, func(w app.Warning) bool { return w.OfImage })...)
 		if f := (*rollout.Failure)(nil); errors.As(err, &f) && f.Output != "" {

@@ -24,8 +24,7 @@ func text[T backup.Settings | backup.Secrets](value T) string {
 
 // request returns the App of a backup's agent.
 func (b Backup) request(s site, secrets backup.Secrets) (plan.Request, error) {
-	served := s.served()
-	secrets.MustExist = len(served) > 0 && served[0].Settings.Repository == b.Settings.Repository
+	secrets.MustExist = s.hasUsed(b.Settings.Repository)
 	secrets.PingURL = b.PingURL
 	secrets.Variables, secrets.Files = b.splitSecrets()
 
@@ -38,6 +37,11 @@ func (b Backup) request(s site, secrets backup.Secrets) (plan.Request, error) {
 		}
 	}
 	return s.request(a, backup.Program, app.KeyAgent, secrets)
+}
+
+func (s site) hasUsed(repository string) bool {
+	served := s.served()
+	return len(served) > 0 && served[0].Settings.Repository == repository
 }
 
 func (s site) served() backup.Agents {

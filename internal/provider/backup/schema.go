@@ -60,7 +60,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			},
 			"repository": schema.StringAttribute{
 				Required:            true,
-				MarkdownDescription: "Repository as restic writes it, or the path of a folder on the server. It is created if it doesn't exist.",
+				MarkdownDescription: "Repository as restic writes it, or the path of an existing folder on the server. A missing repository is created.",
 			},
 			"schedule":  schema.StringAttribute{Required: true, MarkdownDescription: "When to back up, as in cron: `30 3 * * *`, `@daily` or `@every 6h`."},
 			"time_zone": text("Time zone of `schedule` and `keep`, such as `Europe/Berlin`. Defaults to `UTC`."),

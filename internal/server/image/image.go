@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -37,6 +38,7 @@ type Finder struct {
 	Registry *registry.Client // nil to read no registry
 	Remotes  map[string]plan.ImageRemote
 	Project  string
+	Clock    retry.Clock
 	// Architectures are those of all nodes. The first is that of the node that downloads images.
 	Architectures []string
 	// Kept has the images that need no download.
@@ -189,15 +191,36 @@ func (s *search) download(ctx context.Context) (string, error) {
 				return found.Fingerprint, nil
 			}
 		}
-		fingerprint, err := s.Incus.EnsureImage(ctx, s.image.Source, s.instanceType())
-		alsoForTag := errors.Is(err, incus.ErrImageServer) || errors.Is(err, incus.ErrImageHidden) || errors.Is(err, incus.ErrImageLimit)
+		fingerprint, err := s.pull(ctx, s.image.Source, s.instanceType())
+		alsoForTag := slices.ContainsFunc(ofAllBuilds, func(kind error) bool { return errors.Is(err, kind) })
 		if err == nil || s.Digest != "" || ctx.Err() != nil || alsoForTag {
 			return fingerprint, err
 		}
 		// The server may use a mirror with other content, or the registry has deleted the digest. Mirrors differ in how they say so.
 		s.image.Source, s.image.Digest = s.named, ""
 	}
-	return s.Incus.EnsureImage(ctx, s.image.Source, s.instanceType())
+	return s.pull(ctx, s.image.Source, s.instanceType())
+}
+
+// ofAllBuilds are the failures of a download that don't depend on the digest.
+var ofAllBuilds = []error{incus.ErrImageServer, incus.ErrImageBusy, incus.ErrImageHidden, incus.ErrImageLimit}
+
+// pullPauses are the waits between the attempts of a download. Incus 7.0.2 gives up at the first error of a registry.
+var pullPauses = []time.Duration{2 * time.Second, 10 * time.Second, 30 * time.Second}
+
+func (f Finder) pull(ctx context.Context, source incus.ImageSource, instanceType string) (string, error) {
+	for _, pause := range pullPauses {
+		fingerprint, err := f.Incus.EnsureImage(ctx, source, instanceType)
+		if !errors.Is(err, incus.ErrImageBusy) {
+			return fingerprint, err
+		}
+
+		f.Log(ctx, "download failed; trying again in "+retry.Text(pause), map[string]any{"error": err.Error()})
+		if err := f.Clock.Sleep(ctx, pause); err != nil {
+			return "", err
+		}
+	}
+	return f.Incus.EnsureImage(ctx, source, instanceType)
 }
 
 // adopt completes the image from the server's copy.

@@ -27,7 +27,7 @@ func DownloadedFor(a inventory.App) map[string]bool {
 // GetAgain downloads an image that was deleted after Get had returned it. Until its first instance exists, other Apps take it for unused.
 func (f Finder) GetAgain(ctx context.Context, i Image, instanceType string) error {
 	f.Log(ctx, "get image "+i.Source.Alias+" again, because it was deleted", nil)
-	fingerprint, err := f.Incus.EnsureImage(ctx, i.Source, instanceType)
+	fingerprint, err := f.pull(ctx, i.Source, instanceType)
 	if err != nil {
 		return fmt.Errorf("its image was deleted from the server, which could not download it again: %w", err)
 	}

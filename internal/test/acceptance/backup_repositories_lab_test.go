@@ -35,9 +35,10 @@ func TestOfficialBackupToADiskThatComesAndGoes(t *testing.T) {
 	place := serverFolder(t)
 	first, second := newDisk(t, place, 200), newDisk(t, place, 60)
 	w := watch(s, place+"/homelab")
-	says(t, w.run.fails(w.config), "the server has no folder")
+	create := "mkdir -p " + place + "/homelab"
+	says(t, w.run.fails(w.config), "Change refused", "the server has no folder", create)
 	first.plug()
-	mustShell(t, "mkdir "+place+"/homelab")
+	mustShell(t, create)
 	w.run.apply(w.config)
 	s.inside("shop-web", "echo row >/cache/rows")
 	w.succeeds()
