@@ -11,14 +11,14 @@ export CGO_ENABLED ?= 0
 PKG ?= ./...
 RUN ?=
 BENCH ?= .
-# INCUS=7 runs test-lab on Incus 7.0, even if this machine has another release.
+# INCUS=7 runs test-lab on Incus 7.0, even if this machine has another release. INCUS=newest takes the newest that Debian has, also for test.
 INCUS ?=
 DEBIAN ?= 13
 IMAGES ?= public
 # The provider and the engine keep their tests on a real Incus in other packages.
 lab_packages := $(PKG) $(if $(filter ./internal/provider ./internal/provider/ ./internal/provider/...,$(PKG)),./internal/test/acceptance)
 lab_packages += $(if $(filter ./internal/rollout ./internal/rollout/,$(PKG)),./internal/rollout/labtest)
-on_incus7 := $(if $(filter 7,$(INCUS)),tools/incus7)
+on_incus7 := $(if $(filter 7 newest,$(INCUS)),tools/incus7)
 suite := RUN='$(RUN)' tools/suite
 
 .PHONY: help

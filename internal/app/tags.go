@@ -184,5 +184,8 @@ func Uses(config map[string]string) map[string]string {
 // KeyImageConfig has what the registry has said about the image of an instance, packed. Incus keeps only a part of that.
 const KeyImageConfig = TagPrefix + "image-config"
 
+// KeyImageVariables lists the environment.* keys that correct the server's copy of the image, with spaces between them.
+const KeyImageVariables = TagPrefix + "image-variables"
+
 // KeyRenaming is on each volume of a workload while that gets another name. It has both names, and the new name of the volume.
 const KeyRenaming = TagPrefix + "renaming"

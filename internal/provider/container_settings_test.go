@@ -1,9 +1,11 @@
 package provider_test
 
 import (
+	"net/http"
 	"strings"
 	"testing"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 )
@@ -125,15 +127,31 @@ func TestLoginWithSpecialCharactersIsExplained(t *testing.T) {
 	}
 }
 
-func TestImageThatOlderIncusMayHaveReusedIsAWarning(t *testing.T) {
+func TestImageThatIncusHasReusedRunsWithItsOwnSettings(t *testing.T) {
 	t.Parallel()
-	for warned, server := range map[bool]incustest.Option{true: incustest.WithOldContainers("7.0.1"), false: currentIncus} {
+	for warned, server := range map[bool]incustest.Option{true: incustest.WithOldContainers("7.3"), false: currentIncus} {
 		w := newContainerWorld(t, func(s *incustest.Server) { server(s); incustest.WithExtensions("storage_volume_full")(s) })
-		w.incus.AddRemoteTag(workRegistry, "web:1", "web:3")
+		own := app.ImageConfig{Command: []string{"/new"}, User: "7:8", WorkingDir: "/srv", Env: map[string]string{"A": "new", "B": "new"}}
+		w.incus.AddRemoteTag(workRegistry, "web:1", "web:3", own)
 		r := w.app()
 		r.mustApply(containerApp())
-		said := texts(r.apply(containerApp(values{"image": "work:web:3"})))
-		if strings.Contains(said, `for "web:3", because both have the same files`) != warned || strings.Contains(said, "ERROR") {
+		config := containerApp(values{"image": "work:web:3", "environment": values{"B": "mine"}})
+		r.mustApply(config)
+		r.mustBeSettled(config)
+		i, _ := w.incus.Instance("web-g1")
+		for key, want := range map[string]string{"environment.A": "new", "environment.B": "mine", "oci.entrypoint": "/new", "oci.uid": "7", "oci.cwd": "/srv"} {
+			if got := strings.Trim(i.Config[key], "'"); got != want {
+				t.Errorf("%s is %q, want %q", key, got, want)
+			}
+		}
+		if said := texts(r.plan(containerApp()).diagnostics); strings.Contains(said, "environment.A") {
+			t.Errorf("the plan takes the image's variable for a manual change: %s", said)
+		}
+
+		w.incus.Registry().Fail(http.StatusForbidden)
+		w.incus.AddRemoteTag(workRegistry, "web:1", "web:4", own)
+		said := texts(r.apply(containerApp(values{"image": "work:web:4"})))
+		if strings.Contains(said, `for "web:4", because both have the same files`) != warned || strings.Contains(said, "ERROR") {
 			t.Errorf("want a warning: %t, got %s", warned, said)
 		}
 	}

@@ -25,6 +25,12 @@ func TestPlanSaysWhereToGetANewerIncus(t *testing.T) {
 		s.testResource = newWorld(t, incustest.WithSystem(c.system, c.version)).stack() // Incus 6.0
 		says(t, s.plan(s.config).diagnostics, "Change refused", "requires Incus 6.3 or later", c.advice)
 	}
+
+	monthly := func(s *incustest.Server) {
+		incustest.WithSystem("Debian GNU/Linux", "13")(s)
+		incustest.WithOldContainers("7.3")(s)
+	}
+	warns(t, newContainerWorld(t, monthly, "ci", "p@ss").app().plan(containerApp()).diagnostics, "Login may fail", "upgrade Incus to 7.5.1", "zabbly")
 }
 
 func TestOnlyTheFirstPlanWarnsOfADirPool(t *testing.T) {

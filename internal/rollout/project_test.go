@@ -126,8 +126,8 @@ func TestPlanNamesTheImageServersOfTheProject(t *testing.T) {
 		s.Server.ConfigureProject("default", map[string]string{"restricted": "true", "restricted.images.servers": "good.example"})
 		s.Server.SetVersion("7.0.1")
 		s.expectFinding("1.0.0", "Project may refuse the image", "restricted.images.servers")
-		s.Server.SetVersion("7.0.2")
-		s.Incus = s.Server.Client(t) // a client remembers the version
+		incustest.WithExtensions(incus.RecommendedExtension)(s.Server)
+		s.Incus = s.Server.Client(t) // a client remembers the extensions
 		if found := s.findings("1.0.0"); found != "" {
 			t.Errorf("the plan reports %s", found)
 		}

@@ -1,6 +1,7 @@
 package incustest
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"maps"
 	"net/http"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
@@ -16,6 +18,7 @@ import (
 // WithOldContainers removes them.
 var containerExtensions = []string{
 	"instance_oci_entrypoint", "disk_attached", "container_disk_tmpfs", "oci_network_config", "network_allocations_network", "network_allocations_project",
+	incus.RecommendedExtension,
 }
 
 // WithOldContainers makes the server run container images as Incus did before 7.0.2. It copies an image's variables to the instance,
@@ -24,7 +27,7 @@ func WithOldContainers(version string, missing ...string) Option {
 	return func(s *Server) {
 		s.version = version
 		s.oldContainers = true
-		s.missing = append(missing, "network_allocations_project")
+		s.missing = append(missing, "network_allocations_project", incus.RecommendedExtension)
 		s.extensions = append(s.extensions, "instance_oci")
 	}
 }
@@ -148,13 +151,13 @@ func (s *Server) mountsOf(i *instance) (table string, points []string) {
 	return mounts(devices, s.OnMount(shown))
 }
 
-// AddRemoteTag adds an image that differs from another one only in a label. Both have the same fingerprint, as in Incus 7.0.1.
-func (s *Server) AddRemoteTag(server, alias, second string) {
+// AddRemoteTag adds an image with the layers of another one. Both get the hash of these layers as their fingerprint, as in Incus 7.5.1.
+func (s *Server) AddRemoteTag(server, alias, second string, config app.ImageConfig) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	image := s.remotes[remoteKey{server, "oci", alias}]
-	config := *image.config
-	config.Labels = map[string]string{"tag": second}
+	config.Layers = image.config.Layers
+	image.fingerprint = fmt.Sprintf("%x", sha256.Sum256([]byte(strings.Join(config.Layers, ""))))
 	repository, _, _ := strings.Cut(second, ":")
 	digest := s.registry.Add(server, second, config)
 	s.remotes[remoteKey{server, "oci", second}], s.remotes[remoteKey{server, "oci", repository + "@" + digest}] = image, image

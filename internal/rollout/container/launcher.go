@@ -72,6 +72,7 @@ func (s *Setup) settings(spec renderer.Spec) launcher.Settings {
 	l.Shares = withoutOptions(l.Shares)
 	l.AwaitsAddress = !s.Site.Server.HasExtension(keepsArguments) && s.networks.gateway != ""
 	s.derive(spec, &l)
+	s.correctVariables(spec, &l)
 	l.Stdin = l.Stdin || (!s.App.IsService() && len(l.Command) == 1 && slices.Contains(shells, path.Base(l.Command[0])))
 	for name, value := range variables(spec) {
 		if !incusPasses(value) {
@@ -131,25 +132,27 @@ func (s *Setup) derive(spec renderer.Spec, l *launcher.Settings) {
 	if s.Image.Config != nil {
 		ofImage = s.Image.Config.Env
 	}
-	isSet := func(name string) bool {
-		_, given := variables(spec)[name]
-		return given || fromProfiles(s.Site, "environment."+name) != ""
-	}
 
 	for name, value := range ofImage {
-		if value == "" && s.Image.Config != nil && !isSet(name) && !slices.Contains(l.Unset, name) {
+		if value == "" && s.Image.Config != nil && !s.setsVariable(spec, name) && !slices.Contains(l.Unset, name) {
 			l.Variables[name] = ""
 		}
 	}
 	for _, name := range []string{"HOSTNAME", "TERM", "HOME"} {
 		switch {
-		case isSet(name):
+		case s.setsVariable(spec, name):
 		case ofImage[name] != "":
 			l.Variables[name] = ofImage[name]
 		case name != "HOME" || s.App.IsService() || spec.Container.NamesUser():
 			l.Derived = append(l.Derived, name)
 		}
 	}
+}
+
+// setsVariable reports whether the user has given a variable a value.
+func (s *Setup) setsVariable(spec renderer.Spec, name string) bool {
+	_, given := variables(spec)[name]
+	return given || fromProfiles(s.Site, "environment."+name) != ""
 }
 
 // unusualPath returns the container's PATH if the server's programs are not in it. LXC 6.0 runs its hooks, such as that of lxcfs, on the server

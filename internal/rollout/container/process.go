@@ -22,7 +22,8 @@ type process struct {
 	dir       string
 	variables map[string]string
 	user      launcher.Account
-	complete  bool // it is from the server
+	complete  bool     // it is from the server
+	outdated  []string // the variables that are wrong in the server's copy of a reused image
 }
 
 // readProcess reads the server's copy of the image, in which Incus has looked up the user. If that fails, it also returns what the registry says.

@@ -82,6 +82,11 @@ func Prepare(ctx context.Context, server Incus, instances *instance.Client, q In
 	if err != nil {
 		instances.Log(ctx, "could not read the configuration of the image from the server", map[string]any{"error": err.Error()})
 	}
+	if q.Image.Reused {
+		if err := s.correctProcess(ctx, instances); err != nil {
+			return nil, err
+		}
+	}
 	for _, spec := range s.specs {
 		if err := s.check(spec); err != nil {
 			return nil, fmt.Errorf("%w: %w", inventory.ErrRefused, err)
@@ -104,6 +109,9 @@ func (s *Setup) Configure(spec renderer.Spec, config map[string]string, devices 
 	}
 	for key, value := range own.Config() {
 		config[key] = cmp.Or(spec.Config[key], value)
+	}
+	if s.Image.Reused {
+		s.correctKeys(spec, config)
 	}
 	for name, value := range spec.Hidden {
 		if incusPasses(value) {

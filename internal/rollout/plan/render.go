@@ -203,7 +203,7 @@ func added(i *inventory.Instance, want Rendered) []string {
 		if (prefix == "environment" && i.HasImageVariables()) || (key == renderer.HomeKey && want.Spec.Container.NamesUser()) {
 			continue
 		}
-		if key == launcher.Key || want.Spec.SetsForService(key) {
+		if key == launcher.Key || want.Spec.SetsForService(key) || slices.Contains(strings.Fields(i.Config[app.KeyImageVariables]), key) {
 			continue
 		}
 		if _, identity := want.identity[key]; !identity && !slices.Contains([]string{"user", "limits", "volatile", "image", "oci"}, prefix) {

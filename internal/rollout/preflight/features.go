@@ -95,7 +95,7 @@ var features = []feature{
 		},
 	},
 	{
-		extension: incus.RecommendedExtension, since: incus.Recommended, notice: "Login may fail",
+		extension: incus.RecommendedExtension, since: "7.0.2 (or 7.5.1)", notice: "Login may fail",
 		instead: "use an access token with only letters, digits and the characters -_.~$&+,;= in `image_remotes`",
 		use: func(u usage) string {
 			return when(incus.LoginNeedsEncoding(u.login.Username, u.login.Password),
@@ -120,7 +120,8 @@ func missingFeatures(server *incus.Server, u usage) []inventory.Problem {
 		}
 		if use := f.use(u); use != "" {
 			all = append(all, inventory.Problem{Notice: f.notice, Err: fmt.Errorf("%s requires Incus %s or later, and this server has %s: "+
-				"upgrade Incus to %s, or %s.\n%s", use, f.since, server.Environment.ServerVersion, incus.Recommended, f.instead, server.WhereToUpgrade())})
+				"upgrade Incus to %s, or %s.\n%s", use, f.since, server.Environment.ServerVersion, server.Recommended(), f.instead,
+				server.WhereToUpgrade())})
 		}
 	}
 	return all

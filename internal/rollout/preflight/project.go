@@ -90,7 +90,7 @@ func (c *projectCheck) instances(newcomers []newcomer) {
 		}
 		c.add(notice, c.rules.CheckImageServer(remote.Server))
 	}
-	c.add(imageNotice, c.rules.CheckDownloadedImages(c.Site.Version))
+	c.add(imageNotice, c.rules.CheckDownloadedImages(c.Site.Server))
 	for _, n := range newcomers {
 		c.add("", c.rules.CheckInstance(n.Instance)...)
 		c.add("", c.rules.CheckDeclared(n.Instance)...)

@@ -176,7 +176,7 @@ func (s *server) checkNAT(ctx context.Context, info *incus.Server, devices map[s
 	case !info.HasExtension(dynamicExtension):
 		return refuse("Incus %s does NAT only for an instance with a static address. Upgrade Incus to %s, give the device %s a static %s, "+
 			"or use the argument endpoint with an address of the server.\n%s",
-			info.Environment.ServerVersion, incus.Recommended, good, key, info.WhereToUpgrade())
+			info.Environment.ServerVersion, info.Recommended(), good, key, info.WhereToUpgrade())
 	}
 	return nil
 }

@@ -82,7 +82,7 @@ func Unsupported(server *incus.Server, remotes map[string]plan.ImageRemote, a re
 	if !server.HasExtension("instance_oci") {
 		all = append(all, inventory.Problem{Err: fmt.Errorf("image %q is a container image, which requires Incus 6.3 or later, and this server has %s: "+
 			"upgrade Incus to %s, or use a system image such as \"images:debian/13/cloud\".\n%s",
-			a.Image, server.Environment.ServerVersion, incus.Recommended, server.WhereToUpgrade())})
+			a.Image, server.Environment.ServerVersion, server.Recommended(), server.WhereToUpgrade())})
 	}
 	if a.Floating != nil {
 		all = append(all, inventory.Problem{Err: fmt.Errorf("%w: endpoint.vrrp requires a second service in each instance, which container images "+

@@ -65,8 +65,8 @@ func (s *search) advice(err error) string {
 	case errors.Is(err, incus.ErrImageAccess):
 		advice := fmt.Sprintf("%s denies access. Check the name in `image`. If the image is private, "+
 			"set a valid `username` and `password` for %q in `image_remotes` of the provider.", server, remote)
-		if incus.LoginNeedsEncoding(s.named.Username, s.named.Password) {
-			advice += fmt.Sprintf(" This login has characters such as @ / : # %% !, which work only since Incus %s.", incus.Recommended)
+		if incus.LoginNeedsEncoding(s.named.Username, s.named.Password) && !s.server.HasExtension(incus.RecommendedExtension) {
+			advice += fmt.Sprintf(" This login has characters such as @ / : # %% !, which work only since Incus %s.", s.server.Recommended())
 		}
 		return advice + s.remoteHint()
 	case errors.Is(err, incus.ErrImageServer):

@@ -72,6 +72,8 @@ type Image struct {
 	// Config is what the registry says about exactly this image. It is nil for a system image, for a container image that was not
 	// downloaded from a registry, and if the registry can't be read.
 	Config *app.ImageConfig
+	// Reused is set if the server's copy has the settings of another build with the same files. Config has the right ones.
+	Reused bool
 	// Digest identifies the image in its registry; empty if unknown.
 	Digest string
 	// Source is where the server downloads the image. Its Protocol is empty for a local image.
@@ -176,7 +178,6 @@ func (s *search) find(ctx context.Context) (*incus.Image, error) {
 		}
 		return nil, s.explain(fmt.Errorf("%w: it is for %s, not %s", incus.ErrArchitecture, found.Architecture, strings.Join(s.Architectures, " or ")))
 	}
-	s.checkReuse(found)
 	return found, nil
 }
 
@@ -230,6 +231,7 @@ func (s *search) adopt(ctx context.Context, found *incus.Image) {
 	s.image.Container = found.Properties["type"] == "oci"
 	s.readRegistry(ctx)
 	s.matchFingerprint()
+	s.checkReuse(found)
 	if s.Fingerprint != "" && s.image.Digest != "" && s.ref.Digest == "" && s.named.Alias != "" { // for GetAgain, because the tag may have moved
 		s.image.Source.Alias = s.repository() + "@" + s.image.Digest
 	}
@@ -252,20 +254,28 @@ func (s *search) refusal(ctx context.Context) *Error {
 	return nil
 }
 
-// checkReuse warns if the server may have taken the image for another one.
+// checkReuse notices that the server has taken the image for another one. Without the registry, it can only warn.
 func (s *search) checkReuse(found *incus.Image) {
 	first := found.Properties["id"]
-	same := first == "" || first == s.named.Alias || (s.image.Digest != "" && strings.HasSuffix(first, "@"+s.image.Digest))
-	if s.named.Protocol != "oci" || same || !identifiesByLayers(s.server) {
+	if s.image.Digest != "" && strings.HasSuffix(first, "@"+s.image.Digest) {
 		return
 	}
-	s.reused = fmt.Errorf("the server's Incus %s uses the image that it downloaded as %q for %q, because both have the same files. "+
-		"If they differ in their command or variables, the instances get the old ones. In that case, upgrade Incus to %s and replace the instances",
-		s.server.Environment.ServerVersion, first, s.named.Alias, incus.Recommended)
+	if config := s.image.Config; config != nil {
+		s.image.Reused = found.Fingerprint == fingerprintOf("", config.Layers)
+		return
+	}
+
+	hasOtherName := first != "" && first != s.named.Alias
+	isNew := s.named.Protocol == "oci" && s.Fingerprint == ""
+	if isNew && hasOtherName && identifiesByLayers(s.server) {
+		s.reused = fmt.Errorf("the server's Incus %s uses the image that it downloaded as %q for %q, because both have the same files. "+
+			"If they differ in their command or variables, the instances get the old ones. In that case, apply with -replace "+
+			"when the provider can read the registry", s.server.Environment.ServerVersion, first, s.named.Alias)
+	}
 }
 
-// identifiesByLayers reports whether the server may give the same fingerprint to container images that differ only in their configuration,
-// as Incus 6.19 to 7.0.1, and 7.1 to 7.3, do.
+// identifiesByLayers reports whether the server may give the same fingerprint to container images that differ only in their configuration.
+// Incus 6.19 to 7.5.1 do, except for Debian's 7.0.2-4, whose patches also add the second extension.
 func identifiesByLayers(server *incus.Server) bool {
-	return server.HasExtension("storage_volume_full") && !server.HasExtension(incus.RecommendedExtension) // the former came with 6.19
+	return server.HasExtension("storage_volume_full") && !server.HasExtension("network_allocations_project")
 }

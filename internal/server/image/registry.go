@@ -72,7 +72,7 @@ func (s *search) matchFingerprint() {
 }
 
 // HasFingerprint reports whether any release of Incus computes this fingerprint for the image. Before 6.19, it is the digest. Then it is a
-// hash of the digests of the layers, and since 7.0.2 of the image's digest too.
+// hash of the digests of the layers, and in Debian's 7.0.2-4 of the image's digest too.
 func HasFingerprint(config *app.ImageConfig, fingerprint string) bool {
 	return "sha256:"+fingerprint == config.Digest || fingerprint == fingerprintOf("", config.Layers) ||
 		fingerprint == fingerprintOf(config.Digest, config.Layers)

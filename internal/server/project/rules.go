@@ -99,12 +99,12 @@ func (r Rules) CheckImageServer(server string) error {
 
 // CheckDownloadedImages returns an error if a release of Incus may refuse to create instances from an image that it already has. Incus 7.0.1
 // and 7.3 compare the empty server name of such an image with the allowed servers. Incus 7.0.2 doesn't.
-func (r Rules) CheckDownloadedImages(release string) error {
-	if r.lists(imageServersKey, "") || (strings.HasPrefix(release, "7.0.") && release != "7.0.0" && release != "7.0.1") {
+func (r Rules) CheckDownloadedImages(server *incus.Server) error {
+	if r.lists(imageServersKey, "") || server.HasExtension(incus.RecommendedExtension) {
 		return nil
 	}
 	return fmt.Errorf("project %q has %s, so Incus %s may refuse to create instances from images that it has already downloaded. "+
-		"If it does, unset the key or use Incus 7.0.2", r.Name, imageServersKey, release)
+		"If it does, unset the key or upgrade Incus to %s", r.Name, imageServersKey, server.Environment.ServerVersion, server.Recommended())
 }
 
 // CheckTargeting returns an error if only administrators may choose the node of an instance.

@@ -4,6 +4,7 @@ package image
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -34,9 +35,15 @@ var unneeded = regexp.MustCompile(`^(perl|perl-base|libperl.*|perl-modules.*|lib
 	`init-system-helpers|dpkg|tar|ucf|sensible-utils|lsb-base|sysvinit-utils|libdb5.*|libsemanage.*|base-passwd|libpam.*|libaudit.*|` +
 	`gcc-.*-base|libsystemd-shared|systemd.*|iproute2|libbpf.*|libelf.*)$`)
 
-// newAptRoot creates an aptRoot for a Debian suite in the given directory. It downloads the suite's package index if the
+// newAptRoot creates an aptRoot for the suite of a recipe in the cache. It downloads the suite's package index if the
 // last download is more than an hour old.
-func newAptRoot(ctx context.Context, directory, suite string) (aptRoot, error) {
+func newAptRoot(ctx context.Context, cache string, recipe Recipe) (aptRoot, error) {
+	suite := recipe.Suite
+	directory := filepath.Join(cache, "apt-"+suite)
+	if recipe.Experimental != "" {
+		directory += "-" + recipe.Name
+	}
+
 	root := aptRoot{directory: directory, suite: suite}
 	targets, err := machineTargets(ctx)
 	if err != nil {
@@ -63,6 +70,9 @@ func newAptRoot(ctx context.Context, directory, suite string) (aptRoot, error) {
 	if err := os.WriteFile(root.configuration(), []byte(aptConfiguration), 0o644); err != nil {
 		return root, err
 	}
+	if err := root.addExperimental(targets, recipe.Experimental); err != nil {
+		return root, err
+	}
 	stamp := filepath.Join(directory, "updated")
 	if info, err := os.Stat(stamp); err == nil && time.Since(info.ModTime()) < time.Hour {
 		return root, nil
@@ -71,6 +81,22 @@ func newAptRoot(ctx context.Context, directory, suite string) (aptRoot, error) {
 		return root, err
 	}
 	return root, os.WriteFile(stamp, nil, 0o644)
+}
+
+// addExperimental gives the packages of a pattern the same priority in all suites, so that their newest version wins.
+func (a aptRoot) addExperimental(targets, pattern string) error {
+	if pattern == "" {
+		return nil
+	}
+	sources, err := aptSources(targets, "experimental")
+	if err != nil {
+		return err
+	}
+
+	pin := fmt.Sprintf("Package: %s\nPin: version *\nPin-Priority: 995\n", pattern)
+	return errors.Join(
+		os.WriteFile(filepath.Join(a.directory, "etc/apt/sources.list.d/experimental.sources"), []byte(sources), 0o644),
+		os.WriteFile(filepath.Join(a.directory, "etc/apt/preferences.d/experimental"), []byte(pin), 0o644))
 }
 
 // aptSources returns the content of an apt sources file for a suite. For RELEASE-security and RELEASE-backports, which don't

@@ -146,7 +146,7 @@ func (b Builder) build(ctx context.Context, recipe Recipe, directory string) (Im
 		return Image{}, err
 	}
 	if len(recipe.Packages) > 0 && !recipe.CloudInit {
-		apt, err := newAptRoot(ctx, filepath.Join(b.cache(), "apt-"+recipe.Suite), recipe.Suite)
+		apt, err := newAptRoot(ctx, b.cache(), recipe)
 		if err != nil {
 			return Image{}, err
 		}

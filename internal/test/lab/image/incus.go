@@ -2,6 +2,10 @@
 
 package image
 
+import (
+	"time"
+)
+
 // Incus7 returns the recipe for a Debian root file system with Incus 7.0. tools/incus7 runs commands in it. It can't be used
 // as the image of an instance.
 func Incus7() Recipe {
@@ -21,6 +25,15 @@ func Incus7() Recipe {
 		},
 		Directories: []Directory{{Path: "/var/lib/lxcfs", Mode: 0o755}},
 	}
+}
+
+// IncusNewest is Incus7 with the newest Incus of Debian's backports and its experimental suite. It is built again each month.
+func IncusNewest() Recipe {
+	recipe := Incus7()
+	recipe.Name = "incus-newest"
+	recipe.Description += time.Now().Format(" of January 2006")
+	recipe.Experimental = "incus*"
+	return recipe
 }
 
 // labRegistry redirects pulls from public registries to the lab's registry, so that tests can use official image names. The

@@ -27,6 +27,8 @@ type Recipe struct {
 	Application bool              `json:",omitempty"` // adds the test program /usr/local/bin/application
 	Service     string            // shell script that runs the service; restarted when it exits
 	StopSignal  string            // signal that stops the service gracefully
+	// Experimental is a pattern of packages that come from Debian's experimental suite, if they are newer there.
+	Experimental string `json:",omitempty"`
 	// Companion is a shell script that controls a second program. Init calls it with `start`, and again whenever the program
 	// exits. At shutdown, init calls it with `stop` before stopping the service.
 	Companion string `json:",omitempty"`

@@ -33,7 +33,11 @@ func images(ctx context.Context, dir string, names []string) error {
 		return nil
 	}
 	if slices.Equal(names, []string{"incus7"}) {
-		built, err := image.Builder{Log: os.Stderr}.Build(ctx, image.Incus7())
+		recipe := image.Incus7()
+		if os.Getenv("INCUS") == "newest" {
+			recipe = image.IncusNewest()
+		}
+		built, err := image.Builder{Log: os.Stderr}.Build(ctx, recipe)
 		if err == nil {
 			fmt.Println(built.Rootfs)
 		}
