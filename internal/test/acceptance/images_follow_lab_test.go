@@ -17,6 +17,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/registry"
@@ -27,7 +28,9 @@ type movingTag struct {
 	t       *testing.T
 	address string
 	now     atomic.Pointer[registry.Registry]
-	watch   atomic.Pointer[func(*http.Request)] // sees each request first
+	watch   atomic.Pointer[func(*http.Request)]     // sees each request first
+	fault   atomic.Pointer[func(*http.Request) int] // returns the status of an error, or 0
+	created time.Time                               // of the next pushes; zero for the date of the lab's images
 }
 
 func newMovingTag(t *testing.T) *movingTag {
@@ -40,6 +43,12 @@ func newMovingTag(t *testing.T) *movingTag {
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if watch := m.watch.Load(); watch != nil {
 			(*watch)(r)
+		}
+		if fault := m.fault.Load(); fault != nil {
+			if status := (*fault)(r); status != 0 {
+				w.WriteHeader(status)
+				return
+			}
 		}
 		m.now.Load().ServeHTTP(w, r)
 	}))
@@ -65,12 +74,15 @@ func (m *movingTag) push(release string) string {
 	return m.pushLike("vaultwarden/server:"+release, "vaultwarden/server", []string{"latest", release}, map[string]any{"Labels": labels})
 }
 
+func officialRecipe(name string) image.Recipe {
+	recipes := image.Officials()
+	return recipes[slices.IndexFunc(recipes, func(r image.Recipe) bool { return r.Official.Repository+":"+r.Official.Tag == name })]
+}
+
 // pushLike pushes an image of the lab with changes to its configuration, and returns the digest.
 func (m *movingTag) pushLike(base, repository string, tags []string, changes map[string]any) string {
 	m.t.Helper()
-	recipes := image.Officials()
-	n := slices.IndexFunc(recipes, func(r image.Recipe) bool { return r.Official.Repository+":"+r.Official.Tag == base })
-	from, to := image.Builder{}.Directory(recipes[n]), m.t.TempDir()
+	from, to := image.Builder{}.Directory(officialRecipe(base)), m.t.TempDir()
 	read := func(name any) (document map[string]any) {
 		data, err := os.ReadFile(filepath.Join(from, fmt.Sprint(name)))
 		m.must(err)
@@ -89,6 +101,9 @@ func (m *movingTag) pushLike(base, repository string, tags []string, changes map
 	file := read(descriptor["digest"])
 	config, _ := file["config"].(map[string]any)
 	maps.Copy(config, changes)
+	if !m.created.IsZero() {
+		file["created"] = m.created
+	}
 	descriptor["digest"], descriptor["size"] = write(file)
 	digest, _ := write(manifest)
 	m.must(os.Symlink(digest, filepath.Join(to, image.ManifestFile)))
@@ -141,6 +156,9 @@ resource "homelabops_app" "vault" {
 	curl("/rows", "-d", "1")
 
 	good := tag.push("1.35.0")
+	outputHas(t, run.applies(strings.Replace(config, "follow_tag = true", "follow_tag = true\n  min_age = \"3d\"", 1)), "Update waits", "1.35.0")
+	serves("1.34.3", "1")
+	run.write(config)
 	outputHas(t, show("The tag has moved to a good build.", 2, plan...), first, good, `"1.34.3" -> "1.35.0"`)
 	bad := tag.push("1.36.0")
 	show("The tag has moved again, and the saved plan is applied.", 0, "apply", "plan")
