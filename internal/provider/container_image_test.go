@@ -60,7 +60,7 @@ func TestFailedPullSaysWhatToDo(t *testing.T) {
 	for answer, parts := range map[string][]string{
 		"reading manifest 2 in registry.example.net/web: manifest unknown": {"https://registry.example.net has no such image", "tag"},
 		"reading manifest 2 in registry.example.net/web: unauthorized":     {"https://registry.example.net denies access", `password`},
-		"fetching blob: received unexpected HTTP status: 503":              {"has failed 4 times", "Apply again later"},
+		"fetching blob: received unexpected HTTP status: 503":              {"has failed several times", "Apply again later"},
 		"dial tcp 192.0.2.7:443: connect: connection refused":              {"can't connect to https://registry.example.net"},
 		`no image found in image index for architecture "amd64"`:           {"architecture of the server"},
 		`Image "acaf" already exists in a different format`:                {"incus image copy", "--target-project default"},

@@ -35,7 +35,7 @@ func (p Policy) newestOfAge(t Tag, all map[string]Record) (Build, app.Warnings) 
 	if len(young) == 0 || p.OnlyTroubles {
 		return chosen, lost
 	}
-	return chosen, append(lost, p.waitingFor(t, young))
+	return chosen, append(lost, p.waitingFor(t, young)...)
 }
 
 // withItsRelease gives a build the age of the youngest build of its release, so that a server and its worker move together.
@@ -56,19 +56,20 @@ func (t Tag) withItsRelease(s Sighting, all map[string]Record) Sighting {
 	return s
 }
 
-func (p Policy) waitingFor(t Tag, young []Sighting) app.Warning {
+func (p Policy) waitingFor(t Tag, young []Sighting) app.Warnings {
+	const title = "Update waits"
 	until := func(s Sighting) string { return s.Since.Add(p.MinAge).Add(time.Minute - 1).UTC().Format(timeLayout) }
 	next, last := young[0], young[len(young)-1]
 
-	w := app.Warningf("Update waits", "the build %s of %q waits for min_age until %s.", next.Build, t.Image, until(next))
+	all := app.Warnings{app.Warningf(title, "%q: the build %s waits for min_age until %s.", t.Image, next.Build, until(next))}
 	if next.Since.Equal(next.Seen) {
-		w.Text += " The image's date doesn't tell when the tag has moved, so the wait counts from the first apply that has seen this build."
+		all[0].Text += " That counts from the first apply that sees it, because its date may be false."
 	}
 	if len(young) > 1 {
-		w.Text += fmt.Sprintf(" The tag has moved on to %s, which waits until %s.", last.Build, until(last))
+		all[0].Text += fmt.Sprintf(" The tag has moved on to %s, which waits until %s.", last.Build, until(last))
 	}
 	if last.Seen.Equal(t.Checked) {
-		w.Text += " Apply this plan even if it has no changes, so that the state remembers the build."
+		all.Addf(title, "Apply this plan even if it has no changes, so that the state remembers what waits.")
 	}
-	return w
+	return all
 }

@@ -61,7 +61,7 @@ func (s *search) advice(err error) string {
 		return fmt.Sprintf("%s denies access to the Incus server. Remove send_login = false from %q in `image_remotes`, or log in on each node: %s",
 			server, remote, app.Manual+"guides/images.md#log-in-on-the-server")
 	case errors.Is(err, incus.ErrImageBusy):
-		return fmt.Sprintf("The download from %s has failed %d times. Apply again later.", server, len(pullPauses)+1)
+		return fmt.Sprintf("The download from %s has failed several times. Apply again later.", server)
 	case errors.Is(err, incus.ErrImageAccess):
 		advice := fmt.Sprintf("%s denies access. Check the name in `image`. If the image is private, "+
 			"set a valid `username` and `password` for %q in `image_remotes` of the provider.", server, remote)

@@ -193,7 +193,7 @@ func (s *search) download(ctx context.Context) (string, error) {
 			}
 		}
 		fingerprint, err := s.pull(ctx, s.image.Source, s.instanceType())
-		alsoForTag := slices.ContainsFunc(ofAllBuilds, func(kind error) bool { return errors.Is(err, kind) })
+		alsoForTag := errors.Is(err, incus.ErrImageServer) || errors.Is(err, incus.ErrImageHidden) || errors.Is(err, incus.ErrImageLimit)
 		if err == nil || s.Digest != "" || ctx.Err() != nil || alsoForTag {
 			return fingerprint, err
 		}
@@ -202,9 +202,6 @@ func (s *search) download(ctx context.Context) (string, error) {
 	}
 	return s.pull(ctx, s.image.Source, s.instanceType())
 }
-
-// ofAllBuilds are the failures of a download that don't depend on the digest.
-var ofAllBuilds = []error{incus.ErrImageServer, incus.ErrImageBusy, incus.ErrImageHidden, incus.ErrImageLimit}
 
 // pullPauses are the waits between the attempts of a download. Incus 7.0.2 gives up at the first error of a registry.
 var pullPauses = []time.Duration{2 * time.Second, 10 * time.Second, 30 * time.Second}

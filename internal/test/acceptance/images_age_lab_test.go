@@ -73,7 +73,6 @@ func TestOfficialFollowedBuildsWait(t *testing.T) {
 	tags.release(second)
 	waiting := run.applies(shop("72h"))
 	seen := time.Now()
-	t.Log(waiting)
 	outputHas(t, waiting, "No changes", "Update waits", second, "waits for min_age until", "counts from the first apply")
 	run.w.Env = []string{"HOMELABOPS_CHECK_HEALTH=true"}
 	if nightly := run.planned(); strings.Contains(nightly, "Update waits") {
@@ -117,9 +116,9 @@ func TestOfficialFollowedBuildsWait(t *testing.T) {
 	outputHas(t, run.applies(shop("0s")), "Followed image has no version")
 	serves("nightly")
 	out, err := run.w.Run(t.Context(), "show", "-no-color")
-	points := regexp.MustCompile(`(?s)restore_point_details += {.*?}`).FindString(run.expect(0, out, err))
-	if !strings.Contains(points, second) || strings.Contains(points, major) {
-		t.Errorf("want a restore point of %s, and none of %s:\n%s", second, major, out.Text)
+	point := regexp.MustCompile(`before an update: .*`).FindString(run.expect(0, out, err))
+	if !strings.Contains(point, second) || strings.Contains(point, major) {
+		t.Errorf("want %s in the restore point, and not %s:\n%s", second, major, out.Text)
 	}
 	run.destroy()
 }
