@@ -9,16 +9,16 @@ import (
 // RecommendedExtension is the newest API extension of Incus 7.0.2, which 7.5.1 has too. It stands for their fixes that have no extension.
 const RecommendedExtension = "internal_debug_pprof"
 
-// Recommended returns a release on which all features work, and to which the server can be upgraded.
+// Recommended returns the tested release to which the server can be upgraded.
 func (s *Server) Recommended() string {
-	if s.isPastLTS() {
+	if s.IsPastLTS() {
 		return "7.5.1"
 	}
 	return "7.0.2"
 }
 
-// isPastLTS reports whether the server has a monthly release after 7.0, from which there is no way back.
-func (s *Server) isPastLTS() bool {
+// IsPastLTS reports whether the server has a monthly release after 7.0, from which there is no way back.
+func (s *Server) IsPastLTS() bool {
 	var major, minor int
 	_, _ = fmt.Sscanf(s.Environment.ServerVersion, "%d.%d", &major, &minor) // they stay 0
 	return major > 7 || (major == 7 && minor > 0)
@@ -28,7 +28,7 @@ func (s *Server) isPastLTS() bool {
 func (s *Server) WhereToUpgrade() string {
 	system := s.Environment.OSName
 	switch debian := strings.HasPrefix(system, "Debian"); {
-	case debian && s.Environment.OSVersion == "13" && !s.isPastLTS():
+	case debian && s.Environment.OSVersion == "13" && !s.IsPastLTS():
 		return "Debian 13 has a newer Incus in its backports. Run as root on the server:\n" +
 			"  echo 'deb YOUR_DEBIAN_MIRROR trixie-backports main' >/etc/apt/sources.list.d/trixie-backports.list\n" +
 			"  apt update && apt install -t trixie-backports incus\n" +

@@ -59,7 +59,7 @@ func (g *group) changes() []restore.PlannedApp {
 }
 
 func nextImage(r *run) restore.Next {
-	return restore.Next{Version: r.image.Version, Image: r.want.App.Image, Fingerprint: r.image.Fingerprint}
+	return restore.Next{Version: r.image.Version, Image: r.want.App.Image, Fingerprint: r.image.Fingerprint, Digest: r.image.Digest}
 }
 
 // planPruning finds the restore points that the rollout makes surplus.

@@ -127,7 +127,11 @@ func TestPlanNamesTheImageServersOfTheProject(t *testing.T) {
 		s.Server.SetVersion("7.0.1")
 		s.expectFinding("1.0.0", "Project may refuse the image", "restricted.images.servers")
 		incustest.WithExtensions(incus.RecommendedExtension)(s.Server)
-		s.Incus = s.Server.Client(t) // a client remembers the extensions
+		s.Server.SetVersion("7.5.1")
+		s.Incus = s.Server.Client(t) // a client remembers the version
+		s.expectFinding("1.0.0", "Project may refuse the image", "Incus 7.5.1")
+		s.Server.SetVersion("7.0.2")
+		s.Incus = s.Server.Client(t)
 		if found := s.findings("1.0.0"); found != "" {
 			t.Errorf("the plan reports %s", found)
 		}

@@ -77,7 +77,7 @@ func takePoint(r *run, ctx context.Context) (err error) {
 		step("stop upstream App "+a.Name, func(ctx context.Context) error { return points.Stop(ctx, a) })
 	}
 	for _, n := range g.newcomers() {
-		if n.rep.Action == plan.Replace && n.rep.Current.Tags.Image != n.run.image.Fingerprint {
+		if n.rep.Action == plan.Replace && nextImage(n.run).DiffersFrom(n.rep.Current) {
 			g.Point.Leaves(n.run.name, nextImage(n.run))
 		}
 	}

@@ -98,13 +98,19 @@ func (r Rules) CheckImageServer(server string) error {
 }
 
 // CheckDownloadedImages returns an error if a release of Incus may refuse to create instances from an image that it already has. Incus 7.0.1
-// and 7.3 compare the empty server name of such an image with the allowed servers. Incus 7.0.2 doesn't.
+// and 7.3 to 7.5.1 compare the empty server name of such an image with the allowed servers. Incus 7.0.2 doesn't, but no extension tells that.
 func (r Rules) CheckDownloadedImages(server *incus.Server) error {
-	if r.lists(imageServersKey, "") || server.HasExtension(incus.RecommendedExtension) {
+	isFixed := server.HasExtension(incus.RecommendedExtension) && !server.IsPastLTS()
+	if r.lists(imageServersKey, "") || isFixed {
 		return nil
 	}
-	return fmt.Errorf("project %q has %s, so Incus %s may refuse to create instances from images that it has already downloaded. "+
-		"If it does, unset the key or upgrade Incus to %s", r.Name, imageServersKey, server.Environment.ServerVersion, server.Recommended())
+
+	advice := "unset the key"
+	if !server.IsPastLTS() {
+		advice += " or use Incus " + server.Recommended()
+	}
+	return fmt.Errorf("project %q has %s, so Incus %s may refuse to create instances from images that it has already downloaded. If it does, %s",
+		r.Name, imageServersKey, server.Environment.ServerVersion, advice)
 }
 
 // CheckTargeting returns an error if only administrators may choose the node of an instance.

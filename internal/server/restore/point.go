@@ -63,6 +63,13 @@ type Next struct {
 	Version     string `json:"version,omitempty"`
 	Image       string `json:"image,omitempty"`
 	Fingerprint string `json:"fingerprint,omitempty"`
+	Digest      string `json:"-"`
+}
+
+// DiffersFrom reports whether an instance has another build. Incus 7.5.1 gives one fingerprint to all builds with the same files.
+func (n Next) DiffersFrom(i *inventory.Instance) bool {
+	hasDigests := n.Digest != "" && i.Tags.Digest != ""
+	return n.Fingerprint != i.Tags.Image || (hasDigests && n.Digest != i.Tags.Digest)
 }
 
 // Volume is a custom volume.

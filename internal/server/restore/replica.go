@@ -32,7 +32,7 @@ func atRisk(name string, set *volume.Set) []Volume {
 func (c PlannedApp) Before(old *inventory.Instance, set *volume.Set, next Next) Point {
 	name := old.Tags.App
 	p := Point{Name: nameBefore(old), Owner: name, Reason: SameImage, Run: c.Volumes.Run, Apps: []App{c.appOf(old)}, Volumes: atRisk(name, set)}
-	if next.Fingerprint != old.Tags.Image {
+	if next.DiffersFrom(old) {
 		p.Leaves(name, next)
 	}
 	return p

@@ -66,6 +66,10 @@ resource "homelabops_app" "notes" {
 		t.Errorf("the plan's refusal is wrong: Incus answers a download with %s %v", out, err)
 	}
 	project("restricted.images.servers=docker.io")
+	if os.Getenv("INCUS") == "newest" {
+		says(t, run.planned(), "Project may refuse the image", "unset the key.")
+		project("restricted.images.servers=")
+	}
 	run.apply(config(1, ""))
 	kept := s.incus("storage", "volume", "snapshot", "list", s.Pool(), "notes-0-data", "--format", "json")
 	if !strings.Contains(kept, "notes-g0") || strings.Contains(kept, `"expires_at":"2`) {
