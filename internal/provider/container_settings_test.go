@@ -149,6 +149,11 @@ func TestImageThatIncusHasReusedRunsWithItsOwnSettings(t *testing.T) {
 		}
 
 		w.incus.Registry().Fail(http.StatusForbidden)
+		r.configure(values{"image_remotes": values{"work": values{"server": workRegistry, "protocol": "oci"}}})
+		r.mustApply(with(config, "environment", values{"B": "other"}))
+		if i, _ := w.incus.Instance("web-g2"); i.Config["environment.A"] != "new" {
+			t.Errorf("without the registry, the next instance has %v", i.Config)
+		}
 		w.incus.AddRemoteTag(workRegistry, "web:1", "web:4", own)
 		said := texts(r.apply(containerApp(values{"image": "work:web:4"})))
 		if strings.Contains(said, `for "web:4", because both have the same files`) != warned || strings.Contains(said, "ERROR") {

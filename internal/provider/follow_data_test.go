@@ -200,6 +200,7 @@ func TestFollowedBuildWaitsForMinAge(t *testing.T) {
 		f.config["min_age"] = "3d"
 		says(t, f.validate(with(f.config, "min_age", "3 days")), "Invalid duration", `"3d"`)
 		says(t, f.validate(with(f.config, follows, nil)), "Argument has no effect", follows+" = true")
+		warns(t, f.validate(with(f.config, follows, false)), "Argument has no effect", "min_age")
 		f.update()
 		f.expect(digest, first)
 

@@ -61,10 +61,14 @@ func (b Backup) checkedSites(ctx context.Context, isNew bool) ([]site, error) {
 }
 
 // checkFolder refuses a new repository whose folder is missing. Its disk may not be mounted, so a new folder could be on the disk of the data.
-func (b Backup) checkFolder(ctx context.Context, s site, want plan.Request) error {
+func (b Backup) checkFolder(ctx context.Context, s site) error {
 	folder := b.Settings.Folder()
 	if folder == "" || s.hasUsed(b.Settings.Repository) {
 		return nil
+	}
+	want, err := b.request(s, backup.Secrets{})
+	if err != nil {
+		return b.failure("start its agent", err)
 	}
 	at, err := b.Engine.PlaceLike(ctx, []plan.Request{want})
 	if err != nil {

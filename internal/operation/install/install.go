@@ -156,12 +156,12 @@ func (b Backup) Apply(ctx context.Context, isNew bool) (instances []string, warn
 	}()
 	for _, s := range sites {
 		instances = append(instances, s.settings.Instance)
+		if err := b.checkFolder(ctx, s); err != nil {
+			return nil, warnings, err
+		}
 		want, err := b.prepare(ctx, s)
 		if err != nil {
 			return nil, warnings, b.failure("start its agent "+s.settings.Instance, err)
-		}
-		if err := b.checkFolder(ctx, s, want); err != nil {
-			return nil, warnings, err
 		}
 		result, err := b.Engine.Apply(ctx, want)
 		warnings = append(warnings, slices.DeleteFunc(result.Warnings, func(w app.Warning) bool { return w.OfImage })...)

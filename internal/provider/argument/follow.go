@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/terraform-plugin-framework-validators/stringvalidator"
+	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/path"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
 	"github.com/hashicorp/terraform-plugin-framework/schema/validator"
@@ -57,6 +58,8 @@ func (r *Reader) MinAge(v types.String, name string, follows types.Bool) time.Du
 	}
 	if follows.IsNull() {
 		r.Refuse(path.Root("min_age"), "Argument has no effect", "min_age needs %s = true. Set that, or remove it.", name)
+	} else if follows.Equal(types.BoolValue(false)) {
+		r.Append(diag.NewAttributeWarningDiagnostic(path.Root("min_age"), "Argument has no effect", "min_age needs "+name+" = true."))
 	}
 	return age
 }

@@ -119,6 +119,9 @@ func (r *Resource) withCluster(ctx context.Context, m *model, d *stack.Draft, kn
 
 // refreshTags asks the registries about the tags of the services.
 func (o *opened) refreshTags(ctx context.Context) diag.Diagnostics {
+	policy := follow.Policy{MinAge: argument.ParseInterval(o.state.MinAge.ValueString()), OnlyTroubles: o.Connection.ChecksHealth}
+	now := o.Connection.Reader.Clock.Now()
+
 	var warnings app.Warnings
 	asked, tags := map[string]bool{}, o.known.Tags
 	for _, s := range o.known.Services.Sorted() {
@@ -133,7 +136,7 @@ func (o *opened) refreshTags(ctx context.Context) diag.Diagnostics {
 		if err := tags[s.Image].Refresh(ctx, source, i.Tags.Digest, i.Tags.Image); err != nil {
 			warnings = append(warnings, o.TagNotChecked(s.Image, source, err))
 		}
-		tags[s.Image].Track(ctx, source, argument.ParseInterval(o.state.MinAge.ValueString()), i)
+		tags[s.Image].Track(ctx, source, policy, now, i)
 	}
 	maps.DeleteFunc(tags, func(image string, _ *follow.Record) bool { return !asked[image] })
 	return outcome.Warnings(noun, o.state.Name.ValueString(), warnings)

@@ -69,7 +69,8 @@ func (r *Resource) refreshTag(ctx context.Context, from outcome.Private, to outc
 	if err := record.Refresh(ctx, source, digest, c.ImageFingerprint.ValueString()); err != nil {
 		diags.Append(outcome.Warnings(r.Noun, d.Want.App.Name, app.Warnings{r.TagNotChecked(d.Want.App.Image, source, err)})...)
 	}
-	record.Track(ctx, source, d.tags.MinAge, now.First())
+	d.tags.OnlyTroubles = r.Connection.ChecksHealth
+	record.Track(ctx, source, d.tags, r.Connection.Reader.Clock.Now(), now.First())
 	c.ImageDigest, c.ImageVersion = outcome.Text(record.Present.Digest), outcome.Text(record.Present.Version)
 	return append(diags, rememberTag(ctx, to, record)...)
 }

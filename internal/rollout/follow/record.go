@@ -93,7 +93,10 @@ func (r *Record) Known(digest string) Build {
 }
 
 // Reject records that a digest was rolled back.
-func (r *Record) Reject(digest, retry string) { r.Rejected = &Rejection{r.Known(digest), retry} }
+func (r *Record) Reject(digest, retry string) {
+	r.Rejected = &Rejection{r.Known(digest), retry}
+	r.Pending = r.Pending[max(0, r.indexOf(r.Rejected.Build)):] // an earlier one may have failed too
+}
 
 // Retry forgets the rejection if the argument follow_tag_retry has a new value.
 func (r *Record) Retry(retry string) {

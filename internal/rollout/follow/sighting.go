@@ -19,18 +19,26 @@ type Sighting struct {
 	Gone  bool      `json:"gone,omitempty"` // the registry has deleted it
 }
 
+// longestNight is how long the nightly job may take from its apply to its last plan.
+const longestNight = 6 * time.Hour
+
 // Track follows a Refresh, and records what min_age needs. It does so without that argument too, which the next plan may have.
-func (r *Record) Track(ctx context.Context, s Source, minAge time.Duration, running *inventory.Instance) {
+// All images of a stack need the same now, so that they become old enough together.
+func (r *Record) Track(ctx context.Context, s Source, p Policy, now time.Time, running *inventory.Instance) {
 	if r.Latest.Digest == "" {
 		return
 	}
 
-	now := s.engine.Clock.Now().UTC().Truncate(time.Second)
+	now = now.UTC().Truncate(time.Second)
 	installed := now
 	if running != nil {
 		installed = running.Created
 	}
-	r.sight(now, installed, minAge)
+	before := r.Checked
+	r.sight(now, installed, p.MinAge)
+	if p.OnlyTroubles && now.Sub(before) < longestNight { // a build that has become due since the apply is not overdue
+		r.Checked = before
+	}
 
 	for n := range len(r.Pending) - 1 {
 		s.Name.Reference = r.Pending[n].Digest

@@ -257,6 +257,10 @@ func (s *search) checkReuse(found *incus.Image) {
 	if s.image.Digest != "" && strings.HasSuffix(first, "@"+s.image.Digest) {
 		return
 	}
+	if known := s.recordedConfig(); s.unread != nil && known != nil && found.Fingerprint == fingerprintOf("", known.Layers) {
+		s.image.Config = known
+		s.unread = nil
+	}
 	if config := s.image.Config; config != nil {
 		s.image.Reused = found.Fingerprint == fingerprintOf("", config.Layers)
 		return

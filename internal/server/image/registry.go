@@ -60,6 +60,16 @@ func (s *search) recordedDigest() string {
 	return ""
 }
 
+// recordedConfig returns the configuration of the image, if an instance has it in its tags.
+func (s *search) recordedConfig() *app.ImageConfig {
+	for _, i := range s.Seen.Instances() {
+		if config := unpackConfig(i.Config[app.KeyImageConfig]); config != nil && config.Digest == s.image.Digest {
+			return config
+		}
+	}
+	return nil
+}
+
 // matchFingerprint drops a configuration that was read by tag, unless it provably belongs to the server's image.
 func (s *search) matchFingerprint() {
 	switch config := s.image.Config; {
