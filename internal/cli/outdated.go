@@ -148,7 +148,9 @@ func (s server) updatesOf(ctx context.Context, r replica, name string, database 
 		return all, errors.New("its instance doesn't record which build of the tag it has")
 	}
 
-	present, latest, moved, err := follow.Source{Registry: s.Engine.Registry, Name: at, Kind: kind, Server: s.Client}.Moved(ctx, r.Tags.Digest)
+	source, _ := follow.SourceOf(s.Engine, name, kind)
+	source.Name = at // with the tag in place of a digest
+	present, latest, moved, err := source.Moved(ctx, r.Tags.Digest)
 	if moved {
 		u := rules.classify(cmp.Or(present.Version, r.Tags.Version), cmp.Or(latest.Version, ref.Tag))
 		u.Available = latest.String()

@@ -6,7 +6,7 @@ import (
 
 // Moved compares the build that has a digest with the one to which the tag refers. It reads no manifest unless their digests differ.
 func (s Source) Moved(ctx context.Context, digest string) (present, latest Build, moved bool, err error) {
-	now, err := s.Registry.Digest(ctx, s.Name)
+	now, err := s.engine.Registry.Digest(ctx, s.Name)
 	if err != nil || now == digest {
 		return present, latest, false, err
 	}

@@ -30,7 +30,7 @@ func (m *movingTag) release(version string, variables ...string) {
 	for _, name := range []string{"server", "worker"} {
 		m.pushLike("example/service:1", name, []string{"latest", version}, map[string]any{
 			"Labels": map[string]string{"org.opencontainers.image.version": version},
-			"Env":    append([]string{"PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "STANDIN_PORTS=8080", "RELEASE=" + name + "-" + version}, variables...),
+			"Env":    append([]string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "STANDIN_PORTS=8080", "RELEASE=" + name + "-" + version}, variables...),
 		})
 	}
 }
