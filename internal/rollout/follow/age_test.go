@@ -88,6 +88,6 @@ func TestNoBuildStaysPendingAfterAnUnknownOne(t *testing.T) {
 	record := Record{Present: Build{Digest: "a"}, Pending: []Sighting{{Build: Build{Digest: "b"}}}}
 	record.Advance(Build{Digest: "c"})
 	if len(record.Pending) > 0 {
-		t.Errorf("it could go back to %v", record.Pending)
+		t.Errorf("it could return to %v", record.Pending)
 	}
 }
