@@ -94,7 +94,7 @@ func otherStores(apps []rollout.Planned) []inventory.Problem {
 		"lack that data, so what another version changes there stays. If it uses that data, back the data up before you apply", names)}
 }
 
-// otherWriters names the clients whose writes the apply may take back.
+// otherWriters names the clients whose writes the apply may undo.
 func otherWriters(apps []rollout.Planned) []inventory.Problem {
 	writers := rollout.OtherWriters(apps)
 	if writers == "" {
@@ -110,14 +110,14 @@ func otherWriters(apps []rollout.Planned) []inventory.Problem {
 	}
 	switch {
 	case slices.ContainsFunc(apps, func(a rollout.Planned) bool { return a.Plan.RestorePoint != "" }):
-		return []inventory.Problem{notice("the return also takes back what these clients have written since the restore point: %s")}
+		return []inventory.Problem{notice("the return also undoes what these clients have written since the restore point: %s")}
 	case slices.ContainsFunc(apps, func(a rollout.Planned) bool { return a.Seen.Journal != nil }):
-		return []inventory.Problem{notice("a rollback of the interrupted update also takes back what these clients have written since: %s")}
+		return []inventory.Problem{notice("a rollback of the interrupted update also undoes what these clients have written since: %s")}
 	case !slices.ContainsFunc(apps, mayRestore):
 		return nil
 	}
 
-	found := notice("a rollback also takes back what these clients write during the update: %s")
+	found := notice("a rollback also undoes what these clients write during the update: %s")
 	if !slices.ContainsFunc(apps, func(a rollout.Planned) bool { return a.Want.Neighbours.OfDatabase }) { // most often a proxy
 		found.Kind = app.Routine
 	}

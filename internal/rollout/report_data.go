@@ -107,7 +107,7 @@ func (g *group) writerTexts() []string {
 	}
 
 	if writers := OtherWriters(apps); writers != "" {
-		return []string{"The rollback has also taken back anything that these clients have written during the update: " + writers + "."}
+		return []string{"The rollback has also undone anything that these clients have written during the update: " + writers + "."}
 	}
 	return nil
 }

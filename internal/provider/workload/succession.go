@@ -147,7 +147,7 @@ func (r *Base) notMoved(name string) diag.Diagnostic {
 
 // RefuseReplacement returns the problem with the creation of a workload that exists. what is the part of its change that needs the old instances.
 func RefuseReplacement(what string) inventory.Problem {
-	return inventory.Refusal("it exists, and this plan would create it anew. Only an update can %s. Apply that change on its own: "+
+	return inventory.Refusal("it exists, and this plan would recreate it. Only an update can %s. Apply that change on its own: "+
 		"without -replace, a new name or running = false, and after `terraform untaint` if the resource is tainted. "+
 		"If the state lacks the resource, import it first", what)
 }

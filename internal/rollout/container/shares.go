@@ -3,6 +3,7 @@ package container
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
@@ -38,7 +39,7 @@ func shareProblems(where site.Site, spec renderer.Spec) (all []inventory.Problem
 		if share.IsNFS() && !hasOwners {
 			all = append(all, inventory.Notice("Owners are not mapped", "on the share %s, the service has the rights of any other user, "+
 				"and files seem to belong to user 65534. That is enough if the NAS maps all users to one. %s", share,
-				hostpath.OwnersAdvice(spec.Config[app.KeyService])).As(app.Once))
+				strings.TrimSuffix(hostpath.OwnersAdvice(spec.InPlace.Config[app.KeyService]), ".")).As(app.Once))
 		}
 	}
 	return all
