@@ -161,7 +161,7 @@ func (b Backup) restic(ctx context.Context, arguments []string, read func(io.Rea
 func walkArchive(stream io.Reader, visit func(entry) error) error {
 	for archive := tar.NewReader(stream); ; {
 		h, err := archive.Next()
-		if err == io.EOF { //nolint:errorlint // a lost connection may wrap it
+		if err == io.EOF { // a lost connection may wrap it
 			return nil
 		}
 		if err != nil {

@@ -122,7 +122,7 @@ volumes: {data: }`, tag, phone.address, option))
 			if err != nil {
 				return false
 			}
-			defer conn.Close()
+			defer func() { _ = conn.Close() }()
 			return resolves(conn, number)
 		}
 	}
