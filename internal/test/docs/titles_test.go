@@ -68,7 +68,9 @@ func errorTitles(t *testing.T) []string {
 	var titles []string
 	for _, e := range found {
 		title := text(e, declared) // some helpers take a sentence or the name of an argument in its place
-		if isName := title == strings.ToLower(title) && !strings.Contains(title, " "); !isName && !strings.Contains(title+" ", ". ") {
+		isName := title == strings.ToLower(title) && !strings.Contains(title, " ")
+		isSentence := strings.Contains(title+" ", ". ") || strings.HasSuffix(title, " %s")
+		if !isName && !isSentence {
 			titles = append(titles, strings.ToUpper(title[:1])+title[1:])
 		}
 	}
