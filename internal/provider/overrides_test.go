@@ -117,7 +117,7 @@ func TestOverridesOfAnOfflineNodeAreAccepted(t *testing.T) {
 	w.incus.OnlineMember("m3")
 	w.mustNot("refresh", r.refresh())
 	c = r.plan(perNode(threeNodes, own))
-	c.expectChanged(r, "nodes")
+	c.expectChanged(r, "nodes", "rollout_plan")
 }
 
 func TestUnknownOverrides(t *testing.T) {
