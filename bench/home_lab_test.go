@@ -78,6 +78,7 @@ type home struct {
 	*rig
 	size    int // with the proxy
 	backups string
+	meter   *meter
 	took    map[string]time.Duration
 }
 
@@ -98,20 +99,34 @@ func (h *home) url(n int) string {
 	return fmt.Sprint("http://", h.lab.Record().Subnet.Gateway(), ":", proxyPort, "/app", n)
 }
 
+func (h *home) answers(n int, within time.Duration) bool {
+	response, err := (&http.Client{Timeout: within}).Get(h.url(n)) //nolint:noctx // it has a timeout
+	if err != nil {
+		return false
+	}
+	_ = response.Body.Close()
+	return response.StatusCode == http.StatusOK
+}
+
 // awaitAll returns when each stack answers through the proxy.
 func (h *home) awaitAll() {
 	end := time.Now().Add(10 * time.Minute)
 	for n := range h.size - 1 {
-		for answers := false; !answers; time.Sleep(20 * time.Millisecond) {
-			response, err := (&http.Client{Timeout: 5 * time.Second}).Get(h.url(n)) //nolint:noctx // it has a timeout
-			if answers = err == nil && response.StatusCode == http.StatusOK; err == nil {
-				_ = response.Body.Close()
-			}
+		for !h.answers(n, 5*time.Second) {
 			if time.Now().After(end) {
-				h.b.Fatalf("app%d doesn't answer: %v", n, err)
+				h.b.Fatalf("app%d doesn't answer", n)
 			}
+			time.Sleep(20 * time.Millisecond)
 		}
 	}
+}
+
+// counted runs a Terraform command, adds a row with its requests, and returns how long it took.
+func (h *home) counted(what string, command func(context.Context, ...string) (terraform.Output, error)) (took time.Duration) {
+	requests := h.meter.during(what, func() { took = h.run(command).Took })
+	fmt.Printf("%s: %d requests\n", what, requests)
+	record(fmt.Sprintf("%d stacks: requests to %s", h.size, what), "", 0, float64(requests)).section = wholeHome
+	return took
 }
 
 // note adds a row, with the ratio to the small home if both are measured.
@@ -167,15 +182,15 @@ func (h *home) measureCreateAndPlan(small *home) {
 		compare(fmt.Sprintf("%d stacks: %s, beside Docker", h.size, what), goal, here, there).section = wholeHome
 	}
 
-	var created terraform.Output
+	var created time.Duration
 	h.has(h.size-1, 0, "null")
-	provider, _ := h.usage(func() { created = h.run(h.Apply) })
+	provider, _ := h.usage(func() { created = h.counted("create all", h.Apply) })
 	h.awaitAll()
-	besideDocker("create all", 1.5, created.Took, createInDocker)
+	besideDocker("create all", 1.5, created, createInDocker)
 	record(fmt.Sprint(h.size, " stacks: memory of the provider"), " MB", 0, provider).section = wholeHome
 
 	for range 3 {
-		each := h.run(h.Plan).Took / time.Duration(h.size)
+		each := h.counted("plan", h.Plan) / time.Duration(h.size)
 		h.note("plan for each stack", 1.5, each, small)
 		besideDocker("plan for each stack", 0.33, each, unchangedInDocker)
 	}
@@ -215,11 +230,13 @@ func (h *home) measureOneStack(small *home) {
 
 	h.release(h.size-1, 1)
 	h.has(h.size, 0, "null")
-	h.note("add one", 1.5, h.run(alone).Took, small)
+	h.note("add one", 1.5, h.counted("add one", alone), small)
 	h.release(h.size-1, 2)
-	h.note("update one", 1.5, h.run(alone).Took, small)
+	serves := func() bool { return h.answers(h.size-1, 100*time.Millisecond) }
+	downtime := h.downtime(serves, func() { h.note("update one", 1.5, h.counted("update one", alone), small) })
+	h.note("its downtime", 1.5, downtime, small)
 	h.has(h.size-1, 0, "null")
-	h.note("remove one", 0, h.run(alone).Took, small)
+	h.note("remove one", 0, h.counted("remove one", alone), small)
 
 	result := requests.Stop()
 	fmt.Println(result)
@@ -280,12 +297,14 @@ func (h *home) deleteVolumes() {
 	}
 }
 
-// BenchmarkHome measures homes of three sizes, here and in a real Docker.
+// BenchmarkHome measures homes of two sizes, here and in a real Docker.
 func BenchmarkHome(b *testing.B) {
 	var small *home
-	for _, size := range []int{smallHome, 10, largeHome} {
+	for _, size := range []int{smallHome, largeHome} {
 		b.Run(fmt.Sprint(size), func(b *testing.B) {
 			h := &home{rig: newRigIn(b, lab.AttachAlone(b)), size: size, took: map[string]time.Duration{}}
+			lab.NewNeighbour(b) // so that the server has an address, as a real one does
+			h.meter = h.meterRequests(fmt.Sprint(size))
 			h.backups = h.sourceFolder(0)
 			h.write("door/compose.yaml", doorFile)
 			h.write("door/site", doorSite)
@@ -297,7 +316,9 @@ func BenchmarkHome(b *testing.B) {
 			}
 
 			h.measureCreateAndPlan(small)
-			h.measureStatus()
+			if earlier == "" {
+				h.measureStatus()
+			}
 			h.measureOneStack(small)
 			h.measureAllStacks(small)
 			if size != largeHome { // the lab ends after it

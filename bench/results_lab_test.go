@@ -3,6 +3,7 @@
 package bench
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"log"
@@ -103,7 +104,8 @@ func table(columns string, of []*row) string {
 	processor := firstLine("sed -n 's/^model name[^:]*: //p' /proc/cpuinfo")
 	text += fmt.Sprintf("\n- Machine: %d cores of %s, Linux %s\n", runtime.NumCPU(), processor, firstLine("uname -r | cut -d- -f1"))
 	cli := firstLine(`"$TF_ACC_TERRAFORM_PATH" version`)
-	return text + fmt.Sprintf("- Versions: provider %s, Incus %s, %s, %s\n", os.Getenv("COMMIT"), firstLine("incus --version"), cli, runtime.Version())
+	commit := cmp.Or(earlier, os.Getenv("COMMIT"))
+	return text + fmt.Sprintf("- Versions: provider %s, Incus %s, %s, %s\n", commit, firstLine("incus --version"), cli, runtime.Version())
 }
 
 // TestMain prints the results. It replaces each section of RESULTS.md that the run has measured whole.
@@ -116,7 +118,7 @@ func TestMain(m *testing.M) {
 		}
 		text := table(columns, measured)
 		fmt.Print(text)
-		if failed || title == "" {
+		if failed || title == "" || earlier != "" {
 			return
 		}
 		if err := replaceSection("RESULTS.md", title, text); err != nil {

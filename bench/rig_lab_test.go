@@ -54,7 +54,7 @@ func newRigIn(b *testing.B, l *lab.Lab) *rig {
 }
 
 func newRigOn(b *testing.B, socket, project string) *rig {
-	r := &rig{b: b, built: b.TempDir(), provider: fmt.Sprintf(`terraform {
+	r := &rig{b: b, provider: fmt.Sprintf(`terraform {
   required_providers {
     homelabops = { source = "homelabops/homelabops" }
   }
@@ -69,10 +69,23 @@ provider "homelabops" {
 	r.client, err = incus.New(incus.Config{Address: "unix://" + socket, Project: project})
 	r.must(err)
 	b.Cleanup(r.client.Close)
-	r.Workspace, err = terraform.New(b.Context(), "..", r.built)
+
+	built, err := buildProvider(b.Context())
 	r.must(err)
+	r.built = built.Dir
+	r.Workspace = built.In(b.TempDir())
 	r.must(r.Write("provider.tf", r.provider))
 	return r
+}
+
+// earlier is the commit whose provider is measured in place of the present one, if any.
+var earlier = os.Getenv("RELEASE")
+
+func buildProvider(ctx context.Context) (*terraform.Workspace, error) {
+	if earlier != "" {
+		return terraform.Earlier(ctx, "..", earlier)
+	}
+	return terraform.Shared(ctx, "..")
 }
 
 // without returns a rig for the same project, with a state of its own that has no App and a number of empty resources.

@@ -4,12 +4,9 @@ package acceptance_test
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"flag"
-	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -18,7 +15,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
-	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/terraform"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/recording"
 )
@@ -26,26 +22,6 @@ import (
 const recordings = "../../provider/testdata/releases"
 
 var record = flag.Bool("record", false, "write what earlier releases store to "+recordings)
-
-// earlierProvider builds a release from Git history into the lab's cache. All get the present dependencies, which are compiled already, and are
-// the only ones that tools/incus7 downloads before it cuts the network.
-func earlierProvider(ctx context.Context, release string) (*terraform.Workspace, error) {
-	modules, err := os.ReadFile("../../../go.mod")
-	if err != nil {
-		return nil, err
-	}
-
-	dir := filepath.Join(image.CacheDir(), fmt.Sprintf("provider-%s-%.4x", release, sha256.Sum256(modules)))
-	const script = `[ -d "$1" ] || { mkdir -p "$1.$$" && git archive "$2" | tar -xC "$1.$$" && cp go.mod go.sum "$1.$$" &&
-		{ [ ! -e "$1.$$/tools/launcher" ] || "$1.$$/tools/launcher"; } &&
-		{ mv -T "$1.$$" "$1" || rm -r "$1.$$"; }; }` // another test may have been faster
-	unpack := exec.CommandContext(ctx, "bash", "-o", "pipefail", "-c", script, "unpack", dir, release)
-	unpack.Dir = "../../.."
-	if out, err := unpack.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("could not read %s from Git history (a shallow clone needs `git fetch --unshallow`): %w\n%s", release, err, out)
-	}
-	return terraform.New(ctx, dir, filepath.Join(dir, "bin"))
-}
 
 // upgrade is a directory with a configuration and a state, in which both an earlier provider and the present one run.
 type upgrade struct {
@@ -58,7 +34,7 @@ type upgrade struct {
 
 func newUpgrade(s *stage, release string) *upgrade {
 	s.t.Helper()
-	built, err := earlierProvider(s.t.Context(), release)
+	built, err := terraform.Earlier(s.t.Context(), "../../..", release)
 	if err != nil {
 		s.t.Fatal(err)
 	}
