@@ -131,7 +131,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 func (r *Resource) typeLinks() string {
 	var links []string
 	for _, name := range r.types.Types() {
-		links = append(links, fmt.Sprintf("[`%s`](../guides/%s#%[1]s)", name, typepage.FileName(name)))
+		links = append(links, fmt.Sprintf("[`%s`](../guides/%s#%[1]s)", name, typepage.FileName))
 	}
 	return strings.Join(links, ", ")
 }

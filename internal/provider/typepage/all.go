@@ -4,74 +4,43 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// group is one page of App types.
-type group struct {
-	file, title string
-	types       []string
-}
+// FileName is the name of the page in the folder of the guides.
+const FileName = "types.md"
 
-// groups lists the pages. The first one also gets each type that no page names.
-var groups = []group{
-	{"types-generic.md", "any image", []string{"generic-stateless", "generic-stateful", "web-app"}},
-	{"types-web.md", "web servers and proxies", []string{"caddy", "nginx", "haproxy", "static-site"}},
-	{"types-databases.md", "databases", []string{"postgres", "galera", "etcd"}},
-	{"types-monitoring.md", "monitoring and agents", []string{"prometheus", "alloy", "agent"}},
-	{"types-kubernetes.md", "Kubernetes", []string{"k8s-control-plane", "k8s-worker"}},
-}
+const header = "---\npage_title: \"App types\"\nsubcategory: \"5. Reference\"\ndescription: |-\n" +
+	"  The images, health checks and parameters of each type of homelabops_app.\n---\n\n" +
+	"# App types\n\n" +
+	"The `type` of a [`homelabops_app`](../resources/app.md) tells the provider how to configure, check and update the software. " +
+	"A new image replaces the instances with the type's [strategy](rollout-rules.md#strategies). " +
+	"A volume or a device can [add downtime](rollout-rules.md#downtime).\n\n" +
+	"If a type reloads, configuration that the software can reload is updated in place. " +
+	"If the software rejects the new configuration, the apply fails and the old configuration stays active.\n\n" +
+	"To replace a built-in health check, set `health`. Write durations as `\"30s\"` or `\"5m\"`.\n\n" +
+	"| Type | Strategy | Reloads |\n| --- | --- | --- |\n"
 
-const header = "---\npage_title: \"App types: %[1]s\"\nsubcategory: \"5. Reference\"\ndescription: |-\n" +
-	"  Examples and parameters of homelabops_app for %[1]s.\n---\n\n# App types: %[1]s\n\n" +
-	"This page describes these values of `type` in a [`homelabops_app`](../resources/app.md): %[2]s.\n\n" +
-	"With each type, changes to `description`, `limits` and the size of `volumes` are applied in place. " +
-	"Most other changes, such as a new `image`, [replace the instances](rollout-rules.md#strategies). " +
-	"To replace a built-in health check, set the argument `health`.\n"
-
-// FileName returns the name of the page that describes an App type.
-func FileName(name string) string {
-	at := slices.IndexFunc(groups, func(g group) bool { return slices.Contains(g.types, name) })
-	return groups[max(at, 0)].file
-}
-
-// All returns the pages of all App types, keyed by file name. root is the directory of the repository.
-func All(types *renderer.Registry, root string) (map[string]string, error) {
-	pages := map[string]string{}
-	for _, g := range groups {
-		var links, sections []string
-		for _, name := range types.Types() {
-			if FileName(name) != g.file {
-				continue
-			}
-			text, err := describe(types, name, root)
-			if err != nil {
-				return nil, err
-			}
-			links = append(links, fmt.Sprintf("[`%[1]s`](#%[1]s)", name))
-			sections = append(sections, text)
+// All returns the page of all App types. root is the directory of the repository.
+func All(types *renderer.Registry, root string) (string, error) {
+	var overview, sections strings.Builder
+	for _, name := range types.Types() {
+		one, err := types.Get(name)
+		if err != nil {
+			return "", err
 		}
-		pages[g.file] = fmt.Sprintf(header, g.title, strings.Join(links, ", ")) + strings.Join(sections, "")
+		t := one.Type()
+		if t.Image == "" {
+			return "", fmt.Errorf("the App type %s doesn't say which images work: set Type.Image", name)
+		}
+		if _, err := os.Stat(filepath.Join(root, ExamplePath(t))); err != nil {
+			return "", fmt.Errorf("could not find the example of App type %s: %w", name, err)
+		}
+		_, reloads := one.(renderer.Reloader)
+		fmt.Fprintf(&overview, "| [`%[1]s`](#%[1]s) | %[2]s | %[3]s |\n", name, strategies[t.Class], yesOrNo[reloads])
+		sections.WriteString(section(t))
 	}
-	return pages, nil
-}
-
-func describe(types *renderer.Registry, name, root string) (string, error) {
-	one, err := types.Get(name)
-	if err != nil {
-		return "", err
-	}
-	t := one.Type()
-	if t.Image == "" {
-		return "", fmt.Errorf("the App type %s doesn't say which images work: set Type.Image", name)
-	}
-	example, err := os.ReadFile(filepath.Join(root, ExamplePath(t)))
-	if err != nil {
-		return "", fmt.Errorf("could not read the example of App type %s: %w", name, err)
-	}
-	_, reloads := one.(renderer.Reloader)
-	return section(t, reloads, string(example)), nil
+	return header + overview.String() + sections.String(), nil
 }

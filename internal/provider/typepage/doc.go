@@ -1,4 +1,4 @@
-// Package typepage generates the documentation pages of the App types.
+// Package typepage generates the documentation page of the App types.
 package typepage
 
 //go:generate go run ./write

@@ -18,9 +18,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
 )
 
-const backupGuide = "templates/guides/volumes.md"
+const (
+	backupGuide = "templates/guides/apps.md"
+	exportGuide = "examples/backup/README.md"
+)
 
-// follower follows the guide "Data of an App" on one server.
+// follower follows the guides for the data of an App on one server.
 type follower struct {
 	*stage
 	cli    *cli
@@ -40,13 +43,17 @@ func newFollower(s *stage) *follower {
 	return &follower{s, run, s.provider() + config}
 }
 
-// block returns a code block of the last part of the guide.
+// block returns a code block of the guide, counted from its section on rollbacks. Shell commands are from the README of the script.
 func (r *follower) block(language string, index int) string {
-	text, err := os.ReadFile("../../../" + backupGuide)
+	page, start := backupGuide, "\n## Roll back an App"
+	if language == "shell" {
+		page, start = exportGuide, ""
+	}
+	text, err := os.ReadFile("../../../" + page)
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	_, part, _ := strings.Cut(string(text), "\n## Roll back an App")
+	_, part, _ := strings.Cut(string(text), start)
 	return regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(part, -1)[index][1]
 }
 

@@ -1,4 +1,4 @@
-// Command write writes the pages of the App types to templates/guides. `go generate` runs it.
+// Command write writes the page of the App types to templates/guides. `go generate` runs it.
 package main
 
 import (
@@ -21,14 +21,9 @@ func run(root string) error {
 	if err != nil {
 		return err
 	}
-	pages, err := typepage.All(types, root)
+	page, err := typepage.All(types, root)
 	if err != nil {
 		return err
 	}
-	for name, text := range pages {
-		if err := os.WriteFile(filepath.Join(root, "templates", "guides", name), []byte(text), 0o644); err != nil {
-			return err
-		}
-	}
-	return nil
+	return os.WriteFile(filepath.Join(root, "templates", "guides", typepage.FileName), []byte(page), 0o644)
 }

@@ -26,7 +26,8 @@ var (
 func (Renderer) Type() renderer.Type {
 	return renderer.Type{
 		Name: "agent",
-		Description: "A daemon, usually one per node, that regularly rewrites a heartbeat file. An instance is healthy while this file is not older than `heartbeat_max_age`. " +
+		Description: "A daemon, usually one per node, that regularly rewrites a heartbeat file. " +
+			"An instance is healthy while the heartbeat file is not older than `heartbeat_max_age`. " +
 			"During an update, the old and the new agent run at the same time for a moment. If they must not do the same work twice, the agent needs its own lock.\n\n" +
 			"The provider sets the environment variables `AGENT_INSTANCE_NAME` and `AGENT_NODE_NAME`.",
 		Image: "The image must include the agent and start it.",

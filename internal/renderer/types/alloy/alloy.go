@@ -38,7 +38,6 @@ func (Renderer) Type() renderer.Type {
 	return renderer.Type{
 		Name: "alloy",
 		Description: "Grafana Alloy, a collector of metrics, logs and traces. Alloy reloads a changed `config` without a restart. " +
-			"If Alloy rejects the new configuration, the apply fails with Alloy's error message and the old configuration stays active. " +
 			"During an update the old and the new instance run side by side for a moment.\n\n" +
 			"An instance is healthy when `" + readyPath +
 			"` returns status 200 on `port`, at the instance's address or at its loopback address.",

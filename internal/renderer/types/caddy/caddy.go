@@ -34,8 +34,7 @@ func (Renderer) Type() renderer.Type {
 		Name: "caddy",
 		Description: "The Caddy web server and proxy with automatic HTTPS. " +
 			"Each entry of `sites` [gives an upstream a domain](domains.md).\n\n" +
-			"Caddy reloads changes of `sites` and `config` without a restart, and finishes the requests that it has received. " +
-			"If Caddy rejects the new configuration, the apply fails with Caddy's error message and the old configuration stays active.\n\n" +
+			"Caddy reloads changes of `sites` and `config` without a restart, and finishes the requests that it has received.\n\n" +
 			"An instance is healthy when `port` accepts connections.\n\n" +
 			"Caddy stores its certificates in `/data` in the official image. To keep them through updates, mount a volume there. Replicas can share it.",
 		Image: "Use the official container image, such as `caddy:2.10`. Other images must start Caddy with `caddy run --config " + Path + "`.",

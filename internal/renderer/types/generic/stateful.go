@@ -15,7 +15,6 @@ func (Stateful) Type() renderer.Type {
 	return renderer.Type{
 		Name: "generic-stateful",
 		Description: "Any application that keeps its data on volumes, such as Vaultwarden, Grafana or Forgejo. " +
-			"If a new version does not become healthy, or fails within `rollout.settle_time`, both the old version and its data are restored.\n\n" +
 			"Add a volume for each data folder that the image's documentation lists. At least one volume is required. Choose a health check that uses the data.",
 		Image:  "Use any container image, or a system image that starts the application at boot. Configure it with `environment` and `files`.",
 		Class:  app.ExclusiveHolder,

@@ -34,7 +34,6 @@ func (Renderer) Type() renderer.Type {
 	return renderer.Type{
 		Name: "haproxy",
 		Description: "The HAProxy load balancer. HAProxy reloads a changed configuration without a restart and without dropping requests. " +
-			"If it rejects the new configuration, the apply fails with HAProxy's error message and the old configuration stays active. " +
 			"If a reload fails to bind an address or port, HAProxy accepts no connections for about a second.\n\n" +
 			"An instance is healthy when HAProxy accepts connections on the ports of all `bind` lines.",
 		Image: "Use the official container image, such as `haproxy:3.0.11`. " +

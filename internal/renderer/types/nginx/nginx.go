@@ -28,8 +28,7 @@ var (
 func (Renderer) Type() renderer.Type {
 	return renderer.Type{
 		Name: "nginx",
-		Description: "The nginx web server. nginx reloads a changed configuration without a restart and without dropping requests. " +
-			"If it rejects the new configuration, the apply fails with nginx's error message and the old configuration stays active.\n\n" +
+		Description: "The nginx web server. nginx reloads a changed configuration without a restart and without dropping requests.\n\n" +
 			"An instance is healthy when nginx answers on `port` with any status below 500.",
 		Image: "Use the official container image, such as `nginx:1.28.0`. " +
 			"On a system image, [install nginx with cloud-init](images.md#system-images-with-cloud-init).",

@@ -19,9 +19,6 @@ func (Renderer) Type() renderer.Type {
 			"For a single server, set `replicas = 1` and no `upstreams`. " +
 			"A single server ignores the parameters for Patroni. To change a single server into a cluster, create a new App and copy the data.\n\n" +
 			"For a [cluster](postgres.md#high-availability), set `upstreams.dcs` to an etcd App. " +
-			"Patroni stores its state there and decides which server is the primary. " +
-			"With two or more replicas, an update adds each new instance as a standby, waits until it has all data, and then removes the old instance. " +
-			"The primary comes last: Patroni switches over to a standby that has all data, which stops writes for about two seconds. " +
 			"A [new major version](postgres.md#upgrade-to-a-new-major-version) causes downtime.\n\n" +
 			"In a cluster, every apply needs the passwords, because new instances use them to connect to the others. To change a password, first change it in the database with `ALTER ROLE`, then in `secrets_wo`. " +
 			"Anyone who can reach `restapi_port` can read Patroni's state. Without `secrets_wo.restapi`, they can also control Patroni.",

@@ -49,8 +49,7 @@ func (Renderer) Type() renderer.Type {
 	return renderer.Type{
 		Name: "prometheus", Versions: version.Prometheus,
 		Description: "The Prometheus monitoring server. The App needs a volume named `" + Volume + "` for the time series, usually at `/prometheus`. " +
-			"Prometheus reloads a changed `config` without a restart. If the image has `promtool`, the provider checks the configuration with it first. " +
-			"If the configuration is rejected, the apply fails with the error message and the old configuration stays active.\n\n" +
+			"Prometheus reloads a changed `config` without a restart.\n\n" +
 			"An instance is healthy when `" + readyPath + "` returns status 200 on `port`. " +
 			"Anyone who can reach `port` can also reload and stop Prometheus, because `--web.enable-lifecycle` is set.",
 		Image: "Use the official container image, such as `prom/prometheus:v3.5.0`. " +
