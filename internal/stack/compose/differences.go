@@ -96,7 +96,7 @@ var Differences = []Difference{
 	},
 	{
 		"on-failure", "on-failure has no limit. A service that may end then runs under an init. " +
-			"Any other, or one with its own init, is also restarted after status 0.",
+			"With ports, a healthcheck or its own init, a service also restarts after a successful exit.",
 		func(_ Service, c types.ServiceConfig) bool {
 			return strings.HasPrefix(c.Restart, "on-failure") ||
 				(c.Deploy != nil && c.Deploy.RestartPolicy != nil && c.Deploy.RestartPolicy.Condition == "on-failure")

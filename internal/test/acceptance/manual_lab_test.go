@@ -10,7 +10,7 @@ import (
 
 const (
 	tutorialPage = "templates/guides/stacks.md"
-	refusedPage  = "templates/guides/compose-refused.md"
+	refusedPage  = "templates/guides/compose-keys.md"
 	updatesPage  = "templates/guides/updates.md"
 	backupPage   = "templates/guides/backup.md"
 

@@ -123,11 +123,23 @@ func TestEachPageHasAGroupAndAPlainDescription(t *testing.T) {
 	}
 }
 
-func TestReadmeLinksToEachGuide(t *testing.T) {
-	readme := read(t, "README.md")
+func TestIndexLinksToEachGuide(t *testing.T) {
+	if !strings.Contains(read(t, "README.md"), "](docs/index.md)") {
+		t.Error("README.md has no link to docs/index.md")
+	}
+	index := read(t, "docs/index.md")
 	for _, guide := range files(t, "docs/guides/*.md") {
-		if !strings.Contains(readme, "]("+guide) {
-			t.Errorf("README.md has no link to %s", guide)
+		if !strings.Contains(index, "/blob/main/"+guide+")") {
+			t.Errorf("docs/index.md has no link to %s", guide)
+		}
+	}
+}
+
+func TestTheAppOfTheReadmeIsATestedExample(t *testing.T) {
+	const example = "examples/apps/agent/main.tf"
+	for _, block := range codeBlock.FindAllStringSubmatch(read(t, "README.md"), -1) {
+		if block[1] == "hcl" && !strings.Contains(read(t, example), block[2]) {
+			t.Errorf("%s lacks this block of README.md:\n%s", example, block[2])
 		}
 	}
 }
