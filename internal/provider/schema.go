@@ -94,7 +94,7 @@ func (p *Provider) Schema(_ context.Context, _ provider.SchemaRequest, resp *pro
 			"drain_nodes": schema.ListAttribute{
 				Optional: true, ElementType: types.StringType,
 				MarkdownDescription: "Nodes of the cluster on which no stack or App is to run. An apply takes the replicas off them, also off " +
-					"a dead one. See [Maintain a node](../guides/stack-nodes.md). Environment variable: `HOMELABOPS_DRAIN_NODES`, with commas.",
+					"a dead one. See [Maintain a node](../guides/clusters.md#maintain-a-node). Environment variable: `HOMELABOPS_DRAIN_NODES`, with commas.",
 				Validators: []validator.List{listvalidator.NoNullValues(), listvalidator.ValueStringsAre(stringvalidator.LengthAtLeast(1))},
 			},
 			"lock_project": schema.StringAttribute{

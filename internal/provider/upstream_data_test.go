@@ -28,7 +28,7 @@ func TestPlanAndRollbackNameUpstreamsWithData(t *testing.T) {
 		return web(stateful(name, "2.0.0-bad", upstreams...), values{"rollout": values{"healthy_deadline": "15s"}})
 	}
 	c := wiki.plan(failing("wiki", "db", "web"))
-	warns(t, c.diagnostics, "Upstream data is not rolled back", "data of upstream App db.", "Back up")
+	warns(t, c.diagnostics, "Upstream data is not rolled back", "data of upstream App db.", "back it up first")
 	says(t, wiki.carryOut(c), "Rolled back", badVersion, "data of upstream App db was not rolled back", "restore it from a backup")
 
 	reconfigured := stateful("wiki", "1.0.0", "db", "web")

@@ -149,7 +149,7 @@ func adviseRoutes(all []*resource) {
 				stacks = append(stacks, fmt.Sprintf("%q = homelabops_stack.%[1]s.services", other.input.Name))
 			}
 		}
-		r.todof("Traefik finds no labels until it gets them as a file. See %sguides/traefik.md", app.Manual)
+		r.todof("Traefik finds no labels until it gets them as a file. See %sguides/domains.md#keep-traefik-and-its-labels", app.Manual)
 		if slices.ContainsFunc(r.services(), hasRoutes) {
 			r.todof("Traefik can't get the labels of its own stack. Move it into another project, and its own labels into a file.")
 		}

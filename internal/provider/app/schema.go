@@ -68,7 +68,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 		},
 		"stable_name": schema.BoolAttribute{
 			Optional: true,
-			MarkdownDescription: "Keep the [names and addresses](../guides/connecting-apps.md#names-between-apps) of a stateless App's instances. " +
+			MarkdownDescription: "Keep the [names and addresses](../guides/apps.md#names-between-apps) of a stateless App's instances. " +
 				"An update then stops each instance before it starts the new one. Defaults to `false`.",
 		},
 		"overrides": schema.DynamicAttribute{
@@ -86,7 +86,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 		"files": argument.FilesAttribute(),
 		"secrets_wo": schema.MapAttribute{
 			Optional: true, WriteOnly: true, ElementType: types.StringType,
-			MarkdownDescription: "[Secrets](../guides/app-settings.md#secrets), written to `" + renderer.SecretsPath + "<name>`.",
+			MarkdownDescription: "[Secrets](../guides/apps.md#secrets), written to `" + renderer.SecretsPath + "<name>`.",
 			Validators:          []validator.Map{mapvalidator.AlsoRequires(path.MatchRoot("secrets_wo_version"))},
 		},
 		"secrets_wo_version": schema.Int64Attribute{
@@ -141,7 +141,7 @@ var interfaceName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9._-]{0,14}$`)
 func endpointAttribute() schema.Attribute {
 	return schema.SingleNestedAttribute{
 		Optional: true,
-		MarkdownDescription: "[Stable address](../guides/app-settings.md#endpoints) of the App: a network forward on a bridge, or a load balancer on OVN. " +
+		MarkdownDescription: "[Stable address](../guides/apps.md#endpoints) of the App: a network forward on a bridge, or a load balancer on OVN. " +
 			"Apps can share an address on different ports.",
 		Attributes: map[string]schema.Attribute{
 			"vrrp": schema.SingleNestedAttribute{

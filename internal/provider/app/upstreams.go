@@ -28,7 +28,7 @@ type upstreamModel struct {
 func upstreamsAttribute() schema.Attribute {
 	return schema.MapNestedAttribute{
 		Optional:            true,
-		MarkdownDescription: "Apps that this App [depends on](../guides/connecting-apps.md).",
+		MarkdownDescription: "Apps that this App [depends on](../guides/apps.md#connect-apps).",
 		NestedObject: schema.NestedAttributeObject{Attributes: map[string]schema.Attribute{
 			"app": schema.StringAttribute{
 				Required:            true,
@@ -38,7 +38,7 @@ func upstreamsAttribute() schema.Attribute {
 			"restore": schema.BoolAttribute{
 				Optional: true,
 				MarkdownDescription: "Whether the upstream's data belongs to this App, " +
-					"and is [restored with it](../guides/volumes.md#roll-back-an-app-with-its-database). " +
+					"and is [restored with it](../guides/apps.md#roll-back-an-app-with-its-database). " +
 					"Updates then stop both Apps. `false` only turns off the warning that the data is not restored.",
 			},
 		}},

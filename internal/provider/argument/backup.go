@@ -56,9 +56,12 @@ func BackupAttribute() schema.Attribute {
 				Optional: true, Validators: []validator.String{durationText{above: true}},
 				MarkdownDescription: "How long a backup may freeze the instances. Defaults to `1m`. Required in a `dir` pool.",
 			},
-			"drill_every": schema.StringAttribute{Optional: true, MarkdownDescription: "Interval of [drills](../guides/sandbox.md), such as `30d`."},
-			"drill_sees":  list("Folders of the server that a drill sees live and read-only. Other folders come from the backup, or are empty."),
-			"also_to":     list("`id` of each further `homelabops_backup`. Restores and drills use only `to`."),
+			"drill_every": schema.StringAttribute{
+				Optional:            true,
+				MarkdownDescription: "Interval of [drills](../guides/backup.md#drill-a-restore), such as `30d`.",
+			},
+			"drill_sees": list("Folders of the server that a drill sees live and read-only. Other folders come from the backup, or are empty."),
+			"also_to":    list("`id` of each further `homelabops_backup`. Restores and drills use only `to`."),
 			"folders": list("Folders of the server to include in the backup, and shares such as `nas:/photos` or `//nas/scans`. " +
 				"This resource must mount each share, and each folder or a folder inside it."),
 			"exclude": list("What to leave out: volumes such as `cache`, and patterns in volumes or `folders`, " +
@@ -84,7 +87,8 @@ func DrillAttribute() schema.Attribute {
 
 // SandboxAttribute returns the schema of the attribute "sandbox".
 func SandboxAttribute() schema.Attribute {
-	return schema.StringAttribute{Computed: true, MarkdownDescription: "[Sandbox](../guides/sandbox.md) that a killed apply has left. Null for none."}
+	return schema.StringAttribute{Computed: true, MarkdownDescription: "[Sandbox](../guides/updates.md#what-a-sandbox-has) " +
+		"that a killed apply has left. Null for none."}
 }
 
 // Backup reads the argument "backup".

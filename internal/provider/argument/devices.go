@@ -16,7 +16,7 @@ import (
 func DevicesAttribute() schema.Attribute {
 	return schema.MapAttribute{
 		Optional: true, ElementType: types.MapType{ElemType: types.StringType},
-		MarkdownDescription: "Additional [Incus devices](../guides/app-settings.md#devices). " +
+		MarkdownDescription: "Additional [Incus devices](../guides/apps.md#devices). " +
 			"Some cause [downtime](../guides/rollout-rules.md#downtime) during updates.",
 	}
 }

@@ -32,7 +32,7 @@ type File struct {
 func FilesAttribute(limitations ...string) schema.Attribute {
 	return schema.MapNestedAttribute{
 		Optional: true,
-		MarkdownDescription: "Files to write before startup, keyed by absolute path. A file may be [in a volume](../guides/volumes.md#files-in-a-volume)." +
+		MarkdownDescription: "Files to write before startup, keyed by absolute path. A file may be [in a volume](../guides/apps.md#files-in-a-volume)." +
 			strings.Join(limitations, ""),
 		NestedObject: schema.NestedAttributeObject{Attributes: map[string]schema.Attribute{
 			"content_base64": schema.StringAttribute{

@@ -21,7 +21,7 @@ const longestStopTimeout = time.Hour
 func RestartAttribute() schema.Attribute {
 	return schema.BoolAttribute{
 		Optional:            true,
-		MarkdownDescription: "Whether Incus [restarts an instance after a crash](../guides/restarts.md#after-a-crash). Defaults to `true`. Updated in place.",
+		MarkdownDescription: "Whether Incus [restarts an instance after a crash](../guides/health.md#after-a-crash). Defaults to `true`. Updated in place.",
 	}
 }
 
@@ -57,7 +57,7 @@ func RunningAttribute() schema.Attribute {
 func StopTimeoutAttribute() schema.Attribute {
 	return schema.StringAttribute{
 		Optional: true,
-		MarkdownDescription: "[Time for a clean stop](../guides/restarts.md#time-for-a-clean-stop) before an instance is killed, at most `1h`. " +
+		MarkdownDescription: "[Time for a clean stop](../guides/health.md#time-for-a-clean-stop) before an instance is killed, at most `1h`. " +
 			"Defaults to `10s`, or `1m` for a virtual machine. Updated in place.",
 		Validators: []validator.String{durationText{above: true}},
 	}

@@ -17,7 +17,7 @@ const mostPorts = 128
 func PortsAttribute() schema.Attribute {
 	return schema.ListAttribute{
 		Optional: true, ElementType: types.StringType,
-		MarkdownDescription: "[Ports of the server](../guides/network-rules.md#ports) that route to the instance, as in a Compose file: `8080:80`, " +
+		MarkdownDescription: "[Ports of the server](../guides/networking.md#publish-a-port) that route to the instance, as in a Compose file: `8080:80`, " +
 			"`127.0.0.1:5432:5432` or `6000-6010:6000-6010/udp`. Updated in place.",
 	}
 }

@@ -62,7 +62,7 @@ func RolloutAttribute(replicas bool) schema.Attribute {
 		},
 		"rehearse": schema.BoolAttribute{
 			Optional:            true,
-			MarkdownDescription: "First start each new version [on a copy of the data](../guides/sandbox.md)." + defaults("false"),
+			MarkdownDescription: "First start each new version [on a copy of the data](../guides/updates.md#try-it-on-a-copy-first)." + defaults("false"),
 		},
 		"keep_failed_data": schema.BoolAttribute{
 			Optional:            true,
@@ -70,7 +70,8 @@ func RolloutAttribute(replicas bool) schema.Attribute {
 		},
 		"keep_snapshots": schema.Int64Attribute{
 			Optional: true, Validators: []validator.Int64{int64validator.AtLeast(0)},
-			MarkdownDescription: "Number of updates to another image whose [restore points](../guides/data.md#restore-points) are kept." + defaults("1"),
+			MarkdownDescription: "Number of updates to another image whose [restore points](../guides/failed-updates.md#restore-points) are kept." +
+				defaults("1"),
 		},
 	}
 	if replicas {

@@ -39,16 +39,39 @@ func VolumesAttribute(shareable bool) schema.Attribute {
 	notEmpty := []validator.String{stringvalidator.LengthAtLeast(1)}
 	id := []validator.Int64{int64validator.Between(0, math.MaxInt32)}
 	attributes := map[string]schema.Attribute{
-		"path":         schema.StringAttribute{Required: true, MarkdownDescription: "Absolute mount path."},
-		"size":         schema.StringAttribute{Optional: true, MarkdownDescription: "Size, such as `10GiB`. Can only be increased. Defaults to the pool's setting.", Validators: []validator.String{size{}}},
-		"pool":         schema.StringAttribute{Optional: true, MarkdownDescription: "Storage pool. Defaults to `storage_pool`. Changing this moves the data and causes downtime.", Validators: notEmpty},
-		"retain":       schema.BoolAttribute{Optional: true, MarkdownDescription: "Keep the volume after a destroy. Defaults to `true`."},
-		"local":        schema.BoolAttribute{Optional: true, MarkdownDescription: "Allow [node-local storage](../guides/volumes.md#clusters). Requires `local_reason`. Defaults to `false`."},
+		"path": schema.StringAttribute{Required: true, MarkdownDescription: "Absolute mount path."},
+		"size": schema.StringAttribute{
+			Optional:            true,
+			MarkdownDescription: "Size, such as `10GiB`. Can only be increased. Defaults to the pool's setting.",
+			Validators:          []validator.String{size{}},
+		},
+		"pool": schema.StringAttribute{
+			Optional:            true,
+			MarkdownDescription: "Storage pool. Defaults to `storage_pool`. Changing this moves the data and causes downtime.",
+			Validators:          notEmpty,
+		},
+		"retain": schema.BoolAttribute{Optional: true, MarkdownDescription: "Keep the volume after a destroy. Defaults to `true`."},
+		"local": schema.BoolAttribute{
+			Optional:            true,
+			MarkdownDescription: "Allow [node-local storage](../guides/apps.md#volumes-on-a-cluster). Requires `local_reason`. Defaults to `false`.",
+		},
 		"local_reason": schema.StringAttribute{Optional: true, MarkdownDescription: "Note on why node-local storage is acceptable.", Validators: notEmpty},
-		"existing":     schema.StringAttribute{Optional: true, MarkdownDescription: "Name of a [volume that you manage yourself](../guides/volumes.md#use-a-volume-that-you-manage-yourself).", Validators: notEmpty},
-		"uid":          schema.Int64Attribute{Optional: true, MarkdownDescription: "User ID that owns a new volume. Defaults to the owner of `path` in the image.", Validators: id},
-		"gid":          schema.Int64Attribute{Optional: true, MarkdownDescription: "Group ID of a new volume. Defaults to `uid`.", Validators: id},
-		"mode":         schema.StringAttribute{Optional: true, MarkdownDescription: "Permissions of a new volume, such as `0750`.", Validators: []validator.String{octal{}}},
+		"existing": schema.StringAttribute{
+			Optional:            true,
+			MarkdownDescription: "Name of a [volume that you manage yourself](../guides/apps.md#use-a-volume-that-you-manage-yourself).",
+			Validators:          notEmpty,
+		},
+		"uid": schema.Int64Attribute{
+			Optional:            true,
+			MarkdownDescription: "User ID that owns a new volume. Defaults to the owner of `path` in the image.",
+			Validators:          id,
+		},
+		"gid": schema.Int64Attribute{Optional: true, MarkdownDescription: "Group ID of a new volume. Defaults to `uid`.", Validators: id},
+		"mode": schema.StringAttribute{
+			Optional:            true,
+			MarkdownDescription: "Permissions of a new volume, such as `0750`.",
+			Validators:          []validator.String{octal{}},
+		},
 	}
 	if shareable {
 		attributes["shared"] = schema.BoolAttribute{Optional: true, MarkdownDescription: "Use one volume for all replicas. Defaults to `false`."}
@@ -56,7 +79,7 @@ func VolumesAttribute(shareable bool) schema.Attribute {
 	}
 	return schema.MapNestedAttribute{
 		Optional:            true,
-		MarkdownDescription: "[Persistent volumes](../guides/volumes.md), keyed by name.",
+		MarkdownDescription: "[Persistent volumes](../guides/apps.md#volumes), keyed by name.",
 		NestedObject:        schema.NestedAttributeObject{Attributes: attributes},
 	}
 }

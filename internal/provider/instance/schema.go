@@ -68,9 +68,10 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			MarkdownDescription: "Incus limits, such as `memory = \"512MiB\"`. Updated in place.",
 		},
 		"node": schema.StringAttribute{
-			Optional:            true,
-			MarkdownDescription: "Cluster node. Defaults to a node chosen by Incus. Changing this replaces the instance and [moves its volumes](../guides/volumes.md).",
-			Validators:          workload.NotEmpty,
+			Optional: true,
+			MarkdownDescription: "Cluster node. Defaults to a node chosen by Incus. " +
+				"Changing this replaces the instance and [moves its volumes](../guides/apps.md#move-data-to-another-pool-or-node).",
+			Validators: workload.NotEmpty,
 		},
 		"cluster_group": schema.StringAttribute{
 			Optional:            true,

@@ -65,7 +65,7 @@ func Plan(p plan.Plan, fresh bool, summary types.String) types.Object {
 func SummaryAttribute(example string) schema.Attribute {
 	return schema.StringAttribute{
 		Computed:            true,
-		MarkdownDescription: "The change [in one line](../guides/rollout-rules.md#the-summary-of-a-plan), such as `" + example + "`. Its wording may change.",
+		MarkdownDescription: "The change [in one line](../guides/rollout-rules.md#read-a-plan), such as `" + example + "`. Its wording may change.",
 	}
 }
 

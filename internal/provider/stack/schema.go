@@ -106,12 +106,12 @@ func computed(description string) schema.Attribute {
 
 // Schema implements resource.Resource.
 func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *resource.SchemaResponse) {
-	uplink := text("Uplink network. If it is set, the stack's network is an [OVN overlay](../guides/overlay.md#a-stack-on-an-overlay) instead of a bridge. " +
+	uplink := text("Uplink network. If it is set, the stack's network is an [OVN overlay](../guides/clusters.md#a-stack-on-an-overlay) instead of a bridge. " +
 		"Changing this forces a new resource.")
 	uplink.PlanModifiers = []planmodifier.String{argument.ReplaceIfKnown("")}
 	listen := text("With `uplink`: the address on which the ports are published. It must be in the uplink's subnet or `ipv4.routes`.")
 	listen.Validators = []validator.String{stringvalidator.AlsoRequires(path.MatchRoot("uplink"))}
-	subnet := text("[Subnet](../guides/network-rules.md#subnets) of the stack's main bridge, such as `172.30.5.0/24`. " +
+	subnet := text("[Subnet](../guides/networking.md#subnets) of the stack's main bridge, such as `172.30.5.0/24`. " +
 		"Defaults to the `ipam` of the files, or else to a free one.")
 	subnet.Validators = append([]validator.String{stringvalidator.ConflictsWith(path.MatchRoot("uplink"))}, subnet.Validators...)
 	rollout := argument.RolloutAttribute(false).(schema.SingleNestedAttribute)
@@ -168,7 +168,8 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 				Optional: true, ElementType: types.StringType,
 				MarkdownDescription: "Incus profiles, in order. Defaults to `[\"default\"]`. For Compose's profiles, set the variable `COMPOSE_PROFILES`.",
 			},
-			"node":           text("Node that runs all services. Changing it [moves the stack](../guides/stack-nodes.md). Without it, a stack uses all nodes."),
+			"node": text("Node that runs all services. Changing it [moves the stack](../guides/clusters.md#move-a-stack). " +
+				"Without it, a stack uses all nodes."),
 			"backup":         argument.BackupAttribute(),
 			"backup_drill":   argument.DrillAttribute(),
 			"sandbox":        argument.SandboxAttribute(),
@@ -224,7 +225,7 @@ func overridesAttribute() schema.Attribute {
 			},
 			"start_empty": schema.ListAttribute{
 				Optional: true, ElementType: types.StringType,
-				MarkdownDescription: "Paths in the container that may get an [empty volume](../guides/data.md#a-path-gets-another-volume), " +
+				MarkdownDescription: "Paths in the container that may get an [empty volume](../guides/storage.md#a-path-gets-another-volume), " +
 					"although they have data.",
 			},
 			"share_safe": text("Why [several instances](../guides/replicas.md#replicas-that-share-data) may write to the volumes and folders of the service."),
@@ -234,7 +235,7 @@ func overridesAttribute() schema.Attribute {
 					"[upgrades the data](../guides/upgrade-database.md).",
 				Validators: []validator.String{stringvalidator.RegexMatches(regexp.MustCompile(`^[1-9]\d$`), `must be a major version, such as "18"`)},
 			},
-			"health": argument.HealthAttribute("the service's [own check](../guides/rollout-rules.md#health-checks-of-a-stack)"),
+			"health": argument.HealthAttribute("the service's [own check](../guides/rollout-rules.md#health-checks)"),
 			"page":   pageAttribute(),
 			"config": schema.MapAttribute{Optional: true, ElementType: types.StringType, MarkdownDescription: "Additional Incus configuration."},
 			"devices": schema.MapAttribute{
@@ -264,7 +265,8 @@ func servicesAttribute() schema.Attribute {
 		"port": schema.Int64Attribute{Computed: true, MarkdownDescription: "Lowest port that the file or the image exposes. Null for none."},
 		"labels": schema.MapAttribute{
 			Computed: true, ElementType: types.StringType,
-			MarkdownDescription: "Labels, for example [for Traefik](../guides/traefik.md). A value from `secrets_wo` or an env file is null, " +
+			MarkdownDescription: "Labels, for example [for Traefik](../guides/domains.md#keep-traefik-and-its-labels). " +
+				"A value from `secrets_wo` or an env file is null, " +
 				"except for domains and the like in Traefik's labels.",
 		},
 	}

@@ -11,7 +11,7 @@ import (
 func restorePointAttribute() schema.Attribute {
 	return schema.StringAttribute{
 		Optional: true,
-		MarkdownDescription: "[Restore point](../guides/volumes.md#return-to-an-earlier-version) to return to, together with its `image`. " +
+		MarkdownDescription: "[Restore point](../guides/apps.md#return-to-an-earlier-version) to return to, together with its `image`. " +
 			"`backup.<ID>` is a backup. It acts once, when you set or change it on an existing resource.",
 		Validators: NotEmpty,
 	}

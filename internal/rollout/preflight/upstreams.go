@@ -37,7 +37,8 @@ func UpstreamNotices(ctx context.Context, c Subject) (all []inventory.Problem, e
 	if len(stores) > 0 {
 		all = append(all, inventory.Problem{Notice: "Upstream data is not rolled back", Err: fmt.Errorf("a rollback of this update does not restore the %s. "+
 			"If the new version migrates that data and then fails, the old version may no longer work. "+
-			"If the data belongs to this App, set restore = true in upstreams. Back up other data before you apply, and set restore = false", DataOf(stores))})
+			"If the data belongs to this App, set restore = true in upstreams. "+
+			"If other Apps share the data, back it up first. Setting restore = false hides this warning", DataOf(stores))})
 	}
 	return all, err
 }

@@ -55,7 +55,7 @@ func InsteadOfManager(image string) string {
 // socketRefusal returns why a service can't have Docker's socket, and what to do.
 func (c *converter) socketRefusal() string {
 	if IsTraefik(c.config.Image) {
-		return noSocket + ". Give Traefik its routes with the function traefik_config: see " + app.Manual + "guides/traefik.md"
+		return noSocket + ". Give Traefik its routes with the function traefik_config: see " + app.Manual + "guides/domains.md#keep-traefik-and-its-labels"
 	}
 	if instead := InsteadOfManager(c.config.Image); instead != "" {
 		return noSocket + ". It only manages Docker, so set skip = true in its overrides. Instead, " + instead

@@ -47,7 +47,7 @@ func files(t *testing.T, patterns ...string) []string {
 }
 
 func pages(t *testing.T) []string {
-	return files(t, "*.md", "docs/*.md", "docs/*/*.md", "examples/*/README.md", "examples/*/*/README.md")
+	return files(t, "*.md", "docs/*.md", "docs/*/*.md", "examples/README.md", "examples/*/README.md", "examples/*/*/README.md")
 }
 
 // anchors returns the anchors that GitHub creates for a page.

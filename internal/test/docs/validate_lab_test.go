@@ -58,11 +58,6 @@ func TestSmokeCodeBlocksAreValid(t *testing.T) {
 					}
 					run("get")
 				}
-				if strings.Contains(code, "host.yaml.tftpl") {
-					if err := w.Write("host.yaml.tftpl", read(t, "examples/modules/stacks/host.yaml.tftpl")); err != nil {
-						t.Fatal(err)
-					}
-				}
 				run("validate")
 			})
 		}
