@@ -169,7 +169,11 @@ func (c copying) whileLocked(ctx context.Context, on server, at place, use func(
 	leases.Wait = 0
 	ctx, lost := context.WithCancelCause(ctx)
 	defer lost(nil)
-	for _, name := range []string{lease.OfOwner(owner), r.Tags.App} {
+	locks := []string{lease.OfOwner(owner)}
+	if owner == r.Tags.App { // a service has no lock of its own
+		locks = append(locks, owner)
+	}
+	for _, name := range locks {
 		slow := time.AfterFunc(10*time.Second, func() { fmt.Fprintf(c.notes, "Waiting for a backup or another copy of %s.\n", owner) })
 		held, err := leases.Take(ctx, on.Project, name, rand.Text())
 		slow.Stop()

@@ -72,7 +72,6 @@ func New(cfg Config) (*Client, error) {
 			servers:   newServerCache(),
 			forwards:  semaphore.NewWeighted(1),
 			reads:     shared[any]{fresh: true},
-			cache:     cache{collections: map[string]map[string]*cached{}},
 		},
 	}, nil
 }

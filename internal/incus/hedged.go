@@ -13,8 +13,8 @@ const (
 	maxRequests   = 5 // the fifth starts after 24 s
 )
 
-// hedged sends a request, sends a duplicate every hedgeInterval while it waits, and returns the first response.
-func hedged[T any](ctx context.Context, ask func(context.Context) (T, error)) (T, error) {
+// hedged sends a request, and returns the first response. A cluster gets a duplicate every hedgeInterval until then.
+func hedged[T any](ctx context.Context, c *Client, ask func(context.Context) (T, error)) (T, error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	type answered struct {
@@ -26,6 +26,9 @@ func hedged[T any](ctx context.Context, ask func(context.Context) (T, error)) (T
 	defer again.Stop()
 	for asked := 1; ; asked++ {
 		go func() {
+			if asked > 1 && c.isStandalone(ctx) {
+				return
+			}
 			value, err := ask(ctx)
 			answers <- answered{value, err}
 		}()
@@ -38,4 +41,9 @@ func hedged[T any](ctx context.Context, ask func(context.Context) (T, error)) (T
 		case <-again.C:
 		}
 	}
+}
+
+func (c *Client) isStandalone(ctx context.Context) bool {
+	server, err := c.GetServer(ctx)
+	return err == nil && !server.Environment.ServerClustered
 }

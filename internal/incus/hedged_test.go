@@ -44,17 +44,19 @@ func TestSlowListIsRequestedAgain(t *testing.T) {
 }
 
 func TestNumberOfListRequestsIsLimited(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		server := incustest.New()
-		lists := incustest.To(http.MethodGet, "/1.0/instances")
-		release := server.Hold(lists)
-		time.AfterFunc(time.Minute, release)
-		if _, err := server.Client(t).GetInstances(t.Context(), incus.InstancesFilter{}); err != nil {
-			t.Error(err)
-		}
-		if n := server.Count(lists); n != 5 {
-			t.Errorf("%d list requests, want 5", n)
-		}
-		synctest.Wait()
-	})
+	for want, options := range map[int][]incustest.Option{1: nil, 5: {incustest.WithMembers("m1", "m2")}} {
+		synctest.Test(t, func(t *testing.T) {
+			server := incustest.New(options...)
+			lists := incustest.To(http.MethodGet, "/1.0/instances")
+			release := server.Hold(lists)
+			time.AfterFunc(time.Minute, release)
+			if _, err := server.Client(t).GetInstances(t.Context(), incus.InstancesFilter{}); err != nil {
+				t.Error(err)
+			}
+			if n := server.Count(lists); n != want {
+				t.Errorf("%d list requests, want %d", n, want)
+			}
+			synctest.Wait()
+		})
+	}
 }

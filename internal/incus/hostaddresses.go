@@ -12,9 +12,10 @@ import (
 
 // HostAddress is a global address of a server.
 type HostAddress struct {
-	Address netip.Addr
-	Managed bool // its interface is a managed bridge
-	Subnet  netip.Prefix
+	Address   netip.Addr
+	Managed   bool // its interface is a managed bridge
+	Subnet    netip.Prefix
+	Interface string
 }
 
 // GetHostAddresses returns the global addresses of the server, or of the cluster member selected with UseTarget. It lacks those of the
@@ -47,7 +48,7 @@ func (c *Client) GetHostAddresses(ctx context.Context, bridgePrefix string, exce
 		for _, a := range state.Addresses {
 			if ip, err := netip.ParseAddr(a.Address); err == nil && a.Scope == "global" {
 				subnet, _ := netip.ParsePrefix(a.Address + "/" + a.Netmask)
-				all = append(all, HostAddress{ip, managed, cmp.Or(subnet, netip.PrefixFrom(ip, ip.BitLen()))})
+				all = append(all, HostAddress{ip, managed, cmp.Or(subnet, netip.PrefixFrom(ip, ip.BitLen())), name})
 			}
 		}
 	}

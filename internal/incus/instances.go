@@ -30,13 +30,11 @@ func (c *Client) GetInstance(ctx context.Context, name string) (*Instance, strin
 	return &instance, etag, nil
 }
 
-// GetInstanceFull returns an instance with its state.
+// GetInstanceFull returns an instance with its state. Concurrent callers share the request, see sharedRead.
 func (c *Client) GetInstanceFull(ctx context.Context, name string) (*Instance, error) {
-	return hedged(ctx, func(ctx context.Context) (*Instance, error) {
-		var instance Instance
-		_, err := c.get(ctx, call{path: apiPath("instances", name), query: url.Values{"recursion": {"1"}}}, &instance)
-		return &instance, err
-	})
+	var instance Instance
+	_, err := c.get(ctx, call{path: apiPath("instances", name), query: url.Values{"recursion": {"1"}}, shared: true}, &instance)
+	return &instance, err
 }
 
 // CreateInstance creates an instance on the cluster member selected with UseTarget, or lets the server choose one. If the name is

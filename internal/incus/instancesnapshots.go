@@ -14,7 +14,11 @@ func (c *Client) SnapshotInstanceDisk(ctx context.Context, instance, name string
 	if err := c.require(ctx, DiskRestoreExtension, "the restore of a root disk"); err != nil {
 		return nil, err
 	}
+	return c.CreateInstanceSnapshot(ctx, instance, name)
+}
 
+// CreateInstanceSnapshot takes a snapshot that never expires.
+func (c *Client) CreateInstanceSnapshot(ctx context.Context, instance, name string) (Operation, error) {
 	body := map[string]any{"name": name, "expires_at": time.Time{}}
 	return c.begin(ctx, call{method: http.MethodPost, path: apiPath("instances", instance, "snapshots"), body: body})
 }

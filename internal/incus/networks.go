@@ -15,7 +15,7 @@ import (
 func (c *Client) GetNetworks(ctx context.Context) ([]Network, error) {
 	var networks []Network
 	err := listed(func() error {
-		_, err := c.get(ctx, call{path: apiPath("networks"), query: url.Values{"recursion": {"1"}}}, &networks)
+		_, err := c.get(ctx, call{path: apiPath("networks"), query: url.Values{"recursion": {"1"}}, shared: true}, &networks)
 		return err
 	})
 	return networks, err

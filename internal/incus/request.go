@@ -128,6 +128,9 @@ func (c *Client) do(ctx context.Context, k call) (*answer, error) {
 
 // attempt sends a call once.
 func (c *Client) attempt(ctx context.Context, k call) (*answer, error) {
+	if c.now != nil {
+		defer c.link.cache.use(c.now)()
+	}
 	location := c.location(k)
 	if !k.longPoll && !c.aside {
 		if err := c.link.places.Acquire(ctx, 1); err != nil {
@@ -152,7 +155,7 @@ func (c *Client) attempt(ctx context.Context, k call) (*answer, error) {
 	began := time.Now()
 	got, err := c.exchange(req, k, location)
 	if k.method != http.MethodGet {
-		c.wrote(k)
+		c.wrote(ctx, k)
 	}
 	c.log(ctx, k, location, began, got, err)
 	return got, err

@@ -88,18 +88,24 @@ func (s *shared[T]) forget(key string, c *sharedCall[T]) {
 }
 
 // sharedRead merges concurrent identical requests into one. The result reflects all changes made before sharedRead was called,
-// unless the client is from Client.Cached.
+// unless the client is from Client.Cached or the context from Remember.
 func sharedRead[T any](ctx context.Context, c *Client, k call, read func(context.Context) (T, error)) (T, error) {
 	k.method = http.MethodGet
 	var result T
 	key := fmt.Sprintf("%s %T aside=%t cached=%t", c.location(k), result, c.aside, c.now != nil)
-	got, err := c.link.reads.do(ctx, key, func(ctx context.Context) (any, error) {
-		send := func() (any, error) { return hedged(ctx, read) }
-		if c.now == nil {
-			return send()
-		}
-		return c.link.cache.get(c.collection(k), key, c.now, send)
-	})
+
+	ask := func(ctx context.Context) (any, error) {
+		return c.link.reads.do(ctx, key, func(ctx context.Context) (any, error) { return hedged(ctx, c, read) })
+	}
+	if c.now != nil {
+		defer c.link.cache.use(c.now)()
+		ask = c.link.cache.memory.before(k.path, key, ask)
+	}
+	if !c.aside {
+		ask = memoryOf(ctx).before(k.path, key, ask)
+	}
+
+	got, err := ask(ctx)
 	if err != nil && ctx.Err() != nil {
 		return result, lost(ctx, k, c.location(k), ctx.Err())
 	}

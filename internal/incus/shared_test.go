@@ -59,8 +59,8 @@ func TestCacheReusesListUntilChange(t *testing.T) {
 			{func() { time.Sleep(time.Second) }, 1},
 			{func() { time.Sleep(time.Second) }, 1},
 			{func() { time.Sleep(2 * time.Second) }, 2},
-			{func() { must(t, client.CreateProject(t.Context(), incus.Project{Name: "other"})) }, 2},
-			{func() { _, _ = client.DeleteInstance(t.Context(), "web") }, 3},
+			{func() { must(t, client.CreateProject(t.Context(), incus.Project{Name: "other"})) }, 3},
+			{func() { _, _ = client.DeleteInstance(t.Context(), "web") }, 4},
 		} {
 			one.before()
 			_, err := reader.GetInstances(t.Context(), incus.InstancesFilter{})
@@ -72,21 +72,22 @@ func TestCacheReusesListUntilChange(t *testing.T) {
 	})
 }
 
-func TestCacheReusesSlowListForHalfAMinute(t *testing.T) {
+func TestCacheOutlastsASlowServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := incustest.New()
-		server.Meanwhile(0, instanceLists, func(context.Context) bool {
-			time.Sleep(5 * time.Second)
+		server.Meanwhile(0, incustest.Any, func(context.Context) bool {
+			time.Sleep(10 * time.Second)
 			return true
 		})
 		reader := server.Client(t).Cached(time.Now)
-		for second := range 40 {
+		for range 10 {
 			_, err := reader.GetInstances(t.Context(), incus.InstancesFilter{})
 			must(t, err)
-			if got, want := server.Count(instanceLists), 1+second/30; got != want {
-				t.Fatalf("after %d s there were %d lists, want %d", second, got, want)
-			}
-			time.Sleep(time.Second)
+			_, err = reader.GetFreshServer(t.Context())
+			must(t, err)
+		}
+		if got := server.Count(instanceLists); got != 1 {
+			t.Errorf("there were %d lists, want 1", got)
 		}
 	})
 }

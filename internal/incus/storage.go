@@ -18,7 +18,7 @@ func (c *Client) GetStoragePools(ctx context.Context) ([]StoragePool, error) {
 // GetStoragePool reads a storage pool.
 func (c *Client) GetStoragePool(ctx context.Context, name string) (*StoragePool, error) {
 	var pool StoragePool
-	if _, err := c.get(ctx, call{path: apiPath("storage-pools", name), global: true}, &pool); err != nil {
+	if _, err := c.get(ctx, call{path: apiPath("storage-pools", name), global: true, shared: true}, &pool); err != nil {
 		return nil, err
 	}
 	return &pool, nil

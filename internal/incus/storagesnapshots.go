@@ -23,7 +23,7 @@ type StorageVolumeSnapshot struct {
 // UseTarget doesn't have the volume.
 func (c *Client) GetStoragePoolVolumeSnapshots(ctx context.Context, pool, volume string) ([]StorageVolumeSnapshot, error) {
 	var snapshots []StorageVolumeSnapshot
-	_, err := c.get(ctx, call{path: volumesPath(pool, volume, "snapshots"), query: url.Values{"recursion": {"1"}}, target: true}, &snapshots)
+	_, err := c.get(ctx, call{path: volumesPath(pool, volume, "snapshots"), query: url.Values{"recursion": {"1"}}, target: true, shared: true}, &snapshots)
 	for at := range snapshots {
 		snapshots[at].Name = strings.TrimPrefix(snapshots[at].Name, volume+"/")
 	}

@@ -173,7 +173,7 @@ type operation struct {
 
 // Apply changes a stack, an App or an instance.
 func Apply(ctx context.Context, e *rollout.Engine, q Goal) Report {
-	e, ctx, release, err := lock(ctx, e, q.owner(), q.hasTemporaries(), q.apps())
+	e, ctx, release, err := q.lock(ctx, e)
 	if err != nil {
 		return Report{Work: q.Stack, Err: err}
 	}
@@ -206,14 +206,22 @@ func (o *operation) take(ctx context.Context, phases []phase) error {
 	return o.Err
 }
 
-// lock takes the locks of the Apps, and that of their owner if it has more than Apps. A stack and an App may have the same name, and an App
-// without anything temporary must not wait for that stack.
-func lock(ctx context.Context, e *rollout.Engine, owner string, withOwner bool, apps []plan.Request) (*rollout.Engine, context.Context, func(), error) {
-	if !withOwner {
+// lock takes the one lock of a stack, or those of an App. A stack and an App may have the same name, and an App without anything temporary
+// must not wait for that stack.
+func (q Goal) lock(ctx context.Context, e *rollout.Engine) (*rollout.Engine, context.Context, func(), error) {
+	apps := q.apps()
+	if q.Stack != nil {
+		var services []string
+		for _, want := range apps {
+			services = append(services, want.App.Name)
+		}
+		return e.LockStack(ctx, q.owner(), services)
+	}
+	if !q.hasTemporaries() {
 		return e.LockGroup(ctx, apps)
 	}
 
-	e, ctx, releaseOwner, err := e.LockOwner(ctx, owner)
+	e, ctx, releaseOwner, err := e.LockOwner(ctx, q.owner())
 	if err != nil {
 		return nil, ctx, nil, err
 	}

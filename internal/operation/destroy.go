@@ -28,6 +28,20 @@ type Removal struct {
 	ImageOf       func(*inventory.Instance) string
 }
 
+func (q Removal) names() (all []string) {
+	for _, a := range q.Apps {
+		all = append(all, a.Name)
+	}
+	return all
+}
+
+func (q Removal) lockOwner(ctx context.Context, e *rollout.Engine) (*rollout.Engine, context.Context, func(), error) {
+	if q.Network != nil {
+		return e.LockStack(ctx, q.Owner, q.names())
+	}
+	return e.LockOwner(ctx, q.Owner)
+}
+
 // Destroy deletes the Apps in reverse order, then all that is temporary, and then the network of a stack. It keeps the volumes with data. If it
 // fails, it can be called again. Errors contain a *rollout.Failure.
 func Destroy(ctx context.Context, e *rollout.Engine, q Removal) (warnings app.Warnings, err error) {
@@ -39,7 +53,7 @@ func Destroy(ctx context.Context, e *rollout.Engine, q Removal) (warnings app.Wa
 		return destroyApps(ctx, e, q)
 	}
 
-	e, ctx, release, err := e.LockOwner(ctx, q.Owner)
+	e, ctx, release, err := q.lockOwner(ctx, e)
 	if err != nil {
 		return nil, err
 	}

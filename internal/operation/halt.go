@@ -16,7 +16,7 @@ import (
 func Halt(ctx context.Context, e *rollout.Engine, q Removal, policy recovery.Policy) (warnings app.Warnings, err error) {
 	if q.Network != nil || q.HasTemporaries {
 		var release func()
-		e, ctx, release, err = e.LockOwner(ctx, q.Owner)
+		e, ctx, release, err = q.lockOwner(ctx, e)
 		if err != nil {
 			return nil, err
 		}

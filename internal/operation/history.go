@@ -119,11 +119,7 @@ func noteBuilds(ctx context.Context, o *operation) error {
 
 // workload returns the workload as it is now.
 func (q Removal) workload(ctx context.Context, e *rollout.Engine) rollout.Workload {
-	var names []string
-	for _, a := range q.Apps {
-		names = append(names, a.Name)
-	}
-	apps, _ := observeAll(ctx, e, names) // the destroy of the others fails for the same reason
+	apps, _ := observeAll(ctx, e, q.names()) // the destroy of the others fails for the same reason
 
 	return rollout.Workload{Name: q.Owner, IsStack: q.Network != nil, Apps: apps, SharesNetwork: q.SharesNetwork, ImageOf: q.ImageOf}
 }

@@ -80,7 +80,7 @@ func TestStopAfterAnInterruptedUpdateSaysThatBackupsFail(t *testing.T) {
 		s.configure(values{"lock_timeout": "2m"})
 		config := backedUp(s.config)
 		s.mustApply(config)
-		s.killedAtFirst("/snapshots/", backedUp(s.tag("1.1.0")))
+		s.killedAtFirst("/volumes/.*/snapshots/", backedUp(s.tag("1.1.0")))
 
 		time.Sleep(2 * time.Minute) // its locks expire
 		s.pass(2 * time.Minute)

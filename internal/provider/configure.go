@@ -20,6 +20,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 // ValidateConfig implements provider.ProviderWithValidateConfig. It reads no files, so that `terraform validate` works without credentials.
@@ -83,6 +84,7 @@ func (p *Provider) connect(ctx context.Context, m model) (*connection.Connection
 		engine.Registry = registry.New(p.options.Registries, config.UserAgent)
 		engine.Registry.Cache = p.options.Manifests
 	}
+	engine.Clock = retry.Rereading{Clock: engine.Clock} // after Open, because the renewal of a lock outdates nothing
 	reader := *engine
 	reader.Incus, reader.States = client.Cached(p.options.Clock.Now), inventory.AllStates
 	return &connection.Connection{

@@ -91,7 +91,7 @@ func TestFileInAVolumeIsWrittenAfterTheSnapshot(t *testing.T) {
 	before := len(w.incus.Requests())
 	says(t, r.carryOut(c), "Rolled back", "could not write to volume web-0-data")
 	requests := w.incus.Requests()[before:]
-	snapshot := slices.IndexFunc(requests, func(r incustest.Request) bool { return r.Mutating() && strings.HasSuffix(r.Path, "/snapshots") })
+	snapshot := slices.IndexFunc(requests, incustest.To("POST", "/1.0/storage-pools/*/volumes/custom/*/snapshots"))
 	if write := slices.IndexFunc(requests, writes); snapshot < 0 || write < snapshot {
 		t.Errorf("the snapshot is request %d, and the write is request %d", snapshot, write)
 	}

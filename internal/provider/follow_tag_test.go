@@ -105,9 +105,7 @@ func TestFollowedTagUpdatesToThePlannedDigest(t *testing.T) {
 		f.configure(values{})
 		f.mustNot("apply", f.carryOut(c))
 		f.runs(planned)
-		if f.incus.Count(func(r incustest.Request) bool {
-			return r.Method == http.MethodDelete && strings.Contains(r.Path, "/snapshots/")
-		}) > 0 {
+		if f.incus.Count(incustest.To(http.MethodDelete, "/1.0/storage-pools/*/volumes/custom/*/snapshots/*")) > 0 {
 			t.Errorf("%s: the update has not kept its snapshot", kind)
 		}
 		f.update()

@@ -2,6 +2,8 @@ package provider_test
 
 import (
 	"net/http"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
@@ -80,5 +82,38 @@ func TestDataSourceWarnsIfItCannotReadTheLock(t *testing.T) {
 	w.mustNot("read", diagnostics)
 	if len(diagnostics) != 1 || diagnostics[0].Summary != "Lock is not available" || at(state, "lock") != "-" {
 		t.Errorf("the lock is %s: %s", at(state, "lock"), texts(diagnostics))
+	}
+}
+
+// Each release with stacks, and each agent, takes the lock of this name first.
+func TestAStackHasOneLock(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.compose(behindDoor)
+	s.mustApply(s.config)
+	earlier := s.leases("ann@desk")
+	var held []*lease.Lease
+	for _, name := range []string{lease.NameOf("stack", "shop"), "shop-web", "shop-web-2"} {
+		one, err := earlier.Take(t.Context(), "default", name, "7")
+		s.must(err)
+		held = append(held, one)
+	}
+
+	says(t, s.apply(s.tag("1.1.0")), "App is locked", "ann@desk")
+	says(t, s.destroy(), "App is locked", "ann@desk")
+	state, diagnostics := s.appData("shop-db")
+	if s.mustNot("read", diagnostics); at(state, "lock.holder") != "ann@desk, run 7" {
+		t.Errorf("a service shows the lock of %s", at(state, "lock.holder"))
+	}
+
+	for _, one := range held {
+		s.must(one.Release(t.Context()))
+	}
+	s.mustApply(s.tag("1.1.0"))
+	_, left, err := earlier.List(t.Context(), "default")
+	s.must(err)
+	left = slices.DeleteFunc(left, func(p lease.Stored) bool { return !strings.HasPrefix(p.Name, "lease-") })
+	if len(left) != 1 || left[0].Name != "lease-shop-web-2-1" {
+		t.Errorf("the locks %v are left, want only that of the other App", left)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"path"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 )
 
 // TestPlanOfManyAppsNeedsFewRequests refreshes and plans 30 Apps like the Terraform CLI, ten at a time. Each list of instances takes 100 ms.
@@ -52,19 +54,48 @@ func TestPlanOfManyAppsNeedsFewRequests(t *testing.T) {
 }
 
 // cost is what a command has asked of the server.
-type cost struct{ requests, listed, networkWrites int }
+type cost struct {
+	requests, instanceLists, networkReads, networkWrites, lockWrites int
+	listed                                                           int // objects in all lists
+}
+
+// budgets has the highest costs in the larger home. Services change at the same time, so the first two figures have some room.
+// A new stack writes each of its two bridges and ACLs once, then the bridge and the ACL of its hub, and the roster.
+// In the project of the locks, it writes its own lock, that of the networks twice, and its history.
+var budgets = map[string]cost{
+	"create all":            {requests: 1600, instanceLists: 106, networkReads: 199, networkWrites: 62, lockWrites: 36},
+	"add one":               {requests: 185, instanceLists: 13, networkReads: 23, networkWrites: 7, lockWrites: 4},
+	"add one with a subnet": {requests: 193, instanceLists: 13, networkReads: 26, networkWrites: 7, lockWrites: 4},
+	"update one":            {requests: 215, instanceLists: 15, networkReads: 11, networkWrites: 0, lockWrites: 1},
+	"destroy one":           {requests: 100, instanceLists: 8, networkReads: 12, networkWrites: 7, lockWrites: 2},
+	"plan all":              {requests: 70, instanceLists: 1, networkReads: 34, networkWrites: 0, lockWrites: 0},
+}
+
+func (c cost) exceeds(budget cost) bool {
+	return c.requests > budget.requests || c.instanceLists > budget.instanceLists || c.networkReads > budget.networkReads ||
+		c.networkWrites > budget.networkWrites || c.lockWrites > budget.lockWrites
+}
+
+func costSoFar(server *incustest.Server) cost {
+	readsNetwork := func(r incustest.Request) bool {
+		return !r.Mutating() && slices.Contains([]string{"/1.0/networks", "/1.0/network-acls"}, path.Dir(r.Path))
+	}
+	takesLock := func(r incustest.Request) bool {
+		return r.Method == http.MethodPost && r.Query.Get("project") == lease.DefaultProject
+	}
+	return cost{
+		requests: len(server.Requests()), instanceLists: server.Count(incustest.To(http.MethodGet, "/1.0/instances")), listed: server.Listed(),
+		networkReads: server.Count(readsNetwork), networkWrites: server.Count(changesNetwork), lockWrites: server.Count(takesLock),
+	}
+}
 
 // costsInAHome returns the costs of some commands on a server with a proxy and some stacks behind it.
 func costsInAHome(t *testing.T, size int) map[string]cost {
 	door := newShop(t)
 	door.compose(doorFile)
-	door.mustApply(door.config)
 	stacks := make([]*shop, size+1)
 	for n := range stacks {
 		stacks[n] = door.beside(fmt.Sprint("stack", n), behindDoor) // their bridges differ only in the hash
-	}
-	for _, s := range stacks[:size] {
-		s.mustApply(s.config)
 	}
 
 	costs := map[string]cost{}
@@ -72,15 +103,23 @@ func costsInAHome(t *testing.T, size int) map[string]cost {
 		door.nextCommand()
 		door.incus.ResetRequests()
 		do()
-		costs[command] = cost{len(door.incus.Requests()), door.incus.Listed(), door.incus.Count(changesNetwork)}
+		costs[command] = costSoFar(door.incus)
 		if door.incus.Count(isSlowList) > 0 {
 			t.Errorf("%s has listed all networks, ACLs or volumes with their users", command)
 		}
 	}
+	measure("create all", func() {
+		door.mustApply(door.config)
+		for _, s := range stacks[:size] {
+			s.mustApply(s.config)
+		}
+	})
 	last := stacks[size]
 	measure("add one", func() { last.mustApply(last.config) })
 	measure("update one", func() { last.mustApply(last.tag("1.1.0")) })
 	measure("destroy one", func() { last.mustNot("destroy", last.destroy()) })
+	chosen := door.beside("chosen", behindDoor)
+	measure("add one with a subnet", func() { chosen.mustApply(with(chosen.config, "subnet", "172.30.6.0/24")) })
 	measure("plan all", func() {
 		door.oneCommand = true
 		for _, s := range stacks[:size] {
@@ -106,6 +145,12 @@ func TestCommandsGrowNoFasterThanTheHome(t *testing.T) {
 	for command, few := range costs[small] {
 		many := costs[large][command]
 		t.Logf("%s: %+v with %d stacks, and %+v with %d", command, few, small, many, large)
+		if many.exceeds(budgets[command]) {
+			t.Errorf("%s costs more than %+v", command, budgets[command])
+		}
+		if command == "create all" {
+			continue
+		}
 
 		mostRequests := few.requests + few.requests/10         // reads at the same time may or may not share a request
 		if command == "plan all" || command == "destroy one" { // before it deletes an image, it reads the snapshots of all volumes
@@ -114,6 +159,29 @@ func TestCommandsGrowNoFasterThanTheHome(t *testing.T) {
 		if many.requests > mostRequests || many.listed > few.listed*large/small || many.networkWrites != few.networkWrites {
 			t.Errorf("%s grows too fast", command)
 		}
+	}
+}
+
+func TestNoFileIsUploadedInTheDowntime(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.compose(behindDoor)
+	s.mustApply(s.config)
+	s.incus.ResetRequests()
+	s.mustApply(s.tag("1.1.0"))
+
+	var writes []string
+	for _, r := range s.incus.Requests() {
+		kind := path.Base(r.Path)
+		if r.Mutating() && strings.HasPrefix(r.Path, "/1.0/instances/shop-web") && slices.Contains([]string{"files", "snapshots", "state"}, kind) {
+			writes = append(writes, kind)
+		}
+	}
+	if got := strings.Join(slices.Compact(writes), " "); got != "files snapshots state" {
+		t.Errorf("the update writes %q, want the files, the snapshot that ends their server, and then the stop and the start", got)
+	}
+	if s.incus.CountInstanceSnapshots() > 0 {
+		t.Error("that snapshot is left")
 	}
 }
 

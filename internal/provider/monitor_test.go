@@ -76,7 +76,7 @@ func TestTheMonitorReportsEachTroubleOnceAndItsEnd(t *testing.T) {
 		},
 		"an update of shop was interrupted": {
 			func(w *watchedShop) {
-				w.killedAtFirst("/snapshots", w.tag("1.1.0"))
+				w.killedAtFirst("/volumes/.*/snapshots", w.tag("1.1.0"))
 			},
 			(*watchedShop).repair,
 		},

@@ -3,8 +3,8 @@ package provider_test
 import (
 	"errors"
 	"net/http"
+	"regexp"
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,9 +18,10 @@ import (
 )
 
 // killedAtFirst applies, and kills the provider after its first write to a path. The state stays as it was.
-func (r *testResource) killedAtFirst(path string, config values) {
+func (r *testResource) killedAtFirst(pattern string, config values) {
 	state, private := r.state, r.private
-	r.incus.Kill(1, func(q incustest.Request) bool { return q.Method != http.MethodGet && strings.Contains(q.Path, path) }, true)
+	matches := regexp.MustCompile(pattern).MatchString
+	r.incus.Kill(1, func(q incustest.Request) bool { return q.Method != http.MethodGet && matches(q.Path) }, true)
 	r.apply(config)
 	r.state, r.private = state, private
 	r.incus.Revive()

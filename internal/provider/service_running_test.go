@@ -44,7 +44,7 @@ func staysStopped(t *testing.T) {
 	s.mustApply(next)
 	s.mustBeSettled(next)
 	says(t, s.apply(withoutCron(s.tag("2.0.0-bad"))), "Rolled back", badVersion)
-	s.killedAtFirst("/snapshots", withoutCron(s.config))
+	s.killedAtFirst("/volumes/.*/snapshots", withoutCron(s.config))
 	s.pass(2 * time.Minute)
 	s.mustNot("refresh", s.refresh())
 	s.mustApply(next)

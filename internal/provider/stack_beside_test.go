@@ -15,7 +15,7 @@ import (
 )
 
 func takesSnapshot(r incustest.Request) bool {
-	return changesObjects(r) && strings.HasSuffix(r.Path, "/snapshots")
+	return incustest.To("POST", "/1.0/storage-pools/*/volumes/custom/*/snapshots")(r)
 }
 
 // notesStops returns a function that tells which instances were stopped.
@@ -85,7 +85,7 @@ networks: {data: {name: data}}`)
 		t.Errorf("%d snapshots of instances are left", count)
 	}
 
-	s.incus.FailNth(1, incustest.To("POST", "/1.0/instances/*/snapshots"), 500, `Project "default" doesn't allow for snapshot creation`)
+	s.incus.FailNth(0, incustest.To("POST", "/1.0/instances/*/snapshots"), 500, `Project "default" doesn't allow for snapshot creation`)
 	says(t, s.apply(s.tag("2.0.0-bad")), "Rolled back", badVersion, "has only restarted shop-cache")
 
 	const database = `the data of db in stack "shop"`

@@ -1,12 +1,16 @@
 package provider_test
 
 import (
+	"context"
+	"fmt"
+	"net/http"
 	"path"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 )
 
 // home returns a proxy's stack, and the stack shop behind it.
@@ -63,6 +67,35 @@ func TestStackJoinsAndLeavesWithoutChangingItsPeers(t *testing.T) {
 	s.mustNot("destroy", door.destroy())
 	if s.hasBridges(0); s.roster() != "" {
 		t.Error("the roster is left")
+	}
+}
+
+func TestNewBridgesAdmitNoSubnetThatAnotherApplyTakesFirst(t *testing.T) {
+	t.Parallel()
+	_, s := home(t)
+	blog := s.beside("blog", behindDoor)
+	blog.mustApply(blog.config)
+	subnets := []string{s.bridgeOf("blog-web").Config["ipv4.address"], s.bridgeOf("blog-db").Config["ipv4.address"]}
+	client := s.incus.Client(t)
+
+	for _, subnet := range subnets {
+		s.mustNot("destroy", blog.destroy())
+		s.incus.Meanwhile(1, incustest.To(http.MethodPost, "/1.0/network-acls"), func(ctx context.Context) bool {
+			s.must(client.CreateNetwork(ctx, "rival", "bridge", map[string]string{"ipv4.address": subnet}))
+			return true
+		})
+		blog.mustApply(blog.config)
+		blog.mustBeSettled(blog.config)
+		s.reaches("door-proxy", "blog-web", "blog-web", true)
+		s.reaches("blog-web", "blog-db", "db", true)
+
+		for _, name := range []string{s.bridgeOf("blog-web").Name, s.bridgeOf("blog-db").Name, s.hubOf("blog-web")} {
+			acl, _, err := client.GetNetworkACL(t.Context(), name)
+			if s.must(err); strings.Contains(fmt.Sprint(acl.Ingress), strings.TrimSuffix(subnet, "1/24")) {
+				t.Errorf("ACL %s admits %s", name, subnet)
+			}
+		}
+		s.must(client.DeleteNetwork(t.Context(), "rival"))
 	}
 }
 

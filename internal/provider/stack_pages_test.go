@@ -183,7 +183,7 @@ func TestTheYardstickOutlastsTheOldInstance(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(*shop){
 		"stopped":   func(s *shop) { s.mustApply(with(s.config, "running", false)) },
-		"killed":    func(s *shop) { s.killedAtFirst("/snapshots", s.tag("1.1.0")) },
+		"killed":    func(s *shop) { s.killedAtFirst("/volumes/.*/snapshots", s.tag("1.1.0")) },
 		"destroyed": func(s *shop) { s.mustNot("destroy", s.destroy()) },
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -142,16 +142,26 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 		return err
 	}
 	rep.files = renderer.OnRootDisk(files)
-	if rep.pushesAfterRename() {
-		return nil
+	if rep.Steps.Has(plan.SuspendOld) && rep.next.Name != rep.Instance {
+		return r.pushAhead(ctx, rep)
 	}
 	return r.pushFiles(ctx, rep)
 }
 
-// pushesAfterRename reports whether to delay pushing files until the new instance has its final name. In Incus 7.0, a rename after
-// a file transfer waits up to 15 s for the file server to exit, which would add to the downtime.
-func (rep *replica) pushesAfterRename() bool {
-	return rep.Steps.Has(plan.SuspendOld) && rep.Candidate == nil && rep.next.Name != rep.Instance
+// pushAhead is pushFiles for an instance that is renamed in the downtime. It leaves the files to renameNew if they have the addresses of
+// upstreams, which may still change, or if a snapshot would copy the root disk.
+func (r *run) pushAhead(ctx context.Context, rep *replica) error {
+	_, devices := r.site.Expand(rep.want.Spec)
+	savesTime := len(rep.files) > 0 && slices.Contains(rep.todo, plan.SuspendOld)
+	rep.lacksFiles = !savesTime || rep.want.Spec.InPlace.Binding != "" || !r.hasQuickSnapshots(ctx, devices)
+	if rep.lacksFiles {
+		return nil
+	}
+
+	if err := r.pushFiles(ctx, rep); err != nil {
+		return err
+	}
+	return r.instances.EndFileServer(ctx, rep.next.Name)
 }
 
 // outsideImage matches the paths of disks that no link of an image can affect.

@@ -83,7 +83,11 @@ func (r Result) Remains(err error) bool {
 
 // Observe reads an App. prior is the last known state of the App; see inventory.Reader.Read.
 func (e *Engine) Observe(ctx context.Context, name string, prior inventory.App) (inventory.App, error) {
-	return e.readWith(ctx, e.reader(), name, prior)
+	a, err := e.readThawed(ctx, name, prior)
+	if err != nil {
+		return a, err
+	}
+	return a, e.newUpstreams().FindStale(ctx, a)
 }
 
 // ObserveIn returns the instances of an App from a project that was just read. They lack their addresses.
@@ -91,14 +95,6 @@ func (e *Engine) ObserveIn(ctx context.Context, project inventory.Project, name 
 	reader := e.reader()
 	reader.States, reader.Known = inventory.NoStates, project
 	return reader.List(ctx, name)
-}
-
-func (e *Engine) readWith(ctx context.Context, reader inventory.Reader, name string, prior inventory.App) (inventory.App, error) {
-	a, err := e.readThawed(ctx, reader, name, prior)
-	if err != nil {
-		return a, err
-	}
-	return a, e.newUpstreams().FindStale(ctx, a)
 }
 
 // Orphans returns the names of leftover volumes: no instance uses them, and they should have been deleted with the App.

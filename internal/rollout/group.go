@@ -21,8 +21,7 @@ type group struct {
 	names   []string
 	runs    []*run
 	pruning restore.Pruning
-	after   inventory.Project // as the last commit has left it; may be empty
-	expiry  time.Time         // see checkExpiry; zero for never
+	expiry  time.Time // see checkExpiry; zero for never
 
 	upgrade       *writerUpgrade // the major upgrade that is under way; nil for none
 	undoneUpgrade bool           // the rollout has rolled back an interrupted one

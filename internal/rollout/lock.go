@@ -179,3 +179,31 @@ func (e *Engine) LockOwner(ctx context.Context, name string) (*Engine, context.C
 	}
 	return locked, withLogPrefix(ctx, name), func() { release(true) }, adviseRetry(ctx, err)
 }
+
+// LockStack is LockOwner for a stack. That lock also covers its services, because each release takes it before it touches one of them.
+func (e *Engine) LockStack(ctx context.Context, name string, services []string) (*Engine, context.Context, func(), error) {
+	locked, ctx, release, err := e.LockOwner(ctx, name)
+	if err != nil {
+		return nil, ctx, nil, err
+	}
+
+	inProcess := *locked // an App of this configuration may have the name of a service
+	inProcess.Leases = nil
+	with, ctx, releaseServices, err := inProcess.lockAll(ctx, services)
+	if err != nil {
+		release()
+		return nil, ctx, nil, err
+	}
+	with.Leases = e.Leases
+	for _, service := range services {
+		with.held[service].term = with.termOf(lease.OfOwner(name))
+	}
+	if e.Leases != nil {
+		e.Leases.DeleteFree(ctx, e.reader().Project(), services)
+	}
+
+	return with, ctx, func() {
+		releaseServices()
+		release()
+	}, nil
+}

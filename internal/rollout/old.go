@@ -148,7 +148,6 @@ func (r *run) renameNew(ctx context.Context, rep *replica) error {
 			return err
 		}
 	}
-	push := rep.pushesAfterRename()
 	var err error
 	if rep.next.Name, err = r.instances.Rename(ctx, rep.next.Name, rep.Instance, addresses); err != nil {
 		return err
@@ -161,7 +160,7 @@ func (r *run) renameNew(ctx context.Context, rep *replica) error {
 		}
 	}
 	rep.deadline = r.Clock.Now().Add(r.want.Rollout.HealthyDeadline)
-	if !push {
+	if !rep.lacksFiles {
 		return nil
 	}
 	return r.pushFiles(ctx, rep)

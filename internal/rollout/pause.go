@@ -20,7 +20,8 @@ const thawGrace = 30 * time.Second
 
 // readThawed reads an App. If a backup or a rehearsal has frozen it, it waits until the pause is over. If the agent doesn't end the pause
 // in time, the App is returned as frozen, so that the plan repairs it.
-func (e *Engine) readThawed(ctx context.Context, reader inventory.Reader, name string, prior inventory.App) (inventory.App, error) {
+func (e *Engine) readThawed(ctx context.Context, name string, prior inventory.App) (inventory.App, error) {
+	reader := e.reader()
 	usualDeadline := e.Clock.Now().Add(restore.DefaultPause)
 	willEnd := func(agent incus.Instance, instance string) bool {
 		f, recorded := temporary.FreezeOf(agent, instance)
@@ -42,6 +43,6 @@ func (e *Engine) readThawed(ctx context.Context, reader inventory.Reader, name s
 		if err := e.Clock.Sleep(ctx, retry.BusyPause); err != nil {
 			return a, fmt.Errorf("a backup or a rehearsal has frozen its instances for their snapshots: %w", err)
 		}
-		reader.Incus, reader.Known = e.Incus.UseTarget("").Cached(nil), inventory.Project{}
+		reader.Incus = e.Incus.UseTarget("").Cached(nil)
 	}
 }

@@ -15,7 +15,7 @@ func chooseDisks(r *run, ctx context.Context) error {
 	}
 
 	for _, i := range r.stayingInstances() {
-		if r.want.RootDisk == plan.ResetDisk || r.hasQuickSnapshots(ctx, i) {
+		if r.want.RootDisk == plan.ResetDisk || r.hasQuickSnapshots(ctx, i.Devices) {
 			r.group.disks = append(r.group.disks, i.Name)
 		}
 	}
@@ -33,8 +33,8 @@ func (r *run) stayingInstances() (all []*inventory.Instance) {
 	return all
 }
 
-func (r *run) hasQuickSnapshots(ctx context.Context, i *inventory.Instance) bool {
-	for _, device := range i.Devices {
+func (r *run) hasQuickSnapshots(ctx context.Context, devices map[string]map[string]string) bool {
+	for _, device := range devices {
 		if device["type"] == "disk" && device["path"] == "/" {
 			pools, err := fleet.Pools(ctx, r.Incus, device["pool"])
 			return err == nil && fleet.Find(pools, device["pool"]).Driver != "dir"

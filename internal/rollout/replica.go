@@ -49,6 +49,7 @@ type replica struct {
 	upgradeSteps map[plan.Step]func(context.Context) error // nil unless the replica is the writer of a major upgrade
 
 	files        []renderer.File     // files to write to the new instance
+	lacksFiles   bool                // it gets them after its rename
 	upstreams    inventory.Upstreams // upstream addresses in the configuration of the new instance
 	deadline     time.Time           // time by which the new instance must be healthy
 	healthySince time.Time           // when the new instance last became healthy
@@ -184,15 +185,11 @@ func (r *run) lastKnown() inventory.App {
 }
 
 // readBack reads the App after the run, for Terraform's state. It retries errors for up to retry.ReadBackLimit.
-func (r *run) readBack(ctx context.Context, succeeded bool) (inventory.App, error) {
+func (r *run) readBack(ctx context.Context) (inventory.App, error) {
 	ctx, stop := retry.Detached(ctx, retry.ReadBackLimit)
 	defer stop()
-	reader := r.reader()
-	if succeeded {
-		reader.Known = r.group.after
-	}
-	for ; ; reader.Known = (inventory.Project{}) {
-		a, err := r.readWith(ctx, reader, r.want.App.Name, r.lastKnown())
+	for {
+		a, err := r.Observe(ctx, r.want.App.Name, r.lastKnown())
 		if err == nil || r.Clock.Sleep(ctx, retry.RetryPause) != nil {
 			return a, err
 		}

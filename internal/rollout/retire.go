@@ -41,7 +41,7 @@ func (r *run) commit(ctx context.Context) error {
 	if len(r.replicas) > 0 {
 		r.router.WarnOfClosedTargets(ctx, r.replicas[0].next.Name)
 	}
-	r.group.after = r.arrangeBoot(ctx, r.seen, r.warn)
+	r.arrangeBoot(ctx, r.seen, r.warn)
 	return nil
 }
 

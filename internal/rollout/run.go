@@ -3,6 +3,7 @@ package rollout
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -110,12 +111,8 @@ func (r *run) finish(ctx context.Context, result *Result, outcome error) {
 	result.Fingerprint = r.image.Fingerprint
 	result.Version = r.image.Version
 	result.Downtime = r.downtime
-	unused := image.DownloadedFor(result.App)
-	if r.image.Downloaded() && !r.createsApp() { // the next try of a creation needs it again
-		unused[r.image.Fingerprint] = true // if the rollout failed, no instance uses this image
-	}
-	r.images(nil).DeleteUnused(ctx, unused)
-	after, lost := r.readBack(ctx, outcome == nil)
+	after, lost := r.readBack(ctx)
+	r.deleteImages(ctx, result.App, after)
 	switch {
 	case lost == nil:
 		plan.FindDrift(after, r.plan.Rendered)
@@ -127,6 +124,24 @@ func (r *run) finish(ctx context.Context, result *Result, outcome error) {
 	}
 	rolledBack := errors.Is(outcome, ErrRolledBack)
 	result.Warnings = slices.DeleteFunc(r.warnings, func(w app.Warning) bool { return rolledBack && w.UnlessRolledBack })
+}
+
+// deleteImages deletes the images that the run has left unused. It asks the App first, because the search among all others is slow.
+func (r *run) deleteImages(ctx context.Context, before, after inventory.App) {
+	unused := image.DownloadedFor(before)
+	if r.image.Downloaded() && !r.createsApp() { // the next try of a creation needs it again
+		unused[r.image.Fingerprint] = true // if the rollout failed, no instance uses this image
+	}
+	for fingerprint := range image.DownloadedFor(after) {
+		delete(unused, fingerprint)
+	}
+	if len(unused) == 0 {
+		return
+	}
+
+	ofPoints, _ := r.points().ImagesOf(ctx, after) // the search finds the rest
+	maps.DeleteFunc(unused, func(fingerprint string, _ bool) bool { return ofPoints[fingerprint] })
+	r.images(nil).DeleteUnused(ctx, unused)
 }
 
 // createsApp reports whether the App is new: it is not in Terraform's state, and no earlier apply has promoted any of its instances.

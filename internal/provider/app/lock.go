@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 )
 
 type lockModel struct {
@@ -16,8 +17,11 @@ type lockModel struct {
 	Expires  types.String `tfsdk:"expires"`
 }
 
-// lock returns the App's lock, or nil if no apply holds it.
-func (d *DataSource) lock(ctx context.Context, name string) (*lockModel, error) {
+// lock returns the App's lock, or nil if no apply holds it. A service has that of its stack.
+func (d *DataSource) lock(ctx context.Context, name, stack string) (*lockModel, error) {
+	if stack != "" {
+		name = lease.OfOwner(stack)
+	}
 	held, err := d.connection.Engine.LockStatus(ctx, name)
 	if held == nil {
 		return nil, err

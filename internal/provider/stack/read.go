@@ -18,13 +18,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
 // Refresh implements workload.Workload. It reads no files, so a refresh works without them.
 func (o *opened) Refresh(ctx context.Context) (saved any, diags diag.Diagnostics) {
 	m := o.state
-	if diags = o.observe(ctx, o.Connection.Reader, m); diags.HasError() {
+	reader := *o.Connection.Reader
+	reader.States = inventory.OwnStates // a list with all states is no quicker for a whole home, and much slower for one stack
+	if diags = o.observe(ctx, &reader, m); diags.HasError() {
 		return nil, diags
 	}
 	if o.known.Services.Empty() {

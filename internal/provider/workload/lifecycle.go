@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/tfsdk"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/identity"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
@@ -113,6 +114,7 @@ func (r *Lifecycle) Update(ctx context.Context, req resource.UpdateRequest, resp
 func (r *Lifecycle) apply(
 	ctx context.Context, verb string, config tfsdk.Config, stored Stored, state *tfsdk.State, id *tfsdk.ResourceIdentity,
 ) diag.Diagnostics {
+	ctx = incus.Remember(ctx)
 	w, diags := r.opener.Open(ctx, stored)
 	if diags.HasError() {
 		return diags
@@ -176,6 +178,7 @@ func (r *Lifecycle) Read(ctx context.Context, req resource.ReadRequest, resp *re
 
 // Delete implements resource.Resource. If it fails, the workload stays in state, and the next attempt deletes the rest.
 func (r *Lifecycle) Delete(ctx context.Context, req resource.DeleteRequest, resp *resource.DeleteResponse) {
+	ctx = incus.Remember(ctx)
 	w, diags := r.open(ctx, req.State, req.Private)
 	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
 		return

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
 	"github.com/hashicorp/terraform-plugin-go/tftypes"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/connection"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
@@ -67,6 +68,7 @@ type planner func(context.Context, resource.ModifyPlanRequest, *resource.ModifyP
 
 // Plan is ModifyPlan for what all workloads have in common. It calls plan for the rest.
 func (r *Lifecycle) Plan(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse, plan planner) {
+	ctx = incus.Remember(ctx) // in an apply, the writes of other resources empty the cache of plans
 	r.PlanName(ctx, req, resp)
 	if !resp.Diagnostics.HasError() && r.Connection.Known() {
 		r.planRenaming(ctx, req, resp, plan)

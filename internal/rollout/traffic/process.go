@@ -4,6 +4,8 @@ import (
 	"context"
 	"maps"
 	"sync"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
 // Process holds the state shared by all applies in a provider process. Its zero value is ready to use.
@@ -27,6 +29,7 @@ func (p *Process) take(ctx context.Context, name string) (done func(), err error
 	p.mu.Unlock()
 	select {
 	case turn <- struct{}{}:
+		incus.Forget(ctx)
 		return func() { <-turn }, nil
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)

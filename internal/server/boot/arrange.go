@@ -22,12 +22,11 @@ type Incus interface {
 // Arrange writes the order of an App, and of the Apps that upstreams connect it with. former names the upstreams that it had before. It also
 // writes the delays of all upstreams, which depend on each other.
 //
-// Arrange doesn't hold the locks of the other Apps. It skips those that are being changed or stopped, whose own apply ends with Arrange. It returns
-// the project as it has read it, unless it has changed an instance.
-func Arrange(ctx context.Context, server Incus, name string, former []string) (inventory.Project, error) {
+// Arrange doesn't hold the locks of the other Apps. It skips those that are being changed or stopped, whose own apply ends with Arrange.
+func Arrange(ctx context.Context, server Incus, name string, former []string) error {
 	project, err := inventory.ReadProject(ctx, server, inventory.NoStates)
 	if err != nil {
-		return project, err
+		return err
 	}
 	g := newGraph(project.Instances)
 	var errs []error
@@ -37,13 +36,12 @@ func Arrange(ctx context.Context, server Incus, name string, former []string) (i
 			if (foreign && a.changing) || maps.Equal(g.keys(a, raw), inventory.OrderOf(raw.Config)) {
 				continue
 			}
-			project = inventory.Project{}
 			if err := g.write(ctx, server, a, raw, foreign); err != nil {
 				errs = append(errs, fmt.Errorf("could not change %s: %w", raw.Name, err))
 			}
 		}
 	}
-	return project, errors.Join(errs...)
+	return errors.Join(errs...)
 }
 
 // write reads an instance again and writes its order. The ETag makes this write lose against a concurrent change.

@@ -27,6 +27,8 @@ type Incus interface {
 	RenameInstance(ctx context.Context, name, newName string) (incus.Operation, error)
 	DeleteInstance(ctx context.Context, name string) (incus.Operation, error)
 	UpdateInstanceState(ctx context.Context, name string, put incus.InstanceStatePut) (incus.Operation, error)
+	CreateInstanceSnapshot(ctx context.Context, instance, name string) (incus.Operation, error)
+	DeleteInstanceSnapshot(ctx context.Context, instance, name string) (incus.Operation, error)
 	InstanceHasProcess(ctx context.Context, name string) (bool, error)
 	ExecInstance(ctx context.Context, name string, post incus.ExecPost) (incus.ExecResult, error)
 	GetInstanceFile(ctx context.Context, instance, path string) ([]byte, incus.FileInfo, error)

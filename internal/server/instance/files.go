@@ -48,6 +48,28 @@ func (c *Client) PushFile(ctx context.Context, instance string, file renderer.Fi
 	return c.withFileServer(ctx, func() error { return c.pushWithFolders(ctx, instance, file) })
 }
 
+// EndFileServer ends the process that has served the files of a stopped instance. Incus 7.0 loses track of it at a rename, and the next start
+// then waits until it ends by itself. A snapshot is the only request that ends it and changes nothing else.
+func (c *Client) EndFileServer(ctx context.Context, instance string) error {
+	const snapshot = "homelabops-files"
+	await := func(op incus.Operation, err error) error {
+		if err != nil {
+			return err
+		}
+		return op.Wait(ctx)
+	}
+	remove := func() error { return await(c.Incus.DeleteInstanceSnapshot(ctx, instance, snapshot)) }
+
+	if err := await(c.Incus.CreateInstanceSnapshot(ctx, instance, snapshot)); err != nil { // a project may forbid it
+		c.Log(ctx, "wait for the file server of "+instance, map[string]any{"error": err.Error()})
+		err = c.Clock.Sleep(ctx, retry.FileServerPause)
+		_ = remove() // only the answer may be lost
+		return retry.ExplainCancel(err)
+	}
+	_, err := retry.Gone(retry.WhileTemporary(ctx, c.Clock, remove))
+	return err
+}
+
 // withFileServer repeats do while the file server of an instance is exiting. In Incus 7.0, each request in that time can start another one
 // whose socket its predecessor deletes, so only a long pause helps.
 func (c *Client) withFileServer(ctx context.Context, do func() error) error {

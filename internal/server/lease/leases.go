@@ -67,6 +67,7 @@ func (l *Leases) Take(ctx context.Context, project, name, run string) (*Lease, e
 			return nil, l.refused(lease.chain, current, cancel)
 		}
 	}
+	incus.Forget(ctx)
 	return lease, nil
 }
 

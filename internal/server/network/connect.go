@@ -109,8 +109,21 @@ func (n Network) Connect(ctx context.Context, server Incus, lock Lock, l Layout,
 	if err != nil {
 		return err
 	}
-	if err := v.createMissing(ctx); err != nil {
-		return err
+	locked := func(p purpose, write func(view, context.Context) error) error {
+		return lock(ctx, func(ctx context.Context) error {
+			v, err := n.read(ctx, server, l, reading{purpose: p, final: final})
+			if err != nil {
+				return err
+			}
+			return write(v, ctx)
+		})
+	}
+
+	// It gives up the lock after this, so that the stacks that wait for it join their hub with one write.
+	if len(v.missing) > 0 {
+		if err := locked(toChangeOwn, view.createMissing); err != nil {
+			return err
+		}
 	}
 
 	connected, err := v.isConnected(ctx)
@@ -121,35 +134,7 @@ func (n Network) Connect(ctx context.Context, server Incus, lock Lock, l Layout,
 	if connected && isTidy {
 		return v.writeOwnRules(ctx)
 	}
-
-	return lock(ctx, func(ctx context.Context) error {
-		v, err := n.read(ctx, server, l, reading{purpose: toChangeAll, final: final})
-		if err != nil {
-			return err
-		}
-		return v.writeAll(ctx)
-	})
-}
-
-// createMissing begins with the bridges that may get a hub. Those change once more anyway, and the others are then right from the start.
-func (v view) createMissing(ctx context.Context) error {
-	isShared := func(b Bridge) bool { return v.layout.only(b).IsShared(v.Owner) }
-	shared := slices.DeleteFunc(slices.Clone(v.missing), func(b Bridge) bool { return !isShared(b) })
-	private := slices.DeleteFunc(slices.Clone(v.missing), isShared)
-
-	known := slices.Clone(v.own)
-	for _, b := range slices.Concat(shared, private) {
-		n := v.On(b)
-		if err := n.create(ctx, v.server, v.layout, known); err != nil {
-			return fmt.Errorf("could not set up network %s: %w", n.Name(), err)
-		}
-		created, err := v.server.GetNetwork(ctx, n.Name())
-		if err != nil {
-			return fmt.Errorf("could not read network %s: %w", n.Name(), err)
-		}
-		known = append(known, segmentOf(*created))
-	}
-	return nil
+	return locked(toChangeAll, view.writeAll)
 }
 
 func (v view) writeOwnRules(ctx context.Context) error {
@@ -251,7 +236,7 @@ func (v view) writeBridge(ctx context.Context, s segment, hubs hubBridges) error
 
 	changes := v.changes(s, hubs)
 	if _, found := changes["security.acls"]; found {
-		if err := (Network{Project: v.Project, Owner: s.owner()}).provideACL(ctx, v.server, s.Name); err != nil {
+		if err := v.provideACL(ctx, s); err != nil {
 			return err
 		}
 	}

@@ -35,20 +35,6 @@ func isOfMembers(rule incus.NetworkACLRule) bool {
 // writing serializes this process's changes of ACLs, because Incus doesn't check their ETags atomically.
 var writing sync.Mutex
 
-func (n Network) provideACL(ctx context.Context, server Incus, name string) error {
-	acl, _, err := server.GetNetworkACL(ctx, name)
-	if err == nil {
-		return n.check("ACL "+name, acl.Config)
-	}
-	if errors.Is(err, incus.ErrNotFound) {
-		err = server.CreateNetworkACL(ctx, incus.NetworkACL{Name: name, Config: n.tags()})
-	}
-	if err != nil {
-		return fmt.Errorf("could not create ACL %s: %w", name, err)
-	}
-	return nil
-}
-
 func allow(rule incus.NetworkACLRule) incus.NetworkACLRule {
 	rule.Action, rule.State = "allow", "enabled"
 	return rule
@@ -238,6 +224,7 @@ func (f firewall) next(ctx context.Context, edit func(*incus.NetworkACL)) (*incu
 func (f firewall) update(ctx context.Context, edit func(*incus.NetworkACL)) error {
 	writing.Lock()
 	defer writing.Unlock()
+	incus.ForgetACL(ctx, f.Name) // Admit writes it without the lock of its stack
 	for try := 1; ; try++ {
 		acl, etag, err := f.next(ctx, edit)
 		if acl == nil {
@@ -266,6 +253,7 @@ func Admit(ctx context.Context, server Incus, seen inventory.Project, project, n
 	if delete(owners, ""); len(owners) == 0 {
 		return nil
 	}
+	incus.Forget(ctx) // the caller has no lock of these stacks
 	list, err := inventory.ReadProject(ctx, server, inventory.NoStates)
 	if err != nil {
 		return err

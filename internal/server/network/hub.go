@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -132,28 +134,41 @@ func (h hubState) hasRules(all []segment) bool {
 }
 
 // writeHub brings a hub up to date, and returns its bridge. The bridge is made first and deleted last, so that no ACL is left without it.
-func (v view) writeHub(ctx context.Context, h hubState) (incus.Network, error) {
-	var err error
-	switch all := v.next.segments(); {
-	case !h.hasBridge():
+func (v view) writeHub(ctx context.Context, h hubState) (_ incus.Network, err error) {
+	if !h.hasBridge() {
 		h.bridge, err = v.createHub(ctx, h)
-	case !h.hasNames(all):
-		err = v.server.PatchNetwork(ctx, h.name(), map[string]string{"raw.dnsmasq": h.dnsmasq(all)})
-	}
-	if err != nil {
-		return incus.Network{}, fmt.Errorf("could not set up network %s: %w", h.name(), err)
+		if err != nil {
+			return incus.Network{}, fmt.Errorf("could not set up network %s: %w", h.name(), err)
+		}
 	}
 
-	switch all := v.next.segments(); {
+	var writes errgroup.Group // each takes seconds in a large home
+	writes.Go(func() error { return h.writeNames(ctx, v.server, v.next.segments()) })
+	writes.Go(func() error { return h.writeRules(ctx, v.server, v.next.segments()) })
+	return *h.bridge, writes.Wait()
+}
+
+func (h hubState) writeNames(ctx context.Context, server Incus, all []segment) error {
+	if h.hasNames(all) {
+		return nil
+	}
+	if err := server.PatchNetwork(ctx, h.name(), map[string]string{"raw.dnsmasq": h.dnsmasq(all)}); err != nil {
+		return fmt.Errorf("could not set up network %s: %w", h.name(), err)
+	}
+	return nil
+}
+
+func (h hubState) writeRules(ctx context.Context, server Incus, all []segment) (err error) {
+	switch {
 	case h.rules == nil:
-		err = v.server.CreateNetworkACL(ctx, h.acl(all))
+		err = server.CreateNetworkACL(ctx, h.acl(all))
 	case !h.hasRules(all):
-		err = v.server.UpdateNetworkACL(ctx, h.acl(all), "")
+		err = server.UpdateNetworkACL(ctx, h.acl(all), "")
 	}
 	if err != nil {
-		return incus.Network{}, fmt.Errorf("could not change ACL %s: %w", h.name(), err)
+		return fmt.Errorf("could not change ACL %s: %w", h.name(), err)
 	}
-	return *h.bridge, nil
+	return nil
 }
 
 func (v view) createHub(ctx context.Context, h hubState) (*incus.Network, error) {
@@ -165,9 +180,13 @@ func (v view) createHub(ctx context.Context, h hubState) (*incus.Network, error)
 
 	config := map[string]string{"ipv4.dhcp": "false", "ipv6.address": "none", "raw.dnsmasq": h.dnsmasq(v.next.segments())}
 	maps.Copy(config, h.tags())
-	err := Network{Project: h.project, Owner: h.name()}.withSubnet(ctx, v.server, v.layout, func(address string) error {
-		config["ipv4.address"] = address
-		return v.server.CreateNetwork(ctx, h.name(), "bridge", config)
+	err := v.withSubnets(ctx, func(used uses) (incus.Network, error) {
+		subnet, err := Network{Project: h.project, Owner: h.name()}.choose(used, v.layout)
+		if err != nil {
+			return incus.Network{}, err
+		}
+		config["ipv4.address"] = subnet.String()
+		return incus.Network{Name: h.name(), Config: config}, v.server.CreateNetwork(ctx, h.name(), "bridge", config)
 	})
 	if err != nil {
 		return nil, err

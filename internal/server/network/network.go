@@ -13,7 +13,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"maps"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -141,27 +140,4 @@ func (n Network) deleteIncomplete(ctx context.Context, server Incus, name string
 		return err
 	}
 	return server.DeleteNetwork(ctx, name)
-}
-
-// create creates a network that knows its peers among some bridges.
-func (n Network) create(ctx context.Context, server Incus, l Layout, beside []segment) error {
-	if err := n.deleteIncomplete(ctx, server, n.Name()); err != nil {
-		return err
-	}
-	return n.withSubnet(ctx, server, l, func(address string) error {
-		config := n.tags()
-		config["ipv4.address"] = address
-		config["ipv4.nat"] = "true"
-		config["ipv6.address"] = "none"
-		if n.Uplink != "" {
-			config["network"] = n.Uplink
-			return server.CreateNetwork(ctx, n.Name(), "ovn", config)
-		}
-		if err := n.provideACL(ctx, server, n.Name()); err != nil {
-			return err
-		}
-		s := segment{incus.Network{Name: n.Name(), Config: config}, l.on(n.Bridge)}
-		maps.Copy(config, s.config(neighbours{peers: s.peers(beside)}))
-		return server.CreateNetwork(ctx, n.Name(), "bridge", config)
-	})
 }

@@ -1,7 +1,6 @@
 package network
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -24,43 +23,48 @@ type use struct {
 
 type uses []use
 
-func (n Network) readUses(ctx context.Context, server Incus) (all uses, err error) {
-	networks, err := server.GetNetworks(ctx)
+// readUses reads only the networks that known lacks, and that show no address. Incus needs seconds for a list of many.
+func (n Network) readUses(ctx context.Context, server Incus, known roster) (all uses, err error) {
+	names, err := server.GetNetworkNames(ctx)
 	if err != nil {
 		return nil, err
 	}
-	for _, other := range networks {
-		if by := "network " + other.Name; n.Uplink == "" || other.Type != "ovn" {
-			if n.owns(other.Config) {
-				by = "the stack's present bridge " + other.Name + ", which a rollback needs. Destroy the stack first, which keeps its volumes"
-			}
-			all = append(all, use{gatewayOf(other), by})
+	known = known.where(func(e entry) bool { return e.Gateway.IsValid() && e.Stack != n.Owner })
+
+	isKnown := map[string]bool{}
+	for _, name := range names {
+		if e, found := known[name]; found {
+			isKnown[name] = true
+			all = append(all, use{e.Gateway, "network " + name})
 		}
 	}
-	addresses, _ := server.GetHostAddresses(ctx, Prefix) // a client may not be allowed to see them, and an interface may just have gone
+
+	except := slices.Collect(maps.Keys(isKnown))
+	addresses, err := server.GetHostAddresses(ctx, Prefix, except...)
+	if err != nil { // an interface may just have gone, or the client may not be allowed to see them
+		addresses, _ = server.GetHostAddresses(ctx, Prefix, except...)
+	}
 	for _, a := range addresses {
 		if !a.Managed && n.Uplink == "" {
 			all = append(all, use{a.Subnet, "the server's address " + a.Subnet.String()})
 		}
-	}
-	return all, nil
-}
-
-// readTaken is readUses without names. Listing all networks is slow on a server with many, so it asks only for those that known lacks.
-func (n Network) readTaken(ctx context.Context, server Incus, known roster) (all uses, err error) {
-	known = known.where(func(e entry) bool { return e.Gateway.IsValid() })
-	addresses, err := server.GetHostAddresses(ctx, Prefix, slices.Collect(maps.Keys(known))...)
-	if err != nil || !slices.ContainsFunc(addresses, func(a incus.HostAddress) bool { return !a.Managed }) { // as for a restricted client
-		return n.readUses(ctx, server)
+		if a.Managed && !n.mayOwn(a.Interface) {
+			isKnown[a.Interface] = true
+			all = append(all, use{a.Subnet, "network " + a.Interface})
+		}
 	}
 
-	for _, a := range addresses {
-		all = append(all, use{Prefix: a.Subnet})
+	others, err := survey{server: server, names: names}.readWhere(ctx, func(name string) bool { return !isKnown[name] })
+	for _, other := range others {
+		by := "network " + other.Name
+		if n.owns(other.Config) {
+			by = "the stack's present bridge " + other.Name + ", which a rollback needs. Destroy the stack first, which keeps its volumes"
+		}
+		if n.Uplink == "" || other.Type != "ovn" {
+			all = append(all, use{gatewayOf(other.Network), by})
+		}
 	}
-	for _, e := range known {
-		all = append(all, use{Prefix: e.Gateway})
-	}
-	return all, nil
+	return all, err
 }
 
 func (all uses) conflict(subnet netip.Prefix) error {
@@ -116,7 +120,8 @@ func (n Network) Check(ctx context.Context, server Incus, l Layout) (conflicts [
 		if !b.Gateway.IsValid() {
 			continue
 		}
-		used, err := n.readUses(ctx, server)
+		known, _ := readRoster(ctx, server, n.Project) // it only saves requests
+		used, err := n.readUses(ctx, server, known)
 		if err != nil {
 			return nil, err
 		}
@@ -129,51 +134,49 @@ func (n Network) Check(ctx context.Context, server Incus, l Layout) (conflicts [
 	return conflicts, nil
 }
 
-// withSubnet calls create with the value of ipv4.address.
-func (n Network) withSubnet(ctx context.Context, server Incus, l Layout, create func(address string) error) error {
+// choose returns the subnet of a new network, with the server's address in it.
+func (n Network) choose(used uses, l Layout) (netip.Prefix, error) {
 	subnet := n.Gateway
 	if n.Uplink != "" {
 		subnet = n.Subnet()
 	}
-	if !subnet.IsValid() {
-		return n.inFreeSubnet(ctx, server, l, create)
+	switch err := used.conflict(subnet); {
+	case !subnet.IsValid():
+	case err == nil:
+		return subnet, nil
+	case n.Uplink != "":
+		return subnet, fmt.Errorf("%w. Choose another name for the stack", err)
+	case l.exact(n.Bridge):
+		return subnet, fmt.Errorf("%w: %w. %s", inventory.ErrRefused, err, subnetAdvice)
 	}
 
-	used, err := n.readUses(ctx, server)
-	if err != nil {
-		return err
+	used = slices.Clone(used)
+	for _, b := range l.Bridges() {
+		used = append(used, use{Prefix: b.Gateway})
 	}
-	switch err := used.conflict(subnet); {
-	case err == nil:
-		return create(subnet.String())
-	case n.Uplink != "":
-		return fmt.Errorf("%w. Choose another name for the stack", err)
-	case l.exact(n.Bridge):
-		return fmt.Errorf("%w: %w. %s", inventory.ErrRefused, err, subnetAdvice)
-	}
-	return n.inFreeSubnet(ctx, server, l, create)
+	return n.free(used)
 }
 
-// inFreeSubnet tries again if another apply has taken the subnet meanwhile. The name server of the later bridge then can't start.
-func (n Network) inFreeSubnet(ctx context.Context, server Incus, l Layout, create func(address string) error) error {
-	known, _ := readRoster(ctx, server, n.Project) // it only saves requests
-	var tried netip.Prefix
-	var failure error
-	for ; ; known = nil {
-		used, err := n.readTaken(ctx, server, known)
-		if err != nil || (failure != nil && used.conflict(tried) == nil) {
-			return cmp.Or(failure, err)
+// withSubnets calls create with the subnets that are in use. If that fails to create a network because another apply has just taken its subnet,
+// it calls it again. The name server of the later bridge can't start in that case.
+func (s survey) withSubnets(ctx context.Context, create func(used uses) (failed incus.Network, err error)) error {
+	used, err := s.readUses(ctx, s.server, s.stored)
+	if err != nil {
+		return fmt.Errorf("could not find a subnet: %w", err)
+	}
+
+	for {
+		failed, failure := create(used)
+		if failure == nil || failed.Name == "" || s.deleteIncomplete(ctx, s.server, failed.Name) != nil {
+			return failure
 		}
-		for _, b := range l.Bridges() {
-			used = append(used, use{Prefix: b.Gateway})
+		if _, err := s.server.GetNetwork(ctx, failed.Name); !errors.Is(err, incus.ErrNotFound) { // only the answer may be lost
+			return failure
 		}
 
-		tried, err = n.free(used)
-		if err != nil {
-			return err
-		}
-		failure = create(tried.String())
-		if failure == nil || n.deleteIncomplete(ctx, server, n.Name()) != nil {
+		incus.Forget(ctx)
+		used, err = s.readUses(ctx, s.server, nil)
+		if err != nil || used.conflict(gatewayOf(failed)) == nil {
 			return failure
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
 // List returns the restore points of an App or a stack, newest first. apps are its Apps.
@@ -72,7 +73,7 @@ func (s *Store) read(ctx context.Context, owner string, present []Volume) ([]Poi
 		}
 	}
 	for n := 0; n < len(volumes); n++ { // records name further volumes
-		holders, err := list.holders(ctx, volumes[n])
+		holders, err := s.holdersOf(ctx, list, volumes[n])
 		if err != nil {
 			return nil, err
 		}
@@ -94,6 +95,24 @@ func (s *Store) read(ctx context.Context, owner string, present []Volume) ([]Poi
 		}
 	}
 	return s.markLeftovers(ctx, found.points())
+}
+
+// holdersOf is listing.holders for a caller that needs only names and places. It doesn't read a volume that has no relatives, because that is slow.
+func (s *Store) holdersOf(ctx context.Context, list *listing, v Volume) ([]volume.Stored, error) {
+	server, err := s.Reader.Incus.GetServer(ctx)
+	if err != nil || server.Environment.ServerClustered {
+		return list.holders(ctx, v)
+	}
+
+	isRelative := func(name string) bool { return name != v.Name && volume.NamesOf(familyOf(v).holder)(name) }
+	relatives, err := s.Volumes.InPool(ctx, v.Pool, isRelative)
+	if err != nil {
+		return nil, err
+	}
+	if len(relatives) > 0 {
+		return list.holders(ctx, v)
+	}
+	return []volume.Stored{{StorageVolume: incus.StorageVolume{Name: v.Name}, Place: v.place()}}, nil
 }
 
 // withVolumes adds the volumes that a list doesn't have yet.

@@ -3,6 +3,8 @@ package retry
 import (
 	"context"
 	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
 // Clock tells the time and waits.
@@ -28,4 +30,13 @@ func (SystemClock) Sleep(ctx context.Context, d time.Duration) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+}
+
+// Rereading is a Clock for the contexts of incus.Remember. After each wait, instances and volumes are read again.
+type Rereading struct{ Clock }
+
+// Sleep implements Clock.
+func (r Rereading) Sleep(ctx context.Context, d time.Duration) error {
+	defer incus.NoteWait(ctx)
+	return r.Clock.Sleep(ctx, d)
 }

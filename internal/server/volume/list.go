@@ -35,16 +35,19 @@ func (v Stored) isLog() bool { return v.Config[app.KeyLog] != "" }
 
 // List returns the App's volumes in all pools, without its logs.
 func (s *Store) List(ctx context.Context) ([]Stored, error) {
-	all, err := s.listWithLogs(ctx)
+	all, err := s.listAmong(ctx, NamesOf(s.App))
 	return slices.DeleteFunc(all, Stored.isLog), err
 }
 
 func (s *Store) listWithLogs(ctx context.Context) ([]Stored, error) {
+	return s.listAmong(ctx, func(name string) bool { return NamesOf(s.App)(name) || strings.HasPrefix(name, s.App+".") })
+}
+
+func (s *Store) listAmong(ctx context.Context, mayBeOurs incus.Names) ([]Stored, error) {
 	pools, err := fleet.Pools(ctx, s.Incus, s.KnownPools...)
 	if err != nil {
 		return nil, err
 	}
-	mayBeOurs := func(name string) bool { return NamesOf(s.App)(name) || strings.HasPrefix(name, s.App+".") }
 
 	var all []Stored
 	for _, pool := range pools {

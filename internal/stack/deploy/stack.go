@@ -122,7 +122,7 @@ func (s Stack) Finish(ctx context.Context, e *rollout.Engine, results []rollout.
 	for n, result := range results {
 		pools = append(pools, result.App.MountedPools()...)
 		if want := s.Services[n]; outcome == nil && len(want.ReplicaList()) == 0 {
-			_, err := e.Destroy(ctx, want.App.Name, result.App) // for its lock and its image
+			_, err := e.Destroy(ctx, want.App.Name, result.App) // for its image
 			errs = append(errs, err)
 		}
 	}
