@@ -29,6 +29,7 @@ type row struct {
 // The sections that one benchmark measures whole.
 const (
 	besideDocker = "Beside Docker"
+	withDefaults = "With default settings"
 	links        = "Between nodes"
 	wholeHome    = "A whole home"
 	atRest       = "At rest"
@@ -128,6 +129,7 @@ func TestMain(m *testing.M) {
 	const withFloor = "| measured | provider | floor | median | spread | goal |"
 	target := map[string]string{".": "make bench", "^BenchmarkData": "make bench-data"}[flag.Lookup("test.bench").Value.String()]
 	publish(besideDocker, besideDocker, "| measured | this provider | Docker | ratio | spread | goal |")
+	publish(withDefaults, withDefaults, withFloor)
 	publish("", target, withFloor)
 	publish(links, links, withFloor)
 	publish(pageCheck, pageCheck, withFloor)

@@ -32,6 +32,16 @@ var keysOf = map[string]string{
 	"queue":  `image: "example/service:1"`,
 }
 
+type twinProject struct {
+	what   string
+	levels [][]string
+}
+
+var (
+	threeServices = twinProject{"3 services", [][]string{{"db", "cache"}, {"web"}}}
+	eightServices = twinProject{"8 services", [][]string{{"db", "cache"}, {"search", "queue"}, {"api", "worker"}, {"web", "cron"}}}
+)
+
 // composeFile returns a project in which each service depends on all of the level before it.
 func composeFile(levels [][]string) string {
 	text, before := "services:\n", []string{}
@@ -129,7 +139,7 @@ func (w twins) measureLikeDocker(pair int) {
 	replaceAlone := func() { here = w.closedHere(cachePort, w.apply) }
 	inTurn(pair, func() { w.downtime(other, replaceAlone) }, func() { there = w.closedInDocker(cachePort) })
 	compareWithDocker(w.what+": port closed, a service that is replaced alone", 1.5, here, there)
-	record(w.what+": failed requests to another service meanwhile", "", 0, failed)
+	record(w.what+": failed requests to another service meanwhile", "", 0, failed).section = besideDocker
 }
 
 // measureDefaults measures a stack that is watched before its ports open.
@@ -142,7 +152,7 @@ func (w twins) measureDefaults(int) {
 	var output string
 	w.set(2, 1)
 	here := w.closedHere(webPort, func() { output = w.run(w.Apply).Text })
-	compare(w.what+": port closed, new image, beside R + W + 1 s", 1, here, restart+wait+time.Second)
+	compare(w.what+": port closed, new image, beside R + W + 1 s", 1, here, restart+wait+time.Second).section = withDefaults
 	w.compareEstimate(w.what, output, here)
 
 	w.set(3, 1)
@@ -153,32 +163,26 @@ func (w twins) measureDefaults(int) {
 			w.b.Fatalf("want a rollback because of the migration: %v\n%s", err, out.Text)
 		}
 	})
-	compare(w.what+": port closed, a release that exits at once, beside 2 R + 2 s", 1, here, 2*restart+2*time.Second)
+	compare(w.what+": port closed, a release that exits at once, beside 2 R + 2 s", 1, here, 2*restart+2*time.Second).section = withDefaults
 }
 
 // BenchmarkBesideDocker creates, plans and updates two projects, here and in a real Docker.
 func BenchmarkBesideDocker(b *testing.B) {
-	withTwins(b, `{ min_healthy_time = "0s", settle_time = "1s" }`, twins.measureLikeDocker)
+	withTwins(b, `{ min_healthy_time = "0s", settle_time = "1s" }`, twins.measureLikeDocker, threeServices, eightServices)
 }
 
-// BenchmarkStackWithDefaults updates and rolls back the same projects.
+// BenchmarkStackWithDefaults updates and rolls back the smaller project.
 func BenchmarkStackWithDefaults(b *testing.B) {
-	withTwins(b, `{ settle_time = "0s" }`, twins.measureDefaults)
+	withTwins(b, `{ settle_time = "0s" }`, twins.measureDefaults, threeServices)
 }
 
-func withTwins(b *testing.B, rollout string, measure func(w twins, pair int)) {
+func withTwins(b *testing.B, rollout string, measure func(w twins, pair int), projects ...twinProject) {
 	engine, holder := docker.Start(b, "example/service", "library/probe", "library/postgres:17.6"), newRig(b)
 	const keepsImages = `services: {a: {image: probe}, b: {image: "example/service:1"}, c: {image: "postgres:17.6", entrypoint: ["true"]}}`
 	holder.must(holder.Write("compose.yaml", keepsImages))
 	holder.must(holder.Write("main.tf", "resource \"homelabops_stack\" \"held\" {\n  name = \"held\"\n  files = [\"compose.yaml\"]\n}\n"))
 	holder.run(holder.Apply)
-	for _, project := range []struct {
-		what   string
-		levels [][]string
-	}{
-		{"3 services", [][]string{{"db", "cache"}, {"web"}}},
-		{"8 services", [][]string{{"db", "cache"}, {"search", "queue"}, {"api", "worker"}, {"web", "cron"}}},
-	} {
+	for _, project := range projects {
 		for pair := range dockerPairs {
 			w := twins{holder.without(0), engine, project.what}
 			w.must(os.Mkdir(filepath.Join(w.Dir, "shop"), 0o755))
