@@ -149,11 +149,12 @@ func (r *run) create(ctx context.Context, rep *replica) error {
 }
 
 // pushAhead is pushFiles for an instance that is renamed in the downtime. It leaves the files to renameNew if they have the addresses of
-// upstreams, which may still change, or if a snapshot would copy the root disk.
+// upstreams, which may still change, or if a snapshot is forbidden or would copy the root disk.
 func (r *run) pushAhead(ctx context.Context, rep *replica) error {
 	_, devices := r.site.Expand(rep.want.Spec)
+	takesSnapshot := r.site.Rules.AllowsInstanceSnapshots() && r.hasQuickSnapshots(ctx, devices)
 	savesTime := len(rep.files) > 0 && slices.Contains(rep.todo, plan.SuspendOld)
-	rep.lacksFiles = !savesTime || rep.want.Spec.InPlace.Binding != "" || !r.hasQuickSnapshots(ctx, devices)
+	rep.lacksFiles = !savesTime || rep.want.Spec.InPlace.Binding != "" || !takesSnapshot
 	if rep.lacksFiles {
 		return nil
 	}

@@ -210,7 +210,7 @@ func (c *checker) checkOfflineNodes(ctx context.Context) error {
 	if len(c.nodes.Offline()) == 0 {
 		return nil
 	}
-	same, err := c.Network.Matches(ctx, c.server.engine.Incus, c.deployment.Layout, c.server.engine.States)
+	same, err := c.Network.Matches(ctx, c.server.engine.Incus, c.deployment.Layout)
 	if err != nil || (same && !slices.ContainsFunc(c.deployment.Services, c.changesFirewall)) {
 		return err
 	}

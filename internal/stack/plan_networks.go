@@ -202,7 +202,7 @@ func (all Services) NetworkMatches(ctx context.Context, e *rollout.Engine, n net
 	}
 
 	layout := all.Layout()
-	matches, err := n.Matches(ctx, e.Incus, layout, e.States)
+	matches, err := n.Matches(ctx, e.Incus, layout)
 	if !matches || !slices.ContainsFunc(layout, func(m network.Member) bool { return m.Addressed }) {
 		return matches, err
 	}

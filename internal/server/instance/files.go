@@ -60,7 +60,7 @@ func (c *Client) EndFileServer(ctx context.Context, instance string) error {
 	}
 	remove := func() error { return await(c.Incus.DeleteInstanceSnapshot(ctx, instance, snapshot)) }
 
-	if err := await(c.Incus.CreateInstanceSnapshot(ctx, instance, snapshot)); err != nil { // a project may forbid it
+	if err := await(c.Incus.CreateInstanceSnapshot(ctx, instance, snapshot)); err != nil { // the client may lack the right, or the pool the room
 		c.Log(ctx, "wait for the file server of "+instance, map[string]any{"error": err.Error()})
 		err = c.Clock.Sleep(ctx, retry.FileServerPause)
 		_ = remove() // only the answer may be lost

@@ -63,10 +63,9 @@ func (v view) isConnected(ctx context.Context) (bool, error) {
 	return !slices.ContainsFunc(v.own, func(s segment) bool { return len(v.changes(s, hubs)) > 0 }), nil
 }
 
-// Matches reports whether the bridges of a layout exist, with their names and firewalls. With inventory.AllStates, it uses the list that a
-// refresh has read already.
-func (n Network) Matches(ctx context.Context, server Incus, l Layout, states inventory.States) (bool, error) {
-	v, err := n.read(ctx, server, l, reading{purpose: toCompare, states: states})
+// Matches reports whether the bridges of a layout exist, with their names and firewalls.
+func (n Network) Matches(ctx context.Context, server Incus, l Layout) (bool, error) {
+	v, err := n.read(ctx, server, l, reading{purpose: toCompare})
 	if err != nil || len(l) == 0 {
 		return false, err
 	}

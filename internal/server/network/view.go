@@ -84,7 +84,6 @@ const (
 type reading struct {
 	purpose purpose
 	final   bool // otherwise the bridges that the layout lacks stay as they are
-	states  inventory.States
 }
 
 // view is the bridges of a stack with the members that a layout gives them.
@@ -106,7 +105,7 @@ func (n Network) read(ctx context.Context, server Incus, l Layout, how reading) 
 	if err != nil {
 		return v, err
 	}
-	if err := v.readInstances(ctx, how.states); err != nil {
+	if err := v.readInstances(ctx); err != nil {
 		return v, err
 	}
 
@@ -127,8 +126,8 @@ func (n Network) read(ctx context.Context, server Incus, l Layout, how reading) 
 	return v, v.readOthers(ctx, how.purpose == toChangeAll || slices.ContainsFunc(v.own, segment.listsOtherStacks))
 }
 
-func (v *view) readInstances(ctx context.Context, states inventory.States) (err error) {
-	v.list, err = inventory.ReadProject(ctx, v.server, states)
+func (v *view) readInstances(ctx context.Context) (err error) {
+	v.list, err = inventory.ReadProject(ctx, v.server, inventory.NoStates)
 	if err != nil {
 		return err
 	}

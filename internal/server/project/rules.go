@@ -65,6 +65,9 @@ func (r Rules) forbid(what, key string) error {
 	return fmt.Errorf("project %q forbids %s. To allow this, change %s on the project", r.Name, what, key)
 }
 
+// AllowsInstanceSnapshots reports whether instances may have snapshots.
+func (r Rules) AllowsInstanceSnapshots() bool { return !r.blocks("restricted.snapshots") }
+
 // CheckSnapshots returns an error if the project's volumes can't have snapshots.
 func (r Rules) CheckSnapshots() error {
 	// Without features.storage.volumes, the volumes belong to the default project.
