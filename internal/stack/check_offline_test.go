@@ -119,6 +119,7 @@ func TestWhenAStackStartsWithoutTheDataOfItsNode(t *testing.T) {
 
 func TestOnWhichNodeAFolderIsCopied(t *testing.T) {
 	mounted := map[string]string{"type": "disk", "source": "/srv/db", "path": "/data"}
+	shared := map[string]string{"type": "disk", "source": "/mnt/db", "path": "/data"}
 	_, adopted := app.AdoptedDevice("/srv/db", "shop-db", "db")
 	for _, c := range []struct {
 		what, from string
@@ -131,6 +132,7 @@ func TestOnWhichNodeAFolderIsCopied(t *testing.T) {
 		{"on another node", "/srv/db", mounted, "m1", app.NodeOnline, "would be copied on node m1"},
 		{"its parent on another node", "/srv/", mounted, "m1", app.NodeOnline, "would be copied on node m1"},
 		{"a folder that no service uses", "/srv/web", mounted, "m1", app.NodeOnline, ""},
+		{"one in shared storage, which each node has", "/mnt/db", shared, "m1", app.NodeOnline, ""},
 		{"one that is adopted already", "/srv/db", adopted, "m1", app.NodeOnline, ""},
 		{"while the node of its service is offline", "/srv/db", mounted, "m1", app.NodeOffline, ""},
 	} {
@@ -139,6 +141,7 @@ func TestOnWhichNodeAFolderIsCopied(t *testing.T) {
 		w := &checker{}
 		w.now = withData(true)
 		w.now["shop-db"].Seen.Nodes = map[string]app.NodeStatus{"m2": c.status}
+		w.now["shop-db"].Shared = []string{"/mnt/db"}
 		w.now["shop-db"].record = &record{Config: storeConfig(want)}
 		w.cluster = &Cluster{Nodes: []placement.Node{{Name: "m2", Status: c.status}}}
 		w.placed.Data = c.to

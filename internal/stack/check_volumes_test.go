@@ -28,6 +28,12 @@ func onNAS(share string) place {
 	return place{volume: renderer.Volume{Path: "/opt"}, folder: "/", share: share}
 }
 
+func inSharedStorage(folder string) place {
+	p := inFolder(folder)
+	p.shared = true
+	return p
+}
+
 func readOnly(p place) place {
 	p.volume.ReadOnly = true
 	return p
@@ -165,6 +171,13 @@ func TestWhichRemountWouldLeaveDataBehind(t *testing.T) {
 		{"a folder that it only reads", readOnly(inFolder("/srv")), inVolume("new"), "", "Folder is no longer mounted"},
 		{"that folder, to its import", readOnly(inFolder("/srv")), inVolume("imported"), "", ""},
 		{"that folder, to another", readOnly(inFolder("/srv")), inFolder("/mnt"), "", ""},
+
+		{"data gives way to shared storage", inVolume("full"), inSharedStorage("/mnt"), "", toFolder},
+		{"an empty volume, to shared storage", inVolume("empty"), inSharedStorage("/mnt"), "", ""},
+		{"shared data gives way to a new volume", inSharedStorage("/mnt"), inVolume("new"), emptied, ""},
+		{"shared data that it only reads", readOnly(inSharedStorage("/mnt")), inVolume("new"), emptied, ""},
+		{"shared data, to the root disk", inSharedStorage("/mnt"), place{}, "is no VOLUME of the new image", ""},
+		{"an empty shared volume, to the root disk", inSharedStorage("/empty"), place{}, "", ""},
 	} {
 		w := *ready
 		err := w.checkRemount(t.Context(), remountOf(c.from, c.to))
@@ -173,7 +186,10 @@ func TestWhichRemountWouldLeaveDataBehind(t *testing.T) {
 		if !says(err, c.refuses) || warns != c.warns {
 			t.Errorf("%s: it warns %q, and refuses with %v", c.what, warns, err)
 		}
-		if looks := len(w.found.folders) > 0; looks != (c.warns == toFolder && c.to.onServer()) {
+		if looks := len(w.found.shared) > 0; looks != (c.warns == toFolder && c.to.shared) {
+			t.Errorf("%s: the apply looks into shared storage: %t", c.what, looks)
+		}
+		if looks := len(w.found.folders) > 0; looks != (c.warns == toFolder && c.to.onServer() && !c.to.shared) {
 			t.Errorf("%s: the apply looks into the folder: %t", c.what, looks)
 		}
 	}

@@ -185,6 +185,8 @@ func TestWhichServicesStopWithoutARestorePoint(t *testing.T) {
 		{what: "another mount", clock: reads, from: "/data:ro", to: "/other:ro", want: stopsAll},
 		{what: "a volume for other IDs", clock: reads, both: ownIDs, want: stopsAll},
 		{what: "a volume, and a profile that may have other IDs", clock: reads, both: func(a *Arguments) { a.Profiles = []string{"mine"} }, want: stopsAll},
+		{what: "a volume that leaves shared storage", known: func(m *Memory) { m.Services["shop-clock"].Shared = []string{"/mnt/default/shop/data"} },
+			want: stopsAll, because: "service clock needs a change of its volumes"},
 		{what: "a stopped stack", known: instanceOf("db", halted), want: stopsAll},
 		{what: "a return to a restore point", file: onlyClock, after: returns, want: "recreate: clock"},
 		{what: "a value that the plan lacks", file: onlyClock, draft: func(d *Draft) { d.Project.Services[0].Undecided = true }, want: "recreate: clock"},

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
@@ -25,6 +26,8 @@ func TestRemountsOfAnEdit(t *testing.T) {
 		a.Devices = map[string]map[string]string{"data": {"type": "disk", "source": source, "path": "/data"}}
 		return a
 	}
+	shared := folder("/mnt/web-data")
+	shared.Container.Options.Shared = []launcher.SharedVolume{{Folder: "/mnt/web-data", Path: "/data"}}
 	for name, c := range map[string]struct {
 		edit edit
 		want string
@@ -50,6 +53,8 @@ func TestRemountsOfAnEdit(t *testing.T) {
 		"a major version that leaves its folder": {edit{before: folder("/srv/a"), now: named, newMajor: true}, "/data:  to shop-db"},
 		"a major version in another folder":      {edit{before: folder("/srv/a"), now: folder("/srv/b"), newMajor: true}, ""},
 		"a removed anonymous volume":             {edit{before: one, now: mounts()}, ""},
+		"a removed volume in shared storage":     {edit{before: shared, now: mounts()}, ""},
+		"a dropped VOLUME in shared storage":     {edit{before: shared, now: mounts(), declaredBefore: data}, "/data:  to "},
 		"a dropped VOLUME, mounted elsewhere":    {edit{before: one, now: mounts(common("web-data", "", "/old")), declaredBefore: data}, ""},
 		"a dropped VOLUME beside a new mount":    {edit{before: one, now: mounts(atSrv), declaredBefore: data}, "/data: shop-web-data to "},
 		"a dropped VOLUME above a new mount": {

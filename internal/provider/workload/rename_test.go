@@ -26,6 +26,8 @@ func TestWhenANewNameIsRefused(t *testing.T) {
 		{what: "a replacement", state: state{Volumes: one, Users: running}, replaces: true, consents: true},
 		{what: "after a destroy", state: state{Volumes: one}, consents: true},
 		{what: "beside the old one", state: state{Volumes: one, Users: running}, consents: true, want: "still runs"},
+		{what: "shared volumes", state: state{Shared: "/mnt/default/web"}, replaces: true, consents: true, want: "rename that folder"},
+		{what: "shared volumes that are in use", state: state{Shared: "/mnt/web", HasHistory: true, Users: running}, consents: true, want: "still runs"},
 		{what: "an obstacle", state: state{Volumes: one, Obstacle: "instance blog exists"}, consents: true, want: "instance blog exists."},
 		{what: "both names have data", state: state{Volumes: one, Rivals: one}, replaces: true, consents: true, want: "the earlier data of this name"},
 		{what: "renamed_from is left over", state: state{Volumes: one, Rivals: one, Users: running}, consents: true},

@@ -80,6 +80,15 @@ func TestWhichVolumeAReturnSpares(t *testing.T) {
 	}
 }
 
+func TestOnlyAVolumeWithAFolderIsAdopted(t *testing.T) {
+	for folder, want := range map[string]bool{"": false, "/srv/db": true} {
+		v := configured(Volume{}, renderer.App{}, renderer.Volume{Common: &renderer.CommonVolume{Folder: folder}})
+		if v.adopted != want {
+			t.Errorf("with the folder %q, it is adopted: %t", folder, v.adopted)
+		}
+	}
+}
+
 func TestWhichVolumesAreTheSame(t *testing.T) {
 	managed, existing := Volume{Name: "data", Pool: "a"}, Volume{Name: "data", Pool: "a", Existing: true}
 	moved := Volume{Name: "data", Pool: "b"}

@@ -93,6 +93,19 @@ func TestWhatADestroyDeletes(t *testing.T) {
 	})
 }
 
+func TestADestroyWarnsOfKeptDataWithoutAnHeir(t *testing.T) {
+	for _, hasHeir := range []bool{false, true} {
+		warns := false
+		outcomes{ofWeb: stays}.check(t, func(ctx context.Context, s *Store, _ Stored, _ *inventory.Instance) error {
+			s.Warn = func(title, _ string, _ ...any) { warns = title == Kept }
+			return s.DeleteAll(ctx, hasHeir)
+		})
+		if warns == hasHeir {
+			t.Errorf("it has an heir: %t; it warns: %t", hasHeir, warns)
+		}
+	}
+}
+
 func TestWhatARollbackDeletesOfItsOwnApply(t *testing.T) {
 	outcomes{
 		ofWeb + " run=now":        deleted,
