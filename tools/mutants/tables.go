@@ -110,13 +110,20 @@ var tables = []table{
 	{path: "internal/rollout/follow/heir_test.go", rules: []string{"heir.go Choose refusal"}},
 	{path: "internal/rollout/follow/rules_test.go", rules: []string{"rules.go whyWaits"}},
 
+	// Which build is old enough for min_age.
+	{path: "internal/rollout/follow/age_test.go", rules: []string{"age.go", "sighting.go sight beginOfAge Advance", "rules.go Decide"}},
+
+	// Which answers of Incus an apply may use again.
+	{path: "internal/incus/memory_test.go", rules: []string{"memory.go outdates isFleeting"}},
+
 	// Edits of a stack that could leave its data behind, or start a wrong version on it.
 	{path: "internal/stack/request_remount_test.go", rules: []string{"request_remount.go remounts remountAt formerVolume isDropped stillMounts"}},
 	{
 		path: "internal/stack/check_volumes_test.go",
 		rules: []string{
 			"check_volumes.go checkRemount checkDropped isImported brings findData",
-			"check_folders.go checkFromOutside checkToFolder",
+			"check_folders.go checkFromOutside checkToFolder leavesData",
+			"check_shared.go checkDroppedShared",
 			"read_facts.go isUnfinished",
 		},
 		excuses: map[string]string{

@@ -63,6 +63,8 @@ func TestBuildsOfOneReleaseHaveOneAge(t *testing.T) {
 	}
 	deleted := seen("2", 6, 6)
 	deleted.Gone = true
+	deletedEarly := seen("2", 8, 8)
+	deletedEarly.Gone = true
 	server := record("1", seen("2", 6, 6), seen("3", 7, 7))
 	for what, c := range map[string]struct {
 		own, other  Record
@@ -70,10 +72,13 @@ func TestBuildsOfOneReleaseHaveOneAge(t *testing.T) {
 	}{
 		"a worker of the same age":    {server, server, "3@7", ""},
 		"a later worker":              {server, record("1", seen("2", 7, 7), seen("3", 8, 8)), "2@6", "until 2027-03-11 04:00 UTC"},
+		"an earlier worker":           {record("1", seen("2", 8, 8)), server, "old", "until 2027-03-11 04:00 UTC"},
 		"another application":         {server, record("0", seen("3", 8, 8)), "3@7", ""},
 		"no versions, seen together":  {record("", seen("", 9, 7)), record("", seen("", 9, 8)), "old", "until 2027-03-11"},
 		"no versions, seen apart":     {record("", seen("", 7, 7)), record("", seen("", 9, 8)), "@7", ""},
 		"a deleted worker":            {server, record("1", deleted, seen("3", 8, 8)), "old", "the registry has deleted"},
+		"a deleted server":            {record("1", deleted, seen("3", 8, 8)), server, "old", "the registry has deleted"},
+		"a young, deleted build":      {record("1", deletedEarly, seen("2", 9, 7)), server, "2@9", ""},
 		"a build after a deleted one": {record("1", deleted, seen("3", 7, 7)), server, "3@7", ""},
 	} {
 		tag := threeDays.Decide(map[string]Record{"server": c.own, "worker": c.other}, noObjection)[0]
@@ -81,6 +86,101 @@ func TestBuildsOfOneReleaseHaveOneAge(t *testing.T) {
 		if tag.Latest.Digest != c.gets || !warnsRightly {
 			t.Errorf("%s: it gets %s, and warns %v", what, tag.Latest.Digest, tag.Later)
 		}
+	}
+}
+
+func seenOn(n int, digest string) Sighting {
+	return Sighting{Build: Build{Digest: digest}, Seen: day(n), Since: day(n)}
+}
+
+func TestWhatAPlanSaysOfAWaitingBuild(t *testing.T) {
+	const waits, undated, movedOn, apply = "waits for min_age", "its date may be false", "has moved on", "Apply this plan"
+	dated := seenOn(9, "b")
+	dated.Since = day(8)
+	nightly := Policy{MinAge: threeDays.MinAge, OnlyTroubles: true}
+	for what, c := range map[string]struct {
+		policy  Policy
+		pending []Sighting
+		says    string
+	}{
+		"a true date":            {threeDays, []Sighting{dated}, waits},
+		"no date":                {threeDays, []Sighting{seenOn(9, "b")}, waits + undated},
+		"a successor from today": {threeDays, []Sighting{dated, seenOn(10, "c")}, waits + movedOn + apply},
+		"the nightly job":        {nightly, []Sighting{dated}, ""},
+	} {
+		record := Record{Present: Build{Digest: "a"}, Latest: c.pending[len(c.pending)-1].Build, Pending: c.pending, Checked: day(10)}
+		warnings := fmt.Sprint(c.policy.Decide(map[string]Record{"web": record}, noObjection)[0].Later)
+		for _, part := range []string{waits, undated, movedOn, apply} {
+			if want := strings.Contains(c.says, part); strings.Contains(warnings, part) != want {
+				t.Errorf("%s: it warns %s, want %q: %t", what, warnings, part, want)
+			}
+		}
+	}
+}
+
+func TestWhatARefreshRecords(t *testing.T) {
+	now := day(10)
+	recently := now.Add(-time.Minute)
+	for _, c := range []struct {
+		what, latest  string
+		policy        Policy
+		pending       []Sighting
+		before, after time.Time // the last check
+		keeps         string
+	}{
+		{"the tag has not moved", "a", threeDays, nil, day(9), now, ""},
+		{"the same, soon after a check", "a", threeDays, nil, recently, recently, ""},
+		{"the same, without min_age", "a", Policy{}, nil, day(9), day(9), ""},
+		{"a known build", "b", threeDays, []Sighting{seenOn(8, "b")}, day(8), now, "b"},
+		{"a known build, without min_age", "b", Policy{}, []Sighting{seenOn(8, "b")}, day(8), day(8), "b"},
+		{"a successor that may still wait for another image", "c", threeDays, []Sighting{seenOn(2, "b"), seenOn(5, "c")}, day(9), now, "bc"},
+		{"a successor of twice the age", "c", threeDays, []Sighting{seenOn(2, "b"), seenOn(4, "c")}, day(9), now, "c"},
+	} {
+		record := Record{Present: Build{Digest: "a"}, Latest: Build{Digest: c.latest}, Pending: c.pending, Checked: c.before}
+		record.sight(now, day(1), c.policy.MinAge)
+
+		var kept []string
+		for _, s := range record.Pending {
+			kept = append(kept, s.Digest)
+		}
+		if strings.Join(kept, "") != c.keeps || !record.Checked.Equal(c.after) {
+			t.Errorf("%s: it keeps %q, and its last check is %s", c.what, kept, record.Checked)
+		}
+	}
+}
+
+func TestWhatHoldsABuildOfAgeBack(t *testing.T) {
+	// The workload runs a. The build b is old enough, and c is not.
+	for _, c := range []struct {
+		what, latest, rejected, objection string
+		unchecked                         bool // the tag of another image
+		chosen, held                      string
+	}{
+		{what: "nothing", latest: "c", chosen: "b"},
+		{what: "its rollback", latest: "c", rejected: "b", chosen: "b", held: "rolled back"},
+		{what: "the rollback of the latest build", latest: "c", rejected: "c", chosen: "c", held: "rolled back"},
+		{what: "an unchecked worker", latest: "c", unchecked: true, chosen: "b", held: "could not be checked"},
+		{what: "an objection comes first", latest: "c", objection: "major", unchecked: true, chosen: "b", held: "major"},
+		{what: "a silent registry offers no build", objection: "major", unchecked: true},
+	} {
+		record := Record{Present: Build{Digest: "a"}, Latest: Build{Digest: c.latest}, Pending: []Sighting{seenOn(2, "b"), seenOn(9, "c")}, Checked: day(10)}
+		if c.rejected != "" {
+			record.Reject(c.rejected, "")
+		}
+
+		tag := threeDays.Decide(map[string]Record{"server": record, "worker": {Unchecked: c.unchecked}}, func(Tag) string { return c.objection })[0]
+
+		if tag.Latest.Digest != c.chosen || (tag.Held == "") != (c.held == "") || !strings.Contains(tag.Held, c.held) {
+			t.Errorf("%s: it chooses %q, which is held by %q", c.what, tag.Latest.Digest, tag.Held)
+		}
+	}
+}
+
+func TestNoBuildWaitsWithoutMinAge(t *testing.T) {
+	record := Record{Present: Build{Digest: "a"}, Latest: Build{Digest: "b"}}
+	tag := Policy{}.Decide(map[string]Record{"web": record}, noObjection)[0]
+	if tag.Latest.Digest != "b" {
+		t.Errorf("it gets %s", tag.Latest.Digest)
 	}
 }
 
