@@ -23,7 +23,7 @@ const (
 
 func TestOfficialBackupSurvivesTheServer(t *testing.T) {
 	example := strings.NewReplacer("rest:http://nas.example.net:8000/", newStage(t).restServer(), "30 3 * * *", "@every 9000h").
-		Replace(mustShell(t, "cat ../../examples/resources/homelabops_backup/resource.tf")) + "\n"
+		Replace(mustShell(t, "cat ../../../examples/resources/homelabops_backup/resource.tf")) + "\n"
 	s := privateStage(t)
 	run := s.cli()
 	run.w.Env = []string{"TF_VAR_backup_password=" + resticPassword}
