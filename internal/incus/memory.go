@@ -84,7 +84,8 @@ type remembered struct {
 
 type question func(context.Context) (any, error)
 
-// before returns a question that calls ask only if the memory has no answer. One that is forgotten on its way reaches only the earlier callers.
+// before returns a question that calls ask only if the memory has no answer. An answer that is forgotten on its way reaches only the
+// earlier callers.
 func (m *memory) before(path, key string, ask question) question {
 	return func(ctx context.Context) (any, error) {
 		r := m.entry(path, key)
