@@ -256,8 +256,8 @@ func TestOfficialRollbackOutlivesTheCLI(t *testing.T) {
 	run.write(s.provider() + strings.Replace(stack("cut"), `min_healthy_time = "1s"`, `min_healthy_time = "2m"`, 1))
 	for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGHUP} {
 		cmd := run.w.Command(t.Context())
-		cmd.Path = "/bin/sh"
-		cmd.Args = []string{"sh", "-c", `"$0" apply -auto-approve -lock=false 2>&1 | tee log`, run.w.CLI}
+		cmd.Path = "/usr/bin/env" // under nohup, the CLI would ignore the hangup
+		cmd.Args = []string{"env", "--default-signal", "sh", "-c", `"$0" apply -auto-approve -lock=false 2>&1 | tee log`, run.w.CLI}
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
