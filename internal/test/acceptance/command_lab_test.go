@@ -61,7 +61,7 @@ func TestOfficialChores(t *testing.T) {
 	u.looks()
 	u.worksOverHTTPS()
 
-	s.incus("exec", "shop-web", "--", "kill", "-USR1", "1")
+	_ = s.exec(t.Context(), "shop-web", "kill -USR1 1") // the command may die with the container
 	following.awaits("web | release 1, start 2")
 	release(2)
 	applying = u.begins("homelabops apply -auto-approve")
