@@ -79,6 +79,7 @@ func TestBuildsOfOneReleaseHaveOneAge(t *testing.T) {
 		"a deleted worker":            {server, record("1", deleted, seen("3", 8, 8)), "old", "the registry has deleted"},
 		"a deleted server":            {record("1", deleted, seen("3", 8, 8)), server, "old", "the registry has deleted"},
 		"a young, deleted build":      {record("1", deletedEarly, seen("2", 9, 7)), server, "2@9", ""},
+		"a deleted successor":         {record("1", seen("1.5", 6, 6), deletedEarly), server, "1.5@6", ""},
 		"a build after a deleted one": {record("1", deleted, seen("3", 7, 7)), server, "3@7", ""},
 	} {
 		tag := threeDays.Decide(map[string]Record{"server": c.own, "worker": c.other}, noObjection)[0]
