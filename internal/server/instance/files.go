@@ -51,6 +51,9 @@ func (c *Client) PushFile(ctx context.Context, instance string, file renderer.Fi
 // EndFileServer ends the process that has served the files of a stopped instance. Incus 7.0 loses track of it at a rename, and the next start
 // then waits until it ends by itself. A snapshot is the only request that ends it and changes nothing else.
 func (c *Client) EndFileServer(ctx context.Context, instance string) error {
+	ctx, stop := context.WithTimeout(ctx, retry.OperationLimit)
+	defer stop()
+
 	const snapshot = "homelabops-files"
 	await := func(op incus.Operation, err error) error {
 		if err != nil {
