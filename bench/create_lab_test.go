@@ -9,7 +9,7 @@ import (
 )
 
 // createAndDestroy measures pairs of the configuration and of a floor with as many instances. It calls between while they exist.
-func (r *rig) createAndDestroy(what string, instances, atOnce int, create func() time.Duration, between func(pair int)) {
+func (r *rig) createAndDestroy(in section, what string, instances, atOnce int, create func() time.Duration, between func(pair int)) {
 	idle := r.without(0)
 	for pair := range pairs {
 		var provider, floor [2]time.Duration
@@ -21,8 +21,8 @@ func (r *rig) createAndDestroy(what string, instances, atOnce int, create func()
 			floor[0] = idle.run(idle.Apply).Took + create()
 			floor[1] = idle.run(idle.Apply).Took + r.floor(instances, atOnce, r.remove)
 		})
-		compare("create "+what, 0, provider[0], floor[0])
-		compare("destroy "+what, 0, provider[1], floor[1])
+		compare("create "+what, 0, provider[0], floor[0]).section = in
+		compare("destroy "+what, 0, provider[1], floor[1]).section = in
 	}
 }
 
@@ -30,7 +30,7 @@ func (r *rig) createAndDestroy(what string, instances, atOnce int, create func()
 func (r *rig) comparePlans(what string, pair int, empty *rig) {
 	var provider, floor time.Duration
 	inTurn(pair, func() { provider = r.run(r.Plan).Took }, func() { floor = empty.run(empty.Plan).Took + r.floor(1, 1, r.list) })
-	compare("plan "+what+" without changes", 0, provider, floor)
+	compare("plan "+what+" without changes", 0, provider, floor).section = manyApps
 }
 
 // BenchmarkReplicas creates and destroys one App.
@@ -39,7 +39,7 @@ func BenchmarkReplicas(b *testing.B) {
 	for _, replicas := range []int{10, 50} {
 		r.configure("replicas", replicas)
 		creating := make(chan struct{}, replicasAtOnce)
-		r.createAndDestroy(fmt.Sprint(replicas, " replicas"), replicas, replicasAtOnce, func() time.Duration {
+		r.createAndDestroy(onlyPrinted, fmt.Sprint(replicas, " replicas"), replicas, replicasAtOnce, func() time.Duration {
 			return r.floor(replicas, replicas, func(name string) error {
 				creating <- struct{}{}
 				err := r.launch(name, "web/1.0.0")
@@ -63,7 +63,7 @@ func BenchmarkApps(b *testing.B) {
 	r := newRig(b)
 	r.configure("count", apps)
 	empty := r.without(apps)
-	r.createAndDestroy("30 Apps", apps, appsAtOnce, func() time.Duration {
+	r.createAndDestroy(manyApps, "30 Apps", apps, appsAtOnce, func() time.Duration {
 		return r.floor(apps, appsAtOnce, func(name string) error {
 			if err := r.launch(name, "web/1.0.0"); err != nil {
 				return err
@@ -71,19 +71,4 @@ func BenchmarkApps(b *testing.B) {
 			return r.pass(name)
 		})
 	}, func(pair int) { r.comparePlans("30 Apps", pair, empty) })
-}
-
-// BenchmarkGrowth compares 100 Apps with 10. A time that grows with their number gives 10×.
-func BenchmarkGrowth(b *testing.B) {
-	r := newRig(b)
-	for range 3 {
-		took := map[int][2]time.Duration{}
-		for _, apps := range []int{10, 100} {
-			r.configure("count", apps)
-			took[apps] = [2]time.Duration{r.run(r.Apply).Took, r.run(r.Plan).Took}
-			r.run(r.Destroy)
-		}
-		compare("create 100 Apps, beside 10 Apps", 0, took[100][0], took[10][0])
-		compare("plan 100 Apps, beside 10 Apps", 0, took[100][1], took[10][1])
-	}
 }

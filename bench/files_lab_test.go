@@ -74,7 +74,7 @@ func BenchmarkDataFiles(b *testing.B) {
 		floor := r.refreshFloor(from, to, up) // first, because the provider moves the volume
 		r.writeFiles(from, 100, time.Now())   // the provider copies recent files again
 		r.withData(image, to)
-		compare("downtime with 2 GB in 100,000 files, "+what, 1.5, r.downtime(up, func() { r.run(r.Apply) }), floor)
+		compare("downtime with 2 GB in 100,000 files, "+what, 1.5, r.downtime(up, func() { r.run(r.Apply) }), floor).section = largeVolume
 	}
 	for range dataPairs {
 		measure("moved to another pool", -1)

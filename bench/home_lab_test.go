@@ -125,7 +125,7 @@ func (h *home) awaitAll() {
 func (h *home) counted(what string, command func(context.Context, ...string) (terraform.Output, error)) (took time.Duration) {
 	requests := h.meter.during(what, func() { took = h.run(command).Took })
 	fmt.Printf("%s: %d requests\n", what, requests)
-	record(fmt.Sprintf("%d stacks: requests to %s", h.size, what), "", 0, float64(requests)).section = wholeHome
+	record(fmt.Sprintf("%d stacks: requests to %s", h.size, what), "", 0, float64(requests))
 	return took
 }
 
@@ -134,12 +134,9 @@ func (h *home) note(what string, goal float64, took time.Duration, small *home) 
 	h.took[what] = took
 	name := fmt.Sprintf("%d stacks: %s", h.size, what)
 	if small == nil || small == h {
-		record(name, " s", 0, took.Seconds()).section = wholeHome
+		record(name, " s", 0, took.Seconds())
 		fmt.Printf("%s: %.2f s\n", name, took.Seconds())
 		return
-	}
-	if h.size != largeHome {
-		goal = 0
 	}
 	compare(fmt.Sprintf("%s, beside %d stacks", name, smallHome), goal, took, small.took[what]).section = wholeHome
 }
@@ -241,7 +238,7 @@ func (h *home) measureOneStack(small *home) {
 	result := requests.Stop()
 	fmt.Println(result)
 	record(fmt.Sprint(h.size, " stacks: failed requests to another stack meanwhile"), "", 0, float64(result.Failed)).section = wholeHome
-	record(fmt.Sprint(h.size, " stacks: slowest of them"), " s", 0, result.Slowest.Seconds()).section = wholeHome
+	record(fmt.Sprint(h.size, " stacks: slowest of them"), " s", 0, result.Slowest.Seconds())
 }
 
 // measureAllStacks gives each figure for one stack, so that it would be the same for all sizes if nothing grew.

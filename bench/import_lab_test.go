@@ -13,14 +13,15 @@ import (
 	"time"
 )
 
-// shell returns how long a script takes, and the peak memory in MB of its largest process.
-func (r *rig) shell(format string, arguments ...any) (time.Duration, float64) {
+// shell returns how long a script takes.
+func (r *rig) shell(format string, arguments ...any) time.Duration {
 	r.b.Helper()
-	cmd, began := exec.Command("bash", "-ec", fmt.Sprintf(format, arguments...)), time.Now()
+	cmd := exec.Command("bash", "-ec", fmt.Sprintf(format, arguments...))
 	cmd.Stderr = os.Stderr
-	took := time.Duration(0)
-	peak, _ := r.usageOf(func(program string) bool { return filepath.Base(program) == "tar" }, func() { r.must(cmd.Run()); took = time.Since(began) })
-	return took, peak
+
+	began := time.Now()
+	r.must(cmd.Run())
+	return time.Since(began)
 }
 
 // sourceFolder returns a folder on a disk, whose subfolder "data" has files of 200 kB.
@@ -43,38 +44,29 @@ func BenchmarkDataImport(b *testing.B) {
 	r := newRig(b)
 	r.must(r.Write("compose.yaml", `{services: {web: {image: "example/service:1", volumes: [data:/cache]}}, volumes: {data: }}`))
 	target := filepath.Join(r.lab.Server().Dir, "storage-pools", r.lab.Pool(), "floor")
-	create := func(from string) (took time.Duration, provider, toolbox float64) {
+	create := func(from string) (took time.Duration, megabytes float64) {
 		r.must(r.Write("main.tf", fmt.Sprintf("resource \"homelabops_stack\" \"shop\" {\nname = \"shop\"\nfiles = [\"compose.yaml\"]\n"+
 			"rollout = %s\nvolumes = { data = { import_from = %s } }\n}\n", rollout(), from)))
-		toolbox, _ = r.usageOf(func(program string) bool { return program == "/sbin/init" }, func() {
-			provider, _ = r.usage(func() { took = r.run(r.Apply).Took })
-		})
+		megabytes, _ = r.usage(func() { took = r.run(r.Apply).Took })
 		r.run(r.Destroy)
 		r.must(r.client.DeleteStoragePoolVolume(b.Context(), r.lab.Pool(), "shop-data"))
 		syscall.Sync()
-		return took, provider, toolbox
+		return took, megabytes
 	}
-	empty, _, _ := create("null")
-	for _, megabytes := range []int{200, 2000} {
-		source := r.sourceFolder(megabytes)
-		r.shell("cd %s; tar -C data -cf data.tar .; sync", source)
-		for _, one := range [][3]string{{"a folder", "data", "tar -C data -c . | tar"}, {"a tar file", "data.tar", "tar -f data.tar"}} {
-			what := fmt.Sprintf("import of %d MB from %s", megabytes, one[0])
-			for pair := range dataPairs {
-				var (
-					here, floor            time.Duration
-					provider, toolbox, tar float64
-				)
-				inTurn(pair, func() { here, provider, toolbox = create(fmt.Sprintf("%q", filepath.Join(source, one[1]))) }, func() {
-					floor, tar = r.shell("cd %s; mkdir %s; %s -xC %[2]s; sync -f %[2]s", source, target, one[2])
-					r.shell("rm -r %s; sync", target)
-				})
-				compare(what, 0, here, empty+floor)
-				record(what+": tar alone", " s", 0, floor.Seconds())
-				record(what+": memory of the provider", " MB", 0, provider)
-				record(what+": memory on the server", " MB", 0, toolbox)
-				record("memory of tar", " MB", 0, tar)
-			}
+
+	empty, _ := create("null")
+	source := r.sourceFolder(2000)
+	r.shell("cd %s; tar -C data -cf data.tar .; sync", source)
+	for _, one := range [][3]string{{"a folder", "data", "tar -C data -c . | tar"}, {"a tar file", "data.tar", "tar -f data.tar"}} {
+		for pair := range dataPairs {
+			var here, floor time.Duration
+			var megabytes float64
+			inTurn(pair, func() { here, megabytes = create(fmt.Sprintf("%q", filepath.Join(source, one[1]))) }, func() {
+				floor = r.shell("cd %s; mkdir %s; %s -xC %[2]s; sync -f %[2]s", source, target, one[2])
+				r.shell("rm -r %s; sync", target)
+			})
+			compare("import of 2 GB from "+one[0], 0, here, empty+floor).section = imports
+			record("memory of the provider in an import", " MB", 0, megabytes)
 		}
 	}
 }

@@ -118,7 +118,7 @@ func (r *rig) compareUpgrade(listen string, replicas int) {
 	}
 	upgrade, err := time.ParseDuration(found[1])
 	r.must(err)
-	compare(fmt.Sprintf("downtime of a major upgrade of 1 GB, replicas = %d", replicas), 1.5, down, restart+upgrade+gate)
+	compare(fmt.Sprintf("downtime of a major upgrade of 1 GB, replicas = %d", replicas), 1.5, down, restart+upgrade+gate).section = appUpgrade
 	record(fmt.Sprintf("pg_upgrade alone, replicas = %d", replicas), " s", 0, upgrade.Seconds())
 	r.run(r.Destroy)
 }

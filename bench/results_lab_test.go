@@ -3,38 +3,20 @@
 package bench
 
 import (
-	"cmp"
-	"flag"
 	"fmt"
-	"log"
-	"os"
-	"os/exec"
-	"runtime"
 	"slices"
-	"strings"
-	"testing"
 	"time"
 )
 
-// row is a line of RESULTS.md.
+// row is a line of a table.
 type row struct {
 	what            string
 	unit            string    // of the results
 	goal            float64   // the highest median; 0 for none
 	provider, floor []float64 // seconds; empty for a figure without a floor
 	results         []float64
-	section         string // empty for that of the make target
+	section         section
 }
-
-// The sections that one benchmark measures whole.
-const (
-	besideDocker = "Beside Docker"
-	withDefaults = "With default settings"
-	links        = "Between nodes"
-	wholeHome    = "A whole home"
-	atRest       = "At rest"
-	pageCheck    = "The page check"
-)
 
 var rows []*row
 
@@ -94,70 +76,4 @@ func (r *row) String() string {
 		goal = fmt.Sprintf("%v%s: %s", r.goal, r.unit, map[bool]string{true: "met", false: "**missed**"}[median(r.results) <= r.goal])
 	}
 	return fmt.Sprintf("| %s | %s | %s | "+format+"%s | %s | %s |\n", r.what, provider, floor, median(r.results), r.unit, spread, goal)
-}
-
-// table returns rows as Markdown, with what they were measured on.
-func table(columns string, of []*row) string {
-	text := "\n" + columns + "\n| --- | --- | --- | --- | --- | --- |\n"
-	for _, r := range of {
-		text += r.String()
-	}
-	processor := firstLine("sed -n 's/^model name[^:]*: //p' /proc/cpuinfo")
-	text += fmt.Sprintf("\n- Machine: %d cores of %s, Linux %s\n", runtime.NumCPU(), processor, firstLine("uname -r | cut -d- -f1"))
-	cli := firstLine(`"$TF_ACC_TERRAFORM_PATH" version`)
-	commit := cmp.Or(earlier, os.Getenv("COMMIT"))
-	return text + fmt.Sprintf("- Versions: provider %s, Incus %s, %s, %s\n", commit, firstLine("incus --version"), cli, runtime.Version())
-}
-
-// TestMain prints the results. It replaces each section of RESULTS.md that the run has measured whole.
-func TestMain(m *testing.M) {
-	failed := m.Run() != 0
-	publish := func(section, title, columns string) {
-		measured := slices.DeleteFunc(slices.Clone(rows), func(r *row) bool { return r.section != section })
-		if len(measured) == 0 {
-			return
-		}
-		text := table(columns, measured)
-		fmt.Print(text)
-		if failed || title == "" || earlier != "" {
-			return
-		}
-		if err := replaceSection("RESULTS.md", title, text); err != nil {
-			log.Fatal(err)
-		}
-	}
-	const withFloor = "| measured | provider | floor | median | spread | goal |"
-	target := map[string]string{".": "make bench", "^BenchmarkData": "make bench-data"}[flag.Lookup("test.bench").Value.String()]
-	publish(besideDocker, besideDocker, "| measured | this provider | Docker | ratio | spread | goal |")
-	publish(withDefaults, withDefaults, withFloor)
-	publish("", target, withFloor)
-	publish(links, links, withFloor)
-	publish(pageCheck, pageCheck, withFloor)
-	publish(atRest, atRest, "| measured | this provider | Docker | result | spread | goal |")
-	publish(wholeHome, wholeHome, "| measured | this home | beside | result | spread | goal |")
-}
-
-func replaceSection(file, title, text string) error {
-	old, err := os.ReadFile(file)
-	if err != nil {
-		return err
-	}
-	const heading = "\n## "
-	sections := strings.Split(string(old), heading)
-	at := slices.IndexFunc(sections, func(section string) bool { return strings.HasPrefix(section, title+"\n") })
-	if at < 0 {
-		at, sections = len(sections), append(sections, "")
-	}
-	sections[at] = title + "\n" + text
-	return os.WriteFile(file, []byte(strings.Join(sections, heading)), 0o644)
-}
-
-// firstLine returns the first line of a shell command's output.
-func firstLine(command string) string {
-	out, err := exec.Command("sh", "-c", command).Output()
-	if err != nil {
-		return "unknown"
-	}
-	line, _, _ := strings.Cut(string(out), "\n")
-	return line
 }

@@ -136,10 +136,6 @@ func (r *rig) run(command func(context.Context, ...string) (terraform.Output, er
 
 // usage returns the peak memory in MB and the CPU time of the provider's processes during do.
 func (r *rig) usage(do func()) (megabytes float64, cpu time.Duration) {
-	return r.usageOf(func(program string) bool { return filepath.Dir(program) == r.built }, do)
-}
-
-func (r *rig) usageOf(counts func(program string) bool, do func()) (megabytes float64, cpu time.Duration) {
 	ctx, stop := context.WithCancel(r.b.Context())
 	done, times := make(chan struct{}), map[string]time.Duration{}
 	go func() {
@@ -147,7 +143,7 @@ func (r *rig) usageOf(counts func(program string) bool, do func()) (megabytes fl
 		for ; ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
 			processes, _ := filepath.Glob("/proc/[0-9]*")
 			for _, process := range processes {
-				if program, _ := os.Readlink(process + "/exe"); counts(program) {
+				if program, _ := os.Readlink(process + "/exe"); filepath.Dir(program) == r.built {
 					ticks := field(process+"/stat", ")", 11) + field(process+"/stat", ")", 12) // utime and stime, see proc(5)
 					times[process] = max(times[process], time.Duration(ticks)*10*time.Millisecond)
 					megabytes = max(megabytes, float64(field(process+"/status", "VmHWM:", 0))*1024/1e6)

@@ -200,25 +200,3 @@ func withTwins(b *testing.B, rollout string, measure func(w twins, pair int), pr
 	}
 	holder.run(holder.Destroy)
 }
-
-// BenchmarkPlanOfStacks plans 10 stacks.
-func BenchmarkPlanOfStacks(b *testing.B) {
-	r := newRig(b)
-	r.must(r.Write("compose.yaml", `services:
-  db: {image: "example/service:1", restart: always}
-  cache: {image: "example/service:1", restart: always}
-  web: {image: "example/service:1", restart: always, ports: ["${PORT}:8080"], depends_on: [db, cache]}
-`))
-	r.must(r.Write("main.tf", `resource "homelabops_stack" "shop" {
-  count     = 10
-  name      = "shop${count.index}"
-  files     = ["compose.yaml"]
-  variables = { PORT = 29000 + count.index }
-  rollout   = `+rollout()+"\n}\n"))
-	r.run(r.Apply)
-	empty := r.without(10)
-	for pair := range pairs {
-		r.comparePlans("10 stacks of 3 services", pair, empty)
-	}
-	r.run(r.Destroy)
-}
