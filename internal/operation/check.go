@@ -42,7 +42,7 @@ func Check(ctx context.Context, e *rollout.Engine, q Goal, apps []rollout.Planne
 	}
 	if want.Rollout.DiscardsFailedData {
 		all = append(all, inventory.Notice("A rollback keeps no copy", "with rollout.keep_failed_data = false, a rollback discards what clients "+
-			"have written to the new version. So does the rollback of an earlier apply that has not ended. Remove the argument to keep that data"))
+			"have written to the new version. This includes the rollback of an earlier, unfinished apply. Remove the argument to keep that data"))
 	}
 	if errors.Is(err, inventory.ErrRefused) {
 		return append(all, inventory.Problem{Err: err}), nil

@@ -145,8 +145,8 @@ func whyNotRenamed(r rollout.Renaming, state rollout.RenamingState, replaces, co
 	}
 	if len(state.Rivals) > 0 && replaces {
 		rival := state.Rivals[0]
-		return fmt.Sprintf("it would start on the earlier data of this name, such as volume %s, and not on that of %q. "+
-			"To do that, set renamed_from = \"\". Otherwise choose another name, or delete the earlier volumes.", rival.Name, r.From)
+		return fmt.Sprintf("it would start on the earlier data of this name, such as volume %s, and not on the data of %q. "+
+			"To use the earlier data, set renamed_from = \"\". Otherwise choose another name, or delete the earlier volumes.", rival.Name, r.From)
 	}
 	if len(state.Rivals) > 0 { // the argument is left from an earlier renaming
 		return ""

@@ -86,7 +86,7 @@ func (r *Resource) Attributes(ctx context.Context, own map[string]schema.Attribu
 		},
 		"stop_signal": schema.StringAttribute{
 			Optional:            true,
-			MarkdownDescription: "Stop signal for container images. Defaults to that of the App type, else that of the image, else `SIGTERM`.",
+			MarkdownDescription: "Stop signal for container images. Defaults to the App type's signal, then the image's signal, then `SIGTERM`.",
 			Validators:          []validator.String{stringvalidator.RegexMatches(signalPattern, "must be the name of a signal, such as \"SIGINT\"")},
 		},
 		"devices": argument.DevicesAttribute(),

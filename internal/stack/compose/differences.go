@@ -91,11 +91,11 @@ var Differences = []Difference{
 		},
 	},
 	{
-		"replica ports", "Each node that runs replicas publishes their ports, for only one of them. To use all replicas, put a proxy in front.",
+		"replica ports", "On each node, a published port reaches only one replica. To use all replicas, put a proxy in front.",
 		func(s Service, _ types.ServiceConfig) bool { return s.App.Replicas > 1 && len(s.App.Ports) > 0 },
 	},
 	{
-		"on-failure", "on-failure has no limit. A service that may end then runs under an init. " +
+		"on-failure", "on-failure has no limit. A service that may exit successfully runs under an init. " +
 			"With ports, a healthcheck or its own init, a service also restarts after a successful exit.",
 		func(_ Service, c types.ServiceConfig) bool {
 			return strings.HasPrefix(c.Restart, "on-failure") ||

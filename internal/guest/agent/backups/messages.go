@@ -39,7 +39,7 @@ var causes = []struct {
 	{
 		regexp.MustCompile(`x509: certificate signed by unknown authority`),
 		errors.New("the certificate of the repository's server is not trusted. " +
-			"Put it, or that of its authority, into secrets_wo as a file, and set RESTIC_CACERT in environment to the path of that file"),
+			"Put it, or its authority's certificate, into secrets_wo as a file, and set RESTIC_CACERT in environment to the path of that file"),
 	},
 	{regexp.MustCompile(`x509: `), errors.New("the certificate of the repository's server is not valid for its name, or at this time")},
 	{
