@@ -28,6 +28,8 @@ type world struct {
 	t     *testing.T
 	incus *incustest.Server
 	clock *fastClock
+	// plansOnce leaves out the second plan of `make check`, so that requests count the same in each suite.
+	plansOnce bool
 	// oneCommand makes all refreshes and plans part of the same CLI command.
 	oneCommand bool
 	server     tfprotov6.ProviderServer
@@ -254,7 +256,7 @@ func (r *testResource) plan(config values) change {
 	r.t.Helper()
 	first := r.planOnce(config)
 	applies := !hasError(first.diagnostics) && !first.empty(r)
-	if !applies || !sample.Thorough() {
+	if !applies || r.plansOnce || !sample.Thorough() {
 		return first
 	}
 

@@ -92,6 +92,7 @@ func costSoFar(server *incustest.Server) cost {
 // costsInAHome returns the costs of some commands on a server with a proxy and some stacks behind it.
 func costsInAHome(t *testing.T, size int) map[string]cost {
 	door := newShop(t)
+	door.plansOnce = true
 	door.compose(doorFile)
 	stacks := make([]*shop, size+1)
 	for n := range stacks {
