@@ -20,6 +20,8 @@ func newStackUpgrade(t *testing.T, release string) *upgrade {
 	s := newStageOn(t, lab.Attach(t))
 	if *record {
 		s.project = "default" // as in memory. The name of a stack's network depends on it, and with that all hashes.
+	} else if release == "4a513180" { // it can't pull an image to which the present provider has given an alias in another test
+		s.ownImages(s.project)
 	}
 	u := newUpgrade(s, release)
 	u.copyProjects()
