@@ -41,6 +41,22 @@ func (f *InstanceFiles) Read(name string) (string, error) {
 	return string(content), err
 }
 
+// ReadEnd returns the last bytes of a file.
+func (f *InstanceFiles) ReadEnd(name string, size int64) (string, error) {
+	file, err := f.client.Open(name)
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = file.Close() }()
+
+	info, err := file.Stat()
+	if err != nil {
+		return "", err
+	}
+	content, err := io.ReadAll(io.NewSectionReader(file, max(0, info.Size()-size), size))
+	return string(content), err
+}
+
 // Glob returns the paths that match a pattern.
 func (f *InstanceFiles) Glob(pattern string) ([]string, error) { return f.client.Glob(pattern) }
 

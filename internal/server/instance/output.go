@@ -2,11 +2,14 @@ package instance
 
 import (
 	"context"
+	"errors"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
@@ -35,11 +38,42 @@ func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool
 	for try := 1; (err != nil || (output == "" && mayCome())) && try < consoleTries && c.Clock.Sleep(ctx, retry.BusyPause) == nil; try++ {
 		output, err = read(ctx, instance)
 	}
-	if err != nil {
+	if output == "" {
+		var logErr error
+		output, logErr = c.loggedOutput(ctx, instance)
+		err = errors.Join(err, logErr)
+	}
+	if output == "" && err != nil {
 		c.Log(ctx, "could not read the output of an instance", map[string]any{"instance": instance, "error": err.Error()})
 		return ""
 	}
 	return Excerpt(ctx, instance, output)
+}
+
+// loggedOutput returns the end of a running container's present log; "" if it has none. Each read empties the console of a running container,
+// also one that fails. With a long output, some reads fail with "message too long" (Incus 7.0.2).
+func (c *Client) loggedOutput(ctx context.Context, instance string) (string, error) {
+	const consoleSize = 128 << 10
+	raw, _, err := c.Incus.GetInstance(ctx, instance)
+	if err != nil || !raw.Running() || raw.Devices[app.LogDevice] == nil {
+		return "", err
+	}
+	tags, _, _ := app.ParseTags(raw.Config)
+
+	files, err := c.Incus.OpenInstanceFiles(ctx, instance)
+	if err != nil {
+		return "", err
+	}
+	defer files.Close()
+
+	names, err := files.Glob(launcher.LogFolder + "/*.log")
+	slices.Sort(names)
+	for _, name := range slices.Backward(names) {
+		if run, isRun := launcher.ParseRun(path.Base(name)); isRun && run.Generation == tags.Generation {
+			return files.ReadEnd(name, consoleSize)
+		}
+	}
+	return "", err
 }
 
 var (
