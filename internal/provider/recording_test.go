@@ -126,7 +126,8 @@ func serverOf(r recording.Stored) (options []incustest.Option) {
 			options = append(options, incustest.WithNetwork(card, "physical", ""))
 		}
 	}
-	if len(r.Images) > 0 {
+	ofStack := func(v recording.Volume) bool { return v.Config[app.KeyStack] != "" }
+	if len(r.Images) > 0 || slices.ContainsFunc(r.Volumes, ofStack) {
 		options = append(options, stackIncus, incustest.WithExtensions("instance_protection_start"))
 	}
 	for _, m := range r.Members {

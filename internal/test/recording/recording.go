@@ -9,7 +9,7 @@ import (
 )
 
 // Releases are the commits that users may have deployed with, oldest first. Each has a folder in provider/testdata/releases.
-var Releases = []string{"f085d6d", "abcba76", "4a513180", "b3915cf7", "22a7f2de", "27526c9d"}
+var Releases = []string{"f085d6d", "abcba76", "4a513180", "b3915cf7", "22a7f2de", "27526c9d", "5d182c05"}
 
 var (
 	// WithStacks are the releases with stacks, restore points, ports and followed tags.
@@ -22,6 +22,8 @@ var (
 	WithClusters = Releases[4:]
 	// WithMonitors are those that also have monitors, hubs, adopted folders, histories, shares and stopped services.
 	WithMonitors = Releases[5:]
+	// WithPages are those that also have pages, min_age, renamed stacks and shared storage.
+	WithPages = Releases[6:]
 )
 
 // Stored is what an earlier release has stored in Terraform's state and on a real Incus.

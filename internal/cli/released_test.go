@@ -1,0 +1,90 @@
+package cli
+
+import (
+	"encoding"
+	"flag"
+	"fmt"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/cli/space"
+	"github.com/homelabops/terraform-provider-homelabops/internal/guest/agent/monitor"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider"
+)
+
+const releasedFile = "testdata/released.txt"
+
+var addReleased = flag.Bool("update", false, "add the present flags and JSON fields to "+releasedFile)
+
+func TestNoReleasedFlagOrJSONFieldDisappears(t *testing.T) {
+	present := slices.Concat(
+		commandLines(rootCommand(provider.Options{})),
+		jsonLines("status --json ", reflect.TypeFor[monitor.Overview]()),
+		jsonLines("df --json ", reflect.TypeFor[[]space.Item]()),
+		jsonLines("outdated --json ", reflect.TypeFor[[]update]()),
+	)
+	text, err := os.ReadFile(releasedFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	released := strings.FieldsFunc(string(text), func(r rune) bool { return r == '\n' })
+
+	for _, line := range released {
+		if !slices.Contains(present, line) {
+			t.Errorf("a release had %q, which is now missing or different. Scripts must keep working", line)
+		}
+	}
+	if !*addReleased {
+		return
+	}
+	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(released, present))))
+	if err := os.WriteFile(releasedFile, []byte(strings.Join(all, "\n")+"\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// commandLines returns a line for each command, alias and flag.
+func commandLines(root *cobra.Command) (lines []string) {
+	for _, cmd := range root.Commands() {
+		lines = append(lines, cmd.Name())
+		for _, alias := range cmd.Aliases {
+			lines = append(lines, cmd.Name()+" as "+alias)
+		}
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			lines = append(lines, fmt.Sprintf("%s --%s %s default=%q", cmd.Name(), f.Name, f.Value.Type(), f.DefValue))
+			if f.Shorthand != "" {
+				lines = append(lines, fmt.Sprintf("%s --%s as -%s", cmd.Name(), f.Name, f.Shorthand))
+			}
+		})
+	}
+	return lines
+}
+
+// jsonLines returns a line for each value in the JSON of a type.
+func jsonLines(path string, of reflect.Type) (lines []string) {
+	if of.Implements(reflect.TypeFor[encoding.TextMarshaler]()) {
+		return []string{path + " string"}
+	}
+	if of.Kind() == reflect.Pointer {
+		return jsonLines(path, of.Elem())
+	}
+	if of.Kind() == reflect.Slice {
+		return jsonLines(path+"[]", of.Elem())
+	}
+	if of.Kind() != reflect.Struct {
+		return []string{fmt.Sprint(path, " ", of.Kind())}
+	}
+
+	for field := range of.Fields() {
+		if name, _, _ := strings.Cut(field.Tag.Get("json"), ","); name != "" {
+			lines = append(lines, jsonLines(path+"."+name, field.Type)...)
+		}
+	}
+	return lines
+}
