@@ -45,6 +45,11 @@ type Validator interface {
 	Validate(a App) error
 }
 
+// Adviser is a Renderer that knows the weak points of a valid configuration. A plan with changes shows these warnings.
+type Adviser interface {
+	Advise(a App) app.Warnings
+}
+
 // Accorder is a Renderer that requires some settings to be the same on all replicas. Accord returns an error if a replica
 // overrides such a setting. It receives the App first without the replica's overrides, then with them.
 type Accorder interface {
@@ -326,6 +331,7 @@ type Handover struct {
 	Blue       Target
 	Green      Target
 	Peers      []Peer // for a Clustered type: all instances of the App, including Blue and Green
+	Last       bool   // for a Clustered type: the rollout replaces no other instance after Blue
 	Machine    Machine
 	Look       Look
 }

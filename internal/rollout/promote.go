@@ -3,12 +3,14 @@ package rollout
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/settings"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
@@ -94,6 +96,7 @@ func (r *run) promoteByType(ctx context.Context, rep *replica) error {
 			return err
 		}
 		h.Peers = c.Peers
+		h.Last = !slices.ContainsFunc(r.replicas, func(other *replica) bool { return other != rep && other.Action == plan.Replace && other.unfinished() })
 	}
 	return r.kind.Promote(ctx, h)
 }

@@ -24,6 +24,7 @@ var (
 	_ renderer.Classer   = Renderer{}
 	_ renderer.Reloader  = Renderer{}
 	_ renderer.Validator = Renderer{}
+	_ renderer.Adviser   = Renderer{}
 	_ renderer.Ports     = Renderer{}
 	_ renderer.Accorder  = Renderer{}
 )
@@ -117,6 +118,20 @@ func (r Renderer) Validate(a renderer.App) error {
 			"add volumes = { data = { path = %q, size = \"20GiB\" } }, or use two or more replicas.", at, at)}
 	}
 	return nil
+}
+
+// Advise implements renderer.Adviser.
+func (Renderer) Advise(a renderer.App) app.Warnings {
+	if a.Replicas != 2 {
+		return nil
+	}
+
+	text := "with two replicas, any failure leaves no standby. Until the replica is back, new commits are on one disk, and a second failure " +
+		"loses them or stops the database. Three replicas keep a standby."
+	if a.Params.Bool("synchronous_strict") {
+		text = "with two replicas and synchronous_strict, all writes stop while either replica is down. With three replicas, they continue."
+	}
+	return app.Warnings{{Title: "No standby after a failure", Text: text, Kind: app.Once}}
 }
 
 // Ports implements renderer.Ports. It omits Patroni's port, because its connections need no draining.

@@ -23,21 +23,29 @@ func (r Renderer) Promote(ctx context.Context, h renderer.Handover) error {
 		return nil
 	}
 	s := switchover{r, h, patroniOf(h.App, h.Look, h.Green)}
+	if err := s.leaveBlue(ctx); err != nil || !h.Last {
+		return err
+	}
+	if err := s.applyLowered(ctx); err != nil {
+		return fmt.Errorf("could not put the settings into effect: %w", err)
+	}
+	return nil
+}
+
+// leaveBlue makes sure that the old instance is not the leader.
+func (s switchover) leaveBlue(ctx context.Context) error {
 	v, _, err := s.look(ctx)
 	if err != nil {
 		return err
 	}
 	leader, err := v.leader()
 	switch {
-	case err == nil && leader.Name != h.Blue.Instance:
+	case err == nil && leader.Name != s.Blue.Instance:
 		return s.checkFormerLeader(ctx)
 	case err != nil && !errors.Is(err, errNoLeader):
 		return err
 	}
-	if err := s.switchOver(ctx); err != nil {
-		return err
-	}
-	return nil
+	return s.switchOver(ctx)
 }
 
 func runs(peers []renderer.Peer, instance string) bool {

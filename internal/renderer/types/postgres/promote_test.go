@@ -40,6 +40,36 @@ func TestLeaderSwitchesOverToCandidate(t *testing.T) {
 	})
 }
 
+func TestLastPromotionPutsLoweredSettingsIntoEffect(t *testing.T) {
+	for _, c := range []struct {
+		what, pending, want string
+		last                bool
+	}{
+		{"a lowered setting", "db-0-g0 db-0-g1 db-1-g1", "db-0-g1 db-1-g1", true},
+		{"before the last replica", "db-0-g0 db-0-g1 db-1-g1", "", false},
+		{"killed after the restart of the primary", "db-0-g0 db-1-g1", "db-1-g1", true},
+		{"a raised setting", "db-0-g0", "", true},
+	} {
+		f := newCluster(t, 4, "db-0-g0", "db-0-g1", "db-1-g1")
+		for name := range strings.FieldsSeq(c.pending) {
+			f.server(name).pending = true
+		}
+		h := f.handover(newApp(t, nil), "db-0-g0", "db-0-g1")
+		h.Last = c.last
+		must(t, f.renderer().Promote(t.Context(), h))
+
+		var restarted []string
+		for _, post := range f.posts {
+			if rest, is := strings.CutPrefix(post, "POST /restart at "); is {
+				restarted = append(restarted, strings.Fields(rest)[0])
+			}
+		}
+		if got := strings.Join(restarted, " "); got != c.want {
+			t.Errorf("%s: restarted %q, want %q", c.what, got, c.want)
+		}
+	}
+}
+
 func TestStandbyNeedsNoSwitchover(t *testing.T) {
 	f := newCluster(t, 4, "db-0-g0", "db-1-g0", "db-1-g1", "db-2-g0")
 	if err := promote(t, f, newApp(t, nil), "db-1-g0", "db-1-g1"); err != nil || len(f.posts) != 0 {
