@@ -15,11 +15,20 @@ const (
 	KeyMove       = TagPrefix + "move"        // for the volumes of a stack that moves; see volume.Transfer
 	KeyAvoids     = TagPrefix + "avoids"      // for an instance of an App: the nodes that were drained when it was created
 	KeyLink       = TagPrefix + "link"        // for a link: the name of its bridge
-	KeyLinkOf     = TagPrefix + "link-of"     // for a link: the name of its stack
+	KeyLinkOf     = TagPrefix + "link-of"     // for a link: the name of its stack, or NetworkOwner
 	KeyLinkBuild  = TagPrefix + "link-build"  // for a link: the digest of its program
 	KeyLinkKey    = TagPrefix + "link-key"    // for a link: its public key
 	KeyLinkConfig = TagPrefix + "link-config" // for a link: the digest of what it was told last
 )
+
+// KeyNetwork marks the bridge of a homelabops_network.
+const KeyNetwork = TagPrefix + "network"
+
+// NetworkOwner returns the name under which a homelabops_network has its links and its lock. The name of a stack has no dot.
+func NetworkOwner(name string) string { return "network." + name }
+
+// LinkName returns the name of a bridge's link on a node, which is empty for a standalone server.
+func LinkName(bridge, node string) string { return StableName(bridge+"-link", node == "", node) }
 
 const fencePrefix = "homelab-ops-fence-"
 

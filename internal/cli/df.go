@@ -15,8 +15,8 @@ func dfCommand(s *settings) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "df",
 		Short: "Show what takes the space, and what is left over",
-		Long: `Show the pools, volumes, logs, restore points and images, and print the commands
-that delete what is left over. It deletes nothing.
+		Long: `Show the pools, networks, volumes, logs, restore points and images, and print the
+commands that delete what is left over. It deletes nothing.
 
 If Incus doesn't know the size of a volume, as on Btrfs, it adds up the files.
 That takes a while if there are many.`,

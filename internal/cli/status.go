@@ -51,9 +51,12 @@ func printStatus(out io.Writer, o monitor.Overview) error {
 		rows = append(rows, []string{r.Name, r.Service, r.Instance, build, r.Health, strings.Join(r.Ports, ", "), r.BackupText()})
 	}
 
-	var problems []string
-	for _, problem := range o.Problems {
-		problems = append(problems, paint(out, red, "PROBLEM:")+" "+oneLine(problem)+".")
+	var below []string
+	for _, use := range o.Networks {
+		below = append(below, fmt.Sprintf("Network %s: %s.", use.Name, use))
 	}
-	return printTable(out, rows, problems)
+	for _, problem := range o.Problems {
+		below = append(below, paint(out, red, "PROBLEM:")+" "+oneLine(problem)+".")
+	}
+	return printTable(out, rows, below)
 }

@@ -7,6 +7,7 @@ type Network struct {
 	Managed bool              `json:"managed"`
 	Status  string            `json:"status"`
 	Config  map[string]string `json:"config"`
+	UsedBy  []string          `json:"used_by,omitempty"` // URLs of instances and profiles
 }
 
 // NetworkForward forwards ports of a listen address to instances.

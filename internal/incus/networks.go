@@ -54,6 +54,22 @@ func (c *Client) GetNetwork(ctx context.Context, name string) (*Network, error) 
 	return &network, nil
 }
 
+// GetNetworkOnMember reads a network with the keys that only the member of UseTarget has, and the names of the interfaces in its bridge there.
+func (c *Client) GetNetworkOnMember(ctx context.Context, name string) (*Network, []string, error) {
+	var network Network
+	if _, err := c.get(ctx, call{path: apiPath("networks", name), target: true}, &network); err != nil {
+		return nil, nil, err
+	}
+
+	var state struct {
+		Bridge struct {
+			Ports []string `json:"upper_devices"`
+		} `json:"bridge"`
+	}
+	_, err := c.get(ctx, call{path: apiPath("networks", name, "state"), target: true}, &state)
+	return &network, state.Bridge.Ports, err
+}
+
 // CheckNetworkInterface returns ErrNotFound if the host has no interface or network with this name. Unlike GetNetwork, it also finds veth
 // interfaces.
 func (c *Client) CheckNetworkInterface(ctx context.Context, name string) error {

@@ -27,7 +27,7 @@ func TestBadInputGetsAClearError(t *testing.T) {
 		"replicas with a fraction":   {web(values{"replicas": "1.5"}), "Invalid replicas", []string{`"1.5"`}},
 		"too many replicas":          {web(values{"replicas": 100000}), "Invalid replicas", []string{"1000"}},
 		"per-node without nodes":     {web(values{"replicas": "per-node"}), "Missing nodes", []string{"data.homelabops_nodes"}},
-		"per-node with no node":      {web(values{"replicas": "per-node", "nodes": []any{}}), "Missing nodes", []string{"nodes is empty"}},
+		"per-node with no node":      {web(values{"replicas": "per-node", "nodes": []any{}}), "Missing nodes", []string{"nodes is empty", "mock_data"}},
 		"nodes without per-node":     {web(values{"nodes": []any{"a"}}), "Unexpected nodes", []string{`"per-node"`}},
 		"name with capitals":         {web(values{"name": "Web"}), "Invalid name", []string{"not a valid name"}},
 		"name with a dot":            {web(values{"name": "a.b"}), "Invalid name", []string{"not a valid name"}},

@@ -15,6 +15,7 @@ import (
 	functions "github.com/homelabops/terraform-provider-homelabops/internal/provider/function"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/monitor"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/network"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/nodes"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/said"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/server"
@@ -113,6 +114,7 @@ func (p *Provider) Resources(context.Context) []func() resource.Resource {
 		stack.NewResource,
 		backup.NewResource,
 		monitor.NewResource,
+		network.NewResource,
 	}
 }
 

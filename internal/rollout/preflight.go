@@ -58,6 +58,7 @@ func (r *run) foresee(ctx context.Context) ([]inventory.Problem, error) {
 	if r.members != nil {
 		notices = append(notices, r.members.RecoveryNotices(ctx)...)
 	}
+	notices = append(notices, preflight.Advice(changeOf(r))...)
 	ofReturn, err := r.returnProblems(ctx)
 	if err != nil {
 		return nil, err
@@ -88,6 +89,15 @@ func (e *Engine) plannedGroup(ctx context.Context, apps []Planned) (*group, erro
 		g.names = append(g.names, r.name)
 	}
 	return g, nil
+}
+
+// Unreached returns the notices about what a deployed App can't reach, for a plan that changes nothing.
+func (e *Engine) Unreached(ctx context.Context, a Planned) ([]inventory.Problem, error) {
+	g, err := e.plannedGroup(ctx, []Planned{a})
+	if err != nil {
+		return nil, err
+	}
+	return preflight.ReachProblems(ctx, changeOf(g.runs[0])), nil
 }
 
 // EstimateDowntime returns the expected downtime of an App, or of the services of a stack. It changes nothing.

@@ -12,7 +12,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 )
 
-// prepare finishes what earlier applies have left half-written, and chooses nodes. It neither creates nor stops an instance.
+// prepare finishes what earlier applies have left half-written, and chooses nodes and addresses. It neither creates nor stops an instance.
 func (r *run) prepare(ctx context.Context) error {
 	r.logStart(ctx)
 	err := r.points().Convert(ctx, r.seen) // first, because only the tags show that there is something left to convert
@@ -40,6 +40,10 @@ func (r *run) prepare(ctx context.Context) error {
 	nodes, err := r.place(ctx)
 	if err != nil {
 		return r.unchanged(inventory.ErrRefused, "choose nodes for its replicas", err)
+	}
+	r.want.Spots, err = withAddresses(ctx, r, nodes)
+	if err != nil {
+		return r.unchanged(nil, "get addresses for its replicas", err)
 	}
 	r.addReplicas(nodes)
 	if err := r.lockExisting(ctx); err != nil {

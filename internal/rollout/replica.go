@@ -91,9 +91,9 @@ func (rep *replica) identity() app.Identity {
 	return app.Identity{App: rep.next.App.Name, Replica: rep.Replica.Key, Node: rep.node, Instance: rep.Instance, Generation: rep.Generation}
 }
 
-// inheritsAddress reports whether the new instance gets its address only with its name. Incus gives no address to two instances of a node.
+// inheritsAddress reports whether the new instance gets its address only with its name.
 func (rep *replica) inheritsAddress() bool {
-	return rep.spot.Address.IsValid() && rep.Steps.Has(plan.RenameNew)
+	return rep.spot.Address.IsValid() && rep.InheritsAddress()
 }
 
 // needsRollback reports whether a rollback has to change the replica.

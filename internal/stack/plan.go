@@ -65,6 +65,7 @@ func (p *planner) chooseNodes() {
 	if p.cluster != nil {
 		p.sortCopies()
 		p.warnOfStaying()
+		p.warnOfManagers()
 		p.known.Services = p.known.Services.without(p.abandons)
 	}
 	p.Outage = cmp.Or(p.Outage, p.known.Services.evacuation())

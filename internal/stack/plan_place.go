@@ -8,6 +8,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/placement"
 )
@@ -160,6 +161,27 @@ func ofServer(devices map[string]map[string]string) (all []string) {
 		}
 	}
 	return all
+}
+
+// warnOfManagers warns if node.role == manager fits several nodes. Docker allows that, but a user may rely on one address or one disk.
+func (p *planner) warnOfManagers() {
+	var managers, services []string
+	for _, node := range p.cluster.Nodes {
+		if node.Manager {
+			managers = append(managers, node.Name)
+		}
+	}
+	for _, s := range p.Project.Services {
+		if pin, isPinned := s.Deploy.Pin(); isPinned && pin.Key == "node.role" {
+			services = append(services, s.Name)
+		}
+	}
+
+	if len(managers) > 1 && len(services) > 0 && p.Node == "" {
+		p.Warnings.Add(app.Warning{Title: "Several manager nodes", About: services, Text: "node.role == manager fits " + inventory.Joined(managers) +
+			", so each of these may get the service and its ports. Apps refuse such a group. Keep one node in it with `incus cluster group remove`, " +
+			"or use node.hostname."})
+	}
 }
 
 // replicate gives a service its replicas, and each of them its Spot.

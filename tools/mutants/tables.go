@@ -34,6 +34,10 @@ var tables = []table{
 	{path: "internal/cli/files/rules_test.go", rules: []string{"rules.go"}},
 	{path: "internal/cli/space/leftover_test.go", rules: []string{"leftover.go"}},
 
+	// Who gets an address on a homelabops_network, and which bridge stays on its node.
+	{path: "internal/server/addresses/ledger_test.go", rules: []string{"ledger.go", "sight.go"}},
+	{path: "internal/server/network/local_test.go", rules: []string{"local.go"}},
+
 	// The home of a volume, and whether its data is elsewhere.
 	{path: "internal/stack/plan_homes_test.go", rules: []string{"plan_homes.go", "request_shared.go homesIn rehomed"}},
 

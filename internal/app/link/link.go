@@ -1,5 +1,5 @@
-// Package link has what the provider and a link share. A link is a small container on a bridge of a stack, one on each node. It answers for the
-// names of replicas, and carries the packets for instances on other nodes through a tunnel.
+// Package link has what the provider and a link share. A link is a small container on each node, on the bridge of a stack or of a
+// homelabops_network. It answers for the names of replicas, and carries the packets for instances on other nodes through a tunnel.
 //
 // Each node has its own copy of a bridge, with the same subnet. A link finds out by ARP which addresses are on its node, and tells the other
 // links. So a rollback or a move needs no new routes from the provider.
@@ -28,6 +28,7 @@ type Settings struct {
 	Address netip.Prefix // the same on each node, so that one line of dnsmasq fits all
 	Gateway netip.Addr
 	Tunnel  *Tunnel // nil if the bridge stays on one node
+	Learns  bool    // it answers for Hosts instead of Config.Names
 }
 
 // Tunnel is a link's end of the tunnel.

@@ -40,7 +40,8 @@ func List(ctx context.Context, server *incus.Client, leases *lease.Leases) ([]It
 		note := fmt.Sprintf("%d%% used, %s free", g.Percent(), humanize.IBytes(g.Free()))
 		all = append(all, Item{Kind: "pool", Name: onNode(g.Pool, g.Node), Bytes: &g.Used, Note: note})
 	}
-	return append(all, slices.Concat(f.volumeItems(), f.pointItems(), f.imageItems(), f.profileItems())...), nil
+	networks, err := networkItems(ctx, server)
+	return append(all, slices.Concat(networks, f.volumeItems(), f.pointItems(), f.imageItems(), f.profileItems())...), err
 }
 
 func onNode(name, node string) string {

@@ -23,6 +23,9 @@ func (n *node) ServeDNS(w dns.ResponseWriter, request *dns.Msg) {
 	name := strings.TrimSuffix(strings.TrimSuffix(strings.ToLower(question.Name), "."), ".incus")
 	n.mu.Lock()
 	all, known := n.config.Names[name]
+	if address, isHost := n.hosts[name]; isHost {
+		all, known = []netip.Addr{address}, true
+	}
 	now := time.Now()
 	addresses := n.ready.Prefer(n.seen.Answer(all, now), now)
 	n.mu.Unlock()

@@ -25,11 +25,15 @@ type node struct {
 	config link.Config
 	seen   link.Sightings
 	ready  link.Readiness
+	hosts  link.Hosts
 }
 
 // newNode sets the network up, and starts all parts of the link.
 func newNode(settings link.Settings) (n *node, err error) {
-	n = &node{Settings: settings, failed: make(chan error), news: make(chan struct{}, 1), seen: link.Sightings{}, ready: link.Readiness{}}
+	n = &node{
+		Settings: settings, failed: make(chan error), news: make(chan struct{}, 1),
+		seen: link.Sightings{}, ready: link.Readiness{}, hosts: link.Hosts{},
+	}
 	if err := joinBridge(settings); err != nil {
 		return nil, fmt.Errorf("could not join the bridge: %w", err)
 	}
@@ -40,6 +44,9 @@ func newNode(settings link.Settings) (n *node, err error) {
 			return nil, fmt.Errorf("could not open the tunnel: %w", err)
 		}
 		parts = append(parts, n.exchangeReports, n.fitWire)
+	}
+	if settings.Learns {
+		parts = append(parts, n.exchangeHosts)
 	}
 	var stored link.Config
 	if err := load(configFile, &stored); err != nil {
@@ -157,6 +164,15 @@ func (n *node) noteReport(from netip.Addr, report link.Report) error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// noteHosts records the names that the link at from has sent.
+func (n *node) noteHosts(from netip.Addr, datagram []byte) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if slices.ContainsFunc(n.config.Peers, func(p link.Peer) bool { return p.Own == from }) {
+		n.hosts.NoteDatagram(datagram, n.config.Addresses)
+	}
 }
 
 func (n *node) tellPeers() {

@@ -67,7 +67,28 @@ func (s *Server) getNetwork(r *http.Request) (reply, error) {
 	if n == nil {
 		return nil, fail(http.StatusNotFound, "Network not found")
 	}
-	return objectWithETag(n.Network, etagOf(n.Network)), nil
+	shown := n.Network
+	shown.UsedBy = s.usersOfNetwork(n)
+	return objectWithETag(shown, etagOf(n.Network)), nil
+}
+
+// usersOfNetwork returns the URLs of the instances and the profiles that have a device on a network. The caller holds the lock.
+func (s *Server) usersOfNetwork(n *network) (urls []string) {
+	isOn := func(devices map[string]map[string]string) bool {
+		return slices.ContainsFunc(slices.Collect(maps.Values(devices)), func(device map[string]string) bool { return device["network"] == n.Name })
+	}
+	for _, i := range s.instances {
+		if isOn(i.Devices) {
+			urls = append(urls, "/1.0/instances/"+i.Name)
+		}
+	}
+	for _, profile := range s.profiles {
+		if isOn(profile.Devices) {
+			urls = append(urls, "/1.0/profiles/"+profile.Name)
+		}
+	}
+	slices.Sort(urls)
+	return urls
 }
 
 // forwarding returns the network named in a request to the network forwards API. The caller holds the lock.

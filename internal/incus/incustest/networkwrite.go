@@ -107,6 +107,7 @@ func (s *Server) patchNetwork(r *http.Request) (reply, error) {
 	}
 	n.Config = maps.Clone(n.Config)
 	maps.Copy(n.Config, patch.Config)
+	maps.DeleteFunc(n.Config, func(key, value string) bool { _, isSent := patch.Config[key]; return isSent && value == "" })
 	return object(struct{}{}), nil
 }
 
@@ -117,14 +118,7 @@ func (s *Server) deleteNetwork(r *http.Request) (reply, error) {
 	if n == nil {
 		return nil, fail(http.StatusNotFound, "Network not found")
 	}
-	var devices []map[string]string
-	for _, i := range s.instances {
-		devices = slices.AppendSeq(devices, maps.Values(i.Devices))
-	}
-	for _, profile := range s.profiles {
-		devices = slices.AppendSeq(devices, maps.Values(profile.Devices))
-	}
-	if slices.ContainsFunc(devices, func(device map[string]string) bool { return device["network"] == n.Name }) {
+	if len(s.usersOfNetwork(n)) > 0 {
 		return nil, fail(http.StatusBadRequest, "The network is currently in use")
 	}
 	s.networks = slices.DeleteFunc(s.networks, func(other *network) bool { return other == n })

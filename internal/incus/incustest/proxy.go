@@ -108,5 +108,13 @@ func (s *Server) getNetworkState(r *http.Request) (reply, error) {
 	if _, err := netip.ParseAddr(address); err == nil {
 		state.Addresses = []incus.InstanceStateAddress{{Family: "inet", Address: address, Netmask: "24", Scope: "global"}}
 	}
-	return object(state), nil
+
+	ports := []string{"veth0a1b2c3d"}
+	if name == DefaultNetwork && len(s.members) > 1 { // as in the lab, a further interface of each member makes it span the cluster
+		ports = append(ports, "eth1")
+	}
+	return object(struct {
+		incus.InstanceStateNetwork
+		Bridge map[string][]string `json:"bridge"`
+	}{state, map[string][]string{"upper_devices": ports}}), nil
 }

@@ -93,7 +93,8 @@ func (d *draft) readReplicas(m *model) {
 	case replicas.PerNode && m.Nodes.IsNull():
 		d.Refuse(path.Root("nodes"), "Missing nodes", "replicas = %q requires nodes. For all nodes, use nodes = data.homelabops_nodes.<name>.names.", domain.PerNode)
 	case replicas.PerNode && d.Known("nodes") && len(w.Nodes) == 0:
-		d.Refuse(path.Root("nodes"), "Missing nodes", "nodes is empty, but an App needs at least one replica. If the names come from a data source, check its filters.")
+		d.Refuse(path.Root("nodes"), "Missing nodes", "nodes is empty, but an App needs at least one replica. "+
+			"If the names come from a data source, check its filters. Under mock_provider, give it names with mock_data.")
 	case replicas.PerNode && slices.Contains(w.Nodes, "") && d.Known("nodes"):
 		d.Refuse(path.Root("nodes"), "Invalid node", "nodes contains an empty or null name. Remove it.")
 	}

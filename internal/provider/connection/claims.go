@@ -18,6 +18,7 @@ type Claims struct {
 	versions map[string]string   // planned version of each App
 	uses     map[string][]string // planned upstreams of each App
 	configs  map[string]plan.DesiredState
+	placed   map[string]*plan.DesiredState
 	ports    map[string][]app.Published
 	folders  map[string][]app.FolderUse
 
@@ -92,6 +93,23 @@ func (c *Claims) PlannedVersions() map[string]string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return maps.Collect(maps.All(c.versions))
+}
+
+// PlanPlacement records the network and the nodes that an App or an instance will have; nil if they are unknown.
+func (c *Claims) PlanPlacement(app string, want *plan.DesiredState) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.placed == nil {
+		c.placed = map[string]*plan.DesiredState{}
+	}
+	c.placed[app] = want
+}
+
+// PlannedPlacements returns what PlanPlacement has recorded.
+func (c *Claims) PlannedPlacements() map[string]*plan.DesiredState {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return maps.Clone(c.placed)
 }
 
 // PlanUpstreams records the Apps that an App will use after the apply. The App that closes a cycle then gets an error.

@@ -34,6 +34,13 @@ func (n *Names) Drop(name Name) (isWanted bool, added []Name) {
 	return slices.Contains(n.wanted, name), slices.Clone(n.added)
 }
 
+// IsWanted reports whether Want was called.
+func (n *Names) IsWanted(name Name) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.Contains(n.wanted, name)
+}
+
 // NoteCreated records that this apply has created a resource.
 func (n *Names) NoteCreated(name Name) {
 	n.mu.Lock()

@@ -8,11 +8,13 @@ import (
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
@@ -66,6 +68,7 @@ func (p *Planning) findProblems(ctx context.Context, name string) ([]inventory.P
 	}
 	want := p.Draft.Want
 	want.Others.Versions, want.Others.Uses = p.Connection.Claims.PlannedVersions(), p.Connection.Claims.PlannedUpstreams()
+	want.Others.Placed = p.Connection.Claims.PlannedPlacements()
 	if !p.Draft.Known("endpoint") {
 		want.Endpoint = nil
 	}
@@ -78,6 +81,35 @@ func (p *Planning) findProblems(ctx context.Context, name string) ([]inventory.P
 	q.App = &want
 	more, err := operation.Check(ctx, reader, q, []rollout.Planned{planned})
 	return append(all, more...), err
+}
+
+// notePlacement tells the Apps that are planned later where this one will run.
+func (p *Planning) notePlacement() {
+	if !p.Connection.Known() || !p.Draft.Known("name") {
+		return
+	}
+	var want *plan.DesiredState
+	if p.Draft.Known("network", "devices", "profiles", "ports", "replicas", "nodes", "node", "cluster_group", "deployment_mode") {
+		want = &p.Draft.Want.DesiredState
+	}
+	p.Connection.Claims.PlanPlacement(p.Draft.Want.App.Name, want)
+}
+
+// unreached is the part of look that a plan without changes has too. Errors are left to the refresh.
+func (p *Planning) unreached(ctx context.Context) app.Warnings {
+	want := p.Draft.Want
+	if !p.Connection.Known() || p.Plan == nil || p.Mode() != fleet.Cluster || !preflight.NeedsReach(want.App, *p.Plan) {
+		return nil
+	}
+	now, err := p.Connection.Reader.Observe(ctx, want.App.Name, p.seen)
+	if err != nil {
+		return nil
+	}
+
+	want.Others.Placed = p.Connection.Claims.PlannedPlacements()
+	notices, _ := p.Connection.Reader.Unreached(ctx, rollout.Planned{Want: want, Seen: now, Plan: *p.Plan})
+	warnings, _ := p.Judge(want.App.Name, notices)
+	return warnings
 }
 
 // estimate returns the expected downtime. It returns nil if there is none, or after an error, which look then reports.

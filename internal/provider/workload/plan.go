@@ -143,6 +143,7 @@ func (r *Resource) plan(ctx context.Context, req resource.ModifyPlanRequest, res
 	resp.Diagnostics.Append(p.claimPorts(ctx)...)
 	looks := (changes || r.Connection.RepeatsNotes) && r.Connection.Known() && !resp.Diagnostics.HasError()
 	resp.Diagnostics.Append(p.review(ctx, looks)...)
+	p.notePlacement()
 	if looks && p.Plan == nil && !resp.Diagnostics.HasError() {
 		resp.Diagnostics.Append(p.checkPartly(ctx, req)...)
 	}
@@ -163,6 +164,8 @@ func (p *Planning) review(ctx context.Context, looks bool) (diags diag.Diagnosti
 	}
 	if looks {
 		diags.Append(p.tolerate(p.look(ctx))...)
+	} else {
+		p.Warnings.Add(p.unreached(ctx)...)
 	}
 	return diags
 }

@@ -67,11 +67,14 @@ func NoteImages(ctx context.Context, private Private, apps ...renderer.App) diag
 
 // successor returns the operation.Successor of a workload; nil if none follows its destroy. With create_before_destroy, it exists already.
 func (r *Base) successor(s Succession, name string) *operation.Successor {
-	if s.Name == "" || r.Connection.Names.WasCreated(r.onServer(s.Name)) {
+	if s.Name == "" || r.WasCreated(s.Name) {
 		return nil
 	}
 	return &operation.Successor{Name: s.Name, GetsData: s.Renames || s.Name == name, Images: s.Images}
 }
+
+// WasCreated reports whether this apply has created a resource of this kind with a name.
+func (r *Base) WasCreated(name string) bool { return r.Connection.Names.WasCreated(r.onServer(name)) }
 
 // NoteCreated follows each creation. state is null if that has failed.
 func (r *Base) NoteCreated(state tfsdk.State) {
@@ -106,7 +109,7 @@ func (r *Base) PlanName(ctx context.Context, req resource.ModifyPlanRequest, res
 		s := Succession{Former: SuccessionIn(ctx, req.Private).Former, Name: name, Repository: textOf(req.Plan.Raw, "repository")}
 		s.StartsEmpty = startsEmpty(req.Config.Raw)
 		resp.Diagnostics.Append(s.Save(ctx, resp.Private)...)
-	case isDeleted && r.Connection.Known() && r.Connection.Names.WasCreated(r.onServer(former)):
+	case isDeleted && r.Connection.Known() && r.WasCreated(former):
 		// With create_before_destroy, the apply plans the destroy again after the creation.
 		resp.Diagnostics.Append(Succession{Name: former, Repository: textOf(req.State.Raw, "repository")}.Save(ctx, resp.Private)...)
 		return

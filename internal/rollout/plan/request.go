@@ -97,6 +97,8 @@ type Others struct {
 	Versions map[string]string
 	// Uses has the Apps that each App in the same Terraform plan will use. It is nil during an apply.
 	Uses map[string][]string
+	// Placed has the Apps in the same Terraform plan, or nil for an App whose network or nodes are unknown. It is nil during an apply.
+	Placed map[string]*DesiredState
 }
 
 // Relocates reports whether Node has changed, which forces the replicas to move there. Otherwise a replica that was moved by hand stays on

@@ -10,7 +10,7 @@ import (
 // NoImage is the App.Image of an instance that has nothing but its files.
 const NoImage = "-"
 
-// Spot is the place that a stack has chosen for a replica. It is in no hash.
+// Spot is the place that a stack has chosen for a replica. That of an App has only an address. It is in no hash.
 type Spot struct {
 	Node    string     // the replica moves there; empty on a standalone server
 	Address netip.Addr // of a new instance; invalid for any

@@ -3,14 +3,18 @@
 package preflight
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/publish"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/addresses"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -23,6 +27,7 @@ import (
 type Incus interface {
 	fleet.PoolLister
 	mount.Incus
+	addresses.Reader
 	traffic.Forwards
 	traffic.Networks
 	publish.Incus
@@ -63,6 +68,7 @@ func Check(ctx context.Context, c Subject) ([]inventory.Problem, error) {
 		}
 		all = slices.Concat(all, found, ofStacks)
 	}
+	all = append(all, ReachProblems(ctx, c)...)
 	if !c.Site.Attaches {
 		return all, nil
 	}
@@ -70,7 +76,7 @@ func Check(ctx context.Context, c Subject) ([]inventory.Problem, error) {
 		return append(all, found...), nil
 	}
 	for _, check := range []func(context.Context) ([]inventory.Problem, error){
-		c.volumeProblems, c.writerProblems, c.newcomerProblems, c.floatingProblems, c.endpointProblems, c.portProblems,
+		c.volumeProblems, c.writerProblems, c.newcomerProblems, c.addressProblems, c.floatingProblems, c.endpointProblems, c.portProblems,
 	} {
 		found, err := check(ctx)
 		if err != nil {
@@ -84,7 +90,11 @@ func Check(ctx context.Context, c Subject) ([]inventory.Problem, error) {
 func (c Subject) missing() []inventory.Problem {
 	var all []inventory.Problem
 	for _, err := range c.Site.Missing {
-		all = append(all, inventory.Problem{Missing: true, Err: err})
+		p := inventory.Problem{Missing: true, Err: err}
+		if network, is := errors.AsType[site.MissingNetwork](err); is {
+			p.Network = string(network)
+		}
+		all = append(all, p)
 	}
 	return all
 }
@@ -93,7 +103,15 @@ func (c Subject) floatingProblems(ctx context.Context) ([]inventory.Problem, err
 	if c.Want.App.Floating == nil {
 		return nil, nil
 	}
-	return traffic.CheckFloating(ctx, c.Incus, c.Seen.Project, c.Want.App.Name, c.Site.Network, *c.Want.App.Floating, c.Site.Mode == fleet.Cluster)
+	floating := *c.Want.App.Floating
+	_, devices := c.Site.Expand(renderer.Base(c.Want.App, app.Identity{}))
+	network := c.Site.Network
+	for name, device := range devices {
+		if device["type"] == "nic" && cmp.Or(device["name"], name) == floating.Interface {
+			network = device["network"]
+		}
+	}
+	return traffic.CheckFloating(ctx, c.Incus, c.Seen.Project, c.Want.App.Name, network, floating, c.Site.Mode == fleet.Cluster)
 }
 
 func (c Subject) endpointProblems(ctx context.Context) ([]inventory.Problem, error) {

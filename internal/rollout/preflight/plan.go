@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -42,6 +43,18 @@ func (c Subject) planProblems() []inventory.Problem {
 					inventory.ErrRefused, i.Name)
 			}
 		}
+	}
+	return all
+}
+
+// Advice returns what the App type says about the configuration; see renderer.Adviser.
+func Advice(c Subject) (all []inventory.Problem) {
+	adviser, advises := c.Kind.(renderer.Adviser)
+	if !advises {
+		return nil
+	}
+	for _, w := range adviser.Advise(c.Want.App) {
+		all = append(all, inventory.Notice(w.Title, "%s", w.Text).As(w.Kind))
 	}
 	return all
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -40,7 +41,7 @@ func (e *Endpoint) Check(ctx context.Context, uplinks Uplinks, cluster, replaces
 		return []inventory.Problem{{Missing: true, Err: fmt.Errorf("endpoint needs network %q, which does not exist", e.Network)}}, nil
 	case cluster && !at.Balanced:
 		return problem("%w: endpoint is not supported on network %q: in a cluster, a bridge forwards only to instances on the same node. "+
-			"Use an OVN network, remove endpoint, or use endpoint.vrrp with an App of type haproxy", inventory.ErrRefused, e.Network)
+			"Use ports instead, endpoint.vrrp with an App of type haproxy, or an OVN network", inventory.ErrRefused, e.Network)
 	case !at.Balanced && (!network.Managed || network.Type != "bridge"):
 		return problem("endpoint needs a managed bridge or an OVN network, but network %q has the type %s: choose another network, or remove endpoint",
 			e.Network, network.Type)
@@ -104,7 +105,7 @@ func CheckFloating(ctx context.Context, networks Networks, project inventory.Pro
 	for _, raw := range project.Instances {
 		other := raw.Config[app.KeyApp]
 		theirs, id := inventory.FloatingOf(raw.Config)
-		if theirs == "" || other == name || reported[other] || inventory.ManagedNetwork(raw.ExpandedDevices) != network {
+		if theirs == "" || other == name || reported[other] || !isOn(raw, network) {
 			continue
 		}
 		switch {
@@ -117,6 +118,13 @@ func CheckFloating(ctx context.Context, networks Networks, project inventory.Pro
 		}
 	}
 	return all, nil
+}
+
+// isOn reports whether an instance has a device on a managed network, or for an empty name, on any other network.
+func isOn(raw incus.Instance, network string) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(raw.ExpandedDevices)), func(device map[string]string) bool {
+		return device["type"] == "nic" && device["network"] == network
+	})
 }
 
 // checkBridge returns the reasons why replicas can't share a VRRP address on a managed bridge.
@@ -139,7 +147,7 @@ func checkBridge(ctx context.Context, networks Networks, name, address string, c
 	if ip.Is4() && network.Config["ipv4.nat"] == "true" {
 		instead := "remove vrrp, since endpoint works without it on a managed bridge"
 		if cluster {
-			instead = "use a network that all nodes share"
+			instead = "add a device on your LAN to devices, and name it in vrrp.interface. See " + app.Manual + "guides/clusters.md#vrrp"
 		}
 		return []inventory.Problem{{Err: fmt.Errorf("%w: vrrp doesn't work on network %q, which uses NAT: %s", inventory.ErrRefused, name, instead)}}, nil
 	}

@@ -40,6 +40,8 @@ type Problem struct {
 	Missing bool
 	// Holder is set for an address conflict: it names the App that has the address now. The same apply may free the address.
 	Holder string
+	// Network is set if a network, or a part of it, is missing: it names that network. The same apply may provide it.
+	Network string
 	// Upstream is set if an upstream App doesn't exist: it names that App.
 	Upstream string
 }

@@ -28,6 +28,8 @@ type Link struct {
 	Address netip.Addr          `json:"address"`
 	Port    uint16              `json:"port,omitempty"`
 	Plain   bool                `json:"plain,omitempty"`
+	MAC     string              `json:"mac,omitempty"`    // empty for any
+	Learns  bool                `json:"learns,omitempty"` // see link.Settings
 	Nodes   map[string]LinkNode `json:"nodes,omitempty"`
 }
 

@@ -41,7 +41,7 @@ func (v view) allocate(ctx context.Context, have segment, on Layout) (Addressing
 
 	hasPort := have.Link != nil && have.Link.Port != 0
 	if !hasPort && slices.ContainsFunc(on, func(m Member) bool { return m.Spans }) {
-		a.ports, a.err = v.readPorts(ctx)
+		a.ports, a.err = readPorts(ctx, v.server, v.own)
 	}
 	next := Addressing{Slots: a.slots(on), Pools: poolsOf(on), Link: a.link(on)}
 	for _, m := range on {
@@ -50,14 +50,14 @@ func (v view) allocate(ctx context.Context, have segment, on Layout) (Addressing
 	return next, a.err
 }
 
-// readPorts returns the ports of the links of all projects.
-func (v view) readPorts(ctx context.Context) (ports []uint16, err error) {
-	networks, err := v.server.GetNetworks(ctx)
+// readPorts returns the ports of the links of all projects, and those that some bridges may just have got.
+func readPorts(ctx context.Context, server Incus, own []segment) (ports []uint16, err error) {
+	networks, err := server.GetNetworks(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("could not list the networks: %w", err)
 	}
 
-	others := slices.Clone(v.own) // they may just have got their ports
+	others := slices.Clone(own)
 	for _, other := range networks {
 		others = append(others, segmentOf(other))
 	}
@@ -177,10 +177,15 @@ func (a *allocator) link(on Layout) *Link {
 	}
 	had := cmp.Or(a.before.Link, &Link{})
 	link := &Link{Address: a.orFree(had.Address)}
-	if spanning < 0 {
-		return link
+	if spanning >= 0 {
+		link.Plain = on[spanning].Plain
+		a.addTunnel(link, had)
 	}
-	link.Plain = on[spanning].Plain
+	return link
+}
+
+// addTunnel gives a link its port, and an end on each node. It keeps those that it had.
+func (a *allocator) addTunnel(link, had *Link) {
 	link.Port = had.Port
 	if link.Port == 0 {
 		link.Port = a.freePort()
@@ -193,7 +198,6 @@ func (a *allocator) link(on Layout) *Link {
 		}
 		link.Nodes[node.Name] = LinkNode{Own: a.orFree(had.Nodes[node.Name].Own), Endpoint: endpoint}
 	}
-	return link
 }
 
 // freePort begins at a port of the bridge's own, because the applies of two projects don't wait for each other.

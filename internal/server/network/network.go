@@ -1,4 +1,5 @@
-// Package network manages the networks of stacks: bridges with their own names and firewalls, or an OVN overlay.
+// Package network manages the networks of stacks: bridges with their own names and firewalls, or an OVN overlay. apps.go has the bridge of a
+// homelabops_network.
 //
 // An instance has one network device, because Incus would choose any of several for NAT, and a resolver can't combine name servers. So the
 // services that have the same Compose networks share a bridge. Two bridges with a network in common are peers: their firewalls admit each

@@ -96,6 +96,11 @@ func (l Layout) exact(b Bridge) bool {
 	return slices.ContainsFunc(l, func(m Member) bool { return m.Bridge == b && m.Exact })
 }
 
+// hasOwnNetworks reports whether Incus allows only OVN networks in a project.
+func hasOwnNetworks(project incus.Project) bool {
+	return project.Name != "default" && app.IsTrue(project.Config["features.networks"])
+}
+
 const subnetAdvice = "The argument subnet chooses another one"
 
 // Check returns inventory.ErrRefused if the project allows no new bridge. It returns a text for each subnet that is taken: the same apply may
@@ -113,7 +118,7 @@ func (n Network) Check(ctx context.Context, server Incus, l Layout) (conflicts [
 		if err != nil {
 			return nil, err
 		}
-		if n.Project != "default" && app.IsTrue(project.Config["features.networks"]) {
+		if hasOwnNetworks(*project) {
 			return nil, fmt.Errorf("%w: project %s has features.networks, so Incus allows no bridge in it. Use a project without that feature, "+
 				"or set uplink for an OVN overlay", inventory.ErrRefused, n.Project)
 		}

@@ -119,6 +119,13 @@ func readProfiles(ctx context.Context, server Incus, names []string) (found []in
 	return found, missing, nil
 }
 
+// MissingNetwork is the error in Site.Missing for the network with this name.
+type MissingNetwork string
+
+func (name MissingNetwork) Error() string {
+	return fmt.Sprintf("network %q does not exist", string(name))
+}
+
 // readNetworkAndPools finds the network and the storage pools of the instances.
 func (s *Site) readNetworkAndPools(ctx context.Context, server Incus, a renderer.App) (err error) {
 	for _, profile := range s.Profiles { // later profiles override earlier ones
@@ -134,7 +141,7 @@ func (s *Site) readNetworkAndPools(ctx context.Context, server Incus, a renderer
 		network, err := server.GetNetwork(ctx, a.Network)
 		s.Attached = network
 		if errors.Is(err, incus.ErrNotFound) {
-			s.Missing = append(s.Missing, fmt.Errorf("network %q does not exist", a.Network))
+			s.Missing = append(s.Missing, MissingNetwork(a.Network))
 		} else if err != nil {
 			return err
 		}

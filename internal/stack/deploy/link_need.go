@@ -10,6 +10,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/links"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
@@ -17,24 +18,31 @@ import (
 
 // This file decides which nodes need a link.
 
+// linkSite is a place at which a stack may need a link.
+type linkSite struct {
+	*links.Site
+	isUsed bool // the stack has a replica on the node
+	isKept bool // the link exists, and stays whether it is needed or not
+}
+
 // neededAmong returns the sites of one bridge that need a link. isOpen is set if clients on any node may use the bridge.
 func neededAmong(sites []*linkSite, isOpen bool) []*linkSite {
-	shared := sites[0].bridge.Link
+	shared := sites[0].Bridge.Link
 	if shared == nil {
 		return nil
 	}
-	if !sites[0].clustered {
+	if !sites[0].Clustered {
 		return sites
 	}
 
 	needed := slices.DeleteFunc(slices.Clone(sites), func(s *linkSite) bool {
-		_, inTunnel := shared.Nodes[s.node.Name]
+		_, inTunnel := shared.Nodes[s.Node.Name]
 		if len(shared.Nodes) == 0 {
 			return !s.isUsed
 		}
 		return !inTunnel || (!isOpen && !s.isUsed && !s.isKept)
 	})
-	hasNames := len(sites[0].bridge.LinkedNames()) > 0
+	hasNames := len(sites[0].Bridge.LinkedNames()) > 0
 	if len(needed) == 1 && !hasNames && !needed[0].isKept {
 		return nil
 	}
@@ -43,7 +51,7 @@ func neededAmong(sites []*linkSite, isOpen bool) []*linkSite {
 
 // exists also finds a link on an offline node, which shows only its name.
 func (s *linkSite) exists(project inventory.Project) bool {
-	return slices.ContainsFunc(project.Instances, func(raw incus.Instance) bool { return raw.Name == s.name() })
+	return slices.ContainsFunc(project.Instances, func(raw incus.Instance) bool { return raw.Name == s.Name() })
 }
 
 // usedNodes returns the nodes that have an instance of a service, or get one.
@@ -87,8 +95,8 @@ func Reach(ctx context.Context, e *rollout.Engine, client plan.Request) error {
 		}
 	}
 	for _, stack := range slices.Sorted(maps.Keys(stacks)) {
-		links := &Links{Engine: e, Network: network.Network{Project: cmp.Or(e.Incus.Project(), "default"), Owner: stack}, everywhere: true}
-		if err := links.complete(ctx, client); err != nil {
+		reached := &Links{Engine: e, Network: network.Network{Project: cmp.Or(e.Incus.Project(), "default"), Owner: stack}, everywhere: true}
+		if err := reached.complete(ctx, client); err != nil {
 			return fmt.Errorf("stack %s: %w", stack, err)
 		}
 	}
@@ -100,13 +108,13 @@ func (l *Links) complete(ctx context.Context, client plan.Request) error {
 	if err := l.read(ctx, nil, false); err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(l.sites, func(s *linkSite) bool { return len(s.instances) == 0 }) {
+	if !slices.ContainsFunc(l.set.Sites, func(s *links.Site) bool { return len(s.Instances) == 0 }) {
 		return nil
 	}
 
 	_, ctx, release, err := l.Engine.LockOwner(ctx, l.Network.Owner)
 	if err != nil {
-		return causeOf(err)
+		return links.CauseOf(err)
 	}
 	defer release()
 	if err := l.Provide(ctx, []plan.Request{client}, false); err != nil {

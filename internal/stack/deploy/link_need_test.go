@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/links"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
 )
@@ -31,7 +32,7 @@ func TestWhichNodesNeedALink(t *testing.T) {
 		}
 		var sites []*linkSite
 		for _, name := range []string{"m1", "m2", "m3", "joined"} {
-			s := &linkSite{bridge: bridge, node: fleet.Node{Name: name}, clustered: true}
+			s := &linkSite{Site: &links.Site{Bridge: bridge, Node: fleet.Node{Name: name}, Clustered: true}}
 			s.isUsed = strings.Contains(c.used, name)
 			s.isKept = strings.Contains(c.kept, name)
 			sites = append(sites, s)
@@ -39,7 +40,7 @@ func TestWhichNodesNeedALink(t *testing.T) {
 
 		var got []string
 		for _, s := range neededAmong(sites, strings.Contains(c.has, "clients")) {
-			got = append(got, s.node.Name)
+			got = append(got, s.Node.Name)
 		}
 		if strings.Join(got, " ") != c.want {
 			t.Errorf("%s has links on %v, want %q", c.what, got, c.want)

@@ -2,58 +2,37 @@ package deploy
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/link"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/links"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
 )
 
-// Links are the links of a stack; see package link. Each is an App of its own.
+// Links are the links of a stack.
 type Links struct {
 	Engine  *rollout.Engine
 	Network network.Network
 
 	everywhere bool // an App is about to use the stack
-
-	sites   []*linkSite
-	away    []*linkSite      // on the nodes that are offline or evacuated, and that the stack has not given up
-	surplus []incus.Instance // on no bridge or node that needs one
+	set        links.Set
 
 	mu      sync.Mutex
 	serving map[netip.Addr]bool // the addresses that are in the names
 }
 
-// linkSite is the place of one link.
-type linkSite struct {
-	bridge    network.Addressed
-	node      fleet.Node
-	clustered bool
-	instances []incus.Instance // several after an interrupted update
-	isUsed    bool             // the stack has a replica on the node
-	isKept    bool             // the link exists, and stays whether it is needed or not
-	key       string
-	told      string // the digest of the configuration that it has
-}
-
-func (s *linkSite) name() string {
-	return app.StableName(s.bridge.Name+"-link", !s.clustered, s.node.Name)
-}
-
 // read finds the links that the stack needs, also for the replicas in planned. Unless it tidies, a link that exists stays.
 func (l *Links) read(ctx context.Context, planned []plan.Request, tidies bool) error {
-	l.sites, l.surplus = nil, nil
-	l.away = nil
 	bridges, err := l.Network.ReadAddressed(ctx, l.Engine.Incus)
 	if err != nil {
 		return err
@@ -66,37 +45,32 @@ func (l *Links) read(ctx context.Context, planned []plan.Request, tidies bool) e
 	if err != nil {
 		return err
 	}
+
 	services := project.OfOwner(l.Network.Owner)
-	l.serving = servingAddresses(services)
-	l.surplus = linksOf(project, l.Network.Owner)
 	used := usedNodes(services, planned)
 	isOpen := l.everywhere || hasClients(project, l.Network.Owner)
+	var needed []*links.Site
 	for _, name := range slices.Sorted(maps.Keys(bridges)) {
 		var sites []*linkSite
-		for _, node := range nodes.Nodes {
-			s := &linkSite{bridge: bridges[name], node: node, clustered: nodes.Mode == fleet.Cluster}
-			s.instances = project.OfApp(s.name())
-			s.isUsed = slices.Contains(used, node.Name)
-			s.isKept = s.exists(project) && (!tidies || !node.Online())
+		for _, site := range links.SitesOf(bridges[name], nodes, project) {
+			s := &linkSite{Site: site, isUsed: slices.Contains(used, site.Node.Name)}
+			s.isKept = s.exists(project) && (!tidies || !s.Node.Online())
 			sites = append(sites, s)
 		}
-
 		for _, s := range neededAmong(sites, isOpen || bridges[name].IsShared) {
-			node := s.node
-			l.surplus = slices.DeleteFunc(l.surplus, func(raw incus.Instance) bool { return raw.Config[app.KeyApp] == s.name() })
-			if node.Online() {
-				l.sites = append(l.sites, s)
-			} else {
-				l.away = append(l.away, s)
-			}
+			needed = append(needed, s.Site)
 		}
 	}
-	return l.readAway(ctx)
+
+	l.serving = servingAddresses(services)
+	owner := links.Owner{Tag: l.Network.Owner, Text: "stack " + l.Network.Owner}
+	l.set = links.NewSet(l.Engine, owner, project, needed, l.contentOf)
+	return l.dropAbandoned(ctx)
 }
 
-// readAway leaves out the nodes that the stack has given up. So an abandoned copy that was only cut off doesn't join again.
-func (l *Links) readAway(ctx context.Context) error {
-	if len(l.away) == 0 {
+// dropAbandoned leaves out the nodes that the stack has given up. So an abandoned copy that was only cut off doesn't join again.
+func (l *Links) dropAbandoned(ctx context.Context) error {
+	if len(l.set.Away) == 0 {
 		return nil
 	}
 	abandoned, err := inventory.ReadAbandoned(ctx, l.Engine.Incus)
@@ -104,19 +78,18 @@ func (l *Links) readAway(ctx context.Context) error {
 		return err
 	}
 
-	l.away = slices.DeleteFunc(l.away, func(s *linkSite) bool {
-		return slices.ContainsFunc(abandoned, func(a inventory.Abandoned) bool { return a.Stack == l.Network.Owner && a.Node == s.node.Name })
+	l.set.Away = slices.DeleteFunc(l.set.Away, func(s *links.Site) bool {
+		return slices.ContainsFunc(abandoned, func(a inventory.Abandoned) bool { return a.Stack == l.Network.Owner && a.Node == s.Node.Name })
 	})
-	for _, s := range l.away {
-		if len(s.instances) == 1 { // an offline node doesn't tell
-			s.key = s.instances[0].Config[app.KeyLinkKey]
-		}
-	}
 	return nil
 }
 
-func linksOf(project inventory.Project, stack string) []incus.Instance {
-	return project.Where(func(raw incus.Instance) bool { return raw.Config[app.KeyLinkOf] == stack })
+func (l *Links) contentOf(bridge network.Addressed) link.Config {
+	c := link.Config{Addresses: bridge.AddressesOf(""), Names: map[string][]netip.Addr{}}
+	for name, all := range bridge.LinkedNames() {
+		c.Names[strings.ToLower(name)] = slices.DeleteFunc(slices.Clone(all), func(address netip.Addr) bool { return !l.serving[address] })
+	}
+	return c
 }
 
 // servingAddresses returns the address of the newest promoted instance of each replica.
@@ -142,14 +115,7 @@ func (l *Links) Match(ctx context.Context) (bool, error) {
 	if err := l.read(ctx, nil, false); err != nil {
 		return false, err
 	}
-	for _, s := range l.sites {
-		if !s.isCurrent() {
-			return false, nil
-		}
-		s.key = s.instances[0].Config[app.KeyLinkKey]
-	}
-	outdated := func(s *linkSite) bool { return s.instances[0].Config[app.KeyLinkConfig] != digestOf(l.configOf(s)) }
-	return len(l.surplus) == 0 && !slices.ContainsFunc(l.sites, outdated), nil
+	return l.set.Match(), nil
 }
 
 // Provide gives the stack the links that its instances need, and those of planned. Unless it rolls, a planned replica has its name at once: a
@@ -167,29 +133,21 @@ func (l *Links) Provide(ctx context.Context, services []plan.Request, planned bo
 			l.serving[spot.Address] = l.serving[spot.Address] || !want.StartsFirst()
 		}
 	}
-	if err := deleteLinks(ctx, l.Engine, l.surplus); err != nil {
-		return err
-	}
-	if err := l.each(ctx, func(ctx context.Context, s *linkSite) error { return l.start(ctx, s, services) }); err != nil {
-		return err
-	}
-	return l.each(ctx, l.configure)
+	return l.set.Provide(ctx, services)
 }
 
-// linksAtOnce leaves a small server the time for the links that run.
-const linksAtOnce = 3
+// Await returns an error unless each link hears all others.
+func (l *Links) Await(ctx context.Context) error { return l.set.Await(ctx) }
 
-// each waits for all calls, also after an error.
-func (l *Links) each(ctx context.Context, do func(context.Context, *linkSite) error) error {
-	var calls errgroup.Group
-	calls.SetLimit(linksAtOnce)
-	for _, s := range l.sites {
-		calls.Go(func() error {
-			if err := do(ctx, s); err != nil {
-				return fmt.Errorf("link %s: %w", s.name(), err)
-			}
-			return nil
-		})
+// Switch implements traffic.Names.
+func (l *Links) Switch(ctx context.Context, from, to *inventory.Instance) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if from != nil {
+		delete(l.serving, inventory.FixedAddress(from.Devices))
 	}
-	return calls.Wait()
+	if to != nil {
+		l.serving[inventory.FixedAddress(to.Devices)] = true
+	}
+	return l.set.Update(ctx)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/links"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
@@ -50,7 +51,7 @@ func (s Stack) hasAddresses() bool {
 }
 
 // Connect gives the network what the present and the new instances need. It returns the stack with the addresses of the new ones.
-func (s Stack) Connect(ctx context.Context, e *rollout.Engine, links *Links) (Stack, error) {
+func (s Stack) Connect(ctx context.Context, e *rollout.Engine, own *Links) (Stack, error) {
 	err := connect(ctx, e, s.Network, slices.Concat(s.Layout, s.Former), false)
 	if err != nil || !s.hasAddresses() {
 		return s, err
@@ -65,10 +66,10 @@ func (s Stack) Connect(ctx context.Context, e *rollout.Engine, links *Links) (St
 	}
 	s.Services = addressed
 
-	if err := links.Provide(ctx, s.Services, true); err != nil {
+	if err := own.Provide(ctx, s.Services, true); err != nil {
 		return s, err
 	}
-	return s, links.Await(ctx)
+	return s, own.Await(ctx)
 }
 
 // AfterMove returns the stack for its rollout with another strategy, after the services that start first have got their new instances.
@@ -95,7 +96,7 @@ func leave(ctx context.Context, e *rollout.Engine, n network.Network, l network.
 	stays := func(raw incus.Instance) bool {
 		return slices.ContainsFunc(l.Bridges(), func(b network.Bridge) bool { return n.On(b).Name() == raw.Config[app.KeyLink] })
 	}
-	if err := deleteLinks(ctx, e, slices.DeleteFunc(linksOf(project, n.Owner), stays)); err != nil {
+	if err := links.Delete(ctx, e, slices.DeleteFunc(links.Of(project, n.Owner), stays)); err != nil {
 		return err
 	}
 	return connect(ctx, e, n, l, true)

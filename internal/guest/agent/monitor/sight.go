@@ -129,6 +129,7 @@ func (m *Monitor) look(ctx context.Context) sight {
 	m.lookAtPools(ctx, pools, s)
 	m.lookAtDisks(ctx, p, pools, s)
 	m.lookAtBackups(p, s)
+	m.lookAtNetworks(ctx, p, s)
 	m.visitPages(ctx, p)
 	for owner := range p.apps {
 		m.lookAtOwner(ctx, p, owner, s)

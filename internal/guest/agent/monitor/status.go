@@ -53,6 +53,9 @@ func (m *Monitor) printStatus(ctx context.Context, output io.Writer) error {
 	for _, g := range pools {
 		lines = append(lines, fmt.Sprintf("%s: %d%% used", g.Name(), g.Percent()))
 	}
+	for _, use := range m.lookAtNetworks(ctx, p, unused) {
+		lines = append(lines, fmt.Sprintf("network %s: %s", use.Name, use))
+	}
 	lines = append(lines, m.diskLines(ctx, p, pools)...)
 	_, err = fmt.Fprintf(output, "\n%s\n", strings.Join(slices.Concat(lines, m.ledger.Problems(), m.ledger.Complaints()), "\n"))
 	return err

@@ -12,6 +12,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/addresses"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/logs"
@@ -20,8 +21,9 @@ import (
 
 // Overview is what a monitor would see in one look. Its JSON is the output of `homelabops status`.
 type Overview struct {
-	Instances []Row    `json:"instances"`
-	Problems  []string `json:"problems"`
+	Instances []Row           `json:"instances"`
+	Networks  []addresses.Use `json:"networks,omitempty"`
+	Problems  []string        `json:"problems"`
 }
 
 // Row describes a replica.
@@ -60,6 +62,9 @@ func Survey(ctx context.Context, server *incus.Client, lockProject string, apps 
 	m.lookAtBackups(p, s)
 
 	o := Overview{Instances: []Row{}, Problems: []string{}}
+	if len(apps) == 0 {
+		o.Networks = m.lookAtNetworks(ctx, p, s)
+	}
 	crashes := m.findCrashes(ctx, p)
 	for _, owner := range slices.Sorted(maps.Keys(p.apps)) {
 		m.lookAtOwner(ctx, p, owner, s)

@@ -18,6 +18,12 @@ type arguments = map[string]any
 // secretWord is a part of each secret.
 const secretWord = "canary-"
 
+// The App and the instance of a home are on a network of this type and name.
+const (
+	networkType = "homelabops_network"
+	appNetwork  = "hl-life"
+)
+
 func (l *life) resources() (all []Resource) {
 	for _, name := range l.home.destinations {
 		all = append(all, Resource{Type: backupType, Name: keyOf(name), Arguments: arguments{
@@ -26,6 +32,7 @@ func (l *life) resources() (all []Resource) {
 			"secrets_wo": arguments{"RESTIC_PASSWORD": secretWord + "of-restic"}, "secrets_wo_version": 1,
 		}})
 	}
+	all = append(all, Resource{Type: networkType, Name: appNetwork, Arguments: arguments{"name": appNetwork}})
 	for _, w := range l.home.workloads {
 		all = append(all, l.resource(w))
 	}
@@ -62,6 +69,8 @@ func (l *life) resource(w *workload) Resource {
 	} else {
 		rollout["allow_downtime"] = true
 		maps.Copy(r.Arguments, l.singleArguments(w))
+		r.Arguments["network"] = appNetwork
+		r.After = append(r.After, appNetwork)
 	}
 	return r
 }

@@ -1,4 +1,4 @@
-package deploy
+package links
 
 import (
 	"bytes"
@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -20,15 +19,11 @@ import (
 
 // This file has what an apply tells the links.
 
-func (l *Links) configOf(s *linkSite) link.Config {
-	c := link.Config{Addresses: s.bridge.AddressesOf(""), Names: map[string][]netip.Addr{}}
-	for name, all := range s.bridge.LinkedNames() {
-		c.Names[strings.ToLower(name)] = slices.DeleteFunc(slices.Clone(all), func(address netip.Addr) bool { return !l.serving[address] })
-	}
-
-	for _, other := range slices.Concat(l.sites, l.away) {
-		if end, has := s.bridge.Link.Nodes[other.node.Name]; has && other != s && other.bridge.Name == s.bridge.Name {
-			c.Peers = append(c.Peers, link.Peer{Node: other.node.Name, Endpoint: end.Endpoint, Own: end.Own, Key: other.key, Away: !other.node.Online()})
+func (l *Set) configOf(s *Site) link.Config {
+	c := l.Content(s.Bridge)
+	for _, other := range slices.Concat(l.Sites, l.Away) {
+		if end, has := s.Bridge.Link.Nodes[other.Node.Name]; has && other != s && other.Bridge.Name == s.Bridge.Name {
+			c.Peers = append(c.Peers, link.Peer{Node: other.Node.Name, Endpoint: end.Endpoint, Own: end.Own, Key: other.key, Away: !other.Node.Online()})
 		}
 	}
 	slices.SortFunc(c.Peers, func(a, b link.Peer) int { return strings.Compare(a.Node, b.Node) })
@@ -50,7 +45,7 @@ func digestOf(c link.Config) string {
 }
 
 // configure writes the tags last, so that a refresh after a kill finds them outdated.
-func (l *Links) configure(ctx context.Context, s *linkSite) error {
+func (l *Set) configure(ctx context.Context, s *Site) error {
 	c := l.configOf(s)
 	s.told = "" // the command may take effect even if it returns an error
 	if _, err := l.run(ctx, s, link.Configure, textOf(c)); err != nil {
@@ -59,13 +54,13 @@ func (l *Links) configure(ctx context.Context, s *linkSite) error {
 	s.told = digestOf(c)
 	tags := map[string]string{app.KeyLinkKey: s.key, app.KeyLinkConfig: s.told}
 	return retry.WhileTemporary(ctx, l.Engine.Clock, func() error {
-		return l.Engine.Instances().Tag(ctx, s.name(), descriptionOf(l.Network.Owner), tags)
+		return l.Engine.Instances().Tag(ctx, s.Name(), l.Owner.description(), tags)
 	})
 }
 
 // Await returns an error unless each link hears all others.
-func (l *Links) Await(ctx context.Context) error {
-	return l.each(ctx, func(ctx context.Context, s *linkSite) error {
+func (l *Set) Await(ctx context.Context) error {
+	return l.each(ctx, func(ctx context.Context, s *Site) error {
 		if len(l.configOf(s).Peers) == 0 {
 			return nil
 		}
@@ -74,21 +69,13 @@ func (l *Links) Await(ctx context.Context) error {
 			return err
 		}
 		return fmt.Errorf("node %s hears nothing from %s at UDP port %d. Check that the nodes are up, and allow the UDP ports %d to %d between them",
-			s.node.Name, inventory.Joined(status.Silent), s.bridge.Link.Port, network.FirstPort, network.LastPort)
+			s.Node.Name, inventory.Joined(status.Silent), s.Bridge.Link.Port, network.FirstPort, network.LastPort)
 	})
 }
 
-// Switch implements traffic.Names.
-func (l *Links) Switch(ctx context.Context, from, to *inventory.Instance) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if from != nil {
-		delete(l.serving, inventory.FixedAddress(from.Devices))
-	}
-	if to != nil {
-		l.serving[inventory.FixedAddress(to.Devices)] = true
-	}
-	return l.each(ctx, func(ctx context.Context, s *linkSite) error {
+// Update configures the links whose Content has changed.
+func (l *Set) Update(ctx context.Context) error {
+	return l.each(ctx, func(ctx context.Context, s *Site) error {
 		if s.told == digestOf(l.configOf(s)) {
 			return nil
 		}
@@ -100,12 +87,12 @@ func (l *Links) Switch(ctx context.Context, from, to *inventory.Instance) error 
 const runTries = 3
 
 // run runs a command of a link. All of them can be repeated.
-func (l *Links) run(ctx context.Context, s *linkSite, command string, input []byte) (status link.Status, err error) {
+func (l *Set) run(ctx context.Context, s *Site, command string, input []byte) (status link.Status, err error) {
 	ctx, stop := context.WithTimeout(ctx, retry.OperationLimit)
 	defer stop()
 	for try := 1; ; try++ {
 		post := incus.ExecPost{Command: []string{link.Program, command}, Cwd: "/", Stdin: bytes.NewReader(input)}
-		result, err := l.Engine.Instances().Exec(ctx, s.name(), post)
+		result, err := l.Engine.Instances().Exec(ctx, s.Name(), post)
 		switch {
 		case err != nil:
 		case result.ExitCode != 0:

@@ -1,4 +1,4 @@
-package deploy
+package links
 
 import (
 	"context"
@@ -29,20 +29,24 @@ import (
 // buildVariable makes the engine replace a link of another build. It doesn't hash the program, and it changes tags in place.
 const buildVariable = "HOMELABOPS_LINK_BUILD"
 
-func (s *linkSite) settings() string {
-	shared := s.bridge.Link
-	settings := link.Settings{Address: netip.PrefixFrom(shared.Address, s.bridge.Gateway.Bits()), Gateway: s.bridge.Gateway.Addr()}
-	if own, has := shared.Nodes[s.node.Name]; has {
+func (s *Site) settings() string {
+	shared := s.Bridge.Link
+	settings := link.Settings{Address: netip.PrefixFrom(shared.Address, s.Bridge.Gateway.Bits()), Gateway: s.Bridge.Gateway.Addr()}
+	if own, has := shared.Nodes[s.Node.Name]; has {
 		settings.Tunnel = &link.Tunnel{Own: own.Own, Port: shared.Port, Plain: shared.Plain}
+		settings.Learns = shared.Learns
 	}
 	text, _ := json.Marshal(settings) // can't fail for addresses
 	return string(text)
 }
 
-func (s *linkSite) devices() map[string]map[string]string {
-	shared := s.bridge.Link
-	all := map[string]map[string]string{"eth0": {"type": "nic", "name": "eth0", "network": s.bridge.Name, "ipv4.address": shared.Address.String()}}
-	if own, has := shared.Nodes[s.node.Name]; has {
+func (s *Site) devices() map[string]map[string]string {
+	shared := s.Bridge.Link
+	all := map[string]map[string]string{"eth0": {"type": "nic", "name": "eth0", "network": s.Bridge.Name, "ipv4.address": shared.Address.String()}}
+	if shared.MAC != "" {
+		all["eth0"]["hwaddr"] = shared.MAC
+	}
+	if own, has := shared.Nodes[s.Node.Name]; has {
 		all["tun"] = map[string]string{"type": "unix-char", "path": "/dev/net/tun", "mode": "0666"} // without udev, that of the node may be private
 		all["tunnel"] = map[string]string{
 			"type": "proxy", "nat": "true",
@@ -54,32 +58,34 @@ func (s *linkSite) devices() map[string]map[string]string {
 }
 
 // isCurrent reports whether the link runs as this provider would create it.
-func (s *linkSite) isCurrent() bool {
-	if len(s.instances) != 1 {
-		return false
-	}
-	raw := s.instances[0]
-	program, err := binary.For(s.node.Architecture)
-	hasProgram := err != nil || raw.Config[app.KeyLinkBuild] == program.Digest // after an error, this provider has none to put in its place
-	hasSettings := raw.Config["environment."+link.Variable] == s.settings() && maps.Equal(raw.Devices["tunnel"], s.devices()["tunnel"])
-	keepsRunning := raw.Running() && raw.Config[app.KeyPaused] == "" // an interrupted destroy may have turned its restarts off
-	return keepsRunning && raw.Name == s.name() && raw.Config[app.KeyPhase] == string(app.Active) && hasProgram && hasSettings
+func (s *Site) isCurrent() bool {
+	program, err := binary.For(s.Node.Architecture)
+	return s.Fits() && (err != nil || s.Instances[0].Config[app.KeyLinkBuild] == program.Digest) // after an error, this provider has no other
 }
 
-func descriptionOf(stack string) string { return "link of stack " + stack }
+// Fits reports whether the link runs with the right settings, whatever its build.
+func (s *Site) Fits() bool {
+	if len(s.Instances) != 1 {
+		return false
+	}
+	raw := s.Instances[0]
+	hasSettings := raw.Config["environment."+link.Variable] == s.settings() && maps.Equal(raw.Devices["tunnel"], s.devices()["tunnel"])
+	keepsRunning := raw.Running() && raw.Config[app.KeyPaused] == "" // an interrupted destroy may have turned its restarts off
+	return keepsRunning && raw.Name == s.Name() && raw.Config[app.KeyPhase] == string(app.Active) && hasSettings
+}
 
 // request returns the App of a link. like has the root disk of the services, and the limits that the project requires.
-func (s *linkSite) request(stack string, like toolbox.Place) (plan.Request, error) {
-	program, err := binary.For(s.node.Architecture)
+func (s *Site) request(owner Owner, like toolbox.Place) (plan.Request, error) {
+	program, err := binary.For(s.Node.Architecture)
 	a := renderer.App{AppSpec: renderer.AppSpec{
-		Name: s.name(), Type: generic.Stateless{}.Type().Name, Image: plan.NoImage, Replicas: 1, StableName: true,
-		Description: descriptionOf(stack), Profiles: []string{}, Network: s.bridge.Name, StoragePool: like.Root()["pool"], Devices: s.devices(),
+		Name: s.Name(), Type: generic.Stateless{}.Type().Name, Image: plan.NoImage, Replicas: 1, StableName: true,
+		Description: owner.description(), Profiles: []string{}, Network: s.Bridge.Name, StoragePool: like.Root()["pool"], Devices: s.devices(),
 		Environment: map[string]string{link.Variable: s.settings(), buildVariable: program.Digest},
 		Files:       []renderer.File{{Path: link.Program, Content: program.Content, Mode: 0o755, Secret: true}},
 		Health:      &renderer.Health{Exec: &renderer.ExecProbe{Command: []string{link.Program, link.ReadStatus}}},
 		Limits:      map[string]string{},
 		Config: map[string]string{
-			app.KeyLinkOf: stack, app.KeyLink: s.bridge.Name, app.KeyLinkBuild: program.Digest,
+			app.KeyLinkOf: owner.Tag, app.KeyLink: s.Bridge.Name, app.KeyLinkBuild: program.Digest,
 			inventory.BootKey: "true", inventory.StopPriorityKey: "-1", // services need it until they have stopped
 		},
 	}}
@@ -92,15 +98,15 @@ func (s *linkSite) request(stack string, like toolbox.Place) (plan.Request, erro
 		App: a, Replicas: app.Replicas{Count: 1}, OnFailure: plan.Undo, OfflineNodes: plan.FailOffline,
 		Rollout: plan.Policy{HealthyDeadline: time.Minute, AllowDowntime: true}, Health: plan.HealthChecks{Interval: time.Second, Timeout: time.Minute},
 	}
-	if s.clustered {
-		want.Node = s.node.Name
+	if s.Clustered {
+		want.Node = s.Node.Name
 		want.App.Config["cluster.evacuate"] = "stop"
 	}
-	served := slices.ContainsFunc(s.instances, func(raw incus.Instance) bool { return raw.Config[app.KeyPhase] == string(app.Active) })
+	served := slices.ContainsFunc(s.Instances, func(raw incus.Instance) bool { return raw.Config[app.KeyPhase] == string(app.Active) })
 	return plan.Request{DesiredState: want, Prior: plan.Prior{New: !served}}, err
 }
 
-// withoutLeases returns the engine for the Apps of links. The lock of their stack covers them.
+// withoutLeases returns the engine for the Apps of links. The lock of their owner covers them.
 func withoutLeases(e *rollout.Engine) *rollout.Engine {
 	own := *e
 	own.Leases = nil
@@ -108,18 +114,18 @@ func withoutLeases(e *rollout.Engine) *rollout.Engine {
 }
 
 // start makes a link run, and asks for its key.
-func (l *Links) start(ctx context.Context, s *linkSite, services []plan.Request) error {
+func (l *Set) start(ctx context.Context, s *Site, beside []plan.Request) error {
 	if !s.isCurrent() {
-		like, err := l.Engine.PlaceLike(ctx, services)
+		like, err := l.Engine.PlaceLike(ctx, beside)
 		if err != nil {
 			return err
 		}
-		want, err := s.request(l.Network.Owner, like)
+		want, err := s.request(l.Owner, like)
 		if err != nil {
 			return err
 		}
 		if _, err := withoutLeases(l.Engine).Apply(ctx, want); err != nil {
-			return causeOf(err)
+			return CauseOf(err)
 		}
 	}
 	status, err := l.run(ctx, s, link.ReadStatus, nil)
@@ -127,8 +133,8 @@ func (l *Links) start(ctx context.Context, s *linkSite, services []plan.Request)
 	return err
 }
 
-// deleteLinks deletes the Apps of some links.
-func deleteLinks(ctx context.Context, e *rollout.Engine, links []incus.Instance) error {
+// Delete deletes the Apps of some links.
+func Delete(ctx context.Context, e *rollout.Engine, links []incus.Instance) error {
 	var calls errgroup.Group
 	calls.SetLimit(linksAtOnce)
 	names := map[string]bool{}
@@ -138,7 +144,7 @@ func deleteLinks(ctx context.Context, e *rollout.Engine, links []incus.Instance)
 	for name := range names {
 		calls.Go(func() error {
 			if _, err := withoutLeases(e).Destroy(ctx, name, inventory.App{}); err != nil {
-				return fmt.Errorf("link %s: %w", name, causeOf(err))
+				return fmt.Errorf("link %s: %w", name, CauseOf(err))
 			}
 			return nil
 		})
@@ -146,8 +152,8 @@ func deleteLinks(ctx context.Context, e *rollout.Engine, links []incus.Instance)
 	return calls.Wait()
 }
 
-// causeOf leaves out what a failure says about the App of a link, which the user doesn't know.
-func causeOf(err error) error {
+// CauseOf leaves out what a failure says about the App of a link, which the user doesn't know.
+func CauseOf(err error) error {
 	if f := (*rollout.Failure)(nil); errors.As(err, &f) {
 		return fmt.Errorf("could not %s: %w", f.Doing, f.Cause)
 	}

@@ -1,0 +1,147 @@
+// Package network implements the resource homelabops_network.
+package network
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/hashicorp/terraform-plugin-framework/diag"
+	"github.com/hashicorp/terraform-plugin-framework/resource"
+	"github.com/hashicorp/terraform-plugin-framework/tfsdk"
+	"github.com/hashicorp/terraform-plugin-framework/types"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/operation/appnetwork"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/identity"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+)
+
+// Resource implements homelabops_network. A creation continues with the network of its name, such as that of a killed apply.
+type Resource struct{ workload.Base }
+
+var (
+	_ resource.ResourceWithConfigure      = (*Resource)(nil)
+	_ resource.ResourceWithImportState    = (*Resource)(nil)
+	_ resource.ResourceWithModifyPlan     = (*Resource)(nil)
+	_ resource.ResourceWithValidateConfig = (*Resource)(nil)
+)
+
+// NewResource returns the homelabops_network resource.
+func NewResource() resource.Resource { return &Resource{workload.NewBase("Network", "network")} }
+
+// Metadata implements resource.Resource.
+func (r *Resource) Metadata(_ context.Context, req resource.MetadataRequest, resp *resource.MetadataResponse) {
+	resp.TypeName = req.ProviderTypeName + "_network"
+}
+
+func (r *Resource) on(e *rollout.Engine, m *model) appnetwork.Network {
+	want, _ := readArguments(m) // ValidateConfig reports the problems
+	want.Project = r.Connection.Project
+	return appnetwork.Network{Engine: e, Want: want}
+}
+
+// Create implements resource.Resource.
+func (r *Resource) Create(ctx context.Context, req resource.CreateRequest, resp *resource.CreateResponse) {
+	resp.Diagnostics.Append(r.apply(ctx, "create", req.Plan, &resp.State, resp.Identity)...)
+	r.NoteCreated(resp.State)
+}
+
+// Update implements resource.Resource. If it fails, state keeps the old arguments.
+func (r *Resource) Update(ctx context.Context, req resource.UpdateRequest, resp *resource.UpdateResponse) {
+	resp.Diagnostics.Append(r.apply(ctx, "update", req.Plan, &resp.State, resp.Identity)...)
+}
+
+func (r *Resource) apply(ctx context.Context, verb string, planned tfsdk.Plan, state *tfsdk.State, id *tfsdk.ResourceIdentity) diag.Diagnostics {
+	var next model
+	unread := planned.Get(ctx, &next)
+	bounded, stop, diags := r.Begin(incus.Remember(ctx), verb, types.StringNull(), next.limits())
+	defer stop()
+	if diags.Append(unread...); diags.HasError() {
+		return diags
+	}
+
+	subnet, err := r.on(r.Connection.Engine, &next).Apply(bounded)
+	if err != nil {
+		return append(diags, r.Report(ctx, next.Name.ValueString(), nil, err)...)
+	}
+
+	next.ID = types.StringValue(r.Connection.Project + "/" + next.Name.ValueString())
+	next.Subnet = types.StringValue(subnet.String())
+	next.Status = types.StringValue(ready)
+	return slices.Concat(diags, state.Set(ctx, &next), identity.Set(ctx, id, r.Connection.Project, next.Name))
+}
+
+// Read implements resource.Resource.
+func (r *Resource) Read(ctx context.Context, req resource.ReadRequest, resp *resource.ReadResponse) {
+	var m model
+	if resp.Diagnostics.Append(req.State.Get(ctx, &m)...); resp.Diagnostics.HasError() || !r.Refreshes(ctx, m.ID, m.Name, resp) {
+		return
+	}
+	ctx, stop, diags := r.Begin(ctx, "read", m.ID, m.limits())
+	defer stop()
+	if resp.Diagnostics.Append(diags...); diags.HasError() {
+		return
+	}
+
+	found, err := r.on(r.Connection.Reader, &m).Read(ctx)
+	if err != nil && !errors.Is(err, inventory.ErrExists) { // another network has taken its name
+		resp.Diagnostics.Append(r.Connection.Diagnose(ctx, fmt.Sprintf("refresh network %s", m.Name), err))
+		return
+	}
+	if found == nil {
+		resp.State.RemoveResource(ctx)
+		return
+	}
+
+	m.Subnet = types.StringValue(found.Subnet.String())
+	m.Encrypted = types.BoolValue(!found.Plain)
+	m.Status = types.StringValue(ready)
+	if found.Drifted {
+		m.Status = types.StringValue(drifted)
+	}
+	resp.Diagnostics.Append(resp.State.Set(ctx, &m)...)
+}
+
+// ImportState implements resource.ResourceWithImportState.
+func (r *Resource) ImportState(ctx context.Context, req resource.ImportStateRequest, resp *resource.ImportStateResponse) {
+	name, diags := r.ImportedName(ctx, req)
+	if resp.Diagnostics.Append(diags...); diags.HasError() {
+		return
+	}
+
+	found, err := r.on(r.Connection.Reader, &model{Name: types.StringValue(name)}).Read(ctx)
+	switch {
+	case errors.Is(err, inventory.ErrExists), err == nil && found == nil:
+		resp.Diagnostics.AddError("Network not found", fmt.Sprintf("Project %q has no homelabops_network %q. "+
+			"Other networks can't be imported: name them in the argument network.", r.Connection.Project, name))
+	case err != nil:
+		r.ImportFailed(ctx, name, err, resp)
+	default:
+		r.Imported(ctx, name, resp)
+	}
+}
+
+// Delete implements resource.Resource.
+func (r *Resource) Delete(ctx context.Context, req resource.DeleteRequest, resp *resource.DeleteResponse) {
+	var m model
+	resp.Diagnostics.Append(req.State.Get(ctx, &m)...)
+	bounded, stop, diags := r.Begin(incus.Remember(ctx), "delete", m.ID, m.limits())
+	defer stop()
+	if resp.Diagnostics.Append(diags...); resp.Diagnostics.HasError() {
+		return
+	}
+
+	network := r.on(r.Connection.Engine, &m)
+	var err error
+	switch {
+	case !workload.SuccessionIn(ctx, req.Private).TakesOver(req.State.Raw):
+		err = network.Destroy(bounded)
+	case !r.WasCreated(network.Want.Name): // with create_before_destroy, the successor already has the links
+		err = network.DeleteLinks(bounded)
+	}
+	resp.Diagnostics.Append(r.Report(ctx, network.Want.Name, nil, err)...)
+}

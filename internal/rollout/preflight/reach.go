@@ -1,0 +1,171 @@
+package preflight
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
+)
+
+// This file finds the Apps that can't reach each other, because each node has its own copy of their bridge.
+
+// target is an App that instances connect to.
+type target struct {
+	network string   // of its only network device; empty if that is unknown, or if it has several
+	nodes   []string // on which its replicas run, or may run
+	hasDoor bool     // it has ports, which other nodes reach
+}
+
+// NeedsReach reports whether the instances of an App connect to other instances.
+func NeedsReach(a renderer.App, p plan.Plan) bool {
+	return !a.IsService() && (len(a.Upstreams) > 0 || hasMembers(p))
+}
+
+func hasMembers(p plan.Plan) bool {
+	return p.Class.Rolls() && p.Class != app.ScaleOut && len(p.Rendered) > 1
+}
+
+// ReachProblems refuses a new App whose upstreams or members may be out of its reach. For a deployed App, it returns notices.
+func ReachProblems(ctx context.Context, c Subject) (all []inventory.Problem) {
+	if c.Site.Mode != fleet.Cluster || !NeedsReach(c.Want.App, c.Plan) {
+		return nil
+	}
+	name, own := c.Want.App.Name, c.ownNodes()
+
+	if hasMembers(c.Plan) && len(own) > 1 {
+		if bridge := c.plannedNetwork(ctx, c.Want.App); c.staysOnItsNode(ctx, bridge) {
+			all = append(all, c.unreached("its replicas can't reach each other", bridge, true, name))
+		}
+	}
+	for _, upstream := range c.Want.App.Named() {
+		to := c.targetOf(ctx, upstream)
+		mayBeApart := len(to.nodes) > 0 && len(distinct(own, to.nodes)) > 1
+		if mayBeApart && c.staysOnItsNode(ctx, to.network) {
+			isSure := c.Kind.Type().TracksReplicas() || !to.hasDoor
+			all = append(all, c.unreached("it can't reach upstream "+upstream, to.network, isSure, name, upstream))
+		}
+	}
+	return all
+}
+
+func (c Subject) unreached(what, bridge string, isSure bool, apps ...string) inventory.Problem {
+	text := fmt.Sprintf("%s on another node, because each node has its own copy of the bridge %s. Add a network that spans the nodes:\n\n"+
+		"  resource \"homelabops_network\" \"apps\" {\n    name = \"hl-apps\"\n  }\n\n"+
+		"Then add this line to %s, or to their module:\n\n  network = homelabops_network.apps.name\n\n"+
+		"See %sguides/clusters.md#connect-the-nodes", what, bridge, inventory.Joined(apps), app.Manual)
+
+	if isDeployed := !c.Want.Prior.New || c.Seen.First() != nil; isDeployed || !isSure {
+		return inventory.Notice("Apps can't reach each other", "%s", text)
+	}
+	return inventory.Refusal("%s", text)
+}
+
+func distinct(lists ...[]string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(lists...))))
+}
+
+// ownNodes returns the nodes on which the App may have a replica after the apply.
+func (c Subject) ownNodes() (nodes []string) {
+	for _, t := range c.Plan.Tasks {
+		if t.Action != plan.Remove {
+			node := cmp.Or(c.expectedNode(c.refreshed(t)), c.Want.Node)
+			nodes = distinct(nodes, c.nodesFor(node, c.Want.Group))
+		}
+	}
+	return nodes
+}
+
+// nodesFor returns the node of a replica, or if that is empty, all that it may get.
+func (c Subject) nodesFor(node, group string) (nodes []string) {
+	if node != "" {
+		return []string{node}
+	}
+	for _, candidate := range c.Site.Candidates(group) {
+		nodes = append(nodes, candidate.Name)
+	}
+	return nodes
+}
+
+// targetOf returns an upstream as it will be after the apply. It is zero for a service of a stack; see bridgeProblems.
+func (c Subject) targetOf(ctx context.Context, name string) (to target) {
+	located := map[string]string{}
+	for _, raw := range c.Seen.Project.OfApp(name) {
+		if raw.Config[app.KeyStack] != "" {
+			return target{}
+		}
+		located[raw.Config[app.KeyReplica]] = raw.Location
+		to.network = onlyNetwork(raw.ExpandedDevices)
+		to.nodes = distinct(to.nodes, []string{raw.Location})
+		to.hasDoor = len(app.PortsOf(raw.Config)) > 0
+	}
+
+	planned, isPlanned := c.Want.Others.Placed[name]
+	if !isPlanned {
+		return to
+	}
+	if planned == nil {
+		return target{}
+	}
+
+	to = target{network: c.plannedNetwork(ctx, planned.App), hasDoor: len(planned.App.Ports) > 0}
+	for _, replica := range planned.ReplicaList() {
+		node := cmp.Or(replica.Node, located[replica.Key])
+		to.nodes = distinct(to.nodes, c.nodesFor(node, planned.Group))
+	}
+	return to
+}
+
+// plannedNetwork is onlyNetwork for the new instances of an App.
+func (c Subject) plannedNetwork(ctx context.Context, a renderer.App) string {
+	spec := renderer.Base(a, app.Identity{})
+	at := c.Site
+	at.Profiles = nil
+	for _, name := range spec.Profiles {
+		profile, _, err := c.Incus.GetProfile(ctx, name)
+		if err != nil {
+			return ""
+		}
+		at.Profiles = append(at.Profiles, *profile)
+	}
+
+	_, devices := at.Expand(spec)
+	return onlyNetwork(devices)
+}
+
+// onlyNetwork returns the managed network of the only network device; empty if there are several.
+func onlyNetwork(devices map[string]map[string]string) string {
+	var networks []string
+	for _, device := range devices {
+		if device["type"] == "nic" {
+			networks = append(networks, device["network"])
+		}
+	}
+	if len(networks) != 1 {
+		return ""
+	}
+	return networks[0]
+}
+
+// staysOnItsNode is false for a network that can't be read.
+func (c Subject) staysOnItsNode(ctx context.Context, name string) bool {
+	if name == "" {
+		return false
+	}
+	for _, node := range c.Site.Nodes {
+		if node.Status == app.NodeOffline {
+			continue
+		}
+		bridge, ports, err := c.Incus.UseTarget(node.Name).GetNetworkOnMember(ctx, name)
+		if err != nil || (network.BridgeCopy{Network: *bridge, Ports: ports}).MaySpan() {
+			return false
+		}
+	}
+	return true
+}
