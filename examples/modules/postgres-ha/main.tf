@@ -44,9 +44,11 @@ resource "homelabops_app" "proxy" {
   type          = "haproxy"
   image         = var.images.haproxy
   version       = var.versions.haproxy
-  replicas      = var.replicas.haproxy
+  replicas      = var.proxy_nodes == null ? tostring(var.replicas.haproxy) : "per-node"
+  nodes         = var.proxy_nodes
+  stable_name   = var.stable_names ? true : null
   network       = var.network
-  cluster_group = var.cluster_group
+  cluster_group = var.proxy_nodes == null ? var.cluster_group : null
   rollout       = var.rollout
 
   upstreams = { db = { app = homelabops_app.db.id } }
@@ -58,9 +60,21 @@ resource "homelabops_app" "proxy" {
     ]
   }
 
+  ports   = var.proxy_nodes == null ? null : [for port in values(var.ports) : "${port}:${port}"]
+  devices = local.lan == null ? null : { eth1 = { type = "nic", nictype = "macvlan", parent = local.lan, name = "eth1" } }
+
   endpoint = var.endpoint == null ? null : {
     listen_address = var.endpoint.listen_address
     ports          = [{ listen = var.ports.writer }, { listen = var.ports.readers }]
-    vrrp           = var.endpoint.vrrp
+
+    vrrp = var.endpoint.vrrp == null ? null : {
+      router_id     = var.endpoint.vrrp.router_id
+      prefix_length = var.endpoint.vrrp.prefix_length
+      interface     = local.lan == null ? null : "eth1"
+    }
   }
+}
+
+locals {
+  lan = try(var.endpoint.vrrp.parent, null)
 }

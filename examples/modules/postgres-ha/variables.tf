@@ -74,12 +74,24 @@ variable "volume_pool" {
 }
 
 variable "endpoint" {
-  description = "Stable address of the proxies. On networks other than a managed bridge, vrrp is required."
+  description = "Stable address of the proxies. On a cluster, vrrp is required. Its parent is the nodes' interface on the LAN, unless network is the LAN."
   type = object({
     listen_address = string
-    vrrp           = optional(object({ router_id = number, prefix_length = number }))
+    vrrp           = optional(object({ router_id = number, prefix_length = number, parent = optional(string) }))
   })
   default = null
+}
+
+variable "proxy_nodes" {
+  description = "Nodes that each run a proxy and publish its ports. This takes the place of replicas.haproxy."
+  type        = set(string)
+  default     = null
+}
+
+variable "stable_names" {
+  description = "Whether the proxies keep their host names, which the output hosts then gives to other Apps."
+  type        = bool
+  default     = false
 }
 
 variable "ports" {
@@ -89,7 +101,7 @@ variable "ports" {
 }
 
 variable "network" {
-  description = "Network of all instances. Defaults to the network in the profiles."
+  description = "Network of all instances. On a cluster, name a homelabops_network. Defaults to the network in the profiles."
   type        = string
   default     = null
 }

@@ -42,6 +42,7 @@ locals {
   sites     = { (var.domain) = { upstream = var.name, port = var.port, config = var.site_config } }
 
   on_server_ports = var.listen_address == "0.0.0.0"
+  has_one_proxy   = var.proxy_nodes == null && var.certificate_pool == null
 }
 
 # Caddy gets and renews the certificate.
@@ -58,8 +59,23 @@ resource "homelabops_app" "proxy" {
 
   upstreams = local.upstreams
   params    = { sites = local.sites }
-  volumes   = { data = { path = "/data", pool = var.certificate_pool, shared = true, share_safe = "Caddy locks its storage" } }
+
+  volumes = {
+    data = {
+      path       = "/data"
+      pool       = var.certificate_pool
+      shared     = true
+      share_safe = "Caddy locks its storage"
+
+      local        = local.has_one_proxy ? true : null
+      local_reason = local.has_one_proxy ? local.on_one_node.local_reason : null
+    }
+  }
 
   ports    = local.on_server_ports ? ["80:80", "443:443"] : null
   endpoint = local.on_server_ports ? null : { listen_address = var.listen_address, ports = [{ listen = 80 }, { listen = 443 }] }
+
+  lifecycle {
+    ignore_changes = [volumes["data"].local, volumes["data"].local_reason] # only a new proxy needs that consent
+  }
 }

@@ -72,13 +72,13 @@ variable "listen_address" {
 }
 
 variable "network" {
-  description = "Network of all instances. On a cluster, name an OVN network. Defaults to the network in the profiles."
+  description = "Network of all instances. On a cluster, name a homelabops_network. Defaults to the network in the profiles."
   type        = string
   default     = null
 }
 
 variable "proxy_nodes" {
-  description = "On a cluster, the nodes that each run a proxy."
+  description = "Nodes that each run a proxy. Defaults to one proxy on any node."
   type        = set(string)
   default     = null
 }

@@ -47,6 +47,18 @@ run "cluster" {
   }
 }
 
+run "plain_cluster" {
+  variables {
+    network     = "hl-site"
+    proxy_nodes = ["m1", "m2", "m3"]
+  }
+
+  assert {
+    condition     = homelabops_app.proxy[0].endpoint == null && length(homelabops_app.proxy[0].ports) == 2
+    error_message = "Each node must publish the ports of its proxy."
+  }
+}
+
 run "shared_proxy" {
   variables {
     listen_address = null

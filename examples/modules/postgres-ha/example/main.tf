@@ -1,0 +1,85 @@
+# A site that survives the loss of one of three servers: a floating address, a web App and PostgreSQL.
+terraform {
+  required_version = ">= 1.11" # for write-only arguments
+
+  required_providers {
+    homelabops = {
+      source = "homelabops/homelabops"
+    }
+  }
+}
+
+provider "homelabops" {}
+
+variable "lan" {
+  description = "The nodes' interface on your LAN, and an unused address there."
+  type        = object({ interface = string, address = string, prefix_length = number })
+  default     = { interface = "enp3s0", address = "192.168.1.12", prefix_length = 24 }
+}
+
+variable "images" {
+  description = "Your own images. The names of the last two end with the version of their software."
+  type        = object({ web = string, postgres = string, keepalived = string })
+  default     = { web = "registry.example.net/shop:1.0.0", postgres = "patroni/17.6", keepalived = "haproxy-keepalived/3.0.11" }
+}
+
+variable "passwords" {
+  description = "Passwords of PostgreSQL and Patroni."
+  type        = object({ superuser = string, replication = string, restapi = string })
+  sensitive   = true
+  ephemeral   = true
+}
+
+resource "homelabops_network" "site" {
+  name = "hl-site"
+}
+
+module "pg" {
+  source = "../"
+
+  network      = homelabops_network.site.name
+  images       = { etcd = "quay.io/coreos/etcd:v3.5.16", postgres = var.images.postgres, haproxy = "haproxy:3.0.11" }
+  passwords    = var.passwords
+  stable_names = true
+}
+
+resource "homelabops_app" "web" {
+  name      = "web"
+  type      = "generic-stateless"
+  image     = var.images.web
+  replicas  = 3
+  network   = homelabops_network.site.name
+  upstreams = { db = { app = module.pg.id } }
+  health    = { http = { port = 8080, path = "/health" } }
+
+  # The client tries the next proxy if one doesn't answer. Use the names that your application expects.
+  environment = { DATABASE_URL = "postgres://postgres@${join(",", module.pg.hosts)}/postgres?connect_timeout=2" }
+
+  secrets_wo         = { database = var.passwords.superuser }
+  secrets_wo_version = 1
+}
+
+resource "homelabops_app" "edge" {
+  name      = "edge"
+  type      = "haproxy"
+  image     = var.images.keepalived
+  replicas  = 3
+  network   = homelabops_network.site.name
+  upstreams = { web = { app = homelabops_app.web.id } }
+
+  params = {
+    frontends = [{ name = "web", port = 80, upstream = "web", upstream_port = 8080, check = { type = "http", path = "/health" } }]
+  }
+
+  # One replica holds the address, on a second interface.
+  devices = { eth1 = { type = "nic", nictype = "macvlan", parent = var.lan.interface, name = "eth1" } }
+  endpoint = {
+    listen_address = var.lan.address
+    ports          = [{ listen = 80 }]
+    vrrp           = { router_id = 61, prefix_length = var.lan.prefix_length, interface = "eth1" }
+  }
+}
+
+output "url" {
+  value = "http://${var.lan.address}"
+}
