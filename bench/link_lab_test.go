@@ -24,6 +24,19 @@ const twoNodes = `services:
   far: {image: "example/service:1", tmpfs: [/cache], deploy: {placement: {constraints: [node.hostname == m2]}}}
 `
 
+const twoApps = `
+resource "homelabops_network" "site" { name = "site" }
+
+resource "homelabops_app" "pair" {
+  name     = "pair"
+  type     = "generic-stateless"
+  image    = "example/service:1"
+  replicas = "per-node"
+  nodes    = ["m1", "m2"]
+  network  = homelabops_network.site.name
+}
+`
+
 // tunnelEnd is wireguard-go, directly in the network of a member.
 type tunnelEnd struct {
 	lab.Member
@@ -63,24 +76,27 @@ func (r *rig) startTunnel(program string, own, peer tunnelEnd) {
 	r.must(own.Command(r.b.Context(), "ip", "link", "set", device, "up").Run())
 }
 
-// BenchmarkLink sends data between services on two nodes.
+// BenchmarkLink sends data between services on two nodes, and between the replicas of an App.
 func BenchmarkLink(b *testing.B) {
 	c := lab.PrivateCluster(b)
 	c.ShareRegistry(b)
 	r := newRigOn(b, c.Socket("m1"), "default")
 	r.must(r.Write("compose.yaml", twoNodes))
-	r.must(r.Write("main.tf", "resource \"homelabops_stack\" \"shop\" {\n  name = \"shop\"\n  files = [\"compose.yaml\"]\n}\n"))
+	r.must(r.Write("main.tf", "resource \"homelabops_stack\" \"shop\" {\n  name = \"shop\"\n  files = [\"compose.yaml\"]\n}\n"+twoApps))
 	r.run(r.Apply)
 	column := func(instance, letter string) string {
 		out, err := c.Incus(b.Context(), "list", instance+"$", "--format", "csv", "--columns", letter)
 		r.must(err)
 		return strings.Fields(out)[0]
 	}
-	memory := func(when string, goal float64) {
-		kilobytes := field("/proc/"+column("link-m2", "p")+"/status", "VmRSS:", 0)
-		record("memory of a link "+when, " MB", goal, float64(kilobytes)*1024/1e6).section = links
+	memoryOf := func(link, what string, goal float64) {
+		kilobytes := field("/proc/"+column(link, "p")+"/status", "VmRSS:", 0)
+		record("memory of "+what, " MB", goal, float64(kilobytes)*1024/1e6).section = links
 	}
+	memory := func(when string, goal float64) { memoryOf("hl-shop-.*-link-m2", "a link "+when, goal) }
+	time.Sleep(3 * time.Minute) // the garbage of a link reaches its usual level
 	memory("at rest", 30)
+	memoryOf("site-link-m2", "the link of a network at rest", 25)
 
 	program := filepath.Join(b.TempDir(), "wireguard-go")
 	r.must(exec.CommandContext(b.Context(), "go", "build", "-o", program, "golang.zx2c4.com/wireguard").Run())
@@ -93,14 +109,18 @@ func BenchmarkLink(b *testing.B) {
 		return took
 	}
 	namespace := func(instance string) string { return "/proc/" + column(instance, "p") + "/ns/net" }
+	between := func(from, to string) time.Duration {
+		return transfer(namespace(from), namespace(to), netip.MustParseAddr(column(to, "4")))
+	}
 	for pair := range pairs {
-		var linked, bare time.Duration
+		var ofApp, linked, bare time.Duration
 		inTurn(pair,
-			func() {
-				linked = transfer(namespace("shop-near"), namespace("shop-far"), netip.MustParseAddr(column("shop-far", "4")))
-			},
+			func() { linked = between("shop-near", "shop-far") },
 			func() { bare = transfer(near.NetworkNamespace(), far.NetworkNamespace(), far.address) })
 		compare("1 GB between services on two nodes", 1.11, linked, bare).section = links
+
+		inTurn(pair, func() { ofApp = between("pair-m1-g0", "pair-m2-g0") }, func() { linked = between("shop-near", "shop-far") })
+		compare("1 GB between Apps on two nodes, beside those services", 1.11, ofApp, linked).section = links
 	}
 	memory("just after that", 0)
 	time.Sleep(65 * time.Second)

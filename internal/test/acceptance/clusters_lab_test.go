@@ -6,47 +6,77 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
 )
 
-func TestSmokeClusterPerNodeApp(t *testing.T) {
+// TestOfficialClusterPerNodeApp follows an App and its network through the life of a cluster.
+func TestOfficialClusterPerNodeApp(t *testing.T) {
 	t.Parallel()
-	s := newPrivateScene(t, "agent/1.0.0", "agent/1.1.0")
-	s.write(agents("agent", "agent/1.0.0"))
-	start := time.Now()
+	s := newOrdinaryScene(t, "agent/1.0.0", "agent/1.1.0")
+	const network, onNetwork = `resource "homelabops_network" "site" { name = "site" }`, "network = homelabops_network.site.name"
+	config := func(version string) string { return network + agents("agent", "agent/"+version, onNetwork) }
+	reaches := func(from, to string) {
+		t.Helper()
+		await(t, from+" reaches "+to, func() bool {
+			_, err := s.Incus(t.Context(), "exec", from, "--", "timeout", "3", "wget", "-q", "-O", "-", "http://"+to+":8080/")
+			return err == nil
+		})
+	}
+
+	s.write(config("1.0.0"))
 	s.apply()
-	s.timed("an agent on each of three nodes", start)
 	s.settled("after the creation")
 	s.checkIdentity("1.0.0", 0, "m1", "m2", "m3")
+	reaches("agent-m1-g0", "agent-m3-g0")
 
-	start = time.Now()
-	_, err := s.Join(t.Context(), "m4")
+	t.Log("a link crashes")
+	pid, err := strconv.Atoi(s.list("list", "site-link-m3", "--columns", "p"))
 	s.do(err)
-	s.timed("join of a fourth node", start)
-	s.expectChanges("with a fourth node", "agent +m4")
+	s.do(syscall.Kill(pid, syscall.SIGKILL))
+	crashed := time.Now()
+	reaches("agent-m3-g0", "agent-m2-g0")
+	s.timed("the link is back", crashed)
+	s.settled("after the crash")
+
+	t.Log("a node joins")
+	_, err = s.Join(t.Context(), "m4")
+	s.do(err)
+	s.expectChanges("with a fourth node", "agent +m4", "site")
 	s.apply()
 	s.checkIdentity("1.0.0", 0, "m4")
-	s.settled("with an agent on the fourth node")
+	reaches("agent-m4-g0", "agent-m1-g0")
 
-	s.write(agents("agent", "agent/1.1.0"))
-	start = time.Now()
+	t.Log("a node is off during an update and a creation")
+	s.do(s.PowerOff(t.Context(), "m3"))
+	s.waitUntilOffline("m3")
+	withLate := config("1.1.0") + strings.Replace(webs("late", 1, onNetwork), "web/1.0.0", "agent/1.0.0", 1)
+	s.write(withLate)
 	s.apply()
-	s.timed("upgrade of four nodes", start)
+	s.endFault("m3")
+	reaches("agent-m3-g0", "late-g0")
+	reaches("agent-m4-g1", "agent-m3-g0")
+	s.expectChanges("after its return", "agent ~m3")
+	s.apply()
 	s.checkIdentity("1.1.0", 1, "m1", "m2", "m3", "m4")
-	s.settled("after the upgrade")
 
-	// Remove the replica first: Incus does not remove a node that has instances.
-	three := strings.Replace(agents("agent", "agent/1.1.0"), "data.homelabops_nodes.all.names", `setsubtract(data.homelabops_nodes.all.names, ["m4"])`, 1)
-	s.write(three)
+	t.Log("a node leaves") // Incus removes no node that has instances
+	s.write(strings.Replace(withLate, "data.homelabops_nodes.all.names", `setsubtract(data.homelabops_nodes.all.names, ["m4"])`, 1))
 	s.expectChanges("without the fourth node", "agent -m4")
 	s.apply()
+	_, err = s.Incus(t.Context(), "delete", "--force", "site-link-m4")
+	s.do(err)
 	s.do(s.Remove(t.Context(), "m4"))
-	s.write(agents("agent", "agent/1.1.0"))
-	s.settled("after the fourth node was removed")
+	s.write(withLate)
+	s.expectChanges("after the fourth node was removed", "site")
+	s.apply()
+	s.settled("after that")
+	reaches("agent-m1-g1", "agent-m3-g1")
 }
 
 func TestLabClusterPlacementAndModes(t *testing.T) {

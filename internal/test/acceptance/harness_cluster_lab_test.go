@@ -41,6 +41,14 @@ func newPrivateScene(t *testing.T, images ...string) *scene {
 	return sceneOn(t, lab.PrivateCluster(t), "default", images)
 }
 
+// newOrdinaryScene is newPrivateScene with a bridge that stays on its node. It needs tools/incus7.
+func newOrdinaryScene(t *testing.T, images ...string) *scene {
+	t.Helper()
+	s := sceneOn(t, lab.OrdinaryCluster(t), "default", images)
+	s.ShareRegistry(t)
+	return s
+}
+
 func sceneOn(t *testing.T, c *lab.Cluster, project string, images []string) *scene {
 	t.Helper()
 	for _, alias := range images {

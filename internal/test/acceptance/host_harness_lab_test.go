@@ -69,8 +69,10 @@ func (c *cli) applies(config string) string {
 }
 
 // call sends a GET request, or a POST request if body is not empty. A status of 300 or more is an error.
-func call(url, body string) (string, error) {
-	client := http.Client{Timeout: 30 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
+func call(url, body string) (string, error) { return callWithin(30*time.Second, url, body) }
+
+func callWithin(limit time.Duration, url, body string) (string, error) {
+	client := http.Client{Timeout: limit, Transport: &http.Transport{DisableKeepAlives: true}}
 	method := http.MethodGet
 	if body != "" {
 		method = http.MethodPost

@@ -11,9 +11,9 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/load"
 )
 
@@ -56,11 +56,13 @@ func TestSmokeModuleOfAppsWithMocks(t *testing.T) {
 	}
 
 	out, err := run.w.Run(t.Context(), "test", "-no-color")
-	outputHas(t, run.expect(0, out, err), "4 passed, 0 failed")
+	outputHas(t, run.expect(0, out, err), "5 passed, 0 failed")
 }
 
 const shopOnACluster = `
 data "homelabops_nodes" "all" {}
+
+resource "homelabops_network" "site" { name = "hl-site" }
 
 module "shop" {
   source = "./module"
@@ -76,21 +78,17 @@ module "shop" {
   replicas         = 2
   restore_database = false
 
-  network        = %q
-  listen_address = %q
-  proxy_nodes    = data.homelabops_nodes.all.names
+  network     = homelabops_network.site.name
+  proxy_nodes = data.homelabops_nodes.all.names
 }
 `
 
-// TestOfficialModuleOnACluster updates the module's application under load, with the default settings.
+// TestOfficialModuleOnACluster updates the module's application under load, with the default settings. Its clients use the ports of all nodes.
 func TestOfficialModuleOnACluster(t *testing.T) {
 	t.Parallel()
-	s := ovnScene{scene: newPrivateScene(t)}
-	s.ShareRegistry(t)
-	listen := s.StartOVN(t).Address(100).String()
-	s.incus("network", "create", lab.HostOverlay, "--type=ovn", "network="+lab.OVNUplink, "ipv4.address=10.30.0.1/24", "ipv4.nat=true", "ipv6.address=none")
+	s := newOrdinaryScene(t)
 	config := func(shop, postgres string) string {
-		return s.block() + fmt.Sprintf(shopOnACluster, shop, postgres, lab.HostOverlay, listen)
+		return s.block() + fmt.Sprintf(shopOnACluster, shop, postgres)
 	}
 
 	run := &cli{t: t, w: s.w}
@@ -98,12 +96,14 @@ func TestOfficialModuleOnACluster(t *testing.T) {
 	run.write(config("1.0.0", "17.6"))
 	out, err := s.w.Run(t.Context(), "get", "-no-color")
 	run.expect(0, out, err)
+	run.refuses(strings.Replace(config("1.0.0", "17.6"), "homelabops_network.site.name", "null", 1), "it can't reach upstream shop-db on another node")
 	hasNoWarning(t, run.applies(config("1.0.0", "17.6")))
 	outputHas(t, s.list("list", "^shop-proxy", "--columns", "L"), "m1 m2 m3")
 
 	dialer := tls.Dialer{Config: &tls.Config{ServerName: "shop.localhost", InsecureSkipVerify: true}} // each Caddy signs its own certificate
+	var turn atomic.Int64
 	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return dialer.DialContext(ctx, network, listen+":443")
+		return dialer.DialContext(ctx, network, s.Members()[turn.Add(1)%3].IP().String()+":443")
 	}
 	run.settled()
 	clients := load.StartFrom(t.Context(), dial, "http://shop.localhost/release", 2)
@@ -114,7 +114,6 @@ func TestOfficialModuleOnACluster(t *testing.T) {
 		t.Logf("the plan has %d lines:\n%s", strings.Count(shown, "\n"), shown)
 		outputHas(t, shown, fmt.Sprintf(`"#%d: 1.0.%d → %s (patch), blue-green, no downtime; changed: image"`, n+2, n, tag))
 		hasNoWarning(t, run.applies(config(tag, "17.6")))
-		t.Log(s.list("list", "--columns", "n4")) // the second update gets the first addresses again
 	}
 	hasNoWarning(t, run.rollsBack(config("1.0.3", "17.6"), failedMigration))
 	run.refuses(config("1.0.2", "15.14"), "PostgreSQL 15 can't use the data of PostgreSQL 17")
@@ -123,7 +122,7 @@ func TestOfficialModuleOnACluster(t *testing.T) {
 	t.Logf("%s, by release: %v", result, result.Bodies)
 	if result.Failed > 0 || len(result.Bodies) != 3 {
 		t.Error("want no failed request, and answers of three releases")
-		t.Log(s.incus("exec", "shop-proxy-m1-g0", "--", "/.launcher", "logs"))
+		t.Log(s.Exec(t, s.project, "shop-proxy-m1-g0", "/.launcher", "logs"))
 	}
 	run.write(config("1.0.2", "17.6"))
 	run.settled()

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/sample"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab/terraform"
 )
@@ -28,6 +29,7 @@ type database struct {
 	provider string // provider block
 	address  string // of the proxies
 	endpoint string // argument of the module
+	more     string // further lines of the module
 	downtime bool   // rollout.allow_downtime
 }
 
@@ -48,14 +50,15 @@ func newDatabase(t *testing.T, moreImages ...string) *database {
 	}).cleaned()
 }
 
-// newClusterDatabase returns the module on a cluster, with a VRRP address.
+// newClusterDatabase returns the module on an ordinary cluster, with a VRRP address on the LAN.
 func newClusterDatabase(t *testing.T) *database {
 	t.Helper()
-	s := newScene(t, append(databaseImages, "postgres/trixie")...)
-	address := s.StaticAddress(40).String()
+	s := newOrdinaryScene(t, "etcd/bookworm", "etcd/trixie", "haproxy/trixie", "postgres/bookworm", "postgres/bookworm-security", "postgres/trixie")
+	address := s.LANAddress(0).String()
 	return (&database{
-		t: t, w: s.w, server: s.Cluster, project: s.project, provider: s.block(),
-		address: address, endpoint: fmt.Sprintf("{ listen_address = %q, vrrp = { router_id = 61, prefix_length = 20 } }", address),
+		t: t, w: s.w, server: s.Cluster, project: s.project, provider: s.block() + `resource "homelabops_network" "site" { name = "site" }`,
+		address: address, more: "network = homelabops_network.site.name",
+		endpoint: fmt.Sprintf("{ listen_address = %q, vrrp = { router_id = 61, prefix_length = 24, parent = %q } }", address, lab.LANInterface),
 	}).cleaned()
 }
 
@@ -95,11 +98,12 @@ module "pg" {
   volume_size = "4GiB"
   endpoint    = %s
   rollout     = { min_healthy_time = "3s", healthy_deadline = "3m", settle_time = "2s", drain_timeout = "5s", allow_downtime = %t }
+  %s
 }
 
 output "instances" { value = module.pg.instances }
 output "writer"  { value = module.pg.writer }
-`, module, etcd, postgres, haproxy, versionOf(etcd), versionOf(postgres), versionOf(haproxy), d.endpoint, d.downtime)
+`, module, etcd, postgres, haproxy, versionOf(etcd), versionOf(postgres), versionOf(haproxy), d.endpoint, d.downtime, d.more)
 	if err := d.w.Write("main.tf", text); err != nil {
 		d.t.Fatal(err)
 	}
@@ -205,16 +209,19 @@ func moduleIsUpdatedDuringWrites(t *testing.T) {
 	w.check(t, "after the update of all three Apps")
 }
 
-// TestLabClusterDatabaseIsUpgradedAlone updates only PostgreSQL on a cluster. The plan does not contain the proxies, but they must connect to the new
+// TestOfficialClusterDatabaseIsUpgradedAlone updates only PostgreSQL on a cluster. The plan does not contain the proxies, but they must connect to the new
 // instances.
-func TestLabClusterDatabaseIsUpgradedAlone(t *testing.T) {
+func TestOfficialClusterDatabaseIsUpgradedAlone(t *testing.T) {
 	t.Parallel()
 	d := newClusterDatabase(t)
-	d.write("etcd/trixie", "postgres/bookworm", "haproxy/trixie")
+	d.write("etcd/bookworm", "postgres/bookworm", "haproxy/trixie")
 	d.mustApply("etcd ×3, PostgreSQL ×3, haproxy ×2 created on three nodes")
 	d.settled("after the creation")
 	proxies := d.instances("pg-proxy-")
 	w, r := startWriter(t, d.writer()), startReader(t, d.readers())
+
+	d.write("etcd/trixie", "postgres/bookworm", "haproxy/trixie")
+	d.mustApply("etcd 3.4 → 3.5 on all replicas")
 
 	d.write("etcd/trixie", "postgres/trixie", "haproxy/trixie")
 	if out, err := d.w.Plan(t.Context()); err != nil || out.Code != 1 || !words("15.18 → 17.12").MatchString(out.Text) || !words("rollout.allow_downtime = true").MatchString(out.Text) {
@@ -232,7 +239,15 @@ func TestLabClusterDatabaseIsUpgradedAlone(t *testing.T) {
 		t.Errorf("the proxies are %v, were %v", now, proxies)
 	}
 	r.check(t)
-	w.check(t, "after the update on the cluster")
+
+	d.more += "\npostgresql = { max_connections = 80 }" // a standby refuses a value below that of its primary
+	d.write("etcd/trixie", "postgres/bookworm-security", "haproxy/trixie")
+	d.mustApply("max_connections 100 → 80")
+	for _, name := range d.instances("pg-db-") {
+		says(t, d.incus("exec", name, "--env", "PGPASSWORD=super-6f1d", "--", "psql", "-h", "127.0.0.1", "-U", "postgres", "-XAtc",
+			"select setting, pending_restart from pg_settings where name = 'max_connections'"), "80|f")
+	}
+	w.check(t, "after the updates on the cluster")
 }
 
 // leaderAndProviderAreKilled kills the leader during a rollout, and the provider during another one.

@@ -149,7 +149,7 @@ func (c *Cluster) Address(member string) string { return "https://" + c.mustMemb
 func (c *Cluster) Pool() string { return poolName }
 
 // Network returns the name of the managed bridge.
-func (c *Cluster) Network() string { return clusterNetwork }
+func (c *Cluster) Network() string { return c.lab.record.Bridge }
 
 // StaticAddress returns the i-th address on the instances' network outside the DHCP range.
 func (c *Cluster) StaticAddress(i int) netip.Addr { return c.lab.StaticAddress(i) }

@@ -51,9 +51,10 @@ func (c *Cluster) startDHCP(ctx context.Context) error {
 	subnet := c.record.Subnet
 	// The server must keep running after this process ends, so ctx must not stop it. --port=0 disables DNS.
 	command := tool.Command(context.WithoutCancel(ctx), "dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null", "--pid-file=", "--port=0",
-		"--bind-interfaces", "--interface="+c.state.workload(), "--except-interface=lo", "--no-ping",
+		"--bind-interfaces", "--interface="+c.state.workload(), "--interface="+c.state.traffic(), "--except-interface=lo", "--no-ping",
 		"--dhcp-authoritative", "--dhcp-rapid-commit", "--user=root", "--log-facility=-", "--quiet-dhcp",
 		fmt.Sprintf("--dhcp-range=%s,%s,10m", subnet.address(20, 0), subnet.address(31, 250)),
+		fmt.Sprintf("--dhcp-range=%s,%s,10m", subnet.address(0, 100), subnet.address(0, 199)), // see LANInterface
 		"--dhcp-leasefile="+c.state.leases())
 	command.Dir = "/"
 	command.Stdout, command.Stderr = output, output

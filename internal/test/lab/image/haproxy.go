@@ -30,11 +30,17 @@ func haproxy(suite, perl string) Recipe {
 
 // keepalivedCompanion runs keepalived and stops it before HAProxy, so that another instance gets the virtual address in
 // time. SIGHUP to the process in /run/keepalived.pid reloads keepalived. Old pid files are deleted, because they
-// prevent keepalived from starting.
+// prevent keepalived from starting. keepalived needs an address on its interface, so eth1 gets one by DHCP, without a route or name servers.
 const keepalivedCompanion = `#!/bin/sh
 case $1 in
 start)
 	until [ -s /etc/keepalived/keepalived.conf ]; do usleep 100000; done
+	if [ -e /sys/class/net/eth1 ]; then
+		printf '#!/bin/sh\n[ "$1" != bound ] || ip address replace "$ip/$mask" dev eth1\n' >/etc/keepalived/lease
+		chmod +x /etc/keepalived/lease
+		ip link set eth1 up
+		udhcpc -i eth1 -T 1 -A 1 -s /etc/keepalived/lease >/dev/null
+	fi
 	rm -f /run/keepalived.pid /run/keepalived-vrrp.pid
 	exec keepalived --dont-fork --log-console --pid=/run/keepalived.pid --vrrp_pid=/run/keepalived-vrrp.pid >>/var/log/keepalived.log 2>&1
 	;;

@@ -15,6 +15,7 @@ func Officials() []Recipe {
 		reporter("1.1", ""),
 		officialBusybox("library", ""),
 		officialService(),
+		officialGuestbook(),
 		officialElsewhere(),
 		officialBusybox("s390x", "s390x"),
 		officialNginx("1.28.0", ""),
