@@ -455,14 +455,15 @@ func (r *testResource) replace(config values, between ...func()) []*tfprotov6.Di
 		return creation.diagnostics
 	}
 
+	r.configure(r.settings) // the apply is another run of the provider
 	all := append(update.diagnostics, r.destroyFor(creation)...)
 	if hasError(all) {
 		return all
 	}
 	for _, do := range between {
 		do()
+		r.configure(r.settings)
 	}
-	r.configure(r.settings)
 	return append(all, r.apply(config)...)
 }
 

@@ -43,6 +43,11 @@ var withLocalData = values{
 	"type": "generic-stateful", "volumes": values{"data": values{"path": "/data", "local": true, "local_reason": "one instance"}},
 }
 
+func withAddress(address string) values {
+	nic := values{"type": "nic", "network": "site", "name": "eth0", "ipv4.address": address}
+	return values{"network": nil, "devices": values{"eth0": nic}}
+}
+
 // hasDistinctAddresses fails unless each running instance of an App has the address that its device asks for, and has it alone. It returns them.
 func (w *world) hasDistinctAddresses() map[string]netip.Addr {
 	w.t.Helper()
@@ -130,17 +135,20 @@ func TestNetworkRefusesWhatCannotWork(t *testing.T) {
 		says(t, site.network().apply(values{"name": c.name, "subnet": c.subnet}), c.title, c.text)
 	}
 
-	fixed := func(address string) values {
-		nic := values{"type": "nic", "network": "site", "name": "eth0", "ipv4.address": address}
-		return values{"network": nil, "devices": values{"eth0": nic}}
+	dns := site.app()
+	onNode := func(node string) values {
+		return onSite("dns", 1, withAddress("10.77.0.8"), values{"replicas": "per-node", "nodes": []any{node}})
 	}
-	site.app().mustApply(onSite("dns", 1, fixed("10.77.0.8")))
+	dns.mustApply(onNode("m1"))
+	says(t, dns.plan(onNode("m2")).diagnostics, "Change refused", "would all have the address 10.77.0.8")
 	site.app().mustApply(onSite("shop", 2))
 	site.hasDistinctAddresses()
+
+	site.configure(values{})
 	second := values{"network": nil, "devices": values{"eth1": values{"type": "nic", "network": "site"}}}
 	for text, config := range map[string]values{
-		"dns has the address 10.77.0.8":      onSite("other", 1, fixed("10.77.0.8")),
-		"address in 10.77.0.8-10.77.0.59":    onSite("other", 1, fixed("10.77.0.2")),
+		"dns has the address 10.77.0.8":      onSite("other", 1, withAddress("10.77.0.8")),
+		"address in 10.77.0.8-10.77.0.59":    onSite("other", 1, withAddress("10.77.0.2")),
 		"49 free addresses of 52":            onSite("other", 50),
 		`Set network = "site" instead of th`: onSite("other", 1, second),
 	} {
@@ -159,6 +167,8 @@ func TestNetworkOutlivesFaultsOfItsNodes(t *testing.T) {
 	site := newSite(t, homeCluster...)
 	shop := site.app()
 	shop.mustApply(onSite("shop", 3))
+	dns, pinned := site.app(), onSite("dns", 1, withAddress("10.77.0.59"), values{"deployment_mode": "standalone"})
+	dns.mustApply(pinned)
 
 	t.Log("a node is off")
 	site.incus.OfflineMember("m3")
@@ -168,7 +178,8 @@ func TestNetworkOutlivesFaultsOfItsNodes(t *testing.T) {
 		shop.mustApply(onSite("shop", 3, values{"image": image}))
 	}
 	site.app().mustApply(onSite("late", 2))
-	says(t, site.app().plan(onSite("many", 44)).diagnostics, "Change refused", "43 free addresses", "Bring m3 back")
+	dns.mustNot("replace", dns.replace(pinned))
+	says(t, site.app().plan(onSite("many", 44)).diagnostics, "Change refused", "42 free addresses", "Bring m3 back")
 	says(t, site.plan(with(siteNetwork, "encrypted", false)).diagnostics, "Change refused", "needs all nodes, but m3 is offline")
 	site.incus.BootMember("m3")
 	site.mustBeSettled(siteNetwork)
@@ -295,7 +306,7 @@ func TestKilledUpdateKeepsItsAddresses(t *testing.T) {
 				return shop
 			}
 			afterEachWrite(t, 3, setUp, func(shop *testResource, write int) bool {
-				next := with(config, "image", "web/1.1.0")
+				next, before := with(config, "image", "web/1.1.0"), shop.hasDistinctAddresses()
 				if !shop.killedAt(write, next) {
 					return true
 				}
@@ -305,7 +316,9 @@ func TestKilledUpdateKeepsItsAddresses(t *testing.T) {
 				shop.mustNot("refresh", shop.refresh())
 				shop.mustApply(next)
 				shop.mustBeSettled(next)
-				shop.hasDistinctAddresses()
+				if after := shop.hasDistinctAddresses(); name == "recreate" && after["shop"] != before["shop"] {
+					shop.t.Errorf("the address has changed from %s to %s", before["shop"], after["shop"])
+				}
 				return false
 			})
 		})
@@ -351,6 +364,8 @@ func TestAppsThatCannotReachEachOther(t *testing.T) {
 			t.Errorf("%s: want %q, but the plan says:\n%s", what, c.want, said)
 		}
 	}
+	w.mustNot("plan", w.app().plan(on("site", "shop", 3)).diagnostics)
+	says(t, w.app().plan(on("incusbr9", "client", 1, uses)).diagnostics, "Change refused", "it is not on network site")
 	etcd := on("incusbr9", "dcs", 3, values{"type": "etcd", "health": nil, "environment": nil})
 	says(t, w.app().plan(etcd).diagnostics, "Change refused", "its replicas can't reach each other", cure)
 
@@ -364,8 +379,10 @@ func TestAppsThatCannotReachEachOther(t *testing.T) {
 	w.pass(time.Minute)
 	warns(t, client.plan(on("incusbr9", "client", 1, uses)).diagnostics, title, cure)
 	client.appliesWith(on("incusbr9", "client", 2, uses), title, cure)
+	client.mustNot("replace", client.replace(on("incusbr9", "client", 2, uses)))
 
 	w.network().mustApply(siteNetwork)
 	shop.mustApply(onSite("shop", 3))
+	warns(t, client.plan(on("incusbr9", "client", 3, uses)).diagnostics, title, "it is not on network site")
 	client.appliesWithout(onSite("client", 2, uses), title)
 }

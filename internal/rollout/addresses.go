@@ -45,7 +45,8 @@ func checkLinks(r *run, network string, nodes map[string]string) error {
 	for _, t := range r.plan.Tasks {
 		node := nodes[t.Replica.Key]
 		if r.site.Mode == fleet.Cluster && t.Creates() && len(r.seen.Project.OfApp(app.LinkName(network, node))) == 0 {
-			return inventory.Refusal("network %s has no link on node %s. Apply its homelabops_network first", network, node).Err
+			return inventory.Refusal("network %s has no link on node %s. Apply its homelabops_network first. "+
+				"That needs all nodes: bring back an offline one, or remove it from the cluster", network, node).Err
 		}
 	}
 	return nil
@@ -70,13 +71,11 @@ func takeAddresses(ctx context.Context, r *run) (map[string]netip.Addr, error) {
 		return nil, err
 	}
 
-	seen := ledger.See(project.Instances)
-	settled := ledger.Settle(seen, idle)
-	given, err := preflight.EnterAddresses(changeOf(r), &settled, seen)
+	given, err := preflight.EnterAddresses(changeOf(r), ledger, ledger.See(project.Instances), idle)
 	if err != nil {
 		return nil, err
 	}
-	return given, settled.Write(ctx, r.Incus)
+	return given, ledger.Write(ctx, r.Incus)
 }
 
 // idleHolders returns the Apps that may have free addresses in a ledger, and that no other apply changes.

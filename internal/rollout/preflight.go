@@ -58,7 +58,7 @@ func (r *run) foresee(ctx context.Context) ([]inventory.Problem, error) {
 	if r.members != nil {
 		notices = append(notices, r.members.RecoveryNotices(ctx)...)
 	}
-	notices = append(notices, preflight.Advice(changeOf(r))...)
+	notices = slices.Concat(notices, preflight.Advice(changeOf(r)), preflight.ReachProblems(ctx, changeOf(r)))
 	ofReturn, err := r.returnProblems(ctx)
 	if err != nil {
 		return nil, err

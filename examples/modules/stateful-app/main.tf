@@ -42,7 +42,6 @@ locals {
   sites     = { (var.domain) = { upstream = var.name, port = var.port, config = var.site_config } }
 
   on_server_ports = var.listen_address == "0.0.0.0"
-  has_one_proxy   = var.proxy_nodes == null && var.certificate_pool == null
 }
 
 # Caddy gets and renews the certificate.
@@ -67,8 +66,8 @@ resource "homelabops_app" "proxy" {
       shared     = true
       share_safe = "Caddy locks its storage"
 
-      local        = local.has_one_proxy ? true : null
-      local_reason = local.has_one_proxy ? local.on_one_node.local_reason : null
+      local        = var.certificate_pool == null ? true : null
+      local_reason = var.certificate_pool == null ? local.on_one_node.local_reason : null
     }
   }
 

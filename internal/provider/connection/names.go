@@ -12,6 +12,7 @@ type Name struct{ Kind, Name string }
 type Names struct {
 	mu                              sync.Mutex
 	wanted, added, dropped, created []Name
+	replaced                        []Name
 	successors                      map[string]string // by the name of an App
 }
 
@@ -34,11 +35,16 @@ func (n *Names) Drop(name Name) (isWanted bool, added []Name) {
 	return slices.Contains(n.wanted, name), slices.Clone(n.added)
 }
 
-// IsWanted reports whether Want was called.
-func (n *Names) IsWanted(name Name) bool {
+// Wanted returns the names of a kind for which Want was called.
+func (n *Names) Wanted(kind string) (names []string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return slices.Contains(n.wanted, name)
+	for _, name := range n.wanted {
+		if name.Kind == kind {
+			names = append(names, name.Name)
+		}
+	}
+	return names
 }
 
 // NoteCreated records that this apply has created a resource.
@@ -53,6 +59,20 @@ func (n *Names) WasCreated(name Name) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return slices.Contains(n.created, name)
+}
+
+// NoteReplaced records that this apply destroys a resource for a successor with this name.
+func (n *Names) NoteReplaced(name Name) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.replaced = append(n.replaced, name)
+}
+
+// WasReplaced reports whether NoteReplaced was called.
+func (n *Names) WasReplaced(name Name) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.Contains(n.replaced, name)
 }
 
 // NoteSuccessor records that an App is destroyed for the new name of its resource.

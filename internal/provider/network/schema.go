@@ -64,7 +64,8 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 			},
 			"encrypted": schema.BoolAttribute{
 				Optional: true, Computed: true, Default: booldefault.StaticBool(true),
-				MarkdownDescription: "Whether WireGuard encrypts the traffic between nodes. Defaults to `true`. Changing this pauses that traffic for some seconds.",
+				MarkdownDescription: "Whether WireGuard encrypts the traffic between nodes. Defaults to `true`. " +
+					"Changing this pauses that traffic for some seconds.",
 			},
 			"timeouts": workload.TimeoutsAttribute(ctx),
 
@@ -85,10 +86,11 @@ func readArguments(m *model) (bridges.ForApps, diag.Diagnostics) {
 	}
 
 	if argument.Written(m.Subnet) {
-		var err error
-		if want.Subnet, err = addresses.ParseSubnet(m.Subnet.ValueString()); err != nil {
+		subnet, err := addresses.ParseSubnet(m.Subnet.ValueString())
+		if err != nil {
 			r.Refuse(path.Root("subnet"), "Invalid subnet", "%s", sentence.Of(err))
 		}
+		want.Subnet = subnet
 	}
 	return want, r.Diagnostics()
 }

@@ -130,7 +130,7 @@ func (r *Base) Judge(name string, problems []inventory.Problem) (warnings app.Wa
 		text := found.Body()
 		switch {
 		case p.Upstream != "" && r.Connection.Claims.Heard(p.Upstream): // it is in the same configuration, and will be created first
-		case p.Network != "" && r.Connection.Names.IsWanted(connection.Name{Kind: "network", Name: p.Network}): // likewise
+		case slices.Contains(r.Connection.Names.Wanted("network"), p.Network): // likewise
 		case p.Holder != "" && r.Connection.Names.IsReplacedBy(p.Holder, name): // its destroy comes first
 		case p.Holder != "" && r.Connection.Claims.Heard(p.Holder):
 			warnings = append(warnings, app.Warningf("Address is still in use", "%s If the same apply removes the address from "+

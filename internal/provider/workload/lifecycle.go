@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -203,6 +204,7 @@ func (r *Lifecycle) Delete(ctx context.Context, req resource.DeleteRequest, resp
 		return
 	}
 
+	r.Connection.Names.NoteReplaced(r.onServer(cmp.Or(succession.Name, removal.Owner)))
 	warnings, err := operation.Destroy(bounded, r.Connection.Engine, removal)
 	resp.Diagnostics.Append(r.Report(ctx, header.Name.ValueString(), warnings, err)...)
 }

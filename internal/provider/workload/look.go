@@ -69,6 +69,8 @@ func (p *Planning) findProblems(ctx context.Context, name string) ([]inventory.P
 	want := p.Draft.Want
 	want.Others.Versions, want.Others.Uses = p.Connection.Claims.PlannedVersions(), p.Connection.Claims.PlannedUpstreams()
 	want.Others.Placed = p.Connection.Claims.PlannedPlacements()
+	want.Others.Networks = p.Connection.Names.Wanted("network")
+	want.Prior.Replaced = p.Connection.Names.WasReplaced(p.onServer(name))
 	if !p.Draft.Known("endpoint") {
 		want.Endpoint = nil
 	}

@@ -132,7 +132,8 @@ func Promote(ctx context.Context, h renderer.Handover) error {
 			continue
 		}
 		if !elected {
-			return fmt.Errorf("could not move the VRRP address: keepalived in %s does not hold %s after %s (state: %s). Check keepalived's log, and whether the image gives %s an address",
+			return fmt.Errorf("could not move the VRRP address: keepalived in %s does not hold %s after %s (state: %s). "+
+				"Check keepalived's log, and whether the image gives %s an address",
 				h.Green.Instance, address, moveTimeout, is, h.App.Floating.Interface)
 		}
 		return nil

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"net/netip"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -14,12 +15,15 @@ func (t Task) KeptAddress(network string) netip.Addr {
 	if address := addressOn(network, t.Candidate); address.IsValid() || !t.InheritsAddress() {
 		return address
 	}
-	return addressOn(network, t.Current)
+	return t.OldAddress(network)
 }
+
+// OldAddress returns the address of the present instance on a network.
+func (t Task) OldAddress(network string) netip.Addr { return addressOn(network, t.Current) }
 
 func addressOn(network string, i *inventory.Instance) netip.Addr {
 	if i == nil || i.Devices["eth0"]["network"] != network {
 		return netip.Addr{}
 	}
-	return inventory.FixedAddress(i.Devices)
+	return cmp.Or(inventory.FixedAddress(i.Devices), i.HeldAddress)
 }

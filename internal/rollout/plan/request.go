@@ -63,6 +63,8 @@ func TriesAfter(retried bool) int {
 type Prior struct {
 	// New is set if the App is not in the state.
 	New bool
+	// Replaced is set in a plan that Terraform repeats during an apply, after it has destroyed the predecessor of a new App.
+	Replaced bool
 	// Config is the configuration of the previous apply; nil if it is unknown or no longer valid. A failed reload rolls back to it.
 	Config *DesiredState
 	// App is the App as the last refresh found it.
@@ -99,6 +101,8 @@ type Others struct {
 	Uses map[string][]string
 	// Placed has the Apps in the same Terraform plan, or nil for an App whose network or nodes are unknown. It is nil during an apply.
 	Placed map[string]*DesiredState
+	// Networks has the name of each homelabops_network in the same Terraform plan.
+	Networks []string
 }
 
 // Relocates reports whether Node has changed, which forces the replicas to move there. Otherwise a replica that was moved by hand stays on

@@ -63,12 +63,16 @@ func (c Subject) network(ctx context.Context, name string) (*incus.Network, erro
 	return c.Incus.GetNetwork(ctx, name)
 }
 
-// EnterAddresses enters the new instances into a settled ledger, and returns their addresses by replica. It leaves out an address that the user
+// EnterAddresses settles a ledger, enters the new instances, and returns their addresses by replica. It leaves out an address that the user
 // has chosen, because the device has that already.
-func EnterAddresses(c Subject, ledger *addresses.Ledger, seen addresses.Sight) (map[string]netip.Addr, error) {
+func EnterAddresses(c Subject, ledger *addresses.Ledger, seen addresses.Sight, idle []string) (map[string]netip.Addr, error) {
+	*ledger = ledger.Settle(seen, idle)
 	name := c.Want.App.Name
 	if own := inventory.FixedAddress(c.Want.App.Devices); own.IsValid() {
-		return nil, ledger.Claim(name, own, seen)
+		if err := c.checkOneHolder(ledger.Network, own); err != nil {
+			return nil, err
+		}
+		return nil, ledger.Claim(name, own, seen, idle)
 	}
 
 	given := map[string]netip.Addr{}
@@ -88,6 +92,21 @@ func EnterAddresses(c Subject, ledger *addresses.Ledger, seen addresses.Sight) (
 	return given, err
 }
 
+// checkOneHolder returns an error if two replicas would have the address that the user has chosen. A removed one runs until the rollout ends.
+func (c Subject) checkOneHolder(network string, address netip.Addr) error {
+	var replicas []string
+	for _, t := range c.Plan.Tasks {
+		if t.Action != plan.Remove || c.refreshed(t).OldAddress(network) == address {
+			replicas = append(replicas, t.Replica.Key)
+		}
+	}
+	if len(replicas) > 1 {
+		return inventory.Refusal("its replicas %s would all have the address %s during or after the apply. "+
+			"Choose another ipv4.address for a single replica, or remove the key", inventory.Joined(replicas), address).Err
+	}
+	return nil
+}
+
 // addressProblems tries the ledger as if no other apply ran.
 func (c Subject) addressProblems(ctx context.Context) ([]inventory.Problem, error) {
 	ledger, err := FindLedger(ctx, c)
@@ -101,9 +120,13 @@ func (c Subject) addressProblems(ctx context.Context) ([]inventory.Problem, erro
 	}
 
 	seen := ledger.See(c.Seen.Project.Instances)
-	settled := ledger.Settle(seen, ledger.Unseen(seen))
-	if _, err := EnterAddresses(c, &settled, seen); err != nil {
-		return []inventory.Problem{{Err: err}}, nil //nolint:nilerr // it is the problem
+	if _, err = EnterAddresses(c, ledger, seen, ledger.Unseen(seen)); err == nil {
+		return nil, nil
 	}
-	return nil, nil
+
+	problem := inventory.Problem{Err: err}
+	if holder := seen.Holders[inventory.FixedAddress(c.Want.App.Devices)]; holder != c.Want.App.Name {
+		problem.Holder = holder
+	}
+	return []inventory.Problem{problem}, nil
 }

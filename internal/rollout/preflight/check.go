@@ -68,7 +68,6 @@ func Check(ctx context.Context, c Subject) ([]inventory.Problem, error) {
 		}
 		all = slices.Concat(all, found, ofStacks)
 	}
-	all = append(all, ReachProblems(ctx, c)...)
 	if !c.Site.Attaches {
 		return all, nil
 	}

@@ -32,36 +32,48 @@ func hasMembers(p plan.Plan) bool {
 	return p.Class.Rolls() && p.Class != app.ScaleOut && len(p.Rendered) > 1
 }
 
-// ReachProblems refuses a new App whose upstreams or members may be out of its reach. For a deployed App, it returns notices.
+// ReachProblems refuses the plan of a new App whose upstreams or members may be out of its reach. For a deployed App, it returns notices.
 func ReachProblems(ctx context.Context, c Subject) (all []inventory.Problem) {
 	if c.Site.Mode != fleet.Cluster || !NeedsReach(c.Want.App, c.Plan) {
 		return nil
 	}
 	name, own := c.Want.App.Name, c.ownNodes()
+	networks := c.plannedNetworks(ctx, c.Want.App)
 
-	if hasMembers(c.Plan) && len(own) > 1 {
-		if bridge := c.plannedNetwork(ctx, c.Want.App); c.staysOnItsNode(ctx, bridge) {
-			all = append(all, c.unreached("its replicas can't reach each other", bridge, true, name))
-		}
+	if bridge := only(networks); hasMembers(c.Plan) && len(own) > 1 && c.staysOnItsNode(ctx, bridge) {
+		all = append(all, c.unreached(true, "its replicas can't reach each other on another node, "+adviceOnBridge(bridge, name)))
 	}
 	for _, upstream := range c.Want.App.Named() {
 		to := c.targetOf(ctx, upstream)
-		mayBeApart := len(to.nodes) > 0 && len(distinct(own, to.nodes)) > 1
-		if mayBeApart && c.staysOnItsNode(ctx, to.network) {
-			isSure := c.Kind.Type().TracksReplicas() || !to.hasDoor
-			all = append(all, c.unreached("it can't reach upstream "+upstream, to.network, isSure, name, upstream))
+		if mayBeApart := len(to.nodes) > 0 && len(distinct(own, to.nodes)) > 1; !mayBeApart || to.network == "" {
+			continue
+		}
+
+		what := fmt.Sprintf("it can't reach upstream %s on another node, ", upstream)
+		isSure := c.Kind.Type().TracksReplicas() || !to.hasDoor
+		switch {
+		case c.staysOnItsNode(ctx, to.network):
+			all = append(all, c.unreached(isSure, what+adviceOnBridge(to.network, name, upstream)))
+		case len(networks) > 0 && !slices.Contains(networks, to.network) && c.isForApps(ctx, to.network):
+			all = append(all, c.unreached(isSure, what+adviceOnNetwork(to.network)))
 		}
 	}
 	return all
 }
 
-func (c Subject) unreached(what, bridge string, isSure bool, apps ...string) inventory.Problem {
-	text := fmt.Sprintf("%s on another node, because each node has its own copy of the bridge %s. Add a network that spans the nodes:\n\n"+
+func adviceOnBridge(bridge string, apps ...string) string {
+	return fmt.Sprintf("because each node has its own copy of the bridge %s. Add a network that spans the nodes:\n\n"+
 		"  resource \"homelabops_network\" \"apps\" {\n    name = \"hl-apps\"\n  }\n\n"+
-		"Then add this line to %s, or to their module:\n\n  network = homelabops_network.apps.name\n\n"+
-		"See %sguides/clusters.md#connect-the-nodes", what, bridge, inventory.Joined(apps), app.Manual)
+		"Then add this line to %s, or to their module:\n\n  network = homelabops_network.apps.name", bridge, inventory.Joined(apps))
+}
 
-	if isDeployed := !c.Want.Prior.New || c.Seen.First() != nil; isDeployed || !isSure {
+func adviceOnNetwork(network string) string {
+	return fmt.Sprintf("because it is not on network %s. Give it the same `network` as its upstream.", network)
+}
+
+func (c Subject) unreached(isSure bool, text string) inventory.Problem {
+	text += "\n\nSee " + app.Manual + "guides/clusters.md#connect-the-nodes"
+	if isDeployed := !c.Want.Prior.New || c.Want.Prior.Replaced || c.Seen.First() != nil; isDeployed || !isSure {
 		return inventory.Notice("Apps can't reach each other", "%s", text)
 	}
 	return inventory.Refusal("%s", text)
@@ -101,7 +113,7 @@ func (c Subject) targetOf(ctx context.Context, name string) (to target) {
 			return target{}
 		}
 		located[raw.Config[app.KeyReplica]] = raw.Location
-		to.network = onlyNetwork(raw.ExpandedDevices)
+		to.network = only(networksOf(raw.ExpandedDevices))
 		to.nodes = distinct(to.nodes, []string{raw.Location})
 		to.hasDoor = len(app.PortsOf(raw.Config)) > 0
 	}
@@ -114,7 +126,7 @@ func (c Subject) targetOf(ctx context.Context, name string) (to target) {
 		return target{}
 	}
 
-	to = target{network: c.plannedNetwork(ctx, planned.App), hasDoor: len(planned.App.Ports) > 0}
+	to = target{network: only(c.plannedNetworks(ctx, planned.App)), hasDoor: len(planned.App.Ports) > 0}
 	for _, replica := range planned.ReplicaList() {
 		node := cmp.Or(replica.Node, located[replica.Key])
 		to.nodes = distinct(to.nodes, c.nodesFor(node, planned.Group))
@@ -122,35 +134,47 @@ func (c Subject) targetOf(ctx context.Context, name string) (to target) {
 	return to
 }
 
-// plannedNetwork is onlyNetwork for the new instances of an App.
-func (c Subject) plannedNetwork(ctx context.Context, a renderer.App) string {
+// plannedNetworks is networksOf for the new instances of an App. It is empty if a profile can't be read.
+func (c Subject) plannedNetworks(ctx context.Context, a renderer.App) []string {
 	spec := renderer.Base(a, app.Identity{})
 	at := c.Site
 	at.Profiles = nil
 	for _, name := range spec.Profiles {
 		profile, _, err := c.Incus.GetProfile(ctx, name)
 		if err != nil {
-			return ""
+			return nil
 		}
 		at.Profiles = append(at.Profiles, *profile)
 	}
 
 	_, devices := at.Expand(spec)
-	return onlyNetwork(devices)
+	return networksOf(devices)
 }
 
-// onlyNetwork returns the managed network of the only network device; empty if there are several.
-func onlyNetwork(devices map[string]map[string]string) string {
-	var networks []string
+// networksOf returns the managed network of each network device, or "" if it has none.
+func networksOf(devices map[string]map[string]string) (networks []string) {
 	for _, device := range devices {
 		if device["type"] == "nic" {
 			networks = append(networks, device["network"])
 		}
 	}
+	return networks
+}
+
+func only(networks []string) string {
 	if len(networks) != 1 {
 		return ""
 	}
 	return networks[0]
+}
+
+// isForApps reports whether a network is a homelabops_network, now or after the apply. Its links carry no answers to other networks.
+func (c Subject) isForApps(ctx context.Context, name string) bool {
+	bridge, err := c.network(ctx, name)
+	if err != nil {
+		return slices.Contains(c.Want.Others.Networks, name)
+	}
+	return bridge.Config[app.KeyNetwork] != ""
 }
 
 // staysOnItsNode is false for a network that can't be read.

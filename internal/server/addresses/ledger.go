@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
@@ -23,7 +24,17 @@ type Ledger struct {
 // Sight is what a list of the instances shows.
 type Sight struct {
 	Holders map[netip.Addr]string
-	Hidden  []string // the nodes whose instances don't show their addresses
+	Hidden  map[string]string // the node of each instance that doesn't show its addresses
+}
+
+// offline returns the nodes that hide an instance whose name has a prefix.
+func (s Sight) offline(prefix string) (nodes []string) {
+	for name, node := range s.Hidden {
+		if strings.HasPrefix(name+"-", prefix) {
+			nodes = append(nodes, node)
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(nodes)))
 }
 
 // Unseen returns the holders of the addresses that no visible instance has.
@@ -70,25 +81,28 @@ func (l *Ledger) Give(app string, count int, seen Sight) ([]netip.Addr, error) {
 
 func adviceIfFull(seen Sight) string {
 	if len(seen.Hidden) > 0 {
-		return fmt.Sprintf("No address becomes free while a node is offline. Bring %s back, or remove it from the cluster", inventory.Joined(seen.Hidden))
+		return fmt.Sprintf("No address becomes free while a node is offline. Bring %s back, or remove it from the cluster", inventory.Joined(seen.offline("")))
 	}
 	return "An update needs addresses beside those of the old instances. Run fewer replicas, or move Apps to another network with a larger subnet"
 }
 
-// Claim enters the address that a user has chosen for an App.
-func (l *Ledger) Claim(app string, address netip.Addr, seen Sight) error {
+// Claim enters the address that a user has chosen for an App. idle is as for Settle. Unlike Give, it can't take another address. So it trusts
+// the names on an offline node, and an App can be replaced or renamed then.
+func (l *Ledger) Claim(app string, address netip.Addr, seen Sight, idle []string) error {
 	pool, holder := l.Subnet.Pool(), l.Holders[address]
 	if !slices.Contains(pool, address) {
 		return inventory.Refusal("ipv4.address %s is not in the pool of network %s. Choose an address in %s, or remove the key",
 			address, l.Network, Span(pool)).Err
 	}
-	if holder != "" && holder != app {
+
+	isLeftOver := seen.Holders[address] == "" && slices.Contains(idle, holder)
+	if nodes := seen.offline(holder + "-"); isLeftOver && len(nodes) > 0 {
+		return inventory.Refusal("an instance of %s on an offline node may still have the address %s. Bring %s back, or choose another ipv4.address",
+			holder, address, inventory.Joined(nodes)).Err
+	}
+	if holder != "" && holder != app && !isLeftOver {
 		return inventory.Refusal("%s has the address %s on network %s. Choose another ipv4.address, or free this one first",
 			holder, address, l.Network).Err
-	}
-	if holder == app && seen.Holders[address] == "" {
-		return inventory.Refusal("an instance on an offline node may still have the address %s. Bring %s back, or choose another ipv4.address",
-			address, inventory.Joined(seen.Hidden)).Err
 	}
 
 	l.Holders[address] = app

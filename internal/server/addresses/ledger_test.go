@@ -27,17 +27,26 @@ func holders(text string) map[netip.Addr]string {
 	return all
 }
 
+// hidden returns instances on the offline node m3.
+func hidden(names string) map[string]string {
+	all := map[string]string{}
+	for name := range strings.FieldsSeq(names) {
+		all[name] = "m3"
+	}
+	return all
+}
+
 func TestWhichAddressesBecomeFree(t *testing.T) {
 	for _, c := range []struct{ what, ledger, seen, hidden, idle, unseen, want string }{
 		{what: "an instance has it", ledger: "8=web", seen: "8=web", idle: "web", want: "8=web"},
 		{what: "its instance is gone", ledger: "8=web 9=web", seen: "9=web", idle: "web", unseen: "web", want: "9=web"},
 		{what: "its apply is about to create the instance", ledger: "8=web 9=db", idle: "db", unseen: "db web", want: "8=web"},
-		{what: "an offline node may have it", ledger: "8=web", hidden: "m3", idle: "web", unseen: "web", want: "8=web"},
+		{what: "an offline node may have it", ledger: "8=web", hidden: "link", idle: "web", unseen: "web", want: "8=web"},
 		{what: "an instance has it without an entry", seen: "8=nas", want: "8=nas"},
 		{what: "another instance has it", ledger: "8=web", seen: "8=nas", want: "8=nas"},
 	} {
 		l := Ledger{Subnet: small, Holders: holders(c.ledger)}
-		seen := Sight{holders(c.seen), strings.Fields(c.hidden)}
+		seen := Sight{holders(c.seen), hidden(c.hidden)}
 		if got := strings.Join(l.Unseen(seen), " "); got != c.unseen {
 			t.Errorf("%s: the unseen holders are %q, want %q", c.what, got, c.unseen)
 		}
@@ -58,10 +67,10 @@ func TestWhoGetsWhichAddress(t *testing.T) {
 		{what: "past those that are taken, and around", ledger: "58=db 8=db", last: 57, count: 2, want: "[10.0.0.59 10.0.0.9]"},
 		{what: "the whole pool", last: 59, count: 52, want: "10.0.0.58 10.0.0.59]"},
 		{what: "more than is free", ledger: "8=db", count: 52, want: "51 free addresses of 52, and the new instances need 52. An update needs"},
-		{what: "more, with a node offline", ledger: "8=db", hidden: "m3", count: 52, want: "Bring m3 back"},
+		{what: "more, with a node offline", ledger: "8=db", hidden: "link", count: 52, want: "Bring m3 back"},
 	} {
 		l := Ledger{Subnet: small, Last: at(c.last), Holders: holders(c.ledger)}
-		given, err := l.Give("web", c.count, Sight{Hidden: strings.Fields(c.hidden)})
+		given, err := l.Give("web", c.count, Sight{Hidden: hidden(c.hidden)})
 		if got := fmt.Sprint(given, err); !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %s, want %s", c.what, got, c.want)
 		}
@@ -75,19 +84,23 @@ func TestWhoGetsWhichAddress(t *testing.T) {
 
 func TestWhoMayChooseAnAddress(t *testing.T) {
 	for _, c := range []struct {
-		what, ledger, seen string
-		address            int
-		want               string
+		what, ledger, seen, hidden, idle string
+		address                          int
+		want                             string
 	}{
 		{what: "a free one", address: 8, want: "<nil>"},
 		{what: "that of its old instance", ledger: "8=web", seen: "8=web", address: 8, want: "<nil>"},
 		{what: "that of a link", address: 7, want: "Choose an address in 10.0.0.8-10.0.0.59"},
 		{what: "one of DHCP", address: 60, want: "not in the pool"},
 		{what: "that of another App", ledger: "8=db", seen: "8=db", address: 8, want: "db has the address 10.0.0.8"},
-		{what: "its own on an offline node", ledger: "8=web", address: 8, want: "may still have the address"},
+		{what: "that of another apply", ledger: "8=db", address: 8, want: "db has the address 10.0.0.8"},
+		{what: "that of an idle App", ledger: "8=db", seen: "8=db", idle: "db", address: 8, want: "db has the address 10.0.0.8"},
+		{what: "its own on an offline node", ledger: "8=web", hidden: "web", idle: "web", address: 8, want: "Bring m3 back"},
+		{what: "another one's on an offline node", ledger: "8=db", hidden: "db-0-g1", idle: "db", address: 8, want: "an instance of db"},
+		{what: "that of a destroyed App", ledger: "8=db", hidden: "dbs link", idle: "db", address: 8, want: "<nil>"},
 	} {
 		l := Ledger{Subnet: small, Holders: holders(c.ledger)}
-		err := l.Claim("web", at(c.address), Sight{Holders: holders(c.seen)})
+		err := l.Claim("web", at(c.address), Sight{holders(c.seen), hidden(c.hidden)}, strings.Fields(c.idle))
 		if !strings.Contains(fmt.Sprint(err), c.want) || (err == nil && l.Holders[at(c.address)] != "web") {
 			t.Errorf("%s: got %v and %v, want %s", c.what, err, l.Holders, c.want)
 		}
@@ -105,12 +118,12 @@ func TestWhichAddressesInstancesHave(t *testing.T) {
 	suspended.Config = map[string]string{
 		app.KeyFormat: app.FormatTag, app.KeyApp: "db", app.KeyHeld: `{"devices": {"eth0": {"network": "site", "ipv4.address": "10.0.0.10"}}}`,
 	}
-	offline := incus.Instance{Status: incus.StatusError, Location: "m3"}
+	offline := incus.Instance{Name: "far", Status: incus.StatusError, Location: "m3"}
 
 	seen := Ledger{Network: "site", Subnet: small}.See([]incus.Instance{
-		ofApp, with("nas", "parent", "site", 9), suspended, with("link", "network", "site", 2), with("other", "network", "lan", 11), offline, offline,
+		ofApp, with("nas", "parent", "site", 9), suspended, with("link", "network", "site", 2), with("other", "network", "lan", 11), offline,
 	})
-	if !maps.Equal(seen.Holders, holders("8=web 9=nas 10=db")) || !slices.Equal(seen.Hidden, []string{"m3"}) {
+	if !maps.Equal(seen.Holders, holders("8=web 9=nas 10=db")) || !maps.Equal(seen.Hidden, hidden("far")) {
 		t.Errorf("the instances show %+v", seen)
 	}
 }

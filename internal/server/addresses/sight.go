@@ -13,11 +13,11 @@ import (
 
 // See returns the addresses of the pool that some instances have.
 func (l Ledger) See(instances []incus.Instance) Sight {
-	seen := Sight{Holders: map[netip.Addr]string{}}
+	seen := Sight{Holders: map[netip.Addr]string{}, Hidden: map[string]string{}}
 	pool := l.Subnet.Pool()
 	for _, raw := range instances {
-		if raw.Unreachable() && !slices.Contains(seen.Hidden, raw.Location) {
-			seen.Hidden = append(seen.Hidden, raw.Location)
+		if raw.Unreachable() {
+			seen.Hidden[raw.Name] = raw.Location
 		}
 
 		for _, device := range devicesOf(raw) {

@@ -76,7 +76,7 @@ func Find(ctx context.Context, server Reader, project string, network incus.Netw
 	case owner != project:
 		return nil, inventory.Refusal("network %s belongs to project %s. Give this project a homelabops_network of its own", network.Name, owner).Err
 	case l == nil:
-		return nil, fmt.Errorf("%w: network %s has lost its profile %s. Apply its homelabops_network first",
+		return nil, fmt.Errorf("%w: network %s has lost its profile %s. Apply its homelabops_network first, with all nodes online",
 			ErrNoLedger, network.Name, ProfileName(network.Name))
 	}
 	return l, nil

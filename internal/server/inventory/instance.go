@@ -27,6 +27,8 @@ type Instance struct {
 	Unaddressed bool
 	// Suspended reports whether the instance was stopped by a recreate update and hasn't run since; see Suspension.
 	Suspended bool
+	// HeldAddress is the FixedAddress that a suspension has taken from the instance.
+	HeldAddress netip.Addr
 	// Mounts are the instance's custom volumes, by device.
 	Mounts map[string]Mount
 	// Devices are the instance's expanded devices: its own and those from its profiles.
@@ -110,6 +112,8 @@ func newInstance(raw *incus.Instance, tags app.Tags, server *incus.Server) *Inst
 	if i.Suspended {
 		i.OwnDevices = withDetachedVolumes(raw, i.OwnDevices)
 	}
+	held, _, _ := SuspensionOf(raw) // Invalid reports a tag that can't be read
+	i.HeldAddress = FixedAddress(held.Devices)
 	i.Invalid, i.Format0 = invalidTags(raw), app.IsFormat0(raw.Config)
 	if i.Node == "none" || i.Node == "" {
 		i.Node = server.Environment.ServerName

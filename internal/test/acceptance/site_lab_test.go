@@ -30,6 +30,8 @@ func newSite(t *testing.T) *site {
 	t.Helper()
 	s := &site{scene: newOrdinaryScene(t, "postgres/bookworm", "postgres/bookworm-security", "haproxy/trixie")}
 	s.run = &cli{t: t, w: s.w}
+	_, err := s.Incus(t.Context(), "image", "alias", "rename", "postgres/bookworm-security", "postgres/15.20")
+	s.do(err)
 	s.address = s.LANAddress(0).String()
 	s.w.Env = append(s.w.Env, "HOMELABOPS_ADDRESS=unix://"+s.Socket("m1"))
 
