@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -80,7 +81,12 @@ func (s *site) underLoad(what string, do func()) load.Result {
 
 // nodeWith returns the node of the instance with an address.
 func (s *site) nodeWith(address string) string {
-	return s.list("list", "ipv4="+address+"$", "--columns", "L")
+	all := s.list("list", "--columns", "L4")
+	found := regexp.MustCompile(`(m\d),[^,]*\b` + regexp.QuoteMeta(address+" ")).FindStringSubmatch(all)
+	if found == nil {
+		s.t.Fatalf("no instance has the address %s: %s", address, all)
+	}
+	return found[1]
 }
 
 func (s *site) primaryNode() string { return s.nodeWith(s.sql("select host(inet_server_addr())")) }
@@ -106,6 +112,8 @@ func TestOfficialSiteOnAnOrdinaryCluster(t *testing.T) {
 	s := newSite(t)
 	s.choose("1.0.0", "15.18")
 	hasNoWarning(t, s.run.applies(s.example))
+	s.showsNoPlainText()
+	s.outlivesItsBusiestNode()
 	s.run.settled()
 
 	s.choose("1.0.1", "15.18")
@@ -121,8 +129,6 @@ func TestOfficialSiteOnAnOrdinaryCluster(t *testing.T) {
 	s.underLoad("a minor update of PostgreSQL", func() { s.run.apply(s.example) })
 	says(t, s.sql("show server_version"), "15.20")
 
-	s.showsNoPlainText()
-	s.outlivesItsBusiestNode()
 	s.run.settled()
 	s.run.destroy()
 }
@@ -155,7 +161,10 @@ func (s *site) outlivesItsBusiestNode() {
 	node := s.nodeWith(s.address)
 	database := s.list("list", "^pg-db-", "location="+node, "--columns", "n")
 	await(s.t, "the primary is on "+node, func() bool {
-		_, _ = s.Incus(s.t.Context(), "exec", database, "--", "patronictl", "-c", "/etc/patroni", "failover", "--force", "--candidate", database)
+		_, err := s.Incus(s.t.Context(), "exec", database, "--", "patronictl", "-c", "/etc/patroni", "failover", "--force", "--candidate", database)
+		if err != nil {
+			s.t.Log(err) // it may be the primary already
+		}
 		time.Sleep(15 * time.Second) // for a new synchronous standby
 		return s.primaryNode() == node
 	})
