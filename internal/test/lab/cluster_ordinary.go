@@ -4,8 +4,8 @@ package lab
 
 import (
 	"context"
-	"errors"
 	"net/netip"
+	"strings"
 	"testing"
 )
 
@@ -46,5 +46,19 @@ func (c *Cluster) LANAddress(n byte) netip.Addr { return c.record.Subnet.address
 
 // PowerOff is Cut and Crash. After Crash alone, the member's kernel still refuses connections, which clients notice sooner than silence.
 func (c *Cluster) PowerOff(ctx context.Context, name string) error {
-	return errors.Join(c.Cut(ctx, name), c.Crash(name))
+	pids, err := c.Incus(ctx, "list", "location="+name, "status=running", "--columns", "p", "--format", "csv")
+	if err != nil {
+		return err
+	}
+	if err := c.Cut(ctx, name); err != nil {
+		return err
+	}
+
+	// The open connections of a killed container keep its network alive for minutes, and that would answer in place of its successor.
+	for pid := range strings.FieldsSeq(pids) {
+		if err := shell(ctx, "nsenter", "--net=/proc/"+pid+"/ns/net", "ip", "link", "set", "group", "default", "down"); err != nil {
+			return err
+		}
+	}
+	return c.Crash(name)
 }
