@@ -89,7 +89,7 @@ func TestWhoMayChooseAnAddress(t *testing.T) {
 		want                             string
 	}{
 		{what: "a free one", address: 8, want: "<nil>"},
-		{what: "that of its old instance", ledger: "8=web", seen: "8=web", address: 8, want: "<nil>"},
+		{what: "that of its old instance", ledger: "8=web", seen: "8=web", hidden: "web-1", address: 8, want: "<nil>"},
 		{what: "that of a link", address: 7, want: "Choose an address in 10.0.0.8-10.0.0.59"},
 		{what: "one of DHCP", address: 60, want: "not in the pool"},
 		{what: "that of another App", ledger: "8=db", seen: "8=db", address: 8, want: "db has the address 10.0.0.8"},
