@@ -243,10 +243,13 @@ func TestOfficialClusterDatabaseIsUpgradedAlone(t *testing.T) {
 	d.more += "\npostgresql = { max_connections = 80 }" // a standby refuses a value below that of its primary
 	d.write("etcd/trixie", "postgres/bookworm-security", "haproxy/trixie")
 	d.mustApply("max_connections 100 → 80")
-	await(t, "the lower value is in effect", func() bool {
-		rows, err := query(t.Context(), d.writer(), "show max_connections")
-		return err == nil && string(rows[0][0]) == "80"
-	})
+	for _, name := range d.instances("pg-db-") {
+		out, err := d.server.Incus(t.Context(), "exec", "--project", d.project, name, "--env", "PGPASSWORD=super-6f1d", "--",
+			"psql", "-h", "127.0.0.1", "-U", "postgres", "-XAtc", "select setting, pending_restart from pg_settings where name = 'max_connections'")
+		if err != nil || strings.TrimSpace(out) != "80|f" {
+			t.Errorf("%s has max_connections and pending_restart %q, want 80|f: %v", name, out, err)
+		}
+	}
 	w.check(t, "after the updates on the cluster")
 }
 
