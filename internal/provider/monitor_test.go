@@ -72,7 +72,11 @@ func TestTheMonitorReportsEachTroubleOnceAndItsEnd(t *testing.T) {
 			func(w *watchedShop) { w.incus.SetHealth("shop-db", launcher.Health{Status: launcher.Healthy}) },
 		},
 		"the page of shop-web on port 80 answers 500": {
-			func(w *watchedShop) { w.pageIsBroken.Store(true) }, func(w *watchedShop) { w.pageIsBroken.Store(false) },
+			func(w *watchedShop) {
+				w.pageIsBroken.Store(true)
+				w.edit("shop-db", func(i *incus.Instance) { i.LastUsedAt = w.clock.Now() }) // the page is asked at once after any start in its stack
+			},
+			func(w *watchedShop) { w.pageIsBroken.Store(false) },
 		},
 		"an update of shop was interrupted": {
 			func(w *watchedShop) {

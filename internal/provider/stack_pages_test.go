@@ -313,3 +313,77 @@ volumes: {db: , media: , queue: }`, func(visit) int { return 200 })
 		}
 	})
 }
+
+// requests counts the requests for pages.
+type requests struct{ all, open, overlapping atomic.Int32 }
+
+// serve returns pages that take some time for their answer.
+func (r *requests) serve(status int, takes func(visit) time.Duration) func(visit) int {
+	return func(v visit) int {
+		if v.path == "" {
+			return status
+		}
+
+		r.all.Add(1)
+		if r.open.Add(1) > 1 && v.web == "1.1.0" {
+			r.overlapping.Add(1)
+		}
+		time.Sleep(takes(v))
+		r.open.Add(-1)
+		return status
+	}
+}
+
+func atOnce(visit) time.Duration { return 0 }
+
+func TestAStackGetsOneRequestAtATime(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var (
+			sent       requests
+			isMigrated atomic.Bool
+		)
+		migrates := func(v visit) time.Duration {
+			if v.web == "1.1.0" && !isMigrated.Swap(true) {
+				return 70 * time.Second
+			}
+			return time.Millisecond
+		}
+		file := strings.Replace(shopWith("expose: [80, 8080]"), "  cron:", "  front: "+frontService+"\n  cron:", 1)
+		s := shopWithPages(t, file, sent.serve(200, migrates))
+
+		s.mustApply(s.tag("1.1.0"))
+		s.holds("1.0.0 1.1.0")
+		if n := sent.overlapping.Load(); n > 0 {
+			t.Errorf("%d requests came while another one was open", n)
+		}
+	})
+}
+
+func TestHowOftenAPageIsAsked(t *testing.T) {
+	t.Parallel()
+	for status, want := range map[int]struct{ update, hour int32 }{200: {hour: 4}, 401: {update: 2}, 403: {update: 2}, 429: {update: 2}} {
+		t.Run(fmt.Sprint(status), func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				var sent requests
+				s := shopWithPages(t, "", sent.serve(status, atOnce))
+				sent.all.Store(0)
+				s.plan(s.tag("1.1.0"))
+				s.mustApply(s.tag("1.1.0"))
+				if got := sent.all.Swap(0); want.update > 0 && got != want.update {
+					t.Errorf("the update has sent %d requests, want %d", got, want.update)
+				}
+
+				time.Sleep(time.Until(s.clock.Now()))
+				s.runningOffsite(backuptest.NewRepository())
+				ear := &listener{world: s.world}
+				s.agents.Receivers = ear
+				s.monitor().mustApply(homeMonitor)
+				if reports := ear.listen(55 * time.Minute); len(reports) > 0 || sent.all.Load() != want.hour {
+					t.Errorf("the monitor has sent %d requests, want %d. It reports %q", sent.all.Load(), want.hour, reports)
+				}
+			})
+		})
+	}
+}

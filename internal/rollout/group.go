@@ -23,6 +23,8 @@ type group struct {
 	pruning restore.Pruning
 	expiry  time.Time // see checkExpiry; zero for never
 
+	hasOpenRequest bool // a page has not answered in time, so no further one is asked
+
 	upgrade       *writerUpgrade // the major upgrade that is under way; nil for none
 	undoneUpgrade bool           // the rollout has rolled back an interrupted one
 

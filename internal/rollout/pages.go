@@ -57,11 +57,11 @@ func (e *Engine) sitesOf(a inventory.App) (all []renderer.Site) {
 
 func recordedPages(i *inventory.Instance) page.Pages { return page.Parse(i.Config[app.KeyPages]) }
 
-func (e *Engine) survey(ctx context.Context, i *inventory.Instance, pages page.Pages) page.Pages {
+func (e *Engine) survey(ctx context.Context, i *inventory.Instance, pages page.Pages, limit time.Duration) page.Pages {
 	if len(pages) == 0 || !i.Running() {
 		return pages
 	}
-	return page.Survey(ctx, e.PageDial(health.TargetOf(i)), pages, page.SurveyLimit)
+	return page.Survey(ctx, e.PageDial(health.TargetOf(i)), pages, limit)
 }
 
 // ForeseePages returns the pages that each App has before an update, by its name.
@@ -91,16 +91,15 @@ func (e *Engine) foreseePagesOf(ctx context.Context, a Planned, i *inventory.Ins
 
 	ctx, stop := context.WithTimeout(ctx, limit)
 	defer stop()
-	return a.Want.FollowPorts(e.oldPages(ctx, a, i, partlyDown), i)
+	return a.Want.FollowPorts(e.oldPages(ctx, i, e.pagesOf(a, i, recordedPages(i)), partlyDown), i)
 }
 
 // oldPages asks the instance of an old version. If a part of its group is down, as after an interrupted update, the recorded answers count.
-func (e *Engine) oldPages(ctx context.Context, a Planned, i *inventory.Instance, partlyDown bool) page.Pages {
-	recorded := e.pagesOf(a, i, recordedPages(i))
+func (e *Engine) oldPages(ctx context.Context, i *inventory.Instance, recorded page.Pages, partlyDown bool) page.Pages {
 	if partlyDown && len(recorded.Working()) > 0 {
 		return recorded
 	}
-	return e.survey(ctx, i, recorded)
+	return e.survey(ctx, i, recorded, page.SurveyLimit)
 }
 
 // isPartlyDown reports whether an earlier apply has stopped an instance that will run after the update.
@@ -133,6 +132,7 @@ func surveyPages(lead *run, ctx context.Context) error {
 	var surveys sync.WaitGroup
 	for _, r := range g.runs {
 		r.checker.Visitor.Limit = limit
+		r.checker.Visitor.Turn = lead.checker.Visitor.Turn
 		for _, rep := range r.replicas {
 			surveys.Go(func() { rep.next.Pages = r.yardstickOf(ctx, rep, isPartlyDown(apps)) })
 		}
@@ -150,7 +150,7 @@ func (r *run) yardstickOf(ctx context.Context, rep *replica, partlyDown bool) pa
 		return r.inheritedPages(rep)
 	}
 
-	found := r.oldPages(ctx, r.planned(), old, partlyDown)
+	found := r.oldPages(ctx, old, r.pagesOf(r.planned(), old, recordedPages(old)).Afresh(), partlyDown)
 	for _, p := range found.Broken() {
 		if recordedPages(old).On(p.Port).Works() {
 			r.warn(health.NoPageTitle, "the %s of %s %s before the update, so it can't judge the new version. Look at it yourself.",
@@ -179,34 +179,49 @@ func (r *run) inheritedPages(rep *replica) page.Pages {
 
 // recordPages notes what the instances answer at the end of a rollout, for the monitor, for backups, and for an update that finds them stopped.
 func (r *run) recordPages(ctx context.Context) {
-	ctx, stop := retry.Detached(ctx, retry.ReadBackLimit)
-	defer stop()
-
-	var surveys sync.WaitGroup
 	for _, rep := range r.replicas {
 		if rep.serving() != nil {
-			surveys.Go(func() { r.recordPagesOf(ctx, rep) })
+			r.recordPagesOf(ctx, rep)
 		}
 	}
-	surveys.Wait()
 }
 
-func (r *run) recordPagesOf(ctx context.Context, rep *replica) {
+// finalPages returns the answers that the gate has got, and asks for the others.
+func (r *run) finalPages(ctx context.Context, rep *replica) page.Pages {
 	i := rep.serving()
 	known := rep.next.Pages
 	if known == nil {
 		known = recordedPages(i)
 	}
 
-	asking, stop := context.WithTimeout(ctx, retry.PagesLimit)
+	var all page.Pages
+	for _, p := range r.pagesOf(r.planned(), i, known) {
+		answer := rep.next.Answers.On(p.Port)
+		switch {
+		case answer.Port != 0:
+			all = append(all, answer)
+		case r.group.hasOpenRequest:
+			all = append(all, p)
+		default:
+			all = append(all, r.survey(ctx, i, page.Pages{p}, retry.PagesLimit)...)
+			r.group.hasOpenRequest = all.On(p.Port).IsOpen()
+		}
+	}
+	return all
+}
+
+func (r *run) recordPagesOf(ctx context.Context, rep *replica) {
+	ctx, stop := retry.Detached(ctx, retry.ReadBackLimit)
 	defer stop()
-	now := r.survey(asking, i, r.pagesOf(r.planned(), i, known))
+
+	i := rep.serving()
+	now := r.finalPages(ctx, rep)
 	if changes := page.Changes(rep.next.Pages, now); len(changes) > 0 {
 		r.warn("Page has changed", "%s: %s. Check that the application works and has its data. If not, see %s",
 			rep.next.Name, strings.Join(changes, ", and "), app.Manual+"guides/failed-updates.md#the-update-passed-but-the-application-is-broken")
 	}
 
-	if now.Text() == known.Text() && now.Text() == i.Config[app.KeyPages] {
+	if (rep.next.Pages == nil || now.Text() == rep.next.Pages.Text()) && now.Text() == i.Config[app.KeyPages] {
 		return
 	}
 	err := retry.WhileTemporary(ctx, r.Clock, func() error {

@@ -8,7 +8,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 // A new instance is asked for its pages before its promotion, and while it settles. This file asks the other services of its stack, such as a web
@@ -17,6 +16,7 @@ import (
 func (e *Engine) newVisitor(want plan.DesiredState) health.Visitor {
 	return health.Visitor{
 		Dial: e.PageDial, Listens: e.listens, Required: want.PagePorts(), MinHealthy: want.Rollout.MinHealthyTime, Limit: want.Rollout.HealthyDeadline,
+		Turn: make(chan struct{}, 1),
 	}
 }
 
@@ -35,25 +35,28 @@ func awaitKeptPages(r *run, ctx context.Context) error {
 
 // awaitPagesOfKept restarts an instance once if it has kept running and its page stays broken; see checkKept.
 func (r *run) awaitPagesOfKept(ctx context.Context, rep *replica) error {
-	subject := func() *health.Subject {
+	await := func(mayRestart bool) error {
 		s := r.subject(rep.next.App, rep.serving())
 		s.Seen = rep.serving()
 		s.Pages = rep.next.Pages
-		return s
+		s.Answers = rep.next.Answers
+		s.MayRestart = mayRestart
+
+		err := r.checker.AwaitPages(ctx, s)
+		rep.next.Pages = s.Pages
+		rep.next.Answers = s.Answers
+		return err
 	}
 
 	if rep.restarted == nil {
-		brief := *r.checker
-		brief.Visitor.MinHealthy = 0
-		brief.Visitor.Limit = retry.ReconnectLimit
-		if err := brief.AwaitPages(ctx, subject()); err == nil || ctx.Err() != nil {
+		if err := await(true); err == nil || ctx.Err() != nil {
 			return err
 		}
 		if err := r.restartKept(ctx, rep); err != nil {
 			return err
 		}
 	}
-	return r.checker.AwaitPages(ctx, subject())
+	return await(false)
 }
 
 // awaitRolledPages ends a rolling update. A service that has rolled early may be in front of one that has rolled later.

@@ -11,7 +11,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 )
 
@@ -28,59 +27,55 @@ var (
 const Agent = "homelabops-page-check"
 
 const (
-	// SurveyLimit is how long a page may take to become a yardstick.
+	// SurveyLimit is how long a page may take to become a yardstick. A port of an unknown protocol never gets longer.
 	SurveyLimit = 5 * time.Second
-	// CheckLimit is how long it may take from then on. A new version has cold caches.
+	// CheckLimit is how long it may take in a single check.
 	CheckLimit = 30 * time.Second
 
 	handshakeLimit = time.Second // for a port that has already let a request time out
 	dialLimit      = 10 * time.Second
-	bodyLimit      = 250 * time.Millisecond // only the status counts, but servers log a client that leaves early
-	maxBytes       = 256 << 10              // of a response
+	bodyLimit      = time.Second // a stream never ends
+	maxBytes       = 256 << 10   // of a response
 	maxRedirects   = 5
 	maxTarget      = 200
 )
 
-// Survey asks all pages at the same time, and returns them with their answers. If ctx ends first, a page keeps the answer that it had.
-func Survey(ctx context.Context, dial Dial, known Pages, limit time.Duration) Pages {
-	all := slices.Clone(known)
-	var requests sync.WaitGroup
-	for n, p := range known {
-		if p.Protocol != Other {
-			requests.Go(func() { all[n] = p.survey(ctx, dial, limit) })
-		}
-	}
-	requests.Wait()
-	return slices.DeleteFunc(all, func(p Page) bool { return p.Port == 0 })
-}
-
 // survey returns the zero value if there is no way to the instance.
 func (p Page) survey(ctx context.Context, dial Dial, limit time.Duration) Page {
-	now, err := p.Ask(ctx, dial, limit)
+	now, err := p.ask(ctx, dial, limit)
 	switch {
 	case errors.Is(err, ErrNoRoute):
 		return Page{}
 	case err != nil && ctx.Err() != nil:
 		p.isLate = true
 		return p
+	case err != nil:
+		return now.withoutAnswer(err)
 	}
 
 	// Applications such as MediaWiki redirect to the name in their settings. If the service has a page under that name, it is its own.
 	host, _, _ := strings.Cut(now.Target, "/")
-	if host == "" {
+	if host == "" || now.IsGuarded() {
 		return now
 	}
 	named := now
 	named.Alias = host
-	named, err = named.Ask(ctx, dial, limit)
-	if err != nil || named.Status >= http.StatusMultipleChoices {
+	named, err = named.ask(ctx, dial, limit)
+	if err != nil || (named.Status >= http.StatusMultipleChoices && !named.IsGuarded()) {
 		return now
 	}
 	return named
 }
 
-// Ask returns the page with its present answer. It returns an error if there is none.
-func (p Page) Ask(ctx context.Context, dial Dial, limit time.Duration) (Page, error) {
+// ask returns the page with its present answer. It returns an error if there is none.
+func (p Page) ask(ctx context.Context, dial Dial, limit time.Duration) (Page, error) {
+	if p.IsGuarded() && !p.isDue {
+		return p, p.knock(ctx, dial)
+	}
+	if !p.isWeb() {
+		limit = min(limit, SurveyLimit)
+	}
+
 	likely, unlikely := HTTP, HTTPS
 	if p.Protocol == HTTPS || (!p.isWeb() && p.Port%1000 == 443) {
 		likely, unlikely = HTTPS, HTTP
@@ -90,7 +85,10 @@ func (p Page) Ask(ctx context.Context, dial Dial, limit time.Duration) (Page, er
 	timedOut := errors.Is(err, context.DeadlineExceeded)
 	mayWantTLS := likely == HTTP && now.Status == http.StatusBadRequest && p.Status != now.Status
 	switch {
-	case err == nil && !mayWantTLS, errors.As(err, new(dialError)), timedOut && now.isWeb():
+	case err == nil && !mayWantTLS, errors.As(err, new(dialError)), now.isWeb() && (timedOut || errors.Is(err, errNoTLS)):
+		return now, err
+	case timedOut && likely == HTTPS:
+		now.Protocol = HTTPS
 		return now, err
 	case timedOut:
 		limit = min(limit, handshakeLimit)
@@ -101,8 +99,11 @@ func (p Page) Ask(ctx context.Context, dial Dial, limit time.Duration) (Page, er
 	switch {
 	case secondErr == nil:
 		return second, nil
+	case mayWantTLS && errors.Is(secondErr, context.DeadlineExceeded): // a web server with TLS, whose page is slow
+		second.Protocol = HTTPS
+		return second, secondErr
 	case now.isWeb(), errors.As(secondErr, new(dialError)):
-	case errors.As(secondErr, &greeting) && string(greeting.RecordHeader[:]) == "HTTP/": // a web server whose page is slow
+	case errors.As(secondErr, &greeting) && string(greeting.RecordHeader[:]) == "HTTP/": // the same without TLS
 		now.Protocol = HTTP
 	case p.Protocol == Silent, errors.Is(errors.Join(err, secondErr), errNotHTTP):
 		now.Protocol = Other
@@ -112,6 +113,18 @@ func (p Page) Ask(ctx context.Context, dial Dial, limit time.Duration) (Page, er
 	return now, err
 }
 
+// knock connects to the port, and sends nothing.
+func (p Page) knock(ctx context.Context, dial Dial) error {
+	c := &client{dial: dial, port: p.Port}
+	defer c.close()
+	return c.connect(ctx, "")
+}
+
+// withoutAnswer returns the question of a page. failure says why it has no answer.
+func (p Page) withoutAnswer(failure error) Page {
+	return Page{Port: p.Port, Path: p.Path, Host: p.Host, Protocol: p.Protocol, Alias: p.Alias, Failure: failure}
+}
+
 // dialError is an error that tells nothing about the protocol.
 type dialError struct{ error }
 
@@ -119,10 +132,7 @@ func (e dialError) Unwrap() error { return e.error }
 
 // visit asks with one protocol, and follows the redirects that keep the host's name.
 func (p Page) visit(ctx context.Context, dial Dial, protocol Protocol, limit time.Duration) (Page, error) {
-	p.Status = 0
-	p.Target = ""
-	p.Complaint = ""
-	p.isLate = false
+	p = p.withoutAnswer(nil)
 	at, err := url.Parse(string(protocol) + "://" + cmp.Or(p.Alias, p.Host, p.localhost()) + p.Path)
 	if err != nil {
 		return p, dialError{err}

@@ -125,8 +125,8 @@ func TestSurvey(t *testing.T) {
 			}
 			connections.Store(0)
 			if p.Works() {
-				if again, err := p.Ask(t.Context(), dial, CheckLimit); again != p {
-					t.Errorf("the same version answers %+v: %v", again, err)
+				if again := Survey(t.Context(), dial, found.Afresh(), CheckLimit); again.Text() != found.Text() {
+					t.Errorf("the same version answers %+v", again)
 				}
 			}
 			if !p.isWeb() {
@@ -157,5 +157,51 @@ func TestSurveyWithoutAnAnswer(t *testing.T) {
 		if got.Text() != c.want.Text() {
 			t.Errorf("%s: got %s", name, got.Text())
 		}
+	}
+}
+
+func TestRequestsDoNoHarm(t *testing.T) {
+	slow := func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
+	status := func(code int) http.HandlerFunc {
+		return func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(code) }
+	}
+	renamed := site(map[string]any{"localhost/": "http://a.test/", "a.test/": 401})
+	afresh := func(all Pages) Pages { return all.Afresh() }
+	asRecorded := func(all Pages) Pages { return Parse(all.Text()) }
+
+	for name, c := range map[string]struct {
+		start   func(*httptest.Server)
+		handler http.HandlerFunc
+		again   func(Pages) Pages // nil for one survey
+		want    int32             // requests for two ports
+	}{
+		"a page is asked each time":      {(*httptest.Server).Start, status(200), asRecorded, 4},
+		"a login is asked once":          {(*httptest.Server).Start, status(401), asRecorded, 2},
+		"so is a refusal":                {(*httptest.Server).Start, status(403), asRecorded, 2},
+		"and a limit":                    {(*httptest.Server).Start, status(429), asRecorded, 2},
+		"a login under another name":     {(*httptest.Server).Start, renamed, asRecorded, 4},
+		"a login before an update":       {(*httptest.Server).Start, status(401), afresh, 4},
+		"nothing follows a slow request": {(*httptest.Server).Start, slow, nil, 1},
+		"nor one with TLS":               {(*httptest.Server).StartTLS, slow, nil, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var requests atomic.Int32
+			address := web(c.start, func(w http.ResponseWriter, r *http.Request) {
+				requests.Add(1)
+				c.handler(w, r)
+			})(t)
+			dial := func(ctx context.Context, _ int) (net.Conn, error) {
+				return new(net.Dialer).DialContext(ctx, "tcp", address)
+			}
+
+			found := Survey(t.Context(), dial, Pages{{Port: 80, Path: "/"}, {Port: 8443, Path: "/"}}, 2*time.Second)
+			if c.again != nil {
+				Survey(t.Context(), dial, c.again(found), SurveyLimit)
+			}
+			if got := requests.Load(); got != c.want {
+				t.Errorf("the service got %d requests, want %d", got, c.want)
+			}
+		})
 	}
 }

@@ -28,6 +28,7 @@ type client struct {
 var (
 	errNotHTTP = errors.New("the port sent no HTTP response")
 	errSilent  = errors.New("the connection ended without a response")
+	errNoTLS   = errors.New("the port doesn't answer a TLS handshake")
 )
 
 // answer is the response to one request.
@@ -68,10 +69,8 @@ func (c *client) exchange(ctx context.Context, at *url.URL) (answer, error) {
 	conn := c.conn
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })()
 
-	if secured, is := conn.(*tls.Conn); is {
-		if err := secured.HandshakeContext(ctx); err != nil {
-			return answer{}, cmp.Or(ctx.Err(), err)
-		}
+	if err := shakeHands(ctx, conn); err != nil {
+		return answer{}, err
 	}
 
 	request := &http.Request{Method: http.MethodGet, URL: at, Header: http.Header{"User-Agent": {Agent}, "Accept": {"text/html,*/*"}}}
@@ -104,6 +103,22 @@ func (c *client) exchange(ctx context.Context, at *url.URL) (answer, error) {
 		isHTML := strings.Contains(response.Header.Get("Content-Type"), "html")
 		return answer{response.StatusCode, redirectOf(response), string(body), isHTML}, nil
 	}
+}
+
+// shakeHands never returns a timeout, because that would stand for a request that is still open.
+func shakeHands(ctx context.Context, conn net.Conn) error {
+	secured, is := conn.(*tls.Conn)
+	if !is {
+		return nil
+	}
+
+	ctx, stop := context.WithTimeout(ctx, dialLimit)
+	defer stop()
+	err := secured.HandshakeContext(ctx)
+	if err != nil && ctx.Err() != nil {
+		return errNoTLS
+	}
+	return err
 }
 
 func redirectOf(response *http.Response) *url.URL {

@@ -1,12 +1,14 @@
 // Package page asks an instance what a visitor would ask, and compares the answers of two versions.
 //
 // A web application usually fails behind a server that goes on listening. So an update first surveys the old version, and the new one must answer
-// where that did. ports.go chooses what to ask, ask.go sends the requests, and this file has the answers.
+// where that did. ports.go chooses what to ask, survey.go and ask.go send the requests, and this file has the answers.
 package page
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"regexp"
@@ -38,7 +40,21 @@ type Page struct {
 
 	// Complaint is the text of a page that doesn't work. It may be the only place with the cause, and may have a secret.
 	Complaint string `json:"-"`
-	isLate    bool   // the survey has ended before the answer came
+	// Failure says why there is no answer.
+	Failure error `json:"-"`
+
+	isLate bool // the survey has ended before the answer came
+	isDue  bool // see Pages.Afresh
+}
+
+// IsGuarded reports whether the service may count a request as a failed login. Such a page only gets connections; see Pages.Afresh.
+func (p Page) IsGuarded() bool {
+	return p.Status == http.StatusUnauthorized || p.Status == http.StatusForbidden || p.Status == http.StatusTooManyRequests
+}
+
+// IsOpen reports whether a web server has got the request, and has not answered yet.
+func (p Page) IsOpen() bool {
+	return p.isWeb() && errors.Is(p.Failure, context.DeadlineExceeded) && !errors.As(p.Failure, new(dialError))
 }
 
 // Works reports whether the answer was no server error. That includes a refusal, such as a request to log in.
@@ -56,6 +72,17 @@ func (p Page) Answer() string {
 		return "doesn't answer"
 	}
 	return strings.TrimSpace(fmt.Sprintf("answers %d %s", p.Status, http.StatusText(p.Status)))
+}
+
+// Result is Answer with the cause of a missing one.
+func (p Page) Result() string {
+	switch {
+	case p.IsOpen():
+		return "has not answered yet"
+	case p.Failure != nil:
+		return fmt.Sprintf("%s: %s", p.Answer(), p.Failure)
+	}
+	return p.Answer()
 }
 
 func (p Page) isWeb() bool { return p.Protocol == HTTP || p.Protocol == HTTPS }
@@ -79,6 +106,26 @@ func (all Pages) Text() string {
 	}
 	text, _ := json.Marshal(all) // can't fail for strings and numbers
 	return string(text)
+}
+
+// Afresh returns the pages so that each guarded one gets one more request.
+func (all Pages) Afresh() Pages {
+	all = slices.Clone(all)
+	for n := range all {
+		all[n].isDue = true
+	}
+	return all
+}
+
+// Updated returns the pages with each answer of newer that works.
+func (all Pages) Updated(newer Pages) Pages {
+	all = slices.Clone(all)
+	for n, p := range all {
+		if now := newer.On(p.Port); now.Works() {
+			all[n] = now
+		}
+	}
+	return all
 }
 
 // Demands says for a plan what the pages ask of a new version.

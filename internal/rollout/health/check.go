@@ -72,6 +72,10 @@ type Subject struct {
 	Patience time.Duration
 	// Pages has the answers of the old version.
 	Pages page.Pages
+	// Answers are the latest ones of this instance; nil until it has been asked.
+	Answers page.Pages
+	// MayRestart means that the caller restarts the instance if AwaitPages fails, which therefore gives up early.
+	MayRestart bool
 	// OnPass is called by Await after each check that passes. It is optional.
 	OnPass func()
 

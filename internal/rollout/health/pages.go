@@ -1,12 +1,10 @@
 package health
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
@@ -25,6 +23,8 @@ type Visitor struct {
 	Required   []int         // the ports that must stay open. A new version may give up any other one.
 	MinHealthy time.Duration // for a page that has failed
 	Limit      time.Duration // how long a page may fail
+	// Turn has room for one visit. The Apps of a group share it, because a request to one may be passed on to another.
+	Turn chan struct{}
 }
 
 // PageError means that a page doesn't work, although it has worked before.
@@ -33,40 +33,38 @@ type PageError struct {
 	complaint string // see page.Page
 }
 
-// AskPages asks each page that has worked once, all at the same time.
+// AskPages asks each page that has worked once.
 func (c *Checker) AskPages(ctx context.Context, s *Subject) error {
-	pages := s.Pages.Working()
-	if len(pages) == 0 || s.ended {
+	if !s.hasPages() {
 		return nil
 	}
-	if s.Seen == nil || len(s.Seen.Addresses()) == 0 {
-		if err := c.See(ctx, s); err != nil {
-			return err
-		}
+	if err := c.findAddress(ctx, s); err != nil {
+		return err
 	}
 
-	failures := make([]error, len(pages))
-	var requests sync.WaitGroup
-	for n, was := range pages {
-		requests.Go(func() { failures[n] = c.askPage(ctx, s, was) })
-	}
-	requests.Wait()
-	return cmp.Or(failures...)
+	s.Answers = page.Survey(ctx, c.Visitor.Dial(s.Target()), s.Pages.Working(), page.CheckLimit)
+	return c.judge(ctx, s)
 }
 
-func (c *Checker) askPage(ctx context.Context, s *Subject, was page.Page) error {
-	now, err := was.Ask(ctx, c.Visitor.Dial(s.Target()), page.CheckLimit)
-	switch {
-	case now.Works(), errors.Is(err, page.ErrNoRoute):
+func (s *Subject) hasPages() bool { return len(s.Pages.Working()) > 0 && !s.ended }
+
+func (c *Checker) findAddress(ctx context.Context, s *Subject) error {
+	if s.Seen != nil && len(s.Seen.Addresses()) > 0 {
 		return nil
-	case errors.Is(err, page.ErrClosed) && c.hasGivenUp(ctx, s, was.Port):
-		return nil
-	case errors.Is(err, context.DeadlineExceeded):
-		return PageError{error: fmt.Errorf("its %s doesn't answer within %s", was, retry.Text(page.CheckLimit))}
-	case err != nil:
-		return PageError{error: fmt.Errorf("its %s doesn't answer: %w", was, err)}
 	}
-	return PageError{fmt.Errorf("its %s %s", was, now.Answer()), now.Complaint}
+	return c.See(ctx, s)
+}
+
+func (c *Checker) judge(ctx context.Context, s *Subject) error {
+	for _, now := range s.Answers {
+		switch {
+		case now.Works():
+		case errors.Is(now.Failure, page.ErrClosed) && c.hasGivenUp(ctx, s, now.Port):
+		default:
+			return PageError{fmt.Errorf("its %s %s", now, now.Result()), now.Complaint}
+		}
+	}
+	return nil
 }
 
 // hasGivenUp reports whether an instance serves without a port that is closed.
@@ -79,35 +77,106 @@ func (c *Checker) hasGivenUp(ctx context.Context, s *Subject, port int) bool {
 
 // AwaitPages returns after one request if the pages work. Otherwise the software may be migrating its data, and must pass a whole gate with them.
 func (c *Checker) AwaitPages(ctx context.Context, s *Subject) error {
-	if c.AskPages(ctx, s) == nil {
+	if !s.hasPages() {
 		return nil
 	}
 
-	clock := c.Reader.Clock
-	gate := Gate{MinHealthy: c.Visitor.MinHealthy, Deadline: clock.Now().Add(c.Visitor.Limit)}
-	gate.OnWait = c.progress(ctx, s.Name, &gate)
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	w := &pageWait{checker: c, subject: s}
+	defer w.endVisit()
+	w.gate.OnWait = c.progress(ctx, s.Name, &w.gate)
 	pause := func(waited time.Duration) time.Duration { // each request is a line in the log, which also has the cause
-		return min(max(retry.CheckPause, waited/10), retry.LongPagePause)
+		return min(max(retry.CheckPause, waited/5), retry.LongPagePause)
 	}
 
-	err := Wait(ctx, clock, &gate, pause, func(ctx context.Context) error {
-		unhealthy := c.ownCheck(ctx, s)
-		if unhealthy == nil {
-			unhealthy = c.AskPages(ctx, s)
-		}
-		s.History.Add(clock.Now(), unhealthy)
-		return unhealthy
-	})
+	err := Wait(ctx, c.Reader.Clock, &w.gate, pause, w.check)
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, ErrTimeout):
 		err = fmt.Errorf("its page has worked before, but did not work again within %s", retry.Text(c.Visitor.Limit))
-		return GateError{withComplaint(ctx, s.Name, WithLast(err, gate.Last()))}
+		return GateError{withComplaint(ctx, s.Name, WithLast(err, w.gate.Last()))}
 	case IsTerminal(err):
 		return GateError{err}
 	}
-	return WithLast(retry.ExplainCancel(err), gate.Last())
+	return WithLast(retry.ExplainCancel(err), w.gate.Last())
+}
+
+// pageWait is one call of AwaitPages.
+type pageWait struct {
+	checker *Checker
+	subject *Subject
+	gate    Gate
+	began   time.Time   // zero during the first check
+	visit   *page.Visit // nil unless a request is open
+}
+
+func (w *pageWait) check(ctx context.Context) error {
+	c, s := w.checker, w.subject
+	isFirst := w.began.IsZero()
+	var unhealthy error
+	if !isFirst {
+		unhealthy = c.ownCheck(ctx, s)
+	}
+	if unhealthy == nil {
+		unhealthy = w.ask(ctx)
+	}
+	if unhealthy == nil {
+		unhealthy = c.judge(ctx, s)
+	}
+
+	now := c.Reader.Clock.Now()
+	if isFirst {
+		w.began = now
+	}
+	if isFirst && unhealthy == nil {
+		return nil
+	}
+
+	s.History.Add(now, unhealthy)
+	w.gate.Deadline = w.began.Add(c.Visitor.Limit)
+	switch isSlow := w.visit != nil; {
+	case s.MayRestart && isSlow:
+		w.gate.Deadline = w.began.Add(min(c.Visitor.Limit, retry.HangLimit))
+	case s.MayRestart:
+		w.gate.Deadline = w.began.Add(retry.ReconnectLimit)
+	case unhealthy != nil && !isSlow:
+		w.gate.MinHealthy = c.Visitor.MinHealthy
+	}
+	return unhealthy
+}
+
+// ask updates the answers of the subject. It repeats no request that is still open.
+func (w *pageWait) ask(ctx context.Context) error {
+	const noLimit = 24 * time.Hour // the end of the wait closes the request
+
+	c, s := w.checker, w.subject
+	if w.visit == nil {
+		if err := c.findAddress(ctx, s); err != nil {
+			return err
+		}
+		select {
+		case c.Visitor.Turn <- struct{}{}:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+		w.visit = page.Begin(ctx, c.Visitor.Dial(s.Target()), s.Pages.Working().Afresh().Updated(s.Answers), noLimit)
+	}
+
+	answers, isOver := w.visit.Wait(ctx, retry.LongPagePause)
+	s.Answers = answers
+	if isOver {
+		w.endVisit()
+	}
+	return nil
+}
+
+func (w *pageWait) endVisit() {
+	if w.visit != nil {
+		w.visit = nil
+		<-w.checker.Visitor.Turn
+	}
 }
 
 // maxComplaint is in bytes.

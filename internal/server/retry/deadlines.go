@@ -69,11 +69,13 @@ const (
 	CheckLimit = 5 * time.Second
 	// OutputLimit is the time for reading the output of a failed instance. It has the cause, so a busy server gets longer than for a check.
 	OutputLimit = 30 * time.Second
-	// PagesLimit is how long a plan or a finished rollout waits for pages. A plan that has their recorded answers waits for KnownPagesLimit.
+	// PagesLimit is how long a plan waits for all pages, and a finished rollout for each. A plan that has their recorded answers waits for KnownPagesLimit.
 	PagesLimit      = 3 * time.Second
 	KnownPagesLimit = time.Second
 	// ReconnectLimit is how long the page of a service that has kept running may be broken before that service is restarted.
 	ReconnectLimit = 10 * time.Second
+	// HangLimit takes its place while a request is open, which may have started a migration.
+	HangLimit = 2 * time.Minute
 	// ConnectionsLimit is the timeout for counting an instance's connections, in case its node doesn't respond.
 	ConnectionsLimit = 10 * time.Second
 	// RecoveryLimit is how long a plan may spend inspecting the members of a cluster that is down.

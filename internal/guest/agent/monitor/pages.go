@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -18,27 +19,31 @@ import (
 // This file asks the pages that an apply has recorded. The instances don't learn the answers, so a broken page restarts nothing.
 
 const (
-	// pagePause is the time between two requests for a page. Incus starts a process for each.
-	pagePause = time.Minute
-	// pageGrace is how long a page must be broken. Until its trouble is over, each look asks it again.
+	// pagePause is the time between two requests for a page that works. A request may wake a service, and is a line in its log.
+	pagePause = 15 * time.Minute
+	// brokenPause takes its place once a broken page has been reported.
+	brokenPause = 30 * time.Second
+	// pageGrace is how long a page must be broken. Until then, each look asks it again.
 	pageGrace = 25 * time.Second
-	// pageLimit is the time for one page, and pagesLimit that for all pages of one look.
-	pageLimit, pagesLimit = 10 * time.Second, 15 * time.Second
+	// pageLimit is how long a look waits for one page, and pagesLimit for all pages. A request stays open for openLimit.
+	pageLimit, pagesLimit, openLimit = 10 * time.Second, 15 * time.Second, 10 * time.Minute
 	// warmUp is how long after its start an instance may still lack its page.
 	warmUp = time.Minute
-	// listenLimit is how long the monitor tries a port that has never answered.
-	listenLimit = 15 * time.Minute
-	// parallelVisits is how many instances are asked at the same time.
+	// parallelVisits is how many stacks and Apps are asked at the same time.
 	parallelVisits = 4
 )
 
 // visits is what this process has seen of the pages of an instance, since an apply has recorded them.
 type visits struct {
-	record string // app.KeyPages
-	since  time.Time
-	due    time.Time
-	pages  page.Pages
-	worked map[int]bool // by port
+	record string     // app.KeyPages
+	start  time.Time  // the latest one in its stack or App, when it was last asked
+	due    time.Time  // zero for now
+	known  page.Pages // the latest answers that have worked
+	pages  page.Pages // the latest answers
+	worked map[int]bool
+	open   *page.Visit // nil unless a request is open
+
+	wasSick bool
 }
 
 // broken returns a page that has worked, and doesn't any more.
@@ -51,37 +56,81 @@ func (v *visits) broken() (p page.Page, found bool) {
 	return page.Page{}, false
 }
 
-// visitPages asks the pages that are due. It leaves out a stack with a service that was stopped on purpose, because any page may need that.
+// visitPages asks the pages that are due.
 func (m *Monitor) visitPages(ctx context.Context, p project) {
 	ctx, stop := context.WithTimeout(ctx, pagesLimit)
 	defer stop()
 
 	known := m.visits
 	m.visits = map[string]*visits{}
-	turns := make(chan struct{}, parallelVisits)
-	var visiting sync.WaitGroup
 	for _, apps := range p.apps {
-		if slices.ContainsFunc(apps, inventory.App.Halted) {
-			continue
-		}
 		for _, i := range withPages(apps) {
 			v := known[i.Name]
 			if record := i.Config[app.KeyPages]; v == nil || v.record != record {
 				v = m.newVisits(i)
 			}
 			m.visits[i.Name] = v
-
-			visiting.Go(func() {
-				turns <- struct{}{}
-				m.visit(ctx, i, v)
-				<-turns
-			})
 		}
+	}
+
+	turns := make(chan struct{}, parallelVisits)
+	var visiting sync.WaitGroup
+	for owner, apps := range p.apps {
+		visiting.Go(func() {
+			turns <- struct{}{}
+			m.visitOwner(ctx, owner, apps)
+			<-turns
+		})
 	}
 	visiting.Wait()
 }
 
+// visitOwner asks one instance after the other, and none during an apply, which asks them itself.
+func (m *Monitor) visitOwner(ctx context.Context, owner string, apps []inventory.App) {
+	start := latestStart(apps)
+	var due []*inventory.Instance
+	for _, i := range withPages(apps) {
+		v := m.visits[i.Name]
+		if v.open != nil && !m.collect(ctx, i, v, 0) {
+			return
+		}
+		if i.Running() && (!m.Clock.Now().Before(v.due) || !v.start.Equal(start)) {
+			due = append(due, i)
+		}
+	}
+	if len(due) == 0 || m.isLocked(ctx, owner) {
+		return
+	}
+
+	for _, i := range due {
+		v := m.visits[i.Name]
+		if !m.beginVisit(ctx, i, v) {
+			continue
+		}
+		v.start = start
+		if !m.collect(ctx, i, v, pageLimit) {
+			return
+		}
+	}
+}
+
+func latestStart(apps []inventory.App) (start time.Time) {
+	for _, a := range apps {
+		for _, i := range a.Instances() {
+			if i.LastStart.After(start) {
+				start = i.LastStart
+			}
+		}
+	}
+	return start
+}
+
+// withPages leaves out a stack with a service that was stopped on purpose, because any page may need that.
 func withPages(apps []inventory.App) (all []*inventory.Instance) {
+	if slices.ContainsFunc(apps, inventory.App.Halted) {
+		return nil
+	}
+
 	for _, a := range apps {
 		for _, replica := range a.Replicas {
 			if i := replica.Active; i != nil && i.Config[app.KeyPages] != "" {
@@ -94,8 +143,9 @@ func withPages(apps []inventory.App) (all []*inventory.Instance) {
 
 // newVisits keeps a trouble open, also if an apply has recorded the page as broken since.
 func (m *Monitor) newVisits(i *inventory.Instance) *visits {
-	v := &visits{record: i.Config[app.KeyPages], since: m.Clock.Now(), worked: map[int]bool{}}
-	v.pages = page.Parse(v.record)
+	v := &visits{record: i.Config[app.KeyPages], worked: map[int]bool{}}
+	v.known = page.Parse(v.record)
+	v.pages = v.known
 	for _, p := range v.pages.Working() {
 		v.worked[p.Port] = true
 	}
@@ -103,30 +153,63 @@ func (m *Monitor) newVisits(i *inventory.Instance) *visits {
 	return v
 }
 
-func (m *Monitor) visit(ctx context.Context, i *inventory.Instance, v *visits) {
-	now := m.Clock.Now()
-	if now.Before(v.due) || !i.Running() {
-		return
-	}
+// beginVisit reports whether the instance can be asked.
+func (m *Monitor) beginVisit(ctx context.Context, i *inventory.Instance, v *visits) bool {
 	reader := inventory.Reader{Incus: m.Incus, Clock: m.Clock}
 	seen, err := reader.Instance(ctx, i.Tags.App, i.Name)
 	if err != nil || seen == nil || len(seen.Addresses()) == 0 {
-		return
+		return false
 	}
 
-	if now.Sub(v.since) > listenLimit {
-		v.pages = slices.DeleteFunc(v.pages, func(p page.Page) bool { return p.Protocol == "" })
+	var questions page.Pages
+	isNew := m.Clock.Now().Sub(i.Created) < pagePause // it may still work on the first request of its apply
+	for _, p := range v.known {
+		if v.worked[p.Port] || !isNew {
+			questions = append(questions, p)
+		}
 	}
-	v.pages = page.Survey(ctx, m.dial(seen), v.pages, pageLimit)
-	for _, p := range v.pages.Working() {
-		v.worked[p.Port] = true
+	v.open = page.Begin(context.WithoutCancel(ctx), m.dial(seen), questions, openLimit)
+	return true
+}
+
+// collect notes the answers of the open visit, and reports whether that is over.
+func (m *Monitor) collect(ctx context.Context, i *inventory.Instance, v *visits, patience time.Duration) (isOver bool) {
+	v.pages, isOver = v.open.Wait(ctx, patience)
+	if !isOver {
+		return false
+	}
+
+	v.open = nil
+	for n, was := range v.known {
+		if now := v.pages.On(was.Port); now.Works() || (now.Port != 0 && !was.Works()) {
+			v.known[n] = now
+			v.worked[now.Port] = v.worked[now.Port] || now.Works()
+		}
 	}
 
 	_, isBroken := v.broken()
-	isWell := !isBroken && m.ledger.Open[subjectOf(i)].Kind != pageless
-	if isWell && ctx.Err() == nil {
-		v.due = now.Add(pagePause)
+	switch isReported := m.ledger.Open[subjectOf(i)].Kind == pageless; {
+	case !isBroken:
+		v.due = m.Clock.Now().Add(pagePause)
+	case isReported:
+		v.due = m.Clock.Now().Add(brokenPause)
+	default:
+		v.due = time.Time{}
 	}
+	return true
+}
+
+// noteHealth makes the pages of an instance due when it recovers from a failed check.
+func (m *Monitor) noteHealth(i *inventory.Instance, status launcher.Status) {
+	v := m.visits[i.Name]
+	if v == nil {
+		return
+	}
+
+	if v.wasSick && status.IsReady() {
+		v.due = time.Time{}
+	}
+	v.wasSick = status == launcher.Unhealthy
 }
 
 func (m *Monitor) dial(i *inventory.Instance) page.Dial {
