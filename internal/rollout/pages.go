@@ -26,6 +26,7 @@ func (e *Engine) pagesOf(a Planned, i *inventory.Instance, known page.Pages) pag
 		return nil
 	}
 
+	settings.IsProxy = settings.IsProxy || len(a.Want.Backends()) > 0
 	settings.Ports = slices.Concat(a.Want.PagePorts(), settings.Ports)
 	for _, site := range e.sitesOf(a.Seen) {
 		settings.Host = cmp.Or(settings.Host, site.Host)
@@ -215,6 +216,10 @@ func (r *run) recordPagesOf(ctx context.Context, rep *replica) {
 	defer stop()
 
 	i := rep.serving()
+	for _, text := range rep.next.Unjudged {
+		r.warn(health.NoPageTitle, "%s: %s. Look at that page yourself.", rep.next.Name, text)
+	}
+
 	now := r.finalPages(ctx, rep)
 	if changes := page.Changes(rep.next.Pages, now); len(changes) > 0 {
 		r.warn("Page has changed", "%s: %s. Check that the application works and has its data. If not, see %s",

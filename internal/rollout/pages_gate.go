@@ -4,20 +4,43 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
 // A new instance is asked for its pages before its promotion, and while it settles. This file asks the other services of its stack, such as a web
 // server in front of it.
 
-func (e *Engine) newVisitor(want plan.DesiredState) health.Visitor {
+func (e *Engine) newVisitor(want plan.Request, seen inventory.App) health.Visitor {
 	return health.Visitor{
 		Dial: e.PageDial, Listens: e.listens, Required: want.PagePorts(), MinHealthy: want.Rollout.MinHealthyTime, Limit: want.Rollout.HealthyDeadline,
 		Turn: make(chan struct{}, 1),
+		Down: func(ctx context.Context, since time.Time) []string { return e.downBackends(ctx, want, seen, since) },
 	}
+}
+
+// downBackends names the stacks and Apps behind a proxy that have not served without a break since a time. If the page of the proxy has worked
+// while one was down, it doesn't depend on that one.
+func (e *Engine) downBackends(ctx context.Context, want plan.Request, seen inventory.App, since time.Time) []string {
+	if want.Start.IsSandboxed {
+		return []string{"all that is outside the sandbox"}
+	}
+
+	backends := seen.Project.OfApp(want.Backends()...)
+	if old := seen.First(); old != nil && old.Running() {
+		backends = slices.DeleteFunc(backends, func(raw incus.Instance) bool { return !raw.Running() })
+	}
+	now, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
+	if err != nil { // the next check asks again
+		return nil
+	}
+	return now.Down(backends, since)
 }
 
 // awaitKeptPages waits for the pages of the instances that stay.
@@ -40,11 +63,13 @@ func (r *run) awaitPagesOfKept(ctx context.Context, rep *replica) error {
 		s.Seen = rep.serving()
 		s.Pages = rep.next.Pages
 		s.Answers = rep.next.Answers
+		s.Unjudged = rep.next.Unjudged
 		s.MayRestart = mayRestart
 
 		err := r.checker.AwaitPages(ctx, s)
 		rep.next.Pages = s.Pages
 		rep.next.Answers = s.Answers
+		rep.next.Unjudged = s.Unjudged
 		return err
 	}
 

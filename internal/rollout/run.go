@@ -78,7 +78,7 @@ func (e *Engine) newRun(ctx context.Context, want plan.Request, kind renderer.Re
 	r.router = traffic.NewRouter(e.Incus, e.newUpstreams(), route, r.warn)
 	r.checker = &health.Checker{
 		Reader: e.reader(), App: r.name, Type: kind, Look: e.Look, Timeout: want.Health.Timeout, Traffic: r.router.Ports(),
-		Interval: want.Health.Interval, Timing: want.Watch.Timing, Log: e.log, Visitor: e.newVisitor(want.DesiredState),
+		Interval: want.Health.Interval, Timing: want.Watch.Timing, Log: e.log, Visitor: e.newVisitor(want, seen),
 		Instances: e.Incus, ReadFile: r.instances.ReadFile, AgentWait: min(retry.AgentLimit, (want.Rollout.HealthyDeadline-want.Rollout.MinHealthyTime)/2),
 	}
 	if want.Endpoint != nil {

@@ -14,7 +14,7 @@ import (
 func (e *Engine) CheckNow(ctx context.Context, kind renderer.Renderer, want plan.DesiredState, seen inventory.App) (checked bool, unhealthy error) {
 	c := &health.Checker{
 		Reader: e.reader(), App: seen.Name, Type: kind, Look: e.Look, Timeout: want.Health.Timeout, Instances: e.Incus, ReadFile: e.Instances().ReadFile,
-		Visitor: e.newVisitor(want),
+		Visitor: e.newVisitor(plan.Request{DesiredState: want}, seen),
 	}
 	for _, key := range seen.Keys() {
 		if i := seen.Replicas[key].Active; i != nil {

@@ -111,14 +111,17 @@ func usesSecrets(a renderer.App) bool {
 
 // pageOf returns how the pages of a service are asked. The user's own check takes their place, unless the user has written both.
 func (b blueprint) pageOf(s compose.Service) page.Settings {
-	o := b.Overrides[s.Name]
-	switch {
+	settings := s.Page
+	settings.IsProxy = s.IsProxy()
+	switch o := b.Overrides[s.Name]; {
 	case o.Page != nil:
-		return page.Settings{Mode: o.Page.Mode, Path: o.Page.Path, Host: cmp.Or(o.Page.Host, s.Page.Host), Ports: s.Page.Ports, Routed: s.Page.Routed}
+		settings.Mode = o.Page.Mode
+		settings.Path = o.Page.Path
+		settings.Host = cmp.Or(o.Page.Host, settings.Host)
 	case o.Health != nil:
 		return page.Settings{Mode: page.Off}
 	}
-	return s.Page
+	return settings
 }
 
 // timeChecks sets how often and how long the health of a service is checked. The arguments win over the files.

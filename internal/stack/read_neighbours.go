@@ -13,9 +13,11 @@ import (
 
 // A restore point ends at its stack, but a shared network doesn't. This file finds who has data in common with a service.
 
-// neighbour is a service of another stack.
+// neighbour is a service of another stack, or an App, which is on no network of a stack.
 type neighbour struct {
 	stack, service string
+	app            string
+	ports          []app.Published
 	networks       map[string][]string // its names on each
 	isDatabase     bool
 }
@@ -38,15 +40,17 @@ func (c Change) withNeighbours(now Services) Change {
 
 func neighboursIn(project inventory.Project, stack string) (all []neighbour) {
 	for _, raw := range project.Instances {
-		owner := app.OwnerOf(raw.Config)
-		if owner == "" || owner == stack {
+		n := neighbour{stack: app.OwnerOf(raw.Config), app: raw.Config[app.KeyApp], ports: app.PortsOf(raw.Config)}
+		if n.app == "" || n.stack == stack {
 			continue
 		}
 
-		if r, _ := parseRecord(raw.Config[app.KeyArguments]); r != nil { // its own stack reports a record that can't be read
-			isDatabase := r.Summary.Facts.Software != "" || compose.IsDatabaseImage(r.Summary.Image)
-			all = append(all, neighbour{stack: owner, service: r.Summary.Name, networks: r.Access.Networks, isDatabase: isDatabase})
+		if r, _ := parseRecord(raw.Config[app.KeyArguments]); r != nil && n.stack != "" { // its own stack reports a record that can't be read
+			n.service = r.Summary.Name
+			n.networks = r.Access.Networks
+			n.isDatabase = r.Summary.Facts.Software != "" || compose.IsDatabaseImage(r.Summary.Image)
 		}
+		all = append(all, n)
 	}
 	return all
 }
@@ -56,9 +60,13 @@ func (c Change) neighboursOf(s ServiceChange, others []neighbour) (found plan.Ne
 	takesWrites := s.service.Database || c.leadsToData(s, map[string]bool{})
 	hosts := s.service.Hosts()
 	isCalled := func(name string) bool { return hosts[strings.ToLower(name)] && !c.hasAlias(name) }
+	backends := s.service.Backends()
 
 	for _, other := range others {
 		names := other.namesOn(s.service.Segment.Networks)
+		if !other.isDatabase && backends.Include(slices.DeleteFunc(slices.Clone(names), c.hasAlias), other.ports) {
+			found.Backends = append(found.Backends, other.app)
+		}
 		if len(names) == 0 {
 			continue
 		}

@@ -122,7 +122,7 @@ func (p Page) knock(ctx context.Context, dial Dial) error {
 
 // withoutAnswer returns the question of a page. failure says why it has no answer.
 func (p Page) withoutAnswer(failure error) Page {
-	return Page{Port: p.Port, Path: p.Path, Host: p.Host, Protocol: p.Protocol, Alias: p.Alias, Failure: failure}
+	return Page{Port: p.Port, Path: p.Path, Host: p.Host, IsProxy: p.IsProxy, Protocol: p.Protocol, Alias: p.Alias, Failure: failure}
 }
 
 // dialError is an error that tells nothing about the protocol.

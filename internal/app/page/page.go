@@ -32,6 +32,8 @@ type Page struct {
 	Port int    `json:"port"`
 	Path string `json:"path"`
 	Host string `json:"host,omitempty"` // from the configuration
+	// IsProxy is set if the answer may come from another stack or App.
+	IsProxy bool `json:"proxy,omitempty"`
 
 	Protocol Protocol `json:"protocol,omitempty"`
 	Alias    string   `json:"alias,omitempty"`  // the service's own name, if it redirects there
@@ -50,6 +52,11 @@ type Page struct {
 // IsGuarded reports whether the service may count a request as a failed login. Such a page only gets connections; see Pages.Afresh.
 func (p Page) IsGuarded() bool {
 	return p.Status == http.StatusUnauthorized || p.Status == http.StatusForbidden || p.Status == http.StatusTooManyRequests
+}
+
+// BlamesBackend reports whether a proxy says that it gets no answer itself, or may still wait for one.
+func (p Page) BlamesBackend() bool {
+	return p.IsProxy && (p.IsOpen() || (p.Status >= http.StatusBadGateway && p.Status <= http.StatusGatewayTimeout))
 }
 
 // IsOpen reports whether a web server has got the request, and has not answered yet.

@@ -22,6 +22,8 @@ type Settings struct {
 	Host   string // empty if the configuration names none
 	Ports  []int  // TCP ports on which it may serve, the most likely one first
 	Routed []int  // those to which the configuration sends visitors without publishing them
+
+	IsProxy bool // see Page
 }
 
 // maxPorts keeps an image that exposes a range from being scanned.
@@ -44,7 +46,7 @@ func (s Settings) Pages(known Pages) (all Pages) {
 }
 
 func (s Settings) pageOn(port int, known Page) Page {
-	p := Page{Port: port, Path: cmp.Or(s.Path, "/"), Host: s.Host}
+	p := Page{Port: port, Path: cmp.Or(s.Path, "/"), Host: s.Host, IsProxy: s.IsProxy}
 	if known.Protocol == Other && s.Mode == Requested {
 		return p
 	}

@@ -125,6 +125,8 @@ func (t *trial) request(want plan.Request, at toolbox.Place) plan.Request {
 		in.Replicas, in.Nodes = app.Replicas{Count: 1}, nil
 	}
 	in.Watch.Timing = want.Watch.Timing
+	in.Start.IsSandboxed = true
+	in.Page.IsProxy = in.Page.IsProxy || len(want.Backends()) > 0
 	in.Page.Routed = want.PagePorts()
 	for _, p := range want.Start.Pages { // no proxy has a site for the sandbox
 		in.Page.Host = cmp.Or(in.Page.Host, p.Host)

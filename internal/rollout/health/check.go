@@ -74,6 +74,8 @@ type Subject struct {
 	Pages page.Pages
 	// Answers are the latest ones of this instance; nil until it has been asked.
 	Answers page.Pages
+	// Unjudged describes the pages that were taken out of Pages, because another stack may be the cause of their failure.
+	Unjudged []string
 	// MayRestart means that the caller restarts the instance if AwaitPages fails, which therefore gives up early.
 	MayRestart bool
 	// OnPass is called by Await after each check that passes. It is optional.

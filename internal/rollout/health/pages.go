@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
@@ -25,6 +26,8 @@ type Visitor struct {
 	Limit      time.Duration // how long a page may fail
 	// Turn has room for one visit. The Apps of a group share it, because a request to one may be passed on to another.
 	Turn chan struct{}
+	// Down names the stacks and Apps behind a proxy that have not served without a break since a time.
+	Down func(ctx context.Context, since time.Time) []string
 }
 
 // PageError means that a page doesn't work, although it has worked before.
@@ -56,9 +59,17 @@ func (c *Checker) findAddress(ctx context.Context, s *Subject) error {
 }
 
 func (c *Checker) judge(ctx context.Context, s *Subject) error {
+	var down []string
+	if slices.ContainsFunc(s.Answers, page.Page.BlamesBackend) {
+		down = c.Visitor.Down(ctx, s.Seen.LastStart)
+	}
+
 	for _, now := range s.Answers {
 		switch {
 		case now.Works():
+		case now.BlamesBackend() && len(down) > 0:
+			s.Pages = slices.DeleteFunc(slices.Clone(s.Pages), func(p page.Page) bool { return p.Port == now.Port })
+			s.Unjudged = append(s.Unjudged, fmt.Sprintf("its %s %s while %s is down or in a rollout", now, now.Result(), strings.Join(down, ", ")))
 		case errors.Is(now.Failure, page.ErrClosed) && c.hasGivenUp(ctx, s, now.Port):
 		default:
 			return PageError{fmt.Errorf("its %s %s", now, now.Result()), now.Complaint}

@@ -52,3 +52,11 @@ func (s DesiredState) FollowPorts(pages page.Pages, old *inventory.Instance) pag
 	}
 	return pages
 }
+
+// Backends returns the names of the Apps outside its stack whose failure may show on the page of an App.
+func (r Request) Backends() []string {
+	if r.App.IsService() {
+		return r.Neighbours.Backends
+	}
+	return slices.DeleteFunc(r.App.Named(), func(name string) bool { return r.App.Restore[name] })
+}

@@ -49,6 +49,8 @@ type Startup struct {
 	Accepts string
 	// Pages is the yardstick of the first replica in a sandbox: the answers of the instance from which its data comes.
 	Pages page.Pages
+	// IsSandboxed is set if the instances reach nothing outside their group.
+	IsSandboxed bool
 }
 
 // TriesAfter returns how often a program may start on existing data. retried is app.KeyRetried of the instance that has had the data.

@@ -33,4 +33,5 @@ type Neighbours struct {
 	Clients    []string // can write to the stack's data through the service
 	OfDatabase bool     // some of them are other stacks, and the service is a database
 	Stores     []string // the data of other stacks to which the service can write
+	Backends   []string // the names of the Apps outside the stack to which it may pass requests on
 }

@@ -1,9 +1,11 @@
 package inventory
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -84,4 +86,19 @@ func (p Project) OfGroup(name string) []incus.Instance {
 		apps = append(apps, app.Restores(raw.Config)...)
 	}
 	return append(p.OfOwner(name), p.OfApp(apps...)...)
+}
+
+// Down names the stacks and Apps in which the replica of one of some instances has no instance in service that has run since before a time.
+func (p Project) Down(instances []incus.Instance, since time.Time) (names []string) {
+	for _, was := range instances {
+		serves := func(now incus.Instance) bool {
+			isSame := now.Config[app.KeyApp] == was.Config[app.KeyApp] && now.Config[app.KeyReplica] == was.Config[app.KeyReplica]
+			return isSame && now.Running() && now.Config[app.KeyPhase] == string(app.Active) && !now.LastUsedAt.After(since)
+		}
+		isServer := was.Config[app.KeyApp] != "" && was.Config[app.KeyEnds] != app.MustEnd
+		if isServer && !slices.ContainsFunc(p.Instances, serves) {
+			names = append(names, cmp.Or(app.OwnerOf(was.Config), was.Config[app.KeyApp]))
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(names)))
 }

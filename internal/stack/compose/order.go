@@ -157,9 +157,10 @@ func textsOf(a renderer.App, largest int) []string {
 	return texts
 }
 
+const largestConfiguration = 64 << 10
+
 // hostsIn returns, in lower case, the names that an App's variables, command and configuration files seem to use as hosts.
 func hostsIn(a renderer.App) map[string]bool {
-	const largestConfiguration = 64 << 10
 	hosts := map[string]bool{}
 	for _, text := range textsOf(a, largestConfiguration) {
 		for _, m := range address.FindAllStringSubmatch(text, -1) {

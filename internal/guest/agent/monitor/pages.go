@@ -43,17 +43,37 @@ type visits struct {
 	worked map[int]bool
 	open   *page.Visit // nil unless a request is open
 
-	wasSick bool
+	wasSick  bool
+	backends []incus.Instance // of a proxy: what ran outside its stack when its page last worked; nil before that
+	down     []string         // the stacks and Apps of those that don't serve now
 }
 
 // broken returns a page that has worked, and doesn't any more.
 func (v *visits) broken() (p page.Page, found bool) {
 	for _, p := range v.pages.Broken() {
-		if v.worked[p.Port] {
+		if v.worked[p.Port] && (!p.BlamesBackend() || len(v.down) == 0) {
 			return p, true
 		}
 	}
 	return page.Page{}, false
+}
+
+// noteBackends finds out whether another stack may be the cause of a proxy's answer. That stack has a report of its own.
+func (v *visits) noteBackends(p project, i *inventory.Instance, now time.Time) {
+	v.down = nil
+	if !slices.ContainsFunc(v.pages, func(p page.Page) bool { return p.IsProxy }) {
+		return
+	}
+
+	others := p.Where(func(raw incus.Instance) bool { return ownerOf(raw.Config) != ownerOf(i.Config) && !isOurs(raw.Config) })
+	switch {
+	case !slices.ContainsFunc(v.pages, page.Page.BlamesBackend):
+		v.backends = slices.DeleteFunc(others, func(raw incus.Instance) bool { return !raw.Running() })
+	case v.backends == nil:
+		v.down = p.Down(others, now.Add(-warmUp))
+	default:
+		v.down = p.Down(v.backends, now.Add(-warmUp))
+	}
 }
 
 // visitPages asks the pages that are due.
@@ -75,10 +95,10 @@ func (m *Monitor) visitPages(ctx context.Context, p project) {
 
 	turns := make(chan struct{}, parallelVisits)
 	var visiting sync.WaitGroup
-	for owner, apps := range p.apps {
+	for owner := range p.apps {
 		visiting.Go(func() {
 			turns <- struct{}{}
-			m.visitOwner(ctx, owner, apps)
+			m.visitOwner(ctx, p, owner)
 			<-turns
 		})
 	}
@@ -86,12 +106,13 @@ func (m *Monitor) visitPages(ctx context.Context, p project) {
 }
 
 // visitOwner asks one instance after the other, and none during an apply, which asks them itself.
-func (m *Monitor) visitOwner(ctx context.Context, owner string, apps []inventory.App) {
+func (m *Monitor) visitOwner(ctx context.Context, p project, owner string) {
+	apps := p.apps[owner]
 	start := latestStart(apps)
 	var due []*inventory.Instance
 	for _, i := range withPages(apps) {
 		v := m.visits[i.Name]
-		if v.open != nil && !m.collect(ctx, i, v, 0) {
+		if v.open != nil && !m.collect(ctx, p, i, v, 0) {
 			return
 		}
 		if i.Running() && (!m.Clock.Now().Before(v.due) || !v.start.Equal(start)) {
@@ -108,7 +129,7 @@ func (m *Monitor) visitOwner(ctx context.Context, owner string, apps []inventory
 			continue
 		}
 		v.start = start
-		if !m.collect(ctx, i, v, pageLimit) {
+		if !m.collect(ctx, p, i, v, pageLimit) {
 			return
 		}
 	}
@@ -173,8 +194,9 @@ func (m *Monitor) beginVisit(ctx context.Context, i *inventory.Instance, v *visi
 }
 
 // collect notes the answers of the open visit, and reports whether that is over.
-func (m *Monitor) collect(ctx context.Context, i *inventory.Instance, v *visits, patience time.Duration) (isOver bool) {
+func (m *Monitor) collect(ctx context.Context, p project, i *inventory.Instance, v *visits, patience time.Duration) (isOver bool) {
 	v.pages, isOver = v.open.Wait(ctx, patience)
+	v.noteBackends(p, i, m.Clock.Now())
 	if !isOver {
 		return false
 	}
