@@ -15,13 +15,13 @@ log=logs/$(date +%F).log problems=$work/problems
 # events applies a filter of jq to the output of the last run.
 events() { jq -R -r "fromjson? | $1" "$work/events"; }
 
-# run runs Terraform, and keeps its output. Each error is a problem, and so is each resource that it destroys.
+# run runs Terraform, and keeps its output. Each error is a problem. So is each page that has changed or was not checked, and each resource that it destroys.
 run() {
 	echo "--- $(date '+%F %T'): terraform $*" >>"$log"
 	"${TERRAFORM:-terraform}" "$@" -json -input=false -lock-timeout=10m >"$work/events" 2>"$work/stderr"
 	local status=$?
 	events '.["@message"], (.diagnostic.detail // empty)' | cat - "$work/stderr" >>"$log"
-	note '.severity == "error"'
+	note '.severity == "error" or (.summary // "" | test("^Page (has changed|not checked)"))'
 	if [ $status != 0 ] && [ -z "$(events '.diagnostic | select(.severity == "error") | .summary')" ]; then
 		{ echo "terraform $1 ended with status $status."; tail -n 20 "$work/stderr"; } | jq -R -s . >>"$problems"
 	fi

@@ -7,8 +7,11 @@ import (
 	"io"
 	"io/fs"
 	"net/http"
+	"slices"
+	"strconv"
 
 	"github.com/pkg/sftp"
+	"golang.org/x/sync/errgroup"
 )
 
 // maxFileSize limits how much ReadInstanceFiles reads of each file.
@@ -33,6 +36,40 @@ func (c *Client) ReadInstanceFiles(ctx context.Context, instance string, paths .
 		all = append(all, content...)
 	}
 	return all, nil
+}
+
+// ReadInstanceProcesses returns the concatenated contents of some files in the folder of each process in /proc. It skips those that it can't read,
+// because a process may end at any time.
+func (c *Client) ReadInstanceProcesses(ctx context.Context, instance string, files ...string) ([]byte, error) {
+	const parallelReads = 16
+
+	client, closeClient, err := c.connectFiles(ctx, call{path: apiPath("instances", instance, "sftp")})
+	if err != nil {
+		return nil, err
+	}
+	defer closeClient()
+	entries, err := client.ReadDir("/proc")
+	if err != nil {
+		return nil, fmt.Errorf("could not list the processes of instance %s: %w", instance, errors.Join(context.Cause(ctx), err))
+	}
+
+	contents := make([][]byte, len(entries))
+	var reading errgroup.Group
+	reading.SetLimit(parallelReads)
+	for n, entry := range entries {
+		if _, err := strconv.Atoi(entry.Name()); err != nil {
+			continue
+		}
+		reading.Go(func() error {
+			for _, file := range files {
+				content, _ := readRemote(client, "/proc/"+entry.Name()+"/"+file)
+				contents[n] = append(contents[n], content...)
+			}
+			return context.Cause(ctx)
+		})
+	}
+	err = reading.Wait()
+	return slices.Concat(contents...), err
 }
 
 // connectFiles opens an SFTP connection to an instance or volume, with the retries of any read. The connection closes when ctx is done.

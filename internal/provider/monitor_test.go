@@ -71,7 +71,7 @@ func TestTheMonitorReportsEachTroubleOnceAndItsEnd(t *testing.T) {
 			func(w *watchedShop) { w.incus.SetHealth("shop-db", launcher.Health{Status: launcher.Unhealthy}) },
 			func(w *watchedShop) { w.incus.SetHealth("shop-db", launcher.Health{Status: launcher.Healthy}) },
 		},
-		"the page of shop-web on port 80 answers 500": {
+		"shop-web: its page / on port 80 answers 500": {
 			func(w *watchedShop) {
 				w.pageIsBroken.Store(true)
 				w.edit("shop-db", func(i *incus.Instance) { i.LastUsedAt = w.clock.Now() }) // the page is asked at once after any start in its stack

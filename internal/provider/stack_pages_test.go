@@ -28,11 +28,20 @@ type visit struct {
 	web                                    string // the version of the newest running instance of the service web
 }
 
-// servePages gives all instances pages. The status 0 closes the port.
+// servePages gives all instances pages, and a port for mail. The status 0 closes the port.
 func (w *world) servePages(status func(visit) int) {
-	w.incus.OnConnect = func(instance, _ string, port int) (net.Conn, error) {
+	visitOf := func(instance string, port int) visit {
 		i, _ := w.incus.Instance(instance)
-		v := visit{instance: instance, service: i.Config[app.KeyService], version: i.Config[app.KeyVersion], port: port}
+		return visit{instance: instance, service: i.Config[app.KeyService], version: i.Config[app.KeyVersion], port: port}
+	}
+	w.incus.OnRead = func(instance, path string) []byte {
+		if path == "/proc/1/net/tcp6" && status(visitOf(instance, 25)) != 0 {
+			return []byte("0: 00000000:0019 00000000:0000 0A\n")
+		}
+		return nil
+	}
+	w.incus.OnConnect = func(instance, _ string, port int) (net.Conn, error) {
+		v := visitOf(instance, port)
 		for _, other := range w.incus.Instances() {
 			if other.Running() && other.Config[app.KeyService] == "web" {
 				v.web = max(v.web, other.Config[app.KeyVersion])
@@ -103,6 +112,7 @@ func TestTheNewVersionMustAnswerWhereTheOldOneDid(t *testing.T) {
 			return n >= first && n <= last
 		}
 	}
+	isMail := func(v visit) bool { return isUpdated(v) && v.port == 25 }
 	asHost := func(v visit) bool { return isUpdated(v) && v.host == "shop.test" }
 
 	for name, c := range map[string]struct {
@@ -112,14 +122,18 @@ func TestTheNewVersionMustAnswerWhereTheOldOneDid(t *testing.T) {
 		cause      string // of the rollback; empty for none
 		warning    string
 	}{
-		"an error":                    {status: when(500, isUpdated), cause: brokenPage + " Internal Server Error.\nThe page says: Oops\nno <intl>"},
+		"an error":                    {status: when(500, isUpdated), cause: brokenPage + " Internal Server Error.\nThe page says: Oops no <intl>"},
 		"an error while it settles":   {status: when(500, during(2, 1000)), cause: "after it began to serve"},
 		"a closed port":               {status: when(0, isUpdated), cause: "the port is closed"},
 		"a migration":                 {status: when(503, during(1, 4))},
 		"a login":                     {status: when(401, isUpdated)},
-		"a missing page":              {status: when(404, isUpdated), warning: "Page has changed"},
+		"a missing page":              {status: when(404, isUpdated), cause: "answers 404 Not Found, but the old version answered 200"},
+		"a refusal":                   {status: when(403, isUpdated), warning: "Page has changed"},
 		"a page that was broken":      {status: func(visit) int { return 500 }},
-		"a port that it has given up": {file: shopWith("expose: [80]"), status: when(0, isUpdated), warning: "Page has changed"},
+		"an exposed port":             {file: shopWith("expose: [80]"), status: when(0, isUpdated), cause: "port 80 was open before"},
+		"a port that it has given up": {file: shopWith("expose: [80]"), next: shopWith(""), status: when(0, isUpdated), warning: "Page has changed"},
+		"a second port":               {file: shopWith(`ports: ["8000:80", "25:25"]`), status: when(0, isMail), cause: "it doesn't listen on port 25 any more"},
+		"the advice for that":         {file: shopWith(`ports: ["8000:80", "25:25"]`), next: shopFile, status: when(0, isMail)},
 		"the port of a database":      {file: shopWith(`ports: ["8000:5432"]`), status: when(500, isUpdated)},
 		"the user's check":            {override: values{"health": values{"tcp": values{"port": 80}}}, status: when(500, isUpdated)},
 		"no check":                    {override: values{"ignore": []any{"healthcheck"}}, status: when(500, isUpdated)},
@@ -173,6 +187,10 @@ func TestTheNewVersionMustAnswerWhereTheOldOneDid(t *testing.T) {
 				s.mustBeSettled(config)
 				if got := regexp.MustCompile(`Page [a-z ]*[a-z]`).FindString(texts(said)); got != c.warning {
 					t.Errorf("want the warning %q:\n%s", c.warning, texts(said))
+				}
+				if advice := regexp.MustCompile(`restore_point = "(.*?)"`).FindStringSubmatch(texts(said)); c.warning != "" {
+					s.mustApply(with(s.config, "restore_point", advice[1]))
+					s.holds("1.0.0 1.0.0")
 				}
 			})
 		})
@@ -231,6 +249,15 @@ func TestPagesJudgeEachKindOfRollout(t *testing.T) {
 			s.must(o.night())
 			s.mustNot("refresh", s.refresh())
 			says(t, s.apply(config), "Drill failed", "answers 500")
+		},
+		"a doubt in a drill": func(t *testing.T) {
+			s := shopWithPages(t, "", when(403, func(v visit) bool { return v.instance != "shop-web" }))
+			o := s.runningOffsite(backuptest.NewRepository())
+			config := backedUp(s.config, "drill_every", "30d")
+			s.mustApply(config)
+			s.must(o.night())
+			s.mustNot("refresh", s.refresh())
+			warns(t, s.apply(config), "Page has changed", "may lack data", "shop-web: its page / on port 80 answers 403")
 		},
 		"a rolling update": func(t *testing.T) {
 			const web = `{image: "registry.example.net/web:${TAG:-1.0.0}", restart: always, deploy: {replicas: 2, update_config: {order: start-first}}}`
@@ -293,8 +320,8 @@ func TestThePlanSaysHowEachServiceIsJudged(t *testing.T) {
 volumes: {db: , media: , queue: }`, func(visit) int { return 200 })
 
 		said := s.plan(s.tag("1.1.0")).diagnostics
-		mentions(t, said, "- web: it keeps running", "- front: its page / on port 80 answers below 500 (now 200)",
-			"- wiki: it listens on port 80, and its page / on port 80 answers", "- broker: it listens on port 1883")
+		mentions(t, said, "- web: it keeps running", "- front: its page / on port 80 still works (now 200)",
+			"- wiki: it listens on port 80, and its page / on port 80 still works", "- broker: it listens on port 1883")
 		warns(t, said, "No health check", `"shop": broker: the update can change data`, `overrides = { "broker" = { health = { exec = { command = [`)
 
 		checked := overriding(s.tag("1.1.0"), "broker", values{"health": values{"exec": values{"command": []any{"healthy"}}}})

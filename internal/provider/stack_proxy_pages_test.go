@@ -50,7 +50,9 @@ func TestAProxyIsNotBlamedForAnotherStack(t *testing.T) {
 		"its backend serves":       {image: "traefik"},
 		"it doesn't reach that":    {image: "traefik", downDuring: "shop-cron"},
 		"it has worked without it": {image: "traefik", downBefore: "shop-web"},
-		"the error is its own":     {image: "traefik", status: 500, downDuring: "shop-web"},
+		"the error is its own":     {image: "door", target: "http://web", status: 500, downDuring: "shop-web"},
+		"it passes an error on":    {image: "nginx", target: "http://web", status: 500, downDuring: "shop-web", isExcused: true},
+		"it may only serve files":  {image: "nginx", status: 500, downDuring: "shop-web"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -63,6 +65,7 @@ func TestAProxyIsNotBlamedForAnotherStack(t *testing.T) {
 					return isUpdated(v)
 				}))
 				edge, config := edgeOf(s, c.image, c.target)
+				_ = s.clock.Sleep(t.Context(), time.Hour) // a backend that has just started would be an excuse
 				if c.downBefore != "" {
 					s.setStatus(c.downBefore, "Stopped")
 				}
@@ -85,6 +88,7 @@ func TestAProxyIsJudgedWithoutItsBackendsElsewhere(t *testing.T) {
 		var isCut atomic.Bool
 		s := shopWithPages(t, shopOnSites, when(502, func(v visit) bool { return v.service == "proxy" && (isCut.Load() || v.instance != "edge-proxy") }))
 		edge, config := edgeOf(s, "traefik", "")
+		mentions(t, s.plan(s.tag("1.1.0")).diagnostics, `stack "edge" can reach a new version as soon as it listens`)
 		edge.mustApply(with(with(config, "variables", values{"TAG": "1.1.0"}), "rollout", values{"rehearse": true}))
 
 		time.Sleep(time.Until(s.clock.Now()))
@@ -100,7 +104,7 @@ func TestAProxyIsJudgedWithoutItsBackendsElsewhere(t *testing.T) {
 			t.Errorf("while the backend is down, the monitor reports:\n%s", got)
 		}
 		s.setStatus("shop-web", "Running")
-		if got := strings.Join(ear.listen(20*time.Minute), "\n"); !strings.Contains(got, "the page of edge-proxy on port 80 answers 502") {
+		if got := strings.Join(ear.listen(20*time.Minute), "\n"); !strings.Contains(got, "edge-proxy: its page / on port 80 answers 502") {
 			t.Errorf("while the backend runs, the monitor reports:\n%s", got)
 		}
 	})

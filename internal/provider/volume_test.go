@@ -61,7 +61,7 @@ func volumeMakesAnAppExclusive(t *testing.T) {
 	c.expect(t, "rollout_plan.strategy", "recreate")
 	c.expect(t, "instances.0.instance", "web")
 	c.expect(t, "instances.0.generation", "1")
-	c.expect(t, "rollout_plan.downtime", "up to 5m")
+	c.expect(t, "rollout_plan.downtime", "up to 5m, or 30m while it writes data")
 	r.carriesOutQuietly(c, "instance web was down for")
 	r.mustBeSettled(to)
 

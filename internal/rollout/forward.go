@@ -149,7 +149,7 @@ func (r *run) addCandidates(ctx context.Context) error {
 }
 
 // checkStillRunning looks at the replaced replicas again while their old instances still exist. The first replicas have run longest, and
-// Incus restarts them if they crash.
+// nothing has watched them since they have settled.
 func (r *run) checkStillRunning(ctx context.Context) error {
 	if !slices.ContainsFunc(r.replicas, func(rep *replica) bool { return rep.Action == plan.Replace && rep.needsRollback() }) {
 		return nil

@@ -8,6 +8,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/publish"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/work"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -29,6 +30,7 @@ type Incus interface {
 	publish.Incus
 	traffic.Networks
 	traffic.Uplinks
+	work.Files
 	// Guard returns a client that calls check before each write, and doesn't write if check returns an error.
 	Guard(check func(context.Context) error) *incus.Client
 	CopyInstanceFiles(ctx context.Context, source, target string, paths map[string]string) error

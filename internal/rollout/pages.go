@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/sockets"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -17,21 +17,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// This file finds the yardstick of the page check, and records the next one. pages_gate.go holds the new version against it.
+// This file finds the yardstick of the page check. pages_gate.go holds the new version against it, and pages_record.go records the next one.
 
 // pagesOf returns what to ask an instance of an App, with the answers in known. i is nil if there is no instance.
 func (e *Engine) pagesOf(a Planned, i *inventory.Instance, known page.Pages) page.Pages {
-	settings := a.Want.Page
-	if settings.Mode == page.Off || e.PageDial == nil {
-		return nil
-	}
-
-	settings.IsProxy = settings.IsProxy || len(a.Want.Backends()) > 0
-	settings.Ports = slices.Concat(a.Want.PagePorts(), settings.Ports)
-	for _, site := range e.sitesOf(a.Seen) {
-		settings.Host = cmp.Or(settings.Host, site.Host)
-		settings.Ports = append(settings.Ports, site.Port)
-	}
+	settings := e.pageSettingsOf(a)
 	if i != nil {
 		settings.Ports = append(settings.Ports, health.ExposedPorts(i)...)
 	}
@@ -39,6 +29,36 @@ func (e *Engine) pagesOf(a Planned, i *inventory.Instance, known page.Pages) pag
 		settings.Ports = append(settings.Ports, p.Port)
 	}
 	return settings.Pages(known)
+}
+
+func (e *Engine) pageSettingsOf(a Planned) page.Settings {
+	settings := a.Want.Page
+	if settings.Mode == page.Off || e.PageDial == nil {
+		return page.Settings{Mode: page.Off}
+	}
+
+	settings.Proxy = a.Want.Proxy()
+	settings.Named = a.Want.NamedPorts()
+	for _, site := range e.sitesOf(a.Seen) {
+		settings.Host = cmp.Or(settings.Host, site.Host)
+		settings.Named.TCP = append(settings.Named.TCP, site.Port)
+	}
+	settings.Ports = slices.Clone(settings.Named.TCP)
+	return settings
+}
+
+// withOpenPorts notes the ports on which an instance listens, and which its successor must open too.
+func (e *Engine) withOpenPorts(ctx context.Context, a Planned, i *inventory.Instance, pages page.Pages) page.Pages {
+	if !i.Running() {
+		return pages
+	}
+
+	named := e.pageSettingsOf(a).Named
+	var open sockets.Ports
+	if !pages.Cover(named) {
+		open, _ = sockets.Open(ctx, e.Incus, i.Name) // the client may not be allowed to use SFTP
+	}
+	return pages.Requiring(named, open)
 }
 
 // sitesOf returns the sites under which proxies serve an App.
@@ -90,17 +110,18 @@ func (e *Engine) foreseePagesOf(ctx context.Context, a Planned, i *inventory.Ins
 		limit = retry.KnownPagesLimit
 	}
 
-	ctx, stop := context.WithTimeout(ctx, limit)
-	defer stop()
-	return a.Want.FollowPorts(e.oldPages(ctx, i, e.pagesOf(a, i, recordedPages(i)), partlyDown), i)
+	return a.Want.FollowPorts(e.oldPages(ctx, a, i, e.pagesOf(a, i, recordedPages(i)), partlyDown, limit), i)
 }
 
 // oldPages asks the instance of an old version. If a part of its group is down, as after an interrupted update, the recorded answers count.
-func (e *Engine) oldPages(ctx context.Context, i *inventory.Instance, recorded page.Pages, partlyDown bool) page.Pages {
-	if partlyDown && len(recorded.Working()) > 0 {
+func (e *Engine) oldPages(ctx context.Context, a Planned, i *inventory.Instance, recorded page.Pages, partlyDown bool, limit time.Duration) page.Pages {
+	if partlyDown && recorded.CanJudge() {
 		return recorded
 	}
-	return e.survey(ctx, i, recorded, page.SurveyLimit)
+
+	asking, stop := context.WithTimeout(ctx, limit)
+	defer stop()
+	return e.withOpenPorts(ctx, a, i, e.survey(asking, i, recorded, page.SurveyLimit))
 }
 
 // isPartlyDown reports whether an earlier apply has stopped an instance that will run after the update.
@@ -151,7 +172,7 @@ func (r *run) yardstickOf(ctx context.Context, rep *replica, partlyDown bool) pa
 		return r.inheritedPages(rep)
 	}
 
-	found := r.oldPages(ctx, old, r.pagesOf(r.planned(), old, recordedPages(old)).Afresh(), partlyDown)
+	found := r.oldPages(ctx, r.planned(), old, r.pagesOf(r.planned(), old, recordedPages(old)).Afresh(), partlyDown, retry.ReadBackLimit)
 	for _, p := range found.Broken() {
 		if recordedPages(old).On(p.Port).Works() {
 			r.warn(health.NoPageTitle, "the %s of %s %s before the update, so it can't judge the new version. Look at it yourself.",
@@ -176,63 +197,4 @@ func (r *run) inheritedPages(rep *replica) page.Pages {
 		return nil
 	}
 	return r.pagesOf(r.planned(), nil, page.Parse(r.want.LastRan[rep.Replica.Key].Pages))
-}
-
-// recordPages notes what the instances answer at the end of a rollout, for the monitor, for backups, and for an update that finds them stopped.
-func (r *run) recordPages(ctx context.Context) {
-	for _, rep := range r.replicas {
-		if rep.serving() != nil {
-			r.recordPagesOf(ctx, rep)
-		}
-	}
-}
-
-// finalPages returns the answers that the gate has got, and asks for the others.
-func (r *run) finalPages(ctx context.Context, rep *replica) page.Pages {
-	i := rep.serving()
-	known := rep.next.Pages
-	if known == nil {
-		known = recordedPages(i)
-	}
-
-	var all page.Pages
-	for _, p := range r.pagesOf(r.planned(), i, known) {
-		answer := rep.next.Answers.On(p.Port)
-		switch {
-		case answer.Port != 0:
-			all = append(all, answer)
-		case r.group.hasOpenRequest:
-			all = append(all, p)
-		default:
-			all = append(all, r.survey(ctx, i, page.Pages{p}, retry.PagesLimit)...)
-			r.group.hasOpenRequest = all.On(p.Port).IsOpen()
-		}
-	}
-	return all
-}
-
-func (r *run) recordPagesOf(ctx context.Context, rep *replica) {
-	ctx, stop := retry.Detached(ctx, retry.ReadBackLimit)
-	defer stop()
-
-	i := rep.serving()
-	for _, text := range rep.next.Unjudged {
-		r.warn(health.NoPageTitle, "%s: %s. Look at that page yourself.", rep.next.Name, text)
-	}
-
-	now := r.finalPages(ctx, rep)
-	if changes := page.Changes(rep.next.Pages, now); len(changes) > 0 {
-		r.warn("Page has changed", "%s: %s. Check that the application works and has its data. If not, see %s",
-			rep.next.Name, strings.Join(changes, ", and "), app.Manual+"guides/failed-updates.md#the-update-passed-but-the-application-is-broken")
-	}
-
-	if (rep.next.Pages == nil || now.Text() == rep.next.Pages.Text()) && now.Text() == i.Config[app.KeyPages] {
-		return
-	}
-	err := retry.WhileTemporary(ctx, r.Clock, func() error {
-		return r.instances.Tag(ctx, i.Name, rep.want.Spec.InPlace.Description, map[string]string{app.KeyPages: now.Text()})
-	})
-	if err != nil {
-		r.warn("Cleanup incomplete", "could not record the pages of %s for the monitor: %s. The next update does.", i.Name, err)
-	}
 }

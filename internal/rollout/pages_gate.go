@@ -19,8 +19,7 @@ import (
 
 func (e *Engine) newVisitor(want plan.Request, seen inventory.App) health.Visitor {
 	return health.Visitor{
-		Dial: e.PageDial, Listens: e.listens, Required: want.PagePorts(), MinHealthy: want.Rollout.MinHealthyTime, Limit: want.Rollout.HealthyDeadline,
-		Turn: make(chan struct{}, 1),
+		Dial: e.PageDial, Files: e.Incus, MinHealthy: want.Rollout.MinHealthyTime, Limit: want.Rollout.HealthyDeadline, Turn: make(chan struct{}, 1),
 		Down: func(ctx context.Context, since time.Time) []string { return e.downBackends(ctx, want, seen, since) },
 	}
 }
@@ -46,7 +45,7 @@ func (e *Engine) downBackends(ctx context.Context, want plan.Request, seen inven
 // awaitKeptPages waits for the pages of the instances that stay.
 func awaitKeptPages(r *run, ctx context.Context) error {
 	for _, rep := range r.replicas {
-		if rep.Creates() || len(rep.next.Pages.Working()) == 0 {
+		if rep.Creates() || !rep.next.Pages.CanJudge() {
 			continue
 		}
 		if err := r.awaitPagesOfKept(ctx, rep); err != nil {
@@ -62,14 +61,11 @@ func (r *run) awaitPagesOfKept(ctx context.Context, rep *replica) error {
 		s := r.subject(rep.next.App, rep.serving())
 		s.Seen = rep.serving()
 		s.Pages = rep.next.Pages
-		s.Answers = rep.next.Answers
-		s.Unjudged = rep.next.Unjudged
+		s.Visits = rep.next.Visits
 		s.MayRestart = mayRestart
 
 		err := r.checker.AwaitPages(ctx, s)
-		rep.next.Pages = s.Pages
-		rep.next.Answers = s.Answers
-		rep.next.Unjudged = s.Unjudged
+		rep.next.Visits = s.Visits
 		return err
 	}
 
@@ -98,14 +94,17 @@ func awaitRolledPages(r *run, ctx context.Context) error {
 			return rep.failed(plan.Settle, err)
 		}
 	}
-	return awaitKeptPages(r, ctx)
+	if err := awaitKeptPages(r, ctx); err != nil {
+		return err
+	}
+	return r.checkStillRunning(ctx)
 }
 
 // maxSuspects limits how many outputs of other services an error quotes.
 const maxSuspects = 2
 
 // explainPage completes the Failure of a page. The cause may be in the output of another service.
-func (r *run) explainPage(ctx context.Context, f *Failure) {
+func (r *run) explainPage(ctx context.Context, f *Failure, broken health.PageError) {
 	quoted := 0
 	for _, n := range r.group.newcomers() {
 		if n.run == r || n.rep != n.run.replicas[0] || quoted == maxSuspects {
@@ -117,10 +116,23 @@ func (r *run) explainPage(ctx context.Context, f *Failure) {
 		}
 	}
 
-	withoutPage := "set health, which takes the place of this check"
-	if r.want.App.IsService() {
-		withoutPage = fmt.Sprintf("set overrides = { %q = { page = { enabled = false } } }", r.want.App.Config[app.KeyService])
+	f.Advice = "Fix the cause and apply again, or undo your change. " + r.adviceOnPage(broken)
+}
+
+// adviceOnPage gives the line that turns off each rule which has failed the update.
+func (r *run) adviceOnPage(broken health.PageError) string {
+	withoutCheck := fmt.Sprintf("set overrides = { %q = { page = { enabled = false } } }", r.want.App.Config[app.KeyService])
+	switch {
+	case r.want.App.IsService():
+	case broken.IsClosed:
+		withoutCheck = "set health = { tcp = { port = PORT } } with a port that it has"
+	default:
+		withoutCheck = fmt.Sprintf("set health = { tcp = { port = %d } }, which takes the place of this check", broken.Port)
 	}
-	f.Advice = "Fix the cause and apply again, or undo your change. If a migration needs more time, raise rollout.healthy_deadline. " +
-		"If you migrate by hand after the update, or the new version has no such page, " + withoutPage + "."
+
+	if broken.IsClosed {
+		return fmt.Sprintf("If the new version doesn't need port %d, remove that port from the configuration, or %s.", broken.Port, withoutCheck)
+	}
+	return `If the software needs more time, set rollout = { healthy_deadline = "30m" }. ` +
+		"If you migrate by hand after the update, or the new version has no such page, " + withoutCheck + "."
 }

@@ -3,6 +3,7 @@ package rollout
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/settings"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
@@ -55,6 +57,10 @@ func (r *run) promote(ctx context.Context, rep *replica) error {
 	if rep.want.Spec.Container.Options.OnFailure && r.checker.IsRestartable(ctx, &rep.next) {
 		tags[app.KeyRestartable], tags[renderer.RestartKey] = "true", "true"
 	}
+	rep.pausesRestarts = r.site.Boot.Restarts && tags[renderer.RestartKey] != "false" && rep.mayReturn()
+	if rep.pausesRestarts {
+		maps.Copy(tags, inventory.PauseRestarts(tags)) // a restart would let a failing version serve again
+	}
 	if seen := rep.next.Seen; seen.Devices[app.LogDevice] != nil {
 		tags[app.KeyStarted] = strconv.FormatInt(seen.LastStart.Unix(), 10)
 	}
@@ -69,6 +75,25 @@ func (r *run) promote(ctx context.Context, rep *replica) error {
 		return err
 	}
 	r.router.Reset(rep.next.Name) // the old instance was withdrawn, and may have had the same name
+	return nil
+}
+
+// mayReturn reports whether a failure after the promotion still leads to an earlier version.
+func (rep *replica) mayReturn() bool { return rep.Action == plan.Replace || rep.Steps.Has(plan.Settle) }
+
+// resumeRestarts lets Incus restart a new instance, because its replica can't be rolled back any more.
+func (r *run) resumeRestarts(ctx context.Context, rep *replica) error {
+	if !rep.pausesRestarts {
+		return nil
+	}
+
+	ctx, stop := retry.Detached(ctx, retry.SwitchLimit)
+	defer stop()
+	err := retry.WhileTemporary(ctx, r.Clock, func() error { return r.instances.ResumeRestarts(ctx, rep.next.Name) })
+	if err != nil {
+		return &stepError{instance: rep.next.Name, doing: "turn on the restarts of " + rep.next.Name, err: err}
+	}
+	rep.pausesRestarts = false
 	return nil
 }
 

@@ -48,17 +48,18 @@ type replica struct {
 	requested    requests
 	upgradeSteps map[plan.Step]func(context.Context) error // nil unless the replica is the writer of a major upgrade
 
-	files        []renderer.File     // files to write to the new instance
-	lacksFiles   bool                // it gets them after its rename
-	upstreams    inventory.Upstreams // upstream addresses in the configuration of the new instance
-	deadline     time.Time           // time by which the new instance must be healthy
-	healthySince time.Time           // when the new instance last became healthy
-	stopped      time.Time           // when the downtime began; zero if this apply hasn't stopped the old instance
-	handover     time.Duration       // see app.KeyHandover; zero if this apply tells nothing about later ones
-	restarted    *health.Subject     // the instance that stays, once the rollout has started it again
-	retried      bool                // see app.KeyRetried
-	paused       bool                // it keeps its instance, which a joint rollout may have stopped
-	onExit       func()              // is called early in a stop of the old instance, when its program has ended; optional
+	files          []renderer.File     // files to write to the new instance
+	lacksFiles     bool                // it gets them after its rename
+	upstreams      inventory.Upstreams // upstream addresses in the configuration of the new instance
+	deadline       time.Time           // time by which the new instance must be healthy
+	healthySince   time.Time           // when the new instance last became healthy
+	stopped        time.Time           // when the downtime began; zero if this apply hasn't stopped the old instance
+	handover       time.Duration       // see app.KeyHandover; zero if this apply tells nothing about later ones
+	restarted      *health.Subject     // the instance that stays, once the rollout has started it again
+	retried        bool                // see app.KeyRetried
+	paused         bool                // it keeps its instance, which a joint rollout may have stopped
+	pausesRestarts bool                // the promotion has left the restarts of the new instance off
+	onExit         func()              // is called early in a stop of the old instance, when its program has ended; optional
 }
 
 // addReplicas sets r.replicas. nodes has the chosen node of each new instance that isn't pinned to one.

@@ -18,6 +18,9 @@ import (
 // commit deletes what the App no longer needs, and finishes the apply. If that fails, the App still works as configured, and the next apply
 // finishes the cleanup.
 func (r *run) commit(ctx context.Context) error {
+	for _, rep := range r.replicas {
+		_ = r.resumeRestarts(ctx, rep) // takeCommit tries again, and reports the error
+	}
 	if err := r.drainRemoved(ctx); err != nil {
 		return err
 	}

@@ -22,8 +22,8 @@ func (g *group) back(ctx context.Context, stages []stage[*rollback], failed *run
 	ctx, stop := retry.Detached(failed.prefix(ctx), retry.CleanupLimit)
 	defer stop()
 	failure := failed.explain(ctx, cause)
-	if errors.As(cause, new(health.PageError)) {
-		failed.explainPage(ctx, failure)
+	if broken, is := errors.AsType[health.PageError](cause); is {
+		failed.explainPage(ctx, failure, broken)
 	}
 	switch lost := errors.Join(failed.lostLock(ctx), cause); {
 	case errors.Is(lost, lease.ErrLost): // an error from the App type may not wrap it

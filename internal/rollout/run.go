@@ -111,6 +111,9 @@ func (r *run) finish(ctx context.Context, result *Result, outcome error) {
 	result.Fingerprint = r.image.Fingerprint
 	result.Version = r.image.Version
 	result.Downtime = r.downtime
+	if len(r.replicas) > 0 {
+		result.Visits = r.replicas[0].next.Visits
+	}
 	after, lost := r.readBack(ctx)
 	r.deleteImages(ctx, result.App, after)
 	switch {

@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/sockets"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/schedule"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
@@ -69,7 +69,7 @@ func (e *Engine) newTurn(want plan.Request) *schedule.App {
 
 // listens is schedule.Needs.Listens.
 func (e *Engine) listens(ctx context.Context, instance string) bool {
-	ports, _ := traffic.ListeningPorts(ctx, e.Incus, instance)
+	ports, _ := sockets.Open(ctx, e.Incus, instance)
 	raw, _, err := e.Incus.GetInstance(ctx, instance)
-	return len(ports) > 0 || err != nil || !raw.Running()
+	return len(ports.TCP) > 0 || err != nil || !raw.Running()
 }

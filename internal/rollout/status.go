@@ -18,8 +18,10 @@ func (e *Engine) CheckNow(ctx context.Context, kind renderer.Renderer, want plan
 	}
 	for _, key := range seen.Keys() {
 		if i := seen.Replicas[key].Active; i != nil {
-			s := &health.Subject{Name: i.Name, App: want.AppOf(key), Started: true, Seen: i, Pages: recordedPages(i)}
-			checked = c.Checked(s) || len(s.Pages.Working()) > 0
+			pages := recordedPages(i)
+			pages = pages.Requiring(want.NamedPorts(), pages.Required()) // an earlier release has recorded no ports
+			s := &health.Subject{Name: i.Name, App: want.AppOf(key), Started: true, Seen: i, Pages: pages}
+			checked = c.Checked(s) || s.Pages.CanJudge()
 			err := c.Check(ctx, s)
 			if err == nil {
 				err = c.AskPages(ctx, s)

@@ -71,6 +71,9 @@ func (r *run) takeCommit(ctx context.Context, rep *replica) error {
 	if len(rep.todo) > 0 || rep.Creates() {
 		rep.stage = committed
 	}
+	if err := r.resumeRestarts(ctx, rep); err != nil {
+		return err
+	}
 	for len(rep.todo) > 0 {
 		finishing, stop := retry.Detached(ctx, retry.CleanupLimit)
 		err := r.takeNext(finishing, rep)

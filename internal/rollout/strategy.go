@@ -5,7 +5,7 @@ import "github.com/homelabops/terraform-provider-homelabops/internal/rollout/pla
 // preparation comes before each strategy. It leaves the Apps running.
 var preparation = []stage[*run]{
 	{readPoint, once}, {planPruning, once}, {unlessJoint(resumeUpstreams), inTurn}, {(*run).prepare, inTurn}, {getImages, once}, {resolveUpgrade, once},
-	{surveyPages, once},
+	{surveyPages, once}, {meterWork, once},
 }
 
 // strategy is how a group of Apps gets from one state to the next. Its stages take the steps that plan/steps.go gives each replica.
@@ -40,7 +40,7 @@ var recreate = strategy{
 	Start: []stage[*run]{
 		{startOwned, once}, {copyFolders, inTurn}, {shareVolumes, inTurn},
 		{renameAll, together}, {noteHandover, inTurn}, {startAll, alongUpstreams}, {promoteAll, together},
-		{keepIfKilled, once}, {openPorts, together}, {settleAll, together}, {awaitKeptPages, together},
+		{keepIfKilled, once}, {openPorts, together}, {settleAll, together}, {awaitKeptPages, together}, {(*run).checkStillRunning, together},
 	},
 	Commit: []stage[*run]{{recordCommit, once}, {closeJournal, once}, {(*run).commit, regardless}, {prune, once}},
 	Back: []stage[*rollback]{
@@ -57,7 +57,7 @@ var withoutData = strategy{
 	},
 	Start: []stage[*run]{
 		{renameAll, together}, {startAll, alongUpstreams}, {promoteAll, together},
-		{keepIfKilled, once}, {openPorts, together}, {settleAll, together}, {awaitKeptPages, together},
+		{keepIfKilled, once}, {openPorts, together}, {settleAll, together}, {awaitKeptPages, together}, {(*run).checkStillRunning, together},
 	},
 	Commit: []stage[*run]{{recordCommit, once}, {(*run).commit, regardless}, {prune, once}},
 	Back:   []stage[*rollback]{{revokeKeeping, once}, {ifStopping(closePortsAgain), inTurn}, {removeNew, backward}, {resumeOld, alongUpstreams}},

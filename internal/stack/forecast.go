@@ -147,6 +147,10 @@ func (c *checker) warnOfDowntime(ctx context.Context, services []rollout.Planned
 			"After a failure, the old instances start again.", names)
 	}
 
+	if kind != plan.StackReplace {
+		text += c.change.earlyClientsText()
+	}
+
 	title := subject + " will be down for " + estimate.About()
 	c.found.warnings.Add(app.Warning{Title: title, Text: text + "\n\n" + estimate.String(), Kind: app.Downtime})
 	return nil

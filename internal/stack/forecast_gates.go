@@ -11,6 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
@@ -71,7 +72,7 @@ func (s judged) demands() []string {
 	if s.gate.Text == "" {
 		return s.pages.Demands()
 	}
-	return append([]string{s.gate.Text}, s.pages.Demands()...)
+	return append([]string{s.gate.Text}, slices.DeleteFunc(s.pages.Demands(), func(text string) bool { return text == s.gate.Text })...)
 }
 
 // weakGateNotice names the services whose failure may go unnoticed. If an update can damage data that way, it is a warning of its own.
@@ -137,4 +138,20 @@ func unansweredNotices(all []judged) (warnings app.Warnings) {
 		}
 	}
 	return warnings
+}
+
+// earlyClientsText says who reaches a new version before its health gate has passed; empty if nobody does.
+func (c Change) earlyClientsText() string {
+	var stacks []string
+	for _, s := range c.Services {
+		if s.Plan.Has(plan.Create, plan.Replace) {
+			stacks = append(stacks, s.Want.Neighbours.Stacks...)
+		}
+	}
+	if len(stacks) == 0 {
+		return ""
+	}
+
+	return fmt.Sprintf(" Published ports open after the health gate. Over a shared network, %s can reach a new version as soon as it listens.",
+		inventory.Joined(slices.Compact(slices.Sorted(slices.Values(stacks)))))
 }

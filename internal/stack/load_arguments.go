@@ -26,7 +26,6 @@ type Arguments struct {
 	Storage        map[string]Storage  // by the key of the volume
 	SharedStorage  string              // a path of the nodes, or an export such as "nas:/export"; empty for none
 	Policy         plan.Policy
-	HasDeadline    bool // the user has set Policy.HealthyDeadline
 	DefaultChecks  plan.HealthChecks
 	OnFailure      plan.OnFailure
 	Backup         app.Backup

@@ -112,7 +112,7 @@ func usesSecrets(a renderer.App) bool {
 // pageOf returns how the pages of a service are asked. The user's own check takes their place, unless the user has written both.
 func (b blueprint) pageOf(s compose.Service) page.Settings {
 	settings := s.Page
-	settings.IsProxy = s.IsProxy()
+	settings.Proxy = s.Backends().Alone()
 	switch o := b.Overrides[s.Name]; {
 	case o.Page != nil:
 		settings.Mode = o.Page.Mode
@@ -135,7 +135,7 @@ func (b blueprint) timeChecks(s compose.Service, want *plan.DesiredState) {
 	if !o.HasTimeout {
 		want.Health.Timeout = cmp.Or(s.CheckTimeout, want.Health.Timeout)
 	}
-	if !b.HasDeadline {
+	if b.Policy.FollowsWork {
 		want.Rollout.HealthyDeadline = max(want.Rollout.HealthyDeadline, s.Deadline+want.Rollout.MinHealthyTime)
 	}
 }

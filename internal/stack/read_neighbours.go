@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
@@ -61,18 +62,22 @@ func (c Change) neighboursOf(s ServiceChange, others []neighbour) (found plan.Ne
 	hosts := s.service.Hosts()
 	isCalled := func(name string) bool { return hosts[strings.ToLower(name)] && !c.hasAlias(name) }
 	backends := s.service.Backends()
+	found.NamesDatabase = slices.ContainsFunc(app.DatabaseHosts(s.service.App.Environment), func(host string) bool { return !c.hasAlias(host) })
 
 	for _, other := range others {
 		names := other.namesOn(s.service.Segment.Networks)
-		if !other.isDatabase && backends.Include(slices.DeleteFunc(slices.Clone(names), c.hasAlias), other.ports) {
+		if proxy := backends.For(slices.DeleteFunc(slices.Clone(names), c.hasAlias), other.ports); proxy != page.NoProxy && !other.isDatabase {
 			found.Backends = append(found.Backends, other.app)
+			found.Proxy = max(found.Proxy, proxy)
 		}
 		if len(names) == 0 {
 			continue
 		}
 
+		stack := fmt.Sprintf("stack %q", other.stack)
+		found.Stacks = append(found.Stacks, stack)
 		if takesWrites {
-			found.Clients = append(found.Clients, fmt.Sprintf("stack %q", other.stack))
+			found.Clients = append(found.Clients, stack)
 			found.OfDatabase = s.service.Database
 		}
 		if other.isDatabase || slices.ContainsFunc(names, isCalled) {

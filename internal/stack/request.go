@@ -179,7 +179,7 @@ func (f facts) expectedOf(s ServiceChange) plan.Expected {
 // migration short, or if the check or the deadline is not that of the file.
 func (f facts) patience(s ServiceChange, now *Service, a renderer.App) time.Duration {
 	const margin = 5 * time.Second // Docker's interval doesn't include the checks themselves
-	if s.service.GivesUp == 0 || f.HasDeadline || f.mayMigrate() {
+	if s.service.GivesUp == 0 || !f.Policy.FollowsWork || f.mayMigrate() {
 		return 0
 	}
 

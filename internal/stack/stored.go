@@ -95,6 +95,7 @@ type storedPolicy struct {
 	KeepOldFor      time.Duration `json:"KeepOldFor,omitzero"`
 	Rehearse        bool          `json:"Rehearse,omitzero"`
 
+	FollowsWork        bool `json:"-"`
 	DiscardsFailedData bool `json:"DiscardsFailedData,omitzero"`
 }
 

@@ -53,6 +53,10 @@ var tables = []table{
 		},
 	},
 
+	// Whether a new version is rolled back, and when.
+	{path: "internal/app/verdict/verdict_test.go", rules: []string{"verdict.go", "answers.go", "deadline.go"}},
+	{path: "internal/rollout/work/signs_test.go", rules: []string{"signs.go"}},
+
 	// What a rollback does.
 	{
 		path:  "internal/rollout/undo_test.go",

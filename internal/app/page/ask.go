@@ -122,7 +122,10 @@ func (p Page) knock(ctx context.Context, dial Dial) error {
 
 // withoutAnswer returns the question of a page. failure says why it has no answer.
 func (p Page) withoutAnswer(failure error) Page {
-	return Page{Port: p.Port, Path: p.Path, Host: p.Host, IsProxy: p.IsProxy, Protocol: p.Protocol, Alias: p.Alias, Failure: failure}
+	return Page{
+		Port: p.Port, Path: p.Path, Host: p.Host, Proxy: p.Proxy, NeedsTCP: p.NeedsTCP, NeedsUDP: p.NeedsUDP,
+		Protocol: p.Protocol, Alias: p.Alias, Failure: failure,
+	}
 }
 
 // dialError is an error that tells nothing about the protocol.
@@ -165,12 +168,28 @@ func (p Page) visit(ctx context.Context, dial Dial, protocol Protocol, limit tim
 			at = next
 			continue
 		}
-		p.Status = a.status
-		if !p.Works() {
-			p.Complaint = a.words()
-		}
-		return p, nil
+		return p.with(a), nil
 	}
+}
+
+func (p Page) with(a answer) Page {
+	p.Status = a.status
+	p.Size = rounded(len(a.body))
+	p.IsCut = a.isCut
+	p.HasErrorTitle = a.hasErrorTitle()
+	if !p.Works() || p.IsMissing() || p.HasErrorTitle {
+		p.Complaint = a.words()
+	}
+	return p
+}
+
+// rounded keeps two digits, so that a page with the time of day has the same record each time.
+func rounded(size int) int {
+	unit := 1
+	for size/unit >= 100 {
+		unit *= 10
+	}
+	return size - size%unit
 }
 
 // localhost is the name that most applications accept without a setting. Unlike an address, it is the same for all instances.

@@ -37,12 +37,16 @@ type answer struct {
 	next   *url.URL // where it redirects to; nil for nowhere
 	body   string
 	isHTML bool
+	isCut  bool
 }
 
 var (
 	markup     = regexp.MustCompile(`(?is)<style\b.*?</style>|<script\b.*?</script>|<[^>]*>`)
 	lineBreaks = regexp.MustCompile(`\s*\n\s*`)
+	errorTitle = regexp.MustCompile(`(?i)<title\b[^>]*>[^<]*\b(error|exception|fatal|failed|failure|unavailable|not found|went wrong|w?h?oops)\b`)
 )
+
+func (a answer) hasErrorTitle() bool { return a.isHTML && errorTitle.MatchString(a.body) }
 
 // words returns what a visitor would read.
 func (a answer) words() string {
@@ -101,7 +105,7 @@ func (c *client) exchange(ctx context.Context, at *url.URL) (answer, error) {
 		}
 		_ = conn.SetReadDeadline(time.Time{})
 		isHTML := strings.Contains(response.Header.Get("Content-Type"), "html")
-		return answer{response.StatusCode, redirectOf(response), string(body), isHTML}, nil
+		return answer{status: response.StatusCode, next: redirectOf(response), body: string(body), isHTML: isHTML, isCut: err != nil}, nil
 	}
 }
 

@@ -1,17 +1,15 @@
-// Package page asks an instance what a visitor would ask, and compares the answers of two versions.
+// Package page asks an instance what a visitor would ask.
 //
-// A web application usually fails behind a server that goes on listening. So an update first surveys the old version, and the new one must answer
-// where that did. ports.go chooses what to ask, survey.go and ask.go send the requests, and this file has the answers.
+// A web application usually fails behind a server that goes on listening. So an update first surveys the old version, and package verdict holds
+// the new one against that. ports.go chooses what to ask, survey.go and ask.go send the requests, and this file has the answers.
 package page
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -27,20 +25,38 @@ const (
 	Other  Protocol = "other"  // the port is not asked again
 )
 
+// Proxy is how certain it is that a service passes requests on. The values are part of app.Format.
+type Proxy int
+
+// The values of Proxy.
+const (
+	NoProxy Proxy = iota
+	Gateway       // it may do so, and would then answer 502 to 504 without its backend
+	Relay         // it does nothing else, so any answer may be that of a backend
+)
+
 // Page is a question to one port, with its latest answer. The JSON names are part of app.Format.
 type Page struct {
 	Port int    `json:"port"`
 	Path string `json:"path"`
 	Host string `json:"host,omitempty"` // from the configuration
-	// IsProxy is set if the answer may come from another stack or App.
-	IsProxy bool `json:"proxy,omitempty"`
+	// Proxy says which of its answers may be those of another stack or App.
+	Proxy Proxy `json:"proxy,omitempty"`
 
 	Protocol Protocol `json:"protocol,omitempty"`
 	Alias    string   `json:"alias,omitempty"`  // the service's own name, if it redirects there
 	Status   int      `json:"status,omitempty"` // after the redirects; 0 for no answer
 	Target   string   `json:"target,omitempty"` // the path to which the redirects lead, after the host if that is another one; empty for a loop
 
-	// Complaint is the text of a page that doesn't work. It may be the only place with the cause, and may have a secret.
+	Size          int  `json:"size,omitempty"` // of the body, rounded to two digits
+	IsCut         bool `json:"-"`              // the body is larger than that
+	HasErrorTitle bool `json:"error_title,omitempty"`
+
+	// These are set if the port must stay open; see Pages.Requiring. A port that is only that has no Path.
+	NeedsTCP bool `json:"tcp,omitempty"`
+	NeedsUDP bool `json:"udp,omitempty"`
+
+	// Complaint is the text of an error page. It may be the only place with the cause, and may have a secret.
 	Complaint string `json:"-"`
 	// Failure says why there is no answer.
 	Failure error `json:"-"`
@@ -54,9 +70,12 @@ func (p Page) IsGuarded() bool {
 	return p.Status == http.StatusUnauthorized || p.Status == http.StatusForbidden || p.Status == http.StatusTooManyRequests
 }
 
-// BlamesBackend reports whether a proxy says that it gets no answer itself, or may still wait for one.
-func (p Page) BlamesBackend() bool {
-	return p.IsProxy && (p.IsOpen() || (p.Status >= http.StatusBadGateway && p.Status <= http.StatusGatewayTimeout))
+// MayBeOfBackend reports whether another stack or App may be the cause if the page fails.
+func (p Page) MayBeOfBackend() bool {
+	if p.Proxy == Relay {
+		return p.Status > 0 || p.IsOpen()
+	}
+	return p.Proxy == Gateway && p.Status >= http.StatusBadGateway && p.Status <= http.StatusGatewayTimeout
 }
 
 // IsOpen reports whether a web server has got the request, and has not answered yet.
@@ -124,6 +143,11 @@ func (all Pages) Afresh() Pages {
 	return all
 }
 
+// HaveSameAnswers compares the statuses, and the texts of error pages.
+func (all Pages) HaveSameAnswers(other Pages) bool {
+	return slices.EqualFunc(all, other, func(a, b Page) bool { return a.Status == b.Status && a.Complaint == b.Complaint })
+}
+
 // Updated returns the pages with each answer of newer that works.
 func (all Pages) Updated(newer Pages) Pages {
 	all = slices.Clone(all)
@@ -138,13 +162,37 @@ func (all Pages) Updated(newer Pages) Pages {
 // Demands says for a plan what the pages ask of a new version.
 func (all Pages) Demands() (texts []string) {
 	for _, p := range all {
-		if p.Works() {
-			texts = append(texts, fmt.Sprintf("its %s answers below 500 (now %d)", p, p.Status))
-		} else if p.isLate {
-			texts = append(texts, fmt.Sprintf("its %s answers below 500 (if it does before the update)", p))
+		switch {
+		case p.Works():
+			texts = append(texts, p.demand())
+		case p.isLate:
+			texts = append(texts, fmt.Sprintf("its %s works (if it does before the update)", p))
+		}
+
+		if p.NeedsTCP && !p.Works() {
+			texts = append(texts, fmt.Sprintf("it listens on port %d", p.Port))
+		}
+		if p.NeedsUDP {
+			texts = append(texts, fmt.Sprintf("it listens on port %d/udp", p.Port))
 		}
 	}
 	return texts
+}
+
+func (p Page) demand() string {
+	text := fmt.Sprintf("its %s answers below 500 (now %d)", p, p.Status)
+	if p.IsSuccess() {
+		text = fmt.Sprintf("its %s still works (now %d)", p, p.Status)
+	}
+	if !p.NeedsTCP {
+		return text + ", unless it gives up that port"
+	}
+	return text
+}
+
+// CanJudge reports whether the pages ask anything of a new version.
+func (all Pages) CanJudge() bool {
+	return slices.ContainsFunc(all, func(p Page) bool { return p.Works() || p.NeedsTCP || p.NeedsUDP })
 }
 
 // Working returns the pages that a new version must answer. A page that was broken before proves nothing.
@@ -165,37 +213,16 @@ func (all Pages) On(port int) Page {
 	return Page{}
 }
 
-// Changes describes the pages that a visitor would find missing or moved. A good update may do that too, so it fails nothing.
-func Changes(before, after Pages) (all []string) {
-	for _, now := range after {
-		if change := changeOf(before.On(now.Port), now); change != "" {
-			all = append(all, fmt.Sprintf("its %s %s", now, change))
-		}
-	}
-	return all
-}
+// ChangedTitle is the title of the warning about a page that may be broken, although the update has passed.
+const ChangedTitle = "Page has changed"
 
-var (
-	loginPage = regexp.MustCompile(`(?i)log[-_]?[io]n|sign[-_]?in|auth|sso|session`)
-	setupPage = regexp.MustCompile(`(?i)install|setup|register|sign[-_]?up|onboard`)
-)
+// IsSuccess reports whether a visitor gets the page without a login.
+func (p Page) IsSuccess() bool { return p.Status/100 == 2 }
 
-func changeOf(was, now Page) string {
-	const loop = "a loop of redirects"
-	leadsToLogin := loginPage.MatchString(now.Target) && !setupPage.MatchString(now.Target)
-	switch {
-	case !was.Works(), now.Works() && !was.IsThere():
-		return ""
-	case !now.IsThere():
-		return fmt.Sprintf("%s, but the old version answered %d", now.Answer(), was.Status)
-	case now.Target != was.Target && !leadsToLogin:
-		return fmt.Sprintf("ends at %s instead of %s", cmp.Or(now.Target, loop), cmp.Or(was.Target, loop))
-	}
-	return ""
-}
+// IsMissing reports whether the service says that it has no such page.
+func (p Page) IsMissing() bool { return p.Status == http.StatusNotFound || p.Status == http.StatusGone }
 
 // IsThere reports whether a visitor gets the page, maybe after a login.
 func (p Page) IsThere() bool {
-	needsLogin := p.Status == http.StatusUnauthorized || p.Status == http.StatusForbidden
-	return needsLogin || (p.Works() && p.Status < http.StatusBadRequest)
+	return p.IsGuarded() || (p.Works() && p.Status < http.StatusBadRequest)
 }

@@ -2,7 +2,6 @@ package page
 
 import (
 	"slices"
-	"strings"
 	"testing"
 )
 
@@ -31,35 +30,5 @@ func TestWhatIsAsked(t *testing.T) {
 
 	if got := (Settings{Mode: Automatic, Ports: []int{1, 2, 3, 4, 5, 6, 7, 8}}).Pages(nil); len(got) != maxPorts {
 		t.Errorf("a range gives %s", got.Text())
-	}
-}
-
-func TestWhichChangesAreWorthAWarning(t *testing.T) {
-	answer := func(status int, target string) Pages {
-		return Pages{{Port: 80, Path: "/", Status: status, Target: target}}
-	}
-	for _, c := range []struct {
-		before, after Pages
-		want          string
-	}{
-		{answer(200, "/"), answer(200, "/"), ""},
-		{answer(200, "/"), answer(401, "/"), ""},
-		{answer(200, "/"), answer(200, "/users/sign_in"), ""},
-		{answer(200, "/"), answer(302, "auth.example.net/"), ""},
-		{answer(404, "/"), answer(200, "/new"), ""},
-		{answer(500, "/"), answer(404, "/"), ""},
-		{answer(404, "/"), answer(0, ""), "doesn't answer, but the old version answered 404"},
-		{nil, answer(404, "/"), ""},
-		{answer(200, "/"), answer(404, "/"), "answers 404 Not Found, but the old version answered 200"},
-		{answer(200, "/login"), answer(404, "/login"), "answers 404 Not Found, but the old version answered 200"},
-		{answer(401, "/"), answer(404, "/"), "answers 404 Not Found, but the old version answered 401"},
-		{answer(200, "/"), answer(0, ""), "doesn't answer, but the old version answered 200"},
-		{answer(200, "/login"), answer(200, "/install.php"), "ends at /install.php instead of /login"},
-		{answer(200, "/auth/login"), answer(200, "/auth/register"), "ends at /auth/register instead of /auth/login"},
-	} {
-		got := strings.Join(Changes(c.before, c.after), "")
-		if strings.TrimPrefix(got, "its page / on port 80 ") != c.want {
-			t.Errorf("from %s to %s: %q", c.before.Text(), c.after.Text(), got)
-		}
 	}
 }

@@ -3,6 +3,8 @@ package page
 import (
 	"cmp"
 	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/sockets"
 )
 
 // Mode turns the page check of a workload on or off.
@@ -17,13 +19,14 @@ const (
 
 // Settings are what the configuration says about the pages of a workload. They are in no hash.
 type Settings struct {
-	Mode   Mode
-	Path   string // empty for "/"
-	Host   string // empty if the configuration names none
-	Ports  []int  // TCP ports on which it may serve, the most likely one first
-	Routed []int  // those to which the configuration sends visitors without publishing them
+	Mode  Mode
+	Path  string // empty for "/"
+	Host  string // empty if the configuration names none
+	Ports []int  // TCP ports on which it may serve, the most likely one first
+	// Named has the ports that the configuration exposes, or to which it sends visitors.
+	Named sockets.Ports
 
-	IsProxy bool // see Page
+	Proxy Proxy
 }
 
 // maxPorts keeps an image that exposes a range from being scanned.
@@ -42,12 +45,46 @@ func (s Settings) Pages(known Pages) (all Pages) {
 		}
 		all = append(all, s.pageOn(port, known.On(port)))
 	}
-	return all
+	return all.Requiring(s.Named, known.Required())
+}
+
+// Requiring notes the ports that a new version must open: those that the configuration names, and that are open now.
+func (all Pages) Requiring(named, open sockets.Ports) Pages {
+	all = slices.Clone(all)
+	for _, port := range slices.Concat(named.TCP, named.UDP) {
+		if all.On(port).Port == 0 {
+			all = append(all, Page{Port: port, Protocol: Other})
+		}
+	}
+
+	for n, p := range all {
+		all[n].NeedsTCP = slices.Contains(named.TCP, p.Port) && (p.Works() || slices.Contains(open.TCP, p.Port))
+		all[n].NeedsUDP = slices.Contains(named.UDP, p.Port) && slices.Contains(open.UDP, p.Port)
+	}
+	return slices.DeleteFunc(all, func(p Page) bool { return p.Path == "" && !p.NeedsTCP && !p.NeedsUDP })
+}
+
+// Required returns the ports that Requiring has noted.
+func (all Pages) Required() (ports sockets.Ports) {
+	for _, p := range all {
+		if p.NeedsTCP {
+			ports.TCP = append(ports.TCP, p.Port)
+		}
+		if p.NeedsUDP {
+			ports.UDP = append(ports.UDP, p.Port)
+		}
+	}
+	return ports
+}
+
+// Cover reports whether working pages show that all of some ports are open.
+func (all Pages) Cover(ports sockets.Ports) bool {
+	return len(ports.UDP) == 0 && !slices.ContainsFunc(ports.TCP, func(port int) bool { return !all.On(port).Works() })
 }
 
 func (s Settings) pageOn(port int, known Page) Page {
-	p := Page{Port: port, Path: cmp.Or(s.Path, "/"), Host: s.Host, IsProxy: s.IsProxy}
-	if known.Protocol == Other && s.Mode == Requested {
+	p := Page{Port: port, Path: cmp.Or(s.Path, "/"), Host: s.Host, Proxy: s.Proxy}
+	if known.Protocol == Other && (s.Mode == Requested || known.Path == "") {
 		return p
 	}
 
@@ -58,6 +95,8 @@ func (s Settings) pageOn(port int, known Page) Page {
 
 	p.Status = known.Status
 	p.Target = known.Target
+	p.Size = known.Size
+	p.HasErrorTitle = known.HasErrorTitle
 	if known.Host == p.Host {
 		p.Alias = known.Alias
 	}

@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/cli/terraform"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 )
 
 // event is a line of Terraform's output with -json.
@@ -36,6 +38,11 @@ func (d diagnostic) String() string {
 type events []event
 
 func (e event) isError() bool { return e.Diagnostic.Severity == "error" }
+
+// isDoubt reports whether a health gate has passed an update that may be broken.
+func (e event) isDoubt() bool {
+	return strings.HasPrefix(e.Diagnostic.Summary, page.ChangedTitle) || strings.HasPrefix(e.Diagnostic.Summary, health.NoPageTitle)
+}
 
 func (all events) failed() (addresses []string) {
 	for _, e := range all {
@@ -78,7 +85,7 @@ func (n *night) call(ctx context.Context, variables []string, arguments ...strin
 	return stdout.Bytes(), failure
 }
 
-// run runs a plan or an apply, and logs its output. Each error is a problem, and so is each resource that it destroys.
+// run runs a plan or an apply, and logs its output. Each error is a problem. So is each doubt of a health gate, and each resource that it destroys.
 func (n *night) run(ctx context.Context, variables []string, arguments ...string) (all events, ok bool) {
 	fmt.Fprintf(n.log, "--- %s: terraform %s\n", time.Now().Format(time.DateTime), strings.Join(arguments, " "))
 	output, failure := n.call(ctx, variables, append(arguments, "-json", "-input=false", "-lock-timeout=10m")...)
@@ -92,7 +99,7 @@ func (n *night) run(ctx context.Context, variables []string, arguments ...string
 		fmt.Fprintln(n.log, strings.TrimSuffix(e.Message+"\n"+e.Diagnostic.Detail, "\n"))
 
 		switch {
-		case e.isError():
+		case e.isError(), e.isDoubt():
 			n.note(e.Diagnostic.String())
 		case e.Type == "apply_complete" && e.Hook.Action == "delete":
 			n.note(e.Hook.Resource.Addr + ": Destroyed\nThis night has destroyed it.")

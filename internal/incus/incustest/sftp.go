@@ -134,6 +134,10 @@ func (u sftpReply) Filelist(request *sftp.Request) (sftp.ListerAt, error) {
 		return tree(u.i.files).list(request)
 	}
 
+	if request.Filepath == "/proc" && request.Method == "List" { // OnRead has the files of that process
+		return entries{entry{"1", file{kind: "directory"}}}, nil
+	}
+
 	files, inside, _ := u.s.locate(u.i, request.Filepath)
 	return files.list(sftp.NewRequest(request.Method, inside))
 }

@@ -108,7 +108,7 @@ func (j *Job) drill(ctx context.Context) error {
 			}
 		}
 	}
-	startups, failure := box.Run(ctx, func(ctx context.Context, _ restore.Live, names map[string]string) error {
+	passed, failure := box.Run(ctx, func(ctx context.Context, _ restore.Live, names map[string]string) error {
 		if err := j.fillStandIn(ctx, f, pool); err != nil {
 			return err
 		}
@@ -119,7 +119,10 @@ func (j *Job) drill(ctx context.Context) error {
 		failure.Advice = strings.TrimSpace(failure.Advice + j.sight())
 		return failure
 	}
-	j.warn("Drill passed", "%s was restored, and was healthy: %s.%s", f, startups, j.sight())
+	j.warn("Drill passed", "%s was restored, and was healthy: %s.%s", f, passed.Startups, j.sight())
+	if passed.Doubts != "" {
+		j.warn(page.ChangedTitle, "%s may lack data, because a page differs in its drill. %s. Check what the backup includes.", f, passed.Doubts)
+	}
 	return nil
 }
 

@@ -19,9 +19,9 @@ import (
 // Rehearse starts the group on clones of its volumes. The error is a *rollout.Failure.
 func (s Sandbox) Rehearse(ctx context.Context) (app.Warnings, error) {
 	r := &rehearsal{Sandbox: s}
-	startups, f := s.Run(ctx, r.clone)
+	passed, f := s.Run(ctx, r.clone)
 	if f == nil {
-		return app.Warnings{{Title: "Rehearsal passed", Text: "on a copy of its data, the new version was healthy: " + startups + "."}}, nil
+		return app.Warnings{{Title: "Rehearsal passed", Text: "on a copy of its data, the new version was healthy: " + passed.Startups + "."}}, nil
 	}
 	f.Doing, f.Now = "start the new version on a copy of its data", append(f.Now, "The old version was never stopped, and its data is untouched.")
 	if errors.Is(f.Kind, ErrUnhealthy) {

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/verdict"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -39,22 +39,27 @@ type Fill func(ctx context.Context, live restore.Live, names map[string]string) 
 // ErrUnhealthy means that the software has failed in the sandbox, and not the sandbox itself.
 var ErrUnhealthy = errors.New("unhealthy in the sandbox")
 
-// Run creates the sandbox, waits for all health gates, and deletes it. It says how long each App took to become healthy. The caller must have the
-// owner's lock, and must have swept.
-func (s Sandbox) Run(ctx context.Context, fill Fill) (startups string, failure *rollout.Failure) {
+// Passage describes a sandbox whose Apps were healthy.
+type Passage struct {
+	Startups string // how long each has taken
+	Doubts   string // how their pages differ from those of the live instances; empty if they don't
+}
+
+// Run creates the sandbox, waits for all health gates, and deletes it. The caller must have the owner's lock, and must have swept.
+func (s Sandbox) Run(ctx context.Context, fill Fill) (_ Passage, failure *rollout.Failure) {
 	owner := rollout.OwnerOf(s.Wants)
 	t, err := s.read(ctx)
 	if err == nil {
 		err = inventory.Errors(t.problems(ctx))
 	}
 	if err != nil {
-		return "", &rollout.Failure{Kind: err, App: owner, Cause: err}
+		return Passage{}, &rollout.Failure{Kind: err, App: owner, Cause: err}
 	}
 	results, err := t.start(ctx, fill)
 	s.Engine.Instances().Log(ctx, "delete the sandbox "+t.name, nil)
 	left := s.Engine.Sweeper(nil).Sweep(ctx, owner)
 	if err = cmp.Or(err, left); err == nil {
-		return t.startups(results), nil
+		return t.passage(results), nil
 	}
 	failure = &rollout.Failure{Kind: err, App: owner, Cause: retry.ExplainCancel(err)}
 	if f := (*rollout.Failure)(nil); errors.As(err, &f) {
@@ -75,7 +80,7 @@ func (s Sandbox) Run(ctx context.Context, fill Fill) (startups string, failure *
 	if left != nil {
 		failure.Now = []string{fmt.Sprintf("The sandbox %s could not be deleted: %s. The next apply or destroy deletes it.", t.name, left)}
 	}
-	return "", failure
+	return Passage{}, failure
 }
 
 func (t *trial) start(ctx context.Context, fill Fill) ([]rollout.Result, error) {
@@ -107,20 +112,22 @@ func (t *trial) start(ctx context.Context, fill Fill) ([]rollout.Result, error) 
 	return e.ApplyGroup(ctx, t.requests)
 }
 
-func (t *trial) startups(results []rollout.Result) string {
-	var all []string
+func (t *trial) passage(results []rollout.Result) Passage {
+	var startups, doubts []string
 	for n, result := range results {
 		instances := result.App.Instances()
 		if len(instances) == 0 {
 			continue
 		}
 
-		config := instances[0].Config
-		text := fmt.Sprintf("%s after %s s", t.Wants[n].App.Name, cmp.Or(config[app.KeyStartup], "0"))
-		for _, change := range page.Changes(t.Wants[n].Start.Pages, page.Parse(config[app.KeyPages])) {
-			text += " (" + change + ")"
+		name, config := t.Wants[n].App.Name, instances[0].Config
+		startups = append(startups, fmt.Sprintf("%s after %s s", name, cmp.Or(config[app.KeyStartup], "0")))
+		for _, text := range verdict.Texts(result.Visits.Doubts) {
+			doubts = append(doubts, name+": "+text)
 		}
-		all = append(all, text)
+		for _, text := range verdict.Texts(result.Visits.Unjudged) {
+			startups[len(startups)-1] += " (" + text + ")"
+		}
 	}
-	return strings.Join(all, ", ")
+	return Passage{Startups: strings.Join(startups, ", "), Doubts: strings.Join(doubts, "; ")}
 }

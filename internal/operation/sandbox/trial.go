@@ -126,8 +126,8 @@ func (t *trial) request(want plan.Request, at toolbox.Place) plan.Request {
 	}
 	in.Watch.Timing = want.Watch.Timing
 	in.Start.IsSandboxed = true
-	in.Page.IsProxy = in.Page.IsProxy || len(want.Backends()) > 0
-	in.Page.Routed = want.PagePorts()
+	in.Page.Proxy = want.Proxy()
+	in.Page.Named = want.NamedPorts()
 	for _, p := range want.Start.Pages { // no proxy has a site for the sandbox
 		in.Page.Host = cmp.Or(in.Page.Host, p.Host)
 	}

@@ -50,7 +50,8 @@ func RolloutAttribute(replicas bool) schema.Attribute {
 		},
 		"healthy_deadline": schema.StringAttribute{
 			Optional: true, Validators: []validator.String{durationText{above: true}},
-			MarkdownDescription: "Timeout for a new instance to become healthy." + defaults("5m"),
+			MarkdownDescription: "Timeout for a new instance to become healthy. If it is not set, it [follows the work](../guides/rollout-rules.md#the-deadline)." +
+				defaults("5m"),
 		},
 		"settle_time": schema.StringAttribute{
 			Optional: true, Validators: []validator.String{durationText{}},
@@ -95,6 +96,7 @@ func DrainTimeoutAttribute() schema.Attribute {
 // Rollout reads the argument "rollout".
 func (r *Reader) Rollout(ctx context.Context, object types.Object) plan.Policy {
 	policy := plan.Policy{MinHealthyTime: defaultMinHealthyTime, HealthyDeadline: defaultHealthyDeadline, SettleTime: defaultSettleTime, DrainTimeout: defaultDrainTimeout, KeepSnapshots: defaultKeepSnapshots, KeepOldFor: defaultKeepOldFor}
+	policy.FollowsWork = true
 	at := path.Root("rollout")
 	if !r.Given("rollout", object) {
 		return policy
@@ -105,6 +107,7 @@ func (r *Reader) Rollout(ctx context.Context, object types.Object) plan.Policy {
 	}
 	policy.MinHealthyTime = r.Duration("rollout", block.MinHealthyTime, defaultMinHealthyTime)
 	policy.HealthyDeadline = r.Duration("rollout", block.HealthyDeadline, defaultHealthyDeadline)
+	policy.FollowsWork = block.HealthyDeadline.IsNull() || block.HealthyDeadline.IsUnknown()
 	policy.SettleTime = r.Duration("rollout", block.SettleTime, defaultSettleTime)
 	policy.DrainTimeout = r.Duration("rollout", block.DrainTimeout, defaultDrainTimeout)
 	policy.KeepOldFor = r.Duration("rollout", block.KeepOldFor, defaultKeepOldFor)

@@ -16,7 +16,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation/recovery"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
@@ -103,7 +102,6 @@ func (d *reader) readNetwork() {
 func (d *reader) readPolicy(ctx context.Context) {
 	d.Policy = d.Rollout(ctx, d.m.Rollout)
 	d.Policy.AllowDowntime = true
-	d.HasDeadline = workload.WrittenDeadline(d.m.Rollout) > 0
 }
 
 func (d *reader) readSecrets() {

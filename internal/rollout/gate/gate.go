@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/verdict"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/schedule"
@@ -55,7 +56,7 @@ func (g Gate) Pass(ctx context.Context, s *health.Subject, l Limits) (p Passage,
 		g.Instances.Log(ctx, s.Name+" has exited; start it again", nil)
 		g.Turn.NoteExit()
 		if early {
-			g.Turn.AwaitLoose(ctx, l.Deadline)
+			l.Deadline = g.awaitLoose(ctx, l)
 		} else {
 			p.Exits++
 			g.Turn.AwaitNeighbours(ctx)
@@ -65,6 +66,17 @@ func (g Gate) Pass(ctx context.Context, s *health.Subject, l Limits) (p Passage,
 			return p, retry.ExplainCancel(err)
 		}
 	}
+}
+
+// awaitLoose waits for the loose upstreams, and returns the deadline from then on. If theirs follows their work, it may end after this one.
+func (g Gate) awaitLoose(ctx context.Context, l Limits) time.Time {
+	if g.Checker.Work == nil {
+		g.Turn.AwaitLoose(ctx, l.Deadline)
+		return l.Deadline
+	}
+
+	g.Turn.AwaitLoose(ctx, l.Deadline.Add(verdict.WritingLimit))
+	return g.Instances.Clock.Now().Add(l.Limit)
 }
 
 // NotePass tells the Apps that wait for an instance if its check proves only that it runs.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/verdict"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
@@ -21,10 +22,11 @@ func (e GateError) Error() string { return e.Err.Error() }
 func (e GateError) Unwrap() error { return e.Err }
 
 // Await waits until an instance has been healthy for minHealthy, and returns the time at which it became healthy. It gives up at
-// the deadline. The limit parameter is used only in the error message.
+// the deadline, which ends a time of limit, unless the group writes data.
 func (c *Checker) Await(ctx context.Context, s *Subject, minHealthy, limit time.Duration, deadline time.Time) (time.Time, error) {
 	gate, began := Gate{MinHealthy: minHealthy, Deadline: deadline}, c.Reader.Clock.Now()
 	gate.OnWait = c.progress(ctx, s.Name, &gate)
+	timer := c.newTimer(s.Name, &gate, deadline.Add(-limit), limit)
 	s.longestWait = max(limit-minHealthy, 0) / 3 // that leaves time for a second check
 	err := Wait(ctx, c.Reader.Clock, &gate, func(waited time.Duration) time.Duration {
 		interval := c.Interval
@@ -45,6 +47,9 @@ func (c *Checker) Await(ctx context.Context, s *Subject, minHealthy, limit time.
 		if unhealthy == nil && s.OnPass != nil {
 			s.OnPass()
 		}
+		if unhealthy != nil && !IsTerminal(unhealthy) && c.Reader.Clock.Now().Sub(began) >= retry.UnwatchedStart {
+			timer.judge(ctx, verdict.Evidence{IsUnhealthy: true})
+		}
 		if unhealthy != nil && !s.answered && !IsTerminal(unhealthy) {
 			return c.neverHealthy(s, c.Reader.Clock.Now().Sub(began), unhealthy)
 		}
@@ -61,7 +66,7 @@ func (c *Checker) Await(ctx context.Context, s *Subject, minHealthy, limit time.
 				gate.Since().UTC().Format(time.RFC3339), retry.Text(minHealthy))
 		}
 		err = fmt.Errorf("the instance was not ready within %s. Its health checks must pass continuously for %s, but %s",
-			retry.Text(limit), retry.Text(minHealthy), seen)
+			timer.allowed(), retry.Text(minHealthy), seen)
 		err = GateError{s.explainAddress(WithLast(err, gate.Last()))}
 	case IsTerminal(err):
 		err = GateError{s.explainAddress(err)}

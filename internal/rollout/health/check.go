@@ -10,6 +10,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/verdict"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -37,6 +38,8 @@ type Checker struct {
 	Listen  string        // listen address of the App's endpoint, if any; instances need an address in the same IP family
 	Traffic Traffic
 	Visitor Visitor
+	// Work returns the signs of work in the whole group. It is nil if the deadline is fixed.
+	Work func(context.Context) verdict.Work
 
 	Interval time.Duration // time between two checks of a healthy instance
 	Log      func(ctx context.Context, message string, fields map[string]any)
@@ -71,11 +74,8 @@ type Subject struct {
 	// Patience is how long Await lets the checks fail before the first one passes; 0 for until the deadline.
 	Patience time.Duration
 	// Pages has the answers of the old version.
-	Pages page.Pages
-	// Answers are the latest ones of this instance; nil until it has been asked.
-	Answers page.Pages
-	// Unjudged describes the pages that were taken out of Pages, because another stack may be the cause of their failure.
-	Unjudged []string
+	Pages  page.Pages
+	Visits Visits
 	// MayRestart means that the caller restarts the instance if AwaitPages fails, which therefore gives up early.
 	MayRestart bool
 	// OnPass is called by Await after each check that passes. It is optional.

@@ -10,6 +10,8 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/sockets"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/verdict"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
@@ -18,10 +20,8 @@ import (
 
 // Visitor is what a Checker needs for the page check.
 type Visitor struct {
-	Dial func(renderer.Target) page.Dial
-	// Listens reports whether an instance listens on any port.
-	Listens    func(ctx context.Context, instance string) bool
-	Required   []int         // the ports that must stay open. A new version may give up any other one.
+	Dial       func(renderer.Target) page.Dial
+	Files      sockets.Files
 	MinHealthy time.Duration // for a page that has failed
 	Limit      time.Duration // how long a page may fail
 	// Turn has room for one visit. The Apps of a group share it, because a request to one may be passed on to another.
@@ -30,26 +30,42 @@ type Visitor struct {
 	Down func(ctx context.Context, since time.Time) []string
 }
 
-// PageError means that a page doesn't work, although it has worked before.
-type PageError struct {
-	error
-	complaint string // see page.Page
+// Visits is what the page check has seen of an instance.
+type Visits struct {
+	Answers  page.Pages        // the latest ones
+	Doubts   []verdict.Finding // about these
+	Unjudged []verdict.Finding // their pages are not asked again
+
+	changed time.Time // see verdict.Wait
 }
 
-// AskPages asks each page that has worked once.
+// PageError means that a page or a port doesn't work, although it has worked before.
+type PageError struct{ verdict.Finding }
+
+func (e PageError) Error() string { return e.Text }
+
+// yardstick returns what the instance is still held against.
+func (s *Subject) yardstick() page.Pages {
+	if s.ended {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(s.Pages), func(p page.Page) bool {
+		return slices.ContainsFunc(s.Visits.Unjudged, func(f verdict.Finding) bool { return f.Port == p.Port })
+	})
+}
+
+// AskPages checks the pages and the ports once.
 func (c *Checker) AskPages(ctx context.Context, s *Subject) error {
-	if !s.hasPages() {
+	if !s.yardstick().CanJudge() {
 		return nil
 	}
 	if err := c.findAddress(ctx, s); err != nil {
 		return err
 	}
 
-	s.Answers = page.Survey(ctx, c.Visitor.Dial(s.Target()), s.Pages.Working(), page.CheckLimit)
-	return c.judge(ctx, s)
+	s.Visits.Answers = page.Survey(ctx, c.Visitor.Dial(s.Target()), s.Pages.Working(), page.CheckLimit)
+	return s.note(verdict.Of(c.evidence(ctx, s)))
 }
-
-func (s *Subject) hasPages() bool { return len(s.Pages.Working()) > 0 && !s.ended }
 
 func (c *Checker) findAddress(ctx context.Context, s *Subject) error {
 	if s.Seen != nil && len(s.Seen.Addresses()) > 0 {
@@ -58,37 +74,36 @@ func (c *Checker) findAddress(ctx context.Context, s *Subject) error {
 	return c.See(ctx, s)
 }
 
-func (c *Checker) judge(ctx context.Context, s *Subject) error {
-	var down []string
-	if slices.ContainsFunc(s.Answers, page.Page.BlamesBackend) {
-		down = c.Visitor.Down(ctx, s.Seen.LastStart)
-	}
+// evidence reads what the latest answers leave open.
+func (c *Checker) evidence(ctx context.Context, s *Subject) verdict.Evidence {
+	e := verdict.Evidence{Before: s.yardstick(), Answers: s.Visits.Answers, IsChecked: c.Checked(s)}
+	e.Wait.Changed = s.Visits.changed
 
-	for _, now := range s.Answers {
-		switch {
-		case now.Works():
-		case now.BlamesBackend() && len(down) > 0:
-			s.Pages = slices.DeleteFunc(slices.Clone(s.Pages), func(p page.Page) bool { return p.Port == now.Port })
-			s.Unjudged = append(s.Unjudged, fmt.Sprintf("its %s %s while %s is down or in a rollout", now, now.Result(), strings.Join(down, ", ")))
-		case errors.Is(now.Failure, page.ErrClosed) && c.hasGivenUp(ctx, s, now.Port):
-		default:
-			return PageError{fmt.Errorf("its %s %s", now, now.Result()), now.Complaint}
+	hasClosedPage := slices.ContainsFunc(e.Answers, func(p page.Page) bool { return errors.Is(p.Failure, page.ErrClosed) })
+	if hasClosedPage || !e.Answers.Cover(e.Before.Required()) {
+		if open, err := sockets.Open(ctx, c.Visitor.Files, s.Name); err == nil {
+			e.Open = &open
 		}
 	}
-	return nil
+	if e.NeedsDown() {
+		e.Down = c.Visitor.Down(ctx, c.Reader.Clock.Now().Add(-retry.BackendGrace))
+	}
+	return e
 }
 
-// hasGivenUp reports whether an instance serves without a port that is closed.
-func (c *Checker) hasGivenUp(ctx context.Context, s *Subject, port int) bool {
-	if slices.Contains(c.Visitor.Required, port) {
-		return false
+// note returns the first fault of a verdict.
+func (s *Subject) note(v verdict.Verdict) error {
+	s.Visits.Doubts = v.Doubts
+	s.Visits.Unjudged = append(s.Visits.Unjudged, v.Unjudged...)
+	if len(v.Faults) == 0 {
+		return nil
 	}
-	return c.Checked(s) || c.Visitor.Listens(ctx, s.Name)
+	return PageError{v.Faults[0]}
 }
 
 // AwaitPages returns after one request if the pages work. Otherwise the software may be migrating its data, and must pass a whole gate with them.
 func (c *Checker) AwaitPages(ctx context.Context, s *Subject) error {
-	if !s.hasPages() {
+	if !s.yardstick().CanJudge() {
 		return nil
 	}
 
@@ -106,88 +121,11 @@ func (c *Checker) AwaitPages(ctx context.Context, s *Subject) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, ErrTimeout):
-		err = fmt.Errorf("its page has worked before, but did not work again within %s", retry.Text(c.Visitor.Limit))
-		return GateError{withComplaint(ctx, s.Name, WithLast(err, w.gate.Last()))}
+		return GateError{withComplaint(ctx, s.Name, WithLast(w.timeout(), w.gate.Last()))}
 	case IsTerminal(err):
 		return GateError{err}
 	}
 	return WithLast(retry.ExplainCancel(err), w.gate.Last())
-}
-
-// pageWait is one call of AwaitPages.
-type pageWait struct {
-	checker *Checker
-	subject *Subject
-	gate    Gate
-	began   time.Time   // zero during the first check
-	visit   *page.Visit // nil unless a request is open
-}
-
-func (w *pageWait) check(ctx context.Context) error {
-	c, s := w.checker, w.subject
-	isFirst := w.began.IsZero()
-	var unhealthy error
-	if !isFirst {
-		unhealthy = c.ownCheck(ctx, s)
-	}
-	if unhealthy == nil {
-		unhealthy = w.ask(ctx)
-	}
-	if unhealthy == nil {
-		unhealthy = c.judge(ctx, s)
-	}
-
-	now := c.Reader.Clock.Now()
-	if isFirst {
-		w.began = now
-	}
-	if isFirst && unhealthy == nil {
-		return nil
-	}
-
-	s.History.Add(now, unhealthy)
-	w.gate.Deadline = w.began.Add(c.Visitor.Limit)
-	switch isSlow := w.visit != nil; {
-	case s.MayRestart && isSlow:
-		w.gate.Deadline = w.began.Add(min(c.Visitor.Limit, retry.HangLimit))
-	case s.MayRestart:
-		w.gate.Deadline = w.began.Add(retry.ReconnectLimit)
-	case unhealthy != nil && !isSlow:
-		w.gate.MinHealthy = c.Visitor.MinHealthy
-	}
-	return unhealthy
-}
-
-// ask updates the answers of the subject. It repeats no request that is still open.
-func (w *pageWait) ask(ctx context.Context) error {
-	const noLimit = 24 * time.Hour // the end of the wait closes the request
-
-	c, s := w.checker, w.subject
-	if w.visit == nil {
-		if err := c.findAddress(ctx, s); err != nil {
-			return err
-		}
-		select {
-		case c.Visitor.Turn <- struct{}{}:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-		w.visit = page.Begin(ctx, c.Visitor.Dial(s.Target()), s.Pages.Working().Afresh().Updated(s.Answers), noLimit)
-	}
-
-	answers, isOver := w.visit.Wait(ctx, retry.LongPagePause)
-	s.Answers = answers
-	if isOver {
-		w.endVisit()
-	}
-	return nil
-}
-
-func (w *pageWait) endVisit() {
-	if w.visit != nil {
-		w.visit = nil
-		<-w.checker.Visitor.Turn
-	}
 }
 
 // maxComplaint is in bytes.
@@ -195,8 +133,10 @@ const maxComplaint = 800
 
 func withComplaint(ctx context.Context, instance string, err error) error {
 	var broken PageError
-	if !errors.As(err, &broken) || broken.complaint == "" {
+	if !errors.As(err, &broken) || broken.Complaint == "" {
 		return err
 	}
-	return fmt.Errorf("%w.\nThe page says: %s", err, mask.Shorten(mask.Quote(ctx, instance, broken.complaint), maxComplaint))
+
+	words := strings.Fields(mask.Quote(ctx, instance, broken.Complaint))
+	return fmt.Errorf("%w.\nThe page says: %s", err, mask.Shorten(strings.Join(words, " "), maxComplaint))
 }

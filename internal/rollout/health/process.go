@@ -108,7 +108,7 @@ func (c *Checker) StillRuns(ctx context.Context, s *Subject) error {
 	if raw.Config[app.KeyEnds] != "" && c.exitStatus(ctx, s.Name) == nil {
 		return nil
 	}
-	return fmt.Errorf("instance %s has stopped or restarted while other replicas were updated", s.Name)
+	return fmt.Errorf("instance %s has stopped or restarted while other instances were updated", s.Name)
 }
 
 var errNoAgent = errors.New("the Incus agent in the virtual machine does not respond, so the image may not have booted. " +

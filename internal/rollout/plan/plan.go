@@ -10,7 +10,6 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 // Plan is what a run will do.
@@ -166,7 +165,7 @@ func (p *Plan) classify(want Request, exclusive []string) {
 	case !p.Empty():
 		p.Strategy = InPlace
 		if slices.ContainsFunc(p.Tasks, Task.Restores) {
-			p.Strategy, p.Downtime = Recreate, "up to "+retry.Text(p.policy.HealthyDeadline)
+			p.Strategy, p.Downtime = Recreate, p.policy.longestWait()
 		}
 	}
 }
@@ -174,7 +173,7 @@ func (p *Plan) classify(want Request, exclusive []string) {
 // recreate sets the expected downtime. If volumes or devices cause the downtime, it refuses the update unless rollout.allow_downtime is
 // set. Downtime that the App type causes is always allowed.
 func (p *Plan) recreate(exclusive []string) {
-	p.Downtime = "up to " + retry.Text(p.policy.HealthyDeadline)
+	p.Downtime = p.policy.longestWait()
 	data := ""
 	if moves := p.Data(); len(moves) > 0 {
 		p.Downtime += ", plus the time to copy data"

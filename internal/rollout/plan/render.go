@@ -156,7 +156,7 @@ func drift(i *inventory.Instance, want renderer.Spec) []string {
 	if i.WasSuspended() {
 		keys = append(keys, app.KeyHeld)
 	}
-	if i.RestartsPaused && i.Running() { // an apply was interrupted before the stop, or a user has started the instance since
+	if i.RestartsPaused && i.Running() { // an apply was interrupted before the stop or the commit, or a user has started the instance since
 		keys = append(keys, renderer.RestartKey)
 	}
 	if i.Description != want.InPlace.Description {

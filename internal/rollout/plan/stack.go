@@ -1,5 +1,7 @@
 package plan
 
+import "github.com/homelabops/terraform-provider-homelabops/internal/app/page"
+
 // StackStrategy is how a stack is changed. Its values are those of the attribute rollout_plan.strategy.
 type StackStrategy string
 
@@ -30,8 +32,12 @@ const (
 
 // Neighbours is what a service has in common with other stacks, in the words of a message.
 type Neighbours struct {
-	Clients    []string // can write to the stack's data through the service
-	OfDatabase bool     // some of them are other stacks, and the service is a database
-	Stores     []string // the data of other stacks to which the service can write
-	Backends   []string // the names of the Apps outside the stack to which it may pass requests on
+	Stacks     []string   // those on a network with it
+	Clients    []string   // can write to the stack's data through the service
+	OfDatabase bool       // some of them are other stacks, and the service is a database
+	Stores     []string   // the data of other stacks to which the service can write
+	Backends   []string   // the names of the Apps outside the stack to which it may pass requests on
+	Proxy      page.Proxy // what it is for them
+	// NamesDatabase is set if a variable has the address of a database outside the stack.
+	NamesDatabase bool
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/verdict"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
@@ -113,6 +114,7 @@ type Policy struct {
 	KeepOldFor time.Duration // how long to keep the data from before a major upgrade
 	Rehearse   bool          // new instances first start on a copy of the data
 
+	FollowsWork        bool // HealthyDeadline is a default, which signs of work may move; see package verdict
 	DiscardsFailedData bool // a rollback takes no restore point of what the new version has written
 }
 
@@ -125,6 +127,15 @@ func (p Policy) Parallel(replicas app.Replicas, count int) int {
 		return max(count, 1)
 	}
 	return 1
+}
+
+// longestWait describes how long a new instance may take to become healthy.
+func (p Policy) longestWait() string {
+	text := "up to " + retry.Text(p.HealthyDeadline)
+	if p.FollowsWork && p.HealthyDeadline < verdict.WritingLimit {
+		return text + ", or " + retry.Text(verdict.WritingLimit) + " while it writes data"
+	}
+	return text
 }
 
 // RollbackLimit returns how long an old instance may take to become healthy again. It can be longer than the limit for new instances.

@@ -74,7 +74,7 @@ func (p *Plan) checkUpgrade(seen inventory.App, want DesiredState) {
 		why = fmt.Sprintf("the upgrade to version %s is unfinished, and the old primary is gone. Its volumes still have the data of the old version. "+
 			"If a destroy was interrupted, destroy again. Otherwise first apply the configuration with the previous image and version", helpers[0].Tags.Version)
 	case p.Strategy == MajorUpgrade:
-		p.Downtime = "the time to upgrade the data, plus up to " + retry.Text(p.policy.HealthyDeadline)
+		p.Downtime = "the time to upgrade the data, plus " + p.policy.longestWait()
 		why = p.upgradeRefusal(seen, want)
 	}
 	if why != "" {

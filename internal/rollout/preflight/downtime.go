@@ -11,6 +11,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/verdict"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -27,8 +28,8 @@ const (
 
 // Estimate is the expected downtime of a rollout that succeeds.
 type Estimate struct {
-	Time     time.Duration
-	Deadline time.Duration // the longest rollout.healthy_deadline
+	Time   time.Duration
+	Policy plan.Policy // with the longest HealthyDeadline
 
 	parts   []string
 	unknown []string // what Time leaves out
@@ -59,8 +60,16 @@ func (e Estimate) String() string {
 	for _, text := range slices.Compact(slices.Sorted(slices.Values(e.unknown))) {
 		lines = append(lines, "an unknown time "+text)
 	}
-	return fmt.Sprintf("Expected downtime:\n- %s\nA new version that migrates its data needs longer. It has %s to become healthy, or else it is rolled back.",
-		strings.Join(lines, "\n- "), retry.Text(e.Deadline))
+	return fmt.Sprintf("Expected downtime:\n- %s\nA new version that migrates its data needs longer. %s", strings.Join(lines, "\n- "), e.deadline())
+}
+
+func (e Estimate) deadline() string {
+	limit := e.Policy.HealthyDeadline
+	if !e.Policy.FollowsWork {
+		return fmt.Sprintf("It has %s to become healthy, or else it is rolled back.", retry.Text(limit))
+	}
+	return fmt.Sprintf("It has %s to become healthy, up to %s while it writes data, and about %s if it is idle and its page answers 500.",
+		retry.Text(limit), retry.Text(max(limit, verdict.WritingLimit)), retry.Text(verdict.IdleLimit))
 }
 
 // Downtime estimates how long clients can't use an App, or the Apps of a stack in the order in which they start. For an App whose replicas stop
@@ -95,7 +104,9 @@ func Downtime(ctx context.Context, changes []Subject) Estimate {
 		if s.total() > slowest.total() {
 			slowest = s
 		}
-		e.Deadline = max(e.Deadline, c.Want.Rollout.HealthyDeadline)
+		if c.Want.Rollout.HealthyDeadline > e.Policy.HealthyDeadline {
+			e.Policy = c.Want.Rollout
+		}
 		if !measured && len(c.Plan.Owned) > 0 {
 			e.unknown = append(e.unknown, "to restart "+inventory.Joined(c.Plan.Owned))
 		}

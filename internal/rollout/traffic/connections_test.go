@@ -5,7 +5,7 @@ import "testing"
 // Contents of /proc/net/tcp, tcp6, fib_trie and if_inet6 in an instance with the addresses 10.0.0.5 and fd00::5. It also has connections
 // to its former addresses 10.0.0.9 and fd00::9.
 const (
-	sockets = `  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode
+	socketTable = `  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode
    0: 00000000:0050 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 1
    1: 0500000A:0050 0700000A:8A3C 01 00000000:00000000 00:00000000 00000000     0        0 2
    2: 0900000A:0050 0700000A:8A3D 01 00000000:00000000 00:00000000 00000000     0        0 3
@@ -41,11 +41,11 @@ func TestConnectionsToLostAddressAreIgnored(t *testing.T) {
 		ports  []int
 		want   int
 	}{
-		"all tables":       {sockets + sockets6 + routes + interfaces, []int{80}, 3},
-		"another port":     {sockets + sockets6 + routes + interfaces, []int{8080}, 1},
-		"no IPv6":          {sockets + routes, []int{80}, 1},
-		"no addresses":     {sockets + sockets6, []int{80}, 6},
-		"only IPv4 routes": {sockets + sockets6 + routes, []int{80}, 4},
+		"all tables":       {socketTable + sockets6 + routes + interfaces, []int{80}, 3},
+		"another port":     {socketTable + sockets6 + routes + interfaces, []int{8080}, 1},
+		"no IPv6":          {socketTable + routes, []int{80}, 1},
+		"no addresses":     {socketTable + sockets6, []int{80}, 6},
+		"only IPv4 routes": {socketTable + sockets6 + routes, []int{80}, 4},
 		"nothing":          {"", []int{80}, 0},
 	} {
 		if got := established([]byte(c.tables), c.ports, false); got != c.want {
@@ -57,7 +57,7 @@ func TestConnectionsToLostAddressAreIgnored(t *testing.T) {
 func TestConnectionsOfAnInstanceToItself(t *testing.T) {
 	const own = "5: 0100007F:0050 0100007F:8A40 01\n6: 0500000A:0050 0500000A:8A41 01\n"
 	for onlyRemote, want := range map[bool]int{false: 3, true: 1} {
-		if got := established([]byte(sockets+own+routes), []int{80}, onlyRemote); got != want {
+		if got := established([]byte(socketTable+own+routes), []int{80}, onlyRemote); got != want {
 			t.Errorf("onlyRemote = %t: %d connections, want %d", onlyRemote, got, want)
 		}
 	}

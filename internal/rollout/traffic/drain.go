@@ -10,6 +10,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/sockets"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
@@ -84,8 +85,8 @@ func (r *Router) portsOf(ctx context.Context, i *inventory.Instance) []int {
 
 	ctx, stop := context.WithTimeout(ctx, retry.ConnectionsLimit)
 	defer stop()
-	open, _ := ListeningPorts(ctx, r.incus, i.Name) // counting the connections fails for the same reason
-	return append(ports, open...)
+	open, _ := sockets.Open(ctx, r.incus, i.Name) // counting the connections fails for the same reason
+	return append(ports, open.TCP...)
 }
 
 // ignoresIdle reports whether a silent connection counts as only kept alive. For an App with clients of its own, it may be a session.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/sockets"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
@@ -84,10 +85,10 @@ func (r *Router) ClosedPort(ctx context.Context, instance string, port int) []st
 	}
 	ctx, stop := context.WithTimeout(ctx, retry.CheckLimit)
 	defer stop()
-	open, err := ListeningPorts(ctx, r.incus, instance)
-	if err != nil || len(open) == 0 || slices.Contains(open, port) {
+	open, err := sockets.Open(ctx, r.incus, instance)
+	if err != nil || len(open.TCP) == 0 || slices.Contains(open.TCP, port) {
 		return nil
 	}
-	list := strings.Trim(strings.ReplaceAll(fmt.Sprint(open), " ", ", "), "[]")
+	list := strings.Trim(strings.ReplaceAll(fmt.Sprint(open.TCP), " ", ", "), "[]")
 	return []string{fmt.Sprintf("%s accepts connections on port %s, but not on port %d.", instance, list, port)}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/sockets"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/publish"
@@ -15,7 +16,7 @@ import (
 // Incus is the part of Incus's API that a Router uses.
 type Incus interface {
 	Forwards
-	Files
+	sockets.Files
 	ExecInstance(ctx context.Context, name string, post incus.ExecPost) (incus.ExecResult, error)
 }
 

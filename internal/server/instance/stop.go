@@ -170,6 +170,15 @@ func (c *Client) awaitRestart(ctx context.Context, name string) {
 	}
 }
 
+// ResumeRestarts undoes inventory.PauseRestarts. If the instance has crashed meanwhile, it makes up for the restart.
+func (c *Client) ResumeRestarts(ctx context.Context, name string) error {
+	raw, err := c.resumeRestarts(ctx, name)
+	if err != nil || raw.Status != incus.StatusStopped || raw.Config[app.KeyEnds] != "" {
+		return err
+	}
+	return c.start(ctx, name)
+}
+
 // resumeRestarts undoes endRestarts. It returns the instance as it was.
 func (c *Client) resumeRestarts(ctx context.Context, name string) (*incus.Instance, error) {
 	raw, _, err := c.Incus.GetInstance(ctx, name)

@@ -63,7 +63,7 @@ type Instance struct {
 	CloudInit bool
 	// Agent reports whether the agent of a virtual machine responds. It is also true if security.agent.metrics keeps Incus from asking.
 	Agent bool
-	// RestartsPaused reports whether the provider has turned off automatic restarts to stop the instance. Config doesn't show this.
+	// RestartsPaused reports whether the provider has turned off automatic restarts, for a stop or until a commit. Config doesn't show this.
 	RestartsPaused bool
 	// Halted reports whether `running = false` has stopped the instance, and no apply has started it since. Config doesn't show this.
 	Halted bool

@@ -88,12 +88,13 @@ func (p Project) OfGroup(name string) []incus.Instance {
 	return append(p.OfOwner(name), p.OfApp(apps...)...)
 }
 
-// Down names the stacks and Apps in which the replica of one of some instances has no instance in service that has run since before a time.
+// Down names the stacks and Apps of some instances whose replicas are not in service, or have started after a time.
 func (p Project) Down(instances []incus.Instance, since time.Time) (names []string) {
 	for _, was := range instances {
 		serves := func(now incus.Instance) bool {
 			isSame := now.Config[app.KeyApp] == was.Config[app.KeyApp] && now.Config[app.KeyReplica] == was.Config[app.KeyReplica]
-			return isSame && now.Running() && now.Config[app.KeyPhase] == string(app.Active) && !now.LastUsedAt.After(since)
+			isCommitted := now.Config[app.KeyPhase] == string(app.Active) && now.Config[app.KeyPaused] == ""
+			return isSame && isCommitted && now.Running() && !now.LastUsedAt.After(since)
 		}
 		isServer := was.Config[app.KeyApp] != "" && was.Config[app.KeyEnds] != app.MustEnd
 		if isServer && !slices.ContainsFunc(p.Instances, serves) {

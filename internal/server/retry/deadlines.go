@@ -74,8 +74,10 @@ const (
 	KnownPagesLimit = time.Second
 	// ReconnectLimit is how long the page of a service that has kept running may be broken before that service is restarted.
 	ReconnectLimit = 10 * time.Second
-	// HangLimit takes its place while a request is open, which may have started a migration.
-	HangLimit = 2 * time.Minute
+	// BackendGrace is how long after its start an instance behind a proxy may still be the cause of that proxy's errors.
+	BackendGrace = 30 * time.Second
+	// UnwatchedStart is how long an instance may fail its own check before the counters of its group are read. Most need less.
+	UnwatchedStart = 30 * time.Second
 	// ConnectionsLimit is the timeout for counting an instance's connections, in case its node doesn't respond.
 	ConnectionsLimit = 10 * time.Second
 	// RecoveryLimit is how long a plan may spend inspecting the members of a cluster that is down.

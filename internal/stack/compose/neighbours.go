@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
 )
 
 // IsDatabaseImage reports whether an image is that of a well-known database, cache or queue.
@@ -37,25 +38,19 @@ var (
 
 // Backends says to which services of other stacks a service may pass requests on.
 type Backends struct {
-	anyName, anyPort bool
-	hosts, ports     map[string]bool
+	isEdge, isWebServer, isFront, hasData bool
+
+	hosts, ports map[string]bool // that its variables, its command and its files name
 }
 
-// IsProxy reports whether the service has the image of a proxy, and is not the front of its own stack.
-func (s Service) IsProxy() bool {
-	name := nameOfImage(s.App.Image)
-	isFront := slices.ContainsFunc(s.Reaches, func(other string) bool { return other != s.Name })
-	return edgeProxies.MatchString(name) || (webServers.MatchString(name) && !isFront)
-}
-
-// Backends reads the variables, the command and the files of the service.
+// Backends reads the settings of the service.
 func (s Service) Backends() Backends {
 	name := nameOfImage(s.App.Image)
-	b := Backends{anyName: s.IsProxy(), anyPort: edgeProxies.MatchString(name), hosts: hostsIn(s.App), ports: map[string]bool{}}
-	if !webServers.MatchString(name) {
-		return b
+	b := Backends{
+		isEdge: edgeProxies.MatchString(name), isWebServer: webServers.MatchString(name), hasData: len(s.App.Volumes) > 0,
+		isFront: slices.ContainsFunc(s.Reaches, func(other string) bool { return other != s.Name }),
+		hosts:   hostsIn(s.App), ports: map[string]bool{},
 	}
-
 	for _, text := range textsOf(s.App, largestConfiguration) {
 		for _, match := range portInText.FindAllStringSubmatch(text, -1) {
 			b.ports[match[1]] = true
@@ -64,9 +59,27 @@ func (s Service) Backends() Backends {
 	return b
 }
 
-// Include reports whether a service is among the backends. names are those on a network that the two share.
-func (b Backends) Include(names []string, ports []app.Published) bool {
-	byName := func(name string) bool { return b.anyName || b.hosts[strings.ToLower(name)] }
-	byPort := func(p app.Published) bool { return b.anyPort || b.ports[strconv.Itoa(p.Listen)] }
-	return slices.ContainsFunc(names, byName) || slices.ContainsFunc(ports, byPort)
+// Alone returns what the service is, whichever stacks there are. They may come later.
+func (b Backends) Alone() page.Proxy {
+	if b.isEdge {
+		return page.Relay
+	}
+	if b.isWebServer && !b.isFront {
+		return page.Gateway
+	}
+	return page.NoProxy
+}
+
+// For returns what the service is for one of another stack. names are those on a network that the two share. It errs towards less, because it
+// excuses errors.
+func (b Backends) For(names []string, ports []app.Published) page.Proxy {
+	hasName := slices.ContainsFunc(names, func(name string) bool { return b.hosts[strings.ToLower(name)] })
+	hasPort := slices.ContainsFunc(ports, func(p app.Published) bool { return b.ports[strconv.Itoa(p.Listen)] })
+	switch {
+	case b.isEdge && len(names)+len(ports) > 0, b.isWebServer && !b.isFront && (hasName || hasPort):
+		return page.Relay
+	case b.isWebServer && (hasName || hasPort || (!b.isFront && len(names) > 0)), hasName && !b.isFront && !b.hasData:
+		return page.Gateway
+	}
+	return page.NoProxy
 }

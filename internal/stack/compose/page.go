@@ -10,6 +10,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/sockets"
 )
 
 // These match "NAME=VALUE" in the labels of Traefik and caddy-docker-proxy, and in the variables of nginx-proxy.
@@ -39,13 +40,14 @@ func (c *converter) readPage() {
 		}
 	}
 
-	c.Page.Routed = tcpPorts(ports)
-	c.Page.Ports = tcpPorts(c.config.Expose)
+	c.Page.Named = sockets.Ports{TCP: portsOf("tcp", append(ports, c.config.Expose...)), UDP: portsOf("udp", c.config.Expose)}
 }
 
-func tcpPorts(texts []string) (all []int) {
+// portsOf leaves out ranges.
+func portsOf(protocol string, texts []string) (all []int) {
 	for _, text := range texts {
-		if port, err := strconv.ParseUint(strings.TrimSuffix(text, "/tcp"), 10, 16); err == nil && port > 0 {
+		number, written, _ := strings.Cut(text, "/")
+		if port, err := strconv.ParseUint(number, 10, 16); err == nil && port > 0 && cmp.Or(written, "tcp") == protocol {
 			all = append(all, int(port))
 		}
 	}

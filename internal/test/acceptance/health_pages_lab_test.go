@@ -130,13 +130,14 @@ func TestOfficialPagesJudgeAnUpdate(t *testing.T) {
 	started := u.startOf("site-front")
 	says(t, run.fails(rehearsed(site(3, drilled))), "Rehearsal failed", brokenFront)
 	u.inside("site-web", "echo damaged >/cache/rows")
-	box.gets(t, time.Now(), "PROBLEM", "the page of site-front on port 8444 answers 500")
+	u.incus("restart", "--force", "site-odd") // the monitor asks at once after any start in the stack
+	box.gets(t, time.Now(), "PROBLEM", "site-front: "+brokenFront)
 	says(t, u.incus("exec", "monitor-home", "--", "status"), "page broken")
 	u.backUp()
 	u.inside("site-web", "echo row >/cache/rows")
 	repaired := time.Now()
 	says(t, run.fails(site(2, drilled)), "Drill failed", brokenFront)
-	box.gets(t, repaired, "RESOLVED", "the page of site-front")
+	box.gets(t, repaired, "RESOLVED", "site-front: "+brokenFront)
 	if !u.startOf("site-front").Equal(started) {
 		t.Error("a broken page has restarted its service")
 	}

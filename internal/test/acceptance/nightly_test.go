@@ -128,6 +128,9 @@ func reportsByStructure(t *testing.T, run nightlyJob) {
 		"warning": {
 			[]string{diagnostic("warning", b, "Anything"), diagnostic("warning", b, "Anything")}, "apply, plan", badNight + b + ": Anything\nWhy.",
 		},
+		"doubt": {
+			[]string{begin + diagnostic("warning", a, "Page has changed (a)"), ""}, "apply, plan", badNight + a + ": Page has changed (a)\nWhy.",
+		},
 		"skipped dependent": {[]string{begin + failure, change(b), begin, ""}, "apply, plan, apply, plan", badNight + a + ": Failure\nWhy."},
 		"no second try": {
 			[]string{begin + failure, change(a), change(a)}, "apply, plan, plan", badNight + a + ": Failure\nWhy.\n\n" + a + notApplied,

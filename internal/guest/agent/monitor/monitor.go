@@ -53,6 +53,8 @@ type Monitor struct {
 	visits map[string]*visits // by instance
 	disks  map[string]*disks  // likewise
 
+	wasSick map[string]bool // the instances that have failed a check, and have not passed one since
+
 	launched map[string]time.Time // the start of each instance whose program is known to run
 }
 
@@ -60,7 +62,7 @@ type Monitor struct {
 func New(secrets backup.Secrets, env Env) *Monitor {
 	return &Monitor{
 		Secrets: secrets, Env: env, receivers: receiversOf(secrets),
-		starts: map[string]starts{}, exits: map[string]exit{}, launched: map[string]time.Time{},
+		starts: map[string]starts{}, exits: map[string]exit{}, launched: map[string]time.Time{}, wasSick: map[string]bool{},
 	}
 }
 

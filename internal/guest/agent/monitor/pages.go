@@ -3,7 +3,6 @@ package monitor
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"slices"
 	"sync"
@@ -12,6 +11,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/sockets"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/verdict"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
@@ -33,49 +34,6 @@ const (
 	parallelVisits = 4
 )
 
-// visits is what this process has seen of the pages of an instance, since an apply has recorded them.
-type visits struct {
-	record string     // app.KeyPages
-	start  time.Time  // the latest one in its stack or App, when it was last asked
-	due    time.Time  // zero for now
-	known  page.Pages // the latest answers that have worked
-	pages  page.Pages // the latest answers
-	worked map[int]bool
-	open   *page.Visit // nil unless a request is open
-
-	wasSick  bool
-	backends []incus.Instance // of a proxy: what ran outside its stack when its page last worked; nil before that
-	down     []string         // the stacks and Apps of those that don't serve now
-}
-
-// broken returns a page that has worked, and doesn't any more.
-func (v *visits) broken() (p page.Page, found bool) {
-	for _, p := range v.pages.Broken() {
-		if v.worked[p.Port] && (!p.BlamesBackend() || len(v.down) == 0) {
-			return p, true
-		}
-	}
-	return page.Page{}, false
-}
-
-// noteBackends finds out whether another stack may be the cause of a proxy's answer. That stack has a report of its own.
-func (v *visits) noteBackends(p project, i *inventory.Instance, now time.Time) {
-	v.down = nil
-	if !slices.ContainsFunc(v.pages, func(p page.Page) bool { return p.IsProxy }) {
-		return
-	}
-
-	others := p.Where(func(raw incus.Instance) bool { return ownerOf(raw.Config) != ownerOf(i.Config) && !isOurs(raw.Config) })
-	switch {
-	case !slices.ContainsFunc(v.pages, page.Page.BlamesBackend):
-		v.backends = slices.DeleteFunc(others, func(raw incus.Instance) bool { return !raw.Running() })
-	case v.backends == nil:
-		v.down = p.Down(others, now.Add(-warmUp))
-	default:
-		v.down = p.Down(v.backends, now.Add(-warmUp))
-	}
-}
-
 // visitPages asks the pages that are due.
 func (m *Monitor) visitPages(ctx context.Context, p project) {
 	ctx, stop := context.WithTimeout(ctx, pagesLimit)
@@ -87,7 +45,7 @@ func (m *Monitor) visitPages(ctx context.Context, p project) {
 		for _, i := range withPages(apps) {
 			v := known[i.Name]
 			if record := i.Config[app.KeyPages]; v == nil || v.record != record {
-				v = m.newVisits(i)
+				v = newVisits(i, m.ledger.Open[subjectOf(i)].Port)
 			}
 			m.visits[i.Name] = v
 		}
@@ -162,18 +120,6 @@ func withPages(apps []inventory.App) (all []*inventory.Instance) {
 	return all
 }
 
-// newVisits keeps a trouble open, also if an apply has recorded the page as broken since.
-func (m *Monitor) newVisits(i *inventory.Instance) *visits {
-	v := &visits{record: i.Config[app.KeyPages], worked: map[int]bool{}}
-	v.known = page.Parse(v.record)
-	v.pages = v.known
-	for _, p := range v.pages.Working() {
-		v.worked[p.Port] = true
-	}
-	v.worked[m.ledger.Open[subjectOf(i)].Port] = true
-	return v
-}
-
 // beginVisit reports whether the instance can be asked.
 func (m *Monitor) beginVisit(ctx context.Context, i *inventory.Instance, v *visits) bool {
 	reader := inventory.Reader{Incus: m.Incus, Clock: m.Clock}
@@ -185,7 +131,7 @@ func (m *Monitor) beginVisit(ctx context.Context, i *inventory.Instance, v *visi
 	var questions page.Pages
 	isNew := m.Clock.Now().Sub(i.Created) < pagePause // it may still work on the first request of its apply
 	for _, p := range v.known {
-		if v.worked[p.Port] || !isNew {
+		if p.Works() || !isNew {
 			questions = append(questions, p)
 		}
 	}
@@ -195,23 +141,25 @@ func (m *Monitor) beginVisit(ctx context.Context, i *inventory.Instance, v *visi
 
 // collect notes the answers of the open visit, and reports whether that is over.
 func (m *Monitor) collect(ctx context.Context, p project, i *inventory.Instance, v *visits, patience time.Duration) (isOver bool) {
-	v.pages, isOver = v.open.Wait(ctx, patience)
-	v.noteBackends(p, i, m.Clock.Now())
+	answers, isOver := v.open.Wait(ctx, patience)
+	if !answers.Cover(v.known.Required()) {
+		if open, err := sockets.Open(ctx, m.Incus, i.Name); err == nil {
+			v.ports = &open
+		}
+	}
+
+	evidence := v.evidence(answers)
+	evidence.Down = v.downBackends(p, i, evidence, m.Clock.Now())
+	found := verdict.Of(evidence)
+	v.faults = found.Faults
 	if !isOver {
 		return false
 	}
 
 	v.open = nil
-	for n, was := range v.known {
-		if now := v.pages.On(was.Port); now.Works() || (now.Port != 0 && !was.Works()) {
-			v.known[n] = now
-			v.worked[now.Port] = v.worked[now.Port] || now.Works()
-		}
-	}
-
-	_, isBroken := v.broken()
+	v.learn(answers, append(found.Unjudged, found.Faults...))
 	switch isReported := m.ledger.Open[subjectOf(i)].Kind == pageless; {
-	case !isBroken:
+	case len(v.faults) == 0:
 		v.due = m.Clock.Now().Add(pagePause)
 	case isReported:
 		v.due = m.Clock.Now().Add(brokenPause)
@@ -221,17 +169,21 @@ func (m *Monitor) collect(ctx context.Context, p project, i *inventory.Instance,
 	return true
 }
 
-// noteHealth makes the pages of an instance due when it recovers from a failed check.
-func (m *Monitor) noteHealth(i *inventory.Instance, status launcher.Status) {
-	v := m.visits[i.Name]
-	if v == nil {
+// noteHealth makes the pages of a stack or an App due when one of its instances recovers from a failed check.
+func (m *Monitor) noteHealth(p project, i *inventory.Instance, status launcher.Status) {
+	if status == launcher.Unhealthy {
+		m.wasSick[i.Name] = true
+	}
+	if !m.wasSick[i.Name] || !status.IsReady() {
 		return
 	}
 
-	if v.wasSick && status.IsReady() {
-		v.due = time.Time{}
+	delete(m.wasSick, i.Name)
+	for _, other := range withPages(p.apps[ownerOf(i.Config)]) {
+		if v := m.visits[other.Name]; v != nil {
+			v.due = time.Time{}
+		}
 	}
-	v.wasSick = status == launcher.Unhealthy
 }
 
 func (m *Monitor) dial(i *inventory.Instance) page.Dial {
@@ -249,18 +201,14 @@ func (m *Monitor) dial(i *inventory.Instance) page.Dial {
 	}
 }
 
-// pageTrouble returns the zero Trouble unless a page of an instance is broken.
+// pageTrouble returns the zero Trouble unless a page or a port of an instance is broken.
 func (m *Monitor) pageTrouble(i *inventory.Instance) Trouble {
 	v := m.visits[i.Name]
-	if v == nil {
-		return Trouble{}
-	}
-	p, isBroken := v.broken()
-	if !isBroken {
+	if v == nil || len(v.faults) == 0 {
 		return Trouble{}
 	}
 
-	t := Trouble{Kind: pageless, Text: fmt.Sprintf("the page of %s on port %d %s", i.Name, p.Port, p.Answer()), Port: p.Port, grace: pageGrace}
+	t := Trouble{Kind: pageless, Text: i.Name + ": " + v.faults[0].Text, Port: v.faults[0].Port, grace: pageGrace}
 	if m.Clock.Now().Sub(i.LastStart) < warmUp {
 		t.grace = warmUp
 	}

@@ -134,7 +134,7 @@ func (m *Monitor) statusOf(ctx context.Context, p project, i *inventory.Instance
 			return lack
 		}
 		status := m.instances().Health(ctx, raw).Status
-		m.noteHealth(i, status)
+		m.noteHealth(p, i, status)
 		if status.IsReady() && m.pageTrouble(i).Kind != "" {
 			return pageBroken
 		}

@@ -1,0 +1,102 @@
+package work
+
+import (
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/sockets"
+)
+
+func TestSignsOfWork(t *testing.T) {
+	socket := func(state sockets.State, local, remote uint16) sockets.Socket {
+		address := netip.MustParseAddr("10.0.0.1")
+		return sockets.Socket{State: state, Local: netip.AddrPortFrom(address, local), Remote: netip.AddrPortFrom(address, remote)}
+	}
+	connection := func(local, remote uint16) func(int, *sample) {
+		return func(n int, s *sample) {
+			if n == 9 {
+				s.sockets = []sockets.Socket{socket(sockets.Listening, 8080, 0), socket(sockets.Established, local, remote)}
+			}
+		}
+	}
+	restarts := func(n int, s *sample) {
+		if n < 9 {
+			s.counters["web"] = counters{cpu: time.Hour, written: 1e9}
+		}
+	}
+	burst := func(n int, s *sample) { s.counters["db"] = counters{written: int64(min(n, 5)) * 1e9} }
+	const quiet, busy, writes, outside = "quiet", "busy", "writes", "outside"
+
+	for name, c := range map[string]struct {
+		each    counters // what one service does in ten seconds
+		edit    func(int, *sample)
+		seconds int // 0 for two minutes
+		want    string
+	}{
+		"a broken page under our requests": {each: counters{cpu: 300 * time.Millisecond, written: 500_000}, want: quiet},
+		"a small migration":                {each: counters{cpu: 1200 * time.Millisecond, written: 1_000_000}, want: writes},
+		"a large migration":                {each: counters{written: 47_000_000}, seconds: 10, want: writes},
+		"a few writes in a short time":     {each: counters{written: 1_000_000}, seconds: 10, want: busy},
+		"a crash loop":                     {each: counters{cpu: 5 * time.Second}, want: busy},
+		"a scan of a table":                {each: counters{read: 10_000_000}, want: busy},
+		"less than a minute":               {seconds: 50, want: busy},
+		"writes more than a minute ago":    {edit: burst, want: quiet},
+		"a restart":                        {edit: restarts, want: quiet},
+		"an instance without counters":     {edit: func(n int, s *sample) { s.isComplete = n != 9 }, want: busy},
+		"refused connections":              {each: counters{refused: 1}, want: outside},
+		"a database outside":               {edit: connection(40000, 5432), want: outside},
+		"a service of the stack":           {edit: connection(40000, 8080), want: quiet},
+		"a visitor":                        {edit: connection(8080, 40000), want: quiet},
+		"a check for updates":              {edit: connection(40000, 443), want: quiet},
+		"the same without TLS":             {edit: connection(40000, 80), want: quiet},
+	} {
+		var (
+			samples []sample
+			sum     counters
+		)
+		for n := 0; n <= 12 && (c.seconds == 0 || n*10 <= c.seconds); n++ {
+			s := sample{at: time.Unix(int64(n)*10, 0), counters: map[string]counters{"web": sum}, isComplete: true}
+			if c.edit != nil {
+				c.edit(n, &s)
+			}
+			samples = lastMinute(append(samples, s))
+			sum = sum.plus(counters{}, c.each)
+		}
+
+		got := busy
+		switch w := signsOf(samples); {
+		case w.IsQuiet && !w.Wrote.IsZero():
+			got = "quiet, and writes"
+		case w.ReachesOut:
+			got = outside
+		case w.IsQuiet:
+			got = quiet
+		case !w.Wrote.IsZero():
+			got = writes
+		}
+		if got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestCountersOfProc(t *testing.T) {
+	const processes = `1 (init) S 0 1 1 0 -1 4194560 900 800 0 0 1 2 30 40 20 0 1 0 77 1 2
+rchar: 99
+read_bytes: 4096
+write_bytes: 8192
+cancelled_write_bytes: 4096
+7 (a) b (1) 2) R 1 7 7 0 -1 4194560 900 800 0 0 100 0 0 0 20 0 1 0 77 1 2
+write_bytes: 8
+`
+	if got, err := parseProcesses(processes); err != nil || got != (counters{cpu: 1730 * time.Millisecond, read: 4096, written: 8200}) {
+		t.Errorf("got %+v: %v", got, err)
+	}
+	if _, err := parseProcesses("1 (init) S 0 1 1 0 -1 4194560 900 800 0 0 1 2 30 40 20 0 1 0 77 1 2\n"); err == nil {
+		t.Error("a kernel that counts no bytes looks quiet")
+	}
+	if got := parseRefused("Ip: A B\nIp: 1 2\nTcp: ActiveOpens AttemptFails\nTcp: 9 3\n"); got != 3 {
+		t.Errorf("got %d refused connections", got)
+	}
+}
