@@ -130,6 +130,31 @@ var mosquittoClient = trialClient{
 	},
 }
 
+var dokuWikiClient = trialClient{
+	install: func(r *trial) { editDokuWiki(r, "Notes") },
+	version: func(r *trial) string { return strings.TrimSpace(r.command("cat /usr/share/dokuwiki/VERSION")) },
+	write:   func(r *trial, record string) { editDokuWiki(r, r.client.read(r)+" "+record) },
+	read:    func(r *trial) string { return r.get("/doku.php?id=start&do=export_raw") },
+}
+
+func editDokuWiki(r *trial, text string) {
+	r.submit("/doku.php", url.Values{"id": {"start"}, "do": {"save"}, "wikitext": {text}})
+}
+
+const transmissionRemote = "transmission-remote --auth " + trialUser + ":" + trialPassword
+
+var transmissionClient = trialClient{
+	install: outlastTheMonitor,
+	version: func(r *trial) string {
+		return r.find(`Daemon version: (\S+)`, r.command(transmissionRemote+" --session-info"))
+	},
+	write: func(r *trial, record string) {
+		r.inside("transmission-app", fmt.Sprintf("cd /tmp; echo text >%[1]s; transmission-create -o %[1]s.torrent %[1]s; %[2]s --add %[1]s.torrent",
+			record, transmissionRemote))
+	},
+	read: func(r *trial) string { return r.command(transmissionRemote + " --list") },
+}
+
 func (r *trial) site() string {
 	return "http://" + r.host + ":8080"
 }

@@ -15,10 +15,12 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
 )
 
 // realApplication is a row of the trial. testdata/trial/NAME has its compose.yaml, and the broken.yaml that the broken update adds.
+// That update damages the data before it fails, so only a restore brings the records back.
 type realApplication struct {
 	name     string
 	from, to string // the tags of the good update
@@ -28,13 +30,15 @@ type realApplication struct {
 
 var realApplications = []realApplication{
 	{"wordpress", "6.1", "6.8", wordPressClient, []string{"answers 500", "wp_posts' doesn't exist"}},
-	{"mediawiki", "1.39", "1.43", mediaWikiClient, []string{"answers 500", "Unable to load dynamic library 'intl'"}},
-	{"miniflux", "2.2.6", "forky", minifluxClient, []string{"BASE_URL scheme must be"}},
-	{"gitea", "1.25.4", "1.25.5", giteaClient, []string{"Str2html"}},
+	{"mediawiki", "1.39", "1.43", mediaWikiClient, []string{"answers 500", "Database error"}},
+	{"miniflux", "2.2.6", "forky", minifluxClient, []string{"already exists"}},
+	{"gitea", "1.25.4", "1.25.5", giteaClient, []string{"file is not a database"}},
 	{"node-red", "3.1.15", "4.0.9", nodeREDClient, []string{"Error loading settings file"}},
 	{"radicale", "3.1.8", "3.5.3", radicaleClient, []string{"No module named 'radicale_imap'"}},
 	{"rabbitmq", "3.8.9", "3.10.8", rabbitMQClient, []string{"failed_to_initialize_feature_flags_registry"}},
-	{"mosquitto", "2.0.11", "2.0.21", mosquittoClient, []string{"local only mode"}},
+	{"mosquitto", "2.0.11", "2.0.21", mosquittoClient, []string{"Unable to restore persistent database"}},
+	{"transmission", "3.00", "4.1", transmissionClient, []string{"listen on port 51413"}},
+	{"dokuwiki", "2022", "2024", dokuWikiClient, []string{"DokuWiki Setup Error"}},
 }
 
 // TestOfficialRealApplications runs all rows at once, whatever -parallel says: some wait for the default healthy_deadline.
@@ -127,7 +131,11 @@ func (r *trial) create() {
 }
 
 func (r *trial) update() {
-	r.t.Log(r.terraform.applies(r.config(r.to, goodFiles)))
+	out := r.terraform.applies(r.config(r.to, goodFiles))
+	r.t.Log(out)
+	if strings.Contains(out, page.ChangedTitle) {
+		r.t.Error("a good update has raised a doubt")
+	}
 	if r.client.migrate != nil {
 		r.client.migrate(r)
 	}

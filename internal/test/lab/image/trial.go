@@ -2,14 +2,16 @@
 
 package image
 
-import "strings"
+import (
+	"path"
+	"strings"
+)
 
 // trialApplications returns the recipes that only the trial of real applications uses. A tag is the Debian suite if that suite's release still changes.
 func trialApplications() []Recipe {
 	trixie := php{suite: "trixie", version: "8.4"}
 	return []Recipe{
 		trixie.wordPressWithFailingMigration("6.8-broken"),
-		trixie.mediaWikiWithoutIntl("1.43-broken"),
 		packagedMiniflux("2.2.6", "trixie"),
 		packagedMiniflux("forky", "forky"),
 		officialGitea("1.25.4"),
@@ -23,6 +25,10 @@ func trialApplications() []Recipe {
 		officialRabbitMQ("4.0.5", "trixie"),
 		officialMosquitto("2.0.11", "bookworm"),
 		officialMosquitto("2.0.21", "trixie"),
+		packagedTransmission("3.00", "bookworm"),
+		packagedTransmission("4.1", "trixie"),
+		php{suite: "bookworm", version: "8.2"}.dokuWiki("2022"),
+		trixie.dokuWiki("2024"),
 	}
 }
 
@@ -37,11 +43,35 @@ $wpdb->query('create table wp_articles as select * from wp_posts');
 	return recipe
 }
 
-// mediaWikiWithoutIntl lacks a module of PHP that MediaWiki needs.
-func (p php) mediaWikiWithoutIntl(tag string) Recipe {
-	recipe := p.mediaWiki(tag)
-	recipe.Remove = append(recipe.Remove, "usr/lib/php/*/intl.so")
+// dokuWiki has no accounts. Its data belongs to the user of Apache.
+func (p php) dokuWiki(tag string) Recipe {
+	recipe := p.apache("dokuwiki", tag, "ctype", "iconv", "xml")
+	recipe.Without = append(recipe.Without, "perl*")
+	if p.suite == "bookworm" { // its package has these in their place
+		recipe.Without = append(recipe.Without, "php-phpseclib", "php-random-compat")
+	}
+	recipe.Remove = []string{"var/lib/dokuwiki/data/*"}
+	for _, folder := range strings.Fields(". attic cache index locks log media media_attic media_meta meta pages tmp") {
+		recipe.Directories = append(recipe.Directories, Directory{Path: path.Join("/var/lib/dokuwiki/data", folder), User: 33, Mode: 0o755})
+	}
+	recipe.Files["/etc/dokuwiki/local.php"] = "<?php\n$conf['updatecheck'] = 0;\n"
 	return recipe
+}
+
+// packagedTransmission has the ports and the folder of https://github.com/linuxserver/docker-transmission. It looks for no peers.
+func packagedTransmission(tag, suite string) Recipe {
+	return Recipe{
+		Name: "official-transmission", Version: tag, Suite: suite, Description: "Debian's Transmission",
+		Packages:    []string{"transmission-daemon", "transmission-cli"},
+		Directories: []Directory{{Path: "/config", Mode: 0o755}},
+		Official: &Official{
+			Repository: "library/transmission", Tag: tag, Busybox: true,
+			Config: Config{
+				Entrypoint: strings.Fields("transmission-daemon --foreground --config-dir /config --no-dht --no-lpd --no-portmap"),
+				Env:        []string{defaultPath}, Volumes: setOf("/config"), ExposedPorts: setOf("9091/tcp 51413/tcp 51413/udp"),
+			},
+		},
+	}
 }
 
 // packagedMiniflux is officialMiniflux from Debian's package, which needs no compiler.

@@ -1,6 +1,8 @@
-# A custom template calls a function that Gitea no longer has.
-configs:
-  links: {content: '{{Str2html "<a href=/help>Help</a>"}}'}
+# A migration overwrites the database.
 services:
+  migrate:
+    image: gitea/gitea:${TAG}-rootless
+    entrypoint: [sh, -ec, "cd data; rm gitea.db*; yes | head -c 8192 >gitea.db"]
+    volumes: [data:/var/lib/gitea]
   app:
-    configs: [{source: links, target: /var/lib/gitea/custom/templates/custom/extra_links.tmpl}]
+    depends_on: {migrate: {condition: service_completed_successfully}}

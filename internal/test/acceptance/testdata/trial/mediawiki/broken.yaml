@@ -1,3 +1,9 @@
-# The image lacks a module of PHP. Apache keeps running.
+# A migration drops the pages. Apache keeps running.
 services:
-  app: {image: "mediawiki:1.43-broken"}
+  migrate:
+    image: postgres:17.6
+    command: [psql, -h, db, -U, wiki, -c, "drop table mediawiki.page cascade"]
+    environment: {PGPASSWORD: not-a-real-secret}
+    depends_on: [db]
+  app:
+    depends_on: {migrate: {condition: service_completed_successfully}}

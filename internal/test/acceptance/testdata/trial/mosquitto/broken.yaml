@@ -1,6 +1,8 @@
-# Settings for Mosquitto 1 have no listener. Mosquitto 2 then keeps running, but listens only on loopback.
-configs:
-  settings:
-    content: |
-      persistence true
-      persistence_location /mosquitto/data/
+# A migration overwrites the saved messages.
+services:
+  migrate:
+    image: eclipse-mosquitto:${TAG}
+    entrypoint: [sh, -ec, "cd /mosquitto/data; rm mosquitto.db; yes | head -c 8192 >mosquitto.db"]
+    volumes: [data:/mosquitto/data]
+  app:
+    depends_on: {migrate: {condition: service_completed_successfully}}

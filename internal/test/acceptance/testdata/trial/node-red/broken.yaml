@@ -1,6 +1,8 @@
-# The settings need a module that the image doesn't have.
-configs:
-  settings: {content: 'module.exports = {functionGlobalContext: {bcrypt: require("bcrypt")}}'}
+# A migration deletes the flows, and writes settings that need a module which the image doesn't have.
 services:
+  migrate:
+    image: nodered/node-red:${TAG}
+    entrypoint: [sh, -ec, "cd /data; rm flows.json .flows.json.backup; echo 'require(`bcrypt`)' >settings.js"]
+    volumes: [data:/data]
   app:
-    configs: [{source: settings, target: /data/settings.js}]
+    depends_on: {migrate: {condition: service_completed_successfully}}
