@@ -39,11 +39,8 @@ func replay(t *testing.T, file string) (*world, map[string]*testResource) {
 	for _, m := range r.Members {
 		w.incus.EditMember(m.ServerName, func(is *incus.ClusterMember) { *is = m })
 	}
-	w.incus.OnRead = func(_, path string) []byte { // the recorded services listen on 80 or 8080
-		if path != "/proc/1/net/tcp" || len(r.Images) == 0 {
-			return nil
-		}
-		return []byte("sl local_address rem_address st\n0: 00000000:0050 00000000:0000 0A\n1: 00000000:1F90 00000000:0000 0A\n")
+	if len(r.Images) > 0 {
+		w.incus.OnRead = listensAsRecorded
 	}
 	client := w.incus.Client(t)
 	for _, n := range r.Networks {
@@ -248,4 +245,12 @@ func (r *testResource) arguments() values {
 		config["secrets_wo"] = values{"superuser": "secret", "replication": "secret", "root": "secret", "token": "secret"}
 	}
 	return config
+}
+
+// listensAsRecorded gives each instance the ports of the recorded services, 80 and 8080.
+func listensAsRecorded(_, path string) []byte {
+	if path != "/proc/1/net/tcp" {
+		return nil
+	}
+	return []byte("sl local_address rem_address st\n0: 00000000:0050 00000000:0000 0A\n1: 00000000:1F90 00000000:0000 0A\n")
 }

@@ -38,6 +38,7 @@ func TestRenamingThatAnEarlierReleaseLeftUnfinishedIsContinued(t *testing.T) {
 	t.Parallel()
 	forEachRelease(t, recording.WithPages, "renaming.json", func(t *testing.T, w *world, _ map[string]*testResource) {
 		release := path.Base(t.Name())
+		w.incus.OnRead = listensAsRecorded
 		w.incus.AddContainerImage(followedServer, "vaultwarden/server:latest", app.ImageConfig{Command: []string{"web"}})
 		w.incus.AddContainerImage("https://docker.io", "example/service:1", app.ImageConfig{Command: []string{"web"}})
 		config := values{

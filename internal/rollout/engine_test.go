@@ -115,6 +115,16 @@ func TestNextRunRollsBackPromotionOfKilledRun(t *testing.T) {
 		s.Fails(s.Upgrade("1.1.0")).As(rollout.ErrRolledBack, "connection refused")
 		s.Expect("after the next run", rollouttest.SimOld)
 	})
+	bubble(t, 2, func(_ *testing.T, s *sim) {
+		s.MustCreate()
+		s.Server.Kill(1, func(r incustest.Request) bool {
+			return r.Method == http.MethodPost && strings.Contains(string(r.Body), "web-1-g1")
+		}, false)
+		s.Killed(s.Upgrade("1.1.0"))
+		s.expectBootKeys("web-0-g1", "autorestart=false")
+		s.Must(s.Upgrade("1.1.0"))
+		s.expectBootKeys("web-0-g1", "autorestart=true")
+	})
 }
 
 func TestMissingImageFailsImmediately(t *testing.T) {

@@ -213,7 +213,7 @@ func TestVersionThatCrashesAfterItsPromotionIsRolledBack(t *testing.T) {
 			s.crashesAfter("2.0.0", after)
 			s.MustCreate()
 			s.Fill("data")
-			s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack, "its main process exited")
+			s.Fails(s.Upgrade("2.0.0")).As(rollout.ErrRolledBack, "the main process of web exited")
 			s.CheckData("after the rollback")
 			s.expectBootKeys("web", "autorestart=true")
 		})

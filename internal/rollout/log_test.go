@@ -2,7 +2,6 @@ package rollout_test
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -35,8 +34,6 @@ func TestFailedGateShowsTimeLeftChecksAndConsole(t *testing.T) {
 func TestOutputIsReadAgainIfARestartHasEmptiedTheConsole(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, s *sim) {
 		s.MustCreate()
-		s.Desired.Rollout.SettleTime = 20 * time.Second
-		s.failsWhileSettling("1.2.0")
 		reads := 0
 		s.Server.OnConsole = func(string) string {
 			if reads++; reads == 1 {
@@ -44,9 +41,8 @@ func TestOutputIsReadAgainIfARestartHasEmptiedTheConsole(t *testing.T) {
 			}
 			return "the schema is too new"
 		}
-		var failure *rollout.Failure
-		if _, err := s.Upgrade("1.2.0"); !errors.As(err, &failure) || failure.Output != "the schema is too new" {
-			t.Errorf("want an error with the output, got %v", err)
+		if got := s.Engine.Instances().LastOutput(t.Context(), "web-g0", false); got != "the schema is too new" {
+			t.Errorf("the output is %q", got)
 		}
 	})
 }

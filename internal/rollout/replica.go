@@ -74,6 +74,9 @@ func (r *run) addReplicas(nodes map[string]string) {
 		if rep.Creates() {
 			rep.next.Run = r.id
 		}
+		if t.Action == plan.Leave && t.Current != nil && !r.want.Stopped { // an interrupted apply may have promoted it
+			rep.pausesRestarts = t.Current.RestartsPaused && t.Current.Running()
+		}
 		if rep.Steps.Has(plan.PrepareMove) {
 			if rep.volumes.FindMoves(t.Current); len(rep.travellingVolumes()) > 0 {
 				rep.Steps = plan.RecreateLate

@@ -114,6 +114,10 @@ func FindDrift(a inventory.App, rendered map[string]Rendered) {
 			if i.Tags.Spec == want.Cold {
 				i.Drift, i.Added = drift(i, inventory.SpecFor(want.Spec, i.Config)), added(i, want)
 			}
+			// An apply was interrupted before the stop, or a user has started the instance since. Beside an old instance, it waits for its commit.
+			if i.Tags.Spec == want.Cold && i.RestartsPaused && i.Running() && len(replica.Retired) == 0 {
+				i.Drift = slices.Sorted(slices.Values(append(i.Drift, renderer.RestartKey)))
+			}
 			if slices.Contains(wrongPorts, i) {
 				i.Drift = append(i.Drift, "ports")
 			}
@@ -155,9 +159,6 @@ func drift(i *inventory.Instance, want renderer.Spec) []string {
 	}
 	if i.WasSuspended() {
 		keys = append(keys, app.KeyHeld)
-	}
-	if i.RestartsPaused && i.Running() { // an apply was interrupted before the stop or the commit, or a user has started the instance since
-		keys = append(keys, renderer.RestartKey)
 	}
 	if i.Description != want.InPlace.Description {
 		keys = append(keys, "description")
