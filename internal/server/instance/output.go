@@ -31,9 +31,9 @@ func (c *Client) LastOutput(ctx context.Context, instance string, cloudInit bool
 	ctx, stop := context.WithTimeout(ctx, retry.OutputLimit)
 	defer stop()
 	output, err := read(ctx, instance)
-	mayCome := func() bool { // each automatic restart empties the console
+	mayCome := func() bool { // each automatic restart empties the console, and so does the log's hook for a moment after a stop
 		raw, _, err := c.Incus.GetInstance(ctx, instance)
-		return err == nil && app.IsTrue(raw.ExpandedConfig[renderer.RestartKey])
+		return err == nil && (!raw.Running() || app.IsTrue(raw.ExpandedConfig[renderer.RestartKey]))
 	}
 	for try := 1; (err != nil || (output == "" && mayCome())) && try < consoleTries && c.Clock.Sleep(ctx, retry.BusyPause) == nil; try++ {
 		output, err = read(ctx, instance)
