@@ -208,12 +208,15 @@ func (a aptRoot) fetch(ctx context.Context, packages, without []string) (files [
 		if !found {
 			return nil, "", fmt.Errorf("unexpected package file %q from apt", fields[1])
 		}
-		if name == packages[0] {
+
+		file := filepath.Join(a.archives(), fields[1])
+		switch {
+		case name == packages[0]:
 			full, _, _ := strings.Cut(rest, "_")
 			version = upstreamVersion(full)
-		}
-		if slices.Contains(packages, name) || !unneeded.MatchString(name) && !matchesOne(without, name) {
-			files = append(files, filepath.Join(a.archives(), fields[1]))
+			files = slices.Insert(files, 0, file) // tar can replace its links with the folders of a dependency, but not the reverse
+		case slices.Contains(packages, name) || !unneeded.MatchString(name) && !matchesOne(without, name):
+			files = append(files, file)
 		}
 	}
 	if version == "" {

@@ -47,9 +47,6 @@ $wpdb->query('create table wp_articles as select * from wp_posts');
 func (p php) dokuWiki(tag string) Recipe {
 	recipe := p.apache("dokuwiki", tag, "ctype", "iconv", "xml")
 	recipe.Without = append(recipe.Without, "perl*")
-	if p.suite == "bookworm" { // its package has these in their place
-		recipe.Without = append(recipe.Without, "php-phpseclib", "php-random-compat")
-	}
 	recipe.Remove = []string{"var/lib/dokuwiki/data/*"}
 	for _, folder := range strings.Fields(". attic cache index locks log media media_attic media_meta meta pages tmp") {
 		recipe.Directories = append(recipe.Directories, Directory{Path: path.Join("/var/lib/dokuwiki/data", folder), User: 33, Mode: 0o755})

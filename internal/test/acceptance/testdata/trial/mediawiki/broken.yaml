@@ -2,7 +2,7 @@
 services:
   migrate:
     image: postgres:17.6
-    command: [psql, -h, db, -U, wiki, -c, "drop table mediawiki.page cascade"]
+    entrypoint: [psql, -h, db, -U, wiki, -c, "drop table mediawiki.page cascade"]
     environment: {PGPASSWORD: not-a-real-secret}
     depends_on: [db]
   app:

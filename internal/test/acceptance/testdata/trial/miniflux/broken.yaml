@@ -2,7 +2,7 @@
 services:
   migrate:
     image: postgres:17.6
-    command: [psql, -h, db, -U, news, -c, "drop table categories cascade; delete from schema_version"]
+    entrypoint: [psql, -h, db, -U, news, -c, "drop table categories cascade; delete from schema_version"]
     environment: {PGPASSWORD: not-a-real-secret}
     depends_on: [db]
   app:
