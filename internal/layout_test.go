@@ -58,8 +58,6 @@ func allowed(from, to string) bool {
 		return false
 	case isAppType(from) && isAppType(to):
 		return false
-	case to == "rollout/plan": // it has only values and decisions
-		to = "server"
 	}
 	return layerOf(from) >= 0 && layerOf(from) <= layerOf(to)
 }

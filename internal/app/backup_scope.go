@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Scope is what a backup has besides the managed volumes, what it leaves out, and where else it goes. Its JSON names are part of Format.
+// Scope lists the extra folders of a backup, its exclusions, and its further repositories. Its JSON names are part of Format.
 type Scope struct {
 	AlsoTo        []string `json:"also_to,omitempty"`
 	Folders       []string `json:"folders,omitempty"` // of the server, or of a share
@@ -61,11 +61,6 @@ func (s Scope) FolderOf(source string) string {
 		}
 	}
 	return ""
-}
-
-// Within reports whether a path is a folder, or is below it.
-func Within(file, folder string) bool {
-	return strings.HasPrefix(path.Clean(file)+"/", strings.TrimSuffix(path.Clean(folder), "/")+"/")
 }
 
 // ofSystem matches the paths that a new server brings along.

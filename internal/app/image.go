@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// ImageConfig is what a container image says about how its software runs.
+// ImageConfig describes how the software of a container image runs.
 // The names of its fields are part of Format; see KeyImageConfig.
 type ImageConfig struct {
 	Digest     string // of the manifest or index that the image's name referred to, "sha256:…"

@@ -1,6 +1,6 @@
 package app
 
-// NodeStatus is what Incus says about a member of a cluster, in lower case. Private state has it.
+// NodeStatus is the status of a cluster's member in Incus, in lower case. Private state has it.
 type NodeStatus string
 
 // The statuses. A standalone server is online.

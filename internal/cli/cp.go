@@ -22,27 +22,27 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
 )
 
-// place is an argument of cp.
-type place struct {
+// operand is an argument of cp.
+type operand struct {
 	words []string // NAME and perhaps SERVICE; none for this machine
 	path  string
 }
 
 var inInstance = regexp.MustCompile(`(?s)^(\w[\w.-]*(?:/[\w.-]+)?):(.*)$`)
 
-func parsePlace(text string) place {
+func parseOperand(text string) operand {
 	match := inInstance.FindStringSubmatch(text)
 	if match == nil || filepath.VolumeName(text) != "" {
-		return place{path: filepath.ToSlash(text)}
+		return operand{path: filepath.ToSlash(text)}
 	}
-	return place{strings.Split(match[1], "/"), "/" + strings.TrimPrefix(match[2], "/")}
+	return operand{strings.Split(match[1], "/"), "/" + strings.TrimPrefix(match[2], "/")}
 }
 
-func (p place) isLocal() bool { return p.words == nil }
+func (p operand) isLocal() bool { return p.words == nil }
 
 // copying is a run of cp.
 type copying struct {
-	from, to      place
+	from, to      operand
 	backup, index string
 	notes         io.Writer
 }
@@ -64,8 +64,8 @@ go to the service's user, or if that is root, to the owner of their folder.`,
   homelabops cp --backup latest shop/web:/data/a.jpg shop/web:/data/`,
 		Args: takes(2, 2),
 		PreRunE: func(cmd *cobra.Command, arguments []string) error {
-			c.from = parsePlace(arguments[0])
-			c.to = parsePlace(arguments[1])
+			c.from = parseOperand(arguments[0])
+			c.to = parseOperand(arguments[1])
 			c.notes = cmd.ErrOrStderr()
 			return c.check()
 		},
@@ -157,7 +157,7 @@ func (c copying) source(ctx context.Context, on server) (files.Source, error) {
 
 // whileLocked refuses to begin during an apply, whose rollback would undo the copy. An apply or a backup that comes later waits.
 // A download needs that too: Incus completes no shutdown while a file of the instance is being read.
-func (c copying) whileLocked(ctx context.Context, on server, at place, use func(context.Context, replica) error) error {
+func (c copying) whileLocked(ctx context.Context, on server, at operand, use func(context.Context, replica) error) error {
 	r, err := on.findOne(ctx, at.words, c.index)
 	if err != nil {
 		return err

@@ -9,7 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 )
 
-// versionRules are those by which a plan judges an update. Each may be nil.
+// versionRules holds the policies by which a plan judges an update. Each may be nil.
 type versionRules struct{ ofType, ofDatabase *version.Policy }
 
 func (r versionRules) policy() *version.Policy { return cmp.Or(r.ofType, r.ofDatabase) }

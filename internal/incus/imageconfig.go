@@ -21,7 +21,7 @@ import (
 // maxImageMetadata is how much of an image GetImageRuntime downloads. The metadata comes first, and has a few kilobytes.
 const maxImageMetadata = 256 << 10
 
-// ImageRuntime is what Incus has kept of the configuration of an OCI image.
+// ImageRuntime holds the part of an OCI image's configuration that Incus keeps.
 type ImageRuntime struct {
 	Args        []string // entrypoint and command
 	Env         map[string]string

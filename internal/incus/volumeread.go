@@ -11,7 +11,7 @@ import (
 	"github.com/pkg/sftp"
 )
 
-// FoundFile is what a path in a volume or an instance has.
+// FoundFile describes a file in a volume or an instance.
 type FoundFile struct {
 	Content string
 	Other   bool // it is neither a regular file nor a link, or larger than any file that the provider writes. Content is empty.

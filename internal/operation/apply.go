@@ -11,7 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation/sandbox"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/move"
@@ -77,7 +77,7 @@ const (
 	clusterStacks
 )
 
-// Goal is what an apply has to do.
+// Goal describes the work of an apply.
 type Goal struct {
 	// Either Stack or App is set.
 	Stack *stack.Work

@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/move"

@@ -13,7 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/move"
 )
 
-// Removal is what a destroy has to do.
+// Removal describes the work of a destroy.
 type Removal struct {
 	Owner   string
 	Apps    []inventory.App   // as they were last seen, in the order in which they start

@@ -13,7 +13,7 @@ const (
 	// planGarbage is how many bytes of garbage may gather at least, until the first change is applied. The plugin framework copies the schema
 	// for each value that it visits. With a small heap, collecting those copies would take a fifth of a plan's time.
 	planGarbage = 48 << 20
-	// smallestHeap is what Go assumes until it has measured the heap.
+	// smallestHeap is Go's estimate until it has measured the heap.
 	smallestHeap = 4 << 20
 )
 

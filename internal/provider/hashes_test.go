@@ -11,7 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/machine"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 const storedAdvice = `Upgrading the provider must neither replace nor update an instance, and these hashes decide that.

@@ -24,7 +24,7 @@ func heirs(t *testing.T, follows bool, test func(*testing.T, *tracker)) {
 				test(t, newTracker(t, kind, withData, values{"follow_tag": follows}))
 				return
 			}
-			f := followingStack(t, "healthcheck: {test: [CMD, healthy]}", "volumes: [/data]") // the data is that of another service
+			f := followingStack(t, "healthcheck: {test: [CMD, healthy]}", "volumes: [/data]") // the data belongs to another service
 			f.config["follow_tags"] = follows
 			f.push("1.0.0")
 			f.mustApply(f.config)

@@ -19,7 +19,7 @@ type managed struct {
 	tainted bool
 }
 
-// step is what a plan wants of a resource.
+// step is a plan's action on a resource.
 type step struct {
 	*managed
 	life.Resource

@@ -101,7 +101,7 @@ func TestLabelsRouteWithoutARestartAndShowNoSecret(t *testing.T) {
 	}
 	before, _ := s.incus.Instance("shop-web")
 	s.write(".env", "DOMAIN=shop.example")
-	s.mustBeSettled(s.config) // the state is that of a release that has withheld each domain
+	s.mustBeSettled(s.config) // the state comes from a release that has withheld each domain
 	s.config = with(s.config, "follow_tags_retry", "labels")
 	routes, failure := s.routes(s.plan(s.config).planned)
 	if !strings.Contains(routes.String(), "shop.example") || !strings.Contains(routes.String(), "http://shop-web:80") {

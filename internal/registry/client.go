@@ -44,7 +44,7 @@ type Client struct {
 	*answers
 }
 
-// answers is what the registries have said.
+// answers caches the answers of the registries.
 type answers struct {
 	configs  memo[configKey, *app.ImageConfig]
 	digests  memo[Name, string]

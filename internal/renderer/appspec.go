@@ -2,7 +2,7 @@ package renderer
 
 import "github.com/homelabops/terraform-provider-homelabops/internal/app"
 
-// AppSpec is what the user wants of an App. It has no secret: in a stack, a SecretPlaceholder stands for each. Copies share their maps and slices, so
+// AppSpec is the user's configuration of an App. It has no secret: in a stack, a SecretPlaceholder stands for each. Copies share their maps and slices, so
 // build a new spec instead of changing one. Package sandbox must decide about each new field.
 type AppSpec struct {
 	Name        string

@@ -13,10 +13,10 @@ const configMarker = "\n# From the argument config:\n"
 // With Incus's `readonly`, it could create none.
 const ReadOnlyRoot = `lxc.hook.mount = /bin/sh -c 'mount -n -o remount,bind,ro "$LXC_ROOTFS_MOUNT"'`
 
-// ServerPath is a PATH for any server. The last folder is that of NixOS.
+// ServerPath is a PATH for any server. The last folder is for NixOS.
 const ServerPath = "/usr/sbin:/usr/bin:/sbin:/bin:/run/current-system/sw/bin"
 
-// readOnlyHook is what a new instance gets for ReadOnlyRoot. LXC runs a hook on the server, but with the container's PATH.
+// readOnlyHook makes the root of a new instance read-only. LXC runs a hook on the server, but with the container's PATH.
 const readOnlyHook = `lxc.hook.mount = /bin/sh -c 'PATH=` + ServerPath + `; ` +
 	`mount -n -o remount,bind,ro "$LXC_ROOTFS_MOUNT"'`
 

@@ -4,9 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"strings"
 
 	"github.com/dustin/go-humanize"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
 // Volume returns the App's volume with the given name.
@@ -23,7 +24,7 @@ func (a App) Volume(name string) (Volume, bool) {
 func (a App) VolumeAt(p string) (Volume, bool) {
 	var found Volume
 	for _, v := range a.Volumes {
-		if mount := path.Clean(v.Path); p == mount || strings.HasPrefix(p, strings.TrimSuffix(mount, "/")+"/") {
+		if mount := path.Clean(v.Path); app.Within(p, mount) {
 			if len(mount) > len(path.Clean(found.Path)) || found.Path == "" {
 				found = v
 			}

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // Apply changes an App to its desired state. Errors are of type *Failure.
@@ -27,14 +27,14 @@ func (e *Engine) ApplyGroup(ctx context.Context, wants []plan.Request) ([]Result
 	return locked.Roll(ctx, wants, Interludes{})
 }
 
-// Interludes is what a caller does in the course of a rollout. Each may be nil.
+// Interludes holds the callbacks that run in the course of a rollout. Each may be nil.
 type Interludes struct {
 	// Prepared is called while the Apps still run. rehearsal has the requests to rehearse, if any. Its error must be a *Failure.
 	Prepared func(ctx context.Context, rehearsal []plan.Request) error
 
 	// The other two are called in the downtime, if there is one. Their errors are from FailedTo, and cause a rollback.
 	Stopped func(ctx context.Context) error
-	// Saved follows the restore point. id is what the new instances have in app.KeyCommitted once the rollout is committed.
+	// Saved follows the restore point. The new instances have id in app.KeyCommitted once the rollout is committed.
 	Saved func(ctx context.Context, id string) error
 }
 

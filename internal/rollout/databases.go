@@ -9,10 +9,10 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/database"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/mount"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
@@ -26,7 +26,7 @@ func (r *run) checkDatabase(ctx context.Context, rep *replica) error {
 		return nil
 	}
 
-	start := database.Start{
+	start := database.NewInstance{
 		New: now, Old: rep.planned.Current, Image: r.image.Config.Env,
 		Within: r.want.Rollout.HealthyDeadline + time.Minute, Empty: r.want.Start.Empty, Returns: r.plan.RestorePoint != "",
 	}

@@ -10,8 +10,8 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
@@ -30,15 +30,15 @@ type group struct {
 
 	// Only the strategy recreate sets the rest.
 	restore.Rollout
-	pending   string      // value of app.KeyPending for the new instances
-	began     time.Time   // when the downtime began
-	head      *headStart  // nil if the snapshots must wait until all instances have stopped
-	journaled bool        // a rollback restores the data
-	restored  bool        // it has done so
-	disks     []string    // see restore.Journal
-	promised  bool        // see keepIfKilled
-	started   atomic.Bool // instances may have run since the restore point
-	kept      string      // name of the restore point with the data that the rollback discards; empty for none
+	pending   string          // value of app.KeyPending for the new instances
+	began     time.Time       // when the downtime began
+	early     *earlySnapshots // nil if the snapshots must wait until all instances have stopped
+	journaled bool            // a rollback restores the data
+	restored  bool            // it has done so
+	disks     []string        // see restore.Journal
+	promised  bool            // see keepIfKilled
+	started   atomic.Bool     // instances may have run since the restore point
+	kept      string          // name of the restore point with the data that the rollback discards; empty for none
 }
 
 func newGroup(wants []plan.Request) *group {

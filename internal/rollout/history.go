@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
@@ -65,10 +65,10 @@ func (w Workload) After(h plan.History) plan.History {
 	return h
 }
 
-// Past is what has run on the data of a workload.
+// Past records the builds that have run on the data of a workload.
 type Past struct {
 	Volumes []volume.Stored // the managed ones with its present data
-	// History is that of the volumes, and of the present instances.
+	// History joins the histories of the volumes and of the present instances.
 	History plan.History
 }
 

@@ -10,15 +10,15 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
 // A folder of the server, a volume of the user and the database of another App can have no tag of ours. So a note has their history.
 
-// OutsideHistory is what has run on the data of a workload outside its managed volumes.
+// OutsideHistory records the builds that have run on the data of a workload outside its managed volumes.
 type OutsideHistory struct {
 	plan.History
 	Project, Profile string // where it is stored; Project is empty if it isn't
@@ -37,8 +37,8 @@ func (e *Engine) ReadOutside(ctx context.Context, w Workload) (OutsideHistory, e
 
 	project := e.reader().Project()
 	name := w.noteName(project)
-	text, home, err := e.Leases.ReadNote(ctx, project, name)
-	return OutsideHistory{History: plan.ParseHistory(map[string]string{app.KeyHistory: text}), Project: home, Profile: name}, err
+	text, lockProject, err := e.Leases.ReadNote(ctx, project, name)
+	return OutsideHistory{History: plan.ParseHistory(map[string]string{app.KeyHistory: text}), Project: lockProject, Profile: name}, err
 }
 
 func (w Workload) noteName(project string) string {

@@ -11,24 +11,24 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/hostpath"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/toolbox"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/site"
 )
 
-// PlaceLike returns the place for a toolbox beside the Apps of a group.
-func (e *Engine) PlaceLike(ctx context.Context, group []plan.Request) (toolbox.Place, error) {
+// HostLike returns the place for a toolbox beside the Apps of a group.
+func (e *Engine) HostLike(ctx context.Context, group []plan.Request) (toolbox.Host, error) {
 	want := group[max(0, slices.IndexFunc(group, func(want plan.Request) bool { return len(want.ReplicaList()) > 0 }))]
 	want.App.Network = "" // it may not exist yet
 	s, err := site.Read(ctx, e.Incus, want, plan.Plan{Tasks: []plan.Task{{Action: plan.Create}}}, inventory.App{})
-	return placeAt(s, want.App, renderer.Base(want.App, app.Identity{}), want.Node), errors.Join(append(s.Missing, err)...)
+	return hostOn(s, want.App, renderer.Base(want.App, app.Identity{}), want.Node), errors.Join(append(s.Missing, err)...)
 }
 
-func placeAt(s site.Site, a renderer.App, spec renderer.Spec, node string) toolbox.Place {
-	at := toolbox.Place{Owner: cmp.Or(a.Owner, a.Name)}
+func hostOn(s site.Site, a renderer.App, spec renderer.Spec, node string) toolbox.Host {
+	at := toolbox.Host{Owner: cmp.Or(a.Owner, a.Name)}
 	at.Config, at.Devices = s.Expand(spec)
 	if s.Mode == fleet.Cluster {
 		at.Node = node
@@ -43,7 +43,7 @@ func fitHostPaths(ctx context.Context, r *run) error {
 		if !rep.Creates() || rep.Candidate != nil || len(r.want.App.HostPaths) == 0 {
 			continue
 		}
-		at := placeAt(r.site, r.want.App, rep.want.Spec, rep.node)
+		at := hostOn(r.site, r.want.App, rep.want.Spec, rep.node)
 		c := hostpath.Container{Paths: r.want.App.HostPaths, Devices: maps.Clone(rep.want.Spec.Devices), Config: at.Config, Old: rep.Current, Warn: r.warn}
 		r.log(ctx, "look at its paths on the server", nil)
 		switch err := toolbox.Use(ctx, r.instances, at, func(tools *toolbox.Toolbox) error { return c.Fit(ctx, tools) }); {

@@ -12,8 +12,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // patchOf matches changes of an instance's tags, such as its promotion.

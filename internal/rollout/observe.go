@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // observe reads and plans each App, and checks that its rollout can begin. It changes nothing, and fills in the first parts of the results.

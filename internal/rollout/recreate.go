@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
@@ -44,17 +44,17 @@ func closePorts(r *run, ctx context.Context) error {
 // stopAll stops all instances of an App, also those that stay. Its upstreams and the snapshots go on as soon as the program of a single instance
 // has ended.
 func stopAll(r *run, ctx context.Context) error {
-	if len(r.replicas) == 1 && (len(r.turn.Upstreams) > 0 || r.group.head != nil) {
+	if len(r.replicas) == 1 && (len(r.turn.Upstreams) > 0 || r.group.early != nil) {
 		r.replicas[0].onExit = func() {
 			r.turn.NoteReady()
-			r.group.head.noteExit(ctx, r)
+			r.group.early.noteExit(ctx, r)
 		}
 	}
 
 	if err := r.stopInstances(ctx); err != nil {
 		return err
 	}
-	r.group.head.noteExit(ctx, r)
+	r.group.early.noteExit(ctx, r)
 	return nil
 }
 

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
@@ -83,7 +83,7 @@ func takePoint(r *run, ctx context.Context) (err error) {
 	}
 	g.noteHeirs()
 	existing, added := g.instances()
-	step("take restore point "+g.Point.Name, func(ctx context.Context) error { return points.TakeBeside(ctx, g.Point, g.users(), g.head.result()) })
+	step("take restore point "+g.Point.Name, func(ctx context.Context) error { return points.TakeBeside(ctx, g.Point, g.users(), g.early.result()) })
 	// The journal is on the instance that starts first. An upstream then has it even if the App's own node is offline.
 	step("record how to return to restore point "+g.Point.Name, func(ctx context.Context) error {
 		journal := g.journal()

@@ -12,8 +12,8 @@ import (
 
 // Incus needs 0.6 s to finish the stop of an instance whose program has ended. This file takes the snapshots of a stack in that time.
 
-// headStart waits for the end of the programs.
-type headStart struct {
+// earlySnapshots waits for the end of the programs.
+type earlySnapshots struct {
 	users restore.Users
 
 	mu      sync.Mutex
@@ -21,8 +21,8 @@ type headStart struct {
 	taken   restore.Early
 }
 
-// expectExits gives the group a head start, unless its volumes change before the restore point.
-func expectExits(lead *run, _ context.Context) error {
+// enableEarlySnapshots lets the snapshots begin when the main processes exit, unless the volumes change before the restore point.
+func enableEarlySnapshots(lead *run, _ context.Context) error {
 	g := lead.group
 	// For the snapshot of a block device, Incus freezes whatever is mounted at its path, and a stop unmounts that.
 	onBlocks := slices.ContainsFunc(g.Point.Volumes, func(v restore.Volume) bool { return fleet.Find(lead.site.Pools, v.Pool).OnBlockDevices() })
@@ -30,7 +30,7 @@ func expectExits(lead *run, _ context.Context) error {
 		return nil
 	}
 
-	g.head = &headStart{users: g.users(), awaited: slices.DeleteFunc(slices.Clone(g.runs), func(r *run) bool { return r.want.KeepsRunning })}
+	g.early = &earlySnapshots{users: g.users(), awaited: slices.DeleteFunc(slices.Clone(g.runs), func(r *run) bool { return r.want.KeepsRunning })}
 	return nil
 }
 
@@ -43,7 +43,7 @@ func (n newcomer) changesVolumes() bool {
 }
 
 // noteExit says that the programs of an App have ended. For the last App, it takes the snapshots. h may be nil.
-func (h *headStart) noteExit(ctx context.Context, r *run) {
+func (h *earlySnapshots) noteExit(ctx context.Context, r *run) {
 	if h == nil {
 		return
 	}
@@ -60,7 +60,7 @@ func (h *headStart) noteExit(ctx context.Context, r *run) {
 	}
 }
 
-func (h *headStart) result() restore.Early {
+func (h *earlySnapshots) result() restore.Early {
 	if h == nil {
 		return restore.Early{}
 	}

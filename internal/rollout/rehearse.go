@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // Rehearses reports whether the rollout of a group begins with a rehearsal. A return and a major upgrade don't start on the present data, and

@@ -12,8 +12,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
@@ -27,7 +27,7 @@ type Renaming struct {
 	Pools    []string // to search if the client can't list all pools
 }
 
-// RenamingState is what the server has of a Renaming.
+// RenamingState describes how far a Renaming has come on the server.
 type RenamingState struct {
 	Volumes []volume.Stored // those that still have the tags of the old name
 	Renamed []volume.Stored // those that have the new tags, and still their mark

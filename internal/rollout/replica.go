@@ -9,9 +9,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/logs"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
@@ -45,7 +45,7 @@ type replica struct {
 
 	stage        progress
 	todo         []plan.Step // remaining steps of Forward and Commit
-	requested    requests
+	requested    sentRequests
 	upgradeSteps map[plan.Step]func(context.Context) error // nil unless the replica is the writer of a major upgrade
 
 	files          []renderer.File     // files to write to the new instance

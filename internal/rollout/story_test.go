@@ -12,8 +12,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // story is the life of one App: several applies with faults, and a final apply without faults.

@@ -1,6 +1,6 @@
 package rollout
 
-import "github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+import "github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 
 // preparation comes before each strategy. It leaves the Apps running.
 var preparation = []stage[*run]{
@@ -33,7 +33,7 @@ var byReplica = strategy{
 var recreate = strategy{
 	Prepare: []stage[*run]{{undoLeftovers, once}},
 	Stop: []stage[*run]{
-		{createAll, inTurn}, {resizeAll, inTurn}, {chooseDisks, inTurn}, {clearPoint, once}, {expectExits, once},
+		{createAll, inTurn}, {resizeAll, inTurn}, {chooseDisks, inTurn}, {clearPoint, once}, {enableEarlySnapshots, once},
 		{closePorts, together}, {ifStopping(stopAll), againstUpstreams}, {suspendAll, together}, {adoptFiles, inTurn},
 	},
 	Save: []stage[*run]{{takePoint, once}},

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
@@ -32,7 +32,7 @@ type undo struct {
 	leftover bool                // an earlier apply has created the new instance
 
 	// What Incus doesn't show.
-	requested requests
+	requested sentRequests
 	written   bool // clients may have written to a new instance of this apply, whose data the rollback discards
 	wasDown   bool // the old instance was stopped before the update, and didn't become healthy when the apply started it
 
@@ -45,8 +45,8 @@ type undo struct {
 	err         error
 }
 
-// requests are what an apply has asked for, and what the state of the instances doesn't tell.
-type requests struct {
+// sentRequests records the requests of an apply whose effect the instances don't show.
+type sentRequests struct {
 	creation  *instance.Creation // the server may still be creating the new instance
 	start     bool               // the server may have started the new instance, although it has not said so
 	stop      bool               // the old instance may still be stopping

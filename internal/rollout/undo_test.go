@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
 )
 
@@ -27,7 +27,7 @@ func TestWhenARollbackKeepsTheDataThatItDiscards(t *testing.T) {
 		kept bool
 	}{
 		{"clients may have written", undo{run: &run{}, old: waiting, new: candidate, written: true}, true},
-		{"while the old instance is still stopping", undo{old: stopping, new: candidate, written: true, requested: requests{stop: true}}, true},
+		{"while the old instance is still stopping", undo{old: stopping, new: candidate, written: true, requested: sentRequests{stop: true}}, true},
 		{"an interrupted apply has left the instance", undo{old: waiting, new: candidate, leftover: true}, true},
 		{"a first instance has found data", undo{new: candidate, found: found, leftover: true}, true},
 		{"an App has moved", undo{old: waiting, new: &inventory.Instance{Node: "m2"}, written: true}, true},

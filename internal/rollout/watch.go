@@ -14,16 +14,16 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 // This file tells the instances how to check themselves between two applies, and asks for the results.
 
-// watchOf returns the Watch of a replica's instance while its rollout may still fail. config is that of the instance.
+// watchOf returns the Watch of a replica's instance while its rollout may still fail. config is the instance's configuration.
 func (r *run) watchOf(ctx context.Context, rep *replica, config map[string]string) launcher.Watch {
 	if !instance.IsWatched(config) {
 		return launcher.Watch{}

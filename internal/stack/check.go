@@ -7,21 +7,13 @@ import (
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/move"
 )
 
-// checker looks on the server for reasons to refuse the requests. A check only adds to found, so none depends on another.
-type checker struct {
-	facts
-	deployment deploy.Stack
-	server     reader
-
-	found findings
-}
-
-// findings has the fields of Work that the checks give it.
+// findings has the fields of Work that the checks give it. A check only adds to them, so none depends on another.
 type findings struct {
 	warnings app.Warnings
 	folders  []deploy.Folder
@@ -30,32 +22,42 @@ type findings struct {
 }
 
 // check finds what the requests need of nodes and folders, and refuses those that would leave data behind.
-func check(ctx context.Context, server reader, known facts, wanted requests) (findings, error) {
-	c := &checker{facts: known, deployment: wanted.deployment, server: server}
-	if c.cluster != nil {
-		if err := c.checkMove(ctx); err != nil {
-			return c.found, err
+func check(ctx context.Context, e *rollout.Engine, files fileReader, known facts, wanted requests) (found findings, err error) {
+	d := wanted.deployment
+	nodes := nodeChecker{change: known.change, resolved: known.resolved, deployed: known.deployed, deployment: d, engine: e, found: &found}
+	if known.resolved.cluster != nil {
+		if err := nodes.checkMove(ctx); err != nil {
+			return found, err
 		}
 	}
 
-	err := cmp.Or(c.checkEnv(), c.checkAdoptions(ctx), wanted.storage.refusal, c.checkImportNodes(), c.checkOfflineNodes(ctx))
-	c.found.warnings.Add(wanted.storage.warnings...)
+	ofAdoptions, unadoptable := checkAdoptions(ctx, e, known.change, known.deployed, d.Pools)
+	found.warnings.Add(slices.Concat(ofAdoptions, wanted.storage.warnings)...)
+	err = cmp.Or(known.checkEnv(), unadoptable, wanted.storage.refusal, nodes.checkImportNodes(), nodes.checkOfflineNodes(ctx, known.nodes),
+		checkVolumeNames(known.resolved, known.deployed.volumes, d.Services))
 	if err != nil {
-		return c.found, err
+		return found, err
 	}
 
-	err = c.checkVolumes(ctx, wanted.remounts)
-	return c.found, err
+	mounts := mountChecker{facts: known, imports: d.Imports, files: files, found: &found}
+	if err := mounts.checkRemounts(ctx, wanted.remounts); err != nil {
+		return found, err
+	}
+	found.warnings.Add(leftFolderNotices(known.deployed, known.change.Services, d.Imports)...)
+	found.warnings.Add(leftReplicaNotices(known.deployed, known.change.Services)...)
+	found.warnings.Add(known.leftVolumeNotices()...)
+	err = mounts.checkParts(ctx)
+	return found, err
 }
 
 // checkEnv refuses to go on without the variables of .env. Git often ignores that file, so another clone lacks it.
 func (f facts) checkEnv() error {
-	env := f.Project.Env
+	env := f.resolved.Project.Env
 	if !env.Missing || !f.change.GetsInstances() {
 		return nil
 	}
 
-	for _, s := range f.now.Sorted() {
+	for _, s := range f.deployed.now.Sorted() {
 		if s.record == nil {
 			continue
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
@@ -58,8 +59,8 @@ func CheckFolders(own, others []app.FolderUse) (warnings app.Warnings, err error
 			}
 
 			switch {
-			case !adopted.Adopted || !overlap(a.Path, b.Path):
-			case other.Adopted || within(other.Path, adopted.Path):
+			case !adopted.Adopted || !app.Overlap(a.Path, b.Path):
+			case other.Adopted || app.Within(other.Path, adopted.Path):
 				return nil, refuse("%s is a volume of stack %s, but %s uses %s, so they would no longer share their files. Name only other folders in "+
 					"adopt_folders. Or let the second one mount that volume with `external: true` and `name: %[2]s-%[5]s`",
 					adopted.Path, adopted.Owner, other.Owner, other.Path, compose.VolumeKey(adopted.Path))
@@ -73,37 +74,35 @@ func CheckFolders(own, others []app.FolderUse) (warnings app.Warnings, err error
 }
 
 // checkAdoptions refuses the folders that are new to the stack, if their data is in a volume or is about to be.
-func (c *checker) checkAdoptions(ctx context.Context) error {
-	uses := slices.DeleteFunc(c.change.FolderUses(), c.usesAlready)
+func checkAdoptions(ctx context.Context, e *rollout.Engine, c Change, before deployed, pools []string) (app.Warnings, error) {
+	uses := slices.DeleteFunc(c.FolderUses(), before.usesAlready)
 	if len(uses) == 0 {
-		return nil
+		return nil, nil
 	}
-	if err := c.checkOtherOwners(ctx, uses); err != nil {
-		return err
+
+	project, err := inventory.ReadProject(ctx, e.Incus, inventory.NoStates)
+	if err != nil {
+		return nil, err
 	}
-	return c.checkStale(ctx, uses)
+	warnings, err := CheckFolders(uses, usesOfOthers(project, c.Input.Name))
+	if err != nil {
+		return warnings, err
+	}
+	return warnings, before.checkStale(ctx, e.Volumes(pools), uses)
 }
 
-// checkOtherOwners compares some uses with those of all other instances.
-func (c *checker) checkOtherOwners(ctx context.Context, uses []app.FolderUse) error {
-	project, err := inventory.ReadProject(ctx, c.server.engine.Incus, inventory.NoStates)
-	if err != nil {
-		return err
-	}
-	var others []app.FolderUse
+// usesOfOthers returns the folders that the instances outside one stack use.
+func usesOfOthers(project inventory.Project, stack string) (all []app.FolderUse) {
 	for _, raw := range project.Instances {
 		owner := cmp.Or(app.OwnerOf(raw.Config), raw.Config[app.KeyApp], raw.Name)
-		if owner != c.Input.Name && !app.IsAgent(raw.Config) && !temporary.IsInstance(raw.Name) {
-			others = append(others, app.FolderUses(owner, raw.ExpandedDevices)...)
+		if owner != stack && !app.IsAgent(raw.Config) && !temporary.IsInstance(raw.Name) {
+			all = append(all, app.FolderUses(owner, raw.ExpandedDevices)...)
 		}
 	}
-
-	warnings, err := CheckFolders(uses, others)
-	c.found.warnings.Add(warnings...)
-	return err
+	return all
 }
 
-func (p present) usesAlready(use app.FolderUse) bool {
+func (p deployed) usesAlready(use app.FolderUse) bool {
 	return p.now.any(func(s *Service) bool {
 		config, _ := s.Config()
 		return slices.Contains(app.FolderUses(use.Owner, config.App.Devices), use)
@@ -111,8 +110,8 @@ func (p present) usesAlready(use app.FolderUse) bool {
 }
 
 // checkStale refuses to mount or to copy a folder whose later data is in a volume, also if another stack has only kept that.
-func (c *checker) checkStale(ctx context.Context, uses []app.FolderUse) error {
-	volumes, err := c.server.engine.Volumes(c.deployment.Pools).Named(ctx, nil, func(name string) bool {
+func (p deployed) checkStale(ctx context.Context, store *volume.Store, uses []app.FolderUse) error {
+	volumes, err := store.Named(ctx, nil, func(name string) bool {
 		return slices.ContainsFunc(uses, func(use app.FolderUse) bool { return mayHaveAdopted(name, use) })
 	})
 	if err != nil {
@@ -121,7 +120,7 @@ func (c *checker) checkStale(ctx context.Context, uses []app.FolderUse) error {
 
 	for _, have := range volumes {
 		for _, use := range uses {
-			if c.isStale(use, have) {
+			if p.isStale(use, have) {
 				return refuseStale(use, have)
 			}
 		}
@@ -140,17 +139,17 @@ func mayHaveAdopted(volume string, use app.FolderUse) bool {
 }
 
 // isStale reports whether a volume has later data than a use would get from its folder.
-func (p present) isStale(use app.FolderUse, have volume.Stored) bool {
+func (p deployed) isStale(use app.FolderUse, have volume.Stored) bool {
 	if !p.hasAdopted(have) {
 		return false
 	}
 
 	folder, owner := have.Config[app.KeyAdopted], have.Config[app.KeyStack]
 	if !use.Adopted {
-		return within(use.Path, folder)
+		return app.Within(use.Path, folder)
 	}
 	getsThatVolume := owner == use.Owner && use.Path == folder
-	return overlap(use.Path, folder) && !getsThatVolume
+	return app.Overlap(use.Path, folder) && !getsThatVolume
 }
 
 func refuseStale(use app.FolderUse, have volume.Stored) error {

@@ -23,7 +23,7 @@ func TestWhichUsesOfAnAdoptedFolderGetStaleData(t *testing.T) {
 	copied := adopted("other", "/srv/x")
 	copied.Name = "old-" + copied.Name
 
-	var p present
+	var p deployed
 	p.now = Services{"shop-web": {summary: summary{Volumes: []string{"shop-srv-mounted"}}}}
 	for _, c := range []struct {
 		what    string

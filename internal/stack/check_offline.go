@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/move"
 )
@@ -143,7 +143,7 @@ func (s *Service) whyNotElsewhere(node string) string {
 }
 
 // lostVolumes returns the volumes of services that have lost their instances, and which no node that is in use has.
-func (c Change) lostVolumes(p present) (names []string) {
+func (c Change) lostVolumes(p deployed) (names []string) {
 	for name, s := range c.formerServices {
 		if now := p.now[name]; now == nil || now.Seen.First() == nil {
 			names = append(names, s.Volumes...)
@@ -157,12 +157,12 @@ func (c Change) lostVolumes(p present) (names []string) {
 }
 
 // losesData returns Work.LostData.
-func (c Change) losesData(p present) bool {
+func (c Change) losesData(p deployed) bool {
 	return len(c.lostVolumes(p)) > 0 && (c.givesUpNode() || c.spans)
 }
 
 // checkLostData refuses to start the services of a lost node on empty volumes without a word of the user.
-func (c Change) checkLostData(p present, dataNode string) error {
+func (c Change) checkLostData(p deployed, dataNode string) error {
 	lost := c.lostVolumes(p)
 	gaveUp := c.givesUpNode()
 	for _, found := range c.retires {
@@ -184,7 +184,7 @@ func (c Change) checkLostData(p present, dataNode string) error {
 }
 
 // refuseReturn says how to undo a start on another node that was interrupted.
-func (p present) refuseReturn(found Copy) error {
+func (p deployed) refuseReturn(found Copy) error {
 	var standIns []string
 	for _, s := range p.now.Sorted() {
 		for _, i := range s.Seen.Instances() {
@@ -206,23 +206,23 @@ func (p present) refuseReturn(found Copy) error {
 }
 
 // checkOfflineNodes refuses a change that needs another network or firewall while any node is offline.
-func (c *checker) checkOfflineNodes(ctx context.Context) error {
-	if len(c.nodes.Offline()) == 0 {
+func (c nodeChecker) checkOfflineNodes(ctx context.Context, nodes fleet.Fleet) error {
+	if len(nodes.Offline()) == 0 {
 		return nil
 	}
-	same, err := c.Network.Matches(ctx, c.server.engine.Incus, c.deployment.Layout)
+	same, err := c.resolved.Network.Matches(ctx, c.engine.Incus, c.deployment.Layout)
 	if err != nil || (same && !slices.ContainsFunc(c.deployment.Services, c.changesFirewall)) {
 		return err
 	}
-	return NetworkIsFixed(c.nodes, "the services, their networks or their published ports change")
+	return NetworkIsFixed(nodes, "the services, their networks or their published ports change")
 }
 
 // changesFirewall reports whether a request opens or closes a port of its service for other machines.
-func (f facts) changesFirewall(want plan.Request) bool {
+func (c nodeChecker) changesFirewall(want plan.Request) bool {
 	var present []string
-	if now := f.now[want.App.Name]; now != nil && now.Seen.First() != nil {
+	if now := c.deployed.now[want.App.Name]; now != nil && now.Seen.First() != nil {
 		present = openPorts(app.PortsOf(now.Seen.First().Config))
-	} else if before := f.change.known.Services[want.App.Name]; before != nil {
+	} else if before := c.change.known.Services[want.App.Name]; before != nil {
 		present = before.Open
 	}
 	return !slices.Equal(present, openPorts(want.App.Ports))

@@ -7,8 +7,8 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
@@ -33,38 +33,38 @@ func copyOn(node string) []Copy {
 func TestWhenAStackMayRunBesideItsCopyOnAnOfflineNode(t *testing.T) {
 	joins := compose.Service{}
 	joins.App.Container.Options.Network.Joins = "shop-vpn"
-	ownsShare := func(w *reader) { w.formerServices["shop-db"].OwnsShare = true }
+	ownsShare := func(w *reader) { w.change.formerServices["shop-db"].OwnsShare = true }
 	for _, c := range []struct {
 		what string
 		edit func(*reader)
 		want string
 	}{
 		{"with local volumes", func(*reader) {}, ""},
-		{"on an overlay", func(w *reader) { w.Network.Uplink = "uplink" }, "OVN"},
-		{"without a fence", func(w *reader) { w.abandons[0].Fenced = false }, "nothing would keep them from starting"},
-		{"with the network of a service", func(w *reader) { w.Project.Services = []compose.Service{joins} }, "share a network"},
-		{"with a volume that the copy still reaches", func(w *reader) { w.formerServices = withData(false) }, "may still write to volume shop-db"},
+		{"on an overlay", func(w *reader) { w.change.Network.Uplink = "uplink" }, "OVN"},
+		{"without a fence", func(w *reader) { w.change.abandons[0].Fenced = false }, "nothing would keep them from starting"},
+		{"with the network of a service", func(w *reader) { w.change.Project.Services = []compose.Service{joins} }, "share a network"},
+		{"with a volume that the copy still reaches", func(w *reader) { w.change.formerServices = withData(false) }, "may still write to volume shop-db"},
 		{"with such a volume on a node that runs", func(w *reader) {
-			w.formerServices = withData(false)
-			w.abandons = copyOn("m3")
+			w.change.formerServices = withData(false)
+			w.change.abandons = copyOn("m3")
 		}, ""},
 		{"with such a volume, if the node is only evacuated", func(w *reader) {
-			w.formerServices = withData(false)
-			w.cluster.Nodes[0].Status = app.NodeEvacuated
+			w.change.formerServices = withData(false)
+			w.change.cluster.Nodes[0].Status = app.NodeEvacuated
 		}, ""},
 		{"with a share that only one instance may write to", ownsShare, "may still write to its share"},
 		{"with such a share on a node that runs", func(w *reader) {
 			ownsShare(w)
-			w.abandons = copyOn("m3")
+			w.change.abandons = copyOn("m3")
 		}, ""},
 	} {
-		w := &reader{Change: Change{abandons: copyOn("m2")}}
-		w.Project = &compose.Project{Services: []compose.Service{{}}}
-		w.formerServices = withData(true)
-		w.cluster = &Cluster{Nodes: []placement.Node{{Name: "m2", Status: app.NodeOffline}, {Name: "m3", Status: app.NodeOffline}}}
+		w := &reader{change: Change{abandons: copyOn("m2")}}
+		w.change.Project = &compose.Project{Services: []compose.Service{{}}}
+		w.change.formerServices = withData(true)
+		w.change.cluster = &Cluster{Nodes: []placement.Node{{Name: "m2", Status: app.NodeOffline}, {Name: "m3", Status: app.NodeOffline}}}
 		c.edit(w)
 
-		if err := w.checkAbandons(); !says(err, c.want) {
+		if err := w.change.checkAbandons(); !says(err, c.want) {
 			t.Errorf("%s: got %v", c.what, err)
 		}
 	}
@@ -73,14 +73,14 @@ func TestWhenAStackMayRunBesideItsCopyOnAnOfflineNode(t *testing.T) {
 func TestWhenAStackStartsWithoutTheDataOfItsNode(t *testing.T) {
 	has := func(tags map[string]string) func(*reader) {
 		return func(w *reader) {
-			w.volumes = map[string]volume.Stored{"shop-db": {StorageVolume: incus.StorageVolume{Config: tags}}}
+			w.deployed.volumes = map[string]volume.Stored{"shop-db": {StorageVolume: incus.StorageVolume{Config: tags}}}
 		}
 	}
-	keepsNodes := func(w *reader) { w.abandons = nil }
+	keepsNodes := func(w *reader) { w.change.abandons = nil }
 	returned := func(node string) func(*reader) {
 		return func(w *reader) {
-			w.retires = copyOn(node)
-			w.retires[0].Recorded = true
+			w.change.retires = copyOn(node)
+			w.change.retires[0].Recorded = true
 		}
 	}
 	for _, c := range []struct {
@@ -90,29 +90,29 @@ func TestWhenAStackStartsWithoutTheDataOfItsNode(t *testing.T) {
 		want  string
 	}{
 		{"without a backup", nil, true, "it has no backup"},
-		{"with a backup", []func(*reader){func(w *reader) { w.Backup.To = "offsite" }}, true, "Set backup.restore"},
-		{"from its backup", []func(*reader){func(w *reader) { w.RestoresBackup = true }}, true, ""},
-		{"empty, as the user has said", []func(*reader){func(w *reader) { w.StartsEmpty = true }}, true, ""},
+		{"with a backup", []func(*reader){func(w *reader) { w.change.Backup.To = "offsite" }}, true, "Set backup.restore"},
+		{"from its backup", []func(*reader){func(w *reader) { w.change.RestoresBackup = true }}, true, ""},
+		{"empty, as the user has said", []func(*reader){func(w *reader) { w.change.StartsEmpty = true }}, true, ""},
 		{"if a node that runs has the volume", []func(*reader){has(nil)}, false, ""},
 		{"if a restore has only begun", []func(*reader){has(map[string]string{app.KeyRestoring: "a1"})}, true, "it has no backup"},
-		{"if the service still has an instance", []func(*reader){func(w *reader) { w.now = withData(true) }}, false, ""},
-		{"if only its record is left", []func(*reader){func(w *reader) { w.now = Services{"shop-db": {}} }}, true, "it has no backup"},
+		{"if the service still has an instance", []func(*reader){func(w *reader) { w.deployed.now = withData(true) }}, false, ""},
+		{"if only its record is left", []func(*reader){func(w *reader) { w.deployed.now = Services{"shop-db": {}} }}, true, "it has no backup"},
 		{"if its volume was deleted by hand", []func(*reader){keepsNodes}, false, ""},
-		{"if its node was removed, and any other may do", []func(*reader){keepsNodes, func(w *reader) { w.spans = true }}, true, "it has no backup"},
+		{"if its node was removed, and any other may do", []func(*reader){keepsNodes, func(w *reader) { w.change.spans = true }}, true, "it has no backup"},
 		{"if its node is back after an interrupted start", []func(*reader){keepsNodes, returned("m1")}, false, "To use them and their data again"},
 		{"if another node is back", []func(*reader){keepsNodes, returned("m3")}, false, ""},
 		{"if its node is back, and it has its data", []func(*reader){keepsNodes, returned("m1"), has(nil)}, false, ""},
 		{"if it gives up one node for another that is back", []func(*reader){returned("m1")}, true, "it has no backup"},
 	} {
-		w := &reader{Change: Change{abandons: copyOn("m2")}}
-		w.formerServices = withData(true)
-		w.placed.Data = "m1"
+		w := &reader{change: Change{abandons: copyOn("m2")}}
+		w.change.formerServices = withData(true)
+		w.change.placed.Data = "m1"
 		for _, edit := range c.edits {
 			edit(w)
 		}
 
-		if err := w.checkLostData(w.present, w.placed.Data); !says(err, c.want) || w.losesData(w.present) != c.lost {
-			t.Errorf("%s: its data is lost: %t (%v)", c.what, w.losesData(w.present), err)
+		if err := w.change.checkLostData(w.deployed, w.change.placed.Data); !says(err, c.want) || w.change.losesData(w.deployed) != c.lost {
+			t.Errorf("%s: its data is lost: %t (%v)", c.what, w.change.losesData(w.deployed), err)
 		}
 	}
 }
@@ -138,13 +138,13 @@ func TestOnWhichNodeAFolderIsCopied(t *testing.T) {
 	} {
 		var want plan.DesiredState
 		want.App.Devices = map[string]map[string]string{"db": c.device}
-		w := &checker{}
-		w.now = withData(true)
-		w.now["shop-db"].Seen.Nodes = map[string]app.NodeStatus{"m2": c.status}
-		w.now["shop-db"].Shared = []string{"/mnt/db"}
-		w.now["shop-db"].record = &record{Config: storeConfig(want)}
-		w.cluster = &Cluster{Nodes: []placement.Node{{Name: "m2", Status: c.status}}}
-		w.placed.Data = c.to
+		var w nodeChecker
+		w.deployed.now = withData(true)
+		w.deployed.now["shop-db"].Seen.Nodes = map[string]app.NodeStatus{"m2": c.status}
+		w.deployed.now["shop-db"].Shared = []string{"/mnt/db"}
+		w.deployed.now["shop-db"].record = &record{Config: storeConfig(want)}
+		w.resolved.cluster = &Cluster{Nodes: []placement.Node{{Name: "m2", Status: c.status}}}
+		w.resolved.placed.Data = c.to
 		w.deployment.Imports = []deploy.Import{{From: c.from}}
 
 		if err := w.checkImportNodes(); !says(err, c.want) {

@@ -11,9 +11,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
@@ -152,8 +152,8 @@ func (c Change) modeNotices() (all app.Warnings) {
 	return all
 }
 
-// checkHome refuses to put an empty volume in the place of a home folder. For ~ in an included file, 4a513180 has mounted a folder of the server.
-func (b blueprint) checkHome(service string, before renderer.App, v renderer.Volume) error {
+// checkTilde refuses to put an empty volume in the place of a home folder. For ~ in an included file, 4a513180 has mounted a folder of the server.
+func (b blueprint) checkTilde(service string, before renderer.App, v renderer.Volume) error {
 	folder := b.Project.Folders[v.Common.Key]
 	for _, device := range before.Devices {
 		if strings.HasPrefix(folder, "~") && app.OfItsHost(device) && device["path"] == v.Path {
@@ -179,8 +179,8 @@ type movedFiles struct {
 // findMovedFiles also warns of the writable files whose changes end with their instances.
 func (r reader) findMovedFiles(ctx context.Context) movedFiles {
 	all := movedFiles{byVolume: map[string]*movedFile{}}
-	for _, s := range r.Services {
-		now := r.now[s.Want.App.Name]
+	for _, s := range r.change.Services {
+		now := r.deployed.now[s.Want.App.Name]
 		if now == nil || now.record == nil || now.Seen.First() == nil || (!s.Removed() && !s.Plan.Has(plan.Replace)) {
 			continue
 		}

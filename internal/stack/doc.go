@@ -8,7 +8,7 @@
 //	plan      Draft.Plan returns the Change, without I/O. It has all values that Terraform shows.
 //	read      A reader asks the server and the registries, and returns the facts.
 //	request   facts.requests returns the requests, without I/O.
-//	check     A checker looks for reasons to refuse them.
+//	check     The checks look for reasons to refuse them. Package dataloss judges each changed mount.
 //	forecast  Work.Forecast adds the warnings that only a plan has.
 //
 // Change.Inspect takes the steps read, request and check, for a plan and for an apply. Package operation carries out the Work that it returns.

@@ -14,13 +14,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/publish"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
 
-// Forecast is what only a plan finds out about the work.
+// Forecast holds the findings that only a plan has.
 type Forecast struct {
 	Services []rollout.Planned // with their present instances
 	Warnings app.Warnings
@@ -29,16 +30,26 @@ type Forecast struct {
 
 // Forecast also returns warnings after an error.
 func (w *Work) Forecast(ctx context.Context) (Forecast, error) {
-	c := &checker{facts: w.facts, deployment: w.Deployment, server: w.server}
+	c := &forecaster{facts: w.facts, deployment: w.Deployment, engine: w.engine, files: fileReader{deployed: w.facts.deployed, client: w.files}}
 	services, problems, err := c.forecast(ctx)
-	return Forecast{Services: services, Warnings: c.found.warnings, Problems: problems}, err
+	return Forecast{Services: services, Warnings: c.warnings, Problems: problems}, err
 }
 
-func (c *checker) forecast(ctx context.Context) ([]rollout.Planned, []inventory.Problem, error) {
+// forecaster collects the warnings of a Forecast.
+type forecaster struct {
+	facts      facts
+	deployment deploy.Stack
+	engine     *rollout.Engine
+	files      fileReader
+
+	warnings app.Warnings
+}
+
+func (c *forecaster) forecast(ctx context.Context) ([]rollout.Planned, []inventory.Problem, error) {
 	c.warnOfConflicts(ctx)
-	c.found.warnings.Add(c.placementNotice()...)
-	c.tellHomes()
-	c.warnOfPermissions()
+	c.warnings.Add(c.facts.placementNotice()...)
+	c.warnings.Add(c.facts.storageNotice()...)
+	c.warnings.Add(permissionNotices(c.facts.change.Services, c.facts.deployed.now)...)
 	c.warnOfCopies(ctx)
 	c.warnOfUpgrades(ctx)
 
@@ -57,7 +68,7 @@ func (c *checker) forecast(ctx context.Context) ([]rollout.Planned, []inventory.
 	for n := range services {
 		services[n].Want.App.Upstreams = nil // they are all in the stack
 	}
-	all, err := c.server.engine.Preflight(ctx, services...)
+	all, err := c.engine.Preflight(ctx, services...)
 	bringsBridge := slices.ContainsFunc(c.deployment.Services, func(want plan.Request) bool { return c.lacksBridge(want.App) })
 	return services, slices.DeleteFunc(all, func(p inventory.Problem) bool {
 		return p.OfImage || (bringsBridge && errors.Is(p.Err, publish.ErrNoNetwork)) // the stack reads its images itself
@@ -65,9 +76,9 @@ func (c *checker) forecast(ctx context.Context) ([]rollout.Planned, []inventory.
 }
 
 // planAgain plans each service with its present instances.
-func (c *checker) planAgain(ctx context.Context) (services []rollout.Planned, err error) {
+func (c *forecaster) planAgain(ctx context.Context) (services []rollout.Planned, err error) {
 	for _, want := range c.deployment.Services {
-		seen, err := c.server.engine.Observe(ctx, want.App.Name, inventory.App{})
+		seen, err := c.engine.Observe(ctx, want.App.Name, inventory.App{})
 		if err != nil {
 			return nil, err
 		}
@@ -77,7 +88,7 @@ func (c *checker) planAgain(ctx context.Context) (services []rollout.Planned, er
 			want.App.Devices = maps.Clone(want.App.Devices)
 			delete(want.App.Devices, "eth0")
 		}
-		if len(c.unread) > 0 {
+		if len(c.facts.unread) > 0 {
 			want.App.Container.Args = nil // they need the image, about which the plan has a warning
 		}
 		p, err := plan.Of(Kind, want, seen)
@@ -89,19 +100,19 @@ func (c *checker) planAgain(ctx context.Context) (services []rollout.Planned, er
 	return services, nil
 }
 
-func (c *checker) warnOfDowntime(ctx context.Context, services []rollout.Planned) error {
-	kind := c.change.Strategy.Kind
+func (c *forecaster) warnOfDowntime(ctx context.Context, services []rollout.Planned) error {
+	kind := c.facts.change.Strategy.Kind
 	if kind == plan.StackRolling {
-		c.found.warnings.Add(c.change.rollingNotices()...)
+		c.warnings.Add(c.facts.change.rollingNotices()...)
 		return nil
 	}
-	if !c.change.GetsInstances() || c.change.losesData(c.present) {
+	if !c.facts.change.GetsInstances() || c.facts.change.losesData(c.facts.deployed) {
 		return nil
 	}
 
 	var stopped, running, closed, caches []string
-	for _, s := range c.change.Services {
-		if c.change.StopsService(s) && s.before != nil {
+	for _, s := range c.facts.change.Services {
+		if c.facts.change.StopsService(s) && s.before != nil {
 			stopped = append(stopped, s.Name)
 		} else if s.Want.KeepsRunning && !s.StaysStopped() {
 			running = append(running, s.Name)
@@ -116,21 +127,21 @@ func (c *checker) warnOfDowntime(ctx context.Context, services []rollout.Planned
 	if len(stopped)+len(closed) == 0 && len(running) > 0 {
 		return nil
 	}
-	estimate, err := c.server.engine.EstimateDowntime(ctx, services...)
+	estimate, err := c.engine.EstimateDowntime(ctx, services...)
 	if err != nil {
 		return err
 	}
 
-	for _, u := range c.upgrades() {
+	for _, u := range c.facts.upgrades() {
 		estimate.Add(u.duration(), "to dump and load the databases of "+u.service)
 	}
 
 	names := strings.Join(stopped, ", ")
-	subject := fmt.Sprintf("Stack %q", c.Input.Name)
+	subject := fmt.Sprintf("Stack %q", c.facts.resolved.Input.Name)
 	text := fmt.Sprintf("the update stops all services (%s), takes a restore point, and starts them again. "+
 		"If a service fails its health check, all versions and the volumes of the stack are restored.", names)
 	if kind == plan.StackRecreate && len(running) > 0 {
-		subject = fmt.Sprintf("A part of stack %q", c.Input.Name)
+		subject = fmt.Sprintf("A part of stack %q", c.facts.resolved.Input.Name)
 		text = fmt.Sprintf("the update stops %s, takes a restore point, and starts the new versions. It leaves %s running",
 			cmp.Or(names, "no service"), strings.Join(running, ", "))
 		if len(closed) > 0 {
@@ -142,92 +153,92 @@ func (c *checker) warnOfDowntime(ctx context.Context, services []rollout.Planned
 		text += fmt.Sprintf(" Without a volume, %s then may lose what is only in memory.", strings.Join(caches, ", "))
 	}
 	if kind == plan.StackReplace {
-		subject = fmt.Sprintf("A part of stack %q", c.Input.Name)
+		subject = fmt.Sprintf("A part of stack %q", c.facts.resolved.Input.Name)
 		text = fmt.Sprintf("the update stops only %s, which can't touch data of this stack. The other services keep running, and no restore point is taken. "+
 			"After a failure, the old instances start again.", names)
 	}
 
 	if kind != plan.StackReplace {
-		text += c.change.earlyClientsText()
+		text += c.facts.change.earlyClientsText()
 	}
 
 	title := subject + " will be down for " + estimate.About()
-	c.found.warnings.Add(app.Warning{Title: title, Text: text + "\n\n" + estimate.String(), Kind: app.Downtime})
+	c.warnings.Add(app.Warning{Title: title, Text: text + "\n\n" + estimate.String(), Kind: app.Downtime})
 	return nil
 }
 
 // lacksBridge reports whether the apply may have to create the bridge of an App.
-func (c *checker) lacksBridge(a renderer.App) bool {
-	return !c.deployment.Partial && !slices.ContainsFunc(c.deployment.Former, func(m network.Member) bool { return c.Network.On(m.Bridge).Name() == a.Network })
+func (c *forecaster) lacksBridge(a renderer.App) bool {
+	return !c.deployment.Partial && !slices.ContainsFunc(c.deployment.Former, func(m network.Member) bool { return c.facts.resolved.Network.On(m.Bridge).Name() == a.Network })
 }
 
-func (c *checker) checkBridges(ctx context.Context) error {
-	conflicts, err := c.Network.Check(ctx, c.server.engine.Incus, c.deployment.Layout)
+func (c *forecaster) checkBridges(ctx context.Context) error {
+	conflicts, err := c.facts.resolved.Network.Check(ctx, c.engine.Incus, c.deployment.Layout)
 	for _, text := range conflicts {
-		c.found.warnings.Addf("Subnet is in use", "%s", text)
+		c.warnings.Addf("Subnet is in use", "%s", text)
 	}
 	return err
 }
 
 // warnOfUpgrades says what each upgrade does, and how much space it needs.
-func (c *checker) warnOfUpgrades(ctx context.Context) {
-	for _, u := range c.upgrades() {
-		have, need := c.volumes[u.Volume.Name()], 2*u.size
+func (c *forecaster) warnOfUpgrades(ctx context.Context) {
+	for _, u := range c.facts.upgrades() {
+		have, need := c.facts.deployed.volumes[u.Volume.Name()], 2*u.size
 		text := fmt.Sprintf("service %s goes from PostgreSQL %s to %s. After the restore point, the old image dumps all databases and roles, and the new one "+
 			"loads them. Any error restores the old version with its data.", u.service, u.From, u.To)
-		if c.Policy.Rehearse {
+		if c.facts.resolved.Policy.Rehearse {
 			text += " The upgrade first runs on a copy, while the stack serves."
 		}
 		if u.size > 0 {
 			text += fmt.Sprintf(" For %s of data, it needs about %s of free space, in pool %q and in volume %s.",
 				humanize.IBytes(u.size), humanize.IBytes(need), have.Pool, have.Name)
 		}
-		if free, err := c.server.engine.Incus.UseTarget(have.Node).GetStoragePoolFreeSpace(ctx, have.Pool); err == nil && free < need {
-			c.found.warnings.Addf("Update will fail", "pool %q has only %s free for the upgrade of %s. Free some space first.",
+		if free, err := c.engine.Incus.UseTarget(have.Node).GetStoragePoolFreeSpace(ctx, have.Pool); err == nil && free < need {
+			c.warnings.Addf("Update will fail", "pool %q has only %s free for the upgrade of %s. Free some space first.",
 				have.Pool, humanize.IBytes(free), u.service)
 		}
-		c.found.warnings.Addf("Database is upgraded", "%s", text)
+		c.warnings.Addf("Database is upgraded", "%s", text)
 	}
 }
 
 // placementNotice says where the services run.
 func (f facts) placementNotice() app.Warnings {
 	const title = "Placement"
-	if !f.spans {
+	if !f.resolved.spans {
 		var ruled []string
-		for _, s := range f.Project.Services {
+		for _, s := range f.resolved.Project.Services {
 			if s.Deploy.Global || len(s.Deploy.Constraints) > 0 || s.Deploy.MaxPerNode > 0 {
 				ruled = append(ruled, "the placement of "+s.Name)
 			}
 		}
-		ruled = append(ruled, each(f.Project.Overlays, func(key string) string { return "the overlay network " + key })...)
+		ruled = append(ruled, each(f.resolved.Project.Overlays, func(key string) string { return "the overlay network " + key })...)
 		if len(ruled) == 0 {
 			return nil
 		}
 		text := fmt.Sprintf("all replicas run on one server. So these have no effect: %s.", strings.Join(ruled, ", "))
-		if f.cluster != nil {
+		if f.resolved.cluster != nil {
 			text += " To use all nodes, remove node."
 		}
 		return app.Warnings{{Title: title, Text: text, Kind: app.Once}}
 	}
 	var lines []string
-	for _, s := range f.Project.Services {
-		lines = append(lines, s.Name+" on "+cmp.Or(strings.Join(f.placed.NodesOf(s.Name), ", "), "no node"))
+	for _, s := range f.resolved.Project.Services {
+		lines = append(lines, s.Name+" on "+cmp.Or(strings.Join(f.resolved.placed.NodesOf(s.Name), ", "), "no node"))
 	}
 	changes := func(s ServiceChange) bool { return s.leavesNode() || s.Plan.Has(plan.Create, plan.Remove) }
 	if !slices.ContainsFunc(f.change.Services, changes) {
 		return nil
 	}
 	return append(f.crowdingNotices(), app.Warningf(title,
-		"%s. Local volumes are on %s. A port is published only on the nodes of its service.", strings.Join(lines, "; "), f.placed.Data))
+		"%s. Local volumes are on %s. A port is published only on the nodes of its service.", strings.Join(lines, "; "), f.resolved.placed.Data))
 }
 
 // crowdingNotices says why the replicas of a service share one node, if its file doesn't show that.
 func (f facts) crowdingNotices() (all app.Warnings) {
-	for _, s := range f.Project.Services {
-		a, _ := f.appOf(s, f.images[s.Name])
+	for _, s := range f.resolved.Project.Services {
+		a, _ := f.resolved.appOf(s, f.images[s.Name])
 		ofImage := slices.DeleteFunc(a.Volumes, func(v renderer.Volume) bool { return !isOwn(v) })
-		if s.App.Replicas < 2 || len(ofImage) == 0 || len(f.placed.NodesOf(s.Name)) != 1 {
+		if s.App.Replicas < 2 || len(ofImage) == 0 || len(f.resolved.placed.NodesOf(s.Name)) != 1 {
 			continue
 		}
 		paths := each(ofImage, func(v renderer.Volume) string { return v.Path })

@@ -2,14 +2,9 @@ package stack
 
 import (
 	"context"
-	"fmt"
-	"path"
 	"slices"
-	"time"
 
-	"github.com/dustin/go-humanize"
-	"github.com/kballard/go-shellquote"
-
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
@@ -20,52 +15,30 @@ import (
 
 // This file has what a plan says about the files that the apply copies.
 
-// measureLimit is how long a plan adds up the files of one folder.
-const measureLimit = 5 * time.Second
-
 // warnOfCopies says how much space the imports from folders take.
-func (c *checker) warnOfCopies(ctx context.Context) {
+func (c *forecaster) warnOfCopies(ctx context.Context) {
 	for _, i := range c.deployment.Imports {
 		if !deploy.IsArchive(i.From) {
-			c.found.warnings.Addf("Copy needs space", "volume %s needs %s for the copy of %s.", i.Volume.Common.Name(), c.server.sizeOf(ctx, i.From), i.From)
+			c.warnings.Addf("Copy needs space", "volume %s needs %s for the copy of %s.", i.Volume.Common.Name(), c.files.sizeOf(ctx, i.From), i.From)
 		}
 	}
 }
 
-// sizeOf describes the size of a folder of the server. A plan sees a folder only through a service that mounts it.
-func (r reader) sizeOf(ctx context.Context, folder string) string {
-	unknown := fmt.Sprintf("the space that `du -sh %s` shows on the server", shellquote.Join(folder))
-	views := r.now.viewsOf(place{folder: path.Clean(folder)})
-	if len(views) == 0 {
-		return unknown
-	}
-
-	ctx, stop := context.WithTimeout(ctx, measureLimit)
-	defer stop()
-	size, err := r.files.SizeOfFiles(ctx, incus.FileTree{Instance: views[0].instance}, views[0].path)
-	switch {
-	case err != nil:
-		return unknown
-	case ctx.Err() != nil:
-		return fmt.Sprintf("more than %s (%s)", humanize.IBytes(size), unknown)
-	}
-	return "about " + humanize.IBytes(size)
-}
-
-// warnOfPermissions names the files whose permissions cause an update. Copying a configuration may change them unnoticed. If that happens to a
+// permissionNotices names the files whose permissions cause an update. Copying a configuration may change them unnoticed. If that happens to a
 // saved plan, Terraform blames the provider, which can't tell that plan from a new one.
-func (c *checker) warnOfPermissions() {
-	for _, s := range c.change.Services {
-		now := c.now[s.Want.App.Name]
+func permissionNotices(services []ServiceChange, running Services) (warnings app.Warnings) {
+	for _, s := range services {
+		now := running[s.Want.App.Name]
 		if s.Removed() || now == nil || now.record == nil || s.Plan.Empty() {
 			continue
 		}
 		if paths := now.record.withOtherPermissions(s.Want.App); len(paths) > 0 {
-			c.found.warnings.Addf("Permissions have changed", "the local files for %s in service %s have other permissions than at the last apply. "+
+			warnings.Addf("Permissions have changed", "the local files for %s in service %s have other permissions than at the last apply. "+
 				"If that is a mistake, undo it. A saved plan from before that change fails as an inconsistent final plan: plan again.",
 				inventory.Joined(paths), s.Name)
 		}
 	}
+	return warnings
 }
 
 // withOtherPermissions returns the paths in the instance whose files have become private, public or executable, or are no longer so.
@@ -103,11 +76,11 @@ func withOtherExecutable(f renderer.File) renderer.File {
 }
 
 // warnOfConflicts names the files to be copied or deleted that a service has changed.
-func (c *checker) warnOfConflicts(ctx context.Context) {
+func (c *forecaster) warnOfConflicts(ctx context.Context) {
 	seen := map[string]bool{}
 	for _, want := range c.deployment.Services {
 		for _, v := range want.App.Volumes {
-			if v.Common == nil || seen[v.Common.Name()] || len(v.Common.Files)+len(v.Common.Removed) == 0 || c.change.restores() {
+			if v.Common == nil || seen[v.Common.Name()] || len(v.Common.Files)+len(v.Common.Removed) == 0 || c.facts.change.restores() {
 				continue
 			}
 			name, paths := v.Common.Name(), slices.Clone(v.Common.Removed)
@@ -117,37 +90,38 @@ func (c *checker) warnOfConflicts(ctx context.Context) {
 			}
 			found, err := c.findFiles(ctx, name, paths)
 			if err != nil {
-				c.found.warnings.Addf("Files not compared", "could not look whether a service has changed the files that volume %s gets: %s "+
+				c.warnings.Addf("Files not compared", "could not look whether a service has changed the files that volume %s gets: %s "+
 					"The apply keeps a copy of each such file.", name, err.Error()+".")
 			}
-			c.warnOfChanged(v, found)
+			c.warnings.Add(conflictNotices(v, found)...)
 		}
 	}
 }
 
-func (c *checker) findFiles(ctx context.Context, name string, paths []string) (map[string]*incus.FoundFile, error) {
-	if moved, moves := c.moved.byVolume[name]; moves {
+func (c *forecaster) findFiles(ctx context.Context, name string, paths []string) (map[string]*incus.FoundFile, error) {
+	if moved, moves := c.facts.moved.byVolume[name]; moves {
 		return map[string]*incus.FoundFile{renderer.OnlyFile: moved.found}, nil
 	}
-	have, exists := c.volumes[name]
+	have, exists := c.facts.deployed.volumes[name]
 	if !exists || len(paths) == 0 {
 		return nil, nil
 	}
-	return c.server.files.FindFiles(ctx, incus.FileTree{Pool: have.Pool, Volume: name, Member: have.Node}, paths)
+	return c.files.client.FindFiles(ctx, incus.FileTree{Pool: have.Pool, Volume: name, Member: have.Node}, paths)
 }
 
-func (c *checker) warnOfChanged(v renderer.Volume, found map[string]*incus.FoundFile) {
+func conflictNotices(v renderer.Volume, found map[string]*incus.FoundFile) (warnings app.Warnings) {
 	for _, f := range v.Common.Files {
 		if found[f.Path] == nil {
 			continue
 		}
 		if warning, conflict := volume.Conflict(v, *found[f.Path], f); conflict {
-			c.found.warnings.Addf(warning.Title, "%s", warning.Text)
+			warnings.Addf(warning.Title, "%s", warning.Text)
 		}
 	}
 	for _, path := range v.Common.Removed {
 		if found[path] != nil && !volume.Untouched(*found[path], v.Common.Copied[path]) {
-			c.found.warnings.Addf("Deleted files are kept", "volume %s keeps %s, because a service has changed it.", v.Common.Name(), path)
+			warnings.Addf("Deleted files are kept", "volume %s keeps %s, because a service has changed it.", v.Common.Name(), path)
 		}
 	}
+	return warnings
 }

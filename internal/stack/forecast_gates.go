@@ -10,8 +10,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
@@ -25,28 +25,28 @@ type judged struct {
 }
 
 // warnOfGates asks the pages, if the plan needs them.
-func (c *checker) warnOfGates(ctx context.Context, services []rollout.Planned) {
+func (c *forecaster) warnOfGates(ctx context.Context, services []rollout.Planned) {
 	isJudged := func(s ServiceChange) bool {
 		return s.Plan.Has(plan.Create, plan.Replace) || s.Want.Page.Mode == page.Requested
 	}
-	if !slices.ContainsFunc(c.change.Services, isJudged) {
+	if !slices.ContainsFunc(c.facts.change.Services, isJudged) {
 		return
 	}
 
-	pages := c.server.engine.ForeseePages(ctx, services...)
+	pages := c.engine.ForeseePages(ctx, services...)
 	var all []judged
-	for _, s := range c.change.Services {
+	for _, s := range c.facts.change.Services {
 		if s.Removed() || s.StaysStopped() {
 			continue
 		}
 
 		one := judged{ServiceChange: s, pages: pages[s.Want.App.Name]}
-		if facts := c.images[s.Name]; facts.Digest != "" && s.Plan.Has(plan.Create, plan.Replace) {
-			_, one.gate = c.appOf(*s.service, facts)
+		if facts := c.facts.images[s.Name]; facts.Digest != "" && s.Plan.Has(plan.Create, plan.Replace) {
+			_, one.gate = c.facts.resolved.appOf(*s.service, facts)
 		}
 		all = append(all, one)
 	}
-	c.found.warnings.Add(slices.Concat(c.change.gateNotice(all), c.change.weakGateNotice(all), unansweredNotices(all))...)
+	c.warnings.Add(slices.Concat(c.facts.change.gateNotice(all), c.facts.change.weakGateNotice(all), unansweredNotices(all))...)
 }
 
 // gateNotice says how an update is judged.

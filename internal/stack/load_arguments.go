@@ -8,15 +8,15 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/generic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
 // Kind is the App type of all services; see compose.AppType.
 var Kind = generic.Stateful{}
 
-// Arguments are those of a homelabops_stack.
+// Arguments holds the arguments of a homelabops_stack.
 type Arguments struct {
 	Input          compose.Input
 	Network        network.Network
@@ -42,7 +42,7 @@ type Arguments struct {
 	Packed         string // all of them but the secrets, to be stored for an import
 }
 
-// Override is what Compose can't say about a service.
+// Override holds the settings of a service for which Compose has no key.
 type Override struct {
 	Version    string
 	UpgradeTo  string // a major version of PostgreSQL
@@ -69,7 +69,7 @@ type Storage struct {
 // FromDocker is the value of import_from for the volume of the same project in Docker.
 const FromDocker = "docker"
 
-// Prior is what Terraform's state says about a stack.
+// Prior describes a stack as Terraform's state has it.
 type Prior struct {
 	Digest       string // of the project
 	RestorePoint string

@@ -11,13 +11,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// Service is what is known about an existing service. Its JSON names are part of app.Format.
+// Service describes an existing service. Its JSON names are part of app.Format.
 type Service struct {
 	summary
 	Ended bool `json:"ended,omitempty"` // see plan.Request
@@ -56,7 +56,7 @@ func (all Services) Stored() (Stored, bool) {
 	return Stored{}, false
 }
 
-// Stored is what an import needs.
+// Stored holds the records from which an import rebuilds the state.
 type Stored struct {
 	Arguments string // see Arguments.Packed
 	Digest    string // of the project

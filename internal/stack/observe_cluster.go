@@ -18,7 +18,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/placement"
 )
 
-// Cluster is what a plan knows about the cluster of a stack. Private state has it, so its JSON names never change.
+// Cluster describes the cluster of a stack for a plan. Private state has it, so its JSON names never change.
 type Cluster struct {
 	Nodes       []placement.Node `json:"nodes"`
 	Pools       map[string]Reach `json:"pools"` // a pool that is missing is local
@@ -37,7 +37,7 @@ const (
 	allAtOnce  Reach = "all nodes"
 )
 
-// Copy is what a stack has on a node that is offline, or was when an apply abandoned it.
+// Copy lists the instances of a stack on a node that is offline, or was when an apply abandoned it.
 type Copy struct {
 	inventory.Abandoned
 	Recorded bool `json:"recorded,omitempty"` // it is abandoned already
@@ -130,7 +130,7 @@ func rootPool(all []incus.Profile, names []string) (pool string) {
 	for _, name := range names {
 		for _, profile := range all {
 			if profile.Name == name {
-				pool = cmp.Or(toolbox.Place{Devices: profile.Devices}.Root()["pool"], pool)
+				pool = cmp.Or(toolbox.Host{Devices: profile.Devices}.Root()["pool"], pool)
 			}
 		}
 	}

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
@@ -56,7 +56,7 @@ func (p *planner) formerFacts(s compose.Service) compose.Image {
 func (p *planner) chooseNodes() {
 	var err error
 	p.lost = p.lostNodes()
-	p.blueprint, err = p.place(p.formerFacts)
+	p.blueprint, err = p.withNodes(p.formerFacts)
 	if err != nil {
 		p.Refusal = fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 		return

@@ -9,21 +9,21 @@ import (
 
 // This file has what a proxy and the home network need to know about a service.
 
-// Addresses are those that the configuration gives to a service. They are empty if it has none.
+// Addresses holds the fixed addresses of a service. They are empty if it has none.
 type Addresses struct {
 	MAC    string
-	Home   string
-	Leased bool // Home comes from DHCP
+	LAN    string
+	Leased bool // LAN comes from DHCP
 }
 
 // AddressesOf returns those of the App of a service.
 func AddressesOf(a renderer.App) Addresses {
-	home := a.Container.Options.Network.Home
-	if home == nil {
+	lan := a.Container.Options.Network.LAN
+	if lan == nil {
 		return Addresses{MAC: a.Devices["eth0"]["hwaddr"]}
 	}
-	fixed, _, _ := strings.Cut(home.Address, "/")
-	return Addresses{MAC: a.Devices[launcher.HomeDevice]["hwaddr"], Home: fixed, Leased: fixed == ""}
+	fixed, _, _ := strings.Cut(lan.Address, "/")
+	return Addresses{MAC: a.Devices[launcher.LANDevice]["hwaddr"], LAN: fixed, Leased: fixed == ""}
 }
 
 // Addresses returns those of the service, with its present lease.
@@ -31,9 +31,9 @@ func (s *Service) Addresses() Addresses {
 	config, _ := s.Config()
 	all := AddressesOf(config.App)
 	if i := s.Seen.First(); i != nil && all.Leased {
-		for _, a := range i.NICs[launcher.HomeDevice].Addresses {
-			if a.Family == "inet" && all.Home == "" {
-				all.Home = a.Address
+		for _, a := range i.NICs[launcher.LANDevice].Addresses {
+			if a.Family == "inet" && all.LAN == "" {
+				all.LAN = a.Address
 			}
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/placement"
 )
@@ -22,7 +22,7 @@ type blueprint struct {
 
 	formerServices Services // as the last refresh has found them
 	keys           volumeKeys
-	homes          map[string]home // by the key of a volume; nil unless the stack uses shared storage
+	storageChoices map[string]storageChoice // by the key of a volume; nil unless the stack uses shared storage
 	bridges        bridges
 
 	cluster   *Cluster // nil on a standalone server

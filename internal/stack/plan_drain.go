@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
@@ -28,7 +28,7 @@ func (p *planner) lostNodes() (nodes []string) {
 	if p.cluster == nil || p.prior == nil {
 		return nil
 	}
-	drained, _ := p.place(p.formerFacts) // the caller reports the error
+	drained, _ := p.withNodes(p.formerFacts) // the caller reports the error
 
 	for _, found := range p.cluster.Copies {
 		leaves := slices.Contains(p.Drained, found.Node) && drained.takesReplicaOff(found.Node)
@@ -70,15 +70,15 @@ func (p *planner) warnOfStaying() {
 
 func (p *planner) whyStays(name string) string {
 	s := p.Project.Services[slices.IndexFunc(p.Project.Services, func(s compose.Service) bool { return s.Name == name })]
-	placeable := p.placeable(s, p.formerFacts(s))
+	placementOf := p.placementOf(s, p.formerFacts(s))
 	switch {
 	case p.Node != "":
 		return "the stack has the argument node"
-	case placeable.Bound:
+	case placementOf.Bound:
 		return "it uses a folder or a device of that node"
 	case len(s.Deploy.Constraints) > 0 || s.Deploy.MaxPerNode > 0:
 		return "its placement allows no other node"
-	case len(placeable.Ties) > 0:
+	case len(placementOf.Ties) > 0:
 		return "it shares that node with a service that can't leave"
 	}
 	return "no other node is left"

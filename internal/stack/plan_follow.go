@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // followTags plans the updates that moved tags call for. The services of one image move together, or not at all.
@@ -55,7 +55,7 @@ func (c Change) followedTags() map[string]follow.Record {
 	return all
 }
 
-// keepVersions leaves a service its version while the one in overrides is that of a build which it doesn't get.
+// keepVersions leaves a service its version while the one in overrides belongs to a build which it doesn't get.
 func (p *planner) keepVersions() {
 	p.Overrides = maps.Clone(p.Overrides)
 	for n, s := range p.Services {

@@ -101,7 +101,7 @@ func (b blueprint) hasSpareAddresses(s compose.Service) bool {
 	if !b.spans || !s.Deploy.Pooled || s.Deploy.Global || s.Segment.Gateway.IsValid() { // a subnet of the user may have no room
 		return false
 	}
-	return !b.networkIsFixed() || cmp.Or(b.formerServices[s.App.Name], &Service{}).Spare
+	return !b.hasOfflineNode() || cmp.Or(b.formerServices[s.App.Name], &Service{}).Spare
 }
 
 // member returns a service as a member of its bridge. Its aliases resolve to the instance first, to the one whose network that shares, or to

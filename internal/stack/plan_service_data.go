@@ -42,7 +42,7 @@ func (s ServiceChange) keepsImage() bool {
 
 // changesMounts reports whether the mounts of a service or their local files change. The provider may then write to its volumes.
 func (s ServiceChange) changesMounts() bool {
-	if s.changesHomes() {
+	if s.changesSharedFolders() {
 		return true
 	}
 

@@ -21,14 +21,14 @@ func (b blueprint) sharedFolder() string {
 	return path.Join(b.SharedStorage, cmp.Or(b.Network.Project, "default"), b.Input.Name)
 }
 
-// withHomes returns the blueprint with the home of each volume. facts returns what the image of a service says.
-func (b blueprint) withHomes(facts func(compose.Service) compose.Image) (blueprint, error) {
+// withStorageChoices returns the blueprint with the storage of each volume. facts returns what the image of a service says.
+func (b blueprint) withStorageChoices(facts func(compose.Service) compose.Image) (blueprint, error) {
 	if b.sharedFolder() == "" {
 		return b, nil
 	}
 
 	users := each(b.Project.Services, func(s compose.Service) volumeUser { return b.volumeUser(s, facts(s)) })
-	b.homes = chooseHomes(users, b.Storage)
+	b.storageChoices = chooseStorage(users, b.Storage)
 	if len(b.sharedFolders()) > 0 {
 		b.Backup = b.Backup.WithShared(b.sharedFolder())
 	}
@@ -66,7 +66,7 @@ func (b blueprint) volumeUser(s compose.Service, image compose.Image) volumeUser
 // sharedFolders returns the folder of each shared volume, by its key.
 func (b blueprint) sharedFolders() map[string]string {
 	all := map[string]string{}
-	for key, h := range b.homes {
+	for key, h := range b.storageChoices {
 		if h.shared {
 			all[key] = path.Join(b.sharedFolder(), key)
 		}
@@ -102,14 +102,14 @@ func (b blueprint) writesAlone(s compose.Service, a renderer.App) (keys []string
 	return keys
 }
 
-// changesHomes reports whether a service gets other folders in shared storage.
-func (s ServiceChange) changesHomes() bool {
+// changesSharedFolders reports whether a service gets other folders in shared storage.
+func (s ServiceChange) changesSharedFolders() bool {
 	return !slices.Equal(s.before.Shared, s.Want.App.Container.Options.SharedFolders())
 }
 
 // takesDataAlong reports whether all data of a service is in shared storage, and a second instance may use it.
 func (s ServiceChange) takesDataAlong() bool {
-	isElsewhere := func(p place) bool { return !p.shared && !p.volume.ReadOnly }
+	isElsewhere := func(p location) bool { return !p.shared && !p.volume.ReadOnly }
 	onlyShared := len(s.Want.App.Volumes) == 0 && !slices.ContainsFunc(mountsOf(s.Want.App), isElsewhere)
 	return onlyShared && len(s.before.Shared) > 0 && s.shareSafe != ""
 }

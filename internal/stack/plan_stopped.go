@@ -6,13 +6,13 @@ import (
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // This file has the services with running = false. Such a service keeps its instances, and its changes wait for its next start.
 
-// stop is what running = false means for a service in a change.
+// stop says how running = false affects a service in a change.
 type stop int
 
 const (

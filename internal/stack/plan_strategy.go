@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // This file decides, without I/O, how much of a stack a change has to stop.
@@ -100,7 +100,7 @@ func (c Change) mayBeFrozen(s ServiceChange) bool {
 	return survivesPowerCut && isSingle && !s.writesOutside() && !sharesVolume && !c.movesData()
 }
 
-// rootDiskOf decides whether a rollback resets a service. If it has no other place for data, its root disk has what its clients have sent.
+// rootDiskOf decides whether a rollback resets a service. If it has no mount for data, its root disk has what its clients have sent.
 func (c Change) rootDiskOf(s ServiceChange) plan.RootDisk {
 	if c.Strategy.Kind != plan.StackRecreate || c.movesData() {
 		return plan.LeaveDisk

@@ -8,12 +8,12 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // This file has what a plan shows of a change. edited names the arguments of the resource that have changed, such as "overrides.web".
 
-// description is what happens to a service.
+// description holds the words for the change of a service.
 type description struct {
 	verb, detail string // such as "scale" and "to 3"; empty for nothing
 	from, to     string // versions or builds

@@ -65,7 +65,7 @@ func (k volumeKeys) keyOf(v renderer.CommonVolume, project *compose.Project) str
 	return strings.TrimPrefix(name, k.stack+"-")
 }
 
-// keepsFormerVolume reports whether a key stays with the volume own, although its `name` is that of the volume other. 4a513180 has ignored
+// keepsFormerVolume reports whether a key stays with the volume own, although its `name` refers to the volume other. 4a513180 has ignored
 // `name`, so each key of that time has its own data.
 func (k volumeKeys) keepsFormerVolume(own, other string, project *compose.Project) bool {
 	fromThatTime := k.exists[own] && !slices.Contains(slices.Collect(maps.Values(k.named)), own)

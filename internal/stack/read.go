@@ -10,19 +10,19 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
 
 // reader asks the server and the registries about a change. Its methods return what they find, and keep nothing.
 type reader struct {
-	Change
-	present
-	engine *rollout.Engine
-	files  *incus.Client
+	change   Change
+	deployed deployed
+	engine   *rollout.Engine
+	files    *incus.Client
 }
 
 // newReader reads what the stack has on the server.
@@ -47,19 +47,21 @@ func newReader(ctx context.Context, c Change, e *rollout.Engine, files *incus.Cl
 		return reader{}, err
 	}
 
-	p := present{now: now, volumes: volumes, past: past, outside: outside}
+	p := deployed{now: now, volumes: volumes, past: past, outside: outside}
 	if c.restores() {
 		p.copiedThen, err = p.readCopiedAt(ctx, e.Incus, c.RestorePoint)
 	}
-	return reader{Change: c, present: p, engine: e, files: files}, err
+	return reader{change: c, deployed: p, engine: e, files: files}, err
 }
+
+func (r reader) fileReader() fileReader { return fileReader{deployed: r.deployed, client: r.files} }
 
 // readFacts refuses as soon as it knows a reason. kept is the result of inheritedBuilds.
 func (r reader) readFacts(ctx context.Context, kept map[string]string) (f facts, err error) {
 	if err := r.checkName(); err != nil {
 		return f, err
 	}
-	r.Change, err = r.withAdoptions(ctx)
+	r.change, err = r.withAdoptions(ctx)
 	if err != nil {
 		return f, err
 	}
@@ -73,13 +75,13 @@ func (r reader) readFacts(ctx context.Context, kept map[string]string) (f facts,
 		return f, err
 	}
 
-	b, err := r.place(func(s compose.Service) compose.Image { return images[s.Name] }) // a new image may bring volumes
+	b, err := r.change.withNodes(func(s compose.Service) compose.Image { return images[s.Name] }) // a new image may bring volumes
 	if err != nil {
 		return f, fmt.Errorf("%w: %w", inventory.ErrRefused, err)
 	}
-	b.keys = b.keys.withKept(r.volumes)
+	b.keys = b.keys.withKept(r.deployed.volumes)
 	if b.cluster != nil {
-		if err := cmp.Or(b.checkNodes(nodes), r.checkAbandons(), r.checkLostData(r.present, b.placed.Data)); err != nil {
+		if err := cmp.Or(b.checkNodes(nodes), r.change.checkAbandons(), r.change.checkLostData(r.deployed, b.placed.Data)); err != nil {
 			return f, err
 		}
 	}
@@ -89,7 +91,7 @@ func (r reader) readFacts(ctx context.Context, kept map[string]string) (f facts,
 		return f, err
 	}
 	return facts{
-		blueprint: b, change: r.withUnloggedStopped(ctx).withNeighbours(r.now), present: r.present,
+		resolved: b, change: r.withUnloggedStopped(ctx).withNeighbours(r.deployed.now), deployed: r.deployed,
 		nodes: nodes, images: images, unread: unread, services: services,
 		written: r.writtenKeys(b, images), moved: r.findMovedFiles(ctx), missingArchives: r.missingArchives(),
 	}, r.checkRemovals()
@@ -97,7 +99,7 @@ func (r reader) readFacts(ctx context.Context, kept map[string]string) (f facts,
 
 func (r reader) readServices(ctx context.Context, b blueprint, images map[string]compose.Image) (all map[string]serviceFacts, err error) {
 	all = map[string]serviceFacts{}
-	for _, s := range r.staying() {
+	for _, s := range r.change.staying() {
 		all[s.Name], err = r.readService(ctx, b, s, images[s.Name])
 		if err != nil {
 			return nil, fmt.Errorf("service %q: %w", s.Name, err)
@@ -108,7 +110,7 @@ func (r reader) readServices(ctx context.Context, b blueprint, images map[string
 
 func (r reader) readService(ctx context.Context, b blueprint, s ServiceChange, image compose.Image) (found serviceFacts, err error) {
 	if s.StaysStopped() {
-		found.now = r.now[s.Want.App.Name]
+		found.now = r.deployed.now[s.Want.App.Name]
 		if found.now == nil || found.now.record == nil {
 			return found, refuse("its instances have changed since the plan. Run `terraform plan` again")
 		}
@@ -134,8 +136,8 @@ func (r reader) readService(ctx context.Context, b blueprint, s ServiceChange, i
 
 // checkRemovals refuses to remove a service that the plan doesn't know.
 func (r reader) checkRemovals() error {
-	for _, s := range slices.Backward(r.leaving(r.now)) {
-		if r.prior != nil && r.known.Services[s.Seen.Name] == nil {
+	for _, s := range slices.Backward(r.change.leaving(r.deployed.now)) {
+		if r.change.prior != nil && r.change.known.Services[s.Seen.Name] == nil {
 			return refuse("service %q would be removed, but the plan doesn't show that. Run `terraform plan` again", s.Name)
 		}
 	}
@@ -143,7 +145,7 @@ func (r reader) checkRemovals() error {
 }
 
 func (r reader) missingArchives() (names []string) {
-	for _, s := range r.Storage {
+	for _, s := range r.change.Storage {
 		if info, err := os.Stat(s.From); deploy.IsArchive(s.From) && (err != nil || !info.Mode().IsRegular()) {
 			names = append(names, s.From)
 		}
@@ -153,17 +155,17 @@ func (r reader) missingArchives() (names []string) {
 
 // checkName refuses to create a stack that exists. An interrupted creation goes on.
 func (r reader) checkName() error {
-	if r.prior != nil || !r.now.WasCreated() {
+	if r.change.prior != nil || !r.deployed.now.WasCreated() {
 		return nil
 	}
 	return fmt.Errorf("%w: a stack of this name already exists. To manage it, run `terraform import homelabops_stack.<name> %s`. "+
-		"Otherwise choose another name, or remove create_before_destroy", inventory.ErrExists, r.Input.Name)
+		"Otherwise choose another name, or remove create_before_destroy", inventory.ErrExists, r.change.Input.Name)
 }
 
 // presentOf returns a service as it is now. The error is inventory.ErrExists if another resource has its name.
 func (r reader) presentOf(ctx context.Context, s ServiceChange) (*Service, error) {
 	name := s.Want.App.Name
-	if now := r.now[name]; now != nil {
+	if now := r.deployed.now[name]; now != nil {
 		return now, nil
 	}
 
@@ -180,15 +182,15 @@ func (r reader) presentOf(ctx context.Context, s ServiceChange) (*Service, error
 // withAdoptions reads the files of a new stack again, if only its kept or restored volumes tell that a folder is adopted. All its services
 // get new instances anyway, so the plan stays the same.
 func (r reader) withAdoptions(ctx context.Context) (Change, error) {
-	c := r.Change
-	if r.prior != nil {
+	c := r.change
+	if r.change.prior != nil {
 		return c, nil
 	}
 
-	input := r.Input
+	input := r.change.Input
 	input.Copied = nil
-	for _, have := range r.volumes {
-		if r.hasAdopted(have) {
+	for _, have := range r.deployed.volumes {
+		if r.deployed.hasAdopted(have) {
 			input.Copied = append(input.Copied, have.Config[app.KeyAdopted])
 		}
 	}
@@ -219,10 +221,10 @@ func (r reader) withAdoptions(ctx context.Context) (Change, error) {
 // writtenKeys returns facts.written.
 func (r reader) writtenKeys(b blueprint, images map[string]compose.Image) map[string]string {
 	keys := map[string]string{}
-	for _, s := range r.staying() {
+	for _, s := range r.change.staying() {
 		image := images[s.Name]
 		if s.StaysStopped() {
-			image = r.now[s.Want.App.Name].Facts
+			image = r.deployed.now[s.Want.App.Name].Facts
 		}
 
 		a, _ := b.overridden(*s.service).WithImage(image)

@@ -10,9 +10,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
@@ -93,30 +93,30 @@ func (c Change) hasDataOutside(ctx context.Context, e *rollout.Engine) (bool, er
 // inheritedBuilds returns the digest that each image keeps, by its name. The services of one image get the same build.
 func (r reader) inheritedBuilds(ctx context.Context) (kept map[string]string, held app.Warnings, err error) {
 	kept = map[string]string{}
-	if len(r.past.Volumes) == 0 && r.outside == nil {
+	if len(r.deployed.past.Volumes) == 0 && r.deployed.outside == nil {
 		return kept, held, nil
 	}
 
-	for _, s := range r.Services {
+	for _, s := range r.change.Services {
 		name := s.Want.App.Image
-		last, tried, known := r.past.History.LastBuildOnData(s.Name, name)
-		_, promoted := r.past.History.FollowedBuild(s.Name, name)
+		last, tried, known := r.deployed.past.History.LastBuildOnData(s.Name, name)
+		_, promoted := r.deployed.past.History.FollowedBuild(s.Name, name)
 
 		exists := s.before != nil && promoted
 		pinned := exists || s.Want.Expected.Digest != "" || s.Want.Expected.Fingerprint != ""
-		if !known || pinned || r.restores() || kept[name] != "" {
+		if !known || pinned || r.change.restores() || kept[name] != "" {
 			continue
 		}
 		if last.Image != name && !follow.WritesOutside(s.Want.App) { // checkVersion has the rules for the data in volumes
 			continue
 		}
 
-		h := follow.Heir{Last: last, Tried: tried, SameName: last.Image == name, Follows: r.FollowTags, Written: r.Overrides[s.Name].Version}
+		h := follow.Heir{Last: last, Tried: tried, SameName: last.Image == name, Follows: r.change.FollowTags, Written: r.change.Overrides[s.Name].Version}
 		h.Read(ctx, r.engine, Kind, name)
 		choice := h.Choose()
 		where := fmt.Sprintf(". In a stack, `version` is in overrides[%q]", s.Name)
 		if choice.Refusal != "" {
-			return nil, held, fmt.Errorf("service %q: %w: %s%s", s.Name, inventory.ErrRefused, choice.Refusal, where+r.howToForget())
+			return nil, held, fmt.Errorf("service %q: %w: %s%s", s.Name, inventory.ErrRefused, choice.Refusal, where+r.deployed.howToForget())
 		}
 
 		kept[name] = choice.Digest
@@ -130,7 +130,7 @@ func (r reader) inheritedBuilds(ctx context.Context) (kept map[string]string, he
 	return kept, held, nil
 }
 
-func (p present) howToForget() string {
+func (p deployed) howToForget() string {
 	if p.outside == nil || p.outside.Project == "" {
 		return ""
 	}
@@ -139,20 +139,20 @@ func (p present) howToForget() string {
 
 // restoredBuilds returns the build of each App in the restore point that the stack returns to.
 func (r reader) restoredBuilds(ctx context.Context) (map[string]string, error) {
-	if !r.restores() || len(r.now) == 0 {
+	if !r.change.restores() || len(r.deployed.now) == 0 {
 		return nil, nil
 	}
 
 	var apps []string
-	for _, s := range r.now.Sorted() {
+	for _, s := range r.deployed.now.Sorted() {
 		apps = append(apps, s.Seen.Name)
 	}
-	points, err := r.engine.RestorePoints(ctx, r.Input.Name, apps...)
+	points, err := r.engine.RestorePoints(ctx, r.change.Input.Name, apps...)
 
 	builds := map[string]string{}
 	for _, p := range points {
-		for _, s := range r.Services {
-			if then, _ := p.App(s.Want.App.Name); p.Name == r.RestorePoint && then.Image == s.Want.App.Image {
+		for _, s := range r.change.Services {
+			if then, _ := p.App(s.Want.App.Name); p.Name == r.change.RestorePoint && then.Image == s.Want.App.Image {
 				builds[then.Name] = then.Digest
 			}
 		}
@@ -162,12 +162,12 @@ func (r reader) restoredBuilds(ctx context.Context) (map[string]string, error) {
 
 // wayBack continues the refusal of an image with the latest restore point that has its data; empty for none.
 func (r reader) wayBack(ctx context.Context, s ServiceChange, image compose.Image) string {
-	now := r.now[s.Want.App.Name]
+	now := r.deployed.now[s.Want.App.Name]
 	if now == nil || !image.Precedes(now.Facts.Database) {
 		return ""
 	}
 
-	points, _ := r.engine.RestorePoints(ctx, r.Input.Name, now.Seen.Name) // the refusal holds without them
+	points, _ := r.engine.RestorePoints(ctx, r.change.Input.Name, now.Seen.Name) // the refusal holds without them
 	for _, p := range points {
 		if then, _ := p.App(now.Seen.Name); then.Image == s.Want.App.Image {
 			return fmt.Sprintf(". Or return to the data from %s: set restore_point = %q", p.When(), p.Name)
@@ -188,7 +188,7 @@ func (r reader) readImages(ctx context.Context, kept map[string]string) (images 
 	}
 
 	images = map[string]compose.Image{}
-	for _, s := range r.staying() {
+	for _, s := range r.change.staying() {
 		a := s.Want.App
 		images[s.Name], err = r.imageOf(ctx, s, restored[a.Name], kept[a.Image], server.Environment.Architectures)
 		if err != nil {

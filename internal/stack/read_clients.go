@@ -19,7 +19,7 @@ func (c Change) isClient(s ServiceChange, facts compose.Image) bool {
 	}
 
 	return !slices.ContainsFunc(dataFolders(s.service.App, facts), func(folder string) bool {
-		at, mounted := placeOf(s.service.App, folder)
+		at, mounted := locationOf(s.service.App, folder)
 		return mounted && !at.volume.ReadOnly && !c.isOfServer(at, folder)
 	})
 }
@@ -37,7 +37,7 @@ func (c Change) hasServerElsewhere(s ServiceChange, facts compose.Image) bool {
 	for _, other := range c.Project.Services {
 		hasSameImage := repositoryOf(other.App.Image) == repositoryOf(own.Image)
 		hasData := slices.ContainsFunc(dataFolders(other.App, facts), func(folder string) bool {
-			_, mounted := placeOf(other.App, folder)
+			_, mounted := locationOf(other.App, folder)
 			return mounted
 		})
 		if !other.RunsNoServer(facts) && (hasSameImage || hasData) {
@@ -55,30 +55,30 @@ func dataFolders(a renderer.App, facts compose.Image) []string {
 	return append([]string{"/var/lib/mysql"}, facts.Volumes...)
 }
 
-// isOfServer reports whether a well-known database has the same place at a folder.
-func (c Change) isOfServer(at place, folder string) bool {
+// isOfServer reports whether a well-known database has the same location at a folder.
+func (c Change) isOfServer(at location, folder string) bool {
 	return slices.ContainsFunc(c.Project.Services, func(other compose.Service) bool {
-		its, _ := placeOf(other.App, folder)
+		its, _ := locationOf(other.App, folder)
 		return other.Database && its.holder() == at.holder() && its.folder == at.folder
 	})
 }
 
 // isProvenClient also looks into the anonymous volume that the service has got from its present image.
 func (r reader) isProvenClient(ctx context.Context, s ServiceChange, facts compose.Image) bool {
-	if !r.isClient(s, facts) {
+	if !r.change.isClient(s, facts) {
 		return false
 	}
-	now := r.now[s.service.App.Name]
+	now := r.deployed.now[s.service.App.Name]
 	if now == nil || now.record == nil {
 		return true
 	}
 
 	old := now.record.Config.load().App
-	at, _ := placeOf(old, dataFolders(old, now.Facts)[0])
+	at, _ := locationOf(old, dataFolders(old, now.Facts)[0])
 	if !at.isAnonymous() {
 		return true
 	}
-	found, err := r.findData(ctx, at)
+	found, err := r.fileReader().findData(ctx, at)
 	return err == nil && found == ""
 }
 

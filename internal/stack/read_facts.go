@@ -13,11 +13,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// facts is what the user wants, with all that was read for it. Its methods do no I/O.
+// facts holds a change, with all that was read for it. Its methods do no I/O.
 type facts struct {
-	blueprint // that of the change, with what the images and the kept volumes add
-	present
-	change Change
+	resolved blueprint // the blueprint of the change, completed from the new images and the kept volumes
+	deployed deployed
+	change   Change
 
 	nodes           fleet.Fleet
 	images          map[string]compose.Image // by service
@@ -42,8 +42,8 @@ func (f facts) upgrades() (all []upgrade) {
 	return all
 }
 
-// present is what a stack has on the server.
-type present struct {
+// deployed holds the instances, the volumes and the history of a stack on the server.
+type deployed struct {
 	now        Services
 	volumes    map[string]volume.Stored
 	past       rollout.Past
@@ -52,7 +52,7 @@ type present struct {
 }
 
 // stored returns a volume of the stack, or the own volume of a replica.
-func (p present) stored(name string) (volume.Stored, bool) {
+func (p deployed) stored(name string) (volume.Stored, bool) {
 	if have, exists := p.volumes[name]; exists {
 		return have, true
 	}
@@ -62,29 +62,29 @@ func (p present) stored(name string) (volume.Stored, bool) {
 	return volume.Stored{}, false
 }
 
-func (p present) treeOf(at place) incus.FileTree {
+func (p deployed) treeOf(at location) incus.FileTree {
 	have, _ := p.stored(at.holder())
 	return incus.FileTree{Pool: have.Pool, Volume: have.Name, Member: have.Node}
 }
 
 // isMounted reports whether a present service mounts a volume.
-func (p present) isMounted(name string) bool {
+func (p deployed) isMounted(name string) bool {
 	return slices.ContainsFunc(p.now.Sorted(), func(s *Service) bool { return slices.Contains(s.Volumes, name) })
 }
 
 // isUnfinished reports whether a volume has only what the import of a failed update has left.
-func (p present) isUnfinished(have volume.Stored) bool {
+func (p deployed) isUnfinished(have volume.Stored) bool {
 	return have.Config[app.KeyImporting] != "" && !p.isMounted(have.Name)
 }
 
 // hasAdopted reports whether a volume has taken the place of a folder. A copy of it has the same tags, but another name.
-func (p present) hasAdopted(have volume.Stored) bool {
+func (p deployed) hasAdopted(have volume.Stored) bool {
 	isOriginal := have.Name == have.Config[app.KeyStack]+"-"+compose.VolumeKey(have.Config[app.KeyAdopted])
 	return isOriginal && !p.isUnfinished(have)
 }
 
 // writtenFolders returns the folders of the server to which the present services can write.
-func (p present) writtenFolders() (all []string) {
+func (p deployed) writtenFolders() (all []string) {
 	for _, s := range p.now.Sorted() {
 		if s.record == nil {
 			continue
@@ -99,7 +99,7 @@ func (p present) writtenFolders() (all []string) {
 }
 
 // copiedTo returns the digests of the files that a volume has got.
-func (p present) copiedTo(name string) (copied map[string]string) {
+func (p deployed) copiedTo(name string) (copied map[string]string) {
 	have, exists := p.volumes[name]
 	if !exists {
 		return nil
@@ -118,7 +118,7 @@ func (p present) copiedTo(name string) (copied map[string]string) {
 }
 
 // readCopiedAt returns the digests of the files that each volume had got at a restore point.
-func (p present) readCopiedAt(ctx context.Context, server rollout.Incus, point string) (map[string]map[string]string, error) {
+func (p deployed) readCopiedAt(ctx context.Context, server rollout.Incus, point string) (map[string]map[string]string, error) {
 	all := map[string]map[string]string{}
 	for name, have := range p.volumes {
 		if p.copiedTo(name) == nil {

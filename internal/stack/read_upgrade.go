@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
@@ -46,12 +47,12 @@ func (b blueprint) consents(service string, next version.Database) bool {
 
 // planUpgrade returns nil unless the change upgrades the data of a service. a is its App with the new image.
 func (r reader) planUpgrade(ctx context.Context, s ServiceChange, a renderer.App, facts compose.Image) (*upgrade, error) {
-	wanted, now := r.Overrides[s.Name].UpgradeTo, r.now[a.Name]
+	wanted, now := r.change.Overrides[s.Name].UpgradeTo, r.deployed.now[a.Name]
 	if wanted != "" && facts.Digest != "" && !facts.IsPostgreSQL() {
 		return nil, errors.New("it has upgrade_to, but its image is not one of PostgreSQL with the variables PGDATA and PG_MAJOR. Remove that argument")
 	}
 	hasInstance := now != nil && now.record != nil && now.Seen.First() != nil
-	if !r.consents(s.Name, facts.Database) || r.restores() || !hasInstance {
+	if !r.change.consents(s.Name, facts.Database) || r.change.restores() || !hasInstance {
 		return nil, nil
 	}
 
@@ -64,8 +65,8 @@ func (r reader) planUpgrade(ctx context.Context, s ServiceChange, a renderer.App
 	old := now.Seen.First()
 	oldApp := now.record.Config.load().App
 	oldFolder := cmp.Or(old.Config["environment.PGDATA"], now.Facts.Data)
-	before, _ := placeOf(oldApp, oldFolder)
-	after, _ := placeOf(a, dataFolder(a, facts))
+	before, _ := locationOf(oldApp, oldFolder)
+	after, _ := locationOf(a, dataFolder(a, facts))
 	if err := cmp.Or(r.checkUpgrade(s, from, before, after, dataFolder(a, facts)), checkInnerMounts(oldApp, oldFolder)); err != nil {
 		return nil, err
 	}
@@ -73,7 +74,7 @@ func (r reader) planUpgrade(ctx context.Context, s ServiceChange, a renderer.App
 	u := upgrade{service: s.Name, Upgrade: major.Upgrade{
 		App: a.Name, From: now.Facts.Version, To: facts.Version, Volume: *after.volume.Common, Folder: after.folder, Old: old.Tags.Image,
 	}}
-	u.size, _ = r.files.SizeOfFiles(ctx, r.treeOf(before), path.Join(before.folder, "base"))
+	u.size, _ = r.files.SizeOfFiles(ctx, r.deployed.treeOf(before), path.Join(before.folder, "base"))
 	return &u, nil
 }
 
@@ -82,18 +83,18 @@ func dataFolder(a renderer.App, facts compose.Image) string {
 }
 
 // checkUpgrade returns an error unless one volume of the stack has the data before and after.
-func (r reader) checkUpgrade(s ServiceChange, from int, before, after place, folder string) error {
+func (r reader) checkUpgrade(s ServiceChange, from int, before, after location, folder string) error {
 	switch {
 	case from < oldestUpgraded:
 		return fmt.Errorf("upgrade_to needs data of PostgreSQL %d or later. Dump the database by hand, and give it a new volume. "+
 			"Then set version in place of upgrade_to, apply, and load the dump", oldestUpgraded)
 	case s.service.App.Replicas > 1 || s.service.Deploy.Global || s.service.Deploy.StartsFirst:
 		return errors.New("upgrade_to needs a single instance that stops for its update. Remove its replicas and update_config")
-	case r.movesData() || r.losesData(r.present):
+	case r.change.movesData() || r.change.losesData(r.deployed):
 		return errors.New("its data can't change its node and its major version at once. Apply one after the other")
 	case before.onServer() && before.folder != "":
 		return fmt.Errorf("no rollback could restore its data in %s. First apply the old image with %s, and then upgrade", before,
-			compose.AdoptLine(append(slices.Clone(r.Input.Adopted), before.folder)))
+			compose.AdoptLine(append(slices.Clone(r.change.Input.Adopted), before.folder)))
 	case !before.inStack():
 		return errors.New("no rollback could restore its data, which is in no volume of the stack. First move it into one, with the old image")
 	case after.holder() == before.holder():
@@ -101,7 +102,7 @@ func (r reader) checkUpgrade(s ServiceChange, from int, before, after place, fol
 	}
 
 	top := folder
-	if within(folder, "/var/lib/postgresql") && !strings.HasSuffix(folder, "/data") { // since 18
+	if app.Within(folder, "/var/lib/postgresql") && !strings.HasSuffix(folder, "/data") { // since 18
 		top = "/var/lib/postgresql"
 	}
 	if before.isAnonymous() {
@@ -114,7 +115,7 @@ func (r reader) checkUpgrade(s ServiceChange, from int, before, after place, fol
 // checkInnerMounts returns an error if an App has a mount inside its data folder, which an upgrade can't empty.
 func checkInnerMounts(a renderer.App, folder string) error {
 	for _, top := range mountsOf(a) {
-		if at := top.volume.Path; at != path.Clean(folder) && within(at, path.Clean(folder)) {
+		if at := top.volume.Path; at != path.Clean(folder) && app.Within(at, path.Clean(folder)) {
 			return fmt.Errorf("%s is a mount inside its data folder. First apply the old image with those files in the data's own volume, "+
 				"or mounted outside %s", at, folder)
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
@@ -22,7 +22,7 @@ var initFork = regexp.MustCompile(`/\d+/\d+_init$`)
 
 // withUnloggedStopped stops each PostgreSQL whose snapshot would lack rows if it were only frozen. No attribute of a plan depends on that.
 func (r reader) withUnloggedStopped(ctx context.Context) Change {
-	c := r.Change
+	c := r.change
 	if c.Strategy.Kind != plan.StackRecreate {
 		return c
 	}
@@ -45,7 +45,7 @@ func (r reader) mayHaveUnloggedTables(ctx context.Context, s ServiceChange) bool
 	})
 }
 
-// database is what a change does to the database of a service. It is zero for any other service.
+// database describes how a change affects the database of a service. It is zero for any other service.
 type database struct {
 	upgrade  *upgrade // nil for none
 	newMajor bool
@@ -66,7 +66,7 @@ func (r reader) checkVersion(ctx context.Context, s ServiceChange, a renderer.Ap
 
 	var before []compose.Image
 	last := s.before
-	if now := r.now[a.Name]; now != nil && now.record != nil {
+	if now := r.deployed.now[a.Name]; now != nil && now.record != nil {
 		last = now // the state is older if an apply was killed
 	}
 	if last != nil && d.upgrade == nil {
@@ -79,7 +79,7 @@ func (r reader) checkVersion(ctx context.Context, s ServiceChange, a renderer.Ap
 		}
 		isNew := s.before == nil || !slices.Contains(s.before.Volumes, v.Common.Name())
 		if isNew {
-			software, release, _ := strings.Cut(r.volumes[v.Common.Name()].Config[app.KeyData], " ")
+			software, release, _ := strings.Cut(r.deployed.volumes[v.Common.Name()].Config[app.KeyData], " ")
 			before = append(before, compose.Image{Database: version.Database{Software: software, Version: release}})
 		}
 		d.volumes = append(d.volumes, v.Common.Name())
@@ -87,12 +87,12 @@ func (r reader) checkVersion(ctx context.Context, s ServiceChange, a renderer.Ap
 
 	for _, data := range before {
 		d.newMajor = d.newMajor || data.CheckStep(s.Name, facts, "") != nil
-		err := data.CheckStep(s.Name, facts, r.Overrides[s.Name].Version)
+		err := data.CheckStep(s.Name, facts, r.change.Overrides[s.Name].Version)
 		switch {
 		case err == nil:
-		case r.restores():
+		case r.change.restores():
 			return d, r.checkAdoptedSince(ctx, a, facts)
-		case r.consents(s.Name, facts.Database) && data.Precedes(facts.Database):
+		case r.change.consents(s.Name, facts.Database) && data.Precedes(facts.Database):
 			return d, fmt.Errorf("the data is from PostgreSQL %s, and an upgrade needs its instance. "+
 				"First apply with the old image, and then upgrade", data.Version)
 		default:
@@ -104,15 +104,15 @@ func (r reader) checkVersion(ctx context.Context, s ServiceChange, a renderer.Ap
 
 // checkAdoptedSince refuses a return to another major version if the data stays, because its folder was adopted after the restore point.
 func (r reader) checkAdoptedSince(ctx context.Context, a renderer.App, image compose.Image) error {
-	at, _ := placeOf(a, dataFolders(a, image)[0])
+	at, _ := locationOf(a, dataFolders(a, image)[0])
 	if !at.inStack() || at.volume.Common.Folder == "" {
 		return nil
 	}
 
-	points, err := r.engine.RestorePoints(ctx, r.Input.Name, slices.Sorted(maps.Keys(r.now))...)
+	points, err := r.engine.RestorePoints(ctx, r.change.Input.Name, slices.Sorted(maps.Keys(r.deployed.now))...)
 	for _, p := range points {
 		hasData := slices.ContainsFunc(p.Volumes, func(v restore.Volume) bool { return v.Name == at.holder() })
-		if p.Name == r.RestorePoint && !hasData {
+		if p.Name == r.change.RestorePoint && !hasData {
 			return fmt.Errorf("restore point %s is from before the adoption of %s, so %s %s would start on the data of another major version. "+
 				"Choose a later restore point", p.Name, at.volume.Common.Folder, image.Software, image.Version)
 		}
@@ -121,7 +121,7 @@ func (r reader) checkAdoptedSince(ctx context.Context, a renderer.App, image com
 }
 
 // leavesMajor reports whether an image has another major version of a database than the volumes of an App.
-func (p present) leavesMajor(a renderer.App, facts compose.Image) bool {
+func (p deployed) leavesMajor(a renderer.App, facts compose.Image) bool {
 	return slices.ContainsFunc(a.Volumes, func(v renderer.Volume) bool {
 		software, release, _ := strings.Cut(p.volumes[v.Common.Name()].Config[app.KeyData], " ")
 		return version.Database{Software: software, Version: release}.Refusal(facts.Database, "", "") != ""

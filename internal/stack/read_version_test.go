@@ -8,8 +8,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
@@ -46,8 +46,8 @@ func TestWhichDataAnUpgradeStartsFrom(t *testing.T) {
 		{what: "a later version", state: "19", now: runningPostgres("19"), upgradeTo: "18", refuses: "Dump the database"},
 		{what: "data that a killed apply has upgraded", state: "17", now: runningPostgres("18"), upgradeTo: "18"},
 	} {
-		w := reader{files: files, present: present{now: Services{"shop-db": c.now}}}
-		w.Overrides = map[string]Override{"db": {UpgradeTo: c.upgradeTo}}
+		w := reader{files: files, deployed: deployed{now: Services{"shop-db": c.now}}}
+		w.change.Overrides = map[string]Override{"db": {UpgradeTo: c.upgradeTo}}
 		before := &Service{summary: summary{Facts: postgres(c.state), Volumes: []string{"shop-db"}}}
 		var a renderer.App
 		a.Name = "shop-db"
@@ -71,14 +71,14 @@ func TestWhichDataADatabaseMayStartOn(t *testing.T) {
 		reader
 		image compose.Image
 	}
-	accepts := func(w *input, _ *renderer.Volume) { w.Overrides = map[string]Override{"db": {Version: "18"}} }
+	accepts := func(w *input, _ *renderer.Volume) { w.change.Overrides = map[string]Override{"db": {Version: "18"}} }
 	goesBack := func(w *input, _ *renderer.Volume) {
-		w.prior = &Prior{Applied: true}
-		w.RestorePoint = "shop-g0"
+		w.change.prior = &Prior{Applied: true}
+		w.change.RestorePoint = "shop-g0"
 	}
 	onlyDumps := func(w *input, _ *renderer.Volume) {
 		w.image = compose.Image{Database: postgres("18").Database, NoServer: true}
-		w.Project = &compose.Project{Services: []compose.Service{{Database: true}}}
+		w.change.Project = &compose.Project{Services: []compose.Service{{Database: true}}}
 	}
 	for _, c := range []struct {
 		what                   string
@@ -102,7 +102,7 @@ func TestWhichDataADatabaseMayStartOn(t *testing.T) {
 		{what: "a volume, as no database", tag: "PostgreSQL 17", edit: func(w *input, _ *renderer.Volume) { w.image = compose.Image{} }},
 	} {
 		w := &input{image: postgres("18")}
-		w.volumes = map[string]volume.Stored{"shop-db": {StorageVolume: incus.StorageVolume{Config: map[string]string{app.KeyData: c.tag}}}}
+		w.deployed.volumes = map[string]volume.Stored{"shop-db": {StorageVolume: incus.StorageVolume{Config: map[string]string{app.KeyData: c.tag}}}}
 		var a renderer.App
 		a.Volumes = []renderer.Volume{inVolume("db").volume}
 		if c.edit != nil {

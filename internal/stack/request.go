@@ -12,12 +12,12 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
 
-// requests is what the engine and package deploy have to do for a change.
+// requests holds the input for the engine and for package deploy.
 type requests struct {
 	deployment deploy.Stack
 	remounts   []remount
@@ -35,10 +35,10 @@ type serviceRequest struct {
 
 // requests is the one function that makes the requests of a stack, for a plan and for an apply.
 func (f facts) requests() requests {
-	d := deploy.Stack{Network: f.Network, Former: f.now.Layout(), Pools: f.pools(f.now)}
-	if f.cluster != nil {
+	d := deploy.Stack{Network: f.resolved.Network, Former: f.deployed.now.Layout(), Pools: f.resolved.pools(f.deployed.now)}
+	if f.resolved.cluster != nil {
 		d.OnCluster = true
-		d.Partial = f.change.givesUpNode() || len(f.lost) > 0
+		d.Partial = f.change.givesUpNode() || len(f.resolved.lost) > 0
 		d.Fenced = f.fencedNodes()
 	}
 
@@ -54,13 +54,13 @@ func (f facts) requests() requests {
 		maps.Copy(copied, q.copied)
 		warnings.Add(q.warnings...)
 	}
-	for _, s := range slices.Backward(f.change.leaving(f.now)) {
+	for _, s := range slices.Backward(f.change.leaving(f.deployed.now)) {
 		d.Services = slices.Insert(d.Services, firstUser(d.Services, s.Seen.Name), f.removalOf(s)) // a rollback starts them in this order
 	}
 
 	remounts, shifts := f.findRemounts(d.Services)
 	warnings.Add(shifts...)
-	remounts = f.withRehomed(remounts, d.Services)
+	remounts = f.withStorageChanges(remounts, d.Services)
 	d.Shared = f.planShared(d.Services)
 	storage := f.planStorage(d.Services, remounts)
 	d.Imports = storage.imports
@@ -101,8 +101,8 @@ func (f facts) volumeTags(copied map[string]map[string]string, imports []deploy.
 		tag(name, app.KeyCopied, string(text))
 	}
 
-	for name := range f.volumes {
-		if f.isMounted(name) || f.Project.Mounts(name) { // an apply may have been killed after its commit
+	for name := range f.deployed.volumes {
+		if f.deployed.isMounted(name) || f.resolved.Project.Mounts(name) { // an apply may have been killed after its commit
 			tag(name, app.KeyImporting, "")
 		}
 	}
@@ -121,26 +121,26 @@ func (f facts) requestOf(order int, s ServiceChange) serviceRequest {
 	}
 
 	want := s.Want
-	want.DesiredState, _ = f.desired(*s.service, image)
+	want.DesiredState, _ = f.resolved.desired(*s.service, image)
 	s.roll(&want)
-	record := f.newRecord(*s.service, order, image, want.DesiredState)
-	record.Arguments = f.Packed
+	record := f.resolved.newRecord(*s.service, order, image, want.DesiredState)
+	record.Arguments = f.resolved.Packed
 
 	want.Arguments = record.text()
 	want.RestorePoint = s.Want.RestorePoint
 	want.Ended = now.Ended
 	want.Prior = f.priorOf(s, now)
 	want.Expected = f.expectedOf(s)
-	want.LastRan = f.lastRan(s, want)
+	want.LastRan = f.deployed.lastRan(s, want)
 	want.Start = plan.Startup{
 		Listens: s.service.Listens(image), Loose: s.service.Loose, Retry: s.service.Retry, Tries: want.Start.Tries, Patience: f.patience(s, now, want.App),
-		Empty: f.Overrides[s.Name].StartEmpty, Accepts: f.Overrides[s.Name].Version,
+		Empty: f.resolved.Overrides[s.Name].StartEmpty, Accepts: f.resolved.Overrides[s.Name].Version,
 	}
-	want.App.Variables = f.Secrets
+	want.App.Variables = f.resolved.Secrets
 
-	q := f.placeVolumes(want, record.Copied)
+	q := f.prepareVolumes(want, record.Copied)
 	q.record = record
-	if image.Digest != "" && f.overridden(*s.service).Unguarded(image) {
+	if image.Digest != "" && f.resolved.overridden(*s.service).Unguarded(image) {
 		q.warnings.Addf("VPN without a health check", "the services on the network of %s may start before its tunnel is up, and then connect directly. "+
 			"Give it a health check with a command that passes only when the tunnel works.", s.Name)
 	}
@@ -152,7 +152,7 @@ func (f facts) priorOf(s ServiceChange, now *Service) plan.Prior {
 	prior.New = now.Seen.First() == nil
 	if now.Rendered != nil {
 		prior.Config = new(now.record.Config.load())
-		prior.Config.App = f.withFormerSecrets(prior.Config.App)
+		prior.Config.App = f.resolved.withFormerSecrets(prior.Config.App)
 	}
 	return prior
 }
@@ -179,12 +179,12 @@ func (f facts) expectedOf(s ServiceChange) plan.Expected {
 // migration short, or if the check or the deadline is not that of the file.
 func (f facts) patience(s ServiceChange, now *Service, a renderer.App) time.Duration {
 	const margin = 5 * time.Second // Docker's interval doesn't include the checks themselves
-	if s.service.GivesUp == 0 || !f.Policy.FollowsWork || f.mayMigrate() {
+	if s.service.GivesUp == 0 || !f.resolved.Policy.FollowsWork || f.mayMigrate() {
 		return 0
 	}
 
 	hasCommand := a.Health != nil && a.Health.Exec != nil
-	if f.Overrides[s.Name].Health != nil || !hasCommand || a.Health.Exec.Listens != 0 {
+	if f.resolved.Overrides[s.Name].Health != nil || !hasCommand || a.Health.Exec.Listens != 0 {
 		return 0
 	}
 
@@ -197,7 +197,7 @@ func (f facts) patience(s ServiceChange, now *Service, a renderer.App) time.Dura
 
 // mayMigrate reports whether any image is new to the data.
 func (f facts) mayMigrate() bool {
-	hasData := f.change.prior != nil || len(f.volumes) > 0 || f.imports()
+	hasData := f.change.prior != nil || len(f.deployed.volumes) > 0 || f.resolved.imports()
 	return hasData && slices.ContainsFunc(f.change.Services, func(s ServiceChange) bool { return !s.Removed() && !s.keepsImage() })
 }
 
@@ -205,22 +205,22 @@ func (f facts) mayMigrate() bool {
 func (f facts) requestOfStopped(order int, s ServiceChange, now *Service) serviceRequest {
 	want := s.Want
 	want.DesiredState = now.record.Config.load()
-	want.Rollout = f.Policy
-	want.App.Backup = f.Backup
+	want.Rollout = f.resolved.Policy
+	want.App.Backup = f.resolved.Backup
 	want.RestorePoint = s.Want.RestorePoint
 	want.Prior = f.priorOf(s, now)
 	want.Expected = plan.Expected{}
 
 	kept := *now.record
-	kept.Arguments = f.Packed
-	kept.Digest = f.Project.Digest
-	kept.Services = each(f.Project.Services, func(other compose.Service) string { return other.Name })
+	kept.Arguments = f.resolved.Packed
+	kept.Digest = f.resolved.Project.Digest
+	kept.Services = each(f.resolved.Project.Services, func(other compose.Service) string { return other.Name })
 	kept.Summary.Order = order
 	kept.Config = storeConfig(want.DesiredState)
 	want.Arguments = kept.text()
-	want.App = f.withFormerSecrets(want.App)
+	want.App = f.resolved.withFormerSecrets(want.App)
 
-	q := f.placeVolumes(want, nil)
+	q := f.prepareVolumes(want, nil)
 	q.record = &kept
 	return q
 }
@@ -228,20 +228,20 @@ func (f facts) requestOfStopped(order int, s ServiceChange, now *Service) servic
 // removalOf returns a request without replicas.
 func (f facts) removalOf(s *Service) plan.Request {
 	want := plan.Request{Prior: plan.Prior{App: s.Seen}, Ended: s.Ended}
-	want.App = renderer.App{AppSpec: renderer.AppSpec{Name: s.Seen.Name, Type: compose.AppType, Owner: f.Input.Name}}
-	want.Health = f.DefaultChecks
+	want.App = renderer.App{AppSpec: renderer.AppSpec{Name: s.Seen.Name, Type: compose.AppType, Owner: f.resolved.Input.Name}}
+	want.Health = f.resolved.DefaultChecks
 	if s.record != nil {
 		want.DesiredState = s.record.Config.load()
-		want = f.placeVolumes(want, nil).want
-		want.App = f.withFormerSecrets(want.App)
+		want = f.prepareVolumes(want, nil).want
+		want.App = f.resolved.withFormerSecrets(want.App)
 		want.Prior.Config = new(want.DesiredState)
 	}
 
 	want.Replicas = app.Replicas{}
 	want.Nodes = nil
-	want.Node = cmp.Or(f.placed.Data, want.Node)
+	want.Node = cmp.Or(f.resolved.placed.Data, want.Node)
 	want.App.Replicas = 0
-	want.Rollout = f.Policy
+	want.Rollout = f.resolved.Policy
 	want.Endpoint = nil
 	want.App.Ports = nil
 	want.App.Upstreams = nil
@@ -286,13 +286,13 @@ func (b blueprint) withFormerSecrets(a renderer.App) renderer.App {
 
 // fencedNodes returns the nodes that have instances before or after the change, if those get a fence.
 func (f facts) fencedNodes() (nodes []string) {
-	if !f.addressed {
+	if !f.resolved.addressed {
 		return nil
 	}
 
-	for _, n := range f.cluster.Nodes {
-		hasInstances := f.now.any(func(s *Service) bool { return slices.Contains(s.Nodes(), n.Name) })
-		if hasInstances || len(f.placed.ServicesOn(n.Name)) > 0 {
+	for _, n := range f.resolved.cluster.Nodes {
+		hasInstances := f.deployed.now.any(func(s *Service) bool { return slices.Contains(s.Nodes(), n.Name) })
+		if hasInstances || len(f.resolved.placed.ServicesOn(n.Name)) > 0 {
 			nodes = append(nodes, n.Name)
 		}
 	}
@@ -300,7 +300,7 @@ func (f facts) fencedNodes() (nodes []string) {
 }
 
 // lastRan returns plan.Request.LastRan.
-func (p present) lastRan(s ServiceChange, want plan.Request) map[string]plan.Build {
+func (p deployed) lastRan(s ServiceChange, want plan.Request) map[string]plan.Build {
 	last, known := p.past.History.FollowedBuild(s.Name, want.App.Image)
 	if !known {
 		return nil

@@ -8,7 +8,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // This file finds out what each service has mounted before a change. Its instances tell, or else the history of the volumes.
@@ -46,16 +46,16 @@ func (f facts) editsOf(s ServiceChange, want plan.Request, wants []plan.Request)
 	}
 	e := edit{
 		service: s.Name, replica: keys[0], now: withVolumesOf(want.App, keys[0]), declaredNow: f.images[s.Name].Volumes,
-		startEmpty: f.Overrides[s.Name].StartEmpty, newMajor: f.services[s.Name].database.newMajor,
+		startEmpty: f.resolved.Overrides[s.Name].StartEmpty, newMajor: f.services[s.Name].database.newMajor,
 	}
 
-	now := f.now[want.App.Name]
+	now := f.deployed.now[want.App.Name]
 	if now == nil || now.record == nil {
 		for _, last := range f.predecessors(s) {
 			e.before = f.mountedBy(last, s.Name, wants)
 			e.replica = keyIn(last, want.App, keys)
 			e.now = withVolumesOf(want.App, e.replica)
-			e.newMajor = f.services[s.Name].database.newMajor || (last.Service == s.Name && f.leavesMajor(e.before, f.images[s.Name]))
+			e.newMajor = f.services[s.Name].database.newMajor || (last.Service == s.Name && f.deployed.leavesMajor(e.before, f.images[s.Name]))
 			all = append(all, e)
 		}
 		return all
@@ -115,10 +115,10 @@ func keyIn(last plan.Build, a renderer.App, keys []string) string {
 
 // predecessors returns what has run in place of a service without instances: the service itself, or those that it may be the new name of.
 func (f facts) predecessors(s ServiceChange) (all []plan.Build) {
-	if own, known := f.past.History.OwnBuild(s.Name); known {
+	if own, known := f.deployed.past.History.OwnBuild(s.Name); known {
 		return []plan.Build{own}
 	}
-	for _, last := range f.past.History.Builds {
+	for _, last := range f.deployed.past.History.Builds {
 		stays := slices.ContainsFunc(f.change.Services, func(other ServiceChange) bool { return !other.Removed() && other.Name == last.Service })
 		if !stays && !last.Removed && repositoryOf(last.Image) == repositoryOf(s.Want.App.Image) {
 			all = append(all, last)
@@ -139,7 +139,7 @@ func repositoryOf(image string) string {
 func (f facts) mountedBy(last plan.Build, heir string, wants []plan.Request) (a renderer.App) {
 	for _, at := range slices.Sorted(maps.Keys(last.Mounts)) {
 		name, part, isPart := strings.Cut(last.Mounts[at], "/")
-		have, exists := f.stored(name)
+		have, exists := f.deployed.stored(name)
 		if !exists || goesToAnother(wants, name, heir) {
 			continue
 		}
@@ -155,7 +155,7 @@ func (f facts) mountedBy(last plan.Build, heir string, wants []plan.Request) (a 
 
 func goesToAnother(wants []plan.Request, name, service string) bool {
 	return slices.ContainsFunc(wants, func(want plan.Request) bool {
-		mounts := slices.ContainsFunc(mountsOf(want.App), func(top place) bool { return top.holder() == name })
+		mounts := slices.ContainsFunc(mountsOf(want.App), func(top location) bool { return top.holder() == name })
 		return mounts && len(want.ReplicaList()) > 0 && want.App.Config[app.KeyService] != service
 	})
 }

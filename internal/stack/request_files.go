@@ -9,8 +9,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
@@ -19,9 +19,9 @@ import (
 // gonePrefix begins the digest of a copied file that its folder no longer has. Another clone of the configuration may still have the file.
 const gonePrefix = "gone:"
 
-// placeVolumes returns a request whose volumes say where they exist, and which files they need. local is record.Copied of the new instances;
+// prepareVolumes returns a request whose volumes say where they exist, and which files they need. local is record.Copied of the new instances;
 // nil for a service that gets none.
-func (f facts) placeVolumes(want plan.Request, local map[string]map[string]string) serviceRequest {
+func (f facts) prepareVolumes(want plan.Request, local map[string]map[string]string) serviceRequest {
 	q := serviceRequest{want: want, copied: map[string]map[string]string{}}
 	q.want.App.Volumes = slices.Clone(want.App.Volumes)
 	for n, v := range want.App.Volumes {
@@ -30,15 +30,15 @@ func (f facts) placeVolumes(want plan.Request, local map[string]map[string]strin
 		}
 
 		name, own := v.Common.Name(), *v.Common
-		own.Chmod = f.changedModes(own)
-		own.Pool = cmp.Or(f.volumes[name].Pool, own.Pool)
+		own.Chmod = f.deployed.changedModes(own)
+		own.Pool = cmp.Or(f.deployed.volumes[name].Pool, own.Pool)
 
-		copied := f.copiedTo(name)
+		copied := f.deployed.copiedTo(name)
 		moved, moves := f.moved.byVolume[name]
 		if moves {
 			copied, own.Adopts = moved.copied, moved.targets[want.App.Name]
 		}
-		if f.volumes[name].Config[app.KeyImported] != "" && copied == nil && len(own.Files) > 0 {
+		if f.deployed.volumes[name].Config[app.KeyImported] != "" && copied == nil && len(own.Files) > 0 {
 			copied, own.Modes = local[name], nil // they may be the outdated source of the import
 			q.warnings.Addf(volume.FileKept, "volume %s was imported, so it gets a file of its folder only when you next edit that file.", name)
 		}
@@ -66,7 +66,7 @@ func (f facts) placeVolumes(want plan.Request, local map[string]map[string]strin
 }
 
 // changedModes returns the paths of a volume that have become private or public since the last apply.
-func (p present) changedModes(v renderer.CommonVolume) (paths []string) {
+func (p deployed) changedModes(v renderer.CommonVolume) (paths []string) {
 	var before []string
 	for _, s := range p.now {
 		if s.record != nil {

@@ -17,7 +17,7 @@ import (
 
 // dataPath is a path at which the image of a service keeps data.
 type dataPath struct {
-	place
+	location
 	service, at string
 }
 
@@ -30,12 +30,12 @@ func (d dataPath) top() string {
 	return strings.TrimSuffix(d.folder, strings.TrimPrefix(d.at, d.volume.Path))
 }
 
-// dataPaths returns the places of those paths that pick chooses for each service.
+// dataPaths returns the locations of those paths that pick chooses for each service.
 func (f facts) dataPaths(pick func(compose.Service, compose.Image) []string) (all []dataPath) {
-	for _, s := range f.Project.Services {
-		a, _ := f.appOf(s, f.images[s.Name])
+	for _, s := range f.resolved.Project.Services {
+		a, _ := f.resolved.appOf(s, f.images[s.Name])
 		for _, at := range pick(s, f.images[s.Name]) {
-			if p, has := placeOf(a, at); has && (p.inStack() || p.onServer()) {
+			if p, has := locationOf(a, at); has && (p.inStack() || p.onServer()) {
 				all = append(all, dataPath{p, s.Name, at})
 			}
 		}
@@ -69,23 +69,23 @@ type source struct {
 
 // sourcesOf returns the settings of a volume, and then the imports into its folders.
 func (f facts) sourcesOf(v renderer.Volume) []source {
-	all := []source{{Storage: f.storageOf(v), top: f.topOf(v)}}
-	if len(f.Input.Imported) == 0 {
+	all := []source{{Storage: f.storageOf(v), top: f.resolved.topOf(v)}}
+	if len(f.resolved.Input.Imported) == 0 {
 		return all
 	}
 
 	for _, inner := range f.innerVolumes() {
-		if s := f.Storage[inner.key()]; s.From != "" && inner.holder() == v.Common.Name() {
+		if s := f.resolved.Storage[inner.key()]; s.From != "" && inner.holder() == v.Common.Name() {
 			all = append(all, source{Storage: s, inside: inner.folder})
 		}
 	}
 	return all
 }
 
-// importOf returns the last import that fills a place; nil for none.
-func (p storagePlan) importOf(at place) *deploy.Import {
+// importOf returns the last import that fills a location; nil for none.
+func (p storagePlan) importOf(at location) *deploy.Import {
 	for n, i := range slices.Backward(p.imports) {
-		if i.Volume.Common.Name() == at.holder() && within(at.folder, i.Inside) {
+		if i.Volume.Common.Name() == at.holder() && app.Within(at.folder, cmp.Or(i.Inside, "/")) {
 			return &p.imports[n]
 		}
 	}
@@ -101,17 +101,17 @@ func (f facts) expectingData(p storagePlan) storagePlan {
 	}
 
 	for _, d := range slices.DeleteFunc(f.innerVolumes(), f.needsNoImport) {
-		if i := p.importOf(d.place); i != nil && i.Inside != d.folder {
+		if i := p.importOf(d.location); i != nil && i.Inside != d.folder {
 			p.warnings.Addf(notImported, "Docker keeps %s of service %s in an anonymous volume, which is not in %s. If that has data, %s.",
 				d.at, d.service, i.From, f.stepsToImport(d))
 		}
 	}
 
 	for _, d := range slices.DeleteFunc(f.dataPaths(databaseFolders), f.needsNoImport) {
-		if i := p.importOf(d.place); i != nil {
+		if i := p.importOf(d.location); i != nil {
 			refusal := remount{service: d.service, at: d.at}.refusal("has no files after the import, so the database would start empty", f.stepsToImport(d))
 			i.Needs = append(i.Needs, deploy.Folder{Path: d.folder, Refusal: fmt.Errorf("service %q: %w", d.service, refusal)})
-		} else if _, exists := f.volumes[d.holder()]; d.inStack() && !exists {
+		} else if _, exists := f.deployed.volumes[d.holder()]; d.inStack() && !exists {
 			p.warnings.Addf(notImported, "the database of service %s starts empty, because no import fills %s. If it has data in Docker, %s.",
 				d.service, d.at, f.stepsToImport(d))
 		}
@@ -121,13 +121,13 @@ func (f facts) expectingData(p storagePlan) storagePlan {
 
 // needsNoImport reports whether the service has left Docker already, or the user wants it to start without that data.
 func (f facts) needsNoImport(d dataPath) bool {
-	exists := f.now.any(func(s *Service) bool { return s.Name == d.service })
-	return exists || slices.ContainsFunc(f.Overrides[d.service].StartEmpty, func(at string) bool { return app.Within(d.at, at) })
+	exists := f.deployed.now.any(func(s *Service) bool { return s.Name == d.service })
+	return exists || slices.ContainsFunc(f.resolved.Overrides[d.service].StartEmpty, func(at string) bool { return app.Within(d.at, at) })
 }
 
 // stepsToImport names the element of the argument for the volume in which Docker has a path.
 func (f facts) stepsToImport(d dataPath) string {
-	name, at := f.asWritten(f.written[d.holder()]), d.volume.Path
+	name, at := f.resolved.asWritten(f.written[d.holder()]), d.volume.Path
 	for _, inner := range f.innerVolumes() {
 		if inner.service == d.service && inner.holder() == d.holder() && app.Within(d.at, inner.at) {
 			name, at = inner.name(), inner.at

@@ -13,25 +13,25 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// place is a folder or a file in a volume, on a share or on the server.
-type place struct {
-	volume renderer.Volume // for a place outside volumes, it has only Path and ReadOnly
+// location is a folder or a file in a volume, on a share or on the server.
+type location struct {
+	volume renderer.Volume // outside volumes, it has only Path and ReadOnly
 	folder string          // in the volume, on the share or on the server
 	share  string
 	shared bool // it is in shared_storage
 }
 
-func (p place) inStack() bool { return p.volume.Common != nil }
+func (p location) inStack() bool { return p.volume.Common != nil }
 
 // isAnonymous reports whether the files have no name for the volume. A folder's volume has a mode.
-func (p place) isAnonymous() bool {
+func (p location) isAnonymous() bool {
 	return p.inStack() && p.volume.Common.Named == "" && p.volume.Common.Folder == "" && p.volume.Mode == "" && !p.volume.IsFile()
 }
 
-func (p place) onServer() bool { return p.volume.Name == "" && p.share == "" }
+func (p location) onServer() bool { return p.volume.Name == "" && p.share == "" }
 
 // holder returns the name of the volume or the share; empty on the server.
-func (p place) holder() string {
+func (p location) holder() string {
 	if p.inStack() {
 		return p.volume.Common.Name()
 	}
@@ -42,56 +42,51 @@ func (p place) holder() string {
 var ofSystem = regexp.MustCompile(`^/$|^/(dev|proc|sys|run|var/run)(/|$)|\.sock$`)
 
 // mountsOf returns the top of each volume of an App, and of each of its shares and folders of the server.
-func mountsOf(a renderer.App) (all []place) {
+func mountsOf(a renderer.App) (all []location) {
 	for _, v := range a.Volumes {
 		if v.IsFile() {
-			all = append(all, place{volume: v, folder: renderer.OnlyFile})
+			all = append(all, location{volume: v, folder: renderer.OnlyFile})
 		} else if v.Common != nil || v.Existing != "" {
-			all = append(all, place{volume: v, folder: path.Join("/", v.Subpath)})
+			all = append(all, location{volume: v, folder: path.Join("/", v.Subpath)})
 		}
 	}
 	for _, device := range a.Devices {
 		if source := path.Clean(device["source"]); app.OfItsHost(device) && !ofSystem.MatchString(source) {
-			all = append(all, place{volume: renderer.Volume{Path: path.Clean(device["path"]), ReadOnly: app.IsTrue(device["readonly"])}, folder: source})
+			all = append(all, location{volume: renderer.Volume{Path: path.Clean(device["path"]), ReadOnly: app.IsTrue(device["readonly"])}, folder: source})
 		}
 	}
 	for _, share := range a.Container.Options.Shares {
-		all = append(all, place{volume: renderer.Volume{Path: share.Path, ReadOnly: share.ReadOnly}, folder: "/", share: share.String()})
+		all = append(all, location{volume: renderer.Volume{Path: share.Path, ReadOnly: share.ReadOnly}, folder: "/", share: share.String()})
 	}
 	for n, top := range all {
 		all[n].shared = slices.ContainsFunc(a.Container.Options.Shared, func(v launcher.SharedVolume) bool { return v.Path == top.volume.Path })
 	}
-	slices.SortFunc(all, func(a, b place) int { return strings.Compare(a.volume.Path, b.volume.Path) })
+	slices.SortFunc(all, func(a, b location) int { return strings.Compare(a.volume.Path, b.volume.Path) })
 	return all
 }
 
-// placeOf returns where an App has a path. It reports false unless that is in one of mountsOf.
-func placeOf(a renderer.App, at string) (place, bool) {
+// locationOf returns where an App has a path. It reports false unless that is in one of mountsOf.
+func locationOf(a renderer.App, at string) (location, bool) {
 	for _, top := range slices.Backward(mountsOf(a)) { // a path follows its parents
-		if within(at, top.volume.Path) {
-			return place{top.volume, path.Join(top.folder, strings.TrimPrefix(at, top.volume.Path)), top.share, top.shared}, true
+		if app.Within(at, top.volume.Path) {
+			return location{top.volume, path.Join(top.folder, strings.TrimPrefix(at, top.volume.Path)), top.share, top.shared}, true
 		}
 	}
-	return place{}, false
+	return location{}, false
 }
 
-func within(name, folder string) bool { return strings.HasPrefix(name+"/", folder+"/") }
-
-// overlap reports whether two folders have files in common.
-func overlap(a, b string) bool { return within(a, b) || within(b, a) }
-
-// remount is a path of a service that a change gives another place.
+// remount is a path of a service that a change gives another location.
 type remount struct {
 	service  string
 	at       string
-	from, to place
+	from, to location
 	before   renderer.App
 	old      inventory.App
 	replica  string // the one that gets to
 	dropped  bool   // the image has dropped this VOLUME, and nothing takes its place
 }
 
-// edit is what a service mounts before and after a change.
+// edit holds the mounts of a service before and after a change.
 type edit struct {
 	service     string
 	replica     string       // the one that has now
@@ -100,7 +95,7 @@ type edit struct {
 	// The VOLUME paths of its old and its new image.
 	declaredBefore, declaredNow []string
 	startEmpty                  []string
-	newMajor                    bool // of a database, which may need an empty place
+	newMajor                    bool // of a database, which may need an empty folder
 }
 
 // remounts returns those that could leave data behind.
@@ -127,10 +122,10 @@ func (e edit) remounts() (all []remount) {
 	return append(all, dropped...)
 }
 
-// remountAt reports false if the software finds at a path what it has found there before. The path is that of an old or a new mount.
+// remountAt reports false if the software finds at a path what it has found there before. The path is the top of an old or a new mount.
 func (e edit) remountAt(at string) (remount, bool) {
-	from, had := placeOf(e.before, at)
-	to, has := placeOf(e.now, at)
+	from, had := locationOf(e.before, at)
+	to, has := locationOf(e.now, at)
 	if !had && slices.Contains(e.declaredNow, at) {
 		from, had = e.formerVolume(at)
 	}
@@ -145,44 +140,55 @@ func (e edit) remountAt(at string) (remount, bool) {
 	return m, had && !stays
 }
 
-// formerVolume returns the place of the VOLUME that a new VOLUME of the image replaces.
-func (e edit) formerVolume(at string) (place, bool) {
+// formerVolume returns the location of the VOLUME that a new VOLUME of the image replaces.
+func (e edit) formerVolume(at string) (location, bool) {
 	if slices.Contains(e.declaredBefore, at) {
-		return place{}, false
+		return location{}, false
 	}
 
 	for _, former := range e.declaredBefore {
-		from, _ := placeOf(e.before, former)
+		from, _ := locationOf(e.before, former)
 		if !from.inStack() || !e.isDropped(former) {
 			continue
 		}
-		if overlap(former, at) || slices.Contains(e.startEmpty, former) {
+		if app.Overlap(former, at) || slices.Contains(e.startEmpty, former) {
 			continue
 		}
 
 		// A user who names the new volume, or mounts the old one elsewhere, knows of the change.
-		to, _ := placeOf(e.now, at)
-		_, staysThere := placeOf(e.now, former)
+		to, _ := locationOf(e.now, at)
+		_, staysThere := locationOf(e.now, former)
 		return from, to.isAnonymous() && (staysThere || !e.stillMounts(from))
 	}
-	return place{}, false
+	return location{}, false
 }
 
 func (e edit) isDropped(at string) bool {
 	return slices.Contains(e.declaredBefore, at) && !slices.Contains(e.declaredNow, at)
 }
 
-func (e edit) stillMounts(p place) bool {
-	return slices.ContainsFunc(mountsOf(e.now), func(top place) bool { return top.holder() == p.holder() })
+func (e edit) stillMounts(p location) bool {
+	return slices.ContainsFunc(mountsOf(e.now), func(top location) bool { return top.holder() == p.holder() })
 }
 
 // shifted returns the writable mounts whose volume the service gets at another path, while nothing takes their place.
-func (e edit) shifted() (all []place) {
+func (e edit) shifted() (all []location) {
 	for _, top := range mountsOf(e.before) {
-		_, has := placeOf(e.now, top.volume.Path)
+		_, has := locationOf(e.now, top.volume.Path)
 		if !has && !top.onServer() && !top.volume.ReadOnly && e.stillMounts(top) {
 			all = append(all, top)
 		}
 	}
 	return all
+}
+
+// String describes the location.
+func (p location) String() string {
+	switch {
+	case p.onServer():
+		return "the server's " + p.folder
+	case p.share != "":
+		return "the share " + p.share
+	}
+	return "volume " + p.holder()
 }

@@ -9,23 +9,23 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
 
 // This file finds the volumes that enter, leave or change shared storage. It goes by their keys, because the same edit may change their services.
 
-// homesIn returns where each volume has last been used, by its key: in a folder of shared storage, or "" for a local one.
-func homesIn(stack string, local []string, history plan.History, now Services) map[string]string {
-	homes := map[string]string{}
+// sharedFoldersIn returns where each volume has last been used, by its key: in a folder of shared storage, or "" for a local one.
+func sharedFoldersIn(stack string, local []string, history plan.History, now Services) map[string]string {
+	folders := map[string]string{}
 	note := func(local, shared []string) {
 		for _, source := range local {
 			name, _, _ := strings.Cut(source, "/")
-			homes[strings.TrimPrefix(name, stack+"-")] = ""
+			folders[strings.TrimPrefix(name, stack+"-")] = ""
 		}
 		for _, folder := range shared {
-			homes[path.Base(folder)] = folder
+			folders[path.Base(folder)] = folder
 		}
 	}
 
@@ -41,61 +41,61 @@ func homesIn(stack string, local []string, history plan.History, now Services) m
 	for _, s := range now.Sorted() {
 		note(s.Volumes, s.Shared)
 	}
-	return homes
+	return folders
 }
 
-func (f facts) lastHomes() map[string]string {
-	return homesIn(f.Input.Name, slices.Collect(maps.Keys(f.volumes)), f.past.History, f.now)
+func (f facts) lastSharedFolders() map[string]string {
+	return sharedFoldersIn(f.resolved.Input.Name, slices.Collect(maps.Keys(f.deployed.volumes)), f.deployed.past.History, f.deployed.now)
 }
 
-// source returns the name of a place in shared storage.
-func (p place) source() string { return path.Join(p.share, p.folder) }
+// source returns the name of a location in shared storage.
+func (p location) source() string { return path.Join(p.share, p.folder) }
 
-func sharedPlace(source string) place {
+func sharedLocation(source string) location {
 	if _, isNFS := launcher.Export(source); isNFS {
-		return place{share: source, folder: "/", shared: true}
+		return location{share: source, folder: "/", shared: true}
 	}
-	return place{folder: source, shared: true}
+	return location{folder: source, shared: true}
 }
 
-// rehomed returns a remount for each volume of an App that has last been used elsewhere.
-func rehomed(a renderer.App, last map[string]string) (all []remount) {
-	add := func(at string, from place) {
-		to, _ := placeOf(a, at)
+// storageChanges returns a remount for each volume of an App that has last been used elsewhere.
+func storageChanges(a renderer.App, last map[string]string) (all []remount) {
+	add := func(at string, from location) {
+		to, _ := locationOf(a, at)
 		all = append(all, remount{service: a.Config[app.KeyService], at: at, from: from, to: to})
 	}
 
 	for _, v := range a.Volumes {
 		if v.Common != nil && last[v.Common.Key] != "" {
-			add(v.Path, sharedPlace(last[v.Common.Key]+v.Subpath))
+			add(v.Path, sharedLocation(last[v.Common.Key]+v.Subpath))
 		}
 	}
 	for _, v := range a.Container.Options.Shared {
 		switch folder, wasUsed := last[v.Key()]; {
 		case !wasUsed, folder == v.Folder:
 		case folder != "":
-			add(v.Path, sharedPlace(folder+v.Subpath))
+			add(v.Path, sharedLocation(folder+v.Subpath))
 		default:
 			local := renderer.Volume{Name: v.Key(), Common: &renderer.CommonVolume{Owner: a.Owner, Key: v.Key()}}
-			add(v.Path, place{volume: local, folder: path.Join("/", v.Subpath)})
+			add(v.Path, location{volume: local, folder: path.Join("/", v.Subpath)})
 		}
 	}
 	return all
 }
 
-// withRehomed adds those remounts to the ones that the paths of the services show.
-func (f facts) withRehomed(all []remount, wants []plan.Request) []remount {
+// withStorageChanges adds those remounts to the ones that the paths of the services show.
+func (f facts) withStorageChanges(all []remount, wants []plan.Request) []remount {
 	if f.change.isRestored || len(f.unread) > 0 { // package recovery has checked the backup
 		return all
 	}
 
-	last := f.lastHomes()
+	last := f.lastSharedFolders()
 	for _, want := range slices.DeleteFunc(slices.Clone(wants), isIdle) {
-		for _, m := range rehomed(want.App, last) {
+		for _, m := range storageChanges(want.App, last) {
 			isKnown := slices.ContainsFunc(all, func(other remount) bool { return other.service == m.service && other.at == m.at })
-			_, exists := f.volumes[m.to.holder()]
+			_, exists := f.deployed.volumes[m.to.holder()]
 			returns := exists && f.change.restores()
-			if !isKnown && !returns && !slices.Contains(f.Overrides[m.service].StartEmpty, m.at) {
+			if !isKnown && !returns && !slices.Contains(f.resolved.Overrides[m.service].StartEmpty, m.at) {
 				all = append(all, m)
 			}
 		}
@@ -111,7 +111,7 @@ func (f facts) withSharedOf(last plan.Build, a renderer.App, wants []plan.Reques
 		isMounted := slices.ContainsFunc(wants, func(want plan.Request) bool {
 			return !isIdle(want) && slices.Contains(want.App.Container.Options.SharedFolders(), v.Folder)
 		})
-		if !isMounted && !f.change.isRestored && f.lastHomes()[v.Key()] == v.Folder {
+		if !isMounted && !f.change.isRestored && f.lastSharedFolders()[v.Key()] == v.Folder {
 			compose.MountShared(&a, v.Path, v)
 		}
 	}
@@ -124,9 +124,9 @@ const keyLeftShared = app.TagPrefix + "left-shared"
 // leftShared returns keyLeftShared for the volumes that become local, by their names.
 func (f facts) leftShared() map[string]string {
 	all := map[string]string{}
-	last := f.lastHomes()
+	last := f.lastSharedFolders()
 	for name, key := range f.written {
-		if last[key] != "" && !f.homes[key].shared {
+		if last[key] != "" && !f.resolved.storageChoices[key].shared {
 			all[name] = last[key]
 		}
 	}
@@ -138,13 +138,13 @@ func isIdle(want plan.Request) bool { return want.Stopped || len(want.ReplicaLis
 
 // planShared returns deploy.Stack.Shared.
 func (f facts) planShared(wants []plan.Request) deploy.Shared {
-	if f.sharedFolder() == "" {
+	if f.resolved.sharedFolder() == "" {
 		return deploy.Shared{}
 	}
 
-	shared := deploy.Shared{Export: f.SharedStorage}
-	for _, n := range f.cluster.Nodes {
-		isUsed := !slices.Contains(f.Drained, n.Name) || len(f.placed.ServicesOn(n.Name)) > 0
+	shared := deploy.Shared{Export: f.resolved.SharedStorage}
+	for _, n := range f.resolved.cluster.Nodes {
+		isUsed := !slices.Contains(f.resolved.Drained, n.Name) || len(f.resolved.placed.ServicesOn(n.Name)) > 0
 		if n.Online() && isUsed {
 			shared.Nodes = append(shared.Nodes, n.Name)
 		}
@@ -164,13 +164,13 @@ func (f facts) planShared(wants []plan.Request) deploy.Shared {
 // sharedSources returns the folders that the services need: those that may be missing, and those that have had data.
 func (f facts) sharedSources(wants []plan.Request) (fresh, used []string) {
 	var present []string
-	for _, s := range f.now {
+	for _, s := range f.deployed.now {
 		config, _ := s.Config()
 		present = append(present, each(config.App.Container.Options.Shared, launcher.SharedVolume.Source)...)
 	}
 
-	last := f.lastHomes()
-	startsOver := f.now.Empty() && (f.RestoresBackup || f.StartsEmpty)
+	last := f.lastSharedFolders()
+	startsOver := f.deployed.now.Empty() && (f.resolved.RestoresBackup || f.resolved.StartsEmpty)
 	for _, want := range slices.DeleteFunc(slices.Clone(wants), isIdle) {
 		for _, v := range want.App.Container.Options.Shared {
 			if last[v.Key()] == v.Folder && !startsOver {

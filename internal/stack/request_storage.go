@@ -10,7 +10,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 )
@@ -20,9 +20,9 @@ import (
 // storageOf returns the settings of a volume that has been through store.
 func (f facts) storageOf(v renderer.Volume) Storage {
 	key := f.written[v.Common.Name()]
-	s := f.Storage[key]
+	s := f.resolved.Storage[key]
 	if s.From == FromDocker {
-		s.From = cmp.Or(f.Project.InDocker[key], FromDocker)
+		s.From = cmp.Or(f.resolved.Project.InDocker[key], FromDocker)
 	}
 
 	s.From = cmp.Or(s.From, v.Common.Folder)
@@ -30,7 +30,7 @@ func (f facts) storageOf(v renderer.Volume) Storage {
 	return s
 }
 
-// storagePlan is what the new volumes start with.
+// storagePlan lists the imports that fill the new volumes.
 type storagePlan struct {
 	imports  []deploy.Import
 	warnings app.Warnings
@@ -50,7 +50,7 @@ func (f facts) planStorage(wants []plan.Request, remounts []remount) (p storageP
 		}
 	}
 
-	for _, key := range slices.Sorted(maps.Keys(f.Storage)) {
+	for _, key := range slices.Sorted(maps.Keys(f.resolved.Storage)) {
 		if err := f.checkKey(key, mounted); err != nil {
 			return storagePlan{refusal: err}
 		}
@@ -71,25 +71,25 @@ func (f facts) planStorage(wants []plan.Request, remounts []remount) (p storageP
 
 // checkKey returns an error unless an element of the argument can take effect. mounted has the volumes by their keys.
 func (f facts) checkKey(key string, mounted map[string]renderer.Volume) error {
-	if mounted[key].Common != nil || f.homes[key].shared || len(f.unread) > 0 {
+	if mounted[key].Common != nil || f.resolved.storageChoices[key].shared || len(f.unread) > 0 {
 		return nil
 	}
 
-	keys := slices.Concat(slices.Sorted(maps.Keys(mounted)), slices.Sorted(maps.Keys(f.sharedFolders())))
-	s, inner := f.Storage[key], f.innerVolumes()
+	keys := slices.Concat(slices.Sorted(maps.Keys(mounted)), slices.Sorted(maps.Keys(f.resolved.sharedFolders())))
+	s, inner := f.resolved.Storage[key], f.innerVolumes()
 	at := slices.IndexFunc(inner, func(v dataPath) bool { return v.key() == key })
 	switch {
 	case at < 0:
 		return refuse("volumes has %q, but the stack has no such volume. It has: %s", s.Written,
-			strings.Join(each(keys, f.asWritten), ", "))
+			strings.Join(each(keys, f.resolved.asWritten), ", "))
 	case inner[at].shared, s.Local != "":
 		return refuse("volumes has %q, which is only a folder of the mount at %s. Set local for the volume of that mount", s.Written, inner[at].volume.Path)
 	case inner[at].onServer():
-		return refuse("volumes has %q, but that is %s, which no import changes. To make it a part of a volume, set %s", s.Written, inner[at].place,
-			compose.AdoptLine(append(slices.Clone(f.Input.Adopted), inner[at].top())))
+		return refuse("volumes has %q, but that is %s, which no import changes. To make it a part of a volume, set %s", s.Written, inner[at].location,
+			compose.AdoptLine(append(slices.Clone(f.resolved.Input.Adopted), inner[at].top())))
 	case s.Size != "" || s.Pool != "":
-		return refuse("volumes has %q, which is a folder in %s. Move its size and pool to %q", s.Written, inner[at].place,
-			f.asWritten(f.written[inner[at].holder()]))
+		return refuse("volumes has %q, which is a folder in %s. Move its size and pool to %q", s.Written, inner[at].location,
+			f.resolved.asWritten(f.written[inner[at].holder()]))
 	}
 	return nil
 }
@@ -98,8 +98,8 @@ func (f facts) checkKey(key string, mounted map[string]renderer.Volume) error {
 func (b blueprint) asWritten(key string) string { return cmp.Or(b.Project.Folders[key], key) }
 
 func (f facts) awaitsBackup() bool {
-	lacksData := f.now.Empty() || f.change.losesData(f.present)
-	return f.RestoresBackup && !f.change.isRestored && lacksData && len(f.volumes) == 0
+	lacksData := f.deployed.now.Empty() || f.change.losesData(f.deployed)
+	return f.resolved.RestoresBackup && !f.change.isRestored && lacksData && len(f.deployed.volumes) == 0
 }
 
 const whereData = "Folders and volumes"
@@ -107,27 +107,27 @@ const whereData = "Folders and volumes"
 // planVolume is planStorage for one source of a volume.
 func (f facts) planVolume(v renderer.Volume, s source, remounts []remount) (p storagePlan) {
 	name := v.Common.Name()
-	folder := f.Project.Folders[f.written[name]] // the relative path for which it stands, if any
+	folder := f.resolved.Project.Folders[f.written[name]] // the relative path for which it stands, if any
 	mustWait := slices.ContainsFunc(f.sourcesOf(v), func(one source) bool { return one.From != "" && f.writesTo(one.From, name, remounts) })
 
-	switch have, exists := f.volumes[name]; {
+	switch have, exists := f.deployed.volumes[name]; {
 	case exists && s.Pool != "" && s.Pool != have.Pool:
 		p.refusal = refuse("volume %s is in pool %q, and stays there. To move it, destroy the stack, which keeps its volumes, "+
 			"run `incus storage volume move %[2]s/%[1]s %[3]s/%[1]s`, and apply again", name, have.Pool, s.Pool)
 	case have.Config[app.KeyRestoring] != "":
 	case s.From == FromDocker:
 		p.refusal = refuse("import_from of %q is %q, but that is only for a named volume. Write the absolute path of its folder", s.Written, FromDocker)
-	case s.From != "" && f.isUnfinished(have), s.From != "" && !exists && mustWait:
+	case s.From != "" && f.deployed.isUnfinished(have), s.From != "" && !exists && mustWait:
 		return f.importStopped(deploy.Import{Volume: v, From: s.From, Inside: s.inside, Top: s.top, Exists: exists}, s.Written)
-	case f.isUnfinished(have):
+	case f.deployed.isUnfinished(have):
 		p.warnings.Addf("Import is unfinished", "volume %s has what the import of a failed update has copied, which may be outdated or incomplete. "+
 			"To copy again, set import_from. To start empty, give the volume another name.", name)
-	case exists && s.From != "" && (f.keys.kept[name] || !strings.Contains(have.Config[app.KeyImported], "from "+s.From+" at ")):
+	case exists && s.From != "" && (f.resolved.keys.kept[name] || !strings.Contains(have.Config[app.KeyImported], "from "+s.From+" at ")):
 		p.warnings.Addf("Nothing is imported", "volume %s exists, so %s is not read. Its last import: %s. To import, destroy the stack, and rename the volume "+
 			"with `incus storage volume rename %s %[1]s old-%[1]s`.", name, s.From, cmp.Or(have.Config[app.KeyImported], "none"), have.Pool)
-	case exists && folder != "" && f.keys.kept[name]:
+	case exists && folder != "" && f.resolved.keys.kept[name]:
 		p.warnings.Addf(whereData, "%s is the existing volume %s, not a folder of the server.", folder, name)
-	case exists && f.keys.kept[name] && f.change.prior == nil && !f.change.isRestored:
+	case exists && f.resolved.keys.kept[name] && f.change.prior == nil && !f.change.isRestored:
 		p.warnings.Addf("Existing data is used", "the new stack starts on volume %s, which an earlier stack of this name has left. "+
 			"To start empty, first run `incus storage volume delete %s %[1]s`.", name, have.Pool)
 	case exists, f.awaitsBackup():
@@ -158,7 +158,7 @@ func (f facts) writesTo(source, holder string, remounts []remount) bool {
 	if deploy.IsArchive(source) || !f.change.GetsInstances() {
 		return false
 	}
-	return slices.ContainsFunc(f.writtenFolders(), func(folder string) bool { return overlap(folder, path.Clean(source)) }) ||
+	return slices.ContainsFunc(f.deployed.writtenFolders(), func(folder string) bool { return app.Overlap(folder, path.Clean(source)) }) ||
 		slices.ContainsFunc(remounts, func(m remount) bool { return m.from.onServer() && m.to.holder() == holder })
 }
 
@@ -172,7 +172,7 @@ func (f facts) importStopped(i deploy.Import, written string) (p storagePlan) {
 	if i.Top != "" {
 		text += " " + goesStale
 	}
-	if f.Policy.Rehearse {
+	if f.resolved.Policy.Rehearse {
 		text += " This update is not rehearsed, because the volume has no data before the stop."
 	}
 	p.warnings.Addf("Folder is copied into a volume", "%s", text)

@@ -11,12 +11,12 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// summary is what a plan needs to know about a service. Private state has it, so it contains no values from the files.
+// summary describes a service for a plan. Private state has it, so it contains no values from the files.
 // Its JSON names are part of app.Format.
 type summary struct {
 	Name    string            `json:"name"`

@@ -9,13 +9,13 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/major"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/move"
 )
 
-// Work is what a change needs on the server as it is now. A plan takes only warnings and errors from it.
+// Work describes a change for the server as it is now. A plan takes only warnings and errors from it.
 type Work struct {
 	Deployment    deploy.Stack
 	Folders       []deploy.Folder // those in which the apply has to find files
@@ -27,7 +27,8 @@ type Work struct {
 	LostData      bool         // see recovery.Intent
 
 	facts  facts
-	server reader
+	engine *rollout.Engine
+	files  *incus.Client
 }
 
 // Inspect returns the work for a change. files reads files of instances and volumes. The error is inventory.ErrRefused or inventory.ErrExists if
@@ -54,21 +55,21 @@ func (c Change) Inspect(ctx context.Context, e *rollout.Engine, files *incus.Cli
 	}
 
 	wanted := known.requests()
-	found, err := check(ctx, server, known, wanted)
+	found, err := check(ctx, server.engine, server.fileReader(), known, wanted)
 
 	w := &Work{
 		Deployment: wanted.deployment, Folders: found.folders, SharedFolders: found.shared, Move: found.move,
-		Held: held, Unread: known.unread, LostData: c.losesData(known.present), facts: known, server: server,
+		Held: held, Unread: known.unread, LostData: c.losesData(known.deployed), facts: known, engine: server.engine, files: files,
 	}
 	w.Warnings.Add(slices.Concat(held, known.moved.warnings, wanted.warnings, found.warnings)...)
 	return w, err
 }
 
 // Reader returns an engine that sees the server as the apply will; see rollout.Engine.Assuming.
-func (w *Work) Reader() *rollout.Engine { return w.server.engine }
+func (w *Work) Reader() *rollout.Engine { return w.engine }
 
 // Backup returns the argument backup, with the folder in shared storage.
-func (w *Work) Backup() app.Backup { return w.facts.Backup }
+func (w *Work) Backup() app.Backup { return w.facts.resolved.Backup }
 
 // Strategy returns that of the change.
 func (w *Work) Strategy() Strategy { return w.facts.change.Strategy }
@@ -83,7 +84,7 @@ func (w *Work) OnRestoredData(ctx context.Context, e *rollout.Engine, withBuild 
 		return s
 	})
 
-	next, err := restored.Inspect(ctx, e, w.server.files)
+	next, err := restored.Inspect(ctx, e, w.files)
 	if err == nil && len(next.Unread) > 0 {
 		err = fmt.Errorf("%w: %w", rollout.ErrImage, errors.Join(next.Unread...))
 	}
@@ -101,8 +102,8 @@ func (w *Work) Upgrades() []major.Upgrade {
 // AwaitsBackup reports whether a backup is about to give the stack its volumes.
 func (w *Work) AwaitsBackup() bool { return w.facts.awaitsBackup() }
 
-// OnlyAnUpdateCan returns the part of the work that a destroy and a creation would leave out; empty for none.
-func (w *Work) OnlyAnUpdateCan() string {
+// ReplacementBlocker returns the part of the work that a destroy and a creation would leave out; empty for none.
+func (w *Work) ReplacementBlocker() string {
 	change := w.facts.change
 	if change.restores() {
 		return "return to restore point " + change.RestorePoint
@@ -122,15 +123,15 @@ func (w *Work) OnlyAnUpdateCan() string {
 
 	for _, s := range change.Services {
 		getsImage := s.before != nil && !s.Removed() && !s.keepsImage()
-		if getsImage && len(w.facts.volumes) > 0 {
+		if getsImage && len(w.facts.deployed.volumes) > 0 {
 			return "roll back the new image of service " + s.Name
 		}
 	}
 	return ""
 }
 
-// OnlyAnUpdateCan is that of Work, as far as it needs no Compose file. applied is the restore_point of the last apply.
-func (a Arguments) OnlyAnUpdateCan(running Services, applied string) string {
+// ReplacementBlocker returns what a destroy and a creation would skip, judging by the arguments alone. applied is the restore_point of the last apply.
+func (a Arguments) ReplacementBlocker(running Services, applied string) string {
 	if a.RestorePoint != "" && a.RestorePoint != applied {
 		return "return to restore point " + a.RestorePoint
 	}

@@ -22,7 +22,7 @@ var tables = []table{
 		},
 	},
 	{
-		path:  "internal/rollout/plan/data_test.go",
+		path:  "internal/server/plan/data_test.go",
 		rules: []string{"joint.go GoesBackTo isJoint", "strategy.go exclusiveOf", "data.go DataMoves ownsVolume"},
 		excuses: map[string]string{
 			`GoesBackTo: r.RestorePoint == "" is false`: "each other path returns that empty name",
@@ -38,8 +38,8 @@ var tables = []table{
 	{path: "internal/server/addresses/ledger_test.go", rules: []string{"ledger.go", "sight.go"}},
 	{path: "internal/server/network/local_test.go", rules: []string{"local.go"}},
 
-	// The home of a volume, and whether its data is elsewhere.
-	{path: "internal/stack/plan_homes_test.go", rules: []string{"plan_homes.go", "request_shared.go homesIn rehomed"}},
+	// The storage of a volume, and whether its data is elsewhere.
+	{path: "internal/stack/plan_storage_test.go", rules: []string{"plan_storage.go", "request_shared.go sharedFoldersIn storageChanges"}},
 
 	// Which folders `homelabops init` takes along.
 	{path: "internal/cli/movein/fate_test.go", rules: []string{"fate.go"}},
@@ -47,7 +47,7 @@ var tables = []table{
 	// Whether a database has found its data.
 	{
 		path:  "internal/rollout/database/database_test.go",
-		rules: []string{"outcome.go hasWritten hasInitialized otherPlaces hadDatabase", "earlier.go"},
+		rules: []string{"outcome.go hasWritten hasInitialized otherFolders hadDatabase", "earlier.go"},
 		excuses: map[string]string{
 			`CheckEarlier: d.Software == "" is false`: "no mount has the empty folder, and no version differs from none",
 		},
@@ -114,7 +114,7 @@ var tables = []table{
 	},
 	{path: "internal/rollout/history_outside_test.go", rules: []string{"history_outside.go writesOutside"}},
 	{path: "internal/rollout/history_test.go", rules: []string{"history.go tried"}},
-	{path: "internal/rollout/plan/history_test.go", rules: []string{"history.go LastBuildOnData"}},
+	{path: "internal/server/plan/history_test.go", rules: []string{"history.go LastBuildOnData"}},
 	{path: "internal/rollout/follow/heir_test.go", rules: []string{"heir.go Choose refusal"}},
 	{path: "internal/rollout/follow/rules_test.go", rules: []string{"rules.go whyWaits"}},
 
@@ -127,7 +127,7 @@ var tables = []table{
 	// Edits of a stack that could leave its data behind, or start a wrong version on it.
 	{path: "internal/stack/request_remount_test.go", rules: []string{"request_remount.go remounts remountAt formerVolume isDropped stillMounts"}},
 	{
-		path: "internal/stack/check_volumes_test.go",
+		path: "internal/stack/check_mounts_test.go",
 		rules: []string{
 			"check_volumes.go checkRemount checkDropped isImported brings findData",
 			"check_folders.go checkFromOutside checkToFolder leavesData",

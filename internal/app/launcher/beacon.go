@@ -19,7 +19,7 @@ const (
 // beaconMark begins each beacon. Instances keep their launchers, so later releases may only add to the end.
 const beaconMark = "hops"
 
-// Beacon is what a replica tells.
+// Beacon is a replica's announcement of its health.
 type Beacon struct {
 	Address netip.Addr
 	Group   uint64 // see GroupOf

@@ -2,7 +2,7 @@ package launcher
 
 import "time"
 
-// Status is what an instance has found out about itself.
+// Status is the result of an instance's own health checks.
 type Status string
 
 // The statuses. A Healthy instance also tells Incus, which then shows it as ready.

@@ -2,7 +2,7 @@ package launcher
 
 // Network says what takes the place of Compose's network_mode. The JSON names in this file are part of app.Format.
 type Network struct {
-	Home  *Home       `json:"home,omitempty"`
+	LAN   *LAN        `json:"home,omitempty"`
 	Local []LocalPort `json:"local,omitempty"`
 	Lends Lending     `json:"lends,omitempty"`
 	// Joins is the instance whose network this one shares.
@@ -13,17 +13,17 @@ type Network struct {
 
 // Special reports whether a service can't start without the launcher, and may have to wait for its network.
 func (n Network) Special() bool {
-	return n.Home != nil || len(n.Local) > 0 || n.Lends != "" || n.Joins != ""
+	return n.LAN != nil || len(n.Local) > 0 || n.Lends != "" || n.Joins != ""
 }
 
 // WaitsForNetwork is the content of Waiting until the network is there.
 const WaitsForNetwork = "network\n"
 
-// HomeDevice is the name of the device and the interface on the home network.
-const HomeDevice = "eth1"
+// LANDevice is the name of the device and the interface on the home network.
+const LANDevice = "eth1"
 
-// Home is the place of a service on the home network.
-type Home struct {
+// LAN describes a service's interface on the home network.
+type LAN struct {
 	Address string `json:"address,omitempty"` // with the length of its subnet; empty for DHCP
 	Gateway string `json:"gateway,omitempty"` // with Address; empty to leave through the server
 	// Publishes keeps the device off a bridge. Incus 7.0 could choose such a device for the NAT of ports.

@@ -8,7 +8,7 @@ const (
 	restartBurst = 25 * time.Second // three starts need no pause
 )
 
-// Pace returns how long a start must wait. due is what the previous call has returned as next; zero for the first.
+// Pace returns how long a start must wait. due is the result next of the previous call; zero for the first.
 func Pace(due, now time.Time) (wait time.Duration, next time.Time) {
 	ahead := min(max(due.Sub(now), 0), restartBurst+restartPause) // the clock may have been set back
 	return max(ahead-restartBurst, 0), now.Add(ahead + restartPause)

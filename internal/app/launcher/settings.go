@@ -34,7 +34,7 @@ type Settings struct {
 	Command []string `json:"command"`
 	User    string   `json:"user,omitempty"` // "USER" or "USER:GROUP", by name or number; empty to stay who LXC has chosen
 	Dir     string   `json:"dir,omitempty"`
-	// Variables are those that Incus can't pass: empty ones, those with a line break, and the image's HOME.
+	// Variables holds the variables that Incus can't pass: empty ones, those with a line break, and the image's HOME.
 	Variables map[string]string `json:"variables,omitempty"`
 	// Derived names the variables that neither the image nor the user sets, of HOME, HOSTNAME and TERM.
 	Derived  []string `json:"derived,omitempty"`
@@ -46,9 +46,9 @@ type Settings struct {
 	StopSignal string `json:"stop_signal,omitempty"`
 	// StopSeconds is how long the program may take to end after StopSignal. It is set with Joins.
 	StopSeconds int `json:"stop_seconds,omitempty"`
-	// Bridge is the address of the server on eth0. It is set with Home.
+	// Bridge is the address of the server on eth0. It is set with Network.LAN.
 	Bridge string `json:"bridge,omitempty"`
-	// Server has the server's own addresses, which it reaches only over the bridge. It is set with Home.
+	// Server has the server's own addresses, which it reaches only over the bridge. It is set with Network.LAN.
 	Server []string `json:"server,omitempty"`
 	// AwaitsAddress is set if Incus starts the instance before DHCP has answered.
 	AwaitsAddress bool `json:"awaits_address,omitempty"`
@@ -99,7 +99,7 @@ type Options struct {
 	Network Network `json:"network,omitzero"`
 }
 
-// Hook is a command that runs beside the main process. Its empty fields are those of the Settings.
+// Hook is a command that runs beside the main process. Its empty fields default to the Settings.
 type Hook struct {
 	Command   []string          `json:"command"`
 	User      string            `json:"user,omitempty"`

@@ -23,7 +23,7 @@ const (
 	AwaitPeers = "await"     // waits some seconds for a Status without silent peers
 )
 
-// Settings are what a link keeps for its life. A provider replaces the links of any other build, so the JSON in this file may change.
+// Settings stay the same for the life of a link. A provider replaces the links of any other build, so the JSON in this file may change.
 type Settings struct {
 	Address netip.Prefix // the same on each node, so that one line of dnsmasq fits all
 	Gateway netip.Addr
@@ -38,7 +38,7 @@ type Tunnel struct {
 	Plain bool       // without encryption
 }
 
-// Config is what an apply tells a link. The link stores it for its next start.
+// Config holds the settings that an apply sends to a running link. The link stores it for its next start.
 type Config struct {
 	Peers     []Peer
 	Addresses []netip.Addr            // all that services may have
@@ -72,7 +72,7 @@ func (c Config) After(former Config) Config {
 	return c
 }
 
-// Status is what a link says about itself.
+// Status describes the present state of a link.
 type Status struct {
 	Key    string   // public. The private key never leaves the link.
 	Silent []string // the nodes of the peers that it doesn't hear, unless they have Away

@@ -3,13 +3,13 @@ package link
 import "slices"
 
 const (
-	// Overhead is what WireGuard adds to a packet, with IPv4 and UDP.
+	// Overhead counts the bytes that WireGuard adds to a packet, with IPv4 and UDP.
 	Overhead = 60
 	// lostProbes is how many probes in a row show that the wire drops them. A peer that has died is silent before that.
 	lostProbes = 8
 )
 
-// mtus are those that a link tries. They fit Ethernet, VXLAN, another WireGuard, mobile networks and Tailscale.
+// mtus lists the packet sizes that a link tries. They fit Ethernet, VXLAN, another WireGuard, mobile networks and Tailscale.
 var mtus = []int{1420, 1380, 1340, 1220, 1000}
 
 // Fit finds the MTU of a tunnel. It only ever lowers that, because each try of a larger one would stall the traffic.

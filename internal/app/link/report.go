@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// Report is what a link tells the others about the addresses on its node.
+// Report tells the other links which addresses are on a node.
 type Report struct {
 	Present []netip.Addr
 	Unready []netip.Addr // some of Present

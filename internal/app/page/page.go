@@ -14,7 +14,7 @@ import (
 	"strings"
 )
 
-// Protocol is what a port speaks. It is empty until the port has answered.
+// Protocol names the protocol of a port. It is empty until the port has answered.
 type Protocol string
 
 // The protocols.
@@ -113,7 +113,7 @@ func (p Page) Result() string {
 
 func (p Page) isWeb() bool { return p.Protocol == HTTP || p.Protocol == HTTPS }
 
-// Pages are those of one instance, one for each port.
+// Pages has one Page for each port of an instance.
 type Pages []Page
 
 // Parse reads the result of Pages.Text. It returns nil for any other text.

@@ -17,7 +17,7 @@ const (
 	Requested      // the user has written the argument page, so no port is remembered as Other
 )
 
-// Settings are what the configuration says about the pages of a workload. They are in no hash.
+// Settings configure the page check of a workload. They are in no hash.
 type Settings struct {
 	Mode  Mode
 	Path  string // empty for "/"

@@ -13,7 +13,7 @@ import (
 	"strings"
 )
 
-// State is that of a socket, as the tables write it.
+// State is a socket's state in the notation of the tables.
 type State string
 
 // Some states.

@@ -15,7 +15,7 @@ const (
 	afterWriting = time.Minute
 )
 
-// Work is what the counters of a whole stack show. The zero value stands for counters that can't be read.
+// Work sums up the counters of a whole stack. The zero value stands for counters that can't be read.
 type Work struct {
 	IsQuiet    bool      // no instance has done much within IdleLimit
 	ReachesOut bool      // it may wait for a database outside of it

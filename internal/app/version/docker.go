@@ -9,7 +9,7 @@ import (
 // DockerHub is the registry of names without a host.
 const DockerHub = "docker.io"
 
-// The grammar of names is that of Docker (github.com/distribution/reference).
+// Names follow Docker's grammar (github.com/distribution/reference).
 var (
 	hostPattern       = regexp.MustCompile(`^([A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?|\[[0-9A-Fa-f:]+\])(:[0-9]{1,5})?$`)
 	repositoryPattern = regexp.MustCompile(`^[a-z0-9]+(([._/]|__|-+)[a-z0-9]+)*$`)

@@ -25,7 +25,7 @@ func ownerOf(recorded, replaced *Owner, user, folder Owner) Owner {
 	return folder
 }
 
-// storage is what has the data at a path of an instance.
+// storage describes the volume or the folder behind a path of an instance.
 type storage int
 
 const (

@@ -13,7 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// content is what this machine has at a path.
+// content describes a path on this machine.
 type content int
 
 const (

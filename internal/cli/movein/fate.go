@@ -6,7 +6,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// action is what becomes of a mount.
+// action says how a mount moves to Incus.
 type action string
 
 const (

@@ -21,7 +21,7 @@ import (
 // deepest is the number of levels below the home in which projects are found.
 const deepest = 6
 
-// standardNames are those that Compose looks for, in its order.
+// standardNames lists the file names that Compose looks for, in its order.
 var standardNames = []string{"compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"}
 
 // home is the projects in and below a folder.

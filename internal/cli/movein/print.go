@@ -107,8 +107,8 @@ func (r *resource) arguments() object {
 	if len(in.Adopted) > 0 {
 		all["adopt_folders"] = listOf(in.Adopted)
 	}
-	if in.Home.Parent != "" {
-		all["host_network"] = object{"parent": in.Home.Parent}
+	if in.HostNetwork.Parent != "" {
+		all["host_network"] = object{"parent": in.HostNetwork.Parent}
 	}
 
 	for name, value := range in.Variables {

@@ -104,7 +104,7 @@ func (r *resource) addService(s compose.SurveyedService, m machine) {
 	}
 
 	if s.NeedsCard {
-		r.input.Home.Parent = m.card
+		r.input.HostNetwork.Parent = m.card
 		r.todof("Service %s gets an address of its own on your home network. Check that %s is the server's network card.", s.Name, m.card)
 	}
 	keepsData := slices.ContainsFunc(s.Mounts, func(m compose.Mount) bool { return !m.ReadOnly && compose.MayBeData(m.Target) })

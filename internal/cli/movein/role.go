@@ -10,7 +10,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
 
-// role is what a folder is for. Only the data of an application moves into a volume: other programs and people use the other folders.
+// role is the purpose of a folder. Only the data of an application moves into a volume: other programs and people use the other folders.
 type role int
 
 const (
@@ -20,7 +20,7 @@ const (
 	unclear
 )
 
-// clues is what tells the role of a folder.
+// clues holds the facts from which the role of a folder is guessed.
 type clues struct {
 	source, target, image string
 	folder                string   // of the project

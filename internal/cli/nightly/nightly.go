@@ -52,7 +52,7 @@ func (j Job) Run(ctx context.Context) (good bool, err error) {
 		fmt.Fprintf(n.log, "--- Report\n%s\n", report)
 		_, err = fmt.Fprintln(j.Out, report)
 	}
-	return good, cmp.Or(ping(context.WithoutCancel(ctx), j.Folder, good, report), err)
+	return good, cmp.Or(sendReport(context.WithoutCancel(ctx), j.Folder, good, report), err)
 }
 
 func (n *night) note(problems ...string) {

@@ -10,8 +10,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
 )
 
-// facts is what the server has.
-type facts struct {
+// serverState holds the objects that were read from the server.
+type serverState struct {
 	project     string
 	volumes     []volume
 	images      []incus.Image
@@ -37,7 +37,7 @@ type volume struct {
 }
 
 // ownerOf returns "" for a volume of the user. A spare has no tags, and belongs to the owner of its original.
-func (f facts) ownerOf(v volume) string {
+func (f serverState) ownerOf(v volume) string {
 	if v.original != "" {
 		at := slices.IndexFunc(f.volumes, func(other volume) bool { return other.Name == v.original })
 		if at < 0 {
@@ -49,17 +49,17 @@ func (f facts) ownerOf(v volume) string {
 }
 
 // isGone reports whether a stack or an App was destroyed.
-func (f facts) isGone(owner string) bool {
+func (f serverState) isGone(owner string) bool {
 	return !f.isPartial && !f.owners[owner] && !f.unsettled[owner]
 }
 
 // isLeftVolume is false as long as the owner exists. It may need a volume that nothing mounts: for a service that is switched off, or as its way back.
-func (f facts) isLeftVolume(v volume) bool {
+func (f serverState) isLeftVolume(v volume) bool {
 	return f.ownerOf(v) != "" && len(v.UsedBy) == 0 && f.isGone(f.ownerOf(v))
 }
 
 // isLeftImage reports whether an image was downloaded, and only volumes that are left over need it.
-func (f facts) isLeftImage(i incus.Image) bool {
+func (f serverState) isLeftImage(i incus.Image) bool {
 	isUsers := slices.ContainsFunc(i.Aliases, func(alias incus.ImageAliasName) bool { return !image.IsKeptBy(alias) })
 	if f.isPartial || isUsers || i.UpdateSource == nil {
 		return false
@@ -77,12 +77,12 @@ func (f facts) isLeftImage(i incus.Image) bool {
 }
 
 // isDeserted reports whether the server has no workload, and no apply creates one.
-func (f facts) isDeserted() bool {
+func (f serverState) isDeserted() bool {
 	return !f.isPartial && len(f.owners) == 0 && !slices.ContainsFunc(f.profiles, func(p lease.Stored) bool { return p.Held })
 }
 
 // isLeftProfile takes the owner of a history; empty for a lock, and for the history of another project.
-func (f facts) isLeftProfile(owner string) bool {
+func (f serverState) isLeftProfile(owner string) bool {
 	if owner == "" {
 		return f.isDeserted()
 	}

@@ -11,21 +11,21 @@ import (
 
 func TestWhatIsLeftOver(t *testing.T) {
 	for name, c := range map[string]struct {
-		change func(*facts)
+		change func(*serverState)
 		want   string
 	}{
-		"all is destroyed":       {func(*facts) {}, "volume image history lock"},
-		"a node is offline":      {func(f *facts) { f.isPartial = true }, ""},
-		"another stack runs":     {func(f *facts) { f.owners["wiki"] = true }, "volume image history"},
-		"another stack is new":   {func(f *facts) { f.profiles[0].Held = true }, "volume image history"},
-		"an apply is unfinished": {func(f *facts) { f.unsettled["shop"] = true }, "lock"},
-		"its stack runs":         {func(f *facts) { f.owners["shop"] = true }, ""},
-		"a volume of the user":   {func(f *facts) { f.volumes[0].Config = nil }, "history lock"},
-		"a mounted volume":       {func(f *facts) { f.volumes[0].UsedBy = []string{"an instance"} }, "history lock"},
-		"an image in use":        {func(f *facts) { f.imageUsers["a"]++ }, "volume history lock"},
-		"an alias of the user":   {func(f *facts) { f.images[0].Aliases[0].Name = "mine" }, "volume history lock"},
-		"a home-made image":      {func(f *facts) { f.images[0].UpdateSource = nil }, "volume history lock"},
-		"offline, and no restore point": {func(f *facts) {
+		"all is destroyed":       {func(*serverState) {}, "volume image history lock"},
+		"a node is offline":      {func(f *serverState) { f.isPartial = true }, ""},
+		"another stack runs":     {func(f *serverState) { f.owners["wiki"] = true }, "volume image history"},
+		"another stack is new":   {func(f *serverState) { f.profiles[0].Held = true }, "volume image history"},
+		"an apply is unfinished": {func(f *serverState) { f.unsettled["shop"] = true }, "lock"},
+		"its stack runs":         {func(f *serverState) { f.owners["shop"] = true }, ""},
+		"a volume of the user":   {func(f *serverState) { f.volumes[0].Config = nil }, "history lock"},
+		"a mounted volume":       {func(f *serverState) { f.volumes[0].UsedBy = []string{"an instance"} }, "history lock"},
+		"an image in use":        {func(f *serverState) { f.imageUsers["a"]++ }, "volume history lock"},
+		"an alias of the user":   {func(f *serverState) { f.images[0].Aliases[0].Name = "mine" }, "volume history lock"},
+		"a home-made image":      {func(f *serverState) { f.images[0].UpdateSource = nil }, "volume history lock"},
+		"offline, and no restore point": {func(f *serverState) {
 			f.isPartial = true
 			f.imageUsers = nil
 		}, ""},
@@ -33,7 +33,7 @@ func TestWhatIsLeftOver(t *testing.T) {
 		v := volume{points: []string{"shop-g0"}, images: []string{"a", "b"}}
 		v.Config = map[string]string{app.KeyStack: "shop"}
 		kept := []incus.ImageAliasName{{Name: "homelabops-stack-shop-1", Description: "{}"}}
-		f := facts{
+		f := serverState{
 			volumes: []volume{v}, images: []incus.Image{{Fingerprint: "a", Aliases: kept, UpdateSource: &incus.ImageUpdateSource{}}},
 			profiles: []lease.Stored{{}}, owners: map[string]bool{}, unsettled: map[string]bool{}, imageUsers: map[string]int{"a": 1},
 		}
@@ -50,7 +50,7 @@ func TestWhatIsLeftOver(t *testing.T) {
 }
 
 func TestASpareBelongsToTheOwnerOfItsOriginal(t *testing.T) {
-	f := facts{volumes: []volume{
+	f := serverState{volumes: []volume{
 		{StorageVolume: incus.StorageVolume{Name: "renamed", Config: map[string]string{app.KeyApp: "wiki"}}},
 		{StorageVolume: incus.StorageVolume{Name: "of the user"}},
 	}}

@@ -25,8 +25,8 @@ import (
 const parallelReads = 4
 
 // read measures the volumes first, so that the facts about their owners are fresh.
-func read(ctx context.Context, server *incus.Client, leases *lease.Leases) (f facts, gauges []restore.Gauge, err error) {
-	f = facts{project: server.Project(), owners: map[string]bool{}, imageUsers: map[string]int{}}
+func read(ctx context.Context, server *incus.Client, leases *lease.Leases) (f serverState, gauges []restore.Gauge, err error) {
+	f = serverState{project: server.Project(), owners: map[string]bool{}, imageUsers: map[string]int{}}
 	pools, err := fleet.Pools(ctx, server)
 	if err != nil {
 		return f, nil, err
@@ -147,7 +147,7 @@ func measure(ctx context.Context, server *incus.Client, v volume) (size uint64, 
 }
 
 // withUsers adds the facts about all projects.
-func (f facts) withUsers(ctx context.Context, server *incus.Client, pools []fleet.Pool) (facts, error) {
+func (f serverState) withUsers(ctx context.Context, server *incus.Client, pools []fleet.Pool) (serverState, error) {
 	instances, err := server.GetInstancesOfAllProjects(ctx)
 	if err != nil {
 		return f, err
@@ -176,7 +176,7 @@ func (f facts) withUsers(ctx context.Context, server *incus.Client, pools []flee
 }
 
 // readUnsettled looks at the owners of all that may be left over. An apply creates volumes before their instances.
-func (f facts) readUnsettled(ctx context.Context, leases *lease.Leases) (map[string]bool, error) {
+func (f serverState) readUnsettled(ctx context.Context, leases *lease.Leases) (map[string]bool, error) {
 	unsettled := map[string]bool{}
 	for _, v := range f.volumes {
 		if len(v.UsedBy) == 0 {

@@ -51,7 +51,7 @@ func onNode(name, node string) string {
 	return name + " on " + node
 }
 
-func (f facts) volumeItems() (all []Item) {
+func (f serverState) volumeItems() (all []Item) {
 	for _, v := range f.volumes {
 		item := Item{Kind: "volume", Name: onNode(v.pool+"/"+v.Name, v.node), Owner: f.ownerOf(v), Bytes: v.bytes}
 		if v.Config[app.KeyLog] != "" {
@@ -73,7 +73,7 @@ func (f facts) volumeItems() (all []Item) {
 	return all
 }
 
-func (f facts) pointItems() (all []Item) {
+func (f serverState) pointItems() (all []Item) {
 	for _, v := range f.volumes {
 		for _, name := range v.points {
 			if at := slices.IndexFunc(all, func(item Item) bool { return item.Name == name }); at >= 0 {
@@ -86,7 +86,7 @@ func (f facts) pointItems() (all []Item) {
 	return all
 }
 
-func (f facts) imageItems() (all []Item) {
+func (f serverState) imageItems() (all []Item) {
 	for _, i := range f.images {
 		item := Item{Kind: "image", Name: fmt.Sprintf("%.12s", i.Fingerprint), Bytes: new(uint64(max(i.Size, 0))), Note: i.Properties["description"]}
 		if i.UpdateSource != nil {
@@ -101,7 +101,7 @@ func (f facts) imageItems() (all []Item) {
 }
 
 // profileItems returns only those that are left over, because profiles take no space.
-func (f facts) profileItems() (all []Item) {
+func (f serverState) profileItems() (all []Item) {
 	for _, p := range f.profiles {
 		item := Item{Kind: "profile", Name: p.Name, Owner: rollout.OwnerOfHistory(f.project, p.Profile), Note: "a lock"}
 		if p.Config[app.KeyHistory] != "" {

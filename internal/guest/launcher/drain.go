@@ -71,7 +71,7 @@ var (
 	unready  = turnstile{"unready", 20}
 )
 
-// roundBits are those of all turnstiles.
+// roundBits masks the bits of all turnstiles.
 const roundBits = 0xff << 16
 
 // turn begins a round. It spares the connections of the round before, whose first request may be on its way.

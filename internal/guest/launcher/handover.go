@@ -29,7 +29,7 @@ var (
 	answering = chain{"answers", "route", unix.NF_INET_LOCAL_OUT}
 )
 
-// handover is what the kernel has been told.
+// handover remembers the rules that the kernel has got.
 type handover struct {
 	rules     map[chain][][]byte
 	routed    map[netip.Addr]bool

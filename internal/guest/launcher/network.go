@@ -26,11 +26,11 @@ func prepareNetwork(s launcher.Settings) error {
 	}
 	_ = os.WriteFile(launcher.Waiting, []byte(launcher.WaitsForNetwork), 0o644)
 	defer os.RemoveAll(launcher.Waiting)
-	if _, err := net.InterfaceByName(launcher.HomeDevice); err != nil { // as in a sandbox
-		s.Network.Home = nil
+	if _, err := net.InterfaceByName(launcher.LANDevice); err != nil { // as in a sandbox
+		s.Network.LAN = nil
 	}
-	if s.Network.Home != nil {
-		if err := joinHome(s); err != nil {
+	if s.Network.LAN != nil {
+		if err := joinLAN(s); err != nil {
 			return err
 		}
 	}
@@ -60,8 +60,8 @@ func writeNames(s launcher.Settings) error {
 	name, _ := os.Hostname()
 	own := cmp.Or(addressOf("eth0").Addr(), withoutNetwork)
 	known := own
-	if s.Network.Home != nil {
-		known = addressOf(launcher.HomeDevice).Addr()
+	if s.Network.LAN != nil {
+		known = addressOf(launcher.LANDevice).Addr()
 	}
 	err := cover("/etc/hosts", hosts(name, known, s.Hosts))
 	if err != nil && len(s.Hosts) > 0 {

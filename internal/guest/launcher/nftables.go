@@ -43,7 +43,7 @@ func expression(name string, fields ...[]byte) []byte {
 	return nested(unix.NFTA_LIST_ELEM, text(unix.NFTA_EXPR_NAME, name), nested(unix.NFTA_EXPR_DATA, fields...))
 }
 
-// innerHeader is what follows the header of TCP. Linux has it since 5.16.
+// innerHeader selects the data after the header of TCP. Linux has it since 5.16.
 const innerHeader = 3
 
 // These load a part of a packet, or a fact about it.

@@ -16,8 +16,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// names is what a lender tells the services on its network, at once and after each change. Instances keep their launchers, so it never changes.
-type names struct {
+// sharedNames is a lender's message to the services on its network, sent at once and after each change. Instances keep their launchers, so it never changes.
+type sharedNames struct {
 	Host     string `json:"host"`
 	Hosts    string `json:"hosts"`
 	Resolver string `json:"resolver"` // a VPN changes it to keep lookups inside its tunnel
@@ -51,12 +51,12 @@ func passes(check []string) bool {
 
 func tell(conn net.Conn) {
 	defer func() { _ = conn.Close() }()
-	var told names
+	var told sharedNames
 	for {
 		host, _ := os.Hostname()
 		hosts, _ := os.ReadFile("/etc/hosts")
 		resolver, _ := os.ReadFile("/etc/resolv.conf")
-		now := names{host, string(hosts), string(resolver)}
+		now := sharedNames{host, string(hosts), string(resolver)}
 		if now != told && json.NewEncoder(conn).Encode(now) != nil {
 			return
 		}
@@ -72,7 +72,7 @@ func tell(conn net.Conn) {
 type lender struct {
 	net.Conn
 	messages *json.Decoder
-	names    names
+	names    sharedNames
 }
 
 // ask returns nil unless a lender answers at a socket.

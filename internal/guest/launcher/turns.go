@@ -26,7 +26,7 @@ const turnPause = 50 * time.Millisecond
 
 // turnFiles has the files of one start of the program.
 type turnFiles struct {
-	started string // its time is that of the start
+	started string // the file is written at the start
 	last    string // is locked during a turn. Its time is the end of the last one, and its content names the command if that has passed.
 }
 
@@ -79,7 +79,7 @@ func (s turnFiles) lastTurn() (outcome string, age time.Duration) {
 	return string(content), time.Since(info.ModTime())
 }
 
-// erlangPort is that of epmd, which Erlang starts before the program has done anything.
+// erlangPort belongs to epmd, which Erlang starts before the program has done anything.
 const erlangPort = 4369
 
 func programListens() bool {

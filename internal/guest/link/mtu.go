@@ -20,7 +20,7 @@ import (
 
 const (
 	probePort = 8
-	// probeHeaders are those of IPv4 and UDP.
+	// probeHeaders counts the bytes of the headers of IPv4 and UDP.
 	probeHeaders = 28
 )
 

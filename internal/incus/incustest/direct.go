@@ -8,7 +8,7 @@ import (
 	"net/http/httptest"
 )
 
-// ErrKilled is what a client gets after a Kill. To the client it is a host that doesn't exist, so it doesn't try again.
+// ErrKilled is the error of each request after a Kill. To the client it is a host that doesn't exist, so it doesn't try again.
 var ErrKilled error = &net.DNSError{Err: "the process is killed", Name: "incus", IsNotFound: true}
 
 // directTransport calls the server's handler directly, because a connection costs more CPU time than the handler. Only a request that streams

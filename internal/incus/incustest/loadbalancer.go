@@ -163,7 +163,7 @@ func (s *Server) checkBalancer(n *network, balancer incus.NetworkLoadBalancer) e
 		}
 		backends[backend.Name] = backend
 	}
-	var rules incus.NetworkForward // the rules for ports are those of a forward
+	var rules incus.NetworkForward // a forward has the same rules for ports
 	for at, port := range balancer.Ports {
 		if len(port.TargetBackend) == 0 {
 			return refuse("Failed applying OVN load balancer: Missing VIP target(s)")

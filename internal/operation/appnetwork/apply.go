@@ -10,9 +10,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/links"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/addresses"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
@@ -27,7 +27,7 @@ func (n Network) failed(doing string, cause error, now string) error {
 }
 
 // locked calls do with the lock of the network, and with what the server has then.
-func (n Network) locked(ctx context.Context, doing string, do func(context.Context, Network, facts) error) error {
+func (n Network) locked(ctx context.Context, doing string, do func(context.Context, Network, serverState) error) error {
 	engine, ctx, release, err := n.Engine.LockOwner(ctx, n.owner())
 	if err != nil {
 		return err
@@ -45,7 +45,7 @@ func (n Network) locked(ctx context.Context, doing string, do func(context.Conte
 // Apply creates, changes or repairs the network, and returns its subnet. If it fails for a new network, it deletes that again.
 func (n Network) Apply(ctx context.Context) (subnet addresses.Subnet, err error) {
 	const doing = "set it up"
-	err = n.locked(ctx, doing, func(ctx context.Context, n Network, f facts) error {
+	err = n.locked(ctx, doing, func(ctx context.Context, n Network, f serverState) error {
 		if err := n.check(ctx, f); err != nil {
 			return n.failed(doing, err, nothingChanged)
 		}
@@ -75,7 +75,7 @@ func (n Network) undoCreation(ctx context.Context) error {
 	return n.delete(ctx, f)
 }
 
-func (n Network) provide(ctx context.Context, f facts) (subnet addresses.Subnet, err error) {
+func (n Network) provide(ctx context.Context, f serverState) (subnet addresses.Subnet, err error) {
 	if n.changesSubnet(f) {
 		if err := n.delete(ctx, f); err != nil {
 			return subnet, err
@@ -93,7 +93,7 @@ func (n Network) provide(ctx context.Context, f facts) (subnet addresses.Subnet,
 	return f.bridge.Subnet, n.provideLinks(ctx, f)
 }
 
-func (n Network) readExisting(ctx context.Context) (facts, error) {
+func (n Network) readExisting(ctx context.Context) (serverState, error) {
 	f, err := n.read(ctx)
 	if err == nil && f.bridge == nil {
 		err = errors.New("its bridge was deleted meanwhile. Apply again")
@@ -136,7 +136,7 @@ func (n Network) provideBridge(ctx context.Context) error {
 	return ledger.Settle(ledger.See(f.project.Instances), nil).Write(ctx, server)
 }
 
-func (n Network) provideLinks(ctx context.Context, f facts) error {
+func (n Network) provideLinks(ctx context.Context, f serverState) error {
 	set := n.links(f)
 	if mayWait(set) {
 		return nil
@@ -152,7 +152,7 @@ func (n Network) provideLinks(ctx context.Context, f facts) error {
 // Destroy deletes the network, unless it is in use. If it fails, it can be called again.
 func (n Network) Destroy(ctx context.Context) error {
 	const doing = "delete it"
-	return n.locked(ctx, doing, func(ctx context.Context, n Network, f facts) error {
+	return n.locked(ctx, doing, func(ctx context.Context, n Network, f serverState) error {
 		if err := f.checkNodes(); err != nil {
 			return n.failed(doing, err, nothingChanged)
 		}
@@ -170,7 +170,7 @@ func (n Network) Destroy(ctx context.Context) error {
 }
 
 // delete ends with the bridge, by which a refresh finds the network.
-func (n Network) delete(ctx context.Context, f facts) error {
+func (n Network) delete(ctx context.Context, f serverState) error {
 	if err := links.Delete(ctx, n.Engine, links.Of(f.project, n.owner())); err != nil {
 		return err
 	}
@@ -183,7 +183,7 @@ func (n Network) delete(ctx context.Context, f facts) error {
 // DeleteLinks is the destroy of a replacement. The successor keeps the bridge with its instances, and gets links with new keys.
 func (n Network) DeleteLinks(ctx context.Context) error {
 	const doing = "replace its links"
-	return n.locked(ctx, doing, func(ctx context.Context, n Network, f facts) error {
+	return n.locked(ctx, doing, func(ctx context.Context, n Network, f serverState) error {
 		if err := f.checkNodes(); err != nil {
 			return n.failed(doing, err, nothingChanged)
 		}

@@ -30,8 +30,8 @@ type Found struct {
 	Drifted bool // an apply would repair it
 }
 
-// facts is what the server has.
-type facts struct {
+// serverState holds the objects of a network that were read from the server.
+type serverState struct {
 	bridge  *network.AppBridge // nil if it is missing
 	nodes   fleet.Fleet
 	project inventory.Project
@@ -39,7 +39,7 @@ type facts struct {
 
 func (n Network) owner() string { return app.NetworkOwner(n.Want.Name) }
 
-func (n Network) read(ctx context.Context) (f facts, err error) {
+func (n Network) read(ctx context.Context) (f serverState, err error) {
 	f.bridge, err = n.Want.Read(ctx, n.Engine.Incus)
 	if err != nil {
 		return f, err
@@ -53,7 +53,7 @@ func (n Network) read(ctx context.Context) (f facts, err error) {
 }
 
 // links returns a link for each node that the bridge knows. A standalone server needs none.
-func (n Network) links(f facts) links.Set {
+func (n Network) links(f serverState) links.Set {
 	sites := slices.DeleteFunc(links.SitesOf(f.bridge.Addressed, f.nodes, f.project), func(s *links.Site) bool {
 		_, inTunnel := f.bridge.Addressed.Link.Nodes[s.Node.Name]
 		return !inTunnel
@@ -68,7 +68,7 @@ func mayWait(set links.Set) bool {
 }
 
 // users returns the instances and the profiles on the bridge, other than its links.
-func (f facts) users() (names []string) {
+func (f serverState) users() (names []string) {
 	for _, text := range f.bridge.UsedBy {
 		at, err := url.Parse(text)
 		if err != nil {
@@ -139,7 +139,7 @@ func (n Network) Check(ctx context.Context) (app.Warnings, error) {
 	return warnings, nil
 }
 
-func (n Network) check(ctx context.Context, f facts) error {
+func (n Network) check(ctx context.Context, f serverState) error {
 	isNew := f.bridge == nil || n.changesSubnet(f)
 	if err := f.checkNodes(); err != nil && (isNew || f.bridge.Plain != n.Want.Plain) {
 		return err
@@ -156,12 +156,12 @@ func (n Network) check(ctx context.Context, f facts) error {
 	return err
 }
 
-func (n Network) changesSubnet(f facts) bool {
+func (n Network) changesSubnet(f serverState) bool {
 	return f.bridge != nil && n.Want.Subnet.IsValid() && n.Want.Subnet != f.bridge.Subnet
 }
 
 // checkNodes returns an error unless all nodes are online. Incus changes no bridge while one is offline, and starts no link on an evacuated one.
-func (f facts) checkNodes() error {
+func (f serverState) checkNodes() error {
 	for _, node := range f.nodes.Nodes {
 		if !node.Online() {
 			return inventory.Refusal("this change needs all nodes, but %s is %s. Bring the node back, or remove it from the cluster",

@@ -13,9 +13,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // reachable returns the address at which a server reaches itself, given its core.https_address.
@@ -70,7 +70,7 @@ func (b Backup) checkFolder(ctx context.Context, s site) error {
 	if err != nil {
 		return b.failure("start its agent", err)
 	}
-	at, err := b.Engine.PlaceLike(ctx, []plan.Request{want})
+	at, err := b.Engine.HostLike(ctx, []plan.Request{want})
 	if err != nil {
 		return b.failure("start its agent", err)
 	}

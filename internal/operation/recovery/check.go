@@ -13,9 +13,9 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
@@ -138,7 +138,7 @@ func (p Policy) checkNamesakes(project inventory.Project, owner, stack string) e
 }
 
 func (j *Job) poolProblems(ctx context.Context, project inventory.Project) ([]inventory.Problem, error) {
-	like, _ := j.Engine.PlaceLike(ctx, j.Wants) // the engine reports what is missing
+	like, _ := j.Engine.HostLike(ctx, j.Wants) // the engine reports what is missing
 	var used []string
 	for _, v := range j.live.Volumes {
 		if !j.owns(v.Identity()) || !j.Excludes(v.Config[app.KeyVolume]) {

@@ -13,7 +13,7 @@ import (
 // This file decides, without I/O, whether backup.restore acts and with which backup. It acts only for a group without instances, and never changes
 // a volume that has the group's data.
 
-// situation is what a group asks for, and what it finds on the server.
+// situation holds a group's arguments for backups, and its state on the server.
 type situation struct {
 	Policy
 	owner   string

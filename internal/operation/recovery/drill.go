@@ -89,7 +89,7 @@ func (j *Job) drill(ctx context.Context) error {
 	if err := errors.Join(j.checkImages(ctx, f), j.checkComplete(f)); err != nil {
 		return err
 	}
-	like, err := j.Engine.PlaceLike(ctx, j.Wants)
+	like, err := j.Engine.HostLike(ctx, j.Wants)
 	if err != nil {
 		return err
 	}

@@ -236,7 +236,7 @@ func (j *Job) fetchFolders(ctx context.Context, r folderRestore) error {
 }
 
 func (j *Job) createFolder(ctx context.Context, source string) error {
-	at, err := j.Engine.PlaceLike(ctx, j.Wants)
+	at, err := j.Engine.HostLike(ctx, j.Wants)
 	if err != nil {
 		return err
 	}

@@ -13,9 +13,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation/sandbox"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
@@ -44,7 +44,7 @@ type Policy struct {
 // Restores reports whether new volumes get the data of a backup.
 func (p Policy) Restores() bool { return p.Restore != "" && p.Restore != None }
 
-// Intent is what an apply has to do about backups.
+// Intent describes the backups, restores and drills of an apply.
 type Intent struct {
 	Policy
 	Before     Policy // in the state

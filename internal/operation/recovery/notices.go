@@ -9,7 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// titles are those of the notices of a recovery. Terraform shows only the first warning of each title, and an apply also prints the warnings of its
+// titles has a title for each notice of a recovery. Terraform shows only the first warning of each title, and an apply also prints the warnings of its
 // plan. So each fact has a title of its own, and the apply has other titles than the plan.
 type titles struct{ restore, empty, unmounted, upstream, newer, folder string }
 

@@ -54,7 +54,7 @@ func isWanted(all []wanted, v backup.Volume) bool {
 
 // place returns a new volume for each folder of a backup. It is where the live one is, or else where the engine will look.
 func (j *Job) place(ctx context.Context, f *found) (map[string]volume.Partial, error) {
-	like, err := j.Engine.PlaceLike(ctx, j.Wants)
+	like, err := j.Engine.HostLike(ctx, j.Wants)
 	if err != nil {
 		return nil, err
 	}

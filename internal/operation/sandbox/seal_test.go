@@ -9,9 +9,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/toolbox"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
 )
 
@@ -128,7 +128,7 @@ func inSandbox(change func(*renderer.AppSpec)) renderer.App {
 
 	sandbox := newTrial()
 	sandbox.Layout = network.Layout{{Names: map[string]string{"db": "shop-db", "web": "shop-web"}}}
-	at := toolbox.Place{Devices: map[string]map[string]string{"root": deviceOf("disk pool=default path=/")}}
+	at := toolbox.Host{Devices: map[string]map[string]string{"root": deviceOf("disk pool=default path=/")}}
 	maps.Copy(at.Devices, want.App.Devices)
 	return sandbox.request(want, at).App
 }

@@ -14,10 +14,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/toolbox"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/restore"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
@@ -76,7 +76,7 @@ func (s Sandbox) read(ctx context.Context) (t *trial, err error) {
 	}
 	t.chooseUpstreams()
 	for n, want := range s.Wants {
-		at, err := e.PlaceLike(ctx, s.Wants[n:n+1])
+		at, err := e.HostLike(ctx, s.Wants[n:n+1])
 		if err != nil && at.Root() == nil { // the engine reports what else is missing
 			return nil, err
 		}
@@ -109,7 +109,7 @@ func (t *trial) readServer(ctx context.Context) error {
 }
 
 // request returns the request that creates an App in the sandbox. at has its settings with those of its profiles.
-func (t *trial) request(want plan.Request, at toolbox.Place) plan.Request {
+func (t *trial) request(want plan.Request, at toolbox.Host) plan.Request {
 	live := want.App
 	in := plan.Request{
 		DesiredState: plan.DesiredState{
@@ -163,7 +163,7 @@ func (t *trial) request(want plan.Request, at toolbox.Place) plan.Request {
 }
 
 // mount gives an App in the sandbox its volumes and devices.
-func (t *trial) mount(live renderer.App, a *renderer.App, at toolbox.Place) {
+func (t *trial) mount(live renderer.App, a *renderer.App, at toolbox.Host) {
 	a.Devices = map[string]map[string]string{}
 	a.HostPaths = map[string]renderer.HostPath{}
 	a.Volumes = nil

@@ -4,8 +4,8 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/path"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 func (d *draft) readPlacement(m *model) {

@@ -11,7 +11,7 @@ import (
 
 	domain "github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 func (d *draft) readSecrets(m *model) {

@@ -22,8 +22,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/typepage"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // Schema implements resource.Resource.

@@ -16,7 +16,7 @@ const (
 )
 
 const (
-	// maxSettings is what remains beside the provider's own keys of the 1 MiB that Incus 7.0 accepts in an update of an instance.
+	// maxSettings is the room for the user's settings: the 1 MiB that Incus 7.0 accepts in an update, less the provider's own keys.
 	maxSettings = 950 << 10
 	// maxVariable is Linux's limit for NAME=value (MAX_ARG_STRLEN, without the final NUL).
 	maxVariable = 128<<10 - 1

@@ -76,7 +76,7 @@ func unknownIn(argument string, value tftypes.Value) (all Unknowns) {
 	return all
 }
 
-// assumed returns a value whose unknown parts are those of prior, which may be the zero Value. Without one, a part is null, or left out of its
+// assumed returns a value whose unknown parts come from prior, which may be the zero Value. Without one, a part is null, or left out of its
 // map or list.
 func assumed(value, prior tftypes.Value) tftypes.Value {
 	switch ty := value.Type(); {

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation/install"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/agent"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
 )
@@ -25,8 +26,6 @@ type draft struct {
 	install.Backup
 }
 
-const maxName = 24 // leaves room for a node in the names of instances
-
 var (
 	backEnds     = []string{"rest", "s3", "sftp", "b2", "azure", "gs", "swift", "rclone"}
 	periods      = []string{"last", "hourly", "daily", "weekly", "monthly", "yearly"}
@@ -36,37 +35,27 @@ var (
 	reserved = []string{"RESTIC_REPOSITORY", "RESTIC_REPOSITORY_FILE", "RESTIC_PASSWORD_FILE", "RESTIC_PASSWORD_COMMAND", "RESTIC_HOST"}
 )
 
+const invalid = "Invalid backup"
+
 func (d *draft) refuse(name, format string, args ...any) {
-	d.Refuse(path.Root(name), "Invalid backup", format, args...)
+	d.Refuse(path.Root(name), invalid, format, args...)
 }
 
 func readArguments(m *model) *draft {
 	d := &draft{}
 	s := &d.Settings
-	s.Name = d.Name(m.Name)
+	s.Name = m.ReadName(&d.Reader)
 	s.Repository = m.Repository.ValueString()
 	s.Schedule = m.Schedule.ValueString()
 	s.TimeZone = m.TimeZone.ValueString()
-	if len(s.Name) > maxName {
-		d.Refuse(path.Root("name"), "Invalid name", "Name %q has %d characters. Use at most %d.", s.Name, len(s.Name), maxName)
-	}
 	if _, err := s.Times(); err != nil && !m.Schedule.IsUnknown() {
 		d.refuse("schedule", "%s", sentence.Of(err))
 	}
 	if !m.Repository.IsUnknown() {
 		d.checkRepository(m)
 	}
-	d.PingURL = m.PingURL.ValueString()
-	if problem := argument.URLProblem(d.PingURL); argument.Written(m.PingURL) && problem != "" {
-		d.refuse("ping_url", "ping_url %s", problem)
-	}
-	d.App.Network, d.App.Profiles = m.Network.ValueString(), d.List("profiles", m.Profiles)
-	if !m.Image.IsNull() {
-		d.App.Image, _ = d.Image(m.Image, types.StringNull())
-	}
-	if m.Profiles.IsNull() {
-		d.App.Profiles = []string{"default"}
-	}
+	d.PingURL = agent.ReadURL(&d.Reader, invalid, "ping_url", m.PingURL)
+	d.App = m.ReadApp(&d.Reader)
 	d.readKeep(m.Keep)
 	d.readCheck(m.Check)
 	d.readUploadLimit(m.UploadLimit)

@@ -3,27 +3,25 @@ package backup
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
-	"github.com/hashicorp/terraform-plugin-framework/tfsdk"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation/install"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/agent"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/identity"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// Resource implements homelabops_backup. It needs no import: a creation takes over the agents that have its name and its repository.
-type Resource struct{ workload.Base }
+// Resource implements homelabops_backup. A creation takes over the agents that have its name and its repository.
+type Resource struct{ agent.Resource[model, *model] }
 
 var (
 	_ resource.ResourceWithConfigure      = (*Resource)(nil)
@@ -32,28 +30,11 @@ var (
 )
 
 // NewResource returns the homelabops_backup resource.
-func NewResource() resource.Resource { return &Resource{workload.NewBase("Backup", "backup")} }
-
-// Metadata implements resource.Resource.
-func (r *Resource) Metadata(_ context.Context, req resource.MetadataRequest, resp *resource.MetadataResponse) {
-	resp.TypeName = req.ProviderTypeName + "_backup"
+func NewResource() resource.Resource {
+	return &Resource{agent.Resource[model, *model]{Base: workload.NewBase("Backup", "backup")}}
 }
 
-func (m *model) on(e *rollout.Engine) install.Backup {
-	b := readArguments(m).Backup
-	b.Engine = e
-	return b
-}
-
-// ValidateConfig implements resource.ResourceWithValidateConfig.
-func (r *Resource) ValidateConfig(ctx context.Context, req resource.ValidateConfigRequest, resp *resource.ValidateConfigResponse) {
-	var config model
-	if resp.Diagnostics.Append(req.Config.Get(ctx, &config)...); !resp.Diagnostics.HasError() {
-		resp.Diagnostics.Append(readArguments(&config).Diagnostics()...)
-	}
-}
-
-// ModifyPlan implements resource.ResourceWithModifyPlan. The id is known, so that the plans of stacks and Apps are complete.
+// ModifyPlan implements resource.ResourceWithModifyPlan.
 func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
 	if r.PlanName(ctx, req, resp); resp.Diagnostics.HasError() {
 		return
@@ -75,37 +56,25 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 	if repairs {
 		defer func() { resp.Diagnostics = workload.Postpone(resp.Diagnostics) }()
 	}
-	if name := next.Name.ValueString(); r.Connection.Known() && name != "" {
-		next.ID = types.StringValue(r.Connection.Project + "/" + name)
-		switch err := next.on(r.Connection.Reader).Check(ctx); {
-		case errors.Is(err, inventory.ErrRefused):
-			resp.Diagnostics.Append(outcome.Refusal("Backup %q: %s", name, outcome.Cause(err)))
-		case err != nil:
-			resp.Diagnostics.Append(r.Connection.Diagnose(ctx, fmt.Sprintf("check backup %q on the server", name), err))
-		}
-	}
+	resp.Diagnostics.Append(r.PlanOnServer(ctx, &next)...)
 	resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)
 }
 
-// Create implements resource.Resource.
-func (r *Resource) Create(ctx context.Context, req resource.CreateRequest, resp *resource.CreateResponse) {
-	resp.Diagnostics.Append(r.apply(ctx, "create", workload.Applied(req.Config, req.Plan), &resp.State, resp.Identity)...)
-	r.NoteCreated(resp.State)
-}
-
-// Update implements resource.Resource. If it fails, state keeps the old arguments.
-// If only the agent needs a repair, a failure is a warning: Terraform would skip all stacks and Apps that refer to the backup.
+// Update implements resource.Resource. If only the agent needs a repair, a failure is a warning: Terraform would skip all stacks and Apps that
+// refer to the backup.
 func (r *Resource) Update(ctx context.Context, req resource.UpdateRequest, resp *resource.UpdateResponse) {
 	var next, state model
 	if resp.Diagnostics.Append(slices.Concat(req.Plan.Get(ctx, &next), req.State.Get(ctx, &state))...); resp.Diagnostics.HasError() {
 		return
 	}
-	diags := r.apply(ctx, "update", workload.Applied(req.Config, req.Plan), &resp.State, resp.Identity)
+
+	r.Resource.Update(ctx, req, resp)
+	diags := resp.Diagnostics
 	if repairs := next.Status.IsUnknown(); !repairs || !diags.HasError() || ctx.Err() != nil {
-		resp.Diagnostics.Append(diags...)
 		return
 	}
-	resp.Diagnostics.Append(diags.Warnings()...)
+
+	resp.Diagnostics = diags.Warnings()
 	for _, failure := range diags.Errors() {
 		resp.Diagnostics.AddWarning("Agent was not repaired", fmt.Sprintf("The agent is still %s. The next apply tries again.\n\n%s",
 			state.Status.ValueString(), failure.Detail()))
@@ -113,62 +82,39 @@ func (r *Resource) Update(ctx context.Context, req resource.UpdateRequest, resp 
 	resp.Diagnostics.Append(identity.Set(ctx, resp.Identity, r.Connection.ProjectOr(state.ID.ValueString()), state.Name)...)
 }
 
-func (r *Resource) apply(ctx context.Context, verb string, written tfsdk.Config, state *tfsdk.State, id *tfsdk.ResourceIdentity) diag.Diagnostics {
-	var m model
-	unread := written.Get(ctx, &m)
-	bounded, stop, diags := r.Begin(ctx, verb, types.StringNull(), m.limits())
-	defer stop()
-	if diags = slices.Concat(diags, unread, readArguments(&m).Diagnostics()); diags.HasError() {
-		return diags
-	}
-	mask.Of(ctx).LearnWith(func(context.Context, string) bool { return true }) // an agent masks its own output
-	b := m.on(r.Connection.Engine)
-	instances, warnings, err := b.Apply(bounded, verb == "create")
-	if diags.Append(r.Report(ctx, b.Settings.Name, warnings, err)...); err != nil {
-		return diags
-	}
-	m.ID, m.Status = types.StringValue(r.Connection.Project+"/"+b.Settings.Name), types.StringValue(install.Running)
-	m.Instances, m.Secrets = outcome.Texts(slices.Sorted(slices.Values(instances))), types.MapNull(types.StringType)
-	return slices.Concat(diags, state.Set(ctx, &m), identity.Set(ctx, id, r.Connection.Project, m.Name))
+func (m *model) on(e *rollout.Engine) install.Backup {
+	b := readArguments(m).Backup
+	b.Engine = e
+	return b
 }
 
-// Read implements resource.Resource. A backup without agents stays in state, so that its next apply or destroy removes their certificates.
-func (r *Resource) Read(ctx context.Context, req resource.ReadRequest, resp *resource.ReadResponse) {
-	var m model
-	if resp.Diagnostics.Append(req.State.Get(ctx, &m)...); resp.Diagnostics.HasError() || !r.Refreshes(ctx, m.ID, m.Name, resp) {
-		return
-	}
-	ctx, stop, diags := r.Begin(ctx, "read", m.ID, m.limits())
-	defer stop()
-	if resp.Diagnostics.Append(diags...); diags.HasError() {
-		return
-	}
-	states, warnings, err := m.on(r.Connection.Reader).Read(ctx)
-	if err != nil {
-		resp.Diagnostics.Append(r.Connection.Diagnose(ctx, fmt.Sprintf("refresh backup %s", m.Name), err))
-		return
-	}
+// Validate implements agent.Model.
+func (m *model) Validate() diag.Diagnostics { return readArguments(m).Diagnostics() }
+
+// CheckServer implements agent.Model.
+func (m *model) CheckServer(ctx context.Context, e *rollout.Engine) error { return m.on(e).Check(ctx) }
+
+// Apply implements agent.Model.
+func (m *model) Apply(ctx context.Context, e *rollout.Engine, prior *model) (app.Warnings, error) {
+	instances, warnings, err := m.on(e).Apply(ctx, prior == nil)
+	m.Instances = outcome.Texts(slices.Sorted(slices.Values(instances)))
+	m.Secrets = types.MapNull(types.StringType)
+	return warnings, err
+}
+
+// Refresh implements agent.Model.
+func (m *model) Refresh(ctx context.Context, e *rollout.Engine) (app.Warnings, error) {
+	states, warnings, err := m.on(e).Read(ctx)
 	names := slices.Sorted(maps.Keys(states))
-	m.Status, m.Instances = types.StringValue(install.Running), outcome.Texts(names)
+	m.Instances = outcome.Texts(names)
+	m.Status = types.StringValue(install.Running)
 	for _, name := range names {
 		if states[name] != install.Running {
 			m.Status = types.StringValue(states[name])
 		}
 	}
-	resp.Diagnostics.Append(append(outcome.Warnings(r.Noun, m.Name.ValueString(), warnings), resp.State.Set(ctx, &m)...)...)
+	return warnings, err
 }
 
-// Delete implements resource.Resource.
-func (r *Resource) Delete(ctx context.Context, req resource.DeleteRequest, resp *resource.DeleteResponse) {
-	var m model
-	resp.Diagnostics.Append(req.State.Get(ctx, &m)...)
-	if workload.SuccessionIn(ctx, req.Private).TakesOver(req.State.Raw) {
-		return
-	}
-
-	bounded, stop, diags := r.Begin(ctx, "delete", m.ID, m.limits())
-	defer stop()
-	if resp.Diagnostics.Append(diags...); !resp.Diagnostics.HasError() {
-		resp.Diagnostics.Append(r.Report(ctx, m.Name.ValueString(), nil, m.on(r.Connection.Engine).Destroy(bounded))...)
-	}
-}
+// Destroy implements agent.Model.
+func (m *model) Destroy(ctx context.Context, e *rollout.Engine) error { return m.on(e).Destroy(ctx) }

@@ -3,7 +3,6 @@ package backup
 import (
 	"context"
 
-	"github.com/hashicorp/terraform-plugin-framework-timeouts/resource/timeouts"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema/planmodifier"
@@ -11,38 +10,30 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation/install"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/agent"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 )
 
 type model struct {
-	Name           types.String   `tfsdk:"name"`
-	Repository     types.String   `tfsdk:"repository"`
-	Schedule       types.String   `tfsdk:"schedule"`
-	TimeZone       types.String   `tfsdk:"time_zone"`
-	Keep           types.Map      `tfsdk:"keep"`
-	Check          types.Object   `tfsdk:"check"`
-	UploadLimit    types.String   `tfsdk:"upload_limit"`
-	PingURL        types.String   `tfsdk:"ping_url"`
-	Environment    types.Map      `tfsdk:"environment"`
-	Secrets        types.Map      `tfsdk:"secrets_wo"`
-	SecretsVersion types.Int64    `tfsdk:"secrets_wo_version"`
-	Image          types.String   `tfsdk:"image"`
-	Network        types.String   `tfsdk:"network"`
-	Profiles       types.List     `tfsdk:"profiles"`
-	Timeouts       timeouts.Value `tfsdk:"timeouts"`
+	agent.Common
+	Repository     types.String `tfsdk:"repository"`
+	Schedule       types.String `tfsdk:"schedule"`
+	TimeZone       types.String `tfsdk:"time_zone"`
+	Keep           types.Map    `tfsdk:"keep"`
+	Check          types.Object `tfsdk:"check"`
+	UploadLimit    types.String `tfsdk:"upload_limit"`
+	Environment    types.Map    `tfsdk:"environment"`
+	Secrets        types.Map    `tfsdk:"secrets_wo"`
+	SecretsVersion types.Int64  `tfsdk:"secrets_wo_version"`
 
-	ID        types.String `tfsdk:"id"`
-	Status    types.String `tfsdk:"status"`
-	Instances types.List   `tfsdk:"instances"`
+	Instances types.List `tfsdk:"instances"`
 }
 
 type checkModel struct {
 	Every types.String `tfsdk:"every"`
 	Read  types.String `tfsdk:"read"`
 }
-
-func (m *model) limits() workload.TimeLimits { return workload.TimeLimits{Timeouts: m.Timeouts} }
 
 // Schema implements resource.Resource.
 func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *resource.SchemaResponse) {

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // Claims records the nodes of the per-node Apps in a configuration, because two such Apps of the same type can't share a node.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // Connection has the clients of a configured provider. It is empty if the provider's configuration has unknown values, for example in a plan that

@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// Name is that of a resource on the server. Apps and instances have the same Kind.
+// Name identifies a resource on the server. Apps and instances have the same Kind.
 type Name struct{ Kind, Name string }
 
 // Names records what one run of Terraform does with each name. Terraform takes the resources in any order, so the later of two finds a conflict.

@@ -2,27 +2,22 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"fmt"
-	"slices"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
-	"github.com/hashicorp/terraform-plugin-framework/tfsdk"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation/install"
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/identity"
-	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/agent"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// Resource implements homelabops_monitor. It needs no import: a creation takes over the monitor that has its name.
-type Resource struct{ workload.Base }
+// Resource implements homelabops_monitor.
+type Resource struct{ agent.Resource[model, *model] }
 
 var (
 	_ resource.ResourceWithConfigure      = (*Resource)(nil)
@@ -31,26 +26,8 @@ var (
 )
 
 // NewResource returns the homelabops_monitor resource.
-func NewResource() resource.Resource { return &Resource{workload.NewBase("Monitor", "monitor")} }
-
-// Metadata implements resource.Resource.
-func (r *Resource) Metadata(_ context.Context, req resource.MetadataRequest, resp *resource.MetadataResponse) {
-	resp.TypeName = req.ProviderTypeName + "_monitor"
-}
-
-func (m *model) on(e *rollout.Engine) install.Monitor {
-	read, _ := readArguments(m) // ValidateConfig and apply report the problems
-	read.Engine = e
-	return read
-}
-
-// ValidateConfig implements resource.ResourceWithValidateConfig.
-func (r *Resource) ValidateConfig(ctx context.Context, req resource.ValidateConfigRequest, resp *resource.ValidateConfigResponse) {
-	var config model
-	if resp.Diagnostics.Append(req.Config.Get(ctx, &config)...); !resp.Diagnostics.HasError() {
-		_, diags := readArguments(&config)
-		resp.Diagnostics.Append(diags...)
-	}
+func NewResource() resource.Resource {
+	return &Resource{agent.Resource[model, *model]{Base: workload.NewBase("Monitor", "monitor")}}
 }
 
 // ModifyPlan implements resource.ResourceWithModifyPlan. It plans the repair of a monitor that doesn't run as it should.
@@ -70,102 +47,45 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 
 	next.Status = types.StringUnknown()
 	if m := next.on(nil); r.Connection.Known() && m.Name != "" {
-		next.ID = types.StringValue(r.Connection.Project + "/" + m.Name)
 		next.Instance = types.StringValue(m.Instance())
-
-		diags := r.check(ctx, next.on(r.Connection.Reader))
-		if onlyRepairs := status != ""; onlyRepairs { // an error would block all other resources
-			diags = workload.Postpone(diags)
-		}
-		resp.Diagnostics.Append(diags...)
 	}
+	diags := r.PlanOnServer(ctx, &next)
+	if onlyRepairs := status != ""; onlyRepairs { // an error would block all other resources
+		diags = workload.Postpone(diags)
+	}
+	resp.Diagnostics.Append(diags...)
 	resp.Diagnostics.Append(resp.Plan.Set(ctx, &next)...)
 }
 
-func (r *Resource) check(ctx context.Context, m install.Monitor) (diags diag.Diagnostics) {
-	switch err := m.Check(ctx); {
-	case errors.Is(err, inventory.ErrRefused), errors.Is(err, inventory.ErrOffline):
-		diags.Append(outcome.Refusal("Monitor %q: %s", m.Name, outcome.Cause(err)))
-	case err != nil:
-		diags.Append(r.Connection.Diagnose(ctx, fmt.Sprintf("check monitor %q on the server", m.Name), err))
-	}
+func (m *model) on(e *rollout.Engine) install.Monitor {
+	read, _ := readArguments(m) // Validate reports the problems
+	read.Engine = e
+	return read
+}
+
+// Validate implements agent.Model.
+func (m *model) Validate() diag.Diagnostics {
+	_, diags := readArguments(m)
 	return diags
 }
 
-// Create implements resource.Resource.
-func (r *Resource) Create(ctx context.Context, req resource.CreateRequest, resp *resource.CreateResponse) {
-	resp.Diagnostics.Append(r.apply(ctx, "create", req.Plan, &resp.State, resp.Identity)...)
-	r.NoteCreated(resp.State)
+// CheckServer implements agent.Model.
+func (m *model) CheckServer(ctx context.Context, e *rollout.Engine) error { return m.on(e).Check(ctx) }
+
+// Apply implements agent.Model.
+func (m *model) Apply(ctx context.Context, e *rollout.Engine, prior *model) (app.Warnings, error) {
+	monitor := m.on(e)
+	monitor.NewURLs = m.newURLs(*cmp.Or(prior, &model{}))
+	m.Instance = types.StringValue(monitor.Instance())
+	return monitor.Apply(ctx)
 }
 
-// Update implements resource.Resource. If it fails, state keeps the old arguments.
-func (r *Resource) Update(ctx context.Context, req resource.UpdateRequest, resp *resource.UpdateResponse) {
-	resp.Diagnostics.Append(r.apply(ctx, "update", req.Plan, &resp.State, resp.Identity)...)
-}
-
-func (r *Resource) apply(ctx context.Context, verb string, planned tfsdk.Plan, state *tfsdk.State, id *tfsdk.ResourceIdentity) diag.Diagnostics {
-	var prior, next model
-	unread := planned.Get(ctx, &next)
-	if !state.Raw.IsNull() {
-		unread.Append(state.Get(ctx, &prior)...)
-	}
-	m, problems := readArguments(&next)
-	m.NewURLs = next.newURLs(prior)
-
-	bounded, stop, diags := r.Begin(ctx, verb, types.StringNull(), next.limits())
-	defer stop()
-	diags = slices.Concat(diags, unread, problems)
-	if diags.HasError() {
-		return diags
-	}
-
-	mask.Of(ctx).LearnWith(func(context.Context, string) bool { return true }) // a monitor prints no URL
-	m.Engine = r.Connection.Engine
-	warnings, err := m.Apply(bounded)
-	diags.Append(r.Report(ctx, m.Name, warnings, err)...)
-	if err != nil {
-		return diags
-	}
-
-	next.ID = types.StringValue(r.Connection.Project + "/" + m.Name)
-	next.Status = types.StringValue(install.Running)
-	next.Instance = types.StringValue(m.Instance())
-	return slices.Concat(diags, state.Set(ctx, &next), identity.Set(ctx, id, r.Connection.Project, next.Name))
-}
-
-// Read implements resource.Resource. A monitor without an instance stays in state, so that its next apply or destroy removes its certificate.
-func (r *Resource) Read(ctx context.Context, req resource.ReadRequest, resp *resource.ReadResponse) {
-	var m model
-	if resp.Diagnostics.Append(req.State.Get(ctx, &m)...); resp.Diagnostics.HasError() || !r.Refreshes(ctx, m.ID, m.Name, resp) {
-		return
-	}
-	ctx, stop, diags := r.Begin(ctx, "read", m.ID, m.limits())
-	defer stop()
-	if resp.Diagnostics.Append(diags...); diags.HasError() {
-		return
-	}
-
-	state, warnings, err := m.on(r.Connection.Reader).Read(ctx)
-	if err != nil {
-		resp.Diagnostics.Append(r.Connection.Diagnose(ctx, fmt.Sprintf("refresh monitor %s", m.Name), err))
-		return
-	}
+// Refresh implements agent.Model.
+func (m *model) Refresh(ctx context.Context, e *rollout.Engine) (app.Warnings, error) {
+	state, warnings, err := m.on(e).Read(ctx)
 	m.Status = types.StringValue(state)
-	resp.Diagnostics.Append(outcome.Warnings(r.Noun, m.Name.ValueString(), warnings)...)
-	resp.Diagnostics.Append(resp.State.Set(ctx, &m)...)
+	return warnings, err
 }
 
-// Delete implements resource.Resource.
-func (r *Resource) Delete(ctx context.Context, req resource.DeleteRequest, resp *resource.DeleteResponse) {
-	var m model
-	resp.Diagnostics.Append(req.State.Get(ctx, &m)...)
-	if workload.SuccessionIn(ctx, req.Private).TakesOver(req.State.Raw) {
-		return
-	}
-
-	bounded, stop, diags := r.Begin(ctx, "delete", m.ID, m.limits())
-	defer stop()
-	if resp.Diagnostics.Append(diags...); !resp.Diagnostics.HasError() {
-		resp.Diagnostics.Append(r.Report(ctx, m.Name.ValueString(), nil, m.on(r.Connection.Engine).Destroy(bounded))...)
-	}
-}
+// Destroy implements agent.Model.
+func (m *model) Destroy(ctx context.Context, e *rollout.Engine) error { return m.on(e).Destroy(ctx) }

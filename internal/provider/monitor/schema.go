@@ -6,7 +6,6 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/hashicorp/terraform-plugin-framework-timeouts/resource/timeouts"
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/path"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
@@ -16,25 +15,17 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation/install"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/agent"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
 )
 
 type model struct {
-	Name      types.String   `tfsdk:"name"`
-	PingURL   types.String   `tfsdk:"ping_url"`
-	NotifyURL types.String   `tfsdk:"notify_url"`
-	Image     types.String   `tfsdk:"image"`
-	Network   types.String   `tfsdk:"network"`
-	Profiles  types.List     `tfsdk:"profiles"`
-	Timeouts  timeouts.Value `tfsdk:"timeouts"`
+	agent.Common
+	NotifyURL types.String `tfsdk:"notify_url"`
 
-	ID       types.String `tfsdk:"id"`
-	Status   types.String `tfsdk:"status"`
 	Instance types.String `tfsdk:"instance"`
 }
-
-func (m *model) limits() workload.TimeLimits { return workload.TimeLimits{Timeouts: m.Timeouts} }
 
 // newURLs returns the arguments that have got another URL.
 func (m *model) newURLs(prior model) (names []string) {
@@ -58,7 +49,7 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 		Attributes: map[string]schema.Attribute{
 			"name": schema.StringAttribute{
 				Required: true, PlanModifiers: []planmodifier.String{argument.ReplaceIfKnown("")},
-				MarkdownDescription: fmt.Sprintf("Name, at most %d characters. Changing this forces a new resource.", maxName),
+				MarkdownDescription: fmt.Sprintf("Name, at most %d characters. Changing this forces a new resource.", agent.MaxName),
 			},
 			"ping_url": schema.StringAttribute{
 				Optional: true, Sensitive: true,
@@ -85,35 +76,18 @@ func (r *Resource) Schema(ctx context.Context, _ resource.SchemaRequest, resp *r
 	}
 }
 
-const maxName = 24
-
 // readArguments leaves out unknown values.
 func readArguments(m *model) (install.Monitor, diag.Diagnostics) {
 	var r argument.Reader
-	read := install.Monitor{Name: r.Name(m.Name), PingURL: readURL(&r, "ping_url", m.PingURL), NotifyURL: readURL(&r, "notify_url", m.NotifyURL)}
-	if len(read.Name) > maxName {
-		r.Refuse(path.Root("name"), "Invalid name", "Name %q has %d characters. Use at most %d.", read.Name, len(read.Name), maxName)
+	read := install.Monitor{
+		Name: m.ReadName(&r), PingURL: agent.ReadURL(&r, invalid, "ping_url", m.PingURL), NotifyURL: agent.ReadURL(&r, invalid, "notify_url", m.NotifyURL),
 	}
 	if ping, err := url.Parse(read.PingURL); err == nil && strings.HasPrefix(ping.Host, "ntfy.") {
 		r.Refuse(path.Root("ping_url"), invalid, "ping_url is a topic of ntfy, which can't take a heartbeat. Put it into notify_url.")
 	}
 
-	read.App.Network = m.Network.ValueString()
-	read.App.Profiles = r.List("profiles", m.Profiles)
-	if m.Profiles.IsNull() {
-		read.App.Profiles = []string{"default"}
-	}
-	if !m.Image.IsNull() {
-		read.App.Image, _ = r.Image(m.Image, types.StringNull())
-	}
+	read.App = m.ReadApp(&r)
 	return read, r.Diagnostics()
 }
 
 const invalid = "Invalid monitor"
-
-func readURL(r *argument.Reader, name string, value types.String) string {
-	if problem := argument.URLProblem(value.ValueString()); argument.Written(value) && problem != "" {
-		r.Refuse(path.Root(name), invalid, "%s %s", name, problem)
-	}
-	return value.ValueString()
-}

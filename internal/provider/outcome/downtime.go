@@ -9,8 +9,8 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // Downtime returns a warning for a planned rollout with downtime. The title names the App, because the CLI shows only the first of several

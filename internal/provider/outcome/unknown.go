@@ -13,7 +13,7 @@ import (
 // Incomplete is the title of warnings about unknown values.
 const Incomplete = "Plan is incomplete"
 
-// Gap is what a plan lacks because of unknown values.
+// Gap names the checks that a plan leaves out because of unknown values.
 type Gap struct {
 	Values   []string // such as `variables["PASSWORD"]`
 	Checked  bool     // the checks have run, on assumed values

@@ -4,18 +4,18 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// Place holds plan-time facts about where new instances will run.
-type Place struct {
+// NodeFacts holds plan-time facts about where new instances will run.
+type NodeFacts struct {
 	OneNode bool // the server is standalone
 	Pinned  bool // each new instance has a fixed node, which may be offline during the apply
 }
 
 // Planned returns the replicas that a plan expects after the apply. Attributes of new instances are unknown if the plan can't determine
 // them.
-func Planned(prior map[string]Model, p plan.Plan, at Place) map[string]Model {
+func Planned(prior map[string]Model, p plan.Plan, at NodeFacts) map[string]Model {
 	all := map[string]Model{}
 	for _, task := range p.Tasks {
 		key := task.Replica.Key
@@ -75,7 +75,7 @@ func writtenVersion(one Model, to string) types.String {
 }
 
 // plannedNode returns the node of a new instance. It is unknown if Incus will choose the node.
-func plannedNode(one Model, had bool, prior map[string]Model, task plan.Task, at Place) types.String {
+func plannedNode(one Model, had bool, prior map[string]Model, task plan.Task, at NodeFacts) types.String {
 	switch {
 	case task.Replica.Node != "":
 		return types.StringValue(task.Replica.Node)

@@ -2,8 +2,8 @@ package replica
 
 import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // Presumed reconstructs an App from its attributes. It is the fallback if private state lacks the result of the last refresh. It assumes

@@ -2,8 +2,8 @@ package replica
 
 import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // Replica statuses. The planned status is Running, unless the replica is skipped. Any other status that a refresh finds therefore

@@ -18,8 +18,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/follow"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 )
@@ -98,7 +98,7 @@ func (d *reader) readNetwork() {
 	}
 }
 
-// readPolicy reads "rollout", which is that of an App without allow_downtime: choosing a stack is consent.
+// readPolicy reads "rollout" as an App does, but without allow_downtime: choosing a stack is consent.
 func (d *reader) readPolicy(ctx context.Context) {
 	d.Policy = d.Rollout(ctx, d.m.Rollout)
 	d.Policy.AllowDowntime = true
@@ -124,7 +124,7 @@ func (d *reader) readSecrets() {
 }
 
 func (d *reader) readOverride(ctx context.Context, name string, m overrideModel) {
-	var r argument.Reader // its paths are those of an App
+	var r argument.Reader // it reports the paths of an App's arguments
 	o := stack.Override{Version: m.Version.ValueString(), Config: r.Texts("config", m.Config), HasTimeout: argument.HasTimeout(m.Health)}
 	o.UpgradeTo = m.UpgradeTo.ValueString()
 	o.StartEmpty = r.List("start_empty", m.StartEmpty)

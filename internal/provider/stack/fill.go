@@ -10,7 +10,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack"
 )
 
@@ -109,7 +109,7 @@ func plannedEntry(c stack.Change, s stack.ServiceChange, prior entry) entry {
 	addresses := stack.AddressesOf(a)
 	e["mac_address"] = outcome.Text(addresses.MAC)
 	if !addresses.Leased {
-		e["home_address"] = outcome.Text(addresses.Home)
+		e["home_address"] = outcome.Text(addresses.LAN)
 	}
 	e["labels"], _ = types.MapValueFrom(context.Background(), types.StringType, s.Labels()) // can't fail for strings
 	e["port"] = plannedPort(s)

@@ -43,23 +43,23 @@ func (d *reader) readHostNetwork(ctx context.Context) {
 	if !d.Given(name, d.m.HostNetwork) || !d.Fields(ctx, at, d.m.HostNetwork, &m) {
 		return
 	}
-	home := compose.HomeNetwork{Parent: m.Parent.ValueString(), Addresses: map[string]netip.Prefix{}}
+	lan := compose.HostNetwork{Parent: m.Parent.ValueString(), Addresses: map[string]netip.Prefix{}}
 	for service, value := range m.Addresses.Elements() {
 		text, _ := value.(types.String)
 		address, _ := netip.ParsePrefix(text.ValueString())
 		if !text.IsUnknown() && !compose.IsHostAddress(address) {
 			d.Refuse(at.AtName("addresses"), invalid, "%s is not an IPv4 address with the length of its subnet, such as \"192.168.1.50/24\".", text)
 		}
-		home.Addresses[service] = address
+		lan.Addresses[service] = address
 	}
 	if text := m.Gateway.ValueString(); text != "" {
-		home.Gateway, _ = netip.ParseAddr(text)
-		if !home.Gateway.Is4() {
+		lan.Gateway, _ = netip.ParseAddr(text)
+		if !lan.Gateway.Is4() {
 			d.Refuse(at.AtName("gateway"), invalid, "%q is not an IPv4 address, such as \"192.168.1.1\".", text)
 		}
 		if m.Addresses.IsNull() {
 			d.Refuse(at.AtName("gateway"), invalid, "gateway is only for fixed addresses. Set addresses, or remove it.")
 		}
 	}
-	d.Input.Home = home
+	d.Input.HostNetwork = lan
 }

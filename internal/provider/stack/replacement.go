@@ -63,7 +63,7 @@ func (r *Resource) problemsAsUpdate(ctx context.Context, creation stack.Change, 
 	if err != nil {
 		return nil, err
 	}
-	if what := w.OnlyAnUpdateCan(); what != "" {
+	if what := w.ReplacementBlocker(); what != "" {
 		return []inventory.Problem{workload.RefuseReplacement(what)}, nil
 	}
 	if argument.PackedText(stored.Arguments, "uplink") != creation.Network.Uplink { // it gets another kind of network
@@ -92,7 +92,7 @@ func (p *partial) checkReplacementPartly(ctx context.Context) diag.Diagnostics {
 	}
 
 	stored, _ := running.Stored()
-	what := arguments.OnlyAnUpdateCan(running, argument.PackedText(stored.Arguments, "restore_point"))
+	what := arguments.ReplacementBlocker(running, argument.PackedText(stored.Arguments, "restore_point"))
 	if what == "" {
 		return nil
 	}

@@ -25,7 +25,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// Base is what all resources do in the same way, also homelabops_stack.
+// Base has the methods that all resources share.
 type Base struct {
 	Connection *connection.Connection // nil until the provider is configured
 	Noun       string                 // for the beginning of a sentence
@@ -47,7 +47,7 @@ func (r *Base) IdentitySchema(_ context.Context, _ resource.IdentitySchemaReques
 	resp.IdentitySchema = identity.Schema(r.Noun)
 }
 
-// Begin checks that the provider can do an operation: "create", "read", "update" or "delete". id is that of the state. The context has the user's
+// Begin checks that the provider can do an operation: "create", "read", "update" or "delete". id comes from the state. The context has the user's
 // timeout, and its error names the argument that sets it.
 func (r *Base) Begin(ctx context.Context, operation string, id types.String, t TimeLimits) (context.Context, context.CancelFunc, diag.Diagnostics) {
 	limit, diags := t.of(operation)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // CheckImageRemote refuses a name that is neither Docker's nor on a known remote, and follow_tag for an image without a tag that can move.

@@ -40,7 +40,7 @@ type Private interface {
 	outcome.PrivateSetter
 }
 
-// Stored is what Terraform has about a resource.
+// Stored holds Terraform's state and private state of a resource.
 type Stored struct {
 	Plan    *tfsdk.Plan  // nil in a refresh and a destroy
 	State   *tfsdk.State // nil in a creation

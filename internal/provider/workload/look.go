@@ -12,10 +12,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/operation"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/preflight"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // look queries the server for problems that would fail the apply. Missing objects are only warnings, because the same apply may create them.
@@ -55,7 +55,7 @@ func (p *Planning) findProblems(ctx context.Context, name string) ([]inventory.P
 	reader := p.Connection.Reader
 	if p.New() {
 		before := predecessorOf(now)
-		if what := onlyAnUpdateCan(p.Draft.Want, before); what != "" {
+		if what := replacementBlocker(p.Draft.Want, before); what != "" {
 			return []inventory.Problem{RefuseReplacement(what)}, nil
 		}
 		reader, err = p.withKeptImages(ctx, now, before)

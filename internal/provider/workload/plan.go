@@ -16,9 +16,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/replica"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/sentence"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // Planning holds a plan in progress. Planned values depend only on configuration and state; server checks can add only warnings and errors.
@@ -270,9 +270,9 @@ func (p *Planning) Mode() fleet.Mode {
 }
 
 // place returns what the plan knows about the nodes of new instances. An unknown deployment_mode is treated as "standalone".
-func (p *Planning) place() replica.Place {
+func (p *Planning) place() replica.NodeFacts {
 	pinned := p.Draft.Want.Replicas.PerNode || p.Draft.Mode == fleet.Standalone || !p.Draft.Known("deployment_mode")
-	return replica.Place{OneNode: p.Mode() == fleet.Standalone && !p.seen.Presumed, Pinned: pinned}
+	return replica.NodeFacts{OneNode: p.Mode() == fleet.Standalone && !p.seen.Presumed, Pinned: pinned}
 }
 
 // pinned returns the image fingerprint for new instances, or "" if the apply must resolve it. It prefers the image of an instance that

@@ -8,9 +8,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
 	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // checkRenaming is the plan of an App or an instance that gets the data of its old name.
@@ -41,8 +41,8 @@ func predecessorOf(now inventory.App) predecessor {
 	}
 }
 
-// onlyAnUpdateCan returns the part of a change that a destroy and a creation would leave out; empty for none.
-func onlyAnUpdateCan(want plan.Request, before predecessor) string {
+// replacementBlocker returns the part of a change that a destroy and a creation would leave out; empty for none.
+func replacementBlocker(want plan.Request, before predecessor) string {
 	if before.image == "" || before.appType != want.App.Type || before.vm != want.App.VM { // no update changes the type
 		return ""
 	}

@@ -76,7 +76,7 @@ func (r *Resource) learnFromInstance(ctx context.Context, raw *incus.Instance) b
 	return true
 }
 
-// hasSecretsOfType reports whether the secrets that an App type puts into its own files are those of the configuration, which may be nil.
+// hasSecretsOfType reports whether the secrets that an App type puts into its own files match the configuration, which may be nil.
 func (r *Resource) hasSecretsOfType(ctx context.Context, raw *incus.Instance, now *Draft) bool {
 	kind, err := r.Connection.Engine.Types.Get(raw.Config[app.KeyType])
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/sockets"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
@@ -79,7 +80,7 @@ func FuzzListening(f *testing.F) {
 	f.Add("0: 00000000:0050 x 0A\n1: 0100007:0050 x 0A\n2: :0050 x 0A\n3: 0050 x 0A\n", 80)
 	f.Fuzz(func(t *testing.T, tables string, port int) {
 		err := listening(tables, port)
-		if err == nil && (port < 0 || port > 65535 || !strings.Contains(tables, stateListen)) || err != nil && !errors.Is(err, errRefused) {
+		if err == nil && (port < 0 || port > 65535 || !strings.Contains(tables, string(sockets.Listening))) || err != nil && !errors.Is(err, errRefused) {
 			t.Errorf("port %d in %q: %v", port, tables, err)
 		}
 	})

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/sockets"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
@@ -22,15 +23,15 @@ func listens(ctx context.Context, server Server, t renderer.Target, port int) er
 	if err := listening(string(tables), port); err != nil {
 		return err
 	}
-	sockets := listeners(string(tables), port)
+	open := listeners(string(tables), port)
 	for _, address := range t.Addresses {
 		ip, err := netip.ParseAddr(address)
-		if err != nil || slices.ContainsFunc(sockets, func(s netip.Addr) bool { return !s.IsLoopback() && s.Is4() == ip.Is4() }) {
+		if err != nil || slices.ContainsFunc(open, func(s netip.Addr) bool { return !s.IsLoopback() && s.Is4() == ip.Is4() }) {
 			return nil
 		}
 	}
 	// The table doesn't show whether a socket on "::" also accepts IPv4.
-	if slices.Contains(sockets, netip.IPv6Unspecified()) && !refuses(ctx, server, t.Instance, t.Addresses[0], port) {
+	if slices.Contains(open, netip.IPv6Unspecified()) && !refuses(ctx, server, t.Instance, t.Addresses[0], port) {
 		return nil
 	}
 	return fmt.Errorf("the port is only open for the other IP version (configure the software to listen on all addresses): %w", errRefused)
@@ -47,53 +48,26 @@ func refuses(ctx context.Context, server Server, instance, address string, port 
 	return false
 }
 
-// stateListen is TCP_LISTEN in the kernel's tables (include/net/tcp_states.h).
-const stateListen = "0A"
-
 // errLoopbackOnly means that only processes in the instance can connect to the port.
 var errLoopbackOnly = fmt.Errorf("the port is only open on the loopback address (configure the software to listen on all addresses): %w", errRefused)
 
 // listening returns an error unless the port is open on an address other than loopback.
 func listening(tables string, port int) error {
-	switch sockets := listeners(tables, port); {
-	case len(sockets) == 0:
+	switch open := listeners(tables, port); {
+	case len(open) == 0:
 		return fmt.Errorf("nothing listens: %w", errRefused)
-	case !slices.ContainsFunc(sockets, func(s netip.Addr) bool { return !s.IsLoopback() }):
+	case !slices.ContainsFunc(open, func(s netip.Addr) bool { return !s.IsLoopback() }):
 		return errLoopbackOnly
 	}
 	return nil
 }
 
-// listeners returns the addresses at which a port is open. tables is the content of /proc/net/tcp and tcp6 (proc_net_tcp.rst in the kernel's
-// documentation).
-func listeners(tables string, port int) []netip.Addr {
-	var all []netip.Addr
-	for line := range strings.Lines(tables) {
-		fields := strings.Fields(line)
-		if len(fields) < 4 || fields[3] != stateListen {
-			continue
-		}
-		address, portText, ok := strings.Cut(fields[1], ":")
-		if n, err := strconv.ParseUint(portText, 16, 16); ok && err == nil && int(n) == port {
-			all = append(all, socketAddress(address))
+// listeners returns the addresses at which a port is open. tables is the content of /proc/net/tcp and tcp6.
+func listeners(tables string, port int) (all []netip.Addr) {
+	for _, s := range sockets.Parse([]byte(tables)) {
+		if s.State == sockets.Listening && int(s.Local.Port()) == port {
+			all = append(all, s.Local.Addr())
 		}
 	}
 	return all
-}
-
-// socketAddress parses a hex address from /proc/net/tcp, such as "0100007F". The kernel prints 32-bit words in host byte order, which is
-// little-endian on all architectures with common Incus images.
-func socketAddress(hex string) netip.Addr {
-	var raw []byte
-	for word := 0; word+8 <= len(hex); word += 8 {
-		for i := 6; i >= 0; i -= 2 {
-			b, err := strconv.ParseUint(hex[word+i:word+i+2], 16, 8)
-			if err != nil {
-				return netip.Addr{}
-			}
-			raw = append(raw, byte(b))
-		}
-	}
-	address, _ := netip.AddrFromSlice(raw)
-	return address.Unmap()
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// contents is what the files of an image say.
+// contents holds the facts that were read from the files of an image.
 type contents struct{ passwd, group string }
 
 // inspect looks into the image if the specs name a user or a group. New volumes need the numbers, and a wrong name must stop no instance.

@@ -39,7 +39,7 @@ func modeProblems(where site.Site, spec renderer.Spec) (all []inventory.Problem)
 // completeMode adds what the launcher needs for its launcher.Network.
 func (s *Setup) completeMode(spec renderer.Spec, l *launcher.Settings) {
 	n := l.Network
-	if n.Home != nil {
+	if n.LAN != nil {
 		l.Bridge = s.networks.gateway
 		l.Server = s.server
 	}
@@ -92,11 +92,11 @@ func (s *Setup) joinLines(spec renderer.Spec) []string {
 	return lines
 }
 
-// homeIsBridge reports whether the device on the home network should be a port of its parent. Unlike with macvlan, the server then reaches it.
-func homeIsBridge(ctx context.Context, server Incus, spec renderer.Spec) bool {
-	home := spec.Container.Options.Network.Home
-	device := spec.Devices[launcher.HomeDevice]
-	if home == nil || home.Publishes || device["nictype"] != "macvlan" || device["vlan"]+device["mode"] != "" {
+// lanIsBridge reports whether the device on the home network should be a port of its parent. Unlike with macvlan, the server then reaches it.
+func lanIsBridge(ctx context.Context, server Incus, spec renderer.Spec) bool {
+	lan := spec.Container.Options.Network.LAN
+	device := spec.Devices[launcher.LANDevice]
+	if lan == nil || lan.Publishes || device["nictype"] != "macvlan" || device["vlan"]+device["mode"] != "" {
 		return false
 	}
 	parent, err := server.GetNetwork(ctx, device["parent"])
@@ -122,8 +122,8 @@ func (s *Setup) readServer(ctx context.Context, instances *instance.Client) (all
 	return slices.Compact(slices.Sorted(slices.Values(all)))
 }
 
-func (s *Setup) fitHome(devices map[string]map[string]string) {
-	if device := devices[launcher.HomeDevice]; s.homeIsBridge && device != nil {
-		devices[launcher.HomeDevice] = app.Fitted(device, map[string]string{"nictype": "bridged"})
+func (s *Setup) fitLAN(devices map[string]map[string]string) {
+	if device := devices[launcher.LANDevice]; s.lanIsBridge && device != nil {
+		devices[launcher.LANDevice] = app.Fitted(device, map[string]string{"nictype": "bridged"})
 	}
 }

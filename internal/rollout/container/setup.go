@@ -17,11 +17,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/logs"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/site"
 )
 
@@ -54,8 +54,8 @@ type Setup struct {
 	account  *launcher.Account // the user whom the specs name; nil if they have no user, or a numeric one
 	launcher string            // the program; empty if there is none for the image
 
-	homeIsBridge bool
-	server       []string // see launcher.Settings
+	lanIsBridge bool
+	server      []string // see launcher.Settings
 }
 
 // Prepare reads the image and the networks, and leaves nothing on the server. It returns nil if the plan creates no instance of a container
@@ -74,8 +74,8 @@ func Prepare(ctx context.Context, server Incus, instances *instance.Client, q In
 	if err != nil {
 		return nil, err
 	}
-	s.homeIsBridge = homeIsBridge(ctx, server, s.specs[0])
-	if s.specs[0].Container.Options.Network.Home != nil && !s.homeIsBridge {
+	s.lanIsBridge = lanIsBridge(ctx, server, s.specs[0])
+	if s.specs[0].Container.Options.Network.LAN != nil && !s.lanIsBridge {
 		s.server = s.readServer(ctx, instances)
 	}
 	s.process, err = readProcess(ctx, server, q.Image)
@@ -131,7 +131,7 @@ func (s *Setup) Configure(spec renderer.Spec, config map[string]string, devices 
 	}
 	s.showAdopted(devices)
 	s.networks.turnOffIPv6(config, devices)
-	s.fitHome(devices)
+	s.fitLAN(devices)
 	leaveToLauncher(config, devices)
 }
 

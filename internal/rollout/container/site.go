@@ -44,7 +44,7 @@ func devicesOf(s site.Site, specs ...renderer.Spec) map[string]map[string]string
 	return all
 }
 
-// networks is what the containers need to know about their managed networks.
+// networks describes the managed networks of the containers.
 type networks struct {
 	withoutIPv6 map[string]map[string]string // the network devices that connect to a bridge without IPv6
 	gateway     string                       // address of the server on the first bridge; empty if there is none

@@ -12,7 +12,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// Database is that of a container.
+// Database describes a container's database software and data folder.
 type Database struct {
 	Software string
 	Folder   string // of its data
@@ -62,13 +62,9 @@ func mountsOf(i *inventory.Instance) map[string]string {
 // mountOf returns the path of the mount that has a folder; empty for none.
 func mountOf(mounts map[string]string, folder string) (found string) {
 	for at := range mounts {
-		if within(folder, at) && len(at) > len(found) {
+		if app.Within(folder, at) && len(at) > len(found) {
 			found = at
 		}
 	}
 	return found
 }
-
-func within(name, folder string) bool { return strings.HasPrefix(name+"/", folder+"/") }
-
-func overlap(a, b string) bool { return within(a, b) || within(b, a) }

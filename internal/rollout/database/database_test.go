@@ -13,8 +13,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/database"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 var began = time.Unix(1_800_000_000, 0)
@@ -97,7 +97,7 @@ func TestNewDatabaseFailsWhereThereWasOne(t *testing.T) {
 		"MariaDB is wiped":        {old: maria, next: maria, files: files{"/var/lib/mysql/mysql/db.opt": 0}, want: had},
 		"MariaDB is upgraded":     {old: maria, next: maria, files: files{"/var/lib/mysql/mysql/db.opt": time.Hour, "/var/lib/mysql/mysql/plugin.frm": 0}},
 	} {
-		start := database.Start{New: container(c.next), Old: container(c.old), Within: time.Minute, Empty: c.empty, Returns: c.returns}
+		start := database.NewInstance{New: container(c.next), Old: container(c.old), Within: time.Minute, Empty: c.empty, Returns: c.returns}
 		err := start.Check(t.Context(), c.files)
 		if errors.Is(err, database.ErrInitialized) != (c.want != "") || !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%s: %v, want %q", name, err, c.want)

@@ -8,8 +8,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // CheckEarlier returns an error if an App could not open the database in a restore point or a backup. env has the variables of its image, and
@@ -29,7 +29,7 @@ func CheckEarlier(want plan.Request, env map[string]string, volumes map[string]m
 
 		software, release, _ := strings.Cut(tags[app.KeyData], " ")
 		isOtherMajor := version.Database{Software: software, Version: release}.Refusal(next, want.Start.Accepts, "") != ""
-		if isOtherMajor && overlap(v.Path, d.Folder) {
+		if isOtherMajor && app.Overlap(v.Path, d.Folder) {
 			return fmt.Errorf("has the data of %s %s, but the image of %s has %s. Restore it with the image %q and the mounts of that time, and then upgrade",
 				software, release, want.App.Name, next.Version, then.Image)
 		}

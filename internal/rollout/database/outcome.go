@@ -19,8 +19,8 @@ import (
 // ErrInitialized means that a new database has taken the place of one with data.
 var ErrInitialized = errors.New("has initialized a new, empty database")
 
-// Start is that of a new instance, which has passed its health gate.
-type Start struct {
+// NewInstance describes an instance that has just passed its health gate.
+type NewInstance struct {
 	New, Old *inventory.Instance // Old may be nil
 	Image    map[string]string   // the variables of the image of New. Since Incus 7.0.2, an instance doesn't show them.
 	Within   time.Duration       // the longest time since then
@@ -35,9 +35,9 @@ type Server interface {
 }
 
 // Check returns ErrInitialized if the new instance has made a database, although it should have found one.
-func (s Start) Check(ctx context.Context, server Server) error {
+func (s NewInstance) Check(ctx context.Context, server Server) error {
 	d := Of(envOf(s.New, s.Image))
-	mayBeEmpty := slices.ContainsFunc(s.Empty, func(at string) bool { return overlap(at, d.Folder) })
+	mayBeEmpty := slices.ContainsFunc(s.Empty, func(at string) bool { return app.Overlap(at, d.Folder) })
 	if d.Software == "" || mayBeEmpty {
 		return nil
 	}
@@ -48,7 +48,7 @@ func (s Start) Check(ctx context.Context, server Server) error {
 		return err
 	}
 
-	times, err = server.FileTimes(ctx, tree, s.otherPlaces(d))
+	times, err = server.FileTimes(ctx, tree, s.otherFolders(d))
 	if err != nil {
 		return err
 	}
@@ -79,12 +79,12 @@ func below(folder string, names []string) (all []string) {
 }
 
 // hasWritten reports whether a time of a file is from this start. A later one is from before the server's clock was set back.
-func (s Start) hasWritten(at time.Time) bool {
+func (s NewInstance) hasWritten(at time.Time) bool {
 	began := s.New.LastStart.Truncate(time.Second)
 	return !at.Before(began) && at.Before(began.Add(s.Within))
 }
 
-func (s Start) hasInitialized(d Database, times map[string]time.Time) bool {
+func (s NewInstance) hasInitialized(d Database, times map[string]time.Time) bool {
 	for name, at := range times {
 		if slices.Contains(d.ofCopy, path.Base(name)) || !s.hasWritten(at) {
 			return false
@@ -93,22 +93,22 @@ func (s Start) hasInitialized(d Database, times map[string]time.Time) bool {
 	return len(times) > 0
 }
 
-// otherPlaces returns the patterns for a database that another version or another mount has left. An App sets data aside at another path,
+// otherFolders returns the patterns for a database that another version or another mount has left. An App sets data aside at another path,
 // and a folder of the server may have anything.
-func (s Start) otherPlaces(d Database) (patterns []string) {
+func (s NewInstance) otherFolders(d Database) (patterns []string) {
 	for at, source := range mountsOf(s.New) {
 		ofStack := s.service() != "" && !path.IsAbs(source)
-		if overlap(at, d.Folder) || ofStack {
+		if app.Overlap(at, d.Folder) || ofStack {
 			patterns = append(patterns, below(at, []string{d.witnesses[0], "*/" + d.witnesses[0], "*/docker/" + d.witnesses[0]})...)
 		}
 	}
 	return patterns
 }
 
-func (s Start) service() string { return s.New.Config[app.KeyService] }
+func (s NewInstance) service() string { return s.New.Config[app.KeyService] }
 
 // hadDatabase reports whether the old instance has had data that the new one has to open.
-func (s Start) hadDatabase(d Database, oldEnv map[string]string) bool {
+func (s NewInstance) hadDatabase(d Database, oldEnv map[string]string) bool {
 	before, now := mountsOf(s.Old), mountsOf(s.New)
 	old := Of(oldEnv)
 	source := before[mountOf(before, old.Folder)]
@@ -128,7 +128,7 @@ func (s Start) hadDatabase(d Database, oldEnv map[string]string) bool {
 	return s.service() != "" || next == "" || next == source
 }
 
-func (s Start) failure(d Database, although string) error {
+func (s NewInstance) failure(d Database, although string) error {
 	otherwise := "give it a new volume"
 	if s.service() != "" {
 		otherwise = fmt.Sprintf("set overrides = { %q = { start_empty = [%q] } }", s.service(), d.Folder)

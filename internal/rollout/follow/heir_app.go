@@ -9,8 +9,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
@@ -77,7 +77,7 @@ func (p past) howToStartAnew() string {
 	return "To start without that data, " + strings.Join(steps, ", and ")
 }
 
-// past is what has run on the data that an App gets.
+// past lists the builds that have run on the data that an App gets.
 type past struct {
 	volumes []volume.Stored
 	outside rollout.OutsideHistory

@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// Record is what is known about the tag of the image in Terraform's state. It is stored in private state.
+// Record tracks the tag of the image in Terraform's state. It is stored in private state.
 type Record struct {
 	Present  Build      `json:"present"`            // what the workload runs; zero if unknown
 	Latest   Build      `json:"latest"`             // what the tag referred to at the last refresh; zero if the registry didn't say

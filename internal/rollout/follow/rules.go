@@ -13,7 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // Policy says how a workload follows its tags.
@@ -96,7 +96,7 @@ type Update struct {
 	Data     bool      // the workload has data
 	Plan     plan.Plan // with the new image
 	Without  plan.Plan // with the present image
-	// Database is what the present image contains, and NextDatabase what the new one does.
+	// Database and NextDatabase describe the database software of the present and of the new image.
 	Database, NextDatabase version.Database
 	Written                string // the argument "version"
 }

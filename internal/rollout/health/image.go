@@ -127,7 +127,7 @@ func probeTarget(ctx context.Context, look renderer.Look, kind renderer.Renderer
 }
 
 // UnreadCheck returns an error if a new instance would lose the check that its predecessor has from its image, only because the
-// registry could not be read. fingerprint is that of the new image.
+// registry could not be read. fingerprint identifies the new image.
 func UnreadCheck(kind renderer.Renderer, a renderer.App, fingerprint string, old *inventory.Instance) error {
 	if checkOfInstance(kind, a, old).health() == nil || old.Tags.Image == fingerprint {
 		return nil

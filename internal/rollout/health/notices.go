@@ -27,7 +27,7 @@ const (
 	AdvisedCheck = `health = { exec = { command = ["PROGRAM", "ARGUMENT"] } }`
 )
 
-// Update is what decides on the notices of an App that gets new instances.
+// Update holds the inputs for the notices of an App that gets new instances.
 type Update struct {
 	Kind        renderer.Renderer
 	App         renderer.App

@@ -18,7 +18,7 @@ import (
 
 // This file has the page check. It follows an instance's own check, because a page may need the services that wait for that.
 
-// Visitor is what a Checker needs for the page check.
+// Visitor holds a Checker's settings for the page check.
 type Visitor struct {
 	Dial       func(renderer.Target) page.Dial
 	Files      sockets.Files
@@ -30,7 +30,7 @@ type Visitor struct {
 	Down func(ctx context.Context, since time.Time) []string
 }
 
-// Visits is what the page check has seen of an instance.
+// Visits holds the results of the page check of an instance.
 type Visits struct {
 	Answers  page.Pages        // the latest ones
 	Doubts   []verdict.Finding // about these

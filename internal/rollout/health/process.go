@@ -19,7 +19,7 @@ type Instances interface {
 	GetInstanceExit(ctx context.Context, name string) (failure string, known bool, err error)
 }
 
-// process is what the health checks know about one start of an instance.
+// process tracks one start of an instance.
 type process struct {
 	firstSeen time.Time     // when the instance was first seen running
 	startup   time.Duration // from firstSeen to the first check that passed

@@ -105,7 +105,7 @@ func (c Container) arrange(name string, found toolbox.Path) error {
 // covers reports whether the user has mounted something else over a path below a folder.
 func (c Container) covers(folder, at string) bool {
 	for _, device := range c.Devices {
-		if device[app.KeyPartOf] == "" && strings.HasPrefix(device["path"], folder+"/") && strings.HasPrefix(at+"/", device["path"]+"/") {
+		if device[app.KeyPartOf] == "" && strings.HasPrefix(device["path"], folder+"/") && app.Within(at, device["path"]) {
 			return true
 		}
 	}

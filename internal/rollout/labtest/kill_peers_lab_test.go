@@ -16,9 +16,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/etcd"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/galera"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/postgres"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/rollouttest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
 )
 

@@ -23,9 +23,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/machine"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/postgres"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 

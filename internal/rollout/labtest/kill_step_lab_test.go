@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // killPoint specifies when to kill a run.

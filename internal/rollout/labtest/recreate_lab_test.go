@@ -22,8 +22,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/generic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/prometheus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/lab"
 )

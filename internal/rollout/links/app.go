@@ -19,9 +19,9 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/generic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/toolbox"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // This file has the App of a link.
@@ -75,7 +75,7 @@ func (s *Site) Fits() bool {
 }
 
 // request returns the App of a link. like has the root disk of the services, and the limits that the project requires.
-func (s *Site) request(owner Owner, like toolbox.Place) (plan.Request, error) {
+func (s *Site) request(owner Owner, like toolbox.Host) (plan.Request, error) {
 	program, err := binary.For(s.Node.Architecture)
 	a := renderer.App{AppSpec: renderer.AppSpec{
 		Name: s.Name(), Type: generic.Stateless{}.Type().Name, Image: plan.NoImage, Replicas: 1, StableName: true,
@@ -116,7 +116,7 @@ func withoutLeases(e *rollout.Engine) *rollout.Engine {
 // start makes a link run, and asks for its key.
 func (l *Set) start(ctx context.Context, s *Site, beside []plan.Request) error {
 	if !s.isCurrent() {
-		like, err := l.Engine.PlaceLike(ctx, beside)
+		like, err := l.Engine.HostLike(ctx, beside)
 		if err != nil {
 			return err
 		}

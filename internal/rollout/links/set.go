@@ -12,10 +12,10 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/link"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/network"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // Owner is the stack or the network that has some links.

@@ -11,8 +11,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
@@ -96,7 +96,7 @@ func (m *Cluster) start(ctx context.Context, t plan.Task, i *inventory.Instance)
 }
 
 // ForgetDeleted removes replicas from the cluster if their instances were deleted outside Terraform and they are no longer configured. The
-// plan has no task for such a replica, but its member would still count toward the quorum. After an error, key is that of the replica.
+// plan has no task for such a replica, but its member would still count toward the quorum. After an error, key names the replica.
 func (m *Cluster) ForgetDeleted(ctx context.Context) (key string, err error) {
 	if m.Plan.Forming || len(m.Seen.Hidden) > 0 {
 		return "", nil

@@ -9,9 +9,11 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/dataloss"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
@@ -24,28 +26,29 @@ type mounted struct {
 
 // takeover is a path that was in one volume, and is going to be in another.
 type takeover struct {
-	at       string
-	from, to mounted
+	at         string
+	from, to   mounted
+	isSetAside bool // the old volume gets another path
 }
 
 // holderOf returns the mount that has a path.
 func holderOf(all []mounted, at string) (found mounted, there bool) {
 	for _, m := range all {
-		if within(at, m.path) && len(m.path) > len(found.path) {
+		if app.Within(at, m.path) && len(m.path) > len(found.path) {
 			found, there = m, true
 		}
 	}
 	return found, there
 }
 
-// takeovers returns the paths that get another volume. A volume that gets another path is no reason: that is how a user sets data aside.
+// takeovers returns the paths that get another volume.
 func takeovers(before, after []mounted) (all []takeover) {
 	for _, top := range slices.Concat(before, after) {
 		from, had := holderOf(before, top.path)
 		to, has := holderOf(after, top.path)
 		setAside := slices.ContainsFunc(after, func(m mounted) bool { return m.tree.Volume == from.tree.Volume && m.path != from.path })
-		one := takeover{top.path, from, to}
-		if had && has && from.tree.Volume != to.tree.Volume && !setAside && !slices.Contains(all, one) {
+		one := takeover{top.path, from, to, setAside}
+		if had && has && from.tree.Volume != to.tree.Volume && !slices.Contains(all, one) {
 			all = append(all, one)
 		}
 	}
@@ -87,11 +90,11 @@ func (c Subject) emptiedProblems(ctx context.Context, t plan.Task) (all []invent
 	}
 
 	for _, one := range takeovers(before, after) {
-		empties, err := c.empties(ctx, one)
+		verdict, err := c.judgeTakeover(ctx, one)
 		if err != nil {
 			return nil, err
 		}
-		if empties {
+		if verdict == dataloss.RefuseEmpty {
 			all = append(all, one.refusal())
 		}
 	}
@@ -134,27 +137,44 @@ func (c Subject) mountedBefore(ctx context.Context, t plan.Task) (all []mounted,
 	return all, err
 }
 
-// empties reports whether a path has files before a takeover, and none after it.
-func (c Subject) empties(ctx context.Context, t takeover) (bool, error) {
-	v, managed := c.Want.App.Volume(t.to.key)
-	if !managed || v.Existing != "" { // the user has filled it
-		return false, nil
+func (c Subject) judgeTakeover(ctx context.Context, t takeover) (dataloss.Verdict, error) {
+	change := dataloss.Change{IsOfApp: true, From: dataloss.Volume, To: dataloss.External, IsWholeMount: t.from.path == t.to.path, IsSetAside: t.isSetAside}
+	if v, isVolume := c.Want.App.Volume(t.to.key); isVolume {
+		change.To = kindOf(v)
 	}
 
-	server := c.Volumes.Incus.UseTarget(t.to.tree.Member)
-	_, _, err := server.GetStoragePoolVolume(ctx, t.to.tree.Pool, t.to.tree.Volume)
-	if err != nil && !errors.Is(err, incus.ErrNotFound) {
-		return false, err
+	var unread error // matters only if the new volume is empty
+	verdict, err := dataloss.Ask(change, dataloss.Readers{
+		Old: func() (dataloss.Content, error) {
+			found, err := c.Volumes.Incus.UseTarget(t.to.tree.Member).FindAnyFile(ctx, t.from.tree, t.from.inside(t.at), func(string) bool { return true })
+			if errors.Is(err, incus.ErrUnsupported) {
+				return dataloss.Unreadable, nil
+			}
+			unread = err
+			return dataloss.ContentIf(found != "" || err != nil), nil
+		},
+		New: func() (dataloss.Content, error) { return c.contentOfVolume(ctx, t.to.tree, t.to.inside(t.at)) },
+	})
+	if verdict == dataloss.RefuseEmpty {
+		return verdict, unread
 	}
-	if err == nil && c.mayHaveFiles(ctx, t.to.tree, t.to.inside(t.at)) {
-		return false, nil
-	}
+	return verdict, err
+}
 
-	found, err := server.FindAnyFile(ctx, t.from.tree, t.from.inside(t.at), func(string) bool { return true })
-	if errors.Is(err, incus.ErrUnsupported) { // Incus 6.0 can't tell, so only a whole mount counts
-		return t.from.path == t.to.path, nil
+func kindOf(v renderer.Volume) dataloss.Kind {
+	if v.Existing != "" {
+		return dataloss.External
 	}
-	return found != "", err
+	return dataloss.Volume
+}
+
+// contentOfVolume counts a volume that doesn't exist yet as empty.
+func (c Subject) contentOfVolume(ctx context.Context, tree incus.FileTree, folder string) (dataloss.Content, error) {
+	_, _, err := c.Volumes.Incus.UseTarget(tree.Member).GetStoragePoolVolume(ctx, tree.Pool, tree.Volume)
+	if errors.Is(err, incus.ErrNotFound) {
+		return dataloss.Empty, nil
+	}
+	return dataloss.ContentIf(err == nil && c.mayHaveFiles(ctx, tree, folder)), err
 }
 
 func (m mounted) inside(at string) string { return path.Join("/", strings.TrimPrefix(at, m.path)) }

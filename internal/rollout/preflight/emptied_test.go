@@ -26,6 +26,9 @@ func TestPathsThatGetAnotherVolume(t *testing.T) {
 	} {
 		var got []string
 		for _, found := range takeovers(parse(one.before), parse(one.after)) {
+			if found.isSetAside {
+				continue
+			}
 			got = append(got, found.at)
 		}
 		if !slices.Equal(got, strings.Fields(one.want)) {

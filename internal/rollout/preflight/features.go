@@ -8,11 +8,11 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
-// usage is what a new instance needs of the server.
+// usage lists the features of the server that a new instance needs.
 type usage struct {
 	spec      renderer.Spec
 	volumes   []renderer.Volume // volumes that the apply may create

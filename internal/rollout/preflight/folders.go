@@ -2,58 +2,63 @@ package preflight
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/dataloss"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// writtenFolders returns the devices that mount a folder of the server for writing.
-func writtenFolders(devices map[string]map[string]string) (all []map[string]string) {
+// serverFolders returns the devices that mount a folder of the server.
+func serverFolders(devices map[string]map[string]string) (all []map[string]string) {
 	for _, name := range slices.Sorted(maps.Keys(devices)) {
 		device := app.AsWritten(devices[name])
-		if app.OfItsHost(device) && device["path"] != "" && device[app.KeyPartOf] == "" && !app.IsTrue(device["readonly"]) {
+		if app.OfItsHost(device) && device["path"] != "" && device[app.KeyPartOf] == "" {
 			all = append(all, device)
 		}
 	}
 	return all
 }
 
-func within(name, folder string) bool {
-	return strings.HasPrefix(path.Clean(name)+"/", path.Clean(folder)+"/")
+func writtenFolders(devices map[string]map[string]string) []map[string]string {
+	return slices.DeleteFunc(serverFolders(devices), func(device map[string]string) bool { return app.IsTrue(device["readonly"]) })
 }
 
 // hiddenFolders returns a problem for each folder of the server whose files a volume would take the place of.
 func (c Subject) hiddenFolders(ctx context.Context, old *inventory.Instance, v volume.Placed) (all []inventory.Problem, err error) {
-	for _, device := range writtenFolders(old.OwnDevices) {
+	for _, device := range serverFolders(old.OwnDevices) {
 		at := v.Want.Path
-		if !within(at, device["path"]) {
+		if !app.Within(at, device["path"]) {
 			at = device["path"]
 		}
 		stays := slices.ContainsFunc(writtenFolders(c.Want.App.Devices), func(now map[string]string) bool {
-			return within(at, now["path"]) && within(now["path"], v.Want.Path)
+			return app.Within(at, now["path"]) && app.Within(now["path"], v.Want.Path)
 		})
-		if !within(at, v.Want.Path) || stays || v.Want.Existing != "" {
+		if !app.Within(at, v.Want.Path) || stays {
 			continue
 		}
-		if old.Running() && !c.mayHaveFiles(ctx, incus.FileTree{Instance: old.Name}, at) { // a stopped instance doesn't show the folder
-			continue
-		}
-		_, _, err := c.Volumes.Incus.UseTarget(v.Node).GetStoragePoolVolume(ctx, v.Pool, v.Name)
+
+		change := dataloss.Change{IsOfApp: true, From: dataloss.Folder, To: kindOf(v.Want), WasReadOnly: app.IsTrue(device["readonly"])}
+		verdict, err := dataloss.Ask(change, dataloss.Readers{
+			Old: func() (dataloss.Content, error) { // a stopped instance doesn't show the folder
+				return dataloss.ContentIf(!old.Running() || c.mayHaveFiles(ctx, incus.FileTree{Instance: old.Name}, at)), nil
+			},
+			New: func() (dataloss.Content, error) {
+				return c.contentOfVolume(ctx, incus.FileTree{Pool: v.Pool, Volume: v.Name, Member: v.Node}, "/")
+			},
+		})
 		switch {
-		case err != nil && !errors.Is(err, incus.ErrNotFound):
+		case err != nil:
 			return nil, err
-		case err == nil && c.mayHaveFiles(ctx, incus.FileTree{Pool: v.Pool, Volume: v.Name, Member: v.Node}, "/"):
+		case verdict == dataloss.WarnOtherFiles:
 			all = append(all, inventory.Notice("Folder is no longer mounted", "%s gets the files that volume %s has now, and no longer those of the "+
 				"server's %s. If the volume is not a current copy of that folder, copy it first", at, v.Name, device["source"]))
-		default:
+		case verdict == dataloss.RefuseEmpty:
 			all = append(all, inventory.Refusal("%s would be in the empty volume %q, but its data is in the server's %s. "+
 				"First keep the device, give the volume another path, and apply. To keep using the data, copy it there in the instance, "+
 				"while nothing writes to it. Then apply this change. To start without the data, first remove the device in an apply of its own",
@@ -80,7 +85,9 @@ func (c Subject) folderNotices() (all []inventory.Problem) {
 			for _, name := range slices.Sorted(maps.Keys(t.Current.OwnDevices)) {
 				was := app.AsWritten(t.Current.OwnDevices[name])
 				data := app.DataDisks(map[string]map[string]string{name: was})
-				if len(data) > 0 && path.Clean(was["path"]) == path.Clean(now["path"]) && path.Clean(was["source"]) != path.Clean(now["source"]) {
+				isReplaced := path.Clean(was["path"]) == path.Clean(now["path"]) && path.Clean(was["source"]) != path.Clean(now["source"])
+				change := dataloss.Change{IsOfApp: true, From: dataloss.Folder, To: dataloss.Folder, WasReadOnly: app.IsTrue(was["readonly"])}
+				if len(data) > 0 && isReplaced && dataloss.Judge(change, dataloss.Evidence{}) == dataloss.WarnToCopy {
 					all = append(all, inventory.Notice("Data is not copied to the folder", "%s becomes the server's %s, and has the data of %s now. "+
 						"Copy that data there before the apply, while the software is stopped", now["path"], now["source"], data[0]))
 				}

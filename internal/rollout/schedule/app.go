@@ -9,7 +9,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// Needs is what the order depends on.
+// Needs holds the facts about an App that decide its turn.
 type Needs struct {
 	Name      string
 	Upstreams []string

@@ -13,11 +13,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/container"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/health"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/traffic"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/boot"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/image"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
@@ -115,7 +115,7 @@ func Devices(spec renderer.Spec, volumes []volume.Volume) map[string]map[string]
 	return all
 }
 
-// addedUserKeys returns the user.* keys of an instance that were added outside Terraform. configured is what Terraform has set.
+// addedUserKeys returns the user.* keys of an instance that were added outside Terraform. configured has the keys that Terraform has set.
 func addedUserKeys(config, configured map[string]string) map[string]string {
 	added := map[string]string{}
 	for key, value := range config {

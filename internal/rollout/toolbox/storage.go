@@ -20,7 +20,7 @@ type Storage struct {
 }
 
 // UseStorage is Use for the value of shared_storage; see launcher.Export.
-func UseStorage(ctx context.Context, instances *instance.Client, at Place, export string, use func(Storage) error) error {
+func UseStorage(ctx context.Context, instances *instance.Client, at Host, export string, use func(Storage) error) error {
 	mount := func(t *Toolbox) (string, error) { return t.mountAsRoot(ctx, export) }
 	if share, isNFS := launcher.Export(export); isNFS {
 		share.Path = VolumePath

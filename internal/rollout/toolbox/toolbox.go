@@ -20,11 +20,11 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
 )
 
-// Place says where a toolbox runs.
-type Place struct {
+// Host says where a toolbox runs.
+type Host struct {
 	Owner string // whose lock the caller holds. Each owner has at most one toolbox.
 	Node  string // empty for a standalone server
-	// Config and Devices are those of an instance that the project allows. The toolbox takes the root disk, and what a project may require.
+	// Config and Devices come from an instance that the project allows. The toolbox takes the root disk, and what a project may require.
 	Config  map[string]string
 	Devices map[string]map[string]string
 
@@ -37,13 +37,13 @@ const VolumePath = "/disk1"
 
 // WithVolume returns the place of a toolbox that has a custom volume from its start. Incus 7.0.2 doesn't count a running container among the
 // users of a volume that it is just getting. If exactly one other instance has that volume, Incus then refuses to shift its owners.
-func (p Place) WithVolume(pool, name string) Place {
+func (p Host) WithVolume(pool, name string) Host {
 	p.volume = map[string]string{"type": "disk", "pool": pool, "source": name, "path": VolumePath}
 	return p
 }
 
 // Root returns the root disk.
-func (p Place) Root() map[string]string {
+func (p Host) Root() map[string]string {
 	for _, device := range p.Devices {
 		if device["type"] == "disk" && device["path"] == "/" {
 			return device
@@ -64,7 +64,7 @@ type Toolbox struct {
 var ErrNoLauncher = errors.New("this build of the provider has no launcher")
 
 // Use starts a toolbox, calls use, and deletes the toolbox.
-func Use(ctx context.Context, instances *instance.Client, at Place, use func(*Toolbox) error) error {
+func Use(ctx context.Context, instances *instance.Client, at Host, use func(*Toolbox) error) error {
 	t, remove, err := open(ctx, instances, at)
 	if err == nil {
 		err = use(t)
@@ -73,7 +73,7 @@ func Use(ctx context.Context, instances *instance.Client, at Place, use func(*To
 }
 
 // open starts a toolbox. The caller must call remove, also after an error.
-func open(ctx context.Context, instances *instance.Client, at Place) (_ *Toolbox, remove func() error, _ error) {
+func open(ctx context.Context, instances *instance.Client, at Host) (_ *Toolbox, remove func() error, _ error) {
 	t := &Toolbox{instances: instances, name: temporary.ToolboxName(at.Owner), maps: map[string]bool{}}
 	post := temporary.Toolbox(t.name, at.Owner, at.Config, at.Devices)
 	if len(at.shares) > 0 {

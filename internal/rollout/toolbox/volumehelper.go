@@ -10,8 +10,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
 )
 
-// VolumeHelper returns an incus.VolumeHelper that uses the toolbox of an owner, for one volume at a time. like returns its place, on any node.
-func VolumeHelper(instances *instance.Client, like func(context.Context) (Place, error)) incus.VolumeHelper {
+// VolumeHelper returns an incus.VolumeHelper that uses the toolbox of an owner, for one volume at a time. like returns its Host, on any node.
+func VolumeHelper(instances *instance.Client, like func(context.Context) (Host, error)) incus.VolumeHelper {
 	turn := semaphore.NewWeighted(1)
 	return func(ctx context.Context, member, pool, volume string) (string, func(), error) {
 		at, err := like(ctx)

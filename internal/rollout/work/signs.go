@@ -16,7 +16,7 @@ const (
 	busyBytes = 5_000_000
 )
 
-// sample is what the instances show at one moment.
+// sample holds the counters and the sockets of the instances at one moment.
 type sample struct {
 	at         time.Time
 	counters   map[string]counters // by instance

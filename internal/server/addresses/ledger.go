@@ -21,7 +21,7 @@ type Ledger struct {
 	Holders map[netip.Addr]string `json:"holders,omitempty"` // the names of Apps, and of other instances
 }
 
-// Sight is what a list of the instances shows.
+// Sight holds the addresses that a list of the instances shows.
 type Sight struct {
 	Holders map[netip.Addr]string
 	Hidden  map[string]string // the node of each instance that doesn't show its addresses

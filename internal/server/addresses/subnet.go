@@ -14,7 +14,7 @@ const (
 	smallestBits = 26
 )
 
-// Subnet is that of a network. Its first eighth is for the gateway and the links, its last sixteenth for DHCP, and the rest is the pool.
+// Subnet divides the addresses of a network. Its first eighth is for the gateway and the links, its last sixteenth for DHCP, and the rest is the pool.
 // These parts belong to app.Format.
 type Subnet struct{ netip.Prefix }
 

@@ -26,7 +26,7 @@ type Agent struct {
 	Points   *restore.Store
 }
 
-// Agents are those of one homelabops_backup: one for each node.
+// Agents holds the agents of one homelabops_backup: one for each node.
 type Agents []Agent
 
 // FindAgents lists the instances of a homelabops_backup. Those on offline nodes are missing.

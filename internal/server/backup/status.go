@@ -44,7 +44,7 @@ type Status struct {
 // Mounts describes file systems by their paths in a folder, which is "/".
 type Mounts map[string]string
 
-// Task is what an agent does besides the backups.
+// Task is a job of an agent other than a backup.
 type Task string
 
 // The tasks.

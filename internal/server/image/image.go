@@ -14,8 +14,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
@@ -39,7 +39,7 @@ type Finder struct {
 	Remotes  map[string]plan.ImageRemote
 	Project  string
 	Clock    retry.Clock
-	// Architectures are those of all nodes. The first is that of the node that downloads images.
+	// Architectures lists the architectures of all nodes. The first belongs to the node that downloads images.
 	Architectures []string
 	// Kept has the images that need no download.
 	Kept []Kept
@@ -69,7 +69,7 @@ type Image struct {
 	Container   bool   // a container image (OCI) instead of a system image
 	// Architecture is Incus's name, such as "x86_64". It is known with Fingerprint.
 	Architecture string
-	// Config is what the registry says about exactly this image. It is nil for a system image, for a container image that was not
+	// Config is the registry's configuration of exactly this image. It is nil for a system image, for a container image that was not
 	// downloaded from a registry, and if the registry can't be read.
 	Config *app.ImageConfig
 	// Reused is set if the server's copy has the settings of another build with the same files. Config has the right ones.

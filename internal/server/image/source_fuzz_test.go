@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 func FuzzImageSource(f *testing.F) {

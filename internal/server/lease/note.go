@@ -17,8 +17,8 @@ type Note struct {
 	Text        string
 }
 
-// homesOf returns the projects that may have the notes of a project's Apps. A restricted client has only the second one, as in open.
-func (l *Leases) homesOf(project string) []string {
+// lockProjectsOf returns the projects that may have the notes of a project's Apps. A restricted client has only the second one, as in open.
+func (l *Leases) lockProjectsOf(project string) []string {
 	if l.Project != "" {
 		return []string{l.Project}
 	}
@@ -30,29 +30,29 @@ func isOutOfReach(err error) bool {
 }
 
 // ReadNote returns the text of a note, and the project that has it. Both are empty if there is none.
-func (l *Leases) ReadNote(ctx context.Context, project, name string) (text, home string, err error) {
-	for _, home := range l.homesOf(project) {
-		profile, _, err := l.Profiles(home).GetProfile(ctx, name)
+func (l *Leases) ReadNote(ctx context.Context, project, name string) (text, lockProject string, err error) {
+	for _, lockProject := range l.lockProjectsOf(project) {
+		profile, _, err := l.Profiles(lockProject).GetProfile(ctx, name)
 		if isOutOfReach(err) {
 			continue
 		}
 		if err != nil {
-			return "", "", fmt.Errorf("could not read profile %s of project %q: %w", name, home, err)
+			return "", "", fmt.Errorf("could not read profile %s of project %q: %w", name, lockProject, err)
 		}
-		return profile.Config[app.KeyHistory], home, nil
+		return profile.Config[app.KeyHistory], lockProject, nil
 	}
 	return "", "", nil
 }
 
-// WriteNote stores a note. home is the one that ReadNote has returned.
-func (l *Leases) WriteNote(ctx context.Context, project, home string, n Note) (err error) {
+// WriteNote stores a note. lockProject is the one that ReadNote has returned.
+func (l *Leases) WriteNote(ctx context.Context, project, lockProject string, n Note) (err error) {
 	profile := incus.Profile{Name: n.Name, Description: n.Description, Config: map[string]string{app.KeyHistory: n.Text}}
-	if home != "" {
-		return l.Profiles(home).UpdateProfile(ctx, n.Name, profile, "")
+	if lockProject != "" {
+		return l.Profiles(lockProject).UpdateProfile(ctx, n.Name, profile, "")
 	}
 
-	for _, home := range l.homesOf(project) {
-		err = l.Profiles(home).CreateProfile(ctx, profile)
+	for _, lockProject := range l.lockProjectsOf(project) {
+		err = l.Profiles(lockProject).CreateProfile(ctx, profile)
 		if !isOutOfReach(err) {
 			break
 		}
@@ -67,9 +67,9 @@ type Stored struct {
 }
 
 // List returns the project that has the locks and the notes of a project's Apps, and all of them that it has, also those of other projects.
-func (l *Leases) List(ctx context.Context, project string) (home string, all []Stored, err error) {
-	for _, home := range l.homesOf(project) {
-		profiles, now, err := l.Profiles(home).GetProfilesAt(ctx)
+func (l *Leases) List(ctx context.Context, project string) (lockProject string, all []Stored, err error) {
+	for _, lockProject := range l.lockProjectsOf(project) {
+		profiles, now, err := l.Profiles(lockProject).GetProfilesAt(ctx)
 		if isOutOfReach(err) {
 			continue
 		}
@@ -80,7 +80,7 @@ func (l *Leases) List(ctx context.Context, project string) (home string, all []S
 				all = append(all, Stored{p, p.Config[keyReleased] != "true" && now.Before(expires)})
 			}
 		}
-		return home, all, err
+		return lockProject, all, err
 	}
 	return "", nil, nil
 }

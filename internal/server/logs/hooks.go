@@ -23,7 +23,7 @@ const (
 	watchedSize   = "256MB" // if its watcher has died. The holes count too.
 )
 
-// prelude replaces the container's PATH, which hooks get. The last folder is that of NixOS.
+// prelude replaces the container's PATH, which hooks get. The last folder is for NixOS.
 const prelude = "PATH=/usr/sbin:/usr/bin:/sbin:/bin:/run/current-system/sw/bin; umask 022; "
 
 // enter finds the volume, which is in the pool of the root disk. No request tells the server's folder.

@@ -30,7 +30,7 @@ func ImageNotices(kind renderer.Type, spec renderer.Spec, profiles []incus.Profi
 		}
 	}
 	lost := slices.DeleteFunc(slices.Clone(image.Volumes), func(folder string) bool {
-		return slices.Contains(kind.UnusedVolumes, folder) || slices.ContainsFunc(mounts, func(at string) bool { return within(folder, at) })
+		return slices.Contains(kind.UnusedVolumes, folder) || slices.ContainsFunc(mounts, func(at string) bool { return app.Within(folder, at) })
 	})
 	if len(lost) == 0 {
 		return nil

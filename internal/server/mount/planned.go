@@ -7,6 +7,7 @@ import (
 	"path"
 	"slices"
 
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
@@ -39,8 +40,8 @@ func Predict(spec renderer.Spec, profiles []incus.Profile, containerImage bool) 
 	covers := append(disks(devices), deviceFiles(devices)...)
 	for _, f := range spec.NeededFiles() {
 		checkOwned("the file "+f.Path, f.Path)
-		home := path.Join("/", spec.Devices[f.Volume]["path"]) // where the file's own disk is mounted
-		if n := slices.IndexFunc(covers, func(d disk) bool { return within(f.Path, d.path) && !within(home, d.path) }); n >= 0 {
+		own := path.Join("/", spec.Devices[f.Volume]["path"]) // where the file's own disk is mounted
+		if n := slices.IndexFunc(covers, func(d disk) bool { return app.Within(f.Path, d.path) && !app.Within(own, d.path) }); n >= 0 {
 			what := covers[n].String()
 			if spec.Devices[covers[n].name] == nil {
 				what += ", from a profile,"

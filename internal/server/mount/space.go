@@ -12,14 +12,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// Space is what a container can write to one file system.
+// Space describes the room that a container has on one file system.
 type Space struct {
 	Kind string
 	// Device is the same for all folders of one disk. It is empty if the file system has not answered.
 	Device string
 	// Size includes what the file system keeps for root, unlike Used and Free.
 	Size, Used, Free uint64
-	// HasQuota is set if the numbers are those of a subvolume's limit.
+	// HasQuota is set if the numbers come from a subvolume's limit.
 	HasQuota bool
 	// FilePercent is the share of the inodes that is used.
 	FilePercent int

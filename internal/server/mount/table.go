@@ -4,6 +4,8 @@ import (
 	"errors"
 	"slices"
 	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
 // tablePath lists the mounts of a container's first process, see proc_pid_mountinfo(5).
@@ -59,7 +61,7 @@ func (t table) at(path string) entry {
 	for range t.entries {
 		next := current
 		for _, e := range t.on(current) {
-			if within(path, e.point) && (next == current || len(e.point) <= len(next.point)) {
+			if app.Within(path, e.point) && (next == current || len(e.point) <= len(next.point)) {
 				next = e
 			}
 		}
@@ -80,9 +82,4 @@ func (t table) on(parent entry) []entry {
 		}
 	}
 	return all
-}
-
-// within reports whether path is folder or below it. Both must be clean and absolute.
-func within(path, folder string) bool {
-	return path == folder || strings.HasPrefix(path, strings.TrimSuffix(folder, "/")+"/")
 }

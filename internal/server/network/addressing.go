@@ -23,7 +23,7 @@ type Slot struct {
 	Addresses []netip.Addr `json:"addresses"`
 }
 
-// Link is what the links of a bridge have in common. Without Nodes, they have no tunnel.
+// Link holds the settings that the links of a bridge share. Without Nodes, they have no tunnel.
 type Link struct {
 	Address netip.Addr          `json:"address"`
 	Port    uint16              `json:"port,omitempty"`

@@ -133,7 +133,7 @@ func (a ForApps) Changes(ctx context.Context, server Incus, nodes fleet.Fleet, h
 	return config, err
 }
 
-// linkMAC is that of each link. Instances remember it for all addresses on other nodes, and would need half a minute to learn another one.
+// linkMAC is the MAC address of each link. Instances remember it for all addresses on other nodes, and would need half a minute to learn another one.
 const linkMAC = "02:68:6c:00:00:02"
 
 // configOn returns the keys that the provider keeps up to date.

@@ -108,7 +108,7 @@ func (n Network) Connect(ctx context.Context, server Incus, lock Lock, l Layout,
 	if err != nil {
 		return err
 	}
-	locked := func(p purpose, write func(view, context.Context) error) error {
+	locked := func(p viewPurpose, write func(view, context.Context) error) error {
 		return lock(ctx, func(ctx context.Context) error {
 			v, err := n.read(ctx, server, l, reading{purpose: p, final: final})
 			if err != nil {

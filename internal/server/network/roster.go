@@ -21,7 +21,7 @@ const keyRoster = app.TagPrefix + "bridges"
 // lost roster comes back. Only the holder of the Lock writes it.
 type roster map[string]entry
 
-// entry is what other stacks need to know of a bridge. It is empty for one that can't be a peer. Its JSON names are part of app.Format.
+// entry describes a bridge for other stacks. It is empty for one that can't be a peer. Its JSON names are part of app.Format.
 type entry struct {
 	Stack      string              `json:"stack,omitempty"`
 	Generation int                 `json:"generation,omitempty"`

@@ -100,7 +100,7 @@ func (s segment) peers(all []segment) []segment {
 	return peers
 }
 
-// neighbours are what a bridge knows of others.
+// neighbours describes the other bridges, as one bridge sees them.
 type neighbours struct {
 	peers []segment
 	hub   incus.Network // without a name if it has none

@@ -9,17 +9,17 @@ import (
 
 // This file decides which bridges and ACLs of a stack are deleted.
 
-// surplus is what happens to a bridge that the layout of its stack lacks.
-type surplus int
+// surplusAction says whether a bridge stays if the layout of its stack lacks it.
+type surplusAction int
 
 const (
-	keepAsItIs    surplus = iota
-	keepForOthers         // without the names and the peers of the stack
+	keepAsItIs    surplusAction = iota
+	keepForOthers               // without the names and the peers of the stack
 	deleteBridge
 )
 
 // surplusOf decides on a bridge with some instances. See Connect for final.
-func (n Network) surplusOf(users []incus.Instance, l Layout, final bool) surplus {
+func (n Network) surplusOf(users []incus.Instance, l Layout, final bool) surplusAction {
 	if !final {
 		return keepAsItIs
 	}

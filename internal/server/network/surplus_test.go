@@ -17,7 +17,7 @@ func TestWhichBridgeIsDeleted(t *testing.T) {
 		users  []incus.Instance
 		layout Layout
 		final  bool
-		want   surplus
+		want   surplusAction
 	}{
 		{"an empty one", nil, other, true, deleteBridge},
 		{"during an update", nil, other, false, keepAsItIs},

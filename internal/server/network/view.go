@@ -71,18 +71,18 @@ func (s survey) unusedHubs(r roster) []string {
 	})
 }
 
-// purpose is what a view is read for.
-type purpose int
+// viewPurpose says why a view is read.
+type viewPurpose int
 
 const (
-	toCompare   purpose = iota // a bridge of an earlier release is right as it is
-	toChangeOwn                // it needs the Lock for more than the rules of its ACLs
-	toChangeAll                // with the Lock
+	toCompare   viewPurpose = iota // a bridge of an earlier release is right as it is
+	toChangeOwn                    // it needs the Lock for more than the rules of its ACLs
+	toChangeAll                    // with the Lock
 )
 
 // reading is how a view is read.
 type reading struct {
-	purpose purpose
+	purpose viewPurpose
 	final   bool // otherwise the bridges that the layout lacks stay as they are
 }
 

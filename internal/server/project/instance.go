@@ -3,9 +3,7 @@ package project
 import (
 	"fmt"
 	"maps"
-	"path"
 	"slices"
-	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
@@ -68,7 +66,7 @@ func (r Rules) checkDevice(name string, device map[string]string) error {
 	}
 	folders := r.list(key + ".paths")
 	contains := func(folder string) bool {
-		return strings.HasPrefix(path.Clean(device["source"])+"/", path.Clean(folder)+"/")
+		return app.Within(device["source"], folder)
 	}
 	if folders != nil && !slices.ContainsFunc(folders, contains) {
 		return r.forbid(what, key+".paths")

@@ -12,7 +12,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 )
 
-// Demand is what a rollout adds to a project at its peak. Its keys are those of incus.ProjectState.Resources, such as "memory".
+// Demand holds the resources that a rollout adds to a project at its peak. It has the keys of incus.ProjectState.Resources, such as "memory".
 type Demand map[string]int64
 
 // AddInstance adds an instance. It counts even while it is stopped.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
@@ -122,7 +122,7 @@ func (c PlannedApp) dataOf(upstream inventory.App) []renderer.Volume {
 	return all
 }
 
-// Rollout is what a joint rollout does with the data.
+// Rollout describes the restore points and the restores of a joint rollout.
 type Rollout struct {
 	Point     Point           // the restore point to take; see Point.Leaves
 	Upstreams []inventory.App // the Apps outside the rollout that must stop for it

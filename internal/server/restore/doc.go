@@ -1,4 +1,4 @@
-// Package restore takes, restores, clones, lists and prunes restore points. A restore point is what one App, or several that belong together,
+// Package restore takes, restores, clones, lists and prunes restore points. A restore point records what one App, or several that belong together,
 // looked like at one moment: a snapshot of each volume, and the image of each App.
 //
 // All snapshots of a restore point have its name, and the same record in their description. The record lists the volumes, so a restore point

@@ -36,8 +36,8 @@ func (j Journal) awaited(instances []*inventory.Instance) bool {
 	return (len(old) > 0 || !j.Replaces) && !slices.ContainsFunc(old, (*inventory.Instance).WasSuspended)
 }
 
-// preparation is what Resolve does before it restores, in this order.
-type preparation struct {
+// preparationSteps lists the steps that Resolve takes before it restores, in this order.
+type preparationSteps struct {
 	keepInterrupted bool // take a restore point of what instances have written since the journal
 	keepServed      bool // take the restore point Journal.Served
 	deleteServed    bool // delete what exists of it
@@ -45,10 +45,10 @@ type preparation struct {
 }
 
 // beforeRestore decides whether the data that a restore discards is kept. lastStart is the latest start of any instance of the Apps.
-func (j Journal) beforeRestore(keep Keeping, lastStart time.Time) preparation {
+func (j Journal) beforeRestore(keep Keeping, lastStart time.Time) preparationSteps {
 	ran := lastStart.After(j.LastStart) || (j.InUse && !j.Restoring)
 	served := j.Served != nil && !j.Restoring
-	return preparation{
+	return preparationSteps{
 		keepInterrupted: ran && keep == KeepAll,
 		keepServed:      served && keep != KeepNothing,
 		deleteServed:    served && keep == KeepNothing,

@@ -47,7 +47,7 @@ func TestHowAJournalEnds(t *testing.T) {
 }
 
 func TestWhatIsKeptBeforeARestore(t *testing.T) {
-	type want = preparation
+	type want = preparationSteps
 	const ran, idle = time.Second, 0
 	served := &Point{}
 	for _, c := range []struct {

@@ -90,7 +90,7 @@ func (s *Store) close(ctx context.Context, on *incus.Instance) error {
 	return nil
 }
 
-// Outcome is what Resolve has done.
+// Outcome is the result of Resolve.
 type Outcome struct {
 	Point    Point                 // the restore point of the rollout
 	Restored []string              // the Apps whose data was restored; all their instances are stopped

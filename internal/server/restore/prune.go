@@ -6,14 +6,14 @@ import (
 	"strings"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // keptFailures is the number of restore points with the reason Failed that an apply leaves. Its own rollback may add one.
 const keptFailures = 3
 
-// Pruning is what an apply may delete. It is found before the apply changes anything, and in the same way for the plan.
+// Pruning names the restore points that an apply may delete. It is found before the apply changes anything, and in the same way for the plan.
 type Pruning struct {
 	Named []Point // the existing restore points that are deleted if the apply succeeds
 

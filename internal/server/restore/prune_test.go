@@ -3,7 +3,7 @@ package restore
 import (
 	"testing"
 
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 func TestWhichSurplusRestorePointAnApplyDeletes(t *testing.T) {

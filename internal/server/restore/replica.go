@@ -8,13 +8,13 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/instance"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// The smallest restore point is that of one replica. It needs no journal: the suspension of the old instance, or app.KeyFound of a first
+// The smallest restore point covers one replica. It needs no journal: the suspension of the old instance, or app.KeyFound of a first
 // instance, says that the data may have left it.
 
 // atRisk returns the volumes of a replica that have data, and to which its new instance writes.

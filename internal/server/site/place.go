@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // Candidates returns the nodes that may get an instance of a cluster group, or of any group if group is empty.

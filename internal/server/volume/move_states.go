@@ -24,7 +24,7 @@ const (
 	Abandoned                   // its node was given up; see inventory.Abandoned
 )
 
-// endings is what the end of a move does in each state, in this order. Only a volume that has nothing of its own is deleted.
+// endings lists the steps that end a move in each state, in this order. Only a volume that has nothing of its own is deleted.
 var endings = []struct {
 	state MoveState
 	do    func(*Store, context.Context, Stored) error

@@ -137,7 +137,7 @@ func (s *Store) DeletePartials(ctx context.Context, owner string) error {
 	return s.DiscardNamed(ctx, func(name string) bool { return IsPartialOf(owner, name) })
 }
 
-// IsPartialOf reports whether a volume is that of a Partial of an owner.
+// IsPartialOf reports whether a volume belongs to a Partial of an owner.
 func IsPartialOf(owner, name string) bool { return strings.HasPrefix(name, partialsOf(owner)) }
 
 // Copied removes the phase app.Copying, with which the deletion of a volume waits for all copies of the server.
@@ -145,5 +145,5 @@ func (s *Store) Copied(ctx context.Context, p Partial) error {
 	return s.setTags(ctx, s.at(p.Place), p.Pool, p.Name(), map[string]string{app.KeyPhase: ""})
 }
 
-// IsPartial reports whether a volume is that of any Partial.
+// IsPartial reports whether a volume belongs to any Partial.
 func IsPartial(name string) bool { return strings.HasPrefix(name, partialPrefix) }

@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 )
 
 // OfTask returns the volumes of a task's replica. node is the node of its new instance; empty if it isn't chosen yet.

@@ -30,7 +30,7 @@ func imagesNamed(names string) *regexp.Regexp {
 
 var traefikImage = imagesNamed(`traefik`)
 
-// IsTraefik reports whether an image is that of Traefik.
+// IsTraefik reports whether an image has Traefik.
 func IsTraefik(image string) bool { return traefikImage.MatchString(image) }
 
 var managers = []struct {

@@ -37,7 +37,7 @@ func TestOnlyServicesThatRunCountAndMayAllDependOnEachOther(t *testing.T) {
 func TestAServiceWithoutANetworkSharesNone(t *testing.T) {
 	in := input(t, files{"compose.yaml": `services: {a: {image: a, network_mode: none, ports: ["80:80"]}, b: {image: a, network_mode: none},
   c: {image: a, network_mode: host}}`})
-	in.Home.Parent = "eth0"
+	in.HostNetwork.Parent = "eth0"
 	var got []string
 	for _, s := range load(t, in).Services {
 		got = append(got, fmt.Sprint(s.Segment.Index, s.Segment.Internal, len(s.Segment.Networks), len(s.App.Ports)))

@@ -14,7 +14,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
 )
 
-// Image is what a stack needs to know about the image of a service. Its JSON names are part of app.Format.
+// Image sums up the image of a service for its stack. Its JSON names are part of app.Format.
 type Image struct {
 	Digest  string   `json:"digest"`
 	Volumes []string `json:"volumes,omitempty"`
@@ -133,7 +133,7 @@ var (
 	initializeOnSocket = []int{3306, 5432}
 )
 
-// Listens reports whether the service is a well-known database, and any port that the provider checks is that of its image.
+// Listens reports whether the service is a well-known database, and the provider checks no other port than its image's.
 func (s Service) Listens(image Image) bool {
 	return s.Database && (s.port == image.Port || (s.port == 0 && s.hasUsualPort(image, databasePorts...)))
 }
@@ -148,7 +148,7 @@ func (s Service) hasUsualPort(image Image, ports ...int) bool {
 
 // covered reports whether a folder is on a mount of the App.
 func covered(a renderer.App, folder string) bool {
-	return slices.ContainsFunc(mountPaths(a), func(at string) bool { return strings.HasPrefix(folder+"/", at+"/") })
+	return slices.ContainsFunc(mountPaths(a), func(at string) bool { return app.Within(folder, at) })
 }
 
 func mountPaths(a renderer.App) (mounts []string) {

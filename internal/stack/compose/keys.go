@@ -10,7 +10,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
 
-// Treatment is what the provider does with a key of a service.
+// Treatment says how the provider handles a key of a service.
 type Treatment string
 
 // The treatments.

@@ -138,7 +138,7 @@ func differs(services []string, format string, args ...any) app.Warning {
 	return app.Warning{Title: Differs, About: services, Text: fmt.Sprintf(format, args...), Kind: app.Once}
 }
 
-// OverrideNames are those of the file that `docker compose` reads by itself unless it gets -f.
+// OverrideNames lists the names of the file that `docker compose` reads by itself unless it gets -f.
 var OverrideNames = []string{"compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"}
 
 func (r *reader) noteOverrideFile() {

@@ -12,7 +12,7 @@ import (
 func project(t *testing.T, text string) Input {
 	t.Helper()
 	in := input(t, files{"compose.yaml": text})
-	in.Home.Parent = "enp3s0"
+	in.HostNetwork.Parent = "enp3s0"
 	return in
 }
 
@@ -40,8 +40,8 @@ networks: {back: }`)
 	equal(t, "reaches", hub.Reaches, []string{"db"})
 	equal(t, "names", len(hub.Segment.Networks["shop_back"]) > 0, true)
 
-	in.Home.Addresses = map[string]netip.Prefix{"hub": netip.MustParsePrefix("192.168.1.50/24")}
-	equal(t, "fixed", *serviceOf(t, in, "hub").App.Container.Options.Network.Home, launcher.Home{Address: "192.168.1.50/24"})
+	in.HostNetwork.Addresses = map[string]netip.Prefix{"hub": netip.MustParsePrefix("192.168.1.50/24")}
+	equal(t, "fixed", *serviceOf(t, in, "hub").App.Container.Options.Network.LAN, launcher.LAN{Address: "192.168.1.50/24"})
 }
 
 func TestAMacvlanNetworkHasItsParentAndAddressInTheFile(t *testing.T) {
@@ -49,12 +49,12 @@ func TestAMacvlanNetworkHasItsParentAndAddressInTheFile(t *testing.T) {
   dns: {image: a, networks: {lan: {ipv4_address: 192.168.20.53, mac_address: "02:00:00:00:00:AA"}}}
 networks:
   lan: {driver: macvlan, driver_opts: {parent: eth0.20}, ipam: {config: [{subnet: 192.168.20.0/24, gateway: 192.168.20.254}]}}`)
-	in.Home.Parent = ""
+	in.HostNetwork.Parent = ""
 	dns := serviceOf(t, in, "dns")
 	equal(t, "device", dns.App.Devices["eth1"], files{
 		"type": "nic", "nictype": "macvlan", "parent": "eth0", "vlan": "20", "name": "eth1", "hwaddr": "02:00:00:00:00:aa",
 	})
-	equal(t, "place", *dns.App.Container.Options.Network.Home, launcher.Home{Address: "192.168.20.53/24", Gateway: "192.168.20.254"})
+	equal(t, "place", *dns.App.Container.Options.Network.LAN, launcher.LAN{Address: "192.168.20.53/24", Gateway: "192.168.20.254"})
 	equal(t, "the bridge has another subnet", dns.Segment.Gateway.IsValid(), false)
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/page"
 )
 
-// IsDatabaseImage reports whether an image is that of a well-known database, cache or queue.
+// IsDatabaseImage reports whether an image has a well-known database, cache or queue.
 func IsDatabaseImage(image string) bool { return databases.MatchString(nameOfImage(image)) }
 
 func nameOfImage(image string) string {

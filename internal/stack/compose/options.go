@@ -17,7 +17,7 @@ import (
 // optionKeys are the keys that become launcher.Options.
 var optionKeys = []string{"cap_add", "cap_drop", "group_add", "post_start", "pre_stop", "security_opt", "stdin_open", "tty", "umask"}
 
-// capabilities are those of Linux, in the order of their numbers.
+// capabilities lists the capabilities of Linux, in the order of their numbers.
 var capabilities = strings.Fields(`CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER FSETID KILL SETGID SETUID SETPCAP LINUX_IMMUTABLE NET_BIND_SERVICE
 	NET_BROADCAST NET_ADMIN NET_RAW IPC_LOCK IPC_OWNER SYS_MODULE SYS_RAWIO SYS_CHROOT SYS_PTRACE SYS_PACCT SYS_ADMIN SYS_BOOT SYS_NICE SYS_RESOURCE
 	SYS_TIME SYS_TTY_CONFIG MKNOD LEASE AUDIT_WRITE AUDIT_CONTROL SETFCAP MAC_OVERRIDE MAC_ADMIN SYSLOG WAKE_ALARM BLOCK_SUSPEND AUDIT_READ PERFMON BPF

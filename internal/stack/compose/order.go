@@ -60,7 +60,7 @@ func (r *reader) services() ([]Service, error) {
 	for _, name := range names {
 		add(name)
 	}
-	errs = slices.Concat(errs, r.checkNetwork(all), r.checkFolders(), r.connectHome(all))
+	errs = slices.Concat(errs, r.checkNetwork(all), r.checkFolders(), r.connectLAN(all))
 	r.place(all)
 	r.noteExposed()
 	r.noteTunnels(all)

@@ -45,11 +45,11 @@ type Input struct {
 	// Imported has the keys of the volumes that are filled from elsewhere; see KeyOf. Their folders are not read.
 	Imported []string
 	// AsBefore reads the files as 4a513180 did: each service has its own copy of a writable file, links are followed, and only Git's modes count.
-	AsBefore bool
-	Subnet   netip.Prefix // of the main bridge, from ParseSubnet; it overrides the files
-	Overlay  bool         // the stack has an overlay instead of bridges
-	Home     HomeNetwork
-	Project  string // of Incus
+	AsBefore    bool
+	Subnet      netip.Prefix // of the main bridge, from ParseSubnet; it overrides the files
+	Overlay     bool         // the stack has an overlay instead of bridges
+	HostNetwork HostNetwork
+	Project     string // of Incus
 	// Lenient leaves out the settings in Project.Recent, as b3915cf7 did. AsBefore implies it.
 	Lenient bool
 	// WithoutRestarts leaves out the settings in Project.Restarts, as 22a7f2de did. Lenient implies it.
@@ -73,7 +73,7 @@ const (
 	KeepUnhealthy    = "ignore"
 )
 
-// Project is what a stack runs.
+// Project holds the services of a stack, as read from its files.
 type Project struct {
 	Services []Service // each follows the services that it depends on
 	Digest   string    // of all that was read
@@ -123,9 +123,9 @@ type Service struct {
 	CheckTimeout time.Duration
 	// GivesUp is when the retries of its healthcheck are used up; 0 if the file sets none.
 	GivesUp time.Duration
-	// Timing is what its healthcheck sets.
+	// Timing comes from its healthcheck.
 	Timing app.Timing
-	// Page is what the files say about its pages.
+	// Page has the settings of its page check that come from the files.
 	Page page.Settings
 	// Heals is set if it is restarted when it falls sick.
 	Heals bool

@@ -51,7 +51,7 @@ func (r *reader) networksOf(name string) []string {
 	}
 
 	bridged := func(config types.ServiceConfig) []string {
-		return slices.DeleteFunc(slices.Collect(maps.Keys(config.Networks)), r.isHome)
+		return slices.DeleteFunc(slices.Collect(maps.Keys(config.Networks)), r.isLAN)
 	}
 	keys := bridged(config)
 	if (len(keys) == 0 && (config.NetworkMode == "" || config.NetworkMode == "host")) || slices.Contains(r.Overrides[name].Ignore, "networks") {

@@ -38,7 +38,7 @@ func (c *converter) reject(key, format string, args ...any) {
 	c.errs = append(c.errs, &Error{c.where("services." + c.config.Name + "." + key), fmt.Sprintf("service %q: %s", c.config.Name, text)})
 }
 
-// rejectKey refuses what the service can run without, if the user says so. entry is what overrides has to ignore.
+// rejectKey refuses what the service can run without, if the user says so. entry is the value for ignore in overrides.
 func (c *converter) rejectKey(key, entry, why string) {
 	c.reject(key, "%s. To run the service without it, set overrides = { %q = { ignore = [%q] } }", why, c.config.Name, entry)
 }
@@ -63,7 +63,7 @@ func (r *reader) convert(config types.ServiceConfig) (Service, []error) {
 	}
 	for _, read := range []func(){
 		c.checkKeys, c.readImage, c.readProcess, c.readEnvironment, c.readTemplates, c.readDeploy, c.readResources, c.readDevices, c.readNetwork,
-		c.readPorts, c.readHome, c.readMAC, c.readSharing, c.readMounts, c.readHealth, c.readLabels, c.readOptions, c.readRestart, c.readPage, c.check,
+		c.readPorts, c.readLAN, c.readMAC, c.readSharing, c.readMounts, c.readHealth, c.readLabels, c.readOptions, c.readRestart, c.readPage, c.check,
 	} {
 		read()
 	}

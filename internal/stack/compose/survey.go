@@ -13,7 +13,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// Survey is what the files say about a project in Docker, also if Load refuses it.
+// Survey describes a project in Docker, also if Load refuses its files.
 type Survey struct {
 	Name     string            // from the files or COMPOSE_PROJECT_NAME; may be empty
 	UsesName bool              // the files have ${COMPOSE_PROJECT_NAME}
@@ -36,7 +36,7 @@ type SurveyedService struct {
 	Name, Image  string
 	Replicas     int
 	Builds       bool
-	NeedsCard    bool     // it needs HomeNetwork.Parent
+	NeedsCard    bool     // it needs HostNetwork.Parent
 	NeedsProfile []string // its profiles, unless one is active
 	VolumesFrom  []string
 	Mounts       []Mount
@@ -52,7 +52,7 @@ type Mount struct {
 	ReadOnly        bool
 }
 
-// MountKind is what a Mount has.
+// MountKind names the kind of a Mount's source.
 type MountKind int
 
 // The kinds of mounts.

@@ -13,7 +13,7 @@ import (
 type Folder struct {
 	Path    string
 	Refusal error // if it has none
-	// Node has the folder, unless it is that of the data. With From, the folder may be empty if that node's is.
+	// Node has the folder; empty for the node with the data. With From, the folder may be empty if that node's is.
 	Node, From string
 }
 
@@ -22,7 +22,7 @@ func (s Stack) CheckFolders(ctx context.Context, e *rollout.Engine, folders []Fo
 	if len(folders) == 0 {
 		return nil
 	}
-	at, err := e.PlaceLike(ctx, s.Services)
+	at, err := e.HostLike(ctx, s.Services)
 	if err != nil {
 		return err
 	}
@@ -53,7 +53,7 @@ func (s Stack) CheckFolders(ctx context.Context, e *rollout.Engine, folders []Fo
 }
 
 // emptyFolders tells for each of the folders whether it is empty or missing on a node.
-func emptyFolders(ctx context.Context, e *rollout.Engine, at toolbox.Place, folders []Folder) (map[string]bool, error) {
+func emptyFolders(ctx context.Context, e *rollout.Engine, at toolbox.Host, folders []Folder) (map[string]bool, error) {
 	all := map[string]bool{}
 	return all, toolbox.Use(ctx, e.Instances(), at, func(tools *toolbox.Toolbox) error {
 		for _, folder := range folders {

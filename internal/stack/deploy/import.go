@@ -55,7 +55,7 @@ func (s Stack) ImportAll(ctx context.Context, e *rollout.Engine) (warnings app.W
 	if len(s.Imports) == 0 {
 		return nil, nil
 	}
-	at, err := e.PlaceLike(ctx, s.Services)
+	at, err := e.HostLike(ctx, s.Services)
 	if err != nil {
 		return nil, err
 	}
@@ -105,7 +105,7 @@ func (s Stack) originOf(e *rollout.Engine, name string) string {
 }
 
 // copyTo fills the volume that has a name now.
-func (i Import) copyTo(ctx context.Context, e *rollout.Engine, at toolbox.Place, pool, name string) (*copying, error) {
+func (i Import) copyTo(ctx context.Context, e *rollout.Engine, at toolbox.Host, pool, name string) (*copying, error) {
 	c := &copying{Import: i, log: e.Instances().Log}
 	err := toolbox.Use(ctx, e.Instances(), at.WithVolume(pool, name), func(tools *toolbox.Toolbox) error { return c.run(ctx, tools) })
 	if err != nil && c.progress.Unreadable != "" {

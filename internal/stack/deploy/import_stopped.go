@@ -22,7 +22,7 @@ func (s Stack) ImportStopped(ctx context.Context, e *rollout.Engine) (warnings a
 	if !slices.ContainsFunc(s.Imports, func(i Import) bool { return i.Stopped }) {
 		return nil, nil
 	}
-	at, err := e.PlaceLike(ctx, s.Services)
+	at, err := e.HostLike(ctx, s.Services)
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +93,7 @@ func FinishImports(ctx context.Context, e *rollout.Engine, stack string, service
 // mixesIDs reports whether a service may have other user IDs on the server than a toolbox.
 func (s Stack) mixesIDs(ctx context.Context, e *rollout.Engine) bool {
 	for n := range s.Services {
-		if at, err := e.PlaceLike(ctx, s.Services[n:n+1]); err != nil || volume.HasOwnIDs(at.Config) {
+		if at, err := e.HostLike(ctx, s.Services[n:n+1]); err != nil || volume.HasOwnIDs(at.Config) {
 			return true
 		}
 	}
@@ -101,7 +101,7 @@ func (s Stack) mixesIDs(ctx context.Context, e *rollout.Engine) bool {
 }
 
 // checkSource finds a folder that can't be read before any service stops for it.
-func (i Import) checkSource(ctx context.Context, e *rollout.Engine, at toolbox.Place) error {
+func (i Import) checkSource(ctx context.Context, e *rollout.Engine, at toolbox.Host) error {
 	if IsArchive(i.From) {
 		return nil
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// Shared is what an apply needs of the argument shared_storage.
+// Shared describes the folders in shared_storage that an apply needs.
 type Shared struct {
 	Export string
 	Nodes  []string // all must have the same files there
@@ -106,7 +106,7 @@ func (s Stack) CheckShared(ctx context.Context, e *rollout.Engine, folders []Fol
 }
 
 func (s Stack) inShared(ctx context.Context, e *rollout.Engine, node string, use func(toolbox.Storage) error) error {
-	at, err := e.PlaceLike(ctx, s.Services)
+	at, err := e.HostLike(ctx, s.Services)
 	if err != nil {
 		return err
 	}

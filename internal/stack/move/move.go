@@ -21,15 +21,15 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/toolbox"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/fleet"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
 )
 
-// Move is what an apply of a stack on a cluster does about its nodes.
+// Move describes how an apply changes the nodes of a stack.
 type Move struct {
 	Stack string
 	Apps  []string // its services
@@ -168,7 +168,7 @@ func EndForDestroy(ctx context.Context, e *rollout.Engine, stack string, seen []
 
 // WithVolumeHelper returns an engine that writes to volumes also while two nodes have them, as during a move, or beside an abandoned copy.
 func WithVolumeHelper(e *rollout.Engine, services []plan.Request) *rollout.Engine {
-	like := func(ctx context.Context) (toolbox.Place, error) { return e.PlaceLike(ctx, services) }
+	like := func(ctx context.Context) (toolbox.Host, error) { return e.HostLike(ctx, services) }
 
 	with := *e
 	with.Incus = e.Incus.UseTarget("").WithVolumeHelper(toolbox.VolumeHelper(e.Instances(), like))

@@ -12,7 +12,7 @@ import (
 // Local is the tie of all services whose data is on one node. That node has all of a restore point, and of a backup.
 const Local = "local data"
 
-// Service is what decides the nodes of a service.
+// Service holds the facts that decide the nodes of a service.
 type Service struct {
 	Rules
 	Name     string
@@ -29,7 +29,7 @@ type Service struct {
 	KeepsNodes bool
 }
 
-// Stack is what Place needs to know.
+// Stack is the input of Place.
 type Stack struct {
 	Nodes    []Node
 	Services []Service

@@ -24,7 +24,7 @@ type Node struct {
 // Online reports whether a node can get new instances.
 func (n Node) Online() bool { return n.Status == app.NodeOnline }
 
-// Rules are what a Compose file says about the nodes of a service.
+// Rules hold a Compose file's constraints on the nodes of a service.
 type Rules struct {
 	Global      bool // one replica on each node
 	Constraints []Constraint

@@ -44,7 +44,7 @@ func (s Service) enabled(byDefault bool) (bool, error) {
 	return byDefault && slices.ContainsFunc(slices.Collect(maps.Keys(s.Labels)), mayBeOurs), nil
 }
 
-// defaultName is what Docker's provider calls a router or a service that the labels leave out.
+// defaultName returns the name that Docker's provider gives a router or a service if the labels have none.
 func (s Service) defaultName() string {
 	separates := func(c rune) bool { return !unicode.IsLetter(c) && !unicode.IsNumber(c) }
 	return strings.Join(strings.FieldsFunc(s.Name+"_"+s.Stack, separates), "-")

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// behindNginx has an application whose only page is that of the web server in front of it. Release 3 damages its data, and keeps running.
+// behindNginx has an application whose only page comes from the web server in front of it. Release 3 damages its data, and keeps running.
 // The ports of the service odd answer in each way that a page shouldn't.
 const behindNginx = `volumes: {data: }
 configs:

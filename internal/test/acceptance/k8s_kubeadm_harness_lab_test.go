@@ -83,7 +83,7 @@ func (k *kubeadm) serveMirror() {
 	k.mirror = server.URL
 }
 
-// shape is what a test changes in the example.
+// shape holds a test's changes to the example.
 type shape struct {
 	version          string
 	servers, workers int

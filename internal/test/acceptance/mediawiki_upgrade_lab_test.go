@@ -15,7 +15,7 @@ const checksums = `psql -Atc "select table_schema, table_name, query_to_xml(form
   from information_schema.tables where table_type = 'BASE TABLE' and table_schema not in ('pg_catalog', 'information_schema')
   and table_name not in ('objectcache', 'updatelog', 'job', 'module_deps', 'l10n_cache') order by 1, 2" | tr -d ' \n' | sed 's,</row>,\n,g'`
 
-// besideTheWiki is what else the server has: odd names, another encoding, a password as MD5, and settings.
+// besideTheWiki adds further objects to the server: odd names, another encoding, a password as MD5, and settings.
 const besideTheWiki = `psql -U wiki -v ON_ERROR_STOP=1 <<'END'
 set password_encryption = md5;
 create role "old friend" login password 'word';

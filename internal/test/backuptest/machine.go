@@ -23,7 +23,7 @@ type machine struct {
 	secrets  backup.Secrets
 }
 
-// disk is what the processes of one instance share.
+// disk holds the files that the processes of one instance share.
 type disk struct {
 	mu      sync.Mutex
 	files   map[string][]byte

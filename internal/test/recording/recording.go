@@ -14,19 +14,19 @@ var Releases = []string{"f085d6d", "abcba76", "4a513180", "b3915cf7", "22a7f2de"
 var (
 	// WithStacks are the releases with stacks, restore points, ports and followed tags.
 	WithStacks = Releases[2:]
-	// WithBackups are those that also have backups, imports, and networks that stacks share.
+	// WithBackups lists the releases that also have backups, imports, and networks that stacks share.
 	WithBackups = Releases[3:]
-	// WithLogs are those that also have logs, host_network, stopped stacks, and folders in backups.
+	// WithLogs lists the releases that also have logs, host_network, stopped stacks, and folders in backups.
 	WithLogs = Releases[4:]
-	// WithClusters are those whose stacks also have links, and can leave a dead node.
+	// WithClusters lists the releases whose stacks also have links, and can leave a dead node.
 	WithClusters = Releases[4:]
-	// WithMonitors are those that also have monitors, hubs, adopted folders, histories, shares and stopped services.
+	// WithMonitors lists the releases that also have monitors, hubs, adopted folders, histories, shares and stopped services.
 	WithMonitors = Releases[5:]
-	// WithPages are those that also have pages, min_age, renamed stacks and shared storage.
+	// WithPages lists the releases that also have pages, min_age, renamed stacks and shared storage.
 	WithPages = Releases[6:]
 )
 
-// Stored is what an earlier release has stored in Terraform's state and on a real Incus.
+// Stored holds the data that an earlier release has left in Terraform's state and on a real Incus.
 type Stored struct {
 	Resources []Resource
 	Instances []Instance

@@ -12,6 +12,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 // monitor keeps the text of the pings.
@@ -29,12 +30,12 @@ func TestAPingAndTheLogAreShortPlainAndWithoutSecrets(t *testing.T) {
 	)
 	secrets := backup.Secrets{Variables: map[string]string{"PASSWORD": "canary-1"}, PingURL: "https://ping.invalid/canary-2"}
 	secrets.Settings.Repository = "rest:https://me:canary-3@nas.invalid/"
-	p := New(secrets, Env{Incus: &incus.Client{}, Pings: &pings, Log: log.New(&logged, "", 0)})
+	p := New(secrets, Env{Incus: &incus.Client{}, Clock: retry.SystemClock{}, Pings: &pings, Log: log.New(&logged, "", 0)})
 
 	login := base64.StdEncoding.EncodeToString([]byte("user:canary-1"))
 	said := strings.Join([]string{"\x1bccanary-1", login, secrets.PingURL, secrets.Settings.Repository}, " ")
 	failure := errors.New(said + strings.Repeat("\n"+strings.Repeat("x", 10_000), 100))
-	if err := p.pingOnce(t.Context(), failure); err != nil {
+	if err := p.ping(t.Context(), failure); err != nil {
 		t.Fatal(err)
 	}
 	p.Log.Print(failure)

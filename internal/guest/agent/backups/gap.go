@@ -17,7 +17,7 @@ type Entry struct {
 	Size   int64 // 0 unless it is a regular file
 }
 
-// presence is what the target has at a path of the backup.
+// presence describes a path of the backup in the target.
 type presence int
 
 const (

@@ -59,7 +59,7 @@ var causes = []struct {
 
 const shownLines = 6
 
-// messages is what one run of restic has said.
+// messages collects the output of one run of restic.
 type messages struct {
 	patience   time.Duration // for the repository
 	last       []string

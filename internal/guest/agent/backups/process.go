@@ -33,7 +33,7 @@ const usage = `usage:
   backup check                      read the whole repository, and report damage
   backup restic ARGUMENT...         run restic with this repository and its secrets`
 
-// Env is what is outside a process.
+// Env holds the dependencies of a process.
 type Env struct {
 	Machine Machine
 	Incus   *incus.Client

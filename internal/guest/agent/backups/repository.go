@@ -44,7 +44,7 @@ func (p *Process) list(ctx context.Context, ids ...string) ([]backup.Snapshot, e
 	return parseSnapshots(text)
 }
 
-// prune applies keep to the backups of some owners, and returns how many it has deleted. options are those of `restic prune`.
+// prune applies keep to the backups of some owners, and returns how many it has deleted. options go to `restic prune`.
 func (p *Process) prune(ctx context.Context, owners []string, options ...string) (deleted int, err error) {
 	if len(p.Settings.Keep) == 0 || len(owners) == 0 {
 		return 0, nil

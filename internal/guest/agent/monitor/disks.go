@@ -21,12 +21,12 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/temporary"
 )
 
-// This file measures the places that containers write to: volumes, root disks, folders of the server, shares and tmpfs.
+// This file measures the mounts that containers write to: volumes, root disks, folders of the server, shares and tmpfs.
 
 const (
 	// diskPause is the time between two measurements of an instance. Incus starts a process for each.
 	diskPause = time.Minute
-	// poolPause takes its place if only the pools limit the instance.
+	// poolPause takes its mount if only the pools limit the instance.
 	poolPause = 10 * time.Minute
 	// diskLimit is the time for one instance. A look begins no further one after it.
 	diskLimit = 5 * time.Second
@@ -36,30 +36,30 @@ const (
 	plenty, easedPlenty = 50 << 30, 65 << 30
 )
 
-// reading is the space of a place at one time.
+// reading is the space of a mount at one time.
 type reading struct {
 	mount.Space
-	disk string // the same for places that fill up together
+	disk string // the same for mounts that fill up together
 	at   time.Time
 }
 
 // disks is the latest measurement of an instance.
 type disks struct {
-	spaces map[string]reading // by the name of the place; nil until it has succeeded
+	spaces map[string]reading // by the name of the mount; nil until it has succeeded
 	config string
 	due    time.Time
 	failed time.Duration // the pause after a failure. It grows, because each look at a dead NAS leaves a thread that waits.
 }
 
-// place is where an instance can write.
-type place struct {
+// writableMount is where an instance can write.
+type writableMount struct {
 	name string
 	pool string // empty outside the pools
 }
 
-// placesOf returns the places of an instance by their paths in it.
-func placesOf(raw incus.Instance) map[string]place {
-	all := map[string]place{}
+// mountsOf returns the mounts of an instance by their paths in it.
+func mountsOf(raw incus.Instance) map[string]writableMount {
+	all := map[string]writableMount{}
 	for name, device := range raw.ExpandedDevices {
 		if device["type"] != "disk" || name == app.LogDevice {
 			continue
@@ -69,44 +69,44 @@ func placesOf(raw incus.Instance) map[string]place {
 		volume, _, _ := strings.Cut(device["source"], "/")
 		switch folder, isFolder := app.ServerData(device); {
 		case at == "/":
-			all[at] = place{"the root disk of " + raw.Name, device["pool"]}
+			all[at] = writableMount{"the root disk of " + raw.Name, device["pool"]}
 		case device["pool"] != "":
-			all[at] = place{"volume " + volume, device["pool"]}
+			all[at] = writableMount{"volume " + volume, device["pool"]}
 		case isFolder:
-			all[at] = place{name: "the disk of " + folder}
+			all[at] = writableMount{name: "the disk of " + folder}
 		case !app.OfItsHost(device):
-			all[at] = place{name: raw.Name + "'s " + at}
+			all[at] = writableMount{name: raw.Name + "'s " + at}
 		}
 	}
 
 	settings, _ := launcher.Parse(raw.Config[launcher.Key])
 	for _, share := range settings.Shares {
-		all[share.Path] = place{name: "share " + share.String()}
+		all[share.Path] = writableMount{name: "share " + share.String()}
 	}
 	return all
 }
 
 // hasOwnLimit reports whether a volume can be full while its pool is not.
 func hasOwnLimit(volume mount.Space, pool incus.PoolSpace) bool {
-	if volume.Kind == "zfs" { // its size is what it has, and what it can still get
+	if volume.Kind == "zfs" { // its size is the sum of its data and the free space
 		return volume.Free < pool.Free()/2
 	}
 	return volume.HasQuota || volume.Size != pool.Total
 }
 
-// measure returns the places of an instance that have a limit of their own.
+// measure returns the mounts of an instance that have a limit of their own.
 func (m *Monitor) measure(ctx context.Context, raw incus.Instance, pools []restore.Gauge) (map[string]reading, error) {
 	ctx, stop := context.WithTimeout(ctx, diskLimit)
 	defer stop()
-	places := placesOf(raw)
-	found, err := mount.ReadSpaces(ctx, m.Incus, raw.Name, slices.Collect(maps.Keys(places)))
+	mounts := mountsOf(raw)
+	found, err := mount.ReadSpaces(ctx, m.Incus, raw.Name, slices.Collect(maps.Keys(mounts)))
 	if err != nil {
 		return nil, err
 	}
 
 	node := backup.Agent{Instance: raw}.Node()
 	all := map[string]reading{}
-	for at, p := range places {
+	for at, p := range mounts {
 		pool := slices.IndexFunc(pools, func(g restore.Gauge) bool { return g.Pool == p.pool && g.Node == node })
 		for below, space := range found[at] {
 			isOfPool := pool >= 0 && (below != "" || !hasOwnLimit(space, pools[pool].PoolSpace))
@@ -180,12 +180,12 @@ func (d *disks) note(spaces map[string]reading, now time.Time) {
 	}
 }
 
-// lookAtDisks keeps the trouble of a place open while its instance can't be measured.
+// lookAtDisks keeps the trouble of a mount open while its instance can't be measured.
 func (m *Monitor) lookAtDisks(ctx context.Context, p project, pools []restore.Gauge, s sight) {
 	m.measureDue(ctx, p, pools)
 
-	scopes := map[string][]string{} // by place
-	places := map[string][]string{} // by disk
+	scopes := map[string][]string{} // by mount
+	mounts := map[string][]string{} // by disk
 	latest := map[string]reading{}  // likewise
 	for _, raw := range p.containers() {
 		d, scope := m.disks[raw.Name], "disks of "+raw.Config[app.KeyApp]
@@ -197,7 +197,7 @@ func (m *Monitor) lookAtDisks(ctx context.Context, p project, pools []restore.Ga
 		for name, r := range d.spaces {
 			s.unclear[name] = s.unclear[name] || r.Device == ""
 			scopes[name] = []string{name, scope, ofOwner(ownerOf(raw.Config)), allNodes}
-			places[r.disk] = append(places[r.disk], name)
+			mounts[r.disk] = append(mounts[r.disk], name)
 			if r.at.After(latest[r.disk].at) {
 				latest[r.disk] = r
 			}
@@ -205,7 +205,7 @@ func (m *Monitor) lookAtDisks(ctx context.Context, p project, pools []restore.Ga
 	}
 
 	for disk, r := range latest {
-		for _, name := range m.ledger.subjectsAmong(places[disk]) {
+		for _, name := range m.ledger.subjectsAmong(mounts[disk]) {
 			if m.isDiskFull(name, r.Space) {
 				s.troubles[name] = Trouble{Kind: full, Text: describeFull(name, r.Space), Scopes: scopes[name]}
 			}
@@ -213,13 +213,13 @@ func (m *Monitor) lookAtDisks(ctx context.Context, p project, pools []restore.Ga
 	}
 }
 
-// subjectsAmong returns those places of one disk that were reported, or else its first.
-func (l *Ledger) subjectsAmong(places []string) []string {
-	open := slices.DeleteFunc(slices.Clone(places), func(name string) bool { return l.Open[name].Kind != full })
+// subjectsAmong returns those mounts of one disk that were reported, or else its first.
+func (l *Ledger) subjectsAmong(mounts []string) []string {
+	open := slices.DeleteFunc(slices.Clone(mounts), func(name string) bool { return l.Open[name].Kind != full })
 	if len(open) > 0 {
 		return open
 	}
-	return []string{slices.Min(places)}
+	return []string{slices.Min(mounts)}
 }
 
 func (m *Monitor) isDiskFull(name string, space mount.Space) bool {

@@ -14,7 +14,7 @@ import (
 // ledgerKey is a note of the monitor's instance, and no tag: a new instance inherits it.
 const ledgerKey = "user.monitor.ledger"
 
-// Ledger is what a monitor has reported, and what it still has to send. The JSON names in this file are part of app.Format.
+// Ledger records the open troubles of a monitor, and its unsent reports. The JSON names in this file are part of app.Format.
 type Ledger struct {
 	Open     map[string]Trouble `json:"open,omitempty"`     // by subject
 	Outboxes map[string]*Outbox `json:"outboxes,omitempty"` // by the argument of the receiver
@@ -23,7 +23,7 @@ type Ledger struct {
 	ended     map[string]Trouble // within longQuiet
 }
 
-// Trouble is what is wrong with a subject: a replica, an update, a node, a pool, a disk, a backup or Incus.
+// Trouble describes the problem of one subject: a replica, an update, a node, a pool, a disk, a backup or Incus.
 type Trouble struct {
 	Kind  kind      `json:"kind"`
 	Text  string    `json:"text"`
@@ -32,7 +32,7 @@ type Trouble struct {
 	Scopes []string `json:"scopes,omitempty"`
 	// Calm is how long an instance that keeps crashing has to run for that to be over.
 	Calm time.Duration `json:"calm,omitempty"`
-	// Port is that of a broken page.
+	// Port is set if the trouble is a broken page or port.
 	Port int `json:"port,omitempty"`
 	// Told has the other kinds that were reported since the subject was last well.
 	Told []kind `json:"told,omitempty"`
@@ -62,7 +62,7 @@ const (
 	silent      kind = "silent"
 )
 
-// Outbox is what one receiver has not got yet.
+// Outbox holds the reports that one receiver has not got yet.
 type Outbox struct {
 	Reports []Report `json:"reports,omitempty"`
 	Failure string   `json:"failure,omitempty"` // of the latest request
@@ -70,7 +70,7 @@ type Outbox struct {
 	Greeted bool `json:"greeted,omitempty"`
 	// NewTo is the certificate of the monitor that was the first to have the URL.
 	NewTo string `json:"new_to,omitempty"`
-	// Addresses are those of the URL's host, for the time when no name server answers.
+	// Addresses caches the lookup of the URL's host, for the time when no name server answers.
 	Addresses []string `json:"addresses,omitempty"`
 
 	beaten  time.Time // when it last got a request

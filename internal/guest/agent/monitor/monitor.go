@@ -31,7 +31,7 @@ const (
 	lookLimit = 40 * time.Second
 )
 
-// Env is what a monitor needs of its surroundings.
+// Env holds the dependencies of a monitor.
 type Env struct {
 	Incus  *incus.Client
 	Clock  retry.Clock

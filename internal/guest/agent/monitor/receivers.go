@@ -4,14 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"strings"
 	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/ping"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
 )
 
@@ -32,7 +31,7 @@ type message struct {
 	allWell bool // no trouble is open
 }
 
-// title is what a message is about.
+// title names the kind of a message.
 type title string
 
 const (
@@ -40,8 +39,6 @@ const (
 	alarm  title = "problem"
 	relief title = "resolved"
 )
-
-var errDenied = errors.New("it refuses the user, the password or the token")
 
 // receiver is a service that tells the user.
 type receiver interface {
@@ -54,67 +51,24 @@ type receiver interface {
 
 // receiversOf leaves out an invalid URL, which the provider refuses.
 func receiversOf(s backup.Secrets) (all []receiver) {
-	switch ping, err := url.Parse(s.PingURL); {
-	case err != nil || s.PingURL == "":
-	case strings.Contains(ping.Path, "/api/push/"):
-		all = append(all, uptimeKuma{ping})
-	default:
-		all = append(all, healthchecks{ping})
+	if address, err := url.Parse(s.PingURL); err == nil && s.PingURL != "" {
+		all = append(all, pingURL{address})
 	}
-
 	if topic, err := url.Parse(s.NotifyURL); err == nil && s.NotifyURL != "" {
 		all = append(all, ntfy{topic, s.Settings.Name})
 	}
 	return all
 }
 
-func newRequest(address *url.URL, text string) *http.Request {
-	r := &http.Request{Method: http.MethodGet, URL: address, Header: http.Header{"User-Agent": {"homelabops-monitor"}}}
-	if text == "" {
-		return r
-	}
+// pingURL is a receiver that notices a missing heartbeat.
+type pingURL struct{ address *url.URL }
 
-	r.Method = http.MethodPost
-	r.Header.Set("Content-Type", "text/plain; charset=utf-8")
-	r.ContentLength = int64(len(text))
-	r.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader(text)), nil }
-	r.Body, _ = r.GetBody()
-	return r
-}
+func (pingURL) argument() string { return "ping_url" }
 
-// healthchecks is up after a request to its URL, and down after one to /fail.
-type healthchecks struct{ address *url.URL }
+func (p pingURL) host() string { return p.address.Hostname() }
 
-func (healthchecks) argument() string { return "ping_url" }
-
-func (h healthchecks) host() string { return h.address.Hostname() }
-
-func (h healthchecks) request(m message) *http.Request {
-	if m.allWell {
-		return newRequest(h.address, m.text)
-	}
-	return newRequest(h.address.JoinPath("fail"), m.text)
-}
-
-// uptimeKuma is a monitor of the type Push. Release 1 takes only GET.
-type uptimeKuma struct{ address *url.URL }
-
-func (uptimeKuma) argument() string { return "ping_url" }
-
-func (k uptimeKuma) host() string { return k.address.Hostname() }
-
-func (k uptimeKuma) request(m message) *http.Request {
-	query := k.address.Query() // the URL that it shows has both keys already
-	query.Set("status", "up")
-	query.Set("msg", cmp.Or(m.text, "OK"))
-	if !m.allWell {
-		query.Set("status", "down")
-		query.Set("msg", cmp.Or(m.text, "A problem is still open."))
-	}
-
-	address := *k.address
-	address.RawQuery = query.Encode()
-	return newRequest(&address, "")
+func (p pingURL) request(m message) *http.Request {
+	return ping.Report{IsWell: m.allWell, Text: m.text}.Request(p.address)
 }
 
 // ntfy shows each request to a topic, so it gets no heartbeat.
@@ -132,7 +86,7 @@ func (n ntfy) request(m message) *http.Request {
 		return nil
 	}
 
-	r := newRequest(n.topic, m.text)
+	r := ping.NewRequest(n.topic, m.text)
 	r.Header.Set("Title", n.monitor+": "+string(m.title))
 	if m.title == alarm {
 		r.Header.Set("Priority", "high")
@@ -180,8 +134,8 @@ func (m *Monitor) send(ctx context.Context, to receiver, one message, reports in
 	defer m.save(ctx)
 
 	box := m.ledger.outbox(to.argument())
-	err := m.call(context.WithValue(ctx, addressesOf(to.host()), box.Addresses), request)
-	if errors.Is(err, errDenied) {
+	err := ping.Send(context.WithValue(ctx, addressesOf(to.host()), box.Addresses), m.Web, request)
+	if errors.Is(err, ping.ErrDenied) {
 		box.denied = m.Clock.Now()
 		box.Failure = ""
 	}
@@ -195,28 +149,4 @@ func (m *Monitor) send(ctx context.Context, to receiver, one message, reports in
 	box.Failure = ""
 	box.beaten = m.Clock.Now()
 	return true
-}
-
-func (m *Monitor) call(ctx context.Context, request *http.Request) error {
-	response, err := (&http.Client{Transport: m.Web, Timeout: requestLimit}).Do(request.WithContext(ctx))
-	if failed := (*url.Error)(nil); errors.As(err, &failed) { // its text has the URL, which is a secret
-		return failed.Err
-	}
-	if err != nil {
-		return err
-	}
-	defer response.Body.Close()
-
-	answer, _ := io.ReadAll(io.LimitReader(response.Body, 64)) // a status without an answer is a confirmation too
-	switch {
-	case strings.HasPrefix(string(answer), "OK ("): // as in "OK (not found)" and "OK (rate limited)" of Healthchecks
-		return fmt.Errorf("it has answered %q", answer)
-	case response.StatusCode == http.StatusUnauthorized, response.StatusCode == http.StatusForbidden:
-		return fmt.Errorf("%w (status %d)", errDenied, response.StatusCode)
-	case response.StatusCode >= http.StatusMultipleChoices:
-		return fmt.Errorf("it has answered with the status %d", response.StatusCode)
-	case response.Request != nil && response.Request.Method != request.Method: // the redirect has dropped the text
-		return errors.New("it redirects to another URL. Use that one")
-	}
-	return nil
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
-// Overview is what a monitor would see in one look. Its JSON is the output of `homelabops status`.
+// Overview is the result of one look at a project. Its JSON is the output of `homelabops status`.
 type Overview struct {
 	Instances []Row           `json:"instances"`
 	Networks  []addresses.Use `json:"networks,omitempty"`

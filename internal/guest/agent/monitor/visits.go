@@ -13,7 +13,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// visits is what this process has seen of the pages of an instance, since an apply has recorded them.
+// visits tracks the pages of an instance, since an apply has recorded them.
 type visits struct {
 	record string         // app.KeyPages
 	known  page.Pages     // the latest answers without a fault

@@ -60,7 +60,7 @@ type position struct {
 }
 
 const (
-	// endedSize is what remains of a longer file when its run has ended; see package server/logs.
+	// endedSize is the size to which a longer file is cut when its run has ended; see package server/logs.
 	endedSize = 1 << 20
 	lastSize  = 1 << 10
 )

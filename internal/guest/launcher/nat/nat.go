@@ -34,7 +34,7 @@ type Flow struct {
 	IsConnected bool
 }
 
-// View is what is known about the ports of one instance.
+// View describes the ports of one instance.
 type View struct {
 	Instance, Server []netip.Addr
 	rules            []Rule // of all instances

@@ -12,7 +12,7 @@ import (
 
 // This file turns a home into resources and files.
 
-// arguments are those of a resource, or of a nested object.
+// arguments holds the arguments of a resource, or of a nested object.
 type arguments = map[string]any
 
 // secretWord is a part of each secret.

@@ -14,7 +14,7 @@ const (
 	backupType   = "homelabops_backup"
 )
 
-// home is what the user has written.
+// home holds the user's configuration.
 type home struct {
 	workloads    []*workload // in the order of catalog
 	destinations []string    // the names of the homelabops_backup
@@ -75,7 +75,7 @@ func (m mount) isNamed() bool { return m.source != "" && !strings.Contains(m.sou
 // The repositories whose tag latest moves.
 var followed = []string{"life/media", "life/wiki"}
 
-// tags are those of the other repositories. life/keeper has a VOLUME at keeperPath.
+// tags lists the tags of the other repositories. life/keeper has a VOLUME at keeperPath.
 var tags = map[string]Flaw{"1.0.0": Sound, "1.1.0": Sound, "1.2.0": Late, "1.3.0": Broken}
 
 const keeperPath = "/state"

@@ -28,7 +28,7 @@ type life struct {
 	drained    []string
 }
 
-// memory is what the user knows about the present server. Its keys are the names of the resources.
+// memory holds the user's knowledge of the present server. Its keys are the names of the resources.
 type memory struct {
 	joined      bool                 // the cluster has a fourth node
 	applied     map[string]*workload // as of the last apply that has succeeded

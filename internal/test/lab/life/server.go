@@ -48,7 +48,7 @@ type Server interface {
 	Lose()
 }
 
-// Settings are what differs between the servers.
+// Settings describe the differences between the servers.
 type Settings struct {
 	Folder       string // of the Terraform configuration
 	ServerFolder string

@@ -11,13 +11,13 @@ import (
 // This file decides, without I/O, which volumes are in shared_storage. It goes by the configuration and the images, and not by the nodes, so that
 // no outage and no new node changes the answer.
 
-// home is where a volume lives.
-type home struct {
+// storageChoice says whether a volume is in shared storage, and why.
+type storageChoice struct {
 	shared bool
 	why    string
 }
 
-// volumeUser is what decides about the volumes of a service.
+// volumeUser holds the facts about a service that decide where its volumes are stored.
 type volumeUser struct {
 	name     string
 	rules    placement.Rules
@@ -26,27 +26,27 @@ type volumeUser struct {
 	volumes  []renderer.CommonVolume
 }
 
-// chooseHomes returns the home of each volume of a stack on all nodes, by its key.
-func chooseHomes(users []volumeUser, storage map[string]Storage) map[string]home {
-	bound := map[string]home{}
+// chooseStorage returns the choice for each volume of a stack on all nodes, by its key.
+func chooseStorage(users []volumeUser, storage map[string]Storage) map[string]storageChoice {
+	bound := map[string]storageChoice{}
 	for _, u := range users {
 		for _, v := range u.volumes {
 			if why := u.whyLocal(v, storage[v.Key]); why != "" {
-				bound[v.Key] = home{why: why}
+				bound[v.Key] = storageChoice{why: why}
 			}
 		}
 	}
 
-	homes := map[string]home{}
+	choices := map[string]storageChoice{}
 	for _, u := range users {
 		for _, v := range u.volumes {
-			if !homes[v.Key].shared { // a pinned service reaches shared storage too
-				homes[v.Key] = u.home(bound)
+			if !choices[v.Key].shared { // a pinned service reaches shared storage too
+				choices[v.Key] = u.storageChoice(bound)
 			}
 		}
 	}
-	maps.Copy(homes, bound)
-	return homes
+	maps.Copy(choices, bound)
+	return choices
 }
 
 // whyLocal says why a volume is local wherever its services may run; empty if it isn't.
@@ -66,18 +66,18 @@ func (u volumeUser) whyLocal(v renderer.CommonVolume, s Storage) string {
 	return ""
 }
 
-// home returns that of the volumes which follow the service. bound has those that don't.
-func (u volumeUser) home(bound map[string]home) home {
+// storageChoice returns the choice for the volumes that follow the service. bound has the volumes that are always local.
+func (u volumeUser) storageChoice(bound map[string]storageChoice) storageChoice {
 	if pin, isPinned := u.rules.Pin(); isPinned {
-		return home{why: fmt.Sprintf("%s has the constraint %s", u.name, pin)}
+		return storageChoice{why: fmt.Sprintf("%s has the constraint %s", u.name, pin)}
 	}
 	if len(u.ofServer) > 0 {
-		return home{why: fmt.Sprintf("%s needs the %s of its node", u.name, u.ofServer[0])}
+		return storageChoice{why: fmt.Sprintf("%s needs the %s of its node", u.name, u.ofServer[0])}
 	}
 	for _, v := range u.volumes {
 		if _, isLocal := bound[v.Key]; isLocal {
-			return home{why: fmt.Sprintf("%s has the local volume %s", u.name, v.Key)}
+			return storageChoice{why: fmt.Sprintf("%s has the local volume %s", u.name, v.Key)}
 		}
 	}
-	return home{shared: true, why: "no constraint pins " + u.name}
+	return storageChoice{shared: true, why: "no constraint pins " + u.name}
 }

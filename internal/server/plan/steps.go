@@ -157,7 +157,7 @@ func (p Plan) replacementSteps() Steps {
 	return blueGreen
 }
 
-// Fate is what happens to the old instance of a replica after Back.
+// Fate says in which state Back leaves the old instance of a replica.
 type Fate int
 
 // The fates. Each needs fewer steps of Back than the one before.

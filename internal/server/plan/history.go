@@ -10,7 +10,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// Build is what an instance has run on its data. Its JSON names are part of app.Format.
+// Build records an image that has run on some data, with its mounts. Its JSON names are part of app.Format.
 type Build struct {
 	Service     string `json:"service,omitempty"` // empty outside a stack
 	Image       string `json:"image,omitempty"`   // as the user wrote it; empty if unknown

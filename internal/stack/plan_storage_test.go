@@ -6,7 +6,7 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
-	"github.com/homelabops/terraform-provider-homelabops/internal/rollout/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/placement"
 )
@@ -55,7 +55,7 @@ func TestWhereAVolumeLives(t *testing.T) {
 		"adopted":                      {users{mounting(renderer.CommonVolume{Key: "uploads", Folder: "/srv/x"})}, nil, "imported"},
 		"with local files":             {users{mounting(renderer.CommonVolume{Key: "uploads", Files: []renderer.File{{}}})}, nil, "files"},
 	} {
-		if got := chooseHomes(c.users, c.storage)["uploads"]; got.shared != (c.local == "") || !strings.Contains(got.why, c.local) {
+		if got := chooseStorage(c.users, c.storage)["uploads"]; got.shared != (c.local == "") || !strings.Contains(got.why, c.local) {
 			t.Errorf("%s: %+v", what, got)
 		}
 	}
@@ -89,9 +89,9 @@ func TestWhichVolumeHasItsDataElsewhere(t *testing.T) {
 		a := renderer.App{AppSpec: renderer.AppSpec{Owner: "shop", Devices: map[string]map[string]string{}, HostPaths: map[string]renderer.HostPath{}}}
 		a.Volumes = []renderer.Volume{{Name: "data", Path: "/data", Common: ownedBy("shop", "shop-data")}, {Path: "/own"}}
 		a = compose.WithShared(a, map[string]string{"data": c.next})
-		last := homesIn("shop", c.local, plan.History{Builds: c.builds}, Services{"shop-web": {summary: c.now}})
+		last := sharedFoldersIn("shop", c.local, plan.History{Builds: c.builds}, Services{"shop-web": {summary: c.now}})
 
-		if got := each(rehomed(a, last), func(m remount) string { return m.from.String() }); strings.Join(got, ", ") != c.from {
+		if got := each(storageChanges(a, last), func(m remount) string { return m.from.String() }); strings.Join(got, ", ") != c.from {
 			t.Errorf("%s: its data is in %q", what, got)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
-// Request is what Terraform asks for: the configuration of an App, and what Terraform knows besides.
+// Request holds the configuration of an App, and Terraform's further knowledge of it.
 type Request struct {
 	DesiredState
 	Prior    Prior
@@ -61,7 +61,7 @@ func TriesAfter(retried bool) int {
 	return 1
 }
 
-// Prior is what Terraform's state says about an App.
+// Prior describes an App as Terraform's state has it.
 type Prior struct {
 	// New is set if the App is not in the state.
 	New bool
@@ -81,7 +81,7 @@ type Prior struct {
 	RestorePoint string
 }
 
-// Expected is what Terraform's plan has promised.
+// Expected holds the promises of Terraform's plan.
 type Expected struct {
 	// Instances has the instance name of each replica. If the run arrives at a different name, the plan is stale. Nil skips the check.
 	Instances map[string]string
@@ -93,7 +93,7 @@ type Expected struct {
 	Digest string
 }
 
-// Others is what is known about other Apps, by their names.
+// Others describes the other Apps, by their names.
 type Others struct {
 	// Upstreams has the configuration of each upstream App, if known. It is used to run their health checks.
 	Upstreams map[string]DesiredState

@@ -16,25 +16,25 @@ import (
 )
 
 // inVolume returns the top of a volume of shop, which a service has at /opt.
-func inVolume(key string, local ...renderer.File) place {
-	return place{volume: renderer.Volume{Name: key, Path: "/opt", Common: &renderer.CommonVolume{Owner: "shop", Key: key, Files: local}}, folder: "/"}
+func inVolume(key string, local ...renderer.File) location {
+	return location{volume: renderer.Volume{Name: key, Path: "/opt", Common: &renderer.CommonVolume{Owner: "shop", Key: key, Files: local}}, folder: "/"}
 }
 
-func inFolder(folder string) place {
-	return place{volume: renderer.Volume{Path: "/opt"}, folder: folder}
+func inFolder(folder string) location {
+	return location{volume: renderer.Volume{Path: "/opt"}, folder: folder}
 }
 
-func onNAS(share string) place {
-	return place{volume: renderer.Volume{Path: "/opt"}, folder: "/", share: share}
+func onNAS(share string) location {
+	return location{volume: renderer.Volume{Path: "/opt"}, folder: "/", share: share}
 }
 
-func inSharedStorage(folder string) place {
+func inSharedStorage(folder string) location {
 	p := inFolder(folder)
 	p.shared = true
 	return p
 }
 
-func readOnly(p place) place {
+func readOnly(p location) location {
 	p.volume.ReadOnly = true
 	return p
 }
@@ -63,7 +63,7 @@ func serverWithInstances(t *testing.T) *incus.Client {
 }
 
 // remountOf returns the remount of /opt. The instance "idle" has the folder /empty, none has /destroyed, and "writer" has all others.
-func remountOf(from, to place) remount {
+func remountOf(from, to location) remount {
 	m := remount{service: "web", at: "/opt", from: from, to: to, dropped: to.folder == ""}
 	old := &inventory.Instance{Name: "writer", State: inventory.Running}
 	if from.folder == "/empty" {
@@ -79,17 +79,17 @@ func remountOf(from, to place) remount {
 }
 
 // checkerWithVolumes returns a checker for shop on a server that has some of its volumes. The volume "imported" is to get a copy of /srv.
-func checkerWithVolumes(t *testing.T) *checker {
+func checkerWithVolumes(t *testing.T) mountChecker {
 	t.Helper()
 	client := serverWithInstances(t)
-	w := &checker{}
-	w.volumes = map[string]volume.Stored{}
-	w.written = map[string]string{"shop-imported": "imported"}
-	w.Input.Name = "shop"
-	w.Project = &compose.Project{Folders: map[string]string{"home": "~/data", "imported": "~/imported"}}
-	w.Storage = map[string]Storage{"imported": {From: "/srv"}}
-	w.deployment.Imports = []deploy.Import{{Volume: inVolume("imported").volume}}
-	w.now = Services{"shop-web": {summary: summary{Volumes: []string{"shop-used", "shop-used-empty"}}}}
+	var w mountChecker
+	w.facts.deployed.volumes = map[string]volume.Stored{}
+	w.facts.written = map[string]string{"shop-imported": "imported"}
+	w.facts.resolved.Input.Name = "shop"
+	w.facts.resolved.Project = &compose.Project{Folders: map[string]string{"home": "~/data", "imported": "~/imported"}}
+	w.facts.resolved.Storage = map[string]Storage{"imported": {From: "/srv"}}
+	w.imports = []deploy.Import{{Volume: inVolume("imported").volume}}
+	w.facts.deployed.now = Services{"shop-web": {summary: summary{Volumes: []string{"shop-used", "shop-used-empty"}}}}
 
 	importing := map[string]string{app.KeyImporting: "true"}
 	copied := map[string]string{app.KeyCopied: fmt.Sprintf(`{"/rows": %q}`, rowsFile("local").Digest())}
@@ -109,24 +109,24 @@ func checkerWithVolumes(t *testing.T) *checker {
 			t.Fatal(err)
 		}
 
-		if w.isMounted(have.Name) {
+		if w.facts.deployed.isMounted(have.Name) {
 			have.UsedBy = []string{"/1.0/instances/shop-web"}
 		}
-		w.volumes[have.Name] = volume.Stored{StorageVolume: have, Place: inventory.Place{Pool: incustest.DefaultPool}}
+		w.facts.deployed.volumes[have.Name] = volume.Stored{StorageVolume: have, Place: inventory.Place{Pool: incustest.DefaultPool}}
 	}
-	w.server = reader{present: w.present, files: client}
+	w.files = fileReader{deployed: w.facts.deployed, client: client}
 	return w
 }
 
 func TestWhichRemountWouldLeaveDataBehind(t *testing.T) {
 	const emptied, toFolder = "would be empty", "Data is not copied to the folder"
-	external := place{volume: renderer.Volume{Name: "photos", Path: "/opt", Existing: "photos"}, folder: "/srv/db"}
+	external := location{volume: renderer.Volume{Name: "photos", Path: "/opt", Existing: "photos"}, folder: "/srv/db"}
 	ofReplica := inVolume("full")
 	ofReplica.volume.Common = &renderer.CommonVolume{Owner: "shop-web", Key: "0"}
 	ready := checkerWithVolumes(t)
 	for _, c := range []struct {
 		what           string
-		from, to       place
+		from, to       location
 		refuses, warns string
 	}{
 		{"data gives way to a new volume", inVolume("full"), inVolume("new"), emptied, ""},
@@ -140,12 +140,12 @@ func TestWhichRemountWouldLeaveDataBehind(t *testing.T) {
 		{"to an external volume", inVolume("full"), external, "", ""},
 		{"to a folder", inVolume("full"), inFolder("/srv"), "", toFolder},
 		{"to a share", inVolume("full"), onNAS("nas:/data"), "", toFolder},
-		{"to the root disk", inVolume("full"), place{}, "mount a named volume", ""},
-		{"the data of a replica, to the root disk", ofReplica, place{}, "keep the previous image", ""},
+		{"to the root disk", inVolume("full"), location{}, "mount a named volume", ""},
+		{"the data of a replica, to the root disk", ofReplica, location{}, "keep the previous image", ""},
 
 		{"an empty volume gives way", inVolume("empty"), inVolume("new"), "", ""},
 		{"an empty one, to a folder", inVolume("empty"), inFolder("/srv"), "", ""},
-		{"an empty one, to the root disk", inVolume("empty"), place{}, "", ""},
+		{"an empty one, to the root disk", inVolume("empty"), location{}, "", ""},
 		{"one that is gone", inVolume("gone"), inVolume("new"), "", ""},
 		{"one with only copied files", inVolume("copied"), inVolume("new"), "", ""},
 		{"one with a copied file that a service has changed", inVolume("edited"), inVolume("new"), emptied, ""},
@@ -176,10 +176,11 @@ func TestWhichRemountWouldLeaveDataBehind(t *testing.T) {
 		{"an empty volume, to shared storage", inVolume("empty"), inSharedStorage("/mnt"), "", ""},
 		{"shared data gives way to a new volume", inSharedStorage("/mnt"), inVolume("new"), emptied, ""},
 		{"shared data that it only reads", readOnly(inSharedStorage("/mnt")), inVolume("new"), emptied, ""},
-		{"shared data, to the root disk", inSharedStorage("/mnt"), place{}, "is no VOLUME of the new image", ""},
-		{"an empty shared volume, to the root disk", inSharedStorage("/empty"), place{}, "", ""},
+		{"shared data, to the root disk", inSharedStorage("/mnt"), location{}, "is no VOLUME of the new image", ""},
+		{"an empty shared volume, to the root disk", inSharedStorage("/empty"), location{}, "", ""},
 	} {
-		w := *ready
+		w := ready
+		w.found = &findings{}
 		err := w.checkRemount(t.Context(), remountOf(c.from, c.to))
 
 		warns := strings.Join(each(w.found.warnings, func(one app.Warning) string { return one.Title }), ", ")

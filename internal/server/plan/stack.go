@@ -2,7 +2,7 @@ package plan
 
 import "github.com/homelabops/terraform-provider-homelabops/internal/app/page"
 
-// StackStrategy is how a stack is changed. Its values are those of the attribute rollout_plan.strategy.
+// StackStrategy says how a stack is changed. The attribute rollout_plan.strategy shows it.
 type StackStrategy string
 
 // The strategies of a stack.
@@ -20,7 +20,7 @@ func (r Request) StartsFirst() bool { return r.Stack == StackRolling }
 // LeavesData reports whether no new instance of the group can touch data.
 func (r Request) LeavesData() bool { return r.Stack == StackReplace }
 
-// RootDisk is what a rollback does with the root disks of a service that keeps its instances.
+// RootDisk says whether a rollback resets the root disks of a service that keeps its instances.
 type RootDisk int
 
 // The values of RootDisk.
@@ -30,7 +30,7 @@ const (
 	ResetDisk
 )
 
-// Neighbours is what a service has in common with other stacks, in the words of a message.
+// Neighbours describes the ties between a service and other stacks.
 type Neighbours struct {
 	Stacks     []string   // those on a network with it
 	Clients    []string   // can write to the stack's data through the service

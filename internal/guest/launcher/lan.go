@@ -25,24 +25,24 @@ const leaseLimit = 26 * time.Second
 // The routing tables for the answers of each interface.
 const (
 	stackTable = 100
-	homeTable  = 101
+	lanTable   = 101
 )
 
-// joinHome makes the home network the main one. Private addresses outside it go through the server, because other stacks have such addresses.
+// joinLAN makes the home network the main one. Private addresses outside it go through the server, because other stacks have such addresses.
 // An answer leaves where its question came in.
-func joinHome(s launcher.Settings) error {
-	router, err := takeAddress(*s.Network.Home)
+func joinLAN(s launcher.Settings) error {
+	router, err := takeAddress(*s.Network.LAN)
 	if err != nil {
 		return err
 	}
 	server, _ := netip.ParseAddr(s.Bridge)
 	stack := linkOf("eth0", server)
-	home := linkOf(launcher.HomeDevice, router)
+	lan := linkOf(launcher.LANDevice, router)
 	if !stack.address.IsValid() {
 		return errors.New("the bridge of the stack has given no address. Check that the server's firewall allows DHCP from it")
 	}
 	multicast := netip.MustParsePrefix("224.0.0.0/3") // with the broadcast address
-	errs := []error{stack.routeAnswers(stackTable), home.route(unix.RT_TABLE_MAIN, multicast, netip.Addr{})}
+	errs := []error{stack.routeAnswers(stackTable), lan.route(unix.RT_TABLE_MAIN, multicast, netip.Addr{})}
 	for _, private := range []string{"10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"} {
 		errs = append(errs, stack.route(unix.RT_TABLE_MAIN, netip.MustParsePrefix(private), server))
 	}
@@ -51,7 +51,7 @@ func joinHome(s launcher.Settings) error {
 		errs = append(errs, stack.route(unix.RT_TABLE_MAIN, netip.PrefixFrom(own, own.BitLen()), server))
 	}
 	if router.IsValid() {
-		errs = append(errs, home.routeAnswers(homeTable), home.route(unix.RT_TABLE_MAIN, everywhere, router))
+		errs = append(errs, lan.routeAnswers(lanTable), lan.route(unix.RT_TABLE_MAIN, everywhere, router))
 	} else {
 		errs = append(errs, stack.route(unix.RT_TABLE_MAIN, everywhere, server))
 	}
@@ -62,22 +62,22 @@ func joinHome(s launcher.Settings) error {
 }
 
 // takeAddress returns the router, if there is one, when the interface has its address.
-func takeAddress(h launcher.Home) (router netip.Addr, err error) {
+func takeAddress(h launcher.LAN) (router netip.Addr, err error) {
 	if h.Address == "" {
-		for end := time.Now().Add(leaseLimit); !addressOf(launcher.HomeDevice).IsValid(); {
+		for end := time.Now().Add(leaseLimit); !addressOf(launcher.LANDevice).IsValid(); {
 			if time.Now().After(end) {
 				return router, errors.New("no DHCP server on the home network has answered. Check its parent, or set a fixed address in host_network")
 			}
 			time.Sleep(time.Second) // the route follows the address
 		}
-		return routerOf(launcher.HomeDevice), nil
+		return routerOf(launcher.LANDevice), nil
 	}
-	home := linkOf(launcher.HomeDevice, router)
-	for _, leased := range addressesOf(launcher.HomeDevice) { // Incus 7.0 asks for a lease on each macvlan device
-		err = errors.Join(err, home.changeAddress(unix.RTM_DELADDR, leased))
+	lan := linkOf(launcher.LANDevice, router)
+	for _, leased := range addressesOf(launcher.LANDevice) { // Incus 7.0 asks for a lease on each macvlan device
+		err = errors.Join(err, lan.changeAddress(unix.RTM_DELADDR, leased))
 	}
 	fixed, _ := netip.ParsePrefix(h.Address)
-	if err := errors.Join(err, home.changeAddress(unix.RTM_NEWADDR, fixed)); err != nil {
+	if err := errors.Join(err, lan.changeAddress(unix.RTM_NEWADDR, fixed)); err != nil {
 		return router, fmt.Errorf("could not set the address %s: %w", h.Address, err)
 	}
 	router, _ = netip.ParseAddr(h.Gateway)

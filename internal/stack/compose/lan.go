@@ -14,8 +14,8 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/launcher"
 )
 
-// HomeNetwork is the argument host_network.
-type HomeNetwork struct {
+// HostNetwork is the argument host_network.
+type HostNetwork struct {
 	Parent    string                  // an interface of the server
 	Addresses map[string]netip.Prefix // by service
 	Gateway   netip.Addr
@@ -31,28 +31,28 @@ const maxLocalPorts = 100
 
 var interfaceName = regexp.MustCompile(`^([\w-][\w.-]{0,14}?)(?:\.(\d{1,4}))?$`)
 
-func (r *reader) isHome(network string) bool { return r.project.Networks[network].Driver == "macvlan" }
+func (r *reader) isLAN(network string) bool { return r.project.Networks[network].Driver == "macvlan" }
 
-// homeNetworks returns the keys of the service's macvlan networks.
-func (c *converter) homeNetworks() []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(c.config.Networks)), func(key string) bool { return !c.isHome(key) })
+// lanNetworks returns the keys of the service's macvlan networks.
+func (c *converter) lanNetworks() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(c.config.Networks)), func(key string) bool { return !c.isLAN(key) })
 }
 
-// readHome gives a service a second device, on the home network. Incus can't share the server's own network.
-func (c *converter) readHome() {
-	networks := c.homeNetworks()
+// readLAN gives a service a second device, on the home network. Incus can't share the server's own network.
+func (c *converter) readLAN() {
+	networks := c.lanNetworks()
 	if c.config.NetworkMode != "host" && len(networks) == 0 {
 		return
 	}
 	key := "network_mode"
-	at := place{parent: c.Home.Parent, mac: c.config.MacAddress}
+	at := lanInterface{parent: c.HostNetwork.Parent, mac: c.config.MacAddress}
 	if len(networks) > 0 {
 		key = "networks"
-		at = c.placeOn(networks[0], at)
+		at = c.withNetwork(networks[0], at)
 	}
-	if fixed, given := c.Home.Addresses[c.config.Name]; given {
+	if fixed, given := c.HostNetwork.Addresses[c.config.Name]; given {
 		at.address = fixed
-		at.gateway = cmp.Or(c.Home.Gateway, at.gateway)
+		at.gateway = cmp.Or(c.HostNetwork.Gateway, at.gateway)
 	}
 	parent := interfaceName.FindStringSubmatch(at.parent)
 	switch {
@@ -70,19 +70,19 @@ func (c *converter) readHome() {
 	case at.gateway.IsValid() && !at.address.Contains(at.gateway):
 		c.reject(key, "the gateway %s is outside its subnet %s. Correct one of the two in host_network", at.gateway, at.address)
 	default:
-		c.addHomeDevice(at, parent[1], parent[2])
+		c.addLANDevice(at, parent[1], parent[2])
 	}
 }
 
-// place is where a service is on the home network.
-type place struct {
+// lanInterface describes a service's interface on the home network.
+type lanInterface struct {
 	parent, mac string
 	address     netip.Prefix // invalid for DHCP
 	gateway     netip.Addr
 }
 
-// placeOn adds what the file says about a macvlan network. The argument overrides the file's parent.
-func (c *converter) placeOn(network string, at place) place {
+// withNetwork adds what the file says about a macvlan network. The argument overrides the file's parent.
+func (c *converter) withNetwork(network string, at lanInterface) lanInterface {
 	at.parent = cmp.Or(at.parent, c.project.Networks[network].DriverOpts["parent"])
 	if own := c.project.Networks[network].DriverOpts["parent"]; own != "" && own != at.parent {
 		c.ignoreIn("network "+network, "driver_opts.parent", "host_network overrides it")
@@ -106,26 +106,26 @@ func (c *converter) placeOn(network string, at place) place {
 	return at
 }
 
-func (c *converter) addHomeDevice(at place, parent, vlan string) {
-	home := &launcher.Home{Publishes: len(c.App.Ports) > 0}
+func (c *converter) addLANDevice(at lanInterface, parent, vlan string) {
+	lan := &launcher.LAN{Publishes: len(c.App.Ports) > 0}
 	if at.address.IsValid() {
-		home.Address = at.address.String()
+		lan.Address = at.address.String()
 	}
 	if at.gateway.IsValid() {
-		home.Gateway = at.gateway.String()
+		lan.Gateway = at.gateway.String()
 	}
 	// It follows from the configuration, so that it survives the server. The same stack on a second server differs in its fixed address.
-	sum := sha256.Sum256([]byte(cmp.Or(c.Project, "default") + "/" + c.App.Name + "/" + home.Address))
+	sum := sha256.Sum256([]byte(cmp.Or(c.Project, "default") + "/" + c.App.Name + "/" + lan.Address))
 	derived := net.HardwareAddr(append([]byte{0x02}, sum[:5]...)).String()
-	device := map[string]string{"type": "nic", "nictype": "macvlan", "parent": parent, "name": launcher.HomeDevice}
+	device := map[string]string{"type": "nic", "nictype": "macvlan", "parent": parent, "name": launcher.LANDevice}
 	device["hwaddr"] = cmp.Or(c.parseMAC(at.mac), derived)
 	if vlan != "" {
 		device["vlan"] = vlan
 	}
-	c.App.Devices[launcher.HomeDevice] = device
-	c.App.Container.Options.Network.Home = home
+	c.App.Devices[launcher.LANDevice] = device
+	c.App.Container.Options.Network.LAN = lan
 	c.NIC["ipv4.gateway"] = "none" // the launcher sets the routes
-	c.Keys["host_network"] = digest(device, home)
+	c.Keys["host_network"] = digest(device, lan)
 	const forwards = "linux.sysctl.net.ipv4.ip_forward" // a container inherits it, and would be a way from the home network into the stack
 	if c.App.Config[forwards] == "" && !isTunnel(c.config) {
 		c.App.Config[forwards] = "0"
@@ -136,11 +136,11 @@ func (c *converter) addHomeDevice(at place, parent, vlan string) {
 func (c *converter) readMAC() {
 	written := ""
 	for _, key := range slices.Sorted(maps.Keys(c.config.Networks)) {
-		if config := c.config.Networks[key]; config != nil && !c.isHome(key) {
+		if config := c.config.Networks[key]; config != nil && !c.isLAN(key) {
 			written = cmp.Or(written, config.MacAddress)
 		}
 	}
-	if c.App.Container.Options.Network.Home == nil {
+	if c.App.Container.Options.Network.LAN == nil {
 		written = cmp.Or(written, c.config.MacAddress)
 		delete(c.Keys, "mac_address")
 	}
@@ -165,19 +165,19 @@ func (c *converter) parseMAC(text string) string {
 	return ""
 }
 
-// connectHome lets the services with the host's network reach the ports of the others on localhost, and checks their fixed addresses.
-func (r *reader) connectHome(services []Service) (errs []error) {
+// connectLAN lets the services with the host's network reach the ports of the others on localhost, and checks their fixed addresses.
+func (r *reader) connectLAN(services []Service) (errs []error) {
 	owners := map[string]string{}
 	for n, s := range services {
 		network := &services[n].App.Container.Options.Network
-		if network.Home == nil {
+		if network.LAN == nil {
 			continue
 		}
-		if other := owners[network.Home.Address]; other != "" && network.Home.Address != "" {
+		if other := owners[network.LAN.Address]; other != "" && network.LAN.Address != "" {
 			errs = append(errs, &Error{r.where("services." + s.Name),
-				fmt.Sprintf("services %q and %q both have the address %s. Change one of the two", other, s.Name, network.Home.Address)})
+				fmt.Sprintf("services %q and %q both have the address %s. Change one of the two", other, s.Name, network.LAN.Address)})
 		}
-		owners[network.Home.Address] = s.Name
+		owners[network.LAN.Address] = s.Name
 		for _, other := range services {
 			if r.project.Services[s.Name].NetworkMode != "host" || other.Name == s.Name {
 				continue
@@ -189,14 +189,14 @@ func (r *reader) connectHome(services []Service) (errs []error) {
 			}
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(r.Home.Addresses)) {
+	for _, name := range slices.Sorted(maps.Keys(r.HostNetwork.Addresses)) {
 		config := r.project.Services[name]
-		if config.NetworkMode != "host" && !slices.ContainsFunc(slices.Collect(maps.Keys(config.Networks)), r.isHome) {
+		if config.NetworkMode != "host" && !slices.ContainsFunc(slices.Collect(maps.Keys(config.Networks)), r.isLAN) {
 			errs = append(errs, &Error{Text: fmt.Sprintf("host_network.addresses has %q, which is no service with network_mode: host "+
 				"or a macvlan network. Remove it", name)})
 		}
 	}
-	if r.Home.Parent != "" && len(owners) == 0 {
+	if r.HostNetwork.Parent != "" && len(owners) == 0 {
 		r.notes.Add(noEffect(Ignored, "no service has network_mode: host or a macvlan network, so host_network has no effect."))
 	}
 	return errs

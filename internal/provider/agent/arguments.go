@@ -1,0 +1,62 @@
+package agent
+
+import (
+	"github.com/hashicorp/terraform-plugin-framework-timeouts/resource/timeouts"
+	"github.com/hashicorp/terraform-plugin-framework/path"
+	"github.com/hashicorp/terraform-plugin-framework/types"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/argument"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+)
+
+// MaxName leaves room for a node in the names of instances.
+const MaxName = 24
+
+// Common has the attributes of each kind of agent.
+type Common struct {
+	Name     types.String   `tfsdk:"name"`
+	PingURL  types.String   `tfsdk:"ping_url"`
+	Image    types.String   `tfsdk:"image"`
+	Network  types.String   `tfsdk:"network"`
+	Profiles types.List     `tfsdk:"profiles"`
+	Timeouts timeouts.Value `tfsdk:"timeouts"`
+
+	ID     types.String `tfsdk:"id"`
+	Status types.String `tfsdk:"status"`
+}
+
+// Shared implements Model.
+func (c *Common) Shared() *Common { return c }
+
+func (c *Common) limits() workload.TimeLimits { return workload.TimeLimits{Timeouts: c.Timeouts} }
+
+// ReadName returns the name; empty if it is unknown.
+func (c *Common) ReadName(r *argument.Reader) string {
+	name := r.Name(c.Name)
+	if len(name) > MaxName {
+		r.Refuse(path.Root("name"), "Invalid name", "Name %q has %d characters. Use at most %d.", name, len(name), MaxName)
+	}
+	return name
+}
+
+// ReadApp returns the image, the network and the profiles of the agent's instances.
+func (c *Common) ReadApp(r *argument.Reader) (a renderer.App) {
+	a.Network = c.Network.ValueString()
+	a.Profiles = r.List("profiles", c.Profiles)
+	if c.Profiles.IsNull() {
+		a.Profiles = []string{"default"}
+	}
+	if !c.Image.IsNull() {
+		a.Image, _ = r.Image(c.Image, types.StringNull())
+	}
+	return a
+}
+
+// ReadURL returns the URL of a receiver, and refuses an invalid one under a title.
+func ReadURL(r *argument.Reader, title, name string, value types.String) string {
+	if problem := argument.URLProblem(value.ValueString()); argument.Written(value) && problem != "" {
+		r.Refuse(path.Root(name), title, "%s %s", name, problem)
+	}
+	return value.ValueString()
+}

@@ -1,0 +1,162 @@
+// Package agent has the resource of an agent, which homelabops_backup and homelabops_monitor both are.
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/terraform-plugin-framework/diag"
+	"github.com/hashicorp/terraform-plugin-framework/resource"
+	"github.com/hashicorp/terraform-plugin-framework/tfsdk"
+	"github.com/hashicorp/terraform-plugin-framework/types"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/mask"
+	"github.com/homelabops/terraform-provider-homelabops/internal/operation/install"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/identity"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/outcome"
+	"github.com/homelabops/terraform-provider-homelabops/internal/provider/workload"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+)
+
+// Model is a pointer to the attributes M of one kind of agent. Apply and Refresh set the computed attributes that only this kind has.
+type Model[M any] interface {
+	*M
+	Shared() *Common
+	Validate() diag.Diagnostics
+	CheckServer(ctx context.Context, e *rollout.Engine) error
+	// Apply gets nil as prior in a creation.
+	Apply(ctx context.Context, e *rollout.Engine, prior *M) (app.Warnings, error)
+	Refresh(ctx context.Context, e *rollout.Engine) (app.Warnings, error)
+	Destroy(ctx context.Context, e *rollout.Engine) error
+}
+
+// Resource lacks only the schema and the plan. It needs no import, because a creation takes over the agents that have its name.
+type Resource[M any, P Model[M]] struct{ workload.Base }
+
+func (r *Resource[M, P]) kind() string { return strings.ToLower(r.Noun) }
+
+// Metadata implements resource.Resource.
+func (r *Resource[M, P]) Metadata(_ context.Context, req resource.MetadataRequest, resp *resource.MetadataResponse) {
+	resp.TypeName = req.ProviderTypeName + "_" + r.kind()
+}
+
+// ValidateConfig implements resource.ResourceWithValidateConfig.
+func (r *Resource[M, P]) ValidateConfig(ctx context.Context, req resource.ValidateConfigRequest, resp *resource.ValidateConfigResponse) {
+	config := P(new(M))
+	resp.Diagnostics.Append(req.Config.Get(ctx, config)...)
+	if !resp.Diagnostics.HasError() {
+		resp.Diagnostics.Append(config.Validate()...)
+	}
+}
+
+// PlanOnServer sets the id, so that the plans of stacks and Apps are complete, and asks the server. It does nothing if the name or the
+// provider's settings are unknown.
+func (r *Resource[M, P]) PlanOnServer(ctx context.Context, next P) (diags diag.Diagnostics) {
+	name := next.Shared().Name.ValueString()
+	if !r.Connection.Known() || name == "" {
+		return nil
+	}
+
+	next.Shared().ID = r.idOf(name)
+	switch err := next.CheckServer(ctx, r.Connection.Reader); {
+	case errors.Is(err, inventory.ErrRefused), errors.Is(err, inventory.ErrOffline):
+		diags.Append(outcome.Refusal("%s %q: %s", r.Noun, name, outcome.Cause(err)))
+	case err != nil:
+		diags.Append(r.Connection.Diagnose(ctx, fmt.Sprintf("check %s %q on the server", r.kind(), name), err))
+	}
+	return diags
+}
+
+func (r *Resource[M, P]) idOf(name string) types.String {
+	return types.StringValue(r.Connection.Project + "/" + name)
+}
+
+// Create implements resource.Resource.
+func (r *Resource[M, P]) Create(ctx context.Context, req resource.CreateRequest, resp *resource.CreateResponse) {
+	resp.Diagnostics.Append(r.apply(ctx, workload.Applied(req.Config, req.Plan), nil, &resp.State, resp.Identity)...)
+	r.NoteCreated(resp.State)
+}
+
+// Update implements resource.Resource. If it fails, state keeps the old arguments.
+func (r *Resource[M, P]) Update(ctx context.Context, req resource.UpdateRequest, resp *resource.UpdateResponse) {
+	prior := new(M)
+	resp.Diagnostics.Append(req.State.Get(ctx, prior)...)
+	if !resp.Diagnostics.HasError() {
+		resp.Diagnostics.Append(r.apply(ctx, workload.Applied(req.Config, req.Plan), prior, &resp.State, resp.Identity)...)
+	}
+}
+
+func (r *Resource[M, P]) apply(ctx context.Context, written tfsdk.Config, prior *M, state *tfsdk.State, id *tfsdk.ResourceIdentity) diag.Diagnostics {
+	verb := "update"
+	if prior == nil {
+		verb = "create"
+	}
+	next := P(new(M))
+	unread := written.Get(ctx, next)
+	common := next.Shared()
+
+	bounded, stop, diags := r.Begin(ctx, verb, types.StringNull(), common.limits())
+	defer stop()
+	diags = slices.Concat(diags, unread, next.Validate())
+	if diags.HasError() {
+		return diags
+	}
+
+	mask.Of(ctx).LearnWith(func(context.Context, string) bool { return true }) // an agent masks its own output
+	warnings, err := next.Apply(bounded, r.Connection.Engine, prior)
+	diags.Append(r.Report(ctx, common.Name.ValueString(), warnings, err)...)
+	if err != nil {
+		return diags
+	}
+
+	common.ID = r.idOf(common.Name.ValueString())
+	common.Status = types.StringValue(install.Running)
+	return slices.Concat(diags, state.Set(ctx, next), identity.Set(ctx, id, r.Connection.Project, common.Name))
+}
+
+// Read implements resource.Resource. A resource without instances stays in state, so that its next apply or destroy removes their certificates.
+func (r *Resource[M, P]) Read(ctx context.Context, req resource.ReadRequest, resp *resource.ReadResponse) {
+	state := P(new(M))
+	resp.Diagnostics.Append(req.State.Get(ctx, state)...)
+	common := state.Shared()
+	if resp.Diagnostics.HasError() || !r.Refreshes(ctx, common.ID, common.Name, resp) {
+		return
+	}
+
+	ctx, stop, diags := r.Begin(ctx, "read", common.ID, common.limits())
+	defer stop()
+	resp.Diagnostics.Append(diags...)
+	if diags.HasError() {
+		return
+	}
+
+	warnings, err := state.Refresh(ctx, r.Connection.Reader)
+	if err != nil {
+		resp.Diagnostics.Append(r.Connection.Diagnose(ctx, fmt.Sprintf("refresh %s %s", r.kind(), common.Name), err))
+		return
+	}
+	resp.Diagnostics.Append(outcome.Warnings(r.Noun, common.Name.ValueString(), warnings)...)
+	resp.Diagnostics.Append(resp.State.Set(ctx, state)...)
+}
+
+// Delete implements resource.Resource.
+func (r *Resource[M, P]) Delete(ctx context.Context, req resource.DeleteRequest, resp *resource.DeleteResponse) {
+	state := P(new(M))
+	resp.Diagnostics.Append(req.State.Get(ctx, state)...)
+	if workload.SuccessionIn(ctx, req.Private).TakesOver(req.State.Raw) {
+		return
+	}
+
+	common := state.Shared()
+	bounded, stop, diags := r.Begin(ctx, "delete", common.ID, common.limits())
+	defer stop()
+	resp.Diagnostics.Append(diags...)
+	if !resp.Diagnostics.HasError() {
+		resp.Diagnostics.Append(r.Report(ctx, common.Name.ValueString(), nil, state.Destroy(bounded, r.Connection.Engine))...)
+	}
+}

@@ -1,0 +1,181 @@
+package stack
+
+import (
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/kballard/go-shellquote"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/dataloss"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/deploy"
+)
+
+// note adds the warning of a verdict, and the folder that the apply has to look into.
+func (c mountChecker) note(verdict dataloss.Verdict, m remount) {
+	const notCopied, becomes = "Data is not copied to the folder", "in service %s, %s becomes %s, and has the data of %s now. "
+	const copyFirst = becomes + "Copy that data there before the apply, while the service is stopped."
+	warnings := &c.found.warnings
+	mustHaveFiles := func(folder string, name any, steps string) deploy.Folder {
+		refusal := m.refusal(fmt.Sprintf("has the data of %s now, but %s has no files", m.from, name), steps)
+		return deploy.Folder{Path: folder, Refusal: fmt.Errorf("service %q: %w", m.service, refusal)}
+	}
+
+	switch {
+	case verdict == dataloss.WarnFolderLeft:
+		warnings.Addf("Folder is no longer mounted", "in service %s, %s becomes %s, which doesn't get the files of %s.", m.service, m.at, m.to, m.from)
+	case verdict == dataloss.WarnOtherFiles:
+		warnings.Addf("Data is not copied to the volume", "in service %s, %s gets the files that %s has now, and no longer those of %s. "+
+			"If it is not a current copy, copy the data first.", m.service, m.at, m.to, m.from)
+	case verdict == dataloss.WarnToCopy:
+		warnings.Addf(notCopied, copyFirst, m.service, m.at, m.to, m.from)
+	case verdict == dataloss.CheckInApply && m.to.shared:
+		steps := c.facts.stepsToShare(m)
+		warnings.Addf(notCopied, becomes+"The apply refuses an empty folder, but doesn't notice an outdated copy. Before it, %s.",
+			m.service, m.at, m.to.source(), m.from, steps)
+		c.found.shared = append(c.found.shared, mustHaveFiles(m.to.source(), m.to.source(), steps))
+	case verdict == dataloss.CheckInApply:
+		warnings.Addf(notCopied, copyFirst+" The apply refuses an empty folder.", m.service, m.at, m.to, m.from)
+		c.found.folders = append(c.found.folders, mustHaveFiles(m.to.folder, m.to, "stop the service, copy the data there, and apply again"))
+	}
+}
+
+// refusalOf returns nil unless the verdict is a refusal. oldFile is an example of the data.
+func (f facts) refusalOf(verdict dataloss.Verdict, m remount, oldFile string) error {
+	switch {
+	case verdict == dataloss.RefuseEmpty && m.from.inStack():
+		return emptiedError(m, oldFile, f.stepsToKeep(m))
+	case verdict == dataloss.RefuseEmpty:
+		return m.refusal("would be empty, but has the data of "+m.from.String()+" now", f.importSteps(m))
+	case verdict == dataloss.RefuseOutdated:
+		return f.outdatedError(m)
+	case verdict == dataloss.RefuseMisplaced:
+		arrives := path.Join(f.storageOf(m.to.volume).From, m.to.folder)
+		return m.refusal(fmt.Sprintf("would get %s, but has %s now", arrives, m.from.folder), f.importSteps(m))
+	case verdict == dataloss.RefuseDropped:
+		return f.resolved.droppedError(m, oldFile)
+	}
+	return nil
+}
+
+func (f facts) outdatedError(m remount) error {
+	if !m.to.shared {
+		have := f.deployed.volumes[m.to.holder()]
+		return m.refusal(fmt.Sprintf("would get the earlier data of volume %s, but has the data of %s now", have.Name, m.from),
+			fmt.Sprintf("run `incus storage volume rename %s %s old-%[2]s`, and fill the new volume with import_from", have.Pool, have.Name))
+	}
+
+	local := f.deployed.volumes[m.from.holder()]
+	return m.refusal(fmt.Sprintf("would get the earlier data of %s, but has the data of %s now", m.to.source(), m.from),
+		fmt.Sprintf("move that folder away, run `incus storage volume unset --project %s %s %s %s`, and %s",
+			f.resolved.Network.Project, local.Pool, local.Name, keyLeftShared, f.stepsToShare(m)))
+}
+
+// droppedError is for a VOLUME with data that the new image no longer has.
+func (b blueprint) droppedError(m remount, oldFile string) error {
+	if m.from.shared {
+		return m.refusal("is no VOLUME of the new image, but has the data of "+m.from.source(),
+			fmt.Sprintf("mount a volume with the key %s where the new image has its data", path.Base(m.from.source())))
+	}
+	if b.isOfReplica(m.from) {
+		return emptiedError(m, oldFile, "keep the previous image, because the new one has no VOLUME there")
+	}
+	return emptiedError(m, oldFile, nameSteps(m))
+}
+
+func (m remount) refusal(problem, steps string) error {
+	return fmt.Errorf("%w: %s %s. To keep using the data, %s. To start without it, set overrides = { %q = { start_empty = [%[2]q] } }; the data is kept",
+		inventory.ErrRefused, m.at, problem, steps, m.service)
+}
+
+func emptiedError(m remount, data, steps string) error {
+	return fmt.Errorf("%w: %s would be empty, but has data now, such as %s in %s. To keep using the data, %s. "+
+		"To start without it, set overrides = { %q = { start_empty = [%[2]q] } }; the old volume is kept",
+		inventory.ErrRefused, m.at, data, m.from, steps, m.service)
+}
+
+// stepsToKeep says how the new mount gets the data.
+func (f facts) stepsToKeep(m remount) string {
+	whole := m.from.folder == "/" && m.to.folder == "/"
+	switch {
+	case m.from.volume.IsFile(), m.to.volume.IsFile():
+		return "copy the file from the running service to its new place beside the Compose file, with `homelabops cp`"
+	case whole && (f.resolved.isOfReplica(m.from) || f.resolved.isOfReplica(m.to)):
+		return f.copySteps(m)
+	case whole:
+		return nameSteps(m)
+	case m.from.holder() != m.to.holder():
+		return fmt.Sprintf("first mount %s at another path, copy the files there inside the running service, and then apply this change", m.to)
+	}
+	return "undo this change, move the files inside the running service to where the new mount expects them, and apply again"
+}
+
+func nameSteps(m remount) string {
+	old := m.from.volume.Common
+	return fmt.Sprintf("mount a named volume at %s, and give it `name: %s_%s` in the Compose file", m.at, old.Owner, old.Key)
+}
+
+// copySteps has the commands that copy a volume of a replica to one of the stack, or the other way round.
+func (f facts) copySteps(m remount) string {
+	from, _ := f.deployed.stored(m.from.holder())
+	to := m.to.volume.Common
+	tags := map[string]string{app.KeyStack: to.Owner, app.KeyVolume: to.Key, app.KeyApp: "", app.KeyReplica: ""}
+	if f.resolved.isOfReplica(m.to) {
+		tags = map[string]string{app.KeyStack: "", app.KeyVolume: m.to.volume.Name, app.KeyApp: to.Owner, app.KeyReplica: m.replica}
+	}
+	var pairs []string
+	for _, key := range slices.Sorted(maps.Keys(tags)) {
+		pairs = append(pairs, key+"="+tags[key])
+	}
+
+	target, copyTarget := "", ""
+	if from.Node != "" && f.resolved.OnCluster() {
+		target = " --target " + from.Node
+		copyTarget = target + " --destination-target " + from.Node
+	}
+	first := ""
+	if _, exists := f.deployed.stored(to.Name()); exists {
+		first = "delete the empty volume " + to.Name() + ", "
+	}
+	return fmt.Sprintf("undo the change of the replicas or the name. With several replicas, each has its own volume for a VOLUME of the image. "+
+		"To copy the data instead, stop the service, %srun `incus storage volume copy %s/%s %[2]s/%[4]s --volume-only%[5]s` and "+
+		"`incus storage volume set %[2]s %[4]s %[6]s%[7]s`, and apply again",
+		first, from.Pool, from.Name, to.Name(), copyTarget, strings.Join(pairs, " "), target)
+}
+
+// importSteps says how a volume gets the data of a remount.
+func (f facts) importSteps(m remount) string {
+	key := f.written[m.to.holder()]
+	source, fits := strings.CutSuffix(m.from.folder, strings.TrimSuffix(m.to.folder, "/"))
+	have, exists := f.deployed.volumes[m.to.holder()]
+	switch {
+	case m.to.volume.IsFile():
+		return "copy the file from the running service to its new place beside the Compose file, with `homelabops cp`"
+	case !m.from.onServer():
+		return "stop the service, pack that data into a tar file, and set import_from in `volumes` to that file"
+	case !fits, source == "", exists && !f.deployed.isUnfinished(have):
+		return fmt.Sprintf("mount a new volume at %s, and set its import_from in `volumes` to %q", m.at, m.from.folder)
+	}
+	return fmt.Sprintf("set volumes = { %q = { import_from = %q } }. The apply then stops the stack, and copies the folder",
+		f.resolved.asWritten(key), source)
+}
+
+func (f facts) stepsToShare(m remount) string {
+	steps := "keep its clients away until the apply has ended, and copy the data there"
+	if views := f.deployed.now.viewsOf(m.from); len(views) > 0 && m.to.onServer() {
+		pack := shellquote.Join("incus", "exec", "--project", f.resolved.Network.Project, views[0].instance, "--", "tar", "-c", "-C", views[0].path, ".")
+		steps += fmt.Sprintf(", such as with `mkdir -p %s && %s | tar -x --numeric-owner -C %[1]s` on a node", shellquote.Join(m.to.folder), pack)
+	}
+
+	if key := f.written[m.from.holder()]; f.resolved.storageChoices[key].shared {
+		steps += ". Or leave it where it is, with " + f.resolved.localLine(key)
+	}
+	return steps
+}
+
+// isOfReplica reports whether a location is in the own volume of a replica; see withVolumesOf.
+func (b blueprint) isOfReplica(p location) bool { return p.volume.Common.Owner != b.Input.Name }

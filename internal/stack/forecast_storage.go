@@ -1,0 +1,51 @@
+package stack
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+)
+
+// storageNotice repeats itself only if a volume changes its storage. Each update names the data that its rollback leaves out.
+func (f facts) storageNotice() app.Warnings {
+	if text := f.storageText(); text != "" {
+		return app.Warnings{{Title: "Storage of the volumes", Text: text, Kind: app.Once}}
+	}
+	return nil
+}
+
+// storageText says where each volume lives, and why; empty without shared_storage.
+func (f facts) storageText() string {
+	switch {
+	case f.resolved.SharedStorage == "":
+		return ""
+	case f.resolved.cluster == nil:
+		return "all volumes are local, because the server is no cluster."
+	case f.resolved.Node != "":
+		return "all volumes are local, because the stack has the argument node."
+	}
+
+	var lines []string
+	folders := f.resolved.sharedFolders()
+	for _, key := range slices.Sorted(maps.Keys(f.resolved.storageChoices)) {
+		lines = append(lines, fmt.Sprintf("  %s: %s (%s)", f.resolved.asWritten(key), cmp.Or(folders[key], "local"), f.resolved.storageChoices[key].why))
+	}
+	for _, s := range f.resolved.Project.Services {
+		a, _ := f.resolved.appOf(s, f.images[s.Name])
+		for _, v := range a.Volumes {
+			if isOwn(v) {
+				lines = append(lines, fmt.Sprintf("  %s:%s: local (each replica has its own)", s.Name, v.Path))
+			}
+		}
+	}
+
+	head := "no rollback restores the volumes in shared storage."
+	if len(folders) == 0 {
+		head = "no volume is in shared storage."
+	}
+	return strings.TrimSpace(head + "\n\n" + strings.Join(lines, "\n"))
+}

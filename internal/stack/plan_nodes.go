@@ -1,0 +1,186 @@
+package stack
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/placement"
+)
+
+// This file gives the replicas their nodes. Package placement decides; plan_ties.go finds what keeps services together.
+
+// withNodes returns the blueprint with the node of each replica. imageOf returns the image of a service.
+func (b blueprint) withNodes(imageOf func(compose.Service) compose.Image) (blueprint, error) {
+	b.addressed = slices.ContainsFunc(b.Project.Services, func(s compose.Service) bool { return s.Deploy.Pooled })
+	if b.cluster == nil {
+		return b, nil
+	}
+	if b.Network.Uplink != "" && b.Node == "" {
+		return b, errors.New("with uplink, all services run on one node. Set node, or remove uplink to use all nodes")
+	}
+
+	b, err := b.withStorageChoices(imageOf)
+	if err != nil {
+		return b, err
+	}
+	b.spans = b.spansNodes()
+	b.addressed = b.addressed || b.spans || b.usesFixedAddresses()
+
+	input, err := b.placementInput(imageOf)
+	if err != nil {
+		return b, err
+	}
+	b.placed, err = input.Place()
+	return b, err
+}
+
+// hasOfflineNode reports whether any node of the cluster is offline. Incus then refuses to change a bridge.
+func (b blueprint) hasOfflineNode() bool { return len(b.cluster.Offline()) > 0 }
+
+// spansNodes reports whether the stack's network reaches all nodes. A stack that the argument node has just pinned keeps such a network until
+// all nodes are online.
+func (b blueprint) spansNodes() bool {
+	if b.Node == "" {
+		return true
+	}
+	hasSpanned := b.formerServices.any(func(s *Service) bool { return s.Spans })
+	return hasSpanned && b.hasOfflineNode()
+}
+
+// usesFixedAddresses reports whether a pinned stack uses fixed addresses. A failover needs them, so it gets them once all nodes are online.
+func (b blueprint) usesFixedAddresses() bool {
+	if b.formerServices.any(func(s *Service) bool { return s.Addressed }) {
+		return true
+	}
+
+	isOnOverlay := b.Network.Uplink != ""        // OVN has addresses of its own
+	staysAsBefore := b.reading == withoutOptions // an upgrade of the provider replaces no instance
+	return !isOnOverlay && !staysAsBefore && !b.hasOfflineNode()
+}
+
+// placementInput describes the stack for package placement.
+func (b blueprint) placementInput(imageOf func(compose.Service) compose.Image) (placement.Stack, error) {
+	input := placement.Stack{Nodes: b.cluster.Nodes, Pinned: b.Node, Data: b.cluster.Data, Lost: b.lost}
+	input.Drained = slices.DeleteFunc(slices.Clone(b.Drained), func(node string) bool { return !b.canLeave(node) })
+	input.Restores = b.RestoresBackup || b.StartsEmpty
+
+	for _, s := range b.Project.Services {
+		if s.Unplaceable != nil && b.Node == "" { // the argument node overrides the file's constraints
+			return input, s.Unplaceable
+		}
+		input.Services = append(input.Services, b.placementOf(s, imageOf(s)))
+	}
+	return input, nil
+}
+
+// placementOf describes one service for package placement.
+func (b blueprint) placementOf(s compose.Service, image compose.Image) placement.Service {
+	p := placement.Service{Rules: s.Deploy.Rules, Name: s.Name, Replicas: s.App.Replicas, Ties: b.tiesOf(s, image), Present: map[string]string{}}
+	p.Global = p.Global && b.spans
+	before := b.formerServices[s.App.Name]
+	if before == nil {
+		return p
+	}
+
+	for key, replica := range before.Seen.Replicas {
+		if replica.Active != nil {
+			p.Present[key] = replica.Active.Node
+		}
+	}
+	p.KeepsNodes = p.Global && b.hasOfflineNode()
+	p.Rebalances = b.mayRebalance(s, before)
+
+	// A stopped service starts no instance elsewhere, so it moves only with the services that it is tied to. A service with a folder or a
+	// device of its node would hold those back instead.
+	if len(p.Ties) == 0 {
+		p.Bound = b.Overrides[s.Name].Stopped
+	} else {
+		p.Bound = len(b.serverPartsOf(s)) > 0
+	}
+	return p
+}
+
+// mayRebalance reports whether replicas may change their nodes only to spread better. That must cost no downtime of its own.
+func (b blueprint) mayRebalance(s compose.Service, before *Service) bool {
+	isReplacedAnyway := !before.Spans || !maps.Equal(before.Keys, shortDigests(s.Keys))
+	if isReplacedAnyway {
+		return true
+	}
+
+	keepsRunning := !b.Overrides[s.Name].Stopped && s.Ends == ""
+	startsBesideOld := before.Spare && len(b.serverPartsOf(s)) == 0
+	return keepsRunning && startsBesideOld && !s.Followed
+}
+
+// warnOfManagers warns if node.role == manager fits several nodes. Docker allows that, but a user may rely on one address or one disk.
+func (p *planner) warnOfManagers() {
+	var managers, services []string
+	for _, node := range p.cluster.Nodes {
+		if node.Manager {
+			managers = append(managers, node.Name)
+		}
+	}
+	for _, s := range p.Project.Services {
+		if pin, isPinned := s.Deploy.Pin(); isPinned && pin.Key == "node.role" {
+			services = append(services, s.Name)
+		}
+	}
+
+	if len(managers) > 1 && len(services) > 0 && p.Node == "" {
+		p.Warnings.Add(app.Warning{Title: "Several manager nodes", About: services, Text: "node.role == manager fits " + inventory.Joined(managers) +
+			", so each of these may get the service and its ports. Apps refuse such a group. Keep one node in it with `incus cluster group remove`, " +
+			"or use node.hostname."})
+	}
+}
+
+// replicate gives a service its replicas, and each of them its node, its fence, and the names that offline nodes still hold.
+func (b blueprint) replicate(s compose.Service, want *plan.DesiredState) {
+	want.SharesSafely = s.Deploy.SharesSafely
+	if s.Deploy.Global && b.spans {
+		want.Replicas = app.Replicas{PerNode: true}
+		want.Nodes = b.nodesOfGlobal(s.Name)
+	}
+	want.Node = cmp.Or(b.placed.Data, b.Node)
+
+	want.Spots = map[string]plan.Spot{}
+	for _, replica := range want.ReplicaList() {
+		spot := plan.Spot{Node: b.placed.NodeOf(s.Name, replica.Key)}
+		spot.Reserved = slices.DeleteFunc(slices.Clone(b.reserved), func(name string) bool { return !mayBelongTo(s.App.Name, name) })
+		if b.addressed && spot.Node != "" {
+			spot.Fence = app.FenceName(b.Network.Project, b.Input.Name, spot.Node)
+		}
+		want.Spots[replica.Key] = spot
+	}
+}
+
+// nodesOfGlobal returns the nodes of a global service, with the offline ones for which it waits.
+func (b blueprint) nodesOfGlobal(service string) []string {
+	nodes := slices.AppendSeq(b.placed.NodesOf(service), maps.Values(b.placed.Waiting[service]))
+	return slices.Sorted(slices.Values(nodes))
+}
+
+// leavesNode reports whether an instance of the service is replaced by one on another node.
+func (s ServiceChange) leavesNode() bool {
+	return slices.ContainsFunc(s.Plan.Tasks, func(t plan.Task) bool {
+		return t.Action == plan.Replace && s.Want.Spots[t.Replica.Key].Node != "" && t.Current.Node != t.Replica.Node
+	})
+}
+
+// OnCluster reports whether the server is a cluster.
+func (b blueprint) OnCluster() bool { return b.cluster != nil }
+
+// movesData reports whether the local volumes go to another node.
+func (c Change) movesData() bool {
+	if c.cluster == nil || c.cluster.Data == "" {
+		return false
+	}
+
+	isGivenUp := slices.ContainsFunc(c.abandons, func(found Copy) bool { return found.Node == c.cluster.Data })
+	return c.cluster.Data != c.placed.Data && !isGivenUp
+}
