@@ -57,3 +57,28 @@ func TestWhichUsesOfAnAdoptedFolderGetStaleData(t *testing.T) {
 		}
 	}
 }
+
+func TestWhoMayUseAFolderThatAStackAdopts(t *testing.T) {
+	t.Parallel()
+	adopts := func(path string) app.FolderUse { return app.FolderUse{Path: path, Adopted: true} }
+	mounts := func(path string) app.FolderUse { return app.FolderUse{Path: path} }
+	const refused = "is a volume of stack"
+	for _, c := range []struct {
+		a, b           app.FolderUse
+		refuses, warns string
+	}{
+		{adopts("/srv/x"), mounts("/srv/x"), refused, ""},
+		{adopts("/srv/x"), mounts("/srv/x/sub"), refused, ""},
+		{adopts("/srv/x"), adopts("/srv"), refused, ""},
+		{adopts("/srv/x"), mounts("/srv"), "", compose.StaleFolder},
+		{adopts("/srv/x"), mounts("/"), "", ""},
+		{adopts("/srv/x"), adopts("/srv/y"), "", ""},
+		{mounts("/srv/x"), mounts("/srv/x"), "", ""},
+	} {
+		for _, uses := range [][]app.FolderUse{{c.a, c.b}, {c.b, c.a}} {
+			if warnings, err := CheckFolders(uses[:1], uses[1:]); !says(err, c.refuses) || titlesOf(warnings) != c.warns {
+				t.Errorf("%+v: it warns %q, and refuses with %v", uses, warnings, err)
+			}
+		}
+	}
+}

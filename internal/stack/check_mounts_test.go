@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/dataloss"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
@@ -59,6 +60,7 @@ func serverWithInstances(t *testing.T) *incus.Client {
 		}
 	}
 	server.Append("writer", "/opt/rows", "a")
+	server.Append("writer", app.AdoptedPath("shop-srv-data")+"/late/rows", "a")
 	return client
 }
 
@@ -116,6 +118,10 @@ func checkerWithVolumes(t *testing.T) mountChecker {
 	}
 	w.files = fileReader{deployed: w.facts.deployed, client: client}
 	return w
+}
+
+func titlesOf(all app.Warnings) string {
+	return strings.Join(each(all, func(one app.Warning) string { return one.Title }), ", ")
 }
 
 func TestWhichRemountWouldLeaveDataBehind(t *testing.T) {
@@ -183,8 +189,7 @@ func TestWhichRemountWouldLeaveDataBehind(t *testing.T) {
 		w.found = &findings{}
 		err := w.checkRemount(t.Context(), remountOf(c.from, c.to))
 
-		warns := strings.Join(each(w.found.warnings, func(one app.Warning) string { return one.Title }), ", ")
-		if !says(err, c.refuses) || warns != c.warns {
+		if warns := titlesOf(w.found.warnings); !says(err, c.refuses) || warns != c.warns {
 			t.Errorf("%s: it warns %q, and refuses with %v", c.what, warns, err)
 		}
 		if looks := len(w.found.shared) > 0; looks != (c.warns == toFolder && c.to.shared) {
@@ -192,6 +197,32 @@ func TestWhichRemountWouldLeaveDataBehind(t *testing.T) {
 		}
 		if looks := len(w.found.folders) > 0; looks != (c.warns == toFolder && c.to.onServer() && !c.to.shared) {
 			t.Errorf("%s: the apply looks into the folder: %t", c.what, looks)
+		}
+	}
+}
+
+func TestWhoHasLastUsedTheNewMount(t *testing.T) {
+	stored := func(name string, usedBy ...string) volume.Stored {
+		return volume.Stored{StorageVolume: incus.StorageVolume{Name: name, UsedBy: usedBy, Config: map[string]string{keyLeftShared: "/mnt"}}}
+	}
+	p := deployed{volumes: map[string]volume.Stored{"shop-full": stored("shop-full"), "shop-theirs": stored("shop-theirs", "/1.0/instances/other")}}
+	p.past.Volumes = []volume.Stored{stored("shop-0"), stored("photos")}
+
+	for _, c := range []struct {
+		what     string
+		from, to location
+		want     dataloss.Target
+	}{
+		{"the shared folder that a volume has replaced", inVolume("full"), inSharedStorage("/mnt/data"), dataloss.Outdated},
+		{"that path as a folder of the server", inVolume("full"), inFolder("/mnt/data"), dataloss.InUse},
+		{"a new volume", inVolume("full"), inVolume("new"), dataloss.InUse},
+		{"an external volume", inVolume("full"), location{volume: renderer.Volume{Name: "photos", Existing: "photos"}}, dataloss.InUse},
+		{"a volume of another instance", inVolume("full"), inVolume("theirs"), dataloss.InUse},
+		{"the same after a folder", inFolder("/srv"), inVolume("theirs"), dataloss.Outdated},
+		{"the volume of a replica", inFolder("/srv"), inVolume("0"), dataloss.InUse},
+	} {
+		if got := p.targetOf(remount{from: c.from, to: c.to}); got != c.want {
+			t.Errorf("%s: got %d, want %d", c.what, got, c.want)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package main
 
 const (
 	withinSandbox    = "it decides what runs within the sandbox, and not what gets out"
+	savesRequests    = "it only saves requests"
 	deletedMeanwhile = "a service would have to delete the file between two calls"
 )
 
@@ -69,10 +70,21 @@ var tables = []table{
 			`revokeKeeping: !b.group.promised is false`: "before the commit, it writes the tags that the instance has",
 		},
 	},
+	{path: "internal/rollout/recreate_disks_test.go", rules: []string{"recreate_disks.go"}},
 	{path: "internal/server/restore/ending_test.go", rules: []string{"ending.go"}},
 	{path: "internal/server/restore/added_test.go", rules: []string{"added.go"}},
 
 	// Restore points.
+	{path: "internal/server/restore/check_test.go", rules: []string{"check.go strategyProblems versionProblems volumeProblems"}},
+	{path: "internal/server/restore/upstream_test.go", rules: []string{"upstream.go binding sharingProblems whyNotRestorable"}},
+	{
+		path:  "internal/server/volume/point_test.go",
+		rules: []string{"point.go Return", "zfs.go blockers", "exchange.go exchangeable"},
+		excuses: map[string]string{
+			`Return: len(later) == 0 is true`:    "Incus refuses that restore, and the same path follows",
+			`blockers: len(later) == 0 is false`: savesRequests,
+		},
+	},
 	{path: "internal/server/restore/outside_test.go", rules: []string{"outside.go", "change.go configured", "point.go is"}},
 	{path: "internal/server/restore/prune_test.go", rules: []string{"prune.go mayDelete returns", "interrupted.go discards"}},
 	{path: "internal/server/restore/retention_test.go", rules: []string{"retention.go"}},
@@ -96,12 +108,20 @@ var tables = []table{
 			"generation.go perGeneration deleteLeftover DeleteGeneration DeleteCreatedFor DeleteUnusedGenerations",
 		},
 		excuses: map[string]string{
-			`EndMove: !MoveIsOpen(all) is false`:                    "it only saves requests",
-			`DeleteUnusedGenerations: len(s.Volumes) == 0 is false`: "it only saves requests",
+			`EndMove: !MoveIsOpen(all) is false`:                    savesRequests,
+			`DeleteUnusedGenerations: len(s.Volumes) == 0 is false`: savesRequests,
 			`DeleteUnusedGenerations: len(v.UsedBy) > 0 is false`:   "Incus refuses to delete a volume that is in use",
 		},
 	},
 	{path: "internal/server/volume/generation_test.go", rules: []string{"generation.go checkKeptAnywhere needsEmpty kept"}},
+	{path: "internal/server/logs/volume_test.go", rules: []string{"volume.go DeleteUnused"}},
+	{
+		path:  "internal/guest/launcher/transfer/seed_test.go",
+		rules: []string{"seed.go NeedsSeed Seed seedEntry"},
+		excuses: map[string]string{
+			`Seed: !hasName(lock, mark) is false`: "another replica would have to end its seed between two calls",
+		},
+	},
 	{path: "internal/server/temporary/names_test.go", rules: []string{"names.go"}},
 	{path: "internal/server/volume/folder_test.go", rules: []string{"folder.go Untouched FateOf"}},
 	{path: "internal/stack/request_files_test.go", rules: []string{"request_files.go isWritten copiedAfter"}},
@@ -116,7 +136,7 @@ var tables = []table{
 	{path: "internal/rollout/history_test.go", rules: []string{"history.go tried"}},
 	{path: "internal/server/plan/history_test.go", rules: []string{"history.go LastBuildOnData"}},
 	{path: "internal/rollout/follow/heir_test.go", rules: []string{"heir.go Choose refusal"}},
-	{path: "internal/rollout/follow/rules_test.go", rules: []string{"rules.go whyWaits"}},
+	{path: "internal/rollout/follow/rules_test.go", rules: []string{"rules.go whyWaits Objection"}},
 
 	// Which build is old enough for min_age.
 	{path: "internal/rollout/follow/age_test.go", rules: []string{"age.go", "sighting.go sight beginOfAge Advance", "rules.go Decide"}},
@@ -124,25 +144,37 @@ var tables = []table{
 	// Which answers of Incus an apply may use again.
 	{path: "internal/incus/memory_test.go", rules: []string{"memory.go outdates isFleeting"}},
 
+	// Whether a changed mount leaves data behind.
+	{path: "internal/app/dataloss/dataloss_test.go", rules: []string{"dataloss.go"}},
+
+	// Edits of an App that could leave its data behind, or start a wrong version on it.
+	{path: "internal/rollout/preflight/emptied_test.go", rules: []string{"emptied.go holderOf takeovers", "folders.go hiddenPath"}},
+	{path: "internal/rollout/preflight/volumes_test.go", rules: []string{"volumes.go dataProblems isOnlyElsewhere"}},
+	{path: "internal/provider/workload/replacement_test.go", rules: []string{"replacement.go predecessorOf replacementBlocker"}},
+	{path: "internal/server/plan/upgrade_test.go", rules: []string{"upgrade.go checkUpgrade upgradeRefusal"}},
+	{
+		path:  "internal/app/version/verdict_test.go",
+		rules: []string{"postgres.go postgresStep", "mariadb.go mariadbStep", "etcd.go etcdStep", "kubernetes.go controlPlaneStep", "prometheus.go"},
+	},
+
 	// Edits of a stack that could leave its data behind, or start a wrong version on it.
 	{path: "internal/stack/request_remount_test.go", rules: []string{"request_remount.go remounts remountAt formerVolume isDropped stillMounts"}},
 	{
-		path: "internal/stack/check_mounts_test.go",
-		rules: []string{
-			"check_volumes.go checkRemount checkDropped isImported brings findData",
-			"check_folders.go checkFromOutside checkToFolder leavesData",
-			"check_shared.go checkDroppedShared",
-			"read_facts.go isUnfinished",
-		},
+		path:  "internal/stack/check_mounts_test.go",
+		rules: []string{"check_mounts.go", "read_files.go findData alreadyCopied", "read_facts.go isUnfinished"},
 		excuses: map[string]string{
-			`brings: found[data] != nil is true`:    deletedMeanwhile,
-			`findData: found[path] != nil is true`:  deletedMeanwhile,
-			`findData: copied[path] == "" is false`: "it only saves requests",
-			`findData: data != "" is false`:         "it only saves requests",
-			`findData: len(ours) == 0 is false`:     "it only saves requests",
+			`importOf: !m.to.inStack() is false`:        "only a volume of the stack has an import",
+			`alreadyCopied: found[file] != nil is true`: deletedMeanwhile,
+			`findData: found[path] != nil is true`:      deletedMeanwhile,
+			`findData: copied[path] == "" is false`:     savesRequests,
+			`findData: data != "" is false`:             savesRequests,
+			`findData: len(ours) == 0 is false`:         savesRequests,
 		},
 	},
-	{path: "internal/stack/check_adopt_test.go", rules: []string{"check_adopt.go mayHaveAdopted isStale", "read_facts.go hasAdopted"}},
+	{path: "internal/stack/check_parts_test.go", rules: []string{"check_parts.go checkParts isNewPart checkPart", "read_files.go firstMissing folderHasFiles"}},
+	{path: "internal/stack/check_volumes_test.go", rules: []string{"check_volumes.go checkVolumeNames", "check.go checkEnv"}},
+	{path: "internal/stack/request_storage_test.go", rules: []string{"request_storage.go planVolume"}},
+	{path: "internal/stack/check_adopt_test.go", rules: []string{"check_adopt.go mayHaveAdopted isStale CheckFolders", "read_facts.go hasAdopted"}},
 	{path: "internal/stack/read_upgrade_test.go", rules: []string{"read_upgrade.go checkInnerMounts"}},
 	{path: "internal/stack/read_version_test.go", rules: []string{"read_version.go checkVersion"}},
 	{path: "internal/stack/read_clients_test.go", rules: []string{"read_clients.go isClient hasServerElsewhere dataFolders isOfServer"}},
@@ -160,7 +192,7 @@ var tables = []table{
 
 	// Other nodes.
 	{path: "internal/stack/placement/drain_test.go", rules: []string{"group.go canLeave"}},
-	{path: "internal/stack/plan_copies_test.go", rules: []string{"plan_copies.go sortCopies", "plan_place.go movesData"}},
+	{path: "internal/stack/plan_copies_test.go", rules: []string{"plan_copies.go sortCopies", "plan_nodes.go movesData"}},
 	{
 		path:  "internal/stack/check_offline_test.go",
 		rules: []string{"check_offline.go checkAbandons whyNotBeside whyNotElsewhere lostVolumes losesData checkLostData", "check_move.go checkImportNodes"},
@@ -180,6 +212,8 @@ var tables = []table{
 	},
 
 	// Backups.
+	{path: "internal/operation/recovery/catalog_test.go", rules: []string{"catalog.go choose latest"}},
+	{path: "internal/operation/recovery/point_test.go", rules: []string{"point.go checkReturn", "find.go checkVersions"}},
 	{path: "internal/operation/recovery/decide_test.go", rules: []string{"decide.go"}},
 	{path: "internal/operation/recovery/decide_folder_test.go", rules: []string{"decide_folder.go"}},
 	{

@@ -97,6 +97,7 @@ func TestWhatANewVersionIsHeldTo(t *testing.T) {
 		"a refusal that ends":   {Evidence{Before: answer(401), Answers: answer(200, sized(9))}, ""},
 		"a refused host":        {Evidence{Answers: answer(400)}, "doubt: answers 400 Bad Request, but the old version answered 200"},
 		"an installer":          {Evidence{Answers: answer(200, at("/install.php"))}, "doubt: ends at /install.php instead of /"},
+		"another start page":    {Evidence{Answers: answer(200, at("/welcome"))}, "doubt: ends at /welcome instead of /"},
 		"a first account":       {Evidence{Answers: answer(200, at("/auth/register"))}, "doubt: ends at /auth/register instead of /"},
 
 		"a new password":          {Evidence{Answers: answer(401, sized(9))}, ""},
@@ -117,6 +118,12 @@ func TestWhatANewVersionIsHeldTo(t *testing.T) {
 		}
 		if strings.Join(got, "; ") != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+
+		unknown, known := c.Evidence, c.Evidence
+		unknown.Down, known.Down = nil, wiki
+		if matters := len(Of(known).Unjudged) > 0; unknown.NeedsDown() != matters {
+			t.Errorf("%s: it matters what is down: %t, but NeedsDown disagrees", name, matters)
 		}
 	}
 }

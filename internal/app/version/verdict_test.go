@@ -93,6 +93,7 @@ func TestEtcdAllowsOneMinorRelease(t *testing.T) {
 		{"v3.6.6", "v3.5.26", yes, words("before you apply", "`etcdctl downgrade validate 3.5`", "`etcdctl downgrade enable 3.5`")},
 		{"3.5.30-1", "3.4.32", no, words("can't be downgraded from 3.5 to 3.4", "snapshot taken by etcd 3.4")},
 		{"3.7.0", "3.5.34", no, words("downgraded by one minor release at a time", "skips 3.6", "3.6, 3.5")},
+		{"2.6.0", "2.5.0", no, words("can't be downgraded from 2.6 to 2.5")},
 		{"3.4.23-4", "3.3.25+dfsg-6", no, words("can't be downgraded from 3.4 to 3.3", "snapshot taken by etcd 3.3")},
 		{"3.5.16-4", "3.3.25+dfsg-6", no, words("can't be downgraded from 3.5 to 3.3")},
 	})
@@ -195,6 +196,8 @@ func TestPrometheusRefusesDowngradeWithUnreadableData(t *testing.T) {
 		{"3.5.0", "3.4.2", yes, nil},
 		{"2.53.3+ds1-4", "3.5.0+ds-1", yes, words("2.53.3+ds1-4 may not be able to read the data of 3.5.0+ds-1", "only downgrade to 2.55")},
 		{"3.5.0+ds-1", "2.53.3+ds1-4", no, words("Prometheus 2.53.3+ds1-4 can't read", "Use 2.55", "an empty volume")},
+		{"3.5.0", "2.52.5", no, words("Prometheus 2.52.5 can't read")},
+		{"3.5.0", "1.55.0", no, words("Prometheus 1.55.0 can't read")},
 		{"3.5.0", "2.54.1", no, words("Prometheus 2.54.1 can't read")},
 	})
 }

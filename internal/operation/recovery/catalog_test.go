@@ -69,6 +69,26 @@ func TestLatestIsNeverAGuess(t *testing.T) {
 	}
 }
 
+func TestWhichBackupIsChosen(t *testing.T) {
+	t.Parallel()
+	shrunk := history(t, "shop", "a1 a2")
+	shrunk[0].Fuller = "a1"
+	for _, c := range []struct {
+		name     string
+		backups  catalog
+		id, want string
+	}{
+		{"an ID", history(t, "shop", "a1 a2"), "a1", "a1"},
+		{"an unknown ID", history(t, "shop", "a1 a2"), "b1", "no complete backup b1"},
+		{"those of another owner", history(t, "blog", "a1"), Latest, `no complete backup of "shop"`},
+		{"the newest has lost its data", shrunk, Latest, "has lost most of its data"},
+		{"the only one is unverified", history(t, "shop", "u1"), Latest, "has lost the tag"},
+	} {
+		got, err := c.backups.choose(c.id, "a", "shop")
+		expect(t, c.name, got.ID, err, c.want)
+	}
+}
+
 func TestOriginsOfOtherOwnersDontCount(t *testing.T) {
 	t.Parallel()
 	got, err := slices.Concat(history(t, "blog", "b3"), history(t, "shop", "a1 a2")).choose(Latest, "n", "shop")

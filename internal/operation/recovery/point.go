@@ -31,21 +31,29 @@ func (j *Job) target(ctx context.Context, id string) (*found, error) {
 	if id != f.snapshot.ID {
 		return nil, refuse("set restore_point = %q for %s", app.BackupPoint(f.snapshot.ID), f)
 	}
+	if err := j.checkReturn(f); err != nil {
+		return nil, err
+	}
+	return f, j.checkImages(ctx, f)
+}
+
+// checkReturn refuses a backup that has other images than the configuration, or lacks one of its volumes.
+func (j *Job) checkReturn(f *found) error {
 	for _, want := range j.Wants {
 		if then, _ := f.App(want.App.Name); then.Image != "" && len(want.ReplicaList()) > 0 && !want.HasImage(then.Image) {
-			return nil, refuse("%s has the data of %s, but %s has the image %q. Change that image too", f, then.Image, want.App.Name, want.App.Image)
+			return refuse("%s has the data of %s, but %s has the image %q. Change that image too", f, then.Image, want.App.Name, want.App.Image)
 		}
 	}
 	for _, w := range j.wanted() {
 		excluded := slices.Contains(f.Exclude, w.key()) // it keeps its present data
 		if !w.IsFile() && !w.isAdopted() && !excluded && !slices.ContainsFunc(f.Volumes, func(v backup.Volume) bool { return w.is(v.Identity) }) {
-			return nil, refuse("%s lacks volume %s. Choose another backup, or return to the volumes of that time", f, w.name)
+			return refuse("%s lacks volume %s. Choose another backup, or return to the volumes of that time", f, w.name)
 		}
 	}
 	if len(f.Volumes) == 0 {
-		return nil, refuse("%s has no volumes, and a return never changes a folder of the server", f)
+		return refuse("%s has no volumes, and a return never changes a folder of the server", f)
 	}
-	return f, j.checkImages(ctx, f)
+	return nil
 }
 
 // download makes a backup a restore point of the running group.

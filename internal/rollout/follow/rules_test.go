@@ -15,6 +15,7 @@ func TestObjection(t *testing.T) {
 	}
 	same, generic := cluster("17", "17", plan.Switchover), plan.Plan{Class: app.ExclusiveHolder}
 	replacing := plan.Plan{Tasks: []plan.Task{{Action: plan.Replace}}}
+	old, next := version.Database{Software: "PostgreSQL", Version: "17"}, version.Database{Software: "PostgreSQL", Version: "18"}
 	for name, c := range map[string]struct {
 		Update
 		want string
@@ -31,8 +32,20 @@ func TestObjection(t *testing.T) {
 		"cluster with other changes":  {Update{From: "17.5", To: "17.6", Plan: same, Without: replacing}, "together with other changes"},
 		"running version unknown":     {Update{To: "2.0", Plan: generic}, "running version is unknown"},
 		"no version at all":           {Update{Plan: generic}, ""},
+
+		"refused, and not asked for":     {Update{From: "17.6", To: "18.0", Plan: cluster("17", "18", plan.Refused)}, "requires a major upgrade"},
+		"refused for another reason":     {Update{From: "17.5", To: "17.6", Plan: cluster("17", "17", plan.Refused)}, "no downtime is allowed"},
+		"refused, and another major":     {Update{From: "17.6", To: "18.0", Asked: true, Plan: cluster("17", "17", plan.Refused)}, "another major version"},
+		"asked for too early":            {Update{From: "17.6", To: "18.0", Asked: true, Plan: cluster("18", "18", plan.Switchover)}, "requires a major upgrade"},
+		"a database in a generic App":    {Update{Plan: generic, Database: old, NextDatabase: next}, "the data is from 17"},
+		"the same, in a type of its own": {Update{Tagged: true, Plan: same, Database: old, NextDatabase: next}, ""},
+		"unknown, but accepted":          {Update{To: "2.0", Plan: plan.Plan{To: "2"}}, ""},
+		"no cluster, with other changes": {Update{Plan: generic, Without: replacing}, ""},
+		"no data, a database":            {Update{Plan: generic, Database: old, NextDatabase: next}, ""},
+		"no data, an unknown version":    {Update{To: "2.0", Plan: generic}, ""},
+		"no data, another major":         {Update{From: "1.0", To: "2.0", Plan: generic}, ""},
 	} {
-		c.Data = true
+		c.Data = !strings.HasPrefix(name, "no data")
 		if got := c.Objection(); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}

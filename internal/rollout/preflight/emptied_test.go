@@ -23,6 +23,8 @@ func TestPathsThatGetAnotherVolume(t *testing.T) {
 		{"a:/data", "a:/data b:/data/sub", "/data/sub"},
 		{"a:/data b:/data/sub", "a:/data", "/data/sub"},
 		{"a:/data/sub", "b:/data", "/data/sub"},
+		{"a:/data/sub b:/data", "a:/data/sub c:/data", "/data"},
+		{"a:/data", "b:/other", ""},
 	} {
 		var got []string
 		for _, found := range takeovers(parse(one.before), parse(one.after)) {
@@ -33,6 +35,23 @@ func TestPathsThatGetAnotherVolume(t *testing.T) {
 		}
 		if !slices.Equal(got, strings.Fields(one.want)) {
 			t.Errorf("from %s to %s: %q, want %q", one.before, one.after, got, one.want)
+		}
+	}
+}
+
+func TestWhereAVolumeHidesAFolder(t *testing.T) {
+	for _, c := range []struct{ folder, volume, newFolder, want string }{
+		{"/data", "/data", "", "/data"},
+		{"/data", "/data/sub", "", "/data/sub"},
+		{"/data/sub", "/data", "", "/data/sub"},
+		{"/data", "/data/sub", "/data", "/data/sub"},
+		{"/data/sub", "/data", "/data/other", "/data/sub"},
+		{"/data/sub", "/data", "/data/sub", ""},
+		{"/data", "/database", "", ""},
+	} {
+		devices := map[string]map[string]string{"files": {"type": "disk", "source": "/srv", "path": c.newFolder}}
+		if at, isHidden := hiddenPath(c.folder, c.volume, devices); isHidden != (c.want != "") || (isHidden && at != c.want) {
+			t.Errorf("%+v: it hides %s: %t", c, at, isHidden)
 		}
 	}
 }

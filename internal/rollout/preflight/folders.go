@@ -32,14 +32,8 @@ func writtenFolders(devices map[string]map[string]string) []map[string]string {
 // hiddenFolders returns a problem for each folder of the server whose files a volume would take the place of.
 func (c Subject) hiddenFolders(ctx context.Context, old *inventory.Instance, v volume.Placed) (all []inventory.Problem, err error) {
 	for _, device := range serverFolders(old.OwnDevices) {
-		at := v.Want.Path
-		if !app.Within(at, device["path"]) {
-			at = device["path"]
-		}
-		stays := slices.ContainsFunc(writtenFolders(c.Want.App.Devices), func(now map[string]string) bool {
-			return app.Within(at, now["path"]) && app.Within(now["path"], v.Want.Path)
-		})
-		if !app.Within(at, v.Want.Path) || stays {
+		at, isHidden := hiddenPath(device["path"], v.Want.Path, c.Want.App.Devices)
+		if !isHidden {
 			continue
 		}
 
@@ -66,6 +60,19 @@ func (c Subject) hiddenFolders(ctx context.Context, old *inventory.Instance, v v
 		}
 	}
 	return all, nil
+}
+
+// hiddenPath returns where a new volume covers the files of an old folder, unless one of the new devices still mounts a folder there.
+func hiddenPath(ofFolder, ofVolume string, devices map[string]map[string]string) (at string, isHidden bool) {
+	at = ofFolder
+	if app.Within(ofVolume, ofFolder) {
+		at = ofVolume
+	}
+
+	stays := slices.ContainsFunc(writtenFolders(devices), func(now map[string]string) bool {
+		return app.Within(at, now["path"]) && app.Within(now["path"], ofVolume)
+	})
+	return at, app.Within(at, ofVolume) && !stays
 }
 
 // mayHaveFiles reports whether a folder has a file, or can't be read.

@@ -192,10 +192,7 @@ func (c Subject) dataElsewhere(ctx context.Context, t plan.Task) ([]inventory.Pr
 	var all []inventory.Problem
 	for _, v := range volumes.Own() {
 		places := data[v.Want.Name]
-		here := func(at inventory.Place) bool {
-			return at.Pool == v.Pool && (t.Replica.Node == "" || at.Node == "" || at.Node == t.Replica.Node)
-		}
-		if len(places) == 0 || slices.ContainsFunc(places, here) {
+		if !isOnlyElsewhere(places, inventory.Place{Pool: v.Pool, Node: t.Replica.Node}) {
 			continue
 		}
 		to := inventory.Place{Pool: v.Pool}
@@ -206,6 +203,14 @@ func (c Subject) dataElsewhere(ctx context.Context, t plan.Task) ([]inventory.Pr
 			inventory.ErrRefused, v.Want.Name, t.Replica.Key, places[0], to)})
 	}
 	return all, nil
+}
+
+// isOnlyElsewhere reports whether there is data, but none in the place of a new volume. The empty node stands for any.
+func isOnlyElsewhere(data []inventory.Place, wanted inventory.Place) bool {
+	isThere := func(at inventory.Place) bool {
+		return at.Pool == wanted.Pool && (wanted.Node == "" || at.Node == "" || at.Node == wanted.Node)
+	}
+	return len(data) > 0 && !slices.ContainsFunc(data, isThere)
 }
 
 // moveNotices returns a notice for each volume whose data moves. The volume's size goes in the notice instead of a planned attribute,

@@ -36,6 +36,7 @@ func TestSignsOfWork(t *testing.T) {
 	}{
 		"a broken page under our requests": {each: counters{cpu: 300 * time.Millisecond, written: 500_000}, want: quiet},
 		"a small migration":                {each: counters{cpu: 1200 * time.Millisecond, written: 1_000_000}, want: writes},
+		"a copy without CPU":               {each: counters{written: 47_000_000}, want: writes},
 		"a large migration":                {each: counters{written: 47_000_000}, seconds: 10, want: writes},
 		"a few writes in a short time":     {each: counters{written: 1_000_000}, seconds: 10, want: busy},
 		"a crash loop":                     {each: counters{cpu: 5 * time.Second}, want: busy},

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
 )
 
@@ -76,6 +77,61 @@ func TestPlanAfterAPartialUpgrade(t *testing.T) {
 			if p := Decide(fakeType{tc.appType, app.QuorumMember}, want, seen, rendered); p.Strategy != strategy {
 				t.Errorf("%s to %s: got %s (%s), want %s", tc.appType, to, p.Strategy, p.Reason, strategy)
 			}
+		}
+	}
+}
+
+func TestWhatAnUnfinishedUpgradeRefuses(t *testing.T) {
+	as := func(role app.UpgradeRole, phase app.Phase) *inventory.Instance {
+		return &inventory.Instance{Tags: app.Tags{Upgrade: role, Phase: phase, Version: "17.6"}}
+	}
+	promoted, helper, old := as(app.NewWriter, app.Active), as(app.Helper, app.Candidate), as(app.OldWriter, app.Active)
+	type instances = []*inventory.Instance
+	for _, c := range []struct {
+		what      string
+		instances instances
+		task      Task
+		to        string
+		refused   bool
+	}{
+		{"an offline node without an upgrade", nil, Task{Action: Skip}, "17.6", false},
+		{"the upgraded primary is removed", instances{promoted}, Task{Action: Remove, Current: promoted}, "17.6", true},
+		{"another replica is removed", instances{promoted}, Task{Action: Remove, Current: old}, "17.6", false},
+		{"only the helper is left", instances{helper}, Task{Action: Create}, "17.6", true},
+		{"the old primary is left too", instances{helper, old}, Task{Action: Create}, "17.6", false},
+		{"nothing is created", instances{helper}, Task{Action: Leave}, "17.6", false},
+		{"the old version is created", instances{helper}, Task{Action: Create}, "15.18", false},
+	} {
+		p := Plan{Versions: version.PostgreSQL, To: c.to, Tasks: []Task{c.task}}
+		p.checkUpgrade(inventory.App{Replicas: map[string]*inventory.Replica{"0": {Retired: c.instances}}}, DesiredState{})
+		if (p.Strategy == Refused) != c.refused {
+			t.Errorf("%s: got %s (%s)", c.what, p.Strategy, p.Reason)
+		}
+	}
+}
+
+func TestWhatAMajorUpgradeCantDoAtOnce(t *testing.T) {
+	const unfinished, moves = "is unfinished", "can't move a replica"
+	other := &inventory.Instance{}
+	for _, c := range []struct {
+		what  string
+		class app.Class
+		task  Task
+		want  string
+	}{
+		{"a single server", app.ExclusiveHolder, Task{}, ""},
+		{"a cluster without allow_downtime", app.Asymmetric, Task{}, "stops all replicas"},
+		{"a candidate", app.ExclusiveHolder, Task{Candidate: other}, unfinished},
+		{"a leftover", app.ExclusiveHolder, Task{Discard: []*inventory.Instance{other}}, unfinished},
+		{"another pool", app.ExclusiveHolder, Task{Data: []DataMove{{}}}, moves},
+		{"a drained node", app.ExclusiveHolder, Task{Leaves: true}, moves},
+		{"another node", app.ExclusiveHolder, Task{Replica: app.Replica{Node: "m2"}}, moves},
+	} {
+		c.task.Action, c.task.Current = Replace, &inventory.Instance{State: inventory.Running, Node: "m1"}
+		seen := inventory.App{Nodes: map[string]app.NodeStatus{"m1": app.NodeOnline}}
+		got := Plan{Class: c.class, Tasks: []Task{c.task}}.upgradeRefusal(seen, DesiredState{})
+		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %q, want %q", c.what, got, c.want)
 		}
 	}
 }

@@ -157,9 +157,9 @@ func (s *Store) versionProblems(c PlannedApp, p Point, upstreams []inventory.App
 			p.Name, cmp.Or(then.Image, "version "+then.Version), c.Want.App.Image, advice))
 	}
 	for _, a := range upstreams {
-		then, there := p.App(a.Name)
+		then, _ := p.App(a.Name)
 		i := newest(a)
-		if !there || i == nil {
+		if i == nil {
 			continue
 		}
 		kind, err := s.Types.Get(i.Tags.Type)

@@ -70,27 +70,14 @@ func (s *Store) upstreamProblems(ctx context.Context, c PlannedApp, a inventory.
 		p := inventory.Refusal("upstream App %q has restore = true, but %s", a.Name, fmt.Sprintf(format, args...))
 		return []inventory.Problem{c.binding(a.Name, p)}, nil
 	}
+	if why := c.whyNotRestorable(a, s.clustered(c, a)); why != "" {
+		return refuse("%s", why)
+	}
 	i, wanted := newest(a), c.dataOf(a)
-	_, planned := c.Want.Others.Versions[a.Name] // the same apply may change it first, and this App's apply checks again
-	planning, configured := c.Want.Others.Upstreams[a.Name]
-	switch {
-	case len(a.Unreachable()) > 0:
-		return refuse("the node of %s is offline. Bring the node back", inventory.Joined(a.Unreachable()))
-	case s.clustered(c, a):
-		return refuse("its instances form a cluster, whose data no snapshot can restore. Set restore = false, and use the backups of that software")
-	case len(planning.App.Owned()) > 0 || (!configured && i != nil && i.Config[app.KeyRestores] != ""):
-		return refuse("it has such an upstream itself, whose data would not be restored. Set restore = false in one of them")
-	case i != nil && i.Config[app.KeyStack] != "":
-		return refuse("its data is restored only with its stack %q. Set restore = false", i.Config[app.KeyStack])
-	case len(wanted) == 0 && (configured || i != nil):
-		return refuse("it has no volumes. Add volumes to that App, or set restore = false")
-	case a.Halted() && !planned:
-		return refuse("it has running = false, and this update would start it. Start that App first")
-	case unfinished(a) && !planned:
-		return refuse("its own last apply was interrupted. Apply App %q first", a.Name)
-	case i == nil || unfinished(a):
+	if i == nil || unfinished(a) {
 		return nil, nil // another check reports a missing upstream
 	}
+
 	volumes, list := volumesOf(a, renderer.App{AppSpec: renderer.AppSpec{Volumes: wanted}}), s.newListing()
 	for _, v := range volumes {
 		have, err := list.find(ctx, v)
@@ -122,6 +109,30 @@ func (s *Store) upstreamProblems(ctx context.Context, c PlannedApp, a inventory.
 		all[n].Err = fmt.Errorf("upstream App %q: %w", a.Name, all[n].Err)
 	}
 	return all, nil
+}
+
+// whyNotRestorable returns what keeps a rollback from restoring an owned upstream; empty for nothing.
+func (c PlannedApp) whyNotRestorable(a inventory.App, isCluster bool) string {
+	i := newest(a)
+	_, planned := c.Want.Others.Versions[a.Name] // the same apply may change it first, and this App's apply checks again
+	planning, configured := c.Want.Others.Upstreams[a.Name]
+	switch {
+	case len(a.Unreachable()) > 0:
+		return fmt.Sprintf("the node of %s is offline. Bring the node back", inventory.Joined(a.Unreachable()))
+	case isCluster:
+		return "its instances form a cluster, whose data no snapshot can restore. Set restore = false, and use the backups of that software"
+	case len(planning.App.Owned()) > 0 || (!configured && i != nil && i.Config[app.KeyRestores] != ""):
+		return "it has such an upstream itself, whose data would not be restored. Set restore = false in one of them"
+	case i != nil && i.Config[app.KeyStack] != "":
+		return fmt.Sprintf("its data is restored only with its stack %q. Set restore = false", i.Config[app.KeyStack])
+	case len(c.dataOf(a)) == 0 && (configured || i != nil):
+		return "it has no volumes. Add volumes to that App, or set restore = false"
+	case a.Halted() && !planned:
+		return "it has running = false, and this update would start it. Start that App first"
+	case unfinished(a) && !planned:
+		return fmt.Sprintf("its own last apply was interrupted. Apply App %q first", a.Name)
+	}
+	return ""
 }
 
 // clustered reports whether the instances of an upstream replicate their data, or share other state.

@@ -146,7 +146,8 @@ func exists(at string) bool {
 	return err == nil
 }
 
-func isMountPoint(at string) bool {
+// isMountPoint is a variable, because a test may lack the right to mount.
+var isMountPoint = func(at string) bool {
 	var found unix.Statx_t
 	err := unix.Statx(unix.AT_FDCWD, at, unix.AT_SYMLINK_NOFOLLOW, 0, &found)
 	return err == nil && found.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0

@@ -1,0 +1,75 @@
+package recovery
+
+import (
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer/types/postgres"
+	"github.com/homelabops/terraform-provider-homelabops/internal/rollout"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/backup"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
+)
+
+func jobFor(spec renderer.AppSpec, replicas int) *Job {
+	var j Job
+	j.Wants = []plan.Request{{DesiredState: plan.DesiredState{App: renderer.App{AppSpec: spec}, Replicas: app.Replicas{Count: replicas}}}}
+	return &j
+}
+
+func TestToWhichBackupAStackCanReturn(t *testing.T) {
+	saved := []backup.Volume{{Identity: volume.Identity{Config: map[string]string{app.KeyStack: "shop", app.KeyVolume: "data"}}}}
+	web := func(image string) []backup.App { return []backup.App{{Name: "web", Image: image}} }
+	for _, c := range []struct {
+		what     string
+		manifest backup.Manifest
+		volume   renderer.CommonVolume
+		replicas int
+		want     string
+	}{
+		{"the same image and volume", backup.Manifest{Apps: web("web:1"), Volumes: saved}, renderer.CommonVolume{Key: "data"}, 1, ""},
+		{"another image", backup.Manifest{Apps: web("web:0"), Volumes: saved}, renderer.CommonVolume{Key: "data"}, 1, "Change that image too"},
+		{"that of a removed service", backup.Manifest{Apps: web("web:0"), Volumes: saved}, renderer.CommonVolume{Key: "data"}, 0, ""},
+		{"a newer volume", backup.Manifest{Volumes: saved}, renderer.CommonVolume{Key: "new"}, 1, "lacks volume shop-new"},
+		{"an excluded volume", backup.Manifest{Volumes: saved, Exclude: []string{"new"}}, renderer.CommonVolume{Key: "new"}, 1, ""},
+		{"a newer single file", backup.Manifest{Volumes: saved}, renderer.CommonVolume{Key: "new", File: true}, 1, ""},
+		{"a folder that was adopted since", backup.Manifest{Volumes: saved}, renderer.CommonVolume{Key: "new", Folder: "/srv"}, 1, ""},
+		{"only folders", backup.Manifest{}, renderer.CommonVolume{Key: "new", Folder: "/srv"}, 1, "has no volumes"},
+	} {
+		c.volume.Owner = "shop"
+		j := jobFor(renderer.AppSpec{Name: "web", Image: "web:1", Volumes: []renderer.Volume{{Common: &c.volume}}}, c.replicas)
+		expect(t, c.what, "", j.checkReturn(&found{Manifest: c.manifest}), c.want)
+	}
+}
+
+func TestWhichVersionCanOpenABackup(t *testing.T) {
+	types, err := renderer.NewRegistry(postgres.Renderer{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const refused = "has the data of version"
+	db := func(version string) backup.App { return backup.App{Name: "db", Type: "postgres", Version: version} }
+	upstream := db("15.1")
+	upstream.Upstream = "db"
+
+	for _, c := range []struct {
+		what  string
+		then  backup.App
+		stack string
+		want  string
+	}{
+		{"an earlier minor version", db("17.0"), "", ""},
+		{"an earlier major version", db("15.1"), "", refused},
+		{"a later major version", db("18.1"), "", refused},
+		{"a service", db("15.1"), "shop", ""},
+		{"another type", backup.App{Type: "other", Version: "15.1"}, "", ""},
+		{"an upstream, which still runs that version", upstream, "", ""},
+	} {
+		j := jobFor(renderer.AppSpec{Name: "db", Type: "postgres", Version: "17.1", Owner: c.stack}, 1)
+		j.Engine = &rollout.Engine{Types: types}
+		j.live.Instances = []incus.Instance{{Config: map[string]string{app.KeyApp: "db", app.KeyType: "postgres", app.KeyVersion: "15.2"}}}
+		expect(t, c.what, "", j.checkVersions(&found{Manifest: backup.Manifest{Apps: []backup.App{c.then}}}), c.want)
+	}
+}

@@ -1,0 +1,95 @@
+package preflight
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/inventory"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
+)
+
+func TestWhichChangeLeavesAVolumeBehind(t *testing.T) {
+	const inPool, onNode = "can't be moved out of pool", "its data would stay behind"
+	type edit = func(*Subject, *plan.Task)
+	var (
+		otherPool = func(c *Subject, _ *plan.Task) { c.Want.App.Volumes[0].Pool = "fast" }
+		samePool  = func(c *Subject, _ *plan.Task) { c.Want.App.Volumes[0].Pool = "default" }
+		existing  = func(c *Subject, _ *plan.Task) { c.Want.App.Volumes[0].Existing = "photos" }
+		service   = func(c *Subject, _ *plan.Task) { c.Want.App.Owner = "shop" }
+		cluster   = func(c *Subject, _ *plan.Task) { c.Plan.Class = app.QuorumMember }
+		dropped   = func(c *Subject, _ *plan.Task) { c.Want.App.Volumes = nil }
+		device    = func(c *Subject, _ *plan.Task) { c.Want.App.Devices = map[string]map[string]string{"data": {}} }
+		otherNode = func(_ *Subject, t *plan.Task) { t.Replica.Node = "m2" }
+		copied    = func(_ *Subject, t *plan.Task) { t.Data = []plan.DataMove{{Volume: "data"}} }
+		remote    = func(_ *Subject, t *plan.Task) { t.Current.Mounts["data"] = inventory.Mount{Pool: "default"} }
+		added     = func(_ *Subject, t *plan.Task) { t.Current.Mounts = nil }
+		first     = func(_ *Subject, t *plan.Task) { t.Current = nil }
+		removed   = func(_ *Subject, t *plan.Task) { t.Action = plan.Remove }
+		inPlace   = func(_ *Subject, t *plan.Task) { t.Action = plan.Update }
+	)
+
+	for _, c := range []struct {
+		what  string
+		edits []edit
+		want  string
+	}{
+		{"an update", nil, ""},
+		{"its pool is named", []edit{samePool}, ""},
+		{"another pool", []edit{otherPool}, inPool},
+		{"another pool, with a copy", []edit{otherPool, copied}, ""},
+		{"another pool of an existing volume", []edit{otherPool, existing}, ""},
+		{"a new volume", []edit{otherPool, added}, ""},
+		{"a new replica", []edit{otherPool, first}, ""},
+		{"a removed replica", []edit{otherPool, removed}, ""},
+
+		{"another node", []edit{otherNode}, "volume \"data\" of replica \"0\" is on node m1 in local pool \"default\", but the replica moves to node m2"},
+		{"another node, with a copy", []edit{otherNode, copied}, ""},
+		{"another node, on a remote pool", []edit{otherNode, remote}, ""},
+		{"another node, without a new instance", []edit{otherNode, inPlace}, ""},
+		{"a member of a cluster gets its data from the others", []edit{otherNode, cluster}, ""},
+		{"a stack moves its volumes", []edit{otherNode, service}, ""},
+		{"but no external one", []edit{otherNode, service, existing}, onNode},
+		{"a volume in devices", []edit{otherNode, dropped, device}, onNode},
+		{"one on a remote pool", []edit{otherNode, dropped, device, remote}, ""},
+		{"a device that only tunes a volume", []edit{otherNode, copied, device}, ""},
+		{"a volume that is no longer wanted", []edit{otherNode, dropped}, ""},
+		{"a group without its node", []edit{func(c *Subject, _ *plan.Task) { c.Want.Group = "fast" }}, "does not have that node"},
+	} {
+		subject := Subject{Plan: plan.Plan{Class: app.ExclusiveHolder}}
+		subject.Seen = inventory.App{Nodes: map[string]app.NodeStatus{"m1": app.NodeOnline}, Groups: map[string][]string{}}
+		subject.Want.App.Volumes = []renderer.Volume{{Name: "data"}}
+		task := plan.Task{Action: plan.Replace, Replica: app.Replica{Key: "0"}}
+		task.Current = &inventory.Instance{Node: "m1", Mounts: map[string]inventory.Mount{"data": {Pool: "default", Local: true}}}
+		for _, edit := range c.edits {
+			edit(&subject, &task)
+		}
+
+		err := inventory.Errors(subject.dataProblems(task))
+		if (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("%s: got %v, want %q", c.what, err, c.want)
+		}
+	}
+}
+
+func TestWhenANewReplicaWouldMissItsKeptData(t *testing.T) {
+	type places = []inventory.Place
+	for _, c := range []struct {
+		data   places
+		node   string
+		misses bool
+	}{
+		{nil, "m1", false},
+		{places{{Pool: "default", Node: "m1"}}, "m1", false},
+		{places{{Pool: "default", Node: "m2"}}, "", false},
+		{places{{Pool: "default"}}, "m1", false},
+		{places{{Pool: "default", Node: "m2"}}, "m1", true},
+		{places{{Pool: "fast", Node: "m1"}}, "m1", true},
+	} {
+		if got := isOnlyElsewhere(c.data, inventory.Place{Pool: "default", Node: c.node}); got != c.misses {
+			t.Errorf("with data in %v, a replica on node %q misses it: %t", c.data, c.node, got)
+		}
+	}
+}

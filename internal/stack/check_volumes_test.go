@@ -1,0 +1,67 @@
+package stack
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/homelabops/terraform-provider-homelabops/internal/app"
+	"github.com/homelabops/terraform-provider-homelabops/internal/renderer"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/plan"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/volume"
+	"github.com/homelabops/terraform-provider-homelabops/internal/stack/compose"
+)
+
+func TestWhichVolumesWouldBeMixedOrLackTheirFiles(t *testing.T) {
+	mounting := func(replicas int, key, named string) (want plan.Request) {
+		want.Replicas = app.Replicas{Count: replicas}
+		want.App.Volumes = []renderer.Volume{{Existing: "photos"}, {Common: &renderer.CommonVolume{Owner: "shop", Key: key, Named: named}}}
+		return want
+	}
+	absent := errors.New("the local folder is missing")
+	for _, c := range []struct {
+		what     string
+		wants    []plan.Request
+		restores bool
+		refuses  string
+	}{
+		{"two services share a volume", []plan.Request{mounting(1, "new", "a"), mounting(1, "new", "a")}, false, ""},
+		{"two names become one", []plan.Request{mounting(1, "new", "a"), mounting(1, "new", "b")}, false, "would both be"},
+		{"a removed service had the other name", []plan.Request{mounting(0, "new", "a"), mounting(1, "new", "b")}, false, ""},
+		{"a new volume lacks its local files", []plan.Request{mounting(1, "lost", "")}, false, absent.Error()},
+		{"a backup has them", []plan.Request{mounting(1, "lost", "")}, true, ""},
+		{"the volume has them already", []plan.Request{mounting(1, "kept", "")}, false, ""},
+	} {
+		b := blueprint{Project: &compose.Project{Absent: map[string]error{"lost": absent, "kept": absent}}}
+		b.RestoresBackup = c.restores
+		if err := checkVolumeNames(b, map[string]volume.Stored{"shop-kept": {}}, c.wants); !says(err, c.refuses) {
+			t.Errorf("%s: got %v", c.what, err)
+		}
+	}
+}
+
+func TestWhichMissingEnvFileIsRefused(t *testing.T) {
+	for _, c := range []struct {
+		what    string
+		env     compose.Env
+		action  plan.Action
+		refused bool
+	}{
+		{"the stack runs with one of its variables", compose.Env{Missing: true, Unset: []string{"DATA"}}, plan.Replace, true},
+		{"the file is there", compose.Env{Unset: []string{"DATA"}}, plan.Replace, false},
+		{"no instance changes", compose.Env{Missing: true, Unset: []string{"DATA"}}, plan.Leave, false},
+		{"the variable has another source", compose.Env{Missing: true, Unset: []string{"OTHER"}}, plan.Replace, false},
+	} {
+		var f facts
+		f.resolved.Project = &compose.Project{Env: c.env}
+		f.deployed.now = Services{"shop-db": {record: &record{Env: []string{"DATA"}}}, "shop-old": {}}
+		f.change = changeWith(c.action)
+		if err := f.checkEnv(); (err != nil) != c.refused {
+			t.Errorf("%s: got %v", c.what, err)
+		}
+	}
+}
+
+// changeWith returns the update of a stack that has one task.
+func changeWith(action plan.Action) Change {
+	return Change{prior: &Prior{}, Services: []ServiceChange{{Plan: plan.Plan{Tasks: []plan.Task{{Action: action}}}}}}
+}
