@@ -99,18 +99,21 @@ func (c mountChecker) importOf(m remount) dataloss.Import {
 	return dataloss.Imported
 }
 
-// targetOf says who has last used the new mount. An unused volume is older than a folder or a share, because those have taken its place.
+// targetOf says whether the new mount may hold stale data. If a service goes from a folder or a share to an existing volume that no service
+// mounts, that volume counts as outdated.
 func (p deployed) targetOf(m remount) dataloss.Target {
-	left := p.volumes[m.from.holder()].Config[keyLeftShared]
+	staleFolder := p.volumes[m.from.holder()].Config[keyLeftShared] // the folder in shared storage that the old volume has replaced
 	have, exists := p.stored(m.to.holder())
+	isOfReplica := p.volumes[have.Name].Name == ""
+
 	switch {
-	case m.to.shared && app.Within(m.to.source(), left):
+	case m.to.shared && app.Within(m.to.source(), staleFolder):
 		return dataloss.Outdated
 	case !m.to.inStack(), !exists:
 		return dataloss.InUse
 	case m.from.inStack() && len(have.UsedBy) == 0:
 		return dataloss.Unused
-	case m.from.inStack(), p.volumes[have.Name].Name == "": // the second is the own volume of a replica
+	case m.from.inStack(), isOfReplica:
 		return dataloss.InUse
 	case p.isUnfinished(have):
 		return dataloss.Unfinished

@@ -43,8 +43,8 @@ func (b blueprint) withNodes(imageOf func(compose.Service) compose.Image) (bluep
 // hasOfflineNode reports whether any node of the cluster is offline. Incus then refuses to change a bridge.
 func (b blueprint) hasOfflineNode() bool { return len(b.cluster.Offline()) > 0 }
 
-// spansNodes reports whether the stack's network reaches all nodes. A stack that the argument node has just pinned keeps such a network until
-// all nodes are online.
+// spansNodes reports whether the stack's network reaches all nodes. If the user has just set `node`, it still does so until all nodes
+// are online.
 func (b blueprint) spansNodes() bool {
 	if b.Node == "" {
 		return true
@@ -53,14 +53,14 @@ func (b blueprint) spansNodes() bool {
 	return hasSpanned && b.hasOfflineNode()
 }
 
-// usesFixedAddresses reports whether a pinned stack uses fixed addresses. A failover needs them, so it gets them once all nodes are online.
+// usesFixedAddresses reports whether a pinned stack uses fixed addresses. A failover needs them, so the stack gets them once all nodes are online.
 func (b blueprint) usesFixedAddresses() bool {
 	if b.formerServices.any(func(s *Service) bool { return s.Addressed }) {
 		return true
 	}
 
 	isOnOverlay := b.Network.Uplink != ""        // OVN has addresses of its own
-	staysAsBefore := b.reading == withoutOptions // an upgrade of the provider replaces no instance
+	staysAsBefore := b.reading == withoutOptions // other addresses would replace its instances, only because the provider is newer
 	return !isOnOverlay && !staysAsBefore && !b.hasOfflineNode()
 }
 
@@ -71,7 +71,7 @@ func (b blueprint) placementInput(imageOf func(compose.Service) compose.Image) (
 	input.Restores = b.RestoresBackup || b.StartsEmpty
 
 	for _, s := range b.Project.Services {
-		if s.Unplaceable != nil && b.Node == "" { // the argument node overrides the file's constraints
+		if s.Unplaceable != nil && b.Node == "" { // `node` overrides the file's constraints
 			return input, s.Unplaceable
 		}
 		input.Services = append(input.Services, b.placementOf(s, imageOf(s)))
@@ -96,8 +96,8 @@ func (b blueprint) placementOf(s compose.Service, image compose.Image) placement
 	p.KeepsNodes = p.Global && b.hasOfflineNode()
 	p.Rebalances = b.mayRebalance(s, before)
 
-	// A stopped service starts no instance elsewhere, so it moves only with the services that it is tied to. A service with a folder or a
-	// device of its node would hold those back instead.
+	// A bound replica stays on a drained node. A stopped service is bound, because it starts no instance elsewhere. A service with ties
+	// moves with its group, unless it uses a folder or a device of its node.
 	if len(p.Ties) == 0 {
 		p.Bound = b.Overrides[s.Name].Stopped
 	} else {
@@ -139,7 +139,7 @@ func (p *planner) warnOfManagers() {
 	}
 }
 
-// replicate gives a service its replicas, and each of them its node, its fence, and the names that offline nodes still hold.
+// replicate gives a service its replicas. Each gets its node, its fence (see app.FenceName), and the names of its abandoned instances.
 func (b blueprint) replicate(s compose.Service, want *plan.DesiredState) {
 	want.SharesSafely = s.Deploy.SharesSafely
 	if s.Deploy.Global && b.spans {

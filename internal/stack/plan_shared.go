@@ -48,7 +48,7 @@ var otherDatabases = regexp.MustCompile(`/(cassandra|clickhouse(-server)?|cockro
 func (b blueprint) volumeUser(s compose.Service, image compose.Image) volumeUser {
 	runsDatabase := image.Software != "" && !s.RunsNoServer(image)
 	runsDatabase = runsDatabase || otherDatabases.MatchString(repositoryOf(s.App.Image))
-	u := volumeUser{name: s.Name, rules: s.Deploy.Rules, database: s.Database || runsDatabase, ofServer: b.ofOneNode(s)}
+	u := volumeUser{name: s.Name, rules: s.Deploy.Rules, database: s.Database || runsDatabase, ofServer: b.partsThatPin(s)}
 
 	a := s.App
 	if !s.Deploy.Global { // each of its replicas has its own VOLUME
@@ -78,7 +78,7 @@ func (b blueprint) sharedFolders() map[string]string {
 func (b blueprint) checkShared(s compose.Service, image compose.Image) error {
 	a, _ := s.WithImage(image)
 	a = compose.WithShared(a, b.sharedFolders())
-	if written := b.writesAlone(s, a); s.Deploy.Global && len(written) > 0 {
+	if written := b.exclusiveVolumes(s, a); s.Deploy.Global && len(written) > 0 {
 		return fmt.Errorf("its replicas on all nodes would write to the volume %s. If the software allows that, say why: "+
 			`overrides = { %q = { share_safe = "…" } }`, b.asWritten(written[0]), s.Name)
 	}
@@ -92,8 +92,8 @@ func (b blueprint) checkShared(s compose.Service, image compose.Image) error {
 	return nil
 }
 
-// writesAlone returns the keys of the shared volumes to which a service writes, unless the user allows a second writer.
-func (b blueprint) writesAlone(s compose.Service, a renderer.App) (keys []string) {
+// exclusiveVolumes returns the keys of the shared volumes to which a service writes, unless the user allows a second writer.
+func (b blueprint) exclusiveVolumes(s compose.Service, a renderer.App) (keys []string) {
 	for _, v := range a.Container.Options.Shared {
 		if !v.ReadOnly && b.Input.Overrides[s.Name].ShareSafe == "" {
 			keys = append(keys, v.Key())

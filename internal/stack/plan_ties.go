@@ -11,13 +11,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/placement"
 )
 
-// This file finds the ties of a service. Services with a tie in common run on one node, and placement.Local ties them to the node with the data.
+// This file finds the ties of a service. A tie is a label, such as that of a volume, and services with the same tie run on one node.
+// The tie placement.Local means the node with the local volumes.
 
 func (b blueprint) tiesOf(s compose.Service, image compose.Image) (ties []string) {
 	a, _ := s.WithImage(image)
 	a = compose.WithShared(a, b.sharedFolders())
 
-	for _, key := range b.writesAlone(s, a) { // sockets and the locks of SQLite work only within one node
+	for _, key := range b.exclusiveVolumes(s, a) { // sockets and the locks of SQLite work only within one node
 		ties = append(ties, "volume "+key)
 	}
 	for _, v := range a.Volumes {
@@ -26,7 +27,7 @@ func (b blueprint) tiesOf(s compose.Service, image compose.Image) (ties []string
 		}
 	}
 
-	if len(b.ofOneNode(s)) > 0 {
+	if len(b.partsThatPin(s)) > 0 {
 		ties = append(ties, placement.Local)
 	}
 	if b.backsUpFolderOf(s.App.Devices) || b.backsUpFolderOf(b.Overrides[s.Name].Devices) { // one agent makes the whole backup
@@ -39,7 +40,7 @@ func (b blueprint) tiesOf(s compose.Service, image compose.Image) (ties []string
 	return ties
 }
 
-// tieOfVolume goes by how many nodes can use the volume's pool. It is empty if all can at once.
+// tieOfVolume returns no tie if all nodes can use the pool at once, the volume's own if one node at a time can, and otherwise placement.Local.
 func (b blueprint) tieOfVolume(a renderer.App, v renderer.Volume) string {
 	pool := b.cluster.DefaultPool
 	name := cmp.Or(v.Existing, a.Name+"-"+v.Name)
@@ -61,9 +62,9 @@ func (b blueprint) tieOfVolume(a renderer.App, v renderer.Volume) string {
 	}
 }
 
-// ofOneNode returns the folders and devices that keep a service on its node. Any other node would have an empty folder or another device, unless
-// the user says which node has them, or that all do.
-func (b blueprint) ofOneNode(s compose.Service) []string {
+// partsThatPin returns the folders and devices that keep a service on its node, because any other node would have an empty folder or
+// another device. It returns none if the user has said which nodes have them.
+func (b blueprint) partsThatPin(s compose.Service) []string {
 	if len(s.Deploy.Constraints) > 0 || s.Deploy.Global || b.Input.Overrides[s.Name].ShareSafe != "" {
 		return nil
 	}

@@ -20,7 +20,8 @@ import (
 // initFork matches the file with which PostgreSQL overwrites an unlogged table, unless it was shut down cleanly.
 var initFork = regexp.MustCompile(`/\d+/\d+_init$`)
 
-// withUnloggedStopped stops each PostgreSQL whose snapshot would lack rows if it were only frozen. No attribute of a plan depends on that.
+// withUnloggedStopped marks each PostgreSQL with unlogged tables to be stopped, because a snapshot of a frozen one would lack their rows.
+// This changes no value in Terraform's plan.
 func (r reader) withUnloggedStopped(ctx context.Context) Change {
 	c := r.change
 	if c.Strategy.Kind != plan.StackRecreate {
@@ -52,7 +53,8 @@ type database struct {
 	volumes  []string // those that it writes to
 }
 
-// checkVersion returns an error if a database gets data of another major version. A volume that is new to the service tells its own.
+// checkVersion returns an error if a database gets data of another major version. If the service didn't mount a volume before, the tag
+// app.KeyData has the version of its data.
 func (r reader) checkVersion(ctx context.Context, s ServiceChange, a renderer.App, facts compose.Image) (d database, err error) {
 	if r.isProvenClient(ctx, s, facts) {
 		return d, nil
@@ -102,7 +104,8 @@ func (r reader) checkVersion(ctx context.Context, s ServiceChange, a renderer.Ap
 	return d, nil
 }
 
-// checkAdoptedSince refuses a return to another major version if the data stays, because its folder was adopted after the restore point.
+// checkAdoptedSince refuses a restore point from before the data's folder was adopted, if the image would return to another major version.
+// The data would not return with it.
 func (r reader) checkAdoptedSince(ctx context.Context, a renderer.App, image compose.Image) error {
 	at, _ := locationOf(a, dataFolders(a, image)[0])
 	if !at.inStack() || at.volume.Common.Folder == "" {

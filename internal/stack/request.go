@@ -29,7 +29,7 @@ type requests struct {
 type serviceRequest struct {
 	want     plan.Request
 	record   *record
-	copied   map[string]map[string]string // what each of its volumes will have got; see record.Copied
+	copied   map[string]map[string]string // the digests of the copied files, by volume and path; see record.Copied
 	warnings app.Warnings
 }
 
@@ -78,7 +78,7 @@ func importsInDowntime(all []deploy.Import) bool {
 	return slices.ContainsFunc(all, func(i deploy.Import) bool { return i.Stopped })
 }
 
-// volumeTags returns deploy.Stack.Tags.
+// volumeTags returns the tags that each volume gets after a successful apply. An empty value removes a tag.
 func (f facts) volumeTags(copied map[string]map[string]string, imports []deploy.Import) map[string]map[string]string {
 	all := map[string]map[string]string{}
 	tag := func(name, key, value string) {
@@ -102,7 +102,7 @@ func (f facts) volumeTags(copied map[string]map[string]string, imports []deploy.
 	}
 
 	for name := range f.deployed.volumes {
-		if f.deployed.isMounted(name) || f.resolved.Project.Mounts(name) { // an apply may have been killed after its commit
+		if f.deployed.isMounted(name) || f.resolved.Project.Mounts(name) { // a killed apply may have left the mark of an import
 			tag(name, app.KeyImporting, "")
 		}
 	}
@@ -152,7 +152,7 @@ func (f facts) priorOf(s ServiceChange, now *Service) plan.Prior {
 	prior.New = now.Seen.First() == nil
 	if now.Rendered != nil {
 		prior.Config = new(now.record.Config.load())
-		prior.Config.App = f.resolved.withFormerSecrets(prior.Config.App)
+		prior.Config.App = f.resolved.withSecretsForOld(prior.Config.App)
 	}
 	return prior
 }
@@ -175,8 +175,8 @@ func (f facts) expectedOf(s ServiceChange) plan.Expected {
 	return expected
 }
 
-// patience returns when a service fails because the retries of its healthcheck are used up, as in Docker. It returns 0 if that could cut a
-// migration short, or if the check or the deadline is not that of the file.
+// patience returns how long a new instance may fail its health check, going by Docker's retries. 0 means until the deadline: if a shorter
+// time could cut a migration short, or if the check or the deadline doesn't come from the file.
 func (f facts) patience(s ServiceChange, now *Service, a renderer.App) time.Duration {
 	const margin = 5 * time.Second // Docker's interval doesn't include the checks themselves
 	if s.service.GivesUp == 0 || !f.resolved.Policy.FollowsWork || f.mayMigrate() {
@@ -201,7 +201,7 @@ func (f facts) mayMigrate() bool {
 	return hasData && slices.ContainsFunc(f.change.Services, func(s ServiceChange) bool { return !s.Removed() && !s.keepsImage() })
 }
 
-// requestOfStopped has the configuration of the present instances, with what belongs to the whole stack.
+// requestOfStopped keeps the stored configuration of a stopped service, and updates only the settings of the whole stack.
 func (f facts) requestOfStopped(order int, s ServiceChange, now *Service) serviceRequest {
 	want := s.Want
 	want.DesiredState = now.record.Config.load()
@@ -218,7 +218,7 @@ func (f facts) requestOfStopped(order int, s ServiceChange, now *Service) servic
 	kept.Summary.Order = order
 	kept.Config = storeConfig(want.DesiredState)
 	want.Arguments = kept.text()
-	want.App = f.resolved.withFormerSecrets(want.App)
+	want.App = f.resolved.withSecretsForOld(want.App)
 
 	q := f.prepareVolumes(want, nil)
 	q.record = &kept
@@ -233,7 +233,7 @@ func (f facts) removalOf(s *Service) plan.Request {
 	if s.record != nil {
 		want.DesiredState = s.record.Config.load()
 		want = f.prepareVolumes(want, nil).want
-		want.App = f.resolved.withFormerSecrets(want.App)
+		want.App = f.resolved.withSecretsForOld(want.App)
 		want.Prior.Config = new(want.DesiredState)
 	}
 
@@ -258,8 +258,8 @@ func firstUser(wants []plan.Request, name string) int {
 	return len(wants)
 }
 
-// withFormerSecrets gives the secrets to the App of an instance that exists. Its check can't run if it needs a secret that has changed since.
-func (b blueprint) withFormerSecrets(a renderer.App) renderer.App {
+// withSecretsForOld gives the App of an existing instance the current secrets. Its check is replaced if it needs one that has changed.
+func (b blueprint) withSecretsForOld(a renderer.App) renderer.App {
 	a.Variables = b.Secrets
 	if a.Health == nil || a.Health.Exec == nil {
 		return a
@@ -299,7 +299,7 @@ func (f facts) fencedNodes() (nodes []string) {
 	return nodes
 }
 
-// lastRan returns plan.Request.LastRan.
+// lastRan returns the build that has last run on the data of each replica.
 func (p deployed) lastRan(s ServiceChange, want plan.Request) map[string]plan.Build {
 	last, known := p.past.History.FollowedBuild(s.Name, want.App.Image)
 	if !known {

@@ -95,7 +95,7 @@ func (b blueprint) newRecord(s compose.Service, order int, facts compose.Image, 
 	r.Summary.Named = map[string]string{}
 	r.Summary.Adopted = map[string]string{}
 	r.Summary.OwnsShare = len(want.App.Container.Options.WrittenShares()) > 0 && !s.Deploy.SharesSafely
-	r.Summary.OwnsShare = r.Summary.OwnsShare || len(b.writesAlone(s, want.App)) > 0
+	r.Summary.OwnsShare = r.Summary.OwnsShare || len(b.exclusiveVolumes(s, want.App)) > 0
 	r.Summary.Shared = want.App.Container.Options.SharedFolders()
 	r.Summary.Options = b.reading != withoutOptions
 	r.Summary.Strict = b.reading < withoutRecent

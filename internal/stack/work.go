@@ -15,14 +15,14 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/stack/move"
 )
 
-// Work describes a change for the server as it is now. A plan takes only warnings and errors from it.
+// Work describes what an apply must do for a Change, given the present state of the server. A plan takes only warnings and errors from it.
 type Work struct {
 	Deployment    deploy.Stack
-	Folders       []deploy.Folder // those in which the apply has to find files
+	Folders       []deploy.Folder // they must not be empty at the apply
 	SharedFolders []deploy.Folder // the same in shared storage
 	Move          *move.Move      // nil on a standalone server
 	Warnings      app.Warnings
-	Held          app.Warnings // about the builds that stay although their tags have moved
+	Held          app.Warnings // about the images that keep their build, although the registry has a newer one for their tag
 	Unread        []error      // images whose configuration is unknown
 	LostData      bool         // see recovery.Intent
 
@@ -68,14 +68,14 @@ func (c Change) Inspect(ctx context.Context, e *rollout.Engine, files *incus.Cli
 // Reader returns an engine that sees the server as the apply will; see rollout.Engine.Assuming.
 func (w *Work) Reader() *rollout.Engine { return w.engine }
 
-// Backup returns the argument backup, with the folder in shared storage.
+// Backup returns `backup`, with the folder in shared storage.
 func (w *Work) Backup() app.Backup { return w.facts.resolved.Backup }
 
-// Strategy returns that of the change.
+// Strategy returns the change's strategy.
 func (w *Work) Strategy() Strategy { return w.facts.change.Strategy }
 
-// OnRestoredData returns the work after a backup has given the stack its volumes. Their tags change the requests, and so do the builds of the
-// backup, which withBuild gives to a request.
+// OnRestoredData inspects the change again after a restore, because the requests depend on the tags of the restored volumes.
+// withBuild gives a request the build that the backup names.
 func (w *Work) OnRestoredData(ctx context.Context, e *rollout.Engine, withBuild func(plan.Request) plan.Request) (*Work, error) {
 	restored := w.facts.change
 	restored.isRestored = true
@@ -94,7 +94,7 @@ func (w *Work) OnRestoredData(ctx context.Context, e *rollout.Engine, withBuild 
 // LowestPort returns the lowest port that a service exposes; 0 for none.
 func (w *Work) LowestPort(s ServiceChange) int { return s.service.LowestPort(w.facts.images[s.Name]) }
 
-// Upgrades returns those that the apply carries out after the restore point.
+// Upgrades returns the major upgrades of databases that the apply carries out after the restore point.
 func (w *Work) Upgrades() []major.Upgrade {
 	return each(w.facts.upgrades(), func(u upgrade) major.Upgrade { return u.Upgrade })
 }

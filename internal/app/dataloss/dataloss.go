@@ -3,7 +3,7 @@
 // Reading files is slow. So a verdict may ask for one more piece of evidence; see Ask.
 package dataloss
 
-// Kind says what has the files at a path.
+// Kind is the type of storage behind a path.
 type Kind int
 
 // The kinds.
@@ -38,12 +38,12 @@ const (
 	Misplaced // it copies the old folder, but its files arrive at another path
 )
 
-// Target says who has last used the new volume or folder.
+// Target is the state of the new volume or folder.
 type Target int
 
 // The values of Target.
 const (
-	InUse      Target = iota // also if it doesn't exist yet
+	InUse      Target = iota // nothing suggests stale data, or it doesn't exist yet
 	Unused                   // no instance mounts it
 	Outdated                 // its data is known to be older than that of the old mount
 	Unfinished               // it has only what the import of a failed update has left
@@ -52,7 +52,7 @@ const (
 // Evidence holds the results of the caller's reads so far.
 type Evidence struct {
 	Old, New Content
-	// Copy says whether the project supplies the file of the old mount at the new one, with the same content.
+	// Copy is HasFiles if the Compose project puts an identical copy of the file that was found in the old mount into the new one.
 	Copy Content
 }
 
@@ -97,7 +97,7 @@ func Judge(c Change, e Evidence) Verdict {
 	return judgeService(c, e)
 }
 
-// judgeApp has fewer ways to check, because an App has no imports and no files beside it, and its apply looks at no folder.
+// judgeApp has fewer ways to check, because an App has no import_from and no project files, and its apply looks at no folder.
 func judgeApp(c Change, e Evidence) Verdict {
 	switch {
 	case c.WasReadOnly, c.IsSetAside:

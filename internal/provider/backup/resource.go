@@ -45,7 +45,7 @@ func (r *Resource) ModifyPlan(ctx context.Context, req resource.ModifyPlanReques
 	resp.Diagnostics.Append(r.compareSecrets(ctx, req)...)
 	var next model
 	if resp.Diagnostics.Append(req.Plan.Get(ctx, &next)...); resp.Diagnostics.HasError() || next.Status.ValueString() == install.Running {
-		return // the framework makes it unknown if an argument changes
+		return // the agent runs, and no argument changes: otherwise the status would be unknown
 	}
 	repairs := !next.Status.IsUnknown() // no argument changes
 	next.Status = types.StringValue(install.Running)
@@ -70,7 +70,7 @@ func (r *Resource) Update(ctx context.Context, req resource.UpdateRequest, resp 
 
 	r.Resource.Update(ctx, req, resp)
 	diags := resp.Diagnostics
-	if repairs := next.Status.IsUnknown(); !repairs || !diags.HasError() || ctx.Err() != nil {
+	if repairs := next.Status.IsUnknown(); !repairs || !diags.HasError() || ctx.Err() != nil { // ModifyPlan makes it unknown for a repair
 		return
 	}
 

@@ -51,8 +51,8 @@ func (s Succession) Save(ctx context.Context, private outcome.PrivateSetter) dia
 	return outcome.Save(ctx, private, successionKey, s)
 }
 
-// TakesOver reports whether a backup or a monitor with some state has a successor of the same name and repository. The destroy then leaves the
-// agents alone, because the successor replaces them itself, and can roll that back.
+// TakesOver reports whether the successor has the same name and repository as the resource in state. The destroy of a backup, a monitor or
+// a network then leaves its agents alone, because the successor replaces them itself, and can roll that back.
 func (s Succession) TakesOver(state tftypes.Value) bool {
 	return s.Name == textOf(state, "name") && s.Repository == textOf(state, "repository")
 }
@@ -71,7 +71,7 @@ func (r *Base) noteSuccession(ctx context.Context, req resource.ModifyPlanReques
 		hasSuccessor = true
 	case c.isRenamed():
 		s = Succession{Former: c.former}
-	default: // no replacement, but one whose destroy has failed may have left its notes in the state
+	default: // not a replacement: clear the notes that an earlier, failed one may have left
 		resp.Diagnostics.Append(resp.Private.SetKey(ctx, successionKey, nil)...)
 		return false
 	}
@@ -99,7 +99,7 @@ func (r *Base) successor(s Succession, name string) *operation.Successor {
 	return &operation.Successor{Name: s.Name, GetsData: s.Renames || s.Name == name, Images: s.Images}
 }
 
-// RefuseReplacement returns the problem with the creation of a workload that exists. what is the part of its change that needs the old instances.
+// RefuseReplacement refuses to create an existing workload anew. The text `what` completes "Only an update can".
 func RefuseReplacement(what string) inventory.Problem {
 	return inventory.Refusal("it exists, and this plan would recreate it. Only an update can %s. Apply that change on its own: "+
 		"without -replace, a new name or running = false, and after `terraform untaint` if the resource is tainted. "+
