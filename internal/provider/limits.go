@@ -3,6 +3,7 @@ package provider
 import (
 	"context"
 	"fmt"
+	"sync"
 
 	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
 	"github.com/hashicorp/terraform-plugin-go/tftypes"
@@ -74,11 +75,10 @@ func (s sizeLimits) decodeLarge(ctx context.Context, resource string, encoded *t
 func decodeResource(
 	ctx context.Context, s tfprotov6.ProviderServer, resource string, encoded *tfprotov6.DynamicValue,
 ) (tftypes.Type, map[string]tftypes.Value, error) {
-	schemas, err := s.GetProviderSchema(ctx, &tfprotov6.GetProviderSchemaRequest{})
+	ty, err := typeOf(ctx, s, resource)
 	if err != nil {
 		return nil, nil, err
 	}
-	ty := schemas.ResourceSchemas[resource].ValueType()
 	value, err := encoded.Unmarshal(ty)
 	if err != nil {
 		return nil, nil, fmt.Errorf("could not decode a %s: %w", resource, err)
@@ -86,6 +86,23 @@ func decodeResource(
 	var attributes map[string]tftypes.Value
 	err = value.As(&attributes)
 	return ty, attributes, err
+}
+
+// resourceTypes remembers the results of typeOf, because the framework converts all schemas for each request.
+var resourceTypes sync.Map
+
+func typeOf(ctx context.Context, s tfprotov6.ProviderServer, resource string) (tftypes.Type, error) {
+	if ty, isKnown := resourceTypes.Load(resource); isKnown {
+		return ty.(tftypes.Type), nil
+	}
+
+	schemas, err := s.GetProviderSchema(ctx, &tfprotov6.GetProviderSchemaRequest{})
+	if err != nil {
+		return nil, err
+	}
+	ty := schemas.ResourceSchemas[resource].ValueType()
+	resourceTypes.Store(resource, ty)
+	return ty, nil
 }
 
 const limitExceeded = "Limit exceeded"

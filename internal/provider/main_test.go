@@ -8,7 +8,8 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	debug.SetGCPercent(400) // saves a quarter of the CPU time
+	debug.SetGCPercent(-1) // with the limit, this saves a third of the CPU time
+	debug.SetMemoryLimit(1 << 30)
 	binary.UsePlaceholders()
 	m.Run()
 }

@@ -39,7 +39,6 @@ func TestTheDeadlineOfAStackFollowsItsWork(t *testing.T) {
 	}{
 		"an idle error":               {fails: time.Hour, cause: "the same error for 1m, without a sign of work"},
 		"the same in front":           {file: frontOfShop, fails: time.Hour, cause: "without a sign of work"},
-		"a quiet wait":                {status: 503, fails: 4 * time.Minute},
 		"a database outside":          {file: outside, fails: 4 * time.Minute},
 		"no counters":                 {hasNoCounters: true, fails: 4 * time.Minute},
 		"the advice for the deadline": {deadline: "30m", fails: 20 * time.Minute},

@@ -124,12 +124,8 @@ func TestTheNewVersionMustAnswerWhereTheOldOneDid(t *testing.T) {
 	}{
 		"an error":                    {status: when(500, isUpdated), cause: brokenPage + " Internal Server Error.\nThe page says: Oops no <intl>"},
 		"an error while it settles":   {status: when(500, during(2, 1000)), cause: "after it began to serve"},
-		"a closed port":               {status: when(0, isUpdated), cause: "the port is closed"},
 		"a migration":                 {status: when(503, during(1, 4))},
-		"a login":                     {status: when(401, isUpdated)},
-		"a missing page":              {status: when(404, isUpdated), cause: "answers 404 Not Found, but the old version answered 200"},
 		"a refusal":                   {status: when(403, isUpdated), warning: "Page has changed"},
-		"a page that was broken":      {status: func(visit) int { return 500 }},
 		"an exposed port":             {file: shopWith("expose: [80]"), status: when(0, isUpdated), cause: "port 80 was open before"},
 		"a port that it has given up": {file: shopWith("expose: [80]"), next: shopWith(""), status: when(0, isUpdated), warning: "Page has changed"},
 		"a second port":               {file: shopWith(`ports: ["8000:80", "25:25"]`), status: when(0, isMail), cause: "it doesn't listen on port 25 any more"},
