@@ -30,7 +30,7 @@ type realApplication struct {
 
 var realApplications = []realApplication{
 	{"wordpress", "6.1", "6.8", wordPressClient, []string{"answers 500", "wp_posts' doesn't exist"}},
-	{"mediawiki", "1.39", "1.43", mediaWikiClient, []string{"answers 500", "Database error"}},
+	{"mediawiki", "1.39", "1.43", mediaWikiClient, []string{"answers 500", "DBQueryError"}},
 	{"miniflux", "2.2.6", "forky", minifluxClient, []string{"already exists"}},
 	{"gitea", "1.25.4", "1.25.5", giteaClient, []string{"file is not a database"}},
 	{"node-red", "3.1.15", "4.0.9", nodeREDClient, []string{"Error loading settings file"}},
