@@ -81,7 +81,7 @@ func (p *Provider) connect(ctx context.Context, m model) (*connection.Connection
 		return nil, diags
 	}
 	if p.options.Registries != nil {
-		engine.Registry = registry.New(p.options.Registries, config.UserAgent)
+		engine.Registry = registry.New(p.options.Registries, config.UserAgent, p.options.Clock)
 		engine.Registry.Cache = p.options.Manifests
 	}
 	engine.Clock = retry.Rereading{Clock: engine.Clock} // after Open, because the renewal of a lock outdates nothing

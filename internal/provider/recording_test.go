@@ -18,6 +18,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus/incustest"
 	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/server/lease"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/test/recording"
 )
 
@@ -190,7 +191,7 @@ func (w *world) replayImages(client *incus.Client, images []recording.Image) (fi
 		registries.AddManifest(i.Server, i.Name, i.Manifest)
 		repository, tag, _ := strings.Cut(i.Name, ":")
 		name := registry.Name{Remote: registry.Remote{Server: i.Server}, Repository: repository, Reference: tag}
-		config, err := registry.New(registries, "test").Config(w.t.Context(), name, "x86_64")
+		config, err := registry.New(registries, "test", retry.SystemClock{}).Config(w.t.Context(), name, "x86_64")
 		w.must(err)
 		fingerprint, _ := w.incus.AddContainerImage(i.Server, i.Name, *config)
 		_, err = client.EnsureImage(w.t.Context(), incus.ImageSource{Server: i.Server, Protocol: "oci", Alias: i.Name}, "container")

@@ -9,13 +9,14 @@ import (
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 func TestLaterRunsPullOnlyWhatIsNew(t *testing.T) {
 	r, _, digest := newRegistry()
 	cache := filepath.Join(t.TempDir(), "manifests")
 	run := func() *registry.Client {
-		c := registry.New(r, "test")
+		c := registry.New(r, "test", retry.SystemClock{})
 		c.Cache = cache
 		return c
 	}

@@ -4,18 +4,12 @@ package registry
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"net/http"
+	"slices"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 )
-
-// timeLimit is the time for all requests about one image.
-const timeLimit = 10 * time.Second
 
 // Remote is a registry, and how to log in to it.
 type Remote struct {
@@ -32,13 +26,14 @@ type Name struct {
 	Reference  string // a tag or a digest; empty means "latest"
 }
 
-// Client reads images. It asks once for each image, and then repeats the answer or the error. It is safe for concurrent use.
+// Client reads images. It asks once for each image, and then repeats the answer. It is safe for concurrent use.
 type Client struct {
 	// Cache is a folder that keeps manifests for later runs; empty for none. Set it before the first request.
 	Cache string
 
 	transport http.RoundTripper
 	userAgent string
+	clock     Clock
 	known     []Known
 
 	*answers
@@ -59,8 +54,8 @@ type configKey struct {
 }
 
 // New returns a client that sends all requests through transport, which is usually Network().
-func New(transport http.RoundTripper, userAgent string) *Client {
-	return &Client{transport: transport, userAgent: userAgent, answers: &answers{outages: outages{errors: map[Remote][]error{}}}}
+func New(transport http.RoundTripper, userAgent string, clock Clock) *Client {
+	return &Client{transport: transport, userAgent: userAgent, clock: clock, answers: &answers{outages: outages{of: map[Remote]outage{}}}}
 }
 
 // Known is an image that was read earlier.
@@ -87,18 +82,19 @@ func (c *Client) Config(ctx context.Context, name Name, architectures ...string)
 		}
 	}
 
-	config, err := c.readConfig(ctx, name, architectures)
-	for _, known := range c.known {
-		if err != nil && known.Name == name {
-			return known.Config, nil
-		}
+	at := slices.IndexFunc(c.known, func(known Known) bool { return known.Name == name })
+	if at < 0 {
+		return c.readConfig(ctx, name, architectures)
 	}
-	return config, err
+	if config, err := c.readConfig(inHaste(ctx), name, architectures); err == nil {
+		return config, nil
+	}
+	return c.known[at].Config, nil
 }
 
 func (c *Client) readConfig(ctx context.Context, name Name, architectures []string) (*app.ImageConfig, error) {
 	key := configKey{name, strings.Join(architectures, " ")}
-	return c.configs.get(ctx, key, func() (config *app.ImageConfig, err error) {
+	return c.configs.get(ctx, c.clock, key, func() (config *app.ImageConfig, err error) {
 		err = c.ask(ctx, name, func(ctx context.Context, s *session) error {
 			config, err = s.config(ctx, name.Reference, architectures)
 			return err
@@ -113,7 +109,7 @@ func (c *Client) readConfig(ctx context.Context, name Name, architectures []stri
 
 // Digest returns the digest to which a tag refers. It uses a HEAD request, which Docker Hub doesn't count as a pull.
 func (c *Client) Digest(ctx context.Context, name Name) (string, error) {
-	return c.digests.get(ctx, name, func() (digest string, err error) {
+	return c.digests.get(ctx, c.clock, name, func() (digest string, err error) {
 		err = c.ask(ctx, name, func(ctx context.Context, s *session) error {
 			digest, err = s.digest(ctx, name.Reference)
 			return err
@@ -122,55 +118,28 @@ func (c *Client) Digest(ctx context.Context, name Name) (string, error) {
 	})
 }
 
-// ask logs in to a repository and calls read. If the registry is down, it fails without another wait.
+// ask logs in to a repository and calls read. It waits only once for a registry that is away.
 func (c *Client) ask(ctx context.Context, name Name, read func(context.Context, *session) error) error {
-	if err := c.outages.of(name.Remote); err != nil {
-		return err
+	before := c.outages.get(name.Remote)
+	if before.hasWaited {
+		ctx = inHaste(ctx)
 	}
-	limited, stop := context.WithTimeout(ctx, timeLimit)
-	defer stop()
+	if isInHaste(ctx) && before.isCurrent(c.clock.Now()) {
+		return before.err
+	}
+
 	name.Reference = ""
-	s, err := c.sessions.get(limited, name, func() (*session, error) { return c.open(limited, name) })
+	s, err := c.sessions.get(ctx, c.clock, name, func() (*session, error) { return c.open(ctx, name) })
 	if err == nil {
-		err = read(limited, s)
+		err = read(ctx, s)
 	}
-	switch {
-	case err == nil:
-		c.outages.note(name.Remote, nil)
-		return nil
-	case ctx.Err() != nil:
+	if err != nil && ctx.Err() != nil {
 		return ctx.Err()
-	case limited.Err() != nil:
-		err = fmt.Errorf("%w: no answer within %s", ErrUnreachable, timeLimit)
-	default:
+	}
+	if err != nil {
 		err = explain(err)
 	}
-	c.outages.note(name.Remote, err)
+
+	c.outages.note(name.Remote, err, c.clock.Now(), !isInHaste(ctx))
 	return err
-}
-
-// outages counts the reads in a row for which a registry was not reachable. One is not enough to give up: a mirror may be slow to fetch an image.
-type outages struct {
-	mu     sync.Mutex
-	errors map[Remote][]error
-}
-
-// of returns an error if the registry is taken to be down.
-func (o *outages) of(remote Remote) error {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if all := o.errors[remote]; len(all) > 1 {
-		return all[0]
-	}
-	return nil
-}
-
-func (o *outages) note(remote Remote, err error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if errors.Is(err, ErrUnreachable) {
-		o.errors[remote] = append(o.errors[remote], err)
-	} else {
-		delete(o.errors, remote)
-	}
 }

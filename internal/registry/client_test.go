@@ -22,6 +22,7 @@ import (
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/registry"
 	"github.com/homelabops/terraform-provider-homelabops/internal/registry/registrytest"
+	"github.com/homelabops/terraform-provider-homelabops/internal/server/retry"
 )
 
 const server = "https://registry.example.net"
@@ -35,7 +36,7 @@ func web(reference string) registry.Name {
 // newRegistry returns a registry with the image shop/web:1, and its digest.
 func newRegistry() (*registrytest.Registry, *registry.Client, string) {
 	r := &registrytest.Registry{}
-	return r, registry.New(r, "test"), r.Add(server, "shop/web:1", app.ImageConfig{User: "web"})
+	return r, registry.New(r, "test", retry.SystemClock{}), r.Add(server, "shop/web:1", app.ImageConfig{User: "web"})
 }
 
 func expectUser(t *testing.T, c *registry.Client, name registry.Name, architecture, want string) {
@@ -115,7 +116,7 @@ func TestDigestIsReadWithoutAPull(t *testing.T) {
 		t.Errorf("got %v for a missing tag", err)
 	}
 	r.Intercept(func(_ http.ResponseWriter, request *http.Request) bool { return request.Method == http.MethodHead })
-	if got, err := registry.New(r, "test").Digest(t.Context(), web("1")); got != want || err != nil {
+	if got, err := registry.New(r, "test", retry.SystemClock{}).Digest(t.Context(), web("1")); got != want || err != nil {
 		t.Errorf("without the header, got %s, %v, want %s", got, err, want)
 	}
 }
@@ -228,7 +229,7 @@ func TestPrivateCertificateAuthority(t *testing.T) {
 	listening.StartTLS()
 	defer listening.Close()
 	r.Add(listening.URL, "shop/web:1", app.ImageConfig{User: "private"})
-	c, name := registry.New(registry.Network(), "test"), web("1")
+	c, name := registry.New(registry.Network(), "test", retry.SystemClock{}), web("1")
 	name.Server = listening.URL
 	expectError(t, c, name, registry.ErrUnreachable, "certificate")
 	name.Certificate = "nonsense"
@@ -248,7 +249,7 @@ func TestProxyIsUsed(t *testing.T) {
 	network.Proxy = func(*http.Request) (*url.URL, error) { return url.Parse(proxy.URL) }
 	name := web("1")
 	name.Server = "http://registry.example.net"
-	expectUser(t, registry.New(network, "test"), name, "x86_64", "web")
+	expectUser(t, registry.New(network, "test", retry.SystemClock{}), name, "x86_64", "web")
 }
 
 func TestRateLimit(t *testing.T) {
@@ -299,11 +300,66 @@ func TestSilentRegistryIsWaitedForOnce(t *testing.T) {
 				name.Repository = fmt.Sprint("app", n)
 				expectError(t, c, name, registry.ErrUnreachable, "no answer within 10s")
 			}
-			if waited := time.Since(began); waited > 20*time.Second {
+			if waited := time.Since(began); waited != (4*10+42+10)*time.Second { // all attempts for the first image, and one for the second
 				t.Errorf("silent at %s: waited %s of simulated time", silent, waited)
 			}
 		})
 	}
+}
+
+func TestARegistryThatAnswersIsUsed(t *testing.T) {
+	const always = time.Hour
+	for name, c := range map[string]struct {
+		away, delay time.Duration // how long it answers 503, and how long each answer takes
+		isKnown     bool
+		first       time.Duration // the time for the first read
+		fails       bool
+	}{
+		"a slow line":              {delay: 9 * time.Second, first: 27 * time.Second},
+		"a short outage":           {away: 25 * time.Second, first: 42 * time.Second},
+		"a long outage":            {away: time.Minute, first: 42 * time.Second, fails: true},
+		"an image that was read":   {away: always, isKnown: true},
+		"an outage of a whole run": {away: always, first: 42 * time.Second, fails: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r, client, _ := newRegistry()
+			began := time.Now()
+			r.Intercept(func(w http.ResponseWriter, _ *http.Request) bool {
+				time.Sleep(c.delay)
+				isAway := time.Since(began) < c.away
+				if isAway {
+					w.WriteHeader(http.StatusServiceUnavailable)
+				}
+				return isAway
+			})
+			reader := client
+			if c.isKnown {
+				reader = client.Knowing([]registry.Known{{Name: web("1"), Config: &app.ImageConfig{}}})
+			}
+
+			for range 5 {
+				if _, err := reader.Config(t.Context(), web("1"), "x86_64"); (err != nil) != c.fails {
+					t.Errorf("%s: got %v", name, err)
+				}
+			}
+			if waited := time.Since(began); waited != c.first {
+				t.Errorf("%s: it has waited for %s", name, waited)
+			}
+
+			time.Sleep(time.Until(began.Add(c.away)))
+			expectUser(t, client, web("1"), "x86_64", "web")
+		})
+	}
+}
+
+func TestAnImageThatIsPushedLaterIsFound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, c, _ := newRegistry()
+		expectError(t, c, web("2"), registry.ErrNotFound, "manifest unknown")
+		r.Add(server, "shop/web:2", app.ImageConfig{User: "later"})
+		time.Sleep(5 * time.Second)
+		expectUser(t, c, web("2"), "x86_64", "later")
+	})
 }
 
 func TestBrokenAnswers(t *testing.T) {

@@ -2,10 +2,12 @@ package registry
 
 import (
 	"context"
+	"errors"
 	"sync"
+	"time"
 )
 
-// memo computes each value once, and keeps errors too. The zero value is ready for use.
+// memo computes each value once. It keeps an error for errorLife, unless that is the matter of an outage. The zero value is ready for use.
 type memo[K comparable, V any] struct {
 	mu      sync.Mutex
 	entries map[K]*entry[V]
@@ -16,6 +18,7 @@ type entry[V any] struct {
 	done  bool
 	value V
 	err   error
+	at    time.Time // of the result
 }
 
 // entry returns the entry of a key. If there is none, it stores fresh.
@@ -33,7 +36,7 @@ func (m *memo[K, V]) entry(key K, fresh *entry[V]) *entry[V] {
 }
 
 // get returns the result of the first call of compute. If the context of that caller has ended, the next caller computes it again.
-func (m *memo[K, V]) get(ctx context.Context, key K, compute func() (V, error)) (V, error) {
+func (m *memo[K, V]) get(ctx context.Context, clock Clock, key K, compute func() (V, error)) (V, error) {
 	e := m.entry(key, &entry[V]{})
 	select {
 	case e.turn <- struct{}{}:
@@ -42,9 +45,12 @@ func (m *memo[K, V]) get(ctx context.Context, key K, compute func() (V, error)) 
 		var zero V
 		return zero, ctx.Err()
 	}
-	if !e.done {
+
+	hasExpired := e.err != nil && clock.Now().Sub(e.at) >= errorLife
+	if !e.done || hasExpired {
 		e.value, e.err = compute()
-		e.done = e.err == nil || ctx.Err() == nil
+		e.at = clock.Now()
+		e.done = e.err == nil || (ctx.Err() == nil && !errors.Is(explain(e.err), ErrUnreachable))
 	}
 	return e.value, e.err
 }

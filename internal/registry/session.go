@@ -55,7 +55,7 @@ func (c *Client) open(ctx context.Context, image Name) (*session, error) {
 		login = &authn.Basic{Username: image.Username, Password: image.Password}
 	}
 	scopes := []string{repository.Scope(transport.PullScope)}
-	authorized, err := transport.NewWithContext(ctx, repository.Registry, login, sender{network, server, c.userAgent}, scopes)
+	authorized, err := transport.NewWithContext(ctx, repository.Registry, login, sender{network, server, c.userAgent, c.clock}, scopes)
 	if err != nil {
 		return nil, err
 	}

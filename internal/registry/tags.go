@@ -17,7 +17,7 @@ var nextPage = regexp.MustCompile(`<[^>?]*\?([^>]+)>[^,]*rel="?next`)
 // Tags lists the tags of a repository. Docker Hub doesn't count that as a pull. Callers share the result, and must not change it.
 func (c *Client) Tags(ctx context.Context, name Name) ([]string, error) {
 	name.Reference = ""
-	return c.tags.get(ctx, name, func() (all []string, err error) {
+	return c.tags.get(ctx, c.clock, name, func() (all []string, err error) {
 		query := "n=1000"
 		for range maxTagPages {
 			var page []string

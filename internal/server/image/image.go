@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app"
 	"github.com/homelabops/terraform-provider-homelabops/internal/incus"
@@ -203,11 +202,9 @@ func (s *search) download(ctx context.Context) (string, error) {
 	return s.pull(ctx, s.image.Source, s.instanceType())
 }
 
-// pullPauses are the waits between the attempts of a download. Incus 7.0.2 gives up at the first error of a registry.
-var pullPauses = []time.Duration{2 * time.Second, 10 * time.Second, 30 * time.Second}
-
+// pull repeats a download, because Incus 7.0.2 gives up at the first error of a registry.
 func (f Finder) pull(ctx context.Context, source incus.ImageSource, instanceType string) (string, error) {
-	for _, pause := range pullPauses {
+	for _, pause := range registry.Pauses {
 		fingerprint, err := f.Incus.EnsureImage(ctx, source, instanceType)
 		if !errors.Is(err, incus.ErrImageBusy) {
 			return fingerprint, err
