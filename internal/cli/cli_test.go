@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
 	"github.com/hashicorp/terraform-plugin-framework/tfsdk"
@@ -84,17 +85,28 @@ provider "homelabops" {
 }
 
 func TestNewerVersionsAreClassifiedAsInAPlan(t *testing.T) {
+	created := func(tag string) time.Time {
+		month, isKnown := map[string]string{"4.6.2": "2026-06", "5.0.0": "2026-01", "14.3.9": "2021-01", "20.04.1": "2021-05"}[tag]
+		if !isKnown {
+			return time.Time{}
+		}
+		at, _ := time.Parse("2006-01", month)
+		return at
+	}
+
 	for _, c := range []struct {
 		rules               versionRules
 		present, tags, want string
 	}{
 		{versionRules{}, "1.2.3", "1.2.2 1.2.10 1.2.9 1.3.0 2.0.0 3.0.0-rc1 4 5.0.0-alpine 2021.11.28 latest", "1.2.10 patch, 1.3.0 minor, 2.0.0 major"},
+		{versionRules{}, "4.6.2", "4.6.3 5.0.0 14.3.9 20.04.0 20.04.1", "4.6.3 patch, 5.0.0 major"},
+		{versionRules{}, "4.6.2", "20.04.1 21.0.0", "21.0.0 major"},
 		{versionRules{}, "v1.0-ls9", "v1.0-ls8 v1.0-ls10", "v1.0-ls10 patch"},
 		{versionRules{ofDatabase: version.MariaDB}, "11.4.2", "11.4.5 11.8.1", "11.4.5 patch, 11.8.1 major needs an upgrade of the data"},
 		{versionRules{ofType: version.Etcd}, "v3.4.30", "v3.5.26 v3.6.5", "v3.5.26 minor, v3.6.5 minor refused"},
 	} {
 		var got []string
-		for _, u := range c.rules.newerThan(c.present, strings.Fields(c.tags)) {
+		for _, u := range c.rules.updatesAmong(c.present, strings.Fields(c.tags), created) {
 			note, _, _ := strings.Cut(u.Note, ":")
 			got = append(got, oneLine(fmt.Sprintln(u.Available, u.Change, note)))
 		}

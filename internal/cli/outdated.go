@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -136,20 +137,20 @@ func (s server) updatesOf(ctx context.Context, r replica, name string, database 
 	}
 	rules := versionRules{ofType: kind.Type().Versions, ofDatabase: database.Policy()}
 	at.Reference = ref.Tag
+	source, _ := follow.SourceOf(s.Engine, name, kind)
+	source.Name = at // with the tag in place of a digest
 
 	if rules.isVersion(ref.Tag) {
 		tags, err := s.Engine.Registry.Tags(ctx, at)
 		if err != nil {
 			return nil, err
 		}
-		all = rules.newerThan(ref.Tag, tags)
+		all = rules.updatesAmong(ref.Tag, tags, func(tag string) time.Time { return source.Created(ctx, tag) })
 	}
 	if r.Tags.Digest == "" {
 		return all, errors.New("its instance doesn't record which build of the tag it has")
 	}
 
-	source, _ := follow.SourceOf(s.Engine, name, kind)
-	source.Name = at // with the tag in place of a digest
 	present, latest, moved, err := source.Moved(ctx, r.Tags.Digest)
 	if moved {
 		u := rules.classify(cmp.Or(present.Version, r.Tags.Version), cmp.Or(latest.Version, ref.Tag))

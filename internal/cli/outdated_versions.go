@@ -5,6 +5,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"time"
 
 	"github.com/homelabops/terraform-provider-homelabops/internal/app/version"
 )
@@ -52,6 +53,33 @@ func (r versionRules) isNewer(tag, than string) bool {
 
 	byValue := func(a, b string) int { return cmp.Or(len(a)-len(b), cmp.Compare(a, b)) }
 	return cmp.Or(a.Compare(b), slices.CompareFunc(number.FindAllString(tag, -1), number.FindAllString(than, -1), byValue)) > 0
+}
+
+// updatesAmong is newerThan without the major versions whose images are much older than the present one, as after a new way of numbering.
+// Each call of created counts as a pull at Docker Hub.
+func (r versionRules) updatesAmong(present string, tags []string, created func(tag string) time.Time) []update {
+	const muchOlder = 365 * 24 * time.Hour // each series is rebuilt at its own time
+	const mostSeries = 5
+
+	isOld := func(u update) bool {
+		if u.Change != version.Major {
+			return false
+		}
+		built := created(u.Available)
+		return !built.IsZero() && created(present).Sub(built) > muchOlder
+	}
+
+	all := r.newerThan(present, tags)
+	for range mostSeries {
+		at := slices.IndexFunc(all, isOld)
+		if at < 0 {
+			return all
+		}
+		old := all[at].Available
+		tags = slices.DeleteFunc(slices.Clone(tags), func(tag string) bool { return version.SameMajor(r.policy(), tag, old) })
+		all = r.newerThan(present, tags)
+	}
+	return slices.DeleteFunc(all, isOld)
 }
 
 // newerThan returns the newest tag for each kind of change. If a plan would refuse it, it also returns the newest that it would accept.

@@ -85,6 +85,15 @@ func (s Source) read(ctx context.Context, digest string) (Build, error) {
 	}, err
 }
 
+// Created returns when the image with a tag or a digest was built; zero if that is unknown.
+func (s Source) Created(ctx context.Context, reference string) time.Time {
+	config, err := s.config(ctx, reference)
+	if err != nil || config.Created.Year() < 2000 { // reproducible builds claim 1970 or 1980
+		return time.Time{}
+	}
+	return config.Created
+}
+
 // packaging matches what Debian's packages add to a version, as in "1:11.8.3+maria~ubu2404" and "17.6-1.pgdg13+1".
 var packaging = regexp.MustCompile(`^\d+:|(\+|-\d).*`)
 
