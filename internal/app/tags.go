@@ -46,7 +46,7 @@ const (
 // Keys of the tags about starts and stops. An instance without them has the defaults.
 const (
 	KeyStopTimeout = TagPrefix + "stop-timeout" // the argument stop_timeout, in seconds
-	KeyPaused      = TagPrefix + "paused"       // the provider turned off restarts for a stop, or until a commit: the instance's previous boot.autorestart, or "unset"
+	KeyPaused      = TagPrefix + "paused"       // restarts are off for a stop, or until a commit: the instance's previous boot.autorestart, or "unset"
 	KeyStartup     = TagPrefix + "startup"      // seconds from the instance's first start until it was healthy
 	KeyOrder       = TagPrefix + "order"        // <key>=<value> pairs: the boot.* keys that the provider has derived from upstreams
 )

@@ -33,7 +33,7 @@ type VolumeFile struct {
 // LinkPrefix begins the content that stands for a symbolic link, in a VolumeFile and a FoundFile. The target follows.
 const LinkPrefix = "\x00link to "
 
-// Fate says whether a file that is in the way of a VolumeFile stays.
+// Fate reports whether a file that is in the way of a VolumeFile stays.
 type Fate int
 
 // The fates.

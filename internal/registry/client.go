@@ -118,7 +118,7 @@ func (c *Client) Digest(ctx context.Context, name Name) (string, error) {
 	})
 }
 
-// ask logs in to a repository and calls read. It waits only once for a registry that is away.
+// ask logs in to a repository and calls read. It waits only once for a registry that is offline.
 func (c *Client) ask(ctx context.Context, name Name, read func(context.Context, *session) error) error {
 	before := c.outages.get(name.Remote)
 	if before.hasWaited {

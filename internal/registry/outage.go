@@ -53,7 +53,7 @@ func (all *outages) note(remote Remote, err error, now time.Time, hasWaited bool
 
 type hasteKey struct{}
 
-// inHaste returns a context whose requests are not repeated if the registry is away. They pass through go-containerregistry.
+// inHaste returns a context whose requests are not repeated if the registry is offline. They pass through go-containerregistry.
 func inHaste(ctx context.Context) context.Context { return context.WithValue(ctx, hasteKey{}, true) }
 
 func isInHaste(ctx context.Context) bool { return ctx.Value(hasteKey{}) != nil }

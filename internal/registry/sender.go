@@ -21,7 +21,7 @@ const (
 	limitedAttempts, longestPause = 3, 3 * time.Second
 )
 
-// Pauses are the waits between the attempts of a request or a download, if the registry is away.
+// Pauses are the waits between the attempts of a request or a download, if the registry is offline.
 var Pauses = []time.Duration{2 * time.Second, 10 * time.Second, 30 * time.Second}
 
 // sender sends the requests about one registry, including those for tokens and redirects.

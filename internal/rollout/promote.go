@@ -78,7 +78,7 @@ func (r *run) promote(ctx context.Context, rep *replica) error {
 	return nil
 }
 
-// mayReturn reports whether a failure after the promotion still leads to an earlier version.
+// mayReturn reports whether a failure after the promotion still returns to an earlier version.
 func (rep *replica) mayReturn() bool { return rep.Action == plan.Replace || rep.Steps.Has(plan.Settle) }
 
 // resumeRestarts lets Incus restart a new instance, because its replica can't be rolled back any more.

@@ -99,7 +99,7 @@ func (c mountChecker) importOf(m remount) dataloss.Import {
 	return dataloss.Imported
 }
 
-// targetOf says whether the new mount may hold stale data. If a service goes from a folder or a share to an existing volume that no service
+// targetOf reports whether the new mount may hold stale data. If a service goes from a folder or a share to an existing volume that no service
 // mounts, that volume counts as outdated.
 func (p deployed) targetOf(m remount) dataloss.Target {
 	staleFolder := p.volumes[m.from.holder()].Config[keyLeftShared] // the folder in shared storage that the old volume has replaced

@@ -52,7 +52,7 @@ func TestWhichNewPartOfAnAdoptedFolderWouldBeEmpty(t *testing.T) {
 		{what: "a new folder", after: partOf("data", "/late"), seenBy: "idle", warns: whereData},
 		{what: "a folder that no instance shows", after: partOf("data", "/late"), warns: whereData},
 		{what: "a folder that has files on the server", after: partOf("data", "/late"), seenBy: "writer", refuses: refused},
-		{what: "one that the instance no longer mounts", after: partOf("data", "/late"), seenBy: "writer", isUnmounted: true, warns: whereData},
+		{what: "a folder that the instance no longer mounts", after: partOf("data", "/late"), seenBy: "writer", isUnmounted: true, warns: whereData},
 		{what: "a folder that is named like a file", after: partOf("data", "/sites.d.conf"), warns: whereData},
 		{what: "a part that is mounted already", before: partOf("data", "/app.conf"), after: partOf("data", "/app.conf")},
 		{what: "another part is mounted", before: partOf("data", "/rows"), after: partOf("data", "/app.conf"), refuses: refused},

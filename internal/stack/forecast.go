@@ -169,7 +169,8 @@ func (c *forecaster) warnOfDowntime(ctx context.Context, services []rollout.Plan
 
 // lacksBridge reports whether the apply may have to create the bridge of an App.
 func (c *forecaster) lacksBridge(a renderer.App) bool {
-	return !c.deployment.Partial && !slices.ContainsFunc(c.deployment.Former, func(m network.Member) bool { return c.facts.resolved.Network.On(m.Bridge).Name() == a.Network })
+	usesNetwork := func(m network.Member) bool { return c.facts.resolved.Network.On(m.Bridge).Name() == a.Network }
+	return !c.deployment.Partial && !slices.ContainsFunc(c.deployment.Former, usesNetwork)
 }
 
 func (c *forecaster) checkBridges(ctx context.Context) error {

@@ -140,7 +140,7 @@ func unansweredNotices(all []judged) (warnings app.Warnings) {
 	return warnings
 }
 
-// earlyClientsText says who reaches a new version before its health gate has passed; empty if nobody does.
+// earlyClientsText says who reaches a new version before its health gate has passed; empty if no client does.
 func (c Change) earlyClientsText() string {
 	var stacks []string
 	for _, s := range c.Services {

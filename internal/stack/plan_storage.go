@@ -11,7 +11,7 @@ import (
 // This file decides, without I/O, which volumes are in shared_storage. It goes by the configuration and the images, and not by the nodes, so that
 // no outage and no new node changes the answer.
 
-// storageChoice says whether a volume is in shared storage, and why.
+// storageChoice reports whether a volume is in shared storage, and why.
 type storageChoice struct {
 	shared bool
 	why    string

@@ -28,7 +28,7 @@ type Change struct {
 	Target       Target
 }
 
-// Import says whether import_from fills the new volume.
+// Import reports whether import_from fills the new volume.
 type Import int
 
 // The values of Import.
@@ -56,7 +56,7 @@ type Evidence struct {
 	Copy Content
 }
 
-// Content says whether there are files.
+// Content reports whether there are files.
 type Content int
 
 // The values of Content.

@@ -80,14 +80,20 @@ func TestWhatANewVersionIsHeldTo(t *testing.T) {
 		"an unnamed port and a check": {Evidence{Before: answer(200, unnamed), Answers: closed, IsChecked: true}, gone},
 		"an unnamed port and no more": {Evidence{Before: answer(200, unnamed), Answers: closed, Open: listens()}, isClosed},
 		"an unnamed port and no list": {Evidence{Before: answer(200, unnamed), Answers: closed}, isClosed},
-		"an error on an unnamed port": {Evidence{Before: answer(200, unnamed), Answers: answer(503), IsChecked: true}, "fault: answers 503 Service Unavailable"},
+		"an error on an unnamed port": {
+			Evidence{Before: answer(200, unnamed), Answers: answer(503), IsChecked: true}, "fault: answers 503 Service Unavailable",
+		},
 
-		"a missing page":         {Evidence{Answers: answer(404)}, "fault: answers 404 Not Found, but the old version answered 200"},
-		"one that was missing":   {Evidence{Before: answer(404), Answers: answer(404)}, ""},
-		"one that was no page":   {Evidence{Before: answer(401), Answers: answer(404)}, "doubt: answers 404 Not Found, but the old version answered 401"},
-		"an error page":          {Evidence{Answers: answer(200, errorTitle, sized(600))}, "fault: is an error page, and has shrunk from about 10000 to 600 bytes"},
-		"only another title":     {Evidence{Answers: answer(200, errorTitle, sized(2600))}, ""},
-		"a title that is no new": {Evidence{Before: answer(200, errorTitle), Answers: answer(200, errorTitle, sized(600))}, "doubt: has shrunk from about 10000 to 600 bytes"},
+		"a missing page":       {Evidence{Answers: answer(404)}, "fault: answers 404 Not Found, but the old version answered 200"},
+		"one that was missing": {Evidence{Before: answer(404), Answers: answer(404)}, ""},
+		"one that was no page": {Evidence{Before: answer(401), Answers: answer(404)}, "doubt: answers 404 Not Found, but the old version answered 401"},
+		"an error page": {
+			Evidence{Answers: answer(200, errorTitle, sized(600))}, "fault: is an error page, and has shrunk from about 10000 to 600 bytes",
+		},
+		"only another title": {Evidence{Answers: answer(200, errorTitle, sized(2600))}, ""},
+		"a title that is no new": {
+			Evidence{Before: answer(200, errorTitle), Answers: answer(200, errorTitle, sized(600))}, "doubt: has shrunk from about 10000 to 600 bytes",
+		},
 
 		"a collapsed page":      {Evidence{Answers: answer(200, sized(0))}, "doubt: has shrunk from about 10000 to 0 bytes"},
 		"a body that was cut":   {Evidence{Answers: answer(200, sized(0), cutOff)}, ""},
@@ -100,10 +106,12 @@ func TestWhatANewVersionIsHeldTo(t *testing.T) {
 		"another start page":    {Evidence{Answers: answer(200, at("/welcome"))}, "doubt: ends at /welcome instead of /"},
 		"a first account":       {Evidence{Answers: answer(200, at("/auth/register"))}, "doubt: ends at /auth/register instead of /"},
 
-		"a new password":          {Evidence{Answers: answer(401, sized(9))}, ""},
-		"a new form for logins":   {Evidence{Answers: answer(200, at("/users/sign_in"), sized(9))}, ""},
-		"a login in front of it":  {Evidence{Answers: answer(404, at("/oauth2/start"))}, ""},
-		"a login that is missing": {Evidence{Before: answer(200, at("/login")), Answers: answer(404, at("/login"))}, "fault: answers 404 Not Found, but the old version answered 200"},
+		"a new password":         {Evidence{Answers: answer(401, sized(9))}, ""},
+		"a new form for logins":  {Evidence{Answers: answer(200, at("/users/sign_in"), sized(9))}, ""},
+		"a login in front of it": {Evidence{Answers: answer(404, at("/oauth2/start"))}, ""},
+		"a login that is missing": {
+			Evidence{Before: answer(200, at("/login")), Answers: answer(404, at("/login"))}, "fault: answers 404 Not Found, but the old version answered 200",
+		},
 	} {
 		if c.Before == nil {
 			c.Before = answer(200)

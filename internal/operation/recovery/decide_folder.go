@@ -4,7 +4,7 @@ import "github.com/homelabops/terraform-provider-homelabops/internal/server/back
 
 // This file decides, without I/O, whether a folder of the server gets the files that it lacks. No restore overwrites a file.
 
-// folderAction says whether a group without instances restores one folder.
+// folderAction reports whether a group without instances restores one folder.
 type folderAction int
 
 const (

@@ -50,7 +50,8 @@ func RolloutAttribute(replicas bool) schema.Attribute {
 		},
 		"healthy_deadline": schema.StringAttribute{
 			Optional: true, Validators: []validator.String{durationText{above: true}},
-			MarkdownDescription: "Timeout for a new instance to become healthy. If it is not set, it [follows the work](../guides/rollout-rules.md#the-deadline)." +
+			MarkdownDescription: "Timeout for a new instance to become healthy. " +
+				"If it is not set, it [follows the work](../guides/rollout-rules.md#the-deadline)." +
 				defaults("5m"),
 		},
 		"settle_time": schema.StringAttribute{

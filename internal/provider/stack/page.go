@@ -16,9 +16,11 @@ func pageAttribute() schema.Attribute {
 	return schema.SingleNestedAttribute{
 		Optional: true, MarkdownDescription: "[Page check](../guides/rollout-rules.md#the-page-check): a new version must answer where the old one did.",
 		Attributes: map[string]schema.Attribute{
-			"enabled": schema.BoolAttribute{Optional: true, MarkdownDescription: "If `false`, neither the pages nor the ports of the service are compared. Defaults to `true`."},
-			"path":    text("URL path. Defaults to `/`."),
-			"host":    text("Host header. Defaults to the name in a proxy's label or site, or else to `localhost`."),
+			"enabled": schema.BoolAttribute{
+				Optional: true, MarkdownDescription: "If `false`, neither the pages nor the ports of the service are compared. Defaults to `true`.",
+			},
+			"path": text("URL path. Defaults to `/`."),
+			"host": text("Host header. Defaults to the name in a proxy's label or site, or else to `localhost`."),
 		},
 	}
 }

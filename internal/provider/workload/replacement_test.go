@@ -25,7 +25,8 @@ func TestWhatAReplacementWouldSkip(t *testing.T) {
 
 		{"the same image", func(w *plan.Request, _ *predecessor) { w.App.Image = "db:1" }, ""},
 		{"the same restore point", func(w *plan.Request, p *predecessor) {
-			w.App.Image, w.RestorePoint, p.restorePoint = "db:1", "db-g0", "db-g0"
+			w.App.Image = "db:1"
+			w.RestorePoint, p.restorePoint = "db-g0", "db-g0"
 		}, ""},
 		{"a restore point that is taken out", func(w *plan.Request, p *predecessor) { w.App.Image, p.restorePoint = "db:1", "db-g0" }, ""},
 		{"no data", func(w *plan.Request, _ *predecessor) { w.App.Volumes = nil }, ""},

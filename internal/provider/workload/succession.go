@@ -99,7 +99,7 @@ func (r *Base) successor(s Succession, name string) *operation.Successor {
 	return &operation.Successor{Name: s.Name, GetsData: s.Renames || s.Name == name, Images: s.Images}
 }
 
-// RefuseReplacement refuses to create an existing workload anew. The text `what` completes "Only an update can".
+// RefuseReplacement refuses to create an existing workload again. The text `what` completes "Only an update can".
 func RefuseReplacement(what string) inventory.Problem {
 	return inventory.Refusal("it exists, and this plan would recreate it. Only an update can %s. Apply that change on its own: "+
 		"without -replace, a new name or running = false, and after `terraform untaint` if the resource is tainted. "+

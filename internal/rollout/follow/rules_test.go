@@ -33,10 +33,12 @@ func TestObjection(t *testing.T) {
 		"running version unknown":     {Update{To: "2.0", Plan: generic}, "running version is unknown"},
 		"no version at all":           {Update{Plan: generic}, ""},
 
-		"refused, and not asked for":     {Update{From: "17.6", To: "18.0", Plan: cluster("17", "18", plan.Refused)}, "requires a major upgrade"},
-		"refused for another reason":     {Update{From: "17.5", To: "17.6", Plan: cluster("17", "17", plan.Refused)}, "no downtime is allowed"},
-		"refused, and another major":     {Update{From: "17.6", To: "18.0", Asked: true, Plan: cluster("17", "17", plan.Refused)}, "another major version"},
-		"asked for too early":            {Update{From: "17.6", To: "18.0", Asked: true, Plan: cluster("18", "18", plan.Switchover)}, "requires a major upgrade"},
+		"refused, and not asked for": {Update{From: "17.6", To: "18.0", Plan: cluster("17", "18", plan.Refused)}, "requires a major upgrade"},
+		"refused for another reason": {Update{From: "17.5", To: "17.6", Plan: cluster("17", "17", plan.Refused)}, "no downtime is allowed"},
+		"refused, and another major": {Update{From: "17.6", To: "18.0", Asked: true, Plan: cluster("17", "17", plan.Refused)}, "another major version"},
+		"asked for too early": {
+			Update{From: "17.6", To: "18.0", Asked: true, Plan: cluster("18", "18", plan.Switchover)}, "requires a major upgrade",
+		},
 		"a database in a generic App":    {Update{Plan: generic, Database: old, NextDatabase: next}, "the data is from 17"},
 		"the same, in a type of its own": {Update{Tagged: true, Plan: same, Database: old, NextDatabase: next}, ""},
 		"unknown, but accepted":          {Update{To: "2.0", Plan: plan.Plan{To: "2"}}, ""},

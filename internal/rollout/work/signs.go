@@ -1,4 +1,4 @@
-// Package work reads the counters of the instances of a stack, and tells whether they are quiet or write data.
+// Package work reads the counters of the instances of a stack, and reports whether they are quiet or write data.
 package work
 
 import (

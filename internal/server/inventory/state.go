@@ -2,7 +2,7 @@ package inventory
 
 import "github.com/homelabops/terraform-provider-homelabops/internal/incus"
 
-// State says whether an instance runs now. Why it doesn't run is in Instance.Suspended and Instance.Halted, which outlast a start by hand.
+// State reports whether an instance runs now. Why it doesn't run is in Instance.Suspended and Instance.Halted, which outlast a start by hand.
 type State int
 
 // The states.

@@ -31,7 +31,7 @@ type Access struct {
 	// Addressed gives each replica a fixed address, so that its names and its firewall don't depend on its instance or its node.
 	Addressed bool `json:"addressed,omitempty"`
 	// The rest need Addressed.
-	Pooled bool `json:"pooled,omitempty"` // its names lead to all replicas that serve
+	Pooled bool `json:"pooled,omitempty"` // its names resolve to all replicas that serve
 	Spare  bool `json:"spare,omitempty"`  // each replica has a second address, for an instance that starts beside the old one
 	Spans  bool `json:"spans,omitempty"`  // all nodes reach it
 	Plain  bool `json:"plain,omitempty"`  // without encryption

@@ -9,7 +9,7 @@ import (
 
 // This file decides which bridges and ACLs of a stack are deleted.
 
-// surplusAction says whether a bridge stays if the layout of its stack lacks it.
+// surplusAction reports whether a bridge stays if the layout of its stack lacks it.
 type surplusAction int
 
 const (

@@ -20,7 +20,7 @@ func (r Request) StartsFirst() bool { return r.Stack == StackRolling }
 // LeavesData reports whether no new instance of the group can touch data.
 func (r Request) LeavesData() bool { return r.Stack == StackReplace }
 
-// RootDisk says whether a rollback resets the root disks of a service that keeps its instances.
+// RootDisk reports whether a rollback resets the root disks of a service that keeps its instances.
 type RootDisk int
 
 // The values of RootDisk.

@@ -85,7 +85,8 @@ func TestWhatAnUnfinishedUpgradeRefuses(t *testing.T) {
 	as := func(role app.UpgradeRole, phase app.Phase) *inventory.Instance {
 		return &inventory.Instance{Tags: app.Tags{Upgrade: role, Phase: phase, Version: "17.6"}}
 	}
-	promoted, helper, old := as(app.NewWriter, app.Active), as(app.Helper, app.Candidate), as(app.OldWriter, app.Active)
+	promoted, old := as(app.NewWriter, app.Active), as(app.OldWriter, app.Active)
+	helper := as(app.Helper, app.Candidate)
 	type instances = []*inventory.Instance
 	for _, c := range []struct {
 		what      string

@@ -45,7 +45,7 @@ func (p Plan) ManualChanges() app.Warnings {
 	const title = "Manual changes"
 	var all app.Warnings
 	for _, t := range p.Tasks {
-		if t.Current == nil || t.Action != Replace && t.Action != Update && t.Action != Start {
+		if t.Current == nil || (t.Action != Replace && t.Action != Update && t.Action != Start) {
 			continue
 		}
 		if t.Current.Interrupted {

@@ -21,7 +21,7 @@ import (
 // Deploy is how a service uses its replicas.
 type Deploy struct {
 	placement.Rules
-	Pooled      bool          // its names lead to all its replicas
+	Pooled      bool          // its names resolve to all its replicas
 	StartsFirst bool          // a new instance starts beside the old one, if it can
 	Parallelism int           // with StartsFirst
 	Pause       time.Duration // with StartsFirst: how long a new instance is watched before the next replica

@@ -52,7 +52,7 @@ func TestOfficialDeadlineFollowsTheWork(t *testing.T) {
 		"seven minutes before ports": {":", migrates, ""},
 		"seven minutes with errors":  {"[ -e /cache/log ] || " + fails, "(" + migrates + ") & :", ""},
 		"a slow first answer":        {"[ -e /cache/log ] || { sleep 70; echo done >>/cache/log; }", ":", ""},
-		"a database that is away":    {"[ -e /cache/log ] || { nc 127.0.0.1 5432; " + fails + "; }", "(sleep 100; echo done >>/cache/log) & :", ""},
+		"a database that is offline": {"[ -e /cache/log ] || { nc 127.0.0.1 5432; " + fails + "; }", "(sleep 100; echo done >>/cache/log) & :", ""},
 	} {
 		rows.Go(func() {
 			t.Run(name, func(t *testing.T) {

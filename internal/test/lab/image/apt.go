@@ -215,7 +215,7 @@ func (a aptRoot) fetch(ctx context.Context, packages, without []string) (files [
 			full, _, _ := strings.Cut(rest, "_")
 			version = upstreamVersion(full)
 			files = slices.Insert(files, 0, file) // tar can replace its links with the folders of a dependency, but not the reverse
-		case slices.Contains(packages, name) || !unneeded.MatchString(name) && !matchesOne(without, name):
+		case slices.Contains(packages, name), !unneeded.MatchString(name) && !matchesOne(without, name):
 			files = append(files, file)
 		}
 	}
